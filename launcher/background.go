@@ -10,12 +10,12 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 )
 
-// ErrNoSession is the error of [Connect] if the Config means new machines.
+// ErrNoSession is returned by [Connect] if the Config does not select a background session.
 var ErrNoSession = errors.New("no session in the background is selected")
 
-// Connect returns the session in the background that cfg selects: the one that cfg.Session names,
-// else the one that is up. It returns [ErrNoSession] if cfg.Session is empty and no session is up, or
-// cfg asks for sites or new machines.
+// Connect returns the background session that cfg.Session names, or else the one that is running. It
+// returns [ErrNoSession] if cfg.Session is empty and either no session is running or cfg requests sites or
+// new machines.
 func Connect(ctx context.Context, cfg Config) (*Session, error) {
 	named := cfg.Session != ""
 	switch {
@@ -75,8 +75,9 @@ func StartBackground(cmd *exec.Cmd, cfg Config, name string, stop Stopper) (*Inf
 	return daemon.Start(cmd, session, stop)
 }
 
-// ServeBackground is the process that [StartBackground] runs. In and out are its standard input and
-// output. It returns when the session has ended. When ctx ends, the session goes down gracefully.
+// ServeBackground runs a session in the process that [StartBackground] starts. The arguments in and out
+// are the standard input and output of that process. It returns when the session has ended. When ctx ends,
+// the session shuts down gracefully.
 func ServeBackground(ctx context.Context, cfg Config, name string, in io.Reader, out io.Writer) error {
 	session, err := cfg.forRunner()
 	if err != nil {

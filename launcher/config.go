@@ -71,7 +71,7 @@ func (cfg *Config) newCatalog() *all.Catalog {
 	return all.NewCatalog(all.RegistryWith(""))
 }
 
-// forRunner reads the sites, and returns the configuration of a new session. Its errors are the user's.
+// forRunner reads the sites, and returns the configuration of a new session. Its errors are usage errors.
 func (cfg *Config) forRunner() (runner.Config, error) {
 	m := cfg.Machines
 	if err := m.Check(); err != nil {

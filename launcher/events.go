@@ -17,7 +17,7 @@ const (
 type eventBuffer struct {
 	mu      sync.Mutex
 	events  []Event
-	dropped int // events before events[0]
+	dropped int // number of events dropped before events[0]
 	output  int // bytes of output in events
 	closed  bool
 	changed chan struct{} // closed at the next change; nil if no reader waits

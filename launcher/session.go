@@ -29,7 +29,7 @@ type Session struct {
 	runner *runner.Runner // the session is in this process
 	client *daemon.Client // the session is in the background
 
-	backends []gat.Backend // of runner
+	backends []gat.Backend // the backends that runner was opened with
 	first    Info          // the state when Open or Connect returned
 	packages workload.PackageCache
 
@@ -125,7 +125,7 @@ func (s *Session) target() workload.Target {
 		t = s.cfg.target(nil)
 		t.Session = s.first.Name
 		t.Remote = s.first.Remote
-		t.Schedulers = func() []string { // a session does not report them, so the sites file stands in
+		t.Schedulers = func() []string { // a background session does not report schedulers, so use the sites file
 			list, _ := sites.Choose(provision.RulesOf(s.cfg.newCatalog()), s.cfg.Dir, "", nil)
 			return schedulersOf(list)
 		}

@@ -84,7 +84,7 @@ func (s *Submission) closeStdin() {
 	}
 }
 
-// RunOnEnd runs the job's OnEnd command, if it has one, and returns what that has printed.
+// RunOnEnd runs the job's OnEnd command, if it has one, and returns the command's output.
 func (s *Submission) RunOnEnd(ctx context.Context, result Result) (output []byte, err error) {
 	if !s.job.HasOnEnd || result.State == "" {
 		return nil, nil
@@ -157,7 +157,7 @@ func resolveTakeOver(cfg Config, spec Spec) (job soleJob, err error) {
 	if err != nil {
 		return job, err
 	}
-	job.session.MaxCost = 0 // that consent was for the first launcher
+	job.session.MaxCost = 0 // the consent to spend applied only to the first launcher
 	target := cfg.target(job.session.Sites)
 	target.SamePath = false
 	target.Cores = job.session.Size.Cores
@@ -188,9 +188,9 @@ func killedSession(cfg Config, state *record.State, name string) (runner.Config,
 	return session, err
 }
 
-// FinishInPlace puts the result files of an earlier run with "--out ." in their places, if that run
-// was killed or found the disk full. It reports false, and does nothing, if there is nothing to do
-// or tasks have to run first. Its parameters are not part of the stable API.
+// FinishInPlace completes an earlier run with "--out ." that was killed or ran out of disk space, by
+// moving its remaining result files to their destinations. It does nothing and returns false if no files
+// remain or if tasks have to run first. Its parameters are not part of the stable API.
 func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) {
 	return runner.PutRest(run, report)
 }

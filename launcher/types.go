@@ -56,10 +56,10 @@ const (
 	Stderr = record.Stderr
 )
 
-// A Result says how a job has ended, and where its output directory is.
+// A Result describes how a job ended, and names its output directory.
 type Result = runner.Result
 
-// An Outcome is the kind of a job's end.
+// An Outcome classifies how a job ended.
 type Outcome = record.Outcome
 
 // The outcomes.

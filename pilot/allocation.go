@@ -15,21 +15,21 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// An allocation is what a scheduler gave to the job that this agent runs in. The job's script
-// tells it by environment variables. A variable that is not set or makes no sense means that
-// the value is not known.
+// An allocation describes the resources that a scheduler gave to the batch job in which this agent runs.
+// The job's script passes them in environment variables. A missing or invalid variable means that the
+// value is unknown.
 type allocation struct {
-	job    string        // GAT_JOB, the scheduler's name of the job; empty: there is none
-	part   uint32        // GAT_NODE, which of the job's hosts this is
-	cores  int           // GAT_CORES, on this host; 0 is not known
-	memory int64         // GAT_MEMORY, bytes on this host; 0 is not known
-	left   time.Duration // GAT_LEFT, wall time left at the start, in seconds; 0 is not known
+	job    string        // GAT_JOB, the scheduler's name for the job; empty outside a job
+	part   uint32        // GAT_NODE, index of this host in the job
+	cores  int           // GAT_CORES, cores on this host; 0 means unknown
+	memory int64         // GAT_MEMORY, bytes on this host; 0 means unknown
+	left   time.Duration // GAT_LEFT (seconds), wall time left at startup; 0 means unknown
 	notify bool          // GAT_NOTIFY, the scheduler's warnings go to every process of the job
 
 	queue, account string // GAT_JOB_QUEUE, GAT_JOB_ACCOUNT
 }
 
-// allocationOf reads an environment.
+// allocationOf reads the allocation from the environment.
 func allocationOf(getenv func(string) string) allocation {
 	number := func(name string, most int64) int64 {
 		n, err := strconv.ParseInt(strings.TrimSpace(getenv(name)), 10, 64)
@@ -55,11 +55,11 @@ func allocationOf(getenv func(string) string) allocation {
 	return g
 }
 
-// inJob reports whether a scheduler has started this agent: then only what it allocated may be
-// used.
+// inJob reports whether a scheduler started this agent. If so, the agent may use only the allocated
+// resources.
 func (a allocation) inJob() bool { return a.job != "" }
 
-// limit returns the wall time that the agent has, 0 without an end.
+// limit returns the agent's wall time, or 0 for no limit.
 func (a allocation) limit(b *boot.Record) time.Duration {
 	limit := time.Duration(b.Walltime)
 	if a.left > 0 && (limit == 0 || a.left < limit) {
@@ -68,9 +68,9 @@ func (a allocation) limit(b *boot.Record) time.Duration {
 	return limit
 }
 
-// offer returns what the pilot offers: what the boot record says, within what the host lets this
-// process use and what was allocated. A scheduler that tells no number of cores, and does not
-// bind the process to some, has allocated one.
+// offer returns the resources that the pilot offers. It combines the boot record, the host's capacity c
+// and the allocation. If a scheduler neither reports a number of cores nor binds the process to a subset
+// of the cores, the pilot assumes the boot record's number, or else one core.
 func (a allocation) offer(b *boot.Record, c process.Capacity, gpus int) wire.Offer {
 	cores, memory := max(c.Cores, 1), c.Memory/10*9
 	if a.inJob() {
@@ -81,7 +81,7 @@ func (a allocation) offer(b *boot.Record, c process.Capacity, gpus int) wire.Off
 			cores = max(1, min(cores, b.Cores))
 		}
 		switch {
-		case a.memory > 0 && (memory == 0 || a.memory <= c.Memory): // also where a control group holds the job to just that
+		case a.memory > 0 && (memory == 0 || a.memory <= c.Memory): // also if a cgroup limits the job to exactly this amount
 			memory = a.memory
 		case a.memory == 0 && c.Machine > cores && !c.MemoryLimited:
 			memory = memory / int64(c.Machine) * int64(cores)
@@ -94,8 +94,8 @@ func (a allocation) offer(b *boot.Record, c process.Capacity, gpus int) wire.Off
 		Disk:   c.Disk,
 		GPUs:   uint32(gpus),
 	}
-	// What the boot record says bounds what was granted. On a host of the
-	// user's own it is taken at its word.
+	// In a batch job, the boot record can only lower the allocated amounts. On other hosts its values are
+	// used as given.
 	if b.Cores > 0 && (!a.inJob() || b.Cores < cores) {
 		o.Cores = uint32(b.Cores)
 	}
@@ -111,7 +111,7 @@ func (a allocation) offer(b *boot.Record, c process.Capacity, gpus int) wire.Off
 	return o
 }
 
-// check finds out whether the host has the GPUs and programs that workers need.
+// check verifies that the host has the GPUs and programs that workers need.
 func (a allocation) check(ctx context.Context, b *boot.Record, env *executor.Environment) error {
 	if _, err := a.gpus(ctx, b); err != nil {
 		return err
@@ -119,7 +119,8 @@ func (a allocation) check(ctx context.Context, b *boot.Record, env *executor.Env
 	return env.Check(ctx, b.Programs)
 }
 
-// gpus returns the devices that the pilot offers. It is an error when none is of a model that is wanted.
+// gpus returns the devices that the pilot offers. It returns an error if the boot record requests a model
+// that the host does not have.
 func (a allocation) gpus(ctx context.Context, b *boot.Record) ([]process.GPU, error) {
 	all := a.devices("/", os.LookupEnv, b.GPUs)
 	if b.GPUModel == "" {
@@ -132,9 +133,9 @@ func (a allocation) gpus(ctx context.Context, b *boot.Record) ([]process.GPU, er
 	return found, nil
 }
 
-// devices returns the GPUs that the pilot may use: those that the scheduler named; or else all
-// GPUs of the host, unless a scheduler has started the agent and the site asked for none. Limit
-// bounds their number; 0 means no limit.
+// devices returns the GPUs that the pilot may use. If the environment lists GPUs, it returns those.
+// Otherwise it returns all GPUs of the host, except in a batch job for which the site requested none. It
+// returns at most limit devices; 0 means no limit.
 func (a allocation) devices(root string, lookup func(string) (string, bool), limit int) []process.GPU {
 	var found []process.GPU
 	named := false
@@ -153,8 +154,8 @@ func (a allocation) devices(root string, lookup func(string) (string, bool), lim
 	return found[:min(len(found), boot.MaxGPUs)]
 }
 
-// parseGPUs reads a list of devices as CUDA_VISIBLE_DEVICES has it: what
-// follows an invalid one does not count.
+// parseGPUs parses a device list in the format of CUDA_VISIBLE_DEVICES. The first invalid entry ends the
+// list.
 func parseGPUs(list string) []process.GPU {
 	var found []process.GPU
 	for id := range strings.SplitSeq(list, ",") {
@@ -174,8 +175,7 @@ func parseGPUs(list string) []process.GPU {
 	return found
 }
 
-// isGPU reports whether a word names a device: a number, or a name that begins
-// with its kind and has a number in it, such as GPU-1a2b and MIG-GPU-1a2b/1/0.
+// isGPU reports whether id names a device: a number, or a name such as GPU-1a2b or MIG-GPU-1a2b/1/0.
 func isGPU(id string) bool {
 	if len(id) > 128 || strings.ContainsFunc(id, func(r rune) bool {
 		return !(r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || strings.ContainsRune("-_/.:", r))

@@ -14,18 +14,17 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 )
 
-// How long a bridge waits for an agent that does not answer.
+// Timeouts of attach for an agent that does not answer.
 const (
-	attachTimeout  = 15 * time.Second // for its socket to appear; whoever runs the bridge waits longer for a first word
-	refusedTimeout = time.Second      // for a socket that is there to be listened on, its agent may just be starting, and for its directory
+	attachTimeout  = 15 * time.Second // for the socket to appear; the caller of attach waits longer for the first byte
+	refusedTimeout = time.Second      // for a missing directory, or a socket that a starting agent does not listen on yet
 )
 
-// errNoAgent matches errors that say that nobody listens on an agent's socket.
+// errNoAgent matches the errors that mean that no process listens on an agent's socket.
 var errNoAgent = errors.New("no agent answers")
 
-// attach is a bridge between standard input and output and an agent's socket.
-// It ends when the agent hangs up, or when its input ends and the agent is
-// done answering.
+// attach copies data between in and out and an agent's socket. It returns when the agent closes the
+// connection. When in ends, it half-closes the connection and waits for the agent's remaining output.
 func attach(ctx context.Context, socket string, in io.Reader, out io.Writer) error {
 	conn, err := dialPatiently(ctx, socket)
 	if err != nil {
@@ -48,13 +47,13 @@ func attach(ctx context.Context, socket string, in io.Reader, out io.Writer) err
 	return nil
 }
 
-// dialPatiently connects to a unix socket that may not be there yet.
+// dialPatiently connects to a unix socket, retrying while it does not exist or refuses connections.
 func dialPatiently(ctx context.Context, socket string) (*net.UnixConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
 	retry := backoff.Policy{First: 2 * time.Millisecond, Max: 200 * time.Millisecond, Factor: 1.5}
 	wait := retry.First
-	var refused time.Time // since when
+	var refused time.Time // start of the current series of refusals
 	for {
 		conn, err := agent.DialUnix(ctx, socket)
 		if err == nil {
@@ -77,8 +76,8 @@ func dialPatiently(ctx context.Context, socket string) (*net.UnixConn, error) {
 	}
 }
 
-// isDir reports whether there is a directory. That of a session is made before an
-// agent of it is looked for, and a reboot may take it away.
+// isDir reports whether path is a directory. A session's directory is created before attach runs, so a
+// missing one was removed, for example by a reboot.
 func isDir(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()

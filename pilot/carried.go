@@ -9,13 +9,12 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// selfLink is a link to the program of the process that follows it, also when the
-// program's file was removed.
+// selfLink resolves to the executable of the current process, even after the file has been removed.
 const selfLink = "/proc/self/exe"
 
-// programPath returns a path by which this program can be started again, on Linux also after
-// its file was removed. Name is argv[0], which the new process must get too: one binary
-// has several roles and picks one by argv[0].
+// programPath returns a path with which this program can be executed again. On Linux it works even after
+// the file has been removed. name is argv[0]. The new process must get the same argv[0], because the
+// binary selects its role by it.
 func programPath(name string) (string, error) {
 	if runtime.GOOS == "linux" {
 		if _, err := os.Readlink(selfLink); err == nil {
@@ -28,9 +27,9 @@ func programPath(name string) (string, error) {
 	return os.Executable()
 }
 
-// removeCarried removes what came with the agent's job: the file of this program, and its
-// directory if that is then empty. (The boot file is removed when it is read.) Nothing
-// of it is left behind then, even if the agent is killed.
+// removeCarried removes the files that were sent with the agent's batch job: this program's binary, and
+// its directory if that is then empty. (The boot file is removed when it is read.) None of them is then
+// left behind if the agent is killed.
 func removeCarried(bootFile string) error {
 	boot, err := filepath.Abs(bootFile)
 	if err != nil {
@@ -38,11 +37,11 @@ func removeCarried(bootFile string) error {
 	}
 	dir, err := filepath.EvalSymlinks(filepath.Dir(boot))
 	if err != nil {
-		return nil // it is gone
+		return nil // already removed
 	}
 	program, err := os.Readlink(selfLink)
 	if err != nil || filepath.Dir(program) != dir || disk.CheckDir(dir) != nil {
-		return nil // the program was not carried, or can be started by its name only
+		return nil // the binary did not come with the job, or its path is needed to re-execute it
 	}
 	if err := os.Chdir("/"); err != nil {
 		return fmt.Errorf("leave %s: %w", dir, err)
@@ -50,6 +49,6 @@ func removeCarried(bootFile string) error {
 	if err := os.Remove(program); err != nil && !os.IsNotExist(err) {
 		return fmt.Errorf("remove what came with the job: %w", err)
 	}
-	os.Remove(dir) // only when it is empty
+	os.Remove(dir) // succeeds only if the directory is empty
 	return nil
 }

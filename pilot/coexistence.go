@@ -13,17 +13,18 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/load"
 )
 
-// A coexistence pilot is on a host that others use too, and takes what they leave. Its workers
-// finish when others come; new ones wait.
+// A coexistence tracks the load of other users on a shared host, so that the pilot uses only idle
+// resources. When the load rises, running workers continue and new ones wait.
 type coexistence struct {
 	first load.Sample
 	meter load.Meter
-	cores int // of the host
+	cores int // number of cores of the host
 	offer wire.Offer
 }
 
-// startCoexistence begins to watch others, where the boot record wants it and the host tells. A
-// scheduler that started the pilot has seen to it that its cores are nobody else's.
+// startCoexistence starts to measure other users' load. It returns nil unless the boot record requests
+// that and the host reports its load. It also returns nil in a batch job, where the scheduler has reserved
+// the pilot's cores.
 func startCoexistence(boot *boot.Record, given allocation) *coexistence {
 	if boot.Role != wire.RolePilot || !boot.Free || given.inJob() {
 		return nil

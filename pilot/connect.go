@@ -17,30 +17,29 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// Times of connections to hubs.
+// Timing of connections to hubs.
 const (
-	steady        = 10 * time.Second       // a connection to a hub that held this long was a good one
-	callTimeout   = 10 * time.Second       // for a connection to a hub
-	urgentTimeout = time.Second            // the same, after the hub fell silent
-	urgentPause   = 300 * time.Millisecond // between such calls
-	urgency       = 10 * time.Second       // for how long after that calls are urgent
+	steady        = 10 * time.Second       // a connection that lasted this long resets the backoff
+	callTimeout   = 10 * time.Second       // timeout for connecting to a hub
+	urgentTimeout = time.Second            // replaces callTimeout after the hub stopped responding
+	urgentPause   = 300 * time.Millisecond // maximum delay between those urgent attempts
+	urgency       = 10 * time.Second       // how long attempts are urgent after the hub stopped responding
 )
 
-// isHangUp reports whether an error of calling the one hub means that the hub, a program on
-// this machine, has ended for good.
+// isHangUp reports whether a dial error means that the node's only hub, a process on this machine, has
+// exited permanently.
 func (d *daemon) isHangUp(err error) bool {
 	return d.boot.HangUp && (isRefused(err) || errors.Is(err, os.ErrNotExist))
 }
 
-// stayConnected keeps a connection to one of the hubs until ctx ends. When nothing comes
-// over it, the agent calls the hub again, in short intervals: after the network was
-// interrupted, TCP can stay silent for much longer than the interruption, and others take a
-// node that is silent for long for dead.
+// stayConnected maintains a connection to one of the hubs until ctx ends. If the hub stops responding, it
+// redials at short intervals. After a network interruption, TCP can remain silent for much longer than the
+// interruption lasted, and other nodes would declare this node dead.
 func (d *daemon) stayConnected(ctx context.Context) {
 	redial := backoff.Policy{First: 10 * time.Millisecond, Max: 10 * time.Second}
 	wait := redial.First
-	var urgent time.Time // until then
-	var silent net.Conn  // the connection before, if it may be alive
+	var urgent time.Time // end of the period of fast retries
+	var silent net.Conn  // the previous connection, which may still be alive
 	for ctx.Err() == nil {
 		reached := false
 		for hubs := slices.Clone(d.hubs.list()); len(hubs) > 0 && ctx.Err() == nil; {
@@ -64,7 +63,7 @@ func (d *daemon) stayConnected(ctx context.Context) {
 			case <-d.unresponsive:
 				err = errSilent
 				if silent != nil {
-					silent.Close() // two at a time are enough
+					silent.Close() // keep at most two connections
 				}
 				silent = conn
 				urgent = time.Now().Add(urgency)
@@ -99,7 +98,7 @@ func (d *daemon) reconnectIfUnresponsive(_ context.Context, fx core.Effects) {
 	}
 }
 
-// errSilent is why the agent gives up a connection that is still open.
+// errSilent is the reason for replacing a connection that is open but receives nothing.
 var errSilent = errors.New("nothing comes over it")
 
 // connectAny connects to the first hub that answers within timeout. The channel gets a

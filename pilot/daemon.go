@@ -75,7 +75,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 		env, err = executor.FindEnvironment(ctx, boot, given.inJob())
 		if err == nil {
 			defer env.End()
-			if given.inJob() { // others look while they join
+			if given.inJob() { // outside a batch job, the check runs while joining
 				err = given.check(ctx, boot, env)
 			}
 		}
@@ -88,7 +88,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	}
 	nice := boot.Nice
 	if permit.cores > 0 && !given.inJob() {
-		nice = lowestPriority // the host is not ours alone, as its policy says
+		nice = lowestPriority // the host's policy shows that the host is shared
 	}
 	if nice != 0 {
 		renice(nice) //nolint:errcheck // being nice is a courtesy, not a condition
@@ -104,7 +104,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 			return err
 		}
 		if here.Socket != "" {
-			here.Socket = fmt.Sprintf("%s-%d", here.Socket, os.Getpid()) // its boot file may be that of others here, too
+			here.Socket = fmt.Sprintf("%s-%d", here.Socket, os.Getpid()) // other pilots on this host may share the boot file
 		}
 		boot = &here
 	}
@@ -122,7 +122,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 			dismiss = func() {}
 			return fmt.Errorf("reaper: %w", err)
 		}
-		// Who looks for us finds our socket where we are.
+		// Other processes find our socket through our current directory.
 		if err := os.Chdir(dir.Path); err != nil {
 			return err
 		}
@@ -157,7 +157,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	return d.run(ctx, policyFile)
 }
 
-// run runs the node, and the housekeeping of the host beside it.
+// run runs the node and, concurrently, the host's housekeeping.
 func (d *daemon) run(ctx context.Context, policyFile string) error {
 	d.log.Info("agent starts", "version", version(), "role", d.boot.Role, "site", d.boot.Site, "session", d.boot.Session, "pid", os.Getpid(), "base", d.boot.Base, "job", d.given.job)
 	d.agent = agent.New(nil, d.log)

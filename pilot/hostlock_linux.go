@@ -7,17 +7,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A hostLock is a lock that all processes of a user on a host share, whatever their
-// session and scratch directory: the name of a socket that nobody talks to. It
-// leaves no file behind, and the system releases it when its process ends.
-// Containers with a network of their own count as hosts of their own. Another user
-// can take these names, and so keep this user's pilots away, but gains nothing by it.
+// A hostLock is a lock shared by all processes of one user on a host, regardless of session and scratch
+// directory. It is the name of an abstract unix socket that carries no data. It creates no file, and the
+// kernel releases it when the process exits.
+//
+// A container with its own network namespace counts as a separate host. Another user can bind these names
+// and so block this user's pilots, but gains nothing by it.
 type hostLock struct {
 	fd     int
 	number int
 }
 
-// lockOnHost takes the lock of a kind and number; nil when another process has it.
+// lockOnHost acquires the lock with the given kind and number. It returns nil if another process holds it.
 func lockOnHost(kind string, number int) *hostLock {
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -33,8 +34,8 @@ func lockOnHost(kind string, number int) *hostLock {
 
 func (l *hostLock) release() { unix.Close(l.fd) }
 
-// bindToCores binds this process, and what it starts, to as many processors as it has
-// locks: pilots of one user get different ones, those of several users mostly do.
+// bindToCores pins this process and its children to one CPU per lock. Pilots of one user get different
+// CPUs, and pilots of different users usually do.
 func bindToCores(locks []*hostLock) {
 	var all, mine unix.CPUSet
 	if err := unix.SchedGetaffinity(0, &all); err != nil || all.Count() <= len(locks) {

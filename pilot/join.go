@@ -39,7 +39,7 @@ func (d *daemon) join(ctx context.Context, request ca.JoinRequest) (*ca.Identity
 			return nil, nil, fmt.Errorf("the launcher is gone: %w", err)
 		}
 		if ctx.Err() == nil || last == nil {
-			last = err // others only say that time is up
+			last = err // an error after ctx has ended only reports the timeout
 		}
 		if ctx.Err() != nil || !backoff.Sleep(ctx, jitter(wait)) {
 			return nil, nil, fmt.Errorf("%w before that: %w", context.Cause(ctx), last)
@@ -56,8 +56,7 @@ func (d *daemon) reloadHubs() {
 	}
 }
 
-// joinAny joins by the first hub that admits this agent, and calls that hub first from then
-// on.
+// joinAny joins through the first hub that admits this agent, and moves that hub to the front of the list.
 func (d *daemon) joinAny(ctx context.Context, request ca.JoinRequest) (*ca.Identity, error) {
 	hubs := slices.Clone(d.hubs.list())
 	if len(hubs) == 0 {
@@ -95,7 +94,7 @@ func (d *daemon) stayAdmitted(ctx context.Context, request ca.JoinRequest, id *c
 	again.run(ctx, id)
 }
 
-// requestOf is what a boot record has to show to be admitted.
+// requestOf builds a join request from the credentials in a boot record.
 func requestOf(b *boot.Record) (ca.JoinRequest, error) {
 	pin, err := ca.ParsePin(b.Pin)
 	if err != nil {

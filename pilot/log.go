@@ -12,13 +12,12 @@ import (
 
 // Limits of an agent's log file, in bytes.
 const (
-	maxLog   = 1 << 20  // half of it is dropped when it is full
-	maxEntry = 64 << 10 // of one write; the rest is cut off
+	maxLog   = 1 << 20  // the older half is dropped when the file is full
+	maxEntry = 64 << 10 // longer writes are truncated
 )
 
-// A logFile is an agent's log in the session directory, bounded in size. It
-// goes with the directory; while the agent lives the launcher can read it over
-// a log stream.
+// A logFile is an agent's size-limited log in the session directory. It is removed with the directory.
+// While the agent runs, the launcher can read it over a log stream.
 type logFile struct {
 	mu   sync.Mutex
 	f    *os.File
@@ -54,7 +53,7 @@ func (l *logFile) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// halve drops the older half, up to the end of a line.
+// halve drops the older half of the log, cutting at the end of a line.
 func (l *logFile) halve() error {
 	rest := make([]byte, l.size/2)
 	n, err := l.f.ReadAt(rest, l.size-int64(len(rest)))

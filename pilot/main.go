@@ -33,12 +33,11 @@ usage: zorilla-pilot agent SESSION BOOTFILE   lives as a pilot or hub; "-" reads
 "zorilla gc" removes whatever a run has left behind.
 `
 
-// Main is the agent's program: args are its arguments, the name of the program
-// first. It returns the exit status.
+// Main runs the agent program and returns its exit status. args[0] is the program's name.
 func Main(args []string) int { return mainUnder(policy.Path, args) }
 
-// Answers reports whether a binary that is started under a name is to call [Main]: the name is
-// zorilla-pilot, or that of a command for job scripts, such as srun.
+// Answers reports whether a binary started as argv0 should call [Main]. That is the case for zorilla-pilot
+// and for its helper commands, such as srun.
 func Answers(argv0 string) bool {
 	return strings.TrimSuffix(filepath.Base(argv0), ".exe") == "zorilla-pilot" || commandNamed(argv0) != nil || enter.IsProgram(argv0)
 }
@@ -54,7 +53,7 @@ func commandNamed(argv0 string) func([]string) int {
 	return nil
 }
 
-// mainUnder is Main on a host with a policy, if there is such a file.
+// mainUnder is Main with the host's policy read from path. The file need not exist.
 func mainUnder(path string, args []string) int {
 	if command := commandNamed(args[0]); command != nil {
 		return command(args)
@@ -101,10 +100,10 @@ func mainUnder(path string, args []string) int {
 	return 0
 }
 
-// agentMain runs an agent. The session's name is an argument so that a list of
-// processes tells which session an agent belongs to; it is no secret.
+// agentMain runs an agent. The session's name, which is not secret, is an argument so that the process
+// list shows which session an agent belongs to.
 func agentMain(policy, self, session, bootFile string) error {
-	// An agent idles most of its life on a machine that is not ours.
+	// Save memory: an agent is mostly idle and runs on a machine that others use.
 	debug.SetGCPercent(50)
 	boot, err := readBootFrom(bootFile)
 	if err != nil {
@@ -125,8 +124,8 @@ func agentMain(policy, self, session, bootFile string) error {
 	return runDaemon(context.Background(), boot, policy, self, program)
 }
 
-// readBootFrom reads the boot record from standard input ("-") or a file, which must
-// be ours alone and is removed unless others are to read it, too.
+// readBootFrom reads the boot record from standard input ("-") or from a file that only this user can
+// access. It removes the file unless the record is marked Keep, for use by other agents.
 func readBootFrom(name string) (*boot.Record, error) {
 	if name == "-" {
 		return readBootSoon(os.Stdin)
@@ -149,8 +148,8 @@ func readBootFrom(name string) (*boot.Record, error) {
 // bootTimeout is how long an agent waits for its boot record on a pipe.
 const bootTimeout = time.Minute
 
-// readBootSoon reads the boot record from a pipe and closes it. After an error the
-// program is expected to end: a read may still be waiting.
+// readBootSoon reads the boot record from a pipe within bootTimeout, and closes the pipe. After an error
+// the program should exit, because a read may still be blocked.
 func readBootSoon(pipe io.ReadCloser) (*boot.Record, error) {
 	type result struct {
 		boot *boot.Record

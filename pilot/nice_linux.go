@@ -11,15 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// eachThread does something to all threads of this process, and so to those that
-// they will start: what the system knows of a process in this respect is its
-// threads. It looks again until it has seen no new one.
+// eachThread calls do for every thread of this process. Linux stores priority and affinity per thread, and
+// new threads inherit them. It lists the threads again until it finds no new one.
 func eachThread(do func(tid int) error) error {
 	done := make(map[int]bool)
 	for {
 		names, err := os.ReadDir("/proc/self/task")
 		if err != nil {
-			return do(0) // this one at least
+			return do(0) // at least the current thread
 		}
 		more := false
 		for _, name := range names {
@@ -38,15 +37,13 @@ func eachThread(do func(tid int) error) error {
 	}
 }
 
-// sessionNice is the lowest priority that a session takes. The lowest there is would
-// leave a hub on a full host without a moment for minutes, and its session
-// takes it for dead.
+// sessionNice is the highest nice value given to a process session (autogroup). With the maximum value, a
+// hub on a busy host could get no CPU time for minutes and be declared dead.
 const sessionNice = 10
 
-// renice lowers the priority of this process and what it starts. With the
-// priority for the processor, that for disks follows. Where the system shares
-// the processor between sessions first ("autogroup"), a priority counts only among
-// the processes of one session: then the session gets a low one, too.
+// renice lowers the CPU priority of this process and its children. The I/O priority follows the CPU
+// priority. With autogroup scheduling, a nice value applies only among the processes of one session, so
+// renice also lowers the priority of the session.
 func renice(nice int) error {
 	err := eachThread(func(tid int) error { return unix.Setpriority(unix.PRIO_PROCESS, tid, nice) })
 	if !reniceSession(nice) {
@@ -76,8 +73,8 @@ func reniceSession(nice int) bool {
 	return !errors.Is(err, unix.EAGAIN)
 }
 
-// niceAs takes the priority of the process at the other end of a connection, if
-// that is a low one.
+// niceAs lowers this process's priority to that of the process at the other end of conn, if that process
+// has a positive nice value.
 func niceAs(conn *net.UnixConn) {
 	raw, err := conn.SyscallConn()
 	if err != nil {
@@ -88,14 +85,14 @@ func niceAs(conn *net.UnixConn) {
 		if err != nil {
 			return
 		}
-		// The system call tells 20 less the priority, which is never negative.
+		// The system call returns 20 minus the nice value, so that the result is never negative.
 		if n, err := unix.Getpriority(unix.PRIO_PROCESS, int(peer.Pid)); err == nil && n < 20 {
 			renice(20 - n) //nolint:errcheck // being nice is a courtesy
 		}
 	})
 }
 
-// cpuTime is the processor time that this process has taken.
+// cpuTime returns the CPU time that this process has used.
 func cpuTime() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &ts); err != nil {

@@ -14,7 +14,7 @@ func niceAs(*net.UnixConn) {}
 
 func cpuTime() time.Duration { return 0 }
 
-// A hostLock locks nothing: this system has no locks that leave no file behind.
+// A hostLock does nothing here, because this system has no locks that work without a file.
 type hostLock struct{}
 
 func lockOnHost(string, int) *hostLock { return new(hostLock) }

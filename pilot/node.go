@@ -27,7 +27,7 @@ import (
 // errLeaseEnded ends the wait for admission.
 var errLeaseEnded = errors.New("the lease ended")
 
-// A service is what makes a node a hub or a pilot: a [hub.Hub] or an [executor.Executor].
+// A service implements the role of a node. It is a [hub.Hub] or an [executor.Executor].
 type service interface {
 	// Handlers returns the handlers of the streams that the service answers.
 	Handlers() map[wire.StreamKind]transport.Handler
@@ -44,7 +44,7 @@ type node struct {
 	request    ca.JoinRequest
 	preemption *executor.Preemption
 
-	// open sets these.
+	// The following fields are set by open.
 	networks *network.Node
 	replicas *replica.Node
 	service  service
@@ -52,7 +52,7 @@ type node struct {
 	workers  *workers // the service of a pilot, with its offer; nil for a hub
 	socket   net.Listener
 
-	noNetwork      func() string // waits for the trial of the job network, and returns why there is none
+	noNetwork      func() string // waits for the job network test; returns the reason if it failed
 	background     sync.WaitGroup
 	stopBackground context.CancelFunc
 }
@@ -75,7 +75,8 @@ func (d *daemon) runNode(ctx context.Context) error {
 	if err := n.open(ctx); err != nil {
 		return err
 	}
-	// This starts after open, or it could take the executor's new, still unlocked directory for a stale one.
+	// This starts after open. Otherwise it could mistake the executor's new, still unlocked directory for
+	// a stale one.
 	n.background.Go(func() { d.removeStale(ctx) })
 
 	admission, stopJoin := context.WithCancelCause(ctx)
@@ -188,7 +189,8 @@ func (n *node) newHub(ctx context.Context) *hub.Hub {
 	})
 }
 
-// joinWithinLease waits until the node is admitted, for at most its lease. Cancel cancels ctx.
+// joinWithinLease waits until the node is admitted, for at most its lease. cancel must be the cancel
+// function of ctx.
 func (n *node) joinWithinLease(ctx context.Context, cancel context.CancelCauseFunc) (*ca.Identity, *ca.Signer, error) {
 	lease := time.AfterFunc(time.Duration(n.boot.Lease), func() { cancel(errLeaseEnded) })
 	defer lease.Stop()

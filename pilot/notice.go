@@ -13,11 +13,12 @@ import (
 
 const (
 	noticeEvery = time.Second
-	noticeLeft  = 100 * time.Second     // a provider warns two minutes before it takes an instance back
-	finishGrace = 1000 * 24 * time.Hour // the wall time ends sooner
+	noticeLeft  = 100 * time.Second     // a cloud provider warns two minutes before it reclaims an instance
+	finishGrace = 1000 * 24 * time.Hour // effectively unlimited: the wall time ends first
 )
 
-// followNotices has the pilot leave when one of the boot record's two files says so.
+// followNotices polls the boot record's StopFile and FinishFile. A reason in StopFile makes the pilot
+// leave within noticeLeft. A reason in FinishFile makes it leave once its running workers have finished.
 func (d *daemon) followNotices(ctx context.Context) {
 	for finishing := false; d.boot.StopFile+d.boot.FinishFile != "" && backoff.Sleep(ctx, noticeEvery); {
 		if reason := readNotice(d.boot.StopFile); !reason.IsZero() {

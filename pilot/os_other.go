@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// isRefused reports whether nobody listens on a socket that is there.
+// isRefused reports whether err means that no process listens on the socket.
 func isRefused(err error) bool {
 	const wsaeConnRefused = syscall.Errno(10061)
 	return errors.Is(err, wsaeConnRefused)

@@ -8,16 +8,16 @@ import (
 	"syscall"
 )
 
-// isRefused reports whether nobody listens on a socket that is there.
+// isRefused reports whether err means that no process listens on the socket.
 func isRefused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
 
-// endings are the signals that ask this process to end. Grid Engine sends SIGUSR2 to a job
-// that it is about to kill.
+// endings returns the signals that ask this process to exit. Grid Engine sends SIGUSR2 to a job that it is
+// about to kill.
 func endings() []os.Signal {
 	return []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGUSR2}
 }
 
-// warnings are the signals by which schedulers say that the wall time ends.
+// warnings returns the signals with which schedulers warn that the wall time is nearly over.
 func warnings() []os.Signal {
 	return []os.Signal{syscall.SIGUSR1, syscall.SIGXCPU}
 }

@@ -16,17 +16,18 @@ import (
 // policyEvery is how often an agent reads the host's policy again.
 const policyEvery = time.Minute
 
-// permit is what an agent may do on its host.
+// A permit is the host's policy together with the resources that the agent has reserved under it.
 type permit struct {
 	policy.Policy
 	host  string
-	of    string      // begins the names of its locks
-	cores int         // of a pilot; 0: no bound
-	held  []*hostLock // while it lives
+	of    string      // prefix of the lock names
+	cores int         // cores reserved for a pilot; 0 means no limit
+	held  []*hostLock // locks held until the agent exits
 }
 
-// permission reads a host's policy and reserves what the agent needs of what the policy
-// allows. The error is a [policy.Denial], or says that other pilots use all of it.
+// permission reads the host's policy and reserves the agent's share of the resources that it allows. It
+// returns a [policy.Denial] if the policy forbids the agent, and another error if other pilots already use
+// the whole allowance.
 func permission(boot *boot.Record, path string) (*permit, error) {
 	host := boot.Name
 	if host == "" {
@@ -60,8 +61,8 @@ func permission(boot *boot.Record, path string) (*permit, error) {
 	return m, nil
 }
 
-// take takes up to want of the locks of a kind, of which this host has most for each
-// user, and returns how many it got.
+// take acquires up to want locks of the given kind, and returns how many it acquired. The host has most
+// such locks per user.
 func (m *permit) take(kind string, most, want int) (got int) {
 	for i := range most {
 		if got == want {
@@ -75,13 +76,14 @@ func (m *permit) take(kind string, most, want int) (got int) {
 	return got
 }
 
-// taken returns the error that other pilots use all that the policy allows.
+// taken releases the permit and returns an error stating that other pilots have reached the policy limit
+// named by what.
 func (m *permit) taken(what string) error {
 	m.release()
 	return fmt.Errorf("the administrator of %s allows the pilots of one user no more than %s, which is in use", m.host, what)
 }
 
-// release frees what the agent had reserved, for other pilots of this user.
+// release frees the agent's reservations for other pilots of this user.
 func (m *permit) release() {
 	for _, t := range m.held {
 		t.release()
@@ -89,7 +91,7 @@ func (m *permit) release() {
 	m.held = nil
 }
 
-// fit reduces what a pilot offers to what it may use.
+// fit reduces an offer to the cores that the permit has reserved.
 func (m *permit) fit(o wire.Offer) wire.Offer {
 	if m.cores > 0 {
 		o.Cores = min(o.Cores, uint32(m.cores))
@@ -98,8 +100,8 @@ func (m *permit) fit(o wire.Offer) wire.Offer {
 	return o
 }
 
-// limits returns how much bulk data an agent may move: by the policy and, for a hub, by
-// its boot record.
+// limits returns the agent's bandwidth limit and, for a hub, its CPU limit for bulk transfers. Each is the
+// lower of the values in the policy and the boot record.
 func (m *permit) limits(b *boot.Record) throttle.Limits {
 	l := throttle.Limits{Bandwidth: lesser(m.Bandwidth, int64(b.HubBandwidth))}
 	if b.Role == wire.RoleHub {
@@ -108,7 +110,7 @@ func (m *permit) limits(b *boot.Record) throttle.Limits {
 	return l
 }
 
-// lesser is the lesser of two bounds, where 0 is none.
+// lesser returns the lower of two limits, where 0 means no limit.
 func lesser[N int | int64 | time.Duration](a, b N) N {
 	if a == 0 || b != 0 && b < a {
 		return b
@@ -116,9 +118,9 @@ func lesser[N int | int64 | time.Duration](a, b N) N {
 	return a
 }
 
-// stayPermitted reads the policy again each minute until ctx ends, and has the agent leave
-// when it denies agents. It ignores a policy that cannot be read: somebody may be
-// writing it. (An agent that starts takes that for a denial.)
+// stayPermitted rereads the policy every minute until ctx ends, and drains the agent if the policy now
+// denies agents. It ignores an unreadable policy, because the file may be being edited. At startup, in
+// contrast, an unreadable policy is a denial.
 func (d *daemon) stayPermitted(ctx context.Context, path string) {
 	for backoff.Sleep(ctx, policyEvery) {
 		p, err := policy.Read(path)

@@ -10,11 +10,11 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 )
 
-// raceStep is how long a pilot waits for an answer of one hub before it calls the next one
-// as well: an address that drops packets must not keep it from the others.
+// raceStep is how long a pilot waits for one hub before it also dials the next. An address that drops
+// packets then does not block the others.
 const raceStep = 250 * time.Millisecond
 
-// A called is a connection to a hub, or why there is none.
+// A called is the result of dialling one hub: a connection or an error.
 type called struct {
 	address string
 	conn    net.Conn
@@ -22,8 +22,8 @@ type called struct {
 	err     error
 }
 
-// race calls hubs in order, each one when the one before has failed or has not answered for
-// [raceStep], and returns the first connection. The error tells why each hub failed.
+// race dials the addresses in order and returns the first connection that succeeds. Each dial starts when
+// the previous one has failed or has taken [raceStep]. The error contains the failure of each address.
 func race(ctx context.Context, addresses []string, dial func(ctx context.Context, address string) (net.Conn, transport.CarrierKind, error)) (called, error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -46,7 +46,7 @@ func race(ctx context.Context, addresses []string, dial func(ctx context.Context
 				c.conn, c.kind, c.err = dial(ctx, address)
 				select {
 				case answers <- c:
-				case <-ctx.Done(): // another one was first
+				case <-ctx.Done(): // another dial won the race
 					if c.err == nil {
 						c.conn.Close()
 					}

@@ -10,29 +10,27 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 )
 
-// When certificates are renewed. Those that a hub gives out end with the hub's
-// own right to admit, after 24 hours at most; those of the CA last as long as
-// the session.
+// Timing of certificate renewal. A certificate issued by a hub expires with the hub's own signing
+// certificate, after at most 24 hours. A certificate issued by the CA lasts as long as the session.
 const (
-	renewMost  = 8 * time.Hour    // between renewals of a certificate near its end
-	renewNear  = 24 * time.Hour   // before its end, a certificate is near it
-	renewEnded = 15 * time.Second // between tries once it has ended: a launcher that returns waits for the results here
-	renewNap   = 5 * time.Minute  // between looks at the clock, which runs through suspend
+	renewMost  = 8 * time.Hour    // maximum interval between renewals of a certificate near expiry
+	renewNear  = 24 * time.Hour   // remaining validity below which a certificate is near expiry
+	renewEnded = 15 * time.Second // retry interval after expiry; short, because a returning launcher waits for our results
+	renewNap   = 5 * time.Minute  // interval between checks of the clock, which advances during suspend
 )
 
 // renewBackoff paces the attempts to renew a certificate.
 var renewBackoff = backoff.Policy{First: time.Minute, Max: 10 * time.Minute}
 
-// A renewal keeps a node's certificate good for as long as the node lives.
+// A renewal keeps a node's certificate valid for as long as the node runs.
 type renewal struct {
 	log   *slog.Logger
-	join  func(context.Context, *ca.Identity) (*ca.Identity, error) // again, with the same key
-	admit func(*ca.Identity) error                                  // to the endpoint
+	join  func(context.Context, *ca.Identity) (*ca.Identity, error) // joins again with the same key
+	admit func(*ca.Identity) error                                  // installs the new identity in the endpoint
 }
 
-// run renews an identity again and again until ctx ends. Links and streams that
-// are open go on whatever becomes of it; a certificate that has ended is
-// renewed as well as one that has not.
+// run renews id repeatedly until ctx ends. Open links and streams are not affected by renewal or expiry.
+// An expired certificate can still be renewed.
 func (r *renewal) run(ctx context.Context, id *ca.Identity) {
 	wait := renewIn(id.Expires().Sub(id.Now()))
 	retry := renewBackoff.First
@@ -60,13 +58,13 @@ func (r *renewal) run(ctx context.Context, id *ca.Identity) {
 	}
 }
 
-// renewIn returns when to renew a certificate that has so much time left: far
-// from its end nothing is done, near it a third of the time is let pass.
+// renewIn returns the delay before renewing a certificate that is valid for left. It waits until the
+// certificate is near expiry, and from then on for a third of the remaining time.
 func renewIn(left time.Duration) time.Duration {
 	return max(min(left/3, renewMost), left-renewNear, renewBackoff.First)
 }
 
-// sleepUntil waits for a moment in the CA's time; false when ctx ends first.
+// sleepUntil waits until the CA's clock reaches at. It returns false if ctx ends first.
 func sleepUntil(ctx context.Context, id *ca.Identity, at time.Time) bool {
 	for {
 		left := at.Sub(id.Now())
@@ -79,8 +77,8 @@ func sleepUntil(ctx context.Context, id *ca.Identity, at time.Time) bool {
 	}
 }
 
-// jitter shortens a wait by up to a quarter, so that the agents of a site do
-// not all come at the same moment.
+// jitter shortens d randomly by up to a quarter, so that the agents of a site do not all act at the same
+// moment.
 func jitter(d time.Duration) time.Duration {
 	return d - time.Duration(rand.Int64N(int64(d)/4+1))
 }

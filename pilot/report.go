@@ -16,17 +16,17 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
-// Times of a report.
+// Timing of the report that a pilot cannot start.
 const (
-	reportTimeout = 15 * time.Second       // for all of it
-	linkPause     = 50 * time.Millisecond  // between two looks whether somebody is linked
-	reportPause   = 500 * time.Millisecond // from joining to leaving: others must know of a node before they hear that it left
+	reportTimeout = 15 * time.Second       // for the whole report
+	linkPause     = 50 * time.Millisecond  // polling interval while waiting for a link
+	reportPause   = 500 * time.Millisecond // between joining and leaving, so that others learn of the node before its departure
 )
 
-// reportDenial tells the session why no pilot can run on this host. Nobody may ever read what
-// a job of a queueing system prints, and the scheduler reports its end only minutes later.
-// So a node that offers no slots joins the session and leaves it again with the reason. It
-// makes no file and starts no process.
+// reportDenial reports to the session why no pilot can run on this host. The output of a batch job may
+// never be read, and the scheduler reports the job's end only minutes later. So reportDenial joins the
+// session as a node without slots, and leaves again with the reason. It creates no file and starts no
+// process.
 func reportDenial(ctx context.Context, boot *boot.Record, given allocation, host string, reason error) error {
 	d := &daemon{
 		boot: boot,
@@ -73,8 +73,8 @@ func reportDenial(ctx context.Context, boot *boot.Record, given allocation, host
 	return nil
 }
 
-// leaveWith leaves with a reason, once somebody is there to hear it. A launcher knows of us as
-// soon as it is linked.
+// leaveWith waits until the node has a link, and then leaves with the given reason. The pause before
+// leaving is shorter if the peer is a launcher, which knows the node as soon as the link exists.
 func (d *daemon) leaveWith(ctx context.Context, reason error) {
 	peers := d.ep.Peers()
 	for ; len(peers) == 0; peers = d.ep.Peers() {

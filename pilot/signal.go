@@ -12,7 +12,7 @@ import (
 // warn that its wall time ends soon. SIGHUP is ignored: an agent outlives its login.
 type signals chan os.Signal
 
-// catchSignals begins to catch signals, before there is anything to clean up.
+// catchSignals starts to catch signals. Call it before creating anything that needs cleanup.
 func catchSignals() signals {
 	signal.Ignore(syscall.SIGHUP)
 	s := make(signals, 8)
@@ -20,12 +20,12 @@ func catchSignals() signals {
 	return s
 }
 
-// release lets signals have their usual effect again.
+// release restores the default handling of the signals.
 func (s signals) release() { signal.Stop(s) }
 
-// tell calls f for each signal to end, also for those caught earlier, at most twice; before
-// is how many came before. It calls warned for each warning; schedulers may send several.
-// After stop it calls neither.
+// tell calls f for each of the first two termination signals, including those caught earlier. The argument
+// before is the number of previous termination signals. It calls warned for each warning signal;
+// schedulers may send several. Neither is called after stop returns.
 func (s signals) tell(f func(name string, before int), warned func(name string)) (stop func()) {
 	quit := make(chan struct{})
 	var wg sync.WaitGroup

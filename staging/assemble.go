@@ -16,11 +16,11 @@ import (
 type Entry struct {
 	File            wire.File
 	Modified        int64   // nanoseconds since 1970
-	SnapshotOffsets []int64 // for each of File.Chunks its offset in the [InputSnapshot], or -1
-	Source          string  // the file that chunks are read from if they are not kept
+	SnapshotOffsets []int64 // offset of each of File.Chunks in the [InputSnapshot], or -1
+	Source          string  // the file from which chunks that are not in the snapshot are read
 }
 
-// InSnapshot reports whether the Keep has the entry's whole content.
+// InSnapshot reports whether the [InputSnapshot] has the entry's whole content.
 func (e *Entry) InSnapshot() bool {
 	for i, c := range e.File.Chunks {
 		if !c.IsHole() && e.SnapshotOffsets[i] < 0 {
@@ -60,9 +60,9 @@ func (b *Built) Entries() ([]Entry, error) {
 	return entries, nil
 }
 
-// Assemble makes a set of entries, which may come in any order and must include
-// all their parent directories. The set verifies each chunk that it serves. Its
-// error matches [ErrChanged] for a file that is not kept and has changed.
+// Assemble builds a set from entries, which may be in any order and must include all their parent
+// directories. The set verifies each chunk that it serves. Serving fails with an error that matches
+// [ErrChanged] if a file is not in the snapshot and has changed.
 func Assemble(ctx context.Context, keep *InputSnapshot, entries []Entry) (*Set, error) {
 	entries = slices.Clone(entries)
 	slices.SortFunc(entries, func(a, b Entry) int { return wire.ComparePaths(a.File.Path, b.File.Path) })
@@ -79,11 +79,11 @@ func Assemble(ctx context.Context, keep *InputSnapshot, entries []Entry) (*Set, 
 	if err != nil {
 		return nil, err
 	}
-	set.hashed = 0 // the copy may have been on a disk that lost power
+	set.hashed = 0 // the snapshot may have been on a disk that lost power
 	return set, nil
 }
 
-// sourceFiles is the origin of an assembled set: each entry is an input of its own.
+// sourceFiles is the origin of an assembled set. Each entry is a separate input.
 type sourceFiles []string
 
 func (s sourceFiles) open(input uint32, _ string) (*os.File, error) {

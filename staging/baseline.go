@@ -10,36 +10,36 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Baseline is what was in a working directory before its program started.
+// A Baseline records the contents of a working directory before its program starts.
 type Baseline struct {
-	// Alias is another path under which the program sees the working directory; mostly empty.
+	// Alias is another path under which the program sees the working directory. It is usually empty.
 	Alias string
-	// Umask is that of the program. [ChangesName] lists the new files whose modes exceed it.
+	// Umask is the program's umask. [ChangesName] lists the new files whose modes exceed it.
 	Umask disk.Umask
 
 	files map[string]stamp
-	links map[string]string // where those of files that are links lead
+	links map[string]string // targets of the symbolic links among files
 	// dirModes holds the permission bits of the directories among files.
 	dirModes map[string]fs.FileMode
 	// inherited is [fs.ModeSetgid] if the working directory passes that bit on to new directories.
 	inherited fs.FileMode
-	// opened holds the modes of what [Collect] had to change to read it.
+	// opened holds the original modes of the files that [Collect] had to make readable.
 	opened map[string]fs.FileMode
 }
 
-// stamp tells whether a file was changed.
+// A stamp holds the metadata that is compared to detect a change to a file.
 type stamp struct {
 	mode  fs.FileMode
 	size  int64
 	mtime int64
 	inode uint64
 	ctime int64
-	names uint64 // hard links; ctime may miss a link that is made within one tick of its clock
+	names uint64 // number of hard links; ctime may miss a link made within one clock tick
 }
 
 func stampOf(fi fs.FileInfo) stamp {
 	if fi.IsDir() {
-		return stamp{mode: fs.ModeDir} // its content is compared by itself
+		return stamp{mode: fs.ModeDir} // a directory's entries are compared individually
 	}
 	s := stamp{mode: fi.Mode(), size: fi.Size(), mtime: nanos(fi.ModTime())}
 	s.inode, s.ctime = disk.ChangeStamp(fi)
@@ -47,9 +47,9 @@ func stampOf(fi fs.FileInfo) stamp {
 	return s
 }
 
-// TakeBaseline records what is in a working directory, after [Materialize] and before its
-// program starts. A change is later seen by type, mode, size and times; on Linux
-// also by what a program cannot set as it likes.
+// TakeBaseline records the contents of a working directory. Call it after [Materialize] and before the
+// program starts. Changes are later detected by type, mode, size and times, and on Linux also by the inode
+// number and change time, which a program cannot set freely.
 func TakeBaseline(ctx context.Context, root *os.Root) (*Baseline, error) {
 	s := &Baseline{files: make(map[string]stamp), links: make(map[string]string), dirModes: make(map[string]fs.FileMode)}
 	top, err := root.Stat(".")

@@ -10,11 +10,11 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Blobs fetches single blobs from the holders of a request, for callers that keep them in a way of
-// their own. One goroutine uses it.
+// Blobs fetches individual blobs from the holders of a request, for callers that store them in their own
+// way. It is not safe for concurrent use.
 type Blobs struct{ f *fetcher }
 
-// OpenBlobs opens no stream before one is needed.
+// OpenBlobs validates r and returns a Blobs for it. Streams are opened only when they are needed.
 func OpenBlobs(r Request) (*Blobs, error) {
 	if err := r.validate(); err != nil {
 		return nil, err
@@ -22,12 +22,13 @@ func OpenBlobs(r Request) (*Blobs, error) {
 	return &Blobs{newFetcher(&r)}, nil
 }
 
-// Lists returns manifests and times, verified.
+// Lists fetches and verifies the manifests and lists of times that have the given digests.
 func (b *Blobs) Lists(ctx context.Context, digests ...wire.Digest) ([][]byte, error) {
 	return b.f.lists(ctx, digests...)
 }
 
-// Chunks hands verified chunks to take, from several goroutines. Take must not keep the data.
+// Chunks fetches and verifies chunks and passes them to take, which is called from several goroutines and
+// must not retain the data.
 func (b *Blobs) Chunks(ctx context.Context, chunks []wire.Chunk, take func(wire.Digest, []byte) error) error {
 	return b.f.get(ctx, chunks, func(c wire.Chunk, data []byte) error {
 		if wire.Digest(blake3.Sum256(data)) != c.Digest {
@@ -57,7 +58,7 @@ func (s *Store) Walk(ctx context.Context, set Name, visit func(f *wire.File, mti
 	}
 }
 
-// ChunkOf names some bytes of a file. Zeros are a hole.
+// ChunkOf returns the digest and size of data. If data is all zeros, the chunk is a hole.
 func ChunkOf(data []byte) wire.Chunk {
 	if disk.IsZero(data) {
 		return wire.Chunk{Size: uint32(len(data))}

@@ -19,7 +19,7 @@ const (
 	maxNames   = 512 << 20 // bytes in all paths
 )
 
-// What an entry takes on a typical disk, in bytes.
+// Space that an entry takes on a typical disk, in bytes.
 const (
 	BlockSize = 4096 // each directory, and the unit of file content
 	entrySize = 256  // an empty file or a link
@@ -28,14 +28,14 @@ const (
 // ErrTooLarge matches the error for results with too many entries, chunks or holes, or too long names.
 var ErrTooLarge = errors.New("the results exceed a limit")
 
-// A budget counts what a set of results takes of the limits and of the disk.
+// A budget counts a set of results against the limits and the free disk space.
 type budget struct {
 	room                          int64 // bytes left on the disk; negative if not known
 	entries, chunks, holes, names int64
 }
 
-// open begins or resumes the arrival of a set in a directory, with so many bytes of room (0 if
-// not known). It refuses a set that has too many entries before any of them is created.
+// open begins or resumes the arrival of a set in dir, which has room bytes free (0 if not known). It
+// rejects a set that has too many entries before any of them is created.
 func (b *budget) open(l *listing, dir string, room int64) error {
 	b.room = -1
 	if room > 0 {
@@ -84,7 +84,7 @@ func (b *budget) take(f *wire.File, dense bool) error {
 	return nil
 }
 
-// reserve takes room for bytes that are to come.
+// reserve reserves disk space for bytes that will be written.
 func (b *budget) reserve(bytes int64) error {
 	switch {
 	case b.room < 0:

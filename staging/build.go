@@ -20,55 +20,55 @@ import (
 type Input struct {
 	// Src is a path on this machine. A symbolic link here is followed.
 	Src string
-	// Dst is where it goes: a slash-separated path in the set. Empty means
-	// Src's base name; a path that ends in "/" means the base name below it;
-	// "." puts a directory's contents at the top of the set.
+	// Dst is the slash-separated destination path in the set. Empty means Src's base name. If Dst ends in
+	// "/", the base name is appended. "." puts a directory's contents at the top of the set.
 	Dst string
-	// Part says how much of what is below Src goes along, by its path there, with slashes;
-	// nil: all. It is not asked about what is in a directory that does not go.
+	// Part returns how much of an entry below Src is sent, given its slash-separated path relative to Src.
+	// If Part is nil, everything is sent. It is not called for the contents of an excluded directory.
 	Part func(path string) Part
 }
 
-// Part is how much of a file or directory goes along.
+// Part specifies how much of a file or directory is sent.
 type Part int
 
-// The parts.
+// The values of [Part].
 const (
 	Whole Part = iota
-	Empty      // a directory without what is in it; a file does not go
+	Empty      // a directory is sent without its contents; a file is not sent
 	None
 )
 
-// BuildOptions are the options of [Build]; the zero value is good.
+// BuildOptions are the options of [Build]. The zero value is valid.
 type BuildOptions struct {
-	// Snapshot holds the content of small files from the moment they are read; nil
-	// reads all from where they are. See [Set.CompleteSnapshot].
+	// Snapshot stores a copy of small files when they are read. If it is nil, all files are served from
+	// their original paths. See [Set.CompleteSnapshot].
 	Snapshot *InputSnapshot
-	// Group lets small files share chunks where there are many, as far as Keep has room for them. Such a set is
-	// quicker to make and to move. It is good for [Store.Fetch] and [Materialize] only, and does not tell
-	// which of two neighbours has changed.
+	// Group lets small files share chunks if there are many of them, as long as Snapshot has room for
+	// them. Such a set is faster to build and to transfer. It can be used only with [Store.Fetch] and
+	// [Materialize], and does not show which of two neighbouring files has changed.
 	Group bool
-	// HardLinks keeps files that are hard links to each other linked where they arrive. Otherwise they are copies.
+	// HardLinks preserves hard links between files at the destination. Otherwise the files arrive as
+	// separate copies.
 	HardLinks bool
-	// LeaveOut says which directories and links do not go along, by their path here; nil: none.
+	// LeaveOut reports whether a directory or symbolic link, given by its local path, is excluded. If it
+	// is nil, none is excluded.
 	LeaveOut func(dir string) bool
-	// Instead has, by the absolute path of a file here without links, the file that is read
-	// in its place.
+	// Instead maps a local file to a file that is read in its place. The keys are absolute paths without
+	// symbolic links.
 	Instead map[string]string
-	// Digests remembers files for later builds, which do not read them while they are unchanged; nil:
-	// nothing does. It serves this one build. What Keep copies is read all the same.
+	// Digests, if not nil, caches the digests of files, so that later builds need not read unchanged
+	// files. A value can be used for only one build. Files that are copied to Snapshot are read in any
+	// case.
 	Digests *DigestCache
 }
 
-// Built is what [Build] made.
+// Built is the result of [Build].
 type Built struct {
 	*Set
-	// Outside are links that lead out of what is sent, as "PATH -> TARGET"; at
-	// most maxSkipped. They lead to the same absolute place everywhere, and so
-	// need something there.
+	// Outside lists up to maxSkipped symbolic links that point outside the set, as "PATH -> TARGET". They
+	// have the same absolute target on every host, so the target must exist there.
 	Outside []string
-	// Skipped are sockets and devices in the directories that were given; they do
-	// not go along. At most maxSkipped.
+	// Skipped lists up to maxSkipped sockets and devices in the input directories. They are not sent.
 	Skipped []string
 }
 
@@ -112,12 +112,12 @@ func (b *builder) source(input uint32, f *wire.File) (string, fs.FileMode) {
 	return file, 0
 }
 
-// Build makes a set of files and directories. Permission bits and times are
-// kept, and so are symbolic links below a directory. Inputs may overlap: the same
-// file, or the same content, in one place is one file, and directories are
-// joined. Two different files for one place are an error that names both, and so
-// are a named pipe, and a file that changes while it is read; the latter matches
-// [ErrChanged].
+// Build makes a set of files and directories. It preserves permission bits, times, and symbolic links
+// below a directory.
+//
+// Inputs may overlap. Directories with the same destination are merged, and so are files that are the same
+// or have the same content. Two different files with one destination cause an error that names both. A
+// named pipe is an error too. If a file changes while it is read, the error matches [ErrChanged].
 func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) {
 	b := &builder{ctx: ctx, snapshots: o.Snapshot != nil, leaveOut: o.LeaveOut, instead: o.Instead, out: new(Built)}
 	for i := range inputs {
@@ -153,28 +153,27 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 	return b.out, err
 }
 
-// builder reads several inputs at once, each in the order of the set, and
-// joins them.
+// A builder walks several inputs at once, each in the order of the set, and merges them.
 type builder struct {
-	ctx       context.Context // of the call of Build
+	ctx       context.Context // context of the call to Build
 	inputs    []top
 	leaveOut  func(string) bool
-	snapshots bool // a copy of what is read
+	snapshots bool // files are copied to a snapshot when they are read
 	instead   map[string]string
 	bySource  map[string][]*top // the inputs by their local paths without links; see placeOf
 	out       *Built
 }
 
-// top is an input that was looked at.
+// A top is a resolved input.
 type top struct {
-	src  string // without links if it is a directory
-	name string // as it was given
-	dst  string // in the set; empty for the top
+	src  string // local path; symbolic links are resolved if it is a directory
+	name string // path as the user gave it
+	dst  string // path in the set; empty for the set's root
 	info fs.FileInfo
 	part func(string) Part
 }
 
-// top finds out what an input is and where it goes.
+// top determines the type and destination of an input, and adds it to b.inputs.
 func (b *builder) top(in *Input) error {
 	fi, err := os.Stat(in.Src)
 	if err != nil {
@@ -208,7 +207,7 @@ func (b *builder) top(in *Input) error {
 	return nil
 }
 
-// local returns the file here that an entry is from.
+// local returns the local path from which an entry is read.
 func (b *builder) local(input uint32, at string) string {
 	t := &b.inputs[input]
 	rest := strings.TrimPrefix(at[min(len(t.dst), len(at)):], "/")
@@ -219,7 +218,7 @@ func (b *builder) local(input uint32, at string) string {
 	return cmp.Or(b.instead[file], file)
 }
 
-// Real returns the absolute path of a file without links.
+// Real returns the absolute path of a file, with symbolic links resolved.
 func Real(file string) (string, error) {
 	file, err := filepath.Abs(file)
 	if err != nil {
@@ -245,16 +244,16 @@ func (b *builder) userPath(input uint32, at string) string {
 	return filepath.Join(t.name, filepath.FromSlash(rest))
 }
 
-// given is an entry with what is known of its origin.
+// A given is an entry together with information about its source.
 type given struct {
 	entry
-	implied bool // a directory made only to hold others
+	implied bool // a parent directory created only to hold other entries
 	info    fs.FileInfo
 }
 
 func (g *given) isDir() bool { return g.file.Mode&wire.ModeDir != 0 }
 
-// entries goes through one input's entries.
+// entries iterates over the entries of input n.
 func (b *builder) entries(n int) iter.Seq2[*given, error] {
 	t := &b.inputs[n]
 	return func(yield func(*given, error) bool) {
@@ -323,7 +322,7 @@ func directory(at string, fi fs.FileInfo, input uint32) *given {
 	return &given{entry: entry{file: wire.File{Path: at, Mode: wire.ModeDir | uint32(fi.Mode().Perm())}, mtime: nanos(fi.ModTime()), input: input}, info: fi}
 }
 
-// entry makes an entry of what a walk has found; nil if it does not go along.
+// entry converts a file found by a walk to an entry. It returns nil if the file is not sent.
 func (b *builder) entry(n uint32, f *found) (*given, error) {
 	if f.err != nil {
 		return nil, fmt.Errorf("%s: %w", b.name(n, f.path), f.err)
@@ -366,11 +365,11 @@ func (b *builder) entry(n uint32, f *found) (*given, error) {
 	return regular(f.path, info, n), nil
 }
 
-// changeTries is how often a file is read that somebody still writes.
+// changeTries is the number of attempts to read a file that keeps changing.
 const changeTries = 3
 
-// failed looks at an input again that has changed while it was read. One that was in a
-// directory, and is gone, is as if it had never been there.
+// failed handles an error in reading an input file, and reports whether to read it again because it has
+// changed. A file that has disappeared from an input directory is dropped from the set.
 func (b *builder) failed(e *entry, tries int) (again bool, err error) {
 	if gone, ok := errors.AsType[*changedError](e.err); ok && gone.gone && b.inputs[e.input].info.IsDir() {
 		*e = entry{}
@@ -383,7 +382,7 @@ func (b *builder) failed(e *entry, tries int) (again bool, err error) {
 		if !b.snapshots {
 			return false, e.err
 		}
-		e.grows = true // such as a log; the copy has what was read
+		e.grows = true // for example a log; the snapshot stores the part that was read
 	}
 	fi, err := os.Stat(b.local(e.input, e.file.Path))
 	if err != nil || !fi.Mode().IsRegular() {
@@ -393,12 +392,12 @@ func (b *builder) failed(e *entry, tries int) (again bool, err error) {
 	return true, nil
 }
 
-// destination returns the clean place of an input in the set; empty for the top.
+// destination returns the cleaned path of an input in the set, or "" for the set's root.
 func destination(in *Input, isDir bool) (string, error) {
 	if strings.HasPrefix(in.Dst, "/") || filepath.IsAbs(in.Dst) {
 		return "", fmt.Errorf("input %s: destination %s is absolute; give a path below the worker's directory", in.Src, in.Dst)
 	}
-	dst := path.Clean(in.Dst) // of "" is "."
+	dst := path.Clean(in.Dst) // "" becomes "."
 	if in.Dst == "" || (strings.HasSuffix(in.Dst, "/") && dst != "." || in.Dst == "./") {
 		abs, err := filepath.Abs(in.Src)
 		if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// stream is one input while inputs are joined.
+// A stream is the position in one input during a merge.
 type stream struct {
 	next func() (*given, error, bool)
 	head *given
@@ -38,7 +38,8 @@ func (s *streams) Pop() any {
 	return last
 }
 
-// mergeAhead is merge on a goroutine of its own, which goes on to the next directories while add reads files.
+// mergeAhead runs merge in a separate goroutine, so that it can walk the next directories while add reads
+// files.
 func (b *builder) mergeAhead(add func(entry) error) error {
 	const batchSize = 256
 	batches := make(chan []entry, leafLeast/batchSize)
@@ -80,7 +81,7 @@ func (b *builder) mergeAhead(add func(entry) error) error {
 	return g.Wait()
 }
 
-// merge gives the entries of all inputs to add, in order, each place once.
+// merge passes the entries of all inputs to add, in order and once for each path.
 func (b *builder) merge(add func(entry) error) error {
 	var all streams
 	advance := func(s *stream) (bool, error) {
@@ -131,8 +132,8 @@ func (b *builder) merge(add func(entry) error) error {
 	return nil
 }
 
-// emit adds an entry, once what follows it is known: only a directory may have
-// something below it.
+// emit adds g once the next entry is known. It returns an error if next is below g and g is not a
+// directory.
 func (b *builder) emit(g, next *given, add func(entry) error) error {
 	if !g.isDir() && isBelow(next.file.Path, g.file.Path) {
 		return b.conflict(g, next, g.file.Path)
@@ -144,11 +145,11 @@ func (b *builder) conflict(x, y *given, at string) error {
 	return fmt.Errorf("%s and %s would both be at %s; give one another place with SRC:DST", b.name(x.input, x.file.Path), b.name(y.input, y.file.Path), at)
 }
 
-// join makes one entry of two for the same place.
+// join merges g into old, which has the same path. It returns an error if they conflict.
 func (b *builder) join(old, g *given) error {
 	switch {
 	case old.isDir() && g.isDir():
-		if old.implied { // the real one knows its mode
+		if old.implied { // prefer the real directory, which has a mode
 			*old = *g
 		}
 		return nil
@@ -156,7 +157,7 @@ func (b *builder) join(old, g *given) error {
 	case old.file.Link != "" && old.file.Link == g.file.Link:
 		return nil
 	case b.isSame(old, g):
-		if old.file.Link != "" { // what a link leads to was given by name
+		if old.file.Link != "" { // the link's target is itself an input
 			*old = *g
 		}
 		return nil

@@ -35,8 +35,8 @@ const ChangesName = ".zorilla-changes"
 // A Change is one line of the file [ChangesName].
 type Change struct {
 	Path string // relative to the worker's directory, with slashes
-	// Removed says that the program removed an input, or replaced a directory by something else or
-	// the reverse. Everything below a removed directory has its own Change.
+	// Removed reports that the program removed an input, or replaced a directory by something else or the
+	// reverse. Everything below a removed directory has its own Change.
 	Removed bool
 	// Mode is the new mode if Removed is false. It is listed for an input whose mode has changed.
 	// It is also listed for a result that cannot arrive with its mode: one with special bits, one
@@ -109,8 +109,8 @@ func parseChange(line string) (c Change, ok bool) {
 	return c, err == nil && wire.ValidPath(c.Path)
 }
 
-// WriteChanges compares a working directory with the snapshot, and writes the file [ChangesName] into it if
-// there is anything to list. Call it after the program has ended and before [Collect].
+// WriteChanges compares a working directory with the baseline, and writes the file [ChangesName] into it
+// if there is anything to list. Call it after the program has ended and before [Collect].
 func (s *Baseline) WriteChanges(ctx context.Context, root *os.Root) error {
 	top, err := openTop(root)
 	if err != nil {
@@ -136,8 +136,9 @@ func (s *Baseline) WriteChanges(ctx context.Context, root *os.Root) error {
 	return changes.write(root.Name())
 }
 
-// MaterializeChanges is [Materialize] for a set that [Collect] made after [Baseline.WriteChanges].
-// Root has the inputs of that snapshot. The inputs that the set lists as removed are removed first.
+// MaterializeChanges is [Materialize] for a set that [Collect] made after [Baseline.WriteChanges]. The
+// directory root must contain the inputs of that baseline. The inputs that the set lists as removed are
+// removed first.
 func MaterializeChanges(ctx context.Context, set Name, store *Store, root *os.Root) error {
 	isList := func(f *wire.File) bool { return f.Path == ChangesName }
 	if err := store.materialize(ctx, set, root, inputPolicy(), isList); err != nil {

@@ -14,44 +14,44 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
-// Collected is what [Collect] found.
+// Collected is the result of [Collect].
 type Collected struct {
-	// Set may be served; it reads below the root it was collected from, which
-	// must stay open as long. Without any match it is an empty set.
+	// Set contains the collected files, and is empty if nothing matched. It reads them through the root
+	// passed to Collect, which must stay open while the set is served.
 	Set *Set
 	// Unmatched are the globs that matched nothing new or changed.
 	Unmatched []string
-	// Skipped is what matched and cannot travel, in order of names; at most
-	// maxSkipped. SkippedCount counts all, Lost those whose content is missing
-	// at home: see [wire.Absence.Lost].
+	// Skipped lists up to maxSkipped entries that matched but cannot be transferred, in name order.
+	// SkippedCount counts all such entries. Lost counts those whose content the launcher will lack: see
+	// [wire.Absence.Lost].
 	Skipped      []Skipped
 	SkippedCount int
 	Lost         int
 }
 
-// Skipped is something in a worker's directory that cannot travel.
+// Skipped is an entry in a worker's directory that cannot be transferred.
 type Skipped struct {
-	Name   string       // its path there; any bytes, so clean it before it is shown
-	Reason wire.Absence // [wire.Absence.Lost] tells what has content of its own
-	Detail string       // where a link leads, or what the system said; any bytes
+	Name   string       // path in the directory; arbitrary bytes, so sanitize before display
+	Reason wire.Absence // [wire.Absence.Lost] reports whether content is lost
+	Detail string       // link target or system error; arbitrary bytes
 }
 
 // maxSkipped bounds the list of entries that cannot be transferred.
 const maxSkipped = 10_000
 
-// Collect makes a set of what is new or changed in a working directory since before:
-// everything when there are no globs, else what at least one of them matches
-// (see [CheckGlob]). Without before, all there is counts as new.
+// Collect makes a set of the files in a working directory that are new or changed since before. If there
+// are globs, it takes only the files that match at least one. If before is nil, all files count as new.
 //
-// A file or directory of ours that its mode does not let us read gets another
-// mode there and is taken; the set has the mode it had. Hard links are kept. Symbolic
-// links that stay inside are kept, absolute ones made relative. What cannot travel is listed in the
-// result, and is no error: links that lead outside, sockets, devices, named
-// pipes, mounted file systems, and what the system does not let us read. A
-// mounted file system is never entered.
+// If the mode of one of the user's files or directories prevents reading, Collect changes the mode on disk
+// and records the original mode in the set. Hard links are preserved. So are symbolic links that point
+// inside the directory, and absolute ones are made relative.
 //
-// The program must have ended. A file that somebody still writes is looked at
-// [changeTries] times, then listed.
+// Entries that cannot be transferred are listed in the result and are not an error. These are links that
+// point outside, sockets, devices, named pipes, mounted file systems, and unreadable files. Collect never
+// enters a mounted file system.
+//
+// The program must have ended. A file that is still being written is read up to [changeTries] times, and
+// then listed as skipped.
 func Collect(ctx context.Context, root *os.Root, globs []string, before *Baseline) (*Collected, error) {
 	if before == nil {
 		before = new(Baseline)
@@ -103,13 +103,13 @@ type collector struct {
 	inodes   inodeNumbers
 }
 
-// inDir is a directory on the way to where a walk is.
+// An inDir is a directory that contains the current entry of a walk.
 type inDir struct {
 	entry
 	sent bool
 }
 
-// skippedList is a list with an end, and a count without.
+// A skippedList stores the first maxSkipped skipped entries, and counts all of them.
 type skippedList struct {
 	list  []Skipped
 	count int
@@ -226,7 +226,7 @@ func (c *collector) visit(f *found) error {
 	return c.make.add(e)
 }
 
-// absent lists what cannot travel, in the result and in the set.
+// absent records an entry that cannot be transferred, both in the result and in the set.
 func (c *collector) absent(f *found, why wire.Absence, detail string) error {
 	c.skipped.add(f.path, why, detail)
 	if err := c.sendDirs(); err != nil {
@@ -238,7 +238,7 @@ func (c *collector) absent(f *found, why wire.Absence, detail string) error {
 	return fs.SkipDir
 }
 
-// sendDirs adds the directories on the way, which hold something that is sent.
+// sendDirs adds the directories above the current entry to the set, unless they are in it already.
 func (c *collector) sendDirs() error {
 	for i := range c.dirs {
 		if d := &c.dirs[i]; !d.sent {
@@ -251,14 +251,14 @@ func (c *collector) sendDirs() error {
 	return nil
 }
 
-// failed looks again at a file that could not be read. What cannot be read
-// after all is listed in its place.
+// failed handles an error in reading a file, and reports whether to read it again. A file that remains
+// unreadable is replaced by an absent entry.
 func (c *collector) failed(e *entry, tries int) (again bool, err error) {
 	name := e.file.Path
 	fi, err := c.root.Lstat(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		*e = entry{} // leaves it out
+		*e = entry{} // omit the entry
 		return false, nil
 	case err == nil && fi.Mode().IsRegular() && errors.Is(e.err, ErrChanged) && tries < changeTries:
 		e.file.Size, e.mtime = fi.Size(), nanos(fi.ModTime())
@@ -273,8 +273,8 @@ func (c *collector) failed(e *entry, tries int) (again bool, err error) {
 	return false, nil
 }
 
-// openUp gives the owner of a file the bits that are needed to read it. When
-// that fails, opening the file tells why.
+// openUp gives the owner of a file the permission bits needed to read it. A failure is ignored here,
+// because opening the file will report it.
 func (c *collector) openUp(f *found, need fs.FileMode) {
 	mode := f.info.Mode().Perm()
 	if mode&need == need || f.dir.Chmod(f.base, mode|need) != nil {
@@ -295,7 +295,7 @@ func (c *collector) modeOf(f *found) uint32 {
 	return uint32(mode)
 }
 
-// absenceOf says why what is neither file, directory nor link cannot travel.
+// absenceOf returns the reason why a socket, named pipe or device cannot be transferred.
 func absenceOf(m fs.FileMode) wire.Absence {
 	switch {
 	case m&fs.ModeSocket != 0:
@@ -306,7 +306,7 @@ func absenceOf(m fs.FileMode) wire.Absence {
 	return wire.AbsentDevice
 }
 
-// KindOf names what is not a regular file.
+// KindOf returns the name of a file type other than a regular file, such as "directory".
 func KindOf(m fs.FileMode) string {
 	switch {
 	case m.IsDir():
@@ -317,7 +317,8 @@ func KindOf(m fs.FileMode) string {
 	return absenceOf(m).String()
 }
 
-// errorText is an error of the system without the path, which the reader knows.
+// errorText returns the text of a system error, cut to 1000 bytes. It omits the path, which the reader
+// already knows.
 func errorText(err error) string {
 	if pe, ok := errors.AsType[*fs.PathError](err); ok {
 		err = pe.Err

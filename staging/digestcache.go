@@ -17,23 +17,23 @@ import (
 )
 
 const (
-	settleTime = 2 * time.Second // the tick of the coarsest file systems
-	leastRead  = 16 << 20        // bytes of an input; fewer are not worth a new list
-	maxList    = 128 << 20       // bytes: some two million files
+	settleTime = 2 * time.Second // timestamp resolution of the coarsest file systems
+	leastRead  = 16 << 20        // bytes that must be hashed for an input before its list is rewritten
+	maxList    = 128 << 20       // bytes in one list: about two million files
 	maxAll     = 256 << 20       // bytes of all lists
 	maxLists   = 4096
-	lease      = 30 * 24 * time.Hour // of a list, after its last use
+	lease      = 30 * 24 * time.Hour // how long a list is stored after its last use
 )
 
-// A list is records, and the digest of them all. A record is a key, the number of chunks, and digest and
-// size of each.
+// A list consists of records followed by their digest. A record is a key, the number of chunks, and the
+// digest and size of each chunk.
 const (
 	digestSize = len(wire.Digest{})
 	headSize   = len(key{}) + 4
 	chunkSize  = digestSize + 4
 )
 
-// A Stamp changes when a file does.
+// A Stamp is metadata of a file that changes when the file changes.
 type Stamp struct {
 	size, modified, changed int64
 	inode                   uint64
@@ -67,7 +67,8 @@ type DigestCache struct {
 	lists map[string]*digestList
 }
 
-// OpenDigestCache is called before the files are looked at. It makes the directory when it needs it.
+// OpenDigestCache returns a cache in dir, which is created when first needed. Call it before the input
+// files are examined.
 func OpenDigestCache(dir string, now time.Time) *DigestCache {
 	return &DigestCache{dir: dir, began: now, lists: make(map[string]*digestList)}
 }
@@ -75,10 +76,10 @@ func OpenDigestCache(dir string, now time.Time) *DigestCache {
 // A digestList holds the chunks of the files of one input.
 type digestList struct {
 	path    string
-	settled int64          // files that have changed since are not added
-	old     map[key][]byte // their chunks
+	settled int64          // files changed after this time are not cached
+	old     map[key][]byte // encoded chunks of each file, as loaded from disk
 	next    []byte
-	read    int64 // bytes of the files that are in next only
+	read    int64 // total size of the files that are in next but not in old
 }
 
 // listOf returns the list of a file or directory.
@@ -117,7 +118,7 @@ func (l *digestList) find(name string, s Stamp) (chunks []wire.Chunk) {
 	return chunks
 }
 
-// add remembers a file. Those that are not added again are forgotten.
+// add caches the chunks of a file. Files that are not added again are dropped when the list is rewritten.
 func (l *digestList) add(name string, s Stamp, chunks []wire.Chunk) {
 	if max(s.modified, s.changed) > l.settled || len(l.next) > maxList {
 		return
@@ -132,7 +133,7 @@ func (l *digestList) add(name string, s Stamp, chunks []wire.Chunk) {
 	}
 }
 
-// save writes the lists that have changed. It does nothing on nil.
+// save writes the lists that have changed. It does nothing if c is nil.
 func (c *DigestCache) save() {
 	if c == nil {
 		return
@@ -156,7 +157,7 @@ func (c *DigestCache) write(l *digestList) error {
 	return errors.Join(os.MkdirAll(c.dir, 0o700), os.WriteFile(l.path, append(l.next, sum[:]...), 0o600))
 }
 
-// prune removes the lists that were not used for longest.
+// prune removes expired lists, and the least recently used lists beyond the limits.
 func (c *DigestCache) prune() {
 	entries, _ := os.ReadDir(c.dir)
 	var all []fs.FileInfo
@@ -175,8 +176,8 @@ func (c *DigestCache) prune() {
 	}
 }
 
-// forget removes the lists that were used, because a file was not what they say. After Save it is safe for
-// concurrent use. It does nothing on nil.
+// forget removes the lists that were used. It is called when a file does not match its cached digests.
+// After save, it is safe for concurrent use. It does nothing if c is nil.
 func (c *DigestCache) forget() {
 	if c == nil {
 		return

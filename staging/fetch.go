@@ -43,24 +43,28 @@ type FetchOptions struct {
 	Room int64
 }
 
-// A Swarm is the other nodes that fetch the same set. It puts what it can get from them into the store. One
-// goroutine calls its methods.
+// A Swarm represents the other nodes that fetch the same set. It puts the blobs that it gets from them
+// into the store. Its methods are called from one goroutine.
 type Swarm interface {
-	// Enter begins to look for the others, and does not wait. The next methods do that too, if it was not called.
+	// Enter starts searching for the other nodes, and does not block. If it was not called, the other
+	// methods start the search.
 	Enter()
-	// Lists gets manifests and times.
+	// Lists fetches manifests and times.
 	Lists(ctx context.Context, digests []wire.Digest)
-	// Listed says that the store has these manifests and times.
+	// Listed notifies the swarm that the store has these manifests and times.
 	Listed(digests []wire.Digest)
-	// Chunks gets the content of the set's files, which the store expects and which have that size together.
+	// Chunks fetches the content of the set's files, which the store already expects. Their total size is
+	// size bytes.
 	Chunks(ctx context.Context, files iter.Seq[*wire.File], size int64)
-	// Seed, in place of Chunks, says that the store has all. It does not wait, and reads the files later.
+	// Seed is called instead of Chunks to notify the swarm that the store has all content. It does not
+	// block, and iterates over files later.
 	Seed(files iter.Seq[*wire.File], size int64)
-	// Leave says that the fetch has failed.
+	// Leave notifies the swarm that the fetch has failed.
 	Leave()
 }
 
-// A manifest is worth a swarm when it has this part of [FetchOptions.Large]: its files have many times as much.
+// A manifest is fetched from the swarm if it is larger than [FetchOptions.Large] divided by listPart. Its
+// files are many times larger than the manifest itself.
 const listPart = 16
 
 func (r *Request) validate() error {
@@ -88,7 +92,7 @@ type callKey struct {
 	set Name
 }
 
-// call is a fetch under way.
+// A call is a fetch in progress.
 type call struct {
 	done     chan struct{}
 	cancel   context.CancelFunc
@@ -127,7 +131,7 @@ func (s *Store) FetchWith(ctx context.Context, r Request, opts FetchOptions) err
 		var callCtx context.Context
 		callCtx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
 		s.calls[key] = c
-		go func() { // owned by its waiters: the last one ends it and waits
+		go func() { // the last waiter to give up cancels this goroutine and waits for it
 			defer close(c.done)
 			defer c.cancel()
 			c.err = s.fetchShared(callCtx, r, opts, c.report)
@@ -170,18 +174,18 @@ func (s *Store) FetchWith(ctx context.Context, r Request, opts FetchOptions) err
 	return nil
 }
 
-// ownPrefix begins the names of the files that a launcher adds to a set: arguments, variables, standard input.
-// They may hold secrets, and never outlive their job.
+// ownPrefix begins the names of the files that the launcher adds to a set: arguments, environment
+// variables, standard input. They may contain secrets, and never outlive their job.
 const ownPrefix = ".zorilla-"
 
 func isOwn(path string) bool { return strings.HasPrefix(path, ownPrefix) }
 
-// fetch gets one manifest after the other, each with its files.
+// fetch downloads the manifests one at a time, each followed by its files.
 func (s *Store) fetch(ctx context.Context, r Request, opts FetchOptions, report func(done, total int64)) error {
 	f := newFetcher(&r)
 	defer f.close()
 	if opts.Swarm != nil && opts.Size >= opts.Large {
-		opts.Swarm.Enter() // while the manifests come
+		opts.Swarm.Enter() // search for peers while the manifests download
 	}
 	l, err := openInputs(ctx, r.Set, func(ctx context.Context, digests ...wire.Digest) ([][]byte, error) {
 		return s.fetchLists(ctx, f, opts, digests)
@@ -198,7 +202,7 @@ func (s *Store) fetch(ctx context.Context, r Request, opts FetchOptions, report 
 	}
 	files := func(yield func(*wire.File) bool) {
 		for f, err := range s.Files(context.WithoutCancel(ctx), r.Set) {
-			if err != nil || !yield(f) { // whoever uses the set meets the error again
+			if err != nil || !yield(f) { // the next reader of the set gets the same error
 				return
 			}
 		}
@@ -213,7 +217,7 @@ func (s *Store) fetch(ctx context.Context, r Request, opts FetchOptions, report 
 	return err
 }
 
-// fetchFiles gets from the holders what the store lacks of a listing.
+// fetchFiles downloads from the holders the chunks of a listing that the store lacks.
 func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, room int64, report func(done, total int64)) error {
 	r, total := f.r, l.bytes()
 	var mu sync.Mutex
@@ -230,7 +234,7 @@ func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, room int
 		if err != nil || next == nil {
 			return err
 		}
-		bytes := make(map[wire.Digest]int64) // of the files, that a missing chunk stands for
+		bytes := make(map[wire.Digest]int64) // bytes of file content that each missing chunk provides
 		var missing []wire.Chunk
 		for i := range next.files {
 			file := &next.files[i]
@@ -248,7 +252,7 @@ func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, room int
 				if _, wanted := bytes[c.Digest]; !wanted {
 					missing = append(missing, c)
 				}
-				n := min(int64(c.Size), file.Size) // it may be grouped
+				n := min(int64(c.Size), file.Size) // the chunk may be shared with other files
 				bytes[c.Digest] += n
 				done -= n
 			}
@@ -270,7 +274,7 @@ func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, room int
 	}
 }
 
-// expectAll has the store expect all files of a listing, and returns how many bytes it lacks.
+// expectAll calls Expect for all files of a listing, and returns the number of bytes that the store lacks.
 func (s *Store) expectAll(ctx context.Context, job wire.JobID, l listing) (missing int64, err error) {
 	for {
 		next, err := l.next(ctx)
@@ -301,7 +305,7 @@ func (s *Store) lists(ctx context.Context, digests ...wire.Digest) ([][]byte, er
 	return blobs, nil
 }
 
-// fetchLists is lists for what may have to be fetched first.
+// fetchLists is like lists, but first downloads the blobs that the store lacks.
 func (s *Store) fetchLists(ctx context.Context, f *fetcher, opts FetchOptions, digests []wire.Digest) ([][]byte, error) {
 	r, missing := f.r, slices.Clone(digests)
 	lacks := func() bool {
@@ -309,7 +313,7 @@ func (s *Store) fetchLists(ctx context.Context, f *fetcher, opts FetchOptions, d
 		return len(missing) > 0
 	}
 	put := func(c wire.Chunk, data []byte) error { return s.Put(r.Job, c.Digest, data) }
-	if opts.Swarm != nil && !f.longLists && lacks() { // only a holder knows how long they are
+	if opts.Swarm != nil && !f.longLists && lacks() { // only a holder knows their sizes
 		f.most = uint32(min(opts.Large/listPart+1, wire.MaxManifest))
 		err := f.get(ctx, unsized(missing), put)
 		f.most = 0

@@ -18,9 +18,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/compress"
 )
 
-// Limits of what one stream asks for ahead.
+// Limits on the outstanding requests of one stream.
 const (
-	aheadBlobs = maxOutstanding - wire.MaxWanted // small files must fill a long path, too
+	aheadBlobs = maxOutstanding - wire.MaxWanted // enough for small files to fill a high-latency link
 	aheadBytes = 8 << 20
 	manyBytes  = 2 << 20 // less than this does not need a second stream
 )
@@ -28,27 +28,27 @@ const (
 // fetcher gets blobs from holders over a few streams.
 type fetcher struct {
 	r         *Request
-	most      uint32 // if not 0, get leaves out the blobs that are larger, or that a holder lacks
-	longLists bool   // the set has manifests that are worth a swarm
+	most      uint32 // if not 0, get skips blobs that are larger or that a holder lacks
+	longLists bool   // the set's manifests are large enough to fetch from a swarm
 
 	mu      sync.Mutex
 	holders []*holder
 	pending []*item
-	last    time.Time // when the last blob came
+	last    time.Time // when the last blob arrived
 }
 
-// holder is a peer that is asked.
+// A holder is a peer from which blobs are requested.
 type holder struct {
 	id      wire.NodeID
-	fails   int // in a row
+	fails   int // consecutive failures
 	err     error
 	dropped bool
 	idle    []*fetchStream
 }
 
-// item is a blob that is wanted.
+// An item is a blob to be fetched.
 type item struct {
-	wire.Chunk // Size 0: not known
+	wire.Chunk // a Size of 0 means unknown
 	lacking    map[*holder]string
 }
 
@@ -69,7 +69,7 @@ func (f *fetcher) close() {
 	}
 }
 
-// unsized returns blobs whose sizes are not known.
+// unsized returns a chunk of unknown size for each digest.
 func unsized(digests []wire.Digest) []wire.Chunk {
 	blobs := make([]wire.Chunk, len(digests))
 	for i, d := range digests {
@@ -78,7 +78,7 @@ func unsized(digests []wire.Digest) []wire.Chunk {
 	return blobs
 }
 
-// lists gets manifests and times, verified.
+// lists fetches and verifies manifests and times.
 func (f *fetcher) lists(ctx context.Context, digests ...wire.Digest) ([][]byte, error) {
 	var mu sync.Mutex
 	got := make(map[wire.Digest][]byte)
@@ -98,9 +98,9 @@ func (f *fetcher) lists(ctx context.Context, digests ...wire.Digest) ([][]byte, 
 	return blobs, err
 }
 
-// get gets blobs and hands each to take, from several goroutines; take must
-// not keep the data. When take finds wrong bytes, the holder is dropped; its
-// other errors end everything.
+// get fetches blobs and passes each to take, which is called from several goroutines and must not retain
+// the data. If take returns [ErrWrongBytes], the holder is not asked again. Any other error from take ends
+// the fetch.
 func (f *fetcher) get(ctx context.Context, blobs []wire.Chunk, take func(wire.Chunk, []byte) error) error {
 	if len(blobs) == 0 {
 		return nil
@@ -123,7 +123,7 @@ func (f *fetcher) get(ctx context.Context, blobs []wire.Chunk, take func(wire.Ch
 	return g.Wait()
 }
 
-// errFatal marks errors that no other holder can mend.
+// errFatal marks errors for which trying another holder does not help.
 type errFatal struct{ error }
 
 func (e errFatal) Unwrap() error { return e.error }
@@ -161,9 +161,9 @@ func (f *fetcher) work(ctx context.Context, i int, take func(wire.Chunk, []byte)
 	}
 }
 
-// pick chooses the holder to ask next and how long to wait before: the one
-// that failed least, then the nearest, stream i beginning at the i-th of them.
-// Without anything pending it returns none; without anybody to ask, an error.
+// pick returns the next holder for stream i, and the delay before asking it. It prefers the holders with
+// the fewest failures. Among those, stream i takes the i-th nearest. It returns nil if nothing is pending,
+// and an error if no holder is left or the timeout has passed.
 func (f *fetcher) pick(i int) (*holder, time.Duration, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -194,7 +194,7 @@ func (f *fetcher) pick(i int) (*holder, time.Duration, error) {
 	return h, retry.Delay(h.fails - 1), nil
 }
 
-// useful reports whether a holder may have something that is pending.
+// useful reports whether a holder may have a pending blob.
 func (f *fetcher) useful(h *holder) bool {
 	for _, it := range f.pending {
 		if _, lacks := it.lacking[h]; !lacks {
@@ -204,7 +204,7 @@ func (f *fetcher) useful(h *holder) bool {
 	return false
 }
 
-// whyNot says why what is pending cannot be had.
+// whyNot returns an error that explains why the pending blobs cannot be fetched.
 func (f *fetcher) whyNot(silent bool, silence time.Duration) error {
 	var errs []error
 	if silent {
@@ -221,7 +221,8 @@ func (f *fetcher) whyNot(silent bool, silence time.Duration) error {
 	return errors.Join(errs...)
 }
 
-// take moves items that a holder may have from pending to its stream.
+// take removes and returns pending items that h may have, up to the given number of blobs and about the
+// given number of bytes.
 func (f *fetcher) take(h *holder, blobs int, bytes int64) []*item {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -244,12 +245,12 @@ func (f *fetcher) take(h *holder, blobs int, bytes int64) []*item {
 	return got
 }
 
-// drain gets what it can from one holder. It returns nil when nothing that
-// the holder may have is pending.
+// drain fetches pending blobs from one holder. It returns nil when no pending blob is left that the holder
+// may have.
 func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []byte) error) (err error) {
 	var asked []*item
 	var askedBytes int64
-	defer func() { // what did not come is pending again
+	defer func() { // unanswered requests become pending again
 		if len(asked) > 0 {
 			f.mu.Lock()
 			f.pending = append(asked, f.pending...)
@@ -258,7 +259,7 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 	}()
 	var s *fetchStream
 	for {
-		// Ask for more when half of what was asked for has come.
+		// Request more when half of the outstanding requests have been answered.
 		if len(asked) <= aheadBlobs/2 && askedBytes <= aheadBytes/2 {
 			more := f.take(h, aheadBlobs-len(asked), aheadBytes-askedBytes)
 			if len(asked)+len(more) == 0 {
@@ -323,7 +324,7 @@ func (f *fetcher) stream(ctx context.Context, h *holder) (*fetchStream, error) {
 		s := h.idle[n-1]
 		h.idle = h.idle[:n-1]
 		f.mu.Unlock()
-		// The context of the fetch before has ended; this one counts now.
+		// The context of the previous call has ended, so watch the current one.
 		return &fetchStream{Watchdog: Watch(ctx, s.s, f.r.Stall), r: s.r, buf: s.buf}, nil
 	}
 	f.mu.Unlock()
@@ -340,7 +341,7 @@ func (f *fetcher) stream(ctx context.Context, h *holder) (*fetchStream, error) {
 	return s, nil
 }
 
-// release keeps a stream for the fetcher's next get.
+// release stores an idle stream for reuse by the next call to get.
 func (f *fetcher) release(h *holder, s *fetchStream) {
 	if s == nil {
 		return
@@ -355,14 +356,14 @@ func (f *fetcher) release(h *holder, s *fetchStream) {
 	h.idle = append(h.idle, s)
 }
 
-// fetchStream is the asking end of a fetch stream.
+// A fetchStream is the requesting end of a fetch stream.
 type fetchStream struct {
 	*Watchdog
 	r   io.Reader
 	buf []byte
 }
 
-// want asks for blobs.
+// want sends requests for blobs.
 func (s *fetchStream) want(job wire.JobID, items []*item, most uint32) error {
 	for part := range slices.Chunk(items, wire.MaxWanted) {
 		m := &wire.Want{Job: job, Most: most}
@@ -377,8 +378,8 @@ func (s *fetchStream) want(job wire.JobID, items []*item, most uint32) error {
 	return nil
 }
 
-// next reads the answer to the oldest want. The data are valid until the next
-// call, and not verified.
+// next reads the answer to the oldest outstanding request. The data is not verified, and is valid only
+// until the next call.
 func (s *fetchStream) next(it *item) (data []byte, missing *wire.Missing, err error) {
 	size, missing, err := wire.ReadAnswer(s.r)
 	switch {

@@ -7,23 +7,24 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A chunk costs much the same to hash, find, send and store, whether it has 3 KB or 30. So where a manifest lists
-// many small files, neighbours share a chunk: see [wire.File.Grouped]. Groups end at names that say so, and a file
-// that is changed, added or removed leaves the other groups as they were.
+// A chunk costs about the same to hash, find, send and store, whether it has 3 KB or 30 KB. So if a
+// manifest lists many small files, neighbours share a chunk: see [wire.File.Grouped]. A hash of the file
+// names decides where a group ends, so changing, adding or removing a file does not affect the other
+// groups.
 const (
-	groupFrom  = 1000     // entries of a manifest
-	groupFile  = 16 << 10 // bytes of a file, at most
-	groupEvery = 32 << 10 // bytes of a group, on average
+	groupFrom  = 1000     // fewest entries in a manifest for grouping to apply
+	groupFile  = 16 << 10 // largest grouped file, in bytes
+	groupEvery = 32 << 10 // average size of a group, in bytes
 )
 
 // A grouper divides the small files of a batch into groups.
 type grouper struct {
 	groups [][]*entry
-	room   int64 // in the last one
+	room   int64 // bytes left in the last group
 }
 
-// add puts an entry into a group, and reports whether it is one for that. The launcher's own files are not: they
-// must stay out of caches.
+// add puts an entry into a group if it is eligible, and reports whether it did. The files that the
+// launcher adds to a set are not eligible, because they must stay out of caches.
 func (g *grouper) add(e *entry) bool {
 	size := e.file.Size
 	if size == 0 || size > groupFile || isOwn(e.file.Path) {
@@ -41,8 +42,9 @@ func (g *grouper) add(e *entry) bool {
 	return true
 }
 
-// hashGroup makes one chunk of the files of a group, and keeps it. It returns the files that are not in that
-// chunk, because they have changed or there is no room for a copy. They go the general way.
+// hashGroup makes one chunk from the files of a group, and stores it in the snapshot. It returns the files
+// that are not in that chunk, because they have changed or the snapshot has no room. The caller hashes
+// those individually.
 func (m *maker) hashGroup(group []*entry, h *hasher) (rest []*entry) {
 	data, read := h.buffer(wire.MaxGroup)[:0], make([]*entry, 0, len(group))
 	for _, e := range group {

@@ -22,7 +22,7 @@ const hashBatch = 16 << 20
 // hashers is how many files are read at once.
 const hashers = 2
 
-// A hasher is what one goroutine reads files with.
+// A hasher holds the buffers with which one goroutine reads files.
 type hasher struct {
 	buf   []byte
 	small disk.SmallReader
@@ -36,17 +36,17 @@ func (h *hasher) buffer(size int64) []byte {
 // A hashJob is one piece of work: a part of a file, or a group of files.
 type hashJob struct {
 	entry *entry
-	first int64 // offset
+	first int64 // offset of the part in the file
 	group []*entry
 }
 
-// hashJobs lists what is to be read of the batch's files.
+// hashJobs returns the work needed to hash the batch's files.
 func (m *maker) hashJobs() (jobs []hashJob) {
 	var small grouper
 	room := m.set.snapshot.Room()
 	for i := range m.batch {
 		e := &m.batch[i]
-		if e.file.Size <= min(hashBatch, room) { // it is read for its copy
+		if e.file.Size <= min(hashBatch, room) { // the file must be read anyway, for the snapshot
 			room -= e.file.Size
 			if m.groups && len(m.batch) >= groupFrom && small.add(e) {
 				continue
@@ -74,7 +74,7 @@ func (m *maker) hashJobs() (jobs []hashJob) {
 func (m *maker) hash() error {
 	jobs := m.hashJobs()
 	var next atomic.Int64
-	var mu sync.Mutex // of the entries' errors
+	var mu sync.Mutex // guards the entries' errors
 	g, ctx := errgroup.WithContext(m.ctx)
 	for range min(hashers, len(jobs)) {
 		g.Go(func() error {
@@ -105,8 +105,8 @@ func (m *maker) hash() error {
 	return nil
 }
 
-// settle looks again at a file that could not be read, and joins the holes of a
-// file to as few as possible.
+// settle retries a file that could not be read. It then merges the file's adjacent holes and adds its
+// chunks to the digest cache.
 func (m *maker) settle(e *entry) error {
 	for tries := 1; e.err != nil; tries++ {
 		if errors.Is(e.err, m.ctx.Err()) && m.ctx.Err() != nil {
@@ -151,8 +151,8 @@ func (m *maker) hashFile(e *entry, h *hasher) error {
 	return err
 }
 
-// pieces lists the chunks of a file, as holes, and returns where those pieces of
-// hashBatch bytes begin that may hold something else.
+// pieces initializes all chunks of a file as holes. It returns the offsets of those pieces of hashBatch
+// bytes that may contain data.
 func (m *maker) pieces(e *entry) ([]int64, error) {
 	total := e.file.Size
 	e.snapshotOffsets = nil
@@ -189,8 +189,7 @@ func (m *maker) pieces(e *entry) ([]int64, error) {
 	return pieces, e.unchanged(f, name)
 }
 
-// hashRange fills in the chunks of one entry from an offset on, hashBatch
-// bytes at most.
+// hashRange fills in the chunks of one entry for at most hashBatch bytes from the offset first.
 func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher) error {
 	if m.local != nil && len(e.file.Chunks) == 1 {
 		buf := h.buffer(e.file.Size)
@@ -210,7 +209,7 @@ func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher)
 	defer f.Close()
 	size := wire.ChunkSize(e.file.Size)
 	var kept []int64
-	if e.file.Size <= hashBatch && m.set.snapshot != nil { // it is read in one piece, here
+	if e.file.Size <= hashBatch && m.set.snapshot != nil { // this call reads the whole file
 		kept = make([]int64, len(e.file.Chunks))
 	}
 	tells := e.file.Size > size && disk.ReportsHoles(f)
@@ -227,7 +226,7 @@ func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher)
 		if err := readFull(f, b, off); err != nil {
 			return readError(name, err)
 		}
-		// The same content has the same name, however it is stored.
+		// Treat zeros as a hole, so that the same content has the same digests however it is stored.
 		if disk.IsZero(b) {
 			continue
 		}
@@ -242,7 +241,7 @@ func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher)
 	return e.unchanged(f, name)
 }
 
-// unchanged compares an open file with what the entry was made of.
+// unchanged returns an error if an open file no longer has the entry's size and modification time.
 func (e *entry) unchanged(f *os.File, name func() string) error {
 	if e.grows {
 		return nil

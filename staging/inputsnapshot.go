@@ -20,21 +20,21 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// MaxSnapshotBytes is how much a [InputSnapshot] copies at most. What a file system copies by
+// MaxSnapshotBytes is the most that an [InputSnapshot] copies. Content that the file system copies by
 // sharing blocks does not count.
 const MaxSnapshotBytes = 1 << 30
 
-// InputSnapshot holds the content of inputs as it was when their set was made, so that
-// later edits change nothing. Small files are copied while they are hashed, the
-// others by [Set.CompleteSnapshot]. It is one file, which loses its name as soon as it
-// is open where the system allows that, and so goes with this process, unless it
-// was opened by [OpenInputSnapshot].
+// An InputSnapshot stores the content that inputs had when their set was built, so that later edits have
+// no effect. Small files are copied while they are hashed, and the others by [Set.CompleteSnapshot].
+//
+// The snapshot is a single file. [NewInputSnapshot] unlinks the file as soon as it is open, if the system
+// allows that, so it disappears when the process ends. The file of [OpenInputSnapshot] persists.
 type InputSnapshot struct {
 	dir  *os.Root
 	file *os.File
 
 	mu     sync.Mutex
-	buf    []byte // not written yet: what comes before end
+	buf    []byte // unwritten bytes that directly precede the offset end
 	end    int64
 	left   int64 // bytes that may still be copied
 	remove bool  // Close has to remove the file
@@ -47,7 +47,8 @@ const (
 	snapshotQuiet  = 500 * time.Millisecond
 )
 
-// NewInputSnapshot makes a Keep in a directory that only its owner can read.
+// NewInputSnapshot creates a temporary InputSnapshot in the directory path, which only its owner should be
+// able to read.
 func NewInputSnapshot(path string) (*InputSnapshot, error) {
 	dir, err := os.OpenRoot(path)
 	if err != nil {
@@ -61,8 +62,8 @@ func NewInputSnapshot(path string) (*InputSnapshot, error) {
 	return &InputSnapshot{dir: dir, file: f, left: MaxSnapshotBytes, remove: dir.Remove(snapshotName) != nil}, nil
 }
 
-// OpenInputSnapshot opens or creates a Keep whose file stays when it is closed. The offsets
-// in an [Entry] stay valid for it in a later process, once [InputSnapshot.Flush] has succeeded.
+// OpenInputSnapshot opens or creates an InputSnapshot whose file persists after Close. Once
+// [InputSnapshot.Flush] has succeeded, the offsets in an [Entry] remain valid in a later process.
 func OpenInputSnapshot(path string) (*InputSnapshot, error) {
 	dir, err := os.OpenRoot(filepath.Dir(path))
 	if err != nil {
@@ -105,7 +106,8 @@ func (k *InputSnapshot) Add(name string, text []byte) Entry {
 	return e
 }
 
-// Close ends the use of the copies, and removes those of [NewInputSnapshot]. No set may use them any more.
+// Close closes the snapshot, and removes its file if it was created by [NewInputSnapshot]. No set may use
+// the snapshot afterwards.
 func (k *InputSnapshot) Close() error {
 	err := k.file.Close()
 	if k.remove {
@@ -114,7 +116,7 @@ func (k *InputSnapshot) Close() error {
 	return errors.Join(err, k.dir.Close())
 }
 
-// Room returns how many bytes may still be copied; none by nil.
+// Room returns how many bytes may still be copied. It returns 0 if k is nil.
 func (k *InputSnapshot) Room() int64 {
 	if k == nil {
 		return 0
@@ -124,7 +126,7 @@ func (k *InputSnapshot) Room() int64 {
 	return k.left
 }
 
-// add keeps a chunk of a small file and returns where, or -1.
+// add stores a chunk of a small file and returns its offset, or -1 if it cannot be stored.
 func (k *InputSnapshot) add(b []byte) int64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -141,10 +143,10 @@ func (k *InputSnapshot) add(b []byte) int64 {
 	return at
 }
 
-// flush writes what waits in memory. The mutex is held.
+// flush writes the buffer to the file and reports whether that succeeded. The caller must hold k.mu.
 func (k *InputSnapshot) flush() bool {
 	if _, err := k.file.WriteAt(k.buf, k.end-int64(len(k.buf))); err != nil {
-		k.failed = true // what waits stays in memory and can be read
+		k.failed = true // the buffer stays in memory and remains readable
 		return false
 	}
 	k.buf = k.buf[:0]
@@ -165,8 +167,8 @@ func (k *InputSnapshot) read(b []byte, off int64) error {
 	return nil
 }
 
-// copy keeps the content of an open file, but for its holes, and returns where.
-// One call at a time.
+// copy stores the content of an open file, except for its holes, and returns its offset. Calls must not be
+// concurrent.
 func (k *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (at int64, ok bool) {
 	const block = 64 << 10 // blocks can only be shared where they are aligned
 	k.mu.Lock()
@@ -176,7 +178,7 @@ func (k *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (
 	}
 	at = (k.end + block - 1) / block * block
 	k.end = at + file.Size
-	k.mu.Unlock() // what is there can be read meanwhile
+	k.mu.Unlock() // allow reads of existing content during the copy
 	if disk.ShareBlocks(k.file, in, at) {
 		return at, true
 	}
@@ -191,7 +193,7 @@ func (k *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (
 				return 0, false
 			}
 			if err := disk.CopyRange(k.file, at+off, in, off, int64(c.Size)); err != nil {
-				k.failed = !errors.Is(err, io.EOF) // a full disk: nothing more is tried
+				k.failed = !errors.Is(err, io.EOF) // the disk is full: attempt no more copies
 				k.file.Truncate(at)                //nolint:errcheck // it gives back what others need now
 				return 0, false
 			}
@@ -202,15 +204,16 @@ func (k *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (
 	return at, true
 }
 
-// InPlace is what a set reads where the user has it.
+// InPlace summarizes the files that a set reads from their original paths, because they are not in the
+// snapshot.
 type InPlace struct {
 	Files int
 	Bytes int64
-	First string // the name of one
+	First string // name of the first such file
 }
 
-// quiet waits until no file has been read for others for a while: they wait for
-// it, and a copy would take the disk from them.
+// quiet waits until the set has served no file for snapshotQuiet. Peers are waiting for those reads, and a
+// copy would compete with them for the disk.
 func (s *Set) quiet(ctx context.Context) error {
 	for {
 		wait := snapshotQuiet - time.Duration(time.Now().UnixNano()-s.served.Load())
@@ -223,10 +226,10 @@ func (s *Set) quiet(ctx context.Context) error {
 	}
 }
 
-// CompleteSnapshot copies what was not copied while the set was made, the smallest files
-// first, and returns what there is no room for. The set can be used meanwhile, and
-// goes first.
-// It does nothing for a set that was made without a [InputSnapshot].
+// CompleteSnapshot copies the files that were not copied while the set was built, preferring the smallest.
+// It returns a summary of the files that could not be copied. The set can be served meanwhile, and serving
+// has priority over copying. CompleteSnapshot does nothing for a set that was built without an
+// [InputSnapshot].
 func (s *Set) CompleteSnapshot(ctx context.Context) (InPlace, error) {
 	var rest InPlace
 	if s.snapshot == nil || !slices.ContainsFunc(s.chunks, func(c chunkRef) bool { return c.snapshotOffset < 0 }) {
@@ -246,7 +249,8 @@ func (s *Set) CompleteSnapshot(ctx context.Context) (InPlace, error) {
 		}
 	}
 	slices.SortStableFunc(files, func(a, b file) int { return cmp.Compare(a.size, b.size) })
-	// Few manifests are in memory at a time: go through them twice, not once for each file.
+	// Only a few manifests are in memory at a time. Sort by manifest, so that each is loaded twice instead
+	// of once per file.
 	fit := 0
 	for room := s.snapshot.Room(); fit < len(files) && files[fit].size <= room; fit++ {
 		room -= files[fit].size
@@ -269,8 +273,8 @@ func (s *Set) CompleteSnapshot(ctx context.Context) (InPlace, error) {
 	return rest, nil
 }
 
-// snapshotFile copies one file. One that is not what it was is not copied: who
-// wants it is told so.
+// snapshotFile copies one file into the snapshot. A file that changed after hashing is skipped, and a peer
+// that requests it gets an error.
 func (s *Set) snapshotFile(ctx context.Context, n, i int) (name string, ok bool) {
 	l, err := s.leaf(n)
 	if err != nil {
@@ -300,8 +304,8 @@ func (s *Set) snapshotFile(ctx context.Context, n, i int) (name string, ok bool)
 	return name, true
 }
 
-// has reports whether the copy of a file, which has changed since it was read, is what it was then: others
-// append to it.
+// has reports whether the copy at offset at matches the file's digests. A file that changed after hashing
+// still matches if it was only appended to.
 func (k *InputSnapshot) has(at int64, file *wire.File) bool {
 	var buf []byte
 	for _, c := range file.Chunks {

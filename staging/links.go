@@ -29,8 +29,8 @@ func (n *inodeNumbers) number(info fs.FileInfo) uint32 {
 	return (*n)[id]
 }
 
-// target returns the relative target that a link has in the set. If the file that it leads to is
-// not in the set, target returns the absolute path of that file here, and false.
+// target returns the relative target that a link has in the set. If the link points to a file that is not
+// in the set, target returns the local absolute path of that file, and false.
 func (b *builder) target(n uint32, at, target string) (to string, inside bool) {
 	local := b.local(n, at)
 	real, err := filepath.EvalSymlinks(local)
@@ -52,8 +52,8 @@ func (b *builder) target(n uint32, at, target string) (to string, inside bool) {
 	return filepath.ToSlash(abs), false
 }
 
-// hasPlace reports whether an input sends something to a place of the set. An input at the top
-// covers every place, so it counts only if it is input n.
+// hasPlace reports whether an input sends something to the path at in the set. An input at the top of the
+// set covers every path, so it counts only if it is input n.
 func (b *builder) hasPlace(n uint32, at string) bool {
 	for i := range b.inputs {
 		t := &b.inputs[i]
@@ -65,7 +65,7 @@ func (b *builder) hasPlace(n uint32, at string) bool {
 	return false
 }
 
-// placeOf returns the place in the set of a local file.
+// placeOf returns the path in the set of a local file.
 func (b *builder) placeOf(file string) (at string, ok bool) {
 	if b.bySource == nil {
 		b.bySource = make(map[string][]*top)
@@ -101,7 +101,7 @@ func (b *builder) sends(t *top, rel string) bool {
 	return true
 }
 
-// isSent reports whether a place of the set is that of an input, or in it.
+// isSent reports whether a path in the set is at, below or above the destination of an input.
 func (b *builder) isSent(at string) bool {
 	for i := range b.inputs {
 		if dst := b.inputs[i].dst; dst == "" || dst == at || isBelow(at, dst) || isBelow(dst, at) {
@@ -128,7 +128,8 @@ func relative(from, to string) string {
 	}
 }
 
-// target returns where a link leads: relative to it when that is in the working directory.
+// target returns the target of a link, and whether it is inside the working directory. A target inside is
+// made relative to the link.
 func (c *collector) target(name, target string) (to string, inside bool) {
 	if slashed := filepath.ToSlash(target); tree.IsInnerLink(name, slashed) && !filepath.IsAbs(target) {
 		return slashed, true
@@ -143,7 +144,7 @@ func (c *collector) target(name, target string) (to string, inside bool) {
 	return filepath.ToSlash(target), false
 }
 
-// below returns a path relative to a directory that it is in.
+// below returns name relative to dir, and reports whether name is inside dir.
 func below(dir, name string) (string, bool) {
 	rel, err := filepath.Rel(dir, name)
 	if err != nil || !filepath.IsLocal(rel) {

@@ -9,16 +9,17 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Name names a set of files: its content, and apart from that their times.
+// A Name identifies a set of files by two digests: one of their content and one of their modification
+// times.
 type Name struct {
-	Root  wire.Digest // of the root manifest
-	Times wire.Digest // zero: no times are known
+	Root  wire.Digest // digest of the root manifest
+	Times wire.Digest // digest of the times; zero if they are not known
 }
 
 // leaf is a manifest that lists files, with their times.
 type leaf struct {
 	files []wire.File
-	times []int64 // beside files; nil when they are not known
+	times []int64 // parallel to files; nil if the times are not known
 }
 
 func (l *leaf) time(i int) int64 {
@@ -39,16 +40,15 @@ func (l *leaf) bytes() (n int64) {
 // getBlobs returns verified blobs, one for each digest.
 type getBlobs func(ctx context.Context, digests ...wire.Digest) ([][]byte, error)
 
-// listing reads the manifests of a set one after the other, and holds them to
-// what no manifest alone can say: the order, and that whatever has something
-// below it is a directory.
+// A listing reads the manifests of a set one after the other. It checks the rules that span manifests: the
+// entries are in order, and the parent of each entry is a directory in the set.
 type listing struct {
 	get     getBlobs
-	grouped bool  // its reader knows of files that share a chunk
-	first   *leaf // of a set with one manifest
+	grouped bool  // the reader supports files that share a chunk
+	first   *leaf // the only leaf, if the set has one manifest
 	parts   []wire.Part
-	times   []wire.Digest // beside parts, or nil
-	at      int           // leaves that were read
+	times   []wire.Digest // parallel to parts, or nil
+	at      int           // number of leaves read
 	last    string        // path of the last entry
 	dirs    []string      // directories that the last entry is in, and itself if it is one
 }
@@ -77,7 +77,7 @@ func openListing(ctx context.Context, n Name, get getBlobs) (*listing, error) {
 	return l, err
 }
 
-// openInputs is openListing for a reader that knows of grouped files.
+// openInputs is like openListing, but allows grouped files.
 func openInputs(ctx context.Context, n Name, get getBlobs) (*listing, error) {
 	l, err := openListing(ctx, n, get)
 	if err == nil {
@@ -124,8 +124,7 @@ func (l *listing) entries() (n int64) {
 	return n
 }
 
-// next returns the next leaf; nil at the end. After an error of getting it, it can
-// be called again.
+// next returns the next leaf, or nil at the end. If fetching the leaf fails, next can be called again.
 func (l *listing) next(ctx context.Context) (*leaf, error) {
 	if l.first != nil {
 		if l.at > 0 {

@@ -13,18 +13,18 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// lists holds the encoded manifests and times of a set: some 80 bytes a file.
-// Those of a large set go into a file without a name, where the system has such.
+// lists holds the encoded manifests and times of a set, about 80 bytes per file. The lists of a large set
+// are stored in an unlinked file, if the system supports that.
 type lists struct {
-	dir  *os.Root // for that file; nil: all stay in memory
+	dir  *os.Root // directory for that file; if nil, all lists stay in memory
 	held map[wire.Digest]listAt
-	used int64 // bytes in memory
+	used int64 // total size of all lists, in bytes
 	file *os.File
-	end  int64 // of the file
+	end  int64 // size of the file
 }
 
 type listAt struct {
-	data []byte // nil: it is in the file
+	data []byte // nil if the list is in the file
 	off  int64
 	size int
 }
@@ -32,7 +32,7 @@ type listAt struct {
 // listsInMemory is how many bytes of lists stay in memory.
 const listsInMemory = 16 << 20
 
-// put adds a list. It is called before the set is used.
+// put adds a list and returns its digest. It must not be called once the set is in use.
 func (l *lists) put(data []byte) (wire.Digest, error) {
 	if len(data) > wire.MaxManifest {
 		return wire.Digest{}, fmt.Errorf("a list of files takes %d bytes, more than %d", len(data), wire.MaxManifest)
@@ -52,7 +52,7 @@ func (l *lists) put(data []byte) (wire.Digest, error) {
 		if err != nil {
 			return d, disk.Error(err)
 		}
-		l.file = f // closed when the set is forgotten: nothing else refers to it
+		l.file = f // closed when the set is garbage collected
 		if err := l.dir.Remove(name); err != nil {
 			return d, err
 		}
@@ -65,7 +65,7 @@ func (l *lists) put(data []byte) (wire.Digest, error) {
 	return d, nil
 }
 
-// get returns a list; the error matches [ErrNotHeld] when it is not one of these.
+// get returns the list with digest d, or [ErrNotHeld] if there is none.
 func (l *lists) get(d wire.Digest) ([]byte, error) {
 	at, ok := l.held[d]
 	if !ok {

@@ -12,51 +12,50 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// How the entries of a set are shared out among manifests. A manifest ends when
-// it is full or, once it has enough entries, at a name that says so: a set that
-// changes in one place then has the others' manifests in common with what it was.
+// These limits decide how the entries of a set are divided among manifests. A manifest ends when it is
+// full. Once it has leafLeast entries, it also ends at a name with a certain hash. A change in one place
+// of a set therefore leaves the other manifests unchanged.
 const (
 	leafLeast = 8 << 10
 	leafMost  = 32 << 10
 	leafBytes = 4 << 20
-	leafEvery = 8 << 10 // on average, after the least
+	leafEvery = 8 << 10 // average number of entries beyond leafLeast
 )
 
 // entry is an entry of a set that is being made.
 type entry struct {
 	file            wire.File
 	mtime           int64
-	input           uint32  // that it is from; see [origin]
-	snapshotOffsets []int64 // beside file.Chunks: where each is kept, or -1; nil: nowhere
-	grows           bool    // somebody writes it all the time: what is read of it counts
+	input           uint32  // index of the input that the entry comes from; see [origin]
+	snapshotOffsets []int64 // snapshot offset of each of file.Chunks, or -1; nil if none is stored
+	grows           bool    // the file changes constantly, so the content that was read is accepted
 	err             error
 	stamp           Stamp
-	known           *digestList // that is to remember its chunks; nil: none
+	known           *digestList // list in which to cache the entry's chunks, or nil
 
 	linked fs.FileInfo // set for an input that has several names
 }
 
-// maker makes a set of entries that come in the order of [wire.ComparePaths].
-// It holds the entries of one manifest at a time.
+// A maker builds a set from entries that are added in the order of [wire.ComparePaths]. It holds the
+// entries of one manifest at a time.
 type maker struct {
-	ctx   context.Context // of the call that makes the set
+	ctx   context.Context // context of the call that builds the set
 	set   *Set
 	batch []entry
-	bytes int64 // of the batch's manifest, about
+	bytes int64 // approximate size of the batch's manifest
 	root  wire.Manifest
 	times wire.Times
-	// failed decides on an entry that could not be read: whether to look at it
-	// again, or else to take it as it now is; an error ends all. Without a path it
-	// is left out.
+	// failed is called for an entry that could not be read. It reports whether to read the file again. If
+	// not, the entry is used as failed left it, and is omitted if its path is empty. An error aborts the
+	// build.
 	failed func(e *entry, tries int) (again bool, err error)
-	known  func(input uint32) *digestList         // nil: all files are read
-	local  func(input uint32, path string) string // where a file is; nil: only the origin may open it
+	known  func(input uint32) *digestList         // digest cache of an input; if nil, all files are read
+	local  func(input uint32, path string) string // local path of a file; if nil, only the origin may open files
 	groups bool                                   // small files may share chunks
-	hashed bool                                   // the entries come with their chunks
+	hashed bool                                   // the entries already have their chunks
 }
 
-// newMaker makes a set of an origin's files. Lists that are long are written to
-// dir, unless it is nil.
+// newMaker returns a maker for the files of an origin. Long lists are written to dir, unless it is nil.
 func newMaker(ctx context.Context, from origin, dir *os.Root) *maker {
 	return &maker{ctx: ctx, set: &Set{from: from, lists: lists{dir: dir}}}
 }
@@ -117,7 +116,7 @@ func (m *maker) flush() error {
 			at.inputs[i] = e.input
 		}
 		for c, chunk := range e.file.Chunks {
-			if chunk.IsHole() || e.file.Offset > 0 { // the first file of a group stands for all
+			if chunk.IsHole() || e.file.Offset > 0 { // the first file of a group represents the whole group
 				continue
 			}
 			p := chunkRef{key: keyOf(chunk.Digest), leaf: uint32(len(s.leaves)), entry: uint32(i), chunk: uint32(c), size: chunk.Size, snapshotOffset: -1}

@@ -117,7 +117,8 @@ func (r *reset) restoreModes() error {
 	return nil
 }
 
-// enter makes sure that we can see what is in a directory and move it.
+// enter reports whether to descend into a directory. It gives the owner the permissions needed to list the
+// directory and move its entries.
 func (r *reset) enter(f *found) bool {
 	if disk.DeviceOf(f.info) != r.device {
 		return false
@@ -136,7 +137,7 @@ func (r *reset) visit(f *found) error {
 	same := known && old == now
 	if isLent {
 		same = lent == now
-		if known { // it lay in the place of a file of the job
+		if known { // the task's own file replaced an input of the job
 			r.back[f.path] = true
 		}
 	}
@@ -157,7 +158,7 @@ func (r *reset) visit(f *found) error {
 		return fs.SkipDir
 	}
 	switch {
-	case r.taken(f.path): // with the directory that it is in
+	case r.taken(f.path): // moved together with a parent directory
 	case wanted && (len(r.globs) == 0 || !f.info.IsDir()):
 		r.take = append(r.take, f.path)
 	case wanted: // the globs decide about its contents
@@ -178,7 +179,7 @@ func (r *reset) taken(path string) bool {
 	return n > 0 && isBelow(path, r.take[n-1])
 }
 
-// relink makes a link to the absolute path of something in the working directory a relative one.
+// relink makes a symbolic link relative if its target is an absolute path inside the working directory.
 func (r *reset) relink(f *found) error {
 	target, err := f.dir.Readlink(f.base)
 	if err != nil || !filepath.IsAbs(target) {
@@ -225,7 +226,8 @@ func (r *reset) target(name string) string {
 	return filepath.Join(r.to, filepath.FromSlash(ResultName(name)))
 }
 
-// removeAll removes what is neither wanted nor the job's, the inner things first.
+// removeAll removes the paths that are neither results nor inputs of the job, children before their
+// parents.
 func (r *reset) removeAll() error {
 	slices.SortFunc(r.remove, func(a, b string) int { return strings.Compare(b, a) })
 	for _, name := range r.remove {

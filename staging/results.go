@@ -166,7 +166,7 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 	return out, nil
 }
 
-// enter waits until nobody else brings files of a rank.
+// enter locks the directory of a rank, waiting for any other fetch of that rank to end.
 func (h *Results) enter(ctx context.Context, rank, attempt uint32) (*rankDir, error) {
 	h.mu.Lock()
 	k := h.ranks[rank]
@@ -190,7 +190,8 @@ func (h *Results) enter(ctx context.Context, rank, attempt uint32) (*rankDir, er
 	return k, nil
 }
 
-// clear removes the files of an older attempt, and has the caller remove its own.
+// clear removes the files of an older attempt. It first calls whole, if not nil, so that the caller can
+// remove its own files.
 func (k *rankDir) clear(worker *os.Root, attempt uint32, whole func() error) error {
 	if whole != nil {
 		if err := whole(); err != nil {
@@ -211,7 +212,7 @@ func (k *rankDir) clear(worker *os.Root, attempt uint32, whole func() error) err
 	return nil
 }
 
-// install moves what is whole into the worker's directory.
+// install moves the completely fetched files into the worker's directory.
 func (k *rankDir) install(dir, root, worker *os.Root, part, to string) error {
 	names, err := list(root)
 	if err != nil {
@@ -227,7 +228,7 @@ func (k *rankDir) install(dir, root, worker *os.Root, part, to string) error {
 	}
 	for _, name := range names {
 		as := name
-		for n := 2; taken[as]; n++ { // somebody has put a file of the same name there
+		for n := 2; taken[as]; n++ { // the directory already has a file with this name
 			as = name + "~" + strconv.Itoa(n)
 		}
 		if as != name {
@@ -241,7 +242,7 @@ func (k *rankDir) install(dir, root, worker *os.Root, part, to string) error {
 	return dir.Remove(part)
 }
 
-// Close removes what did not become whole. No Fetch may be under way.
+// Close removes the files of incomplete fetches. No Fetch may be in progress.
 func (h *Results) Close() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -255,7 +256,7 @@ func (h *Results) Close() error {
 	return errors.Join(errs...)
 }
 
-// removeIn removes what a name in a directory leads to.
+// removeIn removes the entry name in dir, and everything below it.
 func removeIn(dir *os.Root, name string) error {
 	d, err := dir.Open(".")
 	if err != nil {
@@ -267,7 +268,7 @@ func removeIn(dir *os.Root, name string) error {
 
 func workerName(rank uint32) string { return "worker-" + strconv.FormatUint(uint64(rank), 10) }
 
-// WorkerDir opens dir/worker-RANK, making it when absent.
+// WorkerDir opens dir/worker-RANK, creating it if necessary.
 func WorkerDir(dir *os.Root, rank uint32, umask disk.Umask) (*os.Root, error) {
 	name := workerName(rank)
 	if err := umask.Mkdir(dir, name, 0o777); err != nil && !errors.Is(err, fs.ErrExist) {

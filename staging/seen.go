@@ -15,27 +15,29 @@ import (
 
 // Limits of a [Seen].
 const (
-	leastSeen = 4 << 10   // bytes; a smaller chunk is sent faster than it is looked for
+	leastSeen = 4 << 10   // bytes; a smaller chunk is faster to send than to look up
 	maxSeen   = 128 << 10 // chunks
-	// seenTimeout is how long a fetch waits for a chunk that another one brings.
+	// seenTimeout is how long a fetch waits for a chunk that another fetch is downloading.
 	seenTimeout = 15 * time.Second
 )
 
-// Seen knows which chunks of a job's results are at home, or on their way, so that content which
-// many workers leave is sent once. It holds no content: it reads the files that have come, and
-// verifies what it reads. The zero value is ready; it is safe for concurrent use.
+// Seen tracks which chunks of a job's results have arrived on the launcher or are being fetched, so that
+// content written by many workers is sent only once. It stores no content. Instead it reads chunks from
+// the files that have arrived, and verifies them. The zero value is ready for use, and it is safe for
+// concurrent use.
 type Seen struct {
 	mu     sync.Mutex
 	chunks map[wire.Digest]*seenChunk
 }
 
 type seenChunk struct {
-	coming chan struct{} // closed when it has come, or will not; nil after that
-	paths  []string      // that its file has, one after the other
+	coming chan struct{} // closed when the chunk's fetch ends; nil after that
+	paths  []string      // successive paths of the file that contains the chunk
 	off    int64
 }
 
-// Add notes where a chunk lies: in a file that may move from one path to the next.
+// Add records that chunk c is at offset off in a file. The file may move from each of the paths to the
+// next.
 func (s *Seen) Add(c wire.Chunk, off int64, paths ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -45,7 +47,8 @@ func (s *Seen) Add(c wire.Chunk, off int64, paths ...string) {
 	}
 }
 
-// entry returns nil for a chunk that is not worth an entry.
+// entry returns the entry for a chunk, creating it if necessary. It returns nil if the chunk is too small
+// to track or the table is full.
 func (s *Seen) entry(c wire.Chunk) *seenChunk {
 	at := s.chunks[c.Digest]
 	if at == nil && c.Size >= leastSeen && len(s.chunks) < maxSeen {
@@ -65,8 +68,8 @@ func (c *seenChunk) settle() {
 	}
 }
 
-// get hands each chunk to take. It fetches those that nobody else brings before it waits for
-// any, so two calls never wait for each other.
+// get passes each chunk to take. It fetches its own chunks before it waits for those of other calls, so
+// two calls never wait for each other.
 func (s *Seen) get(ctx context.Context, f *fetcher, chunks []wire.Chunk, take func(wire.Chunk, []byte) error) error {
 	if s == nil {
 		return f.get(ctx, chunks, take)
@@ -95,7 +98,8 @@ func (s *Seen) get(ctx context.Context, f *fetcher, chunks []wire.Chunk, take fu
 	return f.get(ctx, missing, take)
 }
 
-// claim returns the chunks that the caller is to fetch, and those that others have or bring.
+// claim splits chunks into those that the caller must fetch, and those that other calls have fetched or
+// are fetching.
 func (s *Seen) claim(chunks []wire.Chunk) (own, others []wire.Chunk) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -127,7 +131,7 @@ func (s *Seen) lookup(d wire.Digest) seenChunk {
 	return *s.chunks[d]
 }
 
-// await waits while a chunk is on its way. It reports false when that takes too long.
+// await waits while another call fetches a chunk. It returns false after seenTimeout, or when ctx ends.
 func (s *Seen) await(ctx context.Context, d wire.Digest) bool {
 	coming := s.lookup(d).coming
 	if coming == nil {
@@ -142,7 +146,7 @@ func (s *Seen) await(ctx context.Context, d wire.Digest) bool {
 	return false
 }
 
-// read fills buf with a chunk, unless its file was changed or removed.
+// read fills buf with a chunk. It returns false if the chunk's file was changed or removed.
 func (s *Seen) read(d wire.Digest, buf []byte) bool {
 	at := s.lookup(d)
 	return slices.ContainsFunc(at.paths, func(name string) bool {

@@ -21,27 +21,30 @@ const (
 	// maxOutstanding is how many blobs a peer may have asked for on one
 	// stream and not yet received.
 	maxOutstanding = 4096
-	// ServeIdle is how long a stream on which nothing moves is kept open.
+	// ServeIdle is how long an idle stream is kept open.
 	ServeIdle = 2 * time.Minute
 )
 
-// pieceSize is how much of a blob is written at once, so that an idle timer
-// sees slow links move.
+// pieceSize is how much of a blob is read or written at once, so that the idle timer sees progress on slow
+// links.
 const pieceSize = 128 << 10
 
-// Counted is a source that [Serve] tells of each blob that it sends.
+// Counted is a [Source] whose Sends method [Serve] calls for each blob that it sends.
 type Counted interface {
 	Source
 	Sends(d wire.Digest, size int)
 }
 
-// Serve answers the wants on a fetch stream until the peer ends it (nil), ctx
-// ends, the peer breaks the protocol or its limits, or nothing moves for
-// [ServeIdle]. It closes the stream. lookup returns what the members of a job
-// may have, or why nothing: [Library.Lookup], or a function that first checks
-// that the stream's peer is such a member. Memory is bounded by one blob. When
-// a source had an error of its own (a file changed), the peer is told, and
-// Serve returns the first one in the end.
+// Serve answers the requests on a fetch stream, and closes the stream when it returns. It returns nil when
+// the peer ends the stream. It returns an error if ctx ends, the peer violates the protocol or its limits,
+// or the stream is idle for [ServeIdle]. At most one blob is held in memory.
+//
+// The function lookup returns the source from which a job's members may fetch, or an error to refuse. It
+// is either [Library.Lookup] or a function that first checks that the stream's peer is a member of the
+// job.
+//
+// If a source fails, for example because a file changed, Serve reports that to the peer and continues. It
+// returns the first such error at the end.
 func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error)) error {
 	type want struct {
 		job      wire.JobID
@@ -55,7 +58,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 	w := Watch(ctx, s, ServeIdle)
 	defer w.Stop()
 
-	g.Go(func() error { // reads
+	g.Go(func() error { // read the requests
 		defer close(wants)
 		r := bufio.NewReader(s)
 		for {
@@ -71,14 +74,14 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				return fmt.Errorf("read wants: %w: %d at once", wire.ErrInvalid, n)
 			}
 			for _, d := range m.Digests {
-				wants <- want{m.Job, d, m.Compress, m.Most} // has room: outstanding counts
+				wants <- want{m.Job, d, m.Compress, m.Most} // never blocks: outstanding is within the capacity
 			}
 		}
 	})
 	var sourceErr error
-	g.Go(func() error { // answers
+	g.Go(func() error { // send the answers
 		var (
-			out compress.Buffer // nil until the first want
+			out compress.Buffer // nil until the first request
 			buf []byte
 			job wire.JobID
 			src Source
@@ -115,14 +118,14 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				err = ErrNotHeld
 			}
 			if err != nil {
-				src = nil // asked again next time: it may be allowed by then
+				src = nil // look up again next time, when access may be allowed
 				if no == nil && !errors.Is(err, ErrNotHeld) && sourceErr == nil {
 					sourceErr = err
 				}
 				err = wire.WriteFrame(out, &wire.Missing{Digest: q.digest, Reason: reason(err)})
 			} else {
 				if len(blob) > cap(buf) && len(blob) <= wire.MaxChunk {
-					buf = make([]byte, 0, len(blob)) // blob itself may be the source's own memory
+					buf = make([]byte, 0, len(blob)) // do not reuse blob, which may be the source's own memory
 				}
 				if counted, ok := src.(Counted); ok {
 					counted.Sends(q.digest, len(blob))
@@ -154,7 +157,7 @@ func writeBlob(out io.Writer, w *Watchdog, blob []byte) error {
 	return nil
 }
 
-// reason is what a peer is told of an error.
+// reason returns the text of an error for a peer, as valid UTF-8 of at most 1000 bytes.
 func reason(err error) string {
 	s := strings.ToValidUTF8(err.Error(), "?")
 	if len(s) > 1000 {
@@ -163,7 +166,7 @@ func reason(err error) string {
 	return s
 }
 
-// A Watchdog closes a stream when nothing moves on it for a time or its context ends.
+// A Watchdog closes a stream when the stream is idle for too long or a context ends.
 type Watchdog struct {
 	s     Stream
 	limit time.Duration
@@ -173,7 +176,7 @@ type Watchdog struct {
 	ctx   context.Context
 }
 
-// Watch begins to watch a stream.
+// Watch returns a Watchdog that closes s after limit without a call to Touch, or when ctx ends.
 func Watch(ctx context.Context, s Stream, limit time.Duration) *Watchdog {
 	w := &Watchdog{s: s, limit: limit, ctx: ctx}
 	w.timer = time.AfterFunc(limit, func() {
@@ -184,20 +187,22 @@ func Watch(ctx context.Context, s Stream, limit time.Duration) *Watchdog {
 	return w
 }
 
-// Touch says that something moved.
+// Touch records activity on the stream and restarts the idle timer.
 func (w *Watchdog) Touch() { w.timer.Reset(w.limit) }
 
-// Pause stops the clock until something moves again; false when it has run out already.
+// Pause stops the idle timer until the next Touch. It returns false if the timer has already expired or
+// been stopped.
 func (w *Watchdog) Pause() bool { return w.timer.Stop() }
 
-// Stop closes the stream.
+// Stop stops the watchdog and closes the stream.
 func (w *Watchdog) Stop() {
 	w.timer.Stop()
 	w.undo()
 	w.s.Close()
 }
 
-// cause returns the reason for an error of the stream.
+// cause attributes an error of the stream to the idle timeout or the end of the context, if either
+// occurred.
 func (w *Watchdog) cause(err error) error {
 	if w.fired.Load() {
 		return fmt.Errorf("nothing moved for %v: %w", w.limit, err)

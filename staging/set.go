@@ -20,48 +20,48 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Set is a file set and the files behind it. It holds no file content but what
-// it was told to keep: it serves chunks by reading the files again, and notices
-// when they are not what they were. It is safe for concurrent use.
+// A Set is a file set together with access to its files. It stores no file content except in its
+// [InputSnapshot], if it has one. It serves other chunks by reading the files again, and detects files
+// that have changed. It is safe for concurrent use.
 type Set struct {
 	name     Name
 	files    int
 	size     int64
 	from     origin
-	lists    lists // the manifests and times that it serves
+	lists    lists // the set's encoded manifests and times
 	leaves   []setLeaf
 	chunks   []chunkRef     // sorted by key
-	snapshot *InputSnapshot // copies of the files; nil: there are none
-	hashed   int64          // what is in keep before this offset was hashed as it was copied
-	digests  *DigestCache   // that its chunks may be from
-	served   atomic.Int64   // when a file was read last, in nanoseconds since 1970
+	snapshot *InputSnapshot // copies of the files, or nil
+	hashed   int64          // snapshot content before this offset was hashed as it was copied
+	digests  *DigestCache   // cache from which the chunks' digests may have come
+	served   atomic.Int64   // time of the last read of a file, in nanoseconds since 1970
 
 	mu     sync.Mutex
-	recent []recentLeaf // the newest last
+	recent []recentLeaf // cache of decoded manifests, most recently used last
 }
 
-// origin knows where the files of a set are.
+// An origin locates the files of a set.
 type origin interface {
 	// open opens the file of an entry for reading.
 	open(input uint32, path string) (*os.File, error)
-	// name says which file it is, in a message.
+	// name returns a description of the file for use in messages.
 	name(input uint32, path string) string
 }
 
 // setLeaf is one of a set's manifests.
 type setLeaf struct {
 	name   Name
-	inputs []uint32 // of each entry, its input; nil when all are 0
+	inputs []uint32 // input index of each entry; nil if all are 0
 }
 
-// chunkRef says where in a set a chunk is. The same chunk may be in many.
+// A chunkRef is the location of a chunk in a set. The same chunk may have many locations.
 type chunkRef struct {
-	key            uint64 // the first bytes of its digest
+	key            uint64 // the first eight bytes of the chunk's digest
 	leaf           uint32
 	entry          uint32
 	chunk          uint32
 	size           uint32
-	snapshotOffset int64 // where it is in Set.snapshot, -1: only in its file; atomic
+	snapshotOffset int64 // offset in Set.snapshot, or -1 if not copied; accessed atomically
 }
 
 func keyOf(d wire.Digest) uint64 {
@@ -78,8 +78,8 @@ type recentLeaf struct {
 	*leaf
 }
 
-// maxRecent is how many decoded manifests a set holds, some MiB each. Chunks are
-// mostly wanted in the order in which they are listed.
+// maxRecent is how many decoded manifests a set caches. Each takes a few MiB. A small cache is enough,
+// because chunks are mostly requested in manifest order.
 const maxRecent = 3
 
 // Name returns the digests that name the set.
@@ -88,10 +88,10 @@ func (s *Set) Name() Name { return s.name }
 // Root returns the digest that names the set's content.
 func (s *Set) Root() wire.Digest { return s.name.Root }
 
-// Size returns the bytes in all files.
+// Size returns the total size of all files, in bytes.
 func (s *Set) Size() int64 { return s.size }
 
-// Stored returns the bytes that the files take where they arrive: their holes take none.
+// Stored returns the bytes that the files occupy at the destination. Holes are not counted.
 func (s *Set) Stored() (n int64) {
 	for i := range s.chunks {
 		n += int64(s.chunks[i].size)
@@ -99,7 +99,8 @@ func (s *Set) Stored() (n int64) {
 	return n
 }
 
-// Payload returns the bytes that a node fetches for the set: its manifests, and equal chunks once.
+// Payload returns the number of bytes that a node fetches for the set: the manifests, and each distinct
+// chunk once.
 func (s *Set) Payload() int64 {
 	n := s.lists.used
 	for i := range s.chunks {
@@ -120,16 +121,15 @@ func storedBytes(f *wire.File) (n int64) {
 	return n
 }
 
-// Len returns the number of entries: files, directories, links and what is
-// absent.
+// Len returns the number of entries: files, directories, links and absent entries.
 func (s *Set) Len() int { return s.files }
 
-// All goes through the entries, in order. They must not be changed.
+// All iterates over the entries in order. The caller must not modify them.
 func (s *Set) All() iter.Seq[*wire.File] {
 	return func(yield func(*wire.File) bool) {
 		for n := range s.leaves {
 			l, err := s.leaf(n)
-			if err != nil { // its own blobs are gone from the disk: nothing can be told
+			if err != nil { // the manifest cannot be read from disk, and All cannot report errors
 				return
 			}
 			for i := range l.files {
@@ -167,18 +167,18 @@ func (s *Set) leaf(n int) (*leaf, error) {
 	return l, nil
 }
 
-// refs returns the references to chunks that may have a digest.
+// refs returns the references to the chunks whose digests have the same key as d.
 func (s *Set) refs(d wire.Digest) []chunkRef {
 	key := keyOf(d)
 	rest := s.chunks[sort.Search(len(s.chunks), func(i int) bool { return s.chunks[i].key >= key }):]
-	if len(rest) > 1 && rest[1].key != key { // as mostly
+	if len(rest) > 1 && rest[1].key != key { // the common case
 		rest = rest[:1]
 	}
 	return rest[:sort.Search(len(rest), func(i int) bool { return rest[i].key > key })]
 }
 
-// Blob implements [Source]. The error matches [ErrChanged], and names the
-// file, when it is not what it was when the set was made.
+// Blob implements [Source]. If a file has changed since the set was built, the error names the file and
+// matches [ErrChanged].
 func (s *Set) Blob(_ context.Context, d wire.Digest, buf []byte) ([]byte, error) {
 	var failed error
 	refs := s.refs(d)
@@ -190,14 +190,15 @@ func (s *Set) Blob(_ context.Context, d wire.Digest, buf []byte) ([]byte, error)
 		failed = cmp.Or(failed, err)
 	}
 	if failed != nil {
-		s.digests.forget() // a file may have changed without its stamp
+		s.digests.forget() // a file may have changed although its stamp did not
 		return nil, failed
 	}
 	return s.lists.get(d)
 }
 
-// read reads the chunk that a reference names. If it is the only one with its key, and was hashed as it was
-// copied, it is not hashed again: nobody else can write to the copy, and the receiver verifies it.
+// read reads the chunk that p refers to. It skips verification if the chunk is the only one with its key
+// and was hashed as it was copied to the snapshot. That is safe because no other process can write to the
+// snapshot, and the receiver verifies the chunk.
 func (s *Set) read(p *chunkRef, d wire.Digest, only bool, buf []byte) ([]byte, error) {
 	if cap(buf) < int(p.size) {
 		buf = make([]byte, p.size)
@@ -211,7 +212,7 @@ func (s *Set) read(p *chunkRef, d wire.Digest, only bool, buf []byte) ([]byte, e
 		if _, assembled := s.from.(sourceFiles); err == nil || !assembled {
 			return buf, err
 		}
-		// The copy was damaged by a power cut. The file may still be what it was.
+		// The snapshot was damaged by a power cut. The original file may still be unchanged.
 	}
 	l, err := s.leaf(int(p.leaf))
 	if err != nil {
@@ -250,7 +251,7 @@ func readFull(f *os.File, buf []byte, off int64) error {
 	return err
 }
 
-// changedError matches [ErrChanged] and knows the file.
+// A changedError names a file that has changed. It matches [ErrChanged].
 type changedError struct {
 	name string
 	gone bool
@@ -280,7 +281,7 @@ func readError(name func() string, err error) error {
 	return fmt.Errorf("%s: %w", name(), err)
 }
 
-// unchanged compares an open file with what it was.
+// unchanged returns an error unless f is a regular file with the given size and modification time.
 func unchanged(f *os.File, size, mtime int64, name func() string) error {
 	fi, err := f.Stat()
 	if err != nil {
@@ -292,6 +293,5 @@ func unchanged(f *os.File, size, mtime int64, name func() string) error {
 	return nil
 }
 
-// nanos is a file's time as a set has it. Years before 1678 and after 2262 are
-// not known to it, and become others.
+// nanos converts a file's time to the form that a set stores. Times before 1678 or after 2262 overflow.
 func nanos(t time.Time) int64 { return t.UnixNano() }

@@ -14,24 +14,23 @@ import (
 
 // Errors that callers branch on.
 var (
-	// ErrNotHeld says that a source does not hold a blob.
+	// ErrNotHeld means that a source does not hold a blob.
 	ErrNotHeld = store.ErrNotHeld
-	// ErrChanged says that a file is not what it was when its set was made.
+	// ErrChanged means that a file has changed since its set was built.
 	ErrChanged = errors.New("changed while it was being sent")
-	// ErrWrongBytes says that bytes do not have the digest they were sent under.
+	// ErrWrongBytes means that data does not match its digest.
 	ErrWrongBytes = store.ErrWrongBytes
-	// ErrFull says that a store has reached its limit or its disk is full.
+	// ErrFull means that a store has reached its limit or its disk is full.
 	ErrFull = disk.ErrFull
 	// ErrDestination means that results cannot be written to the receiver's directory.
 	ErrDestination = errors.New("cannot write at home")
-	// ErrSuperseded says that a newer attempt of the rank counts.
+	// ErrSuperseded means that a newer attempt of the rank has been requested.
 	ErrSuperseded = errors.New("a newer attempt counts")
 )
 
-// Stream is a byte stream to one peer. Read, Write and Close may be called
-// from different goroutines at once; Close ends blocked calls. CloseWrite ends
-// one's own direction only. If it has a method Far that reports true, blobs come compressed
-// where that pays.
+// Stream is a byte stream to one peer. Read, Write and Close may be called concurrently, and Close
+// unblocks the other two. CloseWrite closes only the sending direction. If the stream has a method Far
+// that returns true, blobs are compressed when that makes the transfer faster.
 type Stream interface {
 	io.ReadWriteCloser
 	CloseWrite() error
@@ -40,20 +39,19 @@ type Stream interface {
 // Source holds blobs: chunks and encoded manifests. It is safe for concurrent
 // use.
 type Source interface {
-	// Blob returns the blob with a digest. It may use buf's memory or return
-	// memory of its own, which the caller must not change. Without the blob,
-	// the error matches [ErrNotHeld].
+	// Blob returns the blob with digest d. It may use buf's memory or return memory of its own, which the
+	// caller must not change. If the source does not hold the blob, the error matches [ErrNotHeld].
 	Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error)
 }
 
-// Library says which sources a node serves to the members of which job. The
-// zero value is empty and ready; it is safe for concurrent use.
+// A Library records which sources a node serves to the members of each job. The zero value is an empty
+// library. It is safe for concurrent use.
 type Library struct {
 	mu   sync.Mutex
 	jobs map[wire.JobID][]Source
 }
 
-// Add lets members of a job fetch from a source, after those added before.
+// Add lets the members of a job fetch from src. Sources are tried in the order in which they were added.
 func (l *Library) Add(job wire.JobID, src Source) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -63,7 +61,7 @@ func (l *Library) Add(job wire.JobID, src Source) {
 	l.jobs[job] = append(l.jobs[job], src)
 }
 
-// Remove takes one source away from a job again.
+// Remove removes one source from a job.
 func (l *Library) Remove(job wire.JobID, src Source) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -73,15 +71,15 @@ func (l *Library) Remove(job wire.JobID, src Source) {
 	}
 }
 
-// Drop takes all sources of a job away.
+// Drop removes all sources of a job.
 func (l *Library) Drop(job wire.JobID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.jobs, job)
 }
 
-// Lookup returns what a job's members may fetch; see [Serve]. Its error
-// matches [ErrNotHeld] for unknown jobs.
+// Lookup returns a source that combines all sources of a job, for use with [Serve]. It returns
+// [ErrNotHeld] for an unknown job.
 func (l *Library) Lookup(job wire.JobID) (Source, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -92,8 +90,8 @@ func (l *Library) Lookup(job wire.JobID) (Source, error) {
 	return sources(s[:len(s):len(s)]), nil
 }
 
-// sources tries several sources in order. A source that fails does not hide the
-// others: equal blobs may be in several, of which one is being taken away.
+// sources tries several sources in order. It continues after a source fails, because another source may
+// hold the same blob while the first is being removed.
 type sources []Source
 
 func (s sources) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {

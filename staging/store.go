@@ -16,8 +16,8 @@ type Store struct {
 	*store.Store
 
 	mu      sync.Mutex
-	calls   map[callKey]*call   // fetches under way
-	fetched map[callKey]Request // until their jobs are dropped
+	calls   map[callKey]*call   // fetches in progress
+	fetched map[callKey]Request // completed fetches, remembered until their job is dropped
 }
 
 // OpenStore opens a store as [store.Open] does.
@@ -29,7 +29,7 @@ func OpenStore(dir string, maxBytes int64) (*Store, error) {
 	return &Store{Store: s, calls: make(map[callKey]*call), fetched: make(map[callKey]Request)}, nil
 }
 
-// fetchShared is fetch for a store that may have a directory in common with others.
+// fetchShared is like fetch, but coordinates with other stores that share this store's directory.
 func (s *Store) fetchShared(ctx context.Context, r Request, opts FetchOptions, report func(done, total int64)) error {
 	err := s.Together(ctx, r.Job, r.Set.Root, func() error { return cmp.Or(s.fetch(ctx, r, opts, report), s.Flush(r.Job)) })
 	if err == nil {
@@ -62,7 +62,7 @@ func (s *Store) withRepair(ctx context.Context, set Name, use func() error) erro
 	return err
 }
 
-// Drop is [store.Store.Drop].
+// Drop forgets the job's completed fetches and calls [store.Store.Drop].
 func (s *Store) Drop(job wire.JobID) error {
 	s.mu.Lock()
 	maps.DeleteFunc(s.fetched, func(key callKey, _ Request) bool { return key.job == job })
@@ -70,7 +70,7 @@ func (s *Store) Drop(job wire.JobID) error {
 	return s.Store.Drop(job)
 }
 
-// Of returns what the store holds for one job, and nothing that it holds for others.
+// Of returns a source that serves only the blobs that the store holds for job.
 func (s *Store) Of(job wire.JobID) Source { return jobStore{s, job} }
 
 type jobStore struct {

@@ -11,32 +11,32 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// maxDepth bounds how deep a tree is walked: every directory on the way is open.
+// maxDepth limits the depth of a walk, because every directory on the current path is held open.
 const maxDepth = 200
 
 var errTooDeep = errors.New("more than 200 directories deep")
 
-// found is an entry that a walk has come to.
+// found is an entry visited by a walk.
 type found struct {
-	path string // below where the walk began, with slashes
+	path string // slash-separated, relative to the start of the walk
 	dir  *os.Root
 	base string // its name in dir
 	info fs.FileInfo
 	err  error // why a directory cannot be listed
 }
 
-// walker goes through a tree in the order of [wire.ComparePaths]. It follows no
-// links, and leaves out what is gone before it gets there.
+// A walker walks a tree in the order of [wire.ComparePaths]. It does not follow symbolic links, and skips
+// entries that disappear before they are visited.
 type walker struct {
-	// visit may return fs.SkipDir.
+	// visit is called for each entry. It may return fs.SkipDir.
 	visit func(*found) error
-	// enter is asked before a directory is opened, if it is not nil.
+	// enter, if not nil, is called before a directory is opened, and reports whether to descend into it.
 	enter func(*found) bool
-	// helpers, if it is not nil, take over directories. Then there is no order.
+	// helpers, if not nil, walks subdirectories concurrently. The order of visits is then unspecified.
 	helpers *errgroup.Group
 }
 
-// walkAtOnce visits what is below a directory from several goroutines.
+// walkAtOnce visits the entries below dir from several goroutines.
 func walkAtOnce(ctx context.Context, dir *os.Root, visit func(*found) error) error {
 	w := walker{visit: visit}
 	return w.walkAtOnce(ctx, dir)
@@ -48,7 +48,7 @@ func (w *walker) walkAtOnce(ctx context.Context, dir *os.Root) error {
 	return cmp.Or(w.walk(ctx, dir, ""), w.helpers.Wait())
 }
 
-// walk visits what is below dir, whose own path is at; empty for the top.
+// walk visits the entries below dir. The path of dir itself is at, which is empty for the top.
 func (w *walker) walk(ctx context.Context, dir *os.Root, at string) error {
 	names, err := list(dir)
 	if err != nil {
@@ -86,7 +86,7 @@ func (w *walker) one(ctx context.Context, f *found, depth int) error {
 			names, f.err = list(sub)
 		}
 		if errors.Is(f.err, fs.ErrNotExist) {
-			f.err = nil // it was removed a moment ago, and so is empty
+			f.err = nil // the directory was just removed, so treat it as empty
 		}
 	}
 	if err := w.visit(f); err != nil || f.err != nil || sub == nil {
@@ -128,7 +128,7 @@ func join(dir, base string) string {
 	return dir + "/" + base
 }
 
-// parent returns the path of the directory that a path is in; empty for the top.
+// parent returns the directory part of a slash-separated path, or "" for a path at the top.
 func parent(path string) string {
 	for i := len(path) - 1; i >= 0; i-- {
 		if path[i] == '/' {

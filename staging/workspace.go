@@ -13,25 +13,26 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
-// Workspace is a worker's directory in which one program runs after another, each of which
-// finds it as the first one did: what a program has made or changed is taken away, and what it
-// has changed or removed is put back. Nothing else is copied again.
+// A Workspace is a worker's directory in which programs run one after another, each finding the same
+// initial contents. After each program, the files that it created or changed are moved away, and the
+// inputs that it changed or removed are restored. Unchanged files are not copied again.
 type Workspace struct {
-	dir    string      // absolute
-	mode   fs.FileMode // of dir, at the start
+	dir    string      // absolute path
+	mode   fs.FileMode // original mode of dir
 	is     fs.FileInfo
 	root   *os.Root
-	top    *os.File // the same, to be listed
+	top    *os.File // dir, opened for listing
 	set    Name
 	store  *Store
 	globs  glob.List
 	before *Baseline
-	lent   map[string]stamp // what the next program alone has
+	lent   map[string]stamp // files that only the next program gets
 }
 
-// NewWorkspace makes a workspace of a directory that has a set's files, before the first program
-// starts. What it has besides, such as links, is put back too, but for the content of files. Where there
-// are globs only what one of them matches is taken away; the rest of what programs leave is removed.
+// NewWorkspace creates a workspace from a directory that contains the files of set. Call it before the
+// first program starts. Directories and links that are not in the set are restored too, but regular files
+// that are not in the set cannot be. If there are globs, only the files that match one of them are
+// results, and all other files that a program writes are removed.
 func NewWorkspace(ctx context.Context, dir string, globs []string, set Name, store *Store) (*Workspace, error) {
 	list, err := glob.ParseList(globs)
 	if err != nil {
@@ -63,7 +64,7 @@ func (w *Workspace) open() (err error) {
 	return err
 }
 
-// Close forgets the directory and leaves it as it is.
+// Close closes the directory and leaves its contents unchanged.
 func (w *Workspace) Close() {
 	if w.top != nil {
 		w.top.Close()
@@ -73,8 +74,8 @@ func (w *Workspace) Close() {
 	}
 }
 
-// Lend moves what is in the directory from into the workspace, for the next program only. Both are on one
-// file system.
+// Lend moves the contents of the directory from into the workspace, for the next program only. Both
+// directories must be on the same file system.
 func (w *Workspace) Lend(ctx context.Context, from string) error {
 	src, err := os.OpenRoot(from)
 	if err != nil {
@@ -130,12 +131,12 @@ func (w *Workspace) Reset(ctx context.Context, to string) (Taken, error) {
 
 // Taken describes what [Workspace.Reset] has moved.
 type Taken struct {
-	Any       bool     // the other directory has got something
+	Any       bool     // the other directory received files
 	Unmatched []string // the globs that matched nothing
 }
 
-// isClean looks whether there is nothing in a workspace that had nothing. That is all that there is to
-// do after most programs of a sweep without files.
+// isClean reports whether a workspace that was empty at the start is still empty. This is the only work
+// needed after most tasks of a sweep without files.
 func (w *Workspace) isClean() (bool, error) {
 	now, err := os.Lstat(w.dir)
 	if err != nil || !now.IsDir() {
@@ -146,7 +147,7 @@ func (w *Workspace) isClean() (bool, error) {
 			return false, err
 		}
 	}
-	if !os.SameFile(w.is, now) { // it was made anew
+	if !os.SameFile(w.is, now) { // the program recreated the directory
 		w.Close()
 		if err := w.open(); err != nil {
 			return false, err

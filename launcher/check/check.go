@@ -20,7 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// The scripts run at a host by /bin/sh; their arguments are data.
+// These scripts run on a host under /bin/sh. Their arguments are treated as data.
 var (
 	//go:embed check.sh
 	checkScript string
@@ -30,9 +30,9 @@ var (
 	checkNetworkScript string
 )
 
-// glanceScript is all that a look at a host runs there, as one command. Arguments: the
-// sites file's scratch directory, the directory that is said to be shared, the lines of
-// setup; each may be empty.
+// glanceScript returns the single script that checks a host. The script takes three arguments, any of
+// which may be empty: the scratch directory from the sites file, the shared directory from that file, and
+// the setup lines.
 func glanceScript() string {
 	part := func(name, args, text string) string {
 		return "echo '== " + name + "'\n(\nset -- " + args + "\n" + text + "\n)\n"
@@ -41,72 +41,72 @@ func glanceScript() string {
 		part("around", `"$2"`, checkNetworkScript+checkScript) + part("host", `- "$1" 0 ""`, host.ProbeScript) + part("java", `"$3"`, "shell=$(command -v bash) || shell=/bin/sh # as for the pilots\nexec \"$shell\" -c "+shellquote.Word(checkJavaScript)+" sh \"$@\"")
 }
 
-// Bounds on looking at sites.
+// Concurrency limits and timeouts of site checks.
 const (
-	checkSites   = 64               // at a time; their logins are made sites.maxLogins at a time
+	checkSites   = 64               // sites at a time; sites.maxLogins limits their logins
 	checkProbes  = 32               // probes at a time, which may wait in queues
-	checkHosts   = 10               // hosts behind a site's own, at a time
-	checkLogin   = 20 * time.Second // for one login
-	checkTimeout = 60 * time.Second // for a site with all that is behind it
-	checkSilence = 15 * time.Second // it is given up for a site that does not answer
-	checkWork    = 45 * time.Second // the same of a script that has begun there
+	checkHosts   = 10               // inner hosts of one site at a time
+	checkLogin   = 20 * time.Second // timeout of one login
+	checkTimeout = 60 * time.Second // timeout for a site, including its inner hosts
+	checkSilence = 15 * time.Second // timeout for a site that does not respond
+	checkWork    = 45 * time.Second // the same timeout once a script has started there
 )
 
-// SiteCheck is what a look at a site told, without leaving anything there.
+// SiteCheck is the result of checking one site. The check leaves nothing behind there.
 type SiteCheck struct {
 	Site   string   `json:"site"`
 	Usable bool     `json:"usable"`
-	Wrong  []string `json:"wrong,omitempty"` // why it is not usable
-	Notes  []string `json:"notes,omitempty"` // what else the user should know, a sentence each
+	Wrong  []string `json:"wrong,omitempty"` // reasons why the site is not usable
+	Notes  []string `json:"notes,omitempty"` // further information for the user, one sentence each
 
-	URL      string  `json:"url,omitempty"`      // the one that led there
-	By       string  `json:"login_by,omitempty"` // by what right, such as "key ~/.ssh/id_ed25519"; see [gat.Described]
-	Login    float64 `json:"login_s,omitempty"`  // how long that took, without the wait for others
-	Host     string  `json:"host,omitempty"`     // the name it gives itself
+	URL      string  `json:"url,omitempty"`      // the URL that worked
+	By       string  `json:"login_by,omitempty"` // authentication method, such as "key ~/.ssh/id_ed25519"; see [gat.Described]
+	Login    float64 `json:"login_s,omitempty"`  // login duration, excluding the wait for other logins
+	Host     string  `json:"host,omitempty"`     // the host's own name
 	Platform string  `json:"platform,omitempty"` // such as "linux/amd64"
 	Cores    int     `json:"cores,omitempty"`
 	Memory   int64   `json:"memory,omitempty"`  // bytes
 	Scratch  string  `json:"scratch,omitempty"` // directory that a run would use
-	Free     int64   `json:"free,omitempty"`    // bytes there
-	Kind     string  `json:"kind,omitempty"`    // type of the file system there, such as "ext4", "tmpfs" or "nfs4"
+	Free     int64   `json:"free,omitempty"`    // free bytes in Scratch
+	Kind     string  `json:"kind,omitempty"`    // file system type of Scratch, such as "ext4", "tmpfs" or "nfs4"
 
-	Busy     float64  `json:"busy_cores,omitempty"` // that are in use
-	BusyGPUs []string `json:"busy_gpus,omitempty"`  // numbers of those that are
+	Busy     float64  `json:"busy_cores,omitempty"` // number of cores in use
+	BusyGPUs []string `json:"busy_gpus,omitempty"`  // indexes of the GPUs in use
 
-	// ClockOffset is how far its clock is ahead of ours, to a few tenths of a second
-	// and what a round trip takes.
+	// ClockOffset is how many seconds the host's clock is ahead of the local one. It is accurate to a few
+	// tenths of a second plus one round trip.
 	ClockOffset float64 `json:"clock_offset_s"`
 
-	// Forwarding is "yes" or "no": whether the server opens connections for us. It is
-	// empty where that is not known.
+	// Forwarding is "yes" if the server forwards connections, "no" if it does not, and empty if that is
+	// unknown.
 	Forwarding string `json:"forwarding,omitempty"`
 
-	// Outbound is "route" where the host has a route to everywhere and "none" where it has
-	// not. Nothing is sent to find out, so a firewall may still drop what leaves.
+	// Outbound is "route" if the host has a default route, and "none" if it does not. No packet is sent,
+	// so a firewall may still block outgoing traffic.
 	Outbound string `json:"outbound,omitempty"`
 
-	// Network is how a job gets a network of its own on this host, as far as its settings tell:
-	// "seccomp", "namespaces" or "none". Compute nodes may differ.
+	// Network is the method by which a job would get a private network on this host, judging by the host's
+	// settings: "seccomp", "namespaces" or "none". Compute nodes may differ.
 	Network string `json:"network,omitempty"`
 
-	// Policy is what the host's administrator allows, in words; empty: everything.
+	// Policy describes the limits that the host's administrator has set. It is empty if there are none.
 	Policy string `json:"policy,omitempty"`
 
 	Java        []JavaCheck `json:"java,omitempty"`
-	JavaModules []string    `json:"java_modules,omitempty"` // that bring Java
+	JavaModules []string    `json:"java_modules,omitempty"` // environment modules that provide Java
 
-	Behind []HostCheck `json:"hosts,omitempty"` // hosts behind the site's own
-	Queue  *QueueCheck `json:"queue,omitempty"` // of a site with a queueing system
-	Probe  *ProbeCheck `json:"probe,omitempty"` // what a worker saw there, if one was sent
+	Behind []HostCheck `json:"hosts,omitempty"` // inner hosts, reached through the login host
+	Queue  *QueueCheck `json:"queue,omitempty"` // nil if the site has no queueing system
+	Probe  *ProbeCheck `json:"probe,omitempty"` // report of the probe worker, if one was sent
 }
 
 // JavaCheck is one Java runtime.
 type JavaCheck struct {
-	Version string `json:"version"` // as it calls itself, such as "17.0.15"
+	Version string `json:"version"` // version as the runtime reports it, such as "17.0.15"
 	Path    string `json:"path"`
 }
 
-// HostCheck is what a look at a host behind the site's own told.
+// HostCheck is the result of checking an inner host of a site.
 type HostCheck struct {
 	Host     string `json:"host"`
 	Platform string `json:"platform,omitempty"`
@@ -122,8 +122,8 @@ type QueueCheck struct {
 	Version       string       `json:"version,omitempty"`
 	Queues        []QueueLimit `json:"queues,omitempty"`
 	AccountNeeded bool         `json:"account_needed"`
-	Accounts      []string     `json:"accounts,omitempty"` // that the user may charge, where they can be told
-	Shared        string       `json:"shared,omitempty"`   // a directory that head node and compute nodes are taken to share
+	Accounts      []string     `json:"accounts,omitempty"` // accounts that the user may charge, if known
+	Shared        string       `json:"shared,omitempty"`   // directory assumed to be shared by head node and compute nodes
 }
 
 // QueueLimit is one queue of a queueing system. Numbers that are not known are 0.
@@ -136,26 +136,26 @@ type QueueLimit struct {
 	Slots    int     `json:"slots,omitempty"`
 	State    string  `json:"state,omitempty"`
 	Usable   bool    `json:"usable"`
-	Why      string  `json:"why,omitempty"` // why not
+	Why      string  `json:"why,omitempty"` // the reason if Usable is false
 }
 
-// Options say how to look at sites.
+// Options configures [Sites].
 type Options struct {
 	sites.Access
 
-	// Found, if set, is told of each site as soon as it has been looked at, one at a time.
+	// Found, if set, is called with each site's result as soon as it is complete. Calls do not overlap.
 	Found func(SiteCheck)
 
-	// Probe, if set, is asked for the report of a worker sent to each site that
-	// a look finds usable.
+	// Probe, if set, runs a worker at a site and returns its report. It is called only for sites that
+	// passed the other checks.
 	Probe func(ctx context.Context, site *sites.Site) ProbeCheck
 
-	config gat.SiteConfig // that all sites share
+	config gat.SiteConfig // settings that all sites share
 }
 
-// Sites logs in to the sites, some at a time, and tells what works there, in
-// the order of sites. It leaves nothing behind and submits no job, unless
-// Probe does. It takes some seconds, and bounded time whatever the sites do.
+// Sites checks the sites concurrently and returns the results in the order of sites. It leaves nothing
+// behind and submits no job, unless o.Probe does. It normally takes a few seconds, and timeouts bound its
+// duration if a site hangs.
 func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 	checks := make([]SiteCheck, len(sites))
 	o.config = o.Config()
@@ -195,7 +195,7 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 	return checks
 }
 
-// wrong notes a reason why a site is not usable.
+// wrong marks the site as unusable and records the reason.
 func (c *SiteCheck) wrong(format string, args ...any) {
 	c.Usable = false
 	c.Wrong = append(c.Wrong, strings.Join(strings.Fields(fmt.Sprintf(format, args...)), " "))
@@ -205,7 +205,8 @@ func (c *SiteCheck) note(format string, args ...any) {
 	c.Notes = append(c.Notes, strings.Join(strings.Fields(fmt.Sprintf(format, args...)), " "))
 }
 
-// siteOf is a site to look at.
+// siteOf returns a [gat.Site] without retries for checking site. The duration of its login is stored in
+// took.
 func (o *Options) siteOf(site *sites.Site, took *atomic.Int64) (*gat.Site, error) {
 	cfg := o.config
 	cfg.Name, cfg.URLs, cfg.Retries, cfg.LoginTimeout = site.Name, site.URLs, -1, checkLogin
@@ -220,7 +221,7 @@ func (o *Options) siteOf(site *sites.Site, took *atomic.Int64) (*gat.Site, error
 func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	c = SiteCheck{Site: site.Name, Usable: true}
 	traits := provision.TraitsOf(site)
-	if !traits.Remote && runtime.GOOS == "windows" { // no shell to ask
+	if !traits.Remote && runtime.GOOS == "windows" { // there is no shell for the scripts
 		c.URL, c.Platform, c.Cores = site.URLs[0].String(), runtime.GOOS+"/"+runtime.GOARCH, runtime.NumCPU()
 		return c
 	}
@@ -314,10 +315,10 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	return c
 }
 
-// unqueued warns of a host that is to be used by itself, and has a queueing system. It comes after all
-// else: a server may allow one session at a time.
+// unqueued adds a note if a host that is configured to run workers directly has a queueing system. It runs
+// after all other checks, because a server may allow only one session at a time.
 func (c *SiteCheck) unqueued(ctx context.Context, g *gat.Site, site *sites.Site) {
-	name, _ := g.FindQueue(ctx) // one that nobody can use is none to warn of
+	name, _ := g.FindQueue(ctx) // an unsupported system needs no warning
 	if name == "" {
 		return
 	}
@@ -326,7 +327,7 @@ func (c *SiteCheck) unqueued(ctx context.Context, g *gat.Site, site *sites.Site)
 	c.note("it has %s, and workers would run on this host itself, which may be a login node for all; to go through the queue write %s", name, u.Redacted())
 }
 
-// forwarding finds out whether a server opens connections for us.
+// forwarding tests whether a server forwards connections. It returns a value for SiteCheck.Forwarding.
 func forwarding(ctx context.Context, g *gat.Site) string {
 	conn, err := g.Forward(ctx, "tcp", nobody)
 	switch {
@@ -342,20 +343,21 @@ func forwarding(ctx context.Context, g *gat.Site) string {
 	case <-g.Broken():
 		return ""
 	default:
-		return "yes" // it tried, and nobody listens there
+		return "yes" // the server tried, and the port is closed
 	}
 }
 
-// nobody is where nobody listens: a server that forwards connections says so.
+// nobody is an address at which nothing listens. A server that forwards connections reports a failure to
+// connect to it.
 const nobody = "127.0.0.1:1"
 
-// clockSlack is how far a clock may be off before it is worth a word.
+// clockSlack is the clock offset above which the check adds a note.
 const clockSlack = time.Minute
 
-// lookOnly is the session for which a look at a host makes nothing.
+// lookOnly is the session name that makes the host probe create nothing.
 const lookOnly = "-"
 
-// facts takes over what the look at the site's host told.
+// facts records the facts about the site's login host, or the error from collecting them.
 func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 	traits := provision.TraitsOf(site)
 	c.Host, c.Platform, c.Cores = f.Hostname, f.Platform, f.Cores
@@ -372,7 +374,7 @@ func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 	}
 	if err != nil {
 		text := gat.TrimSite(site.Name, err.Error())
-		if traits.Scheduler != "" { // the pilots run, and look for scratch, elsewhere
+		if traits.Scheduler != "" { // pilots and their scratch space are on other nodes
 			c.note("on its own host: %s", text)
 			return
 		}
@@ -388,7 +390,7 @@ func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 	}
 }
 
-// checkBehind looks at the hosts behind the site's own.
+// checkBehind checks the inner hosts of a site concurrently.
 func checkBehind(ctx context.Context, g *gat.Site, site *sites.Site) []HostCheck {
 	checks := make([]HostCheck, len(site.Hosts))
 	var wg sync.WaitGroup
@@ -404,7 +406,7 @@ func checkBehind(ctx context.Context, g *gat.Site, site *sites.Site) []HostCheck
 	return checks
 }
 
-// lookBehind looks at one host behind a site's own.
+// lookBehind checks one inner host of a site.
 func lookBehind(ctx context.Context, g *gat.Site, site *sites.Site, name string) HostCheck {
 	c := HostCheck{Host: name}
 	inner, err := g.Inner(ctx, name, nil)
@@ -424,7 +426,7 @@ func lookBehind(ctx context.Context, g *gat.Site, site *sites.Site, name string)
 	return c
 }
 
-// behind says what follows from the hosts behind the site's own.
+// behind adds notes for the inner hosts that failed. The site is unusable if all of them failed.
 func (c *SiteCheck) behind() {
 	bad := 0
 	for i, h := range c.Behind {

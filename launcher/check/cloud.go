@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// cloud asks a provider, and starts no instance.
+// cloud checks a cloud site by querying its provider. It starts no instance.
 func (c *SiteCheck) cloud(ctx context.Context, site *sites.Site, o Options) {
 	client, err := cloud.Open(ctx, o.config, site.Name, site.URLs[0], o.Say)
 	if err != nil {

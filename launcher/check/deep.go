@@ -28,30 +28,30 @@ import (
 //go:embed check_deep.sh
 var checkDeepScript string
 
-// ProbeCheck is what one small worker saw where it ran.
+// ProbeCheck is the report of a probe, a small worker that describes the node on which it runs.
 type ProbeCheck struct {
-	Waited   float64     `json:"waited_s"`           // from the start of the run to the first pilot that joined
+	Waited   float64     `json:"waited_s"`           // seconds from the start of the run until the first pilot joined
 	Host     string      `json:"host,omitempty"`     // the name of the node
-	Platform string      `json:"platform,omitempty"` // as uname has it
-	Slots    int         `json:"slots,omitempty"`    // that the pilot there offered
-	Cores    int         `json:"cores,omitempty"`    // that a process there may use
-	Memory   int64       `json:"memory,omitempty"`   // bytes, of the whole node
+	Platform string      `json:"platform,omitempty"` // as uname reports it
+	Slots    int         `json:"slots,omitempty"`    // slots that the pilot offered
+	Cores    int         `json:"cores,omitempty"`    // cores that the worker may use
+	Memory   int64       `json:"memory,omitempty"`   // total bytes of the node
 	Scratch  string      `json:"scratch,omitempty"`  // directory of the worker
-	Free     int64       `json:"free,omitempty"`     // bytes there
+	Free     int64       `json:"free,omitempty"`     // free bytes in Scratch
 	Network  string      `json:"network,omitempty"`  // as in [SiteCheck]
 	Java     []JavaCheck `json:"java,omitempty"`
-	Link     string      `json:"link,omitempty"` // how the pilot was connected: direct, ssh, routed...; see [OverlayLink]
-	Hub      bool        `json:"hub,omitempty"`  // that link leads to a hub
+	Link     string      `json:"link,omitempty"` // type of the pilot's connection: direct, ssh, routed...; see [record.OverlayLink]
+	Hub      bool        `json:"hub,omitempty"`  // Link leads to a hub
 	Error    string      `json:"error,omitempty"`
 }
 
-// Bounds of a probe.
+// Limits of a probe.
 const (
-	probeWall   = 3 * time.Minute        // wall time asked of a queueing system
-	probeRun    = time.Minute            // from the first pilot that joins to the end
-	probeAsk    = 150 * time.Millisecond // between questions about its pilot's link
+	probeWall   = 3 * time.Minute        // wall time requested from a queueing system
+	probeRun    = time.Minute            // timeout from the first pilot's join to the end
+	probeAsk    = 150 * time.Millisecond // interval between polls of the pilot's link
 	probeAsks   = 40
-	maxProbeOut = 64 << 10 // bytes of its answer that are read
+	maxProbeOut = 64 << 10 // approximate limit on the worker's output, in bytes
 )
 
 // ProbeOptions configure the session of a probe. The fields are those of [runner.Config].
@@ -64,9 +64,9 @@ type ProbeOptions struct {
 	Command   []string
 }
 
-// ProbeSite runs a job of one worker on one pilot of a site and returns what the
-// worker saw. It waits at most that long for a pilot to join. It is a run like
-// others: "zorilla gc" knows of it, should anything stay behind.
+// ProbeSite runs one worker on one pilot of a site and returns the worker's report. The argument wait is
+// the timeout for a pilot to join. The probe is recorded as a normal run, so "zorilla gc" can remove any
+// leftovers.
 func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o ProbeOptions) ProbeCheck {
 	p := &probe{ctx: ctx, stop: make(chan struct{}), began: time.Now()}
 	dir, err := os.MkdirTemp("", "zorilla-probe-")
@@ -109,7 +109,7 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 	return p.conclude(result, wait)
 }
 
-// probed is a site with one pilot, for a few minutes.
+// probed returns a copy of site that is reduced to one pilot with a short wall time.
 func probed(site *sites.Site) *sites.Site {
 	one := *site
 	one.Pilots, one.After = 1, 0
@@ -125,11 +125,11 @@ func probed(site *sites.Site) *sites.Site {
 	return &one
 }
 
-// A probe is a run that only looks.
+// A probe holds the state of one call of [ProbeSite].
 type probe struct {
 	ctx     context.Context
 	began   time.Time
-	stop    chan struct{} // closed when all is known, or when it takes too long
+	stop    chan struct{} // closed when the probe is complete or has timed out
 	late    *time.Timer
 	overlay func(run string) (record.Overlay, error)
 	asking  sync.WaitGroup
@@ -137,13 +137,13 @@ type probe struct {
 	mu    sync.Mutex
 	check ProbeCheck
 	out   bytes.Buffer
-	site  record.SiteChanged // as it was when it was given up
-	gave  bool               // it was stopped because it took too long
-	asked bool               // the questions about the link are over
-	done  bool               // it was stopped because all is known
+	site  record.SiteChanged // last state of the site before any timeout
+	gave  bool               // the probe timed out
+	asked bool               // polling of the link has finished
+	done  bool               // the probe was stopped because it is complete
 }
 
-// give ends a probe that takes too long.
+// give stops the probe after a timeout.
 func (p *probe) give() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -153,7 +153,8 @@ func (p *probe) give() {
 	}
 }
 
-// finish ends a probe whose worker has said all and whose link is known. The mutex is held.
+// finish stops the probe if the worker's output is complete and polling of the link has finished. The
+// caller must hold p.mu.
 func (p *probe) finish() {
 	if p.asked && bytes.HasSuffix(p.out.Bytes(), []byte("\nend\n")) && !p.gave && !p.done {
 		p.done = true
@@ -184,8 +185,8 @@ func (p *probe) event(e record.Event) {
 	}
 }
 
-// ask asks how a pilot is connected, several times: at first
-// its hub knows no more than that it came.
+// ask polls the overlay for the type of a pilot's link. It needs several polls, because at first the hub
+// knows only that the pilot has joined.
 func (p *probe) ask(ctx context.Context, run, node string) {
 	defer func() {
 		p.mu.Lock()
@@ -198,7 +199,7 @@ func (p *probe) ask(ctx context.Context, run, node string) {
 	for range probeAsks {
 		o, err := p.overlay(run)
 		if err != nil && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, os.ErrDeadlineExceeded) {
-			return // it is over
+			return // the run has ended
 		}
 		link, hub := linkOf(o, node)
 		p.mu.Lock()
@@ -215,7 +216,7 @@ func (p *probe) ask(ctx context.Context, run, node string) {
 	}
 }
 
-// linkOf returns the path of a node's link, to a hub if it has one.
+// linkOf returns the path type of a node's link. It prefers a link to a hub.
 func linkOf(o record.Overlay, node string) (path string, toHub bool) {
 	hubs := make(map[string]bool)
 	for _, n := range o.Nodes {
@@ -229,7 +230,7 @@ func linkOf(o record.Overlay, node string) (path string, toHub bool) {
 	return path, toHub
 }
 
-// conclude reads what the worker wrote.
+// conclude parses the worker's output and returns the result of the probe.
 func (p *probe) conclude(r runner.Result, wait time.Duration) ProbeCheck {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -252,7 +253,7 @@ func (p *probe) conclude(r runner.Result, wait time.Duration) ProbeCheck {
 			kib, _ := strconv.ParseInt(value, 10, 64)
 			c.Free = kib << 10
 		case "scratch":
-			c.Scratch, _, _ = strings.Cut(value, "/s-"+r.Run) // the user's own directory there
+			c.Scratch, _, _ = strings.Cut(value, "/s-"+r.Run) // the user's base directory on the node
 		case "java":
 			version, path, _ := strings.Cut(value, " ")
 			c.Java = append(c.Java, JavaCheck{version, path})

@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// surroundings takes over what else there is.
+// surroundings records the host's memory, clock offset and network properties.
 func (c *SiteCheck) surroundings(s surroundings) {
 	c.Memory, c.Outbound = s.memory, s.outbound
 	c.ClockOffset = s.offset.Round(100 * time.Millisecond).Seconds()
@@ -33,7 +33,7 @@ func (c *SiteCheck) surroundings(s surroundings) {
 	}
 }
 
-// inUse tells what of a host is in use, which runs leave to who uses it.
+// inUse records the cores and GPUs that are already in use. By default, runs do not use them.
 func (c *SiteCheck) inUse(site *sites.Site, s surroundings) {
 	c.Busy = float64(s.busy) / 1000
 	traits := provision.TraitsOf(site)
@@ -57,21 +57,22 @@ func (c *SiteCheck) inUse(site *sites.Site, s surroundings) {
 	}
 }
 
-// surroundings are what a host has beside scratch.
+// surroundings holds the properties of a host other than its scratch space.
 type surroundings struct {
 	memory   int64
 	home     string
-	homeFS   string          // type of its file system
-	missing  bool            // the directory that is said to be shared is not there
-	locked   bool            // it cannot be written
-	offset   time.Duration   // how far its clock is ahead of ours
+	homeFS   string          // file system type of the home directory
+	missing  bool            // the configured shared directory does not exist
+	locked   bool            // the configured shared directory is not writable
+	offset   time.Duration   // how far the host's clock is ahead of the local one
 	outbound string          // see [SiteCheck]
-	network  string          // a way, or none and why
+	network  string          // the private network method, or "none" and a reason
 	busy     int             // thousandths of a core that are in use
-	gpus     map[string]bool // whether somebody computes on them, by number
+	gpus     map[string]bool // whether each GPU is in use, by index
 }
 
-// parseSurroundings reads what check.sh printed. Asked is when the question was put.
+// parseSurroundings parses the output of check.sh. The argument asked is the local time at which the
+// script was started.
 func parseSurroundings(out []byte, asked time.Time) (s surroundings) {
 	for line := range strings.Lines(string(out)) {
 		key, value, _ := strings.Cut(strings.TrimRight(line, "\n"), " ")
@@ -107,7 +108,8 @@ func parseSurroundings(out []byte, asked time.Time) (s surroundings) {
 	return s
 }
 
-// parseClock reads seconds since 1970, with a fraction where date knows one.
+// parseClock parses seconds since 1970. The fraction is optional, because not every date command prints
+// one.
 func parseClock(text string) (time.Time, bool) {
 	whole, fraction, _ := strings.Cut(text, ".")
 	sec, err := strconv.ParseInt(whole, 10, 64)
@@ -121,17 +123,17 @@ func parseClock(text string) (time.Time, bool) {
 	return time.Unix(sec, ns), true
 }
 
-// glance is what one look at a host told.
+// glance is the parsed output of glanceScript.
 type glance struct {
 	facts    host.Facts
-	factsErr error // no pilot can run there
+	factsErr error // why no pilot can run on the host
 	around   surroundings
 	javas    []JavaCheck
 	modules  []string
 	javaErr  error
 }
 
-// look looks at a host, in one command. What it told before an error is good.
+// look inspects a host with a single command. Results that arrived before an error remain valid.
 func look(ctx context.Context, h *host.Host, site *sites.Site) (g glance, err error) {
 	shared := ""
 	if site.Shared != "none" {
@@ -142,7 +144,7 @@ func look(ctx context.Context, h *host.Host, site *sites.Site) (g glance, err er
 	_, rest, _ := strings.Cut("\n"+string(out), "\n== around\n")
 	around, rest, _ := strings.Cut(rest, "\n== host\n")
 	about, java, asked := strings.Cut(rest, "\n== java\n")
-	// The clock is asked first: what a round trip takes is our inaccuracy.
+	// The script reads the clock first, so the offset is accurate to one round trip.
 	g.around = parseSurroundings([]byte(around+"\n"), began)
 	if about == "" && err != nil {
 		return g, fmt.Errorf("look at the host: %w", err)
@@ -157,7 +159,8 @@ func look(ctx context.Context, h *host.Host, site *sites.Site) (g glance, err er
 	return g, nil
 }
 
-// parseJava reads what check_java.sh printed, if it was got to, and says how the look for
+// parseJava parses the output of check_java.sh. The argument asked reports whether that script was
+// reached, and err is the error of the whole command. The returned error is the reason why the search for
 // Java failed.
 func parseJava(out string, asked bool, err error) (found []JavaCheck, modules []string, _ error) {
 	for line := range strings.Lines(out) {
@@ -178,7 +181,7 @@ func parseJava(out string, asked bool, err error) (found []JavaCheck, modules []
 	return found, modules, err
 }
 
-// A setupError says that a line of setup failed.
+// A setupError reports that one of the site's setup lines failed.
 type setupError struct{ err error }
 
 func (e *setupError) Error() string {
@@ -186,7 +189,8 @@ func (e *setupError) Error() string {
 }
 func (e *setupError) Unwrap() error { return e.err }
 
-// java says what follows from how the look for Java went.
+// java adds notes about a failed or empty search for Java. A failed setup line makes the site unusable if
+// pilots run on the login host.
 func (c *SiteCheck) java(site *sites.Site, err error) {
 	_, failed := errors.AsType[*setupError](err)
 	switch {
@@ -202,7 +206,8 @@ func (c *SiteCheck) java(site *sites.Site, err error) {
 		if len(c.JavaModules) > 0 {
 			text = fmt.Sprintf(`java: none in JAVA_HOME, PATH and /usr/lib/jvm; setup = ["module load %s"] brings it`, c.JavaModules[0])
 		}
-		// Start files may leave an agent behind that only a pilot would end, so they are not run here.
+		// The check does not run shell startup files, because they may start an agent that only a pilot
+		// would clean up.
 		if provision.IsRemote(site) {
 			text += "; workers also have what your start files there (~/.bashrc) add, which sites check --deep sees"
 		}

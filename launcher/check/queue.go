@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// queue says what follows from what a queueing system told.
+// queue records the description of a queueing system and checks the site's settings against it.
 func (c *SiteCheck) queue(site *sites.Site, info gat.QueueInfo, err error, f host.Facts, about surroundings) {
 	switch {
 	case errors.Is(err, gat.ErrCannot):
@@ -40,7 +40,7 @@ func queueOf(info gat.QueueInfo) *QueueCheck {
 	return q
 }
 
-// choice looks whether the queue and the account that the site names will do.
+// choice checks that the site's queue, account and wall time are acceptable to the scheduler.
 func (c *SiteCheck) choice(site *sites.Site, info gat.QueueInfo) {
 	if info.AccountNeeded && site.Account == "" {
 		hint := `account = "..."`
@@ -62,7 +62,7 @@ func (c *SiteCheck) choice(site *sites.Site, info gat.QueueInfo) {
 	case !ok && site.Queue == "":
 		return // the scheduler chooses
 	case !ok && strings.ContainsAny(site.Queue, ",@"):
-		return // several, or a part of one: only the scheduler knows
+		return // a list or a part of a queue, which only the scheduler can check
 	case !ok:
 		c.wrong("there is no queue %q%s; there is %s", site.Queue, format.DidYouMean(site.Queue, queueNames(info)), strings.Join(queueNames(info), ", "))
 	case !q.Usable:
@@ -77,7 +77,7 @@ func (c *SiteCheck) choice(site *sites.Site, info gat.QueueInfo) {
 	}
 }
 
-// chosenQueue is the queue that the site's pilots go to.
+// chosenQueue returns the queue that the site names, or else the default queue.
 func chosenQueue(site *sites.Site, info gat.QueueInfo) (gat.QueueState, bool) {
 	for _, q := range info.Queues {
 		if site.Queue == q.Name || site.Queue == "" && q.Default {
@@ -94,8 +94,8 @@ func queueNames(info gat.QueueInfo) (names []string) {
 	return names
 }
 
-// shared says which way pilots get to compute nodes, as far as it can be known
-// without a job.
+// shared reports how the pilot binary reaches the compute nodes, as far as that is known without running a
+// job.
 func (c *SiteCheck) shared(site *sites.Site, f host.Facts, about surroundings) {
 	dir, why := sharedDir(site, f)
 	switch {
@@ -114,10 +114,9 @@ func (c *SiteCheck) shared(site *sites.Site, f host.Facts, about surroundings) {
 	}
 }
 
-// sharedDir returns the directory from which pilots are started at a site with a
-// queueing system, and why it is taken to be shared with the compute nodes; none
-// means that there is none. The home directory is never taken by
-// itself: its quota is the user's.
+// sharedDir returns the directory from which pilots start at a site with a queueing system, and the reason
+// to assume that the compute nodes share it. It returns "" if there is no such directory. The home
+// directory is never chosen automatically, because that would use up the user's quota.
 func sharedDir(site *sites.Site, f host.Facts) (dir, why string) {
 	switch {
 	case site.Shared == "none":

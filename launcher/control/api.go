@@ -19,11 +19,11 @@ const (
 	typeLines = "application/x-ndjson"
 )
 
-// Limits bounds what clients can take from a server.
+// Limits bounds the resources that clients can use on a server.
 type Limits struct {
 	MaxConns   int           // connections that are served at a time; more wait
 	MaxRequest int           // bytes of a request, and of each later line that a client sends
-	Timeout    time.Duration // for a request to arrive, and for the reply of a [Route] to be read
+	Timeout    time.Duration // timeout for receiving a request, and for sending the reply of a [Route]
 }
 
 // An API is a set of routes with their handlers.
@@ -86,8 +86,8 @@ func (route StreamRoute[Request, Result]) Handle(a *API, f func(context.Context,
 			a.replyError(w, err)
 			return
 		}
-		// An error of rc means that the connection is closed, which ends the context, or that w does not
-		// need the call.
+		// Errors of rc can be ignored. They mean that the connection is closed, which ends the context, or
+		// that w does not need the call.
 		rc := http.NewResponseController(w)
 		_ = rc.EnableFullDuplex()
 		_ = rc.SetReadDeadline(time.Time{})
@@ -137,7 +137,7 @@ func (a *API) replyError(w http.ResponseWriter, err error) {
 	a.reply(w, e.Code.httpStatus(), data)
 }
 
-// reply sends a complete reply. Nobody can be told if that fails.
+// reply sends a complete reply. It ignores write errors, because there is no way to report them.
 func (a *API) reply(w http.ResponseWriter, status int, data []byte) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(a.limits.Timeout))
 	w.Header().Set("Content-Type", typeJSON)

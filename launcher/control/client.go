@@ -26,7 +26,8 @@ const maxReply = 256 << 20
 // [ErrProtocol], the error of its context, or an I/O error.
 type Client struct {
 	Dial Dialer
-	// Timeout bounds the wait for a reply to begin. Zero means no bound.
+	// Timeout bounds the wait for the reply of a [Route], or for the start of a stream. Zero means no
+	// timeout.
 	Timeout time.Duration
 }
 
@@ -73,7 +74,7 @@ func roundTrip[Request any](ctx context.Context, c *Client, route string, reques
 	hangUp := func() {
 		conn.Close()
 		if rest != nil {
-			_ = rest.Close() // it never fails
+			_ = rest.Close() // never fails
 		}
 	}
 	var writing sync.WaitGroup
@@ -81,7 +82,7 @@ func roundTrip[Request any](ctx context.Context, c *Client, route string, reques
 	defer hangUp()
 	defer context.AfterFunc(ctx, hangUp)()
 	writing.Go(func() {
-		_ = req.Write(conn) // reading the reply finds out what happened
+		_ = req.Write(conn) // a failure shows when the reply is read
 		if rest != nil {
 			_ = rest.Close()
 		}

@@ -51,11 +51,11 @@ func follow[Result any](ctx context.Context, lines *bufio.Reader, toServer io.Wr
 	return format.UnmarshalJSON[Result](data, false)
 }
 
-// A conversation is a follower at work.
+// A conversation holds the state of a [Follower] during one stream.
 type conversation struct {
 	Follower
 	wg       sync.WaitGroup
-	withdraw map[int]context.CancelFunc // by question; only receive uses it
+	withdraw map[int]context.CancelFunc // by question ID; used only by receive
 
 	writing  sync.Mutex
 	toServer io.Writer
@@ -133,7 +133,7 @@ func (c *conversation) forwardStop(ctx context.Context) {
 	}
 }
 
-// send ignores errors. If the server is gone, receive finds out.
+// send writes a message to the server. It ignores errors, because receive detects a closed connection.
 func (c *conversation) send(m message) {
 	line, _ := format.MarshalJSON(m) // a message of a client always has a JSON form
 	c.writing.Lock()

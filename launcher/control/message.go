@@ -6,14 +6,14 @@ import "encoding/json"
 type message struct {
 	Type messageType `json:"type"`
 
-	ID       int             `json:"id,omitempty"` // of a question, from 1; an answer and a withdrawal repeat it
+	ID       int             `json:"id,omitempty"` // question ID, from 1; repeated in an answer or a withdrawal
 	Prompt   *prompt         `json:"prompt,omitempty"`
 	Packages *packageRequest `json:"packages,omitempty"`
 	Answer   string          `json:"answer,omitempty"`
 	Skipped  int64           `json:"skipped,omitempty"`
-	Now      bool            `json:"now,omitempty"` // a stop that only cleans up
+	Now      bool            `json:"now,omitempty"` // stop at once and only clean up
 	Result   json.RawMessage `json:"result,omitempty"`
-	Error    *Error          `json:"error,omitempty"` // of the whole request, or in place of an answer
+	Error    *Error          `json:"error,omitempty"` // error of the whole request, or of one question
 }
 
 // messageType is the "type" of a line. No event may have one of these types.

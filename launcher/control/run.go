@@ -42,7 +42,7 @@ const (
 type RunActions struct {
 	// Cancel ends the run gracefully, or at once if now is set. It does not wait.
 	Cancel func(now bool)
-	// Redial logs in again to the detached sites and puts questions to ask. It returns when it has
+	// Redial logs in again to the detached sites, and prompts the user through ask. It returns when it has
 	// tried all of them.
 	Redial func(ctx context.Context, ask gat.Asker) error
 	// Overlay returns the current nodes and links of the session.

@@ -27,10 +27,10 @@ type Stream struct {
 
 	mu           sync.Mutex
 	setDeadline  func(time.Time) error
-	writeTimeout time.Duration // 0 means none
-	writeErr     error         // why nothing more is sent
+	writeTimeout time.Duration // 0 means no timeout
+	writeErr     error         // once set, nothing more is sent
 	lastID       int
-	questions    map[int]chan message // that wait for an answer; nil once no answer can come
+	questions    map[int]chan message // unanswered questions; nil once no answer can arrive
 }
 
 func newStream(out io.Writer, setDeadline func(time.Time) error) *Stream {
@@ -67,8 +67,8 @@ func (s *Stream) Event(e record.Event) {
 	}
 }
 
-// Ask puts a question to the client's user and waits for the answer. It is a [gat.Asker].
-// If ctx ends first, the question is withdrawn. Answers are not stored or logged.
+// Ask prompts the client's user and waits for the answer. It is a [gat.Asker]. If ctx ends first, the
+// question is withdrawn. Answers are not stored or logged.
 func (s *Stream) Ask(ctx context.Context, site, question string, secret bool) (string, error) {
 	return s.ask(ctx, message{Prompt: &prompt{Site: site, Text: question, Secret: secret}})
 }
@@ -107,7 +107,7 @@ func (s *Stream) Finish(result any, err error) {
 	line, _ := format.MarshalJSON(last) // the result has been checked
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	_ = s.writeLocked(line) // the client is gone
+	_ = s.writeLocked(line) // fails only if the client is gone
 	s.fail(ErrClientGone)
 }
 
@@ -139,12 +139,12 @@ func (s *Stream) ask(ctx context.Context, question message) (string, error) {
 		}
 		return answer.Answer, nil
 	case <-ctx.Done():
-		_ = s.send(message{Type: typeWithdrawn, ID: id}) // a client that is gone asks nothing
+		_ = s.send(message{Type: typeWithdrawn, ID: id}) // a disconnected client has no prompt to withdraw
 		return "", context.Cause(ctx)
 	}
 }
 
-// takeQuestion removes a question from those that wait. It returns nil if the question does not wait.
+// takeQuestion removes a pending question and returns its answer channel, or nil if it is not pending.
 func (s *Stream) takeQuestion(id int) chan<- message {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -38,7 +38,7 @@ type Client struct {
 	Name string
 
 	state   *record.State
-	dir     string // of the session's name
+	dir     string // the state directory for this session name
 	control *control.Client
 }
 
@@ -185,7 +185,7 @@ func (c *Client) process() (pid int, ok bool) {
 	if !slices.Contains(up, c.Name) {
 		return 0, false
 	}
-	runs, _ := c.state.Runs() // without them there is no ID to report
+	runs, _ := c.state.Runs() // after an error there is no ID to report
 	for _, run := range slices.Backward(runs) {
 		if run.Name == c.Name && run.Running {
 			return run.PID, true
@@ -200,7 +200,7 @@ type submittedJob struct {
 	packages *packages.Packages
 
 	mu  sync.Mutex // serializes the calls of events
-	run string     // the name in the first event
+	run string     // the run name from the first event
 }
 
 // event passes on an event of the session or of preparePackages.

@@ -18,8 +18,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// Serve is the background process. It starts the session that cfg.Name names and serves requests until
-// the session has ended. In and out lead to [Start]. When ctx ends, the session stops gracefully.
+// Serve is the main function of the background process. It starts the session that cfg.Name names and
+// serves requests until the session has ended. The arguments in and out are the pipes to [Start]. When ctx
+// ends, the session stops gracefully.
 func Serve(ctx context.Context, cfg runner.Config, in io.Reader, out io.Writer) {
 	starterCtx, starter := control.NewPipeStream(in, out)
 	fail := func(end runner.Result) { starter.Finish(startResult{End: encodeResult(end)}, nil) }

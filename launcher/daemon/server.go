@@ -16,7 +16,7 @@ const (
 	maxRequest = 1 << 30 // a sweep's request has the values of all its tasks
 )
 
-// session is what the server needs of a [runner.Runner].
+// session is the part of a [runner.Runner] that the server uses.
 type session interface {
 	Info() runner.Info
 	RunJob(context.Context, workload.Job, runner.Options, runner.Stopper) runner.Result
@@ -78,7 +78,7 @@ func (srv *server) submit(ctx context.Context, request submission, stream *contr
 	if job.Packages != nil {
 		job.Packages.Delegate(stream.PreparePackages)
 	}
-	// Nobody could find an unlisted job again, so only that kind ends with its command.
+	// Only an unlisted job ends with its command, because the user could not find that job again.
 	if !job.Unlisted {
 		ctx = context.WithoutCancel(ctx)
 	}

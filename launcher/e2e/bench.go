@@ -31,11 +31,11 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot"
 )
 
-// Main is the TestMain of a package whose tests run jobs: the test program is also the
-// pilot of the local site, the helper of a backend, or a launcher of its own.
+// Main is the TestMain of a package whose tests run jobs. It lets the test binary also act as the pilot of
+// the local site, as a backend's helper, or as a [Child] launcher.
 func Main(m *testing.M) {
 	if pilot.Answers(os.Args[0]) {
-		os.Exit(pilot.Main(os.Args)) // the local site's pilot, where no binary is at hand
+		os.Exit(pilot.Main(os.Args)) // the local site's pilot, if no pilot binary is available
 	}
 	if status, played := all.Role(); played {
 		os.Exit(status)
@@ -43,22 +43,22 @@ func Main(m *testing.M) {
 	if text := os.Getenv(childEnv); text != "" {
 		os.Exit(childMain(text))
 	}
-	_ = os.Unsetenv("SSH_AUTH_SOCK") // keys are those that a test has
+	_ = os.Unsetenv("SSH_AUTH_SOCK") // use only the test's own keys
 	os.Exit(testbed.Main(m))
 }
 
-// Bench is a user at the client of a network: a home with keys, a place for
-// results, and the events of a run.
+// Bench represents a user on the client machine of a test network, with a home directory that holds keys,
+// and a directory for results.
 type Bench struct {
 	T    testing.TB
-	Log  *slog.Logger  // of the runs; nil is silent
+	Log  *slog.Logger  // logger for the runs; nil means no logging
 	Net  *testbed.Net  // nil for runs on this machine alone
-	Farm *testbed.Farm // if it is one
+	Farm *testbed.Farm // nil unless Net is a farm
 	Home string
 	Dir  string
 }
 
-// NewBench is a user at a farm's client; nil is this machine alone.
+// NewBench returns a Bench on the client of a farm. If farm is nil, runs use only this machine.
 func NewBench(t testing.TB, farm *testbed.Farm) *Bench {
 	t.Helper()
 	if farm == nil {
@@ -69,7 +69,7 @@ func NewBench(t testing.TB, farm *testbed.Farm) *Bench {
 	return b
 }
 
-// NewBenchIn is a user at a network's client; nil is this machine alone.
+// NewBenchIn returns a Bench on the client of a network. If net is nil, runs use only this machine.
 func NewBenchIn(t testing.TB, net *testbed.Net) *Bench {
 	t.Helper()
 	b := &Bench{T: t, Net: net, Home: t.TempDir(), Dir: t.TempDir()}
@@ -93,7 +93,7 @@ func (b *Bench) Script(body string) string {
 	return path
 }
 
-// File writes a file of the user's, of n bytes that do not compress, and returns its path.
+// File writes n bytes of incompressible data to a file in b.Dir, and returns its path.
 func (b *Bench) File(name string, n int64) string {
 	b.T.Helper()
 	path := filepath.Join(b.Dir, name)
@@ -108,7 +108,7 @@ func (b *Bench) File(name string, n int64) string {
 	return path
 }
 
-// Sites reads a sites file.
+// Sites parses the text of a sites file.
 func (b *Bench) Sites(text string) []*sites.Site {
 	b.T.Helper()
 	sites, err := sites.Parse("sites.toml", []byte(text), rules)
@@ -118,8 +118,8 @@ func (b *Bench) Sites(text string) []*sites.Site {
 	return takeAll(sites.List, text)
 }
 
-// takeAll has sites give all that they have unless a test says otherwise: the hosts of a testbed
-// share their cores with all else that this machine does.
+// takeAll sets UseAll on each site, unless text sets "use". Testbed hosts share their cores with
+// everything else on this machine, so they would otherwise appear busy.
 func takeAll(list []*sites.Site, text string) []*sites.Site {
 	for _, s := range list {
 		s.UseAll = s.UseAll || !strings.Contains(text, "use = ")
@@ -127,7 +127,7 @@ func takeAll(list []*sites.Site, text string) []*sites.Site {
 	return list
 }
 
-// Access is how the bench's user logs in.
+// Access returns the login settings of the bench's user.
 func (b *Bench) Access() sites.Access {
 	a := sites.Access{Log: b.Log, Backends: all.Registry(), Home: b.Home}
 	if b.Net != nil {
@@ -136,11 +136,11 @@ func (b *Bench) Access() sites.Access {
 	return a
 }
 
-// URL is how to log in to a host.
+// URL returns the ssh URL of a host.
 func (b *Bench) URL(h *testbed.Host) string { return "ssh://" + h.User + "@" + h.Addr }
 
-// buildPilot has the pilot built that hosts of sites need. On a busy machine that takes minutes,
-// which are not to count for what a test waits for.
+// buildPilot builds the pilot binary in advance if any site is remote. On a busy machine the build takes
+// minutes, which must not count towards a test's timeouts.
 func buildPilot(list []*sites.Site) {
 	if slices.ContainsFunc(list, provision.IsRemote) {
 		pilotBuilt()
@@ -197,7 +197,7 @@ func (b *Bench) Stdout(r runner.Result, rank int) string {
 	return string(data)
 }
 
-// WantOK fails the test unless all went well and nothing is left.
+// WantOK fails the test unless the run succeeded and has no leftovers.
 func WantOK(t testing.TB, r runner.Result) {
 	t.Helper()
 	if r.Err != nil || r.Outcome != record.OutcomeOK || r.Exit != 0 {
@@ -208,7 +208,8 @@ func WantOK(t testing.TB, r runner.Result) {
 	}
 }
 
-// Impatient makes a run see sooner that a connection is dead.
+// Impatient returns a configuration change that sets the lease and shortens the SSH timeouts, so that a
+// run detects a dead connection sooner.
 func Impatient(lease time.Duration) func(*runner.Config) {
 	return func(o *runner.Config) {
 		o.Backends = []gat.Backend{local.Backend{}, ssh.Backend{Limits: shell.Limits{Timeout: 2 * time.Second, KeepAlive: time.Second}}}
@@ -226,10 +227,10 @@ func (b *Bench) Logins(h *testbed.Host) int {
 	return n
 }
 
-// Long reports whether tests may take long.
+// Long reports whether ZORILLA_LONG is set, which enables slow tests.
 func Long() bool { return os.Getenv("ZORILLA_LONG") != "" }
 
-// Peak returns the most memory that a process has had resident, in bytes.
+// Peak returns the peak resident memory in bytes, given the contents of /proc/PID/status.
 func Peak(status string) int64 {
 	for line := range strings.Lines(status) {
 		if rest, ok := strings.CutPrefix(line, "VmHWM:"); ok {

@@ -21,10 +21,11 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// childEnv makes this test program a launcher: it holds a [child] as JSON.
+// childEnv is the environment variable that makes the test binary act as a launcher. It holds a [Child] as
+// JSON.
 const childEnv = "ZORILLA_TEST_CHILD"
 
-// A Child is what a launcher in a process of its own is to do.
+// A Child describes the job of a launcher that runs in a separate process.
 type Child struct {
 	App      string
 	Workers  int
@@ -35,8 +36,8 @@ type Child struct {
 	State    string
 	Lease    time.Duration
 	Patience time.Duration
-	Poll     time.Duration // of queueing systems; not 0 brings all backends
-	Quiet    bool          // outputs are told without their data
+	Poll     time.Duration // scheduler poll interval; a nonzero value also enables all backends
+	Quiet    bool          // omit the data from output events
 
 	Checkpoint []string
 }
@@ -74,7 +75,7 @@ func childMain(text string) int {
 	return r.Exit
 }
 
-// Launcher is a launcher in a process of its own, under way.
+// Launcher is a running launcher in a separate process.
 type Launcher struct {
 	b       *Bench
 	Cmd     *exec.Cmd
@@ -124,7 +125,7 @@ func (b *Bench) StartChild(c Child) *Launcher {
 	}()
 	b.T.Cleanup(func() {
 		cancel()
-		for range events { // nobody else reads them after a failure
+		for range events { // drain the events, which have no reader after a failure
 		}
 		<-x.read
 	})
@@ -151,7 +152,7 @@ func (b *Bench) StartChild(c Child) *Launcher {
 	return x
 }
 
-// Wait waits for the launcher's end.
+// Wait waits for the launcher to exit, and fails the test after the timeout within.
 func (x *Launcher) Wait(within time.Duration) error {
 	x.b.T.Helper()
 	select {

@@ -9,17 +9,18 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
-// Tulip is a cluster with Slurm that most tests can use.
+// Tulip returns the specification of a Slurm cluster that suits most tests.
 func Tulip() testbed.Spec {
 	return testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 3, Shared: "/shared"}
 }
 
-// Poppy is one with Grid Engine.
+// Poppy returns the specification of a Grid Engine cluster.
 func Poppy() testbed.Spec {
 	return testbed.Spec{Name: "poppy", System: testbed.SGE, Nodes: 3, Shared: "/shared"}
 }
 
-// Cluster is one that a test has to itself, beside tests on others, and a user of it.
+// Cluster gives the test exclusive use of a cluster, and returns it with a Bench. The test runs in
+// parallel with tests on other clusters.
 func Cluster(t *testing.T, spec testbed.Spec) (*testbed.Cluster, *Bench) {
 	t.Helper()
 	t.Parallel()
@@ -27,27 +28,28 @@ func Cluster(t *testing.T, spec testbed.Spec) (*testbed.Cluster, *Bench) {
 	return c, NewBenchIn(t, c.Net)
 }
 
-// Often asks for the jobs more often than users are allowed to.
+// Often sets the scheduler poll interval to one second, which is shorter than users may configure.
 func Often(o *runner.Config) { o.Poll = time.Second }
 
-// CloseGates undoes OpenGates, also on hosts that others use.
+// CloseGates undoes [Bench.OpenGates] on all hosts, including those that other tests use.
 func (b *Bench) CloseGates() {
 	for _, h := range b.Net.Hosts() {
 		b.Exec(h, "rm", "-f", Gate)
 	}
 }
 
-// SiteOf is a sites file with a cluster and two pilots there.
+// SiteOf returns a sites file for a cluster with two pilots, followed by the lines in more.
 func SiteOf(c *testbed.Cluster, more string) string {
 	return fmt.Sprintf("[site.%s]\nurl = %q\nslots = 1\npilots = 2\n%s\n", c.Spec.Name, QueueURL(c), more)
 }
 
-// QueueURL is how to log in to a cluster's queue.
+// QueueURL returns the URL of a cluster's queueing system.
 func QueueURL(c *testbed.Cluster) string {
 	return fmt.Sprintf("%s+ssh://%s@%s", c.Spec.System, c.Head.User, c.Head.Addr)
 }
 
-// Cluster is a sites file's table of a site of a WAN with so many inner hosts.
+// Cluster returns the sites file table for a WAN site and all its inner hosts, followed by the lines in
+// more.
 func (b *Bench) Cluster(s *testbed.Site, more string) string {
 	return fmt.Sprintf("[site.%s]\nurl = %q\nhosts = [\"%s[1-%d]\"]\nslots = 1\n%s", s.Name, b.URL(s.Head), s.Name, len(s.Inner), more)
 }

@@ -1,13 +1,13 @@
-// Package e2e runs jobs for tests, on this machine and on the real hosts
-// and clusters of [github.com/zorilla-grid/zorilla/backends/testbed], and disturbs them.
+// Package e2e helps tests to run jobs and inject faults, on this machine and on the real hosts and
+// clusters of [github.com/zorilla-grid/zorilla/backends/testbed].
 //
-// A [Bench] is a user with a home directory, keys and a place for results. It runs
-// jobs to their end, or starts them ([Live]) for a test that watches them; a [Child] is a
-// launcher in a process of its own, which a test can kill.
+// A [Bench] represents a user with a home directory, keys and a directory for results. It runs a job to
+// completion, or starts it as a [Live] run that a test can watch. A [Child] describes a launcher in a
+// separate process, which a test can kill.
 //
-// Suites that need real daemons are packages below this one, each short enough to run by
-// itself in some minutes: hosts, odd (hosts that are so), faults, clusters, and numbers
-// for benchmarks. What needs none is tested in package launcher.
+// The suites that need real daemons are subpackages, each of which takes a few minutes: hosts, odd
+// (unusual hosts), faults, clusters, and numbers (benchmarks). Tests that need no daemons are in package
+// launcher.
 //
 // The package is for tests only.
 package e2e

@@ -22,21 +22,21 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A Live run is one that a test watches, and disturbs, while it goes on.
+// A Live is a run in progress that a test can watch and inject faults into.
 type Live struct {
 	B    *Bench
-	Name string // the session's, once the first event has come
+	Name string // the session's name, set after the first event
 
 	mu     sync.Mutex
 	events []record.Event
 	more   chan struct{} // closed and replaced with every event
-	mute   bool          // outputs are not kept
+	mute   bool          // output events are discarded
 
 	Graceful, Now chan struct{}
 	result        chan runner.Result
 }
 
-// Start starts a run. It is waited for when the test ends.
+// Start starts a run. The run is cancelled and waited for when the test ends.
 func (b *Bench) Start(job workload.Job, sites string, change func(*runner.Config)) *Live {
 	b.T.Helper()
 	x := &Live{B: b, more: make(chan struct{}), Graceful: make(chan struct{}), Now: make(chan struct{}), result: make(chan runner.Result, 1)}
@@ -65,7 +65,7 @@ func (b *Bench) Start(job workload.Job, sites string, change func(*runner.Config
 	return x
 }
 
-// Options are those of a run at the bench.
+// Options returns the runner configuration for the given sites file.
 func (b *Bench) Options(sites string) runner.Config {
 	b.T.Helper()
 	return runner.Config{
@@ -109,7 +109,8 @@ func (x *Live) show() {
 	}
 }
 
-// Await waits for the first event, of those that came and those that come, that is ok.
+// Await returns the first past or future event for which ok returns true. It fails the test after the
+// timeout within.
 func (x *Live) Await(what string, within time.Duration, ok func(record.Event) bool) record.Event {
 	x.B.T.Helper()
 	late := load.After(within)
@@ -167,7 +168,7 @@ func (x *Live) Site(name string, state record.SiteState, within time.Duration) r
 	}).Data.(record.SiteChanged)
 }
 
-// Count says how many of the events so far are ok.
+// Count returns the number of events so far for which ok returns true.
 func (x *Live) Count(ok func(record.Event) bool) (n int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -179,7 +180,7 @@ func (x *Live) Count(ok func(record.Event) bool) (n int) {
 	return n
 }
 
-// Again counts the attempts that were not a rank's first.
+// Again returns the number of worker restarts so far.
 func (x *Live) Again() int {
 	return x.Count(func(e record.Event) bool {
 		w, ok := e.Data.(record.WorkerChanged)
@@ -202,10 +203,11 @@ func (x *Live) End(within time.Duration) runner.Result {
 // Gate is a file that workers on the hosts of a farm wait for.
 const Gate = "/run/zorilla-gate"
 
-// GateScript waits, in a script, for the gate to open on its host.
+// GateScript is a script fragment that waits until [Gate] exists on its host.
 const GateScript = "while [ ! -e " + Gate + " ]; do sleep 0.05; done\n"
 
-// OpenGates lets the workers on all hosts, or on those given, go on.
+// OpenGates creates [Gate] on the given hosts, or on all hosts if none is given, so that their workers
+// continue.
 func (b *Bench) OpenGates(hosts ...*testbed.Host) {
 	b.T.Helper()
 	if hosts == nil {
@@ -226,7 +228,7 @@ func (b *Bench) Exec(h *testbed.Host, argv ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// Host returns the host of a name.
+// Host returns the host with the given name.
 func (b *Bench) Host(name string) *testbed.Host {
 	b.T.Helper()
 	for _, h := range b.Net.Hosts() {
@@ -238,8 +240,8 @@ func (b *Bench) Host(name string) *testbed.Host {
 	return nil
 }
 
-// Agents returns the processes of a session's agents of a role on a host: each says in
-// its log what it is.
+// Agents returns the process IDs of a session's agents on a host that have the given role. It reads the
+// role from each agent's log.
 func (b *Bench) Agents(h *testbed.Host, session, role string) []string {
 	b.T.Helper()
 	return strings.Fields(b.Exec(h, "sh", "-c",
@@ -284,14 +286,14 @@ func NothingHere(t testing.TB, session string) {
 	}
 }
 
-// A process is one of this machine.
+// A process describes a process on this machine.
 type process struct {
 	PID       int
 	Args, dir string
 }
 
-// ProcessesHere returns the processes of this machine, outside of hosts, that belong to a
-// session: its name is in their arguments or their directory.
+// ProcessesHere returns the processes whose arguments or working directory contain the session's name. It
+// omits processes inside testbed hosts.
 func ProcessesHere(session string) (found []process) {
 	self, _ := os.Readlink("/proc/self/ns/mnt")
 	dirs, _ := filepath.Glob("/proc/[0-9]*")
@@ -309,7 +311,8 @@ func ProcessesHere(session string) (found []process) {
 	return found
 }
 
-// Clean fails the test if anything is left of a run anywhere.
+// Clean closes the gates, and fails the test if the session has left anything on this machine or on a
+// host.
 func (b *Bench) Clean(session string) {
 	b.T.Helper()
 	for _, h := range b.Net.Hosts() {

@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// Locked makes a project whose lock file names one small wheel, with the module small.
+// Locked creates a project whose lock file names one small wheel, which provides the module "small". It
+// returns the project's directory.
 func Locked(t testing.TB) (dir string) {
 	t.Helper()
 	var wheel bytes.Buffer

@@ -20,14 +20,14 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// Here is a site on this machine.
+// Here is a sites file with one site on this machine.
 const Here = `
 [site.here]
 url = "local:"
 slots = 1
 `
 
-// rules know all backends.
+// rules are the parsing rules for sites files, with all backends.
 var rules = sites.Rules{
 	Kind: func(u *url.URL) gat.Kind { return gat.KindOf(gat.Serving(all.Registry(), u.Scheme)) },
 }
@@ -40,8 +40,9 @@ func (b *Bench) NothingHere(run string) {
 	}
 }
 
-// Patient is an application that waits until a site is in a state: that it has failed,
-// so that a run that does well without it has heard of it.
+// Patient returns a script that waits until a site reaches a state, and the event callback that releases
+// the script. It keeps a run that succeeds without the site from ending before the site's failure is
+// reported.
 func (b *Bench) Patient(site string, state record.SiteState) (app string, see func(record.Event)) {
 	b.T.Helper()
 	gate := filepath.Join(b.T.TempDir(), "gate")
@@ -55,17 +56,17 @@ func (b *Bench) Patient(site string, state record.SiteState) (app string, see fu
 	}
 }
 
-// Bad is a site that cannot work, and what its error says.
+// Bad describes a site that must fail, and the expected error.
 type Bad struct {
-	Site   string   // its table in the sites file is called "bad"
-	Says   []string // parts of the error
+	Site   string   // text of the sites file; the site must be named "bad"
+	Says   []string // substrings that the error must contain
 	Within time.Duration
 	Change func(*runner.Config)
-	Job    workload.Job // what is to run there alone; by default something small
+	Job    workload.Job // the job to run; by default one trivial worker
 }
 
-// Fails runs a job on the bad site only, which has to fail in time and in its words, and
-// leave nothing on this machine.
+// Fails runs a job on the bad site only. It checks that the run fails in time, with the expected error,
+// and leaves nothing on this machine.
 func (b *Bench) Fails(c Bad) {
 	b.T.Helper()
 	if c.Job.App == "" {
@@ -93,13 +94,13 @@ func (b *Bench) Fails(c Bad) {
 	}
 }
 
-// Also has the events told to one more.
+// Also makes o send its events to see as well.
 func Also(o *runner.Config, see func(record.Event)) {
 	first := o.Events
 	o.Events = func(e record.Event) { first(e); see(e) }
 }
 
-// SiteError is the last error told of a site, its warnings included.
+// SiteError returns all errors, warnings and worker failure reasons of a site in events, one per line.
 func SiteError(events []record.Event, site string) string {
 	var texts []string
 	for _, e := range events {
@@ -153,10 +154,10 @@ func OnHostAs(t testing.TB, h *testbed.Host, user, script string, args ...string
 	return string(out)
 }
 
-// BadURL is a site with nothing but a URL.
+// BadURL returns a sites file with one site, "bad", at the given URL.
 func BadURL(url string) string { return fmt.Sprintf("[site.bad]\nurl = %q\nslots = 1\n", url) }
 
-// Typed is a site that is typed as a host, without a sites file.
+// Typed returns the site that results from giving a host on the command line, without a sites file.
 func (b *Bench) Typed(h *testbed.Host) *sites.Site {
 	b.T.Helper()
 	s, err := sites.FromHost(h.User+"@"+h.Addr, rules)

@@ -7,8 +7,9 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 )
 
-// TwoSites starts the sites east and west, one host each, and returns a sites file with so many slots at each.
-// Their firewalls let in the user's logins only, and no packet gets from one to the other.
+// TwoSites starts the sites east and west with one host each, and returns a sites file with the given
+// number of slots at each. Their firewalls admit only the user's logins, and all packets between the two
+// sites are dropped.
 func TwoSites(t testing.TB, slots int) (w *testbed.WAN, b *Bench, sites string) {
 	t.Helper()
 	w = testbed.WideArea(t, testbed.Place{Name: "east"}, testbed.Place{Name: "west"})
@@ -20,7 +21,8 @@ func TwoSites(t testing.TB, slots int) (w *testbed.WAN, b *Bench, sites string) 
 	return w, b, sites
 }
 
-// WithoutSeccomp gives the user of a host an old kernel, so that workers get into a job's network by namespaces.
+// WithoutSeccomp simulates an old kernel for the user of a host, so that workers join a job's network
+// through namespaces.
 func WithoutSeccomp(t testing.TB, h *testbed.Host) {
 	t.Helper()
 	old := testbed.Linux418(h.Name)

@@ -8,10 +8,10 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 )
 
-// A Typist types codes and counts the questions.
+// A Typist answers prompts with a fixed code and records the questions.
 type Typist struct {
 	Code string
-	Err  error // instead of a code, if set
+	Err  error // error that Ask returns, if set
 
 	mu    sync.Mutex
 	asked []string
@@ -28,14 +28,14 @@ func (u *Typist) Ask(_ context.Context, site, question string, secret bool) (str
 	return u.Code, u.Err
 }
 
-// Questions are those that were asked, each with its site's name.
+// Questions returns the questions so far, each prefixed with its site's name.
 func (u *Typist) Questions() []string {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.asked
 }
 
-// WantLogins checks how often somebody has logged in to a host, and typed a code there.
+// WantLogins checks the number of logins to a host, and the number of codes that were entered there.
 func (b *Bench) WantLogins(h *testbed.Host, logins, codes int) {
 	b.T.Helper()
 	n, err := h.CodeCount(b.T.Context())

@@ -10,16 +10,17 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
-// Waiting is a worker that says who it is and waits for the gate.
+// Waiting is a worker script that prints its rank, attempt, PID and host, and then waits for [Gate].
 const Waiting = "echo rank $ZORILLA_RANK attempt $ZORILLA_ATTEMPT pid $$ on ${ZORILLA_HOSTNAME:-$(uname -n)}\n" + GateScript + "echo done\n"
 
-// PairOf is a sites file with two hosts of two slots each.
+// PairOf returns a sites file with two hosts of two slots each.
 func (b *Bench) PairOf(first, second *testbed.Host) string {
 	return fmt.Sprintf("[defaults]\nslots = 2\n[site.%s]\nurl = %q\n[site.%s]\nurl = %q\n",
 		first.Name, b.URL(first), second.Name, b.URL(second))
 }
 
-// WantFinished checks that all workers said what they had to.
+// WantFinished checks that the run succeeded, and that each [Waiting] worker printed its complete output
+// once.
 func (b *Bench) WantFinished(r runner.Result, workers int) {
 	b.T.Helper()
 	WantOK(b.T, r)
@@ -33,7 +34,7 @@ func (b *Bench) WantFinished(r runner.Result, workers int) {
 // Counting is a worker that prints a numbered line every 100 ms until the gate opens.
 const Counting = "i=0\nwhile [ ! -e " + Gate + " ]; do i=$((i+1)); echo line $i; sleep 0.1; done\necho end $i\n"
 
-// Beyond waits until each of n workers has had output come home after a time.
+// Beyond waits until the launcher has received output from n workers after the time at.
 func (x *Live) Beyond(n int, at time.Time, within time.Duration) {
 	x.B.T.Helper()
 	talked := make(map[int]bool)
@@ -45,7 +46,7 @@ func (x *Live) Beyond(n int, at time.Time, within time.Duration) {
 	})
 }
 
-// WantCounted checks that every line of workers that count is there exactly once, in order.
+// WantCounted checks that the output of each [Counting] worker has every line exactly once, in order.
 func (b *Bench) WantCounted(r runner.Result, workers int) {
 	b.T.Helper()
 	for rank := range workers {

@@ -7,10 +7,12 @@ import (
 	"time"
 )
 
-// ParseDuration reads a time such as "90m", "1h30m", "45s" or "2d12h": numbers
-// with the units d (24 hours), h, m, s and ms, the largest first; or as sbatch
-// takes it: "HOURS:MINUTES:SECONDS", "DAYS-HOURS" and so on. "1:30" is refused: sbatch takes
-// it for minutes and people for hours. A time is never negative.
+// ParseDuration parses a duration that is not negative. It accepts two forms:
+//   - numbers with the units d (24 hours), h, m, s and ms, largest first, such as "90m", "1h30m" or
+//     "2d12h"
+//   - the formats of sbatch, such as "HOURS:MINUTES:SECONDS" and "DAYS-HOURS"
+//
+// It rejects "1:30", which sbatch reads as minutes and seconds, but people read as hours and minutes.
 func ParseDuration(s string) (time.Duration, error) {
 	t := strings.TrimSpace(s)
 	wrong := fmt.Errorf(`%q is not a time; write a number and a unit, such as "90m", "1h30m" or "2d"`, s)
@@ -52,7 +54,7 @@ func ParseDuration(s string) (time.Duration, error) {
 	return time.Duration(days*float64(24*time.Hour)) + rest, nil
 }
 
-// parseHMS reads a time as job scripts have it: D-H, D-H:M, D-H:M:S or H:M:S.
+// parseHMS parses a duration in a job script's format: D-H, D-H:M, D-H:M:S or H:M:S.
 func parseHMS(s string) (time.Duration, bool) {
 	days, clock, dashed := strings.Cut(s, "-")
 	if !dashed {
@@ -71,14 +73,14 @@ func parseHMS(s string) (time.Duration, bool) {
 	return total, ok
 }
 
-// digits reads a number of units, up to some ten years.
+// digits parses s as a number of units. It reports false if s is not a number or the result exceeds ten
+// years.
 func digits(s string, unit time.Duration) (time.Duration, bool) {
 	n, err := strconv.ParseUint(s, 10, 32)
 	return time.Duration(n) * unit, err == nil && n <= uint64(87600*time.Hour/unit)
 }
 
-// FormatDuration writes a time as [ParseDuration] reads it, to the second: "45s",
-// "1h30m", "2d12h".
+// FormatDuration formats d in the syntax of [ParseDuration], rounded to seconds: "45s", "1h30m", "2d12h".
 func FormatDuration(d time.Duration) string {
 	d = d.Round(time.Second)
 	if d <= 0 {

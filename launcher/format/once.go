@@ -2,16 +2,16 @@ package format
 
 import "sync"
 
-// maxOnce is how many texts a [Once] lets through.
+// maxOnce is the maximum number of distinct texts that a [Once] accepts.
 const maxOnce = 1000
 
-// Once knows which texts were said. The zero value is ready; it is safe for concurrent use.
+// Once suppresses repeated messages. The zero value is ready to use. It is safe for concurrent use.
 type Once struct {
 	mu   sync.Mutex
 	said map[string]bool
 }
 
-// First reports whether a text is new, and not one of very many.
+// First reports whether text has not been seen before. After 1000 distinct texts it always returns false.
 func (o *Once) First(text string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

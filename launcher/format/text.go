@@ -8,7 +8,7 @@ import (
 	"github.com/xrash/smetrics"
 )
 
-// Plural returns a word as it stands after a number.
+// Plural returns word if n is 1, and otherwise word with an "s" appended.
 func Plural(n int, word string) string {
 	if n == 1 {
 		return word
@@ -19,10 +19,10 @@ func Plural(n int, word string) string {
 // Because returns a reason after a colon, to be appended to a sentence. It returns "" for an empty reason.
 func Because(reason string) string { return optional(": ", reason) }
 
-// OneLine makes an error fit for a line.
+// OneLine returns the message of err on a single line, with each run of white space replaced by one space.
 func OneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }
 
-// Shortened cuts a text at n bytes.
+// Shortened truncates s to at most n bytes, where n is at least 3. A truncated result ends with "...".
 func Shortened(s string, n int) string {
 	if len(s) <= n {
 		return s
@@ -30,8 +30,8 @@ func Shortened(s string, n int) string {
 	return strings.ToValidUTF8(s[:n-3], "") + "..."
 }
 
-// DidYouMean returns `; did you mean "x"?` for the known word nearest to got, or nothing
-// when none is near.
+// DidYouMean returns `; did you mean "x"?` for the known word that is nearest to got, or "" if none is
+// near.
 func DidYouMean(got string, known []string) string {
 	if word := Nearest(got, known); word != "" {
 		return fmt.Sprintf("; did you mean %q?", word)
@@ -39,11 +39,11 @@ func DidYouMean(got string, known []string) string {
 	return ""
 }
 
-// maxEdits is how many letters may be missing, too many or other ones.
+// maxEdits is the largest edit distance at which [Nearest] suggests a word.
 const maxEdits = 2
 
-// Nearest returns the known word that is most like the one typed, or "" when none is
-// near. A word of which somebody typed the beginning is near.
+// Nearest returns the known word that is most similar to typed, or "" if none is near. A word that starts
+// with typed counts as near, if typed has at least three bytes.
 func Nearest(typed string, known []string) string {
 	nearest, fewest := "", maxEdits+1
 	for _, word := range known {
@@ -58,7 +58,8 @@ func Nearest(typed string, known []string) string {
 	return nearest
 }
 
-// Shown is a name of a file for people: in quotes if it has anything but plain characters.
+// Shown formats a file name for display. It quotes the name if it is empty or contains characters that
+// need escaping.
 func Shown(name string) string {
 	if q := strconv.Quote(name); q != `"`+name+`"` || name == "" {
 		return q

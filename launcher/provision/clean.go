@@ -17,22 +17,22 @@ import (
 
 // Timeouts of the clean-up of a site.
 const (
-	cleanTimeout  = 10 * time.Minute // for a site that makes progress
-	cleanSilence  = 10 * time.Second // without an answer
-	scriptSilence = 20 * time.Second // without an answer, once a script has begun
-	minSilence    = 3 * time.Second  // without an answer, if the site was silent before
-	leaveTimeout  = 3 * time.Second  // for agents to leave by themselves
+	cleanTimeout  = 10 * time.Minute // total for a site that makes progress
+	cleanSilence  = 10 * time.Second // timeout without an answer
+	scriptSilence = 20 * time.Second // timeout without an answer, once a script has begun
+	minSilence    = 3 * time.Second  // timeout without an answer, if the site was silent before
+	leaveTimeout  = 3 * time.Second  // time for agents to exit by themselves
 )
 
 // maxRemains limits how many reports of directories that pilots could not remove are stored per site.
 const maxRemains = 1000
 
-// A cleaner removes the session's resources from the hosts of a site, and remembers what is left.
+// A cleaner removes the session's resources from the hosts of a site, and records any leftovers.
 type cleaner struct {
 	site *Site
 
 	mu      sync.Mutex
-	remains []core.Remains // on hosts that the launcher cannot clean
+	remains []core.Remains // directories on hosts that the launcher cannot clean
 	err     error          // why something may be left
 }
 
@@ -87,7 +87,7 @@ func (c *cleaner) run(ctx context.Context, failed bool, drain func(context.Conte
 		return
 	}
 	silence := cleanSilence
-	if silent, since := s.login.silence(); silent { // the wait for its first answer counts
+	if silent, since := s.login.silence(); silent { // include the time already spent waiting for its first answer
 		silence = max(minSilence, silence-time.Since(since))
 	}
 	if failed || s.Failure() != nil {
@@ -107,8 +107,9 @@ func (c *cleaner) run(ctx context.Context, failed bool, drain func(context.Conte
 	c.report(errors.Join(drainErr, hostsErr, remainsErr), append(left, remains...))
 }
 
-// cleanHosts cleans all hosts, and returns what they report as left. It ignores the deadline of
-// ctx, because removing many files takes long on a busy host. Only silence ends it early.
+// cleanHosts cleans all hosts, and returns the leftovers that they report. It ignores the deadline of ctx,
+// because removing many files takes long on a busy host. It gives up early only if the hosts stop
+// responding.
 func (c *cleaner) cleanHosts(ctx context.Context, silence time.Duration) (left []string, err error) {
 	s := c.site
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanTimeout)
@@ -153,8 +154,8 @@ func (c *cleaner) recordRemains() (left []string, err error) {
 	return left, err
 }
 
-// report sets the site's final state. Failure is why the clean-up is incomplete, and left
-// describes the resources that are known to remain.
+// report sets the site's final state. The argument failure is the reason why the clean-up is incomplete,
+// and left describes the resources that are known to remain.
 func (c *cleaner) report(failure error, left []string) {
 	s := c.site
 	errs := []error{failure}

@@ -35,7 +35,7 @@ const (
 
 func (cloudKind) size(r *sites.PilotRequest, job sizing) {
 	if !job.hasUnpaid {
-		r.PublicPort = 0 // no pilot of another site would call
+		r.PublicPort = 0 // no pilot of another site would connect
 	} else if _, set := r.Site.Keys["after"]; !set {
 		r.After = defaultBurstAfter
 	}

@@ -47,8 +47,8 @@ type Config struct {
 	// the settings above and those of the site and the host, and passes on the rest unchanged.
 	Boot boot.Record
 
-	// Paths are named by the command and do not exist on this machine. A host that lacks one
-	// which another host has gets no pilots.
+	// Paths lists the paths in the command that do not exist on this machine. A host gets no pilots if it
+	// lacks one of them that another host has.
 	Paths []string
 
 	Socket     string // the launcher's Unix socket, which pilots on this machine dial
@@ -79,8 +79,8 @@ type Deps struct {
 	// Keys stores join tokens, so that another launcher can take over. It may be nil.
 	Keys *record.Keys
 
-	// Earlier describes, by site name, what a previous launcher of the session has left.
-	// It is nil unless this launcher has taken over.
+	// Earlier describes, by site name, the resources of a previous launcher of the session. It is nil
+	// unless this launcher has taken over.
 	Earlier map[string]*record.SavedSite
 }
 

@@ -26,14 +26,14 @@ type siteHost struct {
 	store     *host.Host      // a head node's shared directory, if it is not in the scratch directory
 
 	// These are set before the first pilot starts.
-	pilotHubs     []string      // the addresses at which pilots join; if empty, the launcher calls them
+	pilotHubs     []string      // the addresses at which pilots join; if empty, the launcher dials the pilots
 	pilotToken    wire.Token    // the token with which they join there
 	pilotWalltime time.Duration // the remaining lifetime of a rented host
 	bulk          bool          // pilots listen on sockets for bulk data that bypasses the hub
 
 	// The site's lock guards these.
 	hub          wire.NodeID     // zero until the hub has joined
-	hubAddresses []string        // where pilots on other hosts call the hub, as HOST:PORT
+	hubAddresses []string        // where pilots on other hosts dial the hub, as HOST:PORT
 	agents       int             // the number of agents that were started here
 	pilots       int             // the number of pilots among them
 	hasPilot     bool            // a pilot is or was about to start here, so the host's cores count
@@ -43,7 +43,7 @@ type siteHost struct {
 	restoring       sync.Mutex // held while the host is prepared again
 	joinedAtRestore int        // the site's count of joined pilots at the last restore
 
-	soughtOldHub         atomic.Bool  // the hub of a previous launcher was looked for
+	soughtOldHub         atomic.Bool  // the launcher has tried to adopt a previous launcher's hub
 	hubStarted, hubEnded atomic.Int32 // the agent numbers of the newest hub, and of the last that has exited
 	bridges              atomic.Int32 // the bridges that carry single bulk streams
 }
@@ -53,7 +53,7 @@ type upkeep interface {
 	// equipped reports whether the session's directory and the pilot binary exist.
 	equipped(ctx context.Context, h *siteHost) (bool, error)
 
-	// restore prepares the host again if they are gone.
+	// restore prepares the host again if the directory or the binary is gone.
 	restore(ctx context.Context, h *siteHost) error
 
 	// halt ends processes that would not leave by themselves. It reports whether the host is
@@ -81,7 +81,7 @@ func (h *siteHost) prepare(ctx context.Context) error {
 	return s.installer.HasPaths(ctx, h.Host)
 }
 
-// clean removes the session from the host and updates the ledger. It returns what is left there.
+// clean removes the session from the host and updates the ledger. It returns the leftovers on the host.
 func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 	s := h.site
 	clean, err := h.upkeep.halt(ctx, h)

@@ -25,7 +25,7 @@ const (
 
 // An agentProcess is the process of a hub or pilot on a host.
 type agentProcess struct {
-	id     gat.JobID // empty if the answer that named it was lost
+	id     gat.JobID // empty if the reply to the submission was lost
 	number int       // its position among the host's agents, from 1
 	stderr string    // the path of its standard error
 }

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	attachTimeout     = 30 * time.Second // from the start of a bridge to the link
-	agentStartTimeout = 15 * time.Second // for a new agent to answer on its socket
+	attachTimeout     = 30 * time.Second // timeout from the start of a bridge until the link is up
+	agentStartTimeout = 15 * time.Second // timeout for a new agent to answer on its socket
 
 	// admitEvery is how often a hub is offered a new right to admit pilots. The hub accepts the
 	// offer in the second half of the 24 hours for which its right is valid.

@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 )
 
-// losses counts what had to be replaced on a host.
+// losses counts the agents and files that had to be replaced on a host.
 type losses struct {
 	pilots, hubs int
 	files        int       // how often the host was prepared again

@@ -87,7 +87,8 @@ func (d *hostsDriver) countCores(h *siteHost) {
 	d.UpdateLimit()
 }
 
-// startPilot starts one pilot. A pilot without a hub waits on a socket until the launcher calls it.
+// startPilot starts one pilot. A pilot without a hub listens on a socket until the launcher connects to
+// it.
 func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 	d.countCores(h)
 	called := len(h.pilotHubs) == 0
@@ -325,7 +326,7 @@ func (d *hostsDriver) replacePilot(h *siteHost, gone string) bool {
 func (d *hostsDriver) restartPilot(h *siteHost) {
 	d.deploying++
 	if d.waitsForWork() && !d.status.is(record.SiteFailed) {
-		d.err = nil // it belongs to an earlier attempt
+		d.err = nil // the error is from an earlier attempt
 	}
 	d.owner.spawn(func(ctx context.Context) {
 		err := h.restartAgent(ctx, func() error { return d.startPilot(ctx, h) })
@@ -349,7 +350,7 @@ func (d *hostsDriver) restartPilot(h *siteHost) {
 	})
 }
 
-// nudge restarts resting pilots if there is work for them.
+// nudge restarts the pilots that left for lack of work, if there is work for them again.
 func (d *hostsDriver) nudge() {
 	d.mu.Lock()
 	wake := d.mayWake() && (d.userLogin == nil || isClosed(d.userLogin))
@@ -365,7 +366,7 @@ func (d *hostsDriver) nudge() {
 	}
 }
 
-// mayWake reports whether pilots rest at a site that is not known to be unreachable. The caller
+// mayWake reports whether the site has pilots in d.resting and is not known to be unreachable. The caller
 // holds the site's lock.
 func (d *hostsDriver) mayWake() bool {
 	return len(d.resting) > 0 && (!d.status.is(record.SiteDetached) || d.err == nil)

@@ -83,8 +83,8 @@ func (l *login) nextRedial() <-chan struct{} {
 	return l.redialed
 }
 
-// redial logs in again if the connection is lost. It then does the same for those of the hosts
-// behind it whose login needs the user.
+// redial logs in again if the connection is lost. It then logs in again to each inner host whose broken
+// login needs the user.
 func (l *login) redial(ctx context.Context, hosts []*siteHost) error {
 	lost := l.Detached() || isClosed(l.Broken())
 	if lost {
@@ -108,8 +108,8 @@ func (l *login) redial(ctx context.Context, hosts []*siteHost) error {
 	return errors.Join(errs...)
 }
 
-// reportDetached tells the user that the connection has been lost since the given time, and how
-// to restore it.
+// reportDetached reports to the user that the connection has been lost since the given time, and how to
+// restore it.
 func (l *login) reportDetached(err error, since time.Time) {
 	text := format.OneLine(err)
 	if errors.Is(err, gat.ErrDetached) || l.Detached() {

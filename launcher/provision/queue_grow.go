@@ -66,7 +66,7 @@ func (l *queueLoop) usableScript(hub wire.NodeID) *growScript {
 	return s
 }
 
-// current reports whether the script asks for the wall time that the jobs need now.
+// current reports whether the script requests the wall time that the jobs need now.
 func (d *queueDriver) current(s *growScript) bool {
 	return s != nil && s.spec.Resources.Walltime == d.job(1).Resources.Walltime
 }
@@ -84,8 +84,9 @@ func (s *Site) HubPilots() (n int, ok bool) {
 // A hubSubmitter is a driver whose hub can submit pilots.
 type hubSubmitter interface{ hubPilots() int }
 
-// hubPilots allows, for each pilot, its successors during the lease and three losses. A wall time
-// that the sites file does not fix may change, so it counts as one hour at most.
+// hubPilots returns the number of submissions that a hub may make. For each pilot it allows the successors
+// that are needed during the lease, plus three replacements for losses. A wall time that the sites file
+// does not fix may change, so it counts as at most one hour.
 func (d *queueDriver) hubPilots() int {
 	if d.config.MaxCoreHours > 0 || d.config.Shape == gat.Multi {
 		return 0 // a hub counts neither core hours nor the pilots of a job
@@ -142,8 +143,8 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	return time.Time{}
 }
 
-// orderNow returns what the hub should do if the launcher left now. It returns nil if no order can
-// express that.
+// orderNow returns the order that the hub should follow if the launcher disconnected now. It returns nil
+// if no order can express the current state.
 func (l *queueLoop) orderNow() *wire.GrowOrder {
 	d := l.d
 	o := &wire.GrowOrder{Every: growEvery, Away: growAway, TTL: growLife}

@@ -18,11 +18,12 @@ import (
 //go:embed inside.sh
 var insideScript string
 
-// insideSocket names the socket of a pilot that is called through the scheduler. The pilot adds
-// its process ID.
+// insideSocket names the socket of a pilot that the launcher connects to through the scheduler. The pilot
+// adds its process ID.
 const insideSocket = "pilot.sock"
 
-// callSoon is the delay from the start of a job until its pilot is called through the scheduler.
+// callSoon is the delay from the start of a job until the launcher connects to its pilot through the
+// scheduler.
 const callSoon = time.Second
 
 // bringTimeout limits the transfer of the pilot binary to a node through the scheduler.
@@ -44,8 +45,8 @@ func (d *queueDriver) late(ctx context.Context, ids []gat.JobID, reached bool) {
 	}
 }
 
-// tryInside handles the case that no pilot has ever reached the hub, which suggests a firewall.
-// If the script succeeds inside a job, pilots are called through the scheduler from then on.
+// tryInside handles the case that no pilot has ever reached the hub, which suggests a firewall. If the
+// script succeeds inside a job, the launcher connects to pilots through the scheduler from then on.
 func (d *queueDriver) tryInside(ctx context.Context, ids []gat.JobID, script string) (switched bool) {
 	if d.head == nil {
 		return false
@@ -101,8 +102,8 @@ const (
 	noHubHint    = `; to change that, remove hub = "none" from the site`
 )
 
-// callInside switches to calling pilots through the scheduler. Jobs that run already cannot
-// be called: they are cancelled and do not count as failures.
+// callInside switches to connecting to pilots through the scheduler. Jobs that are already running cannot
+// be reached that way, so they are cancelled and do not count as failures.
 func (l *queueLoop) callInside(running []gat.JobID) {
 	if !l.inside {
 		l.d.status.warn("the compute nodes do not reach the head node: pilots are submitted again and called through the scheduler; " + noHubWarning)

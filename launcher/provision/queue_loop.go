@@ -40,11 +40,11 @@ type queueLoop struct {
 	unwanted   []gat.JobID // the jobs to cancel next
 	cancelling bool        // a cancellation is in progress
 
-	inside  bool // the launcher calls pilots through the scheduler
+	inside  bool // the launcher connects to pilots through the scheduler
 	reached bool // a pilot has reached a hub by itself
 
-	reportedFailure bool // the user knows why the site was given up
-	reportedSilence bool // the user knows that the scheduler did not answer
+	reportedFailure bool // the site's failure was reported to the user
+	reportedSilence bool // the scheduler's silence was reported to the user
 
 	left chan struct{} // closed when no pilot is up; nil unless drain waits for that
 }
@@ -274,5 +274,5 @@ func (l *queueLoop) publish(now time.Time) {
 	}
 }
 
-// rounded3 keeps three digits after the point.
+// rounded3 rounds x to three decimals.
 func rounded3(x float64) float64 { return math.Round(x*1000) / 1000 }

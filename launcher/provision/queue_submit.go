@@ -23,7 +23,8 @@ const (
 	joinsPerPilot = 3               // a scheduler may run a job again
 )
 
-// submit submits n pilots, unless it finds the jobs of a submission that is in doubt.
+// submit submits n pilots. If the answer to an earlier submission was lost, it first searches for that
+// submission's jobs, and submits nothing if it finds any.
 func (d *queueDriver) submit(ctx context.Context, n int, unsure doubt) {
 	d.awaitRentedHub(ctx)
 	// A submission in progress gets time to finish when the session stops, so that its jobs are known.

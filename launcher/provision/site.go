@@ -20,7 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// maxRestarts is how often a dead pilot or hub is replaced on one host.
+// maxRestarts is the maximum number of times that a dead pilot or hub is replaced on one host.
 const maxRestarts = 3
 
 // A Site is one site in a running session. It holds the state that all kinds of sites have, and
@@ -232,7 +232,7 @@ func (s *Site) giveUp(err error) {
 	s.expectPilots(0)
 }
 
-// expectPilots gives the site's unreachable pilots a time to come back.
+// expectPilots sets the timeout for the site's unreachable pilots to reconnect.
 func (s *Site) expectPilots(within time.Duration) {
 	s.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Expect(now, s.Name(), within) })
 }

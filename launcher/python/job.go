@@ -25,12 +25,12 @@ import (
 const (
 	// exitDisconnected is the status of a worker that has read the end of its channel.
 	exitDisconnected = 75
-	// endPatience is how long after the end of a channel the pilot may tell how its worker has ended.
-	// Then the worker counts as lost, and its call runs again.
+	// endPatience is how long to wait for a worker's exit status after its channel has closed. After that
+	// the worker counts as lost, and its call runs again.
 	endPatience = 10 * time.Second
 )
 
-// A job is workers that were asked for together. Each starts as soon as it has a slot.
+// A job is a group of workers that were requested together. Each starts as soon as it has a slot.
 type job struct {
 	pool   *Pool
 	number int
@@ -42,10 +42,10 @@ type job struct {
 type attempt struct {
 	connected bool
 	ended     chan struct{}
-	death     string // how its process has ended by itself; set before ended is closed
+	death     string // how its process ended, if it exited by itself; set before ended is closed
 }
 
-// run returns when the workers have ended. When ctx ends they are stopped.
+// run runs the job and returns when its workers have ended. It stops them when ctx ends.
 func (j *job) run(ctx context.Context, workers int, env []string) error {
 	p := j.pool
 	out := filepath.Join(p.dir, strconv.Itoa(j.number))
@@ -80,7 +80,7 @@ func (j *job) run(ctx context.Context, workers int, env []string) error {
 	})
 	r := submission.Run(context.WithoutCancel(ctx), launcher.Hooks{Events: j.event, Stop: launcher.Stopper{Graceful: ctx.Done()}})
 	switch r.Outcome {
-	case record.OutcomeOK, record.OutcomeApp: // Python was told of each worker
+	case record.OutcomeOK, record.OutcomeApp: // Python was already notified of each worker's end
 		if j.neverConnected() {
 			return r.Err
 		}
@@ -97,7 +97,7 @@ func (j *job) neverConnected() bool {
 	return !slices.ContainsFunc(slices.Collect(maps.Values(j.attempts)), func(a *attempt) bool { return a.connected })
 }
 
-// attempt returns what is known of one. The lock is held.
+// attempt returns the state of an attempt, and creates it if necessary. The caller must hold j.mu.
 func (j *job) attempt(rank, number int) *attempt {
 	key := [2]int{rank, number}
 	if j.attempts[key] == nil {
@@ -137,7 +137,7 @@ func (j *job) ended(w record.WorkerChanged) {
 	close(a.ended)
 }
 
-// serve passes the frames of one worker's channel on, and then tells how the worker has ended.
+// serve forwards the frames of one worker's channel, and then reports to Python how the worker ended.
 func (j *job) serve(ctx context.Context, c net.Conn) {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()

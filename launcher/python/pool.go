@@ -18,7 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// mostYieldPause bounds the time between two workers that a pool gives up for a job that still waits.
+// mostYieldPause is the longest interval at which a pool releases workers for another job that is still
+// waiting.
 const mostYieldPause = time.Minute
 
 // A Pool serves one Executor.
@@ -28,21 +29,21 @@ type Pool struct {
 	Spec launcher.Spec
 	// Python is the path of the interpreter in which the Executor runs.
 	Python string
-	Events func(record.Event) // takes those of all jobs but output, on several goroutines
+	Events func(record.Event) // receives all jobs' events except output and worker changes; called concurrently
 
-	dir string // for sockets and output
+	dir string // temporary directory for sockets and output
 	wg  sync.WaitGroup
 
 	writing sync.Mutex
 	out     *bufio.Writer
 
 	mu      sync.Mutex
-	stops   map[int]context.CancelFunc // of jobs
+	stops   map[int]context.CancelFunc // cancel functions by job number
 	workers map[int]*worker
-	last    int // number of a worker
+	last    int // the most recently assigned worker number
 }
 
-// Serve does what Python asks for until that ends, or ctx does. It returns when all jobs have ended.
+// Serve handles Python's requests until Python quits or ctx ends. It returns when all jobs have ended.
 func (p *Pool) Serve(ctx context.Context, in io.Reader, out io.Writer) (err error) {
 	if p.dir, err = os.MkdirTemp("", "zorilla-pool-"); err != nil {
 		return err
@@ -53,7 +54,7 @@ func (p *Pool) Serve(ctx context.Context, in io.Reader, out io.Writer) (err erro
 	defer p.wg.Wait()
 	defer cancel()
 	requests := make(chan request)
-	go func() { // a read of standard input cannot be broken off; it ends with the process
+	go func() { // a read of stdin cannot be interrupted, so this may last until the process exits
 		defer cancel()
 		p.read(ctx, bufio.NewReaderSize(in, 64<<10), requests)
 	}()
@@ -92,7 +93,7 @@ type request struct {
 	Env             []string
 }
 
-// read takes Python's frames. It never waits for a worker.
+// read reads and dispatches Python's frames. It never blocks on a worker.
 func (p *Pool) read(ctx context.Context, in io.Reader, requests chan<- request) {
 	for {
 		var header [12]byte
@@ -152,7 +153,7 @@ func (p *Pool) do(ctx context.Context, q request) {
 	}
 }
 
-// write sends Python a frame. When that fails Python has ended, which read finds out.
+// write sends a frame to Python. It ignores errors: they mean that Python has exited, which read detects.
 func (p *Pool) write(worker int, data []byte, flush bool) {
 	p.writing.Lock()
 	defer p.writing.Unlock()
@@ -164,17 +165,18 @@ func (p *Pool) write(worker int, data []byte, flush bool) {
 }
 
 func (p *Pool) tell(message ...any) {
-	data, _ := json.Marshal(message) // of numbers and strings
+	data, _ := json.Marshal(message) // numbers and strings always marshal
 	p.write(0, data, true)
 }
 
-// command is what ps shows of this pool's jobs, and tells them from all others.
+// command returns the command line that "zorilla ps" shows for this pool's jobs. It also distinguishes
+// them from all other jobs.
 func command() []string { return []string{"python", "pool", strconv.Itoa(os.Getpid())} }
 
 func (p *Pool) tellStatus(ctx context.Context, others *yielder) {
 	info, err := p.Session.Info(ctx)
 	if err != nil {
-		return // the jobs tell why
+		return // the jobs report the cause
 	}
 	slots, sites := 0, []string{}
 	for _, site := range info.Sites {
@@ -186,17 +188,18 @@ func (p *Pool) tellStatus(ctx context.Context, others *yielder) {
 	p.tell("status", map[string]any{"slots": slots, "sites": sites, "local": !info.Remote, "yield": others.due(time.Now(), info.Jobs)})
 }
 
-// A yielder decides when a pool gives up a worker, which would keep its slot for ever, for other jobs
-// of its session. The slot may be of no use to them, so it does that less and less often.
+// A yielder decides when a pool releases a worker for other jobs of its session. Without it, the pool's
+// workers would hold their slots forever. The other jobs may be unable to use a released slot, so the
+// interval between releases grows.
 type yielder struct {
-	served int // workers that the others had at the last look
+	served int // workers of the other jobs at the last check
 	pause  time.Duration
 	next   time.Time
 }
 
 func (y *yielder) due(now time.Time, jobs []launcher.JobInfo) bool {
 	own := 0
-	workers, waiting := make(map[string]int), make(map[string]bool) // by command: another pool has many jobs
+	workers, waiting := make(map[string]int), make(map[string]bool) // by command, because another pool has many jobs
 	for _, j := range jobs {
 		if slices.Equal(j.Command, command()) {
 			own += j.Workers

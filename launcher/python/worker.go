@@ -14,10 +14,10 @@ import (
 type worker struct {
 	number int
 	conn   net.Conn
-	wake   chan struct{} // takes one value
+	wake   chan struct{} // has a buffer of one
 
 	mu     sync.Mutex
-	frames net.Buffers // Python bounds them: the calls that a worker has ahead, and one blob
+	frames net.Buffers // frames to send; Python limits them to the worker's queued calls and one blob
 }
 
 func (p *Pool) add(c net.Conn) *worker {
@@ -28,7 +28,7 @@ func (p *Pool) add(c net.Conn) *worker {
 	return p.workers[p.last]
 }
 
-// send queues a frame, with its length.
+// send queues a frame, which must include its length prefix.
 func (w *worker) send(frame []byte) {
 	w.mu.Lock()
 	w.frames = append(w.frames, frame)
@@ -54,8 +54,8 @@ func (w *worker) write(over <-chan struct{}) {
 	}
 }
 
-// relay passes frames both ways until the channel ends, or a while after its worker has: the channel
-// of a dead host may never end.
+// relay forwards frames in both directions until the channel closes. It also returns endPatience after the
+// worker has ended, because the channel of a dead host may never close.
 func (p *Pool) relay(w *worker, ended <-chan struct{}) {
 	over := make(chan struct{})
 	p.wg.Go(func() { w.write(over) })
@@ -68,7 +68,7 @@ func (p *Pool) relay(w *worker, ended <-chan struct{}) {
 	})
 	for in := bufio.NewReaderSize(w.conn, 32<<10); ; {
 		var length int64
-		var data bytes.Buffer // grows with what comes, whatever the length says
+		var data bytes.Buffer // grows as data arrives, since the length is not trusted
 		if binary.Read(in, binary.LittleEndian, &length) != nil || length < 0 {
 			break
 		}

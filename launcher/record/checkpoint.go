@@ -8,21 +8,21 @@ import (
 	"time"
 )
 
-// Checkpoint tells which checkpoint a worker or task would go on from, and where that is safe.
+// Checkpoint reports the checkpoint that a worker or task would resume from, and where it is stored.
 type Checkpoint struct {
 	Of   string    `json:"of"`             // such as "worker-0" or "task-17"
-	Step *int64    `json:"step,omitempty"` // that the program named
-	Time time.Time `json:"saved,omitzero"` // zero: none is safe
-	Home bool      `json:"home"`           // this machine has it
-	Site string    `json:"site,omitempty"` // another site that has it
-	Path string    `json:"path,omitempty"` // in the output directory, when the run has ended without a result
+	Step *int64    `json:"step,omitempty"` // step number that the program reported
+	Time time.Time `json:"saved,omitzero"` // when it was saved; zero if no checkpoint is safely stored
+	Home bool      `json:"home"`           // this machine has a copy
+	Site string    `json:"site,omitempty"` // another site that has a copy
+	Path string    `json:"path,omitempty"` // path in the output directory, if the run ended without a result
 	Done bool      `json:"done,omitempty"` // there is a result, so the checkpoint was dropped
 }
 
 // EventType implements [EventData].
 func (Checkpoint) EventType() string { return "checkpoint" }
 
-// String says it in one line for people.
+// String describes the checkpoint in one line for the user.
 func (c Checkpoint) String() string {
 	var places []string
 	if c.Home {
@@ -44,10 +44,11 @@ func (c Checkpoint) String() string {
 // maxInStatus is how many checkpoints a [Status] lists.
 const maxInStatus = 8
 
-// checkpoints has the last event of each worker or task.
+// checkpoints holds the latest Checkpoint event of each worker or task.
 type checkpoints map[string]Checkpoint
 
-// list returns them in the order of their numbers.
+// list returns the checkpoints ordered by worker or task number. It includes those marked Done only if
+// done is set.
 func (m checkpoints) list(done bool) (list []Checkpoint) {
 	for _, c := range m {
 		if done || !c.Done {

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// MaskEnv returns a command line without the values that --env gives variables:
-// they may be secrets.
+// MaskEnv returns a copy of a command line in which the values of --env variables are hidden, because they
+// may be secrets.
 func MaskEnv(command []string) []string {
 	masked := slices.Clone(command)
 	for i, arg := range masked {
@@ -23,10 +23,10 @@ func MaskEnv(command []string) []string {
 	return masked
 }
 
-// maxCommand is how much of a command line is written down, in bytes.
+// maxCommand is the maximum recorded length of a command line, in bytes.
 const maxCommand = 16 << 10
 
-// ShortCommand cuts a command line that is longer than anybody reads, and says so.
+// ShortCommand truncates a command line to 16 KiB. It replaces the omitted arguments with their count.
 func ShortCommand(command []string) []string {
 	left := maxCommand
 	for i, arg := range command {
@@ -45,7 +45,7 @@ func maskValue(kv string) string {
 	return kv
 }
 
-// UserName says who runs this program.
+// UserName returns the name of the user who runs this program.
 func UserName() string {
 	if u, err := user.Current(); err == nil {
 		return u.Username

@@ -15,8 +15,8 @@ type Emitter struct {
 	mu     sync.Mutex
 	queue  []queuedEvent
 	quotas quotas
-	wake   chan struct{} // takes one value
-	over   chan struct{} // closed by close
+	wake   chan struct{} // has a buffer of one
+	over   chan struct{} // closed by Close
 	done   chan struct{} // closed when all events are delivered
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Event is one thing that happened in a run. The Data's type tells which; its
-// JSON form is part of the command line's contract.
+// Event is something that happened in a run. The type of Data identifies the kind of event. Its JSON form
+// is part of the command line's contract.
 type Event struct {
 	Time time.Time
 	Run  string // the session's name
@@ -26,12 +26,12 @@ type RunStarted struct {
 	App     string   `json:"app"`
 	Workers int      `json:"workers"`
 	Min     int      `json:"min"`
-	Cores   int      `json:"cores,omitempty"` // of each worker; 0: a slot's
+	Cores   int      `json:"cores,omitempty"` // cores of each worker; 0 means one slot's
 	Out     string   `json:"out"`
 	Sites   []string `json:"sites"`
-	Takes   string   `json:"takes,omitempty"` // what goes along, in a phrase
+	Takes   string   `json:"takes,omitempty"` // short description of the files that are sent
 
-	Sweep *SweepStarted `json:"sweep,omitempty"` // nil: every worker runs the program once
+	Sweep *SweepStarted `json:"sweep,omitempty"` // nil unless the job is a sweep
 }
 
 // EventType implements [EventData].
@@ -49,14 +49,14 @@ type SiteChanged struct {
 	Platform  string    `json:"platform,omitempty"` // such as "linux/amd64"
 	Leftovers int       `json:"leftovers,omitempty"`
 
-	// Of sites with a queueing system.
+	// The following fields are set for sites with a batch scheduler.
 	Files     string    `json:"files,omitempty"`         // where nodes get the pilot from: a directory, "fetched from the hub" or "handed over by the scheduler"
 	Queued    int       `json:"queued,omitempty"`        // pilots that wait in the queue
-	Held      int       `json:"held,omitempty"`          // of them that will not start by themselves
-	Reason    string    `json:"reason,omitempty"`        // the scheduler's own words about one of them
-	Since     time.Time `json:"since,omitzero"`          // pilots wait in the queue
-	Start     time.Time `json:"expected_start,omitzero"` // of the first of them, by the scheduler's reckoning
-	CoreHours float64   `json:"core_hours,omitempty"`    // what the pilots have taken so far, cores times hours
+	Held      int       `json:"held,omitempty"`          // those of Queued that will not start without intervention
+	Reason    string    `json:"reason,omitempty"`        // the scheduler's reason for one waiting job
+	Since     time.Time `json:"since,omitzero"`          // start of the longest wait in the queue
+	Start     time.Time `json:"expected_start,omitzero"` // earliest start that the scheduler expects
+	CoreHours float64   `json:"core_hours,omitempty"`    // core hours that the pilots have used so far
 }
 
 // EventType implements [EventData].
@@ -65,15 +65,15 @@ func (SiteChanged) EventType() string { return "site" }
 // PilotChanged reports that a pilot or a hub has joined or left.
 type PilotChanged struct {
 	Site  string     `json:"site"`
-	Node  string     `json:"node"` // its identity
-	Name  string     `json:"name"` // its host
+	Node  string     `json:"node"` // node ID
+	Name  string     `json:"name"` // host name
 	Role  wire.Role  `json:"role"`
 	State PilotState `json:"state"`
 	Slots int        `json:"slots,omitempty"`
-	Cores int        `json:"cores,omitempty"` // of all slots together
+	Cores int        `json:"cores,omitempty"` // cores of all slots together
 
 	Reason string          `json:"reason,omitempty"` // why it is gone, as a sentence
-	Code   wire.ReasonCode `json:"code,omitempty"`   // the same for programs
+	Code   wire.ReasonCode `json:"code,omitempty"`   // identifies the Reason for programs
 }
 
 // EventType implements [EventData].
@@ -88,7 +88,7 @@ type WorkerChanged struct {
 	Host    string      `json:"host,omitempty"`
 	State   WorkerState `json:"state"`
 	Exit    *int        `json:"exit,omitempty"`   // exit status, once it is known
-	Signal  string      `json:"signal,omitempty"` // such as "SIGKILL", when one ended it
+	Signal  string      `json:"signal,omitempty"` // the signal that ended it, such as "SIGKILL"
 	Reason  string      `json:"reason,omitempty"`
 	GoesOn  bool        `json:"goes_on,omitempty"` // with WorkerGranted: it resumes from the files that the previous attempt saved
 	Away    *Away       `json:"away,omitempty"`    // set if some of its output files were not delivered
@@ -100,14 +100,14 @@ type WorkerChanged struct {
 // EventType implements [EventData].
 func (WorkerChanged) EventType() string { return "worker" }
 
-// OutputWritten is a piece of a worker's output, as it arrives. Data is valid during
-// the call only.
+// OutputWritten is a piece of a worker's output, emitted as it arrives. Data is valid only during the call
+// that delivers the event.
 type OutputWritten struct {
 	Rank    int
-	Attempt int // a lost one may still be heard after the next was granted
+	Attempt int // output of a lost attempt may arrive after the next one was granted
 	Stream  Stream
 	Data    []byte
-	Task    bool // Rank is the number of a task, whose output comes whole
+	Task    bool // Rank is a task number; a task's output arrives in one piece
 }
 
 // EventType implements [EventData].
@@ -153,17 +153,17 @@ func WorkerWarning(site string, rank int, text string) Warned {
 // EventType implements [EventData].
 func (Warned) EventType() string { return "warning" }
 
-// PackagesFound tells of the packages that a job takes along.
+// PackagesFound reports the packages that are sent with a job.
 type PackagesFound struct {
-	From  string `json:"from"`            // what names them, such as "uv.lock"
-	Doing string `json:"doing,omitempty"` // what takes a while, while it does
-	Bytes int64  `json:"bytes,omitempty"` // for a host, once they are here
+	From  string `json:"from"`            // the source that lists them, such as "uv.lock"
+	Doing string `json:"doing,omitempty"` // the slow step in progress, if any
+	Bytes int64  `json:"bytes,omitempty"` // size for one host, once they are on this machine
 }
 
 // EventType implements [EventData].
 func (PackagesFound) EventType() string { return "packages" }
 
-// Noted is something that was chosen for the user, and how to have it otherwise.
+// Noted is an informational message, such as a choice that was made for the user and how to override it.
 type Noted struct {
 	Site string `json:"site,omitempty"`
 	Text string `json:"text"`

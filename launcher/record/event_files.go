@@ -8,21 +8,21 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// FilesSent tells how the inputs and packages of a job have moved so far.
+// FilesSent reports the progress of transferring a job's inputs and packages.
 type FilesSent struct {
-	Size  int64       `json:"size"` // of one copy
+	Size  int64       `json:"size"` // size of one copy in bytes
 	Links []LinkBytes `json:"links"`
 
-	// While pilots fetch:
-	Waiting int   `json:"waiting,omitempty"` // pilots that lack something
-	Missing int64 `json:"missing,omitempty"` // bytes that the last of them lacks
-	Rate    int64 `json:"rate,omitempty"`    // bytes per second that it gets
+	// The following fields are set while pilots are fetching.
+	Waiting int   `json:"waiting,omitempty"` // pilots that still lack data
+	Missing int64 `json:"missing,omitempty"` // bytes that the pilot furthest behind still lacks
+	Rate    int64 `json:"rate,omitempty"`    // that pilot's download rate in bytes per second
 }
 
 // EventType implements [EventData].
 func (FilesSent) EventType() string { return "files" }
 
-// String says how far a transfer is.
+// String describes the progress of the transfer.
 func (f FilesSent) String() string {
 	text := fmt.Sprintf("files for %d %s: %s to go", f.Waiting, format.Plural(f.Waiting, "pilot"), bytesize.Format(f.Missing))
 	if f.Rate > 0 {
@@ -31,10 +31,11 @@ func (f FilesSent) String() string {
 	return text
 }
 
-// LinkBytes is what a site has got of a job's files from home, from another site, or from its own pilots.
+// LinkBytes counts the bytes of a job's files that a site has received from the launcher, from another
+// site, or from its own pilots.
 type LinkBytes struct {
-	From   string  `json:"from"` // empty for home
+	From   string  `json:"from"` // empty for the launcher
 	To     string  `json:"to"`
-	Bytes  int64   `json:"bytes"`  // as they travelled, compressed where that paid
-	Copies float64 `json:"copies"` // of the files, before compression
+	Bytes  int64   `json:"bytes"`  // bytes transferred, after any compression
+	Copies float64 `json:"copies"` // number of copies of the files, measured before compression
 }

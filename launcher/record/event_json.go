@@ -16,7 +16,7 @@ import (
 // maxEvent is the largest event that is read, in bytes of its JSON form.
 const maxEvent = 4 << 20
 
-// eventHead is what every event begins with in its JSON form.
+// eventHead holds the fields with which the JSON form of every event begins.
 type eventHead struct {
 	V    int       `json:"v"`
 	Time time.Time `json:"time"`
@@ -29,14 +29,14 @@ type outputJSON struct {
 	Rank    *int    `json:"rank,omitempty"`
 	Task    *int    `json:"task,omitempty"`
 	Stream  Stream  `json:"stream"`
-	Data    *string `json:"data,omitempty"`   // when it is UTF-8
-	Base64  []byte  `json:"base64,omitempty"` // when it is not
+	Data    *string `json:"data,omitempty"`   // set if the output is valid UTF-8
+	Base64  []byte  `json:"base64,omitempty"` // set otherwise
 	Attempt int     `json:"attempt,omitempty"`
 }
 
-// EncodeEvent returns the JSON form of an event: one line, with its end.
-// {"v":1, "time":..., "run":..., "type":...} comes first, the event's own
-// fields follow. Output is "data" when it is UTF-8, else "base64".
+// EncodeEvent returns the JSON form of an event as one line, including the newline. The fields {"v":1,
+// "time":..., "run":..., "type":...} come first, followed by the event's own fields. Output is in "data"
+// if it is valid UTF-8, and otherwise in "base64".
 func EncodeEvent(e Event) ([]byte, error) {
 	head, err := json.Marshal(eventHead{1, e.Time.UTC(), e.Run, e.Data.EventType()})
 	if err != nil {
@@ -54,7 +54,7 @@ func EncodeEvent(e Event) ([]byte, error) {
 		}
 		data = j
 	}
-	// Encoder, not Marshal: programs print <, > and & often.
+	// Use an Encoder to turn off HTML escaping, because programs often print <, > and &.
 	var body bytes.Buffer
 	enc := json.NewEncoder(&body)
 	enc.SetEscapeHTML(false)
@@ -184,8 +184,8 @@ func decodeAs[T EventData](line []byte) (EventData, error) {
 	return d, err
 }
 
-// readEvents gives the events of a file to take, in order. Types that a later version may add
-// are passed over. A file that is not there has none.
+// readEvents calls take for each event of a file, in order. It skips unknown event types, which a later
+// version may add. A missing file has no events.
 func readEvents(path string, take func(Event)) (reading, error) {
 	got, err := readFile(path, maxEvent, takeEvent(take))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -197,7 +197,7 @@ func readEvents(path string, take func(Event)) (reading, error) {
 	return got, err
 }
 
-// takeEvent decodes lines for take.
+// takeEvent returns a function that decodes a line and passes the event to take.
 func takeEvent(take func(Event)) func([]byte) error {
 	return func(line []byte) error {
 		e, err := DecodeEvent(line)

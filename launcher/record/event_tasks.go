@@ -4,68 +4,68 @@ import "time"
 
 // SweepStarted is the part of [RunStarted] about a sweep.
 type SweepStarted struct {
-	Tasks int    `json:"tasks"`           // of the whole sweep
-	First string `json:"first"`           // the command of the first task that runs, for people
-	Done  int    `json:"done,omitempty"`  // done by the run before, when this one does the rest
-	Again string `json:"again,omitempty"` // that run
+	Tasks int    `json:"tasks"`           // number of tasks in the whole sweep
+	First string `json:"first"`           // command of the first task that runs, for display
+	Done  int    `json:"done,omitempty"`  // tasks completed by the earlier run that this one continues
+	Again string `json:"again,omitempty"` // name of that earlier run
 
-	Resumed bool `json:"resumed,omitempty"` // it is that run itself, under a new launcher
+	Resumed bool `json:"resumed,omitempty"` // the same run continues under a new launcher
 }
 
-// TasksEnded tells of tasks of a sweep whose results are home: all that came together from
-// one host.
+// TasksEnded reports tasks of a sweep whose results have been delivered to the launcher. It covers the
+// tasks that arrived together from one host.
 type TasksEnded struct {
 	Site  string      `json:"site"`
 	Host  string      `json:"host"`
 	Tasks []TaskEnded `json:"tasks"`
-	Away  int         `json:"away,omitempty"` // others, whose results stay on a host
+	Away  int         `json:"away,omitempty"` // number of further tasks whose results remain on a host
 }
 
 // EventType implements [EventData].
 func (TasksEnded) EventType() string { return "tasks" }
 
-// TaskEnded is how one task ended.
+// TaskEnded describes how one task ended.
 type TaskEnded struct {
 	Task    int     `json:"task"` // its number
 	Exit    int     `json:"exit"`
 	Seconds float64 `json:"seconds"`
 	Result  string  `json:"result,omitempty"` // the last line that it printed
-	Reason  string  `json:"reason,omitempty"` // why it failed: the last line of its standard error, or what ended it
+	Reason  string  `json:"reason,omitempty"` // why it failed: the last line of its stderr, or the cause of its termination
 }
 
-// TasksAgain tells of tasks that had ended and run once more all the same, such as those of
-// a host on which everything fails, or for which there are retries.
+// TasksAgain reports tasks that had ended and will run again, for example because they are retried or
+// because all tasks fail on their host.
 type TasksAgain struct {
 	Site   string `json:"site,omitempty"`
 	Host   string `json:"host,omitempty"`
-	Tasks  int    `json:"tasks"`            // how many
-	Done   int    `json:"done,omitempty"`   // of them, [TasksEnded] had told as done
-	Failed int    `json:"failed,omitempty"` // and as failed
+	Tasks  int    `json:"tasks"`            // number of tasks
+	Done   int    `json:"done,omitempty"`   // how many of them [TasksEnded] had reported as done
+	Failed int    `json:"failed,omitempty"` // how many of them it had reported as failed
 	Reason string `json:"reason"`
 }
 
 // EventType implements [EventData].
 func (TasksAgain) EventType() string { return "tasks_again" }
 
-// FilesChanged tells which files the tasks of a sweep have otherwise than in the run whose rest
-// this one does.
+// FilesChanged reports which files of a sweep's tasks differ from those of the earlier run that this run
+// continues.
 type FilesChanged struct {
-	Since string   `json:"since"` // that run
-	Count int      `json:"count"` // of files that are new, or changed, or gone
-	Files []string `json:"files"` // the first of them
+	Since string   `json:"since"` // name of the earlier run
+	Count int      `json:"count"` // number of added, changed or removed files
+	Files []string `json:"files"` // the first few of those files
 }
 
 // EventType implements [EventData].
 func (FilesChanged) EventType() string { return "changed" }
 
-// TasksStatus is how a sweep does.
+// TasksStatus is the progress of a sweep.
 type TasksStatus struct {
 	Tasks  int `json:"tasks"`
 	Done   int `json:"done"`
 	Failed int `json:"failed"`
 	Away   int `json:"away,omitempty"` // see [TasksEnded]
 
-	// Left is for how long it will go on if it goes on as it did, in seconds; 0: not known yet.
+	// Left is the estimated remaining time in seconds, at the rate so far. 0 means unknown.
 	Left float64 `json:"left_s,omitempty"`
 }
 
@@ -73,10 +73,10 @@ type TasksStatus struct {
 type tasksTally struct {
 	SweepStarted
 	done, failed, away int
-	ended              int       // in this run
-	first              time.Time // something ran
-	last               time.Time // tasks ended
-	busy               float64   // seconds that their programs ran
+	ended              int       // tasks that ended in this run
+	first              time.Time // when the first worker started running
+	last               time.Time // when tasks last ended
+	busy               float64   // total run time of the tasks in seconds
 }
 
 func (t *tasksTally) add(at time.Time, d TasksEnded) {
@@ -96,7 +96,7 @@ func (t *tasksTally) again(d TasksAgain) {
 	t.done, t.failed, t.ended = t.done-d.Done, t.failed-d.Failed, t.ended-d.Done-d.Failed
 }
 
-// status returns how the tasks do.
+// status returns the progress of the sweep.
 func (t *tasksTally) status() *TasksStatus {
 	s := &TasksStatus{Tasks: t.Tasks, Done: t.Done + t.done, Failed: t.failed, Away: t.away}
 	if left := s.Tasks - s.Done - s.Failed; left > 0 && t.ended > 0 && !t.first.IsZero() {

@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// History is what can still be read of a run's record, even a damaged one.
+// History holds the readable parts of a run's record, which may be damaged.
 type History struct {
 	Run        string
 	Running    bool // its launcher is alive
@@ -28,7 +28,7 @@ func (s *State) History(name string, take func(Event)) (History, error) {
 	if err := checkPrivate(path); err != nil {
 		return History{}, fmt.Errorf("run %s: state directory %w", name, err)
 	}
-	// The lock first: a run that ends while we read is then seen as running.
+	// Check the lock first, so that a run that ends during the read is reported as running.
 	held, err := filelock.Held(filepath.Join(path, lockName))
 	h := readHistory(name, path, held, take)
 	if err != nil {

@@ -8,39 +8,39 @@ import (
 )
 
 const (
-	// transferEvery is how often the bytes moved are written to the file.
+	// transferEvery is the minimum interval between a site's [Transferred] events in the file.
 	transferEvery = 10 * time.Second
-	// maxOptional is how many bytes the file takes of events that sites can repeat without end.
-	// The start, the end and the results of tasks are always written.
+	// maxOptional limits the bytes in the file for events that sites can repeat indefinitely. The run's
+	// start, its end and the results of tasks are always written.
 	maxOptional = 256 << 20
 )
 
-// Journal takes the events of a run. It writes them to the run's
-// events.jsonl, output excepted, and hands them, output included, to
-// followers, who never hold it up. Its methods may be called from any goroutine.
+// Journal records the events of a run. It writes all events except output to the run's events.jsonl. It
+// passes all events, including output, to followers, and never blocks on them. It is safe for concurrent
+// use.
 type Journal struct {
 	mu        sync.Mutex
 	file      *lineFile
 	tally     Tally
 	followers map[*follower]bool
-	transfers map[string]time.Time // when last written, by site
+	transfers map[string]time.Time // when a Transferred event was last written, by site
 	optional  int                  // bytes written that count towards maxOptional
 	closed    bool
 }
 
-// OpenJournal opens the events file at path for more events; it is made, with
-// mode 0600, if it does not exist.
+// OpenJournal opens the events file at path for appending. It creates the file with mode 0600 if it does
+// not exist.
 func OpenJournal(path string) (*Journal, error) {
 	j := &Journal{followers: make(map[*follower]bool), transfers: make(map[string]time.Time)}
 	var err error
-	if j.file, _, err = openLines(path, maxEvent, takeEvent(j.tally.Add)); err != nil { // damage is told by the receipt
+	if j.file, _, err = openLines(path, maxEvent, takeEvent(j.tally.Add)); err != nil { // the receipt reports damaged lines
 		return nil, fmt.Errorf("open events: %w", err)
 	}
 	return j, nil
 }
 
-// Write takes the next event. Its error is the first one of writing to the
-// file; followers get the event all the same.
+// Write records an event. It returns the first error from writing to the file. Followers receive the event
+// even if the write fails.
 func (j *Journal) Write(e Event) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -82,7 +82,7 @@ func (j *Journal) Write(e Event) error {
 	return nil
 }
 
-// Status returns how the run does, as of the last event.
+// Status returns the status of the run as of the last event.
 func (j *Journal) Status() Status {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -96,7 +96,7 @@ func (j *Journal) Report() Report {
 	return j.tally.Report()
 }
 
-// Close ends the journal. Followers get what they have not got yet, and the end.
+// Close closes the journal. Followers receive their remaining events and then end.
 func (j *Journal) Close() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -12,99 +12,98 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Kind says what kind of thing an entry of the ledger is about, and so how to
-// find and remove it.
+// Kind is the kind of resource that a ledger entry describes. It determines how to find and remove the
+// resource.
 type Kind string
 
-// The kinds of things.
+// The kinds of resources. The fields of [What] that each kind uses are in parentheses.
 const (
 	KindLogin    Kind = "login"    // the site itself: how to log in again (URLs, Hosts)
-	KindDir      Kind = "dir"      // a directory (Path), removed with all that is in it
+	KindDir      Kind = "dir"      // a directory (Path), removed with its contents
 	KindFile     Kind = "file"     // a file (Path)
-	KindBinary   Kind = "binary"   // a pilot binary (Path, Digest); stays if Keep is set
+	KindBinary   Kind = "binary"   // a pilot binary (Path, Digest); retained if Keep is set
 	KindHub      Kind = "hub"      // a hub's process (PID, Start, Path of its socket)
 	KindPilot    Kind = "pilot"    // a pilot's process (PID, Start, Path of its directory)
 	KindJob      Kind = "job"      // jobs of the site's queueing system (Name, and Jobs once they are known)
 	KindSocket   Kind = "socket"   // a unix socket (Path)
-	KindResults  Kind = "results"  // a directory of results that could not come home (Path), which goes with its lease
+	KindResults  Kind = "results"  // a directory of undelivered results (Path), removed when its lease expires
 	KindLocalDir Kind = "localdir" // a directory on this machine (Path)
-	KindFiles    Kind = "files"    // a directory with the files of jobs (Path), which stays for later runs
-	KindPackages Kind = "packages" // a directory of installed packages (Path), which stays for later runs
-	KindOrder    Kind = "order"    // a request to a cloud (Name, which is its token; Cost); what it makes has the run's tags
-	KindRented   Kind = "rented"   // a thing at a cloud (Name of its kind, ID; Type and Cost of an instance)
+	KindFiles    Kind = "files"    // a directory with the files of jobs (Path), retained for later runs
+	KindPackages Kind = "packages" // a directory of installed packages (Path), retained for later runs
+	KindOrder    Kind = "order"    // a request to a cloud (Name, which is its token; Cost); its resources have the run's tags
+	KindRented   Kind = "rented"   // a cloud resource (Name of its kind, ID; Type and Cost of an instance)
 )
 
-// What is all that is needed to find a thing and remove it. Which fields are
-// set depends on the kind. No field ever holds a secret.
+// What holds everything that is needed to find a resource and remove it. The kind determines which fields
+// are set. No field ever holds a secret.
 type What struct {
-	Path   string   `json:"path,omitempty"`   // absolute, at Host
-	PID    int      `json:"pid,omitempty"`    // a process at Host
-	Start  string   `json:"start,omitempty"`  // token of the process's start: tells it from a later one with the same PID
-	Job    string   `json:"job,omitempty"`    // identifier the middleware gave
-	Name   string   `json:"name,omitempty"`   // what the jobs are called there
-	Jobs   []string `json:"jobs,omitempty"`   // identifiers that the middleware gave
-	URLs   []string `json:"urls,omitempty"`   // how to log in, in order
-	Hosts  []string `json:"hosts,omitempty"`  // hosts behind the login
-	Digest string   `json:"digest,omitempty"` // content of a file, hexadecimal
-	Keep   bool     `json:"keep,omitempty"`   // stays on purpose: not a leftover
-	Cache  bool     `json:"cache,omitempty"`  // with Keep: until zorilla gc
+	Path   string   `json:"path,omitempty"`   // absolute path on the host
+	PID    int      `json:"pid,omitempty"`    // process ID on the host
+	Start  string   `json:"start,omitempty"`  // start token that distinguishes the process from a later one with the same PID
+	Job    string   `json:"job,omitempty"`    // job ID assigned by the middleware
+	Name   string   `json:"name,omitempty"`   // name of the jobs, or as described for the Kind
+	Jobs   []string `json:"jobs,omitempty"`   // job IDs assigned by the middleware
+	URLs   []string `json:"urls,omitempty"`   // login URLs, in order
+	Hosts  []string `json:"hosts,omitempty"`  // hosts behind the login host
+	Digest string   `json:"digest,omitempty"` // digest of a file's content, in hexadecimal
+	Keep   bool     `json:"keep,omitempty"`   // retained on purpose, so it is not a leftover
+	Cache  bool     `json:"cache,omitempty"`  // with Keep: retained until zorilla gc runs
 
 	Out   string    `json:"out,omitempty"`  // the output directory that parked results belong in
-	Until time.Time `json:"until,omitzero"` // the end of their lease
+	Until time.Time `json:"until,omitzero"` // when the lease of parked results expires
 
-	Account string  `json:"account,omitempty"` // at a cloud
-	ID      string  `json:"id,omitempty"`      // that a cloud gave
-	Type    string  `json:"type,omitempty"`    // of an instance
-	Cost    float64 `json:"usd,omitempty"`     // at most; that of an order includes its instances
+	Account string  `json:"account,omitempty"` // cloud account
+	ID      string  `json:"id,omitempty"`      // resource ID assigned by a cloud
+	Type    string  `json:"type,omitempty"`    // instance type
+	Cost    float64 `json:"usd,omitempty"`     // maximum cost in US dollars; an order's cost includes its instances
 }
 
-// Made is a thing that was made, or that was about to be made when the
-// launcher died.
+// Made describes a resource that was created, or that was about to be created when the launcher died.
 type Made struct {
 	Seq   int
 	Time  time.Time
 	Site  string
-	Host  string // host of the site, empty for the one that the login leads to
+	Host  string // host of the site; empty for the login host
 	Kind  Kind
-	Local bool // on this machine
+	Local bool // the resource is on this machine
 	What  What
 
-	// Confirmed tells that it was surely made. Without that it may be there
-	// or not.
+	// Confirmed reports that the resource was certainly created. Otherwise it may or may not exist.
 	Confirmed bool
-	// Removed tells that it is surely gone, RemovedAt when that was written down and
-	// How by what it was found out.
+	// Removed reports that the resource is certainly gone. RemovedAt is when that was recorded, and How
+	// describes how it was established.
 	Removed   bool
 	RemovedAt time.Time
 	How       string
 }
 
-// RemovedByGC is the value of [Made].How for a thing that zorilla gc has removed. Other values are
-// free text.
+// RemovedByGC is the value of [Made].How for a resource that zorilla gc has removed. Other values are free
+// text.
 const RemovedByGC = "gc"
 
-// Begun is the head of a ledger.
+// Begun is the header of a ledger.
 type Begun struct {
 	Run     string    `json:"run"`
 	Time    time.Time `json:"time"`
 	Command []string  `json:"command,omitempty"`
 	Dir     string    `json:"dir,omitempty"` // working directory of the command
 	Out     string    `json:"out,omitempty"` // output directory
-	PID     int       `json:"pid"`           // of the launcher
+	PID     int       `json:"pid"`           // process ID of the launcher
 	Version string    `json:"version,omitempty"`
-	User    string    `json:"user,omitempty"` // who ran it, on this machine
+	User    string    `json:"user,omitempty"` // local user who started the run
 	Machine string    `json:"machine,omitempty"`
 
-	Name    string `json:"name,omitempty"`    // of a session that stays for many jobs
-	Session string `json:"session,omitempty"` // of such a job: the run whose ledger has what is made for it
+	Name    string `json:"name,omitempty"`    // name of a long-lived session
+	Session string `json:"session,omitempty"` // for a job of such a session: the run whose ledger lists its resources
 
-	// On is the machine that the launcher runs on; nil in old ledgers: this one. Lease is how many
-	// seconds what it made elsewhere lives without it, the longest of all sites.
+	// On is the machine that the launcher runs on. If a ledger has none, it is taken to be this machine.
+	// Lease is how many seconds the remote resources survive without the launcher, as the maximum over all
+	// sites.
 	On    *MachineID `json:"on,omitempty"`
 	Lease float64    `json:"lease_s,omitempty"`
 }
 
-// Owner returns the run whose ledger has what is made for this one: its session, or itself.
+// Owner returns the run whose ledger lists this run's resources: its session, or the run itself.
 func (b Begun) Owner() string {
 	if b.Session != "" {
 		return b.Session
@@ -117,9 +116,9 @@ type ledgerOp string
 
 const (
 	opBegun     ledgerOp = "begun"     // the run started
-	opMade      ledgerOp = "made"      // a thing is about to be created
-	opConfirmed ledgerOp = "confirmed" // the thing was created
-	opRemoved   ledgerOp = "removed"   // the thing is known to be gone
+	opMade      ledgerOp = "made"      // a resource is about to be created
+	opConfirmed ledgerOp = "confirmed" // the resource was created
+	opRemoved   ledgerOp = "removed"   // the resource is known to be gone
 )
 
 // entry is one line of a ledger.
@@ -140,23 +139,22 @@ type entry struct {
 // maxLedgerEntry is the longest line of a ledger, in bytes.
 const maxLedgerEntry = 1 << 20
 
-// Ledger is the append-only record of all that a run makes anywhere. Each entry
-// is on its way to the disk in one write before the thing is made, so that a
-// launcher that dies at any moment leaves a complete list. Its methods may be
-// called from any goroutine.
+// Ledger is the append-only record of all resources that a run creates on any machine. Each entry is
+// written with a single write before its resource is created, so the list is complete no matter when the
+// launcher dies. A Ledger is safe for concurrent use.
 type Ledger struct {
 	mu     sync.Mutex
 	file   *lineFile
 	begun  Begun
-	made   []Made // by Seq-1
-	unread int    // lines that may have been about something made
+	made   []Made // indexed by Seq-1
+	unread int    // unreadable lines that may have described a resource
 
 	// newDirs are the directories that lead to a new ledger. They are synced with its first synced entry.
 	newDirs []string
 }
 
-// OpenLedger opens the ledger at path for more entries; it is made, with mode
-// 0600, if it does not exist. Only the holder of the run's lock may do so.
+// OpenLedger opens the ledger at path for appending. It creates the file with mode 0600 if it does not
+// exist. The caller must hold the run's lock.
 func OpenLedger(path string) (*Ledger, error) {
 	l := new(Ledger)
 	file, got, err := openLines(path, maxLedgerEntry, l.take)
@@ -171,8 +169,8 @@ func OpenLedger(path string) (*Ledger, error) {
 	return l, nil
 }
 
-// ReadLedger reads a ledger, also one that is being written. A last line that
-// was cut off in the middle is passed over. The result is for reading only.
+// ReadLedger reads a ledger, which another process may be writing. It ignores an incomplete last line. The
+// returned Ledger is read-only.
 func ReadLedger(path string) (*Ledger, error) {
 	l, got, err := salvageLedger(path)
 	if err == nil && got.first != nil {
@@ -184,8 +182,8 @@ func ReadLedger(path string) (*Ledger, error) {
 	return l, nil
 }
 
-// salvageLedger reads what it can of a ledger, for reading only. What a line made that
-// cannot be read is an entry without a [Kind].
+// salvageLedger reads the undamaged lines of a ledger into a read-only Ledger. A resource whose line is
+// unreadable appears as an entry without a [Kind].
 func salvageLedger(path string) (*Ledger, reading, error) {
 	l := &Ledger{file: &lineFile{err: errReadOnly}}
 	got, err := readFile(path, maxLedgerEntry, l.take)
@@ -195,7 +193,7 @@ func salvageLedger(path string) (*Ledger, reading, error) {
 	return l, got, err
 }
 
-// take reads one line.
+// take parses and applies one line.
 func (l *Ledger) take(line []byte) error {
 	var e entry
 	err := json.Unmarshal(line, &e)
@@ -242,8 +240,7 @@ func (l *Ledger) apply(e entry) {
 	}
 }
 
-// append writes one entry in one write. With sync set it is on the disk when
-// append returns.
+// append writes one entry with a single write. If sync is set, the entry is on disk when append returns.
 func (l *Ledger) append(e entry, sync bool) error {
 	e.V = 1
 	line, err := json.Marshal(e)
@@ -266,20 +263,19 @@ func (l *Ledger) append(e entry, sync bool) error {
 	return nil
 }
 
-// Begin writes the head of the ledger.
+// Begin writes the header of the ledger.
 func (l *Ledger) Begin(b Begun) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.append(entry{Op: opBegun, Begun: &b}, false)
 }
 
-// Make records that a thing is about to be made and returns its number. Seq,
-// Confirmed and Removed of m are ignored; a zero Time means now. The thing must
-// not be made when Make fails.
+// Make records that a resource is about to be created, and returns the entry's number. It ignores Seq,
+// Confirmed and Removed of m. A zero Time means now. If Make fails, the caller must not create the
+// resource.
 //
-// Entries about other machines are on the disk when Make returns. Those about
-// this machine are only handed to the system: whatever ends it ends our
-// processes too.
+// Entries for other machines are synced to disk before Make returns. Entries for this machine are not
+// synced, because a crash of the machine also ends our local processes.
 func (l *Ledger) Make(m Made) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -293,8 +289,8 @@ func (l *Ledger) Make(m Made) (int, error) {
 	return e.Seq, nil
 }
 
-// Confirm records that a thing was made, and what is known of it since. Change
-// gets the thing's fields to fill in; it may be nil.
+// Confirm records that a resource was created. If change is not nil, Confirm calls it to update the
+// entry's fields with new information.
 func (l *Ledger) Confirm(seq int, change func(*What)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -311,8 +307,8 @@ func (l *Ledger) Confirm(seq int, change func(*What)) error {
 	return l.append(e, false)
 }
 
-// Remove records that a thing is gone: it was removed, or was seen to be
-// absent. How says which, for people.
+// Remove records that a resource is gone, because it was removed or found to be absent. The text how
+// explains which, for display.
 func (l *Ledger) Remove(seq int, how string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -325,34 +321,33 @@ func (l *Ledger) Remove(seq int, how string) error {
 	return l.append(entry{Op: opRemoved, Seq: seq, Time: time.Now().UTC(), How: how}, false)
 }
 
-// Begun returns the head of the ledger.
+// Begun returns the header of the ledger.
 func (l *Ledger) Begun() Begun {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.begun
 }
 
-// All returns everything that was ever made, in order.
+// All returns all entries, including removed ones, in order.
 func (l *Ledger) All() []Made {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.made)
 }
 
-// Open returns what may still be there, in the order in which it was made;
-// remove it in reverse. What stays on purpose is part of it: see
-// [Made.Leftover].
+// Open returns the resources that may still exist, in order of creation. They should be removed in reverse
+// order. The list includes resources that are retained on purpose: see [Made.Leftover].
 func (l *Ledger) Open() []Made {
 	return slices.DeleteFunc(l.All(), func(m Made) bool { return m.Removed })
 }
 
-// Leftover reports whether the thing should not be there any more once its run
-// has ended: it is not gone, not kept on purpose, and more than a login.
+// Leftover reports whether the resource still has to be removed when its run ends. That is the case unless
+// it is gone, is retained on purpose, or is only a login.
 func (m Made) Leftover() bool {
 	return !m.Removed && !m.What.Keep && m.Kind != KindLogin
 }
 
-// Name describes the thing in one line, for people.
+// Name describes the resource in one line for the user.
 func (m Made) Name() string {
 	var s string
 	switch {
@@ -379,7 +374,7 @@ func (m Made) Name() string {
 	return s
 }
 
-// Close ends the writing. It does not end the run.
+// Close closes the ledger's file. It does not end the run.
 func (l *Ledger) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -9,14 +9,14 @@ import (
 	"os"
 )
 
-// lineFile is a file of JSON lines that only grows: the ledger of a run, its events and its
-// operations are such files. The holder of the run's lock writes them, each time whole
-// lines in one write; others may read them meanwhile. It needs a lock of its user's.
+// lineFile is an append-only file of JSON lines, such as a run's ledger, events or operations. The holder
+// of the run's lock writes whole lines in single writes, and other processes may read the file at the same
+// time. A lineFile is not safe for concurrent use.
 type lineFile struct {
 	path string
-	file *os.File // nil when it was opened for reading
+	file *os.File // nil if opened read-only
 	size int64
-	err  error // the first write that failed: nothing is written after it
+	err  error // the first write error; nothing is written after it
 }
 
 var (
@@ -24,15 +24,15 @@ var (
 	errClosed   = errors.New("it is closed")
 )
 
-// reading is what is known of a file after its lines were read.
+// reading summarizes the result of reading a file's lines.
 type reading struct {
-	whole   int64 // bytes of whole lines
-	damaged int   // lines that were passed over
-	first   error // what is wrong with the first of them
+	whole   int64 // total bytes of complete lines
+	damaged int   // number of skipped lines
+	first   error // the error of the first skipped line
 }
 
-// openLines opens a file for more lines and gives those that are there to take, see
-// [readLines]; it is made, with mode 0600, if it does not exist.
+// openLines opens a file for appending and passes its existing lines to take; see [readLines]. It creates
+// the file with mode 0600 if it does not exist.
 func openLines(path string, longest int, take func(line []byte) error) (*lineFile, reading, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_APPEND|os.O_CREATE, 0o600)
 	if err != nil {
@@ -40,7 +40,7 @@ func openLines(path string, longest int, take func(line []byte) error) (*lineFil
 	}
 	r, err := readLines(f, longest, take)
 	if err == nil {
-		err = f.Truncate(r.whole) // a line that was cut off belongs to a write that never returned
+		err = f.Truncate(r.whole) // an incomplete last line is from a write that never returned
 	}
 	if err != nil {
 		f.Close()
@@ -49,7 +49,7 @@ func openLines(path string, longest int, take func(line []byte) error) (*lineFil
 	return &lineFile{path: path, file: f, size: r.whole}, r, nil
 }
 
-// write appends whole lines. With sync set they are on the disk when it returns.
+// write appends whole lines. If sync is set, they are on disk when it returns.
 func (f *lineFile) write(lines []byte, sync bool) error {
 	if f.err != nil {
 		return f.err
@@ -63,7 +63,7 @@ func (f *lineFile) write(lines []byte, sync bool) error {
 	return err
 }
 
-// replace puts other lines in place of all that the file has.
+// replace atomically replaces the content of the file with lines.
 func (f *lineFile) replace(lines []byte) error {
 	if f.err != nil {
 		return f.err
@@ -72,7 +72,7 @@ func (f *lineFile) replace(lines []byte) error {
 	if f.err = os.WriteFile(fresh, lines, 0o600); f.err != nil {
 		return f.err
 	}
-	f.file.Close() // first: Windows renames over no open file
+	f.file.Close() // Windows cannot rename over an open file
 	if f.err = os.Rename(fresh, f.path); f.err == nil {
 		f.file, f.err = os.OpenFile(f.path, os.O_WRONLY|os.O_APPEND, 0)
 	}
@@ -80,7 +80,7 @@ func (f *lineFile) replace(lines []byte) error {
 	return f.err
 }
 
-// close ends the writing. It returns the error of the first write that failed, too.
+// close closes the file. Its error includes the first write error.
 func (f *lineFile) close() error {
 	if f.file == nil || errors.Is(f.err, errClosed) {
 		return nil
@@ -90,7 +90,7 @@ func (f *lineFile) close() error {
 	return err
 }
 
-// readFile gives the lines of a file to take, see [readLines].
+// readFile passes the lines of a file to take; see [readLines].
 func readFile(path string, longest int, take func(line []byte) error) (reading, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -100,8 +100,9 @@ func readFile(path string, longest int, take func(line []byte) error) (reading, 
 	return readLines(f, longest, take)
 }
 
-// readLines gives whole lines to take, without their ends, and notes which are too long or
-// refused. A last line without an end belongs to somebody who is writing it, or who died then.
+// readLines passes each complete line to take, without its newline. It counts lines that are too long, or
+// that take rejects, as damaged. It ignores a last line without a newline, whose writer is still writing
+// or has died.
 func readLines(r io.Reader, longest int, take func(line []byte) error) (reading, error) {
 	var got reading
 	br := bufio.NewReaderSize(r, 64<<10)
@@ -138,8 +139,8 @@ func readLines(r io.Reader, longest int, take func(line []byte) error) (reading,
 
 var errLongLine = errors.New("the line is too long")
 
-// readLine returns the next whole line with its end. What it read of a line that is longer
-// comes with errLongLine.
+// readLine returns the next complete line, including its newline. If the line is longer than longest, it
+// returns the part that it has read and errLongLine.
 func readLine(br *bufio.Reader, longest int) ([]byte, error) {
 	var line []byte
 	for {

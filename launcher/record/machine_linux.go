@@ -21,7 +21,7 @@ func boot() string {
 	return strings.TrimSpace(string(text))
 }
 
-// networked reports whether other machines most likely see a directory too.
+// networked reports whether a directory is probably shared with other machines.
 func networked(dir string) bool {
 	var st unix.Statfs_t
 	if unix.Statfs(dir, &st) != nil {

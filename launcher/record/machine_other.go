@@ -2,10 +2,10 @@
 
 package record
 
-// What login nodes run is Linux; elsewhere a machine is known by its name, and a home directory
-// is its own.
+// Login nodes run Linux. On other systems, a machine is identified by its name alone, and its home
+// directory is assumed not to be shared.
 func key() string  { return "" }
 func boot() string { return "" }
 
-// networked reports whether other machines most likely see a directory too.
+// networked reports whether a directory is probably shared with other machines.
 func networked(string) bool { return false }

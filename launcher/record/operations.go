@@ -16,86 +16,84 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// Bounds on what is written down of operations.
+// Limits and names of the operations log.
 const (
-	maxOperations    = 8192            // different ones; of more, only the kind is told
-	maxOperationJobs = 64              // identifiers of jobs named with one
-	operationsEvery  = 5 * time.Second // between two times that repeated ones are written down
+	maxOperations    = 8192            // distinct operations; further ones are recorded without detail
+	maxOperationJobs = 64              // job IDs recorded for one operation
+	operationsEvery  = 5 * time.Second // minimum interval between writes for repeated operations
 	maxOperationLine = 64 << 10        // bytes
-	operationsSlack  = 1 << 20         // bytes of the file that may be out of date
-	operationError   = 300             // bytes kept of an error
-	anyDetail        = "(many others)" // of operations past the bound
+	operationsSlack  = 1 << 20         // the file is compacted when it has grown by twice this many bytes
+	operationError   = 300             // bytes of an error message that are recorded
+	anyDetail        = "(many others)" // detail of operations beyond maxOperations
 	operationsName   = "operations.jsonl"
 )
 
 // OpListen is the operation of a hub that opens a port.
 const OpListen gat.Op = "listen"
 
-// OperationCount is what was done at one host of a site, equal operations counted
-// together.
+// OperationCount aggregates identical operations at one host of a site.
 type OperationCount struct {
-	Number int       `json:"n"` // from 1, in order of their beginnings
+	Number int       `json:"n"` // from 1, in order of first start
 	Site   string    `json:"site"`
-	Host   string    `json:"host,omitempty"` // behind the site's own; empty for that one
+	Host   string    `json:"host,omitempty"` // host behind the login host; empty for the login host
 	URL    string    `json:"url,omitempty"`
 	Op     gat.Op    `json:"op"` // an operation of a [gat.Site], or [OpListen]
 	Detail string    `json:"detail,omitempty"`
-	Jobs   []string  `json:"jobs,omitempty"` // the first of them
+	Jobs   []string  `json:"jobs,omitempty"` // the first job IDs involved
 	Count  int       `json:"count"`
-	Failed int       `json:"failed,omitempty"` // of Count
-	Open   int       `json:"open,omitempty"`   // of Count: not ended when this was written
-	Up     int64     `json:"up,omitempty"`     // bytes to the site; what is open is counted at its end
-	Down   int64     `json:"down,omitempty"`   // bytes from there
-	First  time.Time `json:"first"`            // beginning of the first
-	Last   time.Time `json:"last"`             // beginning of the last
-	Took   float64   `json:"took_s"`           // all of them together
-	Error  string    `json:"error,omitempty"`  // of the last that failed
+	Failed int       `json:"failed,omitempty"` // how many of Count failed
+	Open   int       `json:"open,omitempty"`   // how many of Count were still in progress when this was written
+	Up     int64     `json:"up,omitempty"`     // bytes sent to the site, counted when an operation ends
+	Down   int64     `json:"down,omitempty"`   // bytes received from the site
+	First  time.Time `json:"first"`            // start of the first operation
+	Last   time.Time `json:"last"`             // start of the last operation
+	Took   float64   `json:"took_s"`           // total duration in seconds
+	Error  string    `json:"error,omitempty"`  // error of the last failed operation
 }
 
-// operationKey tells operations apart.
+// operationKey identifies the operations that are counted together.
 type operationKey struct {
 	site, host, url string
 	op              gat.Op
 	detail          string
 }
 
-// operations is the book of what a run did at its sites, kept in a file of the run's
-// state directory. An operation is written down when it begins, or ends at once, for
-// the first time; of those that are repeated the counts follow within some seconds.
-// Its methods may be called from any goroutine; a nil book takes nothing down.
+// operations is the log of a run's operations at its sites, stored in a file of the run's state directory.
+// The first occurrence of an operation is written immediately. The counts of repeated operations are
+// written at most every few seconds. It is safe for concurrent use, and a nil log records nothing.
 type operations struct {
 	mu      sync.Mutex
 	file    *lineFile
 	list    []*OperationCount
-	last    int // number of the newest
+	last    int // number of the newest entry
 	known   map[operationKey]*OperationCount
-	stale   map[*OperationCount]bool // not yet written as it is now
+	stale   map[*OperationCount]bool // entries with unwritten changes
 	written time.Time
-	compact int64 // size of the file when it had each entry once, or was opened
+	compact int64 // size of the file when it was last compacted or opened
 }
 
-// openOperations opens the book of a run for more; it is made, with mode 0600, if it
-// does not exist.
+// openOperations opens a run's operations log for appending. It creates the file with mode 0600 if it does
+// not exist.
 func openOperations(dir string) (*operations, error) {
 	o := &operations{known: make(map[operationKey]*OperationCount), stale: make(map[*OperationCount]bool)}
 	old := make(operationsRead)
 	var err error
-	if o.file, _, err = openLines(filepath.Join(dir, operationsName), maxOperationLine, old.take); err != nil { // damage is told by the receipt
+	if o.file, _, err = openLines(filepath.Join(dir, operationsName), maxOperationLine, old.take); err != nil { // the receipt reports damaged lines
 		return nil, fmt.Errorf("open operations: %w", err)
 	}
 	o.compact = o.file.size
 	for _, c := range old.list() {
-		c.Open = 0 // whoever had it open is gone
+		c.Open = 0 // the process that started those operations has ended
 		o.list, o.last = append(o.list, &c), c.Number
 		o.known[operationKey{c.Site, c.Host, c.URL, c.Op, c.Detail}] = &c
 	}
 	return o, nil
 }
 
-// Observe takes down an operation at a site.
+// Observe records an operation at a site.
 func (o *operations) Observe(op gat.Operation) {
 	if op.Op == gat.OpLogIn && op.URL == "local:" {
-		return // it is no login: there is nobody to let us in
+		return // the local machine needs no login
 	}
 	site, host, _ := strings.Cut(op.Site, "/")
 	if strings.Contains(op.URL, "+") && host == "head" {
@@ -104,7 +102,7 @@ func (o *operations) Observe(op gat.Operation) {
 	o.take(operationKey{site, host, op.URL, op.Op, op.Detail}, op)
 }
 
-// Listen takes down a port that a hub opened.
+// Listen records a port that a hub opened.
 func (o *operations) Listen(site, host, address string) {
 	o.take(operationKey{site: site, host: host, op: OpListen, detail: address}, gat.Operation{At: time.Now()})
 }
@@ -168,13 +166,14 @@ func (c *OperationCount) add(op gat.Operation) {
 	}
 }
 
-// operationLine is the form of an entry in the file: the last one of a number counts.
+// operationLine is the form of an entry in the file. If several lines have the same number, the last one
+// is valid.
 type operationLine struct {
 	V int `json:"v"`
 	*OperationCount
 }
 
-// write writes down what changed. The lock is held. Its error is told at the end.
+// write writes the changed entries. The caller must hold o.mu. Errors are reported by close.
 func (o *operations) write() {
 	o.written = time.Now()
 	if o.file.size-o.compact > 2*operationsSlack {
@@ -192,14 +191,14 @@ func operationLines(list []*OperationCount) []byte {
 	for _, c := range list {
 		line, err := json.Marshal(operationLine{1, c})
 		if err != nil || len(line) > maxOperationLine {
-			continue // cannot be: all its fields are bounded
+			continue // unreachable: all fields are bounded
 		}
 		b = append(append(b, line...), '\n')
 	}
 	return b
 }
 
-// all returns what was done, in order.
+// all returns copies of all entries, in order.
 func (o *operations) all() []OperationCount {
 	if o == nil {
 		return nil
@@ -214,14 +213,14 @@ func (o *operations) all() []OperationCount {
 	return list
 }
 
-// Flush writes down what is not yet.
+// Flush writes all pending changes.
 func (o *operations) Flush() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.write()
 }
 
-// close writes down the rest.
+// close writes the pending changes and closes the file.
 func (o *operations) close() error {
 	if o == nil {
 		return nil
@@ -235,7 +234,7 @@ func (o *operations) close() error {
 	return nil
 }
 
-// operationsRead are the entries that were read of a book, by their numbers.
+// operationsRead holds the entries read from an operations log, by number.
 type operationsRead map[int]OperationCount
 
 func (r operationsRead) take(line []byte) error {
@@ -259,7 +258,7 @@ func (r operationsRead) list() []OperationCount {
 	return list
 }
 
-// readOperations reads the book of a run, also one that is being written.
+// readOperations reads a run's operations log, which another process may be writing.
 func readOperations(path string) ([]OperationCount, reading, error) {
 	found := make(operationsRead)
 	got, err := readFile(path, maxOperationLine, found.take)

@@ -18,21 +18,21 @@ import (
 
 // Out is the output directory of a run:
 //
-//	worker-0/stdout      what rank 0 wrote, byte for byte
+//	worker-0/stdout          the stdout of rank 0, byte for byte
 //	worker-0/stderr
-//	worker-0/stdout.start-1   what its first start wrote, when the next went on from its files
-//	worker-0/...         files collected from it
-//	report.json          how the run went
+//	worker-0/stdout.start-1  the stdout of its first attempt, if the next one resumed from its files
+//	worker-0/...             its output files
+//	report.json              the run's report
 type Out struct {
 	Path   string // absolute
 	Root   *os.Root
-	Umask  disk.Umask // of the command that asked for the results; everything in the directory obeys it
-	made   bool       // by us
-	held   *os.File   // keeps other runs out; may be nil
-	before string     // what lastOut led to; empty: nothing
+	Umask  disk.Umask // umask of the command that requested the results; applies to all files here
+	made   bool       // CreateOut created the directory
+	held   *os.File   // lock that excludes other runs; may be nil
+	before string     // previous target of the LastOut link; empty if none
 }
 
-// LastOut is the link to the newest output directory that got its name from its run.
+// LastOut is the name of the link to the newest output directory that is named after its run.
 const LastOut = "zorilla-last"
 
 // CreateOut creates the output directory at path, or dir/zorilla-RUN if path is empty. Files in it
@@ -84,7 +84,7 @@ func CreateOut(dir, path, run string, umask disk.Umask) (*Out, error) {
 	return o, nil
 }
 
-// OpenOut opens the output directory of a sweep, for a run that does its rest.
+// OpenOut opens the existing output directory of a sweep, for a run that executes the remaining tasks.
 func OpenOut(path string, umask disk.Umask) (*Out, error) {
 	if _, err := os.Stat(filepath.Join(path, tasks.TableName)); err != nil {
 		return nil, fmt.Errorf("the results of the sweep are not there any more: %w", err)
@@ -106,8 +106,8 @@ func OpenOut(path string, umask disk.Umask) (*Out, error) {
 
 func (o *Out) last() string { return filepath.Join(filepath.Dir(o.Path), LastOut) }
 
-// pointLast has lastOut lead to a directory beside it, in one step. Something else of that
-// name stays, and where links cannot be made there is none.
+// pointLast atomically points the LastOut link at a sibling directory. It does nothing if that name exists
+// and is not a link, or if links cannot be created.
 func (o *Out) pointLast(to string) {
 	if info, err := os.Lstat(o.last()); err == nil && info.Mode()&os.ModeSymlink == 0 {
 		return
@@ -118,13 +118,14 @@ func (o *Out) pointLast(to string) {
 	}
 }
 
-// Results are no part of the project that they lie in: neither git nor the next run takes them.
+// A .gitignore excludes the output directory from the surrounding project, so that neither git nor the
+// next run picks up the results.
 const (
 	ignoreName = ".gitignore"
 	ignoreAll  = "*\n"
 )
 
-// removeIgnore removes our own rules from a directory.
+// removeIgnore removes the .gitignore of a directory if it has exactly the content that CreateOut writes.
 func removeIgnore(dir string) {
 	name := filepath.Join(dir, ignoreName)
 	if text, err := os.ReadFile(name); err == nil && string(text) == ignoreAll {
@@ -132,11 +133,11 @@ func removeIgnore(dir string) {
 	}
 }
 
-// reports are the files of a run beside those of its workers.
+// reports are the files that a run writes next to its workers' directories.
 var reports = []string{"report.json", "receipt.json", "receipt.txt"}
 
-// checkEmpty says why a directory cannot be taken. It removes the report of a run in which
-// nothing ran.
+// checkEmpty returns an error if a directory cannot be used for output. If the directory holds only the
+// reports of a run in which no worker ran, checkEmpty removes them.
 func checkEmpty(path string) error {
 	d, err := os.Open(path)
 	if err != nil {
@@ -150,7 +151,7 @@ func checkEmpty(path string) error {
 			removeIgnore(path)
 			_, err = d.Seek(0, io.SeekStart)
 			if err == nil {
-				_, err = d.Readdirnames(1) // it may have been another's
+				_, err = d.Readdirnames(1) // the .gitignore remains if it was not ours
 			}
 		}
 	}
@@ -161,7 +162,7 @@ func checkEmpty(path string) error {
 		return err
 	}
 	report, err := ReadReport(filepath.Join(path, reports[0]))
-	if err != nil || report.Run == "" { // it may be another program's
+	if err != nil || report.Run == "" { // the file may belong to another program
 		return errors.New("is not empty; give another --out")
 	}
 	if slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(reports, n) }) ||
@@ -181,7 +182,7 @@ func checkEmpty(path string) error {
 // directory.
 func WorkerName(rank int) string { return "worker-" + strconv.Itoa(rank) }
 
-// WriteReport writes report.json in one step.
+// WriteReport writes report.json atomically.
 func (o *Out) WriteReport(r Report) error {
 	data, err := json.MarshalIndent(r, "", "  ")
 	if err == nil {
@@ -193,7 +194,7 @@ func (o *Out) WriteReport(r Report) error {
 	return nil
 }
 
-// WriteFile writes a file in one step.
+// WriteFile writes a file in the directory atomically.
 func (o *Out) WriteFile(name string, data []byte) error {
 	part := "." + name + ".part"
 	if err := o.Umask.WriteFile(o.Root, part, data); err != nil {
@@ -214,8 +215,8 @@ func (o *Out) Unused() bool {
 	return err == io.EOF || len(names) == 1 && names[0] == ignoreName
 }
 
-// Removed reports whether somebody has removed the directory. One that was moved takes
-// what comes as before.
+// Removed reports whether the directory has been removed. A directory that was only moved remains usable
+// and does not count as removed.
 func (o *Out) Removed() bool {
 	here, err := os.Stat(o.Path)
 	if err == nil {
@@ -231,8 +232,8 @@ func (o *Out) Removed() bool {
 	return errors.Is(err, os.ErrNotExist)
 }
 
-// Discard removes the directory again if nothing was put there and it was made by CreateOut.
-// It is for runs in which nothing ran because of a mistake.
+// Discard removes the directory if CreateOut created it and it is still unused. It is for runs that failed
+// before anything ran.
 func (o *Out) Discard() {
 	if o.Unused() {
 		removeIgnore(o.Path)
@@ -249,14 +250,14 @@ func (o *Out) Discard() {
 	}
 }
 
-// Close ends the use of the directory.
+// Close unlocks and closes the directory.
 func (o *Out) Close() error {
 	o.held.Close() // nil is fine
 	return o.Root.Close()
 }
 
-// SetAside keeps what a worker printed whose next attempt goes on from its files: that one's
-// output begins anew.
+// SetAside renames the stdout and stderr files of a worker's attempt. It is called when the next attempt
+// resumes from that attempt's files, because the new attempt's output starts empty.
 func (o *Out) SetAside(rank int, attempt uint32) error {
 	for _, name := range []string{string(Stdout), string(Stderr)} {
 		path := filepath.Join(WorkerName(rank), name)

@@ -2,7 +2,7 @@ package record
 
 import "github.com/zorilla-grid/zorilla/pilot/core/job"
 
-// Outcome says how a run ended, which is how its job ended.
+// Outcome describes how a run ended. It is the outcome of the run's job.
 type Outcome = job.Outcome
 
 // The outcomes and the exit statuses that go with them are those of package job.

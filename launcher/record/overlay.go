@@ -11,7 +11,7 @@ type Overlay struct {
 	Links []OverlayLink `json:"links"`
 }
 
-// OverlayNode is a member of the session. An unknown place has no coordinate.
+// OverlayNode is a member of the session. Its Coordinate is nil if unknown.
 type OverlayNode struct {
 	ID         string             `json:"id"`
 	Role       wire.Role          `json:"role"`
@@ -20,26 +20,27 @@ type OverlayNode struct {
 	Slots      int                `json:"slots,omitempty"`
 	Hubs       []string           `json:"hubs,omitempty"` // nodes that relay to it, best first
 	Coordinate *OverlayCoordinate `json:"coordinate,omitempty"`
-	Lost       bool               `json:"lost,omitempty"` // it cannot be reached at present
+	Lost       bool               `json:"lost,omitempty"` // the node is currently unreachable
 }
 
-// OverlayCoordinate is a place in the space of round-trip times.
+// OverlayCoordinate is a node's network coordinate. Distances between coordinates estimate round-trip
+// times.
 type OverlayCoordinate struct {
 	PositionMS []float64 `json:"position_ms"`
 	HeightMS   float64   `json:"height_ms"`
-	Error      float64   `json:"error"` // the node's own guess, relative
+	Error      float64   `json:"error"` // relative error, as the node estimates it
 }
 
-// OverlayLink is a link between two nodes: of the launcher, between hubs, and
-// of each other node to those that relay to it.
+// OverlayLink is a link between two nodes. An [Overlay] lists the launcher's links, the links between
+// hubs, and the links from each other node to its relays.
 type OverlayLink struct {
 	A     string  `json:"a"`
 	B     string  `json:"b"`
 	Path  string  `json:"path"`             // local, direct, reverse, simultaneous, ssh, routed or unknown
-	RTTMS float64 `json:"rtt_ms,omitempty"` // 0 is unknown
+	RTTMS float64 `json:"rtt_ms,omitempty"` // round-trip time; 0 means unknown
 }
 
-// OverlayOf writes down what a node knows of its overlay.
+// OverlayOf converts a node's view of its overlay to an [Overlay].
 func OverlayOf(o core.Overview) Overlay {
 	out := Overlay{Nodes: []OverlayNode{}, Links: []OverlayLink{}}
 	for _, n := range o.Nodes {
@@ -61,5 +62,5 @@ func OverlayOf(o core.Overview) Overlay {
 	return out
 }
 
-// rounded keeps the microseconds of a number of milliseconds.
+// rounded truncates x to three decimals, which is microseconds for a value in milliseconds.
 func rounded(x float32) float64 { return float64(int64(float64(x)*1000)) / 1000 }

@@ -18,40 +18,39 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/filelock"
 )
 
-// pollsName is the directory of answers of queueing systems in the state directory.
+// pollsName is the subdirectory of the state directory that caches the answers of batch schedulers.
 const pollsName = "polls"
 
-// Bounds on the answers of queueing systems.
+// Limits of the cached answers.
 const (
-	maxPoll   = 16 << 20       // bytes of one
-	keepPoll  = 24 * time.Hour // one that nobody asks for any more
-	freshPoll = time.Second    // the most one may be old of those that have to be fresh
+	maxPoll   = 16 << 20       // maximum size of one answer in bytes
+	keepPoll  = 24 * time.Hour // age at which an unused answer is deleted
+	freshPoll = time.Second    // maximum age of an answer once Refresh has been called
 )
 
-// A pollStore keeps the answers of queueing systems where all runs of the user on this
-// machine find them, so that together they ask a scheduler no more often than one of
-// them would. It implements [gat.Polls]: a file of mode 0600 for each question, locked
-// while it is asked.
+// A PollStore caches the answers of batch schedulers for all runs of the user on this machine. Together
+// these runs poll a scheduler no more often than one of them would. PollStore implements [gat.Polls] with
+// one file of mode 0600 for each query, which is locked while the query runs.
 type PollStore struct {
 	dir string
 
 	mu    sync.Mutex
-	since time.Time       // answers from before do not do
-	kept  map[string]poll // where the file cannot be written
+	since time.Time       // answers older than this are not used
+	kept  map[string]poll // in-memory fallback if the file cannot be written
 }
 
-// poll is the head of a kept answer; the answer's bytes follow it.
+// poll is the header of a cached answer. In the file, the answer's bytes follow it.
 type poll struct {
 	V     int       `json:"v"`
 	Asked time.Time `json:"asked"`
-	Size  int       `json:"size"`            // of the answer
-	Error string    `json:"error,omitempty"` // in place of an answer
-	Class gat.Class `json:"class,omitempty"` // of the error
+	Size  int       `json:"size"`            // size of the answer in bytes
+	Error string    `json:"error,omitempty"` // set if the query failed
+	Class gat.Class `json:"class,omitempty"` // class of the error
 
 	answer []byte
 }
 
-// Polls opens the store of what queueing systems answered, and forgets what is old in it.
+// Polls opens the cache of batch scheduler answers and deletes its expired entries.
 func (s *State) Polls() (*PollStore, error) {
 	dir := filepath.Join(filepath.Dir(s.dir), pollsName)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -69,8 +68,7 @@ func (s *State) Polls() (*PollStore, error) {
 	return &PollStore{dir: dir, kept: make(map[string]poll)}, nil
 }
 
-// Refresh makes answers from before now too old: it is called when something was
-// changed that must show in the next one.
+// Refresh invalidates all earlier answers. Call it after a change that the next answer must reflect.
 func (s *PollStore) Refresh() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,7 +83,7 @@ func (s *PollStore) Poll(ctx context.Context, key string, every time.Duration, a
 	if ctx.Err() != nil {
 		return nil, time.Time{}, ctx.Err()
 	}
-	if err != nil { // a state directory that fails is no reason to fail
+	if err != nil { // fall back to memory if the state directory is unusable
 		f = nil
 	} else {
 		defer f.Close()
@@ -97,7 +95,7 @@ func (s *PollStore) Poll(ctx context.Context, key string, every time.Duration, a
 	p = poll{V: 1, Asked: time.Now()}
 	p.answer, err = ask(ctx)
 	if err != nil && ctx.Err() != nil {
-		return nil, p.Asked, err // it was not the scheduler's
+		return nil, p.Asked, err // do not cache a cancellation as the scheduler's answer
 	}
 	p.Size = len(p.answer)
 	if err != nil {
@@ -107,7 +105,7 @@ func (s *PollStore) Poll(ctx context.Context, key string, every time.Duration, a
 	return p.answer, p.Asked, err
 }
 
-// result is what Poll returns for a kept answer.
+// result returns the results of Poll for a cached answer.
 func (p poll) result() ([]byte, time.Time, error) {
 	if p.Error != "" {
 		return nil, p.Asked, &gat.Error{Class: p.Class, Err: errors.New(p.Error)}
@@ -115,7 +113,7 @@ func (p poll) result() ([]byte, time.Time, error) {
 	return p.answer, p.Asked, nil
 }
 
-// fresh reports whether a kept answer does.
+// fresh reports whether a cached answer is recent enough to use.
 func (s *PollStore) fresh(p poll, every time.Duration) bool {
 	s.mu.Lock()
 	since := s.since
@@ -130,7 +128,7 @@ func (s *PollStore) fresh(p poll, every time.Duration) bool {
 	return p.V == 1 && age >= 0 && age < every
 }
 
-// recall reads a kept answer. What is not one is none.
+// recall reads a cached answer. It returns the zero value if the file is invalid.
 func (s *PollStore) recall(f *os.File, key string) (p poll) {
 	if f == nil {
 		s.mu.Lock()
@@ -149,7 +147,7 @@ func (s *PollStore) recall(f *os.File, key string) (p poll) {
 	return p
 }
 
-// remember keeps an answer. One that was cut off is none.
+// remember caches an answer in f, or in memory if that fails. A partly written file is ignored by recall.
 func (s *PollStore) remember(f *os.File, key string, p poll) {
 	if f != nil && p.Size <= maxPoll {
 		head, err := json.Marshal(p)

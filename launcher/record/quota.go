@@ -9,19 +9,19 @@ import (
 // Limits of the events that one site can cause. They protect the terminal, the events file and
 // the emitter's queue. Each site has its own quota, so it cannot silence another.
 const (
-	messageBurst = 500         // warnings and notes at once
-	messageEvery = time.Minute // then one in this time
-	maxMessage   = 8 << 10     // bytes in one of them
+	messageBurst = 500         // burst of warnings and notes
+	messageEvery = time.Minute // interval between messages after the burst
+	maxMessage   = 8 << 10     // maximum size of a message in bytes
 
-	changeBurst = 50_000 // changes of pilots, and of the site's numbers
+	changeBurst = 50_000 // burst of changes to pilots and to the site's counts
 	changeEvery = time.Second
 )
 
-// A siteQuota is what is left of one site's limits.
+// A siteQuota holds the remaining quota of one site.
 type siteQuota struct {
 	messages, changes bucket
 	state             SiteState // from the last [SiteChanged] event
-	warned            bool      // that messages are dropped
+	warned            bool      // the warning about dropped messages was emitted
 }
 
 // A bucket is a token bucket. The zero value is full.

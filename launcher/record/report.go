@@ -7,51 +7,52 @@ import (
 	"time"
 )
 
-// Report is the content of report.json: how a run went.
+// Report is the content of report.json, which summarizes a run.
 type Report struct {
-	V       int       `json:"v"` // 1
+	V       int       `json:"v"` // format version, always 1
 	Run     string    `json:"run"`
 	App     string    `json:"app"`
 	Command []string  `json:"command,omitempty"`
-	Version string    `json:"version,omitempty"` // of the program that ran it
+	Version string    `json:"version,omitempty"` // version of the program that ran it
 	Started time.Time `json:"started,omitzero"`
 
 	Outcome Outcome `json:"outcome"`
 	Exit    int     `json:"exit"`
 	Error   string  `json:"error,omitempty"`
-	Wall    float64 `json:"wall_s"` // from the start of the run to its end
+	Wall    float64 `json:"wall_s"` // seconds from the start of the run to its end
 
 	// Efficiency is the part of the workers' time, from 0 to 1, that was spent
 	// running the attempts that counted; see [Tally.Report].
 	Efficiency float64 `json:"efficiency"`
 
-	// Idle is for how many core-seconds slots were held for workers that had to wait for others.
+	// Idle is the number of core-seconds for which slots were held for workers that had to wait for other
+	// workers.
 	Idle float64 `json:"held_idle_core_s"`
 
-	// Notes are what the program that ran it adds, such as that its own standard output has
-	// more than one attempt of a worker.
+	// Notes are remarks from the program that ran the job, for example that its stdout contains more than
+	// one attempt of a worker.
 	Notes []string `json:"notes,omitempty"`
 
-	Sweep     *SweepReport   `json:"sweep,omitempty"` // nil: every worker ran the program once
+	Sweep     *SweepReport   `json:"sweep,omitempty"` // nil unless the job is a sweep
 	Workers   []WorkerReport `json:"workers"`
 	Sites     []SiteReport   `json:"sites"`
-	Files     *FilesSent     `json:"files,omitempty"` // nil: none have left this machine
+	Files     *FilesSent     `json:"files,omitempty"` // nil if no files were sent from this machine
 	Leftovers []Leftover     `json:"leftovers"`
 
 	Checkpoints []Checkpoint `json:"checkpoints,omitempty"`
 }
 
-// SweepReport is how a sweep went. What became of each task is in its table.
+// SweepReport summarizes a sweep. The result of each task is in the sweep's table, tasks.csv.
 type SweepReport struct {
 	Tasks  int     `json:"tasks"`
 	Done   int     `json:"done"`
 	Failed int     `json:"failed"`
-	Busy   float64 `json:"busy_s"`          // for how long the programs of this run's tasks ran, together
-	Again  string  `json:"again,omitempty"` // the run of which this one did the rest
-	Away   []Away  `json:"away,omitempty"`  // results that stay on hosts
+	Busy   float64 `json:"busy_s"`          // total run time of this run's tasks in seconds
+	Again  string  `json:"again,omitempty"` // the earlier run whose remaining tasks this one ran
+	Away   []Away  `json:"away,omitempty"`  // results that remain on hosts
 }
 
-// WorkerReport is how one rank went: its newest attempt.
+// WorkerReport describes the newest attempt of one rank.
 type WorkerReport struct {
 	Rank    int          `json:"rank"`
 	Attempt int          `json:"attempt"`
@@ -62,60 +63,62 @@ type WorkerReport struct {
 	Exit    *int         `json:"exit,omitempty"`
 	Signal  string       `json:"signal,omitempty"`
 	Reason  string       `json:"reason,omitempty"`
-	Started time.Time    `json:"started,omitzero"` // of the program
+	Started time.Time    `json:"started,omitzero"` // when the program started
 	Ended   time.Time    `json:"ended,omitzero"`
 	Wall    float64      `json:"wall_s"` // running time of the program
 	Files   *FilesReport `json:"files,omitempty"`
-	Away    *Away        `json:"away,omitempty"`   // of what it left, when not all of it is here
-	Memory  int64        `json:"memory,omitempty"` // the most that its processes had together, in bytes, under --memory
+	Away    *Away        `json:"away,omitempty"`   // set if some of its output files were not delivered
+	Memory  int64        `json:"memory,omitempty"` // peak use of all its processes in bytes; measured only with --memory
 }
 
-// FilesReport tells of the files that a worker left and that are here otherwise, or not.
+// FilesReport lists the output files of a worker that were stored differently on this machine, or not at
+// all.
 type FilesReport struct {
-	Changed []FileReport `json:"changed,omitempty"`  // with another name or mode
-	NotMade []FileReport `json:"not_made,omitempty"` // such as links that lead outside
-	More    int          `json:"more,omitempty"`     // that are not listed
+	Changed []FileReport `json:"changed,omitempty"`  // files stored with a different name or mode
+	NotMade []FileReport `json:"not_made,omitempty"` // files not created, such as links that lead outside
+	More    int          `json:"more,omitempty"`     // number of further files that are not listed
 }
 
-// FileReport tells of one such file.
+// FileReport describes one file of a [FilesReport].
 type FileReport struct {
 	Name  string `json:"name"`            // its path in the worker's directory
-	Bytes []byte `json:"bytes,omitempty"` // the same, where it is not UTF-8
-	Home  string `json:"home,omitempty"`  // its path here
-	Mode  string `json:"mode,omitempty"`  // that it had, octal
-	Why   string `json:"why,omitempty"`   // it was not made
-	Link  string `json:"link,omitempty"`  // where it leads
+	Bytes []byte `json:"bytes,omitempty"` // the raw bytes of the path, if it is not UTF-8
+	Home  string `json:"home,omitempty"`  // its path on this machine
+	Mode  string `json:"mode,omitempty"`  // its original mode, in octal
+	Why   string `json:"why,omitempty"`   // why it was not created
+	Link  string `json:"link,omitempty"`  // target of the link
 }
 
-// SiteReport is how one site went.
+// SiteReport summarizes the activity at one site.
 type SiteReport struct {
 	Site     string    `json:"site"`
 	State    SiteState `json:"state"`
 	Platform string    `json:"platform,omitempty"`
-	Pilots   int       `json:"pilots"`          // submitted
-	Workers  int       `json:"workers"`         // that ended there and counted
-	Tasks    int       `json:"tasks,omitempty"` // of a sweep
+	Pilots   int       `json:"pilots"`          // pilots submitted
+	Workers  int       `json:"workers"`         // workers whose final attempt ended there
+	Tasks    int       `json:"tasks,omitempty"` // tasks of a sweep that ended there
 	Sent     int64     `json:"sent"`            // bytes to the site
 	Got      int64     `json:"got"`             // bytes from the site
 
-	// CoreHours is what the pilots of a site with a queueing system took, cores times hours.
+	// CoreHours is the cores multiplied by hours that the pilots used. It is set for sites with a batch
+	// scheduler.
 	CoreHours float64 `json:"core_hours,omitempty"`
 
 	Error string `json:"error,omitempty"`
 }
 
-// Leftover is a thing that may have stayed behind.
+// Leftover is a resource that may not have been removed.
 type Leftover struct {
 	Site   string `json:"site"`
 	Host   string `json:"host,omitempty"`
 	Kind   Kind   `json:"kind"`
-	Name   string `json:"name"`             // for people
-	Reason string `json:"reason,omitempty"` // why it is not gone
+	Name   string `json:"name"`             // description for the user
+	Reason string `json:"reason,omitempty"` // why it could not be removed
 }
 
-// LeftoversOf lists the things of a ledger that should be gone and may not be.
-// Reason says why those of a site could not be removed; it may be nil. What has one name is
-// one thing: a submission that was tried six times left "jobs named X" at most once.
+// LeftoversOf lists the resources of a ledger that should have been removed and may still exist. If reason
+// is not nil, it returns why a resource could not be removed. Duplicates are merged: a submission that was
+// tried six times is listed as "jobs named X" only once.
 func LeftoversOf(made []Made, reason func(Made) string) []Leftover {
 	out := []Leftover{}
 	seen := make(map[Leftover]bool)
@@ -148,17 +151,18 @@ func ReadReport(path string) (Report, error) {
 	return r, nil
 }
 
-// Away tells of what a worker, or some tasks, left and is not all at home.
+// Away describes the output files of a worker, or of some tasks, that were not all delivered to this
+// machine.
 type Away struct {
-	Tasks string    `json:"tasks,omitempty"` // their numbers, as --array takes them
+	Tasks string    `json:"tasks,omitempty"` // task numbers, in the syntax of --array
 	Why   string    `json:"why"`
 	Host  string    `json:"host,omitempty"`
-	Path  string    `json:"path,omitempty"`  // the directory there that has everything; empty: it is lost
-	Fetch string    `json:"fetch,omitempty"` // the command that brings it here
-	Until time.Time `json:"until,omitzero"`  // it is removed then
+	Path  string    `json:"path,omitempty"`  // directory on the host with all the files; empty if they are lost
+	Fetch string    `json:"fetch,omitempty"` // command that fetches the files
+	Until time.Time `json:"until,omitzero"`  // when the host removes the files
 }
 
-// String says why, and where it is, in one line for people.
+// String describes in one line why the files were not delivered and where they are.
 func (a *Away) String() string {
 	if a.Path == "" {
 		return a.Why + "; the rest is lost"

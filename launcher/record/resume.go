@@ -18,7 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// fileName begins as those do that package cleanup removes.
+// fileName is the name of the keys file. It starts with SavedPrefix, so that package cleanup removes it.
 const fileName = SavedPrefix + "keys"
 
 // maxTokens is how many of a site's newest tokens are kept, for each role.
@@ -39,8 +39,8 @@ const maxTokens = 64
 type Keys struct {
 	Epoch     uint32   // 1 for the first launcher
 	Authority []byte   // the CA, as PEM
-	Program   string   // the name by which hubs give theirs to compute nodes
-	Sites     []string // in their order, which the names of their sockets depend on
+	Program   string   // name under which hubs serve their binary to compute nodes
+	Sites     []string // site names in order; their socket names depend on the order
 	Added     [][]byte // the sites that were added later, see [Keys.AddSite]
 	Tokens    map[string][]wire.Token
 	Sweeps    map[string]SavedSweep // by the names of their runs
@@ -49,14 +49,15 @@ type Keys struct {
 	path string
 }
 
-// A SavedSweep is what cannot be read from its command again, or not with the same result.
+// A SavedSweep holds the parts of a sweep that cannot be derived from its command again, or not with the
+// same result.
 type SavedSweep struct {
 	Job      wire.JobID
 	Env      []string
-	Stdin    string // a path
+	Stdin    string // path of the file for stdin
 	Packages wire.Digest
 	Command  []byte      // the job as the first launcher understood it, in that launcher's encoding
-	Secret   wire.Secret // that its checkpoints are encrypted with at other sites
+	Secret   wire.Secret // key that encrypts its checkpoints at other sites
 }
 
 // Add saves a sweep before it is submitted.
@@ -70,7 +71,7 @@ func (k *Keys) Add(run string, s SavedSweep) error {
 	return k.write()
 }
 
-// Forget removes a sweep that has ended: nobody can take it over any more.
+// Forget removes a sweep that has ended, so that it can no longer be taken over.
 func (k *Keys) Forget(run string) error {
 	if k == nil {
 		return nil
@@ -117,7 +118,7 @@ func ReadKeys(dir string) (*Keys, error) {
 	return k, nil
 }
 
-// Save keeps the keys in a session's state directory from now on.
+// Save writes the keys to a session's state directory. Later changes are written there too.
 func (k *Keys) Save(dir string) error {
 	k.path = filepath.Join(dir, fileName)
 	return k.write()
@@ -137,8 +138,8 @@ func (k *Keys) write() error {
 	return nil
 }
 
-// AddToken saves a token of a site. Pilots in a queue join by theirs much later, and hubs renew their
-// certificates by them.
+// AddToken saves a token of a site. The next launcher needs it, because queued pilots join with their
+// tokens much later, and hubs use theirs to renew certificates.
 func (k *Keys) AddToken(site string, t wire.Token) error {
 	if k == nil {
 		return nil

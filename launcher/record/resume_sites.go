@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	returnTime = 15 * time.Second // for pilots to find a new hub, and to tell what they have
+	returnTime = 15 * time.Second // time for pilots to find a new hub and report their state
 	lookEvery  = 100 * time.Millisecond
 )
 
-// A SavedSite is what earlier launchers have made at a site.
+// A SavedSite describes the resources that earlier launchers created at a site.
 type SavedSite struct {
 	HubTokens, PilotTokens []wire.Token
-	Addresses              []string       // at which pilots call the hub
-	Pilots                 map[string]int // that were started, by the host as the ledger names it
+	Addresses              []string       // addresses at which pilots connect to the hub
+	Pilots                 map[string]int // number of pilots started, by the ledger's host name
 
 	name  string
 	job   wire.JobID
@@ -27,8 +27,8 @@ type SavedSite struct {
 	over  func() bool
 }
 
-// Earlier returns the sites at which earlier launchers have made something. Sweep names the run that is
-// taken over, and over reports whether it has ended.
+// Earlier returns the sites at which earlier launchers created resources that may still exist. The
+// parameter sweep names the run that is taken over, and over reports whether that run has ended.
 func (k *Keys) Earlier(run *Dir, sweep string, a *agent.Agent, over func() bool) map[string]*SavedSite {
 	sites := make(map[string]*SavedSite)
 	for _, m := range run.Ledger.Open() {
@@ -48,8 +48,8 @@ func (k *Keys) Earlier(run *Dir, sweep string, a *agent.Agent, over func() bool)
 	return sites
 }
 
-// Wanted waits until the site's pilots have had time to return, and tasks are left to be run. It reports
-// false if the job ends first: then no pilot was started in vain.
+// Wanted waits until the site's pilots have had time to reconnect and there are tasks left to run. It
+// returns false if the job or ctx ends first, so that the caller starts no unnecessary pilot.
 func (s *SavedSite) Wanted(ctx context.Context) bool {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
@@ -75,7 +75,7 @@ func (s *SavedSite) Wanted(ctx context.Context) bool {
 	return false
 }
 
-// Alive counts the site's pilots on the host with a name.
+// Alive returns the number of the site's pilots on the named host.
 func (s *SavedSite) Alive(ctx context.Context, host string) int {
 	var peers []wire.Peer
 	if s.agent.Call(ctx, func(_ time.Duration, n *core.Node) { peers = n.Peers() }) != nil {

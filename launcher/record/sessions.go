@@ -10,8 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/filelock"
 )
 
-// A session that stays for many jobs has a name. The directory sessions/NAME beside the runs holds
-// the lock on that name, and the socket on which the session takes jobs.
+// A long-lived session, which runs many jobs, has a name. The directory sessions/NAME next to the runs
+// holds the lock on that name, and the socket on which the session accepts jobs.
 
 // maxSessionName is the length of the longest name of a session.
 const maxSessionName = 40
@@ -69,8 +69,8 @@ type JobCounted struct {
 // EventType implements [EventData].
 func (JobCounted) EventType() string { return "job" }
 
-// Inner makes a record inside a session's, for a job that is no run of its own. It has a journal only.
-// The caller removes it.
+// Inner creates a record inside a session's record, for a job that is not a run of its own. The inner
+// record has only a journal. The caller must remove it.
 func (r *Dir) Inner(name string) (inner *Dir, err error) {
 	inner = &Dir{Name: name, Path: InnerPath(r.Path, name)}
 	if err = os.Mkdir(inner.Path, 0o700); err == nil {

@@ -16,13 +16,13 @@ import (
 )
 
 var (
-	// ErrRunning matches errors that say that a run's launcher is alive.
+	// ErrRunning indicates that a run's launcher is alive.
 	ErrRunning = errors.New("its launcher is running")
-	// ErrNotRunning matches errors that say that a run has no launcher any more.
+	// ErrNotRunning indicates that a run no longer has a launcher.
 	ErrNotRunning = errors.New("its launcher is not running")
-	// ErrOutInUse matches errors that say that a launcher holds an output directory.
+	// ErrOutInUse indicates that another launcher has locked an output directory.
 	ErrOutInUse = errors.New("another run brings its results there; give another --out")
-	// ErrNoRun matches errors that say that no such run is known.
+	// ErrNoRun indicates that a run does not exist.
 	ErrNoRun = errors.New("no such run")
 )
 
@@ -31,21 +31,20 @@ const (
 	ledgerName    = "ledger.jsonl"
 	eventsName    = "events.jsonl"
 	ControlSocket = "control.sock" // for package control
-	NodeSocket    = "node.sock"    // of this machine's node
+	NodeSocket    = "node.sock"    // socket of this machine's node
 	AccessSocket  = "access.sock"  // for forward and shell
-	SavedPrefix   = "saved-"       // begins directories with what workers had changed that were told to stop
+	SavedPrefix   = "saved-"       // prefix of directories with the saved files of stopped workers
 	lockName      = "lock"
 )
 
-// KeepRuns is how long the state of a run that ended and left nothing behind is
-// kept.
+// KeepRuns is how long the state of an ended run without leftovers is retained.
 const KeepRuns = 30 * 24 * time.Hour
 
-// State is the directory that holds what is known of the user's runs, one
-// directory for each: its ledger, its events, what was done at its sites, a control
-// socket while it runs, and a lock that its launcher holds.
+// State is the directory that holds the records of the user's runs. Each run has a subdirectory with its
+// ledger, its events, its operations at the sites, a control socket while it runs, and a lock that its
+// launcher holds.
 type State struct {
-	dir string // of all runs
+	dir string // parent of the runs' directories
 }
 
 // StateDir returns the default state directory: $XDG_STATE_HOME/zorilla, or
@@ -61,9 +60,9 @@ func StateDir() (string, error) {
 	return filepath.Join(home, ".local", "state", "zorilla"), nil
 }
 
-// OpenState opens the state directory dir, or the default one if dir is empty.
-// It is made, with mode 0700, if it does not exist; one that others own or may enter is
-// refused.
+// OpenState opens the state directory dir, or the default one if dir is empty. It creates the directory
+// with mode 0700 if it does not exist. It returns an error if another user owns the directory or has
+// access to it.
 func OpenState(dir string) (*State, error) {
 	if dir == "" {
 		var err error
@@ -87,24 +86,24 @@ func OpenState(dir string) (*State, error) {
 	return &State{dir: runs}, nil
 }
 
-// Dir is the state of one run, held by its launcher or by whoever cleans up
-// after it.
+// Dir is the open, locked state directory of one run. It is held by the run's launcher, or by the process
+// that cleans up after the run.
 type Dir struct {
 	Name    string
 	Path    string
 	Ledger  *Ledger
 	Journal *Journal
 
-	Operations *operations // what was done at the sites
+	Operations *operations // log of the operations at the sites
 	lock       *os.File
-	beat       func() // ends the signs of life; nil without any
+	beat       func() // stops the heartbeat; nil if there is none
 }
 
-// beatEvery is how often a launcher gives a sign of life that other machines see.
+// beatEvery is the interval of the launcher's heartbeat, which other machines can see in the lock file.
 const beatEvery = 15 * time.Second
 
-// live gives signs of life until the run's state is closed: it writes to the lock's file, since the
-// lock itself may be seen on this machine only.
+// live starts a heartbeat that lasts until r is closed. The heartbeat writes to the lock file, because the
+// lock itself may be visible only on this machine.
 func (r *Dir) live() {
 	stop, over := make(chan struct{}), make(chan struct{})
 	lock := r.lock
@@ -127,8 +126,8 @@ func (r *Dir) live() {
 	r.beat = func() { close(stop); <-over }
 }
 
-// Create makes the state of a new run, takes its lock and writes the head of
-// its ledger. It forgets old runs on the way, see [State.Prune].
+// Create creates the state directory of a new run, locks it, and writes the header of its ledger. It also
+// removes old runs; see [State.Prune].
 func (s *State) Create(b Begun) (*Dir, error) {
 	if err := wire.SessionID(b.Run).Validate(); err != nil {
 		return nil, err
@@ -139,9 +138,9 @@ func (s *State) Create(b Begun) (*Dir, error) {
 	if b.PID == 0 {
 		b.PID = os.Getpid()
 	}
-	_, _ = s.Prune(KeepRuns) // what stays for a reason or an error is shown by Runs
+	_, _ = s.Prune(KeepRuns) // Runs still lists any run that is not pruned
 	path := filepath.Join(s.dir, b.Run)
-	// Nobody sees the run before its lock is held.
+	// Use a hidden name, so that no other process sees the run before it is locked.
 	hidden := filepath.Join(s.dir, ".new-"+b.Run)
 	if err := os.Mkdir(hidden, 0o700); err != nil {
 		return nil, fmt.Errorf("state of run %s: %w", b.Run, err)
@@ -185,9 +184,8 @@ func openRun(name, path string) (*Dir, error) {
 	return r, nil
 }
 
-// Adopt takes over the run with the given name from a launcher that is dead,
-// to clean up after it. The error matches [ErrRunning] when it is not, or may not be, and
-// [ErrNoRun] when there is no such run.
+// Adopt opens and locks the named run, whose launcher has died, to clean up after it. The error matches
+// [ErrRunning] if the launcher is or may be alive, and [ErrNoRun] if there is no such run.
 func (s *State) Adopt(name string) (*Dir, error) {
 	path, err := s.RunPath(name)
 	if err != nil {
@@ -203,7 +201,7 @@ func (s *State) Adopt(name string) (*Dir, error) {
 	return r, nil
 }
 
-// TakeOver is Adopt for the run's next launcher.
+// TakeOver is like Adopt, but also starts the heartbeat. It is for the run's next launcher.
 func (s *State) TakeOver(name string) (*Dir, error) {
 	r, err := s.Adopt(name)
 	if err == nil {
@@ -212,7 +210,7 @@ func (s *State) TakeOver(name string) (*Dir, error) {
 	return r, err
 }
 
-// lastAlive returns when the run's launcher gave its last sign of life; zero when that is not known.
+// lastAlive returns the time of the launcher's last heartbeat, or zero if that is unknown.
 func (r RunInfo) lastAlive() time.Time {
 	info, err := os.Stat(filepath.Join(r.Path, lockName))
 	if err != nil {
@@ -221,7 +219,7 @@ func (r RunInfo) lastAlive() time.Time {
 	return info.ModTime()
 }
 
-// Close ends the use of the run's state and gives up its lock.
+// Close closes the run's files and releases its lock.
 func (r *Dir) Close() error {
 	var errs []error
 	if r.beat != nil {
@@ -254,29 +252,29 @@ func (s *State) RunPath(name string) (string, error) {
 	return path, nil
 }
 
-// RunInfo is what is known of a run from outside.
+// RunInfo describes a run as read from its state directory, without taking its lock.
 type RunInfo struct {
 	Begun
 	Path    string // its state directory
 	Running bool   // its launcher is alive, or may be
 
-	// Until is set when the launcher runs on another machine, from which nothing is known here but
-	// its last sign of life: it is taken for dead then, and all that it made has ended by itself.
+	// Until is set if the launcher runs on another machine, where only its last heartbeat is known. At
+	// that time the launcher is presumed dead, and the leases of all its resources have expired.
 	Until  time.Time
 	Ended  bool   // its end was recorded
 	Status Status // as of its last recorded event
-	// Leftovers are what the ledger does not know to be gone. While the run
-	// is running that is what it uses.
+	// Leftovers are the resources that the ledger does not record as removed. While the run is active,
+	// these are the resources in use.
 	Leftovers []Made
-	Kept      []Made // what stays for later runs
-	Err       error  // why part of it could not be read
+	Kept      []Made // resources retained for later runs
+	Err       error  // why part of the record could not be read
 }
 
-// Elsewhere reports whether the run was started on another machine, or before this one's last
-// start, so that nothing here proves the death of its launcher.
+// Elsewhere reports whether the run was started on another machine, or before this machine's last boot, so
+// that a free lock does not prove that its launcher is dead.
 func (r RunInfo) Elsewhere() bool { return !r.Until.IsZero() }
 
-// elsewhereError says that a run may go on, on another machine.
+// elsewhereError reports that a run may still be active on another machine.
 type elsewhereError struct{ run RunInfo }
 
 func (e *elsewhereError) Error() string {
@@ -286,11 +284,12 @@ func (e *elsewhereError) Error() string {
 
 func (e *elsewhereError) Is(target error) bool { return target == ErrRunning }
 
-// beatSlack is for a sign of life to be seen on other machines.
+// beatSlack is the time allowed for a heartbeat to become visible on other machines.
 const beatSlack = beatEvery + time.Minute
 
-// mayLive returns until when a launcher is taken for alive whose lock is free: zero when that
-// proves its death. The lock's file has its last sign of life.
+// mayLive returns the time until which a launcher is presumed alive although its lock is free. It returns
+// zero if the free lock proves that the launcher is dead. The modification time of the lock file is the
+// last heartbeat.
 func mayLive(b Begun, path string) time.Time {
 	here := OnThisMachine()
 	if b.On == nil || *b.On == here || b.On.MayBe(here) && !networked(path) {
@@ -303,8 +302,7 @@ func mayLive(b Begun, path string) time.Time {
 	return info.ModTime().Add(time.Duration(b.Lease*float64(time.Second)) + beatSlack)
 }
 
-// Run returns what is known of one run. The error matches [ErrNoRun] when
-// there is no such run.
+// Run returns information about one run. The error matches [ErrNoRun] if there is no such run.
 func (s *State) Run(name string) (RunInfo, error) {
 	path, err := s.RunPath(name)
 	if err != nil {
@@ -313,7 +311,7 @@ func (s *State) Run(name string) (RunInfo, error) {
 	return readRun(name, path), nil
 }
 
-// Runs returns what is known of all runs, oldest first.
+// Runs returns information about all runs, oldest first.
 func (s *State) Runs() ([]RunInfo, error) {
 	list, err := os.ReadDir(s.dir)
 	if err != nil {
@@ -333,8 +331,7 @@ func (s *State) Runs() ([]RunInfo, error) {
 }
 
 func readRun(name, path string) RunInfo {
-	// The lock first: a run that ends while we read is then seen as running,
-	// not as dead.
+	// Check the lock first, so that a run that ends during the read is reported as running, not as dead.
 	held, lockErr := filelock.Held(filepath.Join(path, lockName))
 	info := RunInfo{Path: path, Running: held}
 	l, ledgerErr := ReadLedger(filepath.Join(path, ledgerName))
@@ -360,9 +357,9 @@ func readRun(name, path string) RunInfo {
 	return info
 }
 
-// Prune forgets runs that ended longer than age ago and left nothing behind,
-// and returns how many. Only what has not been touched for that long is looked
-// at, so that it is cheap.
+// Prune removes the state of runs that ended more than age ago and have no leftovers. It returns the
+// number of removed runs. To be cheap, it reads only directories that have not been modified for that
+// long.
 func (s *State) Prune(age time.Duration) (int, error) {
 	list, err := os.ReadDir(s.dir)
 	if err != nil {
@@ -389,8 +386,7 @@ func (s *State) Prune(age time.Duration) (int, error) {
 	return n, errors.Join(errs...)
 }
 
-// Forget removes the state of a run that is not running, whatever its ledger
-// says.
+// Forget removes the state of a run that is not running, even if its ledger lists leftovers.
 func (s *State) Forget(name string) error {
 	r, err := s.Adopt(name)
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// checkPrivate reports whether a directory is ours alone. The error begins
-// with its path.
+// checkPrivate returns an error unless dir is a directory that belongs to the user and that other users
+// cannot access. The error begins with the path.
 func checkPrivate(dir string) error {
 	info, err := os.Lstat(dir)
 	if err != nil {

@@ -5,8 +5,8 @@ import (
 	"os"
 )
 
-// checkPrivate reports whether dir is a directory. Directories in the user's
-// profile are the user's alone by inheritance.
+// checkPrivate returns an error unless dir is a directory. Directories in the user's profile inherit
+// permissions that make them private.
 func checkPrivate(dir string) error {
 	info, err := os.Lstat(dir)
 	if err != nil {

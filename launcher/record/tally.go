@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Status is how a run does, in numbers.
+// Status summarizes the progress of a run.
 type Status struct {
 	Run     string    `json:"run"`
 	App     string    `json:"app,omitempty"`
@@ -15,14 +15,14 @@ type Status struct {
 	Started time.Time `json:"started,omitzero"`
 	Ended   time.Time `json:"ended,omitzero"`
 
-	Workers  int `json:"workers"`  // wanted
+	Workers  int `json:"workers"`  // number of workers wanted
 	Starting int `json:"starting"` // granted a slot, not running yet
-	Running  int `json:"running"`  // outputs on their way home included
+	Running  int `json:"running"`  // includes workers whose output files are being fetched
 	Done     int `json:"done"`     // ended with status 0
-	Failed   int `json:"failed"`   // ended otherwise
+	Failed   int `json:"failed"`   // ended with another status, or by a signal
 	Lost     int `json:"lost"`     // lost or stopped, and not started again so far
 
-	Sweep *TasksStatus `json:"sweep,omitempty"` // nil: every worker runs the program once
+	Sweep *TasksStatus `json:"sweep,omitempty"` // nil unless the job is a sweep
 
 	// Checkpoints are those of the first workers or tasks that are not done; MoreCheckpoints counts the others.
 	Checkpoints     []Checkpoint `json:"checkpoints,omitempty"`
@@ -30,23 +30,22 @@ type Status struct {
 
 	Sites []SiteStatus `json:"sites,omitempty"`
 
-	Outcome Outcome `json:"outcome,omitempty"` // empty while it goes on
+	Outcome Outcome `json:"outcome,omitempty"` // empty while the run is active
 	Exit    int     `json:"exit"`
 	Error   string  `json:"error,omitempty"`
 }
 
-// SiteStatus is how one site of a run does.
+// SiteStatus summarizes the progress of a run at one site.
 type SiteStatus struct {
 	SiteChanged
-	Running int   `json:"running"`         // workers there
+	Running int   `json:"running"`         // workers running at the site
 	Done    int   `json:"done"`            // workers that ended there, whatever their status
-	Tasks   int   `json:"tasks,omitempty"` // of a sweep that ended there
+	Tasks   int   `json:"tasks,omitempty"` // tasks of a sweep that ended there
 	Sent    int64 `json:"sent"`            // bytes to the site
 	Got     int64 `json:"got"`             // bytes from the site
 }
 
-// Detached returns the names of the sites whose login broke while work goes on
-// there.
+// Detached returns the names of the sites whose connection is lost while work continues there.
 func (s Status) Detached() []string {
 	var names []string
 	for _, site := range s.Sites {
@@ -57,8 +56,8 @@ func (s Status) Detached() []string {
 	return names
 }
 
-// Tally follows the events of one run and knows at any time how it does. The
-// zero value is ready. It is not safe for concurrent use.
+// Tally computes the current status of a run from its events. The zero value is ready to use. It is not
+// safe for concurrent use.
 type Tally struct {
 	run     RunStarted
 	name    string
@@ -66,14 +65,14 @@ type Tally struct {
 	ended   time.Time
 	end     *RunEnded
 	files   *FilesSent
-	order   []string // of the sites
+	order   []string // site names in order of appearance
 	sites   map[string]*SiteStatus
 	workers map[int]*WorkerReport // by rank
-	tasks   *tasksTally           // nil: it is no sweep
+	tasks   *tasksTally           // nil unless the run is a sweep
 	safe    checkpoints
 }
 
-// Add takes the next event.
+// Add updates the tally with the next event.
 func (t *Tally) Add(e Event) {
 	if t.sites == nil {
 		t.sites = make(map[string]*SiteStatus)
@@ -85,7 +84,7 @@ func (t *Tally) Add(e Event) {
 	}
 	switch d := e.Data.(type) {
 	case RunStarted:
-		// There is a second one when another launcher takes the run over.
+		// A second RunStarted occurs when another launcher takes the run over.
 		t.run, t.started, t.end, t.ended = d, cmp.Or(t.started, e.Time), nil, time.Time{}
 		clear(t.workers)
 		if d.Sweep != nil {
@@ -139,7 +138,7 @@ func (t *Tally) worker(at time.Time, d WorkerChanged) {
 		t.workers[d.Rank] = w
 	}
 	if d.Attempt < w.Attempt {
-		return // an older attempt counts no more
+		return // only the newest attempt counts
 	}
 	if d.Attempt > w.Attempt {
 		*w = WorkerReport{Rank: d.Rank, Attempt: d.Attempt}
@@ -162,12 +161,12 @@ func (t *Tally) worker(at time.Time, d WorkerChanged) {
 	}
 }
 
-// failed tells that a worker that is done failed by itself.
+// failed reports whether a finished worker ended with a signal or a nonzero status.
 func (w *WorkerReport) failed() bool {
 	return w.Signal != "" || w.Exit != nil && *w.Exit != 0
 }
 
-// Status returns how the run does.
+// Status returns the current status of the run.
 func (t *Tally) Status() Status {
 	s := Status{Run: t.name, App: t.run.App, Out: t.run.Out, Started: t.started, Ended: t.ended, Workers: t.run.Workers}
 	if t.end != nil {
@@ -214,12 +213,12 @@ func (t *Tally) Status() Status {
 	return s
 }
 
-// Report returns the run's report as far as events tell it.
+// Report returns the parts of the run's report that can be derived from events.
 //
-// Its efficiency is the part of the workers' time that was spent running the
-// attempts that counted: their running time, divided by the number of wanted
-// workers times the time from the first start of a worker to the last end. Of a sweep
-// it is the part of the workers' time in which they ran tasks.
+// Its efficiency is the fraction of the workers' time that was spent running the attempts that counted.
+// That is their running time, divided by the product of the number of wanted workers and the time from the
+// first start of a worker to the last end. For a sweep, it is the fraction of the workers' time in which
+// they ran tasks.
 func (t *Tally) Report() Report {
 	s := t.Status()
 	r := Report{V: 1, Run: t.name, App: t.run.App, Outcome: s.Outcome, Exit: s.Exit, Error: s.Error, Started: t.started,

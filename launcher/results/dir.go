@@ -21,12 +21,12 @@ import (
 
 const (
 	outputsName = sweep.PackName
-	logName     = ".tasks.log" // lines of the table that are newer than it
-	partName    = ".part"      // what is on its way, and what is being replaced
+	logName     = ".tasks.log" // rows that are newer than the table's file
+	partName    = ".part"      // holds incoming results, and results that are being replaced
 	oldPrefix   = "old-"
 )
 
-// A Dir is the directory of a sweep's results. Its methods may be called from any goroutine.
+// A Dir is the directory of a sweep's results. It is safe for concurrent use.
 type Dir struct {
 	path  string
 	sweep *tasks.Sweep
@@ -35,12 +35,12 @@ type Dir struct {
 	mu      sync.Mutex
 	table   *tasks.Table
 	log     *os.File
-	outputs *os.File // nil: nothing was written there
+	outputs *os.File // nil until the first packed output is written
 	unsaved bool
 	due     time.Time // when the table is to be written again
 }
 
-// Open opens the results of a sweep. What an earlier run of it has left there counts.
+// Open opens the results directory of a sweep. It loads the results of any earlier run of the sweep.
 func Open(path string, s *tasks.Sweep, umask disk.Umask) (*Dir, error) {
 	d := &Dir{path: path, sweep: s, umask: umask, table: tasks.NewTable(s)}
 	for _, name := range []string{tasks.TableName, logName} {
@@ -70,7 +70,7 @@ func Open(path string, s *tasks.Sweep, umask disk.Umask) (*Dir, error) {
 	return d, nil
 }
 
-// recover finishes what a run that was killed had begun.
+// recover repairs the directory after a killed run.
 func (d *Dir) recover() error {
 	part := filepath.Join(d.path, partName)
 	list, err := os.ReadDir(part)
@@ -82,7 +82,7 @@ func (d *Dir) recover() error {
 		if !ok {
 			continue
 		}
-		// What was to replace it is there, or else it has its place again.
+		// Restore the old result unless its replacement is in place.
 		if _, err := os.Lstat(filepath.Join(d.path, name)); errors.Is(err, fs.ErrNotExist) {
 			if err := os.Rename(filepath.Join(part, e.Name()), filepath.Join(d.path, name)); err != nil {
 				return err
@@ -98,7 +98,7 @@ func (d *Dir) recover() error {
 	return mendOutputs(filepath.Join(d.path, outputsName))
 }
 
-// mendOutputs cuts off what is not whole at the end of the packed outputs.
+// mendOutputs truncates an incomplete record at the end of the packed outputs.
 func mendOutputs(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -118,17 +118,17 @@ func mendOutputs(path string) error {
 	return nil
 }
 
-// Part returns a fresh directory for something on its way here.
+// Part creates a temporary directory for incoming results.
 func (d *Dir) Part() (string, error) {
 	return os.MkdirTemp(filepath.Join(d.path, partName), "")
 }
 
-// Place makes a directory that of a task's results, in place of an older one. It must be on the
-// same file system; where there is none the task has left nothing.
+// Place moves the directory from into place as a task's results, replacing any older results. It must be
+// on the same file system. If from does not exist, the task has no output files.
 func (d *Dir) Place(index int, from string) error {
 	name := tasks.Name(d.sweep.Number(index))
 	to := filepath.Join(d.path, name)
-	err := syscall.Rename(from, to) // os.Rename looks first whether there is one
+	err := syscall.Rename(from, to) // avoids the extra Lstat in os.Rename
 	if err == nil {
 		return nil
 	}
@@ -148,7 +148,8 @@ func (d *Dir) Place(index int, from string) error {
 	return disk.Remove(old)
 }
 
-// AddOutputs adds what tasks printed who have no directory. It is good when all of it is there.
+// AddOutputs appends the packed stdout and stderr of tasks that have no directory. If the write fails, it
+// removes the partly written data.
 func (d *Dir) AddOutputs(packed []byte) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -169,9 +170,9 @@ func (d *Dir) AddOutputs(packed []byte) error {
 	return nil
 }
 
-// Set records what became of tasks, by their index. The rows are on the disk when it returns nil.
-// The caller has synced the results of the tasks, so that no row promises more than a power cut
-// would leave. After an error the call may be repeated.
+// Set records the rows of tasks, by index. If it returns nil, the rows are on disk. The caller must have
+// synced the tasks' results, so that no row refers to results that a power failure could lose. After an
+// error the call may be repeated.
 func (d *Dir) Set(rows map[int]tasks.Row) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -194,11 +195,10 @@ func (d *Dir) Set(rows map[int]tasks.Row) error {
 	return disk.Sync(d.log.Name())
 }
 
-// saveFraction is the part of its time, one in so many, that a run may take to write the table
-// while it goes on.
+// saveFraction limits the periodic rewriting of the table to 1/saveFraction of the run's time.
 const saveFraction = 50
 
-// SaveDue writes the table, unless that was done not long ago.
+// SaveDue writes the table if it has changed and was not written recently.
 func (d *Dir) SaveDue() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -235,7 +235,7 @@ func (d *Dir) save() error {
 	return nil
 }
 
-// Row returns what became of the task with an index.
+// Row returns the row of the task with the given index.
 func (d *Dir) Row(index int) tasks.Row {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -249,7 +249,7 @@ func (d *Dir) Count(s tasks.State) int {
 	return d.table.Count(s)
 }
 
-// Missing returns the tasks, by their index, that are not done.
+// Missing returns the index ranges of the tasks that are not done.
 func (d *Dir) Missing() (list []wire.Range) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -265,7 +265,7 @@ func (d *Dir) Missing() (list []wire.Range) {
 	return list
 }
 
-// Close writes the table and ends the use of the directory. What is only on its way is removed.
+// Close writes the table and closes the directory. It removes incomplete incoming results.
 func (d *Dir) Close() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -20,29 +20,29 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
-// How many workers have their live files taken at once. The others ask again.
+// Limits on the number of workers whose live files are received concurrently. Further workers retry.
 const (
 	maxMirrorFetches = 32
-	maxInline        = 512 // whose files came with their call: these do not wait behind large ones
+	maxInline        = 512 // for files sent inline with the request, so they do not wait behind large ones
 )
 
-// MirrorConfig says where the live files of a job go.
+// MirrorConfig configures where the live files of a job are stored.
 type MirrorConfig struct {
 	Out   *os.Root
 	Umask disk.Umask
-	Name  func(rank uint32) string // of the directory in Out of a worker, or of a task by its index
+	Name  func(rank uint32) string // directory in Out for a worker's rank or a task's index
 	Tasks bool
 	// Allows reports whether a pilot may send a path.
 	Allows func(name string) bool
 	Node   *replica.Node
 	Seen   *staging.Seen
-	Room   func() int64 // bytes that Out can take; 0: not known
-	// Changed is told of files in a directory that were written or removed.
+	Room   func() int64 // free bytes in Out; 0 means unknown
+	// Changed is called with the files in a directory that were written or removed.
 	Changed func(dir string, names []string)
 }
 
-// Mirrors has the live files of one job. It is safe for concurrent use. On nil its methods but
-// Receive do nothing.
+// Mirrors holds the live files of one job. It is safe for concurrent use. On a nil Mirrors, all methods
+// except Receive and MoveAside do nothing.
 type Mirrors struct {
 	MirrorConfig
 	fetching, inline chan struct{} // semaphores
@@ -51,22 +51,23 @@ type Mirrors struct {
 	copies map[uint32]*workerCopy
 }
 
-// workerCopy is the live files of a worker or task.
+// workerCopy holds the live files of one worker or task.
 type workerCopy struct {
-	cancel context.CancelFunc // of what is being received; guarded by Home.mu
+	cancel context.CancelFunc // cancels the current Receive; guarded by Mirrors.mu
 
 	sync.Mutex
 	mirror
 	attempt uint32
 }
 
-// NewMirrors returns the home of a job's live files.
+// NewMirrors returns an empty store for a job's live files.
 func NewMirrors(cfg MirrorConfig) *Mirrors {
 	return &Mirrors{MirrorConfig: cfg, fetching: make(chan struct{}, maxMirrorFetches), inline: make(chan struct{}, maxInline), copies: make(map[uint32]*workerCopy)}
 }
 
-// Receive brings a version from a node that runs its attempt; runs reports whether it still does.
-// Wait says that the node is to ask again.
+// Receive fetches a version of live files from the node that runs their attempt. The function runs reports
+// whether the node still runs that attempt. If wait is true, too many transfers are in progress and the
+// node must retry.
 func (h *Mirrors) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVersion, runs func() bool) (wait bool, err error) {
 	semaphore := h.fetching
 	if len(m.Blobs) > 0 {
@@ -104,7 +105,7 @@ func (h *Mirrors) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVers
 	return false, err
 }
 
-// version returns the one that a message names. The caller releases it.
+// version returns the version that a message names. The caller must release it.
 func (h *Mirrors) version(ctx context.Context, from wire.NodeID, m *wire.NewVersion, filter snapshot.Filter) (*snapshot.Version, error) {
 	if len(m.Blobs) > 0 {
 		return snapshot.FromBlobs(h.Node.Store, m.Blobs, filter)
@@ -112,10 +113,12 @@ func (h *Mirrors) version(ctx context.Context, from wire.NodeID, m *wire.NewVers
 	return h.Node.Fetch(ctx, m.Version, []wire.Address{{ID: from}}, filter)
 }
 
-// earlierSuffix ends the name of a task's directory from an earlier run, until the new result is whole.
+// earlierSuffix is appended to the name of a task's directory from an earlier run, until the new result is
+// complete.
 const earlierSuffix = ".before"
 
-// begin removes what other attempts have left.
+// begin removes the files of earlier attempts. It renames the result of an earlier run instead of removing
+// it.
 func (h *Mirrors) begin(c *workerCopy) error {
 	if c.attempt > 0 || !h.Tasks {
 		return c.clear()
@@ -129,8 +132,8 @@ func (h *Mirrors) begin(c *workerCopy) error {
 	return nil
 }
 
-// takeOver ends what is being received for a rank, and returns its copy, locked. Without a
-// function that ends the next reception it makes no new copy, and may return nil.
+// takeOver cancels the transfer in progress for a rank and returns the rank's copy, locked. It stores
+// cancel for the next transfer. If cancel is nil, it creates no copy and may return nil.
 func (h *Mirrors) takeOver(rank uint32, cancel context.CancelFunc) *workerCopy {
 	if h == nil {
 		return nil
@@ -153,7 +156,8 @@ func (h *Mirrors) takeOver(rank uint32, cancel context.CancelFunc) *workerCopy {
 	return c
 }
 
-// Ended is called before a result is fetched: what is here of it need not be sent.
+// Ended must be called before a rank's result is fetched. It registers the chunks of the live files, so
+// that they need not be transferred again.
 func (h *Mirrors) Ended(rank uint32) {
 	if c := h.takeOver(rank, nil); c != nil {
 		defer c.Unlock()
@@ -163,7 +167,7 @@ func (h *Mirrors) Ended(rank uint32) {
 	}
 }
 
-// Clear removes the live files of a rank whose result is whole.
+// Clear removes the live files of a rank whose result is complete.
 func (h *Mirrors) Clear(rank uint32) error {
 	c := h.takeOver(rank, nil)
 	if c == nil {
@@ -173,8 +177,9 @@ func (h *Mirrors) Clear(rank uint32) error {
 	return c.clear()
 }
 
-// MoveAside moves the files in the directory of a rank to a new directory in the output, which is
-// only made if there are any. It leaves the entries for which stays reports true. On nil it must not be called.
+// MoveAside moves the files in the directory of a rank to a new directory in the output. It creates that
+// directory only if there are files to move. It skips the entries for which stays returns true. It must
+// not be called on a nil Mirrors.
 func (h *Mirrors) MoveAside(rank uint32, to string, stays func(name string) bool) (moved bool, err error) {
 	c := h.takeOver(rank, func() {})
 	defer c.Unlock()
@@ -203,9 +208,9 @@ func (h *Mirrors) MoveAside(rank uint32, to string, stays func(name string) bool
 	return true, nil
 }
 
-// TidyMirrors removes the temporary directories of a launcher that was killed. An earlier result that
-// had made room for live files is removed if the task is done by now, as done reports for the
-// name of its directory. No version may be arriving.
+// TidyMirrors removes the temporary directories of a killed launcher. It also removes an earlier result
+// that was renamed to make room for live files, if done returns true for the task's directory name. No
+// call of Receive may be in progress.
 func TidyMirrors(out *os.Root, done func(dir string) bool) error {
 	entries, err := fs.ReadDir(out.FS(), ".")
 	for _, e := range entries {
@@ -217,7 +222,7 @@ func TidyMirrors(out *os.Root, done func(dir string) bool) error {
 	return err
 }
 
-// Placed is called when the result of a rank is in its place.
+// Placed must be called when the result of a rank is in place. It discards the rank's state.
 func (h *Mirrors) Placed(rank uint32) {
 	c := h.takeOver(rank, nil)
 	if c == nil {
@@ -233,7 +238,8 @@ func (h *Mirrors) Placed(rank uint32) {
 	delete(h.copies, rank)
 }
 
-// Close waits for what is being written. It returns the directories that have live files, and no result.
+// Close cancels the transfers in progress and waits for them. It returns the directories that have live
+// files but no result.
 func (h *Mirrors) Close() (dirs []string) {
 	if h == nil {
 		return nil
@@ -252,7 +258,8 @@ func (h *Mirrors) Close() (dirs []string) {
 	return dirs
 }
 
-// IsMirrorFault reports whether the user is to hear of an error of Receive. Broken links mend by themselves.
+// IsMirrorFault reports whether an error of Receive should be shown to the user. Network errors are not
+// shown, because they are retried automatically.
 func IsMirrorFault(err error) bool {
 	return !errors.Is(err, context.Canceled) && (errors.Is(err, staging.ErrDestination) || errors.Is(err, snapshot.ErrStore) || errors.Is(err, wire.ErrInvalid))
 }

@@ -26,20 +26,21 @@ import (
 // partPrefix begins the name of the directory in which the new files of a version are written.
 const partPrefix = ".part-live-"
 
-// A mirror makes the files in a directory those of a version. It makes no links. A file that grows
-// stays the same file, so that tail -f follows it; any other is replaced in one step.
+// A mirror updates the files in a directory to match a version. It creates no links. A file that has only
+// grown is appended to in place, so that tail -f can follow it. Any other changed file is replaced
+// atomically.
 type mirror struct {
 	out     *os.Root
 	umask   disk.Umask
 	dir     string
 	files   map[string]mirrored // by their paths in dir
-	tops    map[string]bool     // the directories in dir that it has made
+	tops    map[string]bool     // top-level directories in dir that the mirror created
 	cleared []string            // the files that clear has removed
 }
 
 type mirrored struct {
 	snapshot.File
-	info fs.FileInfo // when it was written; nil: it is to be written anew
+	info fs.FileInfo // file info after the last write; nil means the file must be rewritten
 }
 
 func newMirror(out *os.Root, umask disk.Umask, dir string) mirror {
@@ -48,18 +49,19 @@ func newMirror(out *os.Root, umask disk.Umask, dir string) mirror {
 
 func (m *mirror) names() []string { return slices.Collect(maps.Keys(m.files)) }
 
-// index says where chunks lie in a mirror's files.
+// index maps each chunk to its location in a mirror's files.
 type index map[wire.Digest]chunkAt
 
 type chunkAt struct {
 	wire.Chunk
-	path string // in the output directory
+	path string // relative to the output directory
 	off  int64
 }
 
 func (x index) has(d wire.Digest) bool { return x[d].path != "" }
 
-// index lists the chunks of the files that nobody has changed here.
+// index lists the chunks of the files that have not been modified locally. It marks the other files for
+// rewriting.
 func (m *mirror) index() index {
 	x := make(index)
 	for name, f := range m.files {
@@ -108,8 +110,9 @@ func (m *mirror) read(name string, off, size int64) []byte {
 	return data[:n]
 }
 
-// update writes a version, if it takes no more than room bytes, and returns the names that it has
-// changed. All is written before any file is replaced: a log that was rotated is made of the old one.
+// update writes a version and returns the names of the changed files. It fails if the version needs more
+// than room bytes; 0 means no limit. It writes all new files before it replaces any, because a rotated log
+// is built from the chunks of the old file.
 func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, room int64) (changed []string, err error) {
 	from, part := source{m, v, here}, partPrefix+m.dir
 	defer disk.Remove(filepath.Join(m.out.Name(), part)) //nolint:errcheck // the next update fails if files remain
@@ -146,7 +149,7 @@ func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, ro
 	for name := range gone {
 		changed, err = append(changed, name), cmp.Or(err, m.remove(name))
 	}
-	for i, f := range written { // a name that this machine cannot hold keeps no other away
+	for i, f := range written { // an invalid name does not prevent installing the other files
 		changed, err = append(changed, staging.ResultName(f.Path)), cmp.Or(err, m.install(w, f, path.Join(part, strconv.Itoa(i))))
 	}
 	if err != nil {
@@ -155,7 +158,7 @@ func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, ro
 	return changed, err
 }
 
-// extends reports whether a file is the one that is here with more at its end.
+// extends reports whether f consists of the local file's content plus appended data.
 func (s source) extends(ctx context.Context, f *snapshot.File, old *mirrored) bool {
 	if old.info == nil || old.Size == 0 || f.Size <= old.Size || f.Mode != old.Mode {
 		return false
@@ -177,7 +180,7 @@ func (s source) extends(ctx context.Context, f *snapshot.File, old *mirrored) bo
 	return true
 }
 
-// append extends a mirrored file that has start bytes.
+// append appends to a mirrored file whose current size is start.
 func (s source) append(ctx context.Context, w *tree.Writer, f *snapshot.File, start int64) error {
 	name := staging.ResultName(f.Path)
 	err := w.Append(path.Join(s.dir, name), &f.File, f.Modified, f.Content(ctx, s, start))
@@ -230,7 +233,7 @@ func (m *mirror) note(f *snapshot.File) error {
 	return err
 }
 
-// remove removes a file, and the directories that are empty then.
+// remove removes a file and any parent directories that become empty.
 func (m *mirror) remove(name string) error {
 	if err := m.out.Remove(path.Join(m.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -242,8 +245,8 @@ func (m *mirror) remove(name string) error {
 	return nil
 }
 
-// clear removes all files. A directory to which somebody here has added files, as viewers of logs do,
-// gets another name: the result needs this one.
+// clear removes all mirrored files. If a local program, such as a log viewer, has added files to a
+// directory, clear renames that directory, because the result needs its name.
 func (m *mirror) clear() error {
 	if len(m.files) > 0 {
 		m.cleared = m.names()

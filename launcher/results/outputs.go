@@ -58,13 +58,13 @@ type Holders interface {
 	AskToStay(ctx context.Context, node wire.NodeID, m *wire.Stay) (wire.Stayed, error)
 }
 
-// A Location says where a pilot or hub runs.
+// A Location describes where a pilot or hub runs.
 type Location struct {
 	Role   wire.Role
 	Site   *sites.Site
 	Local  bool          // the site is the launcher's machine
 	Behind string        // the node's host; empty for the host that the launcher logs in to
-	Lease  time.Duration // of the workers at the site
+	Lease  time.Duration // lease of the workers at the site
 }
 
 // Outputs receives the stdout, stderr and files of a job's workers. It accepts them only from the
@@ -81,7 +81,8 @@ type Outputs struct {
 
 	sink *spool.Sink
 	sets *staging.Results
-	// fetching has a semaphore for each site, by its name: one that is cut off holds up no other.
+	// fetching holds a semaphore for each site name, so that an unreachable site does not delay the
+	// others.
 	fetching    sync.Map
 	skipped     atomic.Int64 // files that WarnSkipped has counted
 	limitedOnce sync.Once    // warns that the umask has changed a mode
@@ -93,11 +94,11 @@ type Outputs struct {
 	granted   map[uint32]grantee // by rank
 	receiving map[*ResultSet]context.CancelCauseFunc
 	stopped   bool                           // see [Outputs.Stay]
-	streams   map[*transport.Stream]struct{} // outputs coming in
-	bytes     int64                          // of the files that came, or are coming
-	arrived   map[uint32]*staging.Arrived    // what is said of the files of each rank's newest attempt
-	told      map[string]bool                // why output cannot be written here
-	away      map[wire.Key]*record.Away      // workers whose results are not all here
+	streams   map[*transport.Stream]struct{} // incoming stdout and stderr streams
+	bytes     int64                          // total size of the files received or being received
+	arrived   map[uint32]*staging.Arrived    // report on the files of each rank's newest attempt
+	told      map[string]bool                // write errors that were already reported
+	away      map[wire.Key]*record.Away      // workers whose results were not all delivered
 }
 
 type grantee struct {
@@ -106,7 +107,7 @@ type grantee struct {
 	site    string
 }
 
-// NewOutputs returns the outputs of a job. The caller closes them.
+// NewOutputs returns the receiver for a job's outputs. The caller must close it.
 func NewOutputs(cfg Config) *Outputs {
 	o := &Outputs{
 		cfg:       cfg,
@@ -127,7 +128,7 @@ func NewOutputs(cfg Config) *Outputs {
 		},
 		Failed: func(rank uint32, fd uint8, err error) {
 			if cfg.Out.Removed() {
-				return // which is told elsewhere
+				return // the removal has its own warning
 			}
 			o.mu.Lock()
 			defer o.mu.Unlock()
@@ -166,8 +167,8 @@ func (o *Outputs) Grant(key wire.Key, pilot wire.Peer) {
 	}
 }
 
-// HeldByHub notes that a hub has what an attempt left, because its pilot had to leave: the rest
-// comes from there.
+// HeldByHub records that a hub holds the output files of an attempt, because its pilot had to leave. The
+// remaining data is fetched from that hub.
 func (o *Outputs) HeldByHub(key wire.Key, hub wire.Peer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -196,7 +197,7 @@ func (o *Outputs) siteOfAttempt(key wire.Key) (site string, ok bool) {
 	return g.site, g.attempt == key.Attempt
 }
 
-// Serve takes one output stream.
+// Serve receives one stdout or stderr stream of a worker.
 func (o *Outputs) Serve(ctx context.Context, st *transport.Stream, out wire.Output) {
 	o.mu.Lock()
 	g, ok := o.granted[out.Rank]
@@ -218,8 +219,8 @@ func (o *Outputs) Serve(ctx context.Context, st *transport.Stream, out wire.Outp
 	}
 }
 
-// Collect waits for a worker's stdout and stderr, fetches its files, and writes all to the disk. If
-// the results are not all here afterwards the error is an [*agent.StayError], see [Outputs.Away].
+// Collect waits for a worker's stdout and stderr, fetches its files, and syncs everything to disk. If some
+// results remain on a host, the error is an [*agent.StayError]; see [Outputs.Away].
 func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 	set := &ResultSet{
 		Holder: c.Node,
@@ -254,7 +255,7 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 	return &agent.StayError{Reason: away.Why}
 }
 
-// Away returns where the results of an attempt are if they are not all here, or nil.
+// Away returns the location of an attempt's undelivered results, or nil if all were delivered.
 func (o *Outputs) Away(key wire.Key) *record.Away {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -306,12 +307,12 @@ func (o *Outputs) files(ctx context.Context, c core.Collect, request staging.Res
 // maxSkippedWarnings is how many files of a job [Outputs.WarnSkipped] names.
 const maxSkippedWarnings = 20
 
-// WarnSkipped warns of the symbolic links, sockets and other special files of a result set that are
-// not made here. Place returns the path in the output directory for a name in the set.
+// WarnSkipped warns of the symbolic links, sockets and other special files of a result set that are not
+// created on this machine. The function place maps a name in the set to its path in the output directory.
 func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) string) {
 	for _, s := range files.Skipped {
 		if s.Reason.Lost() {
-			continue // its pilot has warned
+			continue // its pilot has already sent a warning
 		}
 		what := s.Reason.String()
 		if s.Reason == wire.AbsentLink {
@@ -339,7 +340,7 @@ func (o *Outputs) warnLimited(name string, mode fs.FileMode) {
 	})
 }
 
-// Room returns how many bytes this machine can take; 0 when it does not say.
+// Room returns the free bytes in the output directory, or 0 if that is unknown.
 func (o *Outputs) Room() int64 {
 	free, err := disk.Free(o.cfg.Out.Path)
 	if err != nil {
@@ -348,8 +349,8 @@ func (o *Outputs) Room() int64 {
 	return max(free, 1)
 }
 
-// Moved has a node send its outputs anew, from where they are, because there is
-// a better path to it now.
+// Moved resets the output streams of a node, because there is now a better path to it. The node reopens
+// them and resumes where they stopped.
 func (o *Outputs) Moved(node wire.NodeID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -372,7 +373,7 @@ func (o *Outputs) Lost(node wire.NodeID) {
 	}
 }
 
-// Close closes the files, and removes results that came in part.
+// Close closes the files and removes partly received results.
 func (o *Outputs) Close() {
 	o.sink.Close()
 	if err := o.sets.Close(); err != nil {
@@ -380,7 +381,8 @@ func (o *Outputs) Close() {
 	}
 }
 
-// TellFiles adds to a report what of the workers' files is not here as they left it.
+// TellFiles adds to a report the output files of each worker that were skipped, or stored with a different
+// name or mode.
 func (o *Outputs) TellFiles(r *record.Report) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -125,8 +125,8 @@ func (l Location) entry(what record.What) record.Made {
 	return record.Made{Site: l.Site.Name, Host: l.Behind, Kind: record.KindResults, Local: l.Local, What: what}
 }
 
-// logLedger logs an error of the ledger, which may be on the full disk. Parked results have their
-// lease without it.
+// logLedger logs an error from writing the ledger, which may be on the full disk. The error is not fatal,
+// because parked results expire with their lease even without an entry.
 func (o *Outputs) logLedger(err error) {
 	if err != nil {
 		o.cfg.Log.Warn("ledger", "error", err)

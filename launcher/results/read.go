@@ -14,17 +14,17 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// A Reader shows what the tasks of a sweep printed.
+// A Reader reads the stdout and stderr of a sweep's tasks.
 type Reader struct {
-	Numbers []int // of the tasks, by their index
+	Numbers []int // task numbers, by index
 
 	path    string
-	outputs *os.File      // nil: there are none
-	at      map[int]int64 // where in it the output of a task is, by its index
+	outputs *os.File      // the packed outputs; nil if there are none
+	at      map[int]int64 // offset of each task's record in outputs, by index
 }
 
-// Read opens the results in a directory. Its error matches [fs.ErrNotExist] where there are none
-// of a sweep.
+// Read opens the results of a sweep in a directory. Its error matches [fs.ErrNotExist] if the directory
+// has none.
 func Read(path string) (*Reader, error) {
 	f, err := os.Open(filepath.Join(path, tasks.TableName))
 	if err != nil {
@@ -58,7 +58,7 @@ func Read(path string) (*Reader, error) {
 	at := int64(0)
 	for o, err := range sweep.Outputs(r.outputs) {
 		if err != nil {
-			break // of a write that was cut off
+			break // the last record is incomplete
 		}
 		r.at[int(o.Index)] = at
 		at += o.Size()
@@ -66,7 +66,7 @@ func Read(path string) (*Reader, error) {
 	return r, nil
 }
 
-// Close ends the use of the directory.
+// Close closes the Reader.
 func (r *Reader) Close() error {
 	if r.outputs == nil {
 		return nil
@@ -74,7 +74,7 @@ func (r *Reader) Close() error {
 	return r.outputs.Close()
 }
 
-// Left reports whether the task with an index has left anything.
+// Left reports whether the task with the given index has a directory or packed output.
 func (r *Reader) Left(index int) bool {
 	if _, err := os.Lstat(filepath.Join(r.path, tasks.Name(r.Numbers[index]))); err == nil {
 		return true
@@ -83,7 +83,7 @@ func (r *Reader) Left(index int) bool {
 	return ok
 }
 
-// Output copies what the task with an index printed.
+// Output copies the stdout and stderr of the task with the given index.
 func (r *Reader) Output(index int, stdout, stderr io.Writer) error {
 	packed := new(sweep.Output)
 	if at, ok := r.at[index]; ok {
@@ -96,7 +96,7 @@ func (r *Reader) Output(index int, stdout, stderr io.Writer) error {
 	return errors.Join(show(filepath.Join(dir, "stdout"), packed.Stdout, stdout), show(filepath.Join(dir, "stderr"), packed.Stderr, stderr))
 }
 
-// show copies a file or, where there is none, a text.
+// show copies the file at path to w. If the file does not exist, it writes text instead.
 func show(path string, text []byte, w io.Writer) error {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -174,10 +174,10 @@ func (o *Outputs) Sync(names ...string) error {
 // A syncer combines concurrent calls of [Outputs.Sync].
 type syncer struct {
 	mu   sync.Mutex
-	next *syncBatch // takes the paths of new calls; nil if there are none
+	next *syncBatch // collects the paths of new calls; nil if there are none
 
 	disk  sync.Mutex // held during a sync
-	named bool       // the name of the output directory itself is on the disk
+	named bool       // the output directory's entry in its parent has been synced
 }
 
 type syncBatch struct {

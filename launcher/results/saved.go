@@ -15,15 +15,15 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
-// SaveTime bounds how long what was saved is written to the output directory at the end.
+// SaveTime is the timeout for writing saved files to the output directory.
 const SaveTime = 10 * time.Minute
 
-// Saves keeps what workers had changed when they were told to stop, and serves it to their
-// next attempts. What is left of it at the end goes to the output directory.
+// Saves stores the files that workers had changed when they were stopped, and serves them to their next
+// attempts. Files that remain at the end of the job are written to the output directory.
 type Saves struct {
 	cfg     *Config
 	outputs *Outputs
-	wg      sync.WaitGroup // of removing sets
+	wg      sync.WaitGroup // goroutines that export or remove sets
 
 	mu   sync.Mutex
 	sets map[uint32][]savedSet // by rank, the newest last
@@ -31,14 +31,14 @@ type Saves struct {
 
 type savedSet struct {
 	set     staging.Name
-	attempt uint32 // that left it
+	attempt uint32 // the attempt that saved the files
 	site    string
 	store   *staging.Store
 	files   int
-	names   []string // of the first files
+	names   []string // names of the first files
 }
 
-// fetch brings home what a worker had changed.
+// fetch downloads the files that a stopped worker had changed.
 func (v *Saves) fetch(ctx context.Context, c core.Collect, request staging.ResultRequest) error {
 	defer v.outputs.checkpoints.Saving()()
 	site, ok := v.outputs.siteOfAttempt(c.Key)
@@ -78,7 +78,7 @@ func (v *Saves) fetch(ctx context.Context, c core.Collect, request staging.Resul
 	return nil
 }
 
-// Site returns where a rank has saved last; empty: nowhere.
+// Site returns the site at which a rank last saved files, or "" if it has not.
 func (v *Saves) Site(rank uint32) string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -151,10 +151,11 @@ func (v *Saves) request(ctx context.Context, saved savedSet) staging.Request {
 	}
 }
 
-// maxNamed is how many files are named of what a worker goes on from.
+// maxNamed is the number of saved files that are named in a message when a worker resumes.
 const maxNamed = 3
 
-// Keep forgets what was saved of a rank but for one set, and returns how many files that has, and the first names.
+// Keep discards all saved sets of a rank except the one with the given root. It returns the number of
+// files in that set and their first names.
 func (v *Saves) Keep(rank uint32, root wire.Digest) (files int, names []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -165,7 +166,7 @@ func (v *Saves) Keep(rank uint32, root wire.Digest) (files int, names []string) 
 			continue
 		}
 		v.cfg.Library.Remove(v.cfg.Job, one.store)
-		v.wg.Go(func() { one.store.Close() }) // what cannot be removed goes with the run's directory
+		v.wg.Go(func() { one.store.Close() }) // any remainder is removed with the run's directory
 	}
 	if len(kept) == 0 {
 		delete(v.sets, rank)
@@ -175,8 +176,8 @@ func (v *Saves) Keep(rank uint32, root wire.Digest) (files int, names []string) 
 	return kept[0].files, kept[0].names
 }
 
-// Close ends the keeping: what workers had saved that are not done goes to their
-// directories in the output.
+// Close writes the saved files of unfinished workers to their directories in the output, and releases all
+// sets.
 func (v *Saves) Close() {
 	v.wg.Wait()
 	ctx, cancel := context.WithTimeout(context.Background(), SaveTime)
@@ -192,7 +193,7 @@ func (v *Saves) Close() {
 		}
 		_, err := v.outputs.sets.Fetch(ctx, request, rank, last.attempt)
 		switch {
-		case errors.Is(err, staging.ErrSuperseded): // what a later start left is there
+		case errors.Is(err, staging.ErrSuperseded): // a later attempt's results are already there
 		case err != nil:
 			v.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("what worker %d had saved when it was told to stop is lost: %v", rank, err)})
 		default:

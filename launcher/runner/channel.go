@@ -22,7 +22,7 @@ func (r *Runner) jobRunBy(ctx context.Context, pilot wire.NodeID, key *wire.Key)
 	return r.jobs.get(key.Job)
 }
 
-// serveChannel connects a worker to the program that its job names.
+// serveChannel connects a worker's stream to the local program that listens on the job's channel socket.
 func (r *Runner) serveChannel(ctx context.Context, st *transport.Stream, key *wire.Key) {
 	j := r.jobRunBy(ctx, st.Peer().ID, key)
 	if j == nil || j.job.Channel == "" {
@@ -31,7 +31,7 @@ func (r *Runner) serveChannel(ctx context.Context, st *transport.Stream, key *wi
 	from := st.Peer()
 	program, err := agent.DialUnix(ctx, j.job.Channel)
 	if err != nil {
-		return // it has ended
+		return // the local program has exited
 	}
 	defer program.Close()
 	if wire.WriteValue(program, &access.ChannelWorker{Rank: int(key.Rank), Attempt: int(key.Attempt), Site: from.Site, Host: r.supply.Peer(from.ID).Name}) == nil {

@@ -21,8 +21,8 @@ type usageError struct{ err error }
 func (e *usageError) Error() string { return e.err.Error() }
 func (e *usageError) Unwrap() error { return e.err }
 
-// conclude emits the last event, writes the report and returns the result. Leftovers is nil if the
-// job's session goes on.
+// conclude emits the last event, writes the report and returns the result. The leftovers argument is nil
+// if the job's session continues.
 func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Leftover) Result {
 	r := j.judge(end, err)
 	if err := j.putInPlace(); err != nil && r.Exit == 0 {
@@ -67,8 +67,8 @@ func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Lefto
 	return r
 }
 
-// judge returns the outcome of a job that has ended, or has failed with err. A job is no success
-// unless all its results are in the output directory.
+// judge returns the outcome of a job that has ended, or has failed with err. A job succeeds only if all
+// its results are in the output directory.
 func (j *jobRun) judge(end core.JobEnded, err error) Result {
 	r := Result{
 		Run:       j.name,
@@ -109,7 +109,8 @@ func (j *jobRun) judge(end core.JobEnded, err error) Result {
 	return r
 }
 
-// fail records that a file is missing from the output directory. The run cannot be a success then.
+// fail records that a file is missing from the output directory, and turns a successful result into a
+// failure.
 func (r *Result) fail(err error) {
 	r.Err = errors.Join(r.Err, err)
 	if r.Exit == 0 {
@@ -138,7 +139,8 @@ func (j *jobRun) report(away []record.Away, leftovers []record.Leftover) record.
 	return report
 }
 
-// writeSummaries writes the report of a listed job, and the receipt if the job's record has the ledger.
+// writeSummaries writes the report, unless the job is unlisted. It also writes the receipt if the job
+// shares the session's record, which holds the ledger.
 func (j *jobRun) writeSummaries(report record.Report) error {
 	if j.job.Unlisted {
 		return nil
@@ -173,7 +175,7 @@ func (j *jobRun) writeReport(report record.Report) error {
 	return err
 }
 
-// refuse returns the result of a job that has not begun.
+// refuse returns the result of a job that failed before it started.
 func (j *jobRun) refuse(outcome record.Outcome, exit int, err error) Result {
 	return Result{Run: j.name, Session: j.sessionID, Outcome: outcome, Exit: exit, Err: err}
 }

@@ -18,18 +18,19 @@ type Config struct {
 	Sites []*sites.Site // at least one
 	State string        // state directory; empty means $XDG_STATE_HOME/zorilla or its default
 
-	// Request is what the user asked for. [Up] saves it for a launcher that takes the session over.
+	// Request is the user's request for machines. [Up] saves it for a launcher that takes the session
+	// over.
 	Request workload.Machines
 
 	// Name is the name by which other commands find the session. Empty means the name of its run.
 	Name string
-	// Size is what queues and clouds are asked for. [Run] takes it from its job.
+	// Size is the amount of resources to request from queues and clouds. [Run] takes it from its job.
 	Size workload.Size
 	// Idle is how long a pilot waits for the next job. Zero means 10 minutes. The pilots of
 	// [Run] do not wait.
 	Idle time.Duration
-	// Killed is the run of the killed session to which a job with Resume belongs. It is empty if
-	// that job had a session of its own.
+	// Killed names the run of the killed session that a job with Resume belonged to. It is empty if that
+	// job had a session of its own.
 	Killed string
 
 	// MaxCost caps the cost of all clouds together, and is the user's consent to spend that much.
@@ -47,7 +48,7 @@ type Config struct {
 	// Zero means no limit.
 	UploadLimit int64
 
-	// Poll is the least time between two status queries to a queueing system. Zero means the
+	// Poll is the minimum interval between two status queries to a queueing system. Zero means the
 	// backend's default, which is once a minute for all runs of the user together.
 	Poll time.Duration
 
@@ -56,7 +57,7 @@ type Config struct {
 	// SelfPilot allows this program to be executed as the pilot.
 	SelfPilot bool
 
-	Version string   // of Zorilla, for reports
+	Version string   // Zorilla's version, for reports
 	Command []string // the command line, for ps and the report
 
 	// Verbose makes pilots and hubs log more. It also copies the log of a site's hub into the

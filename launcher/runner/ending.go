@@ -18,7 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
-// prepareEnd writes down what is to be done here when the run has ended.
+// prepareEnd saves in the state directory the actions to take on this machine when the run ends: the
+// --on-end command, and moving the results into place for "--out .".
 func (j *jobRun) prepareEnd() (err error) {
 	earlier := ""
 	if j.job.Again != "" {
@@ -45,13 +46,14 @@ func (j *jobRun) prepareEnd() (err error) {
 	if j.sweep != nil {
 		r.Each = j.sweep.ownSources()
 	}
-	r.Outputs = j.job.Outputs[:max(0, len(j.job.Outputs)-len(j.job.Live))] // without the globs of --live, see checkFollowed
+	r.Outputs = j.job.Outputs[:max(0, len(j.job.Outputs)-len(j.job.Live))] // omit the --live globs that checkFollowed appended
 	r.AllLocal = !hasRemoteSite(j.cfg.Sites)
 	j.inPlace, err = inplace.Begin(r, j.dir, earlier)
 	return err
 }
 
-// ownPlaces returns the files of --each that lie outside the project, by the directory of their task.
+// ownPlaces returns the --each files that are outside the project, keyed by the name of their task's
+// directory.
 func (s *sweepRun) ownPlaces(root string) map[string]project.Place {
 	places := make(map[string]project.Place)
 	for i := 0; len(s.files) > 0 && i < s.tasks.Count(); i++ {
@@ -64,7 +66,7 @@ func (s *sweepRun) ownPlaces(root string) map[string]project.Place {
 	return places
 }
 
-// ownSources returns the paths here of the files of --each, by the directory of their task.
+// ownSources returns the local paths of the --each files, keyed by the name of their task's directory.
 func (s *sweepRun) ownSources() map[string]string {
 	sources := make(map[string]string)
 	for i := 0; len(s.files) > 0 && i < s.tasks.Count(); i++ {
@@ -76,8 +78,9 @@ func (s *sweepRun) ownSources() map[string]string {
 	return sources
 }
 
-// localDirs returns the directories of the tasks that this run has run on this machine. The workers
-// of a parallel job can send each other files, so they count only if all of them ran here.
+// localDirs returns the result directories of the tasks or workers that ran on this machine in this run.
+// The workers of a parallel job can send each other files, so they count as local only if all of them ran
+// here.
 func (j *jobRun) localDirs() map[string]bool {
 	local := sites.NamesOf(j.session.Sites(), func(s *sites.Site) bool { return !provision.IsRemote(s) })
 	dirs := make(map[string]bool)
@@ -100,7 +103,8 @@ func (j *jobRun) localDirs() map[string]bool {
 	return dirs
 }
 
-// putInPlace moves the results to where the program would have put them here, if that is wanted.
+// putInPlace moves the results to the paths where a local run of the program would have written them. It
+// does nothing unless the job runs with "--out .".
 func (j *jobRun) putInPlace() error {
 	if j.inPlace == nil || j.out.Removed() {
 		return nil
@@ -131,8 +135,8 @@ func (j *jobRun) putInPlace() error {
 	return err
 }
 
-// PutRest puts in place what a run could not, because it was killed or the disk was full. It
-// reports false, and does nothing, if there is no such rest or tasks have to run first.
+// PutRest moves into place the results that a run could not move, because it was killed or the disk was
+// full. It reports false, and does nothing, if no such results remain or some tasks still have to run.
 func PutRest(run record.RunInfo, tell func(inplace.Line)) (bool, error) {
 	r, err := inplace.Open(run.Path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -141,7 +145,7 @@ func PutRest(run record.RunInfo, tell func(inplace.Line)) (bool, error) {
 		return false, err
 	}
 	if request, err := workload.ReadSweep(run.Path); err == nil {
-		out, err := record.OpenOut(r.Out, r.Umask) // no other run uses it meanwhile
+		out, err := record.OpenOut(r.Out, r.Umask) // locks out other runs
 		if err != nil {
 			return false, err
 		}

@@ -28,7 +28,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
-// followed is what a job has here of files that are sent while its programs run.
+// followed is a job's state for the live files and checkpoints that pilots send while the job's programs
+// run.
 type followed struct {
 	live        *results.Mirrors     // nil without --live and --checkpoint
 	checkpoints *checkpoints.Tracker // nil without --checkpoint
@@ -37,12 +38,13 @@ type followed struct {
 	toldOfFiles format.Once
 	secret      wire.Secret // see [checkpoints.Config]
 
-	// carried has each [wire.Attempt] whose predecessor's files are taken care of: they were
-	// handed over as a whole, or moved aside.
+	// carried is the set of [wire.Attempt] values for which the previous attempt's files have been dealt
+	// with: they were either passed on complete or moved aside.
 	carried sync.Map
 }
 
-// checkFollowed checks the globs of these files, and has them count from where the program starts, too.
+// checkFollowed validates the --live and --checkpoint globs, and makes them also match relative to the
+// program's start directory. If the job has output globs, it appends the --live globs to them.
 func checkFollowed(job *workload.Job) error {
 	for flag, list := range map[string]*[]string{"--live": &job.Live, "--checkpoint": &job.Checkpoint} {
 		*list = slices.Clone(*list)
@@ -71,7 +73,7 @@ func (j *jobRun) follow() error {
 	if err != nil {
 		return err
 	}
-	liveGlobs, _ := glob.ParseList(j.job.Live) // Previewed has parsed them
+	liveGlobs, _ := glob.ParseList(j.job.Live) // Previewed has validated them
 	if len(liveGlobs) > 0 {
 		j.preview = j.inPlace.Preview()
 	}
@@ -128,7 +130,8 @@ func (j *jobRun) trackCheckpoints() (*checkpoints.Tracker, error) {
 	return checkpoints.New(j.work, cfg), nil
 }
 
-// depotLease is [checkpoints.Config.Lease]. No instance of a cloud is paid for to hold checkpoints.
+// depotLease implements [checkpoints.Config.Lease]. It returns 0 for paid sites, so that no cloud instance
+// keeps running only to hold checkpoints.
 func (j *jobRun) depotLease(name string) time.Duration {
 	for _, site := range j.session.Sites() {
 		if site.Name == name && !provision.TraitsOf(site).Paid {
@@ -138,7 +141,8 @@ func (j *jobRun) depotLease(name string) time.Duration {
 	return 0
 }
 
-// askNode returns an answer of this machine's node; zero when that has stopped.
+// askNode runs question on the loop of the launcher's node and returns the result. It returns the zero
+// value if the node has stopped or ctx is done.
 func askNode[T any](ctx context.Context, a *agent.Agent, question func(*core.Node) T) (none T) {
 	var answer T
 	if a.Call(ctx, func(_ time.Duration, n *core.Node) { answer = question(n) }) != nil {
@@ -147,7 +151,7 @@ func askNode[T any](ctx context.Context, a *agent.Agent, question func(*core.Nod
 	return answer
 }
 
-// dirOf names the directory of a rank, or in a sweep of a task by its index.
+// dirOf returns the name of the result directory of a rank. In a sweep, rank is the index of a task.
 func (j *jobRun) dirOf(rank uint32) string {
 	if j.sweep != nil {
 		return tasks.Name(j.sweep.tasks.Number(int(rank)))
@@ -155,7 +159,8 @@ func (j *jobRun) dirOf(rank uint32) string {
 	return record.WorkerName(int(rank))
 }
 
-// warnOfFiles tells each text once, however many workers have it.
+// warnOfFiles emits a warning about the files of a worker or task. Each distinct text is emitted once,
+// however many workers report it.
 func (j *jobRun) warnOfFiles(rank uint32, text string) {
 	if j.toldOfFiles.First(text) {
 		j.events.Emit(record.Warned{Text: strings.Replace(j.dirOf(rank), "-", " ", 1) + ": " + text})
@@ -204,12 +209,13 @@ func (r *Runner) answerVersions(ctx context.Context, from transport.Peer, m wire
 	return reply, replica.ErrUnknownAttempt
 }
 
-// endFollowing leaves in the output directory what is here of programs that have no result.
+// endFollowing stops receiving live files and checkpoints. The files already received from programs that
+// have no result remain in the output directory.
 func (j *jobRun) endFollowing() {
 	ctx, cancel := context.WithTimeout(context.Background(), results.SaveTime)
 	defer cancel()
 	j.checkpoints.Close(ctx)
-	if !j.session.Closing() { // hubs and pilots that stay must drop their copies
+	if !j.session.Closing() { // hubs and pilots that keep running must delete their copies
 		j.checkpoints.Release(ctx)
 	}
 	if dirs := j.live.Close(); len(dirs) > 0 {

@@ -19,10 +19,10 @@ import (
 // results of those steps exist only in the files of the earlier start. A result comes from one
 // attempt, so these files are kept beside it, in replaced/NAME.start-N.
 
-// earlierDir is the directory of the output that has the files of earlier starts.
+// earlierDir is the subdirectory of the output directory that holds the files of earlier starts.
 const earlierDir = "replaced"
 
-// keepEarlierStart moves aside the files that are here of a worker or task, before an attempt
+// keepEarlierStart moves aside the files already received from a worker or task, before attempt a
 // continues from a checkpoint.
 func (j *jobRun) keepEarlierStart(a wire.Attempt) {
 	if _, done := j.carried.LoadOrStore(a, true); done {
@@ -30,7 +30,7 @@ func (j *jobRun) keepEarlierStart(a wire.Attempt) {
 	}
 	dir := j.earlierStartDir(a.Rank, a.Attempt-1)
 	moved, err := j.live.MoveAside(a.Rank, dir, func(name string) bool {
-		stream, _, _ := strings.Cut(name, ".start-") // those of a worker are renamed when it is granted
+		stream, _, _ := strings.Cut(name, ".start-") // a worker's logs are renamed when it is granted
 		return j.sweep == nil && (stream == "stdout" || stream == "stderr")
 	})
 	if moved || err != nil {
@@ -38,14 +38,15 @@ func (j *jobRun) keepEarlierStart(a wire.Attempt) {
 	}
 }
 
-// keepSavedFiles does the same with the saved files of a worker that continues at another site.
+// keepSavedFiles is like keepEarlierStart, but for the saved files of a worker that continues at another
+// site.
 func (j *jobRun) keepSavedFiles(rank uint32) {
 	dir := j.earlierStartDir(rank, j.saves.Attempt(rank))
 	j.saves.Export(rank, dir, func(err error) { j.keptEarlierStart(rank, dir, err) })
 }
 
-// earlierStartDir returns an unused path in the output for the files of an attempt. Each run of
-// a sweep counts attempts anew, so the number may be a higher one.
+// earlierStartDir returns an unused path in the output directory for the files of an attempt. Each run of
+// a sweep restarts the attempt numbers, so the number in the path may be higher than attempt.
 func (j *jobRun) earlierStartDir(rank, attempt uint32) string {
 	for n := max(attempt, 1); ; n++ {
 		dir := path.Join(earlierDir, fmt.Sprintf("%s.start-%d", j.dirOf(rank), n))
@@ -55,7 +56,8 @@ func (j *jobRun) earlierStartDir(rank, attempt uint32) string {
 	}
 }
 
-// keptEarlierStart tells the user where the files of an earlier start are, or why they are not kept.
+// keptEarlierStart emits a warning with the location of an earlier start's files, or with the reason why
+// they could not be kept.
 func (j *jobRun) keptEarlierStart(rank uint32, dir string, err error) {
 	if err != nil {
 		j.warnOfFiles(rank, "the files of its earlier start cannot be kept: "+results.DiskReason(err))
@@ -64,8 +66,8 @@ func (j *jobRun) keptEarlierStart(rank uint32, dir string, err error) {
 	}
 }
 
-// dropState removes the files of the checkpoint from the directory of an earlier start, and those
-// that --output does not name. It reports whether anything is left.
+// dropState removes the checkpoint files, and the files that --output does not match, from the directory
+// of an earlier start. It reports whether any files remain.
 func (j *jobRun) dropState(dir string) (left bool) {
 	state, _ := glob.ParseList(j.job.Checkpoint) // both were checked
 	outputs, _ := glob.ParseList(j.job.Outputs)
@@ -79,7 +81,7 @@ func (j *jobRun) dropState(dir string) (left bool) {
 		case name == "stdout" || name == "stderr":
 			left = true
 		case state.Match(name), strings.HasPrefix(name, ".zorilla-"), len(outputs) > 0 && !outputs.Match(name):
-			j.out.Root.Remove(at) // it only takes room
+			j.out.Root.Remove(at) // a failure only wastes disk space
 		default:
 			left = true
 		}
@@ -89,12 +91,12 @@ func (j *jobRun) dropState(dir string) (left bool) {
 		dirs = dirs[2:]
 	}
 	for _, at := range slices.Backward(dirs) {
-		j.out.Root.Remove(at) // only if it is empty
+		j.out.Root.Remove(at) // succeeds only if the directory is empty
 	}
 	return left
 }
 
-// isDone reports whether the task with an index is done, and its result is here.
+// isDone reports whether the task with the given index is done and its result is on this machine.
 func (s *sweepRun) isDone(index uint32) bool { return s.dir.Row(int(index)).State == tasks.Done }
 
 // isDoneDir is isDone for the name of a task's directory.

@@ -21,7 +21,7 @@ import (
 
 const (
 	maxClients      = 1024 // connections of forward and shell
-	maxReverseConns = 2048 // connections to shared ports: half of a node's streams, so that results still come
+	maxReverseConns = 2048 // connections to shared ports; half of a node's streams, to leave some for results
 	lookEvery       = 200 * time.Millisecond
 )
 
@@ -36,17 +36,17 @@ type gateway struct {
 	semaphore chan struct{}
 	life      context.Context
 	end       context.CancelFunc
-	listener  net.Listener // nil until Listen
+	listener  net.Listener // nil until listen is called
 
 	mu      sync.Mutex
 	workers map[uint32]worker
-	pilots  map[wire.NodeID]bool // that were granted workers: one may serve the others of its host when its own have ended
+	pilots  map[wire.NodeID]bool // pilots ever granted a worker; one may still serve its host after its own workers end
 
 	looking sync.Mutex
 	closed  map[uint16]time.Time // when a port was last found closed
 }
 
-// worker is the newest attempt of a rank.
+// worker describes the newest attempt of a rank.
 type worker struct {
 	key   wire.Key
 	node  wire.NodeID
@@ -54,7 +54,8 @@ type worker struct {
 	state job.Change
 }
 
-// newGateway returns the gateway of a job with size workers, which can reach the shared ports.
+// newGateway returns the gateway for a job with size workers. The workers may connect to the shared ports
+// of this machine.
 func newGateway(size int, shared []uint16) *gateway {
 	g := &gateway{size: size, reverse: shared, semaphore: make(chan struct{}, maxReverseConns),
 		workers: make(map[uint32]worker), pilots: make(map[wire.NodeID]bool), closed: make(map[uint16]time.Time)}
@@ -80,8 +81,8 @@ func (g *gateway) changed(e core.WorkerChanged) {
 	}
 }
 
-// listen serves forward and shell at a socket in the run's state directory. Open opens a stream of
-// [wire.StreamAccess].
+// listen serves the forward and shell commands on a socket in the run's state directory. The open function
+// must open a [wire.StreamAccess] stream to a node.
 func (g *gateway) listen(dir string, open func(context.Context, wire.NodeID) (net.Conn, error)) error {
 	l, err := control.Listen(filepath.Join(dir, record.AccessSocket))
 	if err != nil {
@@ -105,7 +106,7 @@ func (g *gateway) listen(dir string, open func(context.Context, wire.NodeID) (ne
 	return nil
 }
 
-// reach passes a request on to the pilot of its worker.
+// reach forwards a request to the pilot that runs the requested worker.
 func (g *gateway) reach(r access.Request, open func(context.Context, wire.NodeID) (net.Conn, error)) (net.Conn, error) {
 	g.mu.Lock()
 	w := g.workers[r.Worker.Rank]
@@ -124,7 +125,7 @@ func (g *gateway) reach(r access.Request, open func(context.Context, wire.NodeID
 	return c, access.Ask(g.life, c, r)
 }
 
-// Close ends all connections of forward and shell. A nil gateway has none.
+// Close closes all connections of forward and shell. It does nothing if g is nil.
 func (g *gateway) Close() {
 	if g == nil {
 		return
@@ -135,7 +136,8 @@ func (g *gateway) Close() {
 	}
 }
 
-// servePilot answers a pilot about a shared port. Of returns the gateway of a job, or nil.
+// servePilot handles a pilot's request about a shared port. The of function returns the gateway of a job,
+// or nil.
 func servePilot(ctx context.Context, c net.Conn, from wire.NodeID, of func(wire.JobID) *gateway) {
 	r, err := access.Read(c)
 	if err != nil {
@@ -174,7 +176,8 @@ func (g *gateway) granted(node wire.NodeID) bool {
 
 var errClosed = errors.New("nothing listens there")
 
-// listens looks at a port, unless that was closed a while ago: all hosts ask.
+// listens returns nil if a program listens on the local port, and errClosed otherwise. Every host polls
+// the port, so a negative result is cached for the duration while.
 func (g *gateway) listens(port uint16, while time.Duration) error {
 	g.looking.Lock()
 	defer g.looking.Unlock()

@@ -18,8 +18,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// offerInputs reads the inputs and copies them, so that the run has what it began with, whatever is
-// done to the files later. A submitted job has none yet, see [lateInputs].
+// offerInputs reads the inputs, takes a snapshot of them and offers the file set to pilots. The snapshot
+// protects the run from later changes to the files. A job from our own sbatch gets an empty set, because
+// its inputs are read later; see [lateInputs].
 func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
 	if j.job.Submitted() {
 		j.late.failed = make(chan error, 1)
@@ -51,7 +52,8 @@ func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
 	return set, nil
 }
 
-// copyInputs is readInputs, and also copies the large files that there is room for.
+// copyInputs is like readInputs, but also copies the large files into the snapshot, as far as disk space
+// allows.
 func (j *jobRun) copyInputs(ctx context.Context) (*staging.Built, error) {
 	set, err := j.readInputs(ctx)
 	if err != nil {
@@ -68,14 +70,15 @@ func (j *jobRun) copyInputs(ctx context.Context) (*staging.Built, error) {
 	return set, nil
 }
 
-// readInputs reads what every worker finds in its directory, and copies the small files.
+// readInputs builds the file set for every worker's working directory, and copies the small files into the
+// snapshot.
 func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 	inputs := j.inputs()
-	if j.job.Same { // the others come from the earlier run
+	if j.job.Same { // the other inputs come from the earlier run
 		inputs = slices.DeleteFunc(inputs, func(in staging.Input) bool { return in.Dst != stdinName })
 	}
 	if j.words.Size() > 0 {
-		// The set has a copy of its own as soon as it is made.
+		// The file can be removed on return, because Build copies it into the snapshot.
 		file := filepath.Join(j.dir, "words")
 		defer os.Remove(file)
 		if err := os.WriteFile(file, j.words.Encode(), 0o600); err != nil {
@@ -93,7 +96,8 @@ func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A sweep names the files that have changed since its last run, and so needs a digest of each.
+	// A sweep reports which files have changed since its last run, so it needs a digest of each file and
+	// cannot group them.
 	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Snapshot: j.snapshot, Group: j.sweep == nil, HardLinks: true, LeaveOut: j.leaveOut(), Instead: mended, Digests: j.digests()})
 	if err != nil {
 		return nil, &usageError{err}
@@ -107,13 +111,14 @@ func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 	return set, nil
 }
 
-// digests returns what earlier runs know of the files here, for one set.
+// digests opens the cache of local file digests that runs share. Use the result for one file set only.
 func (j *jobRun) digests() *staging.DigestCache {
 	return staging.OpenDigestCache(filepath.Join(j.runsDir, "..", "digests"), time.Now())
 }
 
-// mended makes the mended copy of a script, and says which file it is to replace. The set is
-// served from the copy, which stays with the run.
+// mended writes a fixed copy of the job's script (see [command.Mend]) and returns a map from the
+// original's path to the copy's path. It returns nil if no script needs fixing. The file set is served
+// from the copy, which exists for the duration of the run.
 func (j *jobRun) mended() (map[string]string, error) {
 	if j.job.Mend == "" {
 		return nil, nil
@@ -133,13 +138,13 @@ func (j *jobRun) mended() (map[string]string, error) {
 	return map[string]string{script: j.scriptCopy()}, os.WriteFile(j.scriptCopy(), command.Mend(data), info.Mode().Perm()|0o600)
 }
 
-// scriptCopy is where the mended copy of a script is.
+// scriptCopy returns the path of the fixed copy of the job's script.
 func (j *jobRun) scriptCopy() string { return filepath.Join(j.dir, "script") }
 
-// leaveOut returns what says which directories are no inputs, though they lie in one:
-// results of runs, and the state of all runs, which has their keys.
+// leaveOut returns a function that reports whether a directory inside an input must not be sent. That
+// applies to the results of runs, and to the state directory of all runs, which contains their keys.
 func (j *jobRun) leaveOut() func(dir string) bool {
-	var ours []os.FileInfo // under whatever name
+	var ours []os.FileInfo // compared by identity, not by path
 	for _, path := range []string{j.out.Path, j.runsDir} {
 		if fi, err := os.Stat(path); err == nil {
 			ours = append(ours, fi)
@@ -151,7 +156,8 @@ func (j *jobRun) leaveOut() func(dir string) bool {
 	}
 }
 
-// takes says in a phrase what goes along with the program; empty: nothing.
+// takes returns a phrase that describes the files and packages sent with the program, or "" if there are
+// none.
 func (j *jobRun) takes() string {
 	if j.job.Project == nil || j.job.Submitted() || j.opts.Saved != nil {
 		return ""
@@ -194,9 +200,9 @@ func (j *jobRun) scanProject() error {
 	return nil
 }
 
-// missingVariables returns the variables of the user's terminal that the program probably reads and
-// that some workers do not get. Workers on this machine inherit the environment of this process,
-// which in a session is that of another terminal.
+// missingVariables returns the environment variables of the user's terminal that the program probably
+// reads and that some workers do not get. Workers on this machine inherit the environment of this process,
+// which in a background session comes from another terminal.
 func (j *jobRun) missingVariables() []string {
 	remote := hasRemoteSite(j.cfg.Sites)
 	var names []string
@@ -217,7 +223,8 @@ func hasRemoteSite(list []*sites.Site) bool {
 	return slices.ContainsFunc(list, provision.IsRemote)
 }
 
-// inputWarnings describes the entries of a file set that the workers do not get as they are here.
+// inputWarnings returns warnings about the entries of set that cannot be sent, and about links whose
+// targets are not sent.
 func (j *jobRun) inputWarnings(set *staging.Built) (list []string) {
 	if len(set.Skipped) > 0 {
 		list = append(list, fmt.Sprintf("inputs that cannot be sent are left out: %s", some(set.Skipped)))
@@ -228,14 +235,14 @@ func (j *jobRun) inputWarnings(set *staging.Built) (list []string) {
 	return list
 }
 
-// tellSent tells how far the job's files have come, if that is due.
+// tellSent emits an event with the transfer progress of the job's inputs, if one is due.
 func (j *jobRun) tellSent(last bool) {
 	if e, due := j.sent.Look(time.Now(), j.exports.With(j.agent.Swarms().Progress(j.jobID)), last); due {
 		j.events.Emit(e)
 	}
 }
 
-// some shows the first of a list.
+// some formats the first three items of list, followed by the number of remaining items.
 func some(list []string) string {
 	if n := len(list) - 3; n > 0 {
 		return fmt.Sprintf("%s and %d more", strings.Join(list[:3], ", "), n)
@@ -243,5 +250,5 @@ func some(list []string) string {
 	return strings.Join(list, ", ")
 }
 
-// stdinCopy is where a copy of the standard input is.
+// stdinCopy returns the path of the copy of standard input.
 func (j *jobRun) stdinCopy() string { return filepath.Join(j.dir, "stdin") }

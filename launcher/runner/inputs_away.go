@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// checkAway finds what is wrong with the inputs that lie at sites.
+// checkAway validates the inputs that are stored at sites.
 func (j *jobRun) checkAway() error {
 	n := 0
 	for _, in := range j.job.Inputs {
@@ -31,7 +31,7 @@ func (j *jobRun) checkAway() error {
 	return nil
 }
 
-// download downloads the inputs that are URLs, which are files here from then on.
+// download downloads the inputs that are URLs, and replaces each with its local file.
 func (j *jobRun) download(ctx context.Context) error {
 	j.job.Inputs = slices.Clone(j.job.Inputs)
 	for i, in := range j.job.Inputs {
@@ -47,7 +47,7 @@ func (j *jobRun) download(ctx context.Context) error {
 	return nil
 }
 
-// exportAll has hubs read the inputs that lie at their sites.
+// exportAll asks hubs to read and serve the inputs that are stored at their sites.
 func (j *jobRun) exportAll(ctx context.Context) error {
 	for _, in := range j.job.Inputs {
 		if in.Site == "" {

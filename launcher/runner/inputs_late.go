@@ -11,17 +11,18 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// lateInputs are the files of a job of our own sbatch. As on a shared file system, it finds them as they
-// are when it starts: they are read when a pilot that has given it a slot asks for them.
+// lateInputs holds the input files of a job submitted with our own sbatch. As on a shared file system, the
+// job must see the files as they are when it starts. They are therefore read only when the pilot that runs
+// the job requests them.
 type lateInputs struct {
-	mu      sync.Mutex // held while they are read
+	mu      sync.Mutex // held while the files are read
 	set     *staging.Set
-	attempt uint32     // that they were read for
-	err     error      // why they cannot be read
-	failed  chan error // takes that, for the end of the job
+	attempt uint32     // the attempt that the files were read for
+	err     error      // the error from reading the files
+	failed  chan error // receives err, to be reported when the job ends
 }
 
-// serveInputs tells the pilot of such a job which file set it has.
+// serveInputs sends the name of a job's late inputs (see [lateInputs]) to the pilot that runs the job.
 func (r *Runner) serveInputs(ctx context.Context, st *transport.Stream, key *wire.Key) {
 	j := r.jobRunBy(ctx, st.Peer().ID, key)
 	if j == nil || !j.job.Submitted() {
@@ -35,7 +36,8 @@ func (r *Runner) serveInputs(ctx context.Context, st *transport.Stream, key *wir
 	})
 }
 
-// get returns the files for an attempt. When they cannot be read it ends the job: no other host would help.
+// get returns the name of the file set for an attempt. If the files cannot be read, it stops the job,
+// because a retry on another host would fail too.
 func (l *lateInputs) get(ctx context.Context, j *jobRun, attempt uint32) (staging.Name, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -67,8 +69,8 @@ func (l *lateInputs) read(ctx context.Context, j *jobRun) error {
 		return err
 	}
 	built, err := j.readInputs(ctx)
-	// The pilot fetches at once, and hundreds of jobs have the same large files. So these are copied
-	// only after a start has failed, for which one that keeps changing may be the reason.
+	// Large files are normally not copied: the pilot fetches them at once, and hundreds of jobs may share
+	// them. They are copied only after a failed start, which a file that keeps changing may have caused.
 	if err == nil && again {
 		_, err = built.CompleteSnapshot(ctx)
 	}

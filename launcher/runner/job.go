@@ -4,14 +4,15 @@ import "github.com/zorilla-grid/zorilla/launcher/record"
 
 // Options connect a job to its caller. Everything that describes the job is in [workload.Job].
 type Options struct {
-	// Saved is the source of a job that is taken over, if it comes from [ReadSavedJob].
+	// Saved is the result of [ReadSavedJob] for a job that is taken over, and nil otherwise.
 	Saved *SavedJob
 
-	// Version is that of the submitting program. A session in the background refuses other versions.
+	// Version is the version of the submitting program. A background session rejects a version other than
+	// its own.
 	Version string
 
-	// Events receives every event of the job, in order, one call at a time. While it blocks,
-	// workers that print are held back. It may be nil.
+	// Events receives every event of the job, in order, one call at a time. While it blocks, workers that
+	// write output may block too. It may be nil.
 	Events func(record.Event)
 
 	// Notes returns the caller's additions to the report. It is called after the last event.

@@ -31,11 +31,11 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
-// A jobRun is one job on its way through the steps in the package comment.
+// A jobRun is the state of one job as it goes through the steps listed in the package comment.
 type jobRun struct {
-	cfg       *Config // of the session, with the sites that it had when the job came
+	cfg       *Config // the session's configuration, with its sites as of the job's submission
 	sessionID string
-	name      string // of its run
+	name      string // name of the job's run
 	jobID     wire.JobID
 	job       workload.Job
 	opts      Options
@@ -43,7 +43,7 @@ type jobRun struct {
 
 	// Set by check.
 	app     runtimes.App
-	words   wire.Words // the arguments and environment, if they travel with the inputs
+	words   wire.Words // the arguments and environment, if they are sent with the inputs
 	leftOut string     // describes the files that are not sent, unless a warning does
 	sweep   *sweepRun  // nil if every worker runs the program once
 
@@ -60,7 +60,7 @@ type jobRun struct {
 	requests  stopRequests
 	ended     chan core.JobEnded // receives one value
 	isOver    atomic.Bool        // the job has ended
-	resumable bool               // the job is left to another launcher
+	resumable bool               // another launcher can take the job over
 }
 
 // jobFiles are a job's directories and record on this machine.
@@ -95,7 +95,7 @@ type attachment struct {
 // jobInputs are the files that a job serves to its pilots.
 type jobInputs struct {
 	snapshot *staging.InputSnapshot // the inputs as they were when the job began
-	saving   sync.WaitGroup         // of writing the snapshot to the disk
+	saving   sync.WaitGroup         // waits until the snapshot is written to disk
 	late     lateInputs
 	packed   packageSets
 	exports  session.Exports
@@ -133,7 +133,7 @@ func (j *jobRun) sharesRecord() bool { return j.name == j.sessionID }
 // over reports whether the job has ended.
 func (j *jobRun) over() bool { return j.isOver.Load() || j.session.Closing() }
 
-// leastThreads is the least number of threads that the launcher has while a session runs.
+// leastThreads is the minimum number of threads that the launcher needs while a session runs.
 const leastThreads = 24
 
 // checkWithLimits is check for a job whose session has yet to start. It also checks that the limits
@@ -145,7 +145,7 @@ func (j *jobRun) checkWithLimits() error {
 	return j.check()
 }
 
-// check finds mistakes in the job before anything is created.
+// check validates the job before anything is created.
 func (j *jobRun) check() (err error) {
 	want := &j.job
 	if want.Sweep != nil {
@@ -171,7 +171,7 @@ func (j *jobRun) check() (err error) {
 	if err := checkNetwork(want); err != nil {
 		return err
 	}
-	if j.opts.Saved != nil { // its files may be gone, and the rest was checked when it began
+	if j.opts.Saved != nil { // the job was checked at its start, and its files may be gone
 		j.app = j.opts.Saved.App
 		return nil
 	}
@@ -236,7 +236,8 @@ func (j *jobRun) open(writeRecord func() error) (err error) {
 	return nil
 }
 
-// release closes what open has opened. The results and the record of a listed job remain.
+// release closes the resources that open opened. The results and the record of a listed job remain on
+// disk.
 func (j *jobRun) release() {
 	if j.control != nil {
 		j.control.Close()
@@ -278,7 +279,7 @@ func (j *jobRun) announce(notes []record.Noted) {
 	}
 }
 
-// submit reads the inputs and gives the job to the launcher's node.
+// submit reads the inputs and submits the job to the launcher's node.
 func (j *jobRun) submit(ctx context.Context) error {
 	if err := j.job.ReadStdin(ctx, j.stdinCopy()); err != nil {
 		return &usageError{err}
@@ -286,7 +287,8 @@ func (j *jobRun) submit(ctx context.Context) error {
 	if err := j.download(ctx); err != nil {
 		return err
 	}
-	// Before all else that takes long: the user may go on editing.
+	// Take the snapshot of the inputs before the other slow steps, because the user may continue to edit
+	// the files.
 	set, err := j.offerInputs(ctx)
 	if err != nil {
 		return err

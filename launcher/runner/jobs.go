@@ -22,11 +22,11 @@ type jobTable struct {
 	siteStates map[string]record.SiteChanged // the latest event of each site, for new jobs
 }
 
-// A tableEntry is a job with the calls of [jobTable.with] that use it.
+// A tableEntry holds a job and tracks the calls of [jobTable.with] that are using it.
 type tableEntry struct {
 	job    *jobRun
 	users  sync.WaitGroup
-	listed context.Context // ends when the job is removed
+	listed context.Context // done when the job is removed
 	unlist context.CancelFunc
 }
 
@@ -102,7 +102,7 @@ func (t *jobTable) state(list []*sites.Site) (jobs []*jobRun, ended int, states 
 	return jobs, t.ended, t.statesOf(list)
 }
 
-// statesOf returns the latest event of each site that has had one. The lock is held.
+// statesOf returns the latest event of each site in list that has had one. The caller must hold t.mu.
 func (t *jobTable) statesOf(list []*sites.Site) (states []record.SiteChanged) {
 	for _, site := range list {
 		if state, ok := t.siteStates[site.Name]; ok {
@@ -119,7 +119,7 @@ func (t *jobTable) forward(e record.Event) {
 	data := e.Data
 	switch d := data.(type) {
 	case record.SiteChanged:
-		d.CoreHours = 0 // they belong to the session
+		d.CoreHours = 0 // core hours are accounted to the session, not to a job
 		t.siteStates[d.Site] = d
 		data = d
 	case record.PilotChanged, record.Warned, record.Noted:

@@ -22,7 +22,8 @@ func checkNetwork(job *workload.Job) error {
 	return nil
 }
 
-// network returns which network the job's primary is to give to the workers, in a run over so many sites.
+// network returns the kind of network that the job's primary should give the workers, in a run with the
+// given number of sites.
 func network(job *workload.Job, sites int) wire.Network {
 	switch {
 	case job.Sweep != nil || job.Workers < 2 || job.Channel != "":
@@ -40,7 +41,7 @@ func mayHaveNetwork(job *workload.Job, sites int) bool {
 	return network(job, sites) == wire.NetworkJob || network(job, sites) == wire.NetworkAuto
 }
 
-// describeNetwork returns a line for the user.
+// describeNetwork returns a one-line description of network n for the user.
 func describeNetwork(job *workload.Job, n wire.Network) string {
 	switch n {
 	case wire.NetworkHost:
@@ -51,7 +52,8 @@ func describeNetwork(job *workload.Job, n wire.Network) string {
 	return "network: host if all workers get their slots at one site, else job"
 }
 
-// tellNetwork tells which network the workers have got, and where that keeps their replacements.
+// tellNetwork emits a note when the workers get a different network. It also emits one when a worker is
+// lost and the network restricts its replacement to the same site.
 func tellNetwork(j *jobRun, e core.WorkerChanged) {
 	switch {
 	case e.Change == job.Granted:
@@ -60,7 +62,7 @@ func tellNetwork(j *jobRun, e core.WorkerChanged) {
 		}
 		j.history.placement = e.Placement
 	case e.Change == job.Lost && j.history.placement.Bound && len(j.cfg.Sites) > 1:
-		j.history.placement.Bound = false // once is enough
+		j.history.placement.Bound = false // emit the note only once
 		j.events.Emit(record.Noted{Site: e.Peer.Site, Text: "while a worker lives here, replacements come from this site too; with --network job they come from any"})
 	}
 }

@@ -23,18 +23,19 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// usualWheels is the platform that sites are taken for before their pilots tell it.
+// usualWheels is the platform assumed for a remote site until its pilots report theirs.
 const usualWheels = "manylinux_2_28_x86_64"
 
-// packageSets are the packages of a job, as pilots fetch them: a set for each platform.
+// packageSets holds a job's packages as file sets for pilots to fetch, one set for each platform.
 type packageSets struct {
-	mu   sync.Mutex // held while one is made
+	mu   sync.Mutex // held while a set is built
 	sets map[string]staging.Name
 	told bool
 }
 
-// preparePackages finds out early what is wrong with the job's packages, and has them at home
-// by the time that the first pilot asks.
+// preparePackages prepares the job's packages for the expected platforms, so that errors appear early and
+// the packages are on this machine when the first pilot requests them. It returns an error only if all
+// platforms fail.
 func (j *jobRun) preparePackages(ctx context.Context) error {
 	if j.job.Packages == nil {
 		return nil
@@ -55,13 +56,14 @@ func (j *jobRun) preparePackages(ctx context.Context) error {
 	if len(errs) == len(wanted) {
 		return &usageError{errors.Join(errs...)}
 	}
-	for _, err := range errs { // the others can go on
+	for _, err := range errs { // sites with other platforms can still run
 		j.events.Emit(record.Warned{Text: format.OneLine(err)})
 	}
 	return nil
 }
 
-// takesPackages says it in a phrase. When they are here already there is nothing more to tell.
+// takesPackages returns a phrase that describes the job's packages. If they are already on this machine,
+// the phrase includes their size, and tellPackages emits nothing later.
 func (j *jobRun) takesPackages() string {
 	if j.job.Packages == nil {
 		return ""
@@ -78,7 +80,7 @@ func (j *jobRun) tellOfPackages(doing string) {
 	j.events.Emit(record.PackagesFound{From: j.job.Packages.From(), Doing: doing})
 }
 
-// tellPackages tells once what goes along.
+// tellPackages emits an event with the source and size of the packages, at most once for the job.
 func (j *jobRun) tellPackages(set *packages.Set) {
 	j.packed.mu.Lock()
 	defer j.packed.mu.Unlock()
@@ -88,7 +90,8 @@ func (j *jobRun) tellPackages(set *packages.Set) {
 	}
 }
 
-// packageSet has a set that a pilot can fetch.
+// packageSet returns the name of the file set with the requested packages. It builds and offers the set on
+// the first request.
 func (j *jobRun) packageSet(ctx context.Context, want *wire.PackagesWanted) (staging.Name, error) {
 	key := fmt.Sprintf("%s %q", want.Platform, want.Lacks)
 	j.packed.mu.Lock()
@@ -116,10 +119,11 @@ func (j *jobRun) packageSet(ctx context.Context, want *wire.PackagesWanted) (sta
 	return set.Name(), nil
 }
 
-// waitEvery is how often a pilot is told to wait.
+// waitEvery is the interval between "wait" replies to a pilot while its file set is built.
 const waitEvery = 10 * time.Second
 
-// servePackages tells a pilot which file set has the packages of a job for its platform.
+// servePackages sends a pilot the name of the file set that holds a job's packages for the pilot's
+// platform.
 func (r *Runner) servePackages(ctx context.Context, st *transport.Stream, want *wire.PackagesWanted) {
 	shared := false
 	if err := r.agent.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.MayRead(want.Job, st.Peer().ID) }); err != nil {
@@ -140,7 +144,8 @@ func (r *Runner) servePackages(ctx context.Context, st *transport.Stream, want *
 	})
 }
 
-// answerWithSet tells a pilot to wait while a file set is made, and then its name.
+// answerWithSet calls build and replies with the name of the file set, or with the error. Until build
+// returns, it sends a "wait" reply every waitEvery.
 func answerWithSet(ctx context.Context, st *transport.Stream, build func() (staging.Name, error)) {
 	answer := make(chan *wire.Packages, 1)
 	go func() {
@@ -168,7 +173,7 @@ func answerWithSet(ctx context.Context, st *transport.Stream, build func() (stag
 	}
 }
 
-// planPackages finds out what a site would get.
+// planPackages describes the packages that would be sent to a site.
 func planPackages(ctx context.Context, p *packages.Packages, site *sites.Site) *provision.PackagesPlan {
 	plan := &provision.PackagesPlan{From: p.From()}
 	var err error
@@ -178,7 +183,7 @@ func planPackages(ctx context.Context, p *packages.Packages, site *sites.Site) *
 	return plan
 }
 
-// platformOf is the platform that a site is taken for before its pilots tell it.
+// platformOf returns the platform assumed for a site until its pilots report theirs.
 func platformOf(site *sites.Site) string {
 	if !provision.IsRemote(site) {
 		return packages.Here()

@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// copies is how much of the inputs each worker has of its own.
+// copies returns the size in bytes of the inputs of which each worker gets its own copy.
 func (j *jobRun) copies(set *staging.Built) (n int64) {
 	shared := j.readOnlyInputs()
 	for f := range set.All() {
@@ -27,10 +27,9 @@ func (j *jobRun) copies(set *staging.Built) (n int64) {
 	return n
 }
 
-// PlanRun says what [Run] would do. It only reads: the application, its inputs, and
-// pilot binaries that are at hand. What is wrong with the job or the options is
-// an error, as in a run; that the sites have too little room is not, see
-// [provision.Plan.Capacity].
+// PlanRun describes what [Run] would do. It changes nothing, and reads only the application, its inputs,
+// and pilot binaries that are already available. An invalid job or option is an error, as in a run. Too
+// little capacity at the sites is not an error; see [provision.Plan.Capacity].
 func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*provision.Plan, error) {
 	id := session.NewID()
 	j := newJobRun(&cfg, string(id), string(id), job, opts)

@@ -21,7 +21,7 @@ type Result struct {
 	Err     error // the failure, for the user; nil after a success
 	Report  record.Report
 	Status  record.Status // the final status
-	State   string        // the state directory; empty if the run was refused, or left to its sites
+	State   string        // the state directory; empty if the run was refused or a take-over was abandoned
 
 	// Resumable reports that a site which could not be reached may hold results of the sweep.
 	// Another launcher can take the run over.
@@ -84,8 +84,8 @@ func Run(ctx context.Context, cfg Config, job workload.Job, opts Options, stop S
 	return r.downAfter(j, end, err)
 }
 
-// pilotsOfItsOwn returns the pilots of a session that is made for the job. They have no idle time,
-// so they leave with it.
+// pilotsOfItsOwn describes the pilots of a session that is opened for this job only. They have no idle
+// time, so they exit when the job ends.
 func (j *jobRun) pilotsOfItsOwn() session.Pilots {
 	pilots := session.Pilots{
 		Needs:      j.job.Needs(),
@@ -100,15 +100,15 @@ func (j *jobRun) pilotsOfItsOwn() session.Pilots {
 	return pilots
 }
 
-// executeLast adds a job that no other will follow, and waits for its end.
+// executeLast adds the session's last job, and waits for that job to end.
 func (r *Runner) executeLast(ctx context.Context, j *jobRun, stop Stopper) (core.JobEnded, error) {
 	r.enter(ctx, j)
 	r.supply.Drain()
 	return r.execute(ctx, j, stop)
 }
 
-// downAfter takes the session down after its last job. It concludes the job afterwards, so that
-// the job's report lists what is left at the sites.
+// downAfter shuts the session down after its last job. It concludes the job afterwards, so that the job's
+// report lists the resources that remain at the sites.
 func (r *Runner) downAfter(j *jobRun, end core.JobEnded, err error) Result {
 	r.down()
 	j.resumable = r.keys != nil && end.Outcome == record.OutcomeSites && r.session.AgentsLeft()
@@ -118,7 +118,7 @@ func (r *Runner) downAfter(j *jobRun, end core.JobEnded, err error) Result {
 	return j.conclude(end, err, r.session.Leftovers())
 }
 
-// bothOf returns a function that passes each event to two others. Either may be nil.
+// bothOf returns a function that passes each event to first and then to second. Either may be nil.
 func bothOf(first, second func(record.Event)) func(record.Event) {
 	if first == nil {
 		return second

@@ -25,8 +25,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
-// MaxJobs is the number of jobs that run in a session at a time; more wait. It is lower than
-// [core.MaxJobs], because a node also needs room for jobs that have ended.
+// MaxJobs is the maximum number of jobs that run in a session at a time. Further jobs wait. It is lower
+// than [core.MaxJobs], because a node also needs room for jobs that have ended.
 const MaxJobs = 200
 
 // A Runner runs jobs in one session. Its methods are safe for concurrent use.
@@ -43,21 +43,21 @@ type Runner struct {
 
 	// startSites adds the sites of cfg to the session. Only the first call has an effect.
 	startSites func() error
-	adding     sync.Mutex // keeps the sites in the keys in the same order as in the session
+	adding     sync.Mutex // serializes AddSite, so that keys and session list the sites in the same order
 
-	slots    chan struct{}  // a semaphore of jobs
-	calls    sync.WaitGroup // of RunJob
+	slots    chan struct{}  // semaphore that limits the running jobs to MaxJobs
+	calls    sync.WaitGroup // running calls of RunJob
 	stopping chan struct{}  // closed when no more jobs are accepted
 	done     chan struct{}  // closed when result is set
 	result   Result
 
 	mu      sync.Mutex
 	active  int       // calls of RunJob that have not returned
-	lastUse time.Time // by the wall clock, which also advances while the machine sleeps
+	lastUse time.Time // when RunJob last returned, by the wall clock, which advances during sleep too
 }
 
-// newRunner opens a session that writes to rec. It does not log in anywhere before the first job
-// executes or startSites is called. The caller ends with down or leave, and then closes rec.
+// newRunner opens a session that writes to rec. It does not log in to any site until the first job
+// executes or startSites is called. The caller must finally call down or leave, and then close rec.
 func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sessionRecord, jobs *jobTable) (*Runner, error) {
 	versions := filepath.Join(rec.dir.Path, record.SavedPrefix+"versions")
 	if rec.resumed != "" { // only the killed launcher knew which files these chunks belong to
@@ -144,7 +144,8 @@ func (r *Runner) AddSite(site *sites.Site) error {
 	if closed(r.stopping) {
 		return provision.ErrStopped
 	}
-	// Running jobs renew their leases at a fixed pace, and the ledger has recorded the longest lease.
+	// Running jobs renew their leases at a fixed interval, which sets the lower bound. The ledger has
+	// already recorded the longest lease, which sets the upper bound.
 	leases := r.cfg.leases()
 	lease, least := leases.At(site), min(leases.Agent, leases.Worker)
 	if lease < least || lease > leases.Worker {
@@ -190,7 +191,7 @@ func (r *Runner) serveControl(dir *record.Dir, cancel func(now bool)) (*control.
 // down cleans up at all sites, and removes the jobs that are still in the session.
 func (r *Runner) down() { r.disconnect(r.session.Close) }
 
-// leave is down without the clean-up. The sites continue until another launcher takes over.
+// leave is like down, but does not clean up. The sites keep running until another launcher takes over.
 func (r *Runner) leave() { r.disconnect(r.session.Leave) }
 
 // disconnect ends the session with closeSession. Jobs are removed afterwards, so that they receive
@@ -204,7 +205,7 @@ func (r *Runner) disconnect(closeSession func()) {
 	for _, j := range jobs {
 		r.remove(j)
 	}
-	r.replicas.Store.Close() // what cannot be removed goes with the run's directory
+	r.replicas.Store.Close() // leftovers are removed with the run's directory
 }
 
 // forgetSweep records that no other launcher may take over a run.
@@ -217,7 +218,7 @@ func (r *Runner) forgetSweep(run string) {
 // Info is the state of a session.
 type Info struct {
 	Name, Run   string
-	Cores, GPUs int  // of a worker, from the session's size
+	Cores, GPUs int  // per worker, from the session's size
 	Remote      bool // some site is another machine
 	Sites       []record.SiteChanged
 	Pilots      []wire.Peer // the pilots that are up

@@ -18,7 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// RunJob runs a job beside the session's other jobs, and returns when its results are on this machine.
+// RunJob runs a job concurrently with the session's other jobs, and returns when its results are on this
+// machine.
 func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, stop Stopper) Result {
 	cfg := r.cfg
 	cfg.Sites = r.Sites()
@@ -91,7 +92,8 @@ func (r *Runner) admit(ctx context.Context) error {
 	return errInterrupted
 }
 
-// addHint adds the user's alternatives to the reason why a named session has no room for a job.
+// addHint appends a hint to err, which explains why the session has no room for a job. It returns err
+// unchanged if the session has no name.
 func (r *Runner) addHint(err error) error {
 	if r.cfg.Name == "" {
 		return err
@@ -99,8 +101,8 @@ func (r *Runner) addHint(err error) error {
 	return fmt.Errorf("%w\nthat is in session %s; --new takes other machines for one run, \"zorilla down %[2]s\" ends the session", err, r.cfg.Name)
 }
 
-// createJobRecord gives a job a record of its own, so that ps, logs, attach, cancel and rerun know
-// it. The resources that it creates at sites are in the session's ledger.
+// createJobRecord creates a separate record for a job, so that ps, logs, attach, cancel and rerun can find
+// the job. The resources that the job creates at sites are recorded in the session's ledger.
 func (r *Runner) createJobRecord(j *jobRun) (err error) {
 	parent := r.dir
 	if j.job.Unlisted {
@@ -161,7 +163,7 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 		j.sweep.wg.Go(j.sweep.tell)
 	}
 	r.jobs.add(j, r.Sites())
-	if closed(r.stopping) { // Stop may have missed it
+	if closed(r.stopping) { // a concurrent Stop may have missed this job
 		j.cancel(true)
 	}
 }
@@ -196,7 +198,7 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 	if len(j.late.failed) > 0 {
 		err = <-j.late.failed
 	}
-	j.exports.End(ctx) // while the hubs are still there
+	j.exports.End(ctx) // must happen while the hubs are still running
 	return end, err
 }
 

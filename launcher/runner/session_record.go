@@ -37,8 +37,8 @@ func openState(cfg *Config) (*sessionRecord, error) {
 	return &sessionRecord{state: state, polls: polls}, nil
 }
 
-// createRecord creates the record of a new session. It completes begun, which needs only the name
-// of the run and the start time. The keys may be nil.
+// createRecord creates the record of a new session. The caller sets the name of the run and the start time
+// in begun, and createRecord fills in the rest. The keys may be nil.
 func createRecord(cfg *Config, begun record.Begun, keys *record.Keys, events func(record.Event)) (*sessionRecord, error) {
 	rec, err := openState(cfg)
 	if err != nil {

@@ -2,8 +2,8 @@ package runner
 
 import "strconv"
 
-// signalName names a signal as Linux numbers them; nodes may run another system than
-// this machine.
+// signalName returns the name of signal n in Linux's numbering. It does not use this machine's numbering,
+// because nodes may run a different operating system.
 func signalName(n int) string {
 	names := [...]string{
 		1: "SIGHUP", 2: "SIGINT", 3: "SIGQUIT", 4: "SIGILL", 5: "SIGTRAP", 6: "SIGABRT", 7: "SIGBUS", 8: "SIGFPE",

@@ -18,8 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// inputs is what every worker finds in its directory: the project, or the application under
-// its own name, and what the user named.
+// inputs returns the local files for every worker's working directory: the project, or else the
+// application under its base name, plus the inputs that the user named and standard input.
 func (j *jobRun) inputs() []staging.Input {
 	var list []staging.Input
 	switch {
@@ -64,8 +64,8 @@ func largeWords(job *workload.Job) (w wire.Words, err error) {
 	return w, nil
 }
 
-// programs are what the job's workers need on the PATH of their site, where packages may not
-// have them.
+// programs returns the commands that must be on the PATH at the workers' sites. It omits a command that
+// the job's packages may provide.
 func (j *jobRun) programs() (list []string) {
 	if j.app.Kind == runtimes.Command && (j.job.Packages == nil || !command.Packaged(j.app.Path)) {
 		list = append(list, j.app.Path)
@@ -73,8 +73,8 @@ func (j *jobRun) programs() (list []string) {
 	return list
 }
 
-// remotePaths returns the paths that the command names and this machine lacks, if there are
-// several hosts to choose from.
+// remotePaths returns the paths in the command that do not exist on this machine, if there are several
+// hosts to choose from.
 func (j *jobRun) remotePaths() []string {
 	if j.job.Project == nil {
 		return nil
@@ -82,7 +82,8 @@ func (j *jobRun) remotePaths() []string {
 	return host.SurveyedPaths(j.job.Project.Elsewhere(), j.cfg.Sites)
 }
 
-// readOnlyInputs are the paths of those of which a host has one copy.
+// readOnlyInputs returns the destination paths of the read-only inputs from this machine. The workers on a
+// host share one copy of them.
 func (j *jobRun) readOnlyInputs() (list []string) {
 	for _, in := range j.job.Inputs {
 		if in.ReadOnly && in.Site == "" {
@@ -92,13 +93,14 @@ func (j *jobRun) readOnlyInputs() (list []string) {
 	return list
 }
 
-// wordsName is the name of their file, which the pilot removes before the program starts.
+// wordsName is the name of the input file that holds large arguments and environment variables (see
+// [largeWords]). The pilot removes it before the program starts.
 const wordsName = ".zorilla-words"
 
 // stdinName is the name of the standard input's file in a worker's directory.
 const stdinName = ".zorilla-stdin"
 
-// spec is the job as its primary sees it.
+// spec returns the specification of the job for its primary.
 func (j *jobRun) spec(set *staging.Set) job.Spec {
 	want := &j.job
 	p := wire.Program{
@@ -116,7 +118,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Channel: want.Channel != "",
 	}
 	p.Network = network(want, len(j.cfg.Sites))
-	if want.Resume && len(want.Checkpoint) > 0 { // hubs may have some, too
+	if want.Resume && len(want.Checkpoint) > 0 { // hubs may hold checkpoints too
 		p.ResumeBelow = uint32(want.Sweep.Count())
 	} else if want.Again != "" {
 		p.ResumeBelow = checkpoints.ResumeBelow(j.out.Root, want.Sweep.Index)
@@ -171,12 +173,12 @@ func (j *jobRun) needs() wire.Requirements {
 	}
 }
 
-// account is what clouds may rent for the job.
+// account returns the budget for the cloud instances that may be rented for the job.
 func (j *jobRun) account() *cloud.Account {
 	return &cloud.Account{Cap: j.cfg.MaxCost, Job: cloud.Workload{Wanted: j.job.Wanted(), Platforms: platformsOf(j.app)}}
 }
 
-// platformsOf lists the platforms that an application runs on; none means all.
+// platformsOf returns the platforms that an application runs on. Nil means all platforms.
 func platformsOf(a runtimes.App) []string {
 	if a.OS == "" {
 		return nil

@@ -24,44 +24,45 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// A sweepRun is the part of a job that runs a sweep: the tasks' arguments on their way out,
-// and their results on their way home.
+// A sweepRun is the sweep-specific state of a job. It sends the tasks' arguments to the pilots and
+// receives the tasks' results.
 type sweepRun struct {
 	j       *jobRun
 	tasks   *tasks.Sweep
 	command *tasks.Command
 	dir     *results.Dir
 	run     []wire.Range // the tasks to run, by index
-	before  int          // tasks that an earlier run has done
+	before  int          // number of tasks that an earlier run completed
 
-	files  map[string]ownFile // of the values that name one
-	shared map[string]string  // the words for the values whose file every task gets
+	files  map[string]ownFile // by --each value, for the values that name a file
+	shared map[string]string  // command argument by --each value, for the files that every task gets
 
 	// These are set before the job is submitted.
-	earlier  *snapshotIndex // of the run that this one takes over, or whose files it wants; else nil
+	earlier  *snapshotIndex // inputs of the run that is taken over or reused with --same; otherwise nil
 	snapshot *snapshotIndex
-	stale    string // why no task can run with the inputs that the sweep began with
+	stale    string // why no task can run with the sweep's original inputs; usually empty
 
 	// These belong to the goroutine that runs [sweepRun.tell].
 	parked   []*parkedTasks
-	tableErr error // why the table on the disk is incomplete at the end
+	tableErr error // error from the final write of the task table
 
 	mu     sync.Mutex
-	parts  map[bundleKey]*receivedBundle // until it is known which of their tasks count
-	queue  []core.Event                  // to be told and put into the table
-	wake   chan struct{}                 // takes one value
+	parts  map[bundleKey]*receivedBundle // received bundles, until the primary decides which of their tasks count
+	queue  []core.Event                  // events waiting to be written to the table and emitted
+	wake   chan struct{}                 // signals that queue is not empty; capacity 1
 	over   chan struct{}
 	closed chan struct{}  // closed after over, when the table has every task that has ended
-	wg     sync.WaitGroup // who tells
+	wg     sync.WaitGroup // waits for the goroutine that runs tell
 }
 
-// tableName is the path of the tasks' arguments in the job's files.
+// tableName is the path, within the job's file set, of the table of task arguments.
 const tableName = ".zorilla-tasks"
 
-// maxSweepWorkers is how many tasks of a sweep run at once at most.
+// maxSweepWorkers is the limit on the number of tasks of a sweep that run at once, unless the job sets its
+// own number of workers.
 const maxSweepWorkers = 65_536
 
-// checkSweep finds what is wrong with the job's sweep before anything is made.
+// checkSweep validates the job's sweep before anything is created, and sets j.sweep.
 func (j *jobRun) checkSweep() (err error) {
 	want := &j.job
 	s := &sweepRun{j: j, tasks: want.Sweep, parts: make(map[bundleKey]*receivedBundle), wake: make(chan struct{}, 1), over: make(chan struct{}), closed: make(chan struct{})}
@@ -84,7 +85,8 @@ func (j *jobRun) checkSweep() (err error) {
 	if err := s.findFiles(); err != nil || want.Project == nil {
 		return err
 	}
-	// What the words of the tasks name goes along, before the project is looked at.
+	// Expand every task's command before the project is scanned, so that the files named in the tasks'
+	// arguments are sent too.
 	s.command.Path, s.command.Existing = want.Project.Word, want.Project.Existing
 	if s.command.Varies() {
 		for i := range s.tasks.Count() {
@@ -94,7 +96,8 @@ func (j *jobRun) checkSweep() (err error) {
 	return nil
 }
 
-// open opens the directory of the results, in which an earlier run may have left some.
+// open opens the results directory, which may hold results of an earlier run, and determines which tasks
+// to run.
 func (s *sweepRun) open() (err error) {
 	if s.dir, err = results.Open(s.j.out.Path, s.tasks, s.j.job.Umask); err != nil {
 		return err
@@ -118,13 +121,13 @@ func (s *sweepRun) open() (err error) {
 func (s *sweepRun) first(index int) string {
 	typed := s.j.job.TypedCommand()
 	words := s.tasks.Command(typed).Words(index)
-	if len(typed) == 1 { // it may be a line for the shell
+	if len(typed) == 1 { // a single argument may be a shell command line
 		return strings.Join(words, " ")
 	}
 	return command.Text(words)
 }
 
-// started says what the user is told at the beginning.
+// started returns the summary of the sweep for the run's first event.
 func (s *sweepRun) started() *record.SweepStarted {
 	started := &record.SweepStarted{Tasks: s.tasks.Count(), Done: s.before, Again: s.j.job.Again, Resumed: s.j.job.Resume}
 	if len(s.run) > 0 {
@@ -133,7 +136,7 @@ func (s *sweepRun) started() *record.SweepStarted {
 	return started
 }
 
-// tablePath is where the arguments of the tasks are on this machine while the job runs.
+// tablePath returns the local path of the table of task arguments. The file exists while the job runs.
 func (s *sweepRun) tablePath() string { return filepath.Join(s.j.dir, "tasks") }
 
 // writeTable writes the arguments of all tasks for the pilots.
@@ -153,7 +156,7 @@ func (s *sweepRun) writeTable() (err error) {
 	return errors.Join(w.Close(), b.Flush())
 }
 
-// spec is the sweep as the job's primary sees it.
+// spec returns the specification of the sweep for the job's primary.
 func (s *sweepRun) spec() *sweep.Spec {
 	return &sweep.Spec{Tasks: s.tasks.Count(), Inputs: s.hasOwnInputs(), Run: s.run, MaxFails: s.tasks.MaxFails, Retries: s.j.job.Retries, AwaitRecord: true}
 }
@@ -186,7 +189,7 @@ func (t *jobTable) Effects(ctx context.Context, a *agent.Agent, fx core.Effects)
 	}
 }
 
-// event takes what happened to tasks: [core.TasksDone] or [core.TasksAgain].
+// event queues a [core.TasksDone] or [core.TasksAgain] event for [sweepRun.tell]. It does not block.
 func (s *sweepRun) event(e core.Event) {
 	s.mu.Lock()
 	s.queue = append(s.queue, e)
@@ -197,10 +200,11 @@ func (s *sweepRun) event(e core.Event) {
 	}
 }
 
-// saveEvery is how often it is looked whether the table is to be written.
+// saveEvery is the interval between checks of whether the task table is due to be written.
 const saveEvery = time.Second
 
-// tell puts what happens to tasks into the table, and tells the user.
+// tell applies the queued task events to the task table and emits them to the user. It runs until s.over
+// is closed.
 func (s *sweepRun) tell() {
 	tick := time.NewTicker(saveEvery)
 	defer tick.Stop()
@@ -238,16 +242,17 @@ func (s *sweepRun) tell() {
 	}
 }
 
-// logTable logs an error of writing the table. The next write repeats it, and the last one counts.
+// logTable logs an error from writing the task table. Such an error is not fatal: the next write tries
+// again, and only the final write must succeed.
 func (s *sweepRun) logTable(err error) {
 	if err != nil {
 		s.j.log.Warn("table of tasks not written", "error", err)
 	}
 }
 
-// commit stores the results of several bundles with one sync. The order protects them against a
-// power cut: first the files are on the disk, then the rows that call the tasks done, and only then
-// may the holders drop their copies.
+// commit stores the results of several bundles with one sync. The order of the steps protects the results
+// against a power failure. First the files are synced to disk, then the rows that mark the tasks as done
+// are written, and only then may the holders delete their copies.
 func (s *sweepRun) commit(list []core.TasksDone) {
 	if len(list) == 0 {
 		return
@@ -282,7 +287,8 @@ func (s *sweepRun) commit(list []core.TasksDone) {
 	}
 }
 
-// setRows writes rows to the table. While the disk cannot take them it waits, as results do.
+// setRows writes rows to the task table. If the disk cannot be written, it waits and retries, in the same
+// way as for result files.
 func (s *sweepRun) setRows(rows map[int]tasks.Row) {
 	if len(rows) == 0 {
 		return
@@ -290,11 +296,11 @@ func (s *sweepRun) setRows(rows map[int]tasks.Row) {
 	s.logTable(s.j.sink.Retry(s.j.work, func() (int64, error) { return 0, atHome(s.dir.Set(rows)) }))
 }
 
-// ended adds the rows of a bundle's tasks to rows, and returns the event that reports them. Tasks
-// whose results are not here keep their rows.
+// ended adds the rows of a bundle's tasks to rows, and returns the event that reports them. If the bundle
+// is parked on another host, the rows of its tasks are left unchanged.
 func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks.Row) record.TasksEnded {
 	told := record.TasksEnded{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: []record.TaskEnded{}}
-	if e.Peer.Role == wire.RoleHub { // it had them, and they did not run there
+	if e.Peer.Role == wire.RoleHub { // the hub only held the results; the tasks ran elsewhere
 		told.Host = e.Bundle.Host
 	}
 	if b.away != nil {
@@ -333,7 +339,7 @@ func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks
 	return told
 }
 
-// maxTold is how much of what a task said last is in an event.
+// maxTold is the length limit for a task's last line of output, and similar text, in an event.
 const maxTold = 200
 
 func (s *sweepRun) again(e core.TasksAgain) {
@@ -353,7 +359,7 @@ func (s *sweepRun) again(e core.TasksAgain) {
 	s.j.events.Emit(told)
 }
 
-// exitOf returns the status of a task, as a shell has it.
+// exitOf returns the exit status of a task, following the conventions of a shell.
 func exitOf(e wire.Exit) int {
 	switch {
 	case e.Signal != 0:
@@ -361,14 +367,15 @@ func exitOf(e wire.Exit) int {
 	case e.Reason == wire.ExitProgram:
 		return int(e.Code)
 	case e.Reason == wire.ExitLimit:
-		return 124 // as timeout(1)
+		return 124 // like timeout(1)
 	case e.Reason == wire.ExitStartFailed:
 		return 127
 	}
 	return record.ExitSites
 }
 
-// close ends the sweep's part of the job. No more tasks end.
+// close processes the remaining task events and closes the task table. No task events may arrive
+// afterwards.
 func (s *sweepRun) close() {
 	close(s.over)
 	s.wg.Wait()

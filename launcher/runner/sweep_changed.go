@@ -20,17 +20,18 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// listName is the file in a run's state directory that says which files its tasks had: a line for
-// each with a digest of its content and its name.
+// listName is the file in a run's state directory that lists the input files of the run's tasks. Each line
+// has the digest of a file's content and the file's quoted name.
 const listName = "files.list"
 
-// ours are the files that we add to a job's.
+// ours lists the files that Zorilla itself adds to a job's inputs.
 var ours = []string{tableName, wordsName, stdinName}
 
-// maxChanged is how many changed files are named in an event.
+// maxChanged is the maximum number of changed files that an event names.
 const maxChanged = 100
 
-// contents returns a digest of each file of a set.
+// contents returns the digest of each file in set, keyed by path. It omits directories and the files in
+// ours.
 func contents(set *staging.Set) map[string]string {
 	all := make(map[string]string)
 	for f := range set.All() {
@@ -47,17 +48,17 @@ func contents(set *staging.Set) map[string]string {
 	return all
 }
 
-// compare notes which files the tasks have, and tells which of them are others than those that
-// the run had whose rest this one does.
+// compare records the tasks' input files in the state directory. If this run continues an earlier one,
+// compare also emits an event with the files that have changed since that run.
 func (s *sweepRun) compare(set *staging.Set) error {
 	now := contents(set)
-	if !s.j.job.Resume { // else the list is there, from the start
+	if !s.j.job.Resume { // a resumed run wrote the list when it first started
 		if err := s.writeContents(now); err != nil || s.j.job.Again == "" {
 			return err
 		}
 	}
 	before, err := readContents(filepath.Join(filepath.Dir(s.j.dir), s.j.job.Again, listName))
-	if errors.Is(err, fs.ErrNotExist) { // it ended before it had looked at its files
+	if errors.Is(err, fs.ErrNotExist) { // the earlier run ended before it read its inputs
 		return nil
 	}
 	if err != nil {

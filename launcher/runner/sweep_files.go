@@ -11,14 +11,14 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// ownFile is a file or directory that only the tasks get whose value names it.
+// An ownFile is a file or directory that is sent only to the tasks whose --each value names it.
 type ownFile struct {
-	src  string // here
-	word string // what stands for it in the command at a worker
-	at   string // where it is in the worker's directory
+	src  string // path on this machine
+	word string // argument that refers to the file in the worker's command
+	at   string // path in the worker's working directory
 }
 
-// findFiles finds out which values of --each name something here.
+// findFiles determines which values of --each name a local file or directory.
 func (s *sweepRun) findFiles() error {
 	i := s.tasks.Each()
 	if i < 0 {
@@ -38,8 +38,8 @@ func (s *sweepRun) findFiles() error {
 	return nil
 }
 
-// ownFile says where a file goes: to the same place where that is in the directory of the command,
-// else beside the program.
+// ownFile returns the placement of the file that value names. A file below the command's directory keeps
+// its relative path. Any other file is placed next to the program.
 func (s *sweepRun) ownFile(value string) ownFile {
 	if p := s.j.job.Project; p != nil {
 		word, at := p.Apart(value)
@@ -53,7 +53,8 @@ func (s *sweepRun) ownFile(value string) ownFile {
 	return f
 }
 
-// dropShared removes the files that every task gets with the project from those of single tasks.
+// dropShared removes from s.files the files that every task already gets with the project, and records
+// them in s.shared.
 func (s *sweepRun) dropShared() {
 	s.shared = make(map[string]string)
 	for value, f := range s.files {
@@ -72,7 +73,7 @@ func (s *sweepRun) own(value string) (word, at string) {
 	return s.shared[value], ""
 }
 
-// inputsOf returns the inputs that put a task's own file, and its companions, below a directory.
+// inputsOf returns the inputs that place a task's own file, and its companion files, below dir.
 func (s *sweepRun) inputsOf(f ownFile, dir string) []staging.Input {
 	list := []staging.Input{{Src: f.src, Dst: path.Join(dir, f.at)}}
 	if p := s.j.job.Project; p != nil {

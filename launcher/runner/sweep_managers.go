@@ -18,22 +18,23 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/hub"
 )
 
-// managers is what a launcher knows of the hubs that would manage its sweep.
+// managers is the launcher's state for the hubs that would manage its sweep while the launcher is offline.
 type managers struct {
 	mu       sync.Mutex
-	packages map[string][]hub.Packages // that the pilots of each site got
-	ready    map[string]bool           // what the user was last told of a site
+	packages map[string][]hub.Packages // by site: the package sets served to its pilots
+	ready    map[string]bool           // by site: the last reported ability to continue without the launcher
 }
 
-// maxSitePackages bounds the sets of packages that a hub gets.
+// maxSitePackages is the maximum number of package sets that a hub gets.
 const maxSitePackages = 16
 
-// managed reports whether the job goes on at some site without this machine.
+// managed reports whether some site can continue the sweep while this machine is offline.
 func (s *sweepRun) managed() bool {
 	return slices.ContainsFunc(s.j.cfg.Sites, func(site *sites.Site) bool { return provision.TraitsOf(site).Managed })
 }
 
-// manage gives the job managers, and saves what the next launcher could not read from the command.
+// manage sets the terms for managing hubs in spec. If the sweep can be taken over, it also saves the state
+// that the next launcher could not derive from the command.
 func (s *sweepRun) manage(spec *job.Spec) error {
 	j := s.j
 	if s.managed() {
@@ -67,7 +68,7 @@ func (s *sweepRun) manage(spec *job.Spec) error {
 // resumable reports whether another launcher could take the sweep over.
 func (s *sweepRun) resumable() bool { return s.j.keys != nil && s.managed() && !s.j.job.Unlisted }
 
-// served notes which packages a pilot of a site got.
+// served records a package set that was served to a pilot of the site.
 func (m *managers) served(site string, p hub.Packages) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -82,7 +83,7 @@ func (m *managers) served(site string, p hub.Packages) {
 	}
 }
 
-// serveStock tells a hub which file sets it needs to manage a sweep.
+// serveStock answers a hub's query for the file sets that the hub must cache to manage a sweep.
 func (r *Runner) serveStock(ctx context.Context, from transport.Peer, q *hub.Query) *hub.Answer {
 	var answer hub.Answer
 	err := errors.New("this node is no manager of the job")
@@ -115,7 +116,7 @@ func (s *sweepRun) answerHub(ctx context.Context, site string, q *hub.Query) (a 
 		j.managers.mu.Lock()
 		a.Packages = slices.Clone(j.managers.packages[site])
 		j.managers.mu.Unlock()
-		if len(a.Packages) == 0 { // no pilot has asked yet: the nodes are taken to be like their head node
+		if len(a.Packages) == 0 { // no pilot has asked yet: assume the platform of the head node
 			p := hub.Packages{Wanted: wire.PackagesWanted{Platform: q.Platform}}
 			p.Set, err = j.packageSet(ctx, &p.Wanted)
 			a.Packages = append(a.Packages, p)
@@ -126,7 +127,8 @@ func (s *sweepRun) answerHub(ctx context.Context, site string, q *hub.Query) (a 
 	return a, err
 }
 
-// tellOfManager tells the user whether a site can do without this machine, when that has changed.
+// tellOfManager emits an event when a site becomes able or unable to continue without this machine. An
+// empty trouble means that the site is able to continue.
 func (s *sweepRun) tellOfManager(site, trouble string) {
 	j := s.j
 	m := &j.managers

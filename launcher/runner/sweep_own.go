@@ -24,25 +24,26 @@ import (
 )
 
 const (
-	maxOwnEntries = 200_000 // files and directories of --each that are copied; each takes about 300 bytes of memory
-	ownGroup      = 256     // values whose files are read together
+	maxOwnEntries = 200_000 // limit on copied --each files and directories; each takes about 300 bytes of memory
+	ownGroup      = 256     // number of --each values whose files are read together
 )
 
-// An ownCopy is what one value of --each named when the sweep began.
+// An ownCopy describes the files that one value of --each named when the sweep began.
 type ownCopy struct {
 	Inputs  []staging.Input // with destinations in the task's directory
-	Stamp   wire.Digest     // of the names, sizes and times of the files
-	Entries []staging.Entry // nil: the files were not copied, and are read when a task needs them
+	Stamp   wire.Digest     // digest of the names, sizes and times of the files
+	Entries []staging.Entry // nil if the files were not copied; they are then read when a task needs them
 }
 
-// ownSize is the size of the files of one value.
+// ownSize is the total size of the files of one --each value.
 type ownSize struct {
 	bytes   int64
 	entries int
 	hasDir  bool
 }
 
-// stampOf returns a digest that changes when one of the files of some inputs does. It reads no file.
+// stampOf returns a digest that changes when any file of the inputs changes, and the size of the files. It
+// reads only metadata, not file contents.
 func stampOf(inputs []staging.Input, leaveOut func(string) bool) (stamp wire.Digest, size ownSize) {
 	var text []byte
 	add := func(name string, info fs.FileInfo) {
@@ -83,8 +84,8 @@ func stampOf(inputs []staging.Input, leaveOut func(string) bool) (stamp wire.Dig
 	return blake3.Sum256(text), size
 }
 
-// copyOwnFiles records the files of --each for the tasks that are to run. It copies them, the smallest
-// first, as far as the copy of the inputs has room. Of the others it records a stamp.
+// copyOwnFiles records the --each files of the tasks that are to run. It copies them into the input
+// snapshot, smallest first, until the snapshot is full. For the remaining files it records only a stamp.
 func (s *sweepRun) copyOwnFiles(ctx context.Context) (map[string]*ownCopy, error) {
 	if len(s.files) == 0 {
 		return nil, nil
@@ -114,7 +115,7 @@ func (s *sweepRun) copyOwnFiles(ctx context.Context) (map[string]*ownCopy, error
 			s.warnOfUncopied(values[i:])
 			break
 		}
-		if size.hasDir { // alone, so that a link never leads to the files of another task
+		if size.hasDir { // read separately, so that a link never resolves to another task's files
 			groups = append(groups, []*ownCopy{own[value]})
 		} else {
 			files = append(files, own[value])
@@ -136,7 +137,8 @@ func (s *sweepRun) warnOfUncopied(values []string) {
 		len(values), format.Plural(len(values), "file"), values[0])})
 }
 
-// copyGroup copies the files of some values, and sets the entries of those that it has copied completely.
+// copyGroup copies the files of a group of --each values into the snapshot. It sets Entries for each value
+// whose files were all copied.
 func (s *sweepRun) copyGroup(ctx context.Context, group []*ownCopy, leaveOut func(string) bool) error {
 	lists, err := readOwn(ctx, group, staging.BuildOptions{Snapshot: s.j.snapshot, LeaveOut: leaveOut})
 	for i, list := range lists {
@@ -147,7 +149,7 @@ func (s *sweepRun) copyGroup(ctx context.Context, group []*ownCopy, leaveOut fun
 	return err
 }
 
-// readOwn reads the files of some values, and returns the entries of each.
+// readOwn reads the files of a group of --each values, and returns the entries of each value.
 func readOwn(ctx context.Context, group []*ownCopy, o staging.BuildOptions) ([][]staging.Entry, error) {
 	var inputs []staging.Input
 	for i, c := range group {
@@ -179,8 +181,9 @@ func (s *sweepRun) hasOwnInputs() bool {
 	return s.snapshot != nil && len(s.snapshot.Own) > 0 || s.stale != ""
 }
 
-// prepare makes the file set with the own files of a batch's tasks. A task whose inputs cannot be
-// had as they were gets the reason in place of them, and so fails alone.
+// prepare builds and offers the file set that holds the --each files of a batch's tasks. If a task's files
+// are no longer available in their original state, the set holds a file with the reason instead, so that
+// only this task fails.
 func (s *sweepRun) prepare(ctx context.Context, p core.InputRequest) (staging.Name, error) {
 	var all []staging.Entry
 	for _, r := range p.Batch.Ranges {
@@ -214,7 +217,8 @@ func (s *sweepRun) prepare(ctx context.Context, p core.InputRequest) (staging.Na
 	return set.Name(), nil
 }
 
-// ownEntries returns the own files of a task as they were when the sweep began, or why it cannot run.
+// ownEntries returns the --each files of a task as they were when the sweep began, or the reason why the
+// task cannot run.
 func (s *sweepRun) ownEntries(ctx context.Context, index int) (entries []staging.Entry, refusal string) {
 	const hint = `; "zorilla rerun" takes it as it is now`
 	if s.stale != "" {
@@ -230,7 +234,7 @@ func (s *sweepRun) ownEntries(ctx context.Context, index int) (entries []staging
 	}
 	leaveOut := s.j.leaveOut()
 	lists, err := readOwn(ctx, []*ownCopy{c}, staging.BuildOptions{LeaveOut: leaveOut, Digests: s.j.digests()})
-	// After the reading: from then on the digests of the chunks show a change.
+	// Compare the stamp after reading the files. The digests of the chunks detect any later change.
 	if stamp, _ := stampOf(c.Inputs, leaveOut); stamp != c.Stamp {
 		return nil, value + " has changed since the run began, and there was no room for a copy" + hint
 	}

@@ -30,28 +30,30 @@ type bundleKey struct {
 	seq  uint64
 }
 
-// A receivedBundle is a bundle between its arrival and its rows in the table.
+// A receivedBundle is the state of a bundle from its arrival until its tasks' rows are written to the
+// table.
 type receivedBundle struct {
 	set     results.ResultSet
-	part    string // its directory; empty if there is none
+	part    string // temporary directory of the bundle; empty if there is none
 	fetched staging.Gathered
 	said    map[uint32]said // by the index of the task
-	placed  []string        // its files and directories in the output directory
+	placed  []string        // the bundle's files and directories in the output directory
 
-	away       *record.Away // where it is parked instead; nil if it is here
-	incomplete *record.Away // where its tasks with files that cannot be sent are parked
+	away       *record.Away // where the bundle is parked; nil if it is on this machine
+	incomplete *record.Away // where the tasks that have unsendable files are parked
 }
 
 // said describes the stdout and stderr of a task.
 type said struct {
 	result       string // the last line of its standard output
-	complaint    string // and of its standard error
-	printed      bool   // anything at all
+	complaint    string // the last line of its standard error
+	printed      bool   // the task wrote to stdout or stderr
 	hasDir       bool   // the task has a directory in the bundle
 	sweep.Output        // its packed outputs; Attempt is 0 if the bundle has none
 }
 
-// atHome makes an error of this machine's disk match [staging.ErrDestination]. Nil stays nil.
+// atHome wraps an error from this machine's disk so that it matches [staging.ErrDestination]. It returns
+// nil if err is nil.
 func atHome(err error) error {
 	if err == nil {
 		return nil
@@ -68,8 +70,9 @@ func (s *sweepRun) numbers(ended []wire.TaskEnd) []wire.TaskNumber {
 	return list
 }
 
-// gather receives a bundle into a directory of its own. Its tasks are moved to their places later,
-// when it is known which of them count. After an error the tasks run again.
+// gather receives a bundle into a temporary directory. The tasks' results are moved to their final paths
+// later, when the primary has decided which of them count. If gather returns an error, the tasks run
+// again.
 func (s *sweepRun) gather(ctx context.Context, g core.BundleCollect) error {
 	if !g.Bundle.Of.IsZero() {
 		s.j.log.Info("results of tasks come from a hub", "first", s.tasks.Number(int(g.Bundle.Ended[0].Index)), "tasks", len(g.Bundle.Ended))
@@ -107,7 +110,8 @@ func (s *sweepRun) gather(ctx context.Context, g core.BundleCollect) error {
 	return nil
 }
 
-// fetch brings the missing part of a bundle. Its error matches [staging.ErrDestination] if the fault is here.
+// fetch downloads the missing part of a bundle. The error matches [staging.ErrDestination] if the cause is
+// on this machine.
 func (s *sweepRun) fetch(ctx context.Context, b *receivedBundle, request staging.ResultRequest) (err error) {
 	if b.part == "" {
 		if b.part, err = s.dir.Part(); err != nil {
@@ -132,7 +136,8 @@ func (s *sweepRun) fetch(ctx context.Context, b *receivedBundle, request staging
 	return err
 }
 
-// packs reports whether short outputs stay in one file in the output directory.
+// packs reports whether the tasks' short stdout and stderr are stored together in one file in the output
+// directory.
 func (s *sweepRun) packs() bool { return s.tasks.Count() > sweep.PackOver }
 
 func (b *receivedBundle) taskDir(index uint32) string {
@@ -186,7 +191,7 @@ func readPack(path string, all map[uint32]said) error {
 	if err != nil {
 		return staging.DestinationError(err)
 	}
-	defer os.Remove(path) // a nearly full disk needs its room
+	defer os.Remove(path) // frees space on a nearly full disk
 	defer f.Close()
 	size := int64(0)
 	for o, err := range sweep.Outputs(f) {
@@ -209,15 +214,16 @@ func readPack(path string, all map[uint32]said) error {
 	return nil
 }
 
-// placeTask gives a task its directory in the output directory, and reports whether it has one.
-// After an error it may be called again.
+// placeTask moves or creates a task's directory in the output directory, and reports whether the task has
+// a directory. It may be called again after an error.
 func (s *sweepRun) placeTask(b *receivedBundle, t wire.TaskNumber) (bool, error) {
 	one, dir, umask := b.said[t.Index], b.taskDir(t.Index), s.j.job.Umask
-	if s.packs() || one.Attempt == 0 { // the bundle has no packed outputs of a task that was not started
+	if s.packs() || one.Attempt == 0 { // a task that did not start has no packed outputs
 		return one.hasDir, s.dir.Place(int(t.Index), dir)
 	}
-	// Most short tasks have neither files nor older results. Their directory is made in its
-	// place, which saves a rename. It counts only when the task's row is in the table.
+	// Most short tasks have neither files nor older results. Their directory is created at its final path,
+	// which saves a rename. That is safe because a directory counts as a result only once the task's row
+	// is in the table.
 	final := filepath.Join(s.j.out.Path, tasks.Name(int(t.Number)))
 	if !one.hasDir && umask.Mkdir(disk.Paths{}, final, 0o777) == nil {
 		dir = final
@@ -231,8 +237,8 @@ func (s *sweepRun) placeTask(b *receivedBundle, t wire.TaskNumber) (bool, error)
 	return true, err
 }
 
-// createOutput writes an output to a new file. If the file exists, the output was too long to be
-// packed, or has been written already.
+// createOutput writes a task's stdout or stderr to a new file. It does nothing if the file exists, which
+// means that the output was too long to be packed or has already been written.
 func createOutput(path string, data []byte, umask disk.Umask) error {
 	f, err := umask.OpenFile(disk.Paths{}, path, disk.CreateFlags, 0o666)
 	if errors.Is(err, fs.ErrExist) {
@@ -250,7 +256,7 @@ func createOutput(path string, data []byte, umask disk.Umask) error {
 	return nil
 }
 
-// placeOf returns the path that a file of a bundle has here in the end; empty: it has none.
+// placeOf returns the final local path of a file in a bundle, or "" if the file belongs to no task.
 func (s *sweepRun) placeOf(name string) string {
 	top, rest, _ := strings.Cut(name, "/")
 	index, err := strconv.Atoi(top)
@@ -260,7 +266,8 @@ func (s *sweepRun) placeOf(name string) string {
 	return filepath.Join(s.j.out.Path, tasks.Name(s.tasks.Number(index)), rest)
 }
 
-// wanted are the globs of what may come: the outputs, and what the user asked for.
+// wanted returns the globs that a bundle's files must match: stdout, stderr and the user's output globs.
+// It returns nil if the user gave no globs.
 func (s *sweepRun) wanted() []string {
 	if len(s.j.job.Outputs) == 0 {
 		return nil
@@ -272,8 +279,8 @@ func (s *sweepRun) wanted() []string {
 	return list
 }
 
-// place moves the results of the tasks that count to their places in the output directory. While
-// that is impossible it waits. If the run ends first, the bundle is parked.
+// place moves the results of the accepted tasks to their final paths in the output directory. If they
+// cannot be written, it waits and retries. If the run ends first, the bundle is parked.
 func (s *sweepRun) place(e core.TasksDone) *receivedBundle {
 	key := bundleKey{e.Peer.ID, e.Bundle.Seq}
 	s.mu.Lock()
@@ -329,7 +336,7 @@ func (s *sweepRun) removePart(b *receivedBundle) {
 	}
 }
 
-// park parks a bundle that has arrived and cannot be stored. Its holder still has it.
+// park parks a bundle that has arrived but cannot be stored on this machine. Its holder still has a copy.
 func (s *sweepRun) park(b *receivedBundle, why error) {
 	if b.away == nil && len(b.set.Tasks) > 0 {
 		away := s.j.sink.Park(s.j.work, &b.set, why)
@@ -355,7 +362,8 @@ func (s *sweepRun) noteParked(site string, away record.Away, list []wire.TaskNum
 	}
 }
 
-// reportParked warns of each place with results of tasks, and returns the places for the report.
+// reportParked emits a warning for each location with parked task results, and returns the locations for
+// the report.
 func (s *sweepRun) reportParked() (list []record.Away) {
 	for _, p := range s.parked {
 		n := len(p.numbers)
@@ -366,12 +374,12 @@ func (s *sweepRun) reportParked() (list []record.Away) {
 	return list
 }
 
-// endSize is how much of the end of an output is looked at for its last line.
+// endSize is the number of bytes at the end of an output file that are searched for the last line.
 const endSize = 4 << 10
 
-// lastLine returns the last line in a file, and whether it has anything.
+// lastLine returns the last line of a file, and reports whether the file has any content.
 func lastLine(path string) (line string, any bool) {
-	info, err := os.Stat(path) // most have nothing: that is cheaper than to open them
+	info, err := os.Stat(path) // most files are empty, and Stat is cheaper than Open
 	if err != nil || info.Size() == 0 {
 		return "", false
 	}
@@ -385,7 +393,7 @@ func lastLine(path string) (line string, any bool) {
 	return tasks.LastLine(buf[:n]), true
 }
 
-// print tells what tasks have printed, all of one before another's.
+// print emits the stdout and stderr of the tasks, one complete task after another.
 func (s *sweepRun) print(ended []wire.TaskEnd, b *receivedBundle) {
 	for i := range ended {
 		one := b.said[ended[i].Index]
@@ -408,7 +416,7 @@ func (s *sweepRun) print(ended []wire.TaskEnd, b *receivedBundle) {
 	}
 }
 
-// taskWriter tells what a task has printed.
+// A taskWriter emits the data written to it as output events of a task.
 type taskWriter struct {
 	events *record.Emitter
 	task   int

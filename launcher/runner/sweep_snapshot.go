@@ -20,34 +20,34 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// The copy of a sweep's inputs outlives its launcher, for attach and for rerun --same. It is two
-// files in the run's state directory, which are removed when all tasks are done.
+// The snapshot of a sweep's inputs outlives the launcher, for attach and for rerun --same. It consists of
+// these two files in the run's state directory, which are removed when all tasks are done.
 const (
 	snapshotDataName  = "inputs.data" // a [staging.InputSnapshot]
-	snapshotIndexName = "inputs.gob"  // a [snapshotIndex]; it is no JSON, since names of files are any bytes
+	snapshotIndexName = "inputs.gob"  // a [snapshotIndex]; not JSON, because file names may contain any bytes
 )
 
-// saveAfter is how long a sweep that nobody can take over runs before its state is written to the
-// disk. Short sweeps that succeed never wait for the disk for that.
+// saveAfter is how long a sweep that cannot be taken over runs before its state is written to disk. The
+// delay spares short, successful sweeps the wait for the disk.
 const saveAfter = time.Second
 
-// snapshotIndex are the inputs of a sweep as they were when it began.
+// A snapshotIndex lists the inputs of a sweep as they were when the sweep began.
 type snapshotIndex struct {
-	Common []staging.Entry     // that all tasks get
+	Common []staging.Entry     // the files that all tasks get
 	Own    map[string]*ownCopy // by the value of --each
 
-	SiteInputs []wire.SiteInput // are not copied: their digests show a change
+	SiteInputs []wire.SiteInput // not copied; their digests reveal a change
 }
 
-// openSnapshot opens the copy of the inputs. A sweep that takes over, or wants the same files, continues
-// with the copy of the earlier run.
+// openSnapshot opens the snapshot of the inputs. A sweep that is taken over, or rerun with --same, uses
+// the snapshot of the earlier run.
 func (s *sweepRun) openSnapshot() (*staging.InputSnapshot, error) {
 	j := s.j
 	data := filepath.Join(j.dir, snapshotDataName)
 	switch {
 	case j.opts.Saved != nil:
 		s.earlier = j.opts.Saved.inputs
-	case j.job.Resume: // the launcher was killed at once, or its disk was full
+	case j.job.Resume: // the launcher was killed before it saved a snapshot, or its disk was full
 		j.events.Emit(record.Warned{Text: "the run has no copy of its inputs, so tasks that start from now on get the files as they are now"})
 		os.Remove(data)
 	case j.job.Same:
@@ -95,8 +95,9 @@ func readSnapshotIndex(path string) (*snapshotIndex, error) {
 	return kept, nil
 }
 
-// freeze fixes the inputs of all tasks, and returns the set that each of them gets. Built has the
-// files that were read now: all of them, or with --same only ours, or when taking over none.
+// freeze takes the snapshot of the inputs of all tasks, and returns the file set that every task gets. The
+// built argument holds the files that this run has read. That is normally all files, with --same only the
+// files that Zorilla adds, and nil in a take-over.
 func (s *sweepRun) freeze(ctx context.Context, built *staging.Built) (set *staging.Set, err error) {
 	kept := new(snapshotIndex)
 	if built != nil {
@@ -126,10 +127,10 @@ func (s *sweepRun) freeze(ctx context.Context, built *staging.Built) (set *stagi
 	return set, nil
 }
 
-// freezeSiteInputs records the inputs that lie at sites, or compares them with those of the earlier
-// run. Then it begins to save the state of the sweep.
+// freezeSiteInputs records the inputs that are stored at sites, or compares them with those of the earlier
+// run. Then it starts saving the state of the sweep in the background.
 func (s *sweepRun) freezeSiteInputs(inputs []wire.SiteInput) {
-	if s.snapshot == nil { // a submitted job reads its files later
+	if s.snapshot == nil { // a job from our own sbatch reads its files later
 		return
 	}
 	s.snapshot.SiteInputs = inputs
@@ -147,8 +148,8 @@ func (s *sweepRun) freezeSiteInputs(inputs []wire.SiteInput) {
 	}
 }
 
-// saveState writes to the disk all that attach and rerun need of the state directory. It runs beside
-// the start of the tasks.
+// saveState writes and syncs the files in the state directory that attach and rerun need. It runs
+// concurrently with the start of the tasks.
 func (s *sweepRun) saveState() {
 	if !s.resumable() {
 		select {
@@ -171,8 +172,8 @@ func (s *sweepRun) saveState() {
 
 func (s *sweepRun) allDone() bool { return s.dir.Count(tasks.Done) == s.tasks.Count() }
 
-// removeSnapshot removes the copy of the inputs, and that of the earlier run, if no later run can use them.
-// The copy is closed.
+// removeSnapshot removes the input snapshots of this run and of the earlier run, if no later run can use
+// them. The snapshot must already be closed.
 func (s *sweepRun) removeSnapshot() {
 	var dirs []string
 	if _, err := os.Stat(filepath.Join(s.j.dir, snapshotIndexName)); err != nil || s.allDone() {

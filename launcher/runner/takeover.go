@@ -17,8 +17,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 )
 
-// A SavedJob is a sweep as its first launcher understood it. Reading the command again could give
-// another job, or none, when the user has edited or removed files.
+// A SavedJob is a sweep as its first launcher resolved it. Resolving the command again could give a
+// different job, or fail, if the user has edited or removed files.
 type SavedJob struct {
 	Job workload.Job // without its Sweep and Request
 	App runtimes.App
@@ -26,12 +26,12 @@ type SavedJob struct {
 	inputs *snapshotIndex
 }
 
-// encodeSaved returns the job for [ReadSavedJob].
+// encodeSaved encodes the job for [ReadSavedJob].
 func (j *jobRun) encodeSaved() ([]byte, error) {
 	saved := SavedJob{Job: j.job, App: j.app}
-	saved.Job.Sweep, saved.Job.Request = nil, workload.Request{} // they have a file of their own
+	saved.Job.Sweep, saved.Job.Request = nil, workload.Request{} // saved in a separate file
 	saved.Job.Unsent, saved.Job.Remarks, saved.Job.Warnings = nil, nil, nil
-	saved.Job.OnEnd = "" // it may hold a token, and has a file of its own
+	saved.Job.OnEnd = "" // may hold a token, and is saved in a separate file
 	var b bytes.Buffer
 	if err := gob.NewEncoder(&b).Encode(saved); err != nil {
 		return nil, fmt.Errorf("state of the run: %w", err)
@@ -61,7 +61,7 @@ func ReadSavedJob(run record.RunInfo) *SavedJob {
 		job.Packages = now
 		return saved
 	}
-	job.Packages.Delegate(func(_ context.Context, platform string, _ []string) error { // the cache has those of the platforms so far
+	job.Packages.Delegate(func(_ context.Context, platform string, _ []string) error { // the cache has the packages for the platforms seen so far
 		return fmt.Errorf("the packages have changed since the run began, and the earlier ones are not here for %s; restore the file that names them", platform)
 	})
 	return saved
@@ -76,7 +76,7 @@ func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, s
 	}
 	pilots := j.pilotsOfItsOwn()
 	if !j.sharesRecord() {
-		pilots.Needs = cfg.Size.Needs() // as the previous launcher has asked of the queues
+		pilots.Needs = cfg.Size.Needs() // the size that the previous launcher requested from the queues
 	}
 	notes := provision.SizeNotes(cfg.Sites, pilots.Needs)
 	var rec *sessionRecord
@@ -99,7 +99,7 @@ func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, s
 		j.closeSweep()
 		return j.abandon(err)
 	}
-	if !j.sharesRecord() { // a site that needs a new login names the session's run
+	if !j.sharesRecord() { // a site that needs a new login refers the user to the session's run
 		server, err = r.serveControl(rec.dir, j.cancel)
 		if err != nil {
 			r.leave()
@@ -169,9 +169,10 @@ func (j *jobRun) abandon(err error) Result {
 	return j.refuse(record.OutcomeSites, record.ExitSites, err)
 }
 
-// leaveAfter ends one sweep of a killed session, and leaves the sites to the session's other sweeps.
+// leaveAfter ends one sweep of a killed session. It leaves the sites running for the session's other
+// sweeps.
 func (r *Runner) leaveAfter(j *jobRun, end core.JobEnded, err error) Result {
-	j.stop(record.OutcomeInterrupted, false) // has no effect if it has ended
+	j.stop(record.OutcomeInterrupted, false) // has no effect if the job has ended
 	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
 	deadline := time.Now().Add(haltTimeout)

@@ -22,7 +22,7 @@ import (
 // Defaults and limits of [Up].
 const (
 	defaultIdle      = 10 * time.Minute // how long a pilot waits for the next job
-	defaultPilotTime = time.Hour        // the wall time that queues are asked for
+	defaultPilotTime = time.Hour        // the wall time requested from queues
 	unusedTimeout    = 24 * time.Hour   // a session ends by itself after this time without a job
 )
 
@@ -74,7 +74,7 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 		r.finish(nil, err)
 		return nil, err
 	}
-	go func() { // Wait waits for it
+	go func() { // Runner.Wait waits for this goroutine
 		r.awaitStop(ctx)
 		r.calls.Wait()
 		r.finish(server, nil)
@@ -82,7 +82,7 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 	return r, nil
 }
 
-// pilotsForAnyJob returns the pilots of a session whose jobs are not known in advance.
+// pilotsForAnyJob describes the pilots of a session whose jobs are not known in advance.
 func pilotsForAnyJob(cfg *Config) session.Pilots {
 	pilots := session.Pilots{
 		Needs:      cfg.Size.Needs(),
@@ -102,8 +102,9 @@ func getsDefaultWalltime(site *sites.Site) bool {
 	return provision.TraitsOf(site).MayQueue && site.Walltime == 0
 }
 
-// awaitStop returns when the session accepts no more jobs. It stops a session that its user has
-// forgotten, or can no longer reach.
+// awaitStop returns when the session accepts no more jobs. It stops the session itself if ctx is done, if
+// the session has been unused for too long, or if its state directory was removed, so that the user can no
+// longer reach it.
 func (r *Runner) awaitStop(ctx context.Context) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
@@ -122,7 +123,8 @@ func (r *Runner) awaitStop(ctx context.Context) {
 	}
 }
 
-// unused reports whether the session has had no job for a long time.
+// unused reports whether the session has had no job for longer than both unusedTimeout and the pilots'
+// idle time.
 func (r *Runner) unused() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -164,7 +166,7 @@ func (r *Runner) Stop(now bool) {
 // Stopping returns a channel that is closed when the session accepts no more jobs.
 func (r *Runner) Stopping() <-chan struct{} { return r.stopping }
 
-// Wait returns when the session has ended. The report lists what may be left at the sites.
+// Wait returns when the session has ended. The report lists the resources that may remain at the sites.
 func (r *Runner) Wait() Result {
 	<-r.done
 	return r.result

@@ -73,8 +73,8 @@ func (j *jobRun) interrupt() {
 	}
 }
 
-// atNode reports whether the launcher's node has the job. It does from the submission until all
-// pilots know of the job's end.
+// atNode reports whether the launcher's node still has the job. That is true from the submission until all
+// pilots know that the job has ended.
 func (j *jobRun) atNode() bool {
 	return askNode(context.Background(), j.agent, func(n *core.Node) bool {
 		_, ok := n.Job(j.jobID)
@@ -82,8 +82,8 @@ func (j *jobRun) atNode() bool {
 	})
 }
 
-// During runs f with a context that ends with either request to stop. If f fails then, the error matches
-// [context.Canceled].
+// During runs f with a context that is canceled when stop.Graceful or stop.Now is closed. If f fails after
+// that, the error matches [context.Canceled].
 func (stop Stopper) During(ctx context.Context, f func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -102,8 +102,8 @@ func (stop Stopper) During(ctx context.Context, f func(context.Context) error) e
 	return err
 }
 
-// interruptible runs f with a context that ends with any request to stop. It is for the time before
-// there are workers that could be stopped gracefully.
+// interruptible runs f with a context that is canceled by any stop request, graceful or not. It is for the
+// steps before the job has workers that could be stopped gracefully.
 func (j *jobRun) interruptible(ctx context.Context, stop Stopper, f func(context.Context) error) error {
 	return stop.During(ctx, func(ctx context.Context) error { return j.requests.During(ctx, f) })
 }

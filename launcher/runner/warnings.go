@@ -11,7 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// maxWarnings is how many different warnings about workers and tasks are shown. Sites choose their texts.
+// maxWarnings is the maximum number of distinct warnings about workers and tasks that are shown. A limit
+// is needed because the texts come from the sites.
 const maxWarnings = 200
 
 // A warning is a text about a worker or a task.
@@ -34,7 +35,8 @@ type warningCounts struct {
 	dropped int // warnings that came after counts was full
 }
 
-// add emits a warning about the worker or task with a number, unless an equal one came before.
+// add emits a warning about the worker or task with the given number, unless an equal warning was emitted
+// before.
 func (c *warningCounts) add(events *record.Emitter, w warning, number int, site string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

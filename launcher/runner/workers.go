@@ -20,18 +20,19 @@ func (j *jobRun) warned(rank uint32, site, text string) {
 	j.warnings.add(j.events, warning{aboutWorker, text}, int(rank), site)
 }
 
-// workerHistory is what a job remembers of its workers. Only the node's loop uses it.
+// workerHistory records past events of a job's workers. Only the node's loop uses it.
 type workerHistory struct {
 	lost      map[uint32]wire.ExitReason // why the last attempt of a rank was lost
 	pilots    map[wire.NodeID]wire.Peer  // the pilots that have had workers
-	placement job.Placement              // of the newest grant
+	placement job.Placement              // placement of the newest grant
 }
 
 func newWorkerHistory() workerHistory {
 	return workerHistory{lost: make(map[uint32]wire.ExitReason), pilots: make(map[wire.NodeID]wire.Peer)}
 }
 
-// shunned tells of a pilot on which workers of the job do not start.
+// shunned records and reports a pilot that gets no more workers of the job, because they fail to start
+// there.
 func (j *jobRun) shunned(e core.PilotShunned) {
 	j.demand.Shun(e.Peer, e.Reason)
 	j.events.Emit(record.Warned{
@@ -41,7 +42,7 @@ func (j *jobRun) shunned(e core.PilotShunned) {
 	})
 }
 
-// dispersed tells that slots were held in vain.
+// dispersed warns that a gang released its slots because it did not get the remaining ones in time.
 func (j *jobRun) dispersed(e core.GangDispersed) {
 	j.events.Emit(record.Warned{Text: fmt.Sprintf("%d of %d workers had slots for %v and the others had none (--gang-wait): the slots are free for others for %v",
 		e.Held, e.Held+e.Missing, e.Waited.Round(time.Second), e.Pause.Round(time.Second))})
@@ -59,11 +60,11 @@ var workerStates = map[job.Change]record.WorkerState{
 	job.Failed:  record.WorkerStopped,
 }
 
-// worker takes what happened to a worker of the job, and tells it.
+// worker handles a state change of one of the job's workers, and emits the corresponding event.
 func (j *jobRun) worker(e core.WorkerChanged) {
 	if e.Peer.Site != "" {
 		j.history.pilots[e.Peer.ID] = e.Peer
-	} else if known, ok := j.history.pilots[e.Peer.ID]; ok { // the overlay has forgotten it: it is gone
+	} else if known, ok := j.history.pilots[e.Peer.ID]; ok { // the pilot is gone, and the overlay no longer knows it
 		e.Peer = known
 	}
 	tellNetwork(j, e)
@@ -122,7 +123,7 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		State:   workerStates[e.Change],
 	}
 	if e.Peer.Role == wire.RoleHub {
-		w.Host = "" // it ran elsewhere, which was told
+		w.Host = "" // the worker ran elsewhere, as an earlier event reported
 	} else if !e.Peer.ID.IsZero() {
 		w.Node = e.Peer.ID.String()
 	}
@@ -145,11 +146,11 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 	j.events.Emit(w)
 }
 
-// again tells of a start that is not a worker's first, when the one before was told to stop,
-// or was lost before that.
+// again handles a restart of a worker. If the previous attempt was asked to stop, or was lost, it emits a
+// warning that says whether the new attempt continues from saved files or starts from the beginning.
 func (j *jobRun) again(e core.WorkerChanged) {
 	if j.sweep != nil {
-		return // its workers have nothing of their own: tasks that were lost run again
+		return // a sweep's workers have no state; lost tasks run again
 	}
 	savedAt := j.saves.Site(e.Key.Rank)
 	if j.saves.Attempt(e.Key.Rank) == e.Key.Attempt-1 {
@@ -172,7 +173,7 @@ func (j *jobRun) again(e core.WorkerChanged) {
 	}
 	delete(j.history.lost, e.Key.Rank)
 	if j.checkpoints.Has(e.Key.Rank) {
-		return // it is told when its pilot asks for one
+		return // reported when the pilot requests a checkpoint
 	}
 	switch {
 	case savedAt == "" || savedAt == e.Peer.Site:

@@ -27,7 +27,8 @@ type Config struct {
 	Events *record.Emitter
 	Polls  *record.PollStore // caches the answers of queueing systems
 
-	// Keys stores the secrets that another launcher needs to take over. If it is nil, none can.
+	// Keys stores the secrets that another launcher needs to take over. If it is nil, the session cannot
+	// be taken over.
 	Keys *record.Keys
 	// Resumed is the run of the sweep that this launcher takes over. Record and Keys are then those
 	// of the previous launcher. It is empty for a new session.
@@ -36,24 +37,25 @@ type Config struct {
 	Leases Leases
 	Pilots Pilots
 
-	Poll        time.Duration // least time between two queries to a scheduler; 0 means the backend's default
-	UploadLimit int64         // bytes per second that the launcher sends; 0 means no limit
+	Poll        time.Duration // minimum interval between queries to a scheduler; 0 means the backend's default
+	UploadLimit int64         // limit on the bytes per second that the launcher sends; 0 means no limit
 	Verbose     bool          // agents log more, and their logs are copied here after a failure
 }
 
 // Pilots describes the pilots that a session asks its sites for.
 type Pilots struct {
-	Binary binary.Options // says where to find the pilot binary; the session sets its Log
-	Needs  sites.Needs    // determines their number and size where a site leaves these open
+	Binary binary.Options // where to find the pilot binary; the session sets its Log
+	Needs  sites.Needs    // determines the number and size of pilots where a site does not set them
 
-	// Idle is how long a pilot waits for more work. Jobs take turns on pilots that wait, and a pilot
-	// that has left is started again when there is work. With zero, pilots leave with their last job.
+	// Idle is how long a pilot waits for more work. If it is positive, jobs take turns on the pilots, and
+	// a pilot that has exited is started again when there is work. Zero means that pilots exit with their
+	// last job.
 	Idle time.Duration
-	// Walltime is the least wall time that queues are asked for. With zero, they are asked for
-	// exactly the time that the current jobs need.
+	// Walltime is the minimum wall time to request from queues. Zero means exactly the time that the
+	// current jobs need.
 	Walltime time.Duration
 
-	Programs   []string // a pilot leaves unless all of these are on its PATH
+	Programs   []string // a pilot exits unless all of these are on its PATH
 	Paths      []string // a host gets no pilots if it lacks one of these and another host has it
 	JobNetwork bool     // pilots check that they can give a job a network of its own
 	PackageDir string   // where pilots on this machine cache installed packages; empty disables that
@@ -78,10 +80,10 @@ func (p *Pilots) Settings(id wire.SessionID, leases Leases) provision.Config {
 
 // Jobs receives everything that concerns the jobs of a session. Its methods are called concurrently.
 type Jobs interface {
-	// Home receives all events of the launcher's node, and collects the results of workers.
+	// Receiver receives all events of the launcher's node, and collects the results of workers.
 	agent.Receiver
 
-	// Effects is called on the node's loop with all that the node wants done. It must not block.
+	// Effects is called on the node's loop with all effects that the node emits. It must not block.
 	Effects(context.Context, *agent.Agent, core.Effects)
 
 	// Rerouted reports that there is a better path to a node.
@@ -98,10 +100,10 @@ type Streams = map[wire.StreamKind]transport.Handler
 // defaultLease is how long workers keep running without the launcher. It covers a night.
 const defaultLease = 16 * time.Hour
 
-// Leases say how long the processes at the sites live without contact to the launcher.
+// Leases are the times for which the processes at the sites keep running without contact to the launcher.
 type Leases struct {
-	Worker time.Duration // of workers, unless their site has its own
-	Agent  time.Duration // of hubs and idle pilots
+	Worker time.Duration // for workers, unless their site sets its own lease
+	Agent  time.Duration // for hubs and idle pilots
 }
 
 // NewLeases returns leases with the defaults in place of zero.
@@ -113,7 +115,8 @@ func NewLeases(worker, agent time.Duration) Leases {
 // At returns the lease of the workers at a site.
 func (l Leases) At(site *sites.Site) time.Duration { return cmp.Or(site.Lease, l.Worker) }
 
-// Range returns the shortest and the longest of Worker and the leases at some sites.
+// Range returns the shortest and the longest lease among l.Worker and the worker leases of the sites in
+// list.
 func (l Leases) Range(list []*sites.Site) (shortest, longest time.Duration) {
 	shortest, longest = l.Worker, l.Worker
 	for _, site := range list {

@@ -17,26 +17,26 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// A Demand is what one job wants of the pilots, and what it has. The lock of its
-// supply guards it.
+// A Demand tracks the slots that one job needs and the workers that it has. It is guarded by the mutex of
+// its [Supply].
 type Demand struct {
 	u     *Supply
 	id    wire.JobID
 	job   sites.Wanted
 	needs wire.Requirements
 
-	shunned map[wire.NodeID]string // pilots that the job takes no more claims of, with reasons
+	shunned map[wire.NodeID]string // pilots whose claims the job rejects, with the reasons
 	opened  bool                   // the job was submitted
-	began   bool                   // it got its first workers
-	over    bool                   // it has ended
-	ranks   map[uint32]job.Change  // how the newest attempt of each rank does
-	failed  error                  // why it was ended for want of pilots
+	began   bool                   // the job was granted its first workers
+	over    bool                   // the job has ended
+	ranks   map[uint32]job.Change  // state of the newest attempt of each rank
+	failed  error                  // why the job was ended for lack of pilots
 
-	tasks, left int       // of a sweep: at its start, and now
-	content     time.Time // when it last had all the workers that it wanted
+	tasks, left int       // a sweep's number of tasks at its start, and now
+	content     time.Time // when the job last had all the workers that it wanted
 }
 
-// Demand registers a job that is about to be submitted. The caller ends with [Demand.Forget].
+// Demand registers a job that is about to be submitted. The caller must finally call [Demand.Forget].
 func (u *Supply) Demand(id wire.JobID, j sites.Wanted, needs wire.Requirements) *Demand {
 	d := &Demand{u: u, id: id, job: j, needs: needs, shunned: make(map[wire.NodeID]string), ranks: make(map[uint32]job.Change)}
 	u.mu.Lock()
@@ -45,16 +45,16 @@ func (u *Supply) Demand(id wire.JobID, j sites.Wanted, needs wire.Requirements) 
 	return d
 }
 
-// Open reports that the job was submitted. From now on it can be given up.
+// Open records that the job was submitted. From now on the supply may end the job for lack of pilots.
 func (d *Demand) Open() {
 	d.u.update(func() { d.opened = true })
 	d.u.nudge()
 }
 
-// Granted reports that the job has got workers.
+// Granted records that the job has been granted workers.
 func (d *Demand) Granted() { d.u.update(func() { d.began = true }) }
 
-// End reports that the job has ended.
+// End records that the job has ended.
 func (d *Demand) End() {
 	d.u.mu.Lock()
 	defer d.u.mu.Unlock()
@@ -79,9 +79,9 @@ func (d *Demand) alone() bool {
 	return u.draining && len(u.demands) == 1
 }
 
-// Worker takes what happened to the newest attempt of a rank.
+// Worker records a state change of the newest attempt of a rank.
 func (d *Demand) Worker(rank uint32, c job.Change) {
-	if c == job.Lost || c == job.Stopped && d.job.Whole { // it wants slots again, and its pilot may have been the last one
+	if c == job.Lost || c == job.Stopped && d.job.Whole { // the rank needs slots again, and its pilot may have been the last one
 		d.u.update(func() { d.ranks[rank] = c })
 	} else {
 		d.u.mu.Lock()
@@ -91,14 +91,14 @@ func (d *Demand) Worker(rank uint32, c job.Change) {
 	d.u.nudge()
 }
 
-// Shun notes that workers of the job do not start on a pilot.
+// Shun records that workers of the job fail to start on a pilot.
 func (d *Demand) Shun(p wire.Peer, reason wire.Reason) {
 	d.u.update(func() {
 		d.shunned[p.ID] = fmt.Sprintf("site %s: workers do not start on %s: %s", p.Site, p.Name, format.Reason(reason))
 	})
 }
 
-// count returns how many ranks' newest attempts do one of these.
+// count returns the number of ranks whose newest attempt is in one of the given states.
 func (d *Demand) count(changes ...job.Change) (n int) {
 	for _, c := range d.ranks {
 		if slices.Contains(changes, c) {
@@ -108,26 +108,27 @@ func (d *Demand) count(changes ...job.Change) (n int) {
 	return n
 }
 
-// judge ends the job when the pilots that are up have no room for it. No others come.
+// judge ends the job if the running pilots have no room for it. It is called only when no site can start
+// further pilots on which a worker may fit.
 func (d *Demand) judge() {
 	if d.count(job.Exited, job.Done) >= d.job.Workers {
-		return // the programs have ended by themselves; what they left may wait on a head node
+		return // all programs have exited; their results may still be on a head node
 	}
 	room := d.room()
 	need := d.job.Min
 	if d.began && (!d.job.Whole || d.count(job.Granted, job.Staging, job.Running, job.Exited, job.Done) > 0) {
-		need = 1 // what is lost now can take the slots of those that end
+		need = 1 // lost workers can restart in the slots of workers that end
 	}
 	if room >= need {
 		return
 	}
 	d.failed = d.explain(room, need)
-	// Not from here: we may be on the agent's loop.
+	// Use a goroutine, because this call may be running on the agent's loop.
 	go d.u.giveUp(d.id)
 }
 
-// room is how many workers fit on the pilots that are up, as far as their sites were
-// asked for so many.
+// room returns the number of workers that fit on the running pilots, with each site capped at its limit on
+// workers.
 func (d *Demand) room() (n int) {
 	sites := make(map[string]int)
 	for id, p := range d.u.peers {
@@ -146,7 +147,7 @@ func (d *Demand) room() (n int) {
 	return n
 }
 
-// fit is how many workers fit on a pilot when it is empty.
+// fit returns the number of workers that fit on a pilot when all its slots are free.
 func (d *Demand) fit(p wire.Peer) int {
 	if len(d.needs.Platforms) > 0 && !slices.Contains(d.needs.Platforms, p.Platform) || d.outlasts(p.Site) {
 		return 0
@@ -158,7 +159,7 @@ func (d *Demand) fit(p wire.Peer) int {
 	return int(p.Offer.Slots) / per
 }
 
-// explain tells why there is no room for a job.
+// explain returns an error that describes why there is no room for the job.
 func (d *Demand) explain(room, need int) error {
 	text := fmt.Sprintf("the sites gave room for %d of the %d %s needed", room, need, format.Plural(need, "worker"))
 	if room > 0 {
@@ -187,10 +188,11 @@ func (d *Demand) explain(room, need int) error {
 	return errors.Join(errs...)
 }
 
-// maxLacks is how many reasons are told why pilots that are up are of no use.
+// maxLacks is the maximum number of reasons that explain lists for pilots on which no worker fits.
 const maxLacks = 10
 
-// lacks says why no worker fits on a pilot, however empty it is; nothing if one does.
+// lacks returns the reason why no worker fits on a pilot even when all its slots are free. It returns ""
+// if a worker fits.
 func (d *Demand) lacks(p wire.Peer) string {
 	if d.fit(p) > 0 {
 		return ""
@@ -216,7 +218,8 @@ func (d *Demand) lacks(p wire.Peer) string {
 	return ""
 }
 
-// Why returns what is behind the end of a job, nil when it speaks for itself.
+// Why returns the cause of a job's end if the supply ended the job for lack of pilots. Otherwise it
+// returns nil.
 func (d *Demand) Why(end core.JobEnded) error {
 	d.u.mu.Lock()
 	defer d.u.mu.Unlock()
@@ -226,6 +229,6 @@ func (d *Demand) Why(end core.JobEnded) error {
 	return nil
 }
 
-// WalltimeMargin is how much sooner than the job's limit a pilot may leave that still
-// counts as one that stays for all of it.
+// WalltimeMargin is the amount by which a pilot's remaining time may fall short of a job's wall time, and
+// still count as enough for the job.
 const WalltimeMargin = time.Minute

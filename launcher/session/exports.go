@@ -19,14 +19,15 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
-// A Refusal is a hub's word that it cannot read an input.
+// A Refusal is the error that a hub reports when it cannot read an input.
 type Refusal struct{ Site, Reason string }
 
 func (e *Refusal) Error() string {
 	return gat.SiteErrorf(e.Site, "%s", e.Reason).Error()
 }
 
-// CheckSource says why inputs cannot come from a site.
+// CheckSource returns an error if the named site cannot serve inputs. The site must be in list, be remote,
+// and have a hub from the start of the run.
 func CheckSource(list []*sites.Site, name string) error {
 	i := slices.IndexFunc(list, func(s *sites.Site) bool { return s.Name == name })
 	switch {
@@ -40,11 +41,12 @@ func CheckSource(list []*sites.Site, name string) error {
 	return nil
 }
 
-// Exports are the inputs of a job that lie at sites. The zero value is ready, and safe for concurrent use.
+// Exports are the inputs of a job that are stored at sites. The zero value is ready to use, and is safe
+// for concurrent use.
 type Exports struct {
 	mu        sync.Mutex
 	list      []*export
-	stop      context.CancelFunc // ends following
+	stop      context.CancelFunc // stops the goroutine that polls the hubs
 	following sync.WaitGroup
 }
 
@@ -56,8 +58,9 @@ type export struct {
 	last    *wire.Exported // guarded by Exports.mu
 }
 
-// Add has the hub of a site export a path, and waits until it has read the files. It returns a
-// description of the symbolic links that lead out of them, which other sites do not get.
+// Add asks the hub of a site to export the path src as the input dst, and waits until the hub has read the
+// files. It returns a description of the symbolic links that point outside src, which other sites do not
+// get. The error is a [*Refusal] if the request is invalid or the hub cannot read the input.
 func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (outside string, err error) {
 	e := &export{agent: h.agent, site: site, request: wire.Export{Src: src, Dst: dst, Sites: bandwidths(h.sites)}}
 	rand.Read(e.request.Key[:])
@@ -114,7 +117,7 @@ func (e *export) ask(ctx context.Context) (*wire.Exported, error) {
 	return transport.Call[wire.Exported](ctx, e.agent, e.hub, wire.StreamExport, &e.request)
 }
 
-// end has the hub forget the input.
+// end asks the hub to stop exporting the input.
 func (e *export) end(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
@@ -122,7 +125,8 @@ func (e *export) end(ctx context.Context) {
 	e.ask(ctx) //nolint:errcheck // then it does so when it leaves
 }
 
-// End takes the hubs' last figures, and has them forget the inputs. A second call does nothing.
+// End fetches the final transfer statistics from the hubs, and asks them to stop exporting the inputs. A
+// second call does nothing.
 func (x *Exports) End(ctx context.Context) {
 	x.mu.Lock()
 	list, stop := x.list, x.stop
@@ -139,7 +143,7 @@ func (x *Exports) End(ctx context.Context) {
 	}
 }
 
-// Inputs returns them as a job names them.
+// Inputs returns the exported inputs in the form that a job's specification uses.
 func (x *Exports) Inputs() (list []wire.SiteInput) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -149,14 +153,14 @@ func (x *Exports) Inputs() (list []wire.SiteInput) {
 	return list
 }
 
-// follow asks the hubs how far they are, until ctx ends.
+// follow polls the hubs for their transfer progress until ctx is done.
 func (x *Exports) follow(ctx context.Context) {
 	for backoff.Sleep(ctx, tellEvery) {
 		x.update(ctx)
 	}
 }
 
-// update asks them once. Of a hub that does not answer soon, the last answer counts.
+// update polls each hub once. If a hub does not answer in time, its previous answer is kept.
 func (x *Exports) update(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, tellEvery)
 	defer cancel()
@@ -172,7 +176,8 @@ func (x *Exports) update(ctx context.Context) {
 	}
 }
 
-// With adds what the hubs have told to the progress of the files from home.
+// With returns p, the progress of the inputs sent by the launcher, with the progress reported by the hubs
+// added.
 func (x *Exports) With(p swarm.Progress) swarm.Progress {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -18,7 +18,7 @@ import (
 
 // Bounds on waiting for a hub.
 const (
-	hubPatience = 10 * time.Minute // without an answer; a login may wait for the user
+	hubPatience = 10 * time.Minute // timeout for a hub's answer; long, because a login may wait for the user
 	callTimeout = 10 * time.Second
 	retryEvery  = 50 * time.Millisecond
 )
@@ -30,7 +30,7 @@ type Hubs struct {
 	failure func(site string) error // returns why the hub of a site will not come up, or nil
 }
 
-// await returns the hub of a site, when it is up.
+// await waits until the hub of a site is up, and returns its ID.
 func (h Hubs) await(ctx context.Context, site string) (hub wire.NodeID, err error) {
 	for began := time.Now(); time.Since(began) < hubPatience; {
 		var known []wire.Peer
@@ -49,9 +49,10 @@ func (h Hubs) await(ctx context.Context, site string) (hub wire.NodeID, err erro
 	return hub, errors.New("the site's hub has not come up")
 }
 
-// Download returns a file on this machine with the content of a URL. If this machine does not reach the server, the
-// hubs try, one after the other. They only make the connection: TLS and the check of the hash are done here.
-// Begin is told each site that tries, and "" for this machine.
+// Download downloads url and returns the path of the local file. If this machine cannot reach the server,
+// Download tries through each site's hub in turn. A hub only relays the connection: TLS and the hash check
+// happen on this machine. The begin function is called with the name of each site that is tried, and with
+// "" for this machine.
 func (h Hubs) Download(ctx context.Context, url, sha256 string, begin func(site string)) (string, error) {
 	file, failed := packages.Download(ctx, "", url, sha256, nil, func() { begin("") })
 	if !errors.Is(failed, packages.ErrUnreachable) {

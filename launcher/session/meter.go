@@ -24,7 +24,8 @@ type span struct {
 	from  time.Time
 }
 
-// Worker takes what happened to a worker that has so many cores; 0 means a slot's.
+// Worker records a state change of a worker that has the given number of cores. Zero cores means the cores
+// of one slot.
 func (m *Meter) Worker(now time.Time, e core.WorkerChanged, cores int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -40,7 +41,8 @@ func (m *Meter) Worker(now time.Time, e core.WorkerChanged, cores int) {
 	}
 }
 
-// Read returns how many workers run, and the core-seconds of all at each site.
+// Read returns the number of running workers, and the core-seconds that all workers have used so far, by
+// site.
 func (m *Meter) Read(now time.Time) (workers int, used map[string]float64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -40,10 +40,10 @@ type Session struct {
 	provisioner *provision.Provisioner
 	earlier     map[string]*record.SavedSite // by site name; nil unless this launcher has taken over
 
-	life       context.Context // of the network; the clean-up needs it, so it ends last
+	life       context.Context // lifetime of the network; ends last, because the clean-up needs it
 	disconnect context.CancelFunc
 	unwatch    func() bool    // stops watching the context of Open
-	wg         sync.WaitGroup // the node, the listener and the ticker
+	wg         sync.WaitGroup // waits for the node, the listener and the ticker
 
 	// adding serializes AddSite with the start of Close. The node's loop never takes it.
 	adding    sync.Mutex
@@ -51,7 +51,7 @@ type Session struct {
 	listening bool // guarded by adding
 
 	mu       sync.Mutex
-	redialer gat.Asker // the user who is logging in again, if any
+	redialer gat.Asker // prompts the user who is logging in again; nil outside Redial
 }
 
 // NewID returns a random name for a session or a run.

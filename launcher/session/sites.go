@@ -82,7 +82,7 @@ func (s *Session) UpdateLimits() {
 	}
 }
 
-// Hubs returns access to the hubs of the current sites.
+// Hubs returns a handle for using the hubs of the session's current sites.
 func (s *Session) Hubs() Hubs {
 	failure := func(name string) error {
 		if site := s.Site(name); site != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// A Supply tracks the pilots that are up and the sites that may provide more. It ends a job that can
-// no longer get its pilots, so that the user never waits for nothing. It is safe for concurrent use.
+// A Supply tracks the pilots that are up and the sites that may provide more. It ends a job that can no
+// longer get its pilots, so that the user does not wait forever. It is safe for concurrent use.
 type Supply struct {
 	idle     time.Duration // see [Pilots]
 	walltime time.Duration // see [Pilots]
@@ -41,9 +41,9 @@ type source interface {
 	PilotDown(p wire.Peer, reason wire.Reason)
 	Paid() bool      // its pilots cost money
 	MayGrow() bool   // more pilots may still come up
-	MaxWorkers() int // the limit on the workers of its pilots; 0 if none is known
+	MaxWorkers() int // the limit on the number of workers at the site; 0 if none is known
 	Failure() error  // why it provided fewer pilots than it should
-	Nudge()          // makes it check soon whether more pilots are wanted
+	Nudge()          // makes the site check soon whether more pilots are needed
 }
 
 // newSupply returns an empty supply. It calls giveUp on a new goroutine to end a job that lacks pilots.
@@ -68,7 +68,8 @@ func (u *Supply) Drain() {
 	u.checkDrained()
 }
 
-// checkDrained ends all demand for pilots after the last job. The lock is held.
+// checkDrained ends all demand for pilots if Drain was called and the last job has ended. The caller must
+// hold u.mu.
 func (u *Supply) checkDrained() {
 	if u.draining && !slices.ContainsFunc(u.demands, func(d *Demand) bool { return !d.over }) {
 		u.close()
@@ -88,7 +89,7 @@ func (u *Supply) jobs() (ids []wire.JobID) {
 	return ids
 }
 
-// Expect implements [provision.Observer]. No job is given up before added is called.
+// Expect implements [provision.Observer]. No job is ended for lack of pilots until added is called.
 func (u *Supply) Expect() (added func()) {
 	u.update(func() { u.looks++ })
 	return func() { u.update(func() { u.looks-- }) }
@@ -136,12 +137,12 @@ func (u *Supply) full() bool {
 	return len(u.demands) > 0
 }
 
-// Short reports whether fewer workers fit than the jobs want, and gives a channel
-// that is closed when that may have changed.
+// Short reports whether the running pilots have room for fewer workers than the jobs want. It also returns
+// a channel that is closed when the answer may have changed.
 func (u *Supply) Short() (bool, <-chan struct{}) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	part := 0.0 // of all pilots that the jobs take
+	part := 0.0 // the fraction of all pilots' capacity that the jobs need
 	for _, d := range u.demands {
 		if !d.over {
 			part += float64(d.job.Workers) / float64(d.room())
@@ -150,8 +151,8 @@ func (u *Supply) Short() (bool, <-chan struct{}) {
 	return part > 1, u.changed
 }
 
-// Unpaid returns what the sites that cost nothing give the jobs, and how many workers these need
-// to start.
+// Unpaid returns the room that the sites which cost nothing have for the jobs, whether those sites may
+// provide more, and how many workers the jobs need to start.
 func (u *Supply) Unpaid() (b budget.Demand) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -175,7 +176,8 @@ func (u *Supply) Unpaid() (b budget.Demand) {
 	return b
 }
 
-// leastCores returns how many cores the smallest worker needs; 0 means one slot.
+// leastCores returns the number of cores that the smallest worker needs, where 0 means one slot. The
+// caller must hold u.mu.
 func (u *Supply) leastCores() int {
 	least := -1
 	for _, d := range u.demands {
@@ -186,7 +188,8 @@ func (u *Supply) leastCores() int {
 	return max(0, least)
 }
 
-// longestWalltime returns for how long the longest worker needs a pilot; 0 means that it is not known.
+// longestWalltime returns the longest time for which a worker needs a pilot, or 0 if that is unknown. The
+// caller must hold u.mu.
 func (u *Supply) longestWalltime() (longest time.Duration) {
 	if u.walltime > 0 {
 		return u.pilotTime()
@@ -217,12 +220,13 @@ func (u *Supply) nudge() {
 	}
 }
 
-// peerUp counts a node that has joined.
+// peerUp records a node that has joined. It ignores nodes that are not pilots.
 func (u *Supply) peerUp(p wire.Peer) {
 	if p.Role != wire.RolePilot {
 		return
 	}
-	// Count the pilot before its site stops expecting it. Otherwise a job could be given up in between.
+	// Count the pilot before its site stops expecting it. Otherwise a job could be ended for lack of
+	// pilots between the two steps.
 	u.mu.Lock()
 	u.peers[p.ID] = p
 	u.remember(p, false)
@@ -233,13 +237,13 @@ func (u *Supply) peerUp(p wire.Peer) {
 	u.Changed()
 }
 
-// peerDown counts a node that is gone.
+// peerDown records that a node is gone. It ignores nodes that are not pilots.
 func (u *Supply) peerDown(p wire.Peer, reason wire.Reason) {
 	if p.Role != wire.RolePilot {
 		return
 	}
 	u.mu.Lock()
-	delete(u.lives, p.ID) // else its site would ask for one more successor
+	delete(u.lives, p.ID) // otherwise the site would request an extra replacement
 	u.mu.Unlock()
 	if r := u.site(p.Site); r != nil {
 		r.PilotDown(p, reason)
@@ -283,7 +287,7 @@ func (u *Supply) update(f func()) {
 	}
 }
 
-// Peer returns what is known of a pilot that is up.
+// Peer returns the description of a pilot that is up, or the zero value if there is no such pilot.
 func (u *Supply) Peer(id wire.NodeID) wire.Peer {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -297,7 +301,8 @@ func (u *Supply) Pilots() []wire.Peer {
 	return slices.SortedFunc(maps.Values(u.peers), func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
 }
 
-// Exhausted returns why no pilot is up and none will come; nil while that is not so.
+// Exhausted returns an error with the sites' failures if no pilot is up and no site can provide one.
+// Otherwise it returns nil.
 func (u *Supply) Exhausted() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()

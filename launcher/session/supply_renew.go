@@ -20,25 +20,26 @@ const (
 // history describes the pilots that a site has had.
 type history struct {
 	kinds   []wire.Peer   // one pilot for each combination of offer and platform
-	rested  bool          // a pilot has left for lack of work, so all kinds have had time to join
+	rested  bool          // a pilot has exited for lack of work, so all kinds have had time to join
 	longest time.Duration // the longest wall time that the site allows; 0 if unknown
 }
 
-// life holds when a pilot's wall time ends, and when its successor is due.
+// life holds the end of a pilot's wall time, and the time at which its successor should be requested.
 type life struct{ end, renew time.Time }
 
-// renews reports whether pilots outlive jobs. Such pilots leave when they have been idle or their
-// wall time ends. A site starts them again only for work that they can do and the running ones cannot.
+// renews reports whether pilots outlive jobs. Such pilots exit after their idle time or at the end of
+// their wall time. A site starts new ones only for work that they could do and the running pilots cannot.
 func (u *Supply) renews() bool { return u.idle > 0 }
 
-// tick lets the sites notice that wall times come to an end and that jobs have waited for long.
+// tick makes the sites re-check the demand, because it changes with time: wall times run out, and jobs
+// wait longer than longWait.
 func (u *Supply) tick() {
 	if u.renews() {
 		u.nudge()
 	}
 }
 
-// remember adds a pilot that joins or leaves to the history of its site. The lock is held.
+// remember adds a pilot that joins or leaves to the history of its site. The caller must hold u.mu.
 func (u *Supply) remember(p wire.Peer, rested bool) {
 	if !u.renews() || p.Offer.Slots == 0 {
 		return
@@ -55,8 +56,8 @@ func (u *Supply) remember(p wire.Peer, rested bool) {
 	u.seen[p.Site] = h
 }
 
-// Lasts notes the wall time of a pilot that has just joined, and the longest that its site allows.
-// Zero means that it is not known.
+// Lasts records the wall time of a pilot that has just joined, and the longest wall time that its site
+// allows. Zero means unknown for both.
 func (u *Supply) Lasts(now time.Time, p wire.Peer, walltime, longest time.Duration) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -71,8 +72,8 @@ func (u *Supply) Lasts(now time.Time, p wire.Peer, walltime, longest time.Durati
 	}
 }
 
-// Wants reports whether there is work for more pilots of a site, and how many of those that are up
-// end too soon for that work.
+// Wants reports whether there is work for more pilots at a site. It also returns the number of the site's
+// running pilots whose wall time ends too soon for that work.
 func (u *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 	if !u.renews() {
 		return !u.full(), 0
@@ -80,7 +81,7 @@ func (u *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if len(u.seen) == 0 {
-		return true, 0 // the user waits for the first slot
+		return true, 0 // no pilot has joined yet, and the user waits for the first slot
 	}
 	part, lacking := 0.0, false
 	for _, d := range u.demands {
@@ -90,7 +91,7 @@ func (u *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 			continue
 		}
 		room, late := 0, 0
-		safe := d.job.Walltime > 0 && placed >= work // all of it runs where it has the time
+		safe := d.job.Walltime > 0 && placed >= work // all remaining work runs on pilots with enough time left
 		for id, p := range u.peers {
 			l, ends := u.lives[id]
 			if safe || !ends || now.Before(l.renew) && now.Add(d.needs.Walltime).Before(l.end) {
@@ -111,8 +112,9 @@ func (u *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 	return wanted || lacking && part > 1+1e-9, ending
 }
 
-// pilotTime returns the wall time for pilots that have a least one. It is short, because short jobs
-// leave a queue sooner. It is 0, the queue's own limit, while a program of unknown length is running.
+// pilotTime returns the wall time to request when the session has a minimum wall time (see [Pilots]). The
+// result is kept short, because schedulers start short jobs sooner. It is 0, meaning the queue's own
+// limit, while a program of unknown duration is running.
 func (u *Supply) pilotTime() time.Duration {
 	longest := u.walltime
 	for _, d := range u.demands {
@@ -129,7 +131,7 @@ func (u *Supply) pilotTime() time.Duration {
 	return longest
 }
 
-// Tasks says how many tasks of a sweep have not ended.
+// Tasks records the number of a sweep's tasks that have not ended.
 func (d *Demand) Tasks(left int) {
 	d.u.mu.Lock()
 	defer d.u.mu.Unlock()
@@ -143,7 +145,7 @@ func (d *Demand) Waits() bool {
 	return d.opened && !d.over && d.count(job.Granted, job.Staging, job.Running) < min(d.work(), d.job.Workers)
 }
 
-// work is how many workers, or tasks, have not ended.
+// work returns the number of workers, or tasks in a sweep, that have not ended.
 func (d *Demand) work() int {
 	if d.tasks > 0 {
 		return d.left
@@ -151,7 +153,8 @@ func (d *Demand) work() int {
 	return d.job.Workers - d.count(job.Exited, job.Done)
 }
 
-// fitsAt reports whether a worker fits on a pilot of a site that is up, and whether it may on those to come.
+// fitsAt reports whether a worker fits on one of the site's running pilots (now), and whether it may fit
+// on the site's future pilots (later).
 func (d *Demand) fitsAt(site string) (now, later bool) {
 	d.u.mu.Lock()
 	defer d.u.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// Terms returns what the managers of a site may do for a sweep.
+// Terms returns the terms under which the named site's managers may run a sweep while the launcher is
+// offline. It returns the zero value if the site cannot do that.
 func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 	site := s.Site(name)
 	if site == nil || !site.Traits().Managed {
@@ -18,7 +19,7 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 	}
 	request, hub := site.Request(), site.Traits().Hub
 	if !hub && request.Count() > 1 {
-		return job.Terms{} // its pilots cannot reach each other
+		return job.Terms{} // without a hub, the site's pilots cannot reach each other
 	}
 	pilots, submits := site.HubPilots()
 	terms := job.Terms{

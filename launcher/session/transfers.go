@@ -13,22 +13,22 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
-// A swarm takes some ten round trips to begin. It pays when home would otherwise send more than homeBytes,
-// and the set is larger than what joining costs.
+// A swarm takes about ten round trips to start. It is worthwhile if the launcher would otherwise send more
+// than homeBytes in total, and the file set is at least leastSet bytes, which covers the cost of joining.
 const (
 	homeBytes = 16 << 20
 	leastSet  = 64 << 10
 )
 
-// SwarmFrom returns the size in bytes from which the pilots of a job fetch a file set from each
-// other. Zero means never.
+// SwarmFrom returns the minimum size in bytes of a file set that the pilots of a job fetch from each
+// other. Zero means that they never do.
 func SwarmFrom(requests []sites.PilotRequest, workers int) int64 {
 	pilots := 0
 	for _, r := range requests {
 		traits := provision.TraitsOf(r.Site)
 		switch {
 		case !traits.Remote:
-		case r.Pilots == 0 && traits.MayQueue: // it may give as many as are needed
+		case r.Pilots == 0 && traits.MayQueue: // a scheduler may provide as many pilots as are needed
 			pilots += workers
 		default:
 			pilots += r.Count()
@@ -41,7 +41,7 @@ func SwarmFrom(requests []sites.PilotRequest, workers int) int64 {
 	return max(homeBytes/int64(pilots), leastSet)
 }
 
-// bandwidths returns the limits of the sites on other machines.
+// bandwidths returns the bandwidth limits of the remote sites in list.
 func bandwidths(list []*sites.Site) (rates []wire.SiteRate) {
 	for _, s := range list {
 		traits := provision.TraitsOf(s)
@@ -52,18 +52,21 @@ func bandwidths(list []*sites.Site) (rates []wire.SiteRate) {
 	return rates
 }
 
-// tellEvery is the least time between two events about a transfer. A shorter transfer is told at its end only.
+// tellEvery is the minimum interval between two events about a transfer. A shorter transfer is reported
+// only at its end.
 const tellEvery = 5 * time.Second
 
-// A Watch makes events of the progress of a job's files. The zero value is ready, and safe for concurrent use.
+// A Watch turns the transfer progress of a job's files into events. The zero value is ready to use, and is
+// safe for concurrent use.
 type Watch struct {
 	mu      sync.Mutex
-	since   time.Time // of the last event, or the first look at a transfer; zero: there is none
-	missing int64     // then
+	since   time.Time // time of the last event, or of the first sample of a transfer; zero before that
+	missing int64     // bytes that were missing at that time
 	links   []record.LinkBytes
 }
 
-// Look returns the event that is due, if any. At the last look all that is new is due.
+// Look takes a sample of the progress, and returns an event if one is due. If last is true, any unreported
+// progress is due at once.
 func (w *Watch) Look(now time.Time, p swarm.Progress, last bool) (e record.FilesSent, due bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -7,23 +7,23 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// maxLogins is how many logins a command makes at once. By default sshd begins to refuse
-// connections when ten have not authenticated yet.
+// maxLogins is the maximum number of logins that a command makes at once. By default, sshd starts to
+// refuse connections when ten are not yet authenticated.
 const maxLogins = 10
 
-// Access is what a command needs to log in to sites.
+// Access holds the settings that a command needs to log in to sites.
 type Access struct {
-	Backends   []gat.Backend // the middleware that can be reached
-	Dial       gat.DialFunc  // opens connections to sites; nil means plainly
-	Home       string        // holds the user's .ssh; empty means the home directory
-	Log        *slog.Logger  // for developers; nil is silent
-	Ask        gat.Asker     // puts a question to the user; nil when nobody is there
-	Say        func(string)  // tells the user that something slow begins; may be nil
-	AskTimeout time.Duration // for each answer; 0 means 5 min
+	Backends   []gat.Backend // the available backends
+	Dial       gat.DialFunc  // opens connections to sites; nil means direct connections
+	Home       string        // directory that contains .ssh; empty means the user's home directory
+	Log        *slog.Logger  // debug log; nil disables logging
+	Ask        gat.Asker     // prompts the user; nil if no user is present
+	Say        func(string)  // shows the user that a slow step is starting; may be nil
+	AskTimeout time.Duration // timeout for each answer to Ask; 0 means 5 minutes
 }
 
-// Config returns a configuration that still lacks a site's name and URLs. All sites made
-// from copies of it share [maxLogins], and ask the user one question at a time.
+// Config returns a site configuration without the site's name and URLs. All sites created from copies of
+// it share the limit [maxLogins], and prompt the user one at a time.
 func (a Access) Config() gat.SiteConfig {
 	return gat.SiteConfig{
 		Backends: a.Backends, Dial: a.Dial, Home: a.Home, Logger: a.Log, Ask: a.Ask, AskTimeout: a.AskTimeout,

@@ -13,39 +13,39 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Wanted is what a job wants of sites. 0 means whatever there is.
+// Wanted describes the resources that a job needs from sites. A zero size means no requirement.
 type Wanted struct {
 	Workers int
-	Min     int  // workers without which nothing starts; 0 means Workers
-	Whole   bool // no worker starts again without all others
+	Min     int  // minimum number of workers for the job to start; 0 means Workers
+	Whole   bool // a worker can restart only together with all others
 
-	// Of each worker.
+	// The resources of each worker.
 	Cores     int
 	Memory    int64 // bytes
 	Disk      int64 // bytes
 	GPUs      int
 	Walltime  time.Duration
-	Exclusive bool // it takes all slots of a pilot
+	Exclusive bool // a worker takes all slots of a pilot
 }
 
-// Capacity is how many workers of a job fit on sites, as far as is known
-// before anything runs there.
+// Capacity describes how many workers of a job fit on a list of sites, as far as that is known before
+// anything runs there.
 type Capacity struct {
 	Sites []SiteCapacity
 	Want  int // workers wanted
-	Min   int // workers without which nothing starts
+	Min   int // minimum number of workers for the job to start
 	whole bool
 }
 
-// SiteCapacity is what one site has for a job.
+// SiteCapacity is the capacity of one site for a job.
 type SiteCapacity struct {
 	Site    string
 	Pilots  int
-	Slots   int    // of each pilot; 0 when the site has to be asked
-	Granted bool   // what a pilot has is up to a queueing system
-	Workers int    // that fit at most; meaningless when Known is not set
-	Known   bool   // the site's capacity is declared, not to be asked there
-	Why     string // why fewer workers fit than there are slots, may be empty
+	Slots   int    // slots per pilot; 0 if only the site itself can determine that
+	Granted bool   // a queueing system decides the resources of each pilot
+	Workers int    // the maximum number of workers that fit; valid only if Known is set
+	Known   bool   // the capacity is known without contacting the site
+	Why     string // why fewer workers fit than there are slots; may be empty
 }
 
 // CapacityOf returns how many workers of a job fit on the requested pilots. A resource whose size
@@ -67,7 +67,7 @@ func siteCapacity(job Wanted, r PilotRequest) SiteCapacity {
 	if c.Slots == 0 {
 		c.Slots = r.Cores
 	}
-	// What cannot be whatever the slots are.
+	// In these cases no worker fits, regardless of the number of slots.
 	switch {
 	case r.Cores > 0 && job.Cores > r.Cores:
 		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d; --cores %[3]d asks for that", job.Cores, format.Plural(job.Cores, "core"), r.Cores)
@@ -90,8 +90,8 @@ func siteCapacity(job Wanted, r PilotRequest) SiteCapacity {
 		return c
 	}
 	c.Known = true
-	// A worker takes as many slots of one pilot as it needs. What is not declared
-	// is taken for enough.
+	// A worker takes as many slots of one pilot as it needs. A resource whose size is not declared is
+	// assumed to be sufficient.
 	offer := wire.Offer{Slots: uint32(c.Slots), Cores: uint32(r.Cores), Memory: r.Memory, Disk: s.Disk, GPUs: uint32(r.GPUs)}
 	needs := wire.Requirements{Memory: job.Memory, Disk: job.Disk, GPUs: uint32(job.GPUs), Exclusive: job.Exclusive}
 	if r.Cores > 0 {
@@ -106,8 +106,8 @@ func siteCapacity(job Wanted, r PilotRequest) SiteCapacity {
 	return c
 }
 
-// Workers returns how many workers fit at most on the sites whose capacity is
-// known, and whether that is all of them.
+// Workers returns the maximum number of workers that fit on the sites whose capacity is known, and reports
+// whether the capacity of all sites is known.
 func (c Capacity) Workers() (n int, all bool) {
 	all = true
 	for _, s := range c.Sites {
@@ -120,8 +120,8 @@ func (c Capacity) Workers() (n int, all bool) {
 	return n, all
 }
 
-// Err returns an error, with the table, when it is certain that fewer workers fit
-// than the job needs.
+// Err returns an error if it is certain that fewer workers fit than the job needs. The message includes
+// [Capacity.Table].
 func (c Capacity) Err() error {
 	n, all := c.Workers()
 	if !all || n >= c.Min {
@@ -134,7 +134,7 @@ func (c Capacity) Err() error {
 	return errors.New(text)
 }
 
-// Fewer says how a job runs where there is room for n of its workers.
+// Fewer returns a hint on how to run a job when there is room for only n of its workers.
 func Fewer(n int, whole bool) string {
 	if whole {
 		return fmt.Sprintf("a command that runs once needs all its workers: ask for %d, or add a site", n)
@@ -142,8 +142,7 @@ func Fewer(n int, whole bool) string {
 	return fmt.Sprintf("--min %d starts %d, and each other one when a worker has ended", n, n)
 }
 
-// Table returns the capacity as a table for people, without an end of line
-// after its last line.
+// Table formats the capacity as a table for the user, without a trailing newline.
 func (c Capacity) Table() string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)

@@ -6,10 +6,11 @@ import (
 	"strings"
 )
 
-// Choose returns the sites that the user has selected in directory dir.
+// Choose returns the sites that the user has selected, for a command run in directory dir.
 //
-// Each word is the name of a site in the sites file, a URL, or a host name of ssh. Without words the
-// result is all sites of the file, and without a file it is this machine. [Find] locates the file.
+// Each element of words is the name of a site in the sites file, a URL, or an ssh host name. If words is
+// empty, the result is all sites in the file, or this machine if there is no file. [Find] locates the
+// file.
 func Choose(rules Rules, dir, file string, words []string) ([]*Site, error) {
 	// The file may have a site of that name, or describe the queueing system of a URL.
 	needsFile := func(word string) bool {

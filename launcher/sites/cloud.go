@@ -11,28 +11,29 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
 
-// Cloud is what only a site that rents instances has. Package cloud has the defaults.
+// Cloud holds the settings that apply only to sites that rent instances. Package cloud defines the
+// defaults.
 type Cloud struct {
-	MaxCost  iaas.Money // of a run at this site
-	Price    iaas.Money // of an hour of each of Types
+	MaxCost  iaas.Money // cap on the cost of a run at this site
+	Price    iaas.Money // hourly price of each instance type in Types
 	Types    []string
 	Image    string
 	Subnets  []string
-	Allow    []netip.Prefix // who may log in
+	Allow    []netip.Prefix // networks from which logins are allowed
 	Spot     bool
 	Lifetime time.Duration
 	Idle     time.Duration
 	Traffic  int64 // bytes that an instance may send to the internet
 
-	PublicHub bool // pilots of other sites may call the hub on its first instance
+	PublicHub bool // pilots of other sites may connect to the hub on the first instance
 
-	// These become options of the URL, so that the ledger has them.
+	// Endpoint and Profile become query options of the site's URL, so that the ledger records them.
 	Endpoint, Profile string
 }
 
 const maxLifetime = 30 * 24 * time.Hour
 
-// cloudKeys make sense only at a cloud.
+// cloudKeys maps the keys that are valid only for clouds to the functions that parse them.
 var cloudKeys = map[string]func(f *siteField, c *Cloud){
 	"max_cost": func(f *siteField, c *Cloud) { c.MaxCost = f.money() },
 	"price":    func(f *siteField, c *Cloud) { c.Price = f.money() },
@@ -50,7 +51,7 @@ var cloudKeys = map[string]func(f *siteField, c *Cloud){
 	"public_hub": func(f *siteField, c *Cloud) { c.PublicHub = f.boolean() },
 }
 
-// notForClouds are keys that make no sense at a cloud, and why.
+// notForClouds maps the keys that are invalid for clouds to the reason.
 var notForClouds = map[string]string{
 	"urls":     "make a site of each region",
 	"hosts":    "pilots says how many instances there may be",
@@ -89,8 +90,9 @@ func (f *siteField) networks() (list []netip.Prefix) {
 	return list
 }
 
-// cloud checks the keys that are for clouds only, or not for them. In [defaults] they concern
-// the sites for which they make sense.
+// cloud rejects cloud keys at other sites and the keys in notForClouds at clouds, and validates the
+// settings of a cloud. Keys from [defaults] are not rejected: they apply only to the sites for which they
+// are valid.
 func (r *sitesReader) cloud(path []string, t map[string]any, s *Site) {
 	for _, key := range slices.Sorted(maps.Keys(t)) {
 		if s.Kind.MakesHosts && notForClouds[key] != "" {

@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// dialectKeys are the keys of a [dialect.NAME] table, with what reads them.
+// dialectKeys maps the keys of a [dialect.NAME] table to the functions that parse them.
 var dialectKeys = map[string]func(f *siteField, d *gat.CustomDialect){
 	"submit":     func(f *siteField, d *gat.CustomDialect) { d.Submit = f.template("bsub < {script}") },
 	"status":     func(f *siteField, d *gat.CustomDialect) { d.Status = f.template("bjobs {ids}") },
@@ -25,10 +25,10 @@ var dialectKeys = map[string]func(f *siteField, d *gat.CustomDialect){
 	"env":        func(f *siteField, d *gat.CustomDialect) { d.Env = f.pairs("GAT_JOB", "$LSB_JOBID") },
 }
 
-// neededDialectKeys are those without which nothing can be submitted or followed.
+// neededDialectKeys are the keys that a dialect needs to submit and track jobs.
 var neededDialectKeys = []string{"submit", "status", "cancel", "id", "job", "states"}
 
-const maxTemplate = 4 << 10 // bytes of a template or pattern
+const maxTemplate = 4 << 10 // maximum size of a template or pattern in bytes
 
 // dialects reads the [dialect.NAME] tables.
 func (r *sitesReader) dialects(v any) map[string]gat.CustomDialect {
@@ -93,12 +93,12 @@ func (r *sitesReader) dialect(path []string, name string, t map[string]any) gat.
 	return d
 }
 
-// validDialectName reports whether a name can begin a URL's scheme.
+// validDialectName reports whether s is valid as the start of a URL scheme.
 func validDialectName(s string) bool {
 	return validSiteName(s) && s[0] >= 'a' && s[0] <= 'z'
 }
 
-// template reads a text whose meaning is the backend's business.
+// template reads a string that the backend interprets.
 func (f *siteField) template(example string) string {
 	s, ok := f.text(example)
 	if ok {
@@ -133,7 +133,7 @@ func (f *siteField) templates(example string) []string {
 	return out
 }
 
-// pairs reads a table of texts.
+// pairs reads a table of strings. The key and value are an example for error messages.
 func (f *siteField) pairs(key, value string) map[string]string {
 	t, ok := f.value.(map[string]any)
 	if !ok {

@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/compat/hostlist"
 )
 
-// parseHosts applies [parseHost] to each of the at most limit hosts that a pattern stands for.
+// parseHosts expands pattern to at most limit hosts, and applies [parseHost] to each.
 func parseHosts(pattern string, limit int) ([]string, error) {
 	hosts, err := hostlist.Expand(pattern, limit)
 	if err != nil {

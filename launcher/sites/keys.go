@@ -21,7 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
-// siteKeys are the keys of a site, with what reads them.
+// siteKeys maps the keys of a site to the functions that parse them.
 var siteKeys = map[string]func(f *siteField, s *Site){
 	"url":      func(f *siteField, s *Site) { s.URLs = f.urls(false) },
 	"urls":     func(f *siteField, s *Site) { s.URLs = f.urls(true) },
@@ -63,14 +63,14 @@ var siteKeys = map[string]func(f *siteField, s *Site){
 	"max_core_hours": func(f *siteField, s *Site) { s.MaxCoreHours = f.amount() },
 }
 
-// hubKeys are about a hub, and make sense only where there may be one.
+// hubKeys are the keys that configure a hub. They are valid only for sites that may have one.
 var hubKeys = []string{"hub_cpu", "hub_bandwidth", "public"}
 
-// ownKeys make no sense for all sites at once.
+// ownKeys are the keys that belong to a single site, and so are invalid in [defaults].
 var ownKeys = []string{"url", "urls", "hosts", "public"}
 
-// queueKeys make sense only where pilots go through a queueing system; the
-// text says why not elsewhere.
+// queueKeys maps the keys that are valid only for sites with a queueing system to the reason why they are
+// invalid elsewhere.
 var queueKeys = map[string]string{
 	"queue":          "there is no queue to choose",
 	"account":        "nobody keeps accounts there",
@@ -83,11 +83,10 @@ var queueKeys = map[string]string{
 	"max_core_hours": "nobody counts core hours there; walltime bounds how long pilots stay",
 }
 
-// MinLease is the shortest lease: a shorter one would end pilots for a hiccup
-// of the network.
+// MinLease is the shortest allowed lease. With a shorter one, a brief network outage would end pilots.
 const MinLease = 10 * time.Second
 
-// siteField is one key of a table while it is read.
+// A siteField is one key of a TOML table and its value, with the context for error messages.
 type siteField struct {
 	r     *sitesReader
 	path  []string
@@ -100,7 +99,7 @@ func (f *siteField) wrong(format string, args ...any) {
 	f.r.errorf(f.path, f.site, "%s: "+format, append([]any{f.key}, args...)...)
 }
 
-// at says where the key stands, for people.
+// at returns the position of the key as "file:line", for messages.
 func (f *siteField) at() string {
 	return fmt.Sprintf("%s:%d", filepath.Base(f.r.file), f.r.lines[keyPath(f.path...)])
 }
@@ -132,7 +131,7 @@ func (r *sitesReader) table(at []string, site string, t map[string]any, s *Site,
 	}
 }
 
-// is names the type of a value as TOML has it.
+// is describes the TOML type of v for error messages.
 func is(v any) string {
 	switch v.(type) {
 	case string:
@@ -234,7 +233,7 @@ func (f *siteField) hub() bool {
 	return s == "none"
 }
 
-// address reads where the whole world reaches a host.
+// address reads a publicly reachable address in the form HOST:PORT.
 func (f *siteField) address() string {
 	s, ok := f.text("head.example.org:7420")
 	if !ok {
@@ -254,12 +253,12 @@ func (f *siteField) address() string {
 	return s
 }
 
-// notInName reports whether a character is in no name of a host.
+// notInName reports whether c is invalid in a host name.
 func notInName(c rune) bool {
 	return c != '-' && c != '.' && c != '_' && (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z')
 }
 
-// bounded reads a bound of a hub.
+// bounded reads a limit, such as a bandwidth or a share of a CPU, with the given parser.
 func bounded[N int | int64](f *siteField, example string, parse func(string) (N, error)) N {
 	s, ok := f.text(example)
 	if !ok {
@@ -280,7 +279,8 @@ func (f *siteField) absolute() string {
 	return path.Clean(s)
 }
 
-// usablePath reports whether a text is an absolute path that is not the root.
+// usablePath reports whether s is an absolute path other than the root, has at most 255 bytes, and has no
+// control characters.
 func usablePath(s string) bool {
 	return path.IsAbs(s) && path.Clean(s) != "/" && len(s) <= 255 && !strings.ContainsFunc(s, unicode.IsControl)
 }
@@ -305,7 +305,7 @@ func (f *siteField) shape() gat.Shape {
 	return shape
 }
 
-// word reads a name as a scheduler has it.
+// word reads a name without white space, such as that of a scheduler's queue.
 func (f *siteField) word(example string) string {
 	s, ok := f.text(example)
 	switch {
@@ -320,7 +320,7 @@ func (f *siteField) word(example string) string {
 	return s
 }
 
-// words reads the flags that go to a scheduler as they are.
+// words reads the flags that are passed to a scheduler unchanged.
 func (f *siteField) words() []string {
 	out := f.texts("--qos=low", true)
 	for _, s := range out {
@@ -335,7 +335,7 @@ func (f *siteField) words() []string {
 	return out
 }
 
-// amount reads a number that may have a fraction.
+// amount reads a positive number, which may have a fractional part.
 func (f *siteField) amount() float64 {
 	var n float64
 	switch v := f.value.(type) {
@@ -347,14 +347,14 @@ func (f *siteField) amount() float64 {
 		f.wrong("is %s, want a number without quotes; write %s = 100", is(f.value), f.key)
 		return 0
 	}
-	if !(n > 0 && n <= 1e9) { // NaN too
+	if !(n > 0 && n <= 1e9) { // also rejects NaN
 		f.wrong("%v is out of range; want more than 0 and at most a thousand million", n)
 		return 0
 	}
 	return n
 }
 
-// texts reads a list of texts; one text is a list of one if single is set.
+// texts reads a list of strings. If single is set, it also accepts one string as a list of one.
 func (f *siteField) texts(example string, single bool) []string {
 	if s, ok := f.value.(string); ok && single {
 		return []string{s}
@@ -437,7 +437,7 @@ func (f *siteField) urls(many bool) []*url.URL {
 		u, err := url.Parse(s)
 		switch {
 		case err != nil:
-			// The parser's text repeats the URL, which may hold a password.
+			// Do not show the parser's error. It repeats the URL, which may contain a password.
 			wrong("not a URL; write for example ssh://me@head.example.org")
 			continue
 		case u.Scheme == "":

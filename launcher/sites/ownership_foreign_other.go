@@ -4,5 +4,5 @@ package sites
 
 import "io/fs"
 
-// foreign trusts everything: who may write where is not in a file's mode here.
+// foreign accepts every file, because on this platform the file mode does not show who may write to it.
 func foreign(fs.FileInfo) string { return "" }

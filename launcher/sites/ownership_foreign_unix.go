@@ -13,8 +13,8 @@ import (
 	"syscall"
 )
 
-// foreign says how others can have had a hand in a file or directory; nothing when they
-// cannot.
+// foreign returns the reason why another user may have created or changed a file or directory, or "" if
+// none can have.
 func foreign(info fs.FileInfo) string {
 	st, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
@@ -25,7 +25,7 @@ func foreign(info fs.FileInfo) string {
 	}
 	mode := info.Mode()
 	switch {
-	case mode&fs.ModeSymlink != 0: // its mode means nothing
+	case mode&fs.ModeSymlink != 0: // the permissions of a symbolic link are not used
 	case mode.Perm()&0o002 != 0:
 		return fmt.Sprintf("can be changed by everybody (mode %04o)", mode.Perm())
 	case mode.Perm()&0o020 != 0 && !ownGroup(st.Gid):
@@ -50,8 +50,8 @@ func groupName(gid uint32) string {
 	return id
 }
 
-// ownGroup reports whether a group is root's, or that of the user alone: many systems give
-// each user a group of the same name, and let it write all that the user makes.
+// ownGroup reports whether gid is root's group, or a group whose only member is the user. Many systems
+// give each user a group of the same name, and make the user's new files writable by that group.
 func ownGroup(gid uint32) bool {
 	if gid == 0 {
 		return true
@@ -62,13 +62,14 @@ func ownGroup(gid uint32) bool {
 	}
 	g, err := user.LookupGroupId(me.Gid)
 	if err != nil {
-		// The names come from elsewhere, such as LDAP; the numbers are alike there, too.
+		// The group is defined elsewhere, such as in LDAP. There, too, a user's private group has the same
+		// number as the user.
 		return me.Uid == me.Gid
 	}
 	return g.Name == me.Username && !hasOthers(g.Name, me.Username)
 }
 
-// hasOthers reports whether the system's own list names members of a group beside one.
+// hasOthers reports whether /etc/group lists a member of group other than member.
 func hasOthers(group, member string) bool {
 	f, err := os.Open("/etc/group")
 	if err != nil {

@@ -19,13 +19,13 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// A FileError is one thing wrong with a sites file.
+// A FileError is one error in a sites file.
 type FileError struct {
 	File string
-	Line int    // from 1; 0 when it is about the whole file
-	Col  int    // from 1; 0 when not known
-	Site string // the site it is about, may be empty
-	Text string // what is wrong, and what to write
+	Line int    // starts at 1; 0 if the error is about the whole file
+	Col  int    // starts at 1; 0 if unknown
+	Site string // name of the affected site; may be empty
+	Text string // description of the error and of its fix
 }
 
 func (e *FileError) Error() string {
@@ -48,46 +48,45 @@ func (e *FileError) Error() string {
 // Read reads a sites file:
 //
 //	[defaults]                          # for all sites
-//	lease = "2d"                        # how long workers go on without us
+//	lease = "2d"                        # how long workers run without the launcher
 //
 //	[site.das]
 //	url = "ssh://me@head.example.org"   # or urls = [...], tried in order
-//	hosts = ["node[01-16]"]             # reached through head, a pilot on each
-//	pilots = 16                         # how many
-//	slots = 4                           # of each pilot; so are cores, memory, disk
+//	hosts = ["node[01-16]"]             # reached through head, one pilot on each
+//	pilots = 16                         # number of pilots
+//	slots = 4                           # per pilot, as are cores, memory and disk
 //	cores = 8
 //	memory = "16GB"
 //	disk = "100GB"
-//	walltime = "1h30m"                  # a pilot leaves before it is this old
-//	after = "2m"                        # use the site only if the job is short for this long
-//	scratch = "/scratch/me"             # where everything of ours is, there
-//	keep = true                         # leave the pilot binary for the next run
-//	hub = "none"                        # start no hub on head; or bound it:
+//	walltime = "1h30m"                  # a pilot exits before it reaches this age
+//	after = "2m"                        # use the site only if the job lacks slots this long
+//	scratch = "/scratch/me"             # directory for all of Zorilla's files at the site
+//	keep = true                         # keep the pilot binary and cached files for later runs
+//	hub = "none"                        # start no hub on head; or limit the hub:
 //	hub_cpu = "10%"                     # of one core
 //	hub_bandwidth = "10MB/s"
-//	public = "head.example.org:7420"    # where pilots of other sites can call the hub
-//	setup = ["module load java"]        # lines for bash, whose environment workers inherit
-//	gpus = 1                            # of each pilot
-//	use = "all"                         # also cores and GPUs that others use
+//	public = "head.example.org:7420"    # where pilots of other sites can reach the hub
+//	setup = ["module load java"]        # bash lines; workers inherit their environment
+//	gpus = 1                            # per pilot
+//	use = "all"                         # also use cores and GPUs that others are using
 //
 //	[site.cluster]
 //	url = "slurm+ssh://me@cluster.example.org"
-//	pilots = 40                         # how many jobs
-//	cores = 16                          # what the scheduler is asked for
-//	queue = "short"                     # and account, constraint, exclusive
+//	pilots = 40                         # number of batch jobs
+//	cores = 16                          # requested from the scheduler
+//	queue = "short"                     # also account, constraint, exclusive
 //	shape = "array"                     # or "single", "multi"
-//	native = ["--qos=low"]              # flags for its submit command
+//	native = ["--qos=low"]              # flags for the submit command
 //	shared = "/home/me/zorilla"         # a directory that all nodes see, or "none"
-//	patience = "10m"                    # given up when held or refused this long
+//	patience = "10m"                    # give up if pilots are held or refused this long
 //	max_core_hours = 500
 //
-//	[dialect.lsf]                       # a queueing system of one's own (see [gat.CustomDialect])
+//	[dialect.lsf]                       # a custom queueing system (see [gat.CustomDialect])
 //	submit = "bsub < {script}"
 //
-// Only the URLs are needed. What makes no sense for a site is refused rather
-// than ignored: each key is a promise. In [defaults] it is for those sites for
-// which it makes sense. All that is wrong with the file is reported, in the
-// order of its lines, as joined [FileError] values.
+// Only the URLs are required. A key that does not apply to its site is an error, so that no setting is
+// silently ignored. A key in [defaults] applies only to the sites for which it is valid. Read reports all
+// errors in the file, in line order, as joined [FileError] values.
 func Read(path string, rules Rules) (*File, error) {
 	whole := func(text string) error { return &FileError{File: path, Text: text} }
 	f, err := os.Open(path)
@@ -111,21 +110,21 @@ func Read(path string, rules Rules) (*File, error) {
 	return Parse(path, data, rules)
 }
 
-// Rules say what a sites file may hold beyond what every file may. Nil
-// functions allow everything.
+// Rules are additional checks for a sites file, which depend on the available backends. A nil function
+// accepts everything.
 type Rules struct {
-	// Dialect says what is wrong with a dialect that the file defines. A text
-	// that begins with a key and a colon is told with that key's line. It is
-	// called before URL.
+	// Dialect validates a dialect that the file defines. A [*gat.DialectError] is reported at the line of
+	// its key. Dialect is called before URL.
 	Dialect func(gat.CustomDialect) error
 
-	// URL says what is wrong with a URL, its scheme included.
+	// URL validates a URL, including its scheme.
 	URL func(*url.URL) error
 
-	// Kind says what kind of site a URL is that URL has nothing against. Nil: hosts elsewhere.
+	// Kind returns the kind of site for a URL that the URL function has accepted. If Kind is nil, every
+	// site is a plain remote host.
 	Kind func(*url.URL) gat.Kind
 
-	// Site says what is wrong with a site whose keys are each all right.
+	// Site validates a site as a whole, after each of its keys has been accepted.
 	Site func(*Site) error
 
 	// The next two are required by [Choose] and unused otherwise.
@@ -136,8 +135,7 @@ type Rules struct {
 	IsHost func(name string) bool
 }
 
-// Parse is [Read] for a file that was read already; name is used in
-// errors.
+// Parse is like [Read], but takes the content of the file. The name is used in errors.
 func Parse(name string, data []byte, rules Rules) (*File, error) {
 	data = format.UTF8(data)
 	var tree map[string]any
@@ -152,7 +150,7 @@ func Parse(name string, data []byte, rules Rules) (*File, error) {
 	return r.read(tree)
 }
 
-// sitesReader turns the tree of a file into sites and collects what is wrong.
+// A sitesReader converts the TOML tree of a file into sites, and collects the errors.
 type sitesReader struct {
 	file  string
 	lines map[string]int // line of each key, by its path
@@ -181,7 +179,8 @@ func linesOf(data []byte) map[string]int {
 	return lines
 }
 
-// noteKey notes the lines of all parts of a key below at and returns its path.
+// noteKey records the line of each part of a dotted key in the table with path at. It returns the key's
+// full path.
 func noteKey(p *unstable.Parser, lines map[string]int, at []string, e *unstable.Node) []string {
 	path := slices.Clone(at)
 	for it := e.Key(); it.Next(); {
@@ -297,7 +296,7 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 	return &File{List: sites, Dialects: dialects}, nil
 }
 
-// whole checks what concerns several keys of a site.
+// whole runs the checks that involve several keys of a site.
 func (r *sitesReader) whole(path []string, t map[string]any, s *Site) {
 	_, one := t["url"]
 	_, many := t["urls"]
@@ -358,8 +357,8 @@ func (r *sitesReader) whole(path []string, t map[string]any, s *Site) {
 	}
 }
 
-// hub checks what is said of a hub where there is none. What [defaults] say of
-// hubs does not concern such a site.
+// hub rejects hub keys in the table of a site that has no hub. It clears the hub settings that such a site
+// inherits from [defaults].
 func (r *sitesReader) hub(path []string, t map[string]any, s *Site) {
 	if !s.NoHub && !s.isLocal() {
 		return
@@ -380,7 +379,8 @@ func (r *sitesReader) hub(path []string, t map[string]any, s *Site) {
 	s.HubCPU, s.HubBandwidth, s.Public = 0, 0, ""
 }
 
-// noShell refuses keys that need a head node. In [defaults] they do not concern the site.
+// noShell rejects the keys that need a head node, for a site that has none. It clears the values of these
+// keys that the site inherits from [defaults].
 func (r *sitesReader) noShell(path []string, t map[string]any, s *Site) {
 	for _, key := range append([]string{"hub", "keep", "shared"}, hubKeys...) {
 		if _, ok := t[key]; ok {
@@ -397,8 +397,8 @@ func (r *sitesReader) batch(path []string, s *Site) {
 	}
 }
 
-// notBatch checks a site that has none: what its own table says of a queueing
-// system is refused, what [defaults] say does not concern it.
+// notBatch checks a site without a queueing system. It rejects the queueKeys in the site's own table, and
+// clears those that the site inherits from [defaults].
 func (r *sitesReader) notBatch(path []string, t map[string]any, s *Site) {
 	for _, key := range slices.Sorted(maps.Keys(queueKeys)) {
 		if _, ok := t[key]; ok {

@@ -47,7 +47,7 @@ type PilotRequest struct {
 	AutoSized  bool // Pilots and Cores may be adjusted to the nodes, and a pilot offers all cores that it is granted
 	FewPilots  bool // an adjustment should make the pilots as large as the nodes allow
 	AllCores   bool // a pilot asks for all cores of a node
-	MaxWorkers int  // the most workers that rented hosts run at a time; 0 means no limit
+	MaxWorkers int  // the maximum number of workers that run at a time on rented hosts; 0 means no limit
 
 	FromScript bool       // a job script sets the size of pilots where the sites file does not
 	Names      []gat.Name // the script's queue, account and similar names, used if the scheduler knows them

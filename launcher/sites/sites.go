@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// File is what a sites file holds.
+// File is the content of a sites file.
 type File struct {
 	List     []*Site                      // in the order of the file
 	Dialects map[string]gat.CustomDialect // the queueing systems that the file itself defines, by name
@@ -25,99 +25,98 @@ type File struct {
 type Site struct {
 	Name string // [a-z0-9-], at most 32 bytes, usable as a host label
 
-	// URLs are ways to log in, tried in order. All have the form that their
-	// backend wants.
+	// URLs are the ways to log in, which are tried in order. Each has the form that its backend requires.
 	URLs []*url.URL
 
-	// Kind is what the backend of the URLs says.
+	// Kind is the kind of site, as reported by the backend of the URLs.
 	Kind gat.Kind
 
-	// Look says that the host is looked at first: where it has a queueing system the pilots
-	// go through that. Kind and URLs are those of the host until then.
+	// Look means that the host is first probed for a queueing system. If it has one, the pilots are
+	// submitted to it. Until the probe, Kind and URLs describe the plain host.
 	Look bool
 
-	// Hosts are hosts that are reached through the site's own host, in the
-	// form "[user@]name[:port]" or "[user@][address][:port]"; the pilots run there. Empty
-	// means that they run at the URL itself.
+	// Hosts are the hosts on which the pilots run, reached through the site's own host. Each has the form
+	// "[user@]name[:port]" or "[user@][address][:port]". If Hosts is empty, the pilots run on the host of
+	// the URL.
 	Hosts []string
 
-	// Pilots is the number of pilots. 0 means one for each of Hosts, or one; of a queueing
-	// system as many as the job needs, see [PilotRequest].
+	// Pilots is the number of pilots. Zero means one for each of Hosts, or one if Hosts is empty. For a
+	// queueing system, zero means as many as the job needs; see [PilotRequest].
 	Pilots int
 
-	// What each pilot offers. 0 means what the site turns out to have: all
-	// cores that may be used, a slot per core, nine tenths of the memory, the
-	// free scratch space.
+	// The resources that each pilot offers. Zero means the amount found at the site: all usable cores, one
+	// slot per core, 90% of the memory, and the free scratch space.
 	Slots  int
 	Cores  int
 	Memory int64 // bytes
 	Disk   int64 // bytes
-	GPUs   int   // asked of a queueing system; elsewhere at most so many of what is found
+	GPUs   int   // requested from a queueing system; elsewhere a limit on the GPUs that are found
 
-	// UseAll says to take cores, memory and GPUs of hosts that others use, too. A queueing
-	// system gives what nobody else has, and this machine what is asked.
+	// UseAll lets pilots also use the cores, memory and GPUs that other users of a host are using. It does
+	// not apply to a queueing system, which grants resources exclusively, or to this machine, which
+	// provides what is requested.
 	UseAll bool
 
-	// Walltime is the age before which pilots leave, and the wall time asked of a
-	// queueing system. 0 means never, or the queue's default.
+	// Walltime is the maximum age of a pilot, and the wall time requested from a queueing system. Zero
+	// means no limit, or the queue's default.
 	Walltime time.Duration
-	// StopBefore is how long before their wall time ends workers are told to stop: half
-	// of it is for them to save what they have, the rest to bring it home. 0 means 30 s,
-	// or what the scheduler warns of.
+	// StopBefore is how long before the end of the wall time workers are asked to stop. Half of that time
+	// is for them to save their state, and the rest is for sending it to the launcher. Zero means 30 s, or
+	// the warning time of the scheduler.
 	StopBefore time.Duration
 
-	Lease time.Duration // life without a sign of life from us; 0 means Options.Lease
+	Lease time.Duration // how long workers run without contact to the launcher; 0 means the session's lease
 
-	Scratch string // directory for all we make there; empty means the site's $TMPDIR or /tmp
-	Keep    bool   // leave the pilot binary, and only that, for the next run; a run without Keep leaves one that is there
-	Cache   int64  // bytes of files, and of packages, that each host keeps for later runs; 0 means as Keep says
+	Scratch string // directory for all of Zorilla's files; empty means the site's $TMPDIR or /tmp
+	Keep    bool   // keep the pilot binary and cached files for later runs; a run without Keep leaves an existing binary
+	Cache   int64  // bytes of files, and of packages, that each host caches for later runs; if 0, Keep decides
 
-	DataStaysAtSite bool // what its workers write goes home, and to no other site
+	DataStaysAtSite bool // the workers' files go only to the launcher, never to another site
 
 	NoHub   bool          // start no hub on the site's host
-	HubCPU  int           // what the hub may take, in thousandths of a core; 0 means no bound
-	After   time.Duration // do nothing there until the job has been short for this long
-	Setup   []string      // lines for bash, or sh where there is none, whose environment workers inherit, such as "module load java"; one that fails fails the pilot
-	SetupAt string        // where the file has them: "sites.toml:12"
+	HubCPU  int           // the hub's CPU limit in thousandths of a core; 0 means no limit
+	After   time.Duration // use the site only after the job has lacked slots for this long
+	Setup   []string      // lines for bash (or else sh) whose environment workers inherit, such as "module load java"; the pilot fails if one fails
+	SetupAt string        // position of Setup in the file, such as "sites.toml:12"
 
-	Bandwidth    int64 // bytes per second of inputs and packages to the site, and from it to others; 0 means no bound
-	HubBandwidth int64 // bytes per second that the hub may move in bulk; 0 means no bound
+	Bandwidth    int64 // bytes per second of inputs and packages to the site, and from it to other sites; 0 means no limit
+	HubBandwidth int64 // bytes per second of the hub's bulk transfers; 0 means no limit
 
-	// Public is the address, HOST:PORT, at which the whole world reaches the site's hub;
-	// empty means nowhere. Pilots of other sites that do not reach a hub of their own join
-	// there. The hub listens on that port of all its host's addresses.
+	// Public is the publicly reachable address of the site's hub, as HOST:PORT, or empty if there is none.
+	// Pilots of other sites join there if they cannot reach a hub of their own. The hub listens on that
+	// port on all addresses of its host.
 	Public string
 
-	Unnamed bool // nobody has named a site: it is [LocalSite]
+	Unnamed bool // the site is the built-in [LocalSite], not one that the user has named
 
-	// What only a site with a queueing system has.
+	// The following fields apply only to sites with a queueing system.
 	Queue      string    // queue or partition; empty means the default one
-	Account    string    // account or project that pays
-	Constraint string    // features that the nodes must have, as the scheduler writes them
-	Shape      gat.Shape // how pilots are put into jobs; empty means Array
-	Exclusive  bool      // pilots have their nodes for themselves
-	Native     []string  // flags for the scheduler's submit command, after ours; split as sh splits words
+	Account    string    // account or project to charge
+	Constraint string    // features that the nodes must have, in the scheduler's syntax
+	Shape      gat.Shape // how pilots are grouped into batch jobs; the zero value is [gat.Array]
+	Exclusive  bool      // pilots do not share their nodes with other jobs
+	Native     []string  // flags for the scheduler's submit command, after Zorilla's own; split as by sh
 
-	// Shared is a directory that head node and compute nodes share; pilots are started
-	// from there. "none" says that there is none, empty that it is to be found out.
+	// Shared is a directory that the head node and the compute nodes share. Pilots are started from there.
+	// The value "none" means that there is no such directory, and empty means that it is detected.
 	Shared string
 
-	// Patience is how long the scheduler may hold pilots, or refuse to take
-	// them, before the site is given up. 0 means DefaultPatience.
+	// Patience is how long the scheduler may hold or reject pilots before the launcher gives up on the
+	// site. Zero means DefaultPatience.
 	Patience time.Duration
 
-	// MaxCoreHours bounds what all pilots of the site may use together, in
-	// cores times hours. 0 means no bound.
+	// MaxCoreHours limits the core hours that all pilots of the site may use together. Zero means no
+	// limit.
 	MaxCoreHours float64
 
 	Cloud Cloud
 
-	File string // where the site was read from; empty for the built-in one
+	File string // path of the sites file; empty if the site is not from a file
 	Line int
 	Keys map[string]int // the line of each key that is set, which may be in [defaults]
 }
 
-// DefaultPatience is the patience of a site that says nothing about it.
+// DefaultPatience is the default for [Site.Patience].
 const DefaultPatience = 10 * time.Minute
 
 // Limits of a sites file.
@@ -138,9 +137,9 @@ func (s *Site) isLocal() bool {
 	return s.Kind.Here && s.Kind.Queue == ""
 }
 
-// KeepsFiles reports whether the site's pilots leave the files of jobs for later runs.
+// KeepsFiles reports whether the site's pilots cache the files of jobs for later runs.
 func (s *Site) KeepsFiles() bool {
-	if s.hasQueue() { // only there can zorilla gc reach them
+	if s.hasQueue() { // zorilla gc can reach the cache only in a shared directory
 		return s.Cache > 0 && s.Scratch != "" && s.Scratch == s.Shared && !s.Kind.NoShell
 	}
 	return !s.isLocal() && (s.Keep || s.Cache > 0)
@@ -158,13 +157,12 @@ func LocalSite() *Site {
 	return &Site{Name: "local", URLs: []*url.URL{{Scheme: "local"}}, Kind: gat.Kind{Here: true}, Slots: n, Cores: n, Unnamed: true}
 }
 
-// Find returns the path of the sites file: flag if it is not empty, else
-// ./sites.toml, else zorilla/sites.toml in the user's configuration directory.
-// It is empty if there is none, and [LocalSite] is to be used; a file named by
-// the flag is not looked for here.
+// Find returns the path of the sites file. That is flag if it is not empty, or else sites.toml in dir, or
+// else zorilla/sites.toml in the user's configuration directory. Find does not check that a file named by
+// flag exists. The path is empty if there is no file, and the caller should then use [LocalSite].
 //
-// A sites file has commands that run as the user. So ./sites.toml is an error when
-// others can have put it there; see [CheckOwnership].
+// A sites file contains commands that run as the user. Find therefore returns an error if another user may
+// have created or changed the sites.toml in dir; see [CheckOwnership].
 func Find(dir, flag string) (path string, err error) {
 	if flag != "" {
 		return format.PathIn(dir, flag), nil
@@ -186,8 +184,8 @@ func Find(dir, flag string) (path string, err error) {
 	return "", nil
 }
 
-// Select returns the sites with the given names, in the order of the
-// file; all of them if no name is given.
+// Select returns the sites with the given names, in the order of the file. It returns all sites if names
+// is empty, and an error if a name is unknown.
 func Select(sites []*Site, names []string) ([]*Site, error) {
 	if len(names) == 0 {
 		return sites, nil

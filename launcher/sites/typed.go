@@ -12,17 +12,17 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// schemed matches words that are URLs: "host:22" is none.
+// schemed matches arguments that are URLs. It does not match "host:22".
 var schemed = lazyregexp.New(`^[A-Za-z][A-Za-z0-9+.-]*:(//|$)`)
 
-// IsURL reports whether a word that was typed is a URL, and not a name.
+// IsURL reports whether a command-line argument is a URL rather than a name.
 func IsURL(word string) bool { return schemed.MatchString(word) }
 
-// FromURL returns the site that a URL alone describes, as one of a sites file that has no
-// other key. It has no name yet, see [NameTyped].
+// FromURL returns the site that a URL describes, like a table in the sites file with no key other than
+// url. The site has no name yet; see [NameTyped].
 func FromURL(text string, rules Rules) (*Site, error) {
 	u, err := url.Parse(text)
-	if err != nil { // the parser's text repeats the URL, which may hold a password
+	if err != nil { // the parser's error repeats the URL, which may contain a password
 		return nil, errors.New("not a URL; write for example ssh://me@head.example.org")
 	}
 	if rules.URL != nil {
@@ -42,8 +42,8 @@ func FromURL(text string, rules Rules) (*Site, error) {
 	return s, nil
 }
 
-// FromHost returns the site of a host that is given as for ssh: "[user@]name[:port]". It is
-// looked at first, see [Site.Look].
+// FromHost returns the site for a host in ssh's form, "[user@]name[:port]". The host will be probed for a
+// queueing system; see [Site.Look].
 func FromHost(text string, rules Rules) (*Site, error) {
 	host, err := parseHost(text)
 	if err != nil {
@@ -60,8 +60,9 @@ func FromHost(text string, rules Rules) (*Site, error) {
 	return s, err
 }
 
-// Looked returns a site whose host is to be looked at first as what that look finds it to be.
-// From then on g, which is logged in there, is of that kind too.
+// Looked probes the host of a site for a queueing system (see [Site.Look]), and returns a copy of the site
+// with the URLs and kind that it found. The argument g must be logged in to the host. If there is a
+// queueing system, g uses it from then on.
 func (s *Site) Looked(ctx context.Context, g *gat.Site) (*Site, error) {
 	found := *s
 	found.Look = false
@@ -72,8 +73,9 @@ func (s *Site) Looked(ctx context.Context, g *gat.Site) (*Site, error) {
 	return &found, err
 }
 
-// NameTyped gives sites that were typed names of their own, from their hosts: the first
-// part of a host's name, all of it where another site has that.
+// NameTyped gives unique names to the sites that were typed on the command line. A name is the first label
+// of the site's host name. If that is taken, it is the whole host name, or else the first label with a
+// number.
 func NameTyped(typed, others []*Site) {
 	taken := make(map[string]bool)
 	for _, s := range others {
@@ -97,7 +99,7 @@ func NameTyped(typed, others []*Site) {
 	}
 }
 
-// siteName makes the name of a site of a host's.
+// siteName converts a host name to a valid site name.
 func siteName(host string) string {
 	name := strings.Map(func(c rune) rune {
 		if c >= 'a' && c <= 'z' || c >= '0' && c <= '9' {

@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
-// Config says where the jobs of a queue run, and what all of them get.
+// Config describes the session in which the jobs of a queue run, and the settings that they share.
 type Config struct {
 	// Run and Info are the methods of a [launcher.Session].
 	Run  func(context.Context, launcher.Spec, launcher.Hooks) launcher.Result
@@ -49,7 +49,7 @@ func (cfg *Config) Complete() (err error) {
 	}
 	root = project.Real(root)
 	if cfg.Root == "" {
-		root, _ = project.RootFor(root) // sbatch reports the error if it is called here
+		root, _ = project.RootFor(root) // sbatch reports the error if it is run in this directory
 	}
 	cfg.Root = root
 	for i, name := range cfg.Inputs {

@@ -47,7 +47,8 @@ type condition struct {
 	job   *queuedJob // nil means all jobs of the batch
 }
 
-// check judges the dependency for a job. Oldest says that no earlier job of its name is left.
+// check evaluates the dependency for job j. The oldest argument is true if all earlier jobs with the same
+// name have ended.
 func (d *dependency) check(j *queuedJob, oldest bool) verdict {
 	least, most := satisfied, never
 	for _, c := range d.conditions {
@@ -89,7 +90,7 @@ func (c condition) check(j *queuedJob, oldest bool) verdict {
 	return when(count.bad == 0 || c.kind == "afterany", never)
 }
 
-// task returns the task of an array that has an index, or nil.
+// task returns the array task with the given index, or nil.
 func (b *batch) task(index int) *queuedJob {
 	if i, ok := slices.BinarySearchFunc(b.jobs, index, func(j *queuedJob, index int) int { return j.Task - index }); ok {
 		return b.jobs[i]
@@ -97,7 +98,7 @@ func (b *batch) task(index int) *queuedJob {
 	return nil
 }
 
-// readDependency reads a list such as afterok:17:18_2,singleton. The lock is held.
+// readDependency parses a list such as afterok:17:18_2,singleton. The caller must hold q.mu.
 func (q *Queue) readDependency(text string) (dependency, error) {
 	d := dependency{text: text, anyOf: strings.Contains(text, "?")}
 	if d.anyOf && strings.Contains(text, ",") {
@@ -110,7 +111,7 @@ func (q *Queue) readDependency(text string) (dependency, error) {
 			d.conditions = append(d.conditions, condition{kind: kind})
 			continue
 		case "after", "afterany", "afterok", "afternotok", "aftercorr":
-		default: // a bare number goes on with the kind before it
+		default: // a bare number uses the kind of the previous condition
 			kind, ids = "afterany", part
 			if len(d.conditions) > 0 {
 				kind = d.conditions[len(d.conditions)-1].kind
@@ -128,7 +129,7 @@ func (q *Queue) readDependency(text string) (dependency, error) {
 	return d, nil
 }
 
-// conditionOn finds a job, an array or a task.
+// conditionOn returns a condition, without its kind, on the job, array or array task with the given ID.
 func (q *Queue) conditionOn(id string) (c condition, err error) {
 	first, task, isTask := strings.Cut(strings.TrimSuffix(id, "_*"), "_")
 	number, _ := strconv.Atoi(first)

@@ -160,7 +160,8 @@ func ReadLogs(all string, since time.Time, unwritten map[string]string) (jobs []
 	return jobs, nil
 }
 
-// appendJobs parses the last good line of each job. A crash of the machine may leave bad ones.
+// appendJobs parses the last valid line of each job in text, and appends the results to jobs. A crash of
+// the machine may leave invalid lines.
 func (q queueDir) appendJobs(jobs []*LoggedJob, text string) []*LoggedJob {
 	seen := make(map[int]bool)
 	for _, line := range slices.Backward(strings.Split(text, "\n")) {

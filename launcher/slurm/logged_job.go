@@ -12,7 +12,7 @@ type State string
 // The states.
 const (
 	Pending   State = "PENDING"
-	Running   State = "RUNNING" // until the job's files are in their places
+	Running   State = "RUNNING" // lasts until the job's files are in place on this machine
 	Completed State = "COMPLETED"
 	Failed    State = "FAILED"
 	Cancelled State = "CANCELLED"
@@ -39,7 +39,7 @@ type LoggedJob struct {
 
 	Nodes, Cores int
 	Megabytes    int // requested memory; 0 means no request
-	Limit        int // time limit in seconds; 0 means none
+	Limit        int // time limit in seconds; 0 means no limit
 
 	State                         State
 	Reason                        string // one of Slurm's reason codes
@@ -50,7 +50,7 @@ type LoggedJob struct {
 	Queue string // the directory of its queue; set by [ReadLogs]
 }
 
-// ID is the job's name for people and programs, such as 4101 or 4102_0.
+// ID returns the job's ID as Slurm shows it, such as 4101 or 4102_0.
 func (j *LoggedJob) ID() string {
 	if j.Task < 0 {
 		return strconv.Itoa(j.Number)
@@ -58,7 +58,7 @@ func (j *LoggedJob) ID() string {
 	return strconv.Itoa(j.Array) + "_" + strconv.Itoa(j.Task)
 }
 
-// Elapsed is for how many seconds the job has run.
+// Elapsed returns the number of seconds for which the job has run.
 func (j *LoggedJob) Elapsed(now time.Time) int {
 	switch {
 	case j.Start == 0:

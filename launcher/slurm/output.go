@@ -14,8 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// outputPaths returns the files for what a job prints; empty for what goes to the caller of srun. They
-// have %N where the name of the host is to be.
+// outputPaths returns the paths of a job's stdout and stderr files. A path is empty if that stream goes to
+// the caller of srun. The placeholder %N for the host name is not expanded.
 func (t *template) outputPaths(j *LoggedJob) (stdout, stderr string) {
 	expand := func(pattern string) string {
 		if pattern == "" {
@@ -53,14 +53,14 @@ func (t *template) outputPaths(j *LoggedJob) (stdout, stderr string) {
 	return expand(stdout), expand(cmp.Or(t.script.Stderr, stdout))
 }
 
-// User is the name of the owner of all jobs.
+// User returns the name of the user who owns all jobs.
 func User() string { return cmp.Or(os.Getenv("USER"), os.Getenv("LOGNAME"), fmt.Sprint(os.Getuid())) }
 
-// An output is the place for one stream of a job. The worker writes a file in the project, for the
-// job may write to that itself, too. Any other file is written here.
+// An output is the destination of a job's stdout or stderr. A file inside the project is written by the
+// worker, because the job may also write to that file directly. Any other file is written on this machine.
 type output struct {
 	path     string
-	atWorker string // the path in the project; empty: it lies elsewhere
+	atWorker string // path relative to the project; empty if the file is outside the project
 	umask    disk.Umask
 	file     *os.File
 }
@@ -76,12 +76,12 @@ func newOutput(root, path string, umask disk.Umask) *output {
 	return o
 }
 
-// pattern is atWorker as [wire.Script] takes it.
+// pattern returns atWorker escaped as a file name pattern for [wire.Script].
 func (o *output) pattern() string {
 	return strings.NewReplacer("%N", "%N", "%", "%%").Replace(o.atWorker)
 }
 
-// open opens the file here, unless it is open.
+// open opens the file on this machine, unless it is already open.
 func (o *output) open(site string, truncate bool) (err error) {
 	if o.file != nil || o.path == "" {
 		return nil
@@ -90,7 +90,8 @@ func (o *output) open(site string, truncate bool) (err error) {
 	if truncate {
 		flags |= os.O_TRUNC
 	}
-	// A host chooses its own name, and must not choose a path here.
+	// Expand %N to the site's name, not the host's. A remote host chooses its own name, and must not
+	// control a path on this machine.
 	path := strings.ReplaceAll(o.path, "%N", filepath.Base(cmp.Or(site, "none")))
 	if err = o.umask.MkdirAll(disk.Paths{}, filepath.Dir(path), 0o777); err == nil {
 		o.file, err = o.umask.OpenFile(disk.Paths{}, path, flags, 0o666)
@@ -98,11 +99,12 @@ func (o *output) open(site string, truncate bool) (err error) {
 	return err
 }
 
-// arrivalsName is the directory in a project to which the files of jobs come first. Those that could not be
-// put in place stay there, and so do the files that were replaced.
+// arrivalsName is the directory in a project where the files of jobs are first received. Files that could
+// not be moved into place remain there, as do the files that were replaced.
 const arrivalsName = ".zorilla-jobs"
 
-// makeArrivals returns the output directory for a job.
+// makeArrivals creates the project's arrivals directory if necessary, and returns an unused path in it for
+// the job's output directory.
 func makeArrivals(root string, j *LoggedJob) (string, error) {
 	dir := filepath.Join(root, arrivalsName)
 	if !exists(dir, ".gitignore") {
@@ -111,18 +113,18 @@ func makeArrivals(root string, j *LoggedJob) (string, error) {
 		}
 	}
 	name := "zorilla-" + j.ID()
-	for exists(dir, name) { // the project has come from another machine
+	for exists(dir, name) { // possible if the project was copied from another machine
 		name += "x"
 	}
 	return filepath.Join(dir, name), nil
 }
 
-// tidy removes what has no more use of a job's output directory: the copies of what it printed,
-// Python's caches, and directories that are empty then.
+// tidy removes the unneeded files from a job's output directory: the copies of stdout and stderr, Python's
+// caches, and the directories that are then empty.
 func tidy(out string, workers int) {
 	for rank := range workers {
 		dir := filepath.Join(out, record.WorkerName(rank))
-		list, _ := os.ReadDir(dir) // it may never have started
+		list, _ := os.ReadDir(dir) // the worker may never have started
 		for _, e := range list {
 			if name, _, _ := strings.Cut(e.Name(), ".start-"); name == "stdout" || name == "stderr" {
 				os.Remove(filepath.Join(dir, e.Name()))
@@ -134,7 +136,7 @@ func tidy(out string, workers int) {
 }
 
 func removeEmpty(dir string) {
-	list, _ := os.ReadDir(dir) // then it stays
+	list, _ := os.ReadDir(dir) // an unreadable directory is left in place
 	for _, e := range list {
 		if e.Name() == "__pycache__" {
 			_ = disk.Remove(filepath.Join(dir, e.Name()))
@@ -145,7 +147,7 @@ func removeEmpty(dir string) {
 	os.Remove(dir)
 }
 
-// removeArrivals removes that directory, if no job has files there.
+// removeArrivals removes the project's arrivals directory if no job has files there.
 func removeArrivals(root string) {
 	dir := filepath.Join(root, arrivalsName)
 	if list, _ := os.ReadDir(dir); len(list) == 1 {

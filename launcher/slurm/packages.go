@@ -8,11 +8,13 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 )
 
-// pythonPath matches the absolute path of a Python, or of the script that activates its environment.
+// pythonPath matches the absolute path of a Python interpreter, or of the script that activates its
+// environment.
 var pythonPath = lazyregexp.New(`(?:^|[\s"'=!])(/[^\s"']*)/bin/(python|activate)`)
 
-// environmentOf returns the Python environment of a job: the one that its script names, else the first
-// on the PATH of sbatch, else the project's; empty when there is none.
+// environmentOf returns the directory of a job's Python environment, or "" if there is none. It prefers
+// the environment that the script names, then the first one on the PATH of sbatch, then the project's
+// .venv.
 func (q *Queue) environmentOf(script, path, root string) string {
 	named := pythonPath.FindStringSubmatch(script)
 	if named != nil && isEnvironment(named[1]) {
@@ -22,7 +24,7 @@ func (q *Queue) environmentOf(script, path, root string) string {
 		q.warn("", fmt.Sprintf("jobs name the Python of %s, which each host must have itself, with its packages; that of a virtual environment goes along", named[1]))
 	}
 	for _, bin := range append(filepath.SplitList(path), filepath.Join(root, ".venv", "bin")) {
-		// Every shell has conda's base environment.
+		// Skip conda's base environment, which is on the PATH of every shell.
 		if dir := filepath.Dir(filepath.Clean(bin)); filepath.IsAbs(dir) && isEnvironment(dir) && !exists(dir, "condabin") {
 			return dir
 		}

@@ -16,12 +16,12 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// settleTime is the least time between sbatch and the copying of the job's files.
+// settleTime is the minimum time between the call of sbatch and the copying of the job's files.
 const settleTime = 2 * time.Second
 
 const (
-	maxJobs     = 200_000 // jobs that have not ended
-	maxWarnings = 10_000  // warnings that are remembered, so that each is shown once
+	maxJobs     = 200_000 // limit on the jobs that have not ended
+	maxWarnings = 10_000  // limit on the warnings that are remembered so that each is shown once
 )
 
 // A Queue holds jobs until the session has room for them. It is safe for concurrent use.
@@ -32,9 +32,9 @@ type Queue struct {
 	listener net.Listener
 	server   *control.Server
 	wake     chan struct{}
-	life     context.Context // all jobs stop at once when it ends
+	life     context.Context // when done, all jobs stop at once
 	halt     context.CancelFunc
-	closing  context.Context // ends when the queue takes no more jobs
+	closing  context.Context // done when the queue accepts no more jobs
 	refuse   context.CancelFunc
 	wg       sync.WaitGroup
 
@@ -46,7 +46,7 @@ type Queue struct {
 	jobs     map[int]*queuedJob
 	pending  []*queuedJob        // oldest first; may include cancelled jobs
 	active   map[*queuedJob]bool // jobs that were submitted to the session
-	left     int                 // jobs that have not ended
+	left     int                 // number of jobs that have not ended
 	roots    map[string]bool     // projects that have had jobs
 	draining chan struct{}       // closed when no job is left; nil until Drain
 }
@@ -55,7 +55,7 @@ type Queue struct {
 type batch struct {
 	*template // nil when all jobs have ended
 	jobs      []*queuedJob
-	maxActive int // jobs that may run at a time; 0 means all
+	maxActive int // limit on the jobs that run at a time; 0 means no limit
 	begin     time.Time
 	after     dependency
 	done      chan struct{} // closed when all jobs have ended
@@ -119,10 +119,10 @@ func open(ctx context.Context, cfg Config, listen func(path string) (net.Listene
 	return q, nil
 }
 
-// Dir is the value for [Variable].
+// Dir returns the queue's directory, which is the value for [Variable].
 func (q *Queue) Dir() string { return q.log.Dir }
 
-// Bin is the directory of the commands.
+// Bin returns the directory that contains sbatch and the other commands.
 func (q *Queue) Bin() string { return filepath.Join(q.Dir(), binName) }
 
 func (q *Queue) install() error {

@@ -48,7 +48,7 @@ type Host struct {
 }
 
 type accepted struct {
-	Number int // of the job, or of the first task of an array
+	Number int // number of the job, or of the first task of an array
 }
 
 type exited struct {

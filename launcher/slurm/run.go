@@ -19,19 +19,19 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/access"
 )
 
-// A run is a job while the session has it.
+// A run is the state of a job while it is in the session.
 type run struct {
 	*template
 	q   *Queue
-	job *queuedJob // needs the queue's lock, but for the numbers and paths
+	job *queuedJob // guarded by the queue's lock, except for its numbers and paths
 
 	stdout, stderr *output
-	site           string // where it has started; empty: nowhere
-	why            string // its worker has ended, if that was not by itself
-	err            error  // of writing its output here
+	site           string // site where the job started; empty if it has not started
+	why            string // why the worker ended; empty if the script exited by itself
+	err            error  // error from writing the job's output on this machine
 }
 
-// start gives a job to the session. The lock is held.
+// start submits a job to the session. The caller must hold q.mu.
 func (q *Queue) start(j *queuedJob) {
 	j.stop, q.active[j] = make(chan struct{}), true
 	j.batch.active++
@@ -49,7 +49,7 @@ func (q *Queue) start(j *queuedJob) {
 	})
 }
 
-// execute runs the job, and returns when its files are in their places.
+// execute runs the job, and returns when its files are in place on this machine.
 func (r *run) execute() launcher.Result {
 	out, err := makeArrivals(r.submitted.Root, &r.job.LoggedJob)
 	if err != nil {
@@ -174,8 +174,8 @@ func (r *run) write(piece record.OutputWritten) {
 	}
 }
 
-// conclude returns how the job has ended. What went wrong outside of its script is told, and is added
-// to its output, where programs look for it.
+// conclude returns the final state of the job. A failure outside the job's script is shown to the user. It
+// is also appended to the job's stderr file, where the submitting program looks for errors.
 func (r *run) conclude(result launcher.Result) (state State, reason string, exit int) {
 	var stoppedAs State
 	r.q.change(func() { stoppedAs = r.job.stoppedAs })
@@ -209,7 +209,7 @@ func (r *run) conclude(result launcher.Result) (state State, reason string, exit
 	return state, reason, exit
 }
 
-// signal runs scancel with some options at the workers of the jobs that run.
+// signal runs scancel with the given options at the workers of those jobs that are running.
 func (q *Queue) signal(numbers []int, options []string) error {
 	names := make(map[int]string)
 	q.each(numbers, func(j *queuedJob) {
@@ -248,7 +248,7 @@ func atWorker(ctx context.Context, job *control.RunClient, argv []string) error 
 	if err != nil {
 		return err
 	}
-	// The connection ends with the job, which the signal may well end.
+	// Ignore a lost connection: the signal may end the job, which closes the connection.
 	if status, err := client.Wait(strings.NewReader(""), io.Discard, io.Discard); err == nil && status == 1 {
 		return errors.New("its worker knows no such signal, or its script has not begun")
 	}

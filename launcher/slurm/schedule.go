@@ -52,9 +52,9 @@ func (q *Queue) runScheduler() {
 	}
 }
 
-// schedule starts the jobs that can, oldest first.
+// schedule starts the pending jobs that are ready and fit, oldest first. The caller must hold q.mu.
 func (q *Queue) schedule(now time.Time, free room) {
-	oldest := make(map[string]int) // for each name the first batch that has not ended
+	oldest := make(map[string]int) // by job name: the number of the first batch that has not ended
 	note := func(j *queuedJob) {
 		if first, ok := oldest[j.Name]; !ok || j.Array < first {
 			oldest[j.Name] = j.Array
@@ -106,7 +106,7 @@ func (q *Queue) schedule(now time.Time, free room) {
 	})
 }
 
-// An amount is what all pilots of a session have together, or what a job needs of that.
+// An amount is a quantity of resources: the total of a session's pilots, or the needs of a job.
 type amount struct{ slots, gpus, memory int64 }
 
 func (a amount) within(b amount) bool {
@@ -117,7 +117,7 @@ func (a amount) within(b amount) bool {
 type room struct {
 	all, free amount
 	slotCores int64
-	requests  int  // jobs that may wait in the session beyond that, so that it asks its sites for pilots
+	requests  int  // extra jobs that may wait in the session, so that it requests more pilots
 	reserved  bool // the next slots are for an older job
 }
 
@@ -130,7 +130,7 @@ func roomOf(info launcher.Info) room {
 		r.slotCores = max(r.slotCores, int64(p.Offer.Cores/max(p.Offer.Slots, 1)))
 	}
 	for _, s := range info.Sites {
-		hasQueue := s.Files != "" // whose pilots are replaced only while work waits
+		hasQueue := s.Files != "" // a queue's pilots are replaced only while work is waiting
 		if s.State != record.SiteFailed && (hasQueue || s.Up < max(s.Wanted, 1)) {
 			r.requests += max(s.Wanted-s.Up, 1)
 		}
@@ -142,25 +142,27 @@ func roomOf(info launcher.Info) room {
 func (r *room) need(s *jobscript.Script) amount {
 	hosts := int64(max(s.Hosts, 1))
 	a := amount{slots: hosts * ((int64(s.Cores) + r.slotCores - 1) / r.slotCores), gpus: hosts * int64(s.GPUs)}
-	if r.all.memory > 0 { // else it is not known
+	if r.all.memory > 0 { // otherwise the pilots' memory is unknown
 		a.memory = hosts * s.Memory
 	}
 	return a
 }
 
-// use counts a job that the session has. One that its pilots are too small for takes nothing from others.
+// use subtracts the needs of a job in the session from the free resources. It ignores a job that is larger
+// than all pilots together, because that job takes nothing from others.
 func (r *room) use(s *jobscript.Script) {
 	if a := r.need(s); a.within(r.all) {
 		r.free = amount{r.free.slots - a.slots, r.free.gpus - a.gpus, r.free.memory - a.memory}
 	}
 }
 
-// admit reports whether the session is to get a job now, and counts it then.
+// admit reports whether a job should be submitted to the session now. If so, it counts the job's resources
+// as used.
 func (r *room) admit(s *jobscript.Script) bool {
 	a := r.need(s)
 	switch fits := a.within(r.all); {
 	case a.within(r.free) && !r.reserved:
-	case r.requests > 0, !fits && r.requests == 0: // the session gets more pilots, or tells why it cannot
+	case r.requests > 0, !fits && r.requests == 0: // the session starts more pilots, or reports why it cannot
 		r.requests--
 	default:
 		r.reserved = r.reserved || fits && a.slots > r.free.slots

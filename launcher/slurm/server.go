@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	maxCommands = 4096     // commands that are served at a time
+	maxCommands = 4096     // limit on the commands that are served at a time
 	maxRequest  = 64 << 20 // room for a script of 4 MiB in which every byte is escaped
 
 	// closingWriteTimeout keeps an srun that does not read its output from blocking the end of the queue.

@@ -22,18 +22,19 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Partition is the one that sinfo lists. A job may name any.
+// Partition is the name of the only partition that sinfo lists. A job may request any partition.
 const Partition = "all"
 
 // scriptName is the name of the script in a worker's directory.
 const scriptName = ".zorilla-script"
 
-// A template is what the jobs of one submission have in common. It does not change.
+// A template holds the settings that all jobs of one submission share. It does not change after the
+// submission.
 type template struct {
 	script    jobscript.Script
 	submitted wire.Submitted
-	file      string // our copy of the script
-	dir       string // where it starts
+	file      string // path of the queue's copy of the script
+	dir       string // directory in which the script starts
 	command   *command.Command
 	env       []string
 	umask     disk.Umask
@@ -49,7 +50,7 @@ func (q *Queue) submit(s *Submission, caller func(record.OutputWritten)) (*batch
 		return nil, err
 	}
 	b := &batch{template: t, begin: time.Now().Add(settleTime), done: make(chan struct{})}
-	if caller != nil { // a program that waits for srun writes no more files
+	if caller != nil { // no settle time: a program that waits for srun writes no more files
 		t.caller = caller
 		b.begin = time.Now()
 	}
@@ -75,7 +76,7 @@ func (q *Queue) submit(s *Submission, caller func(record.OutputWritten)) (*batch
 	return b, nil
 }
 
-// add gives a batch its jobs. The lock is held.
+// add creates a job in batch b for each of the indexes, and queues the jobs. The caller must hold q.mu.
 func (q *Queue) add(b *batch, s *Submission, indexes []int) (err error) {
 	switch {
 	case q.closing.Err() != nil:
@@ -101,7 +102,7 @@ func (q *Queue) add(b *batch, s *Submission, indexes []int) (err error) {
 		q.setState(j, Pending, noReason)
 		q.jobs[j.Number], b.jobs = j, append(b.jobs, j)
 	}
-	if len(q.pending) == 0 || b.caller != nil { // else the loop looks soon
+	if len(q.pending) == 0 || b.caller != nil { // otherwise the scheduler polls soon anyway
 		q.wakeScheduler()
 	}
 	q.pending, q.left = append(q.pending, b.jobs...), q.left+len(b.jobs)
@@ -142,7 +143,8 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 	return t, nil
 }
 
-// chooseVariables has those go along that the script reads, and those that the program which submits has set.
+// chooseVariables selects the environment variables to send with the job: those that the script reads, and
+// those that the submitting program has set.
 func (q *Queue) chooseVariables(t *template, text string, env map[string]string) {
 	for _, kv := range q.Spec.Env {
 		name, _, _ := strings.Cut(kv, "=")
@@ -177,14 +179,15 @@ func (q *Queue) warnAboutOptions(s *jobscript.Script) {
 	}
 }
 
-// nextflowTask returns the directory of a task of Nextflow, work/XX/HASH, and the paths in work that its
-// script names; nil for other jobs. Work keeps the files of all tasks, and each names those that it needs.
+// nextflowTask returns the directory of a Nextflow task, work/XX/HASH, followed by the paths under work
+// that its script names. It returns nil for other jobs. The work directory holds the files of all tasks,
+// and each script names the files that it needs.
 func nextflowTask(s *Submission, dir string) []string {
 	if s.Script.Tasks != "" || !strings.Contains(s.Text, "nxf_stage()") || len(filepath.Base(filepath.Dir(dir))) != 2 || exists(dir, ".command.stage") {
 		return nil
 	}
 	work := filepath.Dir(filepath.Dir(dir))
-	if strings.ContainsAny(work, ` '"\()!&|<>;:`) { // the script has it with escapes
+	if strings.ContainsAny(work, ` '"\()!&|<>;:`) { // the script contains such a path only in escaped form
 		return nil
 	}
 	paths := []string{dir}
@@ -198,7 +201,7 @@ func nextflowTask(s *Submission, dir string) []string {
 	return paths
 }
 
-// absolute returns a path as seen from a directory.
+// absolute returns path resolved relative to dir.
 func absolute(dir, path string) string {
 	if filepath.IsAbs(path) {
 		return filepath.Clean(path)
@@ -206,7 +209,7 @@ func absolute(dir, path string) string {
 	return filepath.Join(dir, path)
 }
 
-// below returns a path relative to a directory, and whether it lies in that.
+// below returns path relative to dir, and reports whether path is inside dir.
 func below(dir, path string) (string, bool) {
 	rel, err := filepath.Rel(dir, path)
 	return rel, err == nil && filepath.IsLocal(rel)

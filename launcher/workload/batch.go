@@ -19,7 +19,7 @@ import (
 // The other fields of the Spec are taken literally: Command begins with the name of the script's
 // interpreter, every entry of Env has a value, and Dir is absolute.
 type Batch struct {
-	// Script has the sizes of the job. Its Submitted must be set.
+	// Script holds the job's resource requests. Its Submitted must be set.
 	Script jobscript.Script `json:"script"`
 	// ReadOnly lists directories, by absolute paths, of which each host gets one copy.
 	ReadOnly []string `json:"read_only,omitempty"`
@@ -78,12 +78,12 @@ func isBelow(dir, path string) bool {
 	return err == nil && filepath.IsLocal(rel)
 }
 
-// packageCacheTime is how long a [PackageCache] trusts its entry. It equals the time for which
-// sbatch lets a project settle.
+// packageCacheTime is how long the entry of a [PackageCache] is valid. It equals the time that the queue
+// waits after sbatch before it copies a job's files.
 const packageCacheTime = 2 * time.Second
 
-// A PackageCache holds the packages of the latest batch job, because the next job mostly has the
-// same. The zero value is empty. It is safe for concurrent use.
+// A PackageCache holds the packages of the latest batch job, because the next job usually has the same
+// ones. The zero value is an empty cache. It is safe for concurrent use.
 type PackageCache struct {
 	mu       sync.Mutex
 	key      packageKey

@@ -22,7 +22,8 @@ type RewriteError struct {
 	Problem string
 	// Words is the new command. It may begin with flags.
 	Words []string
-	// Sbatch is set if the words are for "zorilla slurm", and not for the same zorilla command.
+	// Sbatch is set if Words are arguments for "zorilla slurm" rather than for the zorilla command that
+	// the user ran.
 	Sbatch bool
 }
 
@@ -30,7 +31,7 @@ func (e *RewriteError) Error() string {
 	return e.Problem + " write: " + shellquote.JoinReadable(e.Words)
 }
 
-// readCommand gives the job its program and arguments.
+// readCommand sets the job's program and arguments from the command.
 func (r *resolver) readCommand() (err error) {
 	if len(r.spec.Command) == 0 {
 		return ErrNoCommand
@@ -85,8 +86,8 @@ func checkForeignSyntax(words, outputs []string) error {
 	return nil
 }
 
-// locateProgram returns the words of a command in a form in which its program can be found. The
-// program may differ from task to task, or be in the directory that Spec.Project names.
+// locateProgram returns the command in a form in which its program can be found. The program may differ
+// from task to task, or be in the directory that Spec.Project names.
 func (r *resolver) locateProgram(words []string) []string {
 	j := r.job
 	if j.Sweep != nil && j.Sweep.HasPlace(words[0]) && !strings.ContainsAny(words[0], " \t\n|;&<>=") {

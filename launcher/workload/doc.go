@@ -2,15 +2,15 @@
 //
 //	flags, job script, sbatch, Python pool ──> [Spec] ── [Resolve] ──> [Job] ──> package runner
 //
-// A [Spec] is what the user asked for. It is plain data, and its zero values are the defaults.
-// [Machines] says in the same way where to run. Both are saved with a run as a [Request], from
-// which a rerun or a take-over starts.
+// A [Spec] is the user's request. It is plain data, and its zero values are the defaults. [Machines]
+// describes in the same way where to run. Both are saved with a run as a [Request], from which a rerun or
+// a take-over starts.
 //
-// [Resolve] reads the local files and the environment of this process. It interprets the command,
-// applies the directives of a job script, lists the tasks of a sweep, and finds the project and its
-// packages. It starts nothing and writes nothing. Relative paths count from Spec.Dir, not from the
-// current directory.
+// [Resolve] reads the local files and the environment of this process. It interprets the command, applies
+// the directives of a job script, lists the tasks of a sweep, and finds the project and its packages. It
+// starts nothing and writes nothing. Relative paths are resolved against Spec.Dir, not against the current
+// directory.
 //
-// The packages below this one each do one part of that work: command, jobscript, tasks, project
-// and packages.
+// The packages below this one each do one part of that work: command, jobscript, tasks, project and
+// packages.
 package workload

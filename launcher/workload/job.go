@@ -16,13 +16,14 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A Job is the result of [Resolve], and ready to run: its command is understood, and its files and packages are found.
-// It is plain data, so it can be sent to a session in another process of this machine.
+// A Job is the result of [Resolve], and is ready to run: its command has been interpreted, and its files
+// and packages have been found. It is plain data, so it can be sent to a session in another process on
+// this machine.
 type Job struct {
-	// WorkerOptions go to the executor as a whole.
+	// WorkerOptions are passed to the executor unchanged.
 	wire.WorkerOptions
 
-	// Request is what the job was made from. It is saved with the run.
+	// Request is the request that the job was resolved from. It is saved with the run.
 	Request Request
 
 	// Dir is the base of the job's relative paths. Empty means the current directory.
@@ -32,8 +33,8 @@ type Job struct {
 	Args    []string // arguments of the program
 	Name    string   // name shown to the user; empty means App
 	Runtime string   // "auto" or the name of a runtime; empty means "auto"
-	// Mend is the local path of a script that workers get without Windows line ends and
-	// byte order mark. Empty means none.
+	// Mend is the local path of a script that must be fixed for the workers: they get a copy without
+	// Windows line endings and byte order mark. It is empty if no script needs that.
 	Mend string
 	// Script is set if the program is a job script. The fields of the job include its requests.
 	Script *jobscript.Script
@@ -59,7 +60,7 @@ type Job struct {
 	// GangWait is how long pilots are held for a job that has fewer than Min slots.
 	// Zero means [job.defaultGangWait].
 	GangWait  time.Duration
-	OnFailure job.FailurePolicy // for lost workers; empty means that they are replaced
+	OnFailure job.FailurePolicy // what to do when a worker is lost; empty means that it is replaced
 	Retries   int               // restarts of a program that failed by itself
 
 	// Network is host or job. Empty means host if all workers are at one site, else job.
@@ -98,7 +99,8 @@ type Job struct {
 	// HasOnEnd is set if the job has such a command, or inherits that of run Again.
 	HasOnEnd bool
 
-	// Unlisted jobs are not runs of their own: ps and logs do not know them, and they have no report.
+	// Unlisted marks a job that is not a run of its own. The ps and logs commands do not show it, and it
+	// has no report.
 	Unlisted bool
 	// Unseen suppresses the events with the output of a sweep's tasks. The output is still
 	// written to the output directory.
@@ -109,7 +111,7 @@ type Job struct {
 	Warnings    []string // reported at the start
 }
 
-// Wanted returns what the sites must be able to give to the job.
+// Wanted returns the resources that the sites must be able to provide for the job.
 func (j *Job) Wanted() sites.Wanted {
 	return sites.Wanted{
 		Workers:   j.Workers,
@@ -124,7 +126,7 @@ func (j *Job) Wanted() sites.Wanted {
 	}
 }
 
-// Needs returns what queues are asked for on behalf of the job.
+// Needs returns the description of the job from which the size of its pilots is chosen.
 func (j *Job) Needs() sites.Needs {
 	return sites.Needs{
 		Workers: j.Workers,

@@ -27,7 +27,7 @@ type Machines struct {
 	// New asks for new machines even if a session is up.
 	New bool `json:"new,omitempty"`
 
-	// Size is what a session for many jobs asks of queues and clouds.
+	// Size is the amount of resources that a session for many jobs requests from queues and clouds.
 	Size Size `json:"size,omitzero"`
 	// Idle is how long a pilot of such a session waits for work. Zero means 10 minutes.
 	Idle time.Duration `json:"idle,omitempty"`
@@ -52,15 +52,15 @@ type Size struct {
 	GPUs     int           `json:"gpus,omitempty"`     // per worker
 	Memory   int64         `json:"memory,omitempty"`   // bytes; 0 means the share of a slot
 	Disk     int64         `json:"disk,omitempty"`     // bytes of scratch space
-	Walltime time.Duration `json:"walltime,omitempty"` // that queues are asked for; 0 means an hour
+	Walltime time.Duration `json:"walltime,omitempty"` // wall time to request from queues; 0 means an hour
 }
 
-// Needs returns what queues are asked for.
+// Needs returns the description from which the size of the session's pilots is chosen.
 func (s Size) Needs() sites.Needs {
 	return sites.Needs{Workers: max(s.Workers, 1), Cores: s.Cores, GPUs: s.GPUs, Memory: s.Memory}
 }
 
-// Wanted returns what the sites must be able to give.
+// Wanted returns the resources that the sites must be able to provide.
 func (s Size) Wanted() sites.Wanted {
 	return sites.Wanted{
 		Workers:  max(s.Workers, 1),

@@ -36,7 +36,7 @@ func (r *resolver) findProject() error {
 	}
 	c.Paths(func(word string) string {
 		if j.Sweep != nil && j.Sweep.HasPlace(word) {
-			return word // it differs from task to task
+			return word // the argument differs from task to task
 		}
 		return p.Word(word)
 	})
@@ -60,7 +60,7 @@ func (r *resolver) nameFilesOfFirstTask(p *project.Project) {
 	words := r.job.Sweep.Command(r.spec.Command).Words(0)
 	first, err := command.Read(r.job.Dir, words)
 	if err != nil {
-		return // the task fails and reports it
+		return // the task will fail and report the error
 	}
 	first.Paths(func(word string) string {
 		if filepath.IsLocal(word) {

@@ -18,8 +18,8 @@ import (
 type Target struct {
 	// Machines are saved with the run.
 	Machines Machines
-	// Schedulers returns the queueing system of each site. That selects among the directives of a
-	// job script which has some for several systems. It may be nil.
+	// Schedulers returns the queueing system of each site. If a job script has directives for several
+	// systems, the result decides which are used. It may be nil.
 	Schedulers func() []string
 	// Remote is set if some site is another machine.
 	Remote bool
@@ -43,8 +43,8 @@ type Target struct {
 // ErrNoCommand is the error of [Resolve] for a Spec without a command.
 var ErrNoCommand = errors.New("no COMMAND: write what is to run, as you would without zorilla")
 
-// Resolve makes the job that a Spec describes. All its errors are mistakes of the user. Some are an
-// [ErrNoCommand], a [*ScriptError] or a [*RewriteError].
+// Resolve returns the job that spec describes. All its errors are mistakes of the user. They include
+// [ErrNoCommand], [*ScriptError] and [*RewriteError].
 func Resolve(spec Spec, target Target) (*Job, error) {
 	r := &resolver{spec: spec, target: target}
 	if err := r.begin(); err != nil {
@@ -99,7 +99,7 @@ type resolver struct {
 	command *command.Command
 }
 
-// begin makes a job of the fields that need no interpretation.
+// begin creates the job from the fields of the Spec that need no interpretation.
 func (r *resolver) begin() error {
 	spec := &r.spec
 	r.job = &Job{
@@ -136,7 +136,7 @@ func (r *resolver) begin() error {
 	return r.job.adopt(r.spec, r.target.Machines)
 }
 
-// adopt gives the job the parts of a request that describe the run and not its program.
+// adopt copies to the job the parts of a request that describe the run rather than its program.
 func (j *Job) adopt(spec Spec, machines Machines) (err error) {
 	j.OnEnd = spec.OnEnd
 	j.HasOnEnd = spec.OnEnd != "" || spec.Earlier != nil && spec.Earlier.HasOnEnd
@@ -145,9 +145,10 @@ func (j *Job) adopt(spec Spec, machines Machines) (err error) {
 		j.CommandLine = spec.Command
 	}
 	if spec.Batch != nil {
-		return nil // such a job is not saved, and there may be very many
+		return nil // a batch job's request is not saved, and there may be very many
 	}
-	// The first two may hold secrets that are stored elsewhere, or masked there.
+	// OnEnd and CommandLine may contain secrets. OnEnd is stored separately, and CommandLine is stored
+	// only in masked form.
 	spec.OnEnd = ""
 	spec.CommandLine = nil
 	spec.Earlier = nil
@@ -195,7 +196,7 @@ func (r *resolver) checkNumbers() error {
 	return nil
 }
 
-// CheckReversePorts returns an error if a job cannot share so many different ports.
+// CheckReversePorts returns an error if ports has more distinct ports than a job can share.
 func CheckReversePorts(ports []uint16) error {
 	if n := len(slices.Compact(slices.Sorted(slices.Values(ports)))); n > wire.MaxReversePorts {
 		return fmt.Errorf("--share: %d ports; at most %d are possible", n, wire.MaxReversePorts)

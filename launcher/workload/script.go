@@ -100,7 +100,7 @@ func (s *scriptFile) command(workDir string, words []string) *command.Command {
 	return c
 }
 
-// applyScript gives the job what its script asks for.
+// applyScript applies the requests of the job script, if any, to the job.
 func (r *resolver) applyScript() error {
 	j, spec, s := r.job, &r.spec, r.script
 	if s == nil {
@@ -134,7 +134,7 @@ func (r *resolver) applyScript() error {
 	return s.Validate()
 }
 
-// locateStdin returns the file that the script names as its standard input. As for a scheduler, a
+// locateStdin returns the file that the script names as its standard input. As with a real scheduler, a
 // file in the directory in which the script starts takes precedence.
 func (s *scriptFile) locateStdin(j *Job) string {
 	if s.Stdin == "" || path.IsAbs(s.Stdin) || s.Dir == "" {
@@ -146,8 +146,8 @@ func (s *scriptFile) locateStdin(j *Job) string {
 	return s.Stdin
 }
 
-// useScript gives the job the sizes and the standard input of a script. The job's own disk space
-// and standard input take precedence.
+// useScript copies the resource requests and the standard input of a script to the job. The job's own disk
+// space and standard input take precedence.
 func (j *Job) useScript(s *jobscript.Script) {
 	j.Script = s
 	j.Cores = s.Cores

@@ -23,8 +23,8 @@ type Spec struct {
 	// Runtime is "command", "native" or "jvm". If it is empty or "auto", it is detected.
 	Runtime string `json:"runtime,omitempty"`
 
-	// WorkerOptions reach the executor of each worker. Here an entry of Env may also be only a
-	// name, which stands for the value of that variable in this process.
+	// WorkerOptions are passed to the executor of each worker. In a Spec, an entry of Env may also be only
+	// a name, which stands for the value of that variable in this process.
 	wire.WorkerOptions
 
 	// Workers is the number of processes of a parallel job. Zero means 1.
@@ -60,7 +60,8 @@ type Spec struct {
 	// OnFailure is "replace", "ignore" or "cancel": what to do when a worker is lost with its
 	// machine. Empty means what the job script asks for, else "replace".
 	OnFailure job.FailurePolicy `json:"on_failure,omitempty"`
-	// GangWait is how long pilots are held for a job that lacks others. Zero means 10 minutes.
+	// GangWait is how long pilots are held for a job that still lacks the rest of its slots. Zero means 10
+	// minutes.
 	GangWait time.Duration `json:"gang_wait,omitempty"`
 
 	// Network is "host" or "job". Empty means "host" if all workers are at one site, else "job".
@@ -173,7 +174,7 @@ func checkRange(flag string, n, least, most int) error {
 	return nil
 }
 
-// count returns the number that a field with [None] stands for.
+// count returns 0 if n is [None], and n otherwise.
 func count(n int) int {
 	if n == None {
 		return 0

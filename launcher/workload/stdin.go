@@ -59,7 +59,8 @@ func (j *Job) ReadStdin(ctx context.Context, copyPath string) error {
 		err error
 	}
 	done := make(chan end, 1)
-	// A read from a pipe cannot be interrupted. If ctx ends, this goroutine stays until the pipe does.
+	// A read from a pipe cannot be interrupted. If ctx is canceled, this goroutine keeps running until the
+	// pipe is closed.
 	go func() {
 		n, err := io.Copy(copied, io.LimitReader(from, maxStdin+1))
 		done <- end{n, errors.Join(err, copied.Close())}

@@ -57,7 +57,7 @@ func (r *resolver) readSweep() error {
 	return nil
 }
 
-// continueSweep makes the job the rest of the sweep in spec.Earlier.
+// continueSweep sets up the job to run the unfinished tasks of the sweep in spec.Earlier.
 func (j *Job) continueSweep(spec *Spec) {
 	earlier := spec.Earlier
 	sweep := *earlier.Sweep
@@ -70,12 +70,13 @@ func (j *Job) continueSweep(spec *Spec) {
 	j.Again = earlier.Run
 	j.Same = earlier.Same
 	j.Resume = earlier.Resume
-	if j.Resume { // the results also belong to the killed command
+	if j.Resume { // respect the umask of the killed command too
 		j.Umask = cmp.Or(j.Umask, disk.ProcessUmask()) | earlier.Umask
 	}
 }
 
-// parallelPlaceholder matches the placeholders of GNU parallel that cut a value.
+// parallelPlaceholder matches the placeholders of GNU parallel that select a part of a value, such as {.}
+// and {/}.
 var parallelPlaceholder = lazyregexp.New(`\{(\.|/|//|/\.)\}`)
 
 // placeValues checks the placeholders in the command of a sweep, and prepares it for the values.
@@ -181,7 +182,8 @@ func (r *resolver) checkExpansion() error {
 	return nil
 }
 
-// leadingWords returns the words at the beginning of a command that match. It never includes the last word.
+// leadingWords returns the leading arguments of a command for which match is true. The result never
+// includes the last argument.
 func leadingWords(words []string, match func(string) bool) []string {
 	n := 0
 	for n < len(words)-1 && match(words[n]) {

@@ -33,26 +33,28 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Op is what a request asks for.
+// Op is the operation of a request.
 type Op uint8
 
 const (
-	// A launcher may ask a pilot for these.
-	Dial  Op = iota + 1 // a connection to a port of a worker
-	Shell               // a command beside a worker
+	// A launcher may request these operations from a pilot.
+	Dial  Op = iota + 1 // connect to a port of a worker
+	Shell               // run a command beside a worker
 
-	// In a job whose command runs once, the pilot of worker 0 may ask the others for these.
-	Meet    // the worker's place in the job, before the command starts: see package mpi
-	Command // a command in the worker
-	Release // the end of the worker
+	// In a job whose command runs once, the pilot of worker 0 may request these operations from the other
+	// pilots.
+	Meet    // get the worker's place in the job before the command starts; see package mpi
+	Command // run a command in the worker
+	Release // end the worker
 
-	// A pilot that was granted workers may ask the launcher for these, about a reverse port of their job.
-	DialLauncher // a connection
-	Listens      // whether something listens there
-	Await        // the same, but a no comes only after a while
+	// A pilot that was granted workers may request these operations from the launcher, for a reverse port
+	// of their job.
+	DialLauncher // connect to the port
+	Listens      // check whether a program listens on the port
+	Await        // like Listens, but wait a while before answering no
 
-	// The user may ask the launcher for this.
-	Watch // nothing; the connection ends when the job does
+	// The user may request this operation from the launcher.
+	Watch // hold the connection open until the job ends
 )
 
 // A Request is the first frame of a connection.
@@ -90,7 +92,7 @@ type Refusal string
 
 func (r Refusal) Error() string { return string(r) }
 
-// RequestTimeout is how long [Ask] waits for an answer. Whoever answers must be faster.
+// RequestTimeout is how long [Ask] waits for an answer. Handlers must answer sooner.
 const RequestTimeout = time.Minute
 
 // Ask sends a request and waits for the answer. After an error the connection is closed.
@@ -169,7 +171,7 @@ func Join(ctx context.Context, a, b net.Conn) {
 	wg.Wait()
 }
 
-// A reader notes whether a copy has failed at its source.
+// A reader records whether a copy failed while reading.
 type reader struct {
 	from   io.Reader
 	broken bool
@@ -185,7 +187,7 @@ func (r *reader) Read(p []byte) (int, error) {
 // answer and close without reading the whole request.
 const lingerTimeout = 5 * time.Second
 
-// Reset closes a connection so that the other end sees an error, where its kind can do that.
+// Reset closes a connection so that the other end sees an error, if the connection type supports that.
 func Reset(c net.Conn) {
 	switch c := c.(type) {
 	case interface{ Reset() }:
@@ -196,8 +198,9 @@ func Reset(c net.Conn) {
 	c.Close()
 }
 
-// Serve calls handle for the connections of a listener until that is closed, for at most so many at
-// a time. The others wait in the listener's queue. It does not wait for the handlers.
+// Serve calls handle for each connection of l, until l is closed. The argument most limits the number of
+// concurrent handlers; further connections wait in the listener's queue. Serve does not wait for the
+// handlers to return.
 func Serve(l net.Listener, most int, handle func(net.Conn)) {
 	semaphore := make(chan struct{}, most)
 	for {

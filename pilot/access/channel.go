@@ -6,23 +6,24 @@ import (
 	"time"
 )
 
-// ChannelDirVariable names a directory that the workers of a host with a channel may make and share. It
-// is removed when a pilot's last such worker has ended.
+// ChannelDirVariable is the environment variable with the path of a directory that the workers with a
+// channel on one host may create and share. The directory is removed when the pilot's last such worker has
+// ended.
 const ChannelDirVariable = "ZORILLA_CHANNEL_DIR"
 
 // ChannelTimeout bounds the opening of a channel, and the wait for one direction to end after the other.
 const ChannelTimeout = time.Minute
 
-// MaxChannelFrame bounds the first frame.
+// MaxChannelFrame is the maximum size of a channel's first frame, in bytes.
 const MaxChannelFrame = 4 << 10
 
-// ChannelWorker tells the program whose channel a connection is.
+// ChannelWorker identifies to the user's program the worker at the other end of a channel.
 type ChannelWorker struct {
 	Rank, Attempt int
 	Site, Host    string
 }
 
-// A ChannelConn is a connection whose directions end apart.
+// A ChannelConn is a connection whose two directions can be closed separately.
 type ChannelConn interface {
 	io.ReadWriteCloser
 	CloseWrite() error

@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// ChannelPair fails: this system has no socket that can be a standard input.
+// ChannelPair returns an error, because a socket cannot be used as standard input on this system.
 func ChannelPair() (ChannelConn, *os.File, error) {
 	return nil, nil, errors.New("workers on this system cannot have one; name a site that runs Linux")
 }

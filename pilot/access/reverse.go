@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	maxPortConnections = 1024             // at a time, for each address of a port; further ones wait
+	maxPortConnections = 1024             // concurrent connections per address of a port; further ones wait
 	firstAnswer        = 10 * time.Second // how long a worker's start waits for the launcher
 	retryPause         = time.Second
 )
@@ -38,14 +38,14 @@ type port struct {
 	ports  *ReversePorts
 	home   wire.NodeID
 	number uint16
-	jobs   []wire.JobID // that share it; guarded by ports.mu
+	jobs   []wire.JobID // jobs that share the port; guarded by ports.mu
 	close  context.CancelFunc
 	ready  chan struct{} // closed when workers may start, or err is set
 	err    error
 	closed chan struct{}
 }
 
-// Ask puts a request to home.
+// Ask sends a request for a job's port to the launcher home, and returns the connection.
 func (ps *ReversePorts) Ask(ctx context.Context, home wire.NodeID, op Op, job wire.JobID, port uint16) (net.Conn, error) {
 	c, err := ps.Open(ctx, home)
 	if err == nil {
@@ -54,8 +54,8 @@ func (ps *ReversePorts) Ask(ctx context.Context, home wire.NodeID, op Op, job wi
 	return c, err
 }
 
-// Add opens the ports of a job, unless they are open or this is the home machine. They stay until
-// [ReversePorts.Drop]; their connections, until the context ends.
+// Add opens the reverse ports of a job that are not open yet. It does nothing on the launcher's machine.
+// The ports remain open until [ReversePorts.Drop], and their connections last until ctx ends.
 func (ps *ReversePorts) Add(ctx context.Context, job wire.JobID, s *wire.ReversePorts) error {
 	if s.Localhost == Localhost() {
 		return nil
@@ -97,7 +97,7 @@ func (ps *ReversePorts) port(ctx context.Context, job wire.JobID, home wire.Node
 	return p
 }
 
-// Move sends new connections to the ports of a job to another node, which has taken the job over.
+// Move directs new connections on a job's ports to home, a launcher that has taken over the job.
 func (ps *ReversePorts) Move(job wire.JobID, home wire.NodeID) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -108,7 +108,7 @@ func (ps *ReversePorts) Move(job wire.JobID, home wire.NodeID) {
 	}
 }
 
-// Drop closes the ports that no other job shares.
+// Drop closes those of a job's ports that no other job shares.
 func (ps *ReversePorts) Drop(job wire.JobID) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -129,7 +129,7 @@ func (p *port) failed() bool {
 	}
 }
 
-// ask asks home in the name of the newest job.
+// ask sends a request to the launcher on behalf of the newest job.
 func (p *port) ask(ctx context.Context, op Op) (net.Conn, error) {
 	var job wire.JobID
 	p.ports.mu.Lock()
@@ -149,7 +149,8 @@ func (p *port) listensAtHome(ctx context.Context, op Op) bool {
 	return err == nil
 }
 
-// run has the port, or waits for its turn, until open ends. Connections last until life does.
+// run owns the port, or waits to take it over, until the context open ends. Connections last until life
+// ends.
 func (p *port) run(open, life context.Context) {
 	var once sync.Once
 	ready := func(err error) { once.Do(func() { p.err = err; close(p.ready) }) }
@@ -180,7 +181,7 @@ func (p *port) run(open, life context.Context) {
 	}
 }
 
-// serve passes connections on until home refuses one, or cannot be reached.
+// serve forwards connections until the launcher refuses one or cannot be reached.
 func (p *port) serve(open, life context.Context, held *heldPort, listening func()) {
 	open, stop := context.WithCancel(open)
 	defer stop()

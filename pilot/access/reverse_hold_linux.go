@@ -19,7 +19,7 @@ import (
 
 var errTaken = errors.New("something else has that port on this host")
 
-// A heldPort is a port of localhost that no other program can take.
+// A heldPort is a port of localhost that is reserved so that no other program can bind it.
 type heldPort struct {
 	lock      net.Listener
 	sockets   map[string]int // by address; they are bound and never listen
@@ -27,7 +27,7 @@ type heldPort struct {
 	closed    chan struct{}
 }
 
-// hold takes a port. While another pilot of the session has it, hold calls served and waits.
+// hold reserves a port. While another pilot of the session owns the port, hold calls served and waits.
 func hold(ctx context.Context, home wire.NodeID, port uint16, served func()) (*heldPort, error) {
 	name := &net.UnixAddr{Net: "unix", Name: fmt.Sprintf("@zorilla-share-%s-%d", home, port)}
 	for missed := 0; ctx.Err() == nil; {
@@ -49,7 +49,8 @@ func hold(ctx context.Context, home wire.NodeID, port uint16, served func()) (*h
 	return nil, ctx.Err()
 }
 
-// waitAt waits until the pilot at the other end lets go.
+// waitAt waits until the pilot at the other end of c releases the port. It calls served once that pilot
+// has announced the port.
 func waitAt(ctx context.Context, c *net.UnixConn, served func()) error {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
@@ -99,8 +100,8 @@ func bindPort(lock net.Listener, port int) (*heldPort, error) {
 	return h, nil
 }
 
-// bind binds a socket in spite of connections that have ended. After it only sockets of this user
-// that ask for SO_REUSEPORT get the address: our listeners.
+// bind binds a socket to the address, even if closed connections still linger on it. Afterwards only this
+// user's sockets with SO_REUSEPORT, such as our listeners, can bind the address.
 func (h *heldPort) bind(address string, family int, to unix.Sockaddr) error {
 	fd, err := unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {

@@ -15,7 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Localhost names this process's loopback interface: it is equal for processes that share one.
+// Localhost returns an identifier of this process's loopback interface. Processes that share the interface
+// get the same value.
 func Localhost() string {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
@@ -26,7 +27,7 @@ func Localhost() string {
 	return strings.TrimSpace(string(boot)) + " " + namespace
 }
 
-// FromOwnUser reports whether this user, or root, has made a TCP connection over loopback.
+// FromOwnUser reports whether the loopback TCP connection c was made by this user or by root.
 func FromOwnUser(c net.Conn) bool {
 	from, to := c.RemoteAddr().(*net.TCPAddr).AddrPort(), c.LocalAddr().(*net.TCPAddr).AddrPort()
 	s, ok := askKernel(from, to)
@@ -42,7 +43,8 @@ type socket struct {
 	open bool
 }
 
-// askKernel looks one socket up by sock_diag(7), which takes microseconds however many there are.
+// askKernel looks up one socket with sock_diag(7). That takes microseconds regardless of the number of
+// sockets.
 func askKernel(from, to netip.AddrPort) (s socket, ok bool) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
@@ -86,7 +88,7 @@ const (
 	stateListen = "0A"
 )
 
-// findInTable is askKernel for kernels without that module.
+// findInTable is like askKernel but reads /proc/net, for kernels without the sock_diag module.
 func findInTable(from, to netip.AddrPort) (s socket, ok bool) {
 	local, remote := spellings(from), spellings(to)
 	for row := range table("tcp", "tcp6") {
@@ -113,7 +115,7 @@ func SeenListening(port uint16) bool {
 	return false
 }
 
-// spellings returns an address as the two tables write it.
+// spellings returns an address in the formats of /proc/net/tcp and /proc/net/tcp6.
 func spellings(a netip.AddrPort) (list []string) {
 	long := a.Addr().As16()
 	for _, ip := range [][]byte{a.Addr().AsSlice(), long[:]} {

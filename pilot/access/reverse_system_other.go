@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Only home runs on other systems, and no port is opened there.
+// On other systems only the user's own machine runs workers, and it needs no reverse ports.
 
 // Localhost names this machine's loopback interface.
 func Localhost() string {
@@ -19,10 +19,10 @@ func Localhost() string {
 	return name
 }
 
-// FromOwnUser says yes: this system does not tell who has made a connection.
+// FromOwnUser returns true, because this system does not report the owner of a connection.
 func FromOwnUser(net.Conn) bool { return true }
 
-// SeenListening says no: this system has no table of sockets.
+// SeenListening returns false, because this system has no table of sockets.
 func SeenListening(uint16) bool { return false }
 
 type heldPort struct{}

@@ -11,24 +11,25 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A ShellCommand is what a client wants run.
+// A ShellCommand describes the command that a client asks the server to run.
 type ShellCommand struct {
-	Argv     []string      // none means the user's shell
-	Env      []string      // changes to the server's environment: K=V, K to remove it, or those of [EnvChanges]
-	Dir      string        // absolute; where there is no such directory it is the server's
-	Terminal *TerminalSize // nil: the command has pipes
+	Argv     []string      // empty means the user's shell
+	Env      []string      // changes to the server's environment: K=V to set, K to unset, or results of [EnvChanges]
+	Dir      string        // absolute; if it does not exist, the server's directory is used
+	Terminal *TerminalSize // nil to use pipes instead of a terminal
 }
 
-// TerminalSize is that of a terminal.
+// TerminalSize is the size of a terminal in characters.
 type TerminalSize struct{ Rows, Columns uint16 }
 
-// start is a client's first frame. Words and paths are any bytes, not text.
+// start is a client's first frame. Its fields are byte slices because arguments and paths need not be
+// UTF-8.
 type start struct {
 	Words, Dir []byte
 	Terminal   *TerminalSize
 }
 
-// A frame is each later message.
+// A frame is a message in either direction after the start frame.
 type frame struct {
 	// From the client.
 	Stdin  []byte        `cbor:"1,keyasint,omitempty"`
@@ -39,18 +40,18 @@ type frame struct {
 	// From the server.
 	Stdout []byte `cbor:"5,keyasint,omitempty"`
 	Stderr []byte `cbor:"6,keyasint,omitempty"`
-	Taken  bool   `cbor:"7,keyasint,omitempty"` // one frame of input
+	Taken  bool   `cbor:"7,keyasint,omitempty"` // acknowledges one frame of input
 	Exit   *uint8 `cbor:"8,keyasint,omitempty"`
 }
 
 const (
 	maxData = 32 << 10
-	// window is how many frames of input may wait at the server. So it always reads, and a signal
-	// reaches a command that takes no input.
+	// window is the maximum number of unacknowledged input frames. The server can buffer that many, so it
+	// never stops reading, and a signal reaches even a command that does not read its input.
 	window = 16
 )
 
-// A link sends frames for several goroutines.
+// A link sends and receives frames. Its send method is safe for concurrent use.
 type link struct {
 	conn net.Conn
 	mu   sync.Mutex
@@ -67,13 +68,14 @@ func (l *link) receive() (f frame, err error) {
 	return f, err
 }
 
-// ErrBroken says that the connection has ended before the command.
+// ErrBroken is returned if the connection ends before the command does.
 var ErrBroken = errors.New("the worker has ended, or the connection to it has broken")
 
-// A ShellClient is a command that was sent.
+// A ShellClient controls a command started with [StartShell].
 type ShellClient struct{ link }
 
-// StartShell sends a command. It is killed when the connection ends.
+// StartShell asks the server at the other end of conn to run c. The server kills the command when the
+// connection ends.
 func StartShell(conn net.Conn, c ShellCommand) (*ShellClient, error) {
 	words := wire.Words{Args: c.Argv, Env: c.Env}
 	return &ShellClient{link{conn: conn}}, wire.WriteValue(conn, &start{words.Encode(), []byte(c.Dir), c.Terminal})
@@ -82,7 +84,7 @@ func StartShell(conn net.Conn, c ShellCommand) (*ShellClient, error) {
 // Signal sends a signal to the command.
 func (c *ShellClient) Signal(s syscall.Signal) { c.send(frame{Signal: int(s)}) } //nolint:errcheck // Wait tells
 
-// Resize changes the size of its terminal.
+// Resize changes the size of the command's terminal.
 func (c *ShellClient) Resize(s TerminalSize) { c.send(frame{Resize: &s}) } //nolint:errcheck // Wait tells
 
 // Wait copies input and output until the command has ended, and returns its exit status as a shell

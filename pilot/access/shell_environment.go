@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// mark encloses the name of a variable whose value the server puts in. No value has a NUL.
+// mark encloses the name of a variable that the server expands. It is unambiguous because values cannot
+// contain NUL.
 const mark = "\x00"
 
 // EnvChanges returns the changes that a script has made to its environment, as a [ShellCommand.Env]

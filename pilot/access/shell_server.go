@@ -22,7 +22,7 @@ import (
 const ServerSubcommand = "commands"
 
 type server struct {
-	root     string        // the job's directory, as commands name it
+	root     string        // the job's directory, as commands see it
 	stopping chan struct{} // closed after SIGTERM
 	running  sync.RWMutex  // each command holds a read lock
 }
@@ -77,7 +77,7 @@ func (s *server) serve(conn net.Conn) {
 type child struct {
 	cmd      *exec.Cmd
 	stdin    io.WriteCloser
-	terminal *terminal // nil: it has pipes
+	terminal *terminal // nil if the command uses pipes
 }
 
 func (s *server) start(l *link, first *start) (*child, error) {
@@ -88,7 +88,7 @@ func (s *server) start(l *link, first *start) (*child, error) {
 	if len(words.Args) == 0 {
 		words.Args = []string{cmp.Or(os.Getenv("SHELL"), "sh")}
 	}
-	if before, _, ok := strings.Cut(words.Args[0], "="); ok && strings.Contains(before, "/") { // env would take that path for a variable
+	if before, _, ok := strings.Cut(words.Args[0], "="); ok && strings.Contains(before, "/") { // env would mistake this path for a variable assignment
 		words.Args = append([]string{"/bin/sh", "-c", `exec "$0" "$@"`}, words.Args...)
 	}
 	// env looks for the program with the command's own PATH, directory and namespace.
@@ -125,7 +125,8 @@ func (s *server) directory(wanted string) string {
 	return os.Getenv("PWD")
 }
 
-// follow does what the client says, until it has gone. P is nil if the command did not start.
+// follow applies the client's input, signals and resizes to p until the client disconnects. p is nil if
+// the command did not start.
 func follow(l *link, p *child) {
 	input := make(chan frame, window)
 	defer close(input)
@@ -148,7 +149,7 @@ func follow(l *link, p *child) {
 			p.cmd.Process.Signal(syscall.Signal(f.Signal)) //nolint:errcheck // it may have ended
 		case f.Resize != nil:
 			p.terminal.resize(*f.Resize)
-		case len(input) == window: // the client breaks the rule
+		case len(input) == window: // the client exceeded the window
 			return
 		default:
 			input <- f
@@ -156,8 +157,8 @@ func follow(l *link, p *child) {
 	}
 }
 
-// killWait is the time between SIGTERM and SIGKILL for a command whose client has gone. MPI's daemons
-// end their ranks in it.
+// killWait is the time between SIGTERM and SIGKILL for a command whose client has disconnected. MPI
+// daemons use it to stop their ranks.
 const killWait = 3 * time.Second
 
 func (p *child) wait(stopping, gone <-chan struct{}) uint8 {
@@ -184,12 +185,13 @@ func (p *child) wait(stopping, gone <-chan struct{}) uint8 {
 func statusOf(err error) uint8 {
 	exit, ok := errors.AsType[*exec.ExitError](err)
 	if !ok {
-		return 0 // or the output did not reach the client, and neither will this
+		return 0 // success, or sending output failed and the status will not arrive either
 	}
 	return uint8(process.ShellStatus(exit.ProcessState))
 }
 
-// output sends what a command prints, in pieces of at most maxData as io.Copy makes them.
+// output sends a command's output as frames. It relies on io.Copy to write at most maxData bytes at a
+// time.
 type output struct {
 	link   *link
 	stderr bool

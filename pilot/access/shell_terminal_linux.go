@@ -18,13 +18,13 @@ func signalGroup(cmd *exec.Cmd, s syscall.Signal) {
 	syscall.Kill(-cmd.Process.Pid, s) //nolint:errcheck // it may have ended
 }
 
-// A terminal is the pseudo terminal of a command. What is written to it is typed.
+// A terminal is the pseudo terminal of a command. Bytes written to it become the command's keyboard input.
 type terminal struct {
 	master, slave *os.File
 	copied        chan struct{}
 }
 
-// openTerminal gives a command a terminal, and copies what that shows to out.
+// openTerminal attaches cmd to a new terminal, and copies the terminal's output to out.
 func openTerminal(cmd *exec.Cmd, size TerminalSize, out io.Writer) (*terminal, error) {
 	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -50,7 +50,7 @@ func openTerminal(cmd *exec.Cmd, size TerminalSize, out io.Writer) (*terminal, e
 
 func (t *terminal) Write(p []byte) (int, error) { return t.master.Write(p) }
 
-// Close hangs up.
+// Close hangs up the terminal.
 func (t *terminal) Close() error { return t.master.Close() }
 
 func (t *terminal) resize(s TerminalSize) {
@@ -64,7 +64,8 @@ func (t *terminal) resize(s TerminalSize) {
 	}
 }
 
-// finish copies the last output. It does not wait long for programs in the background.
+// finish copies the remaining output and closes the terminal. It waits at most two seconds for background
+// programs.
 func (t *terminal) finish() {
 	if t != nil {
 		t.slave.Close()

@@ -9,7 +9,8 @@ import (
 	"syscall"
 )
 
-// Without a guard a worker is ended by its process group, so commands stay in that.
+// ownGroup does nothing on this system. Without a guard process, a worker is killed through its process
+// group, so commands must remain in that group.
 func ownGroup(*exec.Cmd) {}
 
 func signalGroup(cmd *exec.Cmd, s syscall.Signal) {

@@ -16,11 +16,11 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
-// maxNap is the longest time that an agent sleeps: timers stand still while a machine is
-// suspended, the core's clock does not.
+// maxNap is the longest time that the agent's loop sleeps. Timers stop while a machine is suspended, but
+// the core's clock does not.
 const maxNap = 5 * time.Second
 
-// followEvery is how often an agent looks whether links go another way.
+// followEvery is how often an agent checks whether the path of a link has changed.
 const followEvery = time.Second
 
 // ErrStopped is returned for calls to an agent whose loop has ended.
@@ -36,16 +36,16 @@ type Receiver interface {
 	Event(e core.Event)
 }
 
-// A StayError says why a part of a worker's results cannot come home.
+// A StayError reports why some of a worker's results cannot be transferred to the launcher.
 type StayError struct{ Reason string }
 
 func (e *StayError) Error() string { return e.Reason }
 
-// An Agent is one node at work: a core driven by real time, links and
-// processes. Its methods may be called from any goroutine.
+// An Agent runs one node. It drives a core with real time, links and processes. Its methods may be called
+// from any goroutine.
 type Agent struct {
 	log      *slog.Logger
-	receiver Receiver // nil: never a primary
+	receiver Receiver // nil if the node is never a primary
 	handlers []func(context.Context, core.Effects)
 	library  staging.Library
 	swarms   *swarm.Node
@@ -54,16 +54,16 @@ type Agent struct {
 	stopped  context.CancelFunc
 
 	ep       *transport.Endpoint
-	node     *core.Node // the loop's own
+	node     *core.Node // used only by the loop
 	calls    chan func(now time.Duration, n *core.Node)
-	left     wire.Reason               // why the node has left; to be read when the loop has ended
-	paths    map[wire.NodeID]wire.Path // of the links; the loop's own
+	left     wire.Reason               // why the node left; read only after the loop has ended
+	paths    map[wire.NodeID]wire.Path // current path of each link; used only by the loop
 	followAt time.Duration
-	early    []transport.Event // came before the loop was run
+	early    []transport.Event // events received before Run
 
-	tasks  sync.WaitGroup // goroutines that answer effects
-	sent   tally          // by the core, as far as it goes; the loop's own
-	blamed []string       // who was named in the log, and why; the loop's own
+	tasks  sync.WaitGroup // goroutines that carry out effects
+	sent   tally          // messages that the core has sent; used only by the loop
+	blamed []string       // misbehaving peers and reasons already logged; used only by the loop
 }
 
 // New returns an agent that does not run yet. The receiver may be nil if the node manages no job.
@@ -83,8 +83,8 @@ func New(receiver Receiver, log *slog.Logger) *Agent {
 	}
 }
 
-// Handlers returns the streams that every agent serves, for the endpoint's
-// configuration. The caller may add others.
+// Handlers returns the handlers of the streams that every agent serves, for the endpoint's configuration.
+// The caller may add others.
 func (a *Agent) Handlers() map[wire.StreamKind]transport.Handler {
 	return map[wire.StreamKind]transport.Handler{
 		wire.StreamFetch:  a.serveFetch,
@@ -93,7 +93,7 @@ func (a *Agent) Handlers() map[wire.StreamKind]transport.Handler {
 	}
 }
 
-// Rosters returns what the agent knows of where the workers of its jobs are.
+// Rosters returns the rosters of the agent's jobs, which locate their workers.
 func (a *Agent) Rosters() *roster.Node { return &a.rosters }
 
 // Library returns the files that the agent serves to other nodes.
@@ -106,19 +106,19 @@ func (a *Agent) Handle(f func(context.Context, core.Effects)) { a.handlers = app
 // Go runs f on a goroutine of its own, which Run waits for.
 func (a *Agent) Go(f func()) { a.tasks.Go(f) }
 
-// OpenStream opens a stream to a node, once the agent runs.
+// OpenStream opens a stream to a node. It may be called only after Run has started.
 func (a *Agent) OpenStream(ctx context.Context, id wire.NodeID, kind wire.StreamKind) (*transport.Stream, error) {
 	return a.ep.OpenStream(ctx, id, kind)
 }
 
-// Run runs the node until it leaves (nil) or ctx ends (the context's error).
-// It is called once. The endpoint stays open. Run ends all goroutines that work for effects,
-// and waits for them.
+// Run runs the node. It returns nil when the node leaves, or the context's error when ctx ends. Before it
+// returns, it stops the goroutines that carry out effects and waits for them. It does not close the
+// endpoint. Run may be called only once.
 func (a *Agent) Run(ctx context.Context, ep *transport.Endpoint, cfg core.Config) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer a.tasks.Wait()
 	defer a.rosters.Wait()
-	defer a.stopped() // before the wait: tasks that answer must not wait for the loop
+	defer a.stopped() // runs before the waits, so that goroutines do not block in Do
 	defer cancel()
 
 	a.ep, a.rosters.Host = ep, cfg.Name
@@ -153,8 +153,8 @@ func (a *Agent) Run(ctx context.Context, ep *transport.Endpoint, cfg core.Config
 	}
 }
 
-// Do has f called on the agent's loop, soon. It may block for as long as the
-// loop is busy; it does nothing once the agent has stopped.
+// Do queues f to be called on the agent's loop. It may block while the loop is busy. It does nothing once
+// the agent has stopped.
 func (a *Agent) Do(f func(now time.Duration, n *core.Node)) {
 	select {
 	case a.calls <- f:
@@ -162,7 +162,8 @@ func (a *Agent) Do(f func(now time.Duration, n *core.Node)) {
 	}
 }
 
-// Call is Do that waits until f has returned.
+// Call is like Do but waits until f has returned. It returns [ErrStopped] if the agent stops first, or the
+// context's error.
 func (a *Agent) Call(ctx context.Context, f func(now time.Duration, n *core.Node)) error {
 	ran := make(chan struct{})
 	a.Do(func(now time.Duration, n *core.Node) { f(now, n); close(ran) })
@@ -176,18 +177,18 @@ func (a *Agent) Call(ctx context.Context, f func(now time.Duration, n *core.Node
 	}
 }
 
-// Done is closed when the agent's loop has ended.
+// Done returns a channel that is closed when the agent's loop has ended.
 func (a *Agent) Done() <-chan struct{} { return a.ctx.Done() }
 
 // Context returns a context that ends when the agent's loop has stopped. It is for work that
 // outlives the effect or request that has started it.
 func (a *Agent) Context() context.Context { return a.ctx }
 
-// Left returns why the node has left the session; empty when it has not. It is called
-// after Run.
+// Left returns the reason why the node left the session, or the zero Reason if it did not. Call it after
+// Run has returned.
 func (a *Agent) Left() wire.Reason { return a.left }
 
-// event tells the core what the network did.
+// event passes a transport event to the core.
 func (a *Agent) event(now time.Duration, e transport.Event) {
 	switch e := e.(type) {
 	case transport.LinkUp:
@@ -201,7 +202,7 @@ func (a *Agent) event(now time.Duration, e transport.Event) {
 	}
 }
 
-// linkUp tells the core of a new link and of its path.
+// linkUp reports a new link and its path to the core.
 func (a *Agent) linkUp(now time.Duration, p transport.Peer) {
 	a.log.Debug("link up", "peer", p.ID.Short(), "role", p.Role, "path", p.Path)
 	a.paths[p.ID] = p.Path
@@ -213,8 +214,8 @@ func (a *Agent) linkUp(now time.Duration, p transport.Peer) {
 	}
 }
 
-// followPaths tells the core of links whose path has changed: from hubs to a
-// carrier of their own, or back.
+// followPaths reports to the core the links that have switched between a route over hubs and a direct
+// carrier.
 func (a *Agent) followPaths(now time.Duration) {
 	if now < a.followAt {
 		return
@@ -227,7 +228,7 @@ func (a *Agent) followPaths(now time.Duration) {
 	}
 }
 
-// apply does what the core wants done, and reports whether it wants to leave.
+// apply carries out the core's effects, and reports whether the node must leave.
 func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 	if fx.Routes != nil {
 		a.ep.SetRoutes(fx.Routes)
@@ -291,7 +292,7 @@ func (a *Agent) collect(ctx context.Context, c core.Collect) {
 	a.Do(func(now time.Duration, n *core.Node) { n.Collected(now, c.Key, wire.Text(text)) })
 }
 
-// serveFetch serves the files of a job to the nodes that the core lets have them.
+// serveFetch serves the files of a job to the nodes that the core authorizes.
 func (a *Agent) serveFetch(ctx context.Context, s *transport.Stream) {
 	peer := s.Peer().ID
 	lookup := func(id wire.JobID) (staging.Source, error) {

@@ -16,8 +16,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 )
 
-// Member is the part of a core's configuration that comes with an identity:
-// who the node is, and how it signs for itself and verifies what others sign.
+// Member returns the part of a core's configuration that derives from an identity: the node's ID, role and
+// site, and the functions that sign and verify messages.
 func Member(id *ca.Identity) core.Config {
 	var seed [8]byte
 	rand.Read(seed[:])
@@ -29,7 +29,7 @@ func Member(id *ca.Identity) core.Config {
 	return cfg
 }
 
-// Await waits until a launcher has come and admitted this node. Other events are for Run.
+// Await waits until a launcher has connected and admitted this node. It saves other events for Run.
 func (a *Agent) Await(ctx context.Context, ep *transport.Endpoint) (*ca.Identity, *ca.Signer, error) {
 	for {
 		select {
@@ -48,7 +48,7 @@ func (a *Agent) Await(ctx context.Context, ep *transport.Endpoint) (*ca.Identity
 	}
 }
 
-// Renew tells the endpoint and the core of a renewed identity.
+// Renew installs a renewed identity in the endpoint and the core.
 func (a *Agent) Renew(ep *transport.Endpoint, id *ca.Identity) error {
 	if err := ep.Admit(id, nil); err != nil {
 		return err
@@ -72,13 +72,13 @@ func (t *tally) String() string {
 	}
 	b, err := json.Marshal(counts)
 	if err != nil {
-		return err.Error() // cannot be: names and numbers
+		return err.Error() // unreachable: only strings and numbers
 	}
 	return string(b)
 }
 
-// misbehaved logs what a peer did against the rules: once for each peer and reason, however
-// often the peer links again.
+// misbehaved logs a peer's protocol violation. It logs once per peer and reason, even if the peer
+// reconnects.
 func (a *Agent) misbehaved(e core.Misbehaved) {
 	key := e.Peer.ID.String() + e.Reason
 	if slices.Contains(a.blamed, key) {

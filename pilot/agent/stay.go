@@ -14,8 +14,8 @@ import (
 // stayTimeout bounds the work of parking one result set. A hub may have to fetch the set first.
 const stayTimeout = 5 * time.Minute
 
-// stayRedial is how long such a request waits for a way to its node: a login that broke is
-// back within seconds.
+// stayRedial is how long AskToStay waits for a route to the node. A broken login is restored within
+// seconds.
 const stayRedial = 10 * time.Second
 
 // A ParkFunc moves a result set to a directory that outlives the node, and returns its location.
@@ -56,8 +56,8 @@ func (a *Agent) AskToStay(ctx context.Context, node wire.NodeID, m *wire.Stay) (
 	return *answer, nil
 }
 
-// openStay opens the stream of a request, and tries again while there is no way. The request
-// itself is never repeated: it moves files.
+// openStay opens a stay stream, retrying for up to stayRedial. The request itself is never repeated,
+// because it moves files.
 func (a *Agent) openStay(ctx context.Context, node wire.NodeID) (*transport.Stream, error) {
 	for began := time.Now(); ; {
 		s, err := a.OpenStream(ctx, node, wire.StreamStay)

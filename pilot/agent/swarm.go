@@ -15,10 +15,11 @@ import (
 // through the hub on the head node.
 const directWait = time.Second
 
-// Swarms returns the agent's part in the swarms of files.
+// Swarms returns the agent's node in the swarms that distribute files.
 func (a *Agent) Swarms() *swarm.Node { return a.swarms }
 
-// Offer serves a set to the pilots of a job that the agent manages, each by itself or as a swarm.
+// Offer serves a file set to the pilots of a job that the agent manages, either individually or through a
+// swarm.
 func (a *Agent) Offer(job wire.JobID, set *staging.Set) {
 	a.library.Add(job, set)
 	a.swarms.Offer(job, set)
@@ -42,7 +43,7 @@ func (a *Agent) JoinSwarm(ctx context.Context, c swarm.Config) *swarm.Member {
 			a.ep.Approach(ctx, to.ID, directWait)
 		}
 		s, err := a.ep.OpenStream(ctx, to.ID, wire.StreamSwarm)
-		if err != nil && to.ID != c.Origin { // for the next try: the hubs of the two sites may not reach each other
+		if err != nil && to.ID != c.Origin { // prepare a direct connection for the retry: the sites' hubs may not reach each other
 			a.ep.Approach(ctx, to.ID, 0)
 		}
 		return s, err
@@ -61,7 +62,8 @@ func (a *Agent) serveSwarm(ctx context.Context, s *transport.Stream) {
 	}
 }
 
-// OpenExport opens a fetch stream for an input that a hub has exported. It does not go through home.
+// OpenExport opens a fetch stream for an input that a hub has exported. The stream is not relayed by the
+// launcher.
 func (a *Agent) OpenExport(ctx context.Context, in wire.SiteInput) (staging.Stream, error) {
 	s, err := transport.Send(ctx, a.ep, in.Hub, wire.StreamSwarm, &wire.SwarmJoin{Job: in.Key, Root: in.Root, Fetch: true})
 	if err != nil {

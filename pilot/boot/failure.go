@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// ExitNoAgent is the exit status of a bridge that finds no agent to connect to. It is
+// ExitNoAgent is the exit status of "zorilla-pilot attach" if it finds no agent to connect to. It is
 // EX_UNAVAILABLE of sysexits(3), which shells do not use themselves.
 const ExitNoAgent = 69
 

@@ -20,119 +20,121 @@ import (
 // MaxSize is the largest boot record, in bytes.
 const MaxSize = 64 << 10
 
-// Limits of what a boot record says.
+// Limits on the values in a boot record.
 const (
 	maxCores   = 1 << 20 // more than any host has
 	MaxGPUs    = 256
 	maxPublish = 16
 )
 
-// isProgramName reports whether a program may be asked for by that name. It has at least
-// 128 bits in base 32, so that nobody guesses it.
+// isProgramName reports whether s is a valid value of Record.Program. The name has at least 128 bits in
+// base 32, so that it cannot be guessed.
 func isProgramName(s string) bool {
 	return len(s) >= 26 && len(s) <= 64 && strings.Trim(s, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") == ""
 }
 
-// Record is all an agent is told at its start. It holds a secret: it travels on
-// a pipe or in a file of mode 0600. The agent removes the file once it has read
-// it, unless other agents are to read it too.
+// Record is the complete configuration that an agent gets at startup. It contains a secret, so it is
+// passed through a pipe or in a file of mode 0600. The agent removes the file after reading it, unless
+// Keep is set.
 type Record struct {
-	Version int            `json:"v"` // 1
+	Version int            `json:"v"` // always 1
 	Session wire.SessionID `json:"session"`
 	Site    string         `json:"site"`
 	Role    wire.Role      `json:"role"` // a pilot or a hub
 
 	Pin    string `json:"pin"`    // SHA-256 of the CA's public key (SPKI), hexadecimal
 	Token  string `json:"token"`  // the admission token's name
-	Secret string `json:"secret"` // and its secret, hexadecimal
+	Secret string `json:"secret"` // the token's secret, hexadecimal
 
-	// Hubs are the addresses to join through, tried in order:
-	// "unix:/path", "tcp:host:port" or, for a public hub, where only the launcher
-	// admits, "public:host:port". A hub has none: it is called on Socket.
+	// Hubs lists the addresses to join through, in the order in which they are tried. Each is
+	// "unix:/path", "tcp:host:port" or "public:host:port". The last form is for a public hub, through
+	// which only the launcher admits nodes. A hub has no such addresses, because the launcher connects to
+	// its Socket.
 	Hubs []string `json:"hubs,omitempty"`
 
-	// HangUp means that the one hub is a program on this same machine: when
-	// its socket refuses connections it is gone for good, and so are we.
+	// HangUp means that the only hub is a process on this machine. If its socket refuses connections, the
+	// hub has exited permanently and the agent exits too.
 	HangUp bool `json:"hang_up,omitempty"`
 
-	// HubsFile is a file that names the hubs as they are now, one a line. It is
-	// read whenever no hub can be reached. An absolute path, or none.
+	// HubsFile is the absolute path of a file with the current hub addresses, one per line, or empty. The
+	// agent reads it whenever it cannot reach any hub.
 	HubsFile string `json:"hubs_file,omitempty"`
 
-	// A pilot leaves when one of these files appears, for the reason in it. After StopFile its
-	// workers are told to save their state; after FinishFile they run to their end.
+	// A pilot leaves when StopFile or FinishFile appears, and reports the reason in that file. After
+	// StopFile its workers are asked to save their state. After FinishFile they run to completion.
 	StopFile   string `json:"stop_file,omitempty"`
 	FinishFile string `json:"finish_file,omitempty"`
 
-	// Publish are files that a hub keeps for the HubsFile of pilots: it writes
-	// the addresses it listens on into each, mode 0600, whenever they change.
+	// Publish lists the files that a hub maintains for use as the pilots' HubsFile. The hub writes its
+	// listening addresses to each, with mode 0600, whenever they change.
 	Publish []string `json:"publish,omitempty"`
 
-	// Program is the name by which compute nodes ask a hub for its own program, the
-	// pilot, on the addresses it listens on; empty: it is not given.
+	// Program is the secret name under which compute nodes download the pilot binary from a hub's
+	// listening addresses. Empty means that the hub does not serve it.
 	Program string `json:"program,omitempty"`
 
-	// Keep means that other agents read this boot file as well: it stays. One
-	// that is not kept came with the agent's job: what lies in its directory
-	// goes with it, this program too.
+	// Keep means that other agents read this boot file too, so it is not removed. Otherwise the file came
+	// with the agent's batch job, and the agent removes it together with the pilot binary in the same
+	// directory.
 	Keep bool `json:"keep,omitempty"`
 
-	// Base is the directory that holds session directories, see [disk.BaseName]. A
-	// pilot that is told none looks for scratch on the host it finds itself
-	// on: in Scratch when there is one, else where hosts have it.
+	// Base is the directory that holds session directories; see [disk.BaseName]. If it is empty, a pilot
+	// searches its host for scratch space: in Scratch if that is set, and otherwise in the usual
+	// locations.
 	Base    string `json:"base,omitempty"`
-	Scratch string `json:"scratch,omitempty"` // absolute path, without Base
+	Scratch string `json:"scratch,omitempty"` // absolute path; only if Base is empty
 
-	// Socket is the file name of the agent's own socket in the session
-	// directory. Without Base a hyphen and the agent's process id follow it, for
-	// agents that read one file may be on one host; the session directory is
-	// their working directory.
+	// Socket is the file name of the agent's socket in the session directory. If Base is empty, the agent
+	// appends a hyphen and its process ID, because agents that share a boot file may share a host. It then
+	// also makes the session directory its current directory.
 	Socket string `json:"socket,omitempty"`
 
-	// Packages is the directory where installed packages of jobs stay for later sessions.
-	// CachePackages has them stay in Base. Else they go with this session.
+	// Packages is a directory in which the installed packages of jobs are cached for later sessions.
+	// CachePackages caches them in Base instead. If neither is set, they are removed with this session.
 	Packages      string `json:"packages,omitempty"`
 	CachePackages bool   `json:"keep_packages,omitempty"`
 
-	// CacheFiles has the files of jobs stay in Base for later sessions.
+	// CacheFiles caches the files of jobs in Base for later sessions.
 	CacheFiles bool `json:"keep_files,omitempty"`
-	// Cache bounds the bytes of these files, and those of the packages in Base; 0 means the usual bounds.
+	// Cache limits the size in bytes of the file cache, and of the package cache in Base. 0 means the
+	// default limits.
 	Cache int64 `json:"cache,omitempty"`
 
-	Name   string `json:"name,omitempty"`   // the host's name; empty asks the system
+	Name   string `json:"name,omitempty"`   // the host's name; empty means the system's host name
 	Start  uint32 `json:"start,omitempty"`  // see [wire.Peer]
 	Slots  int    `json:"slots,omitempty"`  // 0 means one per core
 	Cores  int    `json:"cores,omitempty"`  // cores offered; 0 means all usable ones
 	Memory int64  `json:"memory,omitempty"` // bytes offered; 0 means nine tenths of the machine's
-	Disk   int64  `json:"disk,omitempty"`   // bytes of scratch offered; 0 means what is free
-	GPUs   int    `json:"gpus,omitempty"`   // GPUs offered, at most; 0 means all there are for us
+	Disk   int64  `json:"disk,omitempty"`   // bytes of scratch offered; 0 means all free space
+	GPUs   int    `json:"gpus,omitempty"`   // maximum GPUs offered; 0 means all available ones
 
-	Lease    Duration `json:"lease"`              // life without a sign of life
-	Alone    Duration `json:"alone,omitempty"`    // of workers, without a sign of life; 0 means what their job says
+	Lease    Duration `json:"lease"`              // how long the agent runs without a heartbeat
+	Alone    Duration `json:"alone,omitempty"`    // how long workers run without a heartbeat; 0 means the job's lease
 	Idle     Duration `json:"idle,omitempty"`     // how long a pilot waits for more work; unless it is 0, jobs take turns and files are cached
 	Walltime Duration `json:"walltime,omitempty"` // the agent leaves before this much time has passed; 0 means never
-	// StopBefore is how long before its wall time ends workers are told to stop; 0
-	// means the usual time.
+	// StopBefore is how long before the end of the agent's wall time its workers are asked to stop. 0
+	// means the default.
 	StopBefore Duration `json:"stop_before,omitempty"`
 
-	Free    bool `json:"free,omitempty"`    // take only what others on the host do not use
-	Nice    int  `json:"nice,omitempty"`    // scheduling priority to take
+	Free    bool `json:"free,omitempty"`    // use only the resources that other users leave idle
+	Nice    int  `json:"nice,omitempty"`    // nice value for the agent and its workers
 	Verbose bool `json:"verbose,omitempty"` // log more
 
-	// Setup is lines of the site's for the shell, whose environment workers inherit, and
-	// SetupAt where the user has written them, for people.
+	// Setup holds the site's shell setup lines. Workers inherit the environment that they produce. SetupAt
+	// is their position in the sites file, for error messages.
 	Setup   []string `json:"setup,omitempty"`
 	SetupAt string   `json:"setup_at,omitempty"`
 
-	// Programs are what workers need on their PATH: a pilot that has not all of them leaves.
+	// Programs lists the programs that workers need on their PATH. A pilot that lacks one leaves.
 	Programs []string `json:"programs,omitempty"`
-	// JobNetwork says that jobs may need a network of their own: a pilot tries whether its host allows that.
+	// JobNetwork means that jobs may need a private network. The pilot then tests whether its host allows
+	// one.
 	JobNetwork bool `json:"job_network,omitempty"`
-	// GPUModel is the name of the GPUs that count, such as "a100": a pilot that has none leaves.
+	// GPUModel restricts the offered GPUs to one model, such as "a100". A pilot without that model leaves.
 	GPUModel string `json:"gpu_model,omitempty"`
 
-	// What a hub may take of its host, 0 without a bound. It is bulk that is held
-	// back, both what the hub passes on and its own.
+	// HubCPU and HubBandwidth limit a hub's use of its host. 0 means no limit. They throttle only bulk
+	// transfers, both relayed ones and the hub's own.
 	HubCPU       uint32 `json:"hub_cpu,omitempty"`       // thousandths of a core
 	HubBandwidth uint64 `json:"hub_bandwidth,omitempty"` // bytes per second, both ways together
 }
@@ -252,10 +254,10 @@ func (b *Record) validate() error {
 	return b.Session.Validate()
 }
 
-// Public is the network, in the addresses of a boot record, of public hubs.
+// Public is the network name of public hubs in the addresses of a boot record.
 const Public = "public"
 
-// SplitAddress parts "unix:/path", "tcp:host:port" and "public:host:port".
+// SplitAddress splits "unix:/path", "tcp:host:port" or "public:host:port" into network and address.
 func SplitAddress(s string) (network, address string, err error) {
 	network, address, ok := strings.Cut(s, ":")
 	if !ok || address == "" || (network != "unix" && network != "tcp" && network != Public) {

@@ -10,9 +10,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits of what others advertise.
+// Limits on the adverts of other nodes.
 const (
-	advertRate = 256 // adverts of one primary that are handled, a second
+	advertRate = 256 // adverts handled per primary and second
 	advertRoom = 1024
 	maxAuthors = 1024
 	maxFound   = 512 // tables in one answer, in several messages
@@ -30,8 +30,8 @@ func (ss *slots) receiveAdvert(now time.Duration, from wire.NodeID, ad *wire.Adv
 	}
 }
 
-// handleAdvert handles an advert that other nodes may have passed on. A known one costs
-// nothing, and only its author can use up the author's limit.
+// handleAdvert handles an advert that other nodes may have forwarded. Only new adverts with a valid
+// signature count against the author's rate limit, so other nodes cannot exhaust it.
 func (ss *slots) handleAdvert(now time.Duration, l *member.Link, ad *wire.Advert) {
 	flooded := len(ad.To) == 0
 	switch {
@@ -58,7 +58,7 @@ func (ss *slots) underLimit(now time.Duration, id wire.NodeID) bool {
 	return b == nil || b.Full(now, advertRate, advertRoom) >= 1
 }
 
-// countAdvert counts an advert of a primary, and reports whether it is handled.
+// countAdvert counts an advert against its primary's rate limit, and reports whether it may be handled.
 func (ss *slots) countAdvert(now time.Duration, id wire.NodeID) bool {
 	t := &ss.tables
 	b := t.authors[id]
@@ -83,8 +83,8 @@ func (ss *slots) countAdvert(now time.Duration, id wire.NodeID) bool {
 	return b.Take(now, advertRate, advertRoom)
 }
 
-// forwardAdvert handles an advert that is for some nodes only. This node follows its own
-// part, and sends to each neighbour the part for the nodes behind it.
+// forwardAdvert handles an advert that lists its recipients. It handles the entry for this node, and sends
+// each neighbour the entries for the nodes behind that neighbour.
 func (ss *slots) forwardAdvert(now time.Duration, from wire.NodeID, ad *wire.Advert) {
 	type part struct {
 		next wire.NodeID
@@ -128,8 +128,8 @@ func (ss *slots) nextHop(hub wire.NodeID) (wire.NodeID, bool) {
 	return ss.overlay.NextHop(hub)
 }
 
-// handleAsk follows an advert that asks this node: a pilot claims; a hub asks free
-// pilots of its own, or opens the advert to all of them.
+// handleAsk handles an advert that requests workers from this node. A pilot claims slots. A hub passes the
+// request to its free pilots or, if workers is 0, opens the advert to all of them.
 func (ss *slots) handleAsk(now time.Duration, from wire.NodeID, ad *wire.Advert, workers uint32) {
 	here := *ad
 	here.To, here.Hops = nil, 0
@@ -144,7 +144,7 @@ func (ss *slots) handleAsk(now time.Duration, from wire.NodeID, ad *wire.Advert,
 		if !ss.tables.seen.First(now, flood.QueryOf(ad)) {
 			return
 		}
-		here.Open = 0 // nobody else is asked
+		here.Open = 0 // the stored copy must not attract other claims
 		if ss.overlay.Board.Post(now, &here) {
 			ss.overlay.ExtendLease(now)
 		}
@@ -166,8 +166,8 @@ func (ss *slots) floodToPilots(ad *wire.Advert) {
 	}
 }
 
-// askPilots asks the pilots with the most free slots, so that few have to be asked. It
-// returns for how many workers it has asked.
+// askPilots requests workers from the pilots with the most free slots first, so that few have to be asked.
+// It returns the number of workers requested.
 func (ss *slots) askPilots(now time.Duration, ad *wire.Advert, workers int) int {
 	all := workers
 	type candidate struct {
@@ -200,7 +200,7 @@ func (ss *slots) askPilots(now time.Duration, ad *wire.Advert, workers int) int 
 	return all - workers
 }
 
-// claimAsked claims slots for a job that asks this pilot.
+// claimAsked claims slots for a job whose advert is addressed to this pilot.
 func (ss *slots) claimAsked(now time.Duration, ad *wire.Advert, workers int) {
 	if ss.own == nil || ss.leaving {
 		return
@@ -217,13 +217,13 @@ func (ss *slots) claimAsked(now time.Duration, ad *wire.Advert, workers int) {
 			return
 		}
 	}
-	ss.tables.freeSent = -1 // the hub knows less than it thinks
+	ss.tables.freeSent = -1 // the hub's count of our free slots is wrong; send it again
 }
 
-// postAdvert keeps a flooded advert, and passes it on if it is new.
+// postAdvert stores a flooded advert and forwards it if it is new.
 func (ss *slots) postAdvert(now time.Duration, from wire.NodeID, ad *wire.Advert) {
 	if ss.overlay.Board.Post(now, ad) {
-		ss.overlay.ExtendLease(now) // its primary lives
+		ss.overlay.ExtendLease(now) // the advert shows that its primary is alive
 		ss.overlay.Flood(from, ad)
 	}
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// appointer is a launcher's choice of the managers of one sweep.
+// An appointer chooses the managers of one sweep. It runs on the launcher.
 type appointer struct {
 	sweep    *job.Sweep
 	terms    func(site string) job.Terms
-	hubsOnly bool // tasks have files of their own, of which only hubs get a copy
+	hubsOnly bool // tasks have their own input files, which only hubs cache
 	sites    []job.ManagedSite
 	managers map[string][]wire.NodeID // by site, in the order of succession
-	last     time.Duration            // when they got their partitions
+	last     time.Duration            // when the managers last got their partitions
 	next     time.Duration
 }
 
@@ -35,8 +35,8 @@ func (a *appointer) postpone(now time.Duration) {
 	a.last = a.next
 }
 
-// choose brings the managers up to date. A site has its hub, and then pilots that work for the job.
-// Those stay as long as they live, so that no other node is left with an old partition.
+// choose updates the managers of each site: its hub first, then pilots that work for the job. A pilot
+// remains a manager for as long as it lives, so that no former manager is left with an outdated partition.
 func (a *appointer) choose(peers []wire.Peer, works, reached func(wire.NodeID) bool) {
 	hubs, pilots := make(map[string][]wire.NodeID), make(map[string][]wire.NodeID)
 	for _, p := range peers {

@@ -8,12 +8,12 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// Event is something a user of a node wants to know: [PeerUp], [PeersDown],
-// [Remains], [Misbehaved], [WorkerChanged], [PilotShunned],
-// [GangDispersed], [TasksDone], [TasksAgain] or [JobEnded].
+// An Event is a notification for the user of a node. It is one of [PeerUp], [PeersDown], [Remains],
+// [Misbehaved], [WorkerChanged], [PilotShunned], [GangDispersed], [TasksDone], [TasksAgain] and
+// [JobEnded].
 type Event any
 
-// What a node knows of the overlay, and the events there.
+// A node's view of the overlay, and the overlay's events.
 type (
 	Overview = member.Overview
 
@@ -23,44 +23,44 @@ type (
 	Misbehaved = member.Misbehaved
 )
 
-// WorkerChanged tells of an attempt in a job of this node.
+// WorkerChanged reports a state change of an attempt in a job that this node manages.
 type WorkerChanged struct {
 	Key    wire.Key
 	Change job.Change
-	Peer   wire.Peer   // its pilot, as far as it is known
-	PID    int         // while it runs
-	Result wire.Result // from Exited on
-	From   wire.From   // when Granted: what it goes on from
+	Peer   wire.Peer   // the attempt's pilot, as far as it is known
+	PID    int         // set while the process runs
+	Result wire.Result // set from Exited on
+	From   wire.From   // set when Granted: the state from which the attempt resumes
 	Reason wire.Reason // why the attempt was lost or stopped, or why output files are missing
 
-	Placement job.Placement // when Granted
+	Placement job.Placement // set when Granted
 }
 
-// PilotShunned tells that a job takes no more claims of a pilot, because
-// workers keep failing to start there.
+// PilotShunned reports that a job accepts no more claims from a pilot, because workers repeatedly fail to
+// start there.
 type PilotShunned struct {
 	Job    wire.JobID
 	Peer   wire.Peer
 	Reason wire.Reason
 }
 
-// GangDispersed tells that slots for a job's first workers were held for as long as
-// they may be, and are free again: the job tries again after a pause.
+// GangDispersed reports that the slots held for a gang were released, because the rest of the gang found
+// no slots in time. The job retries after a pause.
 type GangDispersed struct {
 	Job           wire.JobID
-	Held, Missing int           // workers that there were slots for, and not
-	Waited, Pause time.Duration // how long they were held, and will not be
-	Idle          time.Duration // core time held in vain, or waited, by the job so far
+	Held, Missing int           // workers with slots, and workers without
+	Waited, Pause time.Duration // how long the slots were held, and the pause before the retry
+	Idle          time.Duration // core time that the job has held without using it so far
 }
 
-// TasksDone tells that the results of a sweep's tasks are at home.
+// TasksDone reports that the launcher has stored the results of some tasks of a sweep.
 type TasksDone struct {
 	Job    wire.JobID
 	Peer   wire.Peer   // the pilot that ran them, as far as it is known
-	Bundle wire.Bundle // with those tasks only that count; no Root: there was nothing to bring
+	Bundle wire.Bundle // has only the attempts that count; a zero Root means that there were no files
 }
 
-// TasksAgain tells that tasks have ended, or are done, and will run once more all the same.
+// TasksAgain reports tasks that have ended but will run again.
 type TasksAgain struct {
 	Job    wire.JobID
 	Peer   wire.Peer

@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// handOver gives the hub what is not home, while this pilot leaves.
+// handOver hands undelivered results to the hub while this pilot is leaving.
 func (x *leaving) handOver(now time.Duration) {
 	x.handAt = 0
 	hub := x.jobs.resultsHub()
@@ -27,7 +27,7 @@ func (x *leaving) handOver(now time.Duration) {
 	}
 }
 
-// MayHold says why this hub does not keep what a pilot wants to hand over to it.
+// MayHold returns an error if this hub does not accept the results that a pilot wants to hand over.
 func (n *Node) MayHold(pilot wire.NodeID, m *wire.Handover) error {
 	l, leader := n.overlay.Link(pilot), n.jobs.primaryOf(m.Job)
 	switch {
@@ -35,7 +35,7 @@ func (n *Node) MayHold(pilot wire.NodeID, m *wire.Handover) error {
 		return errors.New("this node keeps nothing")
 	case l == nil || l.Peer.Role != wire.RolePilot || l.Peer.Site != n.overlay.Config.Site:
 		return errors.New("it is for pilots of this site")
-	case n.overlay.Board.Closed(m.Job, m.Primary) || !leader.IsZero() && leader != m.Primary && m.Bundle == nil: // a sweep may have another launcher by now
+	case n.overlay.Board.Closed(m.Job, m.Primary) || !leader.IsZero() && leader != m.Primary && m.Bundle == nil: // a sweep may have a different launcher by now
 		return errors.New("the job has ended, or is another node's")
 	}
 	return nil
@@ -60,20 +60,22 @@ func (n *Node) MayStay(from wire.NodeID, m *wire.Stay) (hub wire.NodeID, err err
 	return hub, nil
 }
 
-// Hold takes what a worker left, all of which the shell has: the primary is told, and collects
-// it from this hub. It ends in a [Discard].
+// Hold records that the shell has stored all results of a worker that pilot handed over. The hub reports
+// the worker to the primary, which collects the results from the hub. A [Discard] effect eventually
+// releases them.
 func (n *Node) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover) error {
 	return n.holderFor(now, pilot, m, func(c *hostedJob) error { return c.HoldWorker(now, pilot, m, n.jobs.jobEffects()) })
 }
 
-// HoldTasks is Keep for a bundle of a sweep's tasks. It ends in a [BundleAck] of the number that it returns, or
-// of a later one, or when the job's files are dropped.
+// HoldTasks is like [Node.Hold] for a bundle of a sweep's tasks. It returns the bundle's number on this
+// hub. The bundle is released by a [BundleAck] with that number or a later one, or when the job is
+// dropped.
 func (n *Node) HoldTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover) (seq uint64, err error) {
 	err = n.holderFor(now, pilot, m, func(c *hostedJob) error {
 		m.Bundle.Host = n.overlay.Describe(pilot).Name
 		seq, err = c.HoldTasks(now, pilot, m, n.jobs.jobEffects())
 		if ad := n.overlay.Board.Advert(m.Job); ad != nil && ad.Primary == n.overlay.Config.ID {
-			n.jobs.heed(now, ad) // it tells itself before the pilot has left
+			n.jobs.heed(now, ad) // this hub is the primary: report to it before the pilot leaves
 		}
 		return err
 	})

@@ -7,8 +7,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Hosts is a launcher's view of the hosts of one site, by which it gives them back while its
-// jobs go on.
+// Hosts is a launcher's view of the hosts of one site. The launcher uses it to release hosts while its
+// jobs continue.
 type Hosts struct {
 	n     *Node
 	peers []wire.Peer
@@ -19,8 +19,8 @@ func HostsOf(n *Node, site string) Hosts {
 	return Hosts{n, slices.DeleteFunc(n.Peers(), func(p wire.Peer) bool { return p.Site != site })}
 }
 
-// Load returns for how many workers the jobs have work at all sites, and the names of the hosts
-// that have workers, or results that are not home.
+// Load returns the number of workers for which the jobs still have work, over all sites. The map reports,
+// by name, which hosts have workers or undelivered results.
 func (h Hosts) Load() (workers int, busy map[string]bool) {
 	busy = make(map[string]bool)
 	for _, p := range h.n.jobs.primaries {
@@ -32,7 +32,7 @@ func (h Hosts) Load() (workers int, busy map[string]bool) {
 	return workers, busy
 }
 
-// Spare gives the pilots of a host no more tasks, and takes back those that have not begun.
+// Spare stops assigning tasks to the pilots of a host, and recalls their tasks that have not started.
 func (h Hosts) Spare(now time.Duration, host string) {
 	for _, peer := range h.peers {
 		for _, p := range h.n.jobs.primaries {
@@ -44,8 +44,8 @@ func (h Hosts) Spare(now time.Duration, host string) {
 	h.n.settle(now)
 }
 
-// Gone is [Node.Gone] for all nodes of a host. Pilots of other sites that have called a hub
-// there get so much time to reach another.
+// Gone calls [Node.Gone] for all nodes of a host. Pilots of other sites that were connected to a hub on
+// that host get the duration within to reach another hub.
 func (h Hosts) Gone(now time.Duration, host string, reason wire.Reason, within time.Duration) {
 	for _, peer := range h.peers {
 		if peer.Name == host {

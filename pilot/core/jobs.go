@@ -15,11 +15,11 @@ import (
 // MaxJobs is how many jobs one node can be the primary of at a time.
 const MaxJobs = 256
 
-// pokePause is how long a primary's timers may lie behind a change, so that
-// they are not looked through at every message.
+// pokePause is the maximum delay between a change and the next check of the primaries' timers. It avoids
+// checking them for every message.
 const pokePause = 50 * time.Millisecond
 
-// jobs has the jobs that this node manages, and those of others that it has workers of.
+// jobs holds the jobs that this node manages, and the jobs of other nodes for which it runs workers.
 type jobs struct {
 	overlay *member.Node
 	slots   *slots
@@ -28,26 +28,26 @@ type jobs struct {
 	jobFx     *job.Effects // see jobEffects
 	primaries []*primary   // in the order of their submission
 	next      time.Duration
-	hosted    []*hostedJob  // in the order in which they came
-	turnAt    time.Duration // when takeTurns is due; 0: never
+	hosted    []*hostedJob  // in order of arrival
+	turnAt    time.Duration // when takeTurns is due; 0 means never
 	offices   []*office
 	inTurn    bool // see Config.TakeTurns
 	hadJob    bool
 	blind     bool           // see Config.Blind
-	allotted  map[string]int // workers of one job, by site, see [Node.Allot]
+	allotted  map[string]int // maximum workers of one job, by site; see [Node.Allot]
 }
 
 type primary struct {
 	*job.Primary
 	id       wire.JobID
 	search   flood.Search
-	searchAt time.Duration // when the search wants to go on; 0: when the job changes
-	floodAt  time.Duration // when everybody is to be told that the job is still there
-	question uint64        // Seq of the Find that is not answered
+	searchAt time.Duration // when the search continues; 0 means when the job changes
+	floodAt  time.Duration // when to flood the next advert, to show that the job still exists
+	question uint64        // Seq of the unanswered Find
 	mandate  *wire.Mandate // nil on a launcher
-	closed   *wire.Closed  // signed; nil before the job has ended
+	closed   *wire.Closed  // the signed Closed message; nil until the job has ended
 
-	appointer  *appointer            // nil: this node appoints no managers for it
+	appointer  *appointer            // nil if this node appoints no managers for the job
 	membership *membership.Sequencer // nil until a worker uses it
 }
 
@@ -63,7 +63,7 @@ func (js *jobs) primary(id wire.JobID) *primary {
 	return nil
 }
 
-// receiveJob takes the messages about jobs.
+// receiveJob handles the messages about jobs.
 func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m wire.Message) {
 	if js.receiveWork(now, from, m) {
 		return
@@ -114,7 +114,7 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		}
 	case *wire.Report:
 		if p := js.primary(m.Job); m.Seq == 0 && (p == nil || p.Ended() != nil) {
-			return // it answers a Stop and wants nothing
+			return // it only answers a Stop and needs no reply
 		}
 		if p := js.openPrimary(from, m.Job, m.Epoch); p != nil {
 			if js.overlay.RoleOf(from) == wire.RoleHub {
@@ -152,9 +152,9 @@ func (js *jobs) takeClaim(now time.Duration, from wire.NodeID, site string, p *p
 	}
 }
 
-// Allot bounds how many workers of one job of this node pilots of a site may have
-// slots for at a time, all together, whatever they offer: by what was asked for
-// there, or is known to be there.
+// Allot limits the number of workers of each job of this node that may hold slots at a site at one time,
+// regardless of what its pilots offer. The caller derives the limit from the resources that it requested
+// at the site or knows to exist there.
 func (n *Node) Allot(site string, workers int) {
 	if n.jobs.allotted == nil {
 		n.jobs.allotted = make(map[string]int)
@@ -162,7 +162,8 @@ func (n *Node) Allot(site string, workers int) {
 	n.jobs.allotted[site] = workers
 }
 
-// limitClaim cuts a claim down to what the pilot offers, and what its site was allotted.
+// limitClaim reduces a claim to fit the pilot's offer and its site's allotment. It returns m itself if the
+// claim fits.
 func (js *jobs) limitClaim(from wire.NodeID, site string, p *primary, m *wire.Claim) *wire.Claim {
 	pilot := js.overlay.Describe(from)
 	all, more := p.Fits(from, &pilot.Offer)
@@ -198,8 +199,8 @@ func (js *jobs) coresOf(pilot wire.NodeID, needs *wire.Requirements) int {
 	return (per*cores + int(o.Slots) - 1) / int(o.Slots)
 }
 
-// openPrimary returns the primary that a pilot's message is for. A pilot that works for
-// a job which has ended, or is unknown, is told that the job is closed.
+// openPrimary returns the primary that a pilot's message is for. If the job has ended or is unknown, it
+// sends the pilot a Closed message and returns nil.
 func (js *jobs) openPrimary(from wire.NodeID, id wire.JobID, epoch uint32) *primary {
 	p := js.primary(id)
 	if js.office(id) != nil && (p == nil || !js.ofSite(from)) {
@@ -215,10 +216,10 @@ func (js *jobs) openPrimary(from wire.NodeID, id wire.JobID, epoch uint32) *prim
 // receiveClosed handles the end of another node's job.
 func (js *jobs) receiveClosed(now time.Duration, from wire.NodeID, m *wire.Closed) {
 	if p := js.primary(m.Job); p != nil && p.Ended() == nil && !p.isManager() {
-		return // nobody else can know
+		return // only this node can end its own job
 	}
 	if m.Mandate.ForSite() || from == js.overlay.Config.ID && js.primaryOf(m.Job) != from {
-		return // a manager ends no job
+		return // a manager cannot end a job
 	}
 	l := js.overlay.Link(from)
 	if l != nil && !js.overlay.Board.Closed(m.Job, m.Primary) && !js.mayClose(now, l, m) {
@@ -235,9 +236,9 @@ func (js *jobs) receiveClosed(now time.Duration, from wire.NodeID, m *wire.Close
 	js.closeJob(now, m.Job, m.Primary)
 }
 
-// mayClose reports whether it is the word of a job's primary that the job has
-// ended. Who asks a primary about a job that it does not know (any more) gets an
-// answer that is not signed, and for nobody else.
+// mayClose reports whether a Closed message really comes from the job's primary. It accepts an unsigned
+// message only directly from the known primary. A primary sends such a message in reply to a message about
+// a job that it does not know, and it is not forwarded.
 func (js *jobs) mayClose(now time.Duration, l *member.Link, m *wire.Closed) bool {
 	known := js.primaryOf(m.Job)
 	switch {
@@ -253,8 +254,8 @@ func (js *jobs) mayClose(now time.Duration, l *member.Link, m *wire.Closed) bool
 	return js.slots.mayManage(now, l, m.Primary, m.Job, m.Author, m.Mandate, m) && js.slots.countAdvert(now, m.Primary)
 }
 
-// primaryOf returns the node that manages a job, or that a manager stands in for; zero when
-// that is not known.
+// primaryOf returns the node that manages a job or, if that is a manager, the launcher that it replaces.
+// It returns zero if the job is unknown.
 func (js *jobs) primaryOf(id wire.JobID) wire.NodeID {
 	if c := js.hostedJob(id); c != nil {
 		return c.Launcher()
@@ -283,7 +284,7 @@ func (js *jobs) signedEnd(p *primary) *wire.Closed {
 
 func (js *jobs) tickSoon(now time.Duration) { js.next = min(js.next, now+pokePause) }
 
-// absorbJob does what a primary wants done.
+// absorbJob converts a primary's pending effects into the node's effects and events.
 func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	js.tickSoon(now)
 	jx := js.jobEffects()
@@ -321,7 +322,8 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	}
 }
 
-// absorb does what hosted jobs want done, and what they and primaries have in common.
+// absorb moves the pending effects of hosted jobs, and those common to hosted jobs and primaries, into the
+// node's effects.
 func (js *jobs) absorb(now time.Duration) {
 	jx := js.jobEffects()
 	for _, s := range jx.Sends {
@@ -359,8 +361,8 @@ func (js *jobs) absorb(now time.Duration) {
 	}
 }
 
-// effects is what the node wants done, until [Node.Ready] hands it over. An idle
-// node has none.
+// effects returns the node's pending effects, which [Node.Ready] hands to the shell. They are allocated on
+// demand, so that an idle node uses no memory for them.
 func (js *jobs) effects() *Effects {
 	if js.fx == nil {
 		js.fx = new(Effects)
@@ -368,14 +370,14 @@ func (js *jobs) effects() *Effects {
 	return js.fx
 }
 
-// tell lets the user of the node know something.
+// tell emits an event for the user of the node.
 func (js *jobs) tell(e Event) {
 	fx := js.effects()
 	fx.Events = append(fx.Events, e)
 }
 
-// jobEffects returns where primaries and hosted jobs write what they want done. An idle
-// node has none.
+// jobEffects returns the buffer to which primaries and hosted jobs append their effects. It is allocated
+// on demand, so that an idle node uses no memory for it.
 func (js *jobs) jobEffects() *job.Effects {
 	if js.jobFx == nil {
 		js.jobFx = new(job.Effects)
@@ -383,9 +385,9 @@ func (js *jobs) jobEffects() *job.Effects {
 	return js.jobFx
 }
 
-// Cancel ends a job of which this node is the primary, with the given outcome.
-// Graceful lets its workers end within their grace and collects what they
-// wrote; otherwise the job ends at once. It does nothing for other jobs.
+// Cancel ends a job of which this node is the primary, with the given outcome. If graceful is true, the
+// workers get their grace period and their output files are collected. Otherwise the job ends immediately.
+// Cancel does nothing for other jobs.
 func (n *Node) Cancel(now time.Duration, id wire.JobID, outcome job.Outcome, graceful bool) {
 	if p := n.jobs.primary(id); p != nil {
 		p.Cancel(now, outcome, graceful, n.jobs.jobEffects())
@@ -394,8 +396,8 @@ func (n *Node) Cancel(now time.Duration, id wire.JobID, outcome job.Outcome, gra
 	n.settle(now)
 }
 
-// Collected answers a [Collect]: everything is home, or err says what could
-// not be had. Then the worker counts as lost.
+// Collected answers a [Collect]. An empty err means that all results are stored. Otherwise err describes
+// the failure, and the worker counts as lost.
 func (n *Node) Collected(now time.Duration, key wire.Key, err string) {
 	if p := n.jobs.primary(key.Job); p != nil && p.Gang() != nil {
 		p.Gang().Collected(now, key, clip(err), n.jobs.jobEffects())
@@ -404,8 +406,8 @@ func (n *Node) Collected(now time.Duration, key wire.Key, err string) {
 	n.settle(now)
 }
 
-// Stay answers a [Collect] whose results the launcher could not store completely, and has asked
-// their holder to park. The worker does not run again.
+// Stay answers a [Collect] after the launcher failed to store all results and asked their holder to park
+// them. The worker does not run again.
 func (n *Node) Stay(now time.Duration, key wire.Key, why string) {
 	if p := n.jobs.primary(key.Job); p != nil && p.Gang() != nil {
 		p.Gang().Stay(now, key, wire.ErrorReason(why), n.jobs.jobEffects())
@@ -422,7 +424,7 @@ func (n *Node) Job(id wire.JobID) (job.Counts, bool) {
 	return job.Counts{}, false
 }
 
-// tickJobs lets time pass for the primaries.
+// tickJobs runs the timers of the primaries.
 func (js *jobs) tickJobs(now time.Duration) {
 	if now < js.next {
 		return

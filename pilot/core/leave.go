@@ -11,61 +11,60 @@ import (
 )
 
 const (
-	collectPatience = 30 * time.Second // for what ended workers left to be collected
-	killPatience    = 10 * time.Second // for processes to end once they were killed
-	retirePatience  = 10 * time.Second // of a hub, for the nodes of its site
-	cleanPatience   = time.Minute      // for the shell to remove what was made for jobs
+	collectPatience = 30 * time.Second // timeout for collecting the results of ended workers
+	killPatience    = 10 * time.Second // timeout for killed processes to exit
+	retirePatience  = 10 * time.Second // how long a retiring hub waits for the nodes of its site
+	cleanPatience   = time.Minute      // timeout for the shell to remove the jobs' files
 )
 
-// leaving is how far a node is with leaving.
+// leaving decides when a node leaves, and tracks its progress.
 type leaving struct {
 	overlay *member.Node
 	jobs    *jobs
 
-	reason wire.Reason // zero while the node stays
+	reason wire.Reason // why the node leaves; zero until it starts to
 	done   bool
 	idle   time.Duration // see Config.Idle
-	idleAt time.Duration // when a pilot without work leaves; 0: it has some
+	idleAt time.Duration // when an idle pilot leaves; 0 while it has work
 
 	neededUntil time.Duration // see [Node.NeededUntil]
 
-	*departure // nil while it stays
+	*departure // nil until the node starts to leave
 }
 
-// departure is what only a node that leaves has to remember.
+// departure is the state that only a leaving node needs.
 type departure struct {
-	killAt time.Duration // when the workers are ended; 0: they are
-	until  time.Duration // when what they left is given up
-	grace  time.Duration // of the workers, from being told to end to being killed; 0: their own
-	waitTo time.Duration // a hub lets the nodes of its site go first, until then
-	by     wire.NodeID   // who asked for it; not waited for
+	killAt time.Duration // when to stop the workers; 0 once that is done
+	until  time.Duration // when uncollected results are abandoned
+	grace  time.Duration // time from the stop signal to the kill; 0 means the job's own grace
+	waitTo time.Duration // until when a hub waits for the nodes of its site to leave first
+	by     wire.NodeID   // the node that requested the departure, which is not waited for
 
-	cleanBy time.Duration // when its shell is not waited for any more; 0: it was not asked
+	cleanBy time.Duration // deadline of the shell's cleanup; 0 until it is requested
 	cleaned bool
-	remains *wire.Remains // what it could not remove; nil: nothing
+	remains *wire.Remains // files that the shell could not remove; nil if none
 
-	pause  time.Duration // after a worker's end, before the hub gets what it left; 0: it does not
-	handAt time.Duration // when that is so for the next one; 0: for none
+	pause  time.Duration // delay from a worker's end to the handover of its results; 0 means no handover
+	handAt time.Duration // time of the next handover; 0 if none is pending
 }
 
-// Drain lets this node take no new work and leave. Its workers have grace to
-// end by themselves before they are killed; what they left can be collected
-// for a while after. Jobs of which this node is the primary are interrupted.
+// Drain makes this node refuse new work and leave. Its workers have the duration grace to finish before
+// they are killed. Their results can be collected for a while after that. Jobs of which this node is the
+// primary are interrupted.
 func (n *Node) Drain(now time.Duration, reason wire.Reason, grace time.Duration) {
 	n.exit.drain(now, reason, max(grace, 0), collectPatience)
 	n.settle(now)
 }
 
-// DrainBy is Drain for a node whose time is known: its workers are told to end at once,
-// have a grace to save what they have, and are killed then; what they left can be
-// collected until a time after now. What is not collected soon goes to the hub of the site, if
-// there is one.
+// DrainBy is like Drain for a node with a known deadline. Its workers are asked to stop immediately, have
+// the duration grace to save their state, and are then killed. Their results can be collected until
+// now+until. Results that are not collected soon are handed to the site's hub, if there is one.
 func (n *Node) DrainBy(now time.Duration, reason wire.Reason, grace, until time.Duration) {
 	n.exit.drainBy(now, reason, grace, until)
 	n.settle(now)
 }
 
-// begin makes room for the departure.
+// begin allocates the departure state if necessary.
 func (x *leaving) begin() {
 	if x.departure == nil {
 		x.departure = new(departure)
@@ -74,15 +73,15 @@ func (x *leaving) begin() {
 
 func (x *leaving) drainBy(now time.Duration, reason wire.Reason, grace, until time.Duration) {
 	x.begin()
-	if x.reason.IsZero() || x.killAt > now+until { // or it was waiting for its workers
+	if x.reason.IsZero() || x.killAt > now+until { // or an earlier drain waits for the workers beyond the deadline
 		x.grace = grace
 		x.pause = max((until-grace)/4, 1)
 	}
 	x.drain(now, reason, 0, until)
 }
 
-// Abandon ends this node's work and leaves: those it worked for are known to be
-// gone, so that nobody will collect anything.
+// Abandon stops this node's workers and makes it leave without waiting for their results to be collected.
+// It is for a node whose launcher is known to be gone.
 func (n *Node) Abandon(now time.Duration, reason wire.Reason) {
 	n.exit.drain(now, reason, 0, 0)
 	n.settle(now)
@@ -117,20 +116,21 @@ func (x *leaving) drain(now time.Duration, reason wire.Reason, grace, patience t
 	}
 }
 
-// needed reports whether a node that nobody has been heard of for its lease stays
-// nevertheless: a pilot computes, or has results that are not home, which both end by the
-// job's own lease; a hub serves such pilots, for others have left; a manager wants workers.
+// needed reports whether the node must keep running although its lease has expired. That is the case if:
+//   - it runs workers or holds undelivered results, both of which end with the job's own lease;
+//   - it is a hub that still serves pilots (the pilots without such work have left);
+//   - a manager needs workers.
 func (x *leaving) needed() bool {
 	_, managed := x.jobs.work()
 	return managed || slices.ContainsFunc(x.jobs.hosted, func(c *hostedJob) bool { return c.Needed() }) ||
 		x.overlay.Config.Role == wire.RoleHub && slices.ContainsFunc(x.overlay.Links(), x.overlay.Serves)
 }
 
-// NeededUntil keeps a node from leaving by its lease before a time: it holds checkpoints of others.
+// NeededUntil prevents the node from leaving because of an expired lease before time t. It is used while
+// the node holds checkpoints of other nodes.
 func (n *Node) NeededUntil(t time.Duration) { n.exit.neededUntil = t }
 
-// checkLease lets the node leave when its lease is over, or a pilot has no work any
-// more.
+// checkLease makes the node leave if its lease has expired, or if it is a pilot without work.
 func (x *leaving) checkLease(now time.Duration) {
 	if x.jobs.leads() {
 		x.overlay.ExtendLease(now)
@@ -161,7 +161,7 @@ func (x *leaving) checkLease(now time.Duration) {
 	}
 }
 
-// tick leaves as soon as everything is in order.
+// tick advances the departure, and emits Leave once all its steps are complete.
 func (x *leaving) tick(now time.Duration) {
 	if x.reason.IsZero() || x.done {
 		return
@@ -203,7 +203,8 @@ func (x *leaving) tick(now time.Duration) {
 	x.jobs.effects().Leave = &Leave{x.reason}
 }
 
-// clean has the shell remove what was made for jobs, and reports whether that is over.
+// clean asks the shell, once, to remove the jobs' files. It reports whether that has finished or timed
+// out.
 func (x *leaving) clean(now time.Duration) bool {
 	if x.cleanBy == 0 {
 		x.cleanBy = now + cleanPatience
@@ -212,8 +213,8 @@ func (x *leaving) clean(now time.Duration) bool {
 	return x.cleaned || now >= x.cleanBy
 }
 
-// Cleaned answers [Effects.Clean]: all is removed but what remains in a directory, for
-// the reasons that are given; they are empty when nothing does.
+// Cleaned answers [Effects.Clean]. If some files could not be removed, dir is their directory and remains
+// has their names and errors. Otherwise remains is empty.
 func (n *Node) Cleaned(now time.Duration, dir, remains string) {
 	n.exit.begin()
 	n.exit.cleaned = true
@@ -223,7 +224,7 @@ func (n *Node) Cleaned(now time.Duration, dir, remains string) {
 	n.settle(now)
 }
 
-// next returns when tick is wanted.
+// next returns when tick must be called next.
 func (x *leaving) next(now time.Duration) time.Duration {
 	if x.reason.IsZero() {
 		if x.overlay.Config.Role == wire.RoleLauncher {
@@ -232,7 +233,7 @@ func (x *leaving) next(now time.Duration) time.Duration {
 		if ends := x.overlay.LeaseEnds(); ends > now {
 			return ends
 		}
-		return now + x.overlay.Config.Lease // it is needed; an input ends that
+		return now + x.overlay.Config.Lease // the node is still needed; only an input can change that
 	}
 	next := now + time.Hour
 	for _, t := range []time.Duration{x.killAt, x.until, x.waitTo, x.until + killPatience, x.handAt, x.cleanBy} {
@@ -243,7 +244,7 @@ func (x *leaving) next(now time.Duration) time.Duration {
 	return next
 }
 
-// retire follows the request to leave. A hub passes it on and lets its site go first.
+// retire handles a Retire message. A hub forwards it and waits for the nodes of its site to leave first.
 func (x *leaving) retire(now time.Duration, from wire.NodeID, reason wire.Reason, save time.Duration) {
 	l := x.overlay.Link(from)
 	if x.overlay.Config.Role == wire.RoleLauncher || l == nil || l.Peer.Role != wire.RoleLauncher && (l.Peer.Role != wire.RoleHub || l.Peer.Site != x.overlay.Config.Site) {
@@ -273,8 +274,8 @@ func (x *leaving) isSameSite(l *member.Link) bool {
 	return l.Peer.Site == x.overlay.Config.Site && l.Peer.Role != wire.RoleLauncher
 }
 
-// waitsFor reports whether a hub that retires lets a node leave first: those of its
-// site, hubs, and the pilots that it serves, which may have no other way to the
+// waitsFor reports whether a retiring hub waits for the peer of l to leave first. It waits for the nodes
+// of its site, for other hubs, and for the pilots that it serves, which may have no other route to the
 // launcher.
 func (x *leaving) waitsFor(l *member.Link) bool {
 	return l.Peer.ID != x.by && (x.isSameSite(l) || l.Peer.Role == wire.RoleHub || x.overlay.Serves(l))

@@ -9,30 +9,32 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// PrimaryChange tells a pilot's executor who manages a sweep from now on.
+// PrimaryChange notifies a pilot's executor of a sweep's new primary.
 type PrimaryChange = job.PrimaryChange
 
-// Appointment tells the shell that this node is, or no longer is, a standby manager of a sweep.
+// Appointment notifies the shell that this node has become, or has ceased to be, a standby manager of a
+// sweep.
 type Appointment struct {
 	Job         wire.JobID
 	Appointment *wire.Appointment // the current terms; nil if the appointment has ended
 }
 
 const (
-	staleBeats  = 20 // that a launcher is heard without a new appointment, before the old one is void
-	advertBeats = 8  // that a manager's advert lasts: until its last successor has taken over
-	managerHops = 2  // relays that a manager's advert passes: pilots that stand in for a dead hub
+	staleBeats  = 20 // an appointment expires if the launcher is heard for this many beats without renewing it
+	advertBeats = 8  // lifetime of a manager's advert in beats; long enough for its last successor to take over
+	managerHops = 2  // relays that a manager's advert may cross, such as pilots that replace a dead hub
 )
 
-// office is this node's appointment as a manager of one sweep.
+// office is this node's role as a manager of one sweep.
 type office struct {
 	*wire.Appointment
 	latest job.Latest
-	heard  time.Duration // when a leader that goes before this node was
-	age    time.Duration // for how long a launcher was heard since the appointment
+	heard  time.Duration // when a leader that precedes this node was last heard
+	age    time.Duration // how long the launcher has been heard since the appointment
 }
 
-// takeOverAt is when this node begins to manage. Each waits longer than the one before it.
+// takeOverAt returns when this node takes over the sweep. Each manager waits two beats longer than its
+// predecessor.
 func (o *office) takeOverAt() time.Duration {
 	return o.heard + time.Duration(1+2*o.Mandate.Place)*o.Beat
 }
@@ -80,7 +82,7 @@ func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.
 	js.tickSoon(now)
 }
 
-// resign stops managing a sweep. Its pilots go on, and follow the next leader that they hear.
+// resign stops managing a sweep. The sweep's pilots continue, and follow the next leader that they hear.
 func (js *jobs) resign(id wire.JobID) {
 	js.primaries = slices.DeleteFunc(js.primaries, func(p *primary) bool { return p.id == id && p.isManager() })
 	js.overlay.Board.Withdraw(id, js.overlay.Config.ID)
@@ -96,7 +98,7 @@ func (js *jobs) endOffice(id wire.JobID) {
 	fx.Appointments = append(fx.Appointments, Appointment{Job: id})
 }
 
-// tickOffices takes over the sweeps whose leaders are silent, and returns when to look again.
+// tickOffices takes over the sweeps whose leaders are silent, and returns the time of the next check.
 func (js *jobs) tickOffices(now time.Duration) time.Duration {
 	next := now + time.Hour
 	for _, o := range slices.Clone(js.offices) {
@@ -119,7 +121,8 @@ func (js *jobs) tickOffices(now time.Duration) time.Duration {
 	return next
 }
 
-// heed takes a verified advert. In a sweep that has managers it is a sign of life of its primary.
+// heed applies a verified advert to this node's jobs. In a sweep with managers, the advert is also the
+// primary's heartbeat.
 func (js *jobs) heed(now time.Duration, ad *wire.Advert) {
 	if c := js.hostedJob(ad.Job); c != nil {
 		c.Remind(now, ad, js.jobEffects())
@@ -147,20 +150,20 @@ func (js *jobs) heed(now time.Duration, ad *wire.Advert) {
 	if old := js.overlay.Board.Advert(ad.Job); old == nil || old.Primary != ad.Primary || old.Order != ad.Order {
 		for _, s := range js.slots.interests {
 			if s.job == ad.Job {
-				s.tried, s.settled = 0, 0 // its adverts have other numbers
+				s.tried, s.settled = 0, 0 // the new primary numbers its adverts independently
 			}
 		}
 	}
 }
 
-// receiveManagerAdvert handles the advert of a manager, which counts at its own site only.
+// receiveManagerAdvert handles the advert of a manager, which is valid only at the manager's own site.
 func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire.Advert) {
 	m, self, ss := ad.Mandate, &js.overlay.Config, js.slots
 	switch {
 	case m.Site != self.Site && m.By != self.ID, ad.Primary == self.ID, ad.Beat == 0, now >= js.endOf(m):
 	case !ss.underLimit(now, ad.Primary) || !ss.mayManage(now, l, ad.Primary, ad.Job, ad.Author, m, ad) || !ss.countAdvert(now, ad.Primary):
 	case m.By == self.ID:
-		if p := js.primary(ad.Job); p == nil || p.Ended() != nil { // the site was cut off at the job's end
+		if p := js.primary(ad.Job); p == nil || p.Ended() != nil { // the site was unreachable when the job ended
 			end := &wire.Closed{Job: ad.Job, Epoch: ad.Epoch, Primary: self.ID}
 			js.overlay.Sign(end, &end.Author)
 			js.overlay.Send(l.Peer.ID, end)
@@ -171,7 +174,7 @@ func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire
 	}
 }
 
-// postAtSite heeds a manager's advert, and passes it on within the site and to the launcher.
+// postAtSite applies a manager's advert, and forwards it within the site and to the launcher.
 func (js *jobs) postAtSite(now time.Duration, from wire.NodeID, ad *wire.Advert) {
 	js.heed(now, ad)
 	js.hadJob = true
@@ -193,7 +196,7 @@ func (js *jobs) postAtSite(now time.Duration, from wire.NodeID, ad *wire.Advert)
 	}
 }
 
-// receiveRejoin takes over a node that has worked for another primary.
+// receiveRejoin adopts a node that has worked for another primary of the sweep.
 func (js *jobs) receiveRejoin(now time.Duration, from wire.NodeID, site string, m *wire.Rejoin) {
 	if p := js.openPrimary(from, m.Job, 0); p != nil && p.Sweep() != nil {
 		room := func() int { return int(js.limitClaim(from, site, p, &wire.Claim{Workers: m.Workers}).Workers) }
@@ -208,8 +211,8 @@ func (js *jobs) ofSite(id wire.NodeID) bool {
 	return id == js.overlay.Config.ID || l != nil && l.Peer.Site == js.overlay.Config.Site
 }
 
-// work counts the jobs that may want this node's site: all open ones, but for those whose manager
-// has workers enough. Managed says that a manager wants more.
+// work counts the jobs that may need this node's site: all open jobs, except those whose manager has
+// enough workers. managed reports whether a manager needs more workers.
 func (js *jobs) work() (jobs int, managed bool) {
 	for _, ad := range js.overlay.Board.All() {
 		if !ad.Mandate.ForSite() || ad.Open > 0 {
@@ -220,7 +223,7 @@ func (js *jobs) work() (jobs int, managed bool) {
 	return jobs, managed
 }
 
-// TasksHanded tells that the hub has taken a bundle after a [Handover].
+// TasksHanded reports that the hub has accepted a bundle after a [Handover].
 func (n *Node) TasksHanded(now time.Duration, id wire.JobID, bundle uint64) {
 	if c := n.jobs.hostedJob(id); c != nil {
 		c.TasksHanded(bundle)

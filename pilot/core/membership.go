@@ -8,8 +8,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/membership"
 )
 
-// AskMembership passes the request of a worker here to the pool of its job. The answer comes in
-// [Effects].Pool, unless the job ends first.
+// AskMembership passes a local worker's request to the pool of its job. The answer arrives in
+// [Effects].Membership, unless the job ends first.
 func (n *Node) AskMembership(now time.Duration, id wire.JobID, q membership.Request) {
 	if c := n.jobs.hostedJob(id); c != nil && !c.Closing() {
 		if c.membership == nil {
@@ -48,7 +48,7 @@ func (js *jobs) receiveMembershipEvents(now time.Duration, from wire.NodeID, m *
 	fx.Membership = append(fx.Membership, news)
 }
 
-// updateMembership tells the job's pool which workers have ended.
+// updateMembership reports the workers that have ended to the job's pool.
 func (p *primary) updateMembership(updates []job.Update) {
 	if p.membership == nil {
 		return
@@ -82,7 +82,7 @@ func (js *jobs) tickMembership(now time.Duration) {
 	}
 }
 
-// nextMembership returns when tickMembership is wanted.
+// nextMembership returns when tickMembership must be called next.
 func (js *jobs) nextMembership(now time.Duration) time.Duration {
 	next := now + wire.MaxTime
 	for _, p := range js.primaries {

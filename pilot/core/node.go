@@ -15,7 +15,7 @@ import (
 // Defaults of a Config.
 const (
 	DefaultLease = member.DefaultLease
-	// Forever, as Config.Idle, keeps a pilot without a job.
+	// Forever, as the value of Config.Idle, keeps a pilot running without a job.
 	Forever = time.Duration(-1)
 )
 
@@ -23,13 +23,13 @@ const (
 type Config struct {
 	member.Config
 
-	// Until is when the node is to have left, on the clock of its methods; 0 is
-	// never. It claims for no job whose workers may need longer. To leave in
-	// time is the shell's part, by [Node.Drain].
+	// Until is the time by which the node must have left, on the clock that its methods use. 0 means no
+	// limit. The node makes no claim for a job whose workers may run longer. The shell is responsible for
+	// leaving in time, with [Node.Drain].
 	Until time.Duration
 
-	// Idle is how long a pilot lives without a job once it has had one; 0
-	// means that it leaves with its last job, [Forever] that it stays.
+	// Idle is how long a pilot waits for a new job after it has had one. 0 means that it leaves when its
+	// last job ends, and [Forever] that it never leaves for lack of work.
 	Idle time.Duration
 	// TakeTurns gives slots to jobs in turn (see [Quota]), and not to the oldest job first. Idle then
 	// counts whenever this pilot has no work, whatever other pilots have. A launcher relies less on
@@ -38,7 +38,8 @@ type Config struct {
 	// Runtimes are the names of the runtimes that this pilot supports. It offers no slots to a
 	// job that needs another one. Nil disables the check, which the simulator uses.
 	Runtimes []string
-	// NoNetwork says why a job cannot have a network of its own on this host; empty when it can.
+	// NoNetwork is the reason why this host cannot give a job a private network. It is empty if the host
+	// can.
 	NoNetwork string
 	// GPUsInUse is how many of the offered GPUs other users occupy at the start. See [Node.Occupy].
 	GPUsInUse int
@@ -197,7 +198,7 @@ func New(cfg Config, now time.Duration) *Node {
 	return n
 }
 
-// Ready returns what is to be done since the last call of Ready.
+// Ready returns the effects that have accumulated since the last call of Ready.
 func (n *Node) Ready() Effects {
 	var fx Effects
 	if n.jobs.fx != nil {
@@ -210,10 +211,10 @@ func (n *Node) Ready() Effects {
 	return fx
 }
 
-// Next returns the time at which Tick is wanted.
+// Next returns the time at which Tick must be called next.
 func (n *Node) Next() time.Duration { return n.next }
 
-// Tick lets time pass. It is wanted at [Node.Next], and allowed at any time.
+// Tick runs the node's timers. It must be called at [Node.Next], and may be called at any time.
 func (n *Node) Tick(now time.Duration) {
 	if n.exit.done {
 		return
@@ -234,11 +235,11 @@ func (n *Node) Tick(now time.Duration) {
 	n.settle(now)
 }
 
-// settle ends every input: it delivers what the node has to tell itself, looks
-// for work, and plans the next Tick.
+// settle runs at the end of every input. It delivers the messages that the node has sent to itself, claims
+// slots for open jobs, and schedules the next Tick.
 func (n *Node) settle(now time.Duration) {
 	n.jobs.absorbEvents(now)
-	for range 1000 { // a bound, never met: each message answers a fact that only grows
+	for range 1000 { // a safety bound that is never reached, because each message advances monotonic state
 		m, ok := n.overlay.ToSelf()
 		if !ok {
 			break
@@ -269,17 +270,17 @@ func (n *Node) settle(now time.Duration) {
 	n.next = (max(next, now+1) + grain - 1) / grain * grain
 }
 
-// grain is the resolution of the node's timers: what is due at about the same
-// time is done in one Tick.
+// grain is the resolution of the node's timers. Timers that expire within one grain are handled in one
+// Tick.
 const grain = 10 * time.Millisecond
 
-// Receive takes a message that came over the link to from.
+// Receive handles a message that arrived on the link to from.
 func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
 	l := n.overlay.Link(from)
 	if l == nil || n.exit.done {
 		return
 	}
-	away := n.overlay.Away(now) // until this message
+	away := n.overlay.Away(now) // the state before this message
 	for _, j := range n.jobs.primaries {
 		if away {
 			j.Excuse(now)
@@ -299,8 +300,8 @@ func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
 	n.settle(now)
 }
 
-// Submit makes this node the primary of a new job. One that is no launcher needs
-// a launcher's [Node.Mandate] in the job's Spec.
+// Submit makes this node the primary of a new job. A node that is not a launcher needs a launcher's
+// mandate in spec.Mandate.
 func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 	if !n.exit.reason.IsZero() {
 		return fmt.Errorf("submit job %s: the node is leaving: %s", spec.ID.Short(), n.exit.reason)
@@ -340,7 +341,8 @@ func (js *jobs) lead(now time.Duration, spec job.Spec) error {
 	return nil
 }
 
-// leads reports whether this node is the primary of a job in its own right, which extends its lease.
+// leads reports whether this node is the primary of a job other than as a manager. Such a job extends the
+// node's lease.
 func (js *jobs) leads() bool {
 	return slices.ContainsFunc(js.primaries, func(p *primary) bool { return !p.isManager() })
 }

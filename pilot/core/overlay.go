@@ -7,14 +7,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// LinkUp tells that there is a link to a peer over a carrier of its own, opened
-// by either side. Of the peer, ID, Role and Site must be set and proven; Hello
-// brings the rest. A second LinkUp without a LinkDown means that an older link
-// was replaced.
+// LinkUp reports a direct link to a peer, opened by either side. The peer's ID, Role and Site must be set
+// and authenticated; its Hello supplies the other fields. A second LinkUp without a LinkDown means that a
+// new link has replaced the old one.
 func (n *Node) LinkUp(now time.Duration, p wire.Peer) { n.connect(now, p, false) }
 
-// LinkRouted tells of a link as [Node.LinkUp] does, of one through hubs: who is
-// at the other end is no neighbour.
+// LinkRouted is like [Node.LinkUp] for a link through hubs. The peer does not become a neighbour.
 func (n *Node) LinkRouted(now time.Duration, p wire.Peer) { n.connect(now, p, true) }
 
 func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
@@ -25,7 +23,7 @@ func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 	for _, j := range n.jobs.primaries {
 		j.Heard(now, p.ID)
 		j.PilotUp(now, p.ID, n.jobs.jobEffects())
-		if j.appointer != nil && p.Role == wire.RoleHub { // a manager may be at work there
+		if j.appointer != nil && p.Role == wire.RoleHub { // a manager may be active at that site
 			j.appointer.postpone(now)
 			j.Advertise(now, n.jobs.jobEffects())
 		}
@@ -41,7 +39,7 @@ func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 	n.settle(now)
 }
 
-// LinkDown tells that the link to a peer has ended. The peer may be alive.
+// LinkDown reports that the link to a peer has closed. The peer may still be alive.
 func (n *Node) LinkDown(now time.Duration, id wire.NodeID) {
 	if n.overlay.Link(id) != nil {
 		n.overlay.LinkDown(now, id)
@@ -49,8 +47,7 @@ func (n *Node) LinkDown(now time.Duration, id wire.NodeID) {
 	}
 }
 
-// absorbEvents tells the jobs, and the user of this node, what has happened in the
-// overlay.
+// absorbEvents passes the overlay's events to the jobs and to the user of this node.
 func (js *jobs) absorbEvents(now time.Duration) {
 	for list := js.overlay.Events(); len(list) > 0; list = js.overlay.Events() {
 		for _, e := range list {
@@ -69,29 +66,28 @@ func (js *jobs) absorbEvents(now time.Duration) {
 	}
 }
 
-// Gone tells that a peer's process is known to have ended, for instance
-// because this shell started it and saw its end. What it did is lost at once.
+// Gone reports that a peer's process is known to have ended, for example because this shell started it and
+// saw it exit. The peer's attempts count as lost immediately.
 func (n *Node) Gone(now time.Duration, id wire.NodeID, reason wire.Reason) {
 	n.overlay.Gone(now, id, reason)
 	n.settle(now)
 }
 
-// Expect tells that those pilots of a site that cannot be reached would be by now, or
-// within a time, if they were alive: another hub has taken the place of theirs,
-// or none ever will. They do not get their lease to come back.
+// Expect sets a deadline, within from now, for the unreachable pilots of a site to reconnect. It replaces
+// their lease. The caller uses it when another hub has replaced the pilots' hub, or when none ever will.
 func (n *Node) Expect(now time.Duration, site string, within time.Duration) {
 	n.overlay.Expect(now, site, within)
 	n.settle(now)
 }
 
-// Prove replaces the node's proof of membership: a renewed one.
+// Prove replaces the node's proof of membership with a renewed one.
 func (n *Node) Prove(now time.Duration, proof []byte) {
 	n.overlay.Config.Proof = proof
 	n.settle(now)
 }
 
-// Admit sets the join tokens of a site; this node, a launcher, sends them to the
-// site's hubs, now and whenever one connects.
+// Admit sets the join tokens of a site. This node, which must be a launcher, sends them to the site's hubs
+// now and whenever one connects.
 func (n *Node) Admit(now time.Duration, site string, tokens []wire.Token) {
 	n.overlay.Admit(site, tokens)
 	n.settle(now)
@@ -104,18 +100,18 @@ func (n *Node) AddNear(site string) {
 	cfg.Near = append(cfg.Near, site)
 }
 
-// Retire asks all hubs and pilots of a site to leave, now and whenever one
-// connects. Site "" means all sites. Only a launcher may.
+// Retire asks all hubs and pilots of a site to leave, including those that connect later. An empty site
+// means all sites. Only a launcher may call it.
 func (n *Node) Retire(now time.Duration, site string, reason wire.Reason) {
 	n.overlay.Retire(now, site, reason)
 	n.settle(now)
 }
 
-// Peers returns the nodes known to be part of the session, other than this
-// one, by identity. A pilot knows those it has links to.
+// Peers returns the other known nodes of the session, sorted by identity. A pilot knows only the nodes to
+// which it has links.
 func (n *Node) Peers() []wire.Peer { return n.overlay.Peers() }
 
-// Hub returns the best of the hubs that relay to this node; zero when there is none.
+// Hub returns the best of the hubs that relay to this node, or zero if there is none.
 func (n *Node) Hub() (id wire.NodeID) {
 	if hubs := n.overlay.Hubs(); len(hubs) > 0 {
 		id = hubs[0]
@@ -123,16 +119,16 @@ func (n *Node) Hub() (id wire.NodeID) {
 	return id
 }
 
-// Place returns where the node is in the network; false when it does not know.
+// Place returns the node's network coordinate, or false if it is unknown.
 func (n *Node) Place() (wire.Coordinate, bool) { return n.overlay.Place() }
 
-// View returns what gossip knows of other nodes.
+// View returns the entries of the node's gossip view.
 func (n *Node) View(now time.Duration) []wire.Entry { return n.overlay.View(now) }
 
-// Overview returns the overlay as this node knows it, itself included: on a
-// launcher all of it, where links of pilots are those to their hubs.
+// Overview returns this node's view of the overlay, including the node itself. A launcher sees the whole
+// overlay, except that for pilots it sees only the links to their hubs.
 func (n *Node) Overview() member.Overview { return n.overlay.Overview() }
 
-// LauncherQuiet returns how long ago this node has heard a launcher itself, or
-// was started.
+// LauncherQuiet returns the time since this node last heard directly from a launcher or, if it never has,
+// since it started.
 func (n *Node) LauncherQuiet(now time.Duration) time.Duration { return n.overlay.LauncherQuiet(now) }

@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// advertise sends an advert of this node's own to the nodes that the search names.
+// advertise sends an advert for one of this node's jobs to the nodes that the search selects.
 func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 	ad.Hubs = js.overlay.Hubs()
 	if p.floodAt == 0 {
@@ -36,7 +36,7 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 		js.overlay.Board.Post(now, ad)
 	} else {
 		closed := *ad
-		closed.Open = 0 // whoever comes is not asked
+		closed.Open = 0 // nodes that connect later must not claim
 		js.overlay.Board.Post(now, &closed)
 	}
 	switch {
@@ -55,8 +55,8 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 			js.slots.forwardAdvert(now, js.overlay.Config.ID, &one)
 		}
 	}
-	// Everybody is told now and then of a job that does not look for them, too:
-	// who has worked for a job waits for what else it may have.
+	// Flood the advert periodically even if the job needs no workers. Pilots that have worked for the job
+	// then keep waiting for more of its work.
 	if step.Flood || ad.Open == 0 && (now >= p.floodAt || ad.Beat > 0) {
 		p.floodAt = now + ad.Lease/4
 		p.Open()
@@ -90,7 +90,7 @@ func (js *jobs) receiveFound(now time.Duration, from wire.NodeID, m *wire.Found)
 	}
 }
 
-// hubOf returns the hub that counts the slots of a pilot that claims.
+// hubOf returns the hub that counts the slots of the pilot that sent the claim.
 func hubOf(m *wire.Claim, self wire.NodeID) wire.NodeID {
 	if len(m.Hubs) > 0 {
 		return m.Hubs[0]
@@ -98,14 +98,14 @@ func hubOf(m *wire.Claim, self wire.NodeID) wire.NodeID {
 	return self
 }
 
-// placeOf returns where a hub and its pilots are, as far as is known.
+// placeOf returns the known location of a hub and its pilots.
 func (ss *slots) placeOf(hub wire.NodeID, site string) flood.Place {
 	p := ss.tables.known.Place(hub, site)
 	p.Links = ss.overlay.HubLinks(hub)
 	return p
 }
 
-// ownPlace returns where this node is.
+// ownPlace returns the location of this node.
 func (ss *slots) ownPlace(hub *member.Link) flood.Place {
 	at := flood.Place{Hub: ss.overlay.Config.ID, Site: ss.overlay.Config.Site}
 	if hub != nil && !ss.overlay.Relaying() {
@@ -117,8 +117,8 @@ func (ss *slots) ownPlace(hub *member.Link) flood.Place {
 	return at
 }
 
-// receiveFind answers a pilot that looks for slots: with the tables of hubs that have
-// free ones, and with all others, nearest first, when those are not enough.
+// receiveFind answers a node that searches for slots. It sends the tables of the hubs that have suitable
+// free slots, nearest first. If those are not enough, it adds the tables of all other hubs.
 func (ss *slots) receiveFind(now time.Duration, from wire.NodeID, m *wire.Find) {
 	if !ss.overlay.Relaying() || ss.overlay.Link(from) == nil {
 		return

@@ -9,33 +9,33 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// slots finds slots for jobs: it claims this node's own slots for the jobs of others,
-// and knows which other nodes have free ones.
+// slots matches jobs with slots. It claims this node's slots for advertised jobs, and tracks which other
+// nodes have free slots.
 type slots struct {
 	overlay *member.Node
 	jobs    *jobs
 
-	own       *flood.Slots  // nil without slots
-	leaving   bool          // there are none for anybody
+	own       *flood.Slots  // nil if the node offers no slots
+	leaving   bool          // the node is leaving and offers no slots
 	until     time.Duration // see Config.Until
 	runtimes  []string      // see Config.Runtimes
 	noNetwork string        // see Config.NoNetwork
-	interests []*interest   // by job, in the order in which they were heard of
+	interests []*interest   // one per job, in order of discovery
 	tables    tables
 }
 
-// interest is how far a pilot is with claiming slots for a job.
+// interest is the state of a pilot's claims for one job.
 type interest struct {
 	turn
 	job          wire.JobID
-	tried        uint64        // Seq of the advert for which there was a claim
-	retryAt      time.Duration // for the same advert; 0: never
+	tried        uint64        // Seq of the last advert that the pilot claimed for
+	retryAt      time.Duration // when to claim again for the same advert; 0 means never
 	refusedUntil time.Duration
 	backoff      time.Duration
-	claim        uint64 // on offer; 0: none
+	claim        uint64 // Seq of the unanswered claim; 0 if there is none
 	workers      uint32
-	sendAt       time.Duration // of the claim, again
-	linked       bool          // it was sent over a link; without one it waits for that
+	sendAt       time.Duration // when to repeat the claim
+	linked       bool          // a link existed when the claim was sent; otherwise it is queued for the link
 }
 
 func (ss *slots) interest(id wire.JobID) *interest {
@@ -95,11 +95,11 @@ func (ss *slots) sendClaim(now time.Duration, c *flood.Claim, s *interest) {
 	ss.overlay.Send(c.Primary, &wire.Claim{Job: c.Job, Epoch: c.Epoch, Seq: c.Seq, Workers: s.workers, TTL: max(0, c.Expires-now), Hubs: ss.overlay.Hubs(), NoNetwork: ss.noNetwork})
 }
 
-// claimAgain repeats the claims on offer to a node that can be reached again.
+// claimAgain repeats the unanswered claims to a node that is reachable again.
 func (ss *slots) claimAgain(now time.Duration, id wire.NodeID) {
 	for _, s := range ss.interests {
 		if s.claim == 0 || !s.linked {
-			continue // it has waited for the link, and is on its way
+			continue // no claim, or one that was queued for the link and is being sent
 		}
 		if c := ss.own.Find(s.job, s.claim); c != nil && c.Primary == id {
 			ss.sendClaim(now, c, s)
@@ -107,7 +107,7 @@ func (ss *slots) claimAgain(now time.Duration, id wire.NodeID) {
 	}
 }
 
-// release gives up a claim, and tells the job's primary.
+// release withdraws a claim and notifies the job's primary.
 func (ss *slots) release(c *flood.Claim, reason wire.Reason) {
 	ss.overlay.Send(c.Primary, &wire.Release{Job: c.Job, Epoch: c.Epoch, Seq: c.Seq, Reason: reason})
 	ss.own.Drop(c)
@@ -123,7 +123,7 @@ func (ss *slots) closeOffer(id wire.JobID, seq uint64) {
 	}
 }
 
-// retry lets all jobs but one be considered again, because there are free slots.
+// retry makes all jobs except but eligible for a new claim, after slots have become free.
 func (ss *slots) retry(but wire.JobID) {
 	for _, s := range ss.interests {
 		if s.job != but {
@@ -132,7 +132,7 @@ func (ss *slots) retry(but wire.JobID) {
 	}
 }
 
-// claimOf returns the claim that a primary answers; nil when there is none.
+// claimOf returns the claim that a primary's message refers to, or nil if there is none.
 func (ss *slots) claimOf(from wire.NodeID, id wire.JobID, seq uint64) *flood.Claim {
 	if ss.own == nil {
 		return nil
@@ -157,9 +157,9 @@ func (ss *slots) refuse(now time.Duration, from wire.NodeID, m *wire.Refuse) {
 	ss.retry(m.Job)
 }
 
-// Occupy keeps slots slots of this node for their owner from now on: free ones
-// at once, others as they become free. What was promised or given to a job
-// stays so. New workers get no more GPUs than those that others do not use.
+// Occupy reserves the given numbers of slots and GPUs for other users of the host. Free slots are withheld
+// immediately, and others as they become free. Slots that are already claimed or granted are not taken
+// back. New workers get only the GPUs that other users do not use.
 func (n *Node) Occupy(now time.Duration, slots, gpus int) {
 	if n.slots.own != nil {
 		n.slots.own.Withhold(slots)

@@ -7,24 +7,24 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/member"
 )
 
-// Stats says what a node is busy with.
+// Stats summarizes the state of a node.
 type Stats struct {
-	Free, Offered, Held, Committed, Withheld int // slots
+	Free, Offered, Held, Committed, Withheld int // number of slots in each state
 
-	Overdue time.Duration // of the claim that should have ended the longest ago
+	Overdue time.Duration // longest time for which a claim has outlived its expiry
 	Stray   int           // claims for jobs that are known to have ended
-	Workers int           // of jobs of others here, ended ones included
-	Jobs    int           // known to be open, but for those whose manager wants no more workers
-	Leads   int           // of which this node is the primary
+	Workers int           // workers of hosted jobs, including ended ones
+	Jobs    int           // known open jobs, except those whose manager needs no more workers
+	Leads   int           // jobs of which this node is the primary
 	Leaving bool
 
-	Manages int // sweeps, in the place of their launcher
-	Pilots  int // that their mandates let this node submit
+	Manages int // sweeps that this node manages in place of their launcher
+	Pilots  int // pilots that the mandates of those sweeps allow this node to submit
 
 	member.Stats
 }
 
-// Stats returns what the node is busy with.
+// Stats returns a summary of the node's state.
 func (n *Node) Stats(now time.Duration) Stats {
 	s := Stats{Leads: len(n.jobs.primaries), Leaving: !n.exit.reason.IsZero(), Stats: n.overlay.Stats()}
 	s.Jobs, _ = n.jobs.work()

@@ -16,7 +16,7 @@ type (
 	BundleCollect = sweep.BundleCollect
 )
 
-// TasksEnded tells that tasks of a [TaskBatch] have ended, and what they left.
+// TasksEnded reports that tasks of a [TaskBatch] have ended. Bundle b describes their results.
 func (n *Node) TasksEnded(now time.Duration, id wire.JobID, b wire.Bundle) {
 	if c := n.jobs.hostedJob(id); c != nil {
 		c.TasksEnded(now, b, n.jobs.jobEffects())
@@ -25,7 +25,8 @@ func (n *Node) TasksEnded(now time.Duration, id wire.JobID, b wire.Bundle) {
 	n.settle(now)
 }
 
-// Prepared answers an [InputRequest]: the file set can be fetched from here, or err says why there is none.
+// Prepared answers an [InputRequest]. If err is empty, the file set can be fetched from this node.
+// Otherwise err describes the failure.
 func (n *Node) Prepared(now time.Duration, id wire.JobID, batch uint64, root, times wire.Digest, err string) {
 	if p := n.jobs.primary(id); p != nil && p.Sweep() != nil {
 		p.Sweep().Prepared(now, batch, root, times, clip(err), n.jobs.jobEffects())
@@ -34,8 +35,8 @@ func (n *Node) Prepared(now time.Duration, id wire.JobID, batch uint64, root, ti
 	n.settle(now)
 }
 
-// Gathered answers a [BundleCollect]: all that its tasks left is at home, or err says what could not be had.
-// Then they run again.
+// Gathered answers a [BundleCollect]. An empty err means that all results of the bundle were fetched.
+// Otherwise err describes the failure, and the tasks run again.
 func (n *Node) Gathered(now time.Duration, id wire.JobID, node wire.NodeID, bundle uint64, err string) {
 	if p := n.jobs.primary(id); p != nil && p.Sweep() != nil {
 		p.Sweep().Gathered(now, node, bundle, clip(err), n.jobs.jobEffects())
@@ -53,7 +54,7 @@ func (n *Node) Recorded(now time.Duration, e TasksDone) {
 	n.settle(now)
 }
 
-// Sweep says where the tasks of a sweep are of which this node is the primary.
+// Sweep returns the state of the tasks of a sweep of which this node is the primary.
 func (n *Node) Sweep(id wire.JobID) (sweep.Summary, bool) {
 	if p := n.jobs.primary(id); p != nil && p.Sweep() != nil {
 		return p.Sweep().Summary(), true
@@ -61,7 +62,7 @@ func (n *Node) Sweep(id wire.JobID) (sweep.Summary, bool) {
 	return sweep.Summary{}, false
 }
 
-// Describe returns what is known of another node.
+// Describe returns the known information about another node.
 func (n *Node) Describe(id wire.NodeID) wire.Peer { return n.overlay.Describe(id) }
 
 // hostOf names the host of a pilot.

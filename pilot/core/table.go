@@ -11,68 +11,67 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Rhythms and limits of the tables of free slots.
+// Intervals and limits of the tables of free slots.
 const (
-	freePause  = 250 * time.Millisecond // to gather changes of a pilot's free slots
-	freeEvery  = time.Minute            // they are told again, for a message may have been lost
-	tablePause = 500 * time.Millisecond // to gather changes of a hub's table
-	tableLook  = 2 * time.Second        // a hub looks for changes that nobody tells of
+	freePause  = 250 * time.Millisecond // delay to batch changes of a pilot's free slots
+	freeEvery  = time.Minute            // interval at which a pilot repeats its count, in case a message was lost
+	tablePause = 500 * time.Millisecond // delay to batch changes of a hub's table
+	tableLook  = 2 * time.Second        // interval at which a hub checks for changes that no message reports
 
-	maxKinds  = 64   // of pilots at one hub that are told apart
-	tableRate = 2000 // tables that are taken over one link, a second
+	maxKinds  = 64   // classes of pilots that one hub distinguishes
+	tableRate = 2000 // tables accepted per link and second
 	tableRoom = 8192
 )
 
-// tables are what a node knows of free slots. A pilot tells its hub of its own; a hub
-// sums up those of its pilots in a table, and sends that to all hubs and launchers.
+// tables holds a node's information about free slots. A pilot reports its free slots to its hub. A hub
+// summarizes those of its pilots in a table, and sends the table to all hubs and launchers.
 type tables struct {
 	known      flood.Tables
 	seen       flood.Seen
-	authors    map[wire.NodeID]*member.Bucket // of adverts
+	authors    map[wire.NodeID]*member.Bucket // advert rate limit of each primary
 	*slotTable                                // nil for a pilot that has never relayed
 
-	// Of a pilot.
+	// The following fields are used by pilots.
 	freeHub  *member.Link
 	freeSeq  uint64
 	freeSent int
-	freeAt   time.Duration // 0: there is nothing to tell
+	freeAt   time.Duration // when to send the next Free; 0 if none is pending
 	question uint64
 }
 
-// slotTable is what only relays have of the tables.
+// slotTable is the part of tables that only relays have.
 type slotTable struct {
-	pilots     []*pilotSlots // pilots whose slots are counted here, by identity
+	pilots     []*pilotSlots // pilots whose slots this node counts, sorted by identity
 	own        *wire.Table
 	sentAt     time.Duration
-	moveAt     time.Duration // when another coordinate alone is worth a table
-	moved      time.Duration // the pause before that
+	moveAt     time.Duration // earliest time to send a table for a changed coordinate alone
+	moved      time.Duration // current backoff delay for moveAt
 	checkAt    time.Duration
 	checkedAt  time.Duration
 	updates    []update
 	neighbours map[wire.NodeID]*neighbour
 }
 
-// pilotSlots are the slots of a pilot, as its hub counts them.
+// pilotSlots is a hub's count of the slots of one pilot.
 type pilotSlots struct {
 	id         wire.NodeID
 	seq        uint64
 	free       int
-	until      time.Duration // when it leaves; 0 is not known
-	asked      int           // of the free slots, that an advert asks for
-	askedUntil time.Duration // until then
+	until      time.Duration // when the pilot leaves; 0 means unknown
+	asked      int           // free slots that recent adverts have requested
+	askedUntil time.Duration // when asked expires
 }
 
 // update is a hub's table that is to be sent to all neighbours but the one it came from.
 type update struct{ hub, from wire.NodeID }
 
-// neighbour is a hub or launcher that has all tables.
+// neighbour is an adjacent hub or launcher that receives all tables.
 type neighbour struct {
 	link  *member.Link
 	spent member.Bucket
 }
 
-// noteFree plans a message to the hub when the number of free slots, or the hub, has
-// changed.
+// noteFree schedules a Free message if the number of free slots or the hub has changed.
 func (ss *slots) noteFree(now time.Duration) {
 	t := &ss.tables
 	if ss.own == nil || ss.overlay.Relaying() || t.freeAt != 0 && t.freeAt <= now+freePause {
@@ -105,7 +104,7 @@ func (ss *slots) freeSlots() int {
 	return ss.own.Count(flood.Free)
 }
 
-// sendFree tells the hub how many slots are free.
+// sendFree reports the number of free slots to the hub.
 func (ss *slots) sendFree(now time.Duration) {
 	t := &ss.tables
 	t.freeAt = 0
@@ -159,8 +158,8 @@ func (ss *slots) fit(now time.Duration, s *pilotSlots, needs *wire.Requirements)
 	return ss.available(now, s, l) / per, per
 }
 
-// timeLeft returns how long it is until a time: at least one nanosecond, since 0 means
-// that there is no such time.
+// timeLeft returns the time from now to until. It returns 0 if until is 0, which means no limit, and
+// otherwise at least one nanosecond.
 func (ss *slots) timeLeft(now, until time.Duration) time.Duration {
 	if until == 0 {
 		return 0
@@ -168,8 +167,8 @@ func (ss *slots) timeLeft(now, until time.Duration) time.Duration {
 	return min(max(until-now, 1), wire.MaxTime)
 }
 
-// available returns how many free slots of a pilot no advert asks for, at most as many
-// as it offers.
+// available returns the number of a pilot's free slots that no recent advert has requested. It never
+// exceeds the pilot's offer.
 func (ss *slots) available(now time.Duration, s *pilotSlots, l *member.Link) int {
 	free := min(s.free, int(l.Peer.Offer.Slots))
 	if now < s.askedUntil {
@@ -178,7 +177,7 @@ func (ss *slots) available(now time.Duration, s *pilotSlots, l *member.Link) int
 	return max(0, free)
 }
 
-// checkSoon plans a new look at this hub's table.
+// checkSoon schedules a recomputation of this hub's table.
 func (ss *slots) checkSoon(now time.Duration) {
 	t := &ss.tables
 	t.checkAt = min(t.checkAt, max(now+freePause/2, t.checkedAt+tablePause))
@@ -226,13 +225,13 @@ func sameSlots(a, b *wire.Table) bool {
 	return a != nil && a.Pilots == b.Pilots && slices.Equal(a.Classes, b.Classes)
 }
 
-// sameCoordinate compares the coordinates of two tables. A hub's coordinate keeps
-// changing a little, and others are told of that more and more seldom.
+// sameCoordinate reports whether two tables have equal coordinates. A hub's coordinate changes slightly
+// all the time, so tickTables publishes such changes at increasing intervals.
 func sameCoordinate(a, b *wire.Table) bool {
 	return a != nil && (a.Coordinate == nil) == (b.Coordinate == nil) && (a.Coordinate == nil || *a.Coordinate == *b.Coordinate)
 }
 
-// tickTables lets time pass for the tables.
+// tickTables sends the Free messages and tables that are due.
 func (ss *slots) tickTables(now time.Duration) {
 	t := &ss.tables
 	if !ss.overlay.Relaying() {
@@ -340,7 +339,7 @@ func (ss *slots) receiveTables(now time.Duration, from wire.NodeID, m *wire.Tabl
 		switch {
 		case !ss.isNews(now, l, r.Table):
 		case r.Table.Hub == ss.overlay.Config.ID:
-			if t.own == nil || r.Table.Seq > t.own.Seq { // from before a restart, or a lie
+			if t.own == nil || r.Table.Seq > t.own.Seq { // from before a restart, or false
 				t.known.Hear(now, r.Table, r.Age)
 				t.own = nil
 				ss.checkSoon(now)
@@ -360,7 +359,7 @@ func (ss *slots) isNews(now time.Duration, l *member.Link, t *wire.Table) bool {
 	return ss.overlay.SignedBy(now, l, t.Hub, t.Author, t) && (t.Author == nil || t.Author.Site == t.Site)
 }
 
-// nextTables returns when tickTables is wanted.
+// nextTables returns when tickTables must be called next.
 func (ss *slots) nextTables(now time.Duration) time.Duration {
 	switch {
 	case ss.overlay.Relaying():

@@ -9,9 +9,9 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// mayGrant returns why a node may not have this pilot run what it grants, or "".
-// The mandate is that of the advert which the pilot has claimed for, and was
-// verified then.
+// mayGrant returns the reason why this pilot must reject a grant from a node, or "" if the grant is
+// authorized. m is the mandate from the advert that the pilot claimed for, and was verified with that
+// advert.
 func (js *jobs) mayGrant(now time.Duration, from wire.NodeID, g *wire.Grant, m *wire.Mandate) string {
 	switch {
 	case js.overlay.RoleOf(from) == wire.RoleLauncher:
@@ -28,10 +28,11 @@ func (js *jobs) mayGrant(now time.Duration, from wire.NodeID, g *wire.Grant, m *
 	return ""
 }
 
-// MayRead reports whether a node may fetch files of a job from this one: its
-// inputs from the primary, when the node was granted workers of it, and what
-// workers here have left, when the node is the primary. The hub that will manage a sweep
-// gets its inputs from the launcher, or from the pilots of its site.
+// MayRead reports whether the node with may fetch files of a job from this node:
+//   - A node that was granted workers may fetch the job's inputs from the primary.
+//   - The primary may fetch the output files of this node's workers.
+//   - The hub that will manage a sweep may fetch its inputs from the launcher or from the pilots of its
+//     site.
 func (n *Node) MayRead(id wire.JobID, with wire.NodeID) bool {
 	if p := n.jobs.primary(id); p != nil && (p.Granted(with) || p.appointer.appointed(n.overlay.Describe(with))) {
 		return true
@@ -40,7 +41,7 @@ func (n *Node) MayRead(id wire.JobID, with wire.NodeID) bool {
 	return c != nil && (c.MayRead(with) || c.Sweeps() && with == n.jobs.resultsHub())
 }
 
-// Runs reports whether this node is the primary of a job, and another runs an attempt that counts.
+// Runs reports whether this node is the job's primary, and node runs the current attempt a.
 func (n *Node) Runs(id wire.JobID, node wire.NodeID, a wire.Attempt) bool {
 	p := n.jobs.primary(id)
 	return p != nil && p.Runs(node, a)
@@ -54,9 +55,9 @@ func (n *Node) LocalKey(key wire.Key) wire.Key {
 	return key
 }
 
-// Mandate lets another node manage a job for this launcher, for as long as given
-// and no longer than [wire.MaxTime]: the node submits it with the mandate in the
-// job's Spec.
+// Mandate returns a signed mandate with which the node to may manage a job for this launcher. It is valid
+// for the duration last, and at most for [wire.MaxTime]. That node submits the job with the mandate in its
+// Spec.
 func (n *Node) Mandate(now time.Duration, to wire.NodeID, spec job.Spec, last time.Duration) (*wire.Mandate, error) {
 	if n.overlay.Config.Role != wire.RoleLauncher {
 		return nil, errors.New("only a launcher can let another node manage a job")

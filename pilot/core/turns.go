@@ -9,24 +9,26 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// In a session with many jobs a pilot gives its slots to them in turn: first to the job that has the
-// fewest here, and among equals to the one that has waited longest. Nothing is stopped for that. The
-// workers of a sweep, which would keep their slots to its end, leave between two tasks.
+// In a session with many jobs, a pilot gives its slots to the jobs in turn. The job with the fewest slots
+// on the pilot goes first, and among equals the one that has waited longest. Running programs are never
+// stopped for this. The workers of a sweep, which would otherwise hold their slots until the sweep ends,
+// exit between two tasks.
 
 // minTurn is how long a sweep keeps its last worker on a pilot while others wait.
 const minTurn = 5 * time.Second
 
-// A Quota bounds the workers of a sweep on this pilot. Those over it end instead of taking another task.
+// A Quota limits the number of a sweep's workers on this pilot. Workers over the limit exit instead of
+// starting another task.
 type Quota struct {
 	Job     wire.JobID
-	Workers int // negative: no bound
+	Workers int // negative means no limit
 }
 
-// turn is what a pilot remembers of a job for taking turns.
+// turn is a pilot's per-job state for taking turns.
 type turn struct {
-	slots   int           // that its workers have here
-	since   time.Duration // it has had some, or none; 0: it is new
-	settled uint64        // Seq of an advert that wants nothing more of this pilot
+	slots   int           // slots that the job's workers have on this pilot
+	since   time.Duration // when slots last changed to or from zero; 0 for a new job
+	settled uint64        // Seq of an advert that needs nothing more from this pilot
 }
 
 // claimants returns the adverts that may claim slots now, in order.
@@ -40,7 +42,7 @@ func (js *jobs) claimants(now time.Duration) []*wire.Advert {
 	return js.overlay.Board.All() // the oldest job first
 }
 
-// takeTurns sets the shares of sweeps, and returns the adverts whose turn it is.
+// takeTurns sets the quotas of sweeps, and returns the adverts whose turn it is.
 func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
 	ss := js.slots
 	ads := ss.overlay.Board.All()
@@ -64,7 +66,7 @@ func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
 	if len(sweeps) == 0 {
 		return ads
 	}
-	js.turnAt = now + time.Second // turns and wall times end by the clock alone
+	js.turnAt = now + time.Second // no message signals the end of a turn or wall time, so poll
 	slices.SortStableFunc(sweeps, func(a, b *hostedJob) int { return cmp.Compare(turns[b.id].slots, turns[a.id].slots) })
 
 	var keep map[wire.JobID]int
@@ -80,14 +82,14 @@ func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
 		}
 		keep = makeRoom(now, sweeps, turns, s, per, missing)
 		if keep != nil {
-			ads = ads[:i+1] // slots that become free wait for it
+			ads = ads[:i+1] // reserve the slots that become free for this job
 			break
 		}
 	}
 	for _, c := range sweeps {
 		most, bounded := keep[c.id]
 		if !flood.Lasts(&ss.overlay.Board.Advert(c.id).Needs, ss.timeLeft(now, ss.until)) {
-			most = 0 // another task could not end in time
+			most = 0 // another task could not finish in time
 		} else if !bounded {
 			most = -1
 		}
@@ -99,8 +101,8 @@ func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
 	return ads
 }
 
-// makeRoom returns how many workers sweeps may keep so that a waiting job gets the slots that it misses
-// for one worker; nil when they need not give so many.
+// makeRoom returns how many workers each sweep may keep, so that a waiting job gets the missing slots for
+// one worker. It returns nil if the sweeps are not required to give up that many slots.
 func makeRoom(now time.Duration, sweeps []*hostedJob, turns map[wire.JobID]*interest, waiting *interest, per, missing int) map[wire.JobID]int {
 	keep := make(map[wire.JobID]int)
 	for _, c := range sweeps {

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	claimEvery = time.Second // a claim is repeated
+	claimEvery = time.Second // interval at which an unanswered claim is repeated
 )
 
-// claimBackoff paces the claims that nobody answers.
+// claimBackoff paces new claims after a claim has expired unanswered.
 var claimBackoff = backoff.Policy{First: claimEvery, Max: 30 * time.Second}
 
-// hostedJob is a job of another node that this pilot has workers of.
+// hostedJob is a job for which this pilot runs workers.
 type hostedJob struct {
 	*job.Pilot
 	id wire.JobID
@@ -38,8 +38,7 @@ func (js *jobs) hostedJob(id wire.JobID) *hostedJob {
 	return nil
 }
 
-// receiveWork takes a primary's messages to a pilot; false means that it is
-// another's.
+// receiveWork handles the messages from a primary to a pilot. It returns false for any other message.
 func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message) bool {
 	switch m := m.(type) {
 	case *wire.Hold:
@@ -93,8 +92,8 @@ func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message)
 	return true
 }
 
-// ignores reports whether a sweep goes on here under another primary than a node. That node must not
-// be told that nothing of the job is here: it would run the tasks again.
+// ignores reports whether a sweep continues on this pilot under a primary other than node. The pilot must
+// not report to node that it has nothing of the job, because node would then run the tasks again.
 func (js *jobs) ignores(id wire.JobID, node wire.NodeID) bool {
 	c := js.hostedJob(id)
 	return c != nil && c.Sweeps() && !c.Listens(node)
@@ -159,13 +158,13 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 	js.slots.retry(m.Job)
 }
 
-// alone returns how long workers go on here without their primary, of which a job says so much:
-// a site's own word goes first.
+// alone returns how long workers on this pilot continue without their primary. The site's setting takes
+// precedence over the job's lease.
 func (js *jobs) alone(lease time.Duration) time.Duration {
 	return cmp.Or(js.overlay.Config.Alone, lease)
 }
 
-// renew takes a primary's sign of life, and says what of its job is not here.
+// renew handles a primary's heartbeat. The reply shows which claims of the job this pilot no longer has.
 func (js *jobs) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
 	if js.ignores(m.Job, from) {
 		return
@@ -224,7 +223,8 @@ func (js *jobs) closeJob(now time.Duration, id wire.JobID, primary wire.NodeID) 
 	}
 }
 
-// Fetched answers a [Fetch]: the files are here, or err says why not.
+// Fetched answers a [Fetch]. An empty err means that the files have arrived. Otherwise err describes the
+// failure.
 func (n *Node) Fetched(now time.Duration, id wire.JobID, root wire.Digest, err string) {
 	if c := n.jobs.hostedJob(id); c != nil {
 		c.Fetched(now, root, clip(err), n.jobs.jobEffects())
@@ -233,7 +233,7 @@ func (n *Node) Fetched(now time.Duration, id wire.JobID, root wire.Digest, err s
 	n.settle(now)
 }
 
-// Started tells that a worker's process runs.
+// Started reports that a worker's process is running.
 func (n *Node) Started(now time.Duration, key wire.Key, pid int) {
 	if c := n.jobs.hostedJob(key.Job); c != nil {
 		c.Started(now, key, pid, n.jobs.jobEffects())
@@ -242,8 +242,8 @@ func (n *Node) Started(now time.Duration, key wire.Key, pid int) {
 	n.settle(now)
 }
 
-// Exited tells that a worker's process has ended, or could not be started, and
-// what there is to collect of it.
+// Exited reports that a worker's process has ended or could not be started. r describes the results that
+// can be collected.
 func (n *Node) Exited(now time.Duration, key wire.Key, r wire.Result) {
 	r.Exit.Why, r.Warnings = r.Exit.Why.Clip(wire.MaxReason), clipAll(r.Warnings)
 	if c := n.jobs.hostedJob(key.Job); c != nil {
@@ -253,10 +253,11 @@ func (n *Node) Exited(now time.Duration, key wire.Key, r wire.Result) {
 	n.settle(now)
 }
 
-// clip bounds a text that the shell made from anything.
+// clip makes an arbitrary string from the shell fit in a message.
 func clip(s string) string { return wire.Clip(s, wire.MaxReason) }
 
-// clipAll bounds warnings, of which the first ones matter most.
+// clipAll makes a list of warnings fit in a message. It drops the last ones, because the first matter
+// most.
 func clipAll(list []string) []string {
 	var out []string
 	left := wire.MaxWarned
@@ -271,7 +272,7 @@ func clipAll(list []string) []string {
 	return out
 }
 
-// tickHosted lets time pass for claims and for the jobs of others.
+// tickHosted runs the timers of the tables, claims and hosted jobs.
 func (js *jobs) tickHosted(now time.Duration) {
 	js.slots.tickTables(now)
 	for _, ad := range js.overlay.Board.Expire(now) {
@@ -304,7 +305,7 @@ func (js *jobs) tickHosted(now time.Duration) {
 	}
 }
 
-// nextHosted returns when tickWork, or another look at the adverts, is wanted.
+// nextHosted returns when tickHosted must be called next, or when the adverts must be reconsidered.
 func (js *jobs) nextHosted(now time.Duration) time.Duration {
 	next := js.slots.nextTables(now)
 	if t, ok := js.overlay.Board.Next(); ok {
@@ -333,8 +334,8 @@ func (js *jobs) nextHosted(now time.Duration) time.Duration {
 	return next
 }
 
-// resultsHub returns the hub to which this pilot hands over what its workers left: its
-// first hub, if that is of the same site. Zero is none.
+// resultsHub returns the hub to which this pilot hands over its workers' results. That is its first hub,
+// if the hub is directly linked and at the same site. Otherwise it returns zero.
 func (js *jobs) resultsHub() wire.NodeID {
 	if js.overlay.Config.Role != wire.RolePilot || len(js.overlay.Hubs()) == 0 {
 		return wire.NodeID{}

@@ -33,29 +33,29 @@ type bundles struct {
 	log *slog.Logger
 
 	mu      sync.Mutex
-	err     error          // why there is no directory
-	made    bool           // the directory
-	first   time.Time      // when the first task had ended
-	filled  *bundle        // nil: the last one is closed
-	last    uint64         // number of the newest
-	closed  []*bundle      // to be told of, in order
-	telling bool           // a goroutine does that
-	told    []*bundle      // not at home yet
-	hub     *core.Handover // that gets those; nil: none does
-	handing int            // goroutines that hand them over
-	looked  time.Time      // at the disk
-	full    bool           // it was then
+	err     error          // error from creating dir
+	made    bool           // creation of dir has been attempted
+	first   time.Time      // when the first task ended
+	filled  *bundle        // the open bundle, or nil
+	last    uint64         // number of the newest bundle
+	closed  []*bundle      // closed bundles not yet reported to the core, in order
+	telling bool           // a goroutine is running tell
+	told    []*bundle      // reported bundles that the launcher has not stored yet
+	hub     *core.Handover // the hub that receives the reported bundles, or nil
+	handing int            // number of goroutines running handSome
+	looked  time.Time      // time of the last disk check
+	full    bool           // the disk was full at the last check
 }
 
-// bundle is one of them.
+// bundle holds the results of tasks that ended at about the same time.
 type bundle struct {
 	wire.Bundle
 	set    *resultSet
 	dir    string
 	made   bool        // dir exists
-	root   *os.Root    // dir, while the set is offered
-	times  []time.Time // at which the tasks ended
-	packed []byte      // short outputs of its tasks
+	root   *os.Root    // dir, open while the set is offered
+	times  []time.Time // end time of each task
+	packed []byte      // short outputs of the tasks
 	due    *time.Timer
 	handed bool // the handover to the hub has begun
 }
@@ -64,7 +64,7 @@ func newBundles(ctx context.Context, x *Executor, job wire.JobID) *bundles {
 	return &bundles{x: x, job: job, ctx: ctx, dir: x.Dir.Own("tasks-" + job.Short()), log: x.Log.With("job", job.Short())}
 }
 
-// ready makes the directory.
+// ready creates the directory on the first call, and returns the error from that.
 func (s *bundles) ready() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -74,12 +74,12 @@ func (s *bundles) ready() error {
 	return s.err
 }
 
-// leastRoom is how much stays free on the disk while results wait for home.
+// leastRoom is the number of bytes that must remain free on the disk while results wait for the launcher.
 const leastRoom = 512 << 20
 
-const roomPause = time.Second // between two looks at the disk
+const roomPause = time.Second // interval between disk checks
 
-// awaitRoom waits while results that home has not taken fill the disk.
+// awaitRoom blocks while there are undelivered results and less than leastRoom is free on the disk.
 func (s *bundles) awaitRoom(ctx context.Context) {
 	for told := false; ; told = true {
 		s.mu.Lock()
@@ -111,12 +111,12 @@ func (s *bundles) awaitRoom(ctx context.Context) {
 
 // taskResult is the output of one task.
 type taskResult struct {
-	dir      string // has its files and long outputs; "" if there are none
-	packed   []byte // its short outputs, in the format of [sweep.Output]
+	dir      string // directory with the task's files and long outputs; "" if there are none
+	packed   []byte // short outputs, in the format of [sweep.Output]
 	warnings []string
 }
 
-// add puts the end of a task and its output into the bundle that is being filled.
+// add adds an ended task and its output to the open bundle, and opens one if necessary.
 func (s *bundles) add(end wire.TaskEnd, what taskResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -147,7 +147,7 @@ func (s *bundles) add(end wire.TaskEnd, what taskResult) {
 	}
 }
 
-// make makes the directory.
+// make creates the bundle's directory if it does not exist yet.
 func (b *bundle) make() error {
 	if b.made {
 		return nil
@@ -164,7 +164,8 @@ func (b *bundle) take(dir string, index uint32) error {
 	return syscall.Rename(dir, filepath.Join(b.dir, strconv.FormatUint(uint64(index), 10)))
 }
 
-// idle tells that a worker has nothing to do: no more results will follow soon.
+// idle closes the open bundle. It is called when a worker has no task, so no more results will follow
+// soon.
 func (s *bundles) idle() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -181,7 +182,7 @@ func (s *bundles) finish(b *bundle) {
 	}
 }
 
-// finishLocked has the core told of a bundle.
+// finishLocked closes b and queues it for reporting to the core. s.mu must be held.
 func (s *bundles) finishLocked(b *bundle) {
 	b.due.Stop()
 	s.filled = nil
@@ -192,7 +193,7 @@ func (s *bundles) finishLocked(b *bundle) {
 	}
 }
 
-// tell tells the core of all bundles that are closed.
+// tell reports all closed bundles to the core, in order.
 func (s *bundles) tell() {
 	for {
 		s.mu.Lock()
@@ -222,7 +223,8 @@ func (s *bundles) tell() {
 	}
 }
 
-// offer makes what is in a bundle's directory a file set.
+// offer publishes the contents of the bundle's directory as a file set. If that fails, the results are
+// marked as lost.
 func (s *bundles) offer(b *bundle) {
 	var err error
 	if len(b.packed) > 0 {
@@ -262,7 +264,7 @@ func (b *bundle) collect() (err error) {
 	return nil
 }
 
-// noteMissing records the files that cannot be sent with the tasks that made them.
+// noteMissing attributes the files that cannot be sent to the tasks that created them.
 func (b *bundle) noteMissing(found *staging.Collected) {
 	ends := make(map[string]*wire.TaskEnd, len(b.Ended))
 	for i := range b.Ended {
@@ -300,8 +302,8 @@ func (s *bundles) find(seq uint64) *resultSet {
 	return s.told[i].set
 }
 
-// maxHanding is how many bundles are on their way to the hub at once: there is little time, and after a
-// night without the launcher there may be thousands.
+// maxHanding is the number of bundles that are sent to the hub concurrently. Time is short during a
+// handover, and there may be thousands of bundles after a night without the launcher.
 const maxHanding = 8
 
 // handOver gives a hub the bundles that the launcher has not stored yet, and all later ones.
@@ -312,7 +314,7 @@ func (s *bundles) handOver(h core.Handover) {
 	s.handMore()
 }
 
-// handMore starts goroutines that hand over bundles, if a hub is to get them.
+// handMore starts goroutines that hand over bundles, if a handover has been requested.
 func (s *bundles) handMore() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -326,7 +328,7 @@ func (s *bundles) handMore() {
 
 func (b *bundle) waits() bool { return !b.handed }
 
-// handSome hands over one bundle after the other.
+// handSome hands over bundles one at a time until none is left.
 func (s *bundles) handSome() {
 	for {
 		s.mu.Lock()
@@ -351,7 +353,7 @@ func (s *bundles) handSome() {
 	}
 }
 
-// forget removes the bundles up to one that is at home.
+// forget removes the bundles up to and including seq, which the launcher has stored.
 func (s *bundles) forget(seq uint64) {
 	s.mu.Lock()
 	n := slices.IndexFunc(s.told, func(b *bundle) bool { return b.Seq > seq })
@@ -379,7 +381,7 @@ func (s *bundles) remove(b *bundle) (err error) {
 	return err
 }
 
-// close removes everything.
+// close removes all bundles and their directory.
 func (s *bundles) close() error {
 	s.mu.Lock()
 	if s.filled != nil {

@@ -12,13 +12,13 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// channels counts those that are open.
+// channels counts the open channels between workers and the launcher.
 type channels struct {
 	mu   sync.Mutex
 	open int
 }
 
-// add changes the count. At zero it removes the workers' directory, before the next one can use it.
+// add adds n to the count. When the count reaches zero, it removes dir before another channel can use it.
 func (c *channels) add(n int, dir string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -14,13 +14,13 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// terminal is the variable that says that this program was started from a terminal of this
-// machine, directly or by a queueing system that hands the environment on: then it has the
+// terminal is the name of a variable that is set if the pilot was started from a terminal on this machine,
+// either directly or through a batch scheduler that passes the environment on. The pilot then has the
 // environment of the user's shell.
 const terminal = "GAT_TERMINAL"
 
-// Environment is what a pilot's workers start from: what a program has that the user
-// types at this host. It never leaves the host.
+// Environment holds the base environment of a pilot's workers: the variables that a command has when the
+// user types it on this host. The variables never leave the host.
 type Environment struct {
 	shells       loginenv.Shells
 	stop         context.CancelFunc
@@ -31,9 +31,11 @@ type Environment struct {
 	warnings     []string // why env may differ from the user's login environment
 }
 
-// FindEnvironment begins to find the environment, which a worker waits for. InJob says that
-// a scheduler has started this pilot. Without lines of setup for the shell it returns at
-// once. A line that fails is an error.
+// FindEnvironment starts to determine the environment, which workers wait for. inJob means that a
+// scheduler has started this pilot.
+//
+// If rec has no setup commands, FindEnvironment returns immediately. Otherwise it runs them, and returns
+// an error if one fails.
 func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Environment, error) {
 	ctx, stop := context.WithCancel(ctx)
 	s := &Environment{stop: stop, known: make(chan struct{})}
@@ -46,7 +48,7 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 		close(s.known)
 		return s, nil
 	}
-	// What start files leave running ends with us.
+	// Processes that the shell's startup files leave running must end with the pilot.
 	if err := process.AdoptOrphans(); err != nil {
 		return nil, err
 	}
@@ -62,12 +64,12 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 		}
 		s.env = env
 		if typed {
-			// The shells between the terminal and us drop functions such as module.
+			// The shells between the terminal and the pilot drop functions such as module.
 			s.env = append(slices.Clone(base), slices.DeleteFunc(env, func(kv string) bool { return !strings.HasPrefix(kv, "BASH_FUNC_") })...)
 		}
 	}
 	if len(rec.Setup) == 0 {
-		go find() // it ends within some seconds
+		go find() // finishes within seconds
 		return s, nil
 	}
 	find()
@@ -80,7 +82,7 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 	return s, nil
 }
 
-// End waits for the user's shells, which may be in the middle of something.
+// End cancels the search for the environment and waits for the user's shells, which may still be busy.
 func (s *Environment) End() {
 	s.stop()
 	<-s.known
@@ -97,8 +99,7 @@ func (s *Environment) get(ctx context.Context) ([]string, error) {
 	}
 }
 
-// Check waits for the environment, and finds out whether the programs that workers need are on
-// its PATH.
+// Check waits for the environment, and returns an error if one of the programs is not on its PATH.
 func (s *Environment) Check(ctx context.Context, programs []string) error {
 	if len(programs) == 0 {
 		return nil
@@ -114,13 +115,13 @@ func (s *Environment) Check(ctx context.Context, programs []string) error {
 	return nil
 }
 
-// getenv looks a variable up.
+// getenv waits for the environment and returns the value of a variable.
 func (s *Environment) getenv(name string) string {
 	<-s.known
 	return valueOf(s.env, name)
 }
 
-// valueOf returns the value of a variable; the last one counts.
+// valueOf returns the last value of the variable name in env.
 func valueOf(env []string, name string) (value string) {
 	for _, kv := range env {
 		if v, ok := strings.CutPrefix(kv, name+"="); ok {
@@ -130,9 +131,9 @@ func valueOf(env []string, name string) (value string) {
 	return value
 }
 
-// environ returns this process's environment without the variables that are for this process
-// alone: those of a scheduler's job, and those of a launcher of parallel programs, to which a
-// worker would talk in the pilot's place.
+// environ returns this process's environment without the variables that are meant only for this process:
+// those of the scheduler's job, and those of a parallel launcher such as mpirun. A worker that inherited
+// the latter would contact that launcher in place of the pilot.
 func environ() []string {
 	return slices.DeleteFunc(os.Environ(), func(kv string) bool {
 		return slices.ContainsFunc([]string{"GAT_", "PMI_", "PMI2_", "PMIX_", "OMPI_COMM_WORLD_", "MPI_LOCALRANKID=", "PALS_"}, func(own string) bool {

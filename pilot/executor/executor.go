@@ -84,7 +84,7 @@ type Executor struct {
 	tasksEnded func(wire.JobID, wire.Bundle) // reports a bundle to the core
 
 	cleaned  chan struct{} // nil until the cleanup starts; closed when it is done
-	cleanErr error         // what the cleanup could not remove
+	cleanErr error         // error for files that the cleanup could not remove
 }
 
 // New returns an executor, and creates its directories in the session's directory.

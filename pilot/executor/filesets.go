@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
-// fileSets holds the files of a pilot's jobs. It keeps what it has fetched for a job, and
-// serves it to other nodes, until the job is dropped.
+// fileSets holds the input files of a pilot's jobs. It stores the sets fetched for a job, and serves them
+// to other nodes, until the job is dropped.
 type fileSets struct {
 	store   *staging.Store
 	library *staging.Library
@@ -23,23 +23,24 @@ type fileSets struct {
 
 	mu      sync.Mutex
 	jobs    map[wire.JobID]*jobFiles
-	leaving map[wire.JobID]chan struct{} // dropped jobs whose files are being removed; closed when they are
+	leaving map[wire.JobID]chan struct{} // dropped jobs whose files are being removed; closed after the removal
 }
 
-// jobFiles are the files of one job, from its first fetch until it is dropped. The same job may come back later.
+// jobFiles holds the files of one job, from its first fetch until it is dropped. A dropped job may return
+// later, and then gets a new jobFiles.
 type jobFiles struct {
-	ctx         context.Context // of its fetches
+	ctx         context.Context // context of the job's fetches
 	cancel      context.CancelFunc
 	fetching    sync.WaitGroup
-	before      <-chan struct{} // closed when the files of the same job from before are removed; nil: there were none
+	before      <-chan struct{} // closed when the job's earlier files are removed; nil if there were none
 	dropped     bool
-	cacheInputs sync.Once             // its inputs come first; what follows has no use in later runs
-	holders     []wire.NodeID         // who has them, as was said first
-	sets        map[staging.Name]bool // that are here
+	cacheInputs sync.Once             // caches only the first set, the inputs; later sets are of no use to other runs
+	holders     []wire.NodeID         // nodes that have the files, according to the first fetch
+	sets        map[staging.Name]bool // sets that have been fetched
 }
 
-// expect returns a function that fetches files of a job. A job that is dropped between the
-// two calls gets none.
+// expect registers a fetch and returns a function that performs it. The function fails if the job has been
+// dropped in the meantime.
 func (s *fileSets) expect(ctx context.Context, f core.Fetch) (fetch func() error) {
 	return s.expectOver(ctx, f, s.open)
 }
@@ -47,7 +48,7 @@ func (s *fileSets) expect(ctx context.Context, f core.Fetch) (fetch func() error
 // An opener opens a fetch stream.
 type opener = func(ctx context.Context, holder wire.NodeID) (staging.Stream, error)
 
-// expectOver is expect with streams of another kind.
+// expectOver is like expect, but opens its streams with open.
 func (s *fileSets) expectOver(ctx context.Context, f core.Fetch, open opener) (fetch func() error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,7 +80,7 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch, open opener) error {
 	request := staging.Request{Job: f.Job, Set: set, Holders: f.From, Open: open, Log: s.log}
 	opts := staging.FetchOptions{Large: f.Swarm, Size: f.Size}
 	if f.Swarm > 0 && len(f.From) > 0 {
-		// The pilot serves the others in turn, until the job is dropped.
+		// The pilot also serves the files to other pilots, until the job is dropped.
 		opts.Swarm = s.join(j.ctx, swarm.Config{Job: f.Job, Root: f.Root, Store: s.store, Origin: f.From[len(f.From)-1], Site: s.site, Go: j.fetching.Go})
 	}
 	if err := s.store.FetchWith(j.ctx, request, opts); err != nil {
@@ -102,7 +103,7 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch, open opener) error {
 	return nil
 }
 
-// holders returns who has the files of a job.
+// holders returns the nodes that have the files of a job.
 func (s *fileSets) holders(job wire.JobID) []wire.NodeID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,8 +121,8 @@ func (s *fileSets) has(job wire.JobID, set staging.Name) bool {
 	return j != nil && j.sets[set]
 }
 
-// drop forgets a job's files at once, and returns a function that removes them, which may
-// take a while; nil when there are none.
+// drop unregisters a job's files immediately. It returns a function that removes them from the disk, which
+// may be slow, or nil if the job has no files.
 func (s *fileSets) drop(job wire.JobID) (remove func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,7 +140,7 @@ func (s *fileSets) drop(job wire.JobID) (remove func()) {
 	}
 	s.leaving[job] = gone
 	return func() {
-		j.fetching.Wait() // a fetch could bring what is about to be removed
+		j.fetching.Wait() // a running fetch could add files after the removal
 		if err := s.store.Drop(job); err != nil {
 			s.log.Warn("forgetting a job's files", "job", job.Short(), "error", err)
 		}

@@ -37,16 +37,16 @@ type gpuAllocator struct {
 	all []process.GPU
 
 	mu   sync.Mutex
-	used []bool // as all
-	lent []bool // those that others use; nil: none
+	used []bool // reserved by a worker; indexed like all
+	lent []bool // in use according to SetBusyGPUs; nil means none
 }
 
 func newGPUAllocator(all []process.GPU) *gpuAllocator {
 	return &gpuAllocator{all: all, used: make([]bool, len(all))}
 }
 
-// take reserves n free devices for a worker and returns their numbers. There are enough for
-// all workers whose slots the pilot has promised.
+// take reserves n free devices for a worker and returns their indexes. The pilot has enough devices for
+// all workers to which it has promised slots.
 func (p *gpuAllocator) take(n int) ([]int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -65,8 +65,8 @@ func (p *gpuAllocator) take(n int) ([]int, error) {
 	return got, nil
 }
 
-// SetBusyGPUs tells which of the pilot's devices others use: workers get none of these. It returns
-// how many they are without those that workers have, whose use is their own.
+// SetBusyGPUs records which of the pilot's devices are in use, so that they are not given to workers. It
+// returns the number of busy devices, not counting those that the pilot's own workers have reserved.
 func (x *Executor) SetBusyGPUs(inUse []bool) (n int) {
 	p := x.gpus
 	p.mu.Lock()
@@ -80,7 +80,7 @@ func (x *Executor) SetBusyGPUs(inUse []bool) (n int) {
 	return n
 }
 
-// free counts the devices that a worker can get.
+// free returns the number of devices available to workers.
 func (p *gpuAllocator) free() (n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -101,8 +101,8 @@ func (p *gpuAllocator) put(devices []int) {
 	}
 }
 
-// environ returns the environment of a worker with the variables that name its devices, so
-// that its program sees no others. A pilot without GPUs leaves the environment as it is.
+// environ returns env with the variables that restrict a worker's program to the given devices. On a pilot
+// without GPUs it returns env unchanged.
 func (p *gpuAllocator) environ(env []string, devices []int) []string {
 	if len(p.all) == 0 {
 		return env

@@ -14,8 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/jel/server"
 )
 
-// maxProxyNames bounds the workers that no_proxy names: it has no wildcard for them, and a
-// variable has a limit.
+// maxProxyNames limits the number of worker names in no_proxy. That variable has no wildcard that matches
+// them, and the size of a variable is limited.
 const maxProxyNames = 1024
 
 func newMembershipServer(a *agent.Agent) *server.Server {
@@ -54,11 +54,11 @@ func joinMembership(_ context.Context, l *launch) (func(), error) {
 	return undo, err
 }
 
-// noProxy returns both spellings of no_proxy with more names. Programs prefer the one or the other,
-// so one that is unset begins with the other's value.
+// noProxy returns no_proxy and NO_PROXY from env with names appended. Programs differ in which spelling
+// they prefer, so an unset variable starts with the value of the other.
 func noProxy(env, names []string) []string {
 	extend := func(list string) string {
-		if list == "*" { // means all only when it stands alone
+		if list == "*" { // "*" matches all hosts only if it stands alone
 			return list
 		}
 		return strings.TrimPrefix(list+","+strings.Join(names, ","), ",")

@@ -11,19 +11,19 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
-// How long another process may hold the empty pipe of an ended worker open: one that could
-// not be killed, or one that got the pipe and is no descendant of the worker.
+// These limit how long another process may hold the empty pipe of an exited worker open. Such a process
+// either could not be killed, or received the pipe without being a descendant of the worker.
 const (
 	holdProbe     = time.Second
-	maxHoldProbes = 5 // probes in a row
+	maxHoldProbes = 5 // consecutive probes
 )
 
-// An output sends home what a worker prints on one descriptor.
+// An output streams one file descriptor of a worker to the launcher.
 type output struct {
 	fd    uint8
 	pipe  *os.File
 	spool *spool.Spool
-	over  chan struct{} // closed when the spool has nothing more to do
+	over  chan struct{} // closed when the spool has stopped
 }
 
 // streamOutput starts to send the worker's stdout or stderr to the launcher.
@@ -61,7 +61,7 @@ func (o *output) drain(ctx context.Context, every time.Duration) bool {
 			return true
 		case <-probe.C:
 			switch {
-			case held == maxHoldProbes: // closed: what was read may still wait for memory
+			case held == maxHoldProbes: // the pipe is closed, but the spool may still be waiting for memory
 			case !isDrained(o.pipe):
 				held = 0
 			default:

@@ -22,25 +22,25 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// installs are the packages of a pilot's jobs. The first worker of a job has them installed,
-// in its slot; the others wait.
+// installs tracks the installed packages of a pilot's jobs. The first worker of a job installs them in its
+// slot, while the other workers wait.
 type installs struct {
 	store *install.Store
-	most  time.Duration // for one installation
-	room  int64         // that it leaves on the disk
-	// ask asks the job's primary for a set; it is (*attempt).askForPackages.
+	most  time.Duration // timeout for one installation
+	room  int64         // bytes that an installation must leave free on the disk
+	// ask requests a file set from the job's primary. Outside tests it is (*attempt).askForPackages.
 	ask func(t *attempt, ctx context.Context, want *wire.PackagesWanted) (staging.Name, error)
 
 	mu   sync.Mutex
 	jobs map[wire.JobID]*installation
 }
 
-// installation is what one job has.
+// installation is the state of one job's packages.
 type installation struct {
-	turn  chan struct{} // holds one while an attempt installs
+	turn  chan struct{} // semaphore, held by the attempt that installs
 	place *install.Place
-	err   error       // why they cannot be had here
-	asked wire.NodeID // the primary that err is of; another one may have them
+	err   error       // why the packages cannot be installed on this host
+	asked wire.NodeID // the primary when err occurred; another primary may have the packages
 }
 
 func (s *installs) of(job wire.JobID) *installation {
@@ -57,7 +57,7 @@ func (s *installs) of(job wire.JobID) *installation {
 	return i
 }
 
-// drop lets go of what a job has; its workers have ended.
+// drop releases the packages of a job whose workers have ended.
 func (s *installs) drop(job wire.JobID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,7 +67,7 @@ func (s *installs) drop(job wire.JobID) {
 	delete(s.jobs, job)
 }
 
-// close lets go of all.
+// close releases the packages of all jobs.
 func (s *installs) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -165,7 +165,7 @@ func (t *attempt) install(ctx context.Context, name wire.Digest) (_ *install.Pla
 	}
 }
 
-// installSet fetches the artefacts that home has for this host, and installs them.
+// installSet fetches the launcher's artefacts for this host and installs them.
 func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wire.PackagesWanted) error {
 	set, err := t.x.installs.ask(t, ctx, want)
 	if err != nil {
@@ -201,7 +201,7 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	if err != nil {
 		return err
 	}
-	env = install.Environ(env, []string{"TMPDIR=" + workDir.Path(), "TMP=" + workDir.Path(), "TEMP=" + workDir.Path()}) // what installers leave goes
+	env = install.Environ(env, []string{"TMPDIR=" + workDir.Path(), "TMP=" + workDir.Path(), "TEMP=" + workDir.Path()}) // the installers' temporary files are removed with workDir
 	return place.Install(ctx, recipe, workDir.Path(), func(ctx context.Context, argv, more []string) error {
 		return t.runStep(ctx, process.Spec{Slot: slot, ID: id, Argv: argv, Env: install.Environ(env, more)}, place.Tree())
 	})
@@ -238,11 +238,11 @@ func (t *attempt) askForSet(ctx context.Context, kind wire.StreamKind, request a
 	}
 }
 
-// roomEvery is how often the disk is looked at while packages are installed.
+// roomEvery is the interval between checks of the free disk space during an installation.
 const roomEvery = time.Second
 
-// runStep runs one command of a recipe in the attempt's slot. Its error says what the command
-// complained of last.
+// runStep runs one command of a recipe in the attempt's slot. If the command fails, the error includes the
+// end of its output.
 func (t *attempt) runStep(ctx context.Context, spec process.Spec, tree string) error {
 	p, err := t.x.supervisor.Start(ctx, spec)
 	if err != nil {
@@ -290,7 +290,7 @@ func (t *attempt) runStep(ctx context.Context, spec process.Spec, tree string) e
 	return fmt.Errorf("%s: %v: %s", spec.Argv[0], exit, said)
 }
 
-// outputTail keeps the end of what a command prints.
+// outputTail is a writer that retains only the end of a command's output.
 type outputTail struct{ text []byte }
 
 func (l *outputTail) Write(p []byte) (int, error) {

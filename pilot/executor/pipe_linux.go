@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// isDrained reports whether a pipe is open and has nothing in it to be read.
+// isDrained reports whether a pipe is open and has no unread data.
 func isDrained(pipe *os.File) bool {
 	raw, err := pipe.SyscallConn()
 	if err != nil {

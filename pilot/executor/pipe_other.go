@@ -4,6 +4,5 @@ package executor
 
 import "os"
 
-// isDrained would report whether a pipe has nothing in it to be read; here it
-// cannot be told.
+// isDrained always reports false, because it cannot check a pipe for unread data on this system.
 func isDrained(*os.File) bool { return false }

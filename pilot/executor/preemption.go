@@ -8,25 +8,25 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// PreemptionTime is how long the pilot waits, after a worker has ended, for a signal that
-// explains why. A scheduler signals the processes of a job one after the other, milliseconds
-// apart; the rest is for busy hosts.
+// PreemptionTime is how long the pilot waits, after a worker has ended, for a signal that explains why. A
+// scheduler signals the processes of a job one after another, milliseconds apart. The rest of the time is
+// a margin for busy hosts.
 const PreemptionTime = 500 * time.Millisecond
 
-// A Preemption is a scheduler's decision to take back the job that this pilot runs in. The
-// scheduler tells it by a signal to every process of the job, workers included. A program
-// that does not expect the signal ends, which is not its own failure: another worker is to
-// take its place. A pilot that no scheduler has started has none.
+// A Preemption records a scheduler's decision to take back the batch job in which this pilot runs. The
+// scheduler announces it with a signal to every process of the job, including the workers. A program that
+// does not handle the signal exits. That is not a failure of the program, and another worker should
+// replace it. Only a pilot that a scheduler has started has a Preemption.
 type Preemption struct {
 	once   sync.Once
 	given  chan struct{} // closed when reason is set
 	reason wire.Reason
 }
 
-// NewPreemption returns one that has not happened.
+// NewPreemption returns a Preemption that has not happened yet.
 func NewPreemption() *Preemption { return &Preemption{given: make(chan struct{})} }
 
-// Give records the preemption and its reason; the first one counts.
+// Give records the preemption and its reason. Only the first call has an effect.
 func (n *Preemption) Give(reason wire.Reason) {
 	n.once.Do(func() {
 		n.reason = reason
@@ -42,11 +42,13 @@ func detectPreemption(_ context.Context, l *launch) (func(), error) {
 	return nil, nil
 }
 
-// explain returns the exit of a worker whose process ended at a time, after it had run for
-// another. An end that came less than [PreemptionTime] before the preemption, or after it, counts
-// as the pilot's leaving, whatever its status: a program that saves its state when it is told
-// to stop ends with 0. To find out, explain waits until that time is over or ctx ends; after a
-// success no longer than a fiftieth of the time that the worker ran.
+// explain returns e, changed to [wire.ExitDrained] if the preemption caused it. The worker's process
+// exited at time ended, after running for ran.
+//
+// An exit counts as caused by the preemption if it came after the preemption, or less than
+// [PreemptionTime] before it. The exit status does not matter, because a program that saves its state on a
+// signal exits with 0. explain blocks until that time has passed or ctx ends. After a successful exit it
+// waits at most ran/50.
 func (n *Preemption) explain(ctx context.Context, e wire.Exit, ended time.Time, ran time.Duration) wire.Exit {
 	if e.Reason != wire.ExitProgram {
 		return e

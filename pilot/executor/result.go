@@ -73,7 +73,7 @@ func leftShared(commands []string) string {
 
 const memoryNotWatched = "--memory chose its place only: on this system nothing holds a worker to it"
 
-// exitWithin is exitOf for a program that may have a limit of memory.
+// exitWithin is like exitOf, but also reports that the program exceeded its memory limit.
 func exitWithin(p *wire.Program, e process.Exit) wire.Exit {
 	if p.Memory > 0 && e.OverMemory {
 		why := wire.Reason{Code: wire.ReasonOverMemory, Number: e.Memory, Total: p.Memory}
@@ -82,7 +82,7 @@ func exitWithin(p *wire.Program, e process.Exit) wire.Exit {
 	return exitOf(e)
 }
 
-// exitOf returns the end of a process as messages tell it.
+// exitOf converts the exit of a process to its wire format.
 func exitOf(e process.Exit) wire.Exit {
 	switch {
 	case e.Err != nil:

@@ -11,12 +11,12 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// A siteInput is an input that comes from a hub. Its files are kept as those of a job of their own, which
-// its key names.
+// A siteInput is an input that a hub serves. Its files are stored as if they belonged to a separate job,
+// whose ID is the input's Key.
 type siteInput struct {
 	wire.SiteInput
-	done chan struct{} // closed when the rest is set
-	dir  string        // with the one copy that all workers read
+	done chan struct{} // closed when dir and err are set
+	dir  string        // directory with the single copy that all workers read
 	err  error
 }
 
@@ -29,7 +29,8 @@ func (in *siteInput) failed() bool {
 	}
 }
 
-// fetchSiteInputs returns those of a worker's job, and begins to fetch what is not here or under way.
+// fetchSiteInputs returns the site inputs of a worker's job. It starts to fetch those that are neither
+// present nor already being fetched.
 func (x *Executor) fetchSiteInputs(ctx context.Context, s core.Start) (list []*siteInput) {
 	old := x.siteInputs[s.Key.Job]
 	for _, want := range s.Program.SiteInputs {

@@ -16,18 +16,18 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// taskInputs are the files that the tasks of one batch have each for itself. They come while the
-// tasks before run, and go with their tasks.
+// taskInputs holds the per-task input files of one batch. They are fetched while earlier tasks run, and
+// removed when the batch's tasks have ended.
 type taskInputs struct {
-	dir  string        // with a directory for each task, when here is closed
-	here chan struct{} // closed when all of them are there, or err says why not
+	dir  string        // has a subdirectory for each task; valid once here is closed
+	here chan struct{} // closed when the fetch has finished or set err
 	err  error
 
 	mu    sync.Mutex
-	tasks int // that have not ended
+	tasks int // number of tasks that have not ended
 }
 
-// fetchInputs begins to fetch those of a batch.
+// fetchInputs starts to fetch the per-task inputs of b.
 func (s *tasks) fetchInputs(b *wire.Batch, holders []wire.NodeID) *taskInputs {
 	in := &taskInputs{here: make(chan struct{})}
 	for _, r := range b.Ranges {
@@ -43,7 +43,8 @@ func (s *tasks) fetchInputs(b *wire.Batch, holders []wire.NodeID) *taskInputs {
 	return in
 }
 
-// fetch brings the files into a directory of the batch's own, as home does with results.
+// fetch downloads the files into a new directory for the batch, in the same way as the launcher downloads
+// results.
 func (in *taskInputs) fetch(ctx context.Context, s *bundles, b *wire.Batch, holders []wire.NodeID) error {
 	if err := s.ready(); err != nil {
 		return err
@@ -87,12 +88,13 @@ func (in *taskInputs) lend(ctx context.Context, index uint32, space *staging.Wor
 	}
 	err := space.Lend(ctx, dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // it has none
+		return nil // the task has no inputs of its own
 	}
 	return err
 }
 
-// ended tells that a task of the batch needs its files no more.
+// ended records that a task of the batch no longer needs its files. After the last task it removes the
+// batch's directory.
 func (in *taskInputs) ended() error {
 	in.mu.Lock()
 	defer in.mu.Unlock()

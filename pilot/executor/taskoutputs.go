@@ -15,7 +15,7 @@ import (
 // worker does. Its files and long outputs are put into a directory, which is reused while it is empty.
 type taskOutputs struct {
 	dir            string
-	umask          disk.Umask // of the job
+	umask          disk.Umask // the job's umask
 	made           bool       // dir exists
 	stdout, stderr taskStream
 }
@@ -36,7 +36,7 @@ type taskStream struct {
 	umask disk.Umask
 	short []byte
 	file  *os.File
-	err   error // of the first write that failed
+	err   error // first write error
 }
 
 func (s *taskStream) Write(p []byte) (int, error) {

@@ -15,28 +15,28 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// tasks are those of one sweep that this pilot was given and that have not begun. The job's
-// workers take them one by one.
+// tasks is the queue of a sweep's tasks that this pilot has received and not yet started. The job's
+// workers take them one at a time.
 type tasks struct {
 	results *bundles
-	ctx     context.Context // of what is done for them
+	ctx     context.Context // context for all work on these tasks
 	cancel  context.CancelFunc
-	lead    atomic.Pointer[core.PrimaryChange] // nil: the first launcher manages the sweep
+	lead    atomic.Pointer[core.PrimaryChange] // nil while the first launcher manages the sweep
 
 	mu      sync.Mutex
 	waiting []waitingTasks // in the order in which they are to run
-	more    chan struct{}  // closed when there may be one for a worker that waits; nil: none does
-	file    *os.File       // of the table; nil until a worker has the job's files
+	more    chan struct{}  // closed to wake the waiting workers; nil if none waits
+	file    *os.File       // the table's file; nil until a worker has the job's files
 	table   *sweep.Table
-	workers map[wire.Key]bool // that take tasks; true once one has had a task
-	quota   int               // of workers, see [core.Quota]
+	workers map[wire.Key]bool // workers that take tasks; true once the worker has had a task
+	quota   int               // limit on workers, or -1 for none; see [core.Quota]
 }
 
-// waitingTasks follow each other.
+// waitingTasks is a range of consecutive tasks in the queue.
 type waitingTasks struct {
 	wire.Range
 	attempt uint32
-	inputs  *taskInputs // nil: they have none of their own
+	inputs  *taskInputs // nil if the tasks have no inputs of their own
 }
 
 // task is one attempt of one task.
@@ -68,7 +68,8 @@ func (t *attempt) primary() core.PrimaryChange {
 	return core.PrimaryChange{Job: t.start.Key.Job, Primary: t.start.Primary, Launcher: t.start.Primary}
 }
 
-// hand takes a batch, or gives tasks back that have not begun. Holders have the files of the job.
+// hand queues a batch or, for a recall, removes its tasks that have not started. holders are the nodes
+// that have the job's files.
 func (s *tasks) hand(h core.TaskBatch, holders []wire.NodeID) {
 	var inputs *taskInputs
 	if !h.Batch.Root.IsZero() {
@@ -94,7 +95,7 @@ func (s *tasks) hand(h core.TaskBatch, holders []wire.NodeID) {
 	s.wake()
 }
 
-// bound sets how many workers go on taking tasks.
+// bound sets the number of workers that may continue to take tasks.
 func (s *tasks) bound(workers int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -109,7 +110,7 @@ func (s *tasks) leave(worker wire.Key) {
 	delete(s.workers, worker)
 }
 
-// wake has the workers look again that wait. The lock is held.
+// wake wakes the workers that wait for a task. s.mu must be held.
 func (s *tasks) wake() {
 	if s.more != nil {
 		close(s.more)
@@ -117,7 +118,7 @@ func (s *tasks) wake() {
 	}
 }
 
-// recall takes ranges out of what waits.
+// recall removes the tasks in ranges from the queue and returns them.
 func (s *tasks) recall(ranges []wire.Range) (taken []task) {
 	var stay []waitingTasks
 	for _, w := range s.waiting {
@@ -138,8 +139,9 @@ func (s *tasks) recall(ranges []wire.Range) (taken []task) {
 // errOverQuota means that a worker must exit, because its job has more workers than its quota.
 var errOverQuota = errors.New("it is the turn of another job")
 
-// next waits for a task to run, until ctx ends or the job has more workers than its share. A new
-// worker takes one that waits all the same, or jobs with slow starts would only take turns.
+// next waits for a task to run. It returns an error when ctx ends, and errOverQuota when the job has more
+// workers than its quota. A new worker may take one waiting task despite the quota. Otherwise jobs with
+// slow starts would only take turns and make no progress.
 func (s *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 	for ctx.Err() == nil {
 		s.results.awaitRoom(ctx)
@@ -176,7 +178,7 @@ func (s *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 	return task{}, context.Cause(ctx)
 }
 
-// ended tells how a task ended, and what it has left.
+// ended adds the exit and the results of a task to the open bundle.
 func (s *tasks) ended(t task, exit wire.Exit, took time.Duration, what taskResult) {
 	if t.inputs != nil {
 		if err := t.inputs.ended(); err != nil {
@@ -186,8 +188,8 @@ func (s *tasks) ended(t task, exit wire.Exit, took time.Duration, what taskResul
 	s.results.add(wire.TaskEnd{Index: t.index, Attempt: t.attempt, Exit: exit, Took: took}, what)
 }
 
-// open makes the table of the tasks' arguments out of a file in a worker's directory, which
-// loses it: programs need not see it.
+// open returns the table of tasks, and opens it from path on the first call. It removes the file from the
+// worker's directory, because programs need not see it.
 func (s *tasks) open(path string) (*sweep.Table, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -203,7 +205,7 @@ func (s *tasks) open(path string) (*sweep.Table, error) {
 		s.table, err = sweep.OpenTable(f, info.Size())
 	}
 	if err == nil {
-		err = os.Remove(path) // the open file stays
+		err = os.Remove(path) // the open file remains readable
 	}
 	if err != nil {
 		f.Close()
@@ -213,7 +215,7 @@ func (s *tasks) open(path string) (*sweep.Table, error) {
 	return s.table, nil
 }
 
-// close forgets the job, whose workers have ended.
+// close removes the results and closes the table. The job's workers must have ended.
 func (s *tasks) close() error {
 	s.cancel()
 	s.mu.Lock()
@@ -226,7 +228,7 @@ func (s *tasks) close() error {
 	return err
 }
 
-// dropTasks forgets those of a job. It is called on the agent's loop.
+// dropTasks removes the task queue of a job. It is called on the agent's loop.
 func (x *Executor) dropTasks(job wire.JobID) {
 	s := x.tasks[job]
 	if s == nil {

@@ -14,9 +14,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// MaxTemporary is how long the path of a directory for temporary files may be, in bytes.
-// Programs make Unix sockets there, whose paths end at 107: PyTorch's take 32 of them,
-// Open MPI's some 40.
+// MaxTemporary is the maximum length in bytes of the path of a directory for temporary files. Programs
+// create Unix sockets there, whose paths are limited to 107 bytes. PyTorch's socket names take 32 of these
+// bytes, and Open MPI's about 40.
 const MaxTemporary = 66
 
 // makeTempDir gives the worker an empty directory for temporary files.
@@ -36,14 +36,14 @@ func makeTempDir(_ context.Context, l *launch) (func(), error) {
 	return empty, nil
 }
 
-// temporaries are the directories for temporary files of a pilot's workers, one for each
-// slot. Programs that are killed leave such files, and nobody else would remove them.
+// temporaries manages the directories for temporary files of a pilot's workers, one per slot. Programs
+// that are killed leave such files behind, and nothing else would remove them.
 type temporaries struct{ dir string }
 
 func (t temporaries) of(slot int) string { return filepath.Join(t.dir, strconv.Itoa(slot)) }
 
-// take makes the directory of a slot, if it is not there, and returns its path. There is
-// none where scratch has a path that is too long: the host's own place has to do.
+// take creates the directory of a slot if necessary, and returns its path. It returns "" if the path would
+// be longer than MaxTemporary. The worker then uses the host's default directory.
 func (t temporaries) take(slot int) (path string, err error) {
 	path = t.of(slot)
 	if len(path) > MaxTemporary {
@@ -61,9 +61,9 @@ func (t temporaries) take(slot int) (path string, err error) {
 	return path, nil
 }
 
-// tempVariables are those by which programs find a directory for temporary files. Where the
-// user has a desktop, on the machine of the terminal, its sockets are in XDG_RUNTIME_DIR;
-// elsewhere that is a directory that goes with the user's last login, or there is none.
+// tempVariables returns the variables that point programs to path for temporary files. If desktop is set,
+// XDG_RUNTIME_DIR is left alone, because it holds the sockets of the user's desktop. On other hosts that
+// directory disappears when the user's last login ends, or does not exist.
 func tempVariables(path string, desktop bool) []string {
 	if path == "" {
 		return nil
@@ -75,7 +75,8 @@ func tempVariables(path string, desktop bool) []string {
 	return list
 }
 
-// clear removes what a worker has left there. An empty directory waits for the next one.
+// clear removes a slot's directory with the files that a worker has left in it. An empty directory is kept
+// for the next worker.
 func (t temporaries) clear(slot int) error {
 	path := t.of(slot)
 	if info, err := os.Lstat(path); err == nil && info.Mode() == fs.ModeDir|0o700 {
@@ -86,14 +87,14 @@ func (t temporaries) clear(slot int) error {
 	return disk.Remove(path)
 }
 
-// close removes all of them.
+// close removes the directories of all slots.
 func (t temporaries) close() error { return disk.Remove(t.dir) }
 
-// taskTemp is a slot's directory for temporary files, which is empty before each task. Its modification time is
-// set to the past, so that one system call tells that a task has not used it.
+// taskTemp is a slot's directory for temporary files, which is empty before each task. Its modification
+// time is set to the past, so that one system call can detect that a task has not used it.
 type taskTemp struct {
-	path  string      // "": there is none
-	empty os.FileInfo // the directory when it was last found empty; nil: never
+	path  string      // "" if the slot has no such directory
+	empty os.FileInfo // state of the directory when it was last known to be empty, or nil
 }
 
 func (t *taskTemp) clear() error {
@@ -112,7 +113,7 @@ func (t *taskTemp) clear() error {
 	}
 	t.empty = nil
 	if os.Chtimes(t.path, time.Time{}, time.Now().Add(-time.Hour)) != nil {
-		return nil // then it is made anew for each task
+		return nil // the directory is then recreated for each task
 	}
 	t.empty, err = os.Lstat(t.path)
 	return err

@@ -21,35 +21,35 @@ import (
 )
 
 const (
-	troublePause = time.Minute // before the hub tries again
-	orderWait    = time.Minute // for a grow order, before the hub says that it is ready: some queues give none
-	nearHolders  = 2           // pilots that are asked before the launcher
+	troublePause = time.Minute // retry delay after a failed download
+	orderWait    = time.Minute // how long readiness waits for a grow order; some queues never send one
+	nearHolders  = 2           // number of pilots that are asked for files before the launcher
 )
 
-// A sweepCache is the files of one sweep.
+// A sweepCache caches the files of one sweep on a hub.
 type sweepCache struct {
 	hub         *caches
 	job         wire.JobID
 	end         context.CancelFunc
 	appointment atomic.Pointer[wire.Appointment]
-	news        chan struct{} // of another appointment; holds one
-	complete    atomic.Bool   // the job's files and packages are here
+	news        chan struct{} // signals a new appointment; capacity 1
+	complete    atomic.Bool   // the job's files and packages have been fetched
 
-	// These belong to run. Dir is set before tasks has an entry.
+	// These belong to the goroutine of run. dir is set before tasks has an entry.
 	dir     string
-	reserve int64 // bytes that stay free: half of those that were
+	reserve int64 // bytes that must stay free: half of the initial free space
 	store   *staging.Store
-	sets    map[staging.Name]bool // in the store
+	sets    map[staging.Name]bool // sets that are in the store
 
 	mu       sync.Mutex
 	packages []Packages
-	tasks    map[uint32]bool // whose own files are in dir
+	tasks    map[uint32]bool // tasks whose inputs are in dir
 	served   []staging.Source
 }
 
 func (s *sweepCache) launcher() wire.NodeID { return s.appointment.Load().Mandate.By }
 
-// run keeps the sweepCache up to date until ctx ends, and removes it then.
+// run keeps the cache up to date until ctx ends, and then removes it.
 func (s *sweepCache) run(ctx context.Context) {
 	defer s.remove()
 	type state struct {
@@ -83,11 +83,11 @@ func (s *sweepCache) run(ctx context.Context) {
 	}
 }
 
-// fill fetches what is missing.
+// fill fetches the missing files for the current appointment.
 func (s *sweepCache) fill(ctx context.Context) error {
 	a := s.appointment.Load()
 	if !a.Queue && !a.Inputs {
-		return nil // the pilots have all
+		return nil // the pilots already have all files
 	}
 	if err := s.open(); err != nil {
 		return err
@@ -168,7 +168,7 @@ func (s *sweepCache) fetchProgram(ctx context.Context, p *wire.Program) error {
 	return nil
 }
 
-// fetch brings a set into the store, from pilots of the site if they have it.
+// fetch downloads a set into the store, preferably from pilots of the hub's site.
 func (s *sweepCache) fetch(ctx context.Context, set staging.Name) error {
 	if s.sets[set] {
 		return nil
@@ -201,8 +201,9 @@ func (s *sweepCache) packagesFor(want *wire.PackagesWanted) (staging.Name, bool)
 
 func taskName(index uint32) string { return strconv.FormatUint(uint64(index), 10) }
 
-// missing removes the files of tasks that have left the share, and returns the tasks whose files are not
-// here. The last ones come first, since the launcher works from the other end.
+// missing removes the inputs of tasks that are no longer in the partition share, and returns the tasks
+// whose inputs are not cached. The list is in descending order, because the launcher dispatches from the
+// lowest index.
 func (s *sweepCache) missing(share []wire.Range) (list []uint32, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -224,7 +225,7 @@ func (s *sweepCache) missing(share []wire.Range) (list []uint32, err error) {
 	return list, err
 }
 
-// fetchTasks fetches the own files of some tasks.
+// fetchTasks fetches the per-task inputs of tasks.
 func (s *sweepCache) fetchTasks(ctx context.Context, tasks []uint32) error {
 	free, err := disk.Free(s.dir)
 	if err != nil {
@@ -261,7 +262,7 @@ func (s *sweepCache) fetchTasks(ctx context.Context, tasks []uint32) error {
 	return nil
 }
 
-// prepare makes the file set with the own files of a batch's tasks.
+// prepare builds and serves the file set with the per-task inputs of a batch.
 func (s *sweepCache) prepare(ctx context.Context, batch []wire.Range) (staging.Name, error) {
 	var inputs []staging.Input
 	for _, r := range batch {

@@ -13,13 +13,13 @@ import (
 // maxTasks is the largest number of tasks in one [Query].
 const maxTasks = 64
 
-// A Query asks a launcher for packages or for files of tasks. With neither it tells that the hub
-// has all that it can get.
+// A Query asks a launcher for packages or for the inputs of tasks. A Query that asks for neither reports
+// that the hub has fetched everything that it can.
 type Query struct {
 	Job      wire.JobID
-	Platform string   // the hub's: it asks for the packages that its site needs
-	Tasks    []uint32 // it asks for their own files
-	Trouble  string   // why the hub does not have everything
+	Platform string   // the hub's platform; requests the packages that its site needs
+	Tasks    []uint32 // requests the inputs of these tasks
+	Trouble  string   // why the hub could not fetch everything
 }
 
 // Validate checks a query that came from the network.
@@ -34,11 +34,11 @@ func (q *Query) Validate() error {
 // An Answer names file sets that the hub may fetch.
 type Answer struct {
 	Packages []Packages
-	Inputs   staging.Name // with a directory INDEX for each task that has files
+	Inputs   staging.Name // contains a directory INDEX for each task that has files
 	Error    string
 }
 
-// Packages are what pilots get that ask in one way.
+// Packages pairs a pilot's request for packages with the file set that answers it.
 type Packages struct {
 	Wanted wire.PackagesWanted
 	Set    staging.Name

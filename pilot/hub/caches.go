@@ -102,7 +102,7 @@ func (m *caches) appoint(ctx context.Context, o core.Appointment) {
 	}
 }
 
-// servePackages tells a pilot which set has a job's packages, as the launcher would.
+// servePackages answers a pilot's request for the file set with a job's packages, as the launcher would.
 func (m *caches) servePackages(ctx context.Context, from transport.Peer, want *wire.PackagesWanted) *wire.Packages {
 	granted := false
 	if m.agent.Call(ctx, func(_ time.Duration, n *core.Node) { granted = n.MayRead(want.Job, from.ID) }) != nil {

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	dialTimeout     = 15 * time.Second // for connecting to a host of the site
-	halfOpenTimeout = time.Minute      // for one direction of a connection to end after the other
+	dialTimeout     = 15 * time.Second // timeout for connecting to a host of the site
+	halfOpenTimeout = time.Minute      // timeout for one direction of a connection to end after the other
 )
 
 // serveDial connects a launcher to an address that the hub's host can reach.

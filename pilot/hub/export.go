@@ -22,7 +22,7 @@ const answerWithin = 2 * time.Second
 type exports struct {
 	node    *swarm.Node
 	site    string
-	sites   sync.Once // of a session do not change
+	sites   sync.Once // sets the session's sites, which never change
 	life    context.Context
 	end     context.CancelFunc
 	reading sync.WaitGroup
@@ -33,12 +33,12 @@ type exports struct {
 
 type export struct {
 	stop context.CancelFunc
-	read chan struct{} // closed when the rest is set
+	read chan struct{} // closed when set and err are valid
 	set  *staging.Built
 	err  error
 }
 
-// newExports returns exports that a node at a site serves.
+// newExports returns an empty set of exports, which node serves from site.
 func newExports(ctx context.Context, node *swarm.Node, site string) *exports {
 	x := &exports{node: node, site: site, all: make(map[wire.JobID]*export)}
 	x.life, x.end = context.WithCancel(ctx)

@@ -64,7 +64,7 @@ type heldJob struct {
 type heldWorker struct {
 	pilot   wire.NodeID
 	printed []*spool.Spool
-	ctx     context.Context // of sending the output
+	ctx     context.Context // context for sending the output
 	cancel  context.CancelFunc
 	sending sync.WaitGroup
 	here    bool // the handover is complete; guarded by holder.mu
@@ -154,7 +154,7 @@ func (k *holder) takeWorker(ctx context.Context, j *heldJob, w *heldWorker, s *t
 	if err := k.fetch(ctx, j, staging.Name{Root: h.Result.Root, Times: h.Result.Times}, w.pilot); err != nil {
 		return err
 	}
-	w.send(k, h.Primary) // the launcher accepts it as soon as it knows of the handover
+	w.send(k, h.Primary) // the launcher accepts the output as soon as it knows of the handover
 	return k.announce(func(now time.Duration, n *core.Node) error {
 		err := n.Hold(now, w.pilot, h)
 		w.here = err == nil
@@ -173,7 +173,7 @@ func (k *holder) expose(j *heldJob, w *heldWorker, h *wire.Handover) {
 		err := materialize(w.ctx, staging.Name{Root: h.Result.Root, Times: h.Result.Times}, j.store, dir)
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		if j.workers[h.Worker] == w { // else the launcher has the files
+		if j.workers[h.Worker] == w { // otherwise the launcher already has the files
 			if err == nil {
 				err = os.Symlink(dir, k.link(wire.Key{Job: j.id, Rank: h.Worker.Rank, Attempt: h.Worker.Attempt}))
 			}
@@ -224,8 +224,8 @@ func (k *holder) announce(f func(time.Duration, *core.Node) error) error {
 	return <-result
 }
 
-// admit waits until fewer than maxTaking results are on their way here. The context that it returns
-// also ends when the hub leaves.
+// admit waits until fewer than maxTaking result sets are arriving. The returned context also ends when the
+// hub closes.
 func (k *holder) admit(ctx context.Context) (_ context.Context, done func(), err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(k.ctx, cancel)
@@ -238,7 +238,7 @@ func (k *holder) admit(ctx context.Context) (_ context.Context, done func(), err
 	}
 }
 
-// request asks a pilot for a set of files.
+// request returns a request to fetch a file set from a pilot.
 func (k *holder) request(job wire.JobID, set staging.Name, pilot wire.NodeID) staging.Request {
 	return staging.Request{Job: job, Set: set, Holders: []wire.NodeID{pilot}, Log: k.log,
 		Open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
@@ -278,7 +278,8 @@ func (k *holder) reserve(id wire.JobID, room int64) (j *heldJob, release func(),
 	}, nil
 }
 
-// addWorker registers a worker whose handover begins. Again reports that it is here already.
+// addWorker registers a worker whose handover begins. again reports that the same pilot has already
+// completed this handover.
 func (k *holder) addWorker(j *heldJob, a wire.Attempt, pilot wire.NodeID) (w *heldWorker, again bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -298,7 +299,8 @@ func (k *holder) addWorker(j *heldJob, a wire.Attempt, pilot wire.NodeID) (w *he
 	return w, false, nil
 }
 
-// fits says why there is no room for results. It makes the directory.
+// fits creates the holder's directory, and returns an error if it has no space for room more bytes. The
+// caller holds k.mu.
 func (k *holder) fits(room int64) error {
 	if err := os.Mkdir(k.dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
@@ -314,7 +316,7 @@ func (k *holder) fits(room int64) error {
 	return nil
 }
 
-// send sends home what the worker printed.
+// send starts to send the worker's stdout and stderr to the launcher, whose ID is home.
 func (w *heldWorker) send(k *holder, home wire.NodeID) {
 	for _, o := range w.printed {
 		w.sending.Go(func() {
@@ -386,9 +388,9 @@ func (k *holder) removeIfUnused(j *heldJob) {
 		if err := disk.Remove(j.dir); err != nil {
 			k.log.Warn("results not removed", "error", err)
 		}
-		k.mu.Lock() // nobody is about to put something into the directory
+		k.mu.Lock() // ensures that no request is about to use the directory
 		defer k.mu.Unlock()
-		os.Remove(k.dir) // only if it is empty
+		os.Remove(k.dir) // succeeds only if the directory is empty
 	})
 }
 

@@ -15,7 +15,7 @@ import (
 // Limits for downloads of the pilot's binary.
 const (
 	maxRequestSize  = 1024 // bytes
-	maxDownloads    = 64   // at a time; further clients are told to retry
+	maxDownloads    = 64   // concurrent downloads; further clients get status 503 and retry
 	requestTimeout  = 5 * time.Second
 	downloadTimeout = 10 * time.Minute
 )
@@ -28,8 +28,8 @@ const (
 // from loading the host. The job script verifies the binary's digest, so the connection need not
 // be trusted.
 type programServer struct {
-	path      string // of the binary
-	name      string // that a request must have; if it is empty, all requests fail
+	path      string // path of the binary
+	name      string // name that a request must have; if it is empty, all requests fail
 	sendFile  func(net.Conn, *os.File) error
 	downloads chan struct{} // a semaphore
 }

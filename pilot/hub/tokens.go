@@ -16,7 +16,7 @@ type tokens struct {
 	log    *slog.Logger
 	signer *ca.Signer
 	now    func() time.Time // the time of the certificate authority
-	names  []string         // of the current tokens
+	names  []string         // names of the current tokens
 }
 
 // replace makes list the current tokens. A token that is already current keeps its remaining joins.

@@ -1,11 +1,10 @@
-// Package jel is the Go client of a job's pool, which tells the workers of "zorilla run -n N" who
-// is there (JEL: join, elect, leave).
+// Package jel is the Go client of a job's pool, the membership service through which the workers of
+// "zorilla run -n N" learn of each other (JEL: join, elect, leave).
 //
-// The one rule to know: all members see the same events in the same order. Each request returns
-// the event that it has caused.
+// All members see the same events in the same order. Each request returns the event that it caused.
 //
-// The package needs the standard library only. examples/pool has the protocol, and clients in
-// Python and Java.
+// The package depends only on the standard library. The directory examples/pool describes the protocol,
+// and has clients in Python and Java.
 package jel
 
 import (
@@ -22,15 +21,15 @@ import (
 	"strconv"
 )
 
-// Kind says what has happened.
+// Kind is the type of an [Event].
 type Kind string
 
 // The kinds of events.
 const (
 	Joined     Kind = "joined"
-	Left       Kind = "left"       // by [Pool.Leave], or its program ended with status 0
-	Died       Kind = "died"       // final: a worker that replaces it is another member
-	MaybeDead  Kind = "maybe-dead" // Alive, Left or Died follows
+	Left       Kind = "left"       // the member called [Pool.Leave], or its program exited with status 0
+	Died       Kind = "died"       // final; a worker that replaces the member is a new member
+	MaybeDead  Kind = "maybe-dead" // followed by Alive, Left or Died
 	Alive      Kind = "alive"
 	Elected    Kind = "elected"
 	Signal     Kind = "signal"
@@ -38,39 +37,39 @@ const (
 	Terminated Kind = "terminated" // the last event
 )
 
-// Event is something that has happened in the pool.
+// Event is an entry in the pool's ordered history.
 type Event struct {
-	Seq    int    `json:"seq"` // from 1 on; signals for other members leave gaps
+	Seq    int    `json:"seq"` // starts at 1; signals for other members leave gaps
 	Kind   Kind   `json:"event"`
 	Member string `json:"member"` // RANK.ATTEMPT
-	Site   string `json:"site"`   // of a member that has joined
-	Host   string `json:"host"`   // by which that member is reached
-	Name   string `json:"name"`   // of an election or a signal
-	Data   string `json:"data"`   // what the member has attached
+	Site   string `json:"site"`   // site of a member that has joined
+	Host   string `json:"host"`   // name or address at which that member can be reached
+	Name   string `json:"name"`   // name of an election or a signal
+	Data   string `json:"data"`   // data that the member has attached
 }
 
-// Errors to branch on.
+// Errors that callers can test for with [errors.Is].
 var (
 	ErrNoPool     = errors.New("there is no pool: start this program with zorilla run -n 2, or more")
 	ErrTerminated = errors.New("the pool has terminated")
 )
 
-// A Refusal says why the pool has refused a request.
+// A Refusal is the error for a request that the pool has refused.
 type Refusal struct {
-	Status int    `json:"-"` // of HTTP
+	Status int    `json:"-"` // HTTP status code
 	Reason string `json:"error"`
 }
 
 func (r *Refusal) Error() string { return r.Reason }
 
-// Is matches [ErrTerminated].
+// Is reports whether err is [ErrTerminated] and the request was refused because the pool has terminated.
 func (r *Refusal) Is(err error) bool { return err == ErrTerminated && r.Status == http.StatusGone }
 
-// A Pool is one worker's access to its pool. Its methods may be called from any goroutine. They wait
-// while the node that manages the job cannot be reached.
+// A Pool is one worker's connection to its pool. It is safe for concurrent use. Its methods block while
+// the node that manages the job is unreachable.
 type Pool struct {
 	url, token string
-	transport  http.Transport // without a proxy
+	transport  http.Transport // uses no proxy
 }
 
 // Open returns the pool of this worker, or [ErrNoPool].
@@ -82,7 +81,8 @@ func Open() (*Pool, error) {
 	return OpenAt(url, os.Getenv("ZORILLA_POOL_TOKEN_FILE"))
 }
 
-// OpenAt is [Open] with the values of a worker's ZORILLA_POOL and ZORILLA_POOL_TOKEN_FILE.
+// OpenAt is like [Open], but takes the values of a worker's ZORILLA_POOL and ZORILLA_POOL_TOKEN_FILE as
+// arguments.
 func OpenAt(url, tokenFile string) (*Pool, error) {
 	token, err := os.ReadFile(tokenFile)
 	if err != nil {
@@ -91,19 +91,19 @@ func OpenAt(url, tokenFile string) (*Pool, error) {
 	return &Pool{url: url, token: string(token)}, nil
 }
 
-// Join makes this worker a member. Data is for the others, such as a port. A second call returns
-// the event of the first.
+// Join makes this worker a member. data, such as a port number, is passed to the other members. A second
+// call returns the event of the first.
 func (p *Pool) Join(ctx context.Context, data string) (Event, error) {
 	return p.call(ctx, "join", request{Data: data})
 }
 
-// JoinClosed is [Pool.Join] for a closed world: when all workers of the job are members, [Closed]
-// comes and nobody joins any more. All members must join in the same way.
+// JoinClosed is like [Pool.Join], but for a closed world: once all workers of the job are members, the
+// pool emits [Closed] and accepts no further members. Either all members or none must use JoinClosed.
 func (p *Pool) JoinClosed(ctx context.Context, data string) (Event, error) {
 	return p.call(ctx, "join", request{Data: data, Closed: true})
 }
 
-// Leave ends the membership for good.
+// Leave ends the membership permanently.
 func (p *Pool) Leave(ctx context.Context) (Event, error) { return p.call(ctx, "leave", request{}) }
 
 // Elect makes this member a candidate, and returns the event that names the winner. When the winner
@@ -112,23 +112,25 @@ func (p *Pool) Elect(ctx context.Context, name string) (Event, error) {
 	return p.call(ctx, "elect", request{Name: name})
 }
 
-// Signal sends a signal to some members, or without any to all.
+// Signal sends a signal to the members in to, or to all members if to is empty.
 func (p *Pool) Signal(ctx context.Context, name, data string, to ...string) (Event, error) {
 	return p.call(ctx, "signal", request{Name: name, Data: data, To: to})
 }
 
-// MaybeDead has the pool check a member that does not answer.
+// MaybeDead asks the pool to check a member that does not respond.
 func (p *Pool) MaybeDead(ctx context.Context, member string) (Event, error) {
 	return p.call(ctx, "maybe-dead", request{Member: member})
 }
 
-// Terminate tells all members that the work is done. It ends no process. The first call counts.
+// Terminate notifies all members that the work is done. It does not stop any process. Only the first call
+// has an effect.
 func (p *Pool) Terminate(ctx context.Context, data string) (Event, error) {
 	return p.call(ctx, "terminate", request{Data: data})
 }
 
-// Events yields the events whose numbers are greater than after, until this member has left or the
-// pool has terminated. An error ends it; a new call with the last number goes on without a gap.
+// Events yields the events whose numbers are greater than after, until this member has left or the pool
+// has terminated. The iteration also ends after an error. A new call with the number of the last event
+// received continues without a gap.
 func (p *Pool) Events(ctx context.Context, after int) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		if err := p.events(ctx, after, yield); err != nil {

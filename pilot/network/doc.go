@@ -1,15 +1,16 @@
-// Package network gives the workers of a job a network of their own, without root. Each worker is
-// worker-N with an address of 198.18.0.0/15, and reaches all others on any port, by TCP and UDP.
+// Package network gives the workers of a job a private network, without needing root. Each worker has the
+// name worker-N and an address in 198.18.0.0/15, and can reach all other workers on any TCP or UDP port.
 //
 //	program ── way ── Worker ══ stream of the overlay ══ Worker ── way ── program
 //	                    ├─ names of workers (DNS)
 //	                    ├─ services of the pilot
 //	                    └─ the host's network
 //
-// A way gets the traffic out of unchanged programs: package seccomp where the host allows that, else
-// package netns. Node.try finds out which. This package routes it. Each TCP connection has a
-// stream of its own, and outlives it (package tunnel); the datagrams from one worker to another share one.
+// A way is a mechanism that intercepts the traffic of unmodified programs: package seccomp if the host
+// allows it, and package netns otherwise. Node.try selects the way, and this package routes the traffic.
+// Each TCP connection has its own stream, and survives the loss of that stream (see package tunnel). All
+// datagrams from one worker to another share one stream.
 //
-// The one rule to know: a stream counts only if the job's roster says that the pilot at its other
-// end runs the worker that it speaks for.
+// A stream is accepted only if, according to the job's roster, the pilot at its other end runs the worker
+// that the stream claims to come from.
 package network

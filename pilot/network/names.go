@@ -12,13 +12,13 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 )
 
-// Workers resolve names by DNS (RFC 1035). Whichever server they ask, the pilot answers the
-// questions about the job and passes the others on.
+// Workers resolve names by DNS (RFC 1035). Whichever server they query, the pilot answers the queries
+// about the job's names and forwards the others.
 
 const (
 	pilotName = "zorilla"
 
-	maxQuestions    = 256 // of one worker, passed on and not answered
+	maxQuestions    = 256 // limit on a worker's unanswered forwarded queries
 	questionTimeout = 10 * time.Second
 
 	dnsHeader                = 12
@@ -26,7 +26,7 @@ const (
 	noError, failure, noName = 0, 2, 3
 )
 
-// pilotAddr is the address at which each worker has its own pilot.
+// pilotAddr returns the address at which each worker reaches its own pilot.
 func pilotAddr() netip.Addr { return netip.AddrFrom4([4]byte{198, 18, 0, 254}) }
 
 func searchDomains() (list []string) {
@@ -57,7 +57,7 @@ func (w *Worker) resolve(port uint16, server netip.AddrPort, message []byte) {
 	select {
 	case w.questions <- struct{}{}:
 	default:
-		return // resolvers ask again
+		return // drop the query; resolvers retry
 	}
 	go func() {
 		defer func() { <-w.questions }()
@@ -84,13 +84,13 @@ func exchange(server netip.AddrPort, message []byte) ([]byte, error) {
 	return reply[:n], err
 }
 
-// lookUp returns the reply to a question about the job; nil for any other.
+// lookUp returns the reply to a query about the job's names or addresses, and nil for any other query.
 func (j *job) lookUp(q question) []byte {
 	name, domain, _ := strings.Cut(q.name, ".")
 	if rank, isWorker := roster.RankNamed(name); isWorker && rank < j.size || name == pilotName {
 		switch {
 		case domain != "" && (slices.Contains(j.search, domain) || slices.Contains(j.search, domain+".")):
-			return q.reply(noName, nil) // the resolver goes on to the bare name, which all sites know
+			return q.reply(noName, nil) // the resolver then tries the bare name, which works at all sites
 		case domain != "":
 			return nil
 		case q.kind != typeA:
@@ -139,7 +139,7 @@ func parseQuestion(m []byte) (q question, ok bool) {
 	return question{strings.ToLower(strings.Join(labels, ".")), binary.BigEndian.Uint16(rest[1:]), m[:len(m)-len(rest)+5]}, true
 }
 
-// reply returns an authoritative one, with a record unless data is nil.
+// reply returns an authoritative reply to q. It has one record unless data is nil.
 func (q question) reply(code byte, data []byte) []byte {
 	m := slices.Clone(q.raw)
 	m[2], m[3] = 0x84|m[2]&1, 0x80|code

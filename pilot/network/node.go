@@ -16,11 +16,11 @@ import (
 
 // Limits of one pilot.
 const (
-	maxConnections = 16000 // more are refused; fewer where a process may not have so many files
-	maxOpening     = 64    // streams to one pilot that are being opened; more wait
+	maxConnections = 16000 // further connections are refused; a low limit on open files reduces this
+	maxOpening     = 64    // streams to one pilot that are being opened concurrently; further ones wait
 )
 
-// A Node is a pilot's part in the networks of its jobs.
+// A Node is a pilot's endpoint in the networks of its jobs.
 type Node struct {
 	rosters *roster.Node
 	log     *slog.Logger
@@ -37,7 +37,7 @@ type Node struct {
 	jobs map[*roster.Roster]*job
 }
 
-// New returns a node that takes the members of jobs from rosters.
+// New returns a node that looks up the members of jobs in rosters.
 func New(rosters *roster.Node, log *slog.Logger) *Node {
 	n := &Node{rosters: rosters, log: log, ways: ways(), jobs: make(map[*roster.Roster]*job)}
 	n.connections = make(chan struct{}, min(maxConnections, maxFiles()/4*3))
@@ -45,7 +45,8 @@ func New(rosters *roster.Node, log *slog.Logger) *Node {
 	return n
 }
 
-// reserve counts a connection, unless there are too many. Release undoes that.
+// reserve counts a new connection, and reports false if the limit is reached. The method release undoes
+// it.
 func (n *Node) reserve() bool {
 	select {
 	case n.connections <- struct{}{}:
@@ -58,8 +59,8 @@ func (n *Node) reserve() bool {
 
 func (n *Node) release() { <-n.connections }
 
-// A job is the network of one job on this pilot. It lives as long as its roster, so that what a
-// worker has sent still arrives when the worker has ended. All its goroutines end with it.
+// A job is the network of one job on this pilot. It lives as long as its roster, so that the data that a
+// worker has sent still arrives after the worker has exited. All its goroutines end with it.
 type job struct {
 	node   *Node
 	roster *roster.Roster
@@ -70,7 +71,7 @@ type job struct {
 	mu          sync.Mutex
 	workers     map[int]*Worker
 	connections map[connectionID]*connection
-	opening     map[wire.NodeID]chan struct{} // semaphores
+	opening     map[wire.NodeID]chan struct{} // semaphores that enforce maxOpening, by pilot
 }
 
 func (n *Node) job(r *roster.Roster) (*job, error) {
@@ -139,7 +140,7 @@ type request struct {
 	To       wire.Attempt  `cbor:"4,keyasint"`
 	FromPort uint16        `cbor:"5,keyasint,omitempty"`
 	ToPort   uint16        `cbor:"6,keyasint,omitempty"`
-	ID       uint64        `cbor:"7,keyasint,omitempty"` // of the connection, at the pilot that asks
+	ID       uint64        `cbor:"7,keyasint,omitempty"` // ID of the connection, unique at the requesting pilot
 	Setup    time.Duration `cbor:"8,keyasint,omitempty"` // how long it took to open the stream
 	ToPilot  bool          `cbor:"9,keyasint,omitempty"` // see [Worker.DialPilot]
 }
@@ -160,13 +161,13 @@ func (n *Node) Serve(ctx context.Context, s *transport.Stream, r *request) {
 	}
 }
 
-// speaksFor reports whether a pilot was granted an attempt that counts.
+// speaksFor reports whether a is a current attempt that was granted to pilot.
 func (j *job) speaksFor(ctx context.Context, pilot wire.NodeID, a wire.Attempt) bool {
 	table, ok := j.roster.Soon(ctx, func(t *roster.Table) bool { return t.Member(int(a.Rank)).Attempt >= a.Attempt })
 	return ok && counts(table, a) && table.Member(int(a.Rank)).Node == pilot
 }
 
-// serve returns false if it refuses.
+// serve handles an authorised request. It returns false if it refuses the request.
 func (j *job) serve(s *transport.Stream, r request) bool {
 	if r.Kind == kindResume {
 		return j.resume(s, r)

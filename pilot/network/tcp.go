@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	connectTimeout = 2 * time.Minute // as the kernel's
+	connectTimeout = 2 * time.Minute // similar to the kernel's timeout
 )
 
 // dialBackoff paces the attempts to reach another pilot.
@@ -28,7 +28,7 @@ var dialBackoff = backoff.Policy{First: 50 * time.Millisecond, Max: 2 * time.Sec
 
 var errRefused = errors.New("connection refused")
 
-// A connection joins a worker of this pilot to one of another.
+// A connection links a worker of this pilot to a worker of another pilot.
 type connection struct {
 	*tunnel.Tunnel
 	worker *Worker
@@ -57,7 +57,8 @@ func (w router) Connect(port uint16, to netip.AddrPort, p sock.Pending) {
 	}()
 }
 
-// connect makes a connection and carries it to its end. An error means that nobody has accepted it.
+// connect establishes a connection and forwards its data until it ends. An error means that the connection
+// was not accepted.
 func (w *Worker) connect(port uint16, to netip.AddrPort, accept func() (net.Conn, error)) (err error) {
 	w.mu.Lock()
 	service := w.services[to]
@@ -82,7 +83,7 @@ func (w *Worker) connect(port uint16, to netip.AddrPort, accept func() (net.Conn
 	if err != nil {
 		return err
 	}
-	if !w.job.node.reserve() { // it takes two descriptors
+	if !w.job.node.reserve() { // a local connection uses two descriptors
 		tunnel.Reset(far)
 		return errRefused
 	}
@@ -100,7 +101,7 @@ func join(ctx context.Context, a, b net.Conn) {
 	reset := func() { tunnel.Reset(a); tunnel.Reset(b) }
 	defer context.AfterFunc(ctx, reset)()
 	pour := func(to, from net.Conn) {
-		// Not by splice, whose pipes would take four more descriptors.
+		// Avoid splice, whose pipes would use four more descriptors.
 		if _, err := io.Copy(struct{ io.Writer }{to}, struct{ io.Reader }{from}); err != nil {
 			reset()
 		}
@@ -114,13 +115,14 @@ func join(ctx context.Context, a, b net.Conn) {
 	b.Close()
 }
 
-// request returns one for the newest attempt of a rank.
+// request returns a request addressed to the newest attempt of rank.
 func (w *Worker) request(kind uint8, rank int) request {
 	table, _ := w.job.roster.Table()
 	return request{Job: w.job.roster.ID(), Kind: kind, From: w.self, To: wire.Attempt{Rank: uint32(rank), Attempt: table.Member(rank).Attempt}}
 }
 
-// connectFar is connect for a worker of another pilot. The context bounds only the wait for its answer.
+// connectFar is like connect, for a worker of another pilot. ctx bounds only the wait for that pilot's
+// answer.
 func (w *Worker) connectFar(ctx context.Context, r request, accept func() (net.Conn, error)) error {
 	j := w.job
 	r.ID = j.node.lastID.Add(1)
@@ -129,7 +131,7 @@ func (w *Worker) connectFar(ctx context.Context, r request, accept func() (net.C
 		return err
 	}
 	near, err := accept()
-	if err != nil { // the program has given up
+	if err != nil { // the program has abandoned the connection attempt
 		tunnel.Cancel(s)
 		return nil
 	}
@@ -142,7 +144,8 @@ func (w *Worker) connectFar(ctx context.Context, r request, accept func() (net.C
 	return nil
 }
 
-// ask opens a stream for a request. While the other pilot cannot be reached it tries again, for so long.
+// ask opens a stream and sends r on it. While the other pilot is unreachable, it retries until the timeout
+// patience expires.
 func (j *job) ask(ctx context.Context, r *request, patience time.Duration) (*transport.Stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -193,10 +196,10 @@ func (j *job) askOnce(ctx context.Context, pilot wire.NodeID, r *request) (*tran
 	return s, nil
 }
 
-// accept connects a worker of another pilot to this one, and reports whether it could.
+// accept connects a worker of another pilot to this worker, and reports whether it succeeded.
 func (w *Worker) accept(s *transport.Stream, r request) bool {
 	n := w.job.node
-	if w.job.resume(s, r) { // the first answer was lost
+	if w.job.resume(s, r) { // a repeated request, because the first answer was lost
 		return true
 	}
 	if !n.reserve() {
@@ -210,7 +213,7 @@ func (w *Worker) accept(s *transport.Stream, r request) bool {
 	c, end := w.track(connectionID{s.Peer().ID, r.ID}, near, r.From)
 	transport.Reply(s, true)
 	c.Carry(s, r.Setup)
-	go func() { // other streams may follow
+	go func() { // the connection may continue on other streams
 		<-c.Done()
 		end()
 		n.release()
@@ -218,7 +221,7 @@ func (w *Worker) accept(s *transport.Stream, r request) bool {
 	return true
 }
 
-// dialFor connects to what a request names: a port of the worker, or its pilot.
+// dialFor connects to the target of r: a port of the worker, or its pilot.
 func (w *Worker) dialFor(from transport.Peer, r request) (net.Conn, error) {
 	if !r.ToPilot {
 		return w.way.Dial(w.life, at(r.From, r.FromPort), r.ToPort)
@@ -233,7 +236,8 @@ func (w *Worker) dialFor(from transport.Peer, r request) (net.Conn, error) {
 	return ours, nil
 }
 
-// resume carries a connection on over a new stream, and reports whether there is such a connection.
+// resume continues an existing connection over a new stream. It reports false if there is no such
+// connection.
 func (j *job) resume(s *transport.Stream, r request) bool {
 	j.mu.Lock()
 	c := j.connections[connectionID{s.Peer().ID, r.ID}]
@@ -246,7 +250,8 @@ func (j *job) resume(s *transport.Stream, r request) bool {
 	return true
 }
 
-// track makes a connection of the job, which lasts until end is called or the job ends.
+// track wraps near in a tunnel and registers it with the job. The connection lasts until end is called or
+// the job ends.
 func (w *Worker) track(id connectionID, near net.Conn, peer wire.Attempt) (c *connection, end func()) {
 	j := w.job
 	c = &connection{tunnel.New(near, &j.node.buffers), w, peer}

@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// On a stream each datagram follows its two ports and its length.
+	// On a stream, each datagram is preceded by its source port, destination port and length.
 	datagramHeader = 6
 
 	maxOutbox  = 512      // datagrams that wait for one stream; more are dropped
 	maxQueued  = 16 << 20 // bytes that wait for all streams
-	maxOutside = 256      // ports of a worker that talk to the host's network
+	maxOutside = 256      // limit on a worker's ports that use the host's network
 
-	datagramPatience = 10 * time.Second // for a stream
-	datagramIdle     = time.Minute      // after which a stream or a socket of the host is closed
+	datagramPatience = 10 * time.Second // timeout for opening or writing to a stream
+	datagramIdle     = time.Minute      // idle time after which a stream or a host socket is closed
 )
 
 // Send implements [sock.Router].
@@ -62,7 +62,7 @@ func (w *Worker) sendFar(port uint16, rank int, toPort uint16, data []byte) {
 	}
 }
 
-// empty sends the datagrams of an outbox until none come or the stream breaks, and drops the rest.
+// empty sends the datagrams of an outbox until it is idle or the stream breaks. It drops any that remain.
 func (w *Worker) empty(rank int, outbox chan []byte) {
 	ctx, queued := w.job.roster.Context(), &w.job.node.queued
 	defer func() {
@@ -111,7 +111,8 @@ func (w *Worker) receiveDatagrams(s *transport.Stream, from wire.Attempt) {
 	}
 }
 
-// sendOutside sends a datagram into the host's network, from a socket that stands for the worker's port.
+// sendOutside sends a datagram into the host's network, from a host socket that represents the worker's
+// port.
 func (w *Worker) sendOutside(port uint16, to netip.AddrPort, data []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -143,7 +144,7 @@ func (w *Worker) receiveOutside(port uint16, conn *net.UDPConn) {
 		if err != nil {
 			break
 		}
-		if a := from.Addr().Unmap(); !roster.Private(a) { // nobody outside speaks for a worker
+		if a := from.Addr().Unmap(); !roster.Private(a) { // an outside sender must not impersonate a worker
 			w.way.Deliver(netip.AddrPortFrom(a, from.Port()), port, buf[:n])
 		}
 		_ = conn.SetReadDeadline(time.Now().Add(datagramIdle))

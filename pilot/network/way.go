@@ -19,16 +19,16 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
-// A way gets the traffic out of a worker's programs.
+// A way is a mechanism that intercepts the network traffic of a worker's programs.
 type way struct {
 	name string
-	// open prepares for the workers of a job, until ctx ends.
+	// open sets the way up for a job with size workers. The setup lasts until ctx ends.
 	open func(ctx context.Context, size int) (attachFunc, error)
 }
 
 type attachFunc func(ctx context.Context, rank int, r sock.Router) (attachment, error)
 
-// An attachment is a way's part of one worker. Packages seccomp and netns describe the methods.
+// An attachment connects one worker to a way. Packages seccomp and netns document the methods.
 type attachment interface {
 	Entry() enter.Spec
 	Dial(ctx context.Context, from netip.AddrPort, port uint16) (net.Conn, error)
@@ -38,18 +38,18 @@ type attachment interface {
 	Close()
 }
 
-// tryTimeout bounds the trial of one way, which takes milliseconds.
+// tryTimeout is the timeout for testing one way. A test normally takes milliseconds.
 const tryTimeout = 20 * time.Second
 
-// try returns the name of the way by which workers on this host get into a job's network, or why there
-// is none. The first call finds that out, with a real process and a real connection.
+// try returns the name of the way that works on this host, or an error if none does. The first call tests
+// the ways with a real process and a real connection.
 func (n *Node) try() (string, error) {
 	way, err := n.chosen()
 	return way.name, err
 }
 
-// TryAhead begins Try beside other work. The function that it returns waits for that, and returns why
-// there is no way; nothing if there is one.
+// TryAhead starts to test in the background whether this host supports private networks. The returned
+// function waits for the test. It returns "" on success, and otherwise the reason for the failure.
 func (n *Node) TryAhead() (wait func() string) {
 	go n.try() //nolint:errcheck // wait gets the same answer
 	return func() string {
@@ -60,7 +60,7 @@ func (n *Node) TryAhead() (wait func() string) {
 	}
 }
 
-// Allowed tries this host, and returns the result for people.
+// Allowed tests whether this host supports private networks, and returns the result as text for the user.
 func Allowed() string {
 	name, err := New(nil, slog.New(slog.DiscardHandler)).try()
 	if err != nil {
@@ -98,7 +98,7 @@ func (w way) try() error {
 	return entry.Try(ctx, entry.Program(), Command, "trial")
 }
 
-// A greeter is the router of a trial: it says one byte on each connection.
+// A greeter is the router used for testing a way. It sends one byte on each connection.
 type greeter struct{}
 
 func (greeter) Send(uint16, netip.AddrPort, []byte) {}
@@ -111,7 +111,7 @@ func (greeter) Connect(_ uint16, _ netip.AddrPort, p sock.Pending) {
 	}
 }
 
-// trial is the worker of a trial.
+// trial is the main function of the worker process that tests a way.
 func trial() error {
 	if name, _ := os.Hostname(); name != roster.Name(0) {
 		return errors.New("the pilot cannot write to the memory of a worker")
@@ -131,7 +131,8 @@ func trial() error {
 // Command is the first argument with which the pilot's program calls [Main].
 const Command = "network"
 
-// Main is the life of the processes that this package starts. Without arguments it prints what this host allows.
+// Main is the main function of the processes that this package starts. Without arguments it prints the
+// result of [Allowed].
 func Main(args []string) (status int) {
 	var err error
 	switch {

@@ -20,32 +20,33 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
-// flushPatience is how long the end of a worker waits for what it has sent to arrive.
+// flushPatience is the timeout for delivering the data that an exited worker has sent.
 const flushPatience = 10 * time.Second
 
-// A Worker is one attempt's place in its job's network. A nil Worker is one on the host's network:
-// all methods but Serve, DialPilot and ServePilots work on it.
+// A Worker is one attempt's endpoint in its job's network. A nil Worker represents the host's network, and
+// supports all methods except Serve, DialPilot and ServePilots.
 type Worker struct {
 	job       *job
 	self      wire.Attempt
 	way       attachment
-	attached  chan struct{} // closed when way is set, whose goroutines begin before that
+	attached  chan struct{} // closed when way is set; the way's goroutines start earlier
 	life      context.Context
 	cancel    context.CancelFunc
-	questions chan struct{} // a semaphore for those to the host's name server
+	questions chan struct{} // semaphore for queries to the host's name server
 
 	mu       sync.Mutex
 	services map[netip.AddrPort]Service
-	outboxes map[int]chan []byte     // of datagrams, by rank
+	outboxes map[int]chan []byte     // queued datagrams, by destination rank
 	outside  map[uint16]*net.UDPConn // the host's sockets, by the worker's port
 
 	servePilot func(net.Conn, transport.Peer)
 }
 
-// A Service returns what a worker's connection is joined to. An error refuses the connection.
+// A Service returns the connection to which a worker's connection is forwarded. An error refuses the
+// worker's connection.
 type Service = func(context.Context) (net.Conn, error)
 
-// Join gives an attempt its place in the network of its job.
+// Join adds an attempt to the network of its job.
 func (n *Node) Join(r *roster.Roster, self wire.Attempt) (*Worker, error) {
 	if table, _ := r.Table(); !counts(table, self) {
 		return nil, errors.New("a newer attempt has its place")
@@ -68,8 +69,8 @@ func (n *Node) Join(r *roster.Roster, self wire.Attempt) (*Worker, error) {
 	return w, nil
 }
 
-// Flush waits, after the worker's processes have ended, until what they have sent has arrived: the
-// pilot may leave soon.
+// Flush waits until the data that the worker's exited processes have sent is delivered, because the pilot
+// may exit soon. It waits at most 10 seconds.
 func (w *Worker) Flush(ctx context.Context) {
 	if w == nil {
 		return
@@ -108,7 +109,8 @@ func (w *Worker) Entry() enter.Spec {
 	return w.way.Entry()
 }
 
-// Environ returns an environment with what programs need in the worker's network. What it has already stays.
+// Environ returns env with the variables that programs need in the worker's network. Existing variables
+// keep their values, except HOSTNAME.
 func (w *Worker) Environ(env []string) []string {
 	if w == nil {
 		return env
@@ -117,10 +119,10 @@ func (w *Worker) Environ(env []string) []string {
 	m := table.Member(int(w.self.Rank))
 	defaults := []string{
 		"NCCL_IB_DISABLE=1", "UCX_TLS=^ib", "FI_PROVIDER=tcp", // InfiniBand does not reach the other sites
-		"NCCL_HOSTID=" + m.Site + "/" + m.Host, // workers with different names may share memory and links between GPUs
+		"NCCL_HOSTID=" + m.Site + "/" + m.Host, // workers with different host names may still share memory and GPU links
 	}
 	if _, err := os.Stat("/var/run/nscd/socket"); err == nil {
-		defaults = append(defaults, "LOCALDOMAIN="+strings.Join(w.job.search, " ")) // then glibc does not ask nscd, which knows no workers
+		defaults = append(defaults, "LOCALDOMAIN="+strings.Join(w.job.search, " ")) // makes glibc bypass nscd, which does not know the workers' names
 	}
 	index := func(name string) int {
 		return slices.IndexFunc(env, func(kv string) bool { return strings.HasPrefix(kv, name+"=") })
@@ -145,7 +147,7 @@ func (w *Worker) Dial(ctx context.Context, port uint16) (net.Conn, error) {
 	return w.way.DialOwn(ctx, port)
 }
 
-// Serve has the worker's connections to a port of "zorilla" or "localhost" go to a service.
+// Serve routes the worker's connections to host and port to s. host must be "zorilla" or "localhost".
 func (w *Worker) Serve(host string, port uint16, s Service) error {
 	at := netip.AddrPortFrom(pilotAddr(), port)
 	switch host {
@@ -164,8 +166,8 @@ func (w *Worker) Serve(host string, port uint16, s Service) error {
 	return nil
 }
 
-// DialPilot connects to the pilot of a worker elsewhere. Unlike a stream, and like the connections
-// of programs, this outlasts a link that breaks.
+// DialPilot connects to the remote pilot that runs the worker rank. Unlike a stream, the connection
+// survives a broken link, as the connections of programs do.
 func (w *Worker) DialPilot(ctx context.Context, rank int) (net.Conn, error) {
 	r := w.request(kindConnect, rank)
 	r.ToPilot = true
@@ -183,19 +185,20 @@ func (w *Worker) DialPilot(ctx context.Context, rank int) (net.Conn, error) {
 	return ours, nil
 }
 
-// ServePilots takes the connections of [Worker.DialPilot], which any pilot of the job may make. Serve closes them.
+// ServePilots sets the handler for the connections of [Worker.DialPilot], which any pilot of the job may
+// open. serve must close them.
 func (w *Worker) ServePilots(serve func(c net.Conn, from transport.Peer)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.servePilot = serve
 }
 
-// at returns a port of an attempt.
+// at returns the network address of an attempt's port.
 func at(a wire.Attempt, port uint16) netip.AddrPort {
 	return netip.AddrPortFrom(roster.Addr(int(a.Rank)), port)
 }
 
-// router is a worker as its way sees it.
+// router adapts a Worker to the interface that its way calls.
 type router struct{ *Worker }
 
 var _ sock.Router = router{}

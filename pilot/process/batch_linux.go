@@ -10,7 +10,7 @@ import (
 
 // setBatch changes the scheduling policy of this process and its guards, see [Supervisor.SetBatch].
 func (k *spawner) setBatch(on bool) {
-	k.mu.Lock() // no guard starts meanwhile
+	k.mu.Lock() // prevents guards from starting in the meantime
 	defer k.mu.Unlock()
 	if on == k.batch {
 		return
@@ -29,7 +29,7 @@ func (k *spawner) setBatch(on bool) {
 	}
 }
 
-// setPolicy sets the scheduling policy of a process's threads. Their nice values stay.
+// setPolicy sets the scheduling policy of a process's threads. Their nice values do not change.
 func setPolicy(pid, policy int) {
 	threads, _ := os.ReadDir("/proc/" + strconv.Itoa(pid) + "/task")
 	for _, thread := range threads {

@@ -11,18 +11,18 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Capacity is what a machine lets this process use. Unknown values are zero.
+// Capacity describes the resources that this process may use on a machine. Unknown values are zero.
 type Capacity struct {
-	Cores      int   // after affinity and quota, 1 at least
-	Memory     int64 // bytes in all, or the limit set for us if that is less
-	MemoryFree int64 // bytes that could be had now without swapping
-	Disk       int64 // bytes free to us where the working directories are
+	Cores      int   // usable cores after CPU affinity and quota; at least 1
+	Memory     int64 // total bytes, or this process's limit if that is lower
+	MemoryFree int64 // bytes available now without swapping
+	Disk       int64 // bytes available on the disk of the working directories
 
-	Machine       int  // cores that the machine has, ours or not
-	MemoryLimited bool // Memory is a limit set for us
+	Machine       int  // all cores of the machine, usable or not
+	MemoryLimited bool // Memory comes from a limit on this process
 }
 
-// MeasureCapacity asks the system. The path tells the disk; it or its parent
+// MeasureCapacity queries the system for its capacity. path selects the disk, and either it or its parent
 // must exist.
 func MeasureCapacity(path string) (Capacity, error) {
 	c := measure()
@@ -37,17 +37,16 @@ func MeasureCapacity(path string) (Capacity, error) {
 	return c, nil
 }
 
-// GPU is a device that can be given to a worker, by the names that programs
-// know it under; an empty one means that such programs cannot use it.
+// GPU is a device that can be given to a worker. Its fields are the names by which programs select it. An
+// empty name means that programs of that kind cannot use the device.
 type GPU struct {
-	CUDA string // in CUDA_VISIBLE_DEVICES
-	ROCR string // in ROCR_VISIBLE_DEVICES
+	CUDA string // name in CUDA_VISIBLE_DEVICES
+	ROCR string // name in ROCR_VISIBLE_DEVICES
 }
 
-// HostGPUs returns the devices that a host has, as its kernel tells below root,
-// "/" but for tests: those of NVIDIA as /dev/nvidia0 and so on, those of AMD as
-// nodes of /sys/class/kfd. Where there is but one kind a device has its number
-// under both names.
+// HostGPUs returns the GPUs of a host. root is "/" except in tests. NVIDIA devices are found as
+// /dev/nvidia0 and so on, and AMD devices as nodes in /sys/class/kfd. If the host has devices of only one
+// vendor, each device has its number under both names.
 func HostGPUs(root string) []GPU {
 	nvidia := nvidiaDevices(filepath.Join(root, "dev"))
 	amd := amdDevices(filepath.Join(root, "sys/class/kfd/kfd/topology/nodes"))
@@ -81,7 +80,7 @@ func nvidiaDevices(dev string) []int {
 	return list
 }
 
-// amdDevices counts the nodes of the topology that are no processors.
+// amdDevices counts the nodes of the topology that are GPUs, not CPUs.
 func amdDevices(nodes string) int {
 	n := 0
 	for _, name := range listDir(nodes) {
@@ -93,7 +92,7 @@ func amdDevices(nodes string) int {
 	return n
 }
 
-// listDir returns the names in a directory, none if it cannot be read.
+// listDir returns the names in a directory, or nil if it cannot be read.
 func listDir(path string) []string {
 	d, err := os.Open(path)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 )
 
 func measure() Capacity {
-	c := Capacity{Cores: runtime.NumCPU()} // which counts the affinity at the start of this process
+	c := Capacity{Cores: runtime.NumCPU()} // reflects the CPU affinity when this process started
 	var set unix.CPUSet
 	if unix.SchedGetaffinity(0, &set) == nil && set.Count() > 0 {
 		c.Cores = set.Count()
@@ -74,14 +74,14 @@ func meminfo(b []byte, key string) int64 {
 	return 0
 }
 
-// limits are what control groups allow; zero stands for no limit.
+// limits holds the limits of control groups. Zero means no limit.
 type limits struct {
 	cores        float64
 	memory, used int64 // bytes
 }
 
-// cgroups reads the limits of the groups that /proc/self/cgroup names and of
-// all above them, at the usual places of version 2 and 1.
+// cgroups returns the tightest limits of the groups listed in self, the content of /proc/self/cgroup, and
+// of their ancestors. It reads the usual mount points of cgroup versions 2 and 1.
 func cgroups(read func(string) ([]byte, error), self string) limits {
 	var l limits
 	number := func(file string) (int64, bool) {
@@ -90,7 +90,7 @@ func cgroups(read func(string) ([]byte, error), self string) limits {
 			return 0, false
 		}
 		n, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64)
-		return n, err == nil && n > 0 && n < 1<<60 // version 1 writes a huge number for none
+		return n, err == nil && n > 0 && n < 1<<60 // version 1 uses a huge number for no limit
 	}
 	memory := func(limit, used string) {
 		if n, ok := number(limit); ok && (l.memory == 0 || n < l.memory) {

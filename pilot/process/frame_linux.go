@@ -13,22 +13,22 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Pilot and guard talk in frames, orders over a stream socket and replies over a
-// pipe: four bytes of length (of what follows), one of kind, then the fields as
-// uvarints and length-prefixed strings. Both ends are the same program, so there
-// is no version; a frame that does not parse is the end of the guard all the same.
+// frameKind is the type of a frame between the pilot and a guard. Orders travel over a stream socket, and
+// replies over a pipe. A frame has four bytes with the length of the rest, one byte with the kind, and
+// then its fields as uvarints and length-prefixed strings. Both ends are the same program, so the format
+// has no version. A malformed frame still makes the guard exit.
 //
 //	pilot → guard   launch, with the descriptors of stdout, stderr and perhaps stdin
 //	                kill, leave
 //	guard → pilot   started or refused, then exited
 //
-// A worker that ends at once is told of by started and exited in one write.
+// For a worker that exits immediately, started and exited are sent in one write.
 type frameKind byte
 
 const (
 	frameLaunch  frameKind = iota + 1 // seq, flags, umask, program, dir, group, argv, common unless kept, env
 	frameKill                         // seq, grace in ns
-	frameLeave                        // nothing: the pilot will clean up itself
+	frameLeave                        // no fields; the pilot will do the cleanup itself
 	frameStarted                      // seq, pid
 	frameRefused                      // seq, errno
 	frameExited                       // seq, wait status, killed, swept, left, user ns, system ns, maxrss
@@ -47,22 +47,22 @@ type launch struct {
 	stdin        bool
 	umask        disk.Umask
 	program, dir string
-	group        string // directory of its control group, "" for none
+	group        string // directory of the worker's control group; "" for none
 	argv, env    []string
-	common       []string // variables in front of env
-	keep         bool     // they are those of the last launch
+	common       []string // variables that precede env
+	keep         bool     // reuse the common variables of the previous launch
 }
 
 type exited struct {
 	seq          uint64
-	status       uint64 // as of wait(2)
+	status       uint64 // as returned by wait(2)
 	killed       bool
 	strays, left uint64
 	user, system uint64 // ns
 	maxRSS       uint64 // bytes
 }
 
-// frame starts a frame; [seal] must end it.
+// frame starts a frame in b. The caller must finish it with [seal].
 func frame(b []byte, k frameKind) []byte { return append(b[:0], 0, 0, 0, 0, byte(k)) }
 
 func seal(b []byte) []byte {
@@ -121,8 +121,8 @@ func (e exited) append(b []byte) []byte {
 	return numbers(b, frameExited, e.seq, e.status, killed, e.strays, e.left, e.user, e.system, e.maxRSS)
 }
 
-// frameLen returns the length of the whole frame that b begins with, 0 if
-// there is not enough of it to say.
+// frameLen returns the total length of the frame at the start of b, or 0 if b does not contain a whole
+// header.
 func frameLen(b []byte) (int, error) {
 	if len(b) < frameHeader {
 		return 0, nil
@@ -134,7 +134,7 @@ func frameLen(b []byte) (int, error) {
 	return int(n) + 4, nil
 }
 
-// fields reads the body of a frame. After the first error everything is zero.
+// fields decodes the body of a frame. After the first error, all methods return zero values.
 type fields struct {
 	b   []byte
 	err error
@@ -163,7 +163,7 @@ func (f *fields) string() string {
 
 func (f *fields) strings() []string {
 	n := f.number()
-	if n > uint64(len(f.b)) { // each takes a byte at least
+	if n > uint64(len(f.b)) { // each string takes at least one byte
 		f.b, f.err = nil, errFrame
 		return nil
 	}
@@ -188,7 +188,7 @@ func (f *fields) launch() launch {
 	return l
 }
 
-// exited reads what follows the seq.
+// exited decodes the fields that follow seq.
 func (f *fields) exited(seq uint64) exited {
 	return exited{
 		seq:    seq,
@@ -216,7 +216,7 @@ func (e exited) exit() Exit {
 		x.Code, x.Signal = -1, ws.Signal()
 		x.SignalName = unix.SignalName(x.Signal)
 		if x.SignalName == "" {
-			x.SignalName = "signal " + strconv.Itoa(int(x.Signal)) // a real-time one
+			x.SignalName = "signal " + strconv.Itoa(int(x.Signal)) // a real-time signal
 		}
 	default:
 		x.Code = ws.ExitStatus()

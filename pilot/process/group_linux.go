@@ -17,9 +17,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A group is the control group of one worker with a limit of memory: there the kernel holds
-// the limit at once, where the watch has to look. It is made only where this needs no rights
-// that we were not given. Whatever of it fails, the watch is enough.
+// A group is the control group of one worker that has a memory limit. The kernel enforces the limit
+// immediately, whereas the memory watch has to poll. A group is created only where this process already
+// has the necessary permissions. If any step fails, the watch still enforces the limit.
 type group struct {
 	dir   string
 	v2    bool
@@ -28,35 +28,35 @@ type group struct {
 
 const (
 	groupMount  = "/sys/fs/cgroup"
-	groupPrefix = "zorilla-"           // then the pilot's process id and a number
-	pilotsGroup = groupPrefix + "main" // version 2: where we go to make room, see makeRoom
-	nearLimit   = 1 << 20              // bytes: what the kernel takes at a time, and more
+	groupPrefix = "zorilla-"           // followed by the pilot's process ID and a number
+	pilotsGroup = groupPrefix + "main" // version 2: the group that the pilot moves to; see makeRoom
+	nearLimit   = 1 << 20              // bytes; more than the kernel charges at a time
 	removePause = 50 * time.Millisecond
-	moveRounds  = 10 // against processes that fork while they are moved
+	moveRounds  = 10 // retries, for processes that fork while they are moved
 )
 
-// groups makes those of one pilot.
+// groups creates the control groups of one pilot.
 type groups struct {
-	mount, self string // self is what /proc/self/cgroup says
+	mount, self string // self is the content of /proc/self/cgroup
 
 	mu     sync.Mutex
 	looked bool
-	place  string // their directory; "" where none can be made
+	place  string // parent directory of the groups; "" if none can be created
 	v2     bool
 	made   int
 }
 
 func newGroups() *groups {
-	self, _ := os.ReadFile("/proc/self/cgroup") // no groups without it
+	self, _ := os.ReadFile("/proc/self/cgroup") // on error, no groups are used
 	return &groups{mount: groupMount, self: string(self)}
 }
 
-// own returns the group of this process that counts memory, at the usual places.
+// own returns the directory of this process's memory control group, assuming the usual mount points.
 func (s *groups) own() (dir string, v2 bool) {
 	for line := range strings.Lines(s.self) {
 		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		switch {
-		case len(f) != 3 || strings.Contains(f[2], ".."): // outside of what we can see
+		case len(f) != 3 || strings.Contains(f[2], ".."): // the group is outside the visible hierarchy
 		case has(f[1], "memory"):
 			return filepath.Join(s.mount, f[1], f[2]), false
 		case f[1] == "":
@@ -66,7 +66,7 @@ func (s *groups) own() (dir string, v2 bool) {
 	return dir, v2
 }
 
-// find decides where groups can be made.
+// find returns the directory in which groups can be created, or "" if there is none.
 func (s *groups) find() string {
 	own, v2 := s.own()
 	s.v2 = v2
@@ -75,28 +75,29 @@ func (s *groups) find() string {
 	case own == "":
 		return ""
 	case !v2:
-		// Without the hierarchy a worker would leave the limits that we are under. The count of
-		// ends for want of memory is there from Linux 4.13 on.
+		// Without use_hierarchy, a worker would escape the limits that apply to the pilot. The oom_kill
+		// counter exists from Linux 4.13 on.
 		if word(own, "memory.use_hierarchy") != "0" && writable(own, "tasks") && table(own, "memory.oom_control")["oom_kill"] != nil {
 			return own
 		}
 		return ""
-	// In version 2 a group has either processes or groups with controllers. Only the root of
-	// all has both.
+	// In version 2 a group has either processes or subgroups with controllers. Only the root group can
+	// have both.
 	case hasMemory(own, "cgroup.subtree_control") && writable(own, "cgroup.procs"):
 		return own
-	// A group beside ours is as good, as below systemd's user@.service, if ours has no limits.
+	// A sibling of the pilot's group, such as one below systemd's user@.service, works too if the pilot's
+	// group has no limits.
 	case own != s.mount && hasMemory(top, "cgroup.subtree_control") && writable(top, "cgroup.procs") && !bounded(own):
 		return top
-	// A service or job that was given its group (Delegate=yes, HTCondor).
+	// The group was delegated to a service or job (Delegate=yes, HTCondor).
 	case os.Geteuid() != 0 && hasMemory(own, "cgroup.controllers") && writable(own, "cgroup.subtree_control") && makeRoom(own):
 		return own
 	}
 	return ""
 }
 
-// makeRoom moves the processes of a group into one below it, so that it can have others with
-// limits. That one goes with the service or job that the group is of.
+// makeRoom moves the processes of a group into a new subgroup, so that the group can have subgroups with
+// limits. The new subgroup is removed with the service or job that owns the group.
 func makeRoom(own string) bool {
 	leaf := filepath.Join(own, pilotsGroup)
 	if err := os.Mkdir(leaf, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
@@ -123,7 +124,7 @@ func move(from, to string) {
 	}
 }
 
-// bounded tells that a group has limits of its own.
+// bounded reports whether a group has limits of its own.
 func bounded(dir string) bool {
 	for _, name := range []string{"memory.max", "memory.high", "memory.swap.max", "cpu.max", "cpuset.cpus"} {
 		if w := word(dir, name); w != "" && !strings.HasPrefix(w, "max") {
@@ -133,7 +134,7 @@ func bounded(dir string) bool {
 	return false
 }
 
-// make returns a new group with a limit in bytes, or nil.
+// make returns a new group with a memory limit in bytes, or nil if it cannot create one.
 func (s *groups) make(limit int64) *group {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -150,7 +151,7 @@ func (s *groups) make(limit int64) *group {
 	}
 	text := strconv.FormatInt(limit, 10)
 	var err error
-	// Not every kernel has swap limits, nor ends a group as a whole.
+	// Not every kernel supports swap limits or killing a group as a whole.
 	if g.v2 {
 		err = put(g.dir, "memory.max", text)
 		put(g.dir, "memory.swap.max", "0")  //nolint:errcheck // as above
@@ -167,7 +168,7 @@ func (s *groups) make(limit int64) *group {
 	return g
 }
 
-// removeStale removes the groups that dead pilots have left where ours would be.
+// removeStale removes the groups that dead pilots have left in the directories that this pilot would use.
 func (s *groups) removeStale() {
 	own, v2 := s.own()
 	if own == "" {
@@ -190,7 +191,7 @@ func (s *groups) removeStale() {
 	removeGroups(dead...)
 }
 
-// over tells that the kernel has ended processes because the group had all that it may.
+// over reports whether the kernel has killed processes because the group reached its limit.
 func (g *group) over() bool {
 	if g == nil {
 		return false
@@ -199,12 +200,12 @@ func (g *group) over() bool {
 		t := table(g.dir, "memory.events")
 		return t.number("oom") > 0 && t.number("oom_kill") > 0
 	}
-	// Processes also end for want of memory of the whole machine.
+	// oom_kill also counts kills that happen when the whole machine runs out of memory.
 	return table(g.dir, "memory.oom_control").number("oom_kill") > 0 && number(g.dir, "memory.max_usage_in_bytes") >= g.limit-nearLimit
 }
 
-// end removes the group and returns the most memory that its processes had, without the copies
-// of files that are left, and whether that was too much.
+// end removes the group. It returns the peak memory use of its processes, excluding the remaining page
+// cache, and whether the group exceeded its limit.
 func (g *group) end() (peak int64, over bool) {
 	defer removeGroups(g.dir)
 	if g.over() {
@@ -218,8 +219,8 @@ func (g *group) end() (peak int64, over bool) {
 	return min(max(0, peak), g.limit), false
 }
 
-// removeGroups removes groups, which the dead leave a moment after their end. Those in which
-// something lives are left to the next sweep.
+// removeGroups removes control groups. It retries briefly, because dead processes leave a group only a
+// moment after they exit. Groups that still have live processes are left for the next cleanup.
 func removeGroups(dirs ...string) {
 	retry := backoff.Policy{First: time.Millisecond, Max: removePause}
 	for pause := retry.First; ; pause = retry.Next(pause) {
@@ -231,14 +232,14 @@ func removeGroups(dirs ...string) {
 	}
 }
 
-// forkIn is syscall.ForkExec with the new process in a group from its first moment on; in none
-// if dir is "", or if that fails.
+// forkIn is like syscall.ForkExec, but the new process starts in the control group dir. If dir is "" or
+// the group cannot be used, the process starts without it.
 func forkIn(dir, program string, argv []string, attr *syscall.ProcAttr) (int, error) {
 	if dir == "" {
 		return syscall.ForkExec(program, argv, attr)
 	}
 	if unix.Access(filepath.Join(dir, "tasks"), unix.F_OK) == nil { // version 1
-		// A child is born where the thread is that forks it: this one, to which we are locked.
+		// A child starts in the group of the thread that forks it. The caller is locked to this thread.
 		if put(dir, "tasks", "0") == nil {
 			defer put(filepath.Dir(dir), "tasks", "0") //nolint:errcheck // it came from there
 		}
@@ -254,10 +255,10 @@ func forkIn(dir, program string, argv []string, attr *syscall.ProcAttr) (int, er
 			return pid, nil
 		}
 	}
-	return syscall.ForkExec(program, argv, attr) // before Linux 5.7, or forbidden
+	return syscall.ForkExec(program, argv, attr) // before Linux 5.7, or not permitted
 }
 
-// groupTable are the lines of a file such as memory.stat: a name and a number each.
+// groupTable holds the lines of a file such as memory.stat, each of which has a name and a number.
 type groupTable map[string][]byte
 
 func (t groupTable) number(name string) int64 {
@@ -275,13 +276,14 @@ func table(dir, name string) groupTable {
 	return t
 }
 
-// word returns what a file of a group says, "" if there is none.
+// word returns the trimmed content of a group's file, or "" if the file cannot be read.
 func word(dir, name string) string {
-	b, _ := os.ReadFile(filepath.Join(dir, name)) // as above
+	b, _ := os.ReadFile(filepath.Join(dir, name)) // an error yields ""
 	return strings.TrimSpace(string(b))
 }
 
-// number returns the one that a file of a group says; memory.peak is there from Linux 5.19 on.
+// number returns the number in a group's file, or 0 if there is none. For example, memory.peak exists only
+// from Linux 5.19 on.
 func number(dir, name string) int64 {
 	n, _ := strconv.ParseInt(word(dir, name), 10, 64)
 	return n
@@ -295,7 +297,7 @@ func writable(dir, name string) bool {
 	return unix.Access(dir, unix.W_OK) == nil && unix.Access(filepath.Join(dir, name), unix.W_OK) == nil
 }
 
-// hasMemory tells that a list of controllers of version 2 has that of memory.
+// hasMemory reports whether a version 2 list of controllers includes the memory controller.
 func hasMemory(dir, name string) bool {
 	return has(strings.ReplaceAll(word(dir, name), " ", ","), "memory")
 }

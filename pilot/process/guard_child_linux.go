@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	tellAfter   = 3 * time.Millisecond // a worker that ends sooner is told of once only
-	lastThreads = 100                  // ms to wait for the last threads of what was killed
-	idleRounds  = 50                   // 200 µs apart, in which no more children could be killed
-	reapBatch   = 256                  // processes that are collected between two looks at other things
-	busyText    = 20                   // tries of a program that is being written (ETXTBSY), 5 ms apart
+	tellAfter   = 3 * time.Millisecond // a worker that exits sooner is reported in a single write
+	lastThreads = 100                  // milliseconds to wait for the last threads of killed processes
+	idleRounds  = 50                   // rounds without a kill, 200 µs apart, after which killChildren stops
+	reapBatch   = 256                  // processes reaped before other events are checked
+	busyText    = 20                   // attempts, 5 ms apart, to start a program that is being written (ETXTBSY)
 )
 
-// launch forks a worker. The pilot hears of it a little later, perhaps together
-// with the worker's end: that is one thread less to be woken.
+// launch forks a worker. The start is reported to the pilot after tellAfter, or together with the worker's
+// exit if that comes first. This saves waking a thread.
 func (g *guardian) launch(l launch) error {
 	want := 2
 	if l.stdin {
@@ -50,8 +50,8 @@ func (g *guardian) launch(l launch) error {
 	var pid int
 	var err error
 	for range busyText {
-		// Another process of ours may have been forked while the program was
-		// being written and hold it open until its own exec.
+		// Another Zorilla process may have been forked while the program was being written, and then holds
+		// the file open until its own exec.
 		l.umask.During(func() { pid, err = forkIn(l.group, l.program, l.argv, attr) })
 		if !errors.Is(err, syscall.ETXTBSY) {
 			break
@@ -78,13 +78,13 @@ func (g *guardian) launch(l launch) error {
 	return nil
 }
 
-// watch makes g.ended where the kernel has no descriptors of processes
-// (before Linux 5.3): a thread waits, without reaping, and closes a pipe.
+// watch creates g.ended on kernels without pidfds (before Linux 5.3). A thread waits for the worker
+// without reaping it, and then closes a pipe.
 func (g *guardian) watch() {
 	g.ended = -1
 	var p [2]int
 	if unix.Pipe2(p[:], unix.O_CLOEXEC) != nil {
-		return // the tick will see it
+		return // the next orphanTick will notice the exit
 	}
 	g.ended = p[0]
 	pid := g.pid
@@ -95,7 +95,8 @@ func (g *guardian) watch() {
 	}()
 }
 
-// kill begins the end of the worker.
+// kill starts to stop the worker: it sends SIGTERM if there is a grace period, and schedules SIGKILL for
+// the end of it.
 func (g *guardian) kill(seq uint64, grace time.Duration) {
 	if g.pid == 0 || seq != g.seq {
 		return
@@ -112,8 +113,8 @@ func (g *guardian) kill(seq uint64, grace time.Duration) {
 	}
 }
 
-// reap collects what has died, without waiting. It returns whether children may remain.
-// It stops after [reapBatch]: daemons can die quicker than a guard collects them.
+// reap reaps dead children without blocking, and reports whether children may remain. It stops after
+// [reapBatch] processes, because daemons can die faster than a guard reaps them.
 func (g *guardian) reap() bool {
 	g.behind = false
 	for range reapBatch {
@@ -140,8 +141,8 @@ func (g *guardian) reap() bool {
 	return true
 }
 
-// report kills what the worker has left, if there is more, and tells the pilot
-// how it ended.
+// report sends the worker's exit to the pilot. If more is set, it first kills the worker's remaining
+// processes.
 func (g *guardian) report(more bool) error {
 	if more {
 		g.exit.strays, g.exit.left = g.killAll()
@@ -158,7 +159,7 @@ func (g *guardian) report(more bool) error {
 	return g.send(append(g.out, g.exit.append(nil)...))
 }
 
-// killAll ends everything below us.
+// killAll kills all descendants of the guard.
 func (g *guardian) killAll() (killed, left uint64) {
 	quick := g.killChildren()
 	k := killer{list: g.descendants}
@@ -171,11 +172,12 @@ func (g *guardian) killAll() (killed, left uint64) {
 	return uint64(a), uint64(b)
 }
 
-// killChildren kills our children, and then those that become ours because their parents are
-// dead, until there are none. That is quick enough for daemons that go on as another process
-// every few milliseconds: by the time that all processes are listed these are others. The
-// process group of each child is stopped first, in one step, so that it takes no processor from us.
-// It returns how many it killed. It does nothing where the kernel does not list children.
+// killChildren kills the guard's children, and then the orphans that the guard adopts, until none is left.
+// It returns how many it killed. It does nothing if the kernel does not list children.
+//
+// This is fast enough for daemons that fork and exit every few milliseconds, which a scan of all processes
+// would always miss. Each child's process group is first stopped with a single signal, so that it takes no
+// CPU time from the guard.
 func (g *guardian) killChildren() int {
 	killed := make(map[procKey]bool)
 	idle := 0
@@ -185,7 +187,8 @@ func (g *guardian) killChildren() int {
 			break
 		}
 		before := len(killed)
-		// We lead our session, so nothing but the worker's is in the groups of our children.
+		// The guard leads its session, so the process groups of its children contain only the worker's
+		// processes.
 		stopped := map[int]bool{unix.Getpgrp(): true}
 		for _, pid := range pids {
 			p, err := procstat.Read(pid)
@@ -229,7 +232,8 @@ func (g *guardian) descendants() ([]procstat.Process, error) {
 	if !g.reap() { // without children there is no need to read all of /proc
 		return nil, nil
 	}
-	// A thousand guards that each read all of /proc keep their workers from the processor that these need to die.
+	// Try the lists of children first. A thousand guards that each read all of /proc would take the CPU
+	// time that their workers need to exit.
 	self := os.Getpid()
 	var living []procstat.Process
 	for _, pid := range childrenBelow(self) {

@@ -14,29 +14,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Descriptors that a guard is born with.
+// Descriptors that a guard inherits from the pilot.
 const (
 	guardOrders  = 3 + iota // socket
 	guardReplies            // pipe
-	guardLife               // pipe of which we are the only writer: its end is ours
+	guardLife               // pipe whose only writer is the guard; EOF means that the guard has exited
 	guardPilotLock
 	guardUseLock
 )
 
 const (
-	useLockFD  = 100                  // where workers inherit the use lock: out of the way of scripts
-	briefWait  = 5 * time.Millisecond // of which the scheduler need not know
-	orphanTick = 5 * time.Second      // how often what daemons leave is reaped while a worker runs
+	useLockFD  = 100                  // descriptor at which workers inherit the use lock; high, to avoid those of scripts
+	briefWait  = 5 * time.Millisecond // length of the wait that bypasses the Go scheduler; see wait
+	orphanTick = 5 * time.Second      // interval for reaping orphans while a worker runs
 )
 
-// guardArgs are the arguments of a guard behind its command.
+// guardArgs returns the arguments that follow a guard's command.
 func guardArgs(root string, slot int, shielded bool) []string {
 	return []string{root, strconv.Itoa(slot), strconv.FormatBool(shielded)}
 }
 
-// GuardMain is the main function of a guard; args are the arguments behind the
-// command of Config.Guard. It returns the exit status of the process. It must
-// run on the main goroutine, of a process that does nothing else.
+// GuardMain is the main function of a guard. args are the arguments that follow the command in
+// Config.Guard. It returns the exit status of the process. It must run on the main goroutine of a process
+// that does nothing else.
 func GuardMain(args []string) int {
 	err := guardMain(args, true)
 	if err != nil {
@@ -56,12 +56,12 @@ func guardMain(args []string, pidfd bool) error {
 	}
 	// The kernel kills a worker when the thread that forked it ends.
 	runtime.LockOSThread()
-	// A queueing system may signal every process of a job; the pilot decides
-	// what that means. Caught, not ignored: workers would inherit the latter.
+	// A batch scheduler may signal every process of a job, and the pilot decides how to react. The signals
+	// are caught, not ignored, because workers would inherit an ignored signal.
 	signal.Notify(make(chan os.Signal, 1), unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGQUIT,
 		unix.SIGUSR1, unix.SIGUSR2, unix.SIGXCPU, unix.SIGPIPE)
 	if args[2] == "true" {
-		signal.Ignore(unix.SIGUSR1, unix.SIGUSR2) // workers inherit that; see Config.Shielded
+		signal.Ignore(unix.SIGUSR1, unix.SIGUSR2) // workers inherit this; see Config.Shielded
 	}
 	dropHandlers()
 	if err := inheritOrphans(); err != nil {
@@ -69,9 +69,9 @@ func guardMain(args []string, pidfd bool) error {
 	}
 	SetName(filepath.Base(os.Args[0]))
 	closeOnExec()
-	// The copy stays open, in us and in every worker.
+	// The copy stays open in the guard and in every worker.
 	if _, err = unix.FcntlInt(guardUseLock, unix.F_DUPFD, useLockFD); err != nil {
-		_, err = unix.FcntlInt(guardUseLock, unix.F_DUPFD, 10) // few descriptors allowed
+		_, err = unix.FcntlInt(guardUseLock, unix.F_DUPFD, 10) // the limit on descriptors is low
 	}
 	if err != nil {
 		return fmt.Errorf("use lock: %w", err)
@@ -84,7 +84,7 @@ func guardMain(args []string, pidfd bool) error {
 	g := &guardian{root: args[0], slot: slotPrefix + strconv.Itoa(slot), null: null, pidfd: pidfd, ended: -1,
 		in: make([]byte, 64<<10), oob: make([]byte, unix.CmsgSpace(16*4))}
 	err = g.loop()
-	if g.reap() { // without children there is nothing below us
+	if g.reap() { // without children there are no descendants
 		g.killAll()
 	}
 	if !g.leave {
@@ -94,11 +94,14 @@ func guardMain(args []string, pidfd bool) error {
 	return err
 }
 
-// dropHandlers gives the real-time signals their default action. The runtime has a handler for each,
-// which every child must remove before its exec: that is a third of the system calls of a start.
-// It does the same for SIGCHLD, which would interrupt a thread at each end. There is no child yet.
+// dropHandlers restores the default action of the real-time signals. The Go runtime has a handler for
+// each, which every child must remove before its exec. That accounts for a third of the system calls of a
+// start.
+//
+// It also restores the default for SIGCHLD, which would interrupt a thread at each exit. It must be called
+// before the first child is started.
 func dropHandlers() {
-	const first, last, setBytes = 35, 64, 8 // C libraries use those before
+	const first, last, setBytes = 35, 64, 8 // C libraries use the lower real-time signals
 	var action [4]uint64                    // a struct sigaction with SIG_DFL
 	setDefault := func(sig unix.Signal) bool {
 		_, _, errno := unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(&action)), 0, setBytes, 0, 0)
@@ -106,8 +109,8 @@ func dropHandlers() {
 	}
 	drop := func(sig unix.Signal) {
 		if setDefault(sig) {
-			signal.Ignore(sig) // the only way to have the runtime forget a handler
-			setDefault(sig)    // workers would inherit that it is ignored
+			signal.Ignore(sig) // the only way to make the runtime forget a handler
+			setDefault(sig)    // otherwise workers would inherit the ignored state
 		}
 	}
 	drop(unix.SIGCHLD)
@@ -116,13 +119,14 @@ func dropHandlers() {
 	}
 }
 
-// SetName sets the name that this process has in lists of processes: one that
-// was started by another path than its program's has that path's.
+// SetName sets the name of this process in process listings. By default that name comes from the path by
+// which the process was started, which may not be the program's own.
 func SetName(name string) {
 	os.WriteFile("/proc/self/comm", []byte(name), 0) //nolint:errcheck // it is for people
 }
 
-// closeOnExec keeps from the workers whatever our ancestors forgot to close.
+// closeOnExec marks all descriptors above 2 as close-on-exec, so that workers do not inherit any that the
+// guard's ancestors left open.
 func closeOnExec() {
 	d, err := os.Open("/proc/self/fd")
 	if err != nil {
@@ -142,37 +146,37 @@ func closeOnExec() {
 	}
 }
 
-// guardian is the state of a guard. One goroutine on one thread does it all.
+// guardian is the state of a guard. It is used by a single goroutine that is locked to its thread.
 type guardian struct {
 	root, slot string
 	null       int
-	pidfd      bool // whether to ask for one
+	pidfd      bool // request a pidfd for each worker
 
-	in   []byte // receive buffer, the first have bytes are not handled yet
+	in   []byte // receive buffer; the first g.have bytes are not handled yet
 	have int
 	oob  []byte
-	fds  []int // received and not used yet
+	fds  []int // received descriptors that are not used yet
 	out  []byte
 
-	common []string // variables of the last launch, for the next one
+	common []string // common variables of the last launch, which the next may reuse
 
-	leave bool // the pilot goes in good order
+	leave bool // the pilot is exiting cleanly
 
-	pid    int // of the worker, 0 if none runs
+	pid    int // the worker's process ID; 0 if none runs
 	seq    uint64
-	group  string // of the last worker, "" if it had none
+	group  string // control group of the last worker; "" if it had none
 	ended  int    // readable when the worker has ended; -1 if none
 	killed bool
-	killAt time.Time // when SIGKILL follows; zero: never
+	killAt time.Time // when to send SIGKILL; zero means never
 	exit   exited
 	over   bool      // the worker has been reaped
-	behind bool      // more has died than was reaped
-	tellAt time.Time // when the pilot is to hear of the start, from out; zero: it has
+	behind bool      // reap stopped at its limit, so more children may be dead
+	tellAt time.Time // when to send the start report in out; zero if it has been sent
 }
 
 var errPilotGone = errors.New("pilot gone")
 
-// loop serves the pilot until it goes.
+// loop serves the pilot until it leaves or dies.
 func (g *guardian) loop() error {
 	for {
 		fds := []unix.PollFd{{Fd: guardOrders, Events: unix.POLLIN}, {Fd: int32(g.ended), Events: unix.POLLIN}}
@@ -211,7 +215,7 @@ func (g *guardian) loop() error {
 		if !g.killAt.IsZero() && !time.Now().Before(g.killAt) {
 			g.killAt = time.Time{}
 			(&killer{list: g.descendants}).pass() //nolint:errcheck // the end of the worker sweeps again
-			if !g.over {                          // else its id may be another's by now
+			if !g.over {                          // otherwise its process ID may have been reused
 				unix.Kill(g.pid, unix.SIGKILL) //nolint:errcheck // dead is as good
 			}
 		}
@@ -225,7 +229,7 @@ func (g *guardian) loop() error {
 				return nil // the pilot has gone
 			}
 		} else if ready && g.pid != 0 {
-			// A kernel that makes these descriptors but cannot poll them.
+			// This kernel creates pidfds but cannot poll them.
 			unix.Close(g.ended)
 			g.pidfd = false
 			g.watch()
@@ -239,11 +243,11 @@ func (g *guardian) loop() error {
 	}
 }
 
-// wait waits until one of the descriptors is ready, forever with a negative
-// timeout. It begins with a brief wait of which the scheduler does not know: in
-// an ordinary system call of a goroutine that never yields, the scheduler takes
-// the processor away after some 20 µs, and both that and giving it back cost
-// more than the guard's own work for a short worker.
+// wait waits until one of the descriptors is ready. A negative timeout means no limit.
+//
+// It starts with a brief raw system call that bypasses the Go scheduler. During an ordinary system call of
+// a goroutine that never yields, the scheduler takes the processor away after about 20 µs. That and
+// giving it back cost more than the guard's own work for a short worker.
 func wait(fds []unix.PollFd, timeout time.Duration) (int, error) {
 	brief := briefWait
 	if timeout >= 0 {
@@ -263,7 +267,7 @@ func wait(fds []unix.PollFd, timeout time.Duration) (int, error) {
 	return unix.Ppoll(fds, &ts, nil)
 }
 
-// receive reads what there is and handles the complete frames.
+// receive reads the available orders and handles the complete frames.
 func (g *guardian) receive() error {
 	n, oobn, _, _, err := unix.Recvmsg(guardOrders, g.in[g.have:], g.oob, unix.MSG_CMSG_CLOEXEC)
 	switch {
@@ -331,8 +335,8 @@ func (g *guardian) receive() error {
 	return nil
 }
 
-// clean does for a dead pilot what it can no longer do: it removes the slot's
-// working directories and, as the last one, the rest.
+// clean does the cleanup for a pilot that has died. It removes the slot's working directories. The last
+// guard also removes the lock files.
 func (g *guardian) clean() error {
 	root, err := os.OpenRoot(g.root)
 	if err != nil {

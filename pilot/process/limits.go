@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// Limits of a user that are reached now and then, in words that say what to do.
+// Errors for resource limits that users sometimes reach. Each includes a hint.
 var (
 	errProcesses = errors.New("this user has reached the limit of processes and threads (ulimit -u); end some, or raise it")
 	errFiles     = errors.New("the limit of open files is reached (ulimit -n); raise it")
@@ -15,7 +15,8 @@ var (
 	errWords     = errors.New("arguments and environment are too long for this system; put them into a file")
 )
 
-// ofLimit says of an error that it is a limit of the user's, where it is one.
+// ofLimit wraps err with an explanation if it was caused by a resource limit. Otherwise it returns err
+// unchanged.
 func ofLimit(err error) error {
 	for errno, limit := range map[syscall.Errno]error{syscall.EAGAIN: errProcesses, syscall.EMFILE: errFiles, syscall.ENFILE: errFiles,
 		syscall.ENOMEM: errMemory, syscall.E2BIG: errWords} {
@@ -26,8 +27,8 @@ func ofLimit(err error) error {
 	return err
 }
 
-// Crashed returns why a program of ours died, if it was for a limit that the runtime of Go does
-// not survive: what it prints then is some pages for its makers.
+// Crashed reports whether the output said of a Zorilla program shows that the Go runtime crashed on a
+// resource limit. If so, it returns a short error to show in place of the runtime's long crash report.
 func Crashed(said string) (why error, ok bool) {
 	for text, limit := range map[string]error{"failed to create new OS thread": errProcesses, "pthread_create failed": errProcesses,
 		"out of memory": errMemory, "failed to reserve": errMemory, "cannot allocate memory": errMemory} {

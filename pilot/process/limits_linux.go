@@ -8,11 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// amplyMany processes are more than anybody needs to count.
+// amplyMany is a process limit so high that counting the user's processes is unnecessary.
 const amplyMany = 8192
 
-// RoomToBegin returns an error where a user may have few processes and has most of them. It is for
-// the first moment of a program: later the runtime of Go may have died for want of a thread.
+// RoomToBegin returns an error if the user has a low process limit and has nearly reached it. A program
+// should call it first, because the Go runtime crashes when it cannot create a thread.
 func RoomToBegin() error {
 	const few, need = 64, 12
 	var l unix.Rlimit
@@ -22,9 +22,8 @@ func RoomToBegin() error {
 	return RoomForProcesses(need)
 }
 
-// RoomForProcesses returns an error unless this user may start so many more processes and
-// threads. Without them a program dies in the middle of its work, with words that are
-// nobody's. Root has no such limit.
+// RoomForProcesses returns an error unless this user may start need more processes and threads. Without
+// them, a program would crash in the middle of its work with an obscure message. Root has no such limit.
 func RoomForProcesses(need int) error {
 	var l unix.Rlimit
 	if os.Geteuid() == 0 || unix.Getrlimit(unix.RLIMIT_NPROC, &l) != nil || l.Cur >= amplyMany {
@@ -36,11 +35,11 @@ func RoomForProcesses(need int) error {
 	return nil
 }
 
-// leastAddresses is the address space that a program of ours with its C library and threads
-// has, in bytes. The runtime of Go reserves much that it never touches.
+// leastAddresses is the address space in bytes that a Zorilla program needs, including its C library and
+// threads. The Go runtime reserves much address space that it never uses.
 const leastAddresses = 1900 << 20
 
-// RoomForAddresses returns an error where the limit of address space is too small for that.
+// RoomForAddresses returns an error if the limit on address space is too low for a Zorilla program.
 func RoomForAddresses() error {
 	var l unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_AS, &l) != nil || l.Cur >= leastAddresses {

@@ -10,27 +10,28 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/procstat"
 )
 
-// A worker's memory is watched, also where a control group bounds it: limits of processes
-// count memory that was never touched, or one process only, and control groups are seldom
-// ours to make, and may end one process of a worker and leave the others.
+// A worker's memory is polled, even if a control group also limits it. Per-process resource limits are
+// unsuitable, because they count memory that was never touched, or cover only one process. The pilot is
+// seldom allowed to create control groups, and a control group may kill one process of a worker and leave
+// the others.
 const (
-	growth     = 4 << 30               // bytes a second that a program takes at most: nobody is over a limit sooner
-	leastLook  = 10 * time.Millisecond // between two looks
-	mostLook   = time.Second           // likewise
-	listAge    = 50 * time.Millisecond // of a list of processes
-	pollFactor = 20                    // a look is followed by so many times what it took
+	growth     = 4 << 30               // assumed maximum growth of a program's memory, in bytes per second
+	leastLook  = 10 * time.Millisecond // shortest polling interval
+	mostLook   = time.Second           // longest polling interval
+	listAge    = 50 * time.Millisecond // how long a list of processes is cached, at least
+	pollFactor = 20                    // the pause after a poll is this multiple of the poll's duration
 )
 
-// HasMemoryWatch tells that Spec.Memory is held to.
+// HasMemoryWatch reports whether Spec.Memory is enforced on this system.
 const HasMemoryWatch = true
 
 var pageSize = int64(os.Getpagesize())
 
-// listing is the processes of the host, for all watches together.
+// listing caches the list of the host's processes for all watches.
 type listing struct {
 	mu   sync.Mutex
 	all  []procstat.Process
-	next time.Time // to be made anew
+	next time.Time // when the list expires
 }
 
 func (l *listing) get() []procstat.Process {
@@ -45,8 +46,7 @@ func (l *listing) get() []procstat.Process {
 	return l.all
 }
 
-// watch ends a worker whose processes have more memory than it may, and remembers the most
-// that they had.
+// watch kills a worker whose processes exceed its memory limit, and records their peak use.
 func (k *spawner) watch(p *Process, guard int, in *group) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -78,9 +78,11 @@ func (k *spawner) watch(p *Process, guard int, in *group) {
 	}
 }
 
-// memoryOf returns the memory of processes, without what is only a copy of files. Files is the
-// most of that which one of them has. Pages that processes share count once, but this is looked
-// at only when they may have more than a limit: it takes some milliseconds for each GB.
+// memoryOf returns the memory that the processes use, excluding file-backed pages. files is the largest
+// amount of such pages in any one process.
+//
+// Pages that the processes share are counted once only if the total may exceed limit, because that
+// measurement takes some milliseconds per GB.
 func memoryOf(pids []int, limit int64) (used, files int64) {
 	resident := int64(0)
 	for _, pid := range pids {
@@ -104,8 +106,8 @@ func memoryOf(pids []int, limit int64) (used, files int64) {
 	return used, files
 }
 
-// statm returns what a process has in memory, and how much of that lies in files or is shared
-// by its wish; 0 for one that is gone.
+// statm returns the resident bytes of a process, and how many of them are file-backed or explicitly
+// shared. It returns zeros if the process is gone.
 func statm(pid int) (resident, shared int64) {
 	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/statm")
 	if err != nil {
@@ -120,8 +122,8 @@ func statm(pid int) (resident, shared int64) {
 	return r * pageSize, s * pageSize
 }
 
-// proportional returns a process's part of the memory that it and others use, without files
-// (from Linux 5.9 on).
+// proportional returns a process's proportional share of its anonymous and shared memory, excluding
+// file-backed pages. It needs Linux 5.9.
 func proportional(pid int) (n int64, ok bool) {
 	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/smaps_rollup")
 	if err != nil {

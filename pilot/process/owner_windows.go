@@ -4,6 +4,6 @@ import "io/fs"
 
 const hasModeBits = false
 
-// ownedByUs trusts the access list that Windows gives to what lies in a user's
-// own temporary directory.
+// ownedByUs always reports true. It relies on the access control list that Windows applies to files in a
+// user's temporary directory.
 func ownedByUs(fs.FileInfo) (string, bool) { return "", true }

@@ -15,18 +15,18 @@ import (
 )
 
 var (
-	// ErrLost is the error of an [Exit] that nobody saw: the guard died, or
-	// the supervisor was closed, while the worker ran.
+	// ErrLost is wrapped by the error of an [Exit] that could not be observed, because the guard died or
+	// the supervisor was closed while the worker ran.
 	ErrLost = errors.New("worker lost")
 	// ErrBusy is returned by Start for a slot whose worker has not ended.
 	ErrBusy = errors.New("slot is busy")
 	// ErrClosed is returned by a supervisor after Close.
 	ErrClosed = errors.New("supervisor is closed")
-	// ErrInUse is returned by Open when another live pilot, or a process it
-	// left behind, holds the directory.
+	// ErrInUse is returned by Open when another live pilot, or a process that it left behind, holds the
+	// directory's lock.
 	ErrInUse = errors.New("directory is in use by another pilot")
-	// ErrHostile is returned by Open for a directory that somebody else could
-	// have prepared: not ours, not a real directory, or open to others.
+	// ErrHostile is returned by Open for a directory that another user could have prepared: one that
+	// belongs to another user, is not a real directory, or is accessible to others.
 	ErrHostile = errors.New("directory cannot be trusted")
 )
 
@@ -35,36 +35,32 @@ const (
 	MaxSlots     = 4096             // slots of one supervisor
 	maxID        = 128              // bytes of a worker's ID
 	maxFrame     = 8 << 20          // bytes of argv and environment together, with framing
-	killTimeout  = 5 * time.Second  // to kill what one worker left running
-	closeLimit   = 10 * time.Second // for all guards to go after Close, beyond the grace
-	startDefault = 30 * time.Second // Config.StartTimeout
+	killTimeout  = 5 * time.Second  // timeout for killing the processes that one worker left running
+	closeLimit   = 10 * time.Second // timeout for the guards to exit after Close, in addition to the grace
+	startDefault = 30 * time.Second // default for Config.StartTimeout
 )
 
-// Config says where and how a [Supervisor] works.
+// Config configures a [Supervisor].
 type Config struct {
-	// Root is the directory of this pilot's working directories. It is made with mode
-	// 0700 if absent; an existing one is refused unless it is a real directory
-	// of our own user without any group or other permission. Its parent
-	// must exist.
+	// Root is the parent of this pilot's working directories. It is created with mode 0700 if it does not
+	// exist, and its parent must exist. An existing Root must be a real directory that belongs to the
+	// current user and has no group or other permissions.
 	Root string
-	// Guard is the command that runs this program as a guard; arguments
-	// are added to it. Its main must pass those to [GuardMain]. Not used where
-	// there are no guards.
+	// Guard is the command line that runs this program as a guard. The supervisor appends arguments, which
+	// the program must pass to [GuardMain]. It is unused on systems without guards.
 	Guard []string
-	// Program is the path that guards are started by, if it is not Guard[0],
-	// which then is what they are listed as.
+	// Program is the path of the guard's executable. If it is set, Guard[0] is only the guard's name in
+	// process listings.
 	Program string
-	// Shielded workers begin with SIGUSR1 and SIGUSR2 ignored, by which a queueing system
-	// warns every process of a job: programs that do not expect them would end before
-	// the pilot tells them to, with nothing saved. Not used where there are no guards.
+	// Shielded makes workers start with SIGUSR1 and SIGUSR2 ignored. A batch scheduler sends these signals
+	// to every process of a job as a warning. A program that does not handle them would exit before the
+	// pilot stops it, with nothing saved. Shielded is unused on systems without guards.
 	Shielded bool
 	// Slots is the number of slots, from 1 to [MaxSlots].
 	Slots int
-	// StartTimeout bounds one start of a worker, that of its guard included;
-	// 30 s if zero.
+	// StartTimeout is the timeout for starting a worker, including its guard. Zero means 30 seconds.
 	StartTimeout time.Duration
-	// Logger gets the deaths of guards and what could not be cleaned; nil
-	// discards it.
+	// Logger receives warnings about guards that died and about failed cleanups. nil discards them.
 	Logger *slog.Logger
 }
 
@@ -85,7 +81,7 @@ func (c Config) validate() (Config, error) {
 	return c, nil
 }
 
-// Spec says what one worker is.
+// Spec describes a worker to start.
 type Spec struct {
 	Slot int    // from 0 to Config.Slots-1
 	ID   string // names the working directory; unique in the supervisor; letters, digits, '.', '_' and '-'
@@ -93,59 +89,58 @@ type Spec struct {
 	// directory if not absolute, or a bare name that is looked up in the PATH
 	// of Env.
 	Argv []string
-	// Program is the path of the file to run, if that is known: see [Find].
+	// Program is the path of the file to run, if it is already known. See [Find].
 	Program string
 	// Env is the complete environment, KEY=VALUE. Nothing is added.
 	Env []string
-	// Common are variables in front of Env. They cost less than those for workers that follow each
-	// other in a slot and have the same slice, which must not change.
+	// Common lists variables that precede Env. If consecutive workers of a slot pass the same slice, it is
+	// sent to the guard only once. The slice must not be modified.
 	Common []string
-	// Dir is the working directory, relative to the working directory and inside it; "."
-	// if empty.
+	// Dir is the directory in which the process starts. It is relative to the worker's [WorkDir] and must
+	// be inside it. Empty means ".".
 	Dir string
 	// Umask is the worker's umask. Zero means that of this process.
 	Umask disk.Umask
-	// Stdin is the standard input, /dev/null if nil. It stays the caller's,
-	// who may close it once Start has returned; a pipe is made to block.
+	// Stdin is the standard input, or /dev/null if nil. The caller still owns the file, and may close it
+	// once Start has returned. A pipe is set to blocking mode.
 	Stdin *os.File
 	// Stdout and Stderr receive the worker's output. The worker always writes to pipes. If a
 	// writer is nil, the caller reads the pipe itself, see [Process]. Otherwise all output has been
 	// written when [Process.Exit] returns. A failed write closes the pipe.
 	Stdout, Stderr io.Writer
-	// Memory is how many bytes all processes of the worker may have together. One that has
-	// more is ended; see Exit.OverMemory. 0 is no limit. Where we may make control groups the
-	// kernel holds it; files that the worker makes in memory (tmpfs) count there too.
+	// Memory is the limit in bytes for all processes of the worker together. 0 means no limit. A worker
+	// that exceeds the limit is killed; see Exit.OverMemory. If the pilot may create control groups, the
+	// kernel enforces the limit, and the worker's files on tmpfs count too.
 	Memory int64
 	// KillGrace is how long the worker has between SIGTERM and SIGKILL when
 	// the supervisor is closed, and for Kill with a negative grace.
 	KillGrace time.Duration
 }
 
-// Exit says how a worker ended.
+// Exit describes how a worker ended.
 type Exit struct {
-	// Code is the exit status, -1 for a worker that was ended by a signal or
-	// lost.
+	// Code is the exit status, or -1 for a worker that was killed by a signal or lost.
 	Code       int
-	Signal     syscall.Signal // that ended it, or 0
+	Signal     syscall.Signal // signal that killed the worker, or 0
 	SignalName string         // such as "SIGKILL", or ""
-	// Err is nil for a worker whose end was seen, whatever its status; else it
-	// wraps [ErrLost].
+	// Err is nil if the worker's exit was observed, regardless of its status. Otherwise it wraps
+	// [ErrLost].
 	Err error
-	// Killed tells that the worker ended after Kill or Close, not by itself.
+	// Killed reports that the worker ended after Kill or Close, not by itself.
 	Killed bool
-	// Strays is how many processes the worker left running and we killed.
+	// Strays is the number of processes that the worker left running and that were then killed.
 	Strays int
-	// Left is how many of them would not die in time (stuck in the kernel, or
-	// running as another user).
+	// Left is the number of stray processes that did not die in time, because they are stuck in the kernel
+	// or run as another user.
 	Left int
 	// User and System are the processor time of the main process and of all
 	// descendants that were waited for. MaxRSS is the largest resident set of
 	// any one of them, in bytes; 0 where unknown.
 	User, System time.Duration
 	MaxRSS       int64
-	// Memory is the most that all processes together were seen to have, in bytes, of a worker
-	// with a limit. OverMemory tells that this was more than it may, for which it was ended,
-	// unless it did so at that very moment.
+	// Memory is the highest observed memory use of all the worker's processes together, in bytes. It is
+	// set only for a worker with a limit. OverMemory reports that the worker exceeded its limit. The
+	// worker was then killed, unless it exited by itself at that moment.
 	Memory     int64
 	OverMemory bool
 }
@@ -164,16 +159,16 @@ func (e Exit) String() string {
 	}
 }
 
-// Process is a worker that was started. Its methods may be called from any
-// goroutine.
+// Process is a worker that was started. It is safe for concurrent use.
 type Process struct {
-	// Stdout and Stderr are the read ends of the worker's output; nil where the [Spec] has a writer.
-	// They accept deadlines. The caller must read them, or the worker will block, and must
-	// close them. After Done both are at end of file as soon as what is in the
-	// pipe has been read, unless Exit.Left is not zero or the worker handed
-	// its output to a process that is not its descendant.
+	// Stdout and Stderr are the read ends of the worker's output pipes. Each is nil if the [Spec] has a
+	// writer for it. They support deadlines. The caller must read them, or the worker will block, and must
+	// close them.
+	//
+	// After Done, both reach end of file once the buffered data has been read. The exceptions are a
+	// nonzero Exit.Left, and a worker that passed its output to a process that is not its descendant.
 	Stdout, Stderr *os.File
-	// WorkDir is where the worker runs. It stays until the caller removes it.
+	// WorkDir is the worker's working directory. It remains until the caller removes it.
 	WorkDir *WorkDir
 
 	copying sync.WaitGroup // goroutines that copy output to the writers of spec
@@ -183,35 +178,36 @@ type Process struct {
 	done chan struct{}
 	once sync.Once
 	exit Exit
-	free func() // gives the slot back; called once, before done is closed
+	free func() // releases the slot; called once, before done is closed
 
 	memory struct {
 		mu          sync.Mutex
-		peak, files int64 // of all processes; of one, in files
+		peak, files int64 // peak use of all processes; most file-backed memory of any one
 		over        bool
-		end         func() (peak int64, over bool) // what the kernel has seen, for a worker that it bounds; called once
+		end         func() (peak int64, over bool) // returns the control group's measurements; nil without a group; called once
 	}
-	link link // what the spawner knows of it
+	link link // the spawner's state for this process
 }
 
-// PID is the process id of the main process.
+// PID returns the process ID of the main process.
 func (p *Process) PID() int { return p.pid }
 
-// Done is closed when the worker has ended and what it left running has been
+// Done returns a channel that is closed when the worker has ended and its remaining processes have been
 // killed.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
-// Exit waits for Done and says how the worker ended.
+// Exit waits for Done and returns how the worker ended.
 func (p *Process) Exit() Exit {
 	<-p.done
 	p.copying.Wait()
 	return p.exit
 }
 
-// Kill ends the worker: SIGTERM to its process group and, after the grace,
-// SIGKILL to all of its descendants. A grace of zero kills at once; a negative
-// one stands for Spec.KillGrace. Kill does not wait; see Done. It may be called
-// again to shorten the grace, and does nothing once the worker has ended.
+// Kill stops the worker. It sends SIGTERM to the worker's process group and, after grace, SIGKILL to all
+// of its descendants. A grace of zero kills immediately, and a negative grace means Spec.KillGrace.
+//
+// Kill does not wait; see Done. It may be called again to shorten the grace, and does nothing once the
+// worker has ended.
 func (p *Process) Kill(grace time.Duration) {
 	if grace < 0 {
 		grace = max(0, p.spec.KillGrace)
@@ -223,7 +219,7 @@ func (p *Process) Kill(grace time.Duration) {
 	}
 }
 
-// finish records the end; only the first call counts.
+// finish records the exit. Only the first call has an effect.
 func (p *Process) finish(e Exit) {
 	p.once.Do(func() {
 		p.exit = p.judge(e)
@@ -232,12 +228,13 @@ func (p *Process) finish(e Exit) {
 	})
 }
 
-// shortLife is the memory that a process has from the one that forked it, at most.
+// shortLife is an upper bound on the memory, in bytes, that a process inherits from the process that
+// forked it.
 const shortLife = 64 << 20
 
-// judge adds to an end what was seen of the memory. A program that took more than it may
-// right before it ended is known by what the system tells of its largest process, files
-// included.
+// judge adds the memory measurements to e. A program may exceed its limit between the last poll and its
+// exit. judge detects that from MaxRSS, the kernel's figure for the largest process, which includes
+// file-backed pages.
 func (p *Process) judge(e Exit) Exit {
 	m := &p.memory
 	m.mu.Lock()
@@ -256,12 +253,12 @@ func (p *Process) judge(e Exit) Exit {
 	if !m.over {
 		last = min(last, p.spec.Memory)
 	}
-	m.peak = max(m.peak, last) // the last look may have been a while ago
+	m.peak = max(m.peak, last) // the last poll may have been a while ago
 	e.Memory, e.OverMemory = m.peak, m.over
 	return e
 }
 
-// closePipes releases the output of a worker that never started.
+// closePipes closes the output pipes of a worker that never started.
 func (p *Process) closePipes() {
 	for _, f := range []*os.File{p.Stdout, p.Stderr} {
 		if f != nil {

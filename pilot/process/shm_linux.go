@@ -11,11 +11,11 @@ import (
 	"syscall"
 )
 
-// sharedFiles is where the system shows files in shared memory.
+// sharedFiles is the directory of POSIX shared memory objects.
 const sharedFiles = "/dev/shm"
 
-// systemV are the lists of what programs share since System V: the field that has the owner, and
-// one that must be 0 for what nobody uses, if there is such a field.
+// systemV describes the kernel's tables of System V IPC objects. owner is the column with the owner's user
+// ID. users is the column that is 0 for an unused object, or 0 if the table has no such column.
 var systemV = []struct {
 	path, command string
 	owner, users  int
@@ -25,13 +25,13 @@ var systemV = []struct {
 	{"/proc/sysvipc/msg", "ipcrm -q ", 7, 0},
 }
 
-// SharedMemory is what this user has in this host's shared memory: files in /dev/shm, and
-// segments, semaphores and message queues of System V. Programs that are killed leave it there, and it takes memory until
-// the host starts anew. It cannot be a worker's own as its directory is: programs that work
-// together find each other there.
-type SharedMemory map[string]bool // by the command that removes it
+// SharedMemory is the set of this user's shared memory objects on this host: files in /dev/shm, and System
+// V segments, semaphores and message queues. Programs that are killed leave such objects behind, and they
+// use memory until the host reboots. They cannot be private to a worker, as its directory is, because
+// cooperating programs use them to find each other.
+type SharedMemory map[string]bool // keyed by the command that removes the object
 
-// SeeSharedMemory looks at it now.
+// SeeSharedMemory returns the user's current shared memory objects.
 func SeeSharedMemory() SharedMemory {
 	seen := make(SharedMemory)
 	entries, _ := os.ReadDir(sharedFiles)
@@ -52,8 +52,8 @@ func SeeSharedMemory() SharedMemory {
 	return seen
 }
 
-// Left returns the commands that remove what is there now, was not when s was seen, and
-// which no process uses.
+// Left returns the commands that remove the objects that were created since s was recorded and that no
+// process uses.
 func (s SharedMemory) Left() (commands []string) {
 	var used []byte
 	for command := range SeeSharedMemory() {
@@ -78,7 +78,7 @@ func ours(info fs.FileInfo) bool {
 	return ok && int(st.Uid) == os.Getuid()
 }
 
-// filesInUse lists the files in shared memory that processes have open or mapped, a line each.
+// filesInUse lists the files in shared memory that processes have open or mapped, one per line.
 func filesInUse() []byte {
 	list := []byte("\n")
 	all, _ := processes()

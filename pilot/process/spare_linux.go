@@ -10,21 +10,20 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// spareName is where an emptied working directory waits for the slot's next worker.
-// On ext4, making and removing directories in turn was measured at 135 µs a
-// pair against 5 µs for a rename; on tmpfs there is no difference.
+// spareName is the name under which an emptied working directory is kept for the slot's next worker. On
+// ext4, creating and removing a directory was measured at 135 µs, against 5 µs for a rename. On tmpfs
+// there is no difference.
 const spareName = ".spare"
 
-// A spare is the emptied working directory of a slot. It works on descriptors that stay
-// open from one worker to the next: opening a directory costs as much as all
-// else that is done with it. It is guarded by Supervisor.mu.
+// A spare is the emptied working directory of a slot. Its descriptors stay open from one worker to the
+// next, because opening a directory costs as much as all other operations on it. It is guarded by
+// Supervisor.mu.
 type spare struct {
 	slot *os.File // the slot's directory; nil before the first worker has ended
 	dir  *os.File // the spare; nil if there is none
 }
 
-// take makes the spare the working directory id. It returns its descriptor, nil if there
-// is no spare that could be used.
+// take renames the spare to id and returns its descriptor. It returns nil if there is no usable spare.
 func (s *spare) take(id string) *os.File {
 	d := s.dir
 	if d == nil {
@@ -38,7 +37,7 @@ func (s *spare) take(id string) *os.File {
 	return d
 }
 
-// keep makes the working directory id, which has been emptied, the spare.
+// keep turns the emptied working directory id into the spare, and reports whether it succeeded.
 func (s *spare) keep(parent *os.Root, id string, d *os.File) bool {
 	if s.dir != nil {
 		return false
@@ -71,9 +70,9 @@ func (s *spare) close() {
 	*s = spare{}
 }
 
-// empty removes all that is in the working directory and reports whether it is as good as
-// a new one: as mkdir made it, ours, and without an access list or other
-// attributes.
+// empty removes everything in the working directory d, and reports whether d is then equivalent to a new
+// directory. That means mode 0700, owned by this user, and without an access control list or other
+// extended attributes.
 func empty(d *os.File) bool {
 	fd := int(d.Fd())
 	var st unix.Stat_t

@@ -12,29 +12,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// guard is the pilot's end of a guard. Orders and replies have a channel each:
-// a socket that is watched for replies would also wake the pilot each time the
-// guard has read an order.
+// guard is the pilot's connection to a guard process. Orders and replies use separate channels, because a
+// socket that is polled for replies would also wake the pilot each time the guard reads an order.
 type guard struct {
 	cmd  *exec.Cmd
-	life *os.File      // at its end when the guard is dead; never has data
-	gone chan struct{} // closed when the guard and all below it are gone
+	life *os.File      // reaches EOF when the guard has exited; never has data
+	gone chan struct{} // closed when the guard and all its descendants are gone
 
-	reading sync.Mutex // held from the order of a launch to the end of its worker
+	reading sync.Mutex // grants the right to read replies; held from a launch until its worker ends
 	replies *os.File   // a pipe
-	in      []byte     // what has been read of the next frame
+	in      []byte     // bytes of an incomplete frame
 
 	mu     sync.Mutex
 	orders int // a socket; -1 when it is closed
 	out    []byte
 	seq    uint64
-	common []string // variables that the guard has from the last launch
-	cur    *Process // that was ordered and has not ended
-	fault  error    // why we have ended the guard, if we have
+	common []string // common variables that the guard has stored from the last launch
+	cur    *Process // the launched process, until it ends
+	fault  error    // why the pilot killed the guard, or nil
 }
 
-// newGuard makes a guard that has no process yet, and the three descriptors
-// that it is to be born with.
+// newGuard returns a guard that has no process yet, and the three descriptors that its process must
+// inherit.
 func newGuard(limit time.Duration) (_ *guard, theirs []*os.File, err error) {
 	g := &guard{orders: -1, gone: make(chan struct{}), in: make([]byte, 0, 512)}
 	defer func() {
@@ -67,8 +66,8 @@ func newGuard(limit time.Duration) (_ *guard, theirs []*os.File, err error) {
 	return g, theirs, nil
 }
 
-// launch orders a launch. On success the caller has the right to read the
-// replies, and must see to it that they are read to the end of the worker.
+// launch sends a launch order. On success the caller holds g.reading, and must ensure that the replies are
+// read until the worker has ended.
 func (g *guard) launch(p *Process, l launch, rights []byte) error {
 	g.reading.Lock()
 	g.mu.Lock()
@@ -90,8 +89,8 @@ func (g *guard) launch(p *Process, l launch, rights []byte) error {
 	return err
 }
 
-// order writes a frame; the caller holds mu. A guard that does not take it for
-// as long as a start may last is ended: the next frame would not be understood.
+// order writes a frame. The caller holds g.mu. If the write fails or exceeds the start timeout, order
+// kills the guard, which could not parse another frame after a partial one.
 func (g *guard) order(b, rights []byte) error {
 	for len(b) > 0 {
 		n, err := unix.SendmsgN(g.orders, b, rights, nil, unix.MSG_NOSIGNAL)
@@ -108,7 +107,7 @@ func (g *guard) order(b, rights []byte) error {
 	return nil
 }
 
-// end kills the guard and all below it, because of err.
+// end kills the guard, and so all its descendants. err is recorded as the cause.
 func (g *guard) end(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -122,7 +121,7 @@ func (g *guard) kill(err error) {
 	g.cmd.Process.Kill() //nolint:errcheck // gone is as good
 }
 
-// hangUp closes our ends.
+// hangUp closes the pilot's ends of the socket and the pipes.
 func (g *guard) hangUp() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -141,12 +140,12 @@ func closeAll(files []*os.File) {
 	}
 }
 
-// replyWait is for how long a new worker's first reply is waited for without the scheduler: most
-// programs of large sweeps have ended by then.
+// replyWait is how long awaitBriefly waits for a new worker's first reply. Most programs of large sweeps
+// have exited by then.
 const replyWait = 2 * time.Millisecond
 
-// awaitBriefly waits a little for a reply, see [wait]. To be told of it by the runtime's poller takes longer, and
-// costs a fourth of all that is done for a short worker.
+// awaitBriefly waits briefly for a reply while bypassing the Go scheduler; see [wait]. The runtime's
+// poller is slower, and would account for a quarter of all the work for a short worker.
 func (g *guard) awaitBriefly() {
 	rc, err := g.replies.SyscallConn()
 	if err == nil {
@@ -156,7 +155,7 @@ func (g *guard) awaitBriefly() {
 	}
 }
 
-// read waits for replies and handles them. The caller has the right to.
+// read waits for replies and handles them. The caller holds g.reading.
 func (g *guard) read(p *Process) error {
 	n, err := g.replies.Read(g.in[len(g.in):cap(g.in)])
 	if err != nil {
@@ -167,7 +166,7 @@ func (g *guard) read(p *Process) error {
 	for {
 		size, err := frameLen(rest)
 		if err != nil || size > cap(g.in) {
-			return errFrame // none that a guard sends is that long
+			return errFrame // a guard never sends such a long frame
 		}
 		if size == 0 || size > len(rest) {
 			break

@@ -12,10 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A pipe of the default 64 KiB makes a fast writer wait for every reader's
-// wake-up. What one user may have in pipes is limited, though: 64 MiB by
-// default, after which new ones get a single page. So pipes grow only for a
-// worker that lives a little.
+// A pipe of the default 64 KiB makes a fast writer wait each time for the reader to wake up. However, the
+// total size of a user's pipes is limited, by default to 64 MiB, after which new pipes get a single page.
+// Pipes are therefore enlarged only for a worker that has run for pipeAge.
 const (
 	pipeSize   = 1 << 20
 	pipeMin    = 64 << 10
@@ -23,25 +22,25 @@ const (
 	pipeAge    = 20 * time.Millisecond
 )
 
-// link is what the spawner knows of a process.
+// link is the spawner's state for a process.
 type link struct {
 	mu  sync.Mutex
 	g   *guard
 	seq uint64
 
-	// These belong to whoever reads the guard's replies.
-	told    bool // it has started, or was refused
-	over    bool // nothing more will be heard of it
+	// These belong to the goroutine that reads the guard's replies.
+	told    bool // the guard has reported that the process started or was refused
+	over    bool // no further replies will arrive for the process
 	refusal error
 	grow    *time.Timer
 }
 
-// launch starts the process and returns once it runs or cannot. A process that
-// ends at once has ended by then.
+// launch starts the process and returns once it is running or has failed to start. A process that exits
+// immediately has already ended when launch returns.
 func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) error {
 	var fds []int
 	var copied []outputPipe
-	defer func() { // unless the process runs on, and has taken them
+	defer func() { // copied is nil if the process is still running and has taken over the pipes
 		for _, out := range copied {
 			out.drain()
 			unix.Close(out.fd)
@@ -93,8 +92,8 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 		return err
 	}
 
-	// The right to read the replies is ours now. Who waits for them and who
-	// reads them is the same goroutine: handing them on would wake a thread.
+	// This goroutine now holds g.reading. It reads the replies itself, because passing them on from
+	// another goroutine would wake a thread.
 	stop := context.AfterFunc(ctx, func() { g.end(ctx.Err()) })
 	g.replies.SetReadDeadline(time.Now().Add(k.sup.cfg.StartTimeout))
 	g.awaitBriefly()
@@ -124,7 +123,7 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 	return nil
 }
 
-// follow reads the replies to the end of the process.
+// follow reads the guard's replies until the process has ended.
 func (k *spawner) follow(g *guard, p *Process) {
 	g.replies.SetReadDeadline(time.Time{})
 	for !p.link.over {
@@ -136,8 +135,8 @@ func (k *spawner) follow(g *guard, p *Process) {
 	g.reading.Unlock()
 }
 
-// lost ends a guard that has not answered and says why. A new one will be
-// started for the next worker.
+// lost kills a guard that has not answered, and returns the error for the launch. A new guard is started
+// for the next worker.
 func (k *spawner) lost(ctx context.Context, g *guard, err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = fmt.Errorf("guard did not answer within %v", k.sup.cfg.StartTimeout)
@@ -151,8 +150,8 @@ func (k *spawner) lost(ctx context.Context, g *guard, err error) error {
 	return fmt.Errorf("%w: %w", ErrLost, err)
 }
 
-// order gives the launch to the slot's guard, or to its successor when the guard
-// turns out to have died since the last worker.
+// order sends the launch to the slot's guard. If that guard has died since the last worker, order retries
+// once with a new guard.
 func (k *spawner) order(ctx context.Context, p *Process, l launch, rights []byte) (*guard, error) {
 	for try := 0; ; try++ {
 		g, err := k.guard(p.spec.Slot)
@@ -173,8 +172,7 @@ func (k *spawner) order(ctx context.Context, p *Process, l launch, rights []byte
 	}
 }
 
-// kill asks the guard to end the process. A process that has not been ordered
-// yet is not killed: its launch fails or succeeds first.
+// kill asks the guard to stop the process. It does nothing if the launch order has not been sent yet.
 func (k *spawner) kill(p *Process, grace time.Duration) {
 	p.link.mu.Lock()
 	g, seq := p.link.g, p.link.seq
@@ -187,7 +185,7 @@ func (k *spawner) kill(p *Process, grace time.Duration) {
 	g.order(numbers(nil, frameKill, seq, uint64(grace)), nil) //nolint:errcheck // if the guard is gone so is the worker
 }
 
-// grow gives a worker that still runs bigger pipes.
+// grow enlarges the pipes of a worker that is still running.
 func (k *spawner) grow(p *Process, pipes []*os.File) {
 	select {
 	case <-p.done:
@@ -199,14 +197,13 @@ func (k *spawner) grow(p *Process, pipes []*os.File) {
 			continue
 		}
 		if rc, err := f.SyscallConn(); err == nil {
-			// A small pipe works too, more slowly; and f may be closed by now.
+			// Errors do not matter: a small pipe is only slower, and f may be closed by now.
 			rc.Control(func(fd uintptr) { unix.FcntlInt(fd, unix.F_SETPIPE_SZ, k.pipeSize) }) //nolint:errcheck // as above
 		}
 	}
 }
 
-// pipe makes a pipe with a non-blocking read end for us and a blocking write end
-// for a child.
+// pipe creates a pipe with a non-blocking read end for the pilot and a blocking write end for a child.
 func pipe(name string) (r, w int, err error) {
 	var fd [2]int
 	if err := unix.Pipe2(fd[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
@@ -257,7 +254,7 @@ func (o outputPipe) copyUntilDone(p *Process) *os.File {
 	return f
 }
 
-// duplicate makes a descriptor for a child, which expects that it blocks.
+// duplicate returns a copy of f's descriptor in blocking mode, which a child expects.
 func duplicate(f *os.File) (int, error) {
 	rc, err := f.SyscallConn()
 	if err != nil {

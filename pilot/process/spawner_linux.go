@@ -25,10 +25,10 @@ type spawner struct {
 	pipeSize int
 	seen     listing
 	groups   *groups
-	wg       sync.WaitGroup // of all guards and followed workers
+	wg       sync.WaitGroup // goroutines of all guards and running workers
 
-	// mu is held while a guard is being forked and while strays are looked
-	// for: a guard that is not in the map yet would count as one.
+	// mu is held while a guard is forked and during a search for strays. Otherwise a guard that is not in
+	// the map yet would count as a stray.
 	mu     sync.Mutex
 	guards map[int]*guard // by pid
 	closed bool
@@ -52,13 +52,13 @@ func newSpawner(sup *Supervisor) (*spawner, error) {
 	return k, nil
 }
 
-// AdoptOrphans makes this process, for good, the parent of descendants whose own parents
-// end, so that a supervisor that it opens ends them at the latest when it is closed.
+// AdoptOrphans permanently makes this process the parent of its orphaned descendants. A supervisor that
+// this process opens then kills them, at the latest when it is closed.
 func AdoptOrphans() error { return inheritOrphans() }
 
-// inheritOrphans makes us the parent of descendants whose own parents end. Linux
-// before 3.4, and emulators of other processors, know of no such thing: there a
-// process that hides from its ancestors is found by the lock it inherited only.
+// inheritOrphans makes this process a child subreaper. Linux before 3.4 and emulators of other processors
+// do not support that. There, a process that detaches from its ancestors can be found only by the lock
+// that it inherited.
 func inheritOrphans() error {
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil && err != unix.EINVAL {
 		return fmt.Errorf("become a child subreaper: %w", err)
@@ -66,7 +66,7 @@ func inheritOrphans() error {
 	return nil
 }
 
-// ready starts the guard of the slot unless it lives.
+// ready starts the slot's guard unless it is already running.
 func (k *spawner) ready(slot int) error {
 	_, err := k.guard(slot)
 	return err
@@ -102,7 +102,7 @@ func (k *spawner) fork(slot int) (*guard, error) {
 		Path:        cmp.Or(k.sup.cfg.Program, argv[0]),
 		Args:        argv,
 		Dir:         "/",
-		Env:         []string{"GOMAXPROCS=2"}, // nobody's secrets, and few threads
+		Env:         []string{"GOMAXPROCS=2"}, // no secrets from the environment, and few threads
 		Stderr:      os.Stderr,
 		ExtraFiles:  append(theirs, k.sup.pilot, k.sup.use),
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
@@ -123,7 +123,7 @@ func (k *spawner) fork(slot int) (*guard, error) {
 	return g, nil
 }
 
-// serve waits until the guard is dead, and clears up after it.
+// serve waits until the guard has exited, and cleans up after it.
 func (k *spawner) serve(slot int, g *guard) {
 	g.life.Read(make([]byte, 1)) //nolint:errcheck // there is nothing but an end
 
@@ -138,16 +138,16 @@ func (k *spawner) serve(slot int, g *guard) {
 		g.cmd.Process.Kill() //nolint:errcheck // gone is as good
 		g.cmd.Wait()         //nolint:errcheck // as above
 	}
-	// Only now, after the wait, is everything that it kept our child.
+	// Only after the wait have all the guard's children been reparented to the pilot.
 	k.mu.Lock()
 	delete(k.guards, g.cmd.Process.Pid)
 	k.mu.Unlock()
 	killed, left := 0, 0
-	if !closing || g.cmd.ProcessState.ExitCode() != 0 { // else it has ended all below it, and close looks again
+	if !closing || g.cmd.ProcessState.ExitCode() != 0 { // otherwise the guard has killed its descendants, and close checks again
 		killed, left = k.killStrays()
 	}
 
-	g.reading.Lock() // its last words have been heard
+	g.reading.Lock() // wait until the guard's last replies have been read
 	g.hangUp()
 	g.mu.Lock()
 	p, fault := g.cur, g.fault
@@ -167,8 +167,8 @@ func (k *spawner) serve(slot int, g *guard) {
 	}
 }
 
-// killStrays kills what dead guards have left to us: our children in a foreign
-// session that are no guards, and all below them.
+// killStrays kills the processes that dead guards have left to the pilot: the pilot's children that are in
+// another session and are not guards, and all their descendants.
 func (k *spawner) killStrays() (killed, left int) {
 	if unix.Waitid(unix.P_ALL, 0, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) == unix.ECHILD {
 		return 0, 0 // without children there is no need to read all of /proc
@@ -178,7 +178,7 @@ func (k *spawner) killStrays() (killed, left int) {
 		return 0, 0
 	}
 	pid := os.Getpid()
-	var dead []int // zombies among them, for us to reap
+	var dead []int // stray children, which the pilot must reap
 	kl := killer{list: func() ([]procstat.Process, error) {
 		k.mu.Lock()
 		defer k.mu.Unlock()
@@ -202,7 +202,7 @@ func (k *spawner) killStrays() (killed, left int) {
 	})
 }
 
-// close ends all guards and what they keep.
+// close stops all guards and their descendants.
 func (k *spawner) close() error {
 	k.mu.Lock()
 	k.closed = true

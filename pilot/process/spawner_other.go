@@ -17,7 +17,7 @@ import (
 
 const hasGuards = false
 
-// HasMemoryWatch tells that Spec.Memory is held to.
+// HasMemoryWatch reports whether Spec.Memory is enforced on this system.
 const HasMemoryWatch = false
 
 // spawner runs workers as plain children.
@@ -26,10 +26,10 @@ type spawner struct {
 	wg  sync.WaitGroup
 }
 
-// link is what the spawner knows of a process.
+// link is the spawner's state for a process.
 type link struct {
 	mu     sync.Mutex
-	cmd    *exec.Cmd // nil until it runs
+	cmd    *exec.Cmd // nil unless the process is running
 	tree   tree
 	killed bool
 	timer  *time.Timer
@@ -130,7 +130,7 @@ func (k *spawner) close() error {
 // AdoptOrphans does nothing on this system.
 func AdoptOrphans() error { return nil }
 
-// endStrays cannot tell the processes of a dead pilot on this system.
+// endStrays returns [ErrInUse], because it cannot identify the processes of a dead pilot on this system.
 func endStrays(*os.Root) (*os.File, error) { return nil, ErrInUse }
 
 // GuardMain is the main function of a guard, which this system does not have.

@@ -15,13 +15,12 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/procstat"
 )
 
-// scratchVar is the variable by which a worker knows its working directory. Beside the
-// inherited lock it tells the processes of a dead pilot.
+// scratchVar is the variable that holds a worker's working directory. Along with the inherited lock, it
+// identifies the processes of a dead pilot.
 const scratchVar = "ZORILLA_SCRATCH="
 
-// endStrays kills the processes that a dead pilot and its dead guards have left
-// in the root, and takes the use lock. The caller holds the pilot lock, so
-// nobody living owns them.
+// endStrays kills the processes that a dead pilot and its dead guards have left in root, and takes the use
+// lock. The caller holds the pilot lock, so no live pilot owns these processes.
 func endStrays(root *os.Root) (*os.File, error) {
 	mark, err := root.Stat(useLock)
 	if err != nil {
@@ -39,7 +38,7 @@ func endStrays(root *os.Root) (*os.File, error) {
 	}
 	(&killer{list: list}).killAll(killTimeout, func() {})
 	defer newGroups().removeStale()
-	// The kernel closes the files of the dead a moment later.
+	// The kernel closes the files of killed processes a moment later.
 	retry := backoff.Policy{First: time.Millisecond, Max: time.Second}
 	pause := retry.First
 	for end := time.Now().Add(time.Second); ; {
@@ -52,8 +51,8 @@ func endStrays(root *os.Root) (*os.File, error) {
 	}
 }
 
-// marked reports whether a process of ours belongs to the root: it has the use
-// lock open, or was born with a working directory of the root as its scratch.
+// marked reports whether a process of this user belongs to root. It does if it has the use lock open, or
+// was started with ZORILLA_SCRATCH set to a working directory in root.
 func marked(pid int, mark fs.FileInfo, root string) bool {
 	dir := "/proc/" + strconv.Itoa(pid)
 	var st unix.Stat_t

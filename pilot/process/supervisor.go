@@ -15,13 +15,12 @@ import (
 	"time"
 )
 
-// Supervisor runs the workers of one pilot. Its methods may be called from any
-// goroutine.
+// Supervisor runs the workers of one pilot. It is safe for concurrent use.
 type Supervisor struct {
 	cfg     Config
 	path    string // absolute
 	root    *os.Root
-	pilot   *os.File // the two locks
+	pilot   *os.File // pilot and use are the two lock files
 	use     *os.File
 	spawner *spawner
 
@@ -31,17 +30,16 @@ type Supervisor struct {
 	slots    []slot
 }
 
-// slot is what the supervisor knows of one slot, under Supervisor.mu.
+// slot is the state of one slot. It is guarded by Supervisor.mu.
 type slot struct {
-	dir   *os.Root // nil until it is made
+	dir   *os.Root // nil until the directory is created
 	spare spare
-	proc  *Process // that has not ended, or is being started
+	proc  *Process // the process that is starting or running, or nil
 }
 
-// Open makes a supervisor in cfg.Root. On Linux it makes the calling process a child
-// subreaper, for good. It refuses a root that another pilot uses ([ErrInUse])
-// or that cannot be trusted ([ErrHostile]); leftovers of a dead pilot in it are
-// removed.
+// Open creates a supervisor in cfg.Root, and removes any leftovers of a dead pilot there. On Linux it
+// permanently makes the calling process a child subreaper. It returns [ErrInUse] if another pilot uses the
+// root, and [ErrHostile] if the root cannot be trusted.
 func Open(cfg Config) (*Supervisor, error) {
 	cfg, err := cfg.validate()
 	if err != nil {
@@ -57,7 +55,7 @@ func Open(cfg Config) (*Supervisor, error) {
 		workDirs: make(map[string]*WorkDir),
 		slots:    make([]slot, cfg.Slots),
 	}
-	// A sweep by another pilot may remove a root that is not locked yet.
+	// Another pilot's RemoveStale may remove a root that is not locked yet.
 	const tries = 5
 	for range tries {
 		if err = sup.claim(); !errors.Is(err, fs.ErrNotExist) {
@@ -124,10 +122,9 @@ func (sup *Supervisor) release() {
 	sup.use, sup.pilot = nil, nil
 }
 
-// NewWorkDir makes the directory of a worker that will be started with this ID in
-// this slot. An ID that exists is an error that wraps fs.ErrExist. The slot's
-// guard is started first, so that the directory goes even if this process is
-// killed.
+// NewWorkDir creates the directory of a worker that will be started with this ID in this slot. If the ID
+// is in use, the error wraps fs.ErrExist. The slot's guard is started first, so that the directory is
+// removed even if this process is killed.
 func (sup *Supervisor) NewWorkDir(slot int, id string) (*WorkDir, error) {
 	if slot < 0 || slot >= len(sup.slots) {
 		return nil, fmt.Errorf("make working directory %s: no slot %d, there are %d", id, slot, len(sup.slots))
@@ -190,17 +187,18 @@ func (sup *Supervisor) forget(s *WorkDir) {
 	}
 }
 
-// SetBatch turns Linux's SCHED_BATCH on or off, see sched(7), for this process, its guards, and workers that
-// start from now on. They keep their share of the processors, but do not preempt each other when they wake,
-// which saves short workers a third of the context switches. A policy that the user has chosen stays.
-// On other systems it does nothing.
+// SetBatch turns Linux's SCHED_BATCH policy (see sched(7)) on or off for this process, its guards, and
+// workers that start from now on. These processes keep their share of the processors, but do not preempt
+// each other when they wake. That saves short workers a third of their context switches.
+//
+// SetBatch does not override a policy that the user has chosen. On other systems it does nothing.
 func (sup *Supervisor) SetBatch(on bool) { sup.spawner.setBatch(on) }
 
-// Start starts a worker, in the working directory that was made with its ID or, if there
-// is none, in a new one. The context bounds the start only: a worker that has
-// started runs until it ends or is killed. A program that cannot be run is an
-// error that wraps fs.ErrNotExist, fs.ErrPermission or the errno of execve; the
-// working directory stays then if it was made before.
+// Start starts a worker in the working directory that was created for its ID, or in a new one if there is
+// none. ctx bounds only the start: a worker that has started runs until it exits or is killed.
+//
+// If the program cannot be run, the error wraps fs.ErrNotExist, fs.ErrPermission or the errno of execve. A
+// working directory that existed before the call is not removed in that case.
 func (sup *Supervisor) Start(ctx context.Context, spec Spec) (*Process, error) {
 	return sup.start(ctx, spec)
 }
@@ -293,10 +291,9 @@ func (sup *Supervisor) vacate(slot int, p *Process) {
 	}
 }
 
-// Close kills the workers that still run, each with its KillGrace, ends the
-// guards and removes all working directories and the root, unless there are files of
-// others in it. It waits for all this, no longer than the longest grace and
-// some 20 seconds. Calling it again does nothing.
+// Close kills the running workers, each with its KillGrace, stops the guards and removes all working
+// directories. It also removes the root, unless that contains other files. Close blocks for at most the
+// longest grace plus about 20 seconds. Further calls do nothing.
 func (sup *Supervisor) Close() error {
 	sup.mu.Lock()
 	if sup.closed {
@@ -343,8 +340,8 @@ wait:
 	return err
 }
 
-// Find finds a bare program name in the PATH of env, as a shell with that
-// environment would in dir; paths are returned as they are.
+// Find looks up a bare program name in the PATH of env, as a shell with that environment would in dir. A
+// name that contains a path separator is returned unchanged.
 func Find(name, dir string, env []string) (string, error) {
 	if strings.ContainsRune(name, '/') || strings.ContainsRune(name, filepath.Separator) {
 		return name, nil
@@ -370,7 +367,7 @@ func Find(name, dir string, env []string) (string, error) {
 	return "", fmt.Errorf("%s: %w in the PATH of the worker (%s); to run a file of the working directory write ./%s", name, fs.ErrNotExist, path, name)
 }
 
-// Startable returns why a program cannot be started in a directory, as far as its file tells.
+// Startable returns an error if examining the program's file shows that it cannot be started in dir.
 func Startable(name, dir string, env []string) error {
 	program, err := Find(name, dir, env)
 	if err != nil {
@@ -389,7 +386,7 @@ func Startable(name, dir string, env []string) error {
 	return nil
 }
 
-// interpreter returns the program that the first line of a script names, if it is one.
+// interpreter returns the program that the #! line of a script names, or "" if the file has no such line.
 func interpreter(script string) string {
 	f, err := os.Open(script)
 	if err != nil {
@@ -405,7 +402,7 @@ func interpreter(script string) string {
 	return ""
 }
 
-// explain adds to an error of execve what the errno alone does not say.
+// explain adds details to an error of execve that the errno alone does not give.
 func explain(err error, program, dir string) error {
 	full := program
 	if !filepath.IsAbs(full) {

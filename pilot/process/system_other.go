@@ -4,18 +4,18 @@ package process
 
 import "os"
 
-// What other systems than Linux lack.
+// This file has stubs for features that only Linux supports.
 
-// RoomToBegin is not known on this system.
+// RoomToBegin always returns nil on this system.
 func RoomToBegin() error { return nil }
 
-// RoomForProcesses is not known on this system.
+// RoomForProcesses always returns nil on this system.
 func RoomForProcesses(int) error { return nil }
 
-// RoomForAddresses is not known on this system.
+// RoomForAddresses always returns nil on this system.
 func RoomForAddresses() error { return nil }
 
-// spare is nothing on this system: a used directory is not trusted.
+// spare is a stub. On this system a used working directory is never reused.
 type spare struct{}
 
 func (*spare) take(string) *os.File                 { return nil }
@@ -24,14 +24,14 @@ func (*spare) close()                               {}
 
 func empty(*os.File) bool { return false }
 
-// SharedMemory is what a user has in a host's shared memory, which is not known here.
+// SharedMemory is the set of a user's shared memory objects. On this system it is always empty.
 type SharedMemory struct{}
 
-// SeeSharedMemory looks at it now.
+// SeeSharedMemory returns an empty set on this system.
 func SeeSharedMemory() SharedMemory { return SharedMemory{} }
 
-// Left returns the commands that remove what is there now and was not when s was seen.
+// Left always returns nil on this system.
 func (SharedMemory) Left() []string { return nil }
 
-// Family knows only the main process of a worker on this system.
+// Family returns only the worker's main process on this system.
 func Family(pid int) []int { return []int{pid} }

@@ -23,9 +23,9 @@ func keyOf(p procstat.Process) procKey { return procKey{p.PID, p.Start} }
 // processes lists all visible processes.
 func processes() ([]procstat.Process, error) { return procstat.List("/proc") }
 
-// below returns the living processes that descend from those for which root
-// holds; with self, also those themselves. Zombies are left out: they cannot
-// be killed, and whoever must reap them may never do so.
+// below returns the live descendants of the processes for which root returns true. If self is set, it
+// includes those processes too. It omits zombies, which cannot be killed and may never be reaped by their
+// parent.
 func below(all []procstat.Process, root func(procstat.Process) bool, self bool) []procstat.Process {
 	children := make(map[int][]procstat.Process, len(all))
 	var queue, found []procstat.Process
@@ -59,8 +59,8 @@ func below(all []procstat.Process, root func(procstat.Process) bool, self bool) 
 	return found
 }
 
-// Family returns the processes of a worker, given its main one; none when that has ended. They are
-// all that is below its guard.
+// Family returns all processes of the worker whose main process is pid, which are the descendants of its
+// guard. It returns nil if the main process has ended.
 func Family(pid int) (pids []int) {
 	main, err := procstat.Read(pid)
 	if err != nil || main.Zombie {
@@ -70,14 +70,14 @@ func Family(pid int) (pids []int) {
 	if len(pids) > 0 {
 		return pids
 	}
-	all, _ := processes() // the kernel does not list children
+	all, _ := processes() // fallback for kernels that do not list children
 	for _, p := range below(all, func(p procstat.Process) bool { return p.PID == main.Parent }, false) {
 		pids = append(pids, p.PID)
 	}
 	return pids
 }
 
-// childrenBelow lists the descendants of a process without a look at all others.
+// childrenBelow lists the descendants of a process without scanning all of /proc.
 func childrenBelow(pid int) (pids []int) {
 	tasks := "/proc/" + strconv.Itoa(pid) + "/task/"
 	threads, _ := os.ReadDir(tasks)
@@ -92,18 +92,17 @@ func childrenBelow(pid int) (pids []int) {
 	return pids
 }
 
-// killer ends a changing set of processes: it stops all before it kills any,
-// so that none can replace itself meanwhile.
+// killer kills a changing set of processes. It stops all of them before it kills any, so that none can
+// fork a replacement in the meantime.
 type killer struct {
 	list   func() ([]procstat.Process, error)
 	killed map[procKey]bool
 }
 
-// pass stops and kills everything that list shows now, and returns how many
-// that were.
+// pass stops and kills all processes that list returns now, and returns their number.
 func (k *killer) pass() (int, error) {
 	stopped := make(map[procKey]bool)
-	const rounds = 64 // against something that forks faster than we stop
+	const rounds = 64 // limit in case processes fork faster than they are stopped
 	for range rounds {
 		ps, err := k.list()
 		if err != nil {
@@ -132,9 +131,8 @@ func (k *killer) pass() (int, error) {
 	return len(stopped), nil
 }
 
-// killAll repeats pass until nothing is left or the limit is over. After each
-// pass it calls reap. It returns how many processes it killed and how many are
-// left all the same.
+// killAll repeats pass until no process is left or the timeout limit expires. It calls reap after each
+// pass. It returns the number of processes killed and the number that remain.
 func (k *killer) killAll(limit time.Duration, reap func()) (killed, left int) {
 	end := time.Now().Add(limit)
 	poll := backoff.Policy{First: 200 * time.Microsecond, Max: 20 * time.Millisecond}

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// tree is a job object. It is killed with the last handle to it, that is with
-// this process at the latest.
+// tree is a job object. Its processes are killed when the last handle to it is closed, at the latest when
+// this process exits.
 type tree struct{ job windows.Handle }
 
 func (t *tree) start(cmd *exec.Cmd) error {
@@ -32,7 +32,7 @@ func (t *tree) start(cmd *exec.Cmd) error {
 	}
 	err = cmd.Process.WithHandle(func(h uintptr) {
 		if windows.AssignProcessToJobObject(job, windows.Handle(h)) != nil {
-			windows.TerminateProcess(windows.Handle(h), 1) // better none than one that outlives us
+			windows.TerminateProcess(windows.Handle(h), 1) // do not run a worker that could outlive the pilot
 		}
 	})
 	t.job = job

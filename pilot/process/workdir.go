@@ -14,39 +14,39 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A root holds the two lock files and one directory for each slot, in which
-// each working directory is a directory. Whoever cleans a root removes exactly these.
+// A root contains the two lock files and one directory per slot, which holds the slot's working
+// directories. Cleaning a root removes exactly these.
 const (
 	pilotLock  = ".zorilla-pilot" // held by the pilot and its guards
-	useLock    = ".zorilla-use"   // held by them and by every worker and its descendants
+	useLock    = ".zorilla-use"   // held by the pilot, its guards, and every worker and its descendants
 	slotPrefix = "slot-"
 )
 
-// WorkDir is the directory of one worker. It exists before the worker starts,
-// so that its inputs can be put there, and after it has ended, until Remove.
+// WorkDir is the working directory of one worker. It is created before the worker starts, so that inputs
+// can be written to it. It remains after the worker has ended, until Remove is called.
 type WorkDir struct {
 	path       string
-	parent     *os.Root // the slot's
+	parent     *os.Root // the slot's directory
 	dir        *os.Root
-	list       *os.File // the same, to see what is in it; nil until it is needed
+	list       *os.File // the same directory as dir, opened for listing; nil until needed
 	supervisor *Supervisor
-	id         string // its name in the parent
+	id         string // name of the directory in parent
 	slot       int
 
 	once    sync.Once
 	err     error
-	tainted bool // something we could not kill may still be in it; under Supervisor.mu
+	tainted bool // a process that could not be killed may still use it; guarded by Supervisor.mu
 }
 
-// Root gives access to the files inside, and to nothing outside. It is closed
-// by Remove.
+// Root returns a handle that gives access only to the files inside the directory. Remove closes it.
 func (s *WorkDir) Root() *os.Root { return s.dir }
 
-// Path is the absolute path of the working directory.
+// Path returns the absolute path of the working directory.
 func (s *WorkDir) Path() string { return s.path }
 
-// Renew sees to it that Root is what lies at Path now. To be called when the worker has
-// ended: programs remove their directory, and make it anew or not.
+// Renew ensures that Root refers to the directory that is now at Path, and recreates the directory if it
+// is missing. Call it after the worker has ended, because a program may remove or replace its working
+// directory.
 func (s *WorkDir) Renew() error {
 	now, err := s.parent.Lstat(s.id)
 	switch {
@@ -56,7 +56,7 @@ func (s *WorkDir) Renew() error {
 		err = errors.New("the program has put something else in the place of its directory")
 	case err == nil:
 		if old, err := s.dir.Stat("."); err != nil || os.SameFile(old, now) {
-			return nil // without the right to search it, it is still the same
+			return nil // a directory without search permission is assumed to be unchanged
 		}
 	}
 	if err != nil {
@@ -75,8 +75,8 @@ func (s *WorkDir) Renew() error {
 	return nil
 }
 
-// Remove deletes the working directory with everything in it, as [disk.Remove] does. To be called when no worker runs in it;
-// calling it again returns the first result.
+// Remove deletes the working directory and its contents, as [disk.Remove] does. No worker may be running
+// in it. Further calls return the result of the first.
 func (s *WorkDir) Remove() error {
 	s.once.Do(func() {
 		if s.recycle() {
@@ -94,9 +94,9 @@ func (s *WorkDir) Remove() error {
 	return s.err
 }
 
-// MoveTo takes the working directory out of the supervisor, with all that is in it: it becomes the
-// directory path, which must not exist, on the same file system. To be called
-// when no worker runs in it. Remove does nothing after that.
+// MoveTo renames the working directory to path and releases it from the supervisor. path must not exist,
+// and must be on the same file system. No worker may be running in the directory. Remove does nothing
+// after MoveTo.
 func (s *WorkDir) MoveTo(path string) error {
 	err := os.ErrClosed
 	s.once.Do(func() {
@@ -112,8 +112,8 @@ func (s *WorkDir) MoveTo(path string) error {
 	return err
 }
 
-// recycle empties the working directory and keeps it as the slot's spare, if it is as good
-// as a new one and the slot has none yet.
+// recycle empties the working directory and keeps it as the slot's spare, if it is equivalent to a new
+// directory and the slot has no spare yet. It reports whether it did.
 func (s *WorkDir) recycle() bool {
 	sup := s.supervisor
 	sup.mu.Lock()
@@ -189,8 +189,7 @@ func openRoot(path string) (*os.Root, error) {
 	return root, nil
 }
 
-// trusted returns what lstat says of path if nobody but us can have put
-// anything there.
+// trusted returns the result of Lstat for path, or an error if another user could have put files there.
 func trusted(path string) (fs.FileInfo, error) {
 	fi, err := os.Lstat(path)
 	if err != nil {
@@ -211,7 +210,7 @@ func trusted(path string) (fs.FileInfo, error) {
 	return fi, nil
 }
 
-// cleanRoot removes what a supervisor makes in its root, the locks last.
+// cleanRoot removes the slot directories of a root, and then its lock files.
 func cleanRoot(root *os.Root) error {
 	names, err := slotDirs(root)
 	if err != nil {
@@ -227,15 +226,15 @@ func cleanRoot(root *os.Root) error {
 	return removeLocks(root)
 }
 
-// removeLocks ends the life of a root without working directories. The directory itself
-// goes too unless somebody else has put something in it.
+// removeLocks removes the lock files of a root that has no working directories left. It also removes the
+// root itself, unless that contains other files.
 func removeLocks(root *os.Root) error {
 	for _, n := range []string{useLock, pilotLock} {
 		if err := root.Remove(n); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	os.Remove(root.Name()) // not empty: not ours to remove
+	os.Remove(root.Name()) // fails if the root contains other files
 	return nil
 }
 
@@ -258,12 +257,12 @@ func slotDirs(root *os.Root) ([]string, error) {
 	return names, nil
 }
 
-// RemoveStale removes what dead pilots have left in the directory that root lies in,
-// root itself included: for each pilot directory there whose pilot and guards
-// are all gone it ends the processes they left running, if any, and removes
-// the working directories. It returns the directories that it cleaned. Directories that
-// no supervisor has made, that are in use, or that belong to others are left alone.
-// It may run beside live pilots and other sweeps.
+// RemoveStale removes the leftovers of dead pilots from the parent directory of root, including root
+// itself. For each supervisor directory there whose pilot and guards are all gone, it kills any remaining
+// processes and removes the working directories. It returns the directories that it cleaned.
+//
+// It skips directories that no supervisor created, that are in use, or that belong to other users. It may
+// run concurrently with live pilots and with other calls of RemoveStale.
 func RemoveStale(root string) ([]string, error) {
 	parent := filepath.Dir(filepath.Clean(root))
 	entries, err := os.ReadDir(parent)
@@ -294,7 +293,7 @@ func RemoveStale(root string) ([]string, error) {
 func removeIfStale(path string) (bool, error) {
 	dir, err := os.OpenRoot(path)
 	if err != nil {
-		return false, nil // gone meanwhile
+		return false, nil // removed in the meantime
 	}
 	defer dir.Close()
 	if fi, err := dir.Lstat(pilotLock); err != nil || !fi.Mode().IsRegular() {
@@ -324,9 +323,8 @@ func removeIfStale(path string) (bool, error) {
 	return true, nil
 }
 
-// lockFile opens (and with create makes) the lock file and takes the lock
-// without waiting. The lock is held until every descriptor that was inherited
-// or duplicated from the file is closed.
+// lockFile opens the lock file, creating it if create is set, and takes the lock without waiting. The lock
+// is held until every descriptor that was inherited or duplicated from the file is closed.
 func lockFile(root *os.Root, name string, create bool) (*os.File, error) {
 	flag := os.O_RDWR
 	if create {
@@ -343,7 +341,7 @@ func lockFile(root *os.Root, name string, create bool) (*os.File, error) {
 		}
 		return nil, err
 	}
-	// A sweep may have removed the file between the two calls.
+	// RemoveStale may have removed the file between the two calls.
 	held, err1 := f.Stat()
 	named, err2 := root.Lstat(name)
 	if err1 != nil || err2 != nil || !os.SameFile(held, named) {

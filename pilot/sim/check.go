@@ -11,19 +11,19 @@ import (
 )
 
 const (
-	maxSends  = 512  // messages of a node at once, beside 8 for each link
-	maxQueued = 1024 // messages under way between two nodes
-	maxBad    = 20   // violations that are kept
-	viewsEach = 1000 // views looked at in a second, about; all in turn
+	maxSends  = 512  // messages that a node may send at once, plus 8 per link
+	maxQueued = 1024 // messages in flight between two nodes
+	maxBad    = 20   // violations that are recorded
+	viewsEach = 1000 // approximate number of views checked per second, in rotation
 
-	// margin is for what a lease's end takes: messages, kills, reports.
+	// margin is the time allowed for the messages, kills and reports that follow the expiry of a lease.
 	margin = 15 * time.Second
-	// promptly is when workers are gone after their job's end if nothing
-	// goes wrong: they have a grace of one second.
+	// promptly is the time within which workers must be gone after their job ends, if there are no faults.
+	// Their grace period is one second.
 	promptly = 5 * time.Second
 )
 
-// violate notes that something is not as it must be.
+// violate records the violation of an invariant.
 func (w *world) violate(format string, args ...any) {
 	text := fmt.Sprintf("%8.3fs ", w.k.Now().Seconds()) + fmt.Sprintf(format, args...)
 	w.logf("VIOLATION: %s", text)
@@ -32,7 +32,7 @@ func (w *world) violate(format string, args ...any) {
 	}
 }
 
-// checkStart: a slot holds at most one worker, and an attempt is started once.
+// checkStart checks that a slot holds at most one worker and that an attempt is started only once.
 func (w *world) checkStart(n *node, s core.Start) {
 	key := s.Key
 	if len(s.Slots) == 0 {
@@ -66,7 +66,7 @@ func (w *world) checkStart(n *node, s core.Start) {
 	j.started[a] = n.id
 }
 
-// checkGranted: attempts of a rank only grow.
+// checkGranted checks that the attempt numbers of a rank only increase.
 func (w *world) checkGranted(j *jobState, key wire.Key) {
 	if key.Attempt != j.newest[key.Rank]+1 && j.spec.Managers == nil {
 		w.violate("job %s: rank %d goes from attempt %d to %d", key.Job.Short(), key.Rank, j.newest[key.Rank], key.Attempt)
@@ -77,7 +77,8 @@ func (w *world) checkGranted(j *jobState, key wire.Key) {
 	j.newest[key.Rank] = key.Attempt
 }
 
-// checkDone: of a rank one attempt counts, the newest, and it was started.
+// checkDone checks that only the newest attempt of a rank counts, that it counts once, and that it was
+// started.
 func (w *world) checkDone(j *jobState, key wire.Key) {
 	if j.done[key.Rank] {
 		w.violate("job %s: rank %d is done twice", key.Job.Short(), key.Rank)
@@ -91,7 +92,7 @@ func (w *world) checkDone(j *jobState, key wire.Key) {
 	j.done[key.Rank] = true
 }
 
-// watch lets the checkers look at everything once a second from now on.
+// watch schedules the checks that run once a second.
 func (w *world) watch() { w.k.After(time.Second, w.checkEverySecond) }
 
 func (w *world) checkEverySecond() {
@@ -139,8 +140,8 @@ func (w *world) checkEverySecond() {
 	}
 }
 
-// checkView: a view holds no self, nobody twice, nobody who never was, and of
-// nobody a card that is not its own word.
+// checkView checks that a node's view contains neither the node itself, nor a duplicate, nor a node that
+// never existed, nor a card whose role or site is wrong.
 func (w *world) checkView(n *node) {
 	view := n.core.View(w.local(n))
 	for i, e := range view {
@@ -156,8 +157,8 @@ func (w *world) checkView(n *node) {
 	}
 }
 
-// checkOutlives: no worker outlives its job, or its primary, by more than the job's lease;
-// without faults none outlives its job.
+// checkOutlives checks that no worker outlives its job or its primary by more than the job's lease.
+// Without faults, a worker must be gone promptly after its job ends.
 func (w *world) checkOutlives(n *node, key wire.Key) {
 	j := w.jobOf[key.Job]
 	since, limit := j.orphaned, j.spec.Lease+margin
@@ -172,7 +173,7 @@ func (w *world) checkOutlives(n *node, key wire.Key) {
 	}
 }
 
-// openJobs counts the jobs that should still end.
+// openJobs returns the number of jobs that have not ended and whose primary is alive.
 func (w *world) openJobs() int {
 	open := 0
 	for _, j := range w.jobs {
@@ -183,7 +184,7 @@ func (w *world) openJobs() int {
 	return open
 }
 
-// checkEnded: once faults have stopped every job ends.
+// checkEnded checks that every job ends once the faults have stopped.
 func (w *world) checkEnded() {
 	if len(w.violations) > 0 {
 		return
@@ -205,7 +206,7 @@ func (w *world) checkEnded() {
 	}
 }
 
-// checkGone: of these nodes nothing is left.
+// checkGone checks that none of the nodes is still alive.
 func (w *world) checkGone(nodes []*node) {
 	for _, n := range nodes {
 		if n != nil && n.alive {

@@ -1,30 +1,27 @@
-// Package sim runs whole nodes in memory: a launcher, hubs and pilots at
-// sites, jobs of several primaries, with worker processes, files and outputs
-// played by simple shells, under faults, watched by checkers.
+// Package sim simulates whole sessions in memory: a launcher, hubs and pilots at several sites, and jobs
+// of several primaries. Simple stubs stand in for worker processes, files and outputs. The simulator
+// injects faults and checks invariants.
 //
-//	launcher ── hub ── pilots of site 0      machines at sites (layout), the round trips
-//	         ├─ hub ── pilots of site 1      between those, and who can call whom (reach)
+//	launcher ── hub ── pilots of site 0          a layout lists the machines at each site,
+//	         ├─ hub ── pilots of site 1          their round-trip times and their reachability
 //	         └─ hub ── hub ── pilots of a site behind another
 //
-// The one rule to know: the nodes are the code that the agent runs, not a model of
-// it; only what is around them is simulated. The checkers look from outside,
-// at what the shells were asked to do, and never ask a node whether it is
-// right.
+// The nodes run the same code as the agent, not a model of it. Only their environment is simulated. The
+// checkers observe the nodes from outside, through the requests that the stubs receive, and never rely on
+// a node to judge its own correctness.
 //
-// Links are connections, or ride on those of others through hubs, as the nodes'
-// own routes say; they keep order, have queues with a cap, lose what is on its
-// way when they break, and are seen to have ended late when a machine is gone.
-// With noise single messages are lost, doubled and late on top, which no real
-// link does: protocols have to stand it. Each machine's clock has an origin and
-// a speed of its own, and a machine may stand still.
+// A link is either a connection or is relayed through hubs over other connections, following the nodes'
+// own routes. Links preserve order, have bounded queues, and lose the messages in flight when they break.
+// When a machine is gone, its peers detect the end of their links only after a delay. With noise, single
+// messages are also lost, duplicated and delayed. No real link does that, but the protocols must tolerate
+// it. Each machine's clock has its own origin and speed, and a machine may be paused.
 //
-// There are two ways in. [Run] is one simulation by chance: a time of jobs and
-// faults, a time in which all jobs have to come to an end, and the end of the
-// session, after which nothing may be left. A [Scenario] is one that was
-// written down, with what is expected of it; some are built in. The same
-// [Config], and the same scenario, give the same digest. In a [Session] the workers
-// are a program of the caller's.
+// There are two main entry points. [Run] is one randomized simulation in three phases: a period of jobs
+// and faults, a period in which all jobs must end, and the end of the session, after which nothing may be
+// left running. A [Scenario] is a scripted simulation with expectations, and some are built in. The same
+// [Config], or the same scenario, always gives the same digest. In a [Session] the caller supplies the
+// workers' program.
 //
-// Bulk bytes never enter a node's core, and are not simulated here. Package swarmsim, below this one, has the
-// model of bandwidth, and runs the code that spreads files over it.
+// Bulk data never enters a node's core and is not simulated here. The subpackage swarmsim models bandwidth
+// and runs the file distribution code on that model.
 package sim

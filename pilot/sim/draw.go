@@ -9,8 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Dot returns the overlay in the language of Graphviz, for neato: nodes have
-// their places.
+// Dot returns the overlay in the Graphviz language. The nodes have fixed positions, for use with neato.
 func (o *Overlay) Dot() string {
 	var b strings.Builder
 	at, _, _ := o.arrange()
@@ -39,9 +38,8 @@ func (o *Overlay) Dot() string {
 	return b.String()
 }
 
-// SVG returns the overlay as a picture: sites lie where their hubs take
-// themselves to be, moved apart as far as they would cover each other, with
-// their pilots around them.
+// SVG returns a picture of the overlay. Each site is drawn at the network coordinates of its hubs, with
+// its pilots around it. Sites that would overlap are moved apart.
 func (o *Overlay) SVG() string {
 	var b strings.Builder
 	at, lo, hi := o.arrange()
@@ -50,7 +48,7 @@ func (o *Overlay) SVG() string {
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="%.0f %.0f %.0f %.0f" font-family="sans-serif" font-size="11">`+"\n",
 		lo[0]-margin, lo[1]-margin, width, height)
 	fmt.Fprintf(&b, `<rect x="%.0f" y="%.0f" width="%.0f" height="%.0f" fill="white"/>`+"\n", lo[0]-margin, lo[1]-margin, width, height)
-	for layer := range 3 { // routed below, the links of hubs on top
+	for layer := range 3 { // routed links at the bottom, links between hubs on top
 		for _, l := range o.Links {
 			look, is := `stroke="#999" stroke-width="0.6"`, 1
 			switch {
@@ -71,8 +69,8 @@ func (o *Overlay) SVG() string {
 			}
 		}
 	}
-	var labels strings.Builder  // they lie above all nodes
-	named := make(map[int]bool) // sites; one without a hub gets the name of a pilot
+	var labels strings.Builder  // drawn on top of all nodes
+	named := make(map[int]bool) // sites with a label; one without a hub gets a pilot's name
 	for _, n := range o.Nodes {
 		named[n.Site] = named[n.Site] || n.Role != wire.RolePilot
 	}
@@ -104,18 +102,19 @@ func (o *Overlay) SVG() string {
 	return b.String()
 }
 
-// backbone reports whether a link is between hubs, or the launcher's.
+// backbone reports whether l is a direct link with no pilot at either end.
 func (o *Overlay) backbone(l OverlayLink) bool {
 	return !l.Routed && o.Nodes[l.A].Role != wire.RolePilot && o.Nodes[l.B].Role != wire.RolePilot
 }
 
-// arrange places the nodes on paper: each site around the mean of its hubs,
-// its pilots in a spiral, and the sites so far apart that none covers another.
+// arrange returns the position of each node and the corners of the bounding box. Each site is centred on
+// the mean position of its hubs, with its pilots in a spiral. Sites are moved apart so that they do not
+// overlap.
 func (o *Overlay) arrange() (at [][2]float64, lo, hi [2]float64) {
 	const dot, room, paper = 8.0, 34.0, 900.0
 	type cluster struct {
 		x, y, r float64
-		anchors int // nodes that say where it is
+		anchors int // number of nodes that determine the site's position
 		pilots  int
 		placed  int
 		hubs    int
@@ -141,7 +140,7 @@ func (o *Overlay) arrange() (at [][2]float64, lo, hi [2]float64) {
 		c.r = room + dot*math.Sqrt(float64(c.pilots))
 		widest = max(widest, math.Abs(c.x), math.Abs(c.y))
 	}
-	for i, c := range order { // a little off, so that none lie on one point
+	for i, c := range order { // add a small offset, so that no two sites coincide
 		c.x = c.x/widest*paper/2 + math.Cos(float64(i)*2.4)
 		c.y = c.y/widest*paper/2 + math.Sin(float64(i)*2.4)
 	}
@@ -187,7 +186,7 @@ func (o *Overlay) arrange() (at [][2]float64, lo, hi [2]float64) {
 	return at, lo, hi
 }
 
-// colour gives sites colours that differ: hues a golden angle apart.
+// colour returns a distinct colour for a site. Consecutive hues are a golden angle apart.
 func colour(site int) string {
 	h := math.Mod(float64(site)*137.508, 360) / 60
 	s, v := 0.55, 0.85
@@ -202,7 +201,7 @@ func milliseconds(d time.Duration) string {
 	return fmt.Sprintf("%.3g ms", d.Seconds()*1000)
 }
 
-// text escapes what XML would take for its own.
+// text escapes the special characters of XML.
 func text(s string) string {
 	return strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", `"`, "&quot;").Replace(s)
 }

@@ -6,14 +6,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// planFaults plans misfortunes between two times.
+// planFaults schedules random faults between the two times.
 func (w *world) planFaults(from, until time.Duration) {
 	for at := from; at < until; at += w.k.Between(time.Second, 8*time.Second) {
 		w.k.At(at, w.fault)
 	}
 }
 
-// fault lets something go wrong.
+// fault injects one random fault.
 func (w *world) fault() {
 	k := w.k
 	w.faults++
@@ -35,9 +35,9 @@ func (w *world) fault() {
 			}
 			k.After(k.Between(time.Second, 20*time.Second), func() { w.boot(s) })
 		}
-	case 3: // a site is cut off, shorter or longer than the lease
+	case 3: // a site is cut off for less or more than the lease
 		w.cutSite(w.sites[k.Rand().IntN(len(w.sites)-1)], k.Between(time.Second, 2*nodeLease))
-	case 4: // a pilot is
+	case 4: // a pilot is cut off
 		if s := w.anyPilot(); s != nil {
 			w.cutSpot(s, k.Between(500*time.Millisecond, nodeLease))
 		}
@@ -53,11 +53,11 @@ func (w *world) fault() {
 			})
 			k.After(k.Between(50*time.Second, 80*time.Second), func() { w.boot(s) })
 		}
-	case 7: // a machine stands still now and then
+	case 7: // a machine pauses repeatedly
 		if s := w.anyPilot(); s != nil {
 			w.starve(s, 2*time.Second, w.k.Now()+k.Between(5*time.Second, 60*time.Second))
 		}
-	case 8: // a connection breaks, with all that is on its way
+	case 8: // a connection breaks and loses its messages in flight
 		if s := w.anyPilot(); s != nil && len(s.node.order) > 0 {
 			w.logf("a connection of %s breaks", s.name())
 			w.breakLink(s.node.order[0])
@@ -76,13 +76,12 @@ func (w *world) fault() {
 	}
 }
 
-// told lets the launcher know that the process of a hub has ended: its login
-// session did.
+// told notifies the launcher that a hub's process has ended, as the end of the login session would.
 func (w *world) told(hub *node) {
 	w.input(w.home(), func(n *node) { n.core.Gone(w.local(n), hub.id, wire.Reason{Code: wire.ReasonKilled}) })
 }
 
-// cutSite lets nothing into a site or out of it for a time.
+// cutSite blocks all traffic into and out of a site for the duration d.
 func (w *world) cutSite(s *siteState, d time.Duration) {
 	if s.cut {
 		return
@@ -97,7 +96,7 @@ func (w *world) cutSite(s *siteState, d time.Duration) {
 	})
 }
 
-// cutSpot lets nothing into a machine or out of it for a time.
+// cutSpot blocks all traffic into and out of a machine for the duration d.
 func (w *world) cutSpot(s *spot, d time.Duration) {
 	if s.cut {
 		return
@@ -108,7 +107,8 @@ func (w *world) cutSpot(s *spot, d time.Duration) {
 	w.k.After(d, func() { s.cut, s.trouble = false, w.k.Now() })
 }
 
-// partition lets sites reach only those of the same group, for a time.
+// partition splits the network for the duration d, so that a site reaches only the sites in the same
+// group.
 func (w *world) partition(groups []int, d time.Duration) {
 	w.logf("the sites are apart for %v: %v", d, groups)
 	set := func(group func(i int) int) {
@@ -124,7 +124,7 @@ func (w *world) partition(groups []int, d time.Duration) {
 	w.k.After(d, func() { set(func(int) int { return 0 }) })
 }
 
-// slow lets a machine do everything late for a time.
+// slow delays everything that a machine does for the duration d.
 func (w *world) slow(s *spot, d time.Duration) {
 	if s.slow {
 		return
@@ -134,9 +134,9 @@ func (w *world) slow(s *spot, d time.Duration) {
 	w.k.After(d, func() { s.slow, s.trouble = false, w.k.Now() })
 }
 
-// starve takes the processor from a machine again and again, each time for up
-// to so long, with short times to work in between. That is no trouble: nobody
-// may take its node for dead.
+// starve pauses a machine repeatedly until the given time. Each pause lasts up to most, and the machine
+// runs briefly between pauses. This does not count as trouble, so no peer may declare the machine's node
+// dead.
 func (w *world) starve(s *spot, most, until time.Duration) {
 	if s.paused > w.k.Now() || w.k.Now() >= until {
 		return
@@ -145,20 +145,20 @@ func (w *world) starve(s *spot, most, until time.Duration) {
 	w.k.At(s.paused+w.k.Between(10*time.Millisecond, time.Second), func() { w.starve(s, most, until) })
 }
 
-// breakLink ends a link and loses what is on its way.
+// breakLink ends a link and drops its messages in flight.
 func (w *world) breakLink(l *link) {
 	l.dead = true
 	w.sever(l, resetTime)
 }
 
-// troubleAt notes a reason to be hard to reach for all of a site.
+// troubleAt records that all nodes of a site may be hard to reach at this time.
 func (w *world) troubleAt(s *siteState) {
 	for _, h := range s.hubs {
 		h.trouble = w.k.Now()
 	}
 }
 
-// anyPilot returns a spot with a live pilot, or nil when chance finds none.
+// anyPilot returns a random spot with a live pilot, or nil if 20 tries find none.
 func (w *world) anyPilot() *spot {
 	for range 20 {
 		if s := w.spots[1+w.hubs+w.k.Rand().IntN(len(w.spots)-1-w.hubs)]; s.node != nil && s.node.alive {
@@ -178,8 +178,8 @@ func (w *world) leads(n *node) *jobState {
 	return nil
 }
 
-// crash ends a process and everything of it. When its whole machine is gone
-// nobody says goodbye: the others see it late.
+// crash ends a node and its workers. If the whole machine is gone, its connections are not reset, so its
+// peers notice only after a timeout.
 func (w *world) crash(n *node, machine bool) {
 	if !n.alive {
 		return
@@ -225,8 +225,8 @@ func (w *world) calmDown() {
 	w.mend()
 }
 
-// mend starts again what is dead, as a launcher does whose jobs need it, until the
-// session ends.
+// mend periodically restarts dead nodes until the session ends, as a launcher does when its jobs need
+// them.
 func (w *world) mend() {
 	if w.over {
 		return
@@ -239,8 +239,8 @@ func (w *world) mend() {
 	w.k.After(5*time.Second, w.mend)
 }
 
-// troubled reports whether there is, or was not long ago, a reason to take a
-// node for dead that is not: its machine or the way to it was cut.
+// troubled reports whether peers have, or recently had, a valid reason to declare n dead although it is
+// alive, such as a cut of its machine or of the route to it.
 func (w *world) troubled(n *node) bool {
 	bad := func(s *spot) bool {
 		return s.cut || s.slow || s.node == nil || !s.node.alive || s.site.cut || s.site.group != 0 ||
@@ -266,7 +266,7 @@ func (w *world) troubled(n *node) bool {
 	}
 }
 
-// checkDeath holds that nobody who is alive and can be reached is taken for dead.
+// checkDeath checks that a live, reachable node is never declared dead.
 func (w *world) checkDeath(n *node, p wire.Peer, reason wire.Reason) {
 	o := w.byID[p.ID]
 	if o != nil && !o.leaves {

@@ -11,35 +11,35 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// GangConfig is an experiment: one gang looks for slots in a session in which few
-// are free.
+// GangConfig configures an experiment in which one gang searches for slots in a session with few free
+// slots.
 type GangConfig struct {
-	Nodes int    // pilots with one slot each; their hubs and the launcher come on top
-	Sites int    // over which they are spread; 0 means about a site for 100 pilots, at most 100
-	Free  int    // pilots whose slot is free; the owners of the others keep theirs
+	Nodes int    // number of one-slot pilots, not counting hubs and the launcher
+	Sites int    // number of sites; 0 means about one per 100 pilots, at most 100
+	Free  int    // pilots whose slot is free; the other slots are used by their owners
 	Want  int    // workers of the gang
-	Seed  uint64 // of everything
+	Seed  uint64 // seed of all randomness
 
-	// Blind lets the primary search in rings, without the tables of free slots.
+	// Blind makes the primary search in expanding rings, without the tables of free slots.
 	Blind bool
-	// RTT holds the true round-trip times between places, of which the sites take
-	// some at random; nil means made up ones.
+	// RTT holds the true round-trip times between locations. Each site gets a random location. If RTT is
+	// nil, synthetic times are used.
 	RTT [][]time.Duration
-	// Trace takes every message from the submission on; nil discards them.
+	// Trace, if not nil, receives every message from the submission on.
 	Trace func(Message)
-	// Log takes what happens, for people; nil discards it.
+	// Log, if not nil, receives a human-readable log of the simulation.
 	Log func(now time.Duration, text string)
 }
 
 // Times of a gang experiment.
 const (
-	gangWarm   = 10 * time.Minute // for the hubs to find their places before pilots come
-	gangSettle = 15 * time.Second // for pilots to be there and hubs to know
+	gangWarm   = 10 * time.Minute // for the hubs' coordinates to converge before pilots start
+	gangSettle = 15 * time.Second // for the pilots to join and the hubs to learn of them
 	gangLimit  = 5 * time.Minute
-	gangAfter  = 5 * time.Second // messages are counted for so much longer
+	gangAfter  = 5 * time.Second // messages are counted this long after the last grant
 )
 
-// Gang is what came of a gang experiment.
+// Gang is the result of a gang experiment.
 type Gang struct {
 	Nodes      int            `json:"nodes"`
 	Sites      int            `json:"sites"`
@@ -48,9 +48,9 @@ type Gang struct {
 	Seed       uint64         `json:"seed"`
 	Tables     bool           `json:"tables"`
 	Granted    int            `json:"granted"`
-	Messages   int            `json:"messages"` // as their authors sent them
-	Kinds      map[string]int `json:"kinds"`    // the same
-	Fanout     int            `json:"fanout"`   // adverts that hubs passed on
+	Messages   int            `json:"messages"` // messages sent, not counting forwarded copies
+	Kinds      map[string]int `json:"kinds"`    // the same messages, by kind
+	Fanout     int            `json:"fanout"`   // adverts that hubs forwarded
 	Seconds    float64        `json:"seconds"`  // from submission to the last grant
 	MeanRTT    float64        `json:"mean_rtt_ms"`
 	BestRTT    float64        `json:"best_rtt_ms"`
@@ -83,9 +83,8 @@ func (c *GangConfig) validate() error {
 
 const maxGangSites = 2000
 
-// RunGang runs a gang experiment on whole nodes. Hubs and launcher are up for ten
-// minutes, long enough to know where they are; then the pilots come, and the
-// launcher submits the gang.
+// RunGang runs a gang experiment on complete nodes. The hubs and the launcher first run for ten minutes,
+// so that their network coordinates converge. Then the pilots start, and the launcher submits the gang.
 func RunGang(cfg GangConfig) (Gang, error) {
 	if err := cfg.validate(); err != nil {
 		return Gang{}, err
@@ -124,7 +123,7 @@ func RunGang(cfg GangConfig) (Gang, error) {
 	return g, nil
 }
 
-// gangSpec is the job of a gang.
+// gangSpec returns the specification of a gang of want workers.
 func gangSpec(w *world, want int) job.Spec {
 	return job.Spec{ID: w.jobID(), Want: want, Program: wire.Program{Argv: []string{"app"}, KillGrace: time.Second}}
 }
@@ -145,7 +144,7 @@ func (g *Gang) count(from wire.NodeID, m wire.Message, id wire.JobID) {
 	g.Kinds[messageName(m)]++
 }
 
-// gangWorld is a session of sites that are alike, on places of a matrix.
+// gangWorld returns a session of similar sites, placed at random locations of the matrix rtt.
 func gangWorld(cfg worldConfig, nodes, sites int, rtt [][]time.Duration) *gangs {
 	r := rand.New(rand.NewPCG(cfg.Seed, 1))
 	if rtt == nil {
@@ -180,7 +179,7 @@ func (w *gangs) bootHubs() {
 	}
 }
 
-// bootPilots boots all pilots. The owners of some keep their slots.
+// bootPilots boots all pilots. If busy reports true for a machine, its owner occupies all its slots.
 func (w *gangs) bootPilots(busy func(*spot) bool) {
 	for _, s := range w.spots[1+w.hubs:] {
 		w.k.After(w.k.Between(0, 5*time.Second), func() {
@@ -192,7 +191,8 @@ func (w *gangs) bootPilots(busy func(*spot) bool) {
 	}
 }
 
-// judge compares the gang with the best set of free slots, on the true matrix.
+// judge compares the gang's mean round-trip time with that of the best set of free slots, using the true
+// times.
 func (g *Gang) judge(w *gangs, j *jobState, idle map[*spot]bool) {
 	room, got := make([]int, len(w.sites)), make([]int, len(w.sites))
 	for s := range idle {
@@ -209,8 +209,7 @@ func (g *Gang) judge(w *gangs, j *jobState, idle map[*spot]bool) {
 	}
 }
 
-// far is the true round-trip time between two sites, or inside one, in
-// milliseconds.
+// far returns the true round-trip time between two sites, or inside one, in milliseconds.
 func (w *gangs) far(i, j int) float64 {
 	d := w.sites[i].lan
 	if i != j {
@@ -219,7 +218,7 @@ func (w *gangs) far(i, j int) float64 {
 	return float64(d) / float64(time.Millisecond)
 }
 
-// mean is the mean over all pairs of so many nodes at each site.
+// mean returns the mean round-trip time over all pairs in a set that has at[i] nodes at site i.
 func (w *gangs) mean(at []int) float64 {
 	sum, n := 0.0, 0
 	for i, a := range at {
@@ -235,9 +234,9 @@ func (w *gangs) mean(at []int) float64 {
 	return sum / float64(n*(n-1)/2)
 }
 
-// best looks for the set of as many nodes with the least mean: by simulated
-// annealing from the greedy set around each site, and from the set that was
-// got, each improved until no exchange of two nodes gains anything.
+// best searches for the set of free nodes, of the same size as got, with the lowest mean round-trip time,
+// and returns that mean. It runs simulated annealing from got and from the best greedy sets around single
+// sites. Each result is improved until no exchange of two nodes lowers the mean.
 func (w *gangs) best(room, got []int) float64 {
 	want := 0
 	for _, n := range got {
@@ -272,7 +271,7 @@ func (w *gangs) best(room, got []int) float64 {
 	return least
 }
 
-// near orders sites around one, itself first.
+// near returns the key for sorting sites by distance from site i, with i itself first.
 func (w *gangs) near(i, j int) float64 {
 	if i == j {
 		return 0
@@ -280,12 +279,13 @@ func (w *gangs) near(i, j int) float64 {
 	return w.far(i, j)
 }
 
-// anneal is a search for a better set.
+// anneal is the state of a simulated annealing search for a set of nodes with a lower mean round-trip
+// time.
 type anneal struct {
 	w        *gangs
-	used     []int // sites with room
+	used     []int // sites with free slots
 	room, at []int
-	sums     []float64 // from a site to all nodes of the set
+	sums     []float64 // sum of the round-trip times from each site to all nodes of the set
 }
 
 func newAnneal(w *gangs, used, room, at []int) *anneal {
@@ -298,7 +298,7 @@ func newAnneal(w *gangs, used, room, at []int) *anneal {
 	return a
 }
 
-// gain is what moving a node saves.
+// gain returns how much the sum of round-trip times falls if one node moves between the two sites.
 func (a *anneal) gain(from, to int) float64 {
 	return a.sums[from] - a.w.far(from, from) - a.sums[to] + a.w.far(from, to)
 }

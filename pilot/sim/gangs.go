@@ -7,40 +7,40 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// GangsConfig is an experiment: many gangs, each with a primary of its own, look
-// for slots at once.
+// GangsConfig configures an experiment in which many gangs, each with its own primary, search for slots at
+// once.
 type GangsConfig struct {
-	Nodes int           // pilots with one slot each; their hubs and the launcher come on top
+	Nodes int           // number of one-slot pilots, not counting hubs and the launcher
 	Sites int           // as in [GangConfig]
-	Jobs  int           // gangs
-	Want  int           // workers of each
+	Jobs  int           // number of gangs
+	Want  int           // workers per gang
 	Runs  time.Duration // how long each worker runs; 0 means a minute
-	Seed  uint64        // of everything
+	Seed  uint64        // seed of all randomness
 
-	Trace func(Message) // of every message from the first submission on; nil discards them
+	Trace func(Message) // if not nil, receives every message from the first submission on
 	Log   func(now time.Duration, text string)
 }
 
-// Gangs is what came of it.
+// Gangs is the result of [RunGangs].
 type Gangs struct {
 	Nodes      int      `json:"nodes"`
 	Jobs       int      `json:"jobs"`
 	Want       int      `json:"want"`
 	Seed       uint64   `json:"seed"`
-	Stuck      int      `json:"stuck"`    // gangs that have not ended well
+	Stuck      int      `json:"stuck"`    // gangs that did not end successfully
 	Makespan   float64  `json:"makespan"` // seconds from the first submission to the last end
 	Ideal      float64  `json:"ideal"`
-	Ratio      float64  `json:"ratio"`      // of these two
-	Idle       float64  `json:"idle_share"` // of the core time used: held or offered while a gang was not complete
-	Lost       int      `json:"lost"`       // attempts
+	Ratio      float64  `json:"ratio"`      // Makespan divided by Ideal
+	Idle       float64  `json:"idle_share"` // core time held or offered for incomplete gangs, relative to that used
+	Lost       int      `json:"lost"`       // lost attempts
 	Violations []string `json:"violations"`
 	Digest     string   `json:"digest"`
 }
 
-// RunGangs runs the experiment on whole nodes. The primaries are the launcher
-// and pilots at random, and submit within a second. The ideal makespan is that
-// of a scheduler that knows everything and takes no time: as many gangs at once
-// as the slots hold, in rounds, each as long as a worker runs.
+// RunGangs runs the experiment on complete nodes. The primaries are the launcher and randomly chosen
+// pilots, and they all submit within one second. The ideal makespan is that of a scheduler with full
+// knowledge and no overhead. Such a scheduler runs as many gangs at once as the slots allow, in rounds
+// that each last as long as a worker runs.
 func RunGangs(cfg GangsConfig) (Gangs, error) {
 	one := GangConfig{Nodes: cfg.Nodes, Sites: cfg.Sites, Want: cfg.Want}
 	if err := one.validate(); err != nil {
@@ -102,5 +102,5 @@ func RunGangs(cfg GangsConfig) (Gangs, error) {
 	return r, nil
 }
 
-// gangsWarm is for the hubs to be linked before pilots come.
+// gangsWarm is the time allowed for the hubs to connect before pilots start.
 const gangsWarm = time.Minute

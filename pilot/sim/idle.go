@@ -5,17 +5,16 @@ import (
 	"time"
 )
 
-// idleTime is when nodes know as many others as they ever will: their views
-// are full before a minute is over, their memory of measured peers after three
-// or four.
+// idleTime is the time after which the state of a node has stopped growing. Its view is full within a
+// minute, and its cache of measured peers after three or four minutes.
 const idleTime = 6 * time.Minute
 
-// IdleBytes measures how many bytes of memory the state of an idle node takes,
-// in a calm session of n nodes without a job: what becomes free when the nodes
-// are let go of, and nothing else. A card that many nodes keep counts once.
+// IdleBytes returns the memory, in bytes, that the state of one idle node uses in a session of n nodes
+// without jobs or faults. It measures only the memory that is freed when the nodes' cores are released. A
+// card shared by many nodes counts once.
 func IdleBytes(n int) int64 {
 	w := newWorld(worldConfig{Seed: 1, Layout: gridLayout(newRand(1), n, nil), Calm: true})
-	w.codec = 1 << 60 // a card that was decoded would be a card of its own
+	w.codec = 1 << 60 // never re-encode messages: a decoded card would be a separate copy
 	w.build(5 * time.Second)
 	w.k.Run(idleTime)
 	var nodes []*node
@@ -31,7 +30,7 @@ func IdleBytes(n int) int64 {
 	return max(0, with-without) / int64(len(nodes))
 }
 
-// heap is how many bytes are in use.
+// heap returns the number of heap bytes in use after a garbage collection.
 func heap() int64 {
 	var m runtime.MemStats
 	runtime.GC()

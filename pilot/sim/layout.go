@@ -10,27 +10,26 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// reach says who can be linked with a node directly, beside those of its own
-// site and the launcher, which reaches every hub that is not behind another
-// site by a login.
+// reach describes which nodes of other sites can connect directly with a node. Nodes of the same site can
+// always connect. The launcher reaches, through a login, every hub that is not behind another site.
 type reach uint8
 
 // The classes of reachability.
 const (
-	open      reach = iota // takes calls from anywhere
-	outbound               // calls others; a firewall keeps calls out
-	nat                    // the same, behind a translator that maps it alike for all
-	symmetric              // the same, behind one that maps it anew for each peer
-	closed                 // calls nobody outside and takes no call
+	open      reach = iota // accepts connections from anywhere
+	outbound               // can dial out; a firewall blocks incoming connections
+	nat                    // like outbound, behind a NAT with one mapping for all peers
+	symmetric              // like outbound, behind a NAT with a new mapping for each peer
+	closed                 // no connections to or from other sites
 )
 
 var reachNames = []string{"open", "outbound", "nat", "symmetric", "closed"}
 
 func (r reach) String() string { return reachNames[r] }
 
-// direct reports whether two nodes of different sites can be linked without
-// others: one calls the other, or both call at once (which fails when one of
-// them is seen under an address that its peer cannot know).
+// direct reports whether two nodes of different sites can connect without a relay. Either one dials the
+// other, or both dial at once. The latter fails if one of them is behind a symmetric NAT, because its peer
+// cannot know its address.
 func (r reach) direct(o reach) bool {
 	switch {
 	case r == closed || o == closed:
@@ -41,29 +40,29 @@ func (r reach) direct(o reach) bool {
 	return r != symmetric && o != symmetric
 }
 
-// layout says where the nodes of a world are.
+// layout describes where the nodes of a world are.
 type layout struct {
 	Sites []site
-	WAN   [][]time.Duration // round trips between sites, by index; 0 is unknown and made up
-	Home  []time.Duration   // from the launcher to each site
+	WAN   [][]time.Duration // round-trip times between sites, by index; 0 means unknown, to be estimated
+	Home  []time.Duration   // round-trip time from the launcher to each site
 }
 
 // site is a local network with hubs and pilots.
 type site struct {
 	Name   string
 	Hubs   int
-	Reach  reach // of its hubs
-	Behind int   // the site through whose hub this one's are reached; -1: by the launcher
+	Reach  reach // reachability of the site's hubs
+	Behind int   // index of the site whose hub relays to this site; -1 means the launcher
 	LAN    time.Duration
 	Groups []group
 }
 
-// group is a number of pilots that are alike.
+// group is a number of identical pilots.
 type group struct {
 	Count int
 	Offer wire.Offer
 	Reach reach
-	Bad   bool // no worker starts there
+	Bad   bool // workers fail to start on these pilots
 }
 
 // nodes counts the launcher, the hubs and the pilots.
@@ -78,8 +77,8 @@ func (l *layout) nodes() int {
 	return n
 }
 
-// complete fills in round trips that are not known: the shortest way over a
-// third site, or the mean of all.
+// complete fills in each unknown round-trip time with that of the shortest path over a third site, or else
+// with the mean of the known times.
 func (l *layout) complete() {
 	n := len(l.Sites)
 	old := l.WAN
@@ -133,7 +132,7 @@ func (l *layout) complete() {
 	}
 }
 
-// validate reports what cannot be built.
+// validate returns an error if the layout cannot be built.
 func (l *layout) validate() error {
 	if len(l.Sites) == 0 {
 		return fmt.Errorf("no site")
@@ -154,8 +153,8 @@ func (l *layout) validate() error {
 	return nil
 }
 
-// synthetic makes up round trips between sites: points in a plane, gathered in
-// a few regions, with a height that is paid on every way.
+// synthetic generates round-trip times between sites. The sites are points in a plane, clustered in a few
+// regions. Each has a height that is added to all its round-trip times.
 func synthetic(r *rand.Rand, sites int) [][]time.Duration {
 	type point struct{ x, y, height float64 } // milliseconds
 	regions := make([]point, 5)
@@ -179,9 +178,9 @@ func synthetic(r *rand.Rand, sites int) [][]time.Duration {
 	return m
 }
 
-// gridLayout spreads nodes evenly over sites of about 25, of which there are
-// at most 400, with slots of all sorts: over those of a matrix of round trips,
-// or over made up ones.
+// gridLayout spreads nodes, with varying numbers of slots, evenly over sites. If wan is not nil, it gives
+// the sites and their round-trip times. Otherwise there are at most 400 synthetic sites of about 25 nodes
+// each.
 func gridLayout(r *rand.Rand, nodes int, wan [][]time.Duration) layout {
 	return spread(r, nodes, min(max(1, nodes/25), 400), wan)
 }
@@ -206,9 +205,9 @@ func spread(r *rand.Rand, nodes, sites int, wan [][]time.Duration) layout {
 	return l
 }
 
-// mixedLayout is a grid of machines that are hard to reach: of all classes, one
-// site behind another, and some machines on which nothing starts. There are at
-// most 100 sites: nobody has logins at more.
+// mixedLayout returns a grid of machines that are hard to reach. It has all classes of reachability, one
+// site behind another, and a fraction bad of machines on which no worker starts. It generates at most 100
+// sites, because no user has logins at more.
 func mixedLayout(r *rand.Rand, nodes int, wan [][]time.Duration, bad float64) layout {
 	l := spread(r, nodes, min(max(1, nodes/25), 100), wan)
 	for i := range l.Sites {

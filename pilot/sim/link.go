@@ -9,64 +9,64 @@ import (
 )
 
 const (
-	maxQueue  = 1 << 20          // bytes at the entrance of a link, as the transport caps it
-	deadAfter = 20 * time.Second // until the end of a silent link is seen, at most, as by the transport
+	maxQueue  = 1 << 20          // bytes that may be queued for a link, as in the transport
+	deadAfter = 20 * time.Second // longest time to detect that a silent link is dead, as in the transport
 	resetTime = 100 * time.Millisecond
 
-	lanRate   = 125_000_000 // bytes a second
+	lanRate   = 125_000_000 // bytes per second
 	wanRate   = 12_500_000
-	loginRate = 4_000_000 // of a link over a login channel
+	loginRate = 4_000_000 // rate of a link over a login channel
 )
 
-// link is the control conversation of two nodes: over a connection of its own,
-// or through hubs over those of others.
+// link carries the control messages between two nodes. It is either a connection or is relayed through
+// hubs over other connections.
 type link struct {
 	w      *world
 	end    [2]*node
-	up     [2]bool // what each end believes
-	dead   bool    // one end has seen its end
-	severs bool    // its end is on its way to be seen
-	hops   []hop   // the connections it crosses; none when it is one itself
+	up     [2]bool // whether each end believes that the link is up
+	dead   bool    // one end has detected that the link ended
+	severs bool    // detection of the link's end is scheduled
+	hops   []hop   // connections that the link crosses; nil for a direct connection
 	delay  time.Duration
 	lane   [2]sim.Lane
-	queued [2]int // messages under way
+	queued [2]int // messages in flight in each direction
 
-	// Of a connection:
-	riders []*link // links through it, ended ones among them
-	rate   int64   // bytes a second
+	// These fields are set only for a direct connection.
+	riders []*link // links relayed over this connection, including ended ones
+	rate   int64   // bytes per second
 	queue  [2]sim.Queue
 }
 
-// hop is a connection on the way of a link, in the direction from end dir.
+// hop is one connection on the path of a relayed link. It is crossed starting from the end with index dir.
 type hop struct {
 	link *link
 	dir  int
 }
 
-// netState is what the world knows of its links.
+// netState holds the statistics of the simulated network and its list of free packets.
 type netState struct {
 	free     *packet
 	sent     uint64
 	lost     uint64
-	queued   int   // the largest number of messages under way in one direction of a link
-	bytes    int64 // the most bytes that have waited at the entrance of a connection
-	overflow int   // links closed because more would have
+	queued   int   // most messages ever in flight in one direction of a link
+	bytes    int64 // most bytes ever queued for a connection
+	overflow int   // links closed because their queue was full
 }
 
-// gossips reports whether a kind of messages is dropped rather than its link closed.
+// gossips reports whether a message of kind k is dropped when a queue is full. Other kinds close the link.
 func gossips(k wire.Kind) bool {
 	return k == wire.KindExchange || k == wire.KindExchangeReply || k == wire.KindDatagram
 }
 
-// packet is a message on its way. Packets are used again.
+// packet is a message in flight. Packets are reused.
 type packet struct {
 	link *link
-	dir  int // from that end
+	dir  int // index of the sending end
 	msg  wire.Message
 	next *packet
 }
 
-// blocked reports whether nothing passes between two machines.
+// blocked reports whether traffic between two machines is blocked.
 func blocked(a, b *spot) bool {
 	if a.cut || b.cut {
 		return true
@@ -74,7 +74,7 @@ func blocked(a, b *spot) bool {
 	return a.site != b.site && (a.site.cut || b.site.cut || a.site.group != b.site.group)
 }
 
-// blocked reports whether nothing passes over a link any more.
+// blocked reports whether the link can no longer carry traffic.
 func (l *link) blocked() bool {
 	a, b := l.end[0], l.end[1]
 	if l.dead || !a.alive || !b.alive {
@@ -91,7 +91,7 @@ func (l *link) blocked() bool {
 	return false
 }
 
-// side returns which end of a link a node is.
+// side returns the index of n in l.end.
 func (l *link) side(n *node) int {
 	if l.end[0] == n {
 		return 0
@@ -99,7 +99,7 @@ func (l *link) side(n *node) int {
 	return 1
 }
 
-// dialParent sees to a node's link to one of its hubs: it is dialled until it is there.
+// dialParent connects a node to one of its hubs. It retries until the link exists.
 func (w *world) dialParent(n *node, to *spot) {
 	if !n.alive || w.parentLink(n, to) != nil {
 		return
@@ -119,7 +119,7 @@ func (w *world) dialParent(n *node, to *spot) {
 	})
 }
 
-// parentLink returns the connection of a node to the machine of its hub, if it believes to have one.
+// parentLink returns n's connection to the machine of its hub, or nil if n believes that it has none.
 func (w *world) parentLink(n *node, to *spot) *link {
 	for _, l := range n.order {
 		if l.hops == nil && l.end[1-l.side(n)].spot == to {
@@ -129,8 +129,8 @@ func (w *world) parentLink(n *node, to *spot) *link {
 	return nil
 }
 
-// call makes a link through hubs, if there is a way. Messages wait for it, as
-// in the transport; where it comes to nothing they are lost.
+// call creates a link through hubs, if there is a route. Messages are queued until the link is up, as in
+// the transport. They are lost if the link cannot be created.
 func (w *world) call(a, b *node, s core.Send) {
 	if a == b || a.links[b.id] != nil {
 		return
@@ -160,7 +160,8 @@ func (w *world) call(a, b *node, s core.Send) {
 	})
 }
 
-// connect makes a link between two nodes, over a connection of its own or over those of others.
+// connect creates a link between two nodes. The link is relayed over hops, or is a direct connection if
+// hops is nil.
 func (w *world) connect(a, b *node, hops []hop) {
 	l := &link{w: w, end: [2]*node{a, b}, up: [2]bool{true, true}, hops: hops}
 	if hops == nil {
@@ -186,7 +187,7 @@ func (w *world) connect(a, b *node, hops []hop) {
 	w.input(b, func(n *node) { n.linkUp(l) })
 }
 
-// sendWaiting sends what has waited for a link that is there now.
+// sendWaiting sends the messages from a to b that were queued until their link was up.
 func (w *world) sendWaiting(a, b *node) {
 	waiting := a.calls[b.id]
 	if len(waiting) == 0 {
@@ -198,7 +199,7 @@ func (w *world) sendWaiting(a, b *node) {
 	}
 }
 
-// linkUp tells a core of a link, unless that has ended while the machine stood still.
+// linkUp notifies the core of a new link, unless the link ended while the machine was paused.
 func (n *node) linkUp(l *link) {
 	switch i := l.side(n); {
 	case !l.up[i]:
@@ -209,7 +210,7 @@ func (n *node) linkUp(l *link) {
 	}
 }
 
-// hold puts a link in the place of an older one to the same node.
+// hold stores l as the link to the given node and closes any older link to that node.
 func (n *node) hold(l *link, to wire.NodeID) {
 	if old := n.links[to]; old != nil {
 		old.dead, old.up[old.side(n)] = true, false
@@ -220,7 +221,7 @@ func (n *node) hold(l *link, to wire.NodeID) {
 	n.order = append(n.order, l)
 }
 
-// drop takes a link out of a node's.
+// drop removes l from the node's links.
 func (n *node) drop(l *link) {
 	for i, o := range n.order {
 		if o == l {
@@ -234,9 +235,9 @@ func (n *node) drop(l *link) {
 	}
 }
 
-// ride notes a link that crosses a connection.
+// ride records that the link r is relayed over the connection l.
 func (l *link) ride(r *link) {
-	if len(l.riders) == cap(l.riders) { // make room where links have ended
+	if len(l.riders) == cap(l.riders) { // remove ended links to make room
 		kept := l.riders[:0]
 		for _, o := range l.riders {
 			if !o.dead {
@@ -249,8 +250,8 @@ func (l *link) ride(r *link) {
 	l.riders = append(l.riders, r)
 }
 
-// sever lets the ends of a link that is blocked, and of those through it, see
-// that within a time, if it is still so.
+// sever makes both ends of a blocked link detect its failure within the duration seen, if the link is
+// still blocked then. It does the same for the links relayed over l.
 func (w *world) sever(l *link, seen time.Duration) {
 	if l.severs {
 		return
@@ -271,7 +272,7 @@ func (w *world) sever(l *link, seen time.Duration) {
 	}
 }
 
-// unlink lets one end of a link see that it has ended.
+// unlink notifies the node at end i that the link has ended.
 func (w *world) unlink(l *link, i int) {
 	l.dead = true
 	n, o := l.end[i], l.end[1-i]
@@ -297,8 +298,7 @@ func (w *world) unlink(l *link, i int) {
 	}
 }
 
-// hangUp ends a node's link through hubs. The other end hears of it if
-// anything still passes.
+// hangUp closes a node's relayed link. The other end is notified if the route still works.
 func (w *world) hangUp(n *node, id wire.NodeID) {
 	l := n.links[id]
 	if l == nil || l.hops == nil {
@@ -312,7 +312,7 @@ func (w *world) hangUp(n *node, id wire.NodeID) {
 	w.k.After(time.Millisecond, func() { w.unlink(l, l.side(n)) })
 }
 
-// recheck looks for links over which nothing passes any more.
+// recheck severs all links that are now blocked.
 func (w *world) recheck() {
 	for _, s := range w.spots {
 		if s.node == nil {
@@ -326,7 +326,7 @@ func (w *world) recheck() {
 	}
 }
 
-// send carries a message of a node.
+// send transmits a message from n.
 func (w *world) send(n *node, s core.Send) {
 	l := n.links[s.To]
 	if l == nil {
@@ -364,9 +364,8 @@ func (w *world) send(n *node, s core.Send) {
 	}
 }
 
-// enqueue puts a message into the queues of the connections on its way, all of
-// them now. When the first one is full, gossip is dropped; anything else
-// closes the link, with all that is on its way.
+// enqueue adds a message to the queues of all connections on its path at once. If a queue is full, a
+// gossip message is dropped. Any other message closes the link, which loses all messages in flight.
 func (w *world) enqueue(l *link, dir int, kind wire.Kind, size int) (wait time.Duration, ok bool) {
 	now := w.k.Now()
 	if l.hops == nil {
@@ -402,7 +401,7 @@ func (w *world) push(c *link, dir int, now time.Duration, kind wire.Kind, size i
 	return q.Add(now, int64(size), c.rate), true
 }
 
-// carry brings one copy of a message on its way.
+// carry schedules the arrival of one copy of a message.
 func (w *world) carry(l *link, dir int, msg wire.Message, wait time.Duration) {
 	p := w.net.free
 	if p == nil {
@@ -422,7 +421,7 @@ func (w *world) carry(l *link, dir int, msg wire.Message, wait time.Duration) {
 	w.k.Plan(l.lane[dir].Arrive(w.k, path), p)
 }
 
-// Happen is a message's arrival.
+// Happen delivers the message to its receiver.
 func (p *packet) Happen() {
 	l, dir, msg := p.link, p.dir, p.msg
 	w, from, to := l.w, l.end[dir], l.end[1-dir]

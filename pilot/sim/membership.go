@@ -7,15 +7,15 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// MembershipTimes are the times after which the last member of a pool had heard of something.
+// MembershipTimes holds the time that each kind of event took to reach the last member of a pool.
 type MembershipTimes struct {
-	Joined     time.Duration // that all have joined, which they did at once
+	Joined     time.Duration // all members joined at once
 	WorkerDied time.Duration
-	NodeDied   time.Duration // of all its workers
+	NodeDied   time.Duration // a node died with all its workers
 }
 
-// RunMembership measures a pool at ten sites, 10 to 100 ms from home. Each has so many pilots of 50
-// members.
+// RunMembership measures a pool at ten sites that are 10 to 100 ms from the launcher. Each site has the
+// given number of pilots, with 50 members each.
 func RunMembership(seed uint64, pilots int) (times MembershipTimes, err error) {
 	const slots = 50
 	var sites []Site
@@ -28,7 +28,8 @@ func RunMembership(seed uint64, pilots int) (times MembershipTimes, err error) {
 	}
 	size := len(sites) * pilots * slots
 	var all []*Process
-	// await measures until every living member has heard so many events of a kind, and goes on.
+	// await stores in took the time until every live member has received count events of a kind, and then
+	// calls then.
 	await := func(kind wire.MembershipKind, count int, took *time.Duration, then func()) {
 		began, last, missing := s.Now(), len(s.events), 0
 		for _, p := range all {
@@ -69,7 +70,7 @@ func RunMembership(seed uint64, pilots int) (times MembershipTimes, err error) {
 		await(wire.MemberDied, 1, &times.WorkerDied, killNode)
 	}
 	r := s.Run(size, 2*time.Minute, func(p *Process) {
-		if len(all) == size { // it replaces one
+		if len(all) == size { // this process replaces one that died
 			p.Exit(0)
 			return
 		}

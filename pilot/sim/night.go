@@ -11,19 +11,20 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// Night is what came of a sweep whose launcher went away.
+// Night is the result of a sweep whose launcher was absent part of the time.
 type Night struct {
 	Tasks      int
-	Runs       int // of tasks; more than there are when some ran again
+	Runs       int // task runs; more than Tasks if some ran again
 	Faults     int
-	Launchers  int  // that took over from one that was killed
-	Managers   int  // nodes that have managed
-	Successors int  // pilots among them
+	Launchers  int  // launchers that took over from a killed one
+	Managers   int  // nodes that acted as a manager
+	Successors int  // managers that were pilots
 	Rivals     bool // a site had two managers at the same time
 	Violations []string
 }
 
-// A night is short, so that there can be many: its beat is a fifth of the real one.
+// The times of a night are short, so that many nights can be simulated. The heartbeat interval is a fifth
+// of the real one.
 const (
 	nightBeat  = 2 * time.Second
 	nightTask  = 3 * time.Second
@@ -39,7 +40,7 @@ type night struct {
 }
 
 // RunNight runs a sweep while launchers sleep and are killed, managers and pilots come and go, and sites
-// split and heal. Then the faults end, and every task must come home exactly once.
+// split and heal. Then the faults end, and the result of every task must reach the launcher exactly once.
 func RunNight(seed uint64, log func(now time.Duration, text string)) Night {
 	sites := 1 + int(seed%2)
 	x := newNight(seed, sites, 4-sites, 100, nightLease, log)
@@ -59,7 +60,7 @@ func newNight(seed uint64, sites, pilotsEach, tasks int, lease time.Duration, lo
 	cfg := SweepConfig{Sites: sites, Slots: 2 * sites * pilotsEach, Cores: 2, RTT: 100 * time.Millisecond}
 	l := cfg.layout()
 	for i := range l.Sites {
-		if seed%8 != 7 { // most sites meet only through the launcher
+		if seed%8 != 7 { // most sites are connected only through the launcher
 			l.Sites[i].Reach = closed
 		}
 	}
@@ -74,7 +75,7 @@ func newNight(seed uint64, sites, pilotsEach, tasks int, lease time.Duration, lo
 	return x
 }
 
-// until lets time pass, or the job end, and notes who manages.
+// until runs the simulation until end, or until the job ends, and records which nodes are managers.
 func (x *night) until(end time.Duration) {
 	for x.k.Now() < end && !x.job.ended && len(x.violations) == 0 {
 		x.k.Run(min(end, x.k.Now()+time.Second))
@@ -124,13 +125,14 @@ func (x *night) fault() {
 	}
 }
 
-// replace kills a node or its host. Another one comes later.
+// replace kills a node or its host, and starts a replacement later.
 func (x *night) replace(n *node) {
 	x.crash(n, x.k.Chance(0.5))
 	x.k.After(x.k.Between(2*time.Second, 30*time.Second), func() { x.boot(n.spot) })
 }
 
-// wallTime ends a pilot as its queue does, which then starts the next one.
+// wallTime ends a pilot as the batch scheduler does at the wall time limit, and then starts the next
+// pilot.
 func (x *night) wallTime(s *spot) {
 	x.logf("the wall time of %s ends", s.name())
 	x.input(s.node, func(n *node) {
@@ -139,7 +141,7 @@ func (x *night) wallTime(s *spot) {
 	x.k.After(8*time.Second, func() { x.boot(s) })
 }
 
-// launcherGoes lets the launcher sleep, or kills it, for a while.
+// launcherGoes suspends or kills the launcher for a random time.
 func (x *night) launcherGoes() {
 	switch d := x.k.Between(3*time.Second, 45*time.Second); {
 	case !x.home().alive || x.spots[0].cut:
@@ -156,7 +158,8 @@ func (x *night) sleep(d time.Duration) {
 	x.spots[0].paused = x.k.Now() + d
 }
 
-// resume starts a launcher in the place of a dead one. It knows only which results are at home.
+// resume starts a launcher to replace a dead one. The new launcher knows only which results have already
+// been collected.
 func (x *night) resume() {
 	j := x.job
 	if x.home().alive || j.ended {
@@ -195,7 +198,8 @@ func (x *night) finish() Night {
 	return r
 }
 
-// queueJob names the job of a queue that a pilot runs in. Only a night has queues.
+// queueJob returns the ID of the batch job that a pilot runs in. It is empty except in a night, the only
+// simulation with batch schedulers.
 func (w *world) queueJob(s *spot) string {
 	if w.cfg.Alone == 0 || s.role != wire.RolePilot {
 		return ""
@@ -203,7 +207,7 @@ func (w *world) queueJob(s *spot) string {
 	return fmt.Sprint(w.ids)
 }
 
-// handOver gives a hub a pilot's bundles, and those that follow.
+// handOver passes a pilot's current and future bundles to a hub.
 func (w *world) handOver(n *node, h core.Handover) {
 	id, hub := h.Key.Job, w.byID[h.Hub]
 	t := n.tasks[id]

@@ -16,7 +16,7 @@ import (
 type parser struct {
 	file  string
 	line  int
-	words []string // of the line, that are left
+	words []string // remaining words of the current line
 	s     *Scenario
 	wans  []wan
 }
@@ -69,7 +69,7 @@ func (p *parser) statement(text string) error {
 	return err
 }
 
-// word takes the next word; "" when there is none.
+// word consumes and returns the next word, or "" at the end of the line.
 func (p *parser) word() string {
 	if len(p.words) == 0 {
 		return ""
@@ -106,7 +106,7 @@ func (p *parser) percent() (float64, error) {
 	return f / 100, nil
 }
 
-// choice reports whether the word is the second of two.
+// choice consumes a word that must equal no or yes, and reports whether it equals yes.
 func (p *parser) choice(no, yes string) (bool, error) {
 	w := p.word()
 	if w != no && w != yes {
@@ -124,7 +124,8 @@ func (p *parser) reach() (reach, error) {
 	return reach(i), nil
 }
 
-// options takes the rest of the line: words with what follows them, none twice.
+// options consumes the rest of the line as keywords with their arguments. It calls the function in take
+// for each keyword. A keyword may appear only once.
 func (p *parser) options(take map[string]func() error) error {
 	var seen []string
 	for len(p.words) > 0 {
@@ -302,7 +303,7 @@ func (p *parser) expectation(text string) error {
 	return err
 }
 
-// finish checks what only the whole shows.
+// finish completes the scenario and runs the checks that need the whole file.
 func (p *parser) finish() error {
 	s, l := p.s, &p.s.world.Layout
 	s.world.Calm = s.calm
@@ -330,7 +331,7 @@ func (p *parser) finish() error {
 	if err := l.validate(); err != nil {
 		return err
 	}
-	w := newWorld(s.world) // to look for places
+	w := newWorld(s.world) // only used to resolve place names
 	for _, j := range s.jobs {
 		if list, err := w.places(j.by); err != nil || len(list) != 1 {
 			return fmt.Errorf("line %d: job by %q: want one place", j.line, j.by)

@@ -7,7 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Overlay is the overlay of a simulation at one time, to be drawn.
+// Overlay is a snapshot of a simulation's overlay, for drawing.
 type Overlay struct {
 	Nodes []OverlayNode
 	Links []OverlayLink
@@ -15,17 +15,17 @@ type Overlay struct {
 
 // OverlayNode is a node of an [Overlay].
 type OverlayNode struct {
-	Name string // of its machine
+	Name string // name of the node's machine
 	Role wire.Role
-	Site int     // 0 is the launcher's
-	X, Y float64 // where it takes itself to be, in milliseconds, the space seen from where it is widest
+	Site int     // index of the site; 0 is the launcher's
+	X, Y float64 // network coordinates in milliseconds, projected onto their two principal axes
 }
 
 // OverlayLink is a link of an [Overlay].
 type OverlayLink struct {
 	A, B   int           // indices of nodes
-	RTT    time.Duration // of the way it takes
-	Routed bool          // over the connections of others
+	RTT    time.Duration // round-trip time along the link's path
+	Routed bool          // the link is relayed over other connections
 }
 
 // picture returns the overlay as it is now.
@@ -60,8 +60,8 @@ func (w *world) picture() *Overlay {
 	return o
 }
 
-// project maps points of a space onto the plane in which they lie farthest
-// apart: their two principal components, by power iteration.
+// project projects points onto the plane in which they vary most. It computes their two principal
+// components by power iteration.
 func project(points [][]float64) [][2]float64 {
 	out := make([][2]float64, len(points))
 	if len(points) == 0 {
@@ -91,7 +91,7 @@ func project(points [][]float64) [][2]float64 {
 					next[i] += dot * (x - mean[i])
 				}
 			}
-			if a == 1 { // at right angles to the first
+			if a == 1 { // make the second axis orthogonal to the first
 				dot := 0.0
 				for i := range next {
 					dot += next[i] * axes[0][i]

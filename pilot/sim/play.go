@@ -12,31 +12,31 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// Outcome is what came of a scenario.
+// Outcome is the result of a scenario.
 type Outcome struct {
 	Scenario string `json:"scenario"`
 	Result
-	Deaths     int        `json:"deaths"` // told by any node of others that had not left
+	Deaths     int        `json:"deaths"` // reports, by any node, of the death of a node that had not left
 	Recoveries []Recovery `json:"recoveries"`
 	Report     []string   `json:"report"` // each expectation, and whether it held
 }
 
-// Recovery is how the jobs fared after nodes were killed. Times are in virtual
-// seconds after that; -1 is never.
+// Recovery describes how the jobs recovered after nodes were killed. At is the virtual time of the kill,
+// in seconds. The other times are virtual seconds after the kill, and -1 means never.
 type Recovery struct {
 	At        float64 `json:"at"`
-	Nodes     int     `json:"nodes"`      // killed at once
-	Workers   int     `json:"workers"`    // on them
-	FirstSeen float64 `json:"first_seen"` // that a worker was lost
-	Seen      float64 `json:"seen"`       // that the last one was
-	Half      float64 `json:"half"`       // until half of them run elsewhere
-	Replaced  float64 `json:"replaced"`   // until all of them do
-	Adverts   int     `json:"adverts"`    // of the jobs, until then
+	Nodes     int     `json:"nodes"`      // nodes killed at once
+	Workers   int     `json:"workers"`    // workers on those nodes
+	FirstSeen float64 `json:"first_seen"` // time until the first worker was reported lost
+	Seen      float64 `json:"seen"`       // time until the last worker was reported lost
+	Half      float64 `json:"half"`       // time until half of the workers run elsewhere
+	Replaced  float64 `json:"replaced"`   // time until all of the workers run elsewhere
+	Adverts   int     `json:"adverts"`    // adverts that primaries sent until all were replaced
 
 	at    time.Duration
 	nodes []wire.NodeID
 	lost  map[wire.Key]time.Duration
-	again map[wire.Key]time.Duration // by the key that was lost
+	again map[wire.Key]time.Duration // time until the replacement ran, by key of the lost worker
 }
 
 // Play runs a scenario. Log and trace may be nil.
@@ -82,7 +82,7 @@ func (s *Scenario) Play(log func(now time.Duration, text string), trace func(Mes
 	return out
 }
 
-// happen lets a planned event happen.
+// happen executes a planned event.
 func (s *Scenario) happen(w *world, e plannedEvent, r *recoveries, jobs []*jobState) {
 	w.faults++
 	switch e.what {
@@ -108,7 +108,7 @@ func (s *Scenario) happen(w *world, e plannedEvent, r *recoveries, jobs []*jobSt
 			return
 		}
 	}
-	places, _ := w.places(e.place) // it was found when the scenario was read
+	places, _ := w.places(e.place) // validated when the scenario was parsed
 	if e.what == "kill" {
 		r.killed(live(places))
 	}
@@ -137,7 +137,7 @@ func (s *Scenario) happen(w *world, e plannedEvent, r *recoveries, jobs []*jobSt
 	}
 }
 
-// judge compares what came of a scenario with what was expected.
+// judge compares the outcome of a scenario with its expectations.
 func (s *Scenario) judge(w *world, out *Outcome, jobs []*jobState) {
 	out.Report = []string{}
 	for _, e := range s.expect {
@@ -194,13 +194,13 @@ func (w *world) siteNamed(name string) *siteState {
 	return nil
 }
 
-// place returns the one spot of a place.
+// place returns the spot for a place name that matches exactly one.
 func (w *world) place(name string) *spot {
-	list, _ := w.places(name) // it was found when the scenario was read
+	list, _ := w.places(name) // validated when the scenario was parsed
 	return list[0]
 }
 
-// places returns the spots that a place names, in their order.
+// places returns the spots that match a place name, in order.
 func (w *world) places(name string) ([]*spot, error) {
 	if name == "launcher" {
 		return w.spots[:1], nil
@@ -235,7 +235,7 @@ func (w *world) places(name string) ([]*spot, error) {
 	return list, nil
 }
 
-// span reads a number, or two with a dash between.
+// span parses a number or a range such as "3-7".
 func span(text string) (lo, hi int, ok bool) {
 	a, b, two := strings.Cut(text, "-")
 	lo, err := strconv.Atoi(a)
@@ -246,7 +246,7 @@ func span(text string) (lo, hi int, ok bool) {
 	return lo, hi, err == nil && lo >= 0 && hi >= lo && hi < MaxNodes
 }
 
-// checkPlaces reports an event that happens to nothing that there is.
+// checkPlaces returns an error if the event refers to a place or site that does not exist.
 func (w *world) checkPlaces(e plannedEvent) error {
 	switch e.what {
 	case "cancel", "noise":

@@ -9,22 +9,22 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/membership"
 )
 
-// Site is a site of a [Session]. Its firewall lets nothing through but the launcher's login.
+// Site is a site of a [Session]. Its firewall blocks everything except the launcher's login.
 type Site struct {
 	Name          string
-	Pilots, Slots int           // slots of each pilot
-	Home          time.Duration // the round trip from the launcher
+	Pilots, Slots int           // number of pilots, and slots per pilot
+	Home          time.Duration // round-trip time from the launcher
 }
 
-// A Session runs one job whose workers are a program of the caller's, which uses the job's pool
-// and talks to the other workers.
+// A Session runs one job whose workers execute a program supplied by the caller. The program can use the
+// job's pool and send messages to the other workers.
 type Session struct {
 	w     *world
 	start func(*Process)
 
-	events  []wire.MembershipEvent // as the first pilot got them; all others must get the same
+	events  []wire.MembershipEvent // as first received by any pilot; all pilots must get the same
 	pilots  map[*node]*membershipPilot
-	answers []func(wire.MembershipAnswer) // by ticket
+	answers []func(wire.MembershipAnswer) // callbacks, indexed by ticket
 }
 
 type membershipPilot struct {
@@ -32,11 +32,12 @@ type membershipPilot struct {
 	processes []*Process
 }
 
-// A Process is a worker of a [Session]. Nothing happens in it once it has ended.
+// A Process is a worker of a [Session]. Its callbacks are not called after it has ended.
 type Process struct {
 	Member wire.Attempt
 	Site   string
-	// Hear, once it is set, gets all events of the pool in turn; first is the number of events[0].
+	// Hear, once it is set, receives all events of the pool in order. The argument first is the sequence
+	// number of events[0].
 	Hear func(first int, events []wire.MembershipEvent)
 
 	s         *Session
@@ -48,9 +49,10 @@ type Process struct {
 
 const (
 	sessionLAN = 200 * time.Microsecond
-	// sessionStart is the time in which the nodes boot and find out where they are.
+	// sessionStart is the time allowed for the nodes to boot and compute their network coordinates.
 	sessionStart = 15 * time.Second
-	// setupTrips are the round trips for a new connection between workers: stream, TLS, connect.
+	// setupTrips is the number of round trips needed for a new connection between workers: stream, TLS,
+	// connect.
 	setupTrips = 3
 )
 
@@ -77,8 +79,8 @@ func NewSession(seed uint64, sites []Site, log func(time.Duration, string)) (*Se
 	return w.session, nil
 }
 
-// Run runs the job for at most so long, and ends the session. It calls start for each worker whose
-// process begins.
+// Run runs the job for at most limit, and then ends the session. It calls start for each worker process
+// that starts.
 func (s *Session) Run(workers int, limit time.Duration, start func(*Process)) Result {
 	w := s.w
 	s.start = start
@@ -98,10 +100,10 @@ func (s *Session) Run(workers int, limit time.Duration, start func(*Process)) Re
 // Now returns the virtual time.
 func (s *Session) Now() time.Duration { return s.w.k.Now() }
 
-// After does something later.
+// After calls do after d of virtual time.
 func (s *Session) After(d time.Duration, do func()) { s.w.k.After(d, do) }
 
-// Kill cuts the power of the machines of a site's pilots. Nobody is told.
+// Kill powers off the machines of a site's pilots. No other node is notified.
 func (s *Session) Kill(site string) {
 	for _, n := range s.w.pilots() {
 		if n.spot.site.name == site {
@@ -110,7 +112,7 @@ func (s *Session) Kill(site string) {
 	}
 }
 
-// Cut lets nothing into a site or out of it for a time.
+// Cut blocks all traffic into and out of a site for the duration d.
 func (s *Session) Cut(site string, d time.Duration) { s.w.cutSite(s.w.siteNamed(site), d) }
 
 func (s *Session) begin(n *node, p *process) {
@@ -123,7 +125,7 @@ func (s *Session) begin(n *node, p *process) {
 	s.start(x)
 }
 
-// tell checks that a pilot has got the events that all get, and hands them to its workers.
+// tell checks that a pilot received the same events as all other pilots, and delivers them to its workers.
 func (s *Session) tell(n *node, news membership.News) {
 	at := s.pilots[n]
 	known := min(len(news.Events), len(s.events)-at.have)
@@ -148,10 +150,10 @@ func (s *Session) tell(n *node, news membership.News) {
 	})
 }
 
-// Alive reports whether the process runs.
+// Alive reports whether the process is running.
 func (p *Process) Alive() bool { return p.node.alive && !p.process.ended }
 
-// After does something later, if the process still runs.
+// After calls do after d of virtual time, if the process is still running.
 func (p *Process) After(d time.Duration, do func()) {
 	p.s.After(d, func() {
 		if p.Alive() {
@@ -160,7 +162,7 @@ func (p *Process) After(d time.Duration, do func()) {
 	})
 }
 
-// Ask asks the pool for an event. Answered may be nil.
+// Ask requests a membership event from the pool. If answered is not nil, it is called with the answer.
 func (p *Process) Ask(e wire.MembershipEvent, answered func(wire.MembershipAnswer)) {
 	s := p.s
 	e.Member = p.Member
@@ -173,8 +175,8 @@ func (p *Process) Ask(e wire.MembershipEvent, answered func(wire.MembershipAnswe
 	s.w.input(p.node, func(n *node) { n.core.AskMembership(s.w.local(n), p.process.key.Job, q) })
 }
 
-// Send has arrive called in another process, after the time that the overlay's route to it takes.
-// Without a route nothing arrives.
+// Send calls arrive in the process to, after the delay of the overlay's route to that process. If there is
+// no route, arrive is never called.
 func (p *Process) Send(to *Process, arrive func()) {
 	delay := sessionLAN
 	if a, b := p.node.spot.site, to.node.spot.site; a != b {

@@ -9,14 +9,14 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// recoveries watches, from what primaries tell their users, how workers on
-// nodes that were killed are missed and replaced.
+// recoveries uses the events of primaries to measure how soon the workers on killed nodes are reported
+// lost and replaced.
 type recoveries struct {
 	w    *world
 	list []*Recovery
 }
 
-// killed notes that nodes are killed now.
+// killed records that the nodes are being killed now.
 func (r *recoveries) killed(nodes []*node) {
 	k := &Recovery{At: r.w.k.Now().Seconds(), Nodes: len(nodes), at: r.w.k.Now(),
 		lost: make(map[wire.Key]time.Duration), again: make(map[wire.Key]time.Duration)}
@@ -45,7 +45,7 @@ func (r *recoveries) event(_ *node, e core.Event) {
 				k.lost[c.Key] = now - k.at
 			}
 		case job.Running:
-			for a := uint32(1); a < c.Key.Attempt; a++ { // whichever attempt of the rank was lost
+			for a := uint32(1); a < c.Key.Attempt; a++ { // any earlier attempt of the rank may be the lost one
 				old := c.Key
 				old.Attempt = a
 				if _, ok := k.lost[old]; ok && k.again[old] == 0 {
@@ -56,7 +56,7 @@ func (r *recoveries) event(_ *node, e core.Event) {
 	}
 }
 
-// sent counts the adverts of primaries while something is not replaced yet.
+// sent counts the adverts that primaries send while a lost worker is not yet replaced.
 func (r *recoveries) sent(n, _ *node, m wire.Message) {
 	ad, ok := m.(*wire.Advert)
 	if !ok || ad.Primary != n.id {
@@ -91,7 +91,7 @@ func (r *recoveries) result() []Recovery {
 	return list
 }
 
-// extent returns the first and the last of n times in seconds; -1 when some are
+// extent returns the earliest and the latest of n times, in seconds. Both are -1 if any of the times is
 // missing.
 func extent(list []time.Duration, n int) (first, last float64) {
 	if n == 0 {

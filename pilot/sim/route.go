@@ -8,14 +8,14 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// routes is what a node's core has told its transport about ways through hubs.
+// routes holds the routing information that a node's core has given to its transport.
 type routes struct {
-	graph        map[wire.NodeID][]wire.NodeID // for each hub the hubs to cross, that one last
-	locations    map[wire.NodeID][]wire.NodeID // by which hubs nodes are found
-	defaultRoute wire.NodeID                   // where streams go that no other route is known for
+	graph        map[wire.NodeID][]wire.NodeID // for each hub, the hubs on the path to it, ending with that hub
+	locations    map[wire.NodeID][]wire.NodeID // for each node, the hubs through which it can be reached
+	defaultRoute wire.NodeID                   // next node for streams with no other known route
 }
 
-// learn takes what a core says of the network.
+// learn applies the routing updates in fx.
 func (r *routes) learn(fx *core.Effects) {
 	if fx.Routes != nil {
 		r.graph = fx.Routes
@@ -34,17 +34,17 @@ func (r *routes) learn(fx *core.Effects) {
 	}
 }
 
-// search is a stream on its way to where it is opened.
+// search is the routing state of a stream that is being opened.
 type search struct {
 	dst   wire.NodeID
-	hubs  []wire.NodeID // of the destination, as far as known
+	hubs  []wire.NodeID // known hubs of the destination
 	route []wire.NodeID // hubs still to cross, next first
 	been  []*node
 }
 
-// way returns the connections that a link through hubs crosses, and how long a
-// message takes; 0 when there is no way. Each node on it decides with what its
-// own core has told its transport, in the order in which the transport does.
+// way returns the connections that a relayed link from a to b would cross, and their one-way delay. The
+// delay is 0 if there is no route. Each node on the path chooses the next hop from its own routes, in the
+// same order as the transport.
 func (w *world) way(a, b *node) (hops []hop, delay time.Duration) {
 	s := search{dst: b.id, hubs: a.routes.locations[b.id]}
 	for x := a; len(hops) <= wire.MaxHops; {
@@ -69,10 +69,9 @@ func (w *world) way(a, b *node) (hops []hop, delay time.Duration) {
 	return nil, 0
 }
 
-// nextHop returns the connection by which a stream leaves a node: to the
-// destination, else by the route that came with it, else by a route to a hub of
-// the destination, else by the node's gate. It leaves the rest of its route in
-// the search.
+// nextHop returns the connection on which a stream leaves node x. It tries, in order, a connection to the
+// destination, the route that came with the stream, a route to a hub of the destination, and the node's
+// default route. It stores the rest of the route in s.route.
 func (s *search) nextHop(x *node) *link {
 	if l := s.neighbour(x, s.dst); l != nil {
 		return l
@@ -99,8 +98,8 @@ func (s *search) nextHop(x *node) *link {
 	return nil
 }
 
-// toward takes the shortest route of a node to a hub, or to one that relays to
-// a node.
+// toward returns the first connection of x's shortest route to dst, if dst is a hub, or to one of the hubs
+// that relay for dst.
 func (s *search) toward(x *node, dst wire.NodeID, hubs []wire.NodeID) *link {
 	var best *link
 	var rest []wire.NodeID
@@ -123,8 +122,8 @@ func (s *search) toward(x *node, dst wire.NodeID, hubs []wire.NodeID) *link {
 	return best
 }
 
-// neighbour returns a node's connection to another one that works and does not
-// lead back.
+// neighbour returns x's direct connection to the node id. It returns nil if there is no working connection
+// or the stream has already visited that node.
 func (s *search) neighbour(x *node, id wire.NodeID) *link {
 	l := x.links[id]
 	if l == nil || l.hops != nil || l.blocked() || slices.Contains(s.been, l.end[1-l.side(x)]) {
@@ -133,9 +132,8 @@ func (s *search) neighbour(x *node, id wire.NodeID) *link {
 	return l
 }
 
-// dial makes a connection between two nodes if they can have one: between
-// machines of a site, or where reachability allows it. It takes a conversation
-// through hubs, and then the calls.
+// dial creates a direct connection between two nodes if they are at the same site or their reachability
+// allows it. The delay covers a negotiation through hubs and then the connection setup.
 func (w *world) dial(a, b *node) {
 	l := a.links[b.id]
 	if a == b || l != nil && l.hops == nil || a.spot.site != b.spot.site && !a.spot.reach.direct(b.spot.reach) {

@@ -16,46 +16,46 @@ const (
 	MaxNodes = 100_000
 
 	nodeLease = 60 * time.Second
-	endBound  = 15 * time.Minute // for all jobs to end, once faults have
-	bootTime  = 6 * time.Second  // for everybody to be there, once faults have stopped
-	// manyNodes are too many to wait for their leases at the end.
+	endBound  = 15 * time.Minute // time for all jobs to end after the faults stop
+	bootTime  = 6 * time.Second  // time for all nodes to be up after the faults stop
+	// manyNodes is the session size above which it takes too long to wait for leases to expire at the end.
 	manyNodes = 2000
-	leaveTime = 40 * time.Second // for everybody to leave, beside the lease
+	leaveTime = 40 * time.Second // time for all nodes to leave, in addition to the lease
 )
 
-// Config is a simulation.
+// Config configures a simulation.
 type Config struct {
 	Nodes   int    // the launcher, hubs and pilots together
-	Seconds int    // of jobs and faults, virtual; the end of it all comes on top
-	Seed    uint64 // of everything
+	Seconds int    // virtual duration of jobs and faults, not counting the shutdown
+	Seed    uint64 // seed of all randomness
 
-	// Calm leaves out the faults.
+	// Calm disables the faults.
 	Calm bool
-	// RTT holds the round trips between sites, of which there are as many as
-	// it has rows; 0 is a pair without one. nil means sites that are made up.
+	// RTT holds the round-trip times between sites, one row per site. An entry of 0 means unknown. If RTT
+	// is nil, synthetic sites are generated.
 	RTT [][]time.Duration
-	// RTTFlags are what Command adds for them.
+	// RTTFlags are the flags that Command adds to reproduce RTT.
 	RTTFlags string
-	// Trace takes every message that a node hands to its transport; nil discards them.
+	// Trace, if not nil, receives every message that a node passes to its transport.
 	Trace func(Message)
-	// Log takes what happens, for people; nil discards it.
+	// Log, if not nil, receives a human-readable log of the simulation.
 	Log func(now time.Duration, text string)
 }
 
-// Job is how a job of a simulation fared.
+// Job is the result of one job of a simulation.
 type Job struct {
 	ID      string  `json:"id"`
 	Primary string  `json:"primary"`
-	Sweep   bool    `json:"sweep,omitempty"` // then these are tasks, else workers
+	Sweep   bool    `json:"sweep,omitempty"` // if set, the counts are of tasks instead of workers
 	Want    int     `json:"want"`
 	Done    int     `json:"done"`
-	Lost    int     `json:"lost"` // attempts
+	Lost    int     `json:"lost"` // lost attempts
 	Outcome string  `json:"outcome"`
 	Exit    int     `json:"exit"`
-	Seconds float64 `json:"seconds"` // from submission to end, virtual
+	Seconds float64 `json:"seconds"` // virtual time from submission to end
 }
 
-// Result is what came of a simulation.
+// Result is the result of a simulation.
 type Result struct {
 	Nodes      int      `json:"nodes"`
 	Seed       uint64   `json:"seed"`
@@ -68,7 +68,7 @@ type Result struct {
 	Jobs       []Job    `json:"jobs"`
 
 	Kinds   map[string]int `json:"kinds"` // messages by kind
-	Overlay *Overlay       `json:"-"`     // as it was when the last job had ended
+	Overlay *Overlay       `json:"-"`     // snapshot taken after the last job ended
 }
 
 // Command returns the command line that repeats a simulation.
@@ -128,7 +128,8 @@ func Run(cfg Config) (Result, error) {
 	return result, nil
 }
 
-// finish ends the session, by the launcher's word or by its death, and looks for what is left.
+// finish ends the session, either by having the launcher retire all nodes or by killing the launcher. It
+// then checks that no node is left.
 func (w *world) finish() {
 	if len(w.violations) > 0 {
 		return
@@ -140,8 +141,8 @@ func (w *world) finish() {
 		var told []*node
 		for _, s := range w.spots[1:] {
 			if n := s.node; n != nil && n.alive {
-				// A pilot for which another pilot relays may find that this
-				// one has left before it is told: it has its lease.
+				// If another pilot relays for this pilot, the relay may leave before it forwards the
+				// message. This pilot then leaves only when its lease expires.
 				if hops, _ := w.way(n, home); hops != nil {
 					next := hops[0].link.end[1-hops[0].dir].spot
 					if s.role == wire.RoleHub || next.role != wire.RolePilot {
@@ -163,7 +164,7 @@ func (w *world) finish() {
 	w.await(all, nodeLease+leaveTime)
 }
 
-// await gives nodes a time to end, and notes those that do not.
+// await waits up to d for the nodes to end, and records a violation for each one that does not.
 func (w *world) await(nodes []*node, d time.Duration) {
 	alive := func(n *node) bool { return n != nil && n.alive }
 	for end := w.k.Now() + d; w.k.Now() < end && slices.ContainsFunc(nodes, alive); {
@@ -248,7 +249,7 @@ func (w *world) planJobs(calm time.Duration) {
 			w.lead(by.node, j)
 		})
 		switch {
-		case second && k.Chance(0.3): // its primary dies while everybody works
+		case second && k.Chance(0.3): // the job's primary dies while the workers run
 			j.last = time.Hour
 			k.At(at+k.Between(20*time.Second, 60*time.Second), func() {
 				if j.primary == w.home() {
@@ -259,7 +260,7 @@ func (w *world) planJobs(calm time.Duration) {
 					k.After(time.Minute, func() { w.boot(s) })
 				}
 			})
-		case i == n-1 && k.Chance(0.5): // it is cancelled
+		case i == n-1 && k.Chance(0.5): // the job is cancelled
 			j.last = 10 * time.Minute
 			k.At(at+k.Between(10*time.Second, 60*time.Second), func() {
 				w.input(j.primary, func(n *node) { n.core.Cancel(w.local(n), spec.ID, job.Interrupted, k.Chance(0.5)) })

@@ -10,37 +10,37 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// Scenario is a simulation that was written down: where the nodes are, which
-// jobs there are, what goes wrong when, and what is expected of it.
+// Scenario is a scripted simulation. It describes where the nodes are, which jobs run, which faults happen
+// when, and what the expected outcome is.
 //
-//	site  NAME [hubs N] [reach CLASS] [behind SITE] [lan TIME] [home TIME]
+//	site   NAME [hubs N] [reach CLASS] [behind SITE] [lan TIME] [home TIME]
 //	pilots SITE COUNT [slots N] [reach CLASS]
-//	grid  NODES                         sites of about 25 nodes, made up, in place of sites
-//	wan   SITE SITE TIME                round trip between two sites
-//	seed  N
+//	grid   NODES                        generated sites of about 25 nodes, instead of site lines
+//	wan    SITE SITE TIME               round-trip time between two sites
+//	seed   N
 //	clocks exact|skewed                 skewed by default
-//	noise PERCENT                       of messages lost; as many come twice, three times as many late
-//	job   NAME workers N [min N] [runs TIME] [at TIME] [by PLACE] [lease TIME] [gang-wait TIME] [on-failure POLICY] [bare]
-//	                                    bare: without files to fetch
-//	at    TIME kill PLACE [machine]     its process dies, or its whole machine
-//	at    TIME boot PLACE
-//	at    TIME cut PLACE|SITE for TIME  nothing passes
-//	at    TIME apart SITE,... for TIME  these sites do not reach the others
-//	at    TIME slow PLACE for TIME      up to two seconds late, always
-//	at    TIME starve PLACE TIME for TIME   without a processor, for up to so long each time
-//	at    TIME break PLACE              its oldest connection, with all that is on its way
-//	at    TIME noise PERCENT
-//	at    TIME cancel JOB
-//	end   TIME                          then jobs must come to an end, and the session is ended
+//	noise  PERCENT                      messages lost; as many are duplicated, three times as many delayed
+//	job    NAME workers N [min N] [runs TIME] [at TIME] [by PLACE] [lease TIME] [gang-wait TIME] [retries N] [on-failure POLICY] [bare]
+//	                                    bare: the job has no files to fetch
+//	at TIME kill PLACE [machine]        the node's process dies, or its whole machine
+//	at TIME boot PLACE
+//	at TIME cut PLACE|SITE for TIME     all traffic is blocked
+//	at TIME apart SITE,... for TIME     these sites cannot reach the others
+//	at TIME slow PLACE for TIME         everything is delayed by up to two seconds
+//	at TIME starve PLACE TIME for TIME  repeated pauses, each of up to the given time
+//	at TIME break PLACE                 the oldest connection breaks and loses its messages in flight
+//	at TIME noise PERCENT
+//	at TIME cancel JOB
+//	end    TIME                         after this, the jobs must end, and then the session is closed
 //	expect job NAME OUTCOME [within TIME]
-//	expect lost JOB COUNT               attempts
-//	expect seen within TIME             the loss of every worker on a node that was killed
-//	expect replaced within TIME         each of them, by one that runs
-//	expect deaths COUNT                 told by a node about others that had not left
+//	expect lost JOB COUNT               number of lost attempts
+//	expect seen within TIME             every worker on a killed node is reported lost
+//	expect replaced within TIME         every such worker has a running replacement
+//	expect deaths COUNT                 reports of the death of a node that had not left
 //
-// A PLACE is launcher, SITE.hub0, SITE.3, SITE.0-10, SITE.* (its pilots),
-// SITE.hubs or * (all pilots). A # begins a comment. Times are as in Go, such
-// as 1m30s; those of events count from the beginning.
+// A PLACE is launcher, SITE.hub0, SITE.3, SITE.0-10, SITE.* (the site's pilots), SITE.hubs or * (all
+// pilots). A # begins a comment. Times use Go syntax, such as 1m30s. Event times count from the start of
+// the simulation.
 type Scenario struct {
 	name   string
 	world  worldConfig
@@ -61,27 +61,27 @@ type plannedJob struct {
 	by   string
 }
 
-// plannedEvent is something that is to happen to places, or to everything.
+// plannedEvent is a scripted event that affects some places or the whole simulation.
 type plannedEvent struct {
 	line    int
 	at      time.Duration
 	what    string
-	place   string // or site, or job
+	place   string // name of a place, site or job
 	machine bool
-	most    time.Duration // of starve
+	most    time.Duration // longest pause of a starve event
 	last    time.Duration
 	noise   float64
 }
 
-// expectation is what must have come of a scenario.
+// expectation is one expect line of a scenario.
 type expectation struct {
 	line   int
 	text   string
 	what   string // job, lost, seen, replaced or deaths
 	job    string
-	word   string // the outcome
+	word   string // expected outcome of the job
 	count  int
-	within time.Duration // 0: whenever
+	within time.Duration // 0 means no time limit
 }
 
 //go:embed testdata/*.txt
@@ -91,7 +91,7 @@ var scenarios embed.FS
 func Scenarios() []string {
 	list, err := scenarios.ReadDir("testdata")
 	if err != nil {
-		return nil // there is always one
+		return nil // unreachable: the directory is embedded
 	}
 	var names []string
 	for _, f := range list {
@@ -100,7 +100,7 @@ func Scenarios() []string {
 	return names
 }
 
-// BuiltIn returns a scenario by its name; false when there is none.
+// BuiltIn returns the text of the named built-in scenario, and reports whether it exists.
 func BuiltIn(name string) (text string, ok bool) {
 	if !slices.Contains(Scenarios(), name) {
 		return "", false
@@ -129,7 +129,7 @@ func ParseScenario(file, text string) (*Scenario, error) {
 	return p.s, nil
 }
 
-// Override sets the seed of a scenario in place of its own.
+// Override replaces the scenario's seed.
 func (s *Scenario) Override(seed uint64) { s.world.Seed = seed }
 
 // Seed returns the seed.

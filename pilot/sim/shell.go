@@ -9,10 +9,10 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// shell is what a simulated node has of the world outside: processes,
-// working directories, files and outputs on their way home.
+// shell is the simulated environment of a node: its processes, working directories, files, and outputs
+// that are being collected.
 type shell struct {
-	slots     []*process // which process is on a slot
+	slots     []*process // the process in each slot, or nil
 	processes map[wire.Key]*process
 	workDirs  map[wire.Key]bool
 	collects  map[wire.Key]bool
@@ -24,8 +24,8 @@ type process struct {
 	slots   []int
 	running bool
 	ended   bool
-	save    bool            // what it changed is wanted
-	task    func(wire.Exit) // ends the task that it runs; nil: there is none
+	save    bool            // the files that the process changed are to be saved
+	task    func(wire.Exit) // ends the running task; nil if there is none
 }
 
 func (s *shell) init(slots int) {
@@ -35,7 +35,7 @@ func (s *shell) init(slots int) {
 	s.collects = make(map[wire.Key]bool)
 }
 
-// apply does what a node wants done.
+// apply carries out a node's effects.
 func (w *world) apply(n *node, fx core.Effects) {
 	if len(fx.Sends) > maxSends+len(n.links)*8 {
 		w.violate("node %s sends %d messages at once, such as %T", n.spot.name(), len(fx.Sends), fx.Sends[len(fx.Sends)/2].Msg)
@@ -102,7 +102,8 @@ func (w *world) apply(n *node, fx core.Effects) {
 	}
 }
 
-// late returns how long something takes on a node.
+// late returns a random duration between lo and hi for an operation on n, or five times that if the
+// machine is slow.
 func (w *world) late(n *node, lo, hi time.Duration) time.Duration {
 	d := w.k.Between(lo, hi)
 	if n.spot.slow {
@@ -153,7 +154,7 @@ func (w *world) startWorker(n *node, s core.Start) {
 	})
 }
 
-// end ends a process, once.
+// end ends a process. It does nothing if the process has already ended.
 func (w *world) end(n *node, p *process, exit wire.Exit) {
 	if p.ended || !n.alive {
 		return
@@ -188,8 +189,8 @@ func (w *world) kill(n *node, x core.Kill) {
 	})
 }
 
-// collect tries to bring a worker's outputs home until it does, or nobody wants them
-// any more.
+// collect fetches a worker's outputs for the primary. It retries until it reaches the worker's node or the
+// outputs are no longer wanted.
 func (w *world) collect(n *node, c core.Collect) {
 	w.k.After(w.late(n, 10*time.Millisecond, 500*time.Millisecond), func() {
 		if !n.alive || !n.collects[c.Key] {
@@ -219,7 +220,7 @@ func (w *world) collect(n *node, c core.Collect) {
 	})
 }
 
-// event takes what a node tells its user.
+// event handles an event that a node reports to its user.
 func (w *world) event(n *node, e core.Event) {
 	if w.onEvent != nil {
 		w.onEvent(n, e)
@@ -235,8 +236,8 @@ func (w *world) event(n *node, e core.Event) {
 		case job.Granted:
 			w.checkGranted(j, e.Key)
 			j.granted[e.Key.Rank] = e.Peer.ID
-			site := w.byID[e.Peer.ID].spot.site.name // the event has none if the overlay has lost the pilot meanwhile
-			if j.sites[e.Key.Rank] != site {         // saved files stay at their site
+			site := w.byID[e.Peer.ID].spot.site.name // the event has no site if the overlay has lost the pilot
+			if j.sites[e.Key.Rank] != site {         // saved files do not move to another site
 				delete(j.saved, e.Key.Rank)
 			}
 			j.sites[e.Key.Rank] = site

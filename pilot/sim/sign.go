@@ -6,14 +6,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// sign is a keyed hash in place of a signature.
+// sign returns a keyed hash that stands in for a signature.
 func (n *node) sign(signed []byte) []byte {
 	b := make([]byte, wire.SignatureSize)
 	binary.BigEndian.PutUint64(b, keyed(n.key, signed))
 	return b
 }
 
-// verifier knows all keys, and all members.
+// verifier verifies cards using the world's knowledge of all nodes and their keys.
 type verifier struct{ w *world }
 
 func (v verifier) Verify(c *wire.Card, signed []byte) bool {
@@ -22,7 +22,7 @@ func (v verifier) Verify(c *wire.Card, signed []byte) bool {
 		binary.BigEndian.Uint64(c.Signature) == keyed(n.key, signed)
 }
 
-// keyed is a hash under a key, eight bytes at a time.
+// keyed returns a keyed hash of b, computed eight bytes at a time.
 func keyed(key uint64, b []byte) uint64 {
 	h := key ^ uint64(len(b))
 	for ; len(b) >= 8; b = b[8:] {

@@ -9,39 +9,39 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// SweepConfig is an experiment: one sweep on pilots that have nothing else to do.
+// SweepConfig configures an experiment in which one sweep runs on otherwise idle pilots.
 type SweepConfig struct {
 	Tasks int
-	Slots int           // of all pilots together
+	Slots int           // total slots of all pilots
 	Cores int           // slots of each pilot; 0 means 16
-	Sites int           // over which they are spread; 0 means 4, or as many as there are pilots
-	Took  time.Duration // by a task; 0 means a second
-	RTT   time.Duration // from home to every site; 0 means 100 ms
+	Sites int           // number of sites; 0 means 4, or one per pilot if there are fewer
+	Took  time.Duration // mean duration of a task; 0 means a second
+	RTT   time.Duration // round-trip time from the launcher to every site; 0 means 100 ms
 	Fails float64       // probability that a task fails
-	Away  time.Duration // for so long home sleeps, from ten seconds after the submission on
-	Seed  uint64        // of everything
+	Away  time.Duration // how long the launcher sleeps, starting ten seconds after submission
+	Seed  uint64        // seed of all randomness
 
-	// Faults has pilots die and come back, links break, and messages get lost, doubled and late.
+	// Faults makes pilots die and restart, links break, and messages get lost, duplicated and delayed.
 	Faults bool
-	Trace  func(Message) // of every message from the submission on; nil discards them
+	Trace  func(Message) // if not nil, receives every message from the submission on
 	Log    func(now time.Duration, text string)
 }
 
-// Sweep is what came of it.
+// Sweep is the result of [RunSweep].
 type Sweep struct {
 	Tasks      int            `json:"tasks"`
 	Slots      int            `json:"slots"`
 	Seed       uint64         `json:"seed"`
 	Done       int            `json:"done"`
-	Runs       int            `json:"runs"` // of tasks; more than there are when some ran again
+	Runs       int            `json:"runs"` // task runs; more than Tasks if some ran again
 	Outcome    string         `json:"outcome"`
-	Seconds    float64        `json:"seconds"` // virtual, from the submission to the end
-	Busy       float64        `json:"busy"`    // part of that in which slots ran tasks
-	Most       int            `json:"most"`    // tasks at once
+	Seconds    float64        `json:"seconds"` // virtual time from submission to end
+	Busy       float64        `json:"busy"`    // fraction of that time in which the slots ran tasks
+	Most       int            `json:"most"`    // most tasks running at once
 	Messages   int            `json:"messages"`
-	Each       float64        `json:"messages_per_task"` // of the job, over links; all kinds
+	Each       float64        `json:"messages_per_task"` // the job's messages of all kinds sent over links, per task
 	Kinds      map[string]int `json:"kinds"`
-	Wall       float64        `json:"wall_s"` // of the computer that simulates, from the submission to the end
+	Wall       float64        `json:"wall_s"` // real time that the simulation took from submission to end
 	Rate       float64        `json:"tasks_per_wall_s"`
 	Violations []string       `json:"violations"`
 	Digest     string         `json:"digest"`
@@ -75,7 +75,7 @@ func (c *SweepConfig) complete() error {
 
 func (c *SweepConfig) pilots() int { return (c.Slots + c.Cores - 1) / c.Cores }
 
-// RunSweep runs the experiment on whole nodes. The clock says how much time of this computer has passed.
+// RunSweep runs the experiment on complete nodes. The function clock must return the elapsed real time.
 func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 	if err := cfg.complete(); err != nil {
 		return Sweep{}, err
@@ -136,7 +136,7 @@ func (r *Sweep) count(m wire.Message) {
 	}
 }
 
-// layout has sites that are alike, each with a hub.
+// layout returns a layout of similar sites, each with one hub.
 func (c *SweepConfig) layout() layout {
 	l := layout{WAN: make([][]time.Duration, c.Sites)}
 	left := c.Slots

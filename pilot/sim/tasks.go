@@ -9,15 +9,15 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// pilotTasks are the tasks of one sweep at a pilot, as its executor has them.
+// pilotTasks simulates the executor's state for the tasks of one sweep at one pilot.
 type pilotTasks struct {
 	waiting []wire.TaskEnd
 	idle    []*process     // workers without a task
-	ended   []wire.TaskEnd // for the next bundle
-	seq     uint64         // of the latest bundle
-	forgot  uint64         // bundles up to this one are not there any more
-	bundles []wire.Bundle  // all, in a world with queues
-	handed  uint64         // the hub has those up to this one
+	ended   []wire.TaskEnd // ended tasks for the next bundle
+	seq     uint64         // sequence number of the latest bundle
+	forgot  uint64         // bundles up to this number have been deleted
+	bundles []wire.Bundle  // all bundles; stored only in a world with batch schedulers
+	handed  uint64         // bundles up to this number have been passed to the hub
 	first   time.Duration  // when the first task ended here
 	closing bool           // a bundle will be closed soon
 }
@@ -25,10 +25,10 @@ type pilotTasks struct {
 // sweepState is a sweep as the checkers see it.
 type sweepState struct {
 	tasks   []taskState
-	took    time.Duration // by a task, half to one and a half times that unless the job is steady
+	took    time.Duration // task duration; varies by ±50% unless the job is steady
 	running int
-	most    int           // that ran at once
-	busy    time.Duration // of workers, all together
+	most    int           // most tasks that ran at once
+	busy    time.Duration // total time that workers spent on tasks
 	runs    int
 	done    int
 }
@@ -43,7 +43,7 @@ type taskRun struct {
 	at      wire.NodeID
 }
 
-// applyTasks does what a node wants done for sweeps.
+// applyTasks carries out a node's effects that concern sweeps.
 func (w *world) applyTasks(n *node, fx core.Effects) {
 	for _, h := range fx.TaskBatches {
 		w.hand(n, h)
@@ -84,7 +84,8 @@ func (s *shell) tasksOf(id wire.JobID) *pilotTasks {
 	return t
 }
 
-// hand takes tasks for the workers of a job, or gives those back that have not begun.
+// hand queues a batch of tasks for a job's workers. If the batch is a recall, it instead gives back those
+// of its tasks that have not started.
 func (w *world) hand(n *node, h core.TaskBatch) {
 	t := n.tasksOf(h.Job)
 	for _, r := range h.Batch.Ranges {
@@ -116,7 +117,7 @@ func (w *world) hand(n *node, h core.TaskBatch) {
 	}
 }
 
-// nextTask lets a worker run a task, or wait for one.
+// nextTask starts the next waiting task on a worker, or marks the worker idle.
 func (w *world) nextTask(n *node, p *process) {
 	id := p.key.Job
 	t, s := n.tasksOf(id), w.jobOf[id].sweep
@@ -164,7 +165,7 @@ func (w *world) nextTask(n *node, p *process) {
 	})
 }
 
-// taskEnded puts a task into the bundle, which is closed when it is time.
+// taskEnded adds a task to the open bundle. The bundle is closed when it is full, or after a delay.
 func (w *world) taskEnded(n *node, id wire.JobID, e wire.TaskEnd) {
 	t := n.tasksOf(id)
 	t.ended = append(t.ended, e)
@@ -194,7 +195,7 @@ func (w *world) closeBundle(n *node, id wire.JobID, t *pilotTasks) {
 	}
 }
 
-// gather brings results home, or gives up after a while.
+// gather fetches a bundle for the primary. While there is no route, it retries up to the time until.
 func (w *world) gather(n *node, g core.BundleCollect, until time.Duration) {
 	o := w.byID[g.Node]
 	_, far := w.way(n, o)
@@ -223,18 +224,19 @@ func (w *world) gather(n *node, g core.BundleCollect, until time.Duration) {
 	})
 }
 
-// checkTaskStart: each attempt of a task runs once.
+// checkTaskStart checks that each attempt of a task runs only once.
 func (w *world) checkTaskStart(n *node, id wire.JobID, e wire.TaskEnd) {
 	t := &w.jobOf[id].sweep.tasks[e.Index]
 	for _, r := range t.ran {
-		if r.attempt == e.Attempt && w.jobOf[id].spec.Managers == nil { // each primary counts attempts anew
+		if r.attempt == e.Attempt && w.jobOf[id].spec.Managers == nil { // each primary restarts the attempt numbers
 			w.violate("attempt %d of task %d runs on %s and on %s", e.Attempt, e.Index, r.at.Short(), n.id.Short())
 		}
 	}
 	t.ran = append(t.ran, taskRun{e.Attempt, n.id})
 }
 
-// record puts results into the launcher's table. That takes a while, in which the launcher may be killed.
+// record writes results to the launcher's task table. If the sweep awaits the record, the write takes some
+// time, during which the launcher may be killed.
 func (w *world) record(n *node, e core.TasksDone) {
 	if !w.jobOf[e.Job].spec.Sweep.AwaitRecord {
 		w.tasksDone(e)
@@ -248,7 +250,8 @@ func (w *world) record(n *node, e core.TasksDone) {
 	})
 }
 
-// tasksDone: of each task one result counts, of an attempt that has run.
+// tasksDone checks that exactly one result of each task counts, and that it comes from an attempt that
+// ran.
 func (w *world) tasksDone(e core.TasksDone) {
 	s := w.jobOf[e.Job].sweep
 	for _, x := range e.Bundle.Ended {
@@ -258,7 +261,7 @@ func (w *world) tasksDone(e core.TasksDone) {
 		}
 		holder := w.byID[e.Peer.ID]
 		ranThere := func(r taskRun) bool {
-			at, host := w.byID[r.at].spot, e.Bundle.Host // a hub knows no name while the pilot's Hello is lost
+			at, host := w.byID[r.at].spot, e.Bundle.Host // the host is empty if the hub has not received the pilot's Hello
 			kept := holder.spot.role == wire.RoleHub && at.site == holder.spot.site && (host == "" || host == at.name())
 			return r.attempt == x.Attempt && (r.at == holder.id || kept)
 		}
@@ -270,7 +273,7 @@ func (w *world) tasksDone(e core.TasksDone) {
 	}
 }
 
-// tasksAgain: what runs again counts no more.
+// tasksAgain discards the results of tasks that will run again.
 func (w *world) tasksAgain(e core.TasksAgain) {
 	s := w.jobOf[e.Job].sweep
 	for _, x := range e.Ended {

@@ -7,23 +7,23 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Message is a message that a node handed to its transport, for a link to
-// another one. What a hub passes on is a message of its own.
+// Message describes a message that a node passed to its transport for another node. A copy forwarded by a
+// hub counts as a separate message.
 type Message struct {
 	Time  float64 `json:"time"` // virtual seconds
-	From  string  `json:"from"` // the machines
+	From  string  `json:"from"` // From and To are machine names
 	To    string  `json:"to"`
 	Kind  string  `json:"kind"`
 	Bytes int     `json:"bytes"` // as encoded, without the framing of the link
-	// Passed says that the sender passes it on: it is another's.
+	// Passed reports whether the sender is forwarding another node's message.
 	Passed bool `json:"passed,omitempty"`
 }
 
 // traffic counts messages by kind.
 type traffic struct {
-	kinds  [256]int // sent over a link
+	kinds  [256]int // number of messages sent over links
 	names  [256]string
-	weight [256]float64 // what was measured of each kind
+	weight [256]float64 // total weight of the encoded messages of each kind
 	bytes  [256]float64
 }
 
@@ -38,14 +38,14 @@ func (t *traffic) byKind() map[string]int {
 	return m
 }
 
-// messageName is the name of a kind of messages, such as "claim".
+// messageName returns the name of a message's kind, such as "claim".
 func messageName(m wire.Message) string {
 	name := fmt.Sprintf("%T", m)
 	return strings.ToLower(name[strings.LastIndexByte(name, '.')+1:])
 }
 
-// author returns who wrote a message that others pass on; false means that it
-// is who sends it.
+// author returns the original sender of a message that can be forwarded. For other kinds of message it
+// returns false.
 func author(m wire.Message) (wire.NodeID, bool) {
 	switch m := m.(type) {
 	case *wire.Advert:
@@ -56,7 +56,7 @@ func author(m wire.Message) (wire.NodeID, bool) {
 	return wire.NodeID{}, false
 }
 
-// weight is how many parts a message has that take room.
+// weight returns the relative size of a message, based on its number of entries.
 func weight(m wire.Message) float64 {
 	switch m := m.(type) {
 	case *wire.Exchange:
@@ -75,8 +75,8 @@ func weight(m wire.Message) float64 {
 	return 1
 }
 
-// estimate is about how many bytes a message takes, from those that were
-// encoded before.
+// estimate returns the approximate size of a message in bytes, based on earlier encoded messages of its
+// kind.
 func (t *traffic) estimate(m wire.Message) int {
 	k := m.Kind()
 	if t.weight[k] == 0 {
@@ -85,7 +85,7 @@ func (t *traffic) estimate(m wire.Message) int {
 	return int(t.bytes[k] / t.weight[k] * weight(m))
 }
 
-// recode sends a message through its encoding.
+// recode encodes and decodes a message, and returns the copy and the encoded size.
 func (w *world) recode(n *node, m wire.Message) (wire.Message, int) {
 	b := wire.Encode(m)
 	w.k.TraceBytes(b)
@@ -113,7 +113,7 @@ func (w *world) count(n, o *node, m wire.Message) {
 	}
 }
 
-// name is what a machine is called, such as "site3.7".
+// name returns the machine's name, such as "site3.7".
 func (s *spot) name() string {
 	switch {
 	case s.role == wire.RoleLauncher:

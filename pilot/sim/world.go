@@ -19,92 +19,91 @@ type worldConfig struct {
 
 	Seed   uint64
 	Layout layout
-	Noise  float64       // probability that a message is lost; as many come twice, three times as many late
-	Skew   bool          // every node's clock has an origin and a speed of its own
-	Blind  bool          // jobs are searched for in rings, without tables of free slots
-	Calm   bool          // nothing goes wrong, which checkers rely on
-	Lease  time.Duration // of every node; 0 means nodeLease
-	Alone  time.Duration // how long workers go on without their launcher; set for a night only
+	Noise  float64       // probability of message loss; duplicates are as likely, delays three times
+	Skew   bool          // every node's clock has its own origin and speed
+	Blind  bool          // search for slots in expanding rings, without tables of free slots
+	Calm   bool          // no faults are injected, so the checks are stricter
+	Lease  time.Duration // lease of every node; 0 means nodeLease
+	Alone  time.Duration // how long workers run without their launcher; set only for a night
 	Log    func(now time.Duration, text string)
 	Trace  func(Message)
 }
 
-// world is a session: machines at sites, the nodes on them, and the links
-// between those.
+// world is a simulated session: machines at sites, the nodes on them, and the links between the nodes.
 type world struct {
 	cfg   worldConfig
 	k     *sim.Kernel
-	sites []*siteState // of the layout, and home at the end
+	sites []*siteState // the layout's sites, followed by the launcher's
 	spots []*spot      // the launcher, the hubs, the pilots
-	hubs  int          // how many spots of hubs there are
+	hubs  int          // number of hub spots
 	byID  map[wire.NodeID]*node
 	ids   uint64
 	noise float64
-	over  bool // the session ends
+	over  bool // the session is ending
 	net   netState
-	codec uint64 // every so many messages one goes through its encoding
+	codec uint64 // one in this many messages is encoded and decoded
 
 	jobs       []*jobState
 	jobOf      map[wire.JobID]*jobState
-	looks      int // of the checkers
+	looks      int // number of periodic checks so far
 	faults     int
-	deaths     int // told of nodes that had not left
+	deaths     int // reports of the death of a node that had not left
 	traffic    traffic
 	violations []string
-	session    *Session // nil: workers only take time
+	session    *Session // if nil, workers run no program and only take time
 	onSend     func(n, to *node, m wire.Message)
 	onEvent    func(n *node, e core.Event)
 }
 
-// siteState is a site as it is now.
+// siteState is the current state of a site.
 type siteState struct {
 	index  int
 	name   string
-	lan    time.Duration // round trip
+	lan    time.Duration // round-trip time within the site
 	rtt    []time.Duration
 	hubs   []*spot
-	pilots int  // how many
-	cut    bool // nothing leaves it and nothing enters
+	pilots int  // number of pilot spots
+	cut    bool // all traffic into and out of the site is blocked
 	group  int  // sites of different groups do not reach each other
 }
 
-// spot is a place for one node at a time: a machine.
+// spot is a simulated machine. It runs one node at a time.
 type spot struct {
 	index   int
 	role    wire.Role
-	number  int // among those of its role at its site
+	number  int // index among the site's machines with the same role
 	site    *siteState
 	reach   reach
-	parents []*spot // whom its nodes dial
-	cut     bool    // nothing leaves it and nothing enters
-	slow    bool    // the machine does everything late
-	bad     bool    // no worker starts here
+	parents []*spot // machines that this machine's nodes dial
+	cut     bool    // all traffic into and out of the machine is blocked
+	slow    bool    // everything on the machine is delayed
+	bad     bool    // workers fail to start here
 	offer   wire.Offer
-	origin  time.Duration // of its clock
-	drift   time.Duration // of its clock, nanoseconds in a millisecond
-	paused  time.Duration // it does nothing until then
-	trouble time.Duration // when it was last hard to reach for a reason
+	origin  time.Duration // clock reading at virtual time 0
+	drift   time.Duration // clock drift in nanoseconds per millisecond
+	paused  time.Duration // the machine is paused until this time
+	trouble time.Duration // last time at which a fault made the machine hard to reach
 	node    *node
 }
 
-// node is one process on a spot, with its shell.
+// node is one process on a spot, with its simulated environment.
 type node struct {
 	w      *world
 	id     wire.NodeID
-	key    uint64 // of its signatures
+	key    uint64 // signing key
 	spot   *spot
 	core   *machine
 	alive  bool
-	leaves bool // it has said goodbye
+	leaves bool // the node has announced that it is leaving
 	links  map[wire.NodeID]*link
-	order  []*link                     // the same, the oldest first
-	calls  map[wire.NodeID][]core.Send // on their way, and what waits for them
-	tickAt time.Duration               // when its next Tick is planned; 0: not
+	order  []*link                     // the values of links, oldest first
+	calls  map[wire.NodeID][]core.Send // messages queued for links that are being set up
+	tickAt time.Duration               // time of the next scheduled Tick; 0 means none
 	routes routes
 	shell
 }
 
-// machine is the core node with what the world wants to know of it.
+// machine is a core node together with its role.
 type machine struct {
 	*core.Node
 	role wire.Role
@@ -115,22 +114,22 @@ type jobState struct {
 	spec      job.Spec
 	primary   *node
 	last      time.Duration // how long a worker runs
-	steady    bool          // all of them the same time
+	steady    bool          // all workers run for exactly that time
 	fails     float64       // probability that the program fails
 	submitted time.Duration
 	started   map[wire.Attempt]wire.NodeID
 	newest    map[uint32]uint32
-	granted   map[uint32]wire.NodeID // who has a rank now
+	granted   map[uint32]wire.NodeID // the node that currently holds each rank
 	grants    []time.Duration
 	done      map[uint32]bool
-	saved     map[uint32]wire.Digest // what attempts that were told to stop had changed
-	sites     map[uint32]string      // of the newest attempts
+	saved     map[uint32]wire.Digest // by rank, the files saved by attempts that were asked to stop
+	sites     map[uint32]string      // site of each rank's newest attempt
 	lost      int
 	ended     bool
 	endedAt   time.Duration
 	end       core.JobEnded
-	orphaned  time.Duration // when its primary died; 0: it did not
-	sweep     *sweepState   // nil: it is none
+	orphaned  time.Duration // when the primary died; 0 if it is alive
+	sweep     *sweepState   // nil unless the job is a sweep
 }
 
 func newJobState(spec job.Spec, runs time.Duration) *jobState {
@@ -142,8 +141,7 @@ func newJobState(spec job.Spec, runs time.Duration) *jobState {
 		newest: make(map[uint32]uint32), granted: make(map[uint32]wire.NodeID), done: make(map[uint32]bool), saved: make(map[uint32]wire.Digest), sites: make(map[uint32]string)}
 }
 
-// newWorld makes the places of a world; nobody is there yet. The layout must
-// be valid.
+// newWorld creates the sites and machines of a world, but starts no nodes. The layout must be valid.
 func newWorld(cfg worldConfig) *world {
 	w := &world{cfg: cfg, k: sim.New(cfg.Seed), byID: make(map[wire.NodeID]*node), jobOf: make(map[wire.JobID]*jobState), noise: cfg.Noise}
 	l := cfg.Layout
@@ -197,7 +195,7 @@ func (w *world) addSpot(role wire.Role, at *siteState, r reach) *spot {
 	return s
 }
 
-// build boots everybody within a time, the launcher at once.
+// build boots the launcher at once, and all other nodes at random times up to within.
 func (w *world) build(within time.Duration) {
 	w.boot(w.spots[0])
 	for _, s := range w.spots[1:] {
@@ -205,7 +203,7 @@ func (w *world) build(within time.Duration) {
 	}
 }
 
-// boot starts a process on a spot, unless there is one or the session has ended.
+// boot starts a node on a spot, unless one is running there or the session has ended.
 func (w *world) boot(s *spot) {
 	if w.over || s.node != nil && s.node.alive {
 		return
@@ -236,7 +234,7 @@ func (n *node) peer() wire.Peer {
 // home returns the launcher's node.
 func (w *world) home() *node { return w.spots[0].node }
 
-// pilots returns the live pilots, by place.
+// pilots returns the live pilots, in the order of their spots.
 func (w *world) pilots() []*node { return live(w.spots[1+w.hubs:]) }
 
 func live(spots []*spot) []*node {
@@ -249,7 +247,7 @@ func live(spots []*spot) []*node {
 	return list
 }
 
-// submit makes a node the primary of a new job whose workers run for a time.
+// submit makes n the primary of a new job whose workers each run for the duration runs.
 func (w *world) submit(n *node, spec job.Spec, runs time.Duration) *jobState {
 	j := newJobState(spec, runs)
 	j.steady = true
@@ -259,10 +257,10 @@ func (w *world) submit(n *node, spec job.Spec, runs time.Duration) *jobState {
 	return j
 }
 
-// mandateLife is for how long a pilot may manage a job.
+// mandateLife is how long a pilot may manage a job.
 const mandateLife = 24 * time.Hour
 
-// lead submits a job that is known. A pilot has the launcher's mandate for it.
+// lead submits a registered job at node n. If n is a pilot, it gets a mandate from the launcher.
 func (w *world) lead(n *node, j *jobState) {
 	j.primary, j.submitted = n, w.k.Now()
 	w.logf("job %s: %d workers (at least %d), lease %v, primary %s", j.spec.ID.Short(), j.spec.Want, j.spec.Min, j.spec.Lease, n.id.Short())
@@ -281,7 +279,7 @@ func (w *world) lead(n *node, j *jobState) {
 	})
 }
 
-// jobID makes up a name of a job.
+// jobID returns a random job ID.
 func (w *world) jobID() (id wire.JobID) {
 	for i := range id {
 		id[i] = byte(w.k.Rand().Uint32())
@@ -295,8 +293,8 @@ func (w *world) logf(format string, args ...any) {
 	}
 }
 
-// input gives a node something to think about, and does what it wants done. A
-// machine that stands still thinks about it when it goes on.
+// input calls f to pass an input to a node, and then carries out the node's effects. If the machine is
+// paused, the call is deferred until it resumes.
 func (w *world) input(n *node, f func(*node)) {
 	if !n.alive {
 		return
@@ -309,7 +307,7 @@ func (w *world) input(n *node, f func(*node)) {
 	w.settle(n)
 }
 
-// settle does what a node wants done and plans its next Tick.
+// settle carries out a node's effects and schedules its next Tick.
 func (w *world) settle(n *node) {
 	w.apply(n, n.core.Ready())
 	if !n.alive {
@@ -317,7 +315,8 @@ func (w *world) settle(n *node) {
 	}
 	next := n.core.Next()
 	if next <= w.local(n) {
-		// What it ignores changes nothing about a Tick that is late already.
+		// If a Tick is already overdue, an input that the node ignored leaves it overdue. That is no
+		// violation.
 		if n.tickAt == 0 {
 			w.violate("node %s wants to tick in the past", n.id.Short())
 		}
@@ -330,8 +329,8 @@ func (w *world) settle(n *node) {
 	w.tickAt(n, at)
 }
 
-// tickAt sees to it that a node ticks no later than at a time. A Tick that is
-// planned earlier finds out that it is not wanted yet.
+// tickAt ensures that a node ticks no later than at. If a Tick is scheduled too early, Happen reschedules
+// it.
 func (w *world) tickAt(n *node, at time.Duration) {
 	if n.tickAt != 0 && n.tickAt <= at {
 		return
@@ -340,7 +339,7 @@ func (w *world) tickAt(n *node, at time.Duration) {
 	w.k.Plan(at, n)
 }
 
-// Happen is a node's Tick.
+// Happen runs the node's Tick if it is due.
 func (n *node) Happen() {
 	w := n.w
 	now := w.k.Now()
@@ -361,14 +360,14 @@ func (n *node) Happen() {
 	w.settle(n)
 }
 
-// local is what a node's clock says now.
+// local returns the current reading of a node's clock.
 func (w *world) local(n *node) time.Duration { return n.spot.local(w.k.Now()) }
 
 func (s *spot) local(t time.Duration) time.Duration {
 	return s.origin + t + t/time.Millisecond*s.drift
 }
 
-// global is the first time at which a node's clock says at least so much.
+// global returns the earliest virtual time at which a node's clock reads at least local.
 func (w *world) global(n *node, local time.Duration) time.Duration {
 	s := n.spot
 	if s.drift == 0 {
@@ -385,7 +384,7 @@ func (w *world) global(n *node, local time.Duration) time.Duration {
 	}
 }
 
-// rttSpots is the true round trip between two machines, without any hub.
+// rttSpots returns the true round-trip time of the direct path between two machines.
 func (w *world) rttSpots(a, b *spot) time.Duration {
 	switch {
 	case a == b:

@@ -1,8 +1,9 @@
-// Package compress compresses a stream with zstd, as long as that makes it quicker.
+// Package compress compresses a stream with zstd, as long as that makes the transfer faster.
 //
-// The stream is a series of blocks, each behind four bytes: its length, and in the top bit whether it is
-// compressed. Blocks are independent, so all streams of a process share a few encoders and decoders. A
-// [Writer] sends blocks as they are when samples do not shrink, and when the link is faster than the encoder.
+// The stream is a series of blocks. Each has a four-byte header with its length, whose top bit is set if
+// the block is compressed. Blocks are independent, so all streams of a process share a few encoders and
+// decoders. A [Writer] sends blocks uncompressed when samples do not shrink, and when the link is faster
+// than the encoder.
 package compress
 
 import (
@@ -19,21 +20,21 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// BlockSize is the size of a full block. With its header and that of the transport it fills whole records of TLS
-// and whole packets of SSH.
+// BlockSize is the size of a full block. Together with its own header and the transport's, a block fills
+// whole TLS records and whole SSH packets.
 const BlockSize = window - 16
 
 const (
 	window     = 64 << 10
 	headerSize = 4
 	compressed = 1 << 31
-	leastBlock = 4 << 10 // smaller ones are not worth the time
-	maxSkipped = 64      // blocks between two samples of what does not shrink
-	coders     = 2       // at work at once
+	leastBlock = 4 << 10 // smaller blocks are not worth compressing
+	maxSkipped = 64      // most blocks between two samples of incompressible data
+	coders     = 2       // concurrent encoders, and concurrent decoders
 
-	resample = 10 * time.Millisecond // between two samples at most: on a slow link they cost nothing
-	period   = 50 * time.Millisecond // over which the encoder's share of the time is taken
-	pause    = time.Second           // of an encoder that was the bottleneck
+	resample = 10 * time.Millisecond // longest time between samples, which are cheap on a slow link
+	period   = 50 * time.Millisecond // interval over which the encoder's share of the time is measured
+	pause    = time.Second           // how long compression stops if the encoder was the bottleneck
 )
 
 // The options are constant and valid, so there are no errors.
@@ -49,17 +50,17 @@ var (
 	})
 )
 
-// A Writer writes blocks. It holds bytes back until their block is full, or until Flush.
+// A Writer writes a stream of blocks. It buffers bytes until a block is full or Flush is called.
 type Writer struct {
 	w   io.Writer
 	now func() time.Time
-	raw []byte // room for a header, and what is held back
-	buf []byte // the same, compressed
+	raw []byte // space for a header, followed by the buffered bytes
+	buf []byte // compressed form of raw
 
-	skip, skipped int           // blocks until the next sample; before the last one
-	sampled       time.Time     // when that was
-	began         time.Time     // of this period; in the future during a pause
-	spent         time.Duration // in the encoder since then
+	skip, skipped int           // blocks to skip before the next sample; blocks skipped last time
+	sampled       time.Time     // time of the last sample
+	began         time.Time     // start of the current period; in the future during a pause
+	spent         time.Duration // time spent encoding in the current period
 }
 
 // NewWriter returns a writer of blocks to w.
@@ -79,7 +80,7 @@ func (w *Writer) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
-// Flush writes what is held back.
+// Flush writes the buffered bytes as one block.
 func (w *Writer) Flush() error {
 	block, flag := w.raw, uint32(0)
 	if len(block) == headerSize {
@@ -94,7 +95,7 @@ func (w *Writer) Flush() error {
 	return err
 }
 
-// A Buffer gathers small writes.
+// A Buffer combines small writes.
 type Buffer interface {
 	io.Writer
 	Flush() error
@@ -108,7 +109,7 @@ func NewBuffer(w io.Writer, wanted bool) Buffer {
 	return bufio.NewWriterSize(w, BlockSize)
 }
 
-// encode compresses a block into the buffer, and reports whether that pays.
+// encode tries to compress a block into w.buf, and reports whether the compressed form should be sent.
 func (w *Writer) encode(block []byte) bool {
 	before := w.now()
 	if len(block) < leastBlock || before.Before(w.began) {
@@ -121,7 +122,7 @@ func (w *Writer) encode(block []byte) bool {
 	w.buf = encoder().EncodeAll(block, append(w.buf[:0], w.raw[:headerSize]...))
 	after := w.now()
 	w.skip, w.sampled = 0, after
-	w.spent += min(after.Sub(before), period/10) // in a longer time the process did not run
+	w.spent += min(after.Sub(before), period/10) // a longer time means that the process was not running
 	if passed := after.Sub(w.began); passed >= period {
 		w.began = after
 		if w.spent > passed/2 {
@@ -138,11 +139,11 @@ func (w *Writer) encode(block []byte) bool {
 	return true
 }
 
-// A Reader reads what a [Writer] has written. Its errors for anything else match [wire.ErrInvalid].
+// A Reader decodes the output of a [Writer]. Its errors for malformed input match [wire.ErrInvalid].
 type Reader struct {
 	r       io.Reader
-	raw     int    // bytes that are left of a block that is not compressed
-	ready   []byte // what is left of one that was
+	raw     int    // unread bytes of the current uncompressed block
+	ready   []byte // unread bytes of the current decompressed block
 	in, out []byte
 }
 
@@ -169,7 +170,7 @@ func (r *Reader) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// next begins a block.
+// next reads the header of the next block, and decodes the block if it is compressed.
 func (r *Reader) next() (err error) {
 	var b [headerSize]byte
 	if _, err := io.ReadFull(r.r, b[:]); err != nil {

@@ -12,11 +12,11 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/filelock"
 )
 
-// maxFresh is how many files are read in one go.
+// maxFresh is the largest number of entries that one call to Freshen visits.
 const maxFresh = 1 << 20
 
-// Shield keeps systemd-tmpfiles from a directory, with all that is in it, until the
-// file is closed: it leaves alone what has a lock.
+// Shield protects a directory and its contents from systemd-tmpfiles until the returned value is closed.
+// It locks the directory, because systemd-tmpfiles skips locked directories.
 func Shield(dir string) (io.Closer, error) {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -29,9 +29,9 @@ func Shield(dir string) (io.Closer, error) {
 	return f, nil
 }
 
-// Freshen reads a little of each file in a directory, but of none that is mounted there:
-// tmpwatch and its like remove what nobody has read for some days, inputs of a long
-// worker too. Reading changes no other time of a file.
+// Freshen reads one byte of each file below dir, to update its access time. It does not enter mounted file
+// systems. Cleaners such as tmpwatch remove files that have not been read for some days, including the
+// inputs of a long-running worker. Reading changes none of a file's other times.
 func Freshen(ctx context.Context, dir string) {
 	f, err := os.Open(dir)
 	if err != nil {

@@ -7,13 +7,14 @@ import (
 	"os"
 )
 
-// ErrFull says that a disk, a quota or a store is full.
+// ErrFull means that a disk, a quota or a store is full.
 var ErrFull = errors.New("no space left")
 
 // A FileID is the same for all hard links to a file.
 type FileID struct{ device, inode uint64 }
 
-// Error makes an error match [ErrFull] when it says so in the system's way.
+// Error wraps err so that it matches [ErrFull] if it is a system error for lack of space. It returns other
+// errors unchanged.
 func Error(err error) error {
 	if noSpace(err) && !errors.Is(err, ErrFull) {
 		return fmt.Errorf("%w: %w", ErrFull, err)
@@ -21,8 +22,8 @@ func Error(err error) error {
 	return err
 }
 
-// CopyRange copies a part of a file into another, inside the kernel where it can. It moves the
-// positions of both.
+// CopyRange copies size bytes from one file to another, inside the kernel if possible. It changes the
+// offsets of both files.
 func CopyRange(out *os.File, to int64, in *os.File, from, size int64) error {
 	if _, err := out.Seek(to, io.SeekStart); err != nil {
 		return err

@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ReportsHoles reports whether a file is on a file system that tells where its holes
-// are. Only those count that have always told it right: some others, such as ZFS,
-// had versions that took for a hole what had just been written.
+// ReportsHoles reports whether f is on a file system that reliably reports holes. Only file systems that
+// have always done so correctly are trusted. Others, such as ZFS, had versions that reported recently
+// written data as a hole.
 func ReportsHoles(f *os.File) bool {
 	var st unix.Statfs_t
 	if unix.Fstatfs(int(f.Fd()), &st) != nil {
@@ -22,8 +22,8 @@ func ReportsHoles(f *os.File) bool {
 	return false
 }
 
-// NextData returns where a file of some size has data next, from an offset on;
-// the size when it has no more. What lies between reads as zeros.
+// NextData returns the offset of the first data at or after off in a file of the given size, or size if
+// there is no more data. The bytes in between read as zeros.
 func NextData(f *os.File, off, size int64) int64 {
 	data, err := f.Seek(off, unix.SEEK_DATA)
 	switch {

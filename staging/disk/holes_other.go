@@ -4,8 +4,8 @@ package disk
 
 import "os"
 
-// ReportsHoles returns false: files are read to find their holes here.
+// ReportsHoles returns false. On this system, holes are found by reading the file.
 func ReportsHoles(*os.File) bool { return false }
 
-// NextData takes everything for data.
+// NextData returns off, which treats the whole file as data.
 func NextData(_ *os.File, off, _ int64) int64 { return off }

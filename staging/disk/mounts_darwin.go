@@ -6,21 +6,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A view tells where something is mounted. On macOS that has a device number of
-// its own.
+// A view detects mount points. On macOS each mounted file system has its own device number.
 type view struct{}
 
 func newView() view { return view{} }
 
-// mounted reports whether a name leads to what is mounted there.
+// mounted reports whether name in dir is a mount point.
 func (view) mounted(dir int, name string) (bool, error) {
 	var a, b unix.Stat_t
 	err := errors.Join(unix.Fstat(dir, &a), unix.Fstatat(dir, name, &b, unix.AT_SYMLINK_NOFOLLOW))
 	return a.Dev != b.Dev, err
 }
 
-// enter opens a directory, unless something is mounted there. One that is closed
-// to its owner is opened up.
+// enter opens a directory. It returns errCrossing if the directory is a mount point. If the owner lacks
+// permission, enter changes the directory's mode first.
 func (v view) enter(dir int, name string) (int, error) {
 	const flags = unix.O_RDONLY | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
 	fd, err := unix.Openat(dir, name, flags, 0)
@@ -47,5 +46,5 @@ func (v view) enter(dir int, name string) (int, error) {
 	return fd, nil
 }
 
-// unmount ends a mount.
+// unmount unmounts the file system at path.
 func unmount(_ int, _, path string) error { return unix.Unmount(path, 0) }

@@ -15,22 +15,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unmountTime is how long a program may take that unmounts for us.
+// unmountTime is the timeout for the helper programs that unmount a file system.
 const unmountTime = 10 * time.Second
 
-// A view tells where something is mounted. A bind mount has the same device number
-// as what it shows, so that numbers tell nothing. There are three ways to ask
-// the kernel.
+// A view is a method of detecting mount points. Device numbers cannot be used, because a bind mount has
+// the same device number as its source. There are three ways to ask the kernel.
 type view int
 
 const (
-	byOpening view = iota // openat2 goes nowhere else than in the same mount: Linux 5.6
-	byNumber              // a descriptor tells its mount's number: Linux 3.15
-	byList                // the list of all mounts
+	byOpening view = iota // openat2 with RESOLVE_NO_XDEV; needs Linux 5.6
+	byNumber              // compare the mount IDs of descriptors; needs Linux 3.15
+	byList                // search /proc/self/mountinfo
 )
 
 var newView = sync.OnceValue(func() view {
-	// Where a filter forbids openat2, it is not there or not permitted.
+	// If a system call filter forbids openat2, it fails as either not implemented or not permitted.
 	if fd, err := openWithin(unix.AT_FDCWD, ".", unix.O_PATH); err == nil {
 		unix.Close(fd)
 		return byOpening
@@ -50,8 +49,8 @@ func openWithin(dir int, name string, flags uint64) (int, error) {
 	}
 }
 
-// point opens a name without asking its file system for anything: one that
-// answers no more, or never, does no harm. Nothing may be mounted there.
+// point opens name with O_PATH, which sends no request to its file system, so an unresponsive file system
+// does no harm. It returns errCrossing if name is a mount point.
 func (v view) point(dir int, name string) (int, error) {
 	if v == byOpening {
 		return openWithin(dir, name, unix.O_PATH)
@@ -78,7 +77,7 @@ func (v view) point(dir int, name string) (int, error) {
 	return fd, nil
 }
 
-// mounted reports whether a name leads to what is mounted there.
+// mounted reports whether name in dir is a mount point.
 func (v view) mounted(dir int, name string) (bool, error) {
 	fd, err := v.point(dir, name)
 	if err == nil {
@@ -91,8 +90,8 @@ func (v view) mounted(dir int, name string) (bool, error) {
 	return false, err
 }
 
-// enter opens a directory, unless something is mounted there. One that is closed
-// to its owner is opened up.
+// enter opens a directory. It returns errCrossing if the directory is a mount point. If the owner lacks
+// permission, enter changes the directory's mode first.
 func (v view) enter(dir int, name string) (int, error) {
 	if v == byOpening {
 		if fd, err := openWithin(dir, name, unix.O_RDONLY|unix.O_DIRECTORY); !errors.Is(err, unix.EACCES) {
@@ -117,10 +116,10 @@ func (v view) enter(dir int, name string) (int, error) {
 	return unix.Openat(at, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 }
 
-// descriptor is a path that leads to an open file.
+// descriptor returns a path that refers to an open file.
 func descriptor(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }
 
-// mountOf returns the number of the mount that an open file is in.
+// mountOf returns the ID of the mount that contains an open file.
 func mountOf(fd int) (string, error) {
 	info, err := os.ReadFile("/proc/self/fdinfo/" + strconv.Itoa(fd))
 	if err != nil {
@@ -134,8 +133,8 @@ func mountOf(fd int) (string, error) {
 	return "", errors.New("the kernel does not tell the mounts of open files")
 }
 
-// listed reports whether what was opened as name in dir is in the list of mounts. When
-// that is not sure the error says so.
+// listed reports whether fd, which was opened as name in dir, is in the list of mounts. It returns an
+// error if that cannot be determined.
 func listed(dir, fd int, name string) (bool, error) {
 	parent, err := os.Readlink(descriptor(dir))
 	if err != nil {
@@ -160,8 +159,8 @@ func listed(dir, fd int, name string) (bool, error) {
 	return false, nil
 }
 
-// unescape undoes what the kernel does to spaces, tabs, line ends and backslashes in
-// the list of mounts: it writes them as a backslash and three octal digits.
+// unescape decodes a path from the list of mounts. The kernel writes spaces, tabs, newlines and
+// backslashes there as a backslash and three octal digits.
 func unescape(b []byte) string {
 	var out []byte
 	for i := 0; i < len(b); i++ {
@@ -177,12 +176,12 @@ func unescape(b []byte) string {
 	return string(out)
 }
 
-// unmount ends a mount, and what is mounted in it. Who still has a file open there
-// keeps it; what is mounted loses nothing.
+// unmount detaches a mount and all mounts below it. Files that are open there remain usable, and the
+// content of the file system is not changed.
 func unmount(dir int, name, _ string) error {
 	place := descriptor(dir) + "/" + name
-	// A bind mount shares what happens below it with what it shows: from now on it does
-	// not, or unmounting it would unmount there, too.
+	// A bind mount propagates the mount events below it to its source. Make it private first, so that
+	// unmounting does not also unmount at the source.
 	err := unix.Mount("", place, "", unix.MS_REC|unix.MS_PRIVATE, "")
 	if err == nil {
 		err = unix.Unmount(place, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
@@ -190,7 +189,7 @@ func unmount(dir int, name, _ string) error {
 	if err == nil || !errors.Is(err, unix.EPERM) {
 		return err
 	}
-	// Users may end what they mounted by programs that are allowed to.
+	// Unprivileged users can unmount their own mounts through privileged helper programs.
 	ctx, cancel := context.WithTimeout(context.Background(), unmountTime)
 	defer cancel()
 	for _, argv := range [][]string{{"fusermount3", "-uz"}, {"fusermount", "-uz"}, {"umount"}} {

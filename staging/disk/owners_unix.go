@@ -20,7 +20,7 @@ func ownersOf(info fs.FileInfo) (uid, gid int, ok bool) {
 	return int(st.Uid), int(st.Gid), true
 }
 
-// inGroup reports whether we are a member of a group.
+// inGroup reports whether this process is a member of a group.
 func inGroup(gid int) bool {
 	groups, _ := os.Getgroups()
 	return gid == os.Getegid() || slices.Contains(groups, gid)

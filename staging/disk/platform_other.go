@@ -9,23 +9,23 @@ import (
 	"syscall"
 )
 
-// ReadFlags open a file for reading.
+// ReadFlags are the flags for opening a file for reading.
 const ReadFlags = os.O_RDONLY
 
-// CreateFlags make a new file.
+// CreateFlags are the flags for creating a new file.
 const CreateFlags = os.O_WRONLY | os.O_CREATE | os.O_EXCL
 
-// noSpace reports whether an error says that a disk is full.
+// noSpace reports whether err means that a disk is full.
 func noSpace(err error) bool {
 	const handleDiskFull, diskFull = syscall.Errno(39), syscall.Errno(112) // ERROR_HANDLE_DISK_FULL, ERROR_DISK_FULL
 	return errors.Is(err, handleDiskFull) || errors.Is(err, diskFull)
 }
 
-// IsBadName reports whether an error says that a file system cannot hold a name.
+// IsBadName reports whether err means that the file system does not accept a name.
 func IsBadName(err error) bool {
 	const invalidName, pathTooLong = syscall.Errno(123), syscall.Errno(206) // ERROR_INVALID_NAME, ERROR_FILENAME_EXCED_RANGE
 	return errors.Is(err, invalidName) || errors.Is(err, pathTooLong)
 }
 
-// HardLinks reports that every file has one name: this system does not tell.
+// HardLinks returns a link count of 1 for every file, because this system does not report it.
 func HardLinks(fs.FileInfo) (id FileID, names uint64) { return FileID{}, 1 }

@@ -9,19 +9,20 @@ import (
 	"syscall"
 )
 
-// ReadFlags open a file for reading; should it have become a named pipe, the
-// call does not wait for a writer.
+// ReadFlags are the flags for opening a file for reading. If the file has been replaced by a named pipe,
+// opening it does not wait for a writer.
 const ReadFlags = os.O_RDONLY | syscall.O_NONBLOCK
 
-// CreateFlags make a new file. O_NONBLOCK means nothing for it, and saves package os four system calls.
+// CreateFlags are the flags for creating a new file. O_NONBLOCK has no effect on the file, but saves
+// package os four system calls.
 const CreateFlags = os.O_WRONLY | os.O_CREATE | os.O_EXCL | syscall.O_NONBLOCK
 
-// noSpace reports whether an error says that a disk or a quota is full.
+// noSpace reports whether err means that a disk or a quota is full.
 func noSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// IsBadName reports whether an error says that a file system cannot hold a name.
+// IsBadName reports whether err means that the file system does not accept a name.
 func IsBadName(err error) bool {
 	return errors.Is(err, syscall.EILSEQ) || errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.ENAMETOOLONG)
 }

@@ -10,20 +10,20 @@ import (
 	"strings"
 )
 
-// BaseName is the name of the directory Zorilla makes in a scratch directory,
-// one per user: the user's sessions and kept pilot binaries are below it. Where
-// somebody else has taken the name, a dot and eight characters follow it.
+// BaseName returns the name of the per-user directory that Zorilla creates in a scratch directory. It
+// contains the user's sessions and cached pilot binaries. If another user has taken the name, [OwnDir]
+// appends a dot and eight characters.
 func BaseName(uid int) string { return fmt.Sprintf("zorilla-%d", uid) }
 
-// IsBase reports whether a directory has the name of one of the user's.
+// IsBase reports whether the last element of path is this user's [BaseName], with or without the suffix.
 func IsBase(path string) bool {
 	name := BaseName(os.Getuid())
 	rest, ok := strings.CutPrefix(filepath.Base(path), name)
 	return ok && (rest == "" || len(rest) == 9 && rest[0] == '.')
 }
 
-// OwnDir returns the user's own directory below a parent, which others may write to
-// as they write to /tmp. It is made if it is not there.
+// OwnDir returns the user's private directory below parent, and creates it if necessary. The parent may be
+// writable by others, as /tmp is.
 func OwnDir(parent string) (string, error) {
 	if err := CheckParent(parent); err != nil {
 		return "", err
@@ -33,7 +33,7 @@ func OwnDir(parent string) (string, error) {
 	if _, taken := errors.AsType[*TakenError](err); !taken {
 		return base, err
 	}
-	others, _ := os.ReadDir(parent) // none where we may not look
+	others, _ := os.ReadDir(parent) // empty if the parent cannot be listed
 	for _, e := range others {
 		if path := filepath.Join(parent, e.Name()); path != base && IsBase(path) && CheckDir(path) == nil {
 			return path, nil
@@ -48,9 +48,9 @@ func OwnDir(parent string) (string, error) {
 	return "", err
 }
 
-// SafeDir makes a directory of mode 0700 unless it is there, and refuses one
-// that somebody else could have made or can look into: on a shared host a name
-// in /tmp may belong to anyone.
+// SafeDir creates a directory with mode 0700 unless it exists. It returns a [*TakenError] if another user
+// could have created the directory or can access it. On a shared host, a name in /tmp may belong to
+// anyone.
 func SafeDir(path string) error {
 	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("make directory: %w", err)
@@ -58,12 +58,12 @@ func SafeDir(path string) error {
 	return CheckDir(path)
 }
 
-// A TakenError says that a name leads to something that is not ours alone.
+// A TakenError reports that a path is not a directory that only this user can access.
 type TakenError struct{ Path, Why string }
 
 func (e *TakenError) Error() string { return e.Path + " " + e.Why }
 
-// CheckDir refuses what [SafeDir] refuses, and makes nothing.
+// CheckDir performs the checks of [SafeDir] without creating anything.
 func CheckDir(path string) error {
 	info, err := os.Lstat(path)
 	if err != nil {

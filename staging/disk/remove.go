@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// ErrMounted matches errors that say that something is mounted in a directory
-// that was to be removed, and could not be unmounted. It was not touched.
+// ErrMounted means that a file system is mounted inside a directory that was to be removed, and could not
+// be unmounted. The mounted file system was not touched.
 var ErrMounted = errors.New("something is mounted there, and we may not unmount it")
 
 // maxListed is how many of the paths that could not be removed an error names.
 const maxListed = 8
 
-// A Leftover is the error that says what a removal has left.
+// A Leftover is an error that lists the paths that could not be removed.
 type Leftover struct {
 	Errs []error // each names a path and a reason; at most 8
 	More int     // how many other paths there are
@@ -33,7 +33,7 @@ func (l *Leftover) Error() string {
 	return b.String()
 }
 
-// Unwrap gives the errors to errors.Is.
+// Unwrap returns l.Errs, for [errors.Is].
 func (l *Leftover) Unwrap() []error { return l.Errs }
 
 func (l *Leftover) add(err error) {

@@ -14,19 +14,19 @@ import (
 )
 
 const (
-	maxDepth  = 64  // directories that are open at a time; deeper ones are moved up first
-	maxPasses = 64  // over a directory that others still write to
-	maxMounts = 32  // that lie on one another
+	maxDepth  = 64  // directories open at once; deeper ones are moved up first
+	maxPasses = 64  // passes over a directory that is still being written to
+	maxMounts = 32  // mounts stacked on one mount point
 	batch     = 512 // names read at a time
 )
 
-// errCrossing says that a name leads to what is mounted there.
+// errCrossing means that a name is a mount point.
 var errCrossing = errors.New("it is a mount point")
 
-// Remove removes a file, or a directory with all that is in it, but nothing of
-// what is mounted there: that is unmounted, or stays as it is. It is no error
-// when nothing is there. Directories that their owner has made unreadable are
-// opened up. It goes on after errors; then it returns a [*Leftover].
+// Remove removes a file, or a directory and its contents. It never removes anything from a file system
+// that is mounted there. Such a file system is either unmounted or left in place. It is not an error if
+// path does not exist. Directories that their owner has made unreadable are made accessible first. Remove
+// continues after errors, and then returns a [*Leftover].
 func Remove(path string) error {
 	path = filepath.Clean(path)
 	dir, err := os.Open(filepath.Dir(path))
@@ -52,16 +52,16 @@ func removeIn(dir *os.File, name string, v view) error {
 	return r.left.err()
 }
 
-// A remover removes one tree. It names each directory by its descriptor, so that
-// nobody can lead it elsewhere by exchanging what a path leads to.
+// A remover removes one tree. It refers to each directory by descriptor, so that replacing an element of a
+// path cannot redirect it elsewhere.
 type remover struct {
 	view view
 	left Leftover
-	top  int      // the directory that the tree begins with
-	deep []string // what was moved into it from below maxDepth
+	top  int      // descriptor of the tree's top directory
+	deep []string // directories moved from below maxDepth into the top directory
 }
 
-// remove removes one name, and reports whether it is gone. Path is for errors.
+// remove removes name from dir, and reports whether it is gone. The path is used in errors.
 func (r *remover) remove(dir int, name, path string, depth int) bool {
 	for mounts := 0; ; mounts++ {
 		fd, err := r.remove1(dir, name)
@@ -80,14 +80,14 @@ func (r *remover) remove(dir int, name, path string, depth int) bool {
 	}
 }
 
-// remove1 removes what can be removed at once. It enters a directory that is not
-// empty.
+// remove1 removes a file or an empty directory, and returns -1. For a directory that is not empty, it
+// returns an open descriptor instead.
 func (r *remover) remove1(dir int, name string) (fd int, err error) {
 	err = unix.Unlinkat(dir, name, 0)
 	if err == nil || errors.Is(err, unix.ENOENT) {
 		return -1, nil
 	}
-	if errors.Is(err, unix.EBUSY) { // a file: in use, or another is mounted on it
+	if errors.Is(err, unix.EBUSY) { // a file that is in use or has another mounted on it
 		if mounted, e := r.view.mounted(dir, name); e == nil && mounted {
 			err = errCrossing
 		}
@@ -98,7 +98,7 @@ func (r *remover) remove1(dir int, name string) (fd int, err error) {
 	}
 	fd, e := r.view.enter(dir, name)
 	if errors.Is(e, unix.ENOTDIR) || errors.Is(e, unix.ELOOP) {
-		return -1, err // a file: what unlink said counts
+		return -1, err // not a directory, so return the error of unlink
 	}
 	return fd, e
 }
@@ -108,7 +108,7 @@ func (r *remover) leave(path string, err error) bool {
 	return false
 }
 
-// removeDir removes a directory that was entered as fd, which it closes.
+// removeDir removes the directory that is open as fd, and closes fd.
 func (r *remover) removeDir(parent, fd int, name, path string, depth int) bool {
 	f := os.NewFile(uintptr(fd), path)
 	defer f.Close()
@@ -126,7 +126,7 @@ func (r *remover) removeDir(parent, fd int, name, path string, depth int) bool {
 	before := r.left
 	var err error
 	for range maxPasses {
-		r.left = before // what resisted is tried again
+		r.left = before // forget the last pass's errors: those paths are tried again
 		some := r.empty(f, path, depth)
 		if depth == 0 {
 			for len(r.deep) > 0 {
@@ -143,19 +143,19 @@ func (r *remover) removeDir(parent, fd int, name, path string, depth int) bool {
 		}
 	}
 	if len(r.left.Errs) == len(before.Errs) && r.left.More == before.More {
-		r.leave(path, err) // nothing in it resisted, it does
+		r.leave(path, err) // no entry failed, so report the directory itself
 	}
 	return false
 }
 
-// openUp lets us change a directory that its owner, one of our programs, has
-// closed. It reports whether that has changed anything.
+// openUp gives the owner full access to a directory whose mode a worker has restricted. It reports whether
+// it changed the mode.
 func openUp(fd int) bool {
 	var st unix.Stat_t
 	return unix.Fstat(fd, &st) == nil && st.Mode&0o700 != 0o700 && unix.Fchmod(fd, 0o700) == nil
 }
 
-// empty removes what a directory holds, and reports whether some of it is gone.
+// empty removes the entries of a directory, and reports whether it removed any.
 func (r *remover) empty(f *os.File, path string, depth int) (some bool) {
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		r.leave(path, err)

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 )
 
-// Remove removes a file, or a directory with all that is in it. Nothing is there
-// is no error. Windows removes a mounted folder or a junction without what it shows.
+// Remove removes a file, or a directory and its contents. It is not an error if path does not exist.
+// Windows removes a mounted folder or a junction without removing the contents of its target.
 func Remove(path string) error { return os.RemoveAll(path) }
 
 // RemoveIn removes name in an open directory as [Remove] does.

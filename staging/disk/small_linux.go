@@ -15,7 +15,7 @@ import (
 // the usual case: if Read returns false, the caller must use package os, which also names the error.
 // It is not safe for concurrent use. It keeps the last directory open, and must be closed.
 type SmallReader struct {
-	dir string // empty: none is open
+	dir string // the open directory, or empty
 	fd  int
 }
 
@@ -27,8 +27,8 @@ func (r *SmallReader) Close() {
 	}
 }
 
-// Read fills buf with a file, and reports whether that is a regular file of just this size and
-// modification time, in nanoseconds since 1970.
+// Read reads a file into buf. It reports whether the file is a regular file of exactly len(buf) bytes with
+// the modification time mtime, in nanoseconds since 1970.
 func (r *SmallReader) Read(path string, buf []byte, mtime int64) bool {
 	dir, base := filepath.Split(path)
 	dir = cmp.Or(dir, ".")

@@ -7,13 +7,13 @@ import (
 	"os"
 )
 
-// A SmallReader reads no files here.
+// A SmallReader reads no files on this system.
 type SmallReader struct{}
 
 // Close does nothing.
 func (*SmallReader) Close() {}
 
-// Read returns false: small files go the general way here.
+// Read returns false, so that the caller uses package os.
 func (*SmallReader) Read(path string, buf []byte, mtime int64) bool { return false }
 
 // A smallWriter exists only on Linux.

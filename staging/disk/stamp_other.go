@@ -4,5 +4,5 @@ package disk
 
 import "io/fs"
 
-// ChangeStamp returns zeros: size and time of modification must do here.
+// ChangeStamp returns zeros. On this system, changes are detected by size and modification time only.
 func ChangeStamp(fs.FileInfo) (inode uint64, ctime int64) { return 0, 0 }

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ChangeStamp returns a file's identity and the time of its last change, which
-// a program cannot set as it likes; zeros where the system does not tell.
+// ChangeStamp returns a file's inode number and change time, which a program cannot set freely. It returns
+// zeros if they are not available.
 func ChangeStamp(fi fs.FileInfo) (inode uint64, ctime int64) {
 	if st, ok := fi.Sys().(*syscall.Stat_t); ok {
 		return st.Ino, st.Ctim.Nano()
@@ -17,7 +17,7 @@ func ChangeStamp(fi fs.FileInfo) (inode uint64, ctime int64) {
 	return 0, 0
 }
 
-// DeviceOf returns which file system a file is on; zero where the system does not tell.
+// DeviceOf returns the device number of a file's file system, or zero if it is not available.
 func DeviceOf(fi fs.FileInfo) uint64 {
 	if st, ok := fi.Sys().(*syscall.Stat_t); ok {
 		return uint64(st.Dev) //nolint:unconvert // its type depends on the machine
@@ -25,8 +25,8 @@ func DeviceOf(fi fs.FileInfo) uint64 {
 	return 0
 }
 
-// ShareBlocks has a file, from an offset on, share all blocks of another one, if
-// the file system can do that.
+// ShareBlocks clones the whole content of in to offset at in out, by sharing blocks. It reports whether
+// the file system could do that.
 func ShareBlocks(out, in *os.File, at int64) bool {
 	return unix.IoctlFileCloneRange(int(out.Fd()), &unix.FileCloneRange{Src_fd: int64(in.Fd()), Dest_offset: uint64(at)}) == nil
 }

@@ -7,8 +7,8 @@ import (
 	"os"
 )
 
-// DeviceOf returns zero: mounted file systems are not told from directories here.
+// DeviceOf returns zero. On this system, mount points are treated as ordinary directories.
 func DeviceOf(fs.FileInfo) uint64 { return 0 }
 
-// ShareBlocks returns false: files are copied here.
+// ShareBlocks returns false. On this system, files are always copied.
 func ShareBlocks(out, in *os.File, at int64) bool { return false }

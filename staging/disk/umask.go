@@ -17,7 +17,7 @@ import (
 // those of package os, and [Umask.Limit] removes nothing.
 type Umask uint16
 
-// umaskSet tells a umask of 000 from the zero value.
+// umaskSet distinguishes a umask of 000 from the zero value.
 const umaskSet Umask = 0o1000
 
 // NewUmask returns the Umask that removes the given permission bits. It never

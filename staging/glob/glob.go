@@ -10,11 +10,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Check reports what is wrong with an output glob. A glob is a relative,
-// slash-separated pattern: each element is matched as by [path.Match] ("*",
-// "?", "[a-z]", none of which matches a slash), and an element "**" stands for
-// any number of elements. Of "{a,b}" either will do, as in a shell. A glob that
-// matches a directory means everything below it.
+// Check returns an error if an output glob is invalid.
+//
+// A glob is a relative, slash-separated pattern. Each element is matched as by [path.Match] ("*", "?",
+// "[a-z]", none of which matches a slash). The element "**" matches any number of elements. "{a,b}"
+// matches either alternative, as in a shell. A glob that matches a directory also matches everything below
+// it.
 func Check(pattern string) error {
 	_, err := parse(pattern)
 	return err
@@ -26,14 +27,14 @@ const (
 	maxGlobChoices = 256
 )
 
-// Glob is a parsed pattern: what it matches is matched by one of its choices.
+// A Glob is a parsed pattern. It matches a path if one of its choices does.
 type Glob struct {
 	Pattern string
 	choices []choice
 }
 
-// choice is a pattern without braces: a small automaton whose states are the
-// positions in it.
+// A choice is a pattern without braces, split into elements. It is matched as a small automaton whose
+// states are the positions in the pattern.
 type choice []string
 
 // A SyntaxError reports an invalid pattern.
@@ -71,8 +72,8 @@ func parse(pattern string) (*Glob, error) {
 	return g, nil
 }
 
-// unbrace writes "x{a,b}" as "xa" and "xb". Braces without a comma, or without
-// a partner, stand for themselves, as in a shell.
+// unbrace expands "x{a,b}" to "xa" and "xb". Braces that are unmatched or contain no comma are literal, as
+// in a shell. The result ok is false if there would be more than most patterns.
 func unbrace(pattern string, most int) (texts []string, ok bool) {
 	open, depth := -1, 0
 	var commas []int
@@ -137,7 +138,7 @@ func parseChoice(pattern string) (choice, error) {
 		g = append(g, elem)
 	}
 	switch n := len(g); {
-	case n == 0 || g[n-1] == "**": // something must be there
+	case n == 0 || g[n-1] == "**": // the pattern must match at least one element
 		g = append(g, "*")
 	case n > maxGlobElems:
 		return bad("the pattern has too many elements")
@@ -179,7 +180,7 @@ func (g choice) match(name string) bool {
 	return false
 }
 
-// close adds the states that are reached without an element.
+// close adds the states that are reachable without consuming an element.
 func (g choice) close(states []bool) {
 	for i, elem := range g {
 		if states[i] && elem == "**" {

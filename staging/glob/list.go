@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// A List matches what one of its globs matches.
+// A List matches a path if any of its globs does.
 type List []*Glob
 
 // ParseList parses several patterns.
@@ -27,7 +27,7 @@ func (l List) Match(name string) bool {
 	return slices.ContainsFunc(l, func(g *Glob) bool { return g.Match(name) })
 }
 
-// Enters reports whether something in a directory may match.
+// Enters reports whether a path inside dir could match.
 func (l List) Enters(dir string) bool {
 	elems := strings.Split(dir, "/")
 	enters := func(c choice) bool {

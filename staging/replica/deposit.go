@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	askEvery         = 3 * time.Second // whether home is there
-	probeTimeout     = 5 * time.Second // whoever does not answer by then is away
-	retryDepot       = time.Minute     // after it has not taken a checkpoint
-	launcherStateTTL = 24 * time.Hour  // of a job that has no program here
+	askEvery         = 3 * time.Second // interval between checks that the launcher is reachable
+	probeTimeout     = 5 * time.Second // a node that does not answer in this time counts as unreachable
+	retryDepot       = time.Minute     // delay before retrying a depot that did not accept a checkpoint
+	launcherStateTTL = 24 * time.Hour  // lifetime of the state for a job with no program on this node
 )
 
-// A Note tells home what a deposit is. The hub that passes it on can neither read nor alter it.
+// A Note describes a deposit to the launcher. The hub that forwards it can neither read nor alter it.
 type Note struct {
 	Checkpoint wire.NewVersion  `cbor:"1,keyasint"`
 	Encrypted  wire.FileVersion `cbor:"2,keyasint"`
@@ -39,7 +39,7 @@ func (n *Note) Seal(key wire.Secret) []byte {
 	return noteCipher(key).Seal(nil, nil, b.Bytes(), nil)
 }
 
-// OpenNote undoes [Note.Seal].
+// OpenNote decrypts and validates a note that [Note.Seal] encrypted.
 func OpenNote(key wire.Secret, sealed []byte) (n Note, err error) {
 	data, err := noteCipher(key).Open(nil, nil, sealed, nil)
 	if err == nil {
@@ -55,7 +55,7 @@ func OpenNote(key wire.Secret, sealed []byte) (n Note, err error) {
 type launcherState struct {
 	asked  time.Time
 	away   bool
-	depots *wire.Depots // nil: it has named none
+	depots *wire.Depots // nil if the launcher has named no depots
 }
 
 // updateLauncherState applies change to the state of the job's launcher, and returns the result.
@@ -124,13 +124,13 @@ func (f *Follower) depositWhileAway(ctx context.Context) {
 	}
 }
 
-// A depotUse is what a follower has given to one hub.
+// A depotUse records a follower's deposits at one hub.
 type depotUse struct {
-	has    uint32 // the count of the newest checkpoint
+	has    uint32 // number of the newest checkpoint that the hub has
 	failed time.Time
 }
 
-// deposit gives the newest checkpoint to the first depot that takes it.
+// deposit sends the newest checkpoint to the first depot that accepts it.
 func (f *Follower) deposit(ctx context.Context) {
 	m, depots := f.latest.Load(), f.launcherState().depots
 	if m == nil || depots == nil {
@@ -143,7 +143,7 @@ func (f *Follower) deposit(ctx context.Context) {
 		case time.Since(use.failed) < retryDepot:
 		case f.depositAt(ctx, hub, depots, m) == nil:
 			use.has = m.Checkpoint
-		case ctx.Err() != nil || f.node.Held(m.Version.Ticket) == nil: // newer ones have taken its place
+		case ctx.Err() != nil || f.node.Held(m.Version.Ticket) == nil: // newer checkpoints have replaced this one
 			return
 		default:
 			use.failed = time.Now()
@@ -160,7 +160,7 @@ func (f *Follower) depositAt(ctx context.Context, hub wire.Address, depots *wire
 	if len(hub.Hubs) > 0 {
 		f.node.Endpoint.SetHubs(hub.ID, hub.Hubs)
 	}
-	if _, err := f.node.Order(ctx, hub.ID, d, probeTimeout); err != nil { // the way there may lead through home
+	if _, err := f.node.Order(ctx, hub.ID, d, probeTimeout); err != nil { // probe first: the route may lead through the launcher
 		return err
 	}
 	v, err := f.node.encrypt(ctx, m.Version.Ticket, depots.Key)
@@ -176,7 +176,8 @@ func (f *Follower) depositAt(ctx context.Context, hub wire.Address, depots *wire
 	return err
 }
 
-// withdraw frees the room of a program that has ended well: many tasks may do so in a night.
+// withdraw asks the depots to drop the checkpoints of a program that succeeded. Many tasks may succeed
+// while the launcher is away, and their checkpoints would fill the depots.
 func (f *Follower) withdraw(ctx context.Context) {
 	for hub, use := range f.deposited {
 		if use.has > 0 {

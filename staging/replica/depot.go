@@ -12,18 +12,18 @@ import (
 )
 
 const (
-	depositsOfOne = 3        // worker or task: ranks that save together need a step in common
-	maxDeposits   = 32 << 10 // of a job
-	maxDepositing = 4        // at once: a hub's host is a login node
+	depositsOfOne = 3        // per worker or task: ranks that save together need a step in common
+	maxDeposits   = 32 << 10 // per job
+	maxDepositing = 4        // concurrent deposits; few, because a hub runs on a login node
 )
 
-// A depot has the checkpoints that pilots have given to a hub for one job. The node's mutex guards it.
+// A depot holds the checkpoints that pilots have sent to a hub for one job. The node's mutex guards it.
 type depot struct {
 	lease    time.Duration
 	renewed  time.Time
-	deposits []deposit // that the launcher has not acknowledged, the oldest first
+	deposits []deposit // not yet acknowledged by the launcher, oldest first
 	count    uint64
-	listed   uint64 // the launcher may rely on those up to this one
+	listed   uint64 // last sequence number reported to the launcher, which may rely on it
 }
 
 type deposit struct {
@@ -51,7 +51,8 @@ func (n *Node) manageDepot(o *wire.DepotOrder) (list []wire.Deposited) {
 	return list
 }
 
-// tellLease closes the depots whose lease is over, and has the node stay for the others.
+// tellLease closes the depots whose lease has expired, and keeps the node running for the longest
+// remaining lease.
 func (n *Node) tellLease() {
 	var longest time.Duration
 	var unwanted []deposit
@@ -75,7 +76,7 @@ func (n *Node) dropDeposits(list []deposit) {
 	}
 }
 
-// takeDeposit answers a pilot that knows the ticket of a depot.
+// takeDeposit handles a deposit request from a pilot, which must know the depot's ticket.
 func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Deposit) (reply wire.VersionReply, err error) {
 	n.mu.Lock()
 	d := n.depots[m.Depot]
@@ -123,7 +124,8 @@ func (n *Node) addDeposit(from wire.NodeID, m *wire.Deposit, v *snapshot.Version
 	return nil
 }
 
-// evict drops a pilot's deposits for a rank but for the newest ones, and returns how many.
+// evict drops a pilot's deposits for a rank, except for the newest keep and those already reported to the
+// launcher. It returns the number dropped.
 func (n *Node) evict(d *depot, from wire.NodeID, rank uint32, keep int) int {
 	var unwanted []deposit
 	n.mu.Lock()

@@ -21,64 +21,66 @@ import (
 )
 
 const (
-	liveEvery   = time.Second           // at most
-	liveRate    = 1250                  // versions a second from all workers together: each of 10,000 has its turn after 8 s
-	takePause   = 20 * time.Millisecond // between two looks for a checkpoint, at least
-	callTimeout = 30 * time.Second      // of a call that moves no files
-	lastCall    = 5 * time.Second       // the same when the program has ended
-	lastTimeout = 5 * time.Minute       // for the last checkpoint to become safe
-	rejoinTime  = 15 * time.Second      // for a new launcher to learn which tasks run here
-	maxWaiting  = 2                     // checkpoints that home has not heard of
-	maxRestores = 4                     // checkpoints that a start tries
+	liveEvery   = time.Second           // shortest interval between live versions
+	liveRate    = 1250                  // versions per second from all workers: with 10,000, each sends every 8 s
+	takePause   = 20 * time.Millisecond // shortest interval between checks for a new checkpoint
+	callTimeout = 30 * time.Second      // timeout of a call that transfers no files
+	lastCall    = 5 * time.Second       // timeout of such a call after the program has ended
+	lastTimeout = 5 * time.Minute       // timeout for the last checkpoint to be stored safely
+	rejoinTime  = 15 * time.Second      // time for a new launcher to learn which tasks run here
+	maxWaiting  = 2                     // checkpoints not yet announced to the launcher
+	maxRestores = 4                     // checkpoints that one attempt tries to restore
 )
 
 // callBackoff paces repeated requests to the launcher.
 var callBackoff = backoff.Policy{First: 100 * time.Millisecond, Max: 3 * time.Second}
 
-// Program is one start of a worker or of a task, whose files are followed.
+// A Program describes one attempt of a worker or task whose files a [Follower] sends.
 type Program struct {
 	Job        wire.JobID
 	Of         wire.Attempt
-	Workers    int  // of the job
-	Task       bool // of a sweep
-	Resume     bool // also its first attempt may have a checkpoint
+	Workers    int  // number of workers in the job
+	Task       bool // the program is a task of a sweep
+	Resume     bool // even the first attempt may have a checkpoint
 	Dir        string
 	Umask      disk.Umask
-	Live       []string // globs
+	Live       []string // globs of the live files
 	Checkpoint []string
-	Outputs    []string // globs of its result files; none means all
-	// Launcher returns the job's launcher, which changes when another one takes a sweep over.
-	// Away means that a manager stands in for it. It is called from several goroutines.
+	Outputs    []string // globs of the result files; empty means all files
+	// Launcher returns the job's launcher, which changes when another launcher takes over a sweep. The
+	// result away is true while a manager acts in the launcher's place. Launcher is called from several
+	// goroutines.
 	Launcher func() (id wire.NodeID, away bool)
 	// Processes is [snapshot.Config.Processes].
 	Processes func() []int
 }
 
-// A Follower sends the live files and the checkpoints of a program. Its methods are called in the
-// order in which they stand here, and do nothing on nil.
+// A Follower sends the live files and the checkpoints of a program. Its methods must be called in the
+// order Start, End, Complete, Finish, Close. They do nothing on a nil Follower.
 type Follower struct {
 	Program
 	node   *Node
-	live   *snapshot.Live        // nil: there are no such files
-	points *snapshot.Checkpoints // likewise
+	live   *snapshot.Live        // nil if the program has no live globs
+	points *snapshot.Checkpoints // nil if the program has no checkpoint globs
 	rest   *snapshot.Live        // the files that a restart from a checkpoint would lose; nil without points
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
-	waiting chan *wire.NewVersion // checkpoints and warnings
-	newest  *wire.NewVersion      // checkpoint
-	unsure  wire.Ticket           // of one that home may not have heard of
+	waiting chan *wire.NewVersion // checkpoints and warnings to announce to the launcher
+	newest  *wire.NewVersion      // the newest checkpoint
+	unsure  wire.Ticket           // ticket of a checkpoint whose announcement got no answer
 	count   uint32
-	resumed bool // it has started from a checkpoint
-	killed  bool // the directory may have half a checkpoint
-	well    bool // the program has ended by itself, with status 0
+	resumed bool // the program started from a checkpoint
+	killed  bool // the directory may contain a partly written checkpoint
+	well    bool // the program exited by itself with status 0
 
 	latest    atomic.Pointer[wire.NewVersion] // a copy of newest
-	changed   chan struct{}                   // holds one: there may be something to deposit
+	changed   chan struct{}                   // signals that there may be something to deposit; capacity 1
 	deposited map[wire.NodeID]depotUse
 }
 
-// Follow is called when the directory has the job's inputs and nothing else.
+// Follow returns a Follower for a program. Call it when the program's directory contains the job's inputs
+// and nothing else.
 func (n *Node) Follow(p Program) (f *Follower, err error) {
 	f = &Follower{Program: p, node: n, stop: func() {}, waiting: make(chan *wire.NewVersion, maxWaiting),
 		changed: make(chan struct{}, 1), deposited: make(map[wire.NodeID]depotUse)}
@@ -111,8 +113,8 @@ func newRest(cfg snapshot.Config, p Program) (*snapshot.Live, error) {
 	return snapshot.NewRest(cfg, matches)
 }
 
-// Start puts the checkpoint that home names into the directory, if there can be one,
-// and begins to send. Then the program may start.
+// Start restores the checkpoint that the launcher selects, if this attempt can have one, and starts
+// sending files. The program may be started after Start returns.
 func (f *Follower) Start(ctx context.Context) error {
 	if f == nil {
 		return nil
@@ -135,7 +137,8 @@ func (f *Follower) Start(ctx context.Context) error {
 	return nil
 }
 
-// End is called when the program has ended. Told says that it was told to stop.
+// End stops the sending when the program has ended. The argument told reports whether the program was
+// asked to stop.
 func (f *Follower) End(told bool, exit wire.Exit) {
 	if f == nil {
 		return
@@ -146,20 +149,21 @@ func (f *Follower) End(told bool, exit wire.Exit) {
 	f.killed = !told || exit.Reason == wire.ExitLost || exit.Signal != 0 || exit.Code == 128+int32(syscall.SIGKILL)
 }
 
-// Complete leaves a complete checkpoint in a directory that goes to the next start as it is. It
-// reports whether it had to remove files for that.
+// Complete ensures that the directory contains a complete checkpoint, for a directory that is passed
+// unchanged to the next attempt. It reports whether it had to remove files.
 func (f *Follower) Complete(ctx context.Context) (removed bool, err error) {
 	if f == nil || f.points == nil || !f.killed {
 		return false, nil
 	}
-	v, _ := f.points.TakeRest(ctx) // else the one before counts
+	v, _ := f.points.TakeRest(ctx) // on failure, the previous checkpoint is used
 	v.Release()
 	return f.points.RollBack(ctx)
 }
 
-// Finish takes the marker out of a directory that has results. If the program may start again, it
-// first waits until the last checkpoint is safe, as long as home or a depot answers, and then
-// sends the other files, which a start from that checkpoint will not write again.
+// Finish removes the checkpoint marker from a directory that contains results. If again is true, the
+// program may be restarted. In that case Finish first waits until the last checkpoint is stored safely, as
+// long as the launcher or a depot answers. It then sends the other files, which a restart from that
+// checkpoint will not write again.
 func (f *Follower) Finish(ctx context.Context, again bool) {
 	if f == nil || f.points == nil {
 		return
@@ -220,7 +224,7 @@ func (f *Follower) sendRest(ctx context.Context) {
 	}
 }
 
-// Close releases all that home has not heard of.
+// Close releases all versions that the launcher has not acknowledged.
 func (f *Follower) Close() {
 	if f == nil {
 		return
@@ -239,16 +243,16 @@ func (f *Follower) Close() {
 	}
 }
 
-// errAway means that a manager stands in for the launcher.
+// errAway means that a manager is acting in the launcher's place.
 var errAway = errors.New("the launcher is away")
 
-// ask repeats a message until the launcher has an answer, or ctx ends: at the latest with the job's
-// lease. A launcher that is away is not waited for when the program has ended, nor when a task
-// wants its checkpoint: the site goes on without the launcher.
+// ask repeats a message until the launcher answers or ctx ends, which happens at the latest when the job's
+// lease expires. It does not wait for an absent launcher after the program has ended, or when a task
+// requests its checkpoint, so that the site can continue without the launcher.
 func (f *Follower) ask(ctx context.Context, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
 	_, wanted := m.(*wire.CheckpointWanted)
 	last := within == lastCall || within == lastTimeout
-	var refused time.Time // when the launcher first did not know the attempt
+	var refused time.Time // when the launcher first replied that the attempt is unknown
 	for pause := callBackoff.First; ; pause = callBackoff.Next(pause) {
 		if _, away := f.Launcher(); away && wanted {
 			return nil, errAway
@@ -270,7 +274,7 @@ func (f *Follower) ask(ctx context.Context, m wire.Message, within time.Duration
 	}
 }
 
-// call sends a message to the present launcher. It gives up when another node takes its place.
+// call sends a message to the current launcher. It gives up if another node takes the launcher's place.
 func (f *Follower) call(ctx context.Context, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
 	to, wasAway := f.Launcher()
 	ctx, cancel := context.WithCancel(ctx)
@@ -287,11 +291,12 @@ func (f *Follower) call(ctx context.Context, m wire.Message, within time.Duratio
 	return f.node.call(ctx, to, m, within)
 }
 
-// pollDelay is the pause that keeps the repeated calls of all workers together at some hundred a second.
+// pollDelay returns the extra pause that limits the repeated calls of all workers together to a few
+// hundred per second.
 func (f *Follower) pollDelay() time.Duration { return time.Duration(f.Workers) * 3 * time.Millisecond }
 
 func (f *Follower) restore(ctx context.Context) (err error) {
-	saved, _ := f.points.TakeAll(ctx) // what an earlier start has left here is not fetched again
+	saved, _ := f.points.TakeAll(ctx) // avoid fetching files that an earlier attempt left here
 	defer saved.Release()
 	wanted := &wire.CheckpointWanted{Job: f.Job, Of: f.Of}
 	for range maxRestores {
@@ -322,14 +327,14 @@ func (f *Follower) restore(ctx context.Context) (err error) {
 	return err
 }
 
-// warnOfSkipped tells the user about entries of a checkpoint that were not restored, if there are any.
+// warnOfSkipped warns the user about entries of a checkpoint that were not restored, if there are any.
 func (f *Follower) warnOfSkipped(ctx context.Context, names []string, why string) {
 	if len(names) > 0 {
 		f.tell(ctx, f.warning("--checkpoint", fmt.Errorf("%s %s", why, strings.Join(names, ", "))), lastCall)
 	}
 }
 
-// fetch tries a peer before home, whose link is the slowest.
+// fetch downloads a checkpoint. It tries a peer before the launcher, whose link is the slowest.
 func (f *Follower) fetch(ctx context.Context, at *wire.VersionReply) (*snapshot.Version, error) {
 	filter := snapshot.Filter{Allows: snapshot.InCheckpoint(f.points.Globs)}
 	if at.Copy != nil {
@@ -340,7 +345,8 @@ func (f *Follower) fetch(ctx context.Context, at *wire.VersionReply) (*snapshot.
 	return f.node.Fetch(ctx, at.Version, at.From, filter)
 }
 
-// sendLive sends one version after the other. A slow link gets fewer versions, and holds up nothing.
+// sendLive sends versions of the live files, one at a time. A slow link results in fewer versions and does
+// not block the program.
 func (f *Follower) sendLive(ctx context.Context) {
 	send := func(v *snapshot.Version) error {
 		m := &wire.NewVersion{Job: f.Job, Of: f.Of, Version: f.node.Hold(v), Blobs: v.Blobs(ctx, maxInline)}
@@ -353,9 +359,9 @@ func (f *Follower) sendLive(ctx context.Context) {
 	}
 	turn := time.Duration(f.Workers) * time.Second / liveRate
 	launcher, _ := f.Launcher()
-	// Workers that start together must not call together.
+	// Add jitter, so that workers that start together do not all call at once.
 	for pause, failures := liveEvery+rand.N(turn+1), 0; backoff.Sleep(ctx, pause); {
-		if now, _ := f.Launcher(); now != launcher { // the new one has none of the files
+		if now, _ := f.Launcher(); now != launcher { // the new launcher has none of the files
 			launcher = now
 			f.live.Forget()
 		}
@@ -390,14 +396,15 @@ func (f *Follower) takeCheckpoints(ctx context.Context) {
 		v, err := f.points.Take(ctx, began)
 		f.queue(ctx, v, err)
 		pause := takePause
-		if v == nil { // looks in vain take a small part of a core
+		if v == nil { // limit unsuccessful checks to a small share of a core
 			pause = min(max(pause, 10*time.Since(began)), callBackoff.Max)
 		}
 		f.points.Pause(ctx, pause)
 	}
 }
 
-// queue has home told of a checkpoint, or of why there is none. The oldest one makes room.
+// queue queues a checkpoint for the launcher, or a warning if v is nil because of err. If the queue is
+// full, the oldest entry is dropped.
 func (f *Follower) queue(ctx context.Context, v *snapshot.Version, err error) {
 	if v == nil {
 		if err != nil && ctx.Err() == nil && len(f.waiting) == 0 {
@@ -419,7 +426,7 @@ func (f *Follower) queue(ctx context.Context, v *snapshot.Version, err error) {
 		default:
 		}
 	}
-	f.waiting <- f.newest // nobody else sends
+	f.waiting <- f.newest // cannot block: there is no other sender
 }
 
 // tellCheckpoints announces each checkpoint, and the newest one again to a launcher that takes over.
@@ -444,7 +451,8 @@ func (f *Follower) tellCheckpoints(ctx context.Context) {
 	}
 }
 
-// tell tells home of a checkpoint. From then on home says when it is dropped.
+// tell announces a checkpoint or a warning to the launcher, and reports whether the launcher answered.
+// Once the launcher has accepted a checkpoint, it decides when the checkpoint is dropped.
 func (f *Follower) tell(ctx context.Context, m *wire.NewVersion, within time.Duration) (answered bool) {
 	reply, err := f.ask(ctx, m, within)
 	if reply != nil && err != nil {

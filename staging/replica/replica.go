@@ -17,7 +17,7 @@ import (
 
 const (
 	maxInline    = wire.MaxVersionCall - 1<<10 // bytes of live files in one request
-	fetchTimeout = 20 * time.Second            // without a single chunk
+	fetchTimeout = 20 * time.Second            // how long a fetch may receive nothing from one holder
 	// TransferTimeout bounds a call that waits while a version is fetched.
 	TransferTimeout = 6 * time.Hour
 )
@@ -25,9 +25,10 @@ const (
 // A Node is the part of an agent that holds versions. It is safe for concurrent use.
 type Node struct {
 	Store *store.Store
-	// Endpoint is set before the first stream comes.
+	// Endpoint must be set before the first stream arrives.
 	Endpoint *transport.Endpoint
-	// Needed is told how long the node has to stay for its depots, whether or not it hears of the launcher.
+	// Needed is called with the time for which the node must keep running for its depots, even without
+	// contact with the launcher.
 	Needed func(time.Duration)
 
 	depositing chan struct{} // a semaphore
@@ -38,13 +39,13 @@ type Node struct {
 	held      map[wire.Ticket]*snapshot.Version
 }
 
-// New returns a node that has its chunks in a directory, which it makes when it needs it.
+// New returns a node that stores its chunks in dir. The directory is created when first needed.
 func New(dir string) *Node {
 	return &Node{Store: store.OpenLazy(dir, disk.Free), held: make(map[wire.Ticket]*snapshot.Version),
 		Needed: func(time.Duration) {}, depositing: make(chan struct{}, maxDepositing), depots: make(map[wire.Ticket]*depot), launchers: make(map[wire.JobID]launcherState)}
 }
 
-// Hold takes a version over, and serves it under a new ticket.
+// Hold takes ownership of a version, and serves it under a new ticket.
 func (n *Node) Hold(v *snapshot.Version) wire.FileVersion {
 	name := wire.FileVersion{Root: v.Name.Root, Times: v.Name.Times}
 	rand.Read(name.Ticket[:])
@@ -52,7 +53,8 @@ func (n *Node) Hold(v *snapshot.Version) wire.FileVersion {
 	return name
 }
 
-// HoldAs is Hold under a ticket that is known.
+// HoldAs is like [Node.Hold], but uses the given ticket. It releases the version that had that ticket
+// before.
 func (n *Node) HoldAs(t wire.Ticket, v *snapshot.Version) {
 	n.mu.Lock()
 	old := n.held[t]
@@ -67,7 +69,7 @@ func (n *Node) HoldAs(t wire.Ticket, v *snapshot.Version) {
 // Drop releases a version, if the node holds it.
 func (n *Node) Drop(t wire.Ticket) { n.HoldAs(t, nil) }
 
-// Held returns a version, or nil.
+// Held returns the version with ticket t, or nil.
 func (n *Node) Held(t wire.Ticket) *snapshot.Version {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -79,11 +81,11 @@ func (n *Node) request(name wire.FileVersion, from []wire.Address) staging.Reque
 		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
 			return n.Endpoint.OpenStream(ctx, id, wire.StreamReplica)
 		}}
-	r.Timeout *= time.Duration(len(from)) // a silent one must leave time for the next
+	r.Timeout *= time.Duration(len(from)) // a silent holder must leave time to try the next
 	r.Stall = fetchTimeout
 	for _, at := range from {
 		if at.ID == n.Endpoint.ID() {
-			continue // the store has what it has
+			continue // local chunks are already in the store
 		}
 		r.Holders = append(r.Holders, at.ID)
 		if len(at.Hubs) > 0 {
@@ -93,7 +95,8 @@ func (n *Node) request(name wire.FileVersion, from []wire.Address) staging.Reque
 	return r
 }
 
-// Fetch gets a version from the first of some nodes that can serve it. The caller releases it.
+// Fetch downloads a version from the first node in from that can serve it. The caller must release the
+// version.
 func (n *Node) Fetch(ctx context.Context, name wire.FileVersion, from []wire.Address, filter snapshot.Filter) (*snapshot.Version, error) {
 	if v := n.Held(name.Ticket); v != nil && v.Intact(ctx, filter) {
 		return v.Clone(), nil
@@ -101,7 +104,7 @@ func (n *Node) Fetch(ctx context.Context, name wire.FileVersion, from []wire.Add
 	return snapshot.Fetch(ctx, n.Store, n.request(name, from), filter)
 }
 
-// Decrypt is Fetch from an encrypted copy.
+// Decrypt is like [Node.Fetch], but gets the version from an encrypted copy.
 func (n *Node) Decrypt(ctx context.Context, name wire.FileVersion, c *wire.EncryptedCopy, filter snapshot.Filter) (*snapshot.Version, error) {
 	plain := staging.Name{Root: name.Root, Times: name.Times}
 	if v := n.Held(c.Version.Ticket); v != nil {
@@ -128,7 +131,7 @@ func (n *Node) encrypt(ctx context.Context, t wire.Ticket, key wire.Secret) (*sn
 	return nil, staging.ErrNotHeld
 }
 
-// Obey does what a launcher orders.
+// Obey carries out a launcher's order to drop, encrypt or fetch versions, or to manage a depot.
 func (n *Node) Obey(ctx context.Context, m *wire.Replicate) (reply wire.VersionReply, err error) {
 	for _, t := range m.Drop {
 		n.Drop(t)
@@ -187,7 +190,7 @@ func (n *Node) lookup(ticket wire.JobID) (staging.Source, error) {
 	return nil, staging.ErrNotHeld
 }
 
-// serve answers one call. The work ends when the caller hangs up.
+// serve answers one call. The work is cancelled when the caller closes the stream.
 func serve(ctx context.Context, s *transport.Stream, m wire.Message, answer AnswerFunc) {
 	ctx, cancel := context.WithTimeout(ctx, TransferTimeout)
 	defer cancel()
@@ -208,14 +211,15 @@ func serve(ctx context.Context, s *transport.Stream, m wire.Message, answer Answ
 	transport.Reply(s, &reply)
 }
 
-// call sends a message to a node and waits for its reply. An error means that none came in time.
+// call sends a message to a node and waits for its reply. An error means that no reply arrived in time.
 func (n *Node) call(ctx context.Context, to wire.NodeID, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	return transport.Call[wire.VersionReply](ctx, n.Endpoint, to, wire.StreamVersions, m)
 }
 
-// Order is Call for which a refusal is an error, too.
+// Order sends a message to a node and waits up to within for the reply. It also returns an error if the
+// node refuses the request.
 func (n *Node) Order(ctx context.Context, to wire.NodeID, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
 	reply, err := n.call(ctx, to, m, within)
 	if err == nil && reply.Error != "" {

@@ -21,16 +21,18 @@ import (
 const MarkerName = ".zorilla-checkpoint"
 
 const (
-	// settleTime is how long a program must go on after it has closed a file. When a process is
-	// killed in the middle of a file, the script that has started it ends a moment later.
+	// settleTime is how long a program must keep running after it closes a file for the file to count as
+	// complete. If a process is killed while it writes a file, the script that started it ends only a
+	// moment later.
 	settleTime = time.Second
-	// maxMarker is the size of the largest marker that is read as a step.
+	// maxMarker is the size in bytes of the largest marker that is parsed as a step number.
 	maxMarker = 64
-	// maxMissed is how many markers in a row may come to nothing before that is an error.
+	// maxMissed is the number of consecutive markers without a usable checkpoint at which an error is
+	// reported.
 	maxMissed = 3
 )
 
-// InCheckpoint returns which paths a checkpoint may have.
+// InCheckpoint returns a function that reports whether a path may be part of a checkpoint.
 func InCheckpoint(globs glob.List) func(name string) bool {
 	return func(name string) bool { return name == MarkerName || globs.Match(name) && !isOurs(name) }
 }
@@ -46,23 +48,24 @@ func StepOf(ctx context.Context, v *Version) int64 {
 	return wire.NoStep
 }
 
-// Checkpoints takes the complete states of a program's files. One goroutine uses it.
+// Checkpoints captures consistent states of a program's files. It is not safe for concurrent use.
 type Checkpoints struct {
 	*scanner
-	last    state // the newest complete one
-	pending state // complete if the program still runs at due
+	last    state // the newest complete state
+	pending state // counts as complete if the program is still running at due
 	due     time.Time
-	marker  stamp // when it was looked at last
-	missed  int   // markers in a row
+	marker  stamp // stamp of the marker at the last check
+	missed  int   // consecutive markers that gave no checkpoint
 }
 
-// state is a version, and how its files lay in the directory.
+// A state is a version together with the stamps that its files had in the directory.
 type state struct {
-	version *Version // nil: there is none
+	version *Version // nil if there is no such state
 	files   map[string]taken
 }
 
-// NewCheckpoints is called when the directory has the job's inputs, and nothing else.
+// NewCheckpoints starts watching a directory for checkpoints. Call it when the directory contains the
+// job's inputs and nothing else.
 func NewCheckpoints(cfg Config) (*Checkpoints, error) {
 	t, err := newScanner(cfg, InCheckpoint(cfg.Globs))
 	if err != nil {
@@ -77,7 +80,8 @@ func NewCheckpoints(cfg Config) (*Checkpoints, error) {
 	return c, nil
 }
 
-// ReadCheckpoint returns the checkpoint that a directory has, or nil. No program may write there.
+// ReadCheckpoint returns the checkpoint in a directory, or nil if there is none. No program may be writing
+// to the directory.
 func ReadCheckpoint(ctx context.Context, cfg Config) (*Version, error) {
 	cfg.Poll = true
 	c, err := NewCheckpoints(cfg)
@@ -89,14 +93,14 @@ func ReadCheckpoint(ctx context.Context, cfg Config) (*Version, error) {
 	return c.TakeAll(ctx)
 }
 
-// Close ends the watching.
+// Close stops watching the directory and releases the stored versions.
 func (c *Checkpoints) Close() {
 	c.events.close()
 	c.last.version.Release()
 	c.pending.version.Release()
 }
 
-// Wait returns when there may be something to take.
+// Wait blocks until there may be a new checkpoint to take.
 func (c *Checkpoints) Wait(ctx context.Context) {
 	if c.pending.version != nil {
 		c.events.wait(ctx, time.Until(c.due))
@@ -105,7 +109,8 @@ func (c *Checkpoints) Wait(ctx context.Context) {
 	}
 }
 
-// Pause waits for a time, unless a new marker comes: its files must be copied before they change.
+// Pause sleeps for d. It returns early if a new marker appears, because that checkpoint's files must be
+// copied before they change.
 func (c *Checkpoints) Pause(ctx context.Context, d time.Duration) {
 	for end := time.Now().Add(d); backoff.Sleep(ctx, clockTick) && time.Now().Before(end); {
 		if info, err := os.Lstat(filepath.Join(c.Dir, MarkerName)); err == nil && stampOf(info) != c.marker {
@@ -114,7 +119,7 @@ func (c *Checkpoints) Pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// Take returns a new checkpoint of a program that runs, or nil.
+// Take returns a new checkpoint of a running program, or nil if there is none.
 func (c *Checkpoints) Take(ctx context.Context, now time.Time) (*Version, error) {
 	if v, marked, err := c.takeMarked(ctx); marked {
 		return v, err
@@ -129,7 +134,7 @@ func (c *Checkpoints) Take(ctx context.Context, now time.Time) (*Version, error)
 		return nil, nil
 	}
 	next := c.pending
-	c.pending, c.events.news = state{}, true // more may have been closed meanwhile
+	c.pending, c.events.news = state{}, true // more files may have been closed meanwhile
 	if len(c.Processes()) == 0 {
 		next.version.Release()
 		return nil, nil
@@ -137,14 +142,15 @@ func (c *Checkpoints) Take(ctx context.Context, now time.Time) (*Version, error)
 	return c.commit(next), nil
 }
 
-// TakeAll returns what is in the directory as a checkpoint, or nil if that is the last one: the
-// program has saved its state and ended.
+// TakeAll returns the current files as a checkpoint, or nil if they are unchanged since the last
+// checkpoint. Use it after the program has saved its state and ended.
 func (c *Checkpoints) TakeAll(ctx context.Context) (*Version, error) {
 	next, _, err := c.read(ctx, func([]*entry) {})
 	return c.commit(next), err
 }
 
-// TakeRest returns what a program had completed just before it failed or was killed, or nil.
+// TakeRest returns a checkpoint that a program completed just before it failed or was killed, or nil if
+// there is none.
 func (c *Checkpoints) TakeRest(ctx context.Context) (*Version, error) {
 	if v, marked, err := c.takeMarked(ctx); marked {
 		return v, err
@@ -158,8 +164,8 @@ func (c *Checkpoints) TakeRest(ctx context.Context) (*Version, error) {
 	return c.commit(next), err
 }
 
-// takeMarked takes the files as they were when a new marker came. If the program has written one
-// of them since, it takes nothing. Marked reports whether the program uses the marker.
+// takeMarked captures the files as they were when a new marker appeared. It returns no version if the
+// program has written to one of them since. The result marked reports whether the program uses the marker.
 func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, err error) {
 	info, err := os.Lstat(filepath.Join(c.Dir, MarkerName))
 	if err != nil || stampOf(info) == c.marker {
@@ -167,7 +173,7 @@ func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, 
 	}
 	c.pending.version.Release()
 	c.pending, c.marker = state{}, stampOf(info)
-	if info.Size() == 0 { // it is being written in place, or names no step
+	if info.Size() == 0 { // the marker is being written in place, or has no step
 		backoff.Sleep(ctx, 10*clockTick)
 	}
 	next, unfinished, err := c.read(ctx, func(list []*entry) {
@@ -177,12 +183,12 @@ func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, 
 		}
 	})
 	if ctx.Err() != nil {
-		c.marker.ctime = 0 // it is looked at again
+		c.marker.ctime = 0 // force another check of this marker
 	}
 	if err != nil {
 		return nil, true, err
 	}
-	emptied := next.count() == 0 && c.last.count() > 0 // for the next step
+	emptied := next.count() == 0 && c.last.count() > 0 // the program removed its files before writing the next step
 	if unfinished == "" && !emptied && next.files[MarkerName].stamp == stampOf(info) {
 		c.missed = 0
 		return c.commit(next), true, nil
@@ -205,8 +211,9 @@ func (s state) count() (n int) {
 	return n
 }
 
-// read returns the last state with the changed files that judge leaves whole, or none if there
-// are no such files. It names a file that is not whole.
+// read returns the last state, updated with the changed files that judge leaves marked as whole. It
+// returns an empty state if there are no such files. The result unfinished names a file that is not whole,
+// if any.
 func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next state, unfinished string, err error) {
 	found, err := c.scan()
 	if err != nil {
@@ -243,7 +250,8 @@ func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next stat
 		}
 		return nil
 	})
-	// While a file is unfinished, the one before stays, whatever its name was.
+	// While a file is unfinished, keep its predecessor in the checkpoint, even if that had a different
+	// name.
 	for name, old := range c.last.files {
 		if _, ok := next.files[name]; !ok && unfinished != "" && (found[name] != stamp{} || !c.replaced(name, next)) {
 			news = keep(old) && news
@@ -259,8 +267,8 @@ func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next stat
 	return next, unfinished, err
 }
 
-// replaced reports whether a file that is gone has a successor: a new one whose path differs in
-// its numbers only.
+// replaced reports whether a removed file has a successor, which is a new file whose path differs only in
+// its digits.
 func (c *Checkpoints) replaced(name string, next state) bool {
 	letters := func(s string) []string {
 		return strings.FieldsFunc(s, func(r rune) bool { return r >= '0' && r <= '9' })
@@ -283,8 +291,8 @@ func (c *Checkpoints) commit(next state) *Version {
 	return next.version.Clone()
 }
 
-// RollBack puts the last complete checkpoint into the directory of a program that has ended. It
-// reports whether the program had written more.
+// RollBack restores the last complete checkpoint in the directory of a program that has ended. It reports
+// whether it removed files that the program wrote after that checkpoint.
 func (c *Checkpoints) RollBack(ctx context.Context) (bool, error) {
 	r, err := c.Restore(ctx, c.last.version, true)
 	return r.Removed, err
@@ -297,9 +305,9 @@ type Restored struct {
 	Links   []string // entries that were left out by [WriteFiles]
 }
 
-// Restore puts a checkpoint in the place of the files that match and are no unchanged inputs.
-// It replaces inputs of the job only if replaceInputs is set, which is for checkpoints that
-// were written at this site. No program may run.
+// Restore replaces the files that match the globs, except for unchanged inputs, with the files of a
+// checkpoint. It replaces inputs of the job only if replaceInputs is set, which is meant for checkpoints
+// that were written at this site. No program may be running in the directory.
 func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs bool) (r Restored, err error) {
 	root, err := os.OpenRoot(c.Dir)
 	if err != nil {
@@ -342,7 +350,7 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 	if found, err = c.scan(); err != nil {
 		return r, err
 	}
-	// What was left out must not return with a roll-back, nor become part of this site's checkpoints.
+	// Skipped entries must not reappear in a rollback, or become part of this site's checkpoints.
 	next := state{v.Clone(), make(map[string]taken)}
 	next.version.Files = nil
 	for _, f := range v.Files {
@@ -356,8 +364,8 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 	return r, nil
 }
 
-// replacesInput reports whether an entry of a checkpoint has the place of one of the job's inputs.
-// It also asks the file system, which may ignore the case of letters.
+// replacesInput reports whether an entry of a checkpoint has the same path as one of the job's inputs. It
+// also asks the file system, which may ignore the case of letters.
 func (c *Checkpoints) replacesInput(root *os.Root, f *File) bool {
 	s, ok := c.inputs[f.Path]
 	if info, err := root.Lstat(f.Path); err == nil {

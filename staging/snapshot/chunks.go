@@ -30,7 +30,8 @@ func (v *Version) Clone() *Version {
 	return &clone
 }
 
-// Release gives up the version's chunks. Its list of files remains valid. The version may be nil.
+// Release drops the version's references to its chunks. Its list of files remains valid. The version may
+// be nil.
 func (v *Version) Release() {
 	if v != nil {
 		v.chunks.Release()
@@ -63,7 +64,7 @@ func (v *Version) Intact(ctx context.Context, filter Filter) bool {
 		}
 		for _, c := range f.Data() {
 			if _, err := Read(ctx, v, c); err != nil {
-				intact = false // go on, so that the store learns of all damaged chunks
+				intact = false // continue, so that the store detects all damaged chunks
 			}
 		}
 	}

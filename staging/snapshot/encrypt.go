@@ -16,22 +16,23 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// An encrypted version has one file, whose chunks are the blobs of a plain version, each encrypted by itself:
-// manifest, times, and then the chunks of all files in order. Its holder learns their sizes, and which of them
-// are equal. So it can still leave out those that it has.
+// An encrypted version has one file. Its chunks are the blobs of a plain version, each encrypted
+// separately: the manifest, the times, and then the chunks of all files in order. The holder learns the
+// sizes of the blobs and which of them are equal, so it can still skip those that it already has.
 
-// encryption makes the chunks of an encrypted version when they are asked for.
+// encryption holds the state for producing the chunks of an encrypted version on demand.
 type encryption struct {
 	key   wire.Secret
-	plain map[wire.Digest]wire.Digest // by the digests of encrypted blobs
+	plain map[wire.Digest]wire.Digest // digest of each plain blob, by the digest of its encrypted form
 	lists map[wire.Digest][]byte      // the plain manifest and times
 }
 
-// crypt encrypts or decrypts a blob. Its plain digest makes the key stream its own, and authenticates it.
+// crypt encrypts or decrypts a blob. The key stream is derived from the blob's plain digest, so it is
+// unique to that blob. The same digest authenticates the blob.
 func crypt(key wire.Secret, plain wire.Digest, dst, src []byte) []byte {
 	mac := hmac.New(sha256.New, key[:])
 	mac.Write(plain[:])
-	block, _ := aes.NewCipher(mac.Sum(nil)) // the size is right
+	block, _ := aes.NewCipher(mac.Sum(nil)) // cannot fail: the key has the right size
 	cipher.NewCTR(block, make([]byte, aes.BlockSize)).XORKeyStream(dst, src)
 	return dst
 }
@@ -48,7 +49,7 @@ func (v *Version) encrypted(ctx context.Context, plain wire.Digest, buf []byte) 
 	return crypt(v.encryption.key, plain, data, data), nil
 }
 
-// content returns the chunks of all files, but for holes.
+// content returns the chunks of all files, except holes.
 func (v *Version) content() (chunks []wire.Chunk) {
 	for i := range v.Files {
 		for _, c := range v.Files[i].Data() {
@@ -58,8 +59,8 @@ func (v *Version) content() (chunks []wire.Chunk) {
 	return chunks
 }
 
-// Encrypt returns a version for a holder that is not to read this one. It takes no room on the disk. The
-// caller releases it.
+// Encrypt returns an encrypted copy of v, for a holder that must not read it. The copy takes no disk
+// space. The caller must release it.
 func (v *Version) Encrypt(ctx context.Context, key wire.Secret) (*Version, error) {
 	e := v.Clone()
 	e.encryption = &encryption{key, make(map[wire.Digest]wire.Digest), map[wire.Digest][]byte{v.Name.Root: v.manifest, v.Name.Times: v.times}}
@@ -82,10 +83,10 @@ func (v *Version) Encrypt(ctx context.Context, key wire.Secret) (*Version, error
 	return e, nil
 }
 
-// A FetchFunc hands verified chunks to take, as [staging.Blobs.Chunks] does.
+// A FetchFunc fetches and verifies chunks and passes them to take, as [staging.Blobs.Chunks] does.
 type FetchFunc func(ctx context.Context, chunks []wire.Chunk, take func(wire.Digest, []byte) error) error
 
-// Chunks is the [FetchFunc] of a version that is here.
+// Chunks is a [FetchFunc] that reads the chunks of a local version.
 func (v *Version) Chunks(ctx context.Context, chunks []wire.Chunk, take func(wire.Digest, []byte) error) error {
 	for _, c := range chunks {
 		data, err := Read(ctx, v, c)
@@ -99,8 +100,8 @@ func (v *Version) Chunks(ctx context.Context, chunks []wire.Chunk, take func(wir
 	return nil
 }
 
-// Decrypt returns the plain version that an encrypted one was made of. Of the encrypted one it needs the list
-// only: it fetches what the store lacks.
+// Decrypt returns the plain version from which the encrypted version v was made. It needs only v's list of
+// files, and calls fetch for the chunks that the store lacks.
 func (v *Version) Decrypt(ctx context.Context, key wire.Secret, name staging.Name, fetch FetchFunc, filter Filter) (*Version, error) {
 	blobs := v.content()
 	if len(blobs) < 2 {
@@ -135,11 +136,12 @@ func (v *Version) Decrypt(ctx context.Context, key wire.Secret, name staging.Nam
 	return plain, nil
 }
 
-// decrypting fetches plain chunks by their encrypted forms. Its take may keep the data.
+// decrypting returns a FetchFunc that gets plain chunks by fetching and decrypting their encrypted forms.
+// The take function passed to it may retain the data.
 func decrypting(key wire.Secret, forms map[wire.Digest]wire.Chunk, fetch FetchFunc) FetchFunc {
 	return func(ctx context.Context, chunks []wire.Chunk, take func(wire.Digest, []byte) error) error {
 		var wanted []wire.Chunk
-		plain := make(map[wire.Digest][]wire.Digest) // tiny chunks can have the same form
+		plain := make(map[wire.Digest][]wire.Digest) // tiny chunks can have the same encrypted form
 		for _, c := range chunks {
 			form := forms[c.Digest]
 			if plain[form.Digest] == nil {

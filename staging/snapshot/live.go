@@ -13,32 +13,34 @@ import (
 )
 
 const (
-	// openTimeout is how long a file may stay open before it is taken as it is: it is a log.
+	// openTimeout is how long a file may stay open before it is assumed to be a log and is taken as it is.
 	openTimeout = 5 * time.Second
-	// rewriteTimeout is the same for a file that replaces one which was taken whole.
+	// rewriteTimeout replaces openTimeout for a file that is being rewritten after a complete copy of it
+	// was taken.
 	rewriteTimeout = 10 * time.Minute
-	// largeFile is the size from which only the end of an open file that has grown is read.
+	// largeFile is the size above which only the end of an open, growing file is read.
 	largeFile = 32 << 20
 )
 
-// Live takes versions of files for a copy elsewhere. A version lists all files, and has only the
-// chunks that the one before lacked. One goroutine uses it.
+// Live takes versions of files to update a copy on another node. A version lists all files, but has only
+// the chunks that the previous version lacked. Live is not safe for concurrent use.
 type Live struct {
 	*scanner
 	listening bool
-	ended     bool // the program has ended, so no file is waited for
+	ended     bool // the program has ended, so no file is still being written
 	sent      map[string]taken
-	open      map[string]time.Time // since when files are seen unfinished
+	open      map[string]time.Time // when each unfinished file was first seen
 }
 
-// NewLive is called before the program starts: what is there then is not taken unless it changes.
+// NewLive returns a Live for the files that match cfg.Globs. Call it before the program starts. Files that
+// exist then are taken only if they change.
 func NewLive(cfg Config) (*Live, error) {
 	t, err := newScanner(cfg, func(name string) bool { return cfg.Globs.Match(name) && !isOurs(name) })
 	return &Live{scanner: t, open: make(map[string]time.Time)}, err
 }
 
-// NewRest is [NewLive] for the files that match anywhere in the directory, and are taken once by
-// [Live.TakeAll]. It ignores the globs of cfg.
+// NewRest is like [NewLive] for the files, anywhere in the directory, for which matches returns true. They
+// are taken once, by [Live.TakeAll]. NewRest ignores cfg.Globs.
 func NewRest(cfg Config, matches func(name string) bool) (l *Live, err error) {
 	if cfg.Globs, err = glob.ParseList([]string{"**"}); err != nil {
 		return nil, err
@@ -48,8 +50,9 @@ func NewRest(cfg Config, matches func(name string) bool) (l *Live, err error) {
 	return &Live{scanner: t, open: make(map[string]time.Time)}, err
 }
 
-// Previewed returns which paths a pilot may send before an attempt has a result: the live files and,
-// in a job with checkpoints, the result files that are not part of these. No outputs means all files.
+// Previewed returns a function that reports whether a pilot may send a path before an attempt has a
+// result. It allows the live files. In a job with checkpoints, it also allows the result files that are
+// not part of a checkpoint. If outputs is empty, all files are result files.
 func Previewed(live, outputs, checkpoint []string) (func(name string) bool, error) {
 	liveGlobs, err1 := glob.ParseList(live)
 	outputGlobs, err2 := glob.ParseList(outputs)
@@ -66,22 +69,22 @@ func (l *Live) TakeAll(ctx context.Context) (*Version, error) {
 	return l.Take(ctx, time.Now())
 }
 
-// Wait returns when there may be something to take.
+// Wait blocks until there may be a new version to take.
 func (l *Live) Wait(ctx context.Context) {
 	if len(l.open) == 0 {
 		l.events.wait(ctx, rescanEvery)
 	}
 }
 
-// Forget has the next version contain all chunks, because the copy has lost some.
+// Forget makes the next version contain all chunks. Call it when the remote copy may lack some.
 func (l *Live) Forget() { l.sent = nil }
 
-// Close ends the watching.
+// Close stops watching the directory.
 func (l *Live) Close() { l.events.close() }
 
 // Take returns a new version, or nil when nothing has changed since the last one.
 func (l *Live) Take(ctx context.Context, now time.Time) (*Version, error) {
-	if !l.listening { // not earlier: most tasks end before the first look
+	if !l.listening { // start watching late: most tasks end before the first scan
 		l.listening = true
 		l.listen()
 	}
@@ -161,7 +164,7 @@ func (l *Live) update(ctx context.Context, now time.Time, v *Version, files map[
 	})
 }
 
-// extends reports whether the file seems to be an older one with more at its end.
+// extends reports whether the file appears to be old with more data appended.
 func (e *entry) extends(old *taken) bool {
 	if e.file == nil || old.Size == 0 || e.Size <= old.Size || e.stamp.inode != old.stamp.inode {
 		return false

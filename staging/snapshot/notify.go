@@ -5,24 +5,24 @@ import (
 	"time"
 )
 
-// Times between two looks at a directory.
+// Intervals between two checks of a directory.
 const (
 	pollEvery   = time.Second          // without inotify
-	rescanEvery = 5 * time.Second      // with it: it does not see mapped files, or other hosts
-	eventPause  = 5 * time.Millisecond // after events that do not matter
+	rescanEvery = 5 * time.Second      // with inotify, which misses writes through mmap and from other hosts
+	eventPause  = 5 * time.Millisecond // after irrelevant events
 )
 
-// history is the last thing that inotify has told of each path that matters.
+// history records the latest inotify event for each relevant path.
 type history struct {
 	matters func(name string, isDir bool) bool
 	count   uint64
 	last    map[string]event
-	news    bool // since the last wait
+	news    bool // a relevant event has occurred since the last wait
 }
 
 type event struct {
 	seq     uint64
-	renamed bool // to this path; else it was written
+	renamed bool // a file was renamed to this path; otherwise it was written
 }
 
 // writtenAfter reports whether one path is known to have changed after another.

@@ -16,13 +16,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// notifier reads the events of inotify. Without any, because the user's instances or watches have
-// run out, it polls.
+// A notifier reads inotify events. It polls instead if the user's inotify instances or watches have run
+// out.
 type notifier struct {
 	history
-	file *os.File // nil: it polls
+	file *os.File // the inotify instance; nil when polling
 	fd   int
-	dirs map[int32]string // by their watch
+	dirs map[int32]string // watched directories, by watch descriptor
 	buf  []byte
 }
 
@@ -51,7 +51,7 @@ func (n *notifier) add(top, dir string) {
 	}
 }
 
-// wait returns when something may have changed, or after a time.
+// wait blocks until something may have changed, for no longer than most.
 func (n *notifier) wait(ctx context.Context, most time.Duration) {
 	file := n.file
 	if file == nil || file.SetReadDeadline(time.Now().Add(most)) != nil {
@@ -73,7 +73,7 @@ func (n *notifier) wait(ctx context.Context, most time.Duration) {
 	n.news = false
 }
 
-// drain reads the events that are there, as many as the kernel's queue holds.
+// drain reads the pending events without blocking, up to the capacity of the kernel's queue.
 func (n *notifier) drain() {
 	for i := 0; n.file != nil && i < 256; i++ {
 		size, err := unix.Read(n.fd, n.buf)
@@ -114,14 +114,15 @@ func (n *notifier) close() {
 	}
 }
 
-// beingWritten finds the files below a directory that processes have open for writing.
+// beingWritten returns a function that reports whether one of the processes has a given file below dir
+// open for writing.
 func beingWritten(dir string, pids []int) func(fs.FileInfo) bool {
 	inodes := make(map[uint64]bool)
 	for _, pid := range pids {
 		fds := "/proc/" + strconv.Itoa(pid) + "/fd/"
-		entries, _ := os.ReadDir(fds) // it may have ended
+		entries, _ := os.ReadDir(fds) // the process may have ended
 		for _, e := range entries {
-			// Files elsewhere are not touched: their server may hang.
+			// Do not stat files outside dir, because their file server may hang.
 			if target, _ := os.Readlink(fds + e.Name()); !strings.HasPrefix(target, dir) {
 				continue
 			}

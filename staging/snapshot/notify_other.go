@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 )
 
-// notifier knows of no events on this system.
+// A notifier gets no events on this system, and only polls.
 type notifier struct{ history }
 
 func (n *notifier) open()           {}
@@ -22,7 +22,8 @@ func (n *notifier) wait(ctx context.Context, most time.Duration) {
 	backoff.Sleep(ctx, min(most, pollEvery))
 }
 
-// beingWritten takes a file for open that was written a moment ago: this system does not tell more.
+// beingWritten returns a function that treats a file as open if it was modified in the last two seconds.
+// This system gives no better information.
 func beingWritten(string, []int) func(fs.FileInfo) bool {
 	return func(info fs.FileInfo) bool { return time.Since(info.ModTime()).Abs() < 2*time.Second }
 }

@@ -22,16 +22,17 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// Config says which files are watched.
+// Config specifies which files are watched.
 type Config struct {
 	Dir   string
 	Globs glob.List
 	Store *store.Store
-	// Processes returns those of the program; none when it does not run, or was told to stop.
+	// Processes returns the program's process IDs. It returns none if the program is not running or was
+	// asked to stop.
 	Processes func() []int
-	// Poll does without inotify.
+	// Poll disables inotify.
 	Poll bool
-	// Umask is that of the program. Restored files and their directories are created under it.
+	// Umask is the program's umask. Restored files and their directories are created under it.
 	Umask disk.Umask
 }
 
@@ -39,11 +40,11 @@ type Config struct {
 type scanner struct {
 	Config
 	matches func(name string) bool
-	inputs  map[string]stamp // what was there before the program
+	inputs  map[string]stamp // files that existed before the program started
 	events  notifier
 }
 
-// stamp tells whether a file has changed.
+// A stamp holds the metadata that is compared to detect a change to a file.
 type stamp struct {
 	mode               fs.FileMode
 	size, mtime, ctime int64
@@ -67,7 +68,7 @@ type taken struct {
 	whole bool
 }
 
-// isOurs reports whether a path is none of the program's files.
+// isOurs reports whether a path names one of Zorilla's own files instead of one of the program's.
 func isOurs(name string) bool { return strings.HasPrefix(name, ".zorilla-") }
 
 func newScanner(cfg Config, matches func(string) bool) (t *scanner, err error) {
@@ -80,15 +81,15 @@ func newScanner(cfg Config, matches func(string) bool) (t *scanner, err error) {
 	return t, err
 }
 
-// listen has the next scan begin to watch the directories.
+// listen makes the next scan start watching the directories.
 func (t *scanner) listen() {
 	if !t.Poll {
 		t.events.open()
 	}
 }
 
-// scan lists the files, links and directories that match and are no unchanged inputs. It follows
-// no link, and enters no mounted file system.
+// scan lists the matching files, links and directories, except for unchanged inputs. It does not follow
+// links or enter mounted file systems.
 func (t *scanner) scan() (map[string]stamp, error) {
 	found := make(map[string]stamp)
 	var device uint64
@@ -114,25 +115,25 @@ func (t *scanner) scan() (map[string]stamp, error) {
 			found[name] = stampOf(info)
 		}
 		if d.IsDir() {
-			t.events.add(t.Dir, name) // before it is listed
+			t.events.add(t.Dir, name) // watch the directory before it is listed
 		}
 		return nil
 	})
 	return found, err
 }
 
-// An entry is a file that is open to be read, a link or a directory.
+// An entry is a link, a directory, or a file that is open for reading.
 type entry struct {
 	taken
-	file *os.File // nil: it has no content
+	file *os.File // nil for a link or directory
 	info fs.FileInfo
 }
 
 // maxOpen is how many files are open at once.
 const maxOpen = 128
 
-// each opens paths, some at a time, and leaves out what is gone. The program may replace or remove
-// a file that is open here.
+// each opens the named files in batches, and calls visit for each batch. It skips files that no longer
+// exist. The program may replace or remove a file while it is open here.
 func (t *scanner) each(names []string, visit func([]*entry) error) error {
 	root, err := os.OpenRoot(t.Dir)
 	if err != nil {
@@ -190,8 +191,8 @@ func openEntry(root *os.Root, name string) (e *entry, err error) {
 	return e, err
 }
 
-// portableTarget rewrites the target of a link that stays in dir so that it also works in
-// the directory of the next start, and passes [tree.IsInnerLink]. Dir is a path without links.
+// portableTarget rewrites the target of a link that stays in dir so that it also works in the directory of
+// the next attempt, and passes [tree.IsInnerLink]. The path dir must not contain symbolic links.
 func portableTarget(dir, name, target string) string {
 	if tree.IsInnerLink(name, target) {
 		return target
@@ -215,13 +216,13 @@ func portableTarget(dir, name, target string) string {
 	return strings.Repeat("../", strings.Count(name, "/")) + filepath.ToSlash(rel)
 }
 
-// clockTick is how long the clock that stamps files stands still.
+// clockTick is the resolution of the clock that sets file timestamps.
 const clockTick = 10 * time.Millisecond
 
-// findWriters marks the files that the program has open for writing, and all if it does not go on:
-// a program that dies closes its files, too.
+// findWriters marks the files that the program has open for writing as not whole. If the program is no
+// longer running it marks all files, because a program that dies also closes its files.
 func (t *scanner) findWriters(ctx context.Context, list []*entry) {
-	backoff.Sleep(ctx, clockTick) // whatever is written from now on changes the stamp
+	backoff.Sleep(ctx, clockTick) // ensure that any later write changes the stamp
 	pids := t.Processes()
 	written := beingWritten(t.Dir, pids)
 	for _, e := range list {
@@ -229,11 +230,12 @@ func (t *scanner) findWriters(ctx context.Context, list []*entry) {
 	}
 }
 
-// tailPiece is the size of the last chunks of a file that grows: the others need not be sent again.
+// tailPiece is the size of the last chunks of a growing file. They are small, so that little has to be
+// sent again after an append.
 const tailPiece = 32 << 10
 
-// read adds the chunks that follow those which the entry has, and puts them into a version unless
-// they are in skip. It reports false when the file has shrunk, and notes when it has changed.
+// read reads the chunks after those that the entry already has, and stores them in v unless they are in
+// skip. It returns false if the file has shrunk. It clears e.whole if the file changed while it was read.
 func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool, grows bool) (bool, error) {
 	if e.file == nil {
 		return true, nil
@@ -271,7 +273,7 @@ func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool,
 	return now.Size() >= e.Size, nil
 }
 
-// seal makes a version of files.
+// seal adds the files to v and seals it.
 func seal(v *Version, files map[string]taken) error {
 	for _, f := range files {
 		v.Files = append(v.Files, f.File)

@@ -31,7 +31,7 @@ type Version struct {
 	store           *store.Store
 	chunks          *store.Refs
 	inMemory        map[wire.Digest][]byte // chunks from [FromBlobs]
-	encryption      *encryption            // nil if the chunks are served as they are
+	encryption      *encryption            // nil unless the version is an encrypted copy
 }
 
 // File is an entry of a version.
@@ -48,7 +48,7 @@ func (f *File) Equal(g *File) bool {
 	return f.Mode == g.Mode && f.Modified == g.Modified && f.Link == g.Link && slices.Equal(f.Chunks, g.Chunks)
 }
 
-// Data yields the chunks that are no holes, with their offsets.
+// Data yields the chunks that are not holes, with their offsets.
 func (f *File) Data() iter.Seq2[int64, wire.Chunk] {
 	return func(yield func(int64, wire.Chunk) bool) {
 		var off int64
@@ -93,14 +93,14 @@ func (v *Version) Seal() error {
 	return nil
 }
 
-// check refuses an entry below a file or a link: it would be written somewhere else. It also
-// bounds the directories and the holes, which take no room in a store.
+// check rejects an entry below a file or a link, because it would be written somewhere else. It also
+// limits directories and holes, which take no space in a store.
 func (v *Version) check() error {
 	if len(v.Files) > maxFiles {
 		return fmt.Errorf("%w: %d files", wire.ErrInvalid, len(v.Files))
 	}
 	var holes int64
-	dirs := make(map[string]bool) // they need not be listed
+	dirs := make(map[string]bool) // all parent directories, including unlisted ones
 	for i, f := range v.Files {
 		holes += f.Size - Stored(f)
 		if strings.Count(f.Path, "/") > staging.MaxDepth || holes > staging.MaxHoles {
@@ -132,10 +132,10 @@ func (v *Version) Find(name string) *File {
 	return &v.Files[i]
 }
 
-// A Filter says what a fetch may bring. The zero value takes everything.
+// A Filter restricts a fetch. The zero value accepts everything.
 type Filter struct {
-	Allows func(name string) bool // a version with another file is refused
-	Has    func(wire.Digest) bool // chunks that the caller has elsewhere
+	Allows func(name string) bool // a version with a file that is not allowed is rejected
+	Has    func(wire.Digest) bool // reports chunks that the caller has elsewhere, which are not fetched
 }
 
 // Fetch downloads the version that r names into s. Chunks that s has are not sent.
@@ -231,7 +231,8 @@ func (v *Version) decode(filter Filter) error {
 	return v.check()
 }
 
-// Missing claims the chunks of the files that the store has, and returns the others, each once.
+// Missing adds the chunks that the store already has to the version. It returns the other chunks of the
+// files, each once, except those for which filter.Has returns true.
 func (v *Version) Missing(filter Filter) (missing []wire.Chunk) {
 	listed := make(map[wire.Digest]bool)
 	for i := range v.Files {
@@ -277,9 +278,9 @@ func NewWriter(root *os.Root, umask disk.Umask) *tree.Writer {
 	return &tree.Writer{Root: root, Policy: policy}
 }
 
-// WriteFiles writes some entries of a version, in their order, below root. Their names must be
-// free. It returns the names of the symbolic links that it left out because they lead out of root,
-// directly or through other links.
+// WriteFiles writes the given entries of a version, in order, below root. Their paths must not exist yet.
+// It returns the names of the symbolic links that it left out because they lead out of root, directly or
+// through other links.
 func WriteFiles(ctx context.Context, v *Version, files []File, root *os.Root, umask disk.Umask) (skipped []string, err error) {
 	w := NewWriter(root, umask)
 	defer w.Close()
@@ -303,7 +304,7 @@ func WriteFiles(ctx context.Context, v *Version, files []File, root *os.Root, um
 	return skipped, nil
 }
 
-// Read returns a chunk that is no hole.
+// Read returns the content of a chunk, which must not be a hole.
 func Read(ctx context.Context, from staging.Source, c wire.Chunk) ([]byte, error) {
 	data, err := from.Blob(ctx, c.Digest, nil)
 	if err == nil && len(data) != int(c.Size) {

@@ -7,16 +7,16 @@ import (
 )
 
 const (
-	// manyWorkers is the largest job whose outputs have a stream each, all the time.
+	// manyWorkers is the size of the largest job in which each output has a permanently open stream.
 	manyWorkers = 256
-	// maxStreams is how many streams a sink takes at once. Other spools try again.
+	// maxStreams is how many streams a sink accepts at once. Other spools retry later.
 	maxStreams = 4 * manyWorkers
-	// batchBytes is how much output waits for no pause.
+	// batchBytes is the amount of buffered output that is sent without waiting for the pause to end.
 	batchBytes = 1 << 20
 )
 
-// PauseFor returns [Options.Pause] for a job of so many workers: home gets about a thousand
-// batches a second when all of them print.
+// PauseFor returns the [Options.Pause] for a job with the given number of workers. With this pause, the
+// launcher receives about a thousand batches per second when all workers print.
 func PauseFor(workers int) time.Duration {
 	if workers <= manyWorkers {
 		return 0
@@ -24,10 +24,10 @@ func PauseFor(workers int) time.Duration {
 	return time.Duration(workers) * time.Millisecond
 }
 
-// errBatchSent says that a stream was closed because the sink has a batch.
+// errBatchSent means that a stream was closed because the sink has received a batch.
 var errBatchSent = errors.New("the batch is at home")
 
-// awaitBatch waits until a batch is to be sent, and reports false when there will be none.
+// awaitBatch waits until a batch is due. It returns false if there will be no more batches.
 func (s *Spool) awaitBatch(ctx context.Context) (bool, error) {
 	for {
 		size, ended := s.Size()

@@ -14,17 +14,17 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// What of an output is not home when its pilot must leave goes to a hub in blocks: the
-// offset in the output (8 bytes), the size (4 bytes) and the bytes. An empty block at the
-// output's end is the last one. Bytes that home acknowledges meanwhile are left out.
+// When a pilot must leave, it sends the output that the launcher has not yet received to a hub, in blocks.
+// A block is the offset in the output (8 bytes), the size (4 bytes) and the data. The last block is an
+// empty one at the end of the output. Bytes that the launcher acknowledges meanwhile are skipped.
 
 const (
 	handoverHead = 8 + 4
-	maxHandover  = 1 << 30 // bytes; a spool keeps fewer
+	maxHandover  = 1 << 30 // bytes; more than a spool ever buffers
 )
 
-// HandOver writes what of an output that has ended is not acknowledged, for [TakeOver].
-// The spool goes on as before.
+// HandOver writes the unacknowledged part of the output to w, for [TakeOver]. The output must have ended.
+// The spool continues to work as before.
 func (s *Spool) HandOver(w io.Writer) error {
 	if _, ended := s.Size(); !ended {
 		return errors.New("the output has not ended")
@@ -35,7 +35,7 @@ func (s *Spool) HandOver(w io.Writer) error {
 		n, _, err := s.next(buf[handoverHead:], off)
 		if err != nil {
 			if s.ackedBytes() > off {
-				continue // just now
+				continue // these bytes were acknowledged just now
 			}
 			return err
 		}
@@ -48,8 +48,8 @@ func (s *Spool) HandOver(w io.Writer) error {
 	}
 }
 
-// TakeOver reads what [Spool.HandOver] writes of an output of size bytes into a file in
-// dir, and returns a spool that has it, for [Spool.Deliver]. A nil log discards.
+// TakeOver reads the data that [Spool.HandOver] wrote for an output of size bytes, and stores it in a file
+// in dir. It returns a spool on which to call [Spool.Deliver]. If log is nil, nothing is logged.
 func TakeOver(r io.Reader, key wire.Output, size int64, dir string, log *slog.Logger) (*Spool, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -59,7 +59,7 @@ func TakeOver(r io.Reader, key wire.Output, size int64, dir string, log *slog.Lo
 		return nil, disk.Error(err)
 	}
 	s := &Spool{
-		key: key, o: Options{MaxSpill: size + 1, Log: log}, // so that each byte is at its offset
+		key: key, o: Options{MaxSpill: size + 1, Log: log}, // each byte's file offset equals its stream offset
 		data: make(chan struct{}, 1), space: make(chan struct{}, 1), done: make(chan struct{}), ended: make(chan struct{}),
 		ring: ring{start: size, end: size}, spill: f, isEnd: true,
 	}
@@ -71,7 +71,8 @@ func TakeOver(r io.Reader, key wire.Output, size int64, dir string, log *slog.Lo
 	return s, nil
 }
 
-// takeBlocks returns the offset from which on everything is in the file.
+// takeBlocks copies blocks from r to f. It returns the offset from which the file has all bytes of the
+// output.
 func takeBlocks(r io.Reader, f *os.File, size int64) (from int64, err error) {
 	buf := make([]byte, maxBlock)
 	for next, sum := int64(0), int64(0); ; {
@@ -100,13 +101,13 @@ func takeBlocks(r io.Reader, f *os.File, size int64) (from int64, err error) {
 	}
 }
 
-// Deliver is [Spool.Run] for an output that was taken over.
+// Deliver is like [Spool.Run] for a spool from [TakeOver].
 func (s *Spool) Deliver(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {
 	defer s.Drop()
 	return s.deliver(ctx, open)
 }
 
-// Drop removes what is left of an output that was taken over. Deliver does so at its end.
+// Drop removes the file of a spool from [TakeOver]. Deliver calls it before returning.
 func (s *Spool) Drop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 // MaxLine is the longest line that [Lines] shows whole, in bytes.
 const MaxLine = 64 << 10
 
-// LineBroken marks, at the end of a displayed line, that the worker's own line
-// went on there: [Lines] broke it after [MaxLine] bytes.
+// LineBroken is appended to a displayed line that [Lines] broke after [MaxLine] bytes, to show that the
+// worker's line continues.
 const LineBroken = " [line continues]"
 
 // LinesOptions are the options of [NewLines].
@@ -18,24 +18,21 @@ type LinesOptions struct {
 	Prefix    string // before each line, such as "[3] "
 	Terminate bool   // end the last line with a newline even when the worker did not
 
-	// States is for people who watch: of a line that is drawn anew with carriage
-	// returns, such as a progress bar, only the last state is shown.
+	// States shows only the last state of a line that is redrawn with carriage returns, such as a progress
+	// bar. It is meant for output that a person is watching.
 	States bool
 }
 
-// Lines prepares one output for a display that others write to as well: it
-// passes on whole lines only, one or many in each Write. A line longer than
-// [MaxLine] is broken, at a character's boundary, and marked with
-// [LineBroken]. Its memory does not depend on the lines. It is for one
-// goroutine at a time.
+// Lines prepares one output for a display that is shared with other outputs. Each write to the underlying
+// writer contains one or more whole lines. A line longer than [MaxLine] is broken at a character boundary
+// and marked with [LineBroken], so memory use is bounded. Lines is not safe for concurrent use.
 //
-// Where there is one output and no prefix nothing needs whole lines: then write its bytes
-// as they are.
+// A single output without a prefix does not need Lines. Write its bytes directly instead.
 type Lines struct {
 	w    io.Writer
 	o    LinesOptions
-	part []byte // beginning of a line, at most MaxLine bytes
-	told int    // how much of it Show has passed on
+	part []byte // the incomplete current line, at most MaxLine bytes
+	told int    // bytes of part that Show has written
 	out  []byte
 	err  error
 }
@@ -43,8 +40,7 @@ type Lines struct {
 // NewLines returns a Lines that writes to w.
 func NewLines(w io.Writer, o LinesOptions) *Lines { return &Lines{w: w, o: o} }
 
-// Write implements [io.Writer]. After an error of the writer below, that error
-// is returned for ever.
+// Write implements [io.Writer]. Once the underlying writer has failed, every call returns that error.
 func (l *Lines) Write(p []byte) (int, error) {
 	n := len(p)
 	for len(p) > 0 && l.err == nil {
@@ -60,14 +56,14 @@ func (l *Lines) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// redrawn drops those states of the present line that were drawn over by what p begins
-// with, and returns the rest of p.
+// redrawn drops the states of the current line that the beginning of p overwrites, and returns the rest of
+// p.
 func (l *Lines) redrawn(p []byte) []byte {
 	text := p
 	if nl := bytes.IndexByte(p, '\n'); nl >= 0 {
 		text = p[:nl]
 	}
-	// A carriage return at the end draws over nothing: it may be part of the line's end.
+	// A trailing carriage return overwrites nothing, and may be part of the line ending.
 	text = bytes.TrimRight(text, "\r")
 	cr := bytes.LastIndexByte(text, '\r')
 	if cr >= 0 || len(text) > 0 && bytes.HasSuffix(l.part, []byte("\r")) {
@@ -76,15 +72,14 @@ func (l *Lines) redrawn(p []byte) []byte {
 	return p[cr+1:]
 }
 
-// Unfinished reports whether there is something to see of a line without an end that was
-// not shown yet.
+// Unfinished reports whether the incomplete current line has visible text that has not been shown yet.
 func (l *Lines) Unfinished() bool { return len(l.seen()) > l.told }
 
-// seen is what a terminal shows of the line that has no end yet.
+// seen returns the visible text of the incomplete current line.
 func (l *Lines) seen() []byte { return bytes.TrimRight(l.part, " \t\r") }
 
-// Show passes on what there is of a line that has no end yet, as a line of its own. The
-// whole line follows when it ends.
+// Show writes the incomplete current line as a line of its own. The whole line is written again when it
+// ends.
 func (l *Lines) Show() error {
 	if l.Unfinished() && l.err == nil {
 		text := l.seen()
@@ -95,7 +90,7 @@ func (l *Lines) Show() error {
 	return l.err
 }
 
-// eat takes a part of p and returns the rest.
+// eat consumes p up to the end of one displayed line, and returns the rest.
 func (l *Lines) eat(p []byte) []byte {
 	nl := bytes.IndexByte(p[:min(len(p), MaxLine+1-len(l.part))], '\n')
 	if nl >= 0 {
@@ -103,7 +98,7 @@ func (l *Lines) eat(p []byte) []byte {
 		return p[nl+1:]
 	}
 	n := min(len(p), MaxLine-len(l.part))
-	if n == len(p) { // no end in sight
+	if n == len(p) { // p does not complete the line
 		l.part = append(l.part, p...)
 		return nil
 	}
@@ -116,7 +111,7 @@ func (l *Lines) eat(p []byte) []byte {
 	return p[n:]
 }
 
-// cut returns where to break a line so that no character is torn.
+// cut returns where to break a line so that no character is split.
 func cut(b []byte) int {
 	for i := len(b) - 1; i >= max(len(b)-utf8.UTFMax+1, 1); i-- {
 		if utf8.RuneStart(b[i]) {
@@ -129,7 +124,7 @@ func cut(b []byte) int {
 	return len(b)
 }
 
-// line adds the part and more as a line to what is to be written.
+// line appends l.part and more to the output buffer, as one line.
 func (l *Lines) line(more []byte, end string) {
 	l.out = append(l.out, l.o.Prefix...)
 	l.out = append(l.out, l.part...)
@@ -148,8 +143,8 @@ func (l *Lines) flush() {
 	l.out = l.out[:0]
 }
 
-// Close passes on a last line that has no end yet, unless Show did; it does not close
-// the writer below. Lines may be used again afterwards.
+// Close writes an incomplete last line. With States, it omits a line that Show has already written. Close
+// does not close the underlying writer, and the Lines may be used again afterwards.
 func (l *Lines) Close() error {
 	if l.o.States && !l.Unfinished() {
 		l.part, l.told = l.part[:0], 0

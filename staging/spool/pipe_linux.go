@@ -6,14 +6,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// widenPipe gives a pipe 256 KiB, as far as the system's limits allow: fewer
-// switches between the worker and its reader.
+// widenPipe enlarges a pipe to 256 KiB if the system's limits allow it. This reduces context switches
+// between the worker and the reader.
 func widenPipe(f *os.File) {
 	raw, err := f.SyscallConn()
 	if err != nil {
 		return
 	}
 	_ = raw.Control(func(fd uintptr) {
-		_, _ = unix.FcntlInt(fd, unix.F_SETPIPE_SZ, maxBlock) // refused beyond the user's share: the default will do
+		_, _ = unix.FcntlInt(fd, unix.F_SETPIPE_SZ, maxBlock) // fails above the user's quota; the default size works too
 	})
 }

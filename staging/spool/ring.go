@@ -7,7 +7,7 @@ type ring struct {
 	start, end int64 // offsets in the stream
 }
 
-// free returns memory for bytes from end on, in one piece; none when full.
+// free returns contiguous space for the bytes from r.end on, or nil if the ring is full.
 func (r *ring) free() []byte {
 	n := int64(len(r.buf))
 	if r.end-r.start == n {

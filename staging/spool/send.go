@@ -24,7 +24,7 @@ const (
 // redialBackoff paces the attempts to open an output stream.
 var redialBackoff = backoff.Policy{First: 50 * time.Millisecond, Max: 5 * time.Second}
 
-// deliver keeps a stream to the sink until everything is there.
+// deliver sends the output to the sink, reopening the stream as needed, until all of it is acknowledged.
 func (s *Spool) deliver(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {
 	pause := redialBackoff.First
 	for {
@@ -40,7 +40,7 @@ func (s *Spool) deliver(ctx context.Context, open func(context.Context) (staging
 		case errors.Is(err, staging.ErrSuperseded):
 			s.supersede()
 			close(s.done)
-			return err // ends the reading too: the worker is to be killed
+			return err // this also stops the reading; the worker will be killed
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		}
@@ -81,7 +81,7 @@ func (s *Spool) sendOver(ctx context.Context, open func(context.Context) (stagin
 	return s.send(ctx, stream)
 }
 
-// send speaks the output protocol on one stream: nil when the sink has all.
+// send runs the output protocol on one stream. It returns nil when the sink has the whole output.
 func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 	resume, err := transport.Exchange[wire.Resume](ctx, stream, wire.StreamOutput, &s.key)
 	if err != nil {
@@ -94,7 +94,7 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 		return err
 	}
 
-	limit := int64(math.MaxInt64) // where this stream ends
+	limit := int64(math.MaxInt64) // offset at which this stream ends
 	if s.o.Pause > 0 {
 		limit, _ = s.Size()
 		if limit == resume.Offset {
@@ -102,12 +102,12 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 		}
 	}
 
-	// From here on only the overlay says that a stream is dead: the user may
-	// hold the output for hours.
+	// From here on there is no timeout, and only the overlay declares a stream dead. The user may pause
+	// the output for hours.
 	g, ctx := errgroup.WithContext(ctx)
 	undo := context.AfterFunc(ctx, func() { stream.Close() })
 	defer undo()
-	all := make(chan int64, 1) // the size, once the end is sent
+	all := make(chan int64, 1) // receives the output's size once the end has been sent
 	g.Go(func() error {
 		size, err := s.sendBlocks(ctx, stream, resume.Offset, limit)
 		if err == nil {
@@ -128,7 +128,8 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 			if received.Offset == limit {
 				return errBatchSent
 			}
-			// The sink has all when it says so after it was told the end.
+			// The output is complete only when the sink acknowledges its full size and the end has been
+			// sent.
 			select {
 			case size = <-all:
 			default:
@@ -151,8 +152,8 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 	return g.Wait()
 }
 
-// farewell lets the sink end the stream, so that closing it here does not take
-// the end of the output away while it is under way.
+// farewell waits up to farewellLimit for the sink to close the stream. Closing it here first could discard
+// the end of the output while it is in flight.
 func (s *Spool) farewell(stream staging.Stream) {
 	t := time.AfterFunc(farewellLimit, func() { stream.Close() })
 	defer t.Stop()
@@ -163,8 +164,8 @@ func (s *Spool) farewell(stream staging.Stream) {
 	}
 }
 
-// sendBlocks sends blocks from an offset on, as soon as there is anything,
-// up to a limit or with the end. It returns how far it got.
+// sendBlocks sends blocks from offset off as data becomes available, until it reaches limit or the end of
+// the output. It returns the offset reached.
 func (s *Spool) sendBlocks(ctx context.Context, stream staging.Stream, off, limit int64) (int64, error) {
 	buf := make([]byte, 4+firstRing)
 	for {
@@ -193,7 +194,7 @@ func (s *Spool) sendBlocks(ctx context.Context, stream staging.Stream, off, limi
 			return off, nil
 		}
 		if 4+n == len(buf) && n < maxBlock {
-			buf = make([]byte, 4+min(2*n, maxBlock)) // a busy worker earns larger blocks
+			buf = make([]byte, 4+min(2*n, maxBlock)) // use larger blocks for a worker that prints a lot
 		}
 	}
 }

@@ -21,31 +21,30 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// SinkOptions are the options of [NewSink]. Every function may be nil; they
-// are called from several goroutines, for one output never at once.
+// SinkOptions are the options of [NewSink]. Each function may be nil. The functions are called from
+// several goroutines, but never concurrently for the same output.
 type SinkOptions struct {
-	// Begun says that a new or newer attempt's output begins.
+	// Begun is called when the output of a new attempt begins.
 	Begun func(rank uint32, fd uint8, attempt uint32)
-	// Tee shows each byte of an output once, in order, after it was written. It must
-	// not keep p; while it blocks, so does in the end the worker.
+	// Tee receives each byte of an output once, in order, after it has been written to the file. It must
+	// not retain p. If it blocks, the worker eventually blocks too.
 	Tee func(out wire.Output, p []byte)
-	// Failed says that an output could not be written at home. Nothing is
-	// lost: it is tried again when the pilot opens its next stream.
+	// Failed is called when an output could not be written on the launcher. No data is lost, because the
+	// write is retried when the pilot opens its next stream.
 	Failed func(rank uint32, fd uint8, err error)
-	Umask  disk.Umask   // for the files and their directories
+	Umask  disk.Umask   // umask for the files and their directories
 	Log    *slog.Logger // nil discards
 }
 
-// Sink brings home what the workers of one job print: it writes each output
-// byte for byte to DIR/worker-RANK/stdout or stderr. Only the newest attempt
-// of a rank counts; when one begins, the files of the older are emptied. It is
-// safe for concurrent use.
+// A Sink receives the output of a job's workers on the launcher. It writes each output unchanged to
+// DIR/worker-RANK/stdout or stderr. Only the newest attempt of a rank counts. When a new attempt begins,
+// the files of the older one are truncated. A Sink is safe for concurrent use.
 type Sink struct {
 	job    wire.JobID
 	dir    *os.Root
 	o      SinkOptions
 	blocks sync.Pool    // *[sinkBlock]byte: only busy streams need one
-	open   atomic.Int32 // streams
+	open   atomic.Int32 // number of open streams
 
 	mu     sync.Mutex
 	closed bool
@@ -55,20 +54,20 @@ type Sink struct {
 
 type sinkRank struct {
 	attempt uint32
-	outputs [3]*sinkOutput // by descriptor
+	outputs [3]*sinkOutput // indexed by file descriptor
 }
 
 // sinkOutput is one output of a rank's newest attempt.
 type sinkOutput struct {
-	token chan struct{} // held by the stream that writes
-	begun bool          // guarded by the token: the file is this attempt's
+	token chan struct{} // a lock, held by the stream that writes
+	begun bool          // the file belongs to this attempt; guarded by token
 
-	// Guarded by Sink.mu:
-	stream   staging.Stream // the newest: it holds or waits for the token
-	replaced chan struct{}  // closed when there is a newer one
-	wake     chan struct{}  // not nil when somebody waits: closed when the output moves
+	// Sink.mu guards the following fields.
+	stream   staging.Stream // the newest stream, which holds or waits for the token
+	replaced chan struct{}  // closed when a newer stream arrives
+	wake     chan struct{}  // closed when the output changes; nil if there is no waiter
 	offset   int64          // bytes in the file
-	made     bool           // the file is there, and this attempt's
+	made     bool           // the file exists and belongs to this attempt
 	ended    bool
 	stale    bool // a newer attempt began
 }
@@ -81,7 +80,7 @@ const (
 
 var errSinkClosed = errors.New("the job's outputs are closed")
 
-// NewSink makes the sink of a job. dir must stay open until Close.
+// NewSink returns the sink of a job. The directory dir must stay open until Close.
 func NewSink(job wire.JobID, dir *os.Root, o SinkOptions) *Sink {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -93,10 +92,9 @@ func NewSink(job wire.JobID, dir *os.Root, o SinkOptions) *Sink {
 	}
 }
 
-// Accept receives an output over one stream, from where the stream before it
-// ended: nil when all has come. It closes the stream. An older attempt is
-// refused; the error matches [ErrSuperseded]. A new stream for the same output
-// ends the older stream.
+// Accept receives an output over one stream, resuming where the previous stream ended. It closes the
+// stream, and returns nil if the whole output has arrived. A stream of an older attempt is refused with an
+// error that matches [staging.ErrSuperseded]. A new stream for the same output ends the older stream.
 func (k *Sink) Accept(ctx context.Context, s staging.Stream, out wire.Output) error {
 	defer s.Close()
 	defer context.AfterFunc(ctx, func() { s.Close() })()
@@ -106,7 +104,7 @@ func (k *Sink) Accept(ctx context.Context, s staging.Stream, out wire.Output) er
 	}
 	o, replaced, err := k.enter(s, out)
 	if errors.Is(err, staging.ErrSuperseded) {
-		_ = wire.WriteFrame(s, &wire.Resume{Refused: true}) // the error says it anyhow
+		_ = wire.WriteFrame(s, &wire.Resume{Refused: true}) // the returned error reports the refusal anyway
 	}
 	if err != nil {
 		return fmt.Errorf("output of worker %d: %w", out.Rank, err)
@@ -126,8 +124,8 @@ func (k *Sink) Accept(ctx context.Context, s staging.Stream, out wire.Output) er
 	return nil
 }
 
-// enter finds an output, beginning it when it is new, and ends its older
-// stream. The channel is closed when a newer stream enters.
+// enter registers s as the stream of an output, creating the output if it is new, and closes its older
+// stream. The returned channel is closed when a newer stream arrives.
 func (k *Sink) enter(s staging.Stream, out wire.Output) (*sinkOutput, <-chan struct{}, error) {
 	if err := out.Validate(); err != nil {
 		return nil, nil, err
@@ -150,7 +148,7 @@ func (k *Sink) enter(s staging.Stream, out wire.Output) (*sinkOutput, <-chan str
 	return o, o.replaced, nil
 }
 
-// leave ends the output's stream. Sink.mu is held.
+// leave closes the output's stream. The caller must hold Sink.mu.
 func (o *sinkOutput) leave() {
 	if o.stream != nil {
 		o.stream.Close()
@@ -159,9 +157,8 @@ func (o *sinkOutput) leave() {
 	}
 }
 
-// Advance makes an attempt the newest of its rank: older ones are refused from
-// now on, and their streams end. The error matches [ErrSuperseded] when a
-// newer one is known.
+// Advance makes an attempt the newest of its rank. The streams of older attempts are closed, and new ones
+// are refused. If a newer attempt is known, the error matches [staging.ErrSuperseded].
 func (k *Sink) Advance(rank, attempt uint32) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -186,14 +183,15 @@ func (k *Sink) advance(rank, attempt uint32) error {
 		old.stale = true
 		old.leave()
 		old.moved()
-		// The new attempt's stream waits until the old one's has left the file.
+		// Share the token, so that the new attempt's stream waits until the old attempt's stream has
+		// closed the file.
 		next.outputs[fd].token = old.token
 	}
 	k.ranks[rank] = next
 	return nil
 }
 
-// moved wakes those who wait. Sink.mu is held.
+// moved wakes the goroutines that wait for the output. The caller must hold Sink.mu.
 func (o *sinkOutput) moved() {
 	if o.wake != nil {
 		close(o.wake)
@@ -201,7 +199,7 @@ func (o *sinkOutput) moved() {
 	}
 }
 
-// receive reads blocks into the file. The output's token is held.
+// receive reads blocks into the file. The caller must hold the output's token.
 func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o *sinkOutput) (err error) {
 	file, err := k.begin(out, o)
 	if err != nil {
@@ -209,7 +207,7 @@ func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o
 		return err
 	}
 	defer func() {
-		if cerr := file.Close(); cerr != nil { // a network file system may tell only now
+		if cerr := file.Close(); cerr != nil { // a network file system may report write errors only on close
 			k.failed(out, cerr)
 			err = errors.Join(err, cerr)
 		}
@@ -287,8 +285,8 @@ func (k *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file *o
 	return nil
 }
 
-// acknowledge tells the spool what is in the file: at once after 256 KiB and
-// at the end, else within 200 ms.
+// acknowledge reports to the spool how many bytes are in the file. It does so immediately after each 256
+// KiB and at the end, and otherwise within 200 ms.
 func (k *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutput, told int64, moved <-chan struct{}) error {
 	t := time.NewTimer(ackDelay)
 	t.Stop()
@@ -301,7 +299,7 @@ func (k *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutput,
 		case <-t.C:
 			due, waiting = true, false
 		case <-ctx.Done():
-			return nil // the reader knows why
+			return nil // the reading goroutine reports the cause
 		}
 		k.mu.Lock()
 		off, ended := o.offset, o.ended
@@ -325,8 +323,8 @@ func (k *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutput,
 	}
 }
 
-// begin opens an output's file; the first time, it empties that of an older
-// attempt. The output's token is held.
+// begin opens an output's file. The first time, it truncates the file of an older attempt. The caller must
+// hold the output's token.
 func (k *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
 	k.mu.Lock()
 	stale := o.stale
@@ -379,10 +377,10 @@ func (k *Sink) failed(out wire.Output, err error) {
 	}
 }
 
-// Wait waits until the first size bytes of an output are in its file and were
-// shown. There is a file then also when nothing was printed, without what an older attempt
-// did. The error matches [ErrSuperseded] when a newer attempt begins, and [ErrDestination] when
-// that file cannot be made.
+// Wait blocks until the first size bytes of an output have been written to its file and passed to Tee.
+// Afterwards the file exists even if the worker printed nothing, and has no output of an older attempt.
+// The error matches [staging.ErrSuperseded] if a newer attempt begins, and [staging.ErrDestination] if the
+// file cannot be created.
 func (k *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
 	if err := out.Validate(); err != nil {
 		return err
@@ -395,7 +393,7 @@ func (k *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
 		r, closed := k.ranks[out.Rank], k.closed
 		var err error
 		var have int64
-		var token chan struct{} // nil, which nobody gets, unless the file is still to be made
+		var token chan struct{} // nil, which blocks forever, unless the file must still be created
 		o := r.outputs[out.FD]
 		if o.wake == nil {
 			o.wake = make(chan struct{})
@@ -436,8 +434,7 @@ func (k *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
 	}
 }
 
-// Close ends all streams and waits for them; no function of the options is
-// called afterwards.
+// Close ends all streams and waits for them. No function of the [SinkOptions] is called afterwards.
 func (k *Sink) Close() {
 	k.mu.Lock()
 	k.closed = true

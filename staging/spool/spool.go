@@ -22,54 +22,53 @@ const (
 	// maxBlock is the largest block on an output stream, in bytes.
 	maxBlock = 256 << 10
 
-	firstRing  = 16 << 10 // a quiet worker costs no more
+	firstRing  = 16 << 10 // initial buffer size, enough for a worker that prints little
 	spillPiece = 1 << 20
 )
 
-// Options are the options of [New]; the zero value never spills.
+// Options are the options of [New]. With the zero value, output is never spilled to disk.
 type Options struct {
-	// Memory is how many bytes are kept in memory at most; 0 means 4 MiB. A
-	// quiet worker takes far less. Below 512 KiB the output is slow, because
-	// the sink acknowledges every 256 KiB or 200 ms.
+	// Memory is the most bytes that are buffered in memory; 0 means 4 MiB. A worker that prints little
+	// uses far less. Below 512 KiB the output is slow, because the sink acknowledges only every 256 KiB or
+	// 200 ms.
 	Memory   int
-	Dir      string       // where to spill; empty: nowhere
-	MaxSpill int64        // bytes spilled; 0 means 256 MiB
+	Dir      string       // directory for the spill file; empty means no spilling
+	MaxSpill int64        // most bytes spilled to disk; 0 means 256 MiB
 	Log      *slog.Logger // nil discards
-	// Pause, unless it is 0, has the output sent in batches, so far apart, with no stream
-	// open in between. See [PauseFor].
+	// Pause, if not 0, makes the spool send its output in batches at this interval, with no stream open in
+	// between. See [PauseFor].
 	Pause time.Duration
 }
 
-// Spool takes home what a worker prints on one descriptor. It reads the
-// worker's pipe and keeps every byte until the sink has acknowledged it: in
-// memory while home is there, and in a file when home is away for longer. When
-// both are full it stops reading, so that the worker's writes block; nothing
-// is ever lost or out of order.
+// A Spool sends the output of one file descriptor of a worker to the launcher. It reads the worker's pipe
+// and buffers every byte until the sink has acknowledged it. The buffer is in memory while the launcher is
+// reachable, and spills to a file during a longer outage. When both are full, the spool stops reading, so
+// the worker's writes block. No output is lost or reordered.
 type Spool struct {
 	key  wire.Output
 	pipe *os.File
 	o    Options
 
-	data  chan struct{} // 1: there may be more to send
-	space chan struct{} // 1: there may be room again, or home went away
+	data  chan struct{} // signals that there may be more to send; capacity 1
+	space chan struct{} // signals free space, or a change of online; capacity 1
 	done  chan struct{}
 	ended chan struct{}
 
-	nextBatch time.Time // not before; the sender's own
+	nextBatch time.Time // earliest time for the next batch; used only by the sender
 
 	mu     sync.Mutex
-	ring   ring     // what is not in the file
-	spill  *os.File // bytes acked to ring.start, at their offset modulo MaxSpill
+	ring   ring     // buffered bytes that have not been spilled
+	spill  *os.File // bytes from acked to ring.start, at their offset modulo MaxSpill
 	acked  int64
 	isEnd  bool // ring.end is the end of the output
 	online bool // a stream is open
-	noDisk bool // spilling failed: block instead
-	gone   bool // superseded: the rest is discarded
+	noDisk bool // spilling failed, so block instead
+	gone   bool // a newer attempt exists, so further output is discarded
 }
 
-// New makes the spool of a worker's descriptor. The pipe's reading end is
-// the spool's from now on; closing it from elsewhere ends the output there. It
-// must be as [os.Pipe] made it: Fd makes a file's reads uninterruptible.
+// New returns a spool for one file descriptor of a worker. The spool takes ownership of pipe, the reading
+// end. Closing it elsewhere ends the output at that point. The pipe must be as [os.Pipe] returned it,
+// because calling Fd makes a file's reads uninterruptible.
 func New(key wire.Output, pipe *os.File, o Options) *Spool {
 	if o.Memory <= 0 {
 		o.Memory = 4 << 20
@@ -97,12 +96,14 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// Run reads the pipe to its end and delivers everything, until all is
-// acknowledged (nil), a newer attempt counts (the error matches
-// [ErrSuperseded]) or ctx ends. open opens an output stream to the job's
-// primary; it is called again, with growing pauses, whenever a
-// stream breaks, and must end with its context. Run is called once; it closes
-// the pipe and removes what it spilled.
+// Run reads the pipe to its end and delivers the output. It returns nil when everything is acknowledged.
+// It returns an error when ctx ends, or one that matches [staging.ErrSuperseded] when a newer attempt has
+// begun.
+//
+// The function open opens an output stream to the job's primary, and must return when its context ends. It
+// is called again, with exponential backoff, whenever a stream breaks.
+//
+// Run must be called only once. It closes the pipe and removes the spill file.
 func (s *Spool) Run(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {
 	widenPipe(s.pipe)
 	g, ctx := errgroup.WithContext(ctx)
@@ -119,10 +120,11 @@ func (s *Spool) Run(ctx context.Context, open func(context.Context) (staging.Str
 	return err
 }
 
-// Ended is closed when the pipe has been read to its end, or superseded.
+// Ended returns a channel that is closed when the pipe has been read to its end, or the attempt has been
+// superseded.
 func (s *Spool) Ended() <-chan struct{} { return s.ended }
 
-// Size returns how many bytes were read so far, and whether that is all.
+// Size returns how many bytes have been read so far, and whether the output has ended.
 func (s *Spool) Size() (n int64, ended bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -161,8 +163,7 @@ func (s *Spool) fill(ctx context.Context) error {
 	}
 }
 
-// room returns memory to read into. It waits, grows the ring or spills when
-// there is none.
+// room returns free memory to read into. If the ring is full, it grows the ring, spills to disk, or waits.
 func (s *Spool) room(ctx context.Context) ([]byte, error) {
 	for {
 		s.mu.Lock()
@@ -185,8 +186,8 @@ func (s *Spool) room(ctx context.Context) ([]byte, error) {
 	}
 }
 
-// spillSome moves the ring's oldest bytes to the file; it reports whether it
-// did. The mutex is held.
+// spillSome moves the ring's oldest bytes to the spill file, and reports whether it did. The caller must
+// hold s.mu.
 func (s *Spool) spillSome() bool {
 	if s.o.Dir == "" || s.noDisk || s.gone {
 		return false
@@ -206,7 +207,7 @@ func (s *Spool) spillSome() bool {
 		_, err = s.spill.WriteAt(s.ring.buf[from:from+n], at)
 	}
 	if err != nil {
-		s.noDisk = true // until home is back
+		s.noDisk = true // until a stream is open again
 		s.o.Log.Warn("cannot spill output; the worker waits", "rank", s.key.Rank, "fd", s.key.FD, "error", disk.Error(err))
 		return false
 	}
@@ -214,7 +215,7 @@ func (s *Spool) spillSome() bool {
 	return true
 }
 
-// dropSpill removes the file. The mutex is held.
+// dropSpill removes the spill file. The caller must hold s.mu.
 func (s *Spool) dropSpill() {
 	if s.spill == nil {
 		return
@@ -227,7 +228,7 @@ func (s *Spool) dropSpill() {
 	s.spill = nil
 }
 
-// ack forgets the bytes before an offset.
+// ack discards the bytes before an offset, which the sink has acknowledged.
 func (s *Spool) ack(off int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -243,8 +244,8 @@ func (s *Spool) ack(off int64) error {
 	return nil
 }
 
-// next copies bytes from an offset on into p. At the end of what was read it
-// returns zero, and whether the output ends there.
+// next copies bytes from offset off into p. If no bytes are available there, it returns zero and reports
+// whether the output has ended.
 func (s *Spool) next(p []byte, off int64) (n int, end bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -268,7 +269,7 @@ func (s *Spool) next(p []byte, off int64) (n int, end bool, err error) {
 	return s.ring.copyOut(p, off), false, nil
 }
 
-// supersede discards the output, and what is still printed.
+// supersede discards the buffered output and all further output.
 func (s *Spool) supersede() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

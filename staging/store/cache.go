@@ -23,12 +23,12 @@ import (
 //	pack-DIGEST          small files and manifests
 //	NAME.index           digest and size of each chunk of NAME; a file of one chunk needs none
 //
-// DIGEST is that of the index. A segment's modification time is that of its last use. The directory is used only if
-// it is the user's own, and closed to others.
+// DIGEST is the digest of the index. A segment's modification time is the time of its last use. The
+// directory is used only if the user owns it and other users have no access.
 type Cache struct {
 	Dir   string
-	Most  int64         // bytes; the segments that were not used for longest go first
-	Lease time.Duration // after its last use a segment is not used any more, and goes with the next Prune
+	Most  int64         // size limit in bytes; the least recently used segments are removed first
+	Lease time.Duration // a segment unused for this long is ignored, and removed by the next Prune
 }
 
 const (
@@ -38,10 +38,10 @@ const (
 	indexRecord = len(wire.Digest{}) + 4
 )
 
-// Further bounds of a cache, for the sake of those who read it.
+// Further limits of a cache, which bound the cost of reading it.
 const (
-	maxSegments = 20_000  // it is listed
-	maxPacks    = 256     // each that is used stays open
+	maxSegments = 20_000  // the directory is listed in full
+	maxPacks    = 256     // each pack in use stays open
 	maxIndexed  = 250_000 // chunks; the indexes are read into memory
 )
 
@@ -62,7 +62,7 @@ func isPack(name string) bool { return strings.HasPrefix(name, packPrefix) }
 
 func (c *Cache) path(name string) string { return filepath.Join(c.Dir, name) }
 
-// index returns the chunks of a segment; nil if its index is missing or damaged.
+// index returns the chunks of a segment, or nil if its index is missing or damaged.
 func (c *Cache) index(name string) []wire.Chunk {
 	b, err := os.ReadFile(c.path(name + indexSuffix))
 	if err != nil || len(b)%indexRecord != 0 || !strings.HasSuffix(name, fmt.Sprintf("%x", blake3.Sum256(b))) {
@@ -71,7 +71,7 @@ func (c *Cache) index(name string) []wire.Chunk {
 	return decodeIndex(b)
 }
 
-// decodeIndex leaves out a last record that is not complete.
+// decodeIndex decodes an index. It ignores an incomplete last record.
 func decodeIndex(b []byte) (chunks []wire.Chunk) {
 	for r := range slices.Chunk(b[:len(b)-len(b)%indexRecord], indexRecord) {
 		chunks = append(chunks, wire.Chunk{Digest: wire.Digest(r), Size: binary.LittleEndian.Uint32(r[indexRecord-4:])})
@@ -81,7 +81,7 @@ func decodeIndex(b []byte) (chunks []wire.Chunk) {
 
 // add puts a complete segment into the cache.
 func (c *Cache) add(name string, seg *segment) error {
-	os.Remove(c.path(name)) // one that is there was of no use
+	os.Remove(c.path(name)) // an existing entry must have been unusable
 	if err := os.Link(seg.path, c.path(name)); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
@@ -92,13 +92,14 @@ func (c *Cache) add(name string, seg *segment) error {
 	return os.WriteFile(c.path(name+indexSuffix), encodeIndex(seg.chunks), 0o600)
 }
 
-// renew begins a segment's lease anew.
+// renew restarts a segment's lease.
 func (c *Cache) renew(name string) {
 	now := time.Now()
 	os.Chtimes(c.path(name), now, now) //nolint:errcheck // then it goes sooner
 }
 
-// expired reports whether a segment's lease is over. A time far ahead is that of a clock that was wrong.
+// expired reports whether a segment's lease is over. A time far in the future comes from a wrong clock,
+// and also counts as expired.
 func (c *Cache) expired(info fs.FileInfo) bool { return time.Since(info.ModTime()).Abs() > c.Lease }
 
 func (c *Cache) remove(name string) (err error) {
@@ -110,19 +111,19 @@ func (c *Cache) remove(name string) (err error) {
 	return err
 }
 
-// A cached segment is one that a cache has.
+// cached describes a segment in a cache.
 type cached struct {
 	fs.FileInfo
-	indexed int64 // bytes of its index
+	indexed int64 // size of the segment's index, in bytes
 }
 
-// list returns the segments that are within the cache's bounds, the one used last first, and the names
-// of all others.
+// list returns the segments that are within the cache's limits, most recently used first, and the names of
+// all other entries.
 func (c *Cache) list() (within []cached, over []string) {
 	if disk.CheckDir(c.Dir) != nil {
 		return nil, nil
 	}
-	entries, _ := os.ReadDir(c.Dir) // what cannot be listed is not there
+	entries, _ := os.ReadDir(c.Dir) // an unreadable cache counts as empty
 	var all []cached
 	for _, e := range entries {
 		info, err := e.Info()
@@ -154,14 +155,15 @@ func (c *Cache) list() (within []cached, over []string) {
 	return within, over
 }
 
-// Prune removes what is over the cache's bounds or its lease, and the directory if nothing else was in it.
+// Prune removes the segments that exceed the cache's limits or whose lease has expired. It removes the
+// directory too if that leaves it empty.
 func (c *Cache) Prune() (err error) {
 	within, over := c.list()
 	for _, name := range over {
 		err = errors.Join(err, c.remove(name))
 	}
 	if len(within) == 0 && len(over) > 0 {
-		os.Remove(c.Dir) // only when it is empty
+		os.Remove(c.Dir) // fails unless the directory is empty
 	}
 	return err
 }

@@ -19,39 +19,39 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A jobDir is what the stores with one [Store.Common] have together for one job:
+// A jobDir holds the files of one job that are shared by all stores with the same [Store.Common]:
 //
-//	inputs-ID.lock               each store holds it shared; the last one removes all this
-//	inputs-ID/file-DIGEST        a whole file, complete or not
-//	inputs-ID/pack-NAME          a pack of one of the stores, which may still grow
-//	inputs-ID/pack-NAME.index    its blobs so far
-//	inputs-ID/ROOT.lock          held by the store that fetches a set
-//	inputs-ID/tree               see [Store.Tree]
+//	inputs-ID.lock             each store holds a shared lock; the last one removes all these files
+//	inputs-ID/file-DIGEST      a whole file, complete or not
+//	inputs-ID/pack-NAME        a pack of one of the stores, which may still grow
+//	inputs-ID/pack-NAME.index  the blobs in that pack so far
+//	inputs-ID/ROOT.lock        held by the store that fetches a set
+//	inputs-ID/tree             see [Store.Tree]
 //
-// A file's name says what each of its bytes must be, so several stores may write it at once.
+// A file's name determines its content, so several stores may write it at once.
 type jobDir struct {
 	path string
 	lock *os.File
 
 	mu    sync.Mutex
-	packs map[string]*segment // that were looked at, by name; their chunks are those that were
+	packs map[string]*segment // packs seen so far, by name; each lists only the chunks checked so far
 }
 
 const (
 	jobPrefix  = "inputs-"
 	lockSuffix = ".lock"
 	treeName   = "tree"
-	// resumeTime is how long the files of a killed pilot wait for its successor, at least.
+	// resumeTime is the minimum time for which the files of a killed pilot are kept for its successor.
 	resumeTime = 10 * time.Minute
 )
 
-// jobName does not tell a job's identity, which may be a secret.
+// jobName returns the directory name for a job. It does not reveal the job's ID, which may be a secret.
 func jobName(job wire.JobID) string {
 	sum := blake3.Sum256(job[:])
 	return fmt.Sprintf("%s%x", jobPrefix, sum[:8])
 }
 
-// join returns a job's holding, and its common directory if there can be one.
+// join returns a job's holding, and its common directory or nil if there cannot be one.
 func (s *Store) join(ctx context.Context, job wire.JobID) (*holding, *jobDir) {
 	s.mu.Lock()
 	h := s.holdingOf(job)
@@ -94,7 +94,7 @@ func removeUnused(path string) error {
 	return errors.Join(disk.Remove(path), os.Remove(f.Name()))
 }
 
-// removeStale removes what killed pilots have left of other jobs.
+// removeStale removes the job directories that killed pilots left behind, except for the path but.
 func removeStale(common, but string) {
 	entries, _ := os.ReadDir(common)
 	for _, e := range entries {
@@ -108,8 +108,9 @@ func removeStale(common, but string) {
 	}
 }
 
-// Together calls fetch, which is to bring what the store lacks of a set. It first waits while another store
-// with the same [Store.Common] fetches that set: what that one has brought is not missing here.
+// Together calls fetch, which should download the parts of a set that the store lacks. If another store
+// with the same [Store.Common] is fetching that set, Together first waits for it, so that its blobs need
+// not be downloaded again.
 func (s *Store) Together(ctx context.Context, job wire.JobID, root wire.Digest, fetch func() error) error {
 	h, d := s.join(ctx, job)
 	if d == nil {
@@ -121,8 +122,8 @@ func (s *Store) Together(ctx context.Context, job wire.JobID, root wire.Digest, 
 	})
 }
 
-// shareFile makes a new segment the same file as that of the other stores. It reports whether that has
-// content already. After a failure the segment is the store's own.
+// shareFile hard-links a new segment to the file that the other stores use. It reports whether that file
+// already has content. After a failure, the segment remains private to this store.
 func (d *jobDir) shareFile(name string, seg *segment) (begun bool) {
 	if d == nil {
 		return false
@@ -145,18 +146,18 @@ func (d *jobDir) sharePack(pack *segment) {
 	}
 }
 
-// takePacks gives a job the blobs that other stores have put into their packs since the last call.
+// takePacks adds to a job the blobs that other stores have put into their packs since the last call.
 func (s *Store) takePacks(ctx context.Context, h *holding, d *jobDir) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	entries, _ := os.ReadDir(d.path) // what cannot be read is fetched
+	entries, _ := os.ReadDir(d.path) // blobs that cannot be read here are downloaded
 	for _, e := range entries {
 		name, isIndex := strings.CutSuffix(e.Name(), indexSuffix)
 		if !isIndex {
 			continue
 		}
 		path := filepath.Join(d.path, name)
-		index, _ := os.ReadFile(path + indexSuffix) // first: a network file system shows a pack as it was when it was opened
+		index, _ := os.ReadFile(path + indexSuffix) // read the index first: a network file system shows a pack as it was when opened
 		if d.packs[name] == nil && len(d.packs) < maxPacks {
 			d.packs[name] = s.linkPack(h, path)
 		}
@@ -173,7 +174,7 @@ func (s *Store) linkPack(h *holding, path string) *segment {
 	if os.Link(path, pack.path) != nil {
 		return nil
 	}
-	pack.file, _ = os.Open(pack.path) // else each read opens it
+	pack.file, _ = os.Open(pack.path) // on failure, each read opens the file
 	h.use(pack)
 	return pack
 }
@@ -199,8 +200,9 @@ func (s *Store) takeBlobs(ctx context.Context, h *holding, pack *segment, next [
 	}
 }
 
-// Tree returns the directory with the files of a job that all its workers read and none changes. The first
-// store to ask has fill make its content. It appears whole, and goes with the job.
+// Tree returns the directory with a job's read-only files, which all its workers share. The first store to
+// call Tree calls fill to create the content. The directory appears atomically, and is removed with the
+// job.
 func (s *Store) Tree(ctx context.Context, job wire.JobID, fill func(dir string) error) (string, error) {
 	h, d := s.join(ctx, job)
 	h.filling.Lock()
@@ -212,7 +214,7 @@ func (s *Store) Tree(ctx context.Context, job wire.JobID, fill func(dir string) 
 	return path, oneFirst(ctx, path+lockSuffix, func() error { return makeTree(path, fill) })
 }
 
-// ownTree is the place of a job's tree where there is no common directory.
+// ownTree returns the path of a job's tree if there is no common directory.
 func (s *Store) ownTree(job wire.JobID) string {
 	return filepath.Join(s.dir, segmentPrefix+jobName(job))
 }
@@ -229,7 +231,7 @@ func makeTree(path string, fill func(dir string) error) error {
 	if err := fill(part); err != nil {
 		return err
 	}
-	if err := os.Rename(part, path); !errors.Is(err, fs.ErrExist) { // else another store was faster
+	if err := os.Rename(part, path); !errors.Is(err, fs.ErrExist) { // ErrExist means that another store was faster
 		return err
 	}
 	return nil

@@ -14,7 +14,7 @@ import (
 // SmallFile is the size of the largest files that go into a pack.
 const SmallFile = 64 << 10
 
-// Verify reads all that the store has for a job. What is damaged is missing from then on.
+// Verify reads all blobs that the store holds for a job. Damaged blobs count as missing from then on.
 func (s *Store) Verify(ctx context.Context, job wire.JobID) {
 	s.mu.Lock()
 	held := slices.Collect(maps.Keys(s.holdingOf(job).blobs))
@@ -27,8 +27,8 @@ func (s *Store) Verify(ctx context.Context, job wire.JobID) {
 	}
 }
 
-// Expect has a job refer to the content of a file, and returns the chunks that are still to be given to
-// [Store.Put]. A private file never leaves this store.
+// Expect adds references from a job to the content of a file. It returns the chunks that the caller must
+// still pass to [Store.Put]. A private file is never shared with other stores or added to a cache.
 func (s *Store) Expect(ctx context.Context, job wire.JobID, f *wire.File, private bool) (missing []wire.Chunk, err error) {
 	if f.Size > SmallFile || private && !f.Grouped() {
 		return s.expectWhole(ctx, job, f, private)
@@ -70,7 +70,7 @@ func (s *Store) expectWhole(ctx context.Context, job wire.JobID, f *wire.File, p
 	s.mu.Lock()
 	missing = slices.DeleteFunc(slices.Clone(f.Chunks), func(c wire.Chunk) bool { return len(h.awaited[c.Digest]) == 0 })
 	s.mu.Unlock()
-	// Other files may have some of its chunks, such as its older version in the cache.
+	// Other files, such as an older version in the cache, may have some of the missing chunks.
 	missing = slices.DeleteFunc(missing, func(c wire.Chunk) bool {
 		if ctx.Err() != nil || !s.Hold(job, c.Digest) {
 			return false
@@ -81,7 +81,8 @@ func (s *Store) expectWhole(ctx context.Context, job wire.JobID, f *wire.File, p
 	return missing, context.Cause(ctx)
 }
 
-// findFile looks for a complete whole file of any job. The mutex is held.
+// findFile returns the complete whole-file segment with this name from any job, or nil. The caller must
+// hold s.mu.
 func (s *Store) findFile(name string) *segment {
 	for _, h := range s.jobs {
 		if seg := h.files[name]; seg != nil && seg.missing == 0 && !seg.damaged {
@@ -91,7 +92,7 @@ func (s *Store) findFile(name string) *segment {
 	return nil
 }
 
-// addFile notes a complete whole file.
+// addFile records a complete whole file.
 func (h *holding) addFile(name string, seg *segment) {
 	h.files[name] = seg
 	for d, at := range seg.extents() {
@@ -140,7 +141,7 @@ func (s *Store) putInFiles(h *holding, d wire.Digest, data []byte, parts []exten
 	return nil
 }
 
-// arrived notes that a part of a whole file has its chunk.
+// arrived records that a chunk has been written to a part of a whole file.
 func (s *Store) arrived(h *holding, d wire.Digest, at extent) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -161,10 +162,10 @@ func (s *Store) arrived(h *holding, d wire.Digest, at extent) {
 	h.add(d, at)
 }
 
-// LinkTo gives the store's own copy of a large file a further name, and reports whether it did. The caller
-// sets its time, and takes away the right to write.
+// LinkTo creates path as a hard link to the store's copy of a large file, and reports whether it did. The
+// caller must set the file's time and a mode without write permission.
 func (s *Store) LinkTo(path string, f *wire.File) bool {
-	if s.Cache != nil || f.Mode&0o400 == 0 { // a cache needs the time, and the store reads on
+	if s.Cache != nil || f.Mode&0o400 == 0 { // a cache relies on the file's time, and the store must be able to read it
 		return false
 	}
 	seg := s.useFile(f)
@@ -174,7 +175,7 @@ func (s *Store) LinkTo(path string, f *wire.File) bool {
 	defer s.done(seg)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	info, err := os.Lstat(seg.path) // only the first name can choose mode and time
+	info, err := os.Lstat(seg.path) // all links share one mode and time, so only the first may set them
 	return err == nil && info.Mode() == 0o600 && !seg.hasHoles() && os.Link(seg.path, path) == nil && os.Chmod(path, 0o400) == nil
 }
 
@@ -191,8 +192,8 @@ func (s *Store) CopyTo(out *os.File, f *wire.File, buf []byte) error {
 	return whole.copyTo(out)
 }
 
-// useFile returns the segment that is a large file, or nil. It stays until done is called. One that somebody
-// has written to is verified again, and counts as missing if it is wrong.
+// useFile returns the segment that holds a large file, or nil. The segment is not removed until done is
+// called. A segment that has been modified is verified again, and counts as missing if it is damaged.
 func (s *Store) useFile(f *wire.File) *segment {
 	if f.Size <= SmallFile {
 		return nil
@@ -236,7 +237,7 @@ func (seg *segment) copyTo(out *os.File) error {
 		return err
 	}
 	defer in.Close()
-	// In a segment from elsewhere nobody has verified that holes read as zeros.
+	// The holes of a segment from another process have not been verified to read as zeros.
 	if !seg.hasHoles() && disk.ShareBlocks(out, in, 0) {
 		return nil
 	}
@@ -248,11 +249,12 @@ func (seg *segment) copyTo(out *os.File) error {
 	return nil
 }
 
-// A SmallReader reads files of one chunk from a store, for one goroutine. It reads a chunk that neighbours share once.
+// A SmallReader reads single-chunk files from a store. A chunk that neighbouring files share is read only
+// once. A SmallReader is not safe for concurrent use.
 type SmallReader struct {
 	store *Store
 	last  wire.Chunk
-	data  []byte // of last
+	data  []byte // content of the chunk last
 }
 
 // NewSmallReader returns a reader that holds no content yet.

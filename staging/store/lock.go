@@ -28,7 +28,7 @@ func awaitLock(ctx context.Context, path string, mode filelock.Mode) *os.File {
 	if runtime.GOOS == "windows" {
 		return nil // stores share no files there, because open files cannot be removed
 	}
-	var renewed time.Time // by the holder's clock
+	var renewed time.Time // the lock's last renewal, by the holder's clock
 	heard := time.Now()
 	for pause := lockBackoff.First; time.Since(heard) < lockTimeout; pause = lockBackoff.Next(pause) {
 		f, err := filelock.TryPath(path, mode)
@@ -51,8 +51,9 @@ func awaitLock(ctx context.Context, path string, mode filelock.Mode) *os.File {
 	return nil
 }
 
-// oneFirst runs work in one process after the other until it has succeeded, and then in all others at
-// once: they find it done. This only saves effort. The work must be right without the lock, too.
+// oneFirst runs work in one process at a time until it has succeeded once. All other processes then run it
+// concurrently, and find it already done. The lock only avoids duplicate effort, so work must also be
+// correct without it.
 func oneFirst(ctx context.Context, path string, work func() error) error {
 	f := awaitLock(ctx, path, filelock.Exclusive)
 	if f == nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// AddToCache puts what has come for a job so far into the store's cache, if it has one.
+// AddToCache adds the content that has arrived for a job so far to the store's cache, if it has one.
 func (s *Store) AddToCache(job wire.JobID) error {
 	if s.Cache == nil {
 		return nil
@@ -26,7 +26,7 @@ func (s *Store) AddToCache(job wire.JobID) error {
 			before := stampOf(seg.path)
 			err = s.Cache.add(name, seg)
 			s.mu.Lock()
-			if seg.stamp == before { // the cache has set its time
+			if seg.stamp == before { // adding to the cache changed the file's time
 				seg.stamp = stampOf(seg.path)
 			}
 			s.mu.Unlock()
@@ -38,8 +38,8 @@ func (s *Store) AddToCache(job wire.JobID) error {
 	return nil
 }
 
-// seal returns the segments of a job that are to go into the cache, by their names there. They do not
-// change any more.
+// seal returns the segments of a job that should be added to the cache, by their names in the cache. The
+// segments do not change afterwards.
 func (s *Store) seal(job wire.JobID) (map[string]*segment, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -60,7 +60,8 @@ func (s *Store) seal(job wire.JobID) (map[string]*segment, error) {
 	return fresh, nil
 }
 
-// link makes a segment of the cache one of a job's, not verified yet. Nil means that the cache does not have it.
+// link hard-links a segment of the cache into the store for a job, without verifying it. It returns nil if
+// the cache has no usable segment of that name.
 func (s *Store) link(h *holding, name string) *segment {
 	s.mu.Lock()
 	seg := s.newSegment()
@@ -84,7 +85,8 @@ func (s *Store) link(h *holding, name string) *segment {
 	return seg
 }
 
-// takeCachedFile gives a job a whole file of the cache. It reports whether the cache has it, undamaged.
+// takeCachedFile adds a whole file from the cache to a job. It reports whether the cache has an undamaged
+// copy.
 func (s *Store) takeCachedFile(ctx context.Context, h *holding, name string, f *wire.File) bool {
 	seg := s.link(h, name)
 	if seg == nil {
@@ -109,11 +111,11 @@ func (s *Store) takeCachedFile(ctx context.Context, h *holding, name string, f *
 	return true
 }
 
-// A cacheView is what a job has read of the cache's indexes.
+// A cacheView is a job's in-memory copy of the cache's indexes.
 type cacheView struct {
 	mu     sync.Mutex
-	blobs  map[wire.Digest]cachedBlob // nil: not read yet
-	linked map[string]*segment        // by name; nil: it is gone
+	blobs  map[wire.Digest]cachedBlob // nil until the indexes have been read
+	linked map[string]*segment        // by name; a nil value means that the segment is gone
 	buf    []byte
 }
 
@@ -137,7 +139,7 @@ func (v *cacheView) load(c *Cache) {
 	}
 }
 
-// takeCachedBlob gives a job a blob of the cache. It reports whether the cache has it, undamaged.
+// takeCachedBlob adds a blob from the cache to a job. It reports whether the cache has an undamaged copy.
 func (s *Store) takeCachedBlob(h *holding, d wire.Digest) bool {
 	s.mu.Lock()
 	if h.cached == nil {
@@ -159,7 +161,7 @@ func (s *Store) takeCachedBlob(h *holding, d wire.Digest) bool {
 	if !ok {
 		seg = s.link(h, b.segment)
 		v.linked[b.segment] = seg
-		if isPack(b.segment) { // a file of which only parts are wanted is an old version
+		if isPack(b.segment) { // a partly used whole file is an old version, so let it expire
 			s.Cache.renew(b.segment)
 		}
 	}

@@ -32,7 +32,7 @@ type segment struct {
 	// Whole files only.
 	cacheable bool  // the file may be added to a cache, and has not been yet
 	missing   int   // chunks that have not arrived
-	stamp     stamp // from the last time that the content was known to be right
+	stamp     stamp // stamp from when the content was last known to be correct
 
 	// Packs only.
 	file      *os.File // stays open
@@ -41,10 +41,10 @@ type segment struct {
 	indexed   int      // blobs in that list
 }
 
-// maxBlob bounds what an index may say of a blob's size.
+// maxBlob is the largest blob size that is accepted from an index.
 const maxBlob = max(wire.MaxChunk, wire.MaxManifest)
 
-// A stamp changes when somebody writes to a file. It is zero for a file that is gone.
+// A stamp changes when a file is written to. It is zero for a file that does not exist.
 type stamp struct{ size, modified int64 }
 
 func stampOf(path string) stamp {
@@ -55,20 +55,21 @@ func stampOf(path string) stamp {
 	return stamp{info.Size(), info.ModTime().UnixNano()}
 }
 
-// An extent is the place of a blob.
+// An extent is the location of a blob in a segment.
 type extent struct {
 	segment   *segment
 	off, size int64
-	sum       uint64 // the blob's checksum, once its digest was verified; 0: there is none
+	sum       uint64 // the blob's checksum, set after its digest was verified; 0 means none
 }
 
-// checksum tells whether the disk still has what was verified, ten times as fast as a digest does. Its key is random
-// and never leaves the process, so whoever alters a file cannot aim at it.
+// checksum returns a hash for checking that the disk still has content that was verified earlier. It is
+// ten times as fast as a digest. Its key is random and never leaves the process, so an attacker cannot
+// alter a file to match it.
 func checksum(data []byte) uint64 { return maphash.Bytes(checksumKey, data) }
 
 var checksumKey = maphash.MakeSeed()
 
-// extents yields the segment's chunks but for holes.
+// extents yields the segment's chunks, except holes.
 func (seg *segment) extents() iter.Seq2[wire.Digest, extent] {
 	return func(yield func(wire.Digest, extent) bool) {
 		off := int64(0)
@@ -90,7 +91,7 @@ func (seg *segment) append(d wire.Digest, data []byte) extent {
 	return at
 }
 
-// written returns where the part begins that is in memory only.
+// written returns the number of bytes that have been written to disk. The rest is only in memory.
 func (seg *segment) written() int64 { return seg.size - int64(len(seg.unwritten)) }
 
 func (seg *segment) flush() error {
@@ -116,7 +117,7 @@ func (seg *segment) remove() error {
 	if seg.file != nil {
 		seg.file.Close() // some systems do not remove open files
 	}
-	if err := os.Remove(seg.path); !errors.Is(err, fs.ErrNotExist) { // no chunk of it may have come
+	if err := os.Remove(seg.path); !errors.Is(err, fs.ErrNotExist) { // the file does not exist if no chunk has arrived
 		return err
 	}
 	return nil
@@ -136,7 +137,7 @@ func (at extent) read(buf []byte) (_ []byte, err error) {
 	return buf, err
 }
 
-// verified is read for a blob that must have a digest.
+// verified is like read, but returns [ErrWrongBytes] unless the blob has the digest d.
 func (at extent) verified(d wire.Digest, buf []byte) ([]byte, error) {
 	buf, err := at.read(buf)
 	if errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist) || err == nil && !at.matches(d, buf) {
@@ -152,7 +153,7 @@ func (at extent) matches(d wire.Digest, data []byte) bool {
 	return blake3.Sum256(data) == d
 }
 
-// has reports whether the disk has a blob here. It reads through *buf.
+// has reports whether the extent contains the blob with digest d. It uses *buf as the read buffer.
 func (at extent) has(d wire.Digest, buf *[]byte) bool {
 	var err error
 	*buf, err = at.verified(d, *buf)
@@ -163,7 +164,7 @@ func (at extent) has(d wire.Digest, buf *[]byte) bool {
 func (at extent) write(data []byte) error {
 	seg := at.segment
 	err := writeAt(seg.path, data, at.off)
-	if errors.Is(err, fs.ErrPermission) { // it is in a tree, and is being mended
+	if errors.Is(err, fs.ErrPermission) { // the file is linked into a read-only tree, and is being repaired
 		if info, _ := os.Lstat(seg.path); info != nil && os.Chmod(seg.path, info.Mode()|0o200) == nil {
 			err = errors.Join(writeAt(seg.path, data, at.off), os.Chmod(seg.path, info.Mode()&^0o200))
 		}
@@ -180,5 +181,5 @@ func writeAt(path string, data []byte, off int64) error {
 		return err
 	}
 	_, err = f.WriteAt(data, off)
-	return errors.Join(err, f.Close()) // a full quota may show here only
+	return errors.Join(err, f.Close()) // an exceeded quota may be reported only by Close
 }

@@ -21,13 +21,13 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Errors that callers branch on, beside [disk.ErrFull].
+// Errors that callers branch on, in addition to [disk.ErrFull].
 var (
 	ErrNotHeld    = errors.New("not held")
 	ErrWrongBytes = errors.New("wrong bytes")
 )
 
-// DefaultBytes is the limit of a [Store] that is given none: 64 GiB.
+// DefaultBytes is the default size limit of a [Store]: 64 GiB.
 const DefaultBytes = 64 << 30
 
 // segmentPrefix begins the names of all files in a store's directory.
@@ -199,8 +199,9 @@ func (s *Store) Hold(job wire.JobID, d wire.Digest) bool {
 	return ok || s.Cache != nil && s.takeCachedBlob(h, d)
 }
 
-// Put verifies a blob and keeps it for a job: in all files that expect it, or else in a pack. Its error
-// matches [ErrWrongBytes], or [disk.ErrFull] when the store's limit is reached or its disk is full.
+// Put verifies a blob and stores it for a job. It writes the blob to all files that expect it, or else to
+// a pack. The error matches [ErrWrongBytes] if data does not have the digest d, and [disk.ErrFull] if the
+// store's limit is reached or its disk is full.
 func (s *Store) Put(job wire.JobID, d wire.Digest, data []byte) error {
 	if wire.Digest(blake3.Sum256(data)) != d {
 		return fmt.Errorf("chunk %s: %w", d, ErrWrongBytes)
@@ -269,8 +270,8 @@ func (s *Store) putSingle(d wire.Digest, data []byte) (extent, error) {
 	return extent{segment: seg, size: seg.size}, nil
 }
 
-// Flush ends a series of calls for a job: it writes the small blobs that wait in memory, and frees what
-// was read of the cache.
+// Flush ends a series of calls for a job. It writes the buffered small blobs to disk, and frees the
+// in-memory copy of the cache's indexes.
 func (s *Store) Flush(job wire.JobID) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -369,8 +370,8 @@ func (s *Store) Used() int64 {
 	return s.used
 }
 
-// Drop ends a job's references and removes the segments that no job refers to. All other calls for the
-// job must have ended.
+// Drop releases a job's references and removes the segments that nothing else refers to. All other calls
+// for the job must have returned.
 func (s *Store) Drop(job wire.JobID) error {
 	s.mu.Lock()
 	h := s.holdingOf(job)

@@ -7,7 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// ServeFetch is [staging.Serve] that keeps to the limits of home, and counts.
+// ServeFetch is like [staging.Serve], but applies this node's bandwidth limits and counts the traffic.
 func (n *Node) ServeFetch(ctx context.Context, s staging.Stream, from Peer, lookup func(wire.JobID) (staging.Source, error)) error {
 	n.mu.Lock()
 	limit, remote := n.limits[from.Site]
@@ -29,14 +29,16 @@ func (n *Node) ServeFetch(ctx context.Context, s staging.Stream, from Peer, look
 	})
 }
 
-// A directFetch is what home can tell of a pilot that fetches without a swarm. The job's mutex guards it.
+// A directFetch is the origin's estimate of the progress of a pilot that fetches without a swarm. The
+// job's mutex guards it.
 type directFetch struct {
 	streams int
-	root    wire.Digest // of the set whose manifest it was sent last
-	missing int64       // at most: it may have parts from an earlier run
+	root    wire.Digest // root of the set whose manifest was sent last
+	missing int64       // upper bound in bytes: the pilot may have parts from an earlier run
 }
 
-// A countedSource counts what one stream sends of the job that was asked for last. One goroutine uses it.
+// A countedSource counts the bytes that one stream sends for the most recently requested job. It is not
+// safe for concurrent use.
 type countedSource struct {
 	staging.Source
 	to    Peer
@@ -44,7 +46,7 @@ type countedSource struct {
 	count *counter
 }
 
-// turnTo makes the stream one of a job, or of none.
+// turnTo attributes the stream to job j, or to no job if j is nil.
 func (c *countedSource) turnTo(j *offeredJob) {
 	if j != nil {
 		c.count = j.counter("", c.to.Site)

@@ -17,11 +17,11 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
 )
 
-// A fetch drives a member's picker. One goroutine owns it; downloads send it events.
+// A fetch drives a member's picker. It is owned by one goroutine, to which the downloads send events.
 type fetch struct {
 	*Member
 	picker    *picker.Picker
-	known     *wire.Roster // to the picker
+	known     *wire.Roster // the roster last given to the picker
 	began     time.Time
 	lastPiece time.Duration
 	downloads map[wire.NodeID]*download
@@ -29,7 +29,7 @@ type fetch struct {
 	running   sync.WaitGroup
 }
 
-// An event counts unless its download was ended meanwhile.
+// An event is a call from a download to its fetch. It is ignored if the download has ended meanwhile.
 type event struct {
 	of *download
 	do func(now time.Duration)
@@ -43,10 +43,11 @@ type download struct {
 	end   context.CancelFunc
 }
 
-// errRefused says that a source does not send a piece that it has claimed, or that the tracker does not answer.
+// errRefused means that a source did not send a piece that it claimed to have, or that the tracker does
+// not answer.
 var errRefused = errors.New("refused")
 
-// fetch returns when the store has all pieces.
+// fetch downloads the missing pieces, and returns nil when the store has all of them.
 func (m *Member) fetch(ctx context.Context) error {
 	f := &fetch{Member: m, began: time.Now(), downloads: make(map[wire.NodeID]*download), events: make(chan event),
 		picker: picker.NewPicker(0, picker.Config{Site: m.Site, Origin: m.Origin, Pieces: len(m.pieces), Have: m.have, Rand: newRand()})}
@@ -99,7 +100,7 @@ func (f *fetch) apply(ctx context.Context, fx picker.Effects) {
 	for _, a := range fx.Asks {
 		select {
 		case f.downloads[a.Source].asks <- a.PieceWanted:
-		default: // the source answers without reading; the piece will be late
+		default: // the source is not reading requests; the piece will be late
 		}
 	}
 }
@@ -132,7 +133,7 @@ func (f *fetch) got(now time.Duration, id wire.NodeID, n int) {
 	}
 }
 
-// download runs one stream, on a goroutine of its own, until it fails.
+// download runs one stream until it fails. It runs in its own goroutine.
 func (f *fetch) download(ctx context.Context, d *download) error {
 	g, ctx := errgroup.WithContext(ctx)
 	s, err := f.Open(ctx, d.from)
@@ -165,8 +166,8 @@ func (f *fetch) download(ctx context.Context, d *download) error {
 	return g.Wait()
 }
 
-// maxRTT bounds what is taken for a round trip: the source may have waited for its roster, and its answer
-// behind the pieces of others.
+// maxRTT caps the measured round-trip time. The measurement can be too high, because the source may have
+// waited for its roster, and its answer may have been queued behind pieces for other members.
 const maxRTT = 150 * time.Millisecond
 
 func (f *fetch) receive(ctx context.Context, d *download, r io.Reader, w *staging.Watchdog) error {
@@ -209,7 +210,7 @@ func (f *fetch) take(ctx context.Context, d *download, m *wire.Piece, r io.Reade
 		return nil
 	}
 	p := f.pieces[m.Piece]
-	w.Pause() // the wait for a buffer is not the source's fault
+	w.Pause() // waiting for a buffer must not count as silence of the source
 	buf, err := f.node.receiving.get(ctx, p.size)
 	if err != nil {
 		return err
@@ -223,7 +224,7 @@ func (f *fetch) take(ctx context.Context, d *download, m *wire.Piece, r io.Reade
 	rest := *buf
 	for _, c := range p.chunks {
 		if err := f.Store.Put(f.Job, c.Digest, rest[:c.Size]); err != nil {
-			if !errors.Is(err, staging.ErrWrongBytes) { // no other source can mend it
+			if !errors.Is(err, staging.ErrWrongBytes) { // a local error, which another source cannot fix
 				f.leave(err)
 			}
 			return err

@@ -9,11 +9,11 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// A member asks its seniors for manifests, and these answer as soon as they have them. Nobody waits for a junior,
-// so there is no cycle.
+// A member requests manifests from its seniors, the neighbours that joined before it. They answer as soon
+// as they have the manifests. No member waits for a junior, so there is no cycle.
 const (
 	listTries   = 3                      // seniors that may fail before the origin is asked
-	listTimeout = 500 * time.Millisecond // for a senior that cannot be reached
+	listTimeout = 500 * time.Millisecond // timeout for a senior that cannot be reached
 )
 
 // Lists implements [staging.Swarm].
@@ -36,7 +36,7 @@ func (m *Member) Lists(ctx context.Context, digests []wire.Digest) {
 	}
 }
 
-// senior returns one that has not failed, of this site if there is one.
+// senior returns a senior neighbour that has not failed, preferring one at this site.
 func (m *Member) senior() (best wire.Neighbour, ok bool) {
 	for _, n := range m.told().Neighbours {
 		if n.Senior && !slices.Contains(m.failed, n.ID) && (!ok || n.Site == m.Site) {
@@ -81,7 +81,7 @@ func (m *Member) Listed(digests []wire.Digest) {
 	})
 }
 
-// A listSource serves a member's manifests and times, and waits for those that are still to come.
+// A listSource serves a member's manifests and times. It waits for those that have not arrived yet.
 type listSource struct{ m *Member }
 
 func (s listSource) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {

@@ -19,17 +19,17 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
 )
 
-// Config says which swarm a pilot joins, and how.
+// Config specifies which swarm a pilot joins, and how.
 type Config struct {
 	Job    wire.JobID
 	Root   wire.Digest
 	Store  *staging.Store
 	Origin wire.NodeID
 	Site   string
-	Hub    func(context.Context) wire.NodeID // that relays to the pilot
-	// Open opens a swarm stream. Of the origin it is told the identity alone.
+	Hub    func(context.Context) wire.NodeID // returns the hub that relays for the pilot
+	// Open opens a swarm stream to a neighbour. For the origin, only the neighbour's ID is set.
 	Open func(context.Context, wire.Neighbour) (staging.Stream, error)
-	Go   func(func()) // starts a goroutine, for which the caller waits when the member's context has ended
+	Go   func(func()) // starts a goroutine, which the caller waits for after the member's context ends
 	Log  *slog.Logger
 }
 
@@ -40,23 +40,23 @@ type Member struct {
 	life    context.Context
 	leave   context.CancelCauseFunc
 	entered sync.Once
-	failed  []wire.NodeID // seniors that gave no manifests
-	rosters chan struct{} // has a value when the fetch has not seen the newest
-	claimed sync.Map      // the swarm.Bits that each source has told last, by its identity
+	failed  []wire.NodeID // seniors that failed to send manifests
+	rosters chan struct{} // signals a roster that the fetch has not seen yet
+	claimed sync.Map      // the latest picker.Bits that each source announced, by node ID
 	fetched chan struct{} // closed when the fetch has ended
 
 	mu      sync.Mutex
 	lists   map[wire.Digest]bool // the manifests and times that the store has
-	pieces  []piece              // nil until it has them all
+	pieces  []piece              // nil until the store has all manifests
 	have    picker.Bits
 	missing int64
 	roster  *wire.Roster
-	changed chan struct{}       // closed, and replaced, when one of the above is
-	in, out *throttle.Throttle  // from and to other sites
-	traffic map[string]*counter // by the site it came from, since the last status
+	changed chan struct{}       // closed and replaced when one of the fields above changes
+	in, out *throttle.Throttle  // bandwidth limits for traffic from and to other sites
+	traffic map[string]*counter // traffic received since the last status, by source site
 }
 
-// Join returns a member that lasts as long as ctx. It talks to nobody until a fetch needs it.
+// Join returns a member that lasts as long as ctx. The member opens no stream until a fetch needs it.
 func (n *Node) Join(ctx context.Context, c Config) *Member {
 	m := &Member{Config: c, node: n, rosters: make(chan struct{}, 1), fetched: make(chan struct{}), lists: make(map[wire.Digest]bool),
 		missing: wire.MaxBytes, changed: make(chan struct{}), traffic: make(map[string]*counter)}
@@ -64,7 +64,8 @@ func (n *Node) Join(ctx context.Context, c Config) *Member {
 	return m
 }
 
-// Enter implements [staging.Swarm]: it goes to the tracker. If an earlier fetch of the set has a member there, this one leaves.
+// Enter implements [staging.Swarm] by connecting to the tracker. If an earlier fetch of the set still has
+// a member in the swarm, m leaves instead.
 func (m *Member) Enter() {
 	m.entered.Do(func() {
 		n, k := m.node, key{m.Job, m.Root}
@@ -94,7 +95,7 @@ func (m *Member) Seed(files iter.Seq[*wire.File], size int64) {
 	m.Go(func() { m.Chunks(m.life, files, size) })
 }
 
-// Chunks implements [staging.Swarm]. If it gets all, the member goes on serving its neighbours.
+// Chunks implements [staging.Swarm]. If it gets all pieces, the member continues to serve its neighbours.
 func (m *Member) Chunks(ctx context.Context, files iter.Seq[*wire.File], size int64) {
 	defer close(m.fetched)
 	defer context.AfterFunc(ctx, m.Leave)()
@@ -121,7 +122,8 @@ func (m *Member) Chunks(ctx context.Context, files iter.Seq[*wire.File], size in
 	}
 }
 
-// await waits until a condition holds, which is tested under the mutex, and reports whether it does.
+// await waits up to most until holds returns true, and reports whether it did. It calls holds with m.mu
+// held.
 func (m *Member) await(ctx context.Context, most time.Duration, holds func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
@@ -142,7 +144,7 @@ func (m *Member) await(ctx context.Context, most time.Duration, holds func() boo
 	}
 }
 
-// update changes what the member's uploads look at.
+// update calls change with m.mu held, and then wakes the goroutines that wait for a change.
 func (m *Member) update(change func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -174,7 +176,7 @@ func neighbour(r *wire.Roster, id wire.NodeID) (wire.Neighbour, bool) {
 	return wire.Neighbour{ID: id}, false
 }
 
-// serve serves a client, if the tracker has named it.
+// serve serves a client if the tracker has listed it as a neighbour.
 func (m *Member) serve(ctx context.Context, s staging.Stream, client Peer, join *wire.SwarmJoin) error {
 	defer context.AfterFunc(m.life, func() { s.Close() })()
 	named := func(r *wire.Roster) bool { _, ok := neighbour(r, client.ID); return ok }
@@ -201,7 +203,8 @@ func (m *Member) serve(ctx context.Context, s staging.Stream, client Peer, join 
 	return u.run(ctx, limited, join.Compress)
 }
 
-// stayTracked keeps a stream to the tracker until the member leaves. The last roster holds while there is none.
+// stayTracked maintains a stream to the tracker until the member leaves. While there is no stream, the
+// last roster remains in effect.
 func (m *Member) stayTracked() {
 	retry := backoff.Policy{First: statusEvery, Max: silence}
 	for pause := retry.First; ; pause = retry.Next(pause) {
@@ -238,7 +241,7 @@ func (m *Member) track(ctx context.Context) error {
 
 func (m *Member) setRoster(r *wire.Roster) {
 	m.update(func() {
-		if m.roster == nil { // no piece moves before that
+		if m.roster == nil { // no piece is transferred before the first roster
 			limits := throttle.Limits{Bandwidth: r.Rate}
 			m.in, m.out = throttle.New(limits, m.life.Done()), throttle.New(limits, m.life.Done())
 		}
@@ -250,7 +253,7 @@ func (m *Member) setRoster(r *wire.Roster) {
 	}
 }
 
-// report tells the tracker how far the member is, until the fetch has ended.
+// report sends the member's progress to the tracker until the fetch has ended.
 func (m *Member) report(ctx context.Context, s staging.Stream) error {
 	if err := wire.WriteFrame(s, &wire.SwarmJoin{Job: m.Job, Root: m.Root, Tracker: true, Hub: m.Hub(ctx)}); err != nil {
 		return err
@@ -281,7 +284,7 @@ func (m *Member) status() *wire.SwarmStatus {
 	return status
 }
 
-// received counts bytes from a source, and keeps to the site's limit.
+// received counts bytes from a source, and applies the site's bandwidth limit.
 func (m *Member) received(from wire.Neighbour, count *counter, n int) error {
 	count.bytes.Add(int64(n))
 	if from.Site == m.Site {
@@ -290,7 +293,8 @@ func (m *Member) received(from wire.Neighbour, count *counter, n int) error {
 	return m.in.Take(n)
 }
 
-// counter returns where to count what comes from a source. The origin counts for itself.
+// counter returns the counter for traffic from a source. The origin counts its own traffic, so for the
+// origin the result is a dummy.
 func (m *Member) counter(from wire.Neighbour) *counter {
 	if from.ID == m.Origin {
 		return new(counter)

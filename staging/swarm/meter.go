@@ -10,18 +10,19 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// meterStep is how many bytes are written at once at most, so that a slow link is seen to move. A block of
-// package compress fits.
+// meterStep is the most bytes that are written at once, so that progress on a slow link is visible. It is
+// large enough for a block of package compress.
 const meterStep = 65 << 10
 
-// A meter tells of the bytes that cross a stream. Its functions may wait, and may be nil.
+// A meter calls wrote and read with the number of bytes that cross a stream. The functions may block, and
+// may be nil.
 type meter struct {
 	staging.Stream
 	wrote, read func(n int) error
 	far         bool
 }
 
-// Far is as in [staging.Stream].
+// Far reports whether blobs should be compressed: see [staging.Stream].
 func (m *meter) Far() bool { return m.far }
 
 func (m *meter) Read(p []byte) (int, error) {
@@ -46,16 +47,16 @@ func (m *meter) Write(p []byte) (done int, err error) {
 	return done, nil
 }
 
-// A counter counts what crosses a link, as a [wire.Traffic] does.
+// A counter counts the traffic over a link, with the same meaning as [wire.Traffic].
 type counter struct{ content, bytes atomic.Int64 }
 
-// A limit bounds what home sends to a site.
+// A limit bounds the rate at which the origin sends to a site.
 type limit struct {
 	wire.SiteRate
 	site, home *throttle.Throttle
 }
 
-// counting returns the function for a meter that keeps to the limit and counts.
+// counting returns a callback for a meter that counts bytes and applies the limit.
 func (l limit) counting(count func() *counter) func(int) error {
 	return func(n int) error {
 		count().bytes.Add(int64(n))

@@ -13,19 +13,19 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// Bounds on waiting.
+// Timeouts and intervals.
 const (
-	beatEvery    = 5 * time.Second  // an idle source gives a sign of life
-	silence      = 30 * time.Second // after which a source is given up
-	rosterWait   = 5 * time.Second  // for the tracker's word on a client, which may have heard it first
+	beatEvery    = 5 * time.Second  // heartbeat interval of an idle source
+	silence      = 30 * time.Second // a source that is silent for this long is abandoned
+	rosterWait   = 5 * time.Second  // wait for a roster that lists a client, which may have got its own first
 	pieceTimeout = 2 * time.Minute  // a member leaves the swarm after this long without a piece
 	statusEvery  = time.Second
 )
 
-// maxFrame bounds the messages of a swarm.
+// maxFrame is the size limit of a swarm's messages, in bytes.
 const maxFrame = 32 << 10
 
-// A Peer is the other end of a stream, as its certificate says.
+// A Peer is the other end of a stream, as identified by its certificate.
 type Peer struct {
 	ID   wire.NodeID
 	Site string
@@ -33,7 +33,7 @@ type Peer struct {
 
 // A Node is one process's part in all swarms. It is safe for concurrent use.
 type Node struct {
-	sending, receiving *buffers // apart, or two nodes could wait for each other
+	sending, receiving *buffers // separate pools, or two nodes could deadlock
 
 	mu      sync.Mutex
 	members map[key]*Member
@@ -53,8 +53,8 @@ func New() *Node {
 	return &Node{sending: newBuffers(), receiving: newBuffers(), members: make(map[key]*Member), jobs: make(map[wire.JobID]*offeredJob)}
 }
 
-// Serve answers a swarm stream until it ends, and closes it. Granted reports whether the peer holds a grant of a job
-// that this node manages.
+// Serve answers a swarm stream until it ends, and closes it. The function granted reports whether the peer
+// holds a grant of a job that this node manages.
 func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted func(wire.JobID) bool) error {
 	defer s.Close()
 	defer context.AfterFunc(ctx, func() { s.Close() })()

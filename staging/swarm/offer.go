@@ -13,10 +13,13 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// SetSites tells home which sites are on other machines, with the bandwidth of each, and how much it may send
-// to all of them together: bytes per second, 0 for no limit. Only pilots of these sites are counted, and admitted
-// to swarms. Waiting for a limit ends with ctx. Pilots of metered sites serve no other site. Those of the
-// node's own site, if it has one, keep to themselves too, and have no limit.
+// SetSites configures the sites that are on other machines, each with its bandwidth limit. The argument
+// upload limits the rate to all of them together. Rates are in bytes per second, and 0 means no limit.
+// Waiting for a limit ends when ctx does.
+//
+// Only the pilots of these sites are counted and admitted to swarms. Pilots of a metered site serve no
+// other site. Neither do the pilots of own, the node's own site if it has one, and traffic to that site is
+// not limited.
 func (n *Node) SetSites(ctx context.Context, sites []wire.SiteRate, upload int64, own string) {
 	n.mu.Lock()
 	n.upload = throttle.New(throttle.Limits{Bandwidth: upload}, ctx.Done())
@@ -47,13 +50,13 @@ type offeredJob struct {
 	life   context.Context
 	end    context.CancelFunc
 	sites  map[string]limit
-	export atomic.Pointer[staging.Set] // nil: a grant is needed
+	export atomic.Pointer[staging.Set] // set served without a grant; if nil, a grant is needed
 
 	mu      sync.Mutex
 	size    int64
 	sets    map[wire.Digest]*staging.Set
-	origins map[wire.Digest]*origin // of the sets that a pilot has come for
-	links   map[[2]string]*counter  // from, to
+	origins map[wire.Digest]*origin // created for a set when the first pilot joins its swarm
+	links   map[[2]string]*counter  // traffic by source site and destination site
 	alone   map[wire.NodeID]*directFetch
 }
 
@@ -75,7 +78,8 @@ func (n *Node) Offer(job wire.JobID, set *staging.Set) {
 	}
 }
 
-// Export is Offer for a hub, which knows of no grants: it serves the set to whoever knows its secret key.
+// Export is like [Node.Offer] for a hub, which has no knowledge of grants. It serves the set to any peer
+// that knows the secret key.
 func (n *Node) Export(key wire.JobID, set *staging.Set) {
 	n.Offer(key, set)
 	n.job(key).export.Store(set)
@@ -117,21 +121,23 @@ func (j *offeredJob) counter(from, to string) *counter {
 	return j.links[ends]
 }
 
-// Progress says how far the files of a job have come.
+// Progress describes the distribution of a job's files.
 type Progress struct {
-	Size    int64  // of all its sets, as one copy travels
+	Size    int64  // bytes needed to transfer one copy of all the job's sets
 	Waiting int    // pilots that lack pieces
-	Missing int64  // bytes that the last of them lacks
-	Links   []Link // by To, then From
+	Missing int64  // most bytes that any of these pilots lacks
+	Links   []Link // sorted by To, then From
 }
 
-// A Link is what one site has got from another, from its own members, or from home.
+// A Link is the traffic that one site has received from another site, from its own members, or from the
+// origin.
 type Link struct {
-	From, To       string // From is empty for home
+	From, To       string // From is empty for the origin
 	Content, Bytes int64  // see [wire.Traffic]
 }
 
-// Progress returns what home knows of a job. What moves between pilots is their own word.
+// Progress returns the origin's view of a job's progress. The traffic between pilots is as the pilots
+// report it.
 func (n *Node) Progress(job wire.JobID) (p Progress) {
 	j := n.job(job)
 	if j == nil {

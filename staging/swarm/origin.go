@@ -12,22 +12,23 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
 )
 
-// An origin is home's part in the swarm of one set.
+// An origin is the state of the node that offers a set to its swarm.
 type origin struct {
 	job    *offeredJob
 	set    *staging.Set
 	pieces []piece
 
 	mu      sync.Mutex
-	seeders map[string]*picker.Seeder // of each metered site, which passes nothing on; "" for all others
+	seeders map[string]*picker.Seeder // one per metered site, which forwards nothing; "" for all other sites
 	tracker *picker.Tracker
 	members map[wire.NodeID]*tracked
 }
 
-// tracked is a member's stream to the tracker. It is a member for as long as its newest one lasts.
+// tracked is a member's stream to the tracker. A node is a member for as long as its newest such stream is
+// open.
 type tracked struct {
 	stream  staging.Stream
-	changed chan struct{} // has a value when its roster has changed
+	changed chan struct{} // signals that the member's roster has changed
 	missing atomic.Int64
 }
 
@@ -55,7 +56,7 @@ func (o *origin) choose(site string, asked wire.PieceWanted) int {
 	return o.seeders[site].Answer(asked)
 }
 
-// track tells a member its rosters, and hears how far it is.
+// track sends a member its rosters, and receives its progress reports.
 func (o *origin) track(ctx context.Context, s staging.Stream, who wire.Neighbour, granted func() bool) error {
 	t := &tracked{stream: s, changed: make(chan struct{}, 1)}
 	o.join(who, t)
@@ -72,7 +73,7 @@ func (o *origin) track(ctx context.Context, s staging.Stream, who wire.Neighbour
 			o.count(who.Site, status.From)
 			t.missing.Store(min(status.Missing, o.set.Size()))
 			switch {
-			case status.Missing == 0: // it stays as a source, and has no more to say
+			case status.Missing == 0: // the member remains a source, but sends no more reports
 				w.Pause()
 			case granted():
 				w.Touch()
@@ -90,7 +91,7 @@ func (o *origin) track(ctx context.Context, s staging.Stream, who wire.Neighbour
 			o.mu.Lock()
 			roster := o.tracker.Roster(who.ID)
 			o.mu.Unlock()
-			if ctx.Err() != nil { // members keep their neighbours when home goes
+			if ctx.Err() != nil { // send no roster, so that members keep their neighbours when the origin leaves
 				return ctx.Err()
 			}
 			if err := wire.WriteFrame(s, roster); err != nil {
@@ -132,7 +133,7 @@ func (o *origin) leave(id wire.NodeID, t *tracked) {
 	}
 }
 
-// notify has the rosters sent that have changed. The mutex is held.
+// notify triggers the sending of the rosters that have changed. The caller must hold o.mu.
 func (o *origin) notify() {
 	for _, id := range o.tracker.Changed() {
 		select {
@@ -142,7 +143,7 @@ func (o *origin) notify() {
 	}
 }
 
-// addMissing adds the bytes that members lack.
+// addMissing adds the number of bytes that each member lacks to missing.
 func (o *origin) addMissing(missing map[wire.NodeID]int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -11,14 +11,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A piece is the chunks that travel together.
+// A piece is a group of chunks that are transferred together.
 type piece struct {
 	chunks []wire.Chunk
 	size   int64
 }
 
-// cut divides the content of a set into pieces, alike on every node. Each chunk is in one of them. There are
-// none for a set that is too large for a swarm.
+// cut divides the content of a set into pieces, with the same result on every node. Each distinct chunk is
+// in exactly one piece. It returns nil if the set is too large for a swarm.
 func cut(files iter.Seq[*wire.File], total int64) (pieces []piece) {
 	most := wire.ChunkSize(total)
 	seen := make(map[wire.Digest]bool)
@@ -41,7 +41,7 @@ func cut(files iter.Seq[*wire.File], total int64) (pieces []piece) {
 	return pieces
 }
 
-// buffers bounds the memory of the pieces that are under way in one direction.
+// buffers limits the memory for the pieces in transit in one direction.
 type buffers struct {
 	room *semaphore.Weighted
 	pool sync.Pool
@@ -51,7 +51,7 @@ func newBuffers() *buffers {
 	return &buffers{room: semaphore.NewWeighted(wire.MaxChunk), pool: sync.Pool{New: func() any { return new([]byte) }}}
 }
 
-// get waits for a buffer, which is to be given to put.
+// get waits for a buffer of the given size. The caller must return it with put.
 func (b *buffers) get(ctx context.Context, size int64) (*[]byte, error) {
 	if err := b.room.Acquire(ctx, size); err != nil {
 		return nil, err

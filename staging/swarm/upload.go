@@ -16,20 +16,20 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
 )
 
-// An upload is the source's end of a stream: the origin's, or a member's.
+// An upload is the sending end of a stream, on the origin or on a member.
 type upload struct {
 	buffers *buffers
 	pieces  []piece
 	source  staging.Source
-	count   *counter // of content
+	count   *counter // counts the content sent
 	have    func() (pieces picker.Bits, changed <-chan struct{})
 	choose  func(wire.PieceWanted) int
-	theirs  func() picker.Bits // what the client is known to have; nil for a source whose pieces never change
-	allowed func() bool        // the client may still have pieces
+	theirs  func() picker.Bits // pieces that the client has; nil if the source's pieces never change
+	allowed func() bool        // reports whether the client may still be served
 
 	out     compress.Buffer
 	told    picker.Bits
-	changed <-chan struct{} // since the last look
+	changed <-chan struct{} // closed when the source has new pieces
 }
 
 // run serves the client until it ends the stream.
@@ -66,7 +66,7 @@ func (u *upload) answer(ctx context.Context, asks <-chan wire.PieceWanted) error
 	err := u.tell()
 	for err == nil {
 		select {
-		case <-u.changed: // news go before the next piece
+		case <-u.changed: // announce new pieces before sending the next one
 			err = u.tellNews()
 		default:
 		}
@@ -89,7 +89,7 @@ func (u *upload) answer(ctx context.Context, asks <-chan wire.PieceWanted) error
 	return err
 }
 
-// tellNews is tell, unless the client has all that is new.
+// tellNews calls tell, unless the client already has all the new pieces.
 func (u *upload) tellNews() error {
 	var have picker.Bits
 	have, u.changed = u.have()
@@ -105,7 +105,7 @@ func (u *upload) tellNews() error {
 	return nil
 }
 
-// tell tells the client which pieces there are.
+// tell sends the client the set of pieces that the source has.
 func (u *upload) tell() error {
 	u.told, u.changed = u.have()
 	if !u.allowed() {
@@ -129,7 +129,7 @@ func (u *upload) send(ctx context.Context, n int) error {
 		if err != nil {
 			return wire.WriteFrame(u.out, &wire.Piece{Piece: n, Error: wire.Text(err.Error())})
 		}
-		rest = rest[copy(rest[:c.Size], data):] // it is there already, unless the source has memory of its own
+		rest = rest[copy(rest[:c.Size], data):] // the data is already in place, unless the source returned its own memory
 	}
 	if err := wire.WriteFrame(u.out, &wire.Piece{Piece: n}); err != nil {
 		return err
@@ -139,7 +139,7 @@ func (u *upload) send(ctx context.Context, n int) error {
 	return err
 }
 
-// buffer waits for a buffer, and gives signs of life meanwhile.
+// buffer waits for a buffer, and sends heartbeats meanwhile.
 func (u *upload) buffer(ctx context.Context, size int64) (*[]byte, error) {
 	for {
 		beat, cancel := context.WithTimeout(ctx, beatEvery)

@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Content writes the data of a regular file to out, at their offsets. It skips the holes.
+// Content writes the data of a regular file to out, each chunk at its offset. It skips the holes.
 type Content func(out *os.File) error
 
 // Write creates a regular file with its content, mode and time. Content may be nil if the file has

@@ -31,7 +31,7 @@ type Policy struct {
 	DefaultTime int64
 }
 
-// A Conflict says what happens to an entry whose name exists already.
+// A Conflict specifies what happens to an entry whose name already exists.
 type Conflict int
 
 const (
@@ -45,7 +45,7 @@ const (
 	Rename
 )
 
-// A LinkRule says which symbolic links are created.
+// A LinkRule specifies which symbolic links are created.
 type LinkRule int
 
 const (

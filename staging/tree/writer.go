@@ -35,8 +35,8 @@ type Writer struct {
 
 	inodes    map[inode]string // the first name of each file with hard links; "" until Flush
 	originals []*Entry         // the entries that Flush enters into inodes
-	hardLinks []*Entry         // wait for Flush
-	symlinks  []*Entry         // wait for Flush
+	hardLinks []*Entry         // hard links that Flush will create
+	symlinks  []*Entry         // symbolic links that Flush will create
 	unchecked []*Entry         // symbolic links that Finish must resolve
 }
 
@@ -53,8 +53,8 @@ type Entry struct {
 }
 
 type directory struct {
-	path     string // in the manifest
-	name     string // below the root
+	path     string // path in the manifest
+	name     string // path below the root
 	mode     fs.FileMode
 	modified int64
 }

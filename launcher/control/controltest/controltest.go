@@ -57,8 +57,8 @@ func (l *Listener) Addr() net.Addr { return &net.UnixAddr{Net: "unix", Name: "me
 // Awkward is a string that encoding/json alone would change.
 const Awkward = "caf\xe9 \uFFFDe9 \xef\xbf \x00\n\"<&>\\ufffd é"
 
-// Filled returns a value in which every exported field is set, at any depth, except for interfaces.
-// Every string is text. A round trip of the value shows whether an encoding loses a field.
+// Filled returns a value in which every exported field is set, at any depth, except for interfaces. Every
+// string is set to the argument text. A round trip of the value shows whether an encoding loses a field.
 func Filled[T any](text string) T {
 	var v T
 	fill(reflect.ValueOf(&v).Elem(), text)

@@ -1,19 +1,18 @@
-// Package binary finds or makes a pilot binary for a platform.
+// Package binary finds or builds a pilot binary for a platform.
 //
-// It tries these sources in order: a path that the user has given, a binary that a release has
-// embedded in this program, the user's cache, a build from source with the Go toolchain, and an
-// installed zorilla-pilot or zorilla. The calling program is never the pilot, unless it sets Options.Self.
-// Such a program ignores the PATH, and its last resorts are a zorilla-pilot beside it and itself.
+// It tries these sources in order: a path that the user has given, a binary that a release has embedded in
+// this program, the user's cache, a build from source with the Go toolchain, and an installed
+// zorilla-pilot or zorilla. The calling program is never the pilot, unless it sets Options.Self. Such a
+// program ignores the PATH, and its last resorts are a zorilla-pilot beside it and itself.
 //
 // Each candidate is inspected: it must be an executable for the wanted platform, of a sane size, and
-// static, because the C library of a site is unknown. If all sources fail, the error lists each with
-// its reason.
+// static, because the C library of a site is unknown. If all sources fail, the error lists each with its
+// reason.
 //
-// The one rule: a binary in the cache or in a release belongs to exactly one
-// build of this program. Pilots and launchers of different builds are never
-// mixed.
+// A binary in the cache or in a release belongs to exactly one build of this program, so that pilots and
+// launchers of different builds are not mixed.
 //
-// Bringing the binary to a site is not done here.
+// This package does not upload the binary to a site.
 package binary
 
 import (
@@ -34,43 +33,41 @@ const (
 	// maxSize is the largest binary that is shipped, in bytes. A stripped pilot has
 	// less than a tenth of that.
 	maxSize = 128 << 20
-	// buildTimeout bounds a build from source, waiting for a build of another
-	// process included.
+	// buildTimeout limits a build from source, including the wait for a build by another process.
 	buildTimeout = 5 * time.Minute
-	// pilotPackage is the package of the pilot's main.
+	// pilotPackage is the import path of the pilot's main package.
 	pilotPackage = "github.com/zorilla-grid/zorilla/cmd/zorilla-pilot"
 )
 
-// Options say where to look. The zero value is the default of each.
+// Options configure where a [Finder] searches. The zero value of each field selects its default.
 type Options struct {
 	Pilot string // explicit path, from a flag; empty means $ZORILLA_PILOT
 	Cache string // cache directory; empty means zorilla/pilots in the user's cache directory
 	Go    string // go command; empty means the one in PATH or in GOROOT, "none" means no builds
-	Dir   string // directory of the module's source; empty means to look for it
+	Dir   string // directory of the module's source; empty means search for it
 
 	// Self allows this program to be the pilot. Its main must run the pilot when it is started
 	// under the name [LocalName].
 	Self bool
 
-	// Log is told in one line, for people, that something slow begins; nil
-	// discards that.
+	// Log receives a one-line message for the user when a slow step begins. It may be nil.
 	Log func(text string)
 }
 
 // Binary is a pilot binary that was found and inspected.
 type Binary struct {
 	Platform string // such as "linux/amd64"
-	Path     string // file that holds it; empty when it is in memory only
+	Path     string // path of the file; empty if the binary is only in memory
 	Digest   string // SHA-256 of the content, hexadecimal
 	Size     int64  // bytes
 	Static   bool   // needs no dynamic loader
-	Source   string // how it was found, for people
+	Source   string // how it was found, for display
 
-	data []byte // when Path is empty
+	data []byte // the content, if Path is empty
 
 	pack   sync.Once
 	packed []byte
-	bad    error // why it could not be packed
+	bad    error // error from compressing the content
 }
 
 // Open returns the content. The caller closes it.
@@ -85,10 +82,9 @@ func (b *Binary) Open() (io.ReadCloser, error) {
 	return f, nil
 }
 
-// Gzip returns the content compressed, as a whole; the caller does not change
-// it. It is made once, however many hosts want it, and verifies on the way that
-// the content is still what it was when it was found. It may be called from
-// any goroutine.
+// Gzip returns the compressed content, which the caller must not modify. The content is compressed only
+// once and the result is cached. Gzip returns an error if the content has changed since the binary was
+// found. It is safe for concurrent use.
 func (b *Binary) Gzip() ([]byte, error) {
 	b.pack.Do(func() { b.packed, b.bad = b.gzip() })
 	return b.packed, b.bad
@@ -101,8 +97,9 @@ func (b *Binary) gzip() ([]byte, error) {
 	}
 	defer r.Close()
 	var out bytes.Buffer
-	// Measured on a pilot of 8 MB when packed: 0.2 s, and 0.8 s for 6 % fewer bytes with
-	// level 6, which only links under 6 Mbit/s win back. The first worker waits for this.
+	// Measured on a pilot of 8 MB compressed: BestSpeed takes 0.2 s. Level 6 takes 0.8 s and saves 6 % of
+	// the bytes, which pays off only on links slower than 6 Mbit/s. The first worker waits for this
+	// compression.
 	z, err := gzip.NewWriterLevel(&out, gzip.BestSpeed)
 	if err != nil {
 		return nil, err
@@ -121,13 +118,13 @@ func (b *Binary) gzip() ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// NotFoundError says that no way led to a pilot binary.
+// NotFoundError reports that no source provided a pilot binary.
 type NotFoundError struct {
 	Platform string
 	Tries    []Try
 }
 
-// Try is one way that failed.
+// Try records the failure of one source of pilot binaries.
 type Try struct {
 	Way string
 	Err error
@@ -151,8 +148,7 @@ func (e *NotFoundError) Unwrap() []error {
 	return errs
 }
 
-// Finder finds pilot binaries and remembers what it found. Its methods may be
-// called from any goroutine.
+// Finder finds pilot binaries and caches the result for each platform. It is safe for concurrent use.
 type Finder struct {
 	opts Options
 
@@ -161,7 +157,7 @@ type Finder struct {
 	wg    sync.WaitGroup
 }
 
-// search is one search that is under way or done.
+// search is a running or finished search for the binary of one platform.
 type search struct {
 	done   chan struct{}
 	cancel context.CancelFunc
@@ -174,8 +170,8 @@ func New(opts Options) *Finder {
 	return &Finder{opts: opts, found: make(map[string]*search)}
 }
 
-// Prefetch starts to look for the binary of a platform, such as "linux/amd64",
-// without waiting: a build takes a while, and so does a login.
+// Prefetch starts a background search for the binary of a platform, such as "linux/amd64". This lets a
+// slow build overlap with the login to a site.
 func (f *Finder) Prefetch(platform string) { f.start(platform) }
 
 // Find returns the binary for a platform, such as "linux/amd64". The error is a
@@ -190,8 +186,8 @@ func (f *Finder) Find(ctx context.Context, platform string) (*Binary, error) {
 	}
 }
 
-// start begins a search unless there is one; all callers share it, so it does not end
-// with the context of one of them.
+// start returns the search for a platform, and starts it if necessary. All callers share the search, so it
+// does not use any caller's context.
 func (f *Finder) start(platform string) *search {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -209,7 +205,7 @@ func (f *Finder) start(platform string) *search {
 	return s
 }
 
-// Close ends searches that are under way, the builds they started included.
+// Close cancels the running searches and their builds, and waits for them to end.
 func (f *Finder) Close() {
 	f.mu.Lock()
 	for _, s := range f.found {

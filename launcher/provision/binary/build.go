@@ -21,8 +21,8 @@ import (
 
 const modulePath = "github.com/zorilla-grid/zorilla"
 
-// built builds the pilot for a platform and puts it into the cache. Builds of several
-// processes take turns, and the later ones find the binary of the first.
+// built builds the pilot for a platform and stores it in the cache. A file lock serializes the builds of
+// several processes, and later processes reuse the binary of the first.
 func (f *Finder) built(ctx context.Context, platform string) (*Binary, error) {
 	gocmd, err := f.goCommand()
 	if err != nil {
@@ -77,8 +77,8 @@ func (f *Finder) built(ctx context.Context, platform string) (*Binary, error) {
 
 func build(ctx context.Context, gocmd, dir, platform, out string) error {
 	goos, goarch, _ := strings.Cut(platform, "/")
-	// No flags of the user's: -race or a C linker would spoil it. GOAMD64=v1
-	// and GOARM64=v8.0 because pilots run on machines older than this one.
+	// Ignore the user's flags: -race or a C linker would make the binary unusable. Set GOAMD64=v1 and
+	// GOARM64=v8.0 because pilots may run on machines older than this one.
 	args := append([]string{"build"}, Flags()...)
 	_, err := run(ctx, dir, []string{"CGO_ENABLED=0", "GOOS=" + goos, "GOARCH=" + goarch, "GOAMD64=v1", "GOARM64=v8.0",
 		"GOFLAGS=-buildvcs=false", "GOWORK=off"},
@@ -86,17 +86,15 @@ func build(ctx context.Context, gocmd, dir, platform, out string) error {
 	return err
 }
 
-// Flags returns the flags of go build for a pilot, which travels to every site
-// and so has to be small: no symbols, functions side by side, and inlining only
-// where time is spent, in the runtime and in cryptography. They make it 8 %
-// smaller.
+// Flags returns the go build flags for a pilot. The pilot is uploaded to every site, so the flags make it
+// small: no symbols, less padding between functions, and inlining only in the runtime and in cryptography,
+// where speed matters. They make it 8 % smaller.
 func Flags() []string {
 	return []string{"-trimpath", "-ldflags=-s -w -funcalign=16", "-gcflags=all=-l",
 		"-gcflags=runtime/...=", "-gcflags=internal/runtime/...=", "-gcflags=crypto/internal/...="}
 }
 
-// run runs a command and returns what it wrote. Its error has the last lines of what the
-// command said.
+// run runs a go command and returns its stdout. On failure, the error includes the end of its stderr.
 func run(ctx context.Context, dir string, env []string, name string, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir = dir
@@ -104,7 +102,7 @@ func run(ctx context.Context, dir string, env []string, name string, args ...str
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if runtime.GOOS != "windows" {
-		// The go command ends what it started and removes its files.
+		// On an interrupt, the go command stops its child processes and removes its temporary files.
 		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	}
 	cmd.WaitDelay = 5 * time.Second
@@ -124,7 +122,7 @@ func run(ctx context.Context, dir string, env []string, name string, args ...str
 	return stdout.Bytes(), nil
 }
 
-// goCommand returns the go command.
+// goCommand returns the path of the go command.
 func (f *Finder) goCommand() (string, error) {
 	switch f.opts.Go {
 	case "none":
@@ -156,8 +154,8 @@ func (f *Finder) source(ctx context.Context, gocmd string) (string, error) {
 		}
 		return f.opts.Dir, nil
 	}
-	// What is found by itself is built only if nobody else can have put it there.
-	// Where this file was when it was compiled, unless that was trimmed.
+	// Source that is found automatically is built only if no other user can have written it. First try the
+	// path that this file had at compile time, unless -trimpath removed it.
 	if _, file, _, ok := runtime.Caller(0); ok && filepath.IsAbs(file) {
 		if dir := filepath.Join(filepath.Dir(file), "..", "..", ".."); isModule(dir) {
 			if err := sites.CheckOwnership(file); err != nil {
@@ -171,7 +169,7 @@ func (f *Finder) source(ctx context.Context, gocmd string) (string, error) {
 	if dir, err := sourceHere(ctx, gocmd); dir != "" || err != nil {
 		return dir, err
 	}
-	// The version that this program was built with is mostly in the module cache.
+	// The version that this program was built with is usually in the module cache.
 	info, _ := debug.ReadBuildInfo()
 	version := moduleVersion(info)
 	if version == "" {
@@ -188,8 +186,8 @@ func (f *Finder) source(ctx context.Context, gocmd string) (string, error) {
 	return m.Dir, nil
 }
 
-// sourceHere returns the module of the working directory, or the one that it uses; nothing
-// if there is none of ours.
+// sourceHere returns the directory of Zorilla's module, if the working directory's module is that module
+// or depends on it. Otherwise it returns "".
 func sourceHere(ctx context.Context, gocmd string) (string, error) {
 	mod := moduleHere()
 	if mod == "" {
@@ -213,8 +211,7 @@ func notTrusted(err error) error {
 	return fmt.Errorf("source that was found was not built, because it would run as you: %w; build the pilot yourself and name it with --pilot", err)
 }
 
-// moduleHere returns the go.mod that is in force in the working directory; empty if there
-// is none.
+// moduleHere returns the path of the go.mod that applies to the working directory, or "" if there is none.
 func moduleHere() string {
 	dir, err := os.Getwd()
 	for err == nil {

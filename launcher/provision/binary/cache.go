@@ -16,12 +16,12 @@ import (
 	"time"
 )
 
-// keepCached is how many pilot binaries stay in the cache; the one that was not used
-// for the longest time goes first.
+// keepCached is the maximum number of pilot binaries in the cache. The least recently used is evicted
+// first.
 const keepCached = 8
 
-// cachePath returns where the cache has the binary of this build for a platform. The
-// directory exists when it returns.
+// cachePath returns the path in the cache of this build's binary for a platform. It creates the cache
+// directory if necessary.
 func (f *Finder) cachePath(platform string) (string, error) {
 	dir := f.opts.Cache
 	if dir == "" {
@@ -48,9 +48,8 @@ func (f *Finder) cachePath(platform string) (string, error) {
 	return filepath.Join(dir, id+"-"+fileName(platform)), nil
 }
 
-// buildID identifies the build of this program: it differs whenever a source of the program
-// does. The pilot is linked into this program too, so that holds for the
-// pilot's sources.
+// buildID identifies the build of this program. It changes whenever a source file of the program changes.
+// That includes the pilot's sources, because the pilot is linked into this program too.
 var buildID = sync.OnceValues(func() (string, error) {
 	path, err := os.Executable()
 	if err != nil {
@@ -70,9 +69,8 @@ var buildID = sync.OnceValues(func() (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)[:12]), nil
 })
 
-// goBuildID returns the identity that the Go linker wrote into a program, a
-// digest of its content among other things, or nil: reading it is a hundred
-// times faster than to digest the file.
+// goBuildID returns the build ID that the Go linker wrote into a program, or nil. The ID includes a digest
+// of the content, and reading it is a hundred times faster than hashing the file.
 func goBuildID(r io.ReaderAt) []byte {
 	if e, err := elf.NewFile(r); err == nil {
 		s := e.Section(".note.go.buildid")
@@ -85,7 +83,7 @@ func goBuildID(r io.ReaderAt) []byte {
 		}
 		return note
 	}
-	// Elsewhere it is at the start of the program's text.
+	// In other executable formats, the ID is at the start of the text segment.
 	head := make([]byte, 64<<10)
 	n, err := r.ReadAt(head, 0)
 	if err != nil && err != io.EOF {
@@ -99,13 +97,13 @@ func goBuildID(r io.ReaderAt) []byte {
 	return id
 }
 
-// touch notes that a cached binary was used.
+// touch marks a cached binary as recently used.
 func touch(path string) {
 	now := time.Now()
-	_ = os.Chtimes(path, now, now) // best effort: it only orders what is forgotten first
+	_ = os.Chtimes(path, now, now) // best effort: it affects only the order of eviction
 }
 
-// store writes a cached binary in one step and forgets the oldest ones.
+// store writes a binary to the cache atomically and evicts the oldest ones.
 func store(path string, write func(io.Writer) error) error {
 	part, err := os.CreateTemp(filepath.Dir(path), ".part-*")
 	if err != nil {
@@ -124,7 +122,7 @@ func store(path string, write func(io.Writer) error) error {
 	return nil
 }
 
-// prune bounds the cache. Errors do no harm: the next one tries again.
+// prune limits the size of the cache. It ignores errors, because the next call tries again.
 func prune(dir string) {
 	list, err := os.ReadDir(dir)
 	if err != nil {
@@ -138,7 +136,7 @@ func prune(dir string) {
 		case d.Name()[0] != '.':
 			files = append(files, info)
 		case time.Since(info.ModTime()) > 24*time.Hour:
-			os.Remove(filepath.Join(dir, d.Name())) // of a build that was killed
+			os.Remove(filepath.Join(dir, d.Name())) // left over from a killed build
 		}
 	}
 	slices.SortFunc(files, func(a, b os.FileInfo) int {

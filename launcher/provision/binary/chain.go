@@ -17,17 +17,16 @@ import (
 	"strings"
 )
 
-// envPilot is the environment variable that names a pilot binary, for all
-// platforms that it fits.
+// envPilot is the environment variable that holds the path of a pilot binary.
 const envPilot = "ZORILLA_PILOT"
 
-// LocalName is the name by which this program plays the pilot.
+// LocalName is the program name under which this program acts as the pilot.
 const LocalName = "zorilla-pilot"
 
 //go:embed embedded
 var embedded embed.FS
 
-// search tries all ways, in order.
+// search tries all sources of pilot binaries in order.
 func (f *Finder) search(ctx context.Context, platform string) (*Binary, error) {
 	if err := checkPlatform(platform); err != nil {
 		return nil, err
@@ -35,7 +34,7 @@ func (f *Finder) search(ctx context.Context, platform string) (*Binary, error) {
 	if path, from := f.explicit(); path != "" {
 		b, err := accept(inspectFile(path, platform))
 		if err != nil {
-			// What the user asked for is not silently replaced.
+			// Do not silently replace the binary that the user asked for.
 			return nil, &NotFoundError{platform, []Try{{from, err}}}
 		}
 		b.Source = from
@@ -75,7 +74,8 @@ func (f *Finder) ways() []way {
 	return append(ways, way{"beside this program or on the PATH", f.installed})
 }
 
-// accept refuses a binary that would not run where it is to be shipped.
+// accept rejects a Linux binary that is not static, because it might not run at the site. It passes a
+// non-nil err through.
 func accept(b *Binary, err error) (*Binary, error) {
 	if err != nil {
 		return nil, err
@@ -102,7 +102,8 @@ func checkPlatform(platform string) error {
 // fileName returns the platform as part of a file name.
 func fileName(platform string) string { return strings.ReplaceAll(platform, "/", "-") }
 
-// explicit returns the path the user gave and where.
+// explicit returns the path that the user gave, if any, and a description of the flag or variable that
+// gave it.
 func (f *Finder) explicit() (path, from string) {
 	if f.opts.Pilot != "" {
 		return f.opts.Pilot, "given by --pilot"
@@ -110,7 +111,7 @@ func (f *Finder) explicit() (path, from string) {
 	return os.Getenv(envPilot), "given by $" + envPilot
 }
 
-// embedded takes the binary that a release put into this program.
+// embedded returns the binary that a release embedded in this program.
 func (f *Finder) embedded(_ context.Context, platform string) (*Binary, error) {
 	z, err := embedded.Open("embedded/" + fileName(platform) + ".gz")
 	if errors.Is(err, fs.ErrNotExist) {
@@ -131,7 +132,7 @@ func (f *Finder) embedded(_ context.Context, platform string) (*Binary, error) {
 	return inspectBytes(data, platform)
 }
 
-// cached looks into the user's cache.
+// cached returns the binary from the user's cache.
 func (f *Finder) cached(_ context.Context, platform string) (*Binary, error) {
 	path, err := f.cachePath(platform)
 	if err != nil {
@@ -148,8 +149,8 @@ func (f *Finder) cached(_ context.Context, platform string) (*Binary, error) {
 	return b, nil
 }
 
-// beside takes a pilot that lies in the directory of this program, as who builds all
-// commands at once has them, if it is of the same sources as far as both can tell.
+// beside returns the pilot in this program's directory, which is where building all commands at once puts
+// it. The build information of both programs must name the same sources.
 func (f *Finder) beside(_ context.Context, platform string) (*Binary, error) {
 	self, err := os.Executable()
 	if err == nil {
@@ -173,7 +174,7 @@ func (f *Finder) beside(_ context.Context, platform string) (*Binary, error) {
 	return inspectFile(path, platform)
 }
 
-// sources says which sources a program was built from, as far as the build has recorded it.
+// sources describes the sources that a program was built from, as far as the build recorded them.
 func sources(info *debug.BuildInfo) string {
 	text := info.Main.Path + " " + info.Main.Version
 	for _, s := range info.Settings {
@@ -184,7 +185,7 @@ func sources(info *debug.BuildInfo) string {
 	return text
 }
 
-// self takes this program, which plays the pilot under the name [LocalName].
+// self returns this program, which acts as the pilot under the name [LocalName].
 func (f *Finder) self(_ context.Context, platform string) (*Binary, error) {
 	if here := runtime.GOOS + "/" + runtime.GOARCH; here != platform {
 		return nil, fmt.Errorf("is for %s", here)
@@ -213,8 +214,8 @@ func (f *Finder) Local(ctx context.Context, dir string) (string, error) {
 		}
 		return path, nil
 	}
-	// The cache and this program were made by the same user on this machine:
-	// reading them whole, to inspect them, would only cost time.
+	// The same user created the cache and this program on this machine, so skip the slow inspection of the
+	// whole file.
 	if path, err := f.cachePath(platform); err == nil {
 		if runnable(path, platform) == nil {
 			return path, nil
@@ -235,7 +236,7 @@ func (f *Finder) Local(ctx context.Context, dir string) (string, error) {
 	link := filepath.Join(dir, LocalName)
 	if runtime.GOOS == "windows" {
 		link += ".exe"
-		err = os.Link(program, link) // symbolic links need a privilege there
+		err = os.Link(program, link) // symbolic links need a privilege on Windows
 	} else {
 		err = os.Symlink(program, link)
 	}
@@ -264,7 +265,8 @@ func (f *Finder) localProgram(ctx context.Context, platform string) (string, err
 	return b.Path, nil
 }
 
-// runnable looks at the head of a program only.
+// runnable returns an error unless path is an executable for the platform. It reads only the file's
+// headers.
 func runnable(path, platform string) error {
 	f, err := os.Open(path)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"os"
 )
 
-// inspectFile looks at the executable at path.
+// inspectFile checks that the file at path is an executable for the platform, and computes its digest.
 func inspectFile(path, platform string) (*Binary, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -35,7 +35,7 @@ func inspectFile(path, platform string) (*Binary, error) {
 	return b, nil
 }
 
-// inspectBytes looks at an executable in memory.
+// inspectBytes is like inspectFile for an executable in memory.
 func inspectBytes(data []byte, platform string) (*Binary, error) {
 	b, err := inspect(bytes.NewReader(data), int64(len(data)), platform)
 	if err != nil {
@@ -66,7 +66,7 @@ func inspect(r io.ReaderAt, size int64, platform string) (*Binary, error) {
 	return &Binary{Platform: platform, Digest: hex.EncodeToString(sum.Sum(nil)), Size: size, Static: static}, nil
 }
 
-// elfArch are the names of processors by ELF machine, for little-endian 64-bit files.
+// elfArch maps ELF machine types to GOARCH values, for little-endian 64-bit files.
 var elfArch = map[elf.Machine]string{
 	elf.EM_X86_64:    "amd64",
 	elf.EM_AARCH64:   "arm64",
@@ -75,8 +75,8 @@ var elfArch = map[elf.Machine]string{
 	elf.EM_LOONGARCH: "loong64",
 }
 
-// platformOf says for which platform an executable is and whether it needs no
-// dynamic loader. Only Linux has static executables.
+// platformOf returns the platform of an executable and whether it is static, that is, needs no dynamic
+// loader. Only Linux has static executables.
 func platformOf(r io.ReaderAt) (platform string, static bool, err error) {
 	if f, err := elf.NewFile(r); err == nil {
 		defer f.Close()

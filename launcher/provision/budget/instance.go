@@ -12,32 +12,32 @@ type state int
 
 const (
 	booting   state = iota
-	ready           // we are logged in
+	ready           // the launcher has logged in
 	serving         // its pilot is up
 	finishing       // its pilot takes no new work
-	relaying        // its pilot has left, its hub is needed
+	relaying        // its pilot has left, but its hub may still be needed
 	ending
 	gone
 )
 
-// An Instance is one that a listing has shown.
+// An Instance is a cloud instance that has appeared in a listing.
 type Instance struct {
-	iaas.Thing // as it was listed last
+	iaas.Thing // its entry in the latest listing
 	Order      *Order
-	Cost       iaas.Money // at most: what is reserved, until it is gone
+	Cost       iaas.Money // upper bound; the reserved amount until the instance is gone
 
 	state   state
-	since   time.Time  // in that state; while serving, since it had work
-	due     time.Time  // of the next call to terminate it
-	alive   time.Time  // in a listing, last
-	traffic iaas.Money // at most
-	called  bool       // Connect was asked for
+	since   time.Time  // start of the state; while serving, when it last had work
+	due     time.Time  // time of the next terminate call
+	alive   time.Time  // time of the last listing that showed it
+	traffic iaas.Money // upper bound on the cost of its traffic
+	called  bool       // a Connect effect was emitted
 	joined  time.Time
-	worked  bool // for longer than it takes workers to fail at their start
-	told    bool // the provider has taken a call to terminate it
+	worked  bool // it was busy for longer than workers take to fail at startup
+	told    bool // the provider has accepted a terminate call
 }
 
-// Listed takes a listing of the site's instances.
+// Listed updates the planner with a listing of the site's instances.
 func (s *Planner) Listed(l iaas.Listing) {
 	for _, t := range l.Things {
 		if t.Kind == iaas.KindInstance && t.Order >= 1 && t.Order <= len(s.orders) {
@@ -73,7 +73,7 @@ func (s *Planner) see(now time.Time, t iaas.Thing) {
 	in.Thing = t
 	if t.State != iaas.Alive && in.state < ending {
 		switch {
-		case now.Sub(s.listed) >= LoginTimeout: // without the launcher it has ended by its clocks
+		case now.Sub(s.listed) >= LoginTimeout: // its timers ended it while the launcher was away
 		case in.state < serving:
 			s.fail(in.Order, fmt.Sprintf("instance %s ended before its pilot had joined; its image needs nftables, or a way to install that", in.ID))
 		case in.state == serving:
@@ -92,7 +92,7 @@ func (s *Planner) see(now time.Time, t iaas.Thing) {
 	in.alive = now
 }
 
-// bury gives back what an instance has not used of its money.
+// bury marks an instance as gone and releases the unused part of its reservation.
 func (s *Planner) bury(now time.Time, in *Instance) {
 	o, hourly := in.Order, in.Order.Hourly()
 	if i := slices.IndexFunc(o.Types, func(t Type) bool { return t.Name == in.Type }); i >= 0 {
@@ -113,8 +113,8 @@ func (s *Planner) end(in *Instance) {
 	}
 }
 
-// Ready says that we are logged in to an instance. It reports whether that is still wanted: only
-// then may programs run there, which send traffic.
+// Ready records that the launcher has logged in to an instance, and reports whether the instance is still
+// wanted. The caller may run programs there only if it is, because programs send traffic that costs money.
 func (s *Planner) Ready(now time.Time, id string) bool {
 	in := s.byID[id]
 	if in == nil || in.state != booting {
@@ -125,15 +125,16 @@ func (s *Planner) Ready(now time.Time, id string) bool {
 	return true
 }
 
-// Joined says that the pilot of an instance is up.
+// Joined records that the pilot of an instance is up.
 func (s *Planner) Joined(now time.Time, id string) {
 	if in := s.byID[id]; in != nil && in.state == ready {
 		in.state, in.since, in.joined = serving, now, now
 	}
 }
 
-// Left says that the pilot of an instance has left in good order. An instance that the provider
-// takes back is left to the provider, which may then not charge for it.
+// Left records that the pilot of an instance has left cleanly. If takenBack is set, the provider is
+// reclaiming the instance. The planner then lets the provider terminate it, because the provider may not
+// charge for it in that case.
 func (s *Planner) Left(now time.Time, id string, takenBack bool) {
 	in := s.byID[id]
 	if in == nil || in.state >= relaying {
@@ -149,7 +150,7 @@ func (s *Planner) Left(now time.Time, id string, takenBack bool) {
 	}
 }
 
-// Failed says that an instance is of no use.
+// Failed records that an instance is unusable, and schedules its termination.
 func (s *Planner) Failed(id, why string) {
 	if in := s.byID[id]; in != nil && in.state < ending {
 		s.fail(in.Order, fmt.Sprintf("instance %s is given up: %s", id, why))
@@ -157,7 +158,8 @@ func (s *Planner) Failed(id, why string) {
 	}
 }
 
-// Sealed takes the bytes that an instance has sent, which can send no more.
+// Sealed records the final number of bytes that an instance has sent to the internet (out) and to other
+// subnets (inner). The instance must be unable to send more.
 func (s *Planner) Sealed(id string, out, inner int64) {
 	if in := s.byID[id]; in != nil && out >= 0 && inner >= 0 {
 		quota := in.Order.Traffic
@@ -165,14 +167,15 @@ func (s *Planner) Sealed(id string, out, inner int64) {
 	}
 }
 
-// Terminated says that the provider has taken a call to terminate instances, or does not know them.
+// Terminated records that the provider has accepted a call to terminate the instances, or does not know
+// them.
 func (s *Planner) Terminated(list []*Instance) {
 	for _, in := range list {
 		in.told = true
 	}
 }
 
-// Head returns the instance that is to carry the site's hub; it is empty while there is none.
+// Head returns the ID of the instance that is to run the site's hub, or "" if there is none yet.
 func (s *Planner) Head() string {
 	if s.head == nil {
 		return ""
@@ -180,8 +183,8 @@ func (s *Planner) Head() string {
 	return s.head.ID
 }
 
-// chooseHead prefers an instance on demand, and then the longest lifetime. It waits for one on
-// demand only while no pilot needs a hub.
+// chooseHead picks the instance for the hub. It prefers an on-demand instance, and then the longest
+// lifetime. It waits for an on-demand instance only while no pilot needs a hub.
 func (s *Planner) chooseHead() {
 	if s.head != nil {
 		return
@@ -199,7 +202,7 @@ func (s *Planner) chooseHead() {
 	}
 }
 
-// needed reports whether other sites, or other instances up to a state, depend on the hub of this one.
+// needed reports whether other sites, or other instances in states up to upTo, depend on the hub of in.
 func (s *Planner) needed(in *Instance, upTo state) bool {
 	if s.public && (in == s.head || s.head == nil && in.state < serving) {
 		return true
@@ -218,14 +221,14 @@ func (s *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 		s.Failed(in.ID, fmt.Sprintf("its pilot did not join within %.0f minutes", JoinTimeout.Minutes()))
 	case in.state >= serving && d.Busy[in.ID]:
 		in.since, in.worked = now, now.Sub(in.joined) >= time.Minute
-	case in.state == serving && d.Least > 1 && s.coming(): // the job waits for the others
+	case in.state == serving && d.Least > 1 && s.coming(): // the job waits for the other instances
 		in.since = now
 	case in.state == serving && waited >= s.cfg.Idle && !s.needed(in, serving):
 		if !in.worked {
 			s.fail(in.Order, fmt.Sprintf("the job makes no use of instance %s", in.ID))
 		}
 		s.finish(now, in)
-	case in.state == finishing && waited >= max(s.cfg.Idle, time.Minute): // its pilot does not leave
+	case in.state == finishing && waited >= max(s.cfg.Idle, time.Minute): // its pilot has failed to leave
 		in.state = relaying
 	case in.state == relaying && !s.needed(in, finishing):
 		s.end(in)
@@ -241,8 +244,8 @@ func (s *Planner) finish(now time.Time, in *Instance) {
 	s.fx.Finish = append(s.fx.Finish, in)
 }
 
-// shrink gives back instances for which there is room elsewhere: first those without a pilot,
-// then those without work, the head last. No worker is cut off.
+// shrink releases instances whose workers fit elsewhere: first those without a pilot, then those without
+// work, and the head last. It never interrupts a running worker.
 func (s *Planner) shrink(now time.Time, d Demand) {
 	spare, sure := s.room(d)-d.Want, d.Others-d.Want // with and without pilots that are still to come
 	for _, site := range s.budget.sites {
@@ -268,7 +271,7 @@ func (s *Planner) shrink(now time.Time, d Demand) {
 	}
 }
 
-// Shut says that the run is over, and that its caller removes everything.
+// Shut records that the run is over and that the caller is removing all resources.
 func (s *Planner) Shut() {
 	for _, o := range s.orders {
 		o.waiting, o.closing = false, true
@@ -278,7 +281,7 @@ func (s *Planner) Shut() {
 	}
 }
 
-// Removed says that nothing of the site was left at a time. Then all costs are final.
+// Removed records that all resources of the site were gone at time now. After that, all costs are final.
 func (s *Planner) Removed(now time.Time) {
 	for _, in := range s.live {
 		s.bury(now, in)

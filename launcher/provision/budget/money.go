@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// Slack is reserved beyond each lifetime: an instance takes time to end.
+	// Slack is the time that is reserved beyond each lifetime, because an instance takes time to shut
+	// down.
 	Slack = 5 * time.Minute
 
 	// InnerTraffic is how many times its traffic quota an instance may send to other subnets.
@@ -18,9 +19,9 @@ const (
 
 	leastBilled  = time.Minute
 	goodLifetime = time.Hour // fewer instances are better than a shorter lifetime
-	maxTypes     = 10        // of one order
+	maxTypes     = 10        // maximum number of instance types in one order
 
-	// Unless the user names a quota, one part in trafficFraction of the money is for traffic.
+	// Unless the user sets a quota, 1/trafficFraction of the money is reserved for traffic.
 	trafficFraction = 5
 	leastTraffic    = 10e6
 	mostTraffic     = 100e9
@@ -28,11 +29,11 @@ const (
 
 // A Budget is the money of one run, which its cloud sites share.
 type Budget struct {
-	Cap   iaas.Money // of all sites together; 0: only their own caps count
+	Cap   iaas.Money // limit for all sites together; 0 means only the sites' own caps apply
 	sites []*Planner
 }
 
-// free returns what a site may still reserve. Without any cap that is nothing.
+// free returns the amount that the site may still reserve. If no cap is set at all, that amount is zero.
 func (s *Planner) free() iaas.Money {
 	free := cmp.Or(s.cfg.Cap, s.budget.Cap) - s.Committed()
 	if all := s.budget.Cap; all > 0 {
@@ -61,26 +62,26 @@ func (o *Order) Cost() iaas.Money {
 	return sum
 }
 
-// trafficCost is what an instance pays for using up a quota.
+// trafficCost returns the cost of an instance that uses its whole traffic quota.
 func (c *Config) trafficCost(quota int64) iaas.Money {
 	return c.Fees.Out.Of(quota) + c.Fees.Inner.Of(InnerTraffic*quota)
 }
 
-// rent is the most that an instance of an order has cost by a time, without traffic.
+// rent returns the most that one instance of the order can have cost by the time until, excluding traffic.
 func (o *Order) rent(hourly iaas.Money, until time.Time) iaas.Money {
 	return hourly.For(max(leastBilled, min(until.Sub(o.at)+time.Second, o.Lifetime+Slack)))
 }
 
-// A Quote is what the money buys for some workers.
+// A Quote describes the instances that the available money buys for a number of workers.
 type Quote struct {
-	Types    []Type // with the same processor and number of workers, cheapest first
+	Types    []Type // types with the same processor and number of workers, cheapest first
 	Count    int
 	Lifetime time.Duration
 	Traffic  int64      // bytes that each instance may send to the internet
-	Each     iaas.Money // to reserve for each
+	Each     iaas.Money // amount to reserve for each instance
 }
 
-// Hourly is the price of the dearest type. It is also the ceiling for spot instances.
+// Hourly returns the price of the most expensive type. It is also the maximum price for spot instances.
 func (q Quote) Hourly() iaas.Money { return q.Types[len(q.Types)-1].Hourly }
 
 // workers returns the number of workers that fit on all instances.
@@ -91,19 +92,20 @@ func (q Quote) workers() int {
 	return q.Count * q.Types[0].Workers
 }
 
-// Quote returns the best that the free money buys for want workers, and for no fewer than
-// least. Its Count is 0 if there is nothing.
+// Quote returns the best quote that the unreserved money buys for want workers, with a minimum of least
+// workers. Its Count is 0 if there is none.
 func (s *Planner) Quote(want, least int) Quote { return s.quote(s.cfg.Types, want, least) }
 
-// quote prefers a good lifetime, then more workers, then the lower price.
+// quote is like Quote for the given types. It prefers a good lifetime, then more workers, then the lower
+// price.
 func (s *Planner) quote(types []Type, want, least int) (best Quote) {
 	instances, workers := s.capacity()
 	if s.cfg.Workers > 0 {
 		want = min(want, s.cfg.Workers-workers)
 	}
 	free, good := s.free(), min(s.cfg.Lifetime, max(goodLifetime, s.cfg.Least))
-	// One large instance is a little cheaper than several small ones. But it cannot be given back
-	// in part, and as the head it is never spot. So half an instance counts as wasted.
+	// One large instance is a little cheaper than several small ones. But it cannot be released in part,
+	// and as the head it is never a spot instance. So count half an instance as wasted.
 	waste := 0
 	if least < want || s.cfg.Spot {
 		waste = 1
@@ -129,7 +131,7 @@ func (s *Planner) quote(types []Type, want, least int) (best Quote) {
 	if best.Count == 0 {
 		return best
 	}
-	// Similar types make it likelier that the provider has some.
+	// Adding similar types makes it more likely that the provider has capacity.
 	first := best.Types[0]
 	for _, t := range types[slices.Index(types, first)+1:] {
 		if s.cfg.Fleets && len(best.Types) < maxTypes && t.Arch == first.Arch && t.Workers == first.Workers && t.Hourly <= first.Hourly*4/3 &&
@@ -152,12 +154,12 @@ func (c *Config) buys(money, hourly iaas.Money) (time.Duration, int64) {
 	return min(c.Lifetime, time.Duration(minutes)*time.Minute-Slack), traffic
 }
 
-// ceiling is the most that one instance of a quote can cost.
+// ceiling returns the most that one instance of a quote can cost.
 func (c *Config) ceiling(hourly iaas.Money, q Quote) iaas.Money {
 	return hourly.For(q.Lifetime+Slack) + c.trafficCost(q.Traffic)
 }
 
-// workerPrice is the least that a worker costs here for an hour.
+// workerPrice returns the lowest hourly price of one worker at this site.
 func (c *Config) workerPrice() iaas.Money {
 	least := iaas.MaxMoney
 	for _, t := range c.Types {

@@ -18,17 +18,17 @@ type Order struct {
 	Expires time.Time
 
 	at         time.Time // when its money was reserved
-	tried      time.Time // when a call for it was last asked for
+	tried      time.Time // time of the last Launch or Close effect
 	instances  []*Instance
-	unseenCost iaas.Money // of each instance that no listing has shown
+	unseenCost iaas.Money // cost of each instance that no listing has shown
 
-	waiting  bool      // for its instances
+	waiting  bool      // its instances are still expected
 	unsure   bool      // a call had no answer, and no later one has succeeded
-	blind    bool      // instances may have come and gone between two listings
-	failed   bool      // it counts as a failure
+	blind    bool      // instances may have started and ended between two listings
+	failed   bool      // the order has been counted as a failure
 	closing  bool      // its fleet is being removed
-	closed   bool      // it starts no more instances
-	closedAt time.Time // of the first listing after that
+	closed   bool      // its fleet is removed and starts no more instances
+	closedAt time.Time // time of the first listing after closed was set
 	settled  bool      // unseenCost is final
 }
 
@@ -85,7 +85,7 @@ func (s *Planner) grow(now time.Time, d Demand) {
 		s.lacks = s.whyNot(d, want, least)
 	case now.Sub(s.listed) > 2*listSeldom: // the provider's time is needed first
 		if s.doubt && now.Sub(s.shortSince) > after+listSeldom {
-			s.could = 0 // it does not answer: dearer sites need not wait
+			s.could = 0 // the provider does not answer, so more expensive sites need not wait
 		}
 		s.doubt = true
 	case !cheaper && wait <= 0:
@@ -98,7 +98,7 @@ func (s *Planner) whyNot(d Demand, want, least int) error {
 	for _, site := range s.budget.sites {
 		if site.has(func(in *Instance) bool { return in.state == ending }) ||
 			slices.ContainsFunc(site.orders, func(o *Order) bool { return !o.settled && !o.waiting && o.unseen() > 0 && !o.inUse() }) {
-			return nil // money comes back
+			return nil // some reserved money will be released
 		}
 	}
 	instances, workers := s.capacity()
@@ -113,13 +113,13 @@ func (s *Planner) whyNot(d Demand, want, least int) error {
 	return fmt.Errorf("%w: %v is left, which buys no further instance; a higher --max-cost, or max_cost, does", ErrCap, max(0, s.free()))
 }
 
-// Reasons why a site orders no more.
+// These errors explain why a site orders no more instances.
 var (
 	ErrCap  = errors.New("the cap is reached")
 	ErrFull = errors.New("it has as many instances as it may")
 )
 
-// place reserves the money for a quote and orders it. One instance, which can carry the hub,
+// place reserves the money for a quote and orders it. It ensures that one instance, which can run the hub,
 // is on demand and outlives the others.
 func (s *Planner) place(now time.Time, q Quote) {
 	var headLeft time.Duration
@@ -153,21 +153,21 @@ func (o *Order) inUse() bool {
 	return slices.ContainsFunc(o.instances, func(in *Instance) bool { return in.state < ending })
 }
 
-// Launched takes the provider's answer to an order.
+// Launched records the provider's answer to an order.
 func (s *Planner) Launched(now time.Time, o *Order, r iaas.Refusal) {
 	switch {
 	case r.Cause == "":
 		o.unsure = false
-	case !o.unsure: // else an earlier call may have succeeded
+	case !o.unsure: // otherwise an earlier call may have succeeded
 		o.waiting, o.settled, o.unseenCost = false, true, 0
 		s.Explained(now, o, r)
 	}
 }
 
-// Unanswered says that the provider may or may not have taken an order.
+// Unanswered records that the provider may or may not have accepted an order.
 func (s *Planner) Unanswered(o *Order) { o.unsure = true }
 
-// Explained takes the reason why instances of an order do not come.
+// Explained handles the provider's reason why the instances of an order do not start.
 func (s *Planner) Explained(now time.Time, o *Order, r iaas.Refusal) {
 	switch {
 	case r.Cause == iaas.Busy:
@@ -189,7 +189,7 @@ func (s *Planner) Explained(now time.Time, o *Order, r iaas.Refusal) {
 	}
 }
 
-// Closed says that an order's fleet is removed.
+// Closed records that an order's fleet has been removed.
 func (s *Planner) Closed(o *Order) { o.closed = true }
 
 func (s *Planner) tickOrder(now time.Time, o *Order) {
@@ -197,7 +197,7 @@ func (s *Planner) tickOrder(now time.Time, o *Order) {
 	switch {
 	case o.closed:
 	case o.awaited() && s.listed.Sub(o.at) >= fillTimeout, o.awaited() && now.Sub(o.at) > iaas.Lag:
-		// The rest may still come, so its money stays reserved.
+		// The remaining instances may still start, so their money remains reserved.
 		o.waiting, s.pausedTo = false, now.Add(time.Second)
 		if o.unsure {
 			s.fail(o, "the provider did not answer an order")
@@ -211,13 +211,14 @@ func (s *Planner) tickOrder(now time.Time, o *Order) {
 		}
 	case o.unsure && s.listed.Sub(o.at) < fillTimeout+iaas.Lag+time.Minute: // its fleet may not be listed yet
 	case due && !slices.ContainsFunc(o.instances, func(in *Instance) bool { return in.state != gone }):
-		// Not sooner: a fleet that is removed would take its instances along, or no longer end them.
+		// Close the order only when all its instances are gone. Removing a fleet would either terminate
+		// its instances or cancel their expiry.
 		o.tried, o.closing = now, true
 		s.fx.Close = append(s.fx.Close, o)
 	}
 }
 
-// settle gives back the money for instances that never came, once a listing would have shown them.
+// settle releases the money for instances that never started, once a listing would have shown them.
 func (o *Order) settle(listed time.Time) {
 	switch {
 	case o.settled || !o.closed:
@@ -231,7 +232,7 @@ func (o *Order) settle(listed time.Time) {
 	}
 }
 
-// fail counts an order that was of no use. Failures cost money, so a few in a row stop the site.
+// fail counts an order as failed. Failures cost money, so maxFailures in a row stop the site.
 func (s *Planner) fail(o *Order, why string) {
 	s.warn("%s", why)
 	if o.failed {

@@ -9,65 +9,65 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
 
-// Bounds on waiting.
+// Timeouts, intervals and limits.
 const (
-	LoginTimeout = 5 * time.Minute  // from an instance's first listing to our login
-	JoinTimeout  = 10 * time.Minute // from then to its pilot's joining
-	EmptyPause   = 10 * time.Minute // a pool without capacity is left alone
+	LoginTimeout = 5 * time.Minute  // from an instance's first listing to the login
+	JoinTimeout  = 10 * time.Minute // from the login until the pilot joins
+	EmptyPause   = 10 * time.Minute // pause before ordering a type that had no capacity again
 
-	fillTimeout = 90 * time.Second // for the instances of an order to be listed
-	retryPause  = 10 * time.Second // between tries of one call
-	spotNotice  = 3 * time.Minute  // for the provider to take an instance back
-	remembered  = 30 * time.Minute // a terminated instance is surely listed for so long
+	fillTimeout = 90 * time.Second // time for the instances of an order to appear in a listing
+	retryPause  = 10 * time.Second // delay between retries of a call
+	spotNotice  = 3 * time.Minute  // time for the provider to reclaim a spot instance
+	remembered  = 30 * time.Minute // minimum time that a terminated instance remains listed
 
-	listSoon   = 3 * time.Second // while instances come
+	listSoon   = 3 * time.Second // listing interval while instances are starting
 	listSeldom = time.Minute
 
-	maxFailures = 3    // orders in a row with instances that failed
-	MaxOrders   = 1000 // of a site in one run
+	maxFailures = 3    // consecutive orders with failed instances that stop the site
+	MaxOrders   = 1000 // maximum number of orders of a site in one run
 )
 
 // A Type is a kind of instance that suits the job.
 type Type struct {
 	Name, Arch string
-	Workers    int        // that fit on it
-	Hourly     iaas.Money // with disk and address
+	Workers    int        // number of workers that fit on one instance
+	Hourly     iaas.Money // price per hour, including disk and address
 }
 
-// Config is what a site may rent.
+// Config describes the instances that a site may rent.
 type Config struct {
 	Types     []Type
 	Fees      iaas.Fees
-	Cap       iaas.Money    // of this site; 0: the budget's
-	Instances int           // at a time
-	Workers   int           // at a time; 0: as many as are wanted
-	Lifetime  time.Duration // of an instance, if the money suffices
-	Least     time.Duration // a shorter lifetime is of no use
-	Traffic   int64         // quota of an instance in bytes; 0: a share of the money
-	After     time.Duration // for which other sites must have had too little room
-	Idle      time.Duration // for which an instance may have no worker
+	Cap       iaas.Money    // spending limit of this site; 0 means the budget's cap
+	Instances int           // maximum number of instances at a time
+	Workers   int           // maximum number of workers at a time; 0 means no limit
+	Lifetime  time.Duration // lifetime of an instance, if the money suffices
+	Least     time.Duration // shortest useful lifetime
+	Traffic   int64         // quota of an instance in bytes; 0 means derive it from the money
+	After     time.Duration // how long other sites must lack room before this one orders
+	Idle      time.Duration // how long an instance may have no worker
 	Spot      bool
 	Fleets    bool // see [iaas.Catalogue]
-	PublicHub bool // other sites depend on the head: it comes at once, and stays while they have a job
+	PublicHub bool // other sites need the head: start it at once and retain it while they have a job
 }
 
-// Demand is what the jobs want at one time.
+// Demand describes the jobs' need for workers at one moment.
 type Demand struct {
-	Want   int  // workers, those that run included
-	Least  int  // workers without which nothing starts; 0 only when no job is under way
+	Want   int  // workers wanted, including running ones
+	Least  int  // minimum workers needed to start; 0 only if no job is active
 	Others int  // workers that fit on pilots that cost nothing
-	More   bool // more such pilots may come
+	More   bool // more free pilots may still start
 
-	Busy map[string]bool // instances with workers, or with results that are not home
+	Busy map[string]bool // instances with workers or with undelivered results
 }
 
-// Effects are what the caller of [Planner.Tick] is to do, in this order. Calls that fail are asked
-// for again.
+// Effects are the actions that the caller of [Planner.Tick] must perform, in the order of the fields. The
+// planner requests failed calls again.
 type Effects struct {
 	Warnings  []string
-	Gone      []*Instance // their cost is final
+	Gone      []*Instance // instances whose cost is now final
 	Connect   []*Instance // answer with Ready or Failed
-	Finish    []*Instance // their pilots are to leave when their workers have ended
+	Finish    []*Instance // instances whose pilots must leave once their workers have ended
 	Terminate []*Instance // answer with Terminated
 	Explain   []*Order    // answer with Explained
 	Close     []*Order    // remove its fleet and template; answer with Closed
@@ -75,8 +75,8 @@ type Effects struct {
 	List      bool        // answer with Listed
 }
 
-// A Planner holds the orders and instances of a run at one cloud. Its times are the provider's; the
-// caller's estimate of that clock may be late, but not early.
+// A Planner holds the orders and instances of a run at one cloud. All its times are on the provider's
+// clock. The caller's estimate of that clock may lag behind, but must not run ahead.
 type Planner struct {
 	cfg    Config
 	budget *Budget
@@ -87,17 +87,17 @@ type Planner struct {
 	byID   map[string]*Instance
 	head   *Instance
 
-	listed, asked time.Time // of the last listing, and the last request for one
+	listed, asked time.Time // times of the last listing and of the last request for one
 	doubt         bool      // a listing is wanted soon
 	shortSince    time.Time
-	calledAt      time.Time // when other sites last had use for the public hub
-	public        bool      // so there must be a head
+	calledAt      time.Time // when other sites last needed the public hub
+	public        bool      // the public hub is needed, so there must be a head
 	pausedTo      time.Time
-	empty         map[market]time.Time // until when
+	empty         map[market]time.Time // end of the pause for each market without capacity
 	failures      int
 	err           error // why nothing more is ordered
 	lacks         error // why nothing can be ordered now
-	could         int   // workers that it could order now
+	could         int   // workers that the site could order now
 }
 
 type market struct {
@@ -105,18 +105,19 @@ type market struct {
 	spot bool
 }
 
-// Add adds a site to a budget. Types without a price, or without room, are never used.
+// Add adds a site to a budget and returns its planner. Types that have no price or fit no worker are never
+// used.
 func (b *Budget) Add(cfg Config) *Planner {
 	cfg.Types = slices.DeleteFunc(slices.Clone(cfg.Types), func(t Type) bool { return t.Hourly <= 0 || t.Workers <= 0 })
 	slices.SortStableFunc(cfg.Types, func(a, b Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
 	cfg.Least = max(cfg.Least, time.Second)
 	s := &Planner{cfg: cfg, budget: b, byID: make(map[string]*Instance), empty: make(map[market]time.Time)}
-	s.could = s.Quote(1, 1).workers() // dearer sites wait for its first Tick
+	s.could = s.Quote(1, 1).workers() // more expensive sites wait for its first Tick
 	b.sites = append(b.sites, s)
 	return s
 }
 
-// Tick decides what is to be done now. It is wanted every second or so, and after each answer.
+// Tick returns the actions to perform now. Call it about once a second, and after each answer.
 func (s *Planner) Tick(now time.Time, d Demand) Effects {
 	if s.cfg.PublicHub && d.Least > 0 && (d.More || d.Others > 0) {
 		s.calledAt = now
@@ -137,7 +138,7 @@ func (s *Planner) Tick(now time.Time, d Demand) Effects {
 	return s.Flush()
 }
 
-// Flush returns the effects of answers, and decides nothing new.
+// Flush returns the pending effects of answers. It makes no new decisions.
 func (s *Planner) Flush() Effects {
 	fx := s.fx
 	s.fx = Effects{}
@@ -157,17 +158,17 @@ func (s *Planner) listEvery() time.Duration {
 	return 0
 }
 
-// Doubt asks for a listing soon: an instance does not answer.
+// Doubt requests a listing soon. Call it when an instance does not respond.
 func (s *Planner) Doubt() { s.doubt = true }
 
-// Stop orders nothing more. Instances that work go on.
+// Stop ends ordering, with err as the reason. Existing instances continue to run.
 func (s *Planner) Stop(err error) {
 	if s.err == nil {
 		s.err, s.could = err, 0
 	}
 }
 
-// Abandon is Stop, and ends the instances that have no pilot yet.
+// Abandon is like Stop, but also terminates the instances that have no pilot yet.
 func (s *Planner) Abandon(err error) {
 	s.Stop(err)
 	for _, in := range s.live {
@@ -177,7 +178,7 @@ func (s *Planner) Abandon(err error) {
 	}
 }
 
-// Err returns why the site gives no more instances, if that is so.
+// Err returns the reason why the site provides no more instances, or nil.
 func (s *Planner) Err() error { return cmp.Or(s.err, s.lacks) }
 
 // MayGrow reports whether more pilots may still come up.
@@ -215,7 +216,7 @@ func (s *Planner) capacity() (instances, workers int) {
 	return instances, workers
 }
 
-// room is how many workers fit on everything that the run has or has ordered.
+// room returns the number of workers that fit on all pilots and instances that the run has or has ordered.
 func (s *Planner) room(d Demand) int {
 	for _, site := range s.budget.sites {
 		_, workers := site.capacity()

@@ -11,18 +11,19 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// caches empties what sites keep because of their key cache. Many runs may name one directory: each site is
-// logged in to once, and each directory removed once.
+// caches removes the directories that sites retain because of the "cache" key in the sites file. Many runs
+// may name the same directory, so it logs in to each site once and removes each directory once.
 type caches struct {
 	Options
-	sites   map[string]*gat.Site // by their URLs; nil: the login has failed
-	removed map[[3]string]bool   // by URLs, host and path; false: that has failed
+	sites   map[string]*gat.Site // by URLs; nil if the login failed
+	removed map[[3]string]bool   // by URLs, host and path; false if the removal failed
 	emptied []record.Made
 }
 
 func isCache(m record.Made) bool { return m.What.Cache && !m.Removed }
 
-// emptyCaches returns the caches that it has emptied. It empties none while a run goes on that may use one.
+// emptyCaches removes the sites' caches and returns those that it removed. It does nothing while any run
+// is active, because that run may use a cache.
 func emptyCaches(ctx context.Context, o Options, state *record.State) ([]record.Made, error) {
 	all, err := state.Runs()
 	if err != nil || slices.ContainsFunc(all, func(r record.RunInfo) bool { return r.Running }) {
@@ -35,7 +36,7 @@ func emptyCaches(ctx context.Context, o Options, state *record.State) ([]record.
 		}
 		run, e := state.Adopt(r.Begun.Run)
 		if e == nil {
-			defer run.Close() // a login tells its run what is done over it
+			defer run.Close() // logins record their operations in the run, so it must remain open
 			e = c.emptyOf(ctx, run)
 		}
 		err = errors.Join(err, e)
@@ -98,7 +99,7 @@ func removeCache(ctx context.Context, site *gat.Site, m record.Made) (err error)
 	return err
 }
 
-// innerHost logs in to a host behind a site's own.
+// innerHost logs in to a host behind a site's login host.
 func innerHost(ctx context.Context, site *gat.Site, name string) (*gat.Site, error) {
 	inner, err := site.Inner(ctx, name, nil)
 	if errors.Is(err, gat.ErrForwarding) {

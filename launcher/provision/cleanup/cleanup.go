@@ -26,17 +26,17 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Bounds on cleaning up.
+// Limits of the cleanup.
 const (
-	timeout = time.Minute // one host, or one queue, after the login
-	atOnce  = 8           // runs at a time
+	timeout = time.Minute // for one host or one queue, excluding the login
+	atOnce  = 8           // number of runs cleaned concurrently
 )
 
-// Options say what to clean up after.
+// Options configure [Run] and [Clouds].
 type Options struct {
 	sites.Access
 
-	Runs  []string // names of runs; none means all that are over
+	Runs  []string // names of runs; empty means all runs that have ended
 	State string   // state directory; empty means the default
 
 	// Decide chooses what happens to results of which a host has the only copy. It may be called
@@ -44,30 +44,29 @@ type Options struct {
 	Decide func(context.Context, Results) Action
 
 	polls  *record.PollStore
-	config gat.SiteConfig // that all sites share
+	config gat.SiteConfig // configuration shared by all sites
 }
 
-// Report says what was cleaned up.
+// Report describes the result of [Run].
 type Report struct {
 	Runs      []RunReport
-	Elsewhere []record.RunInfo // passed over: they may go on, on another machine
-	Alone     []record.RunInfo // passed over: sweeps whose sites may have results for the next launcher
-	Kept      []record.Made    // pilots, files and packages that sites keep for later runs, each once
-	Emptied   []record.Made    // the same of sites with a cache, which are gone now
+	Elsewhere []record.RunInfo // skipped runs that may still be active on another machine
+	Alone     []record.RunInfo // skipped sweeps whose sites may have results for the next launcher
+	Kept      []record.Made    // pilots, files and packages that sites retain for later runs, without duplicates
+	Emptied   []record.Made    // such entries that were in a site's cache and are now removed
 }
 
-// RunReport is the clean-up after one run.
+// RunReport describes the cleanup of one run.
 type RunReport struct {
 	Run     string
-	Removed []record.Made     // what is now surely gone
-	Left    []record.Leftover // what may still be there, with the reason
-	Results []Results         // of which a host had the only copy; those that are kept are not in Left
+	Removed []record.Made     // resources that are confirmed to be gone
+	Left    []record.Leftover // resources that may still exist, with the reason
+	Results []Results         // results that existed only on a host; kept ones are not listed in Left
 }
 
-// Run finishes what runs could not: it logs in again wherever the ledgers of
-// runs without a launcher have something made, ends what lives there, removes
-// the rest and says what it could not reach. Its error joins those of runs
-// that could not be looked at.
+// Run cleans up after runs whose launcher has ended. It logs in to each site for which a ledger still
+// lists resources, ends the jobs and processes there, and removes the files. The report lists the
+// resources that it could not remove. The error joins the errors of runs that could not be examined.
 func Run(ctx context.Context, o Options) (Report, error) {
 	var report Report
 	state, err := record.OpenState(o.State)
@@ -101,7 +100,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 			}
 		}
 	}
-	// Runs are cleaned up after beside each other: a host that does not answer holds up its own only.
+	// Clean the runs concurrently, so that an unresponsive host delays only its own run.
 	reports, errs := make([]RunReport, len(names)), make([]error, len(names))
 	var wg sync.WaitGroup
 	semaphore := make(chan struct{}, atOnce)
@@ -135,7 +134,7 @@ func samePlace(m record.Made) func(record.Made) bool {
 	return func(k record.Made) bool { return k.Site == m.Site && k.Host == m.Host && k.What.Path == m.What.Path }
 }
 
-// siteHost is where things were made: a host of a site.
+// siteHost identifies the host of a site on which resources were created.
 type siteHost struct {
 	site, host string
 	local      bool
@@ -167,7 +166,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	reasons := make(map[siteHost]string)
-	kept := make(map[int]bool) // entries that stay for the sake of results
+	kept := make(map[int]bool) // ledger entries that are retained to preserve results
 	done := func(p siteHost, err error) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -194,7 +193,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 				}
 				return
 			}
-			// All hosts of a site are reached over one login, which the user may be asked for.
+			// Reach all hosts of a site over one login, because a login may prompt the user.
 			site, err := logIn(ctx, o, run, name, logins[name])
 			var cleaned sync.WaitGroup
 			for _, p := range hosts {
@@ -231,7 +230,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 	return report, nil
 }
 
-// dropSaved removes what workers had saved for their next start.
+// dropSaved removes the checkpoints that workers saved for their next start.
 func dropSaved(run *record.Dir) error {
 	dirs, err := filepath.Glob(filepath.Join(run.Path, record.SavedPrefix+"*"))
 	for _, dir := range dirs {
@@ -274,7 +273,7 @@ func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login
 	defer cancel()
 	err := CancelQueued(queue, site, r.polls, made, nil)
 	if site.Kind().NoShell && p.host == "" {
-		return err // only jobs were made
+		return err // only batch jobs were created there
 	}
 	h.Gat = site.Head()
 	defer h.Gat.Close()
@@ -285,7 +284,7 @@ func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login
 	return errors.Join(err, filesErr)
 }
 
-// cleanFiles ends what lives on a host, and removes what was put there.
+// cleanFiles ends the run's processes on a host and removes the run's files.
 func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p siteHost, made []record.Made) error {
 	run := r.run
 	if begun := run.Ledger.Begun(); site.Kind().Here && begun.On != nil && !begun.On.MayBe(record.OnThisMachine()) {
@@ -342,14 +341,14 @@ func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p 
 	return errors.Join(errs...)
 }
 
-// dirMade says where a session's directory is, or where it has to be looked for.
+// dirMade describes where a session's directory is, or where to search for it.
 type dirMade struct {
-	base  string // the directory that holds it; empty when that is not known
-	below string // the scratch directory it may be in then; empty for the usual ones
+	base  string // parent directory; empty if unknown
+	below string // scratch directory to search if base is empty; empty means the usual ones
 }
 
-// dirsOf lists where sessions' directories are by the ledger's entries. Where none was
-// written down there may be one all the same.
+// dirsOf returns the locations of the session's directories from the ledger's entries. If none is
+// recorded, it returns one empty dirMade, because a directory may exist anyway.
 func dirsOf(made []record.Made, local bool) (dirs []dirMade) {
 	for _, m := range made {
 		if m.Kind != record.KindDir {
@@ -369,7 +368,7 @@ func dirsOf(made []record.Made, local bool) (dirs []dirMade) {
 	return dirs
 }
 
-// parentOf is the directory that holds a session's directory.
+// parentOf returns the parent of a session's directory.
 func parentOf(dir string, local bool) string {
 	if local {
 		return filepath.Dir(dir)
@@ -381,7 +380,7 @@ func parentOf(dir string, local bool) string {
 	return dir[:max(i, 1)]
 }
 
-// removeLocal removes directories that may have been made on this machine.
+// removeLocal removes the directories that the run may have created on this machine.
 func removeLocal(made []record.Made) error {
 	var errs []error
 	for _, m := range made {
@@ -389,7 +388,7 @@ func removeLocal(made []record.Made) error {
 			continue
 		}
 		errs = append(errs, disk.Remove(m.What.Path))
-		os.Remove(filepath.Dir(m.What.Path)) // only when it is empty
+		os.Remove(filepath.Dir(m.What.Path)) // succeeds only if the parent is empty
 	}
 	return errors.Join(errs...)
 }

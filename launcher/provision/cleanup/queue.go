@@ -17,9 +17,9 @@ import (
 // queuePollBackoff paces the checks whether cancelled jobs have left the queue.
 var queuePollBackoff = backoff.Policy{First: 500 * time.Millisecond, Max: 4 * time.Second}
 
-// CancelQueued cancels the jobs of the ledger's entries until the queue holds none of them.
-// Going, if not nil, names jobs that are about to end by themselves; the first round spares
-// them.
+// CancelQueued cancels the jobs of the ledger entries in made, and repeats that until the queue has none
+// of them. If going is not nil, it reports which jobs are about to end by themselves. The first round does
+// not cancel those.
 func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, made []record.Made, going func(gat.JobID) bool) error {
 	var ids []gat.JobID
 	var names []string
@@ -63,8 +63,8 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 	}
 }
 
-// inQueue returns those of the jobs that the queue has, and those that have one of the
-// names: of these the answer to a submission may have been lost.
+// inQueue returns the queued or running jobs that have one of the IDs or names. Searching by name finds
+// jobs for which the reply to the submission was lost.
 func inQueue(ctx context.Context, site *gat.Site, ids []gat.JobID, names []string) ([]gat.JobStatus, error) {
 	var live []gat.JobStatus
 	if len(ids) > 0 {
@@ -91,7 +91,7 @@ func inQueue(ctx context.Context, site *gat.Site, ids []gat.JobID, names []strin
 	return live, nil
 }
 
-// jobNames names a few jobs, for people.
+// jobNames formats the first three jobs of list for a message.
 func jobNames(list []gat.JobStatus) string {
 	var names []string
 	for _, st := range list[:min(len(list), 3)] {

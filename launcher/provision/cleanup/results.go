@@ -27,12 +27,12 @@ import (
 type Results struct {
 	Run   string
 	Host  string    // SITE, or SITE/HOST for a host behind the site's own
-	Path  string    // the directory at the host
-	Until time.Time // when the host removes them; zero if that is not known
+	Path  string    // directory on the host
+	Until time.Time // when the host removes the results; zero if unknown
 
 	Action  Action // the action that [Run] took
 	Fetched string // the directory on this machine, after [Fetch]
-	Skipped int    // links that lead outside and special files, which are not fetched
+	Skipped int    // number of special files and links that lead outside, which are not fetched
 }
 
 // An Action is what [Run] does with [Results].
@@ -53,14 +53,14 @@ type rescue struct {
 	Options
 	run  *record.Dir
 	done []Results
-	kept map[int]bool // entries of the ledger whose results stay
+	kept map[int]bool // ledger entries whose results remain on the host
 }
 
 // listScript prints the names that match the pattern "$2*" in the directory $1.
 const listScript = `cd "$1" 2>/dev/null || exit 0; for f in "$2"*; do [ -d "$f" ] && echo "$f"; done; exit 0`
 
-// save handles the results in those subdirectories of r.Path whose names begin with a prefix. It
-// returns [errKept] if they must not be removed. Out is the directory that they belong in.
+// save handles the results in those subdirectories of r.Path whose names begin with prefix. It returns
+// [errKept] if the results must not be removed. Fetched results are written to the directory out.
 func (s *rescue) save(ctx context.Context, h *host.Host, r Results, prefix, out string) error {
 	listing, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -124,8 +124,8 @@ func (s *rescue) removeParked(ctx context.Context, h *host.Host, made []record.M
 	return nil
 }
 
-// fetch copies subdirectories of r.Path, which may be links, to a new directory in out. The copy is
-// on the disk when it returns nil.
+// fetch copies the named subdirectories of r.Path, which may be links, to a new directory in out. If it
+// returns nil, the copy has been synced to disk.
 func fetch(ctx context.Context, h *host.Host, r *Results, names []string, out string) (err error) {
 	if err := os.MkdirAll(out, 0o777); err != nil {
 		return err

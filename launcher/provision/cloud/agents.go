@@ -12,13 +12,13 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// Configure adds to a boot record what an agent on an instance needs. Its lease is the idle
-// clock for a launcher that is away: an agent without work or results leaves then, and the
-// instance follows.
+// Configure adapts a boot record to an agent on an instance. It shortens the lease to the site's idle
+// timeout. If the launcher is disconnected for that long, an agent without work or results exits, and its
+// instance then shuts down.
 func Configure(rec *boot.Record, site *sites.Site) {
 	rec.Lease = min(rec.Lease, boot.Duration(cmp.Or(site.Cloud.Idle, defaultIdle)))
 	if rec.Idle > 0 {
-		rec.Idle = boot.Duration(core.Forever) // its instance has an idle clock
+		rec.Idle = boot.Duration(core.Forever) // its instance has an idle timer
 	}
 	if rec.Role == wire.RolePilot {
 		rec.HubsFile, rec.StopFile, rec.FinishFile = guest.HubsFile, guest.StopFile, guest.FinishFile
@@ -26,7 +26,7 @@ func Configure(rec *boot.Record, site *sites.Site) {
 	}
 }
 
-// Show puts what a site reports into its status.
+// Show updates the site status c from the instance count and the error that a [Renter] reported.
 func Show(c *record.SiteChanged, instances int, err error) {
 	c.Wanted = max(instances, c.Up)
 	switch {

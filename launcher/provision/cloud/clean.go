@@ -21,23 +21,23 @@ import (
 
 const (
 	removalTimeout  = iaas.Lag + 2*time.Minute // large instances take minutes to terminate
-	removalFailures = 5                        // rounds in a row without a listing
+	removalFailures = 5                        // limit on consecutive failed listings
 )
 
-// A removal removes things until the provider shows that they are gone.
+// A removal is the state of removing cloud resources until the provider confirms that they are gone.
 type removal struct {
 	filter iaas.Filter
-	choose func(iaas.Listing) []iaas.Thing // what is to go; nil means all
+	choose func(iaas.Listing) []iaas.Thing // selects the resources to remove; nil means all
 
-	// young has the things that are known to exist, and until when a provider that denies
-	// this is not believed.
+	// young holds the resources that are known to exist but may be too new to be listed. Until an entry's
+	// deadline, its absence from a listing does not prove that it is gone.
 	young   map[string]youngThing
 	removed map[string]iaas.Thing
 }
 
 type youngThing struct {
 	iaas.Thing
-	until time.Time // of this machine's clock
+	until time.Time // deadline on this machine's clock
 }
 
 func (c *Client) removeAll(ctx context.Context, w *removal) error {
@@ -51,7 +51,7 @@ func (c *Client) removeAll(ctx context.Context, w *removal) error {
 		if listErr == nil {
 			failures = 0
 		} else {
-			l = iaas.Listing{} // what is known is removed all the same
+			l = iaas.Listing{} // still remove the known resources
 		}
 		left := w.left(l)
 		if len(left) == 0 && listErr == nil {
@@ -64,7 +64,7 @@ func (c *Client) removeAll(ctx context.Context, w *removal) error {
 	}
 }
 
-// left returns what is still to go.
+// left returns the resources that still have to be removed.
 func (w *removal) left(l iaas.Listing) (left []iaas.Thing) {
 	if w.choose != nil && !l.Now.IsZero() {
 		l.Things = w.choose(l)
@@ -73,7 +73,7 @@ func (w *removal) left(l iaas.Listing) (left []iaas.Thing) {
 	for _, t := range l.Things {
 		listed[t.ID] = true
 		if t.State == iaas.Gone || t.Kind != iaas.KindInstance {
-			delete(w.young, t.ID) // an instance must be seen terminated
+			delete(w.young, t.ID) // an instance counts as gone only once it is listed as terminated
 		}
 		if t.State != iaas.Gone {
 			left = append(left, t)
@@ -87,9 +87,9 @@ func (w *removal) left(l iaas.Listing) (left []iaas.Thing) {
 	return left
 }
 
-// removeRound removes what can go now. Disks and firewalls wait for the instances. A provider
-// removes a firewall only when no instance uses it, and starts none without it: that covers
-// instances which no listing shows yet.
+// removeRound removes the resources that can be removed now. Disks and firewalls must wait until the
+// instances are gone. A provider removes a firewall only when no instance uses it, and starts no instance
+// without it. Removing the firewall therefore also rules out instances that no listing shows yet.
 func (c *Client) removeRound(ctx context.Context, w *removal, left []iaas.Thing) (failed error) {
 	running := slices.ContainsFunc(left, func(t iaas.Thing) bool { return t.Kind == iaas.KindInstance })
 	for _, kind := range []iaas.Kind{iaas.KindFleet, iaas.KindInstance, iaas.KindTemplate, iaas.KindDisk, iaas.KindFirewall} {
@@ -97,7 +97,7 @@ func (c *Client) removeRound(ctx context.Context, w *removal, left []iaas.Thing)
 		if len(things) == 0 || running && (kind == iaas.KindDisk || kind == iaas.KindFirewall) {
 			continue
 		}
-		atOnce := 1 // so that the answer is about this thing
+		atOnce := 1 // so that an error refers to this one resource
 		if kind == iaas.KindInstance {
 			atOnce = 500
 		}
@@ -117,7 +117,7 @@ func (c *Client) removeRound(ctx context.Context, w *removal, left []iaas.Thing)
 	return failed
 }
 
-// Describe counts things by kind.
+// Describe returns a text with the number of resources of each kind.
 func Describe(things []iaas.Thing) string {
 	counts := make(map[iaas.Kind]int)
 	for _, t := range things {
@@ -130,10 +130,10 @@ func Describe(things []iaas.Thing) string {
 	return strings.Join(texts, ", ")
 }
 
-// keysDir is where a run keeps the keys to the instances of a site.
+// keysDir returns the directory in which a run stores the SSH keys for the instances of a site.
 func keysDir(run *record.Dir, site string) string { return filepath.Join(run.Path, "keys-"+site) }
 
-// Clean removes everything that a run has at the client's site, and verifies that.
+// Clean removes all resources of a run at the client's site, and verifies that they are gone.
 func (c *Client) Clean(ctx context.Context, run *record.Dir) error {
 	c.Close() // the next login checks the account
 	for _, m := range run.Ledger.All() {
@@ -152,7 +152,7 @@ func (c *Client) clean(ctx context.Context, run *record.Dir, see func(iaas.Listi
 		}
 	}
 	err := c.removeAll(ctx, w)
-	for _, m := range run.Ledger.Open() { // the next try need not wait for these to be listed
+	for _, m := range run.Ledger.Open() { // so that a retry need not wait for these to be listed
 		if t, ok := w.removed[m.What.ID]; err != nil && ok && t.Kind != iaas.KindInstance {
 			err = errors.Join(err, run.Ledger.Remove(m.Seq, "removed"))
 		}
@@ -160,8 +160,8 @@ func (c *Client) clean(ctx context.Context, run *record.Dir, see func(iaas.Listi
 	return errors.Join(err, disk.Remove(keysDir(run, c.target.Site)))
 }
 
-// Reap removes what is past its lifetime, whoever has made it. It returns that, and the rest:
-// a colleague's run may share the account.
+// Reap removes the resources that are past their lifetime, regardless of their owner. It returns the
+// removed resources and the remaining ones, which may belong to a colleague who shares the account.
 func (c *Client) Reap(ctx context.Context) (removed, others []iaas.Thing, err error) {
 	w := &removal{choose: func(l iaas.Listing) (expired []iaas.Thing) {
 		things := slices.DeleteFunc(l.Things, func(t iaas.Thing) bool { return t.State == iaas.Gone })

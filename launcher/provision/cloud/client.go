@@ -16,13 +16,13 @@ import (
 // callTimeout bounds one call to a provider.
 const callTimeout = time.Minute
 
-// A Client calls one provider, from one goroutine at a time. It starts the backend's program
-// again when that has ended.
+// A Client calls one provider. It restarts the backend's program if that has exited. A Client is not safe
+// for concurrent use.
 type Client struct {
 	backend gat.Backend
 	target  gat.Target
 	login   gat.Login
-	account string // that every login must lead to; empty means any
+	account string // account that every login must belong to; empty means any
 }
 
 // buildable is a backend whose program can be built from our sources.
@@ -31,7 +31,8 @@ type buildable interface {
 	At(path string) gat.Backend
 }
 
-// Open returns the client of a site. Say is told if the backend has to be built first; it may be nil.
+// Open returns a client for a site. If the backend has to be built first, Open reports that through say,
+// which may be nil.
 func Open(ctx context.Context, cfg gat.SiteConfig, site string, u *url.URL, say func(string)) (*Client, error) {
 	c := &Client{backend: gat.Serving(cfg.Backends, u.Scheme), target: gat.Target{Site: site, URL: u, Ask: cfg.Ask}}
 	if c.backend == nil {
@@ -57,8 +58,8 @@ func (c *Client) Close() {
 	}
 }
 
-// logIn reads the credentials anew. It refuses those of another account: the run has nothing
-// there, which would look as if all were gone.
+// logIn reloads the credentials and logs in. It rejects credentials of another account, because an empty
+// listing from that account would suggest that the run's resources are gone.
 func (c *Client) logIn(ctx context.Context) error {
 	c.Close()
 	login, err := c.backend.Open(ctx, c.target)

@@ -20,21 +20,21 @@ import (
 
 const (
 	sealTimeout = 5 * time.Second
-	headTimeout = time.Minute // for a head that does not answer while other instances do
+	headTimeout = time.Minute // how long the head may be unreachable while other instances respond
 )
 
-// An instance is one that the launcher logs in to.
+// An instance is a cloud instance that the launcher logs in to.
 type instance struct {
 	iaas.Thing
 	s      *Renter
 	order  *budget.Order
 	login  *guest.Login
-	host   Host // once it is equipped
+	host   Host // set once Hosts.Equip has succeeded
 	cancel context.CancelFunc
 	wake   chan struct{}
 
 	entered atomic.Bool
-	finish  atomic.Bool // its pilot is to be told to leave
+	finish  atomic.Bool // its pilot must be asked to leave
 }
 
 // connect starts the goroutine of an instance.
@@ -48,7 +48,7 @@ func (s *Renter) connect(ctx context.Context, in *budget.Instance) {
 	}
 	cfg := s.Gat
 	cfg.Name, cfg.Home = s.config.Name+"/"+id, filepath.Join(keysDir(s.Run, s.config.Name), id)
-	// Each has a server of its own, and one that still boots must not hold up other logins.
+	// Each instance has its own SSH server, and one that is still booting must not delay other logins.
 	cfg.Logins, cfg.PollEvery, cfg.Grace = nil, 30*time.Second, 1
 	login, err := guest.NewLogin(cfg, in.Public, kept.boot)
 	if err != nil {
@@ -63,14 +63,15 @@ func (s *Renter) connect(ctx context.Context, in *budget.Instance) {
 		if err := x.serve(ctx); err != nil && ctx.Err() == nil {
 			fail(err)
 		}
-		<-ctx.Done() // it is sealed first
+		<-ctx.Done() // release needs the login to seal the instance first
 		if x.host != nil {
 			x.host.Forget()
 		}
 	})
 }
 
-// release has instances power off, which needs no credentials, and takes what they have sent.
+// release powers off the instances, which needs no cloud credentials, and records how many bytes each has
+// sent.
 func (s *Renter) release(ids []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), sealTimeout)
 	defer cancel()
@@ -103,7 +104,8 @@ func (x *instance) broken() bool {
 	}
 }
 
-// enter logs in as soon as the instance has booted. Package budget limits the wait.
+// enter logs in as soon as the instance has booted, and reports whether the instance is still wanted.
+// Package budget limits the wait.
 func (x *instance) enter(ctx context.Context) (wanted bool) {
 	s := x.s
 	for began, told := time.Now(), false; ; {
@@ -116,7 +118,7 @@ func (x *instance) enter(ctx context.Context) (wanted bool) {
 			told = true
 			s.warn(fmt.Sprintf("%s lets nobody in so far: %s", x.ID, format.OneLine(err)))
 		}
-		// Not too often: a new sshd shuts out addresses whose logins keep failing.
+		// Do not retry too often: recent versions of sshd block addresses whose logins fail repeatedly.
 		if !backoff.Sleep(ctx, min(time.Second/2+time.Since(began)/5, 6*time.Second)) {
 			return false
 		}
@@ -126,7 +128,8 @@ func (x *instance) enter(ctx context.Context) (wanted bool) {
 	return wanted
 }
 
-// serve starts the instance's agents, and tells its pilot what changes, until ctx ends.
+// serve starts the instance's agents. Until ctx ends, it then notifies the pilot of a new hub or of a
+// request to leave.
 func (x *instance) serve(ctx context.Context) error {
 	s := x.s
 	if !x.enter(ctx) {
@@ -137,7 +140,7 @@ func (x *instance) serve(ctx context.Context) error {
 		return err
 	}
 	x.host = host
-	told := "" // the hub that the pilot knows
+	told := "" // hub address last sent to the pilot
 	var lost time.Time
 	for ok := true; ok; ok = awaitSignal(ctx, time.Second, x.wake) {
 		var head, hub string
@@ -158,7 +161,7 @@ func (x *instance) serve(ctx context.Context) error {
 		})
 		if !down {
 			lost = time.Time{}
-		} else if time.Since(reached) > headTimeout/4 || lost.IsZero() { // it may be this machine that is cut off
+		} else if time.Since(reached) > headTimeout/4 || lost.IsZero() { // this machine may be the one that is disconnected
 			lost = time.Now()
 		}
 		switch {
@@ -193,7 +196,7 @@ func (x *instance) serve(ctx context.Context) error {
 	return nil
 }
 
-// announce makes the instance's hub that of the site.
+// announce makes the instance's hub the site's hub.
 func (x *instance) announce(address string) {
 	s, h := x.s, hub{instance: x.ID, platform: "linux/" + x.order.Types[0].Arch, address: address}
 	if port := s.Request.PublicPort; port != 0 {

@@ -19,15 +19,15 @@ import (
 // admitEvery is how often the firewall is compared with this machine's address while logins fail.
 const admitEvery = 30 * time.Second
 
-// An order is what the site keeps of a [budget.Order].
+// An order holds the renter's state for a [budget.Order].
 type order struct {
 	sent  iaas.Order
 	boot  guest.Boot
-	entry int // of the ledger
+	entry int // number of its ledger entry
 	made  []iaas.Thing
 }
 
-// Loop rents and gives back instances until ctx ends. Start must have succeeded.
+// Loop rents and releases instances until ctx ends. Start must have succeeded.
 func (s *Renter) Loop(ctx context.Context) {
 	s.running.Lock()
 	defer s.running.Unlock()
@@ -63,8 +63,8 @@ func (s *Renter) Loop(ctx context.Context) {
 	}
 }
 
-// report passes on how the site does. A site that still has instances does not count as failed,
-// so a warning tells why no more come.
+// report passes the site's status to [Hosts]. A site that still has instances does not count as failed, so
+// in that case report logs a warning with the reason why no more instances start.
 func (s *Renter) report(count int, err error) {
 	if errors.Is(err, budget.ErrFull) {
 		err = nil
@@ -128,8 +128,8 @@ func (s *Renter) listed(l iaas.Listing) {
 	s.record(l.Things...)
 }
 
-// record writes things into the ledger once their identifiers are known. Without that they are
-// still found by their tags.
+// record adds resources to the ledger once their IDs are known. Unrecorded resources can still be found by
+// their tags.
 func (s *Renter) record(things ...iaas.Thing) {
 	for _, t := range things {
 		if s.entries[t.ID] != 0 {
@@ -143,7 +143,7 @@ func (s *Renter) record(things ...iaas.Thing) {
 	}
 }
 
-// bury writes down what instances have cost.
+// bury records the final cost of terminated instances and marks them as removed in the ledger.
 func (s *Renter) bury(list []*budget.Instance) {
 	for _, in := range list {
 		if x := s.instances[in.ID]; x != nil {
@@ -175,7 +175,7 @@ func (s *Renter) tags(order int, expires time.Time) iaas.Tags {
 	return iaas.Tags{Run: s.Run.Name, Site: s.config.Name, Owner: begun.User + "@" + begun.Machine, Order: order, Expires: expires}
 }
 
-// admit sees to it that the firewall exists and lets this machine in.
+// admit ensures that the firewall exists and allows connections from this machine.
 func (s *Renter) admit(ctx context.Context, expires time.Time) error {
 	want := iaas.Firewall{Tags: s.tags(0, expires), Network: s.offer.Network, Allow: s.config.Cloud.Allow, Port: s.Request.PublicPort}
 	if s.firewall.Run == "" {
@@ -199,7 +199,7 @@ func (s *Renter) admit(ctx context.Context, expires time.Time) error {
 	return nil
 }
 
-// prepare makes all that an order needs, and writes it into the ledger.
+// prepare creates everything that an order needs, and records the order in the ledger.
 func (s *Renter) prepare(ctx context.Context, o *budget.Order) error {
 	arch := o.Types[0].Arch
 	if err := s.Hosts.Build(ctx, "linux/"+arch); err != nil {
@@ -237,7 +237,7 @@ func (s *Renter) prepare(ctx context.Context, o *budget.Order) error {
 	return nil
 }
 
-// left returns what is left of the lifetime of an order's instances.
+// left returns the remaining lifetime of an order's instances.
 func (s *Renter) left(o *budget.Order) (d time.Duration) {
 	s.locked(func(now time.Time) { d = o.Expires.Sub(now) })
 	return d
@@ -255,7 +255,7 @@ func (s *Renter) launch(ctx context.Context, o *budget.Order) {
 		}
 	}
 	kept := s.orders[o]
-	// Ctrl-C waits for the answer: the clean-up must not overtake the order.
+	// Wait for the reply even after Ctrl-C, so that the cleanup cannot overtake the order.
 	a, err := call(context.WithoutCancel(ctx), s.client, iaas.Cloud.Launch, kept.sent)
 	if s.failed(err) {
 		s.tell(func(time.Time) { s.plan.Unanswered(o) })

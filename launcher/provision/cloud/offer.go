@@ -25,16 +25,16 @@ const (
 	defaultStopBefore = 2 * time.Minute
 
 	defaultLifetime = 4 * time.Hour
-	spareTime       = 15 * time.Minute // added to a job's wall time; also the least lifetime of use
-	bootTime        = 8 * time.Minute  // the least of that: to boot, and to drain at the end
+	spareTime       = 15 * time.Minute // added to a job's wall time; also the shortest useful lifetime
+	bootTime        = 8 * time.Minute  // minimum addition to the wall time, for booting and draining
 	systemGiB       = 8
 	defaultScratch  = 20 << 30
 )
 
-// Workload is what instances are chosen for.
+// Workload describes the job for which instances are chosen.
 type Workload struct {
 	sites.Wanted
-	Platforms []string // none means all
+	Platforms []string // platforms that the program runs on; empty means all
 }
 
 var errNoCap = errors.New("no instance starts without a cap on money; --max-cost 5 allows five US dollars")
@@ -44,14 +44,14 @@ func queryOf(site *sites.Site) iaas.Query {
 	return iaas.Query{Types: c.Types, Image: c.Image, Subnets: c.Subnets, Priced: c.Price > 0}
 }
 
-// An offer is what a provider has for a job.
+// An offer is a provider's catalogue with the types and limits that apply to a job.
 type offer struct {
 	iaas.Catalogue
 	config budget.Config
-	gib    int // of each disk
+	gib    int // size of each disk in GiB
 }
 
-// offerOf chooses the types that suit a job. Images are not looked at if the catalogue has none.
+// offerOf chooses the types that suit a job. It skips the image check if the catalogue has no images.
 func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, error) {
 	site := r.Site
 	c := site.Cloud
@@ -122,8 +122,9 @@ func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, er
 	return o, nil
 }
 
-// candidates returns the types that the site names. Without names they are the usual ones, with
-// x86-64 unless program or image are for arm64: what a script loads is likelier to exist for that.
+// candidates returns the instance types that the site names, or else all ordinary types of one
+// architecture. That is x86-64 unless the program or the image is for arm64, because the dependencies of a
+// script are more likely to exist for x86-64.
 func candidates(site *sites.Site, job Workload, cat iaas.Catalogue) (list []iaas.Type, err error) {
 	c, arch := site.Cloud, "amd64"
 	if cat.Images != nil && cat.Images[arch].ID == "" || slices.Equal(job.Platforms, []string{"linux/arm64"}) {
@@ -147,7 +148,8 @@ func candidates(site *sites.Site, job Workload, cat iaas.Catalogue) (list []iaas
 	return list, nil
 }
 
-// quote returns what a budget buys for the whole job, or says what the least would cost.
+// quote returns the instances that limit buys for the whole job. If it buys none, the error states the
+// price of the cheapest type.
 func (o offer) quote(limit iaas.Money, job Workload) (budget.Quote, error) {
 	site := (&budget.Budget{Cap: limit}).Add(o.config)
 	for _, least := range []int{job.Min, 1} {
@@ -176,14 +178,14 @@ func limitOf(site *sites.Site, all iaas.Money) iaas.Money {
 	return min(cmp.Or(all, site.Cloud.MaxCost), cmp.Or(site.Cloud.MaxCost, all))
 }
 
-// A Plan is what a site would rent if no other site had room. Amounts are US dollars.
+// A Plan describes the instances that a site would rent if no other site had room. Amounts are US dollars.
 type Plan struct {
 	Cap      float64  `json:"cap_usd"`
-	Count    int      `json:"instances,omitempty"` // 0: none, or only the provider can tell
+	Count    int      `json:"instances,omitempty"` // 0 means none, or unknown without asking the provider
 	Types    []string `json:"types,omitempty"`
-	Hourly   float64  `json:"usd_per_hour,omitempty"` // of each
+	Hourly   float64  `json:"usd_per_hour,omitempty"` // price of each instance
 	Lifetime float64  `json:"lifetime_s,omitempty"`
-	Ceiling  float64  `json:"ceiling_usd,omitempty"` // of these instances together
+	Ceiling  float64  `json:"ceiling_usd,omitempty"` // maximum cost of all these instances
 
 	Steps []string `json:"-"`
 }

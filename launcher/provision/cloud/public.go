@@ -9,20 +9,21 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 )
 
-// For how long other sites wait for the public hub of a cloud.
+// Timeouts for other sites that wait for the public hub of a cloud.
 const (
-	spareHubTimeout = 3 * time.Minute // their pilots have another hub too
+	spareHubTimeout = 3 * time.Minute // if their pilots also have another hub
 	onlyHubTimeout  = budget.EmptyPause + budget.LoginTimeout + budget.JoinTimeout
 )
 
-// A hub is that of a site, on its head.
+// A hub describes a site's hub, which runs on the head instance.
 type hub struct {
 	instance, platform string
-	address            string // for the site's own pilots
-	public             string // for those of other sites, if they may call
+	address            string // address for the site's own pilots
+	public             string // address for pilots of other sites; empty if the hub is not public
 }
 
-// publicHub returns where pilots of other sites can call now. The account's lock is held.
+// publicHub returns the current address for pilots of other sites, or "". The caller must hold the
+// account's lock.
 func (s *Renter) publicHub() string {
 	if s.plan == nil || s.plan.Head() != s.hub.instance {
 		return ""
@@ -30,7 +31,8 @@ func (s *Renter) publicHub() string {
 	return s.hub.public
 }
 
-// publicHubComes reports whether waiting for it may help. The account's lock is held.
+// publicHubComes reports whether the site may still start a public hub. The caller must hold the account's
+// lock.
 func (s *Renter) publicHubComes() bool {
 	return s.Request.PublicPort != 0 && (!s.started || s.plan != nil && (s.plan.Head() != "" || s.plan.MayGrow()))
 }

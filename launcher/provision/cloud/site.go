@@ -23,16 +23,16 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 )
 
-// An Account is what the cloud sites of a run share.
+// An Account holds the budget and other state that the cloud sites of a run share.
 type Account struct {
-	Cap iaas.Money // of all together, and the user's yes; 0: each site's own cap is asked about
+	Cap iaas.Money // cap of all sites, which implies consent; 0 means ask the user about each site's cap
 	Job Workload
 
-	// mu guards the budget and the sites' shared fields. Its holder waits for nothing.
+	// mu guards the budget and the renters' shared fields. It is never held while blocking.
 	mu        sync.Mutex
 	budget    budget.Budget
 	sites     []*Renter
-	hubMissed time.Time // since when sites have waited for a public hub
+	hubMissed time.Time // when sites began to wait for a public hub
 }
 
 // Renting reports whether the run pays for instances now.
@@ -42,15 +42,15 @@ func (a *Account) Renting() bool {
 	return slices.ContainsFunc(a.sites, func(s *Renter) bool { return s.plan != nil && s.plan.Count() > 0 })
 }
 
-// Hosts is what a site needs of the session. Its methods may wait.
+// Hosts is the part of the session that a [Renter] uses. Its methods may block.
 type Hosts interface {
 	Demand(ctx context.Context) (budget.Demand, error)
-	Report(instances int, err error) // how many are ordered or in use, and why no more come
+	Report(instances int, err error) // instances ordered or in use, and why no more start
 
-	// Build has the pilot for a platform at hand, so that no instance waits for that.
+	// Build makes the pilot binary for a platform available, so that no instance has to wait for a build.
 	Build(ctx context.Context, platform string) error
 
-	// Equip brings the pilot to an instance. The host lives as long as ctx.
+	// Equip uploads the pilot to an instance. The returned Host is valid until ctx ends.
 	Equip(ctx context.Context, id string, login *gat.Site) (Host, error)
 }
 
@@ -58,11 +58,11 @@ type Hosts interface {
 type Host interface {
 	StartHub(address string) (listening string, err error)
 	StartPilot(hub string, life time.Duration) error
-	Spare()  // its pilot gets no more tasks
-	Forget() // it has ended, with its agents
+	Spare()  // Spare stops giving tasks to the instance's pilot.
+	Forget() // Forget records that the instance and its agents have ended.
 }
 
-// Options are what a site is made of.
+// Options configure a [Renter].
 type Options struct {
 	Request *sites.PilotRequest
 	Gat     gat.SiteConfig
@@ -77,7 +77,7 @@ type Renter struct {
 	config  *sites.Site
 	account *Account
 	wake    chan struct{}
-	running sync.Mutex // held by Start, Loop and Finish in turn
+	running sync.Mutex // serializes Start, Loop and Finish
 	grows   atomic.Bool
 	wg      sync.WaitGroup
 
@@ -88,9 +88,9 @@ type Renter struct {
 	firewall   iaas.Firewall
 	admitted   time.Time // when the firewall was last compared with this machine's address
 	orders     map[*budget.Order]*order
-	entries    map[string]int // of the ledger, by the identifiers of things
+	entries    map[string]int // ledger entry numbers by resource ID
 	instances  map[string]*instance
-	complained string // the last error of the provider that was told
+	complained string // the last provider error that was logged
 	reported   string // the last reason why no more instances come
 	finished   bool
 
@@ -99,7 +99,7 @@ type Renter struct {
 	plan    *budget.Planner
 	epoch   time.Time // the provider's time when the core's clock was 0
 	hub     hub
-	trouble bool      // a login has failed
+	trouble bool      // a login to an instance has failed
 	reached time.Time // when an instance other than the head last answered
 }
 
@@ -128,7 +128,7 @@ func (s *Renter) locked(f func(now time.Time)) {
 	s.grows.Store(s.plan != nil && s.plan.MayGrow())
 }
 
-// tell is locked for news that the loop should act on.
+// tell is like locked, and then wakes the loop to act on the change.
 func (s *Renter) tell(f func(now time.Time)) {
 	s.locked(f)
 	signal(s.wake)
@@ -140,7 +140,8 @@ func (s *Renter) note(format string, args ...any) {
 
 func (s *Renter) warn(text string) { s.Events.Emit(record.Warned{Site: s.config.Name, Text: text}) }
 
-// Start finds out what the provider has, and gets the user's yes. It creates nothing.
+// Start queries the provider's catalogue and obtains the user's consent to spend money. It creates no
+// cloud resources.
 func (s *Renter) Start(ctx context.Context) (err error) {
 	s.running.Lock()
 	defer s.running.Unlock()
@@ -164,7 +165,7 @@ func (s *Renter) Start(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	// Whoever may not list what was made could not clean up.
+	// Check the permission to list resources now, because the cleanup depends on it.
 	l, err := insist(ctx, s.client, iaas.Cloud.List, iaas.Filter{Run: s.Run.Name, Site: s.config.Name, All: true})
 	if err != nil {
 		return err
@@ -192,7 +193,7 @@ func (s *Renter) Start(ctx context.Context) (err error) {
 	return nil
 }
 
-// insist repeats a call a few times while its error is transient.
+// insist is like call, but retries up to three times after transient errors.
 func insist[With, Result any](ctx context.Context, c *Client, method func(iaas.Cloud, context.Context, With) (Result, error), with With) (Result, error) {
 	const retries = 3
 	retry := backoff.Policy{First: time.Second, Max: 4 * time.Second}
@@ -222,16 +223,17 @@ func (s *Renter) consent(ctx context.Context, limit iaas.Money, q budget.Quote) 
 // MayGrow reports whether more pilots may still come up. It takes no lock.
 func (s *Renter) MayGrow() bool { return s.grows.Load() }
 
-// Stop has the site order nothing more.
+// Stop prevents further orders, with err as the reason.
 func (s *Renter) Stop(err error) { s.tell(func(time.Time) { s.plan.Stop(err) }) }
 
-// Abandon is Stop for an error that every new instance would have: those without a pilot end.
+// Abandon is like Stop, but also terminates the instances without a pilot. Use it for an error that would
+// affect every new instance.
 func (s *Renter) Abandon(err error) { s.tell(func(time.Time) { s.plan.Abandon(err) }) }
 
-// PilotUp takes the pilot of an instance.
+// PilotUp records that the pilot of an instance has joined.
 func (s *Renter) PilotUp(id string) { s.tell(func(now time.Time) { s.plan.Joined(now, id) }) }
 
-// PilotDown takes the end of an instance's pilot.
+// PilotDown records that the pilot of an instance has ended.
 func (s *Renter) PilotDown(id string, reason wire.Reason) {
 	text := format.Reason(reason)
 	switch reason.Code {
@@ -247,8 +249,8 @@ func (s *Renter) PilotDown(id string, reason wire.Reason) {
 	s.tell(func(now time.Time) { s.plan.Left(now, id, reason.Code == wire.ReasonSpotReclaimed) })
 }
 
-// Finish terminates all instances, removes everything else, and verifies that. The context of
-// [Renter.Loop] must have ended. It reports whether anything had been made.
+// Finish terminates all instances, removes all other resources, and verifies that they are gone. It
+// reports whether any resource had been created. The context of [Renter.Loop] must have ended.
 func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err error) {
 	s.running.Lock()
 	defer s.running.Unlock()
@@ -287,7 +289,7 @@ func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err er
 	return true, errors.Join(err, s.strike(func(record.Made) bool { return true }))
 }
 
-// strike writes into the ledger that things of the site are gone.
+// strike marks the site's ledger entries that match which as removed.
 func (s *Renter) strike(which func(record.Made) bool) (err error) {
 	for _, m := range s.Run.Ledger.Open() {
 		if m.Site == s.config.Name && m.Leftover() && which(m) {
@@ -300,7 +302,8 @@ func (s *Renter) strike(which func(record.Made) bool) (err error) {
 	return err
 }
 
-// failed tells an error, unless it was the last one too, and reports whether there is one.
+// failed reports whether err is not nil. It logs err as a warning, unless err is a cancellation or repeats
+// the previous error.
 func (s *Renter) failed(err error) bool {
 	if err != nil && !errors.Is(err, context.Canceled) && format.OneLine(err) != s.complained {
 		s.complained = format.OneLine(err)

@@ -10,14 +10,14 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
-// A bridgeConn is the conversation with a bridge as a connection. It counts what
-// passes, and knows how the bridge ended.
+// A BridgeConn is a connection over the stdin and stdout of a bridge process on a host. It counts the
+// transferred bytes and records the bridge's exit status.
 type BridgeConn struct {
 	gat.Process
 	moved  func(sent, got int)
 	silent atomic.Bool   // the bridge's output has ended
-	ended  chan struct{} // closed when the bridge has
-	status int           // its exit status; valid once it has ended
+	ended  chan struct{} // closed when the bridge has exited
+	status int           // exit status; valid once ended is closed
 }
 
 func NewBridgeConn(p gat.Process, moved func(sent, got int)) *BridgeConn {
@@ -47,7 +47,8 @@ func (c *BridgeConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Close ends the bridge. One that is about to end is let, for its exit status.
+// Close ends the bridge. If the bridge's output has already ended, Close first waits up to a second for
+// its exit status.
 func (c *BridgeConn) Close() error {
 	if c.silent.Load() {
 		c.rest()
@@ -55,10 +56,10 @@ func (c *BridgeConn) Close() error {
 	return c.Process.Close()
 }
 
-// CloseWrite ends the bridge's input.
+// CloseWrite closes the bridge's stdin.
 func (c *BridgeConn) CloseWrite() error { return c.Stdin().Close() }
 
-// rest waits a moment for the end of the bridge, and reports whether it ended.
+// rest waits up to a second for the bridge to exit, and reports whether it has.
 func (c *BridgeConn) rest() bool {
 	select {
 	case <-c.ended:
@@ -68,8 +69,8 @@ func (c *BridgeConn) rest() bool {
 	}
 }
 
-// NoAgent reports whether the bridge ended because there is no agent, or not even the
-// pilot's binary: agents that leave take it with them.
+// NoAgent reports whether the bridge exited because the host has no agent. A missing pilot binary counts
+// too, because agents remove the binary when they leave.
 func (c *BridgeConn) NoAgent() bool {
 	return c.rest() && (c.status == boot.ExitNoAgent || c.status == exitNotFound)
 }
@@ -79,7 +80,7 @@ var _ io.ReadWriteCloser = (*BridgeConn)(nil)
 // exitNotFound is the exit status of shells that do not find a command.
 const exitNotFound = 127
 
-// Counted returns a connection that counts what passes through it.
+// Counted wraps conn so that moved is called with the byte counts of each write and read.
 func Counted(conn net.Conn, moved func(sent, got int)) net.Conn { return countedConn{conn, moved} }
 
 type countedConn struct {

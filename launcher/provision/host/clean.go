@@ -13,12 +13,11 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
-// Clean makes sure that nothing of the session is left at the host, and
-// returns what is, one line each. It first gives the agents
-// there the grace period to leave by themselves.
+// Clean removes the session's processes and files from the host, and returns one line for each item that
+// remains. It first gives the agents there the grace period to exit by themselves.
 func (h *Host) Clean(ctx context.Context, session wire.SessionID, binary string, grace time.Duration) (left []string, err error) {
 	bases := []string{h.Base}
-	if h.Base == "" { // nobody lived or waited to hear where it is
+	if h.Base == "" { // the probe's answer was never recorded
 		if bases, err = h.find(ctx, session); err != nil {
 			return nil, err
 		}
@@ -49,8 +48,8 @@ func (h *Host) cleanBase(ctx context.Context, base string, session wire.SessionI
 	return left, nil
 }
 
-// find returns the bases that hold the session's directory, for one that did not
-// live to write down where it is.
+// find searches the host for base directories that contain the session's directory. It is needed when the
+// launcher ended before it recorded the location.
 func (h *Host) find(ctx context.Context, session wire.SessionID) ([]string, error) {
 	out, err := h.Script(ctx, FindScript, nil, sessiondir.Name(session), h.Scratch)
 	if err != nil {

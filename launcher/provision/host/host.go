@@ -17,7 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
-// The scripts run at a host by /bin/sh; their arguments are data.
+// These scripts run on a host under /bin/sh. Their arguments are passed as data, never as shell code.
 var (
 	//go:embed probe.sh
 	probeText string
@@ -35,8 +35,8 @@ var (
 	CleanScript  = gat.RemoveScript + cleanText
 )
 
-// guardScript defines guard, by which whoever makes a session's directory leaves somebody who
-// removes it, one on each host.
+// guardScript defines the shell function guard. Each script that creates a session's directory calls it to
+// start a background process, at most one per host, that removes the directory once it is unused.
 var guardScript = `# guard DIR SECONDS BESIDE: has a process remove DIR when nobody has used it for so long.
 guard() {
 	[ "$2" -gt 0 ] && (set -C; : >"$1/guard-$(uname -n)") 2>/dev/null || return 0
@@ -45,41 +45,40 @@ guard() {
 }
 guard_text=` + shellquote.Word(gat.RemoveScript+guardText) + "\n"
 
-// Bounds on conversations with a host.
+// Limits for scripts that run on a host.
 const (
 	probeTimeout  = 30 * time.Second
 	uploadTimeout = 10 * time.Minute
 	maxAnswer     = 64 << 10 // bytes of output read from one of our scripts
 )
 
-// A Host is one machine of a site that can be logged in to. A site has one, or
-// one and those behind it.
+// A Host is a machine of a site that the launcher can log in to. A site has one login host, and may have
+// further hosts behind it.
 type Host struct {
-	Name    string    // of the site, or SITE/HOST for a host behind it
-	Behind  string    // its name in the sites file, for a host behind the site's own
-	Gat     *gat.Site // how to reach it
-	Scratch string    // where the sites file wants things put; may be empty
+	Name    string    // the site's name, or SITE/HOST for a host behind the login host
+	Behind  string    // name in the sites file of a host behind the login host; else empty
+	Gat     *gat.Site // the login to the host
+	Scratch string    // scratch directory from the sites file; may be empty
 
 	Facts
-	Binary string // path of the pilot binary there
-	Beside string // a session's directory that this host's goes with; empty if agents live in it
+	Binary string // path of the pilot binary on the host
+	Beside string // another session directory whose lifetime this host's shares; empty if agents run in this one
 }
 
-// SessionDir is the session's directory at the host.
+// SessionDir returns the path of the session's directory on the host.
 func (h *Host) SessionDir(session wire.SessionID) string {
 	return path.Join(h.Base, sessiondir.Name(session))
 }
 
-// seconds is a lease as scripts want it.
+// seconds formats a lease for scripts, rounded up to whole seconds.
 func seconds(lease time.Duration) string {
 	return strconv.Itoa(int((lease + time.Second - 1) / time.Second))
 }
 
-// ScratchHint is what to do about scratch that does not do.
+// ScratchHint is the hint for errors about an unusable scratch directory.
 const ScratchHint = `name a directory of your own where programs may run and that has room: scratch = "/path" in the sites file`
 
-// MinFree is the free scratch, in bytes, below which a full disk is to blame for
-// what fails.
+// MinFree is the free scratch space, in bytes, below which a failure is attributed to a full disk.
 const MinFree = 1 << 20
 
 // FreeNow returns how many bytes of scratch are free at the host now.
@@ -92,8 +91,8 @@ func (h *Host) FreeNow(ctx context.Context) (int64, error) {
 	return kib << 10, err
 }
 
-// Script runs one of our scripts at the host. Its error holds what the script
-// wrote to standard error.
+// Script runs a shell script on the host and returns its stdout. If the script exits with an error, the
+// returned error contains its stderr.
 func (h *Host) Script(ctx context.Context, text string, stdin io.Reader, args ...string) ([]byte, error) {
 	p, err := h.Gat.Run(ctx, gat.Command{Argv: append([]string{"/bin/sh", "-c", text, "zorilla"}, args...)})
 	if err != nil {
@@ -113,8 +112,8 @@ func (h *Host) Script(ctx context.Context, text string, stdin io.Reader, args ..
 	return said.Stdout, nil
 }
 
-// heard is a process of which it is noticed when it says something. A script that takes long
-// writes ends of lines to its standard error as it gets on.
+// heard wraps a process so that output on its stderr resets the watchdog. A slow script writes newlines to
+// stderr to show progress.
 type heard struct {
 	gat.Process
 	stderr io.Reader
@@ -127,7 +126,7 @@ func firstLine(b []byte) string {
 	return line[:min(len(line), 200)]
 }
 
-// Has reports whether a file is at the host.
+// Has reports whether a file exists on the host. It returns false if the check fails.
 func (h *Host) Has(ctx context.Context, file string) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

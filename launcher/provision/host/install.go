@@ -107,7 +107,7 @@ func (in *Installer) Probe(ctx context.Context, h *Host, scratch string) error {
 	return in.permitted(h)
 }
 
-// UsualPlatform is the one that hosts are taken for before they are looked at.
+// UsualPlatform is the platform that is assumed for a host until it has been probed.
 const UsualPlatform = "linux/amd64"
 
 // Upload copies the pilot binary to a host, unless an earlier run has left it there.
@@ -121,7 +121,7 @@ func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 		return gat.AtSite(h.Name, err)
 	}
 	if keep && h.Platform != UsualPlatform {
-		// Whether this one is kept there has not been asked yet.
+		// The first probe checked only for a cached binary of UsualPlatform.
 		if err := h.Look(ctx, in.cfg.Session, in.cfg.Lease, map[string]string{h.Platform: b.Digest}); err != nil {
 			return err
 		}

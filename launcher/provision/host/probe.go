@@ -14,25 +14,25 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
-// Facts are what a look at a host told.
+// Facts are the results of probing a host.
 type Facts struct {
 	Platform    string   // such as "linux/amd64"
-	Hostname    string   // the name it gives itself
-	From        string   // the address our login came from, as the host sees it
-	Base        string   // the user's own directory in its scratch
+	Hostname    string   // the host's own name for itself
+	From        string   // source address of the login, as the host sees it
+	Base        string   // the user's own directory in the scratch space
 	CachedPilot string   // path of a pilot binary with the right digest, or empty
-	Cores       int      // cores of the machine; 0 when it did not say
-	Free        int64    // bytes of scratch
-	Gzip        bool     // gzip is there
-	FS          string   // type of its file system, such as "ext4" or "nfs4"; empty when it did not say
+	Cores       int      // number of cores; 0 if unknown
+	Free        int64    // free scratch space in bytes
+	Gzip        bool     // gzip is installed
+	FS          string   // file system type of the scratch space, such as "ext4" or "nfs4"; empty if unknown
 	AtHome      bool     // scratch is in the home directory
 	Refused     []string // scratch directories that were not usable, with reasons
 
-	Policy    policy.Policy // what the host's administrator allows
-	PolicyErr error         // what is wrong with that
+	Policy    policy.Policy // the policy of the host's administrator
+	PolicyErr error         // error from reading or parsing the policy
 }
 
-// Look probes the host. Digests are the SHA-256 of the pilot binaries at hand,
+// Look probes the host and sets h.Facts. The map digests holds the SHA-256 of each available pilot binary,
 // by platform.
 func (h *Host) Look(ctx context.Context, session wire.SessionID, lease time.Duration, digests map[string]string) error {
 	args := []string{string(session), h.Scratch, seconds(lease), h.Beside}
@@ -56,7 +56,7 @@ func (h *Host) Look(ctx context.Context, session wire.SessionID, lease time.Dura
 	return nil
 }
 
-// ScratchError says that there is no usable scratch on a host of a site.
+// ScratchError returns an error if the probe found no usable scratch directory on the named host.
 func (f *Facts) ScratchError(name string) error {
 	if f.Base != "" {
 		return nil
@@ -115,9 +115,8 @@ func ParseFacts(out []byte) (Facts, error) {
 	return f, nil
 }
 
-// Networked reports whether the host's scratch lies on a file system that other
-// hosts most likely see too. The home directory, of which only a quota is certain, does
-// not count.
+// Networked reports whether the host's scratch space is on a file system that other hosts probably share.
+// The home directory does not count, because it has a quota and may not be shared.
 func (f *Facts) Networked() bool {
 	if f.AtHome {
 		return false
@@ -129,8 +128,8 @@ func (f *Facts) Networked() bool {
 	return strings.HasPrefix(f.FS, "fuse.")
 }
 
-// Denial is why the policy of a host does not let run there what is to: a hub,
-// pilots or both. It is nil when it does.
+// Denial returns the reason why the host's policy forbids the requested agents: a hub, pilots, or both. It
+// returns nil if the policy allows them.
 func (f *Facts) Denial(hub, pilots bool) *policy.Denial {
 	d := policy.DenialOf(f.Hostname, f.Policy, f.PolicyErr)
 	if d != nil && (hub || pilots) {

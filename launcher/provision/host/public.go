@@ -12,11 +12,11 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// publicTimeout bounds a call to the public address of a hub.
+// publicTimeout limits a connection attempt to the public address of a hub.
 const publicTimeout = 5 * time.Second
 
-// CallPublic connects to the public address of a hub, and says what is in the way and
-// what to type. That nobody listens there matches [syscall.ECONNREFUSED].
+// CallPublic tests whether the public address of a hub accepts connections. Its error names the likely
+// obstacle and how to fix it. If nothing listens at the address, the error matches [syscall.ECONNREFUSED].
 func CallPublic(ctx context.Context, dial gat.DialFunc, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, publicTimeout)
 	defer cancel()

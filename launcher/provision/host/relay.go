@@ -13,8 +13,8 @@ import (
 //go:embed relay.sh
 var RelayScript string
 
-// RelayThrough opens connections from a host by a command run there: to hosts
-// behind one that forbids forwarding, where there is no hub that could be asked.
+// RelayThrough returns a dial function that opens each connection by running a command on the site's login
+// host. It reaches hosts behind a login host that forbids forwarding and has no hub to relay.
 func RelayThrough(site *gat.Site) gat.DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		host, port, err := net.SplitHostPort(address)
@@ -30,7 +30,8 @@ func RelayThrough(site *gat.Site) gat.DialFunc {
 	}
 }
 
-// relayConn is a bridge to a TCP port. It has no deadlines: who needs one closes it.
+// relayConn is a bridge to a TCP port. It does not support deadlines, so a caller that needs one must
+// close the connection.
 type relayConn struct {
 	*BridgeConn
 	address string

@@ -20,25 +20,25 @@ var text string
 // binary's digest, so nobody can make the job run a different program.
 func StartScript() string { return strings.TrimPrefix(text, "\n") }
 
-// Files in the directory of a start.
+// Names of files in the start script's directory.
 const (
-	StartName = "start" // itself, which the job runs as "./start"; gone when the program runs
-	Brought   = "pilot" // the program, whole from its first moment
+	StartName = "start" // the script, which the job runs as "./start"; removed before the program runs
+	Brought   = "pilot" // the program; it appears atomically
 )
 
-// ExitNoProgram is the exit status of a start that did not get the program from any hub
-// in time: EX_UNAVAILABLE of sysexits(3).
+// ExitNoProgram is the exit status of a start script that could not fetch the program from any hub in
+// time. It is EX_UNAVAILABLE of sysexits(3).
 const ExitNoProgram = 69
 
-// A Program says what a start fetches, and where.
+// A Program describes the binary that a start script fetches, and where it is served.
 type Program struct {
-	Hubs   []string      // HOST:PORT, tried in order; none: somebody makes the file [Brought] in its directory
-	Name   string        // by which a hub gives it; letters and digits
+	Hubs   []string      // HOST:PORT, tried in order; if empty, the script waits for the file [Brought]
+	Name   string        // name under which a hub serves it; letters and digits
 	Digest string        // SHA-256 of the program, hexadecimal
-	Wait   time.Duration // for a hub that gives it: as long as a pilot waits for one to call
+	Wait   time.Duration // how long to wait for a hub; the same as a pilot's wait for a hub
 }
 
-// File returns the start as a file of a job. Its arguments are the program's.
+// File returns the start script as a file of a job. The script passes its arguments to the program.
 func (p Program) File() gat.JobFile {
 	head := fmt.Sprintf("#!/bin/sh\nzorilla_hubs='%s' zorilla_name='%s' zorilla_lease=%d\nzorilla_digest=%s\n",
 		strings.Join(p.Hubs, " "), p.Name, int(p.Wait.Seconds()), p.Digest)

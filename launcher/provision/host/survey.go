@@ -17,7 +17,7 @@ const SurveyScript = `for p; do
 done
 `
 
-// The digits.
+// Digits that [SurveyScript] prints.
 const (
 	hasDirectory = '1'
 	hasPath      = '2'
@@ -37,21 +37,21 @@ type Survey struct {
 	paths []string
 
 	mu      sync.Mutex
-	awaited map[string]int // answers, by site
+	awaited map[string]int // number of outstanding answers, by site
 	answers []answer
 	changed chan struct{} // closed at the next change
 }
 
 type answer struct{ host, digits string }
 
-// NewSurvey begins a survey, which waits for so many hosts of each site.
+// NewSurvey starts a survey of paths. The map hosts gives the number of hosts to wait for at each site.
 func NewSurvey(paths []string, hosts map[string]int) *Survey {
 	s := &Survey{paths: paths, awaited: make(map[string]int), changed: make(chan struct{})}
 	maps.Copy(s.awaited, hosts)
 	return s
 }
 
-// Paths are the arguments of [SurveyScript].
+// Paths returns the arguments for [SurveyScript].
 func (s *Survey) Paths() []string {
 	if s == nil {
 		return nil
@@ -59,12 +59,12 @@ func (s *Survey) Paths() []string {
 	return s.paths
 }
 
-// Done says that no more hosts of a site will answer.
+// Done records that no more hosts of a site will answer.
 func (s *Survey) Done(site string) {
 	s.change(func() { delete(s.awaited, site) })
 }
 
-// skip says that one host of a site will not answer.
+// skip records that one host of a site will not answer.
 func (s *Survey) skip(site string) {
 	s.change(func() { s.awaited[site]-- })
 }
@@ -81,12 +81,12 @@ func (s *Survey) change(f func()) {
 	s.changed = make(chan struct{})
 }
 
-// Answer takes what [SurveyScript] printed at a host, and returns an error if the host is left out.
-// Unless it has all paths that waits for the other hosts.
+// Answer records the output of [SurveyScript] on a host, and returns an error if the host is excluded.
+// Unless the host has all paths, Answer waits up to [SurveyTimeout] for the other hosts.
 func (s *Survey) Answer(ctx context.Context, site, host, digits string) error {
 	if len(digits) != len(s.paths) || strings.Trim(digits, "012") != "" {
 		s.skip(site)
-		return nil // its workers will tell what they miss
+		return nil // the host's workers will report any missing files
 	}
 	s.change(func() {
 		s.awaited[site]--
@@ -113,7 +113,8 @@ func (s *Survey) Answer(ctx context.Context, site, host, digits string) error {
 	}
 }
 
-// lacks names what another host has beyond all that an answer tells.
+// lacks returns an error if another host has all the paths in digits and at least one more. The error
+// names such a path.
 func (s *Survey) lacks(digits string) error {
 	for _, other := range s.answers {
 		more, less := -1, false

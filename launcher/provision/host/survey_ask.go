@@ -7,7 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// pathsTimeout bounds the look for paths: a file server may hang.
+// pathsTimeout limits the check for paths, because a file server may hang.
 const pathsTimeout = 30 * time.Second
 
 // SurveyedPaths returns the paths that the hosts of the sites are asked for. It returns nil if

@@ -21,8 +21,9 @@ type pilotBinary struct {
 	Gzip   func() ([]byte, error)
 }
 
-// upload brings the pilot binary to the host: into the session's directory, or
-// beside it when the site keeps it. It counts the bytes sent.
+// upload copies the pilot binary into the session's directory on the host. If keep is set, it copies the
+// binary next to that directory instead, so that later runs can use it. It reports the bytes sent by
+// calling sent.
 func (h *Host) upload(ctx context.Context, session wire.SessionID, lease time.Duration, b pilotBinary, keep bool, sent func(int)) error {
 	dir, name := h.SessionDir(session), "zorilla-pilot"
 	if keep {
@@ -78,7 +79,7 @@ func (h *Host) Equipped(ctx context.Context, session wire.SessionID) (bool, erro
 	return strings.HasPrefix(string(out), "there"), nil
 }
 
-// countingReader tells how much was read.
+// countingReader calls read with the byte count of each Read.
 type countingReader struct {
 	r    io.Reader
 	read func(int)

@@ -6,7 +6,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Dropped reports whether a job was cancelled, as far as we know.
+// Dropped reports whether a job is known to have been cancelled.
 func (q *Queue) Dropped(id gat.JobID) bool { return q.jobs[id] != nil && q.jobs[id].cancelled }
 
 // Unseen reports whether the first pilot of a job is still awaited.
@@ -15,10 +15,10 @@ func (q *Queue) Unseen(id gat.JobID) bool {
 	return j != nil && j.joined == 0 && j.pending() > 0
 }
 
-// Knows reports whether the scheduler has told of a job.
+// Knows reports whether the scheduler has confirmed a job as one of this site's.
 func (q *Queue) Knows(id gat.JobID) bool { return q.jobs[id] != nil && q.jobs[id].ours }
 
-// Pilots is how many pilots a job is to run.
+// Pilots returns the number of pilots that a job is to run, or 0 for an unknown job.
 func (q *Queue) Pilots(id gat.JobID) int {
 	if j := q.jobs[id]; j != nil {
 		return j.pilots
@@ -26,34 +26,33 @@ func (q *Queue) Pilots(id gat.JobID) int {
 	return 0
 }
 
-// Limit is how many lost pilots are replaced at most.
+// Limit returns the maximum number of lost pilots that are replaced.
 func (q *Queue) Limit() int { return q.lim.Lost }
 
-// Wanted returns how many pilots are wanted now, and how many may still be submitted in the
-// place of lost ones.
+// Wanted returns how many pilots are wanted now, and how many more may be submitted to replace lost ones.
 func (q *Queue) Wanted() (pilots, most int) {
 	switch {
 	case q.closed != nil, q.full:
-		return min(q.live(), q.lim.Pilots), 0 // a pilot and its successor may both be there
+		return min(q.live(), q.lim.Pilots), 0 // a pilot and its successor may overlap
 	case q.worn():
 		return q.lim.Pilots, 0
 	}
 	return q.lim.Pilots, q.lim.Lost - q.lost
 }
 
-// Counts are numbers of pilots, for people.
+// Counts are the numbers of pilots in each state, for display.
 type Counts struct {
-	Queued   int // wait in the queue
-	Held     int // of them will not start without somebody's doing
-	Starting int // run by the queue's word, and have not called
-	Up       int // have called
+	Queued   int // pilots waiting in the queue
+	Held     int // those of Queued that will not start without intervention
+	Starting int // pilots that the scheduler reports as running and that have not connected
+	Up       int // connected pilots
 
-	Since  time.Time // one waits in the queue; zero: none does
-	Start  time.Time // the scheduler expects the first of them to start; zero when it does not tell
-	Reason string    // the scheduler's words about one of those that wait; else why the last submission or job failed
+	Since  time.Time // start of the longest wait in the queue; zero if none waits
+	Start  time.Time // earliest start that the scheduler expects; zero if unknown
+	Reason string    // the scheduler's reason for a waiting job, or else why the last submission or job failed
 }
 
-// Counts returns how many pilots are where.
+// Counts returns the number of pilots in each state.
 func (q *Queue) Counts() (c Counts) {
 	held := ""
 	for _, j := range q.order {
@@ -90,7 +89,7 @@ func (q *Queue) Counts() (c Counts) {
 	return c
 }
 
-// earlier is the earlier of two times, of which a zero one is none.
+// earlier returns the earlier of two times, ignoring a zero time.
 func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		return b
@@ -98,7 +97,7 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// Status returns the queue's word on a job.
+// Status returns the status that the scheduler last reported for a job.
 func (q *Queue) Status(id gat.JobID) gat.JobStatus {
 	j := q.jobs[id]
 	if j == nil {
@@ -113,25 +112,25 @@ func (q *Queue) Unfinished() []gat.JobID {
 	return q.ids(func(j *job) bool { return len(j.up) > 0 || !j.state.Final() || j.gone })
 }
 
-// Useful lists those of the unfinished jobs that have a pilot, or may still bring one.
+// Useful lists the unfinished jobs that have a pilot or may still start one.
 func (q *Queue) Useful() []gat.JobID {
 	return q.ids(func(j *job) bool {
 		return len(j.up) > 0 || !j.cancelled && (!j.state.Final() || j.gone && j.pending() > 0)
 	})
 }
 
-// Idle lists those of the unfinished jobs from which no pilot is up.
+// Idle lists the unfinished jobs that have no connected pilot.
 func (q *Queue) Idle() []gat.JobID {
 	return q.ids(func(j *job) bool { return len(j.up) == 0 && (!j.state.Final() || j.gone) })
 }
 
-// Spent returns the cores times time that pilots took until now.
+// Spent returns the core time (cores multiplied by time) that pilots have used until now.
 func (q *Queue) Spent(now time.Time) time.Duration {
 	q.account(now)
 	return q.spent
 }
 
-// rate is how many cores are taken at present.
+// rate returns the number of cores currently in use.
 func (q *Queue) rate() (cores int) {
 	for _, j := range q.order {
 		for _, p := range j.up {
@@ -144,7 +143,8 @@ func (q *Queue) rate() (cores int) {
 	return cores
 }
 
-// account takes the time that has passed into account. It runs on while this machine sleeps.
+// account adds the core time used since the last call. It uses the wall clock, which continues while this
+// machine sleeps.
 func (q *Queue) account(now time.Time) {
 	now = now.Round(0)
 	if passed := now.Sub(q.spentAt); !q.spentAt.IsZero() && passed > 0 {
@@ -153,8 +153,8 @@ func (q *Queue) account(now time.Time) {
 	q.spentAt = now
 }
 
-// ids lists the jobs for which something holds, in the order of their submission. Only
-// those are named to anybody that the scheduler has told of: others are to be left alone.
+// ids lists the jobs that match which, in order of submission. It omits jobs that the scheduler has not
+// confirmed, because the caller must not act on those.
 func (q *Queue) ids(which func(*job) bool) (ids []gat.JobID) {
 	for _, j := range q.order {
 		if j.ours && which(j) {

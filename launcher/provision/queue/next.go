@@ -7,33 +7,32 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Do is what is to be done now.
+// Do lists the actions that the caller of [Queue.Next] must perform now.
 type Do struct {
-	// Submit is how many pilots are to be submitted; 0 is none. Submitted or
-	// Refused, or both, must answer.
+	// Submit is the number of pilots to submit. If it is not 0, the caller must answer with Submitted,
+	// Refused, or both.
 	Submit int
 
-	// Cancel are jobs that are not wanted any more.
+	// Cancel lists the jobs that are no longer wanted.
 	Cancel []gat.JobID
 
-	// Late are jobs that have started, and Ended those that have ended, of
-	// which no pilot has called. Each is told of once; Fail is the answer
-	// when nothing else can be done.
+	// Late lists running jobs, and Ended lists ended jobs, whose pilots have not connected in time. Each
+	// job is reported once. The caller answers with Fail if it cannot recover the job.
 	Late, Ended []gat.JobID
 
-	// Slow are jobs that would be late but for [Limits.Setup]. Each is told of again after
-	// every [Limits.Join].
+	// Slow lists jobs that would be late without the allowance of [Limits.Setup]. Each is reported again
+	// after every [Limits.Join].
 	Slow []gat.JobID
 
-	// Drain tells, once, that pilots that are up are to leave.
+	// Drain is set, once, when the connected pilots must leave.
 	Drain bool
 
-	// Next is when to ask again at the latest, if nothing happens before; zero
-	// means never.
+	// Next is the latest time at which to call [Queue.Next] again if no event occurs first. Zero means no
+	// deadline.
 	Next time.Time
 }
 
-// Next decides what is to be done.
+// Next returns the actions to perform now.
 func (q *Queue) Next(now time.Time) (d Do) {
 	q.account(now)
 	by := func(t time.Time) {
@@ -41,7 +40,7 @@ func (q *Queue) Next(now time.Time) (d Do) {
 			d.Next = t
 		}
 	}
-	// due reports whether a time has come; if not, it is a time to ask again at.
+	// due reports whether t has been reached. If not, it schedules the next call for t at the latest.
 	due := func(t time.Time) bool {
 		if now.Before(t) {
 			by(t)
@@ -71,7 +70,7 @@ func (q *Queue) Next(now time.Time) (d Do) {
 	case q.closed != nil:
 		q.cancel(&d, func(j *job) bool { return j.pending() > 0 })
 	case q.full && due(q.fullAt.Add(max(settle, q.lim.Settle))):
-		// A job without its pilot may be run again: that would be surplus too.
+		// The scheduler may rerun a job that has lost its pilot, and that pilot would be surplus too.
 		q.cancel(&d, func(j *job) bool { return len(j.up) == 0 })
 	case !q.full:
 		q.cancelSurplus(&d)
@@ -93,8 +92,8 @@ func orUnknown(reason string) string {
 	return reason
 }
 
-// grace is how long a pilot may still call whose job has ended by the queue's word: it may
-// be the queue that has lost its memory.
+// grace returns how long a pilot may still connect after the scheduler has reported the end of its job. A
+// job that merely vanished gets longer, because the scheduler may have lost its state.
 func (q *Queue) grace(j *job) time.Duration {
 	if j.gone {
 		return max(endGrace, q.lim.Join)
@@ -102,7 +101,7 @@ func (q *Queue) grace(j *job) time.Duration {
 	return endGrace
 }
 
-// cancel adds those jobs to what is to be cancelled that are to be, once.
+// cancel adds the unfinished jobs that match which to d.Cancel. It adds each job only once.
 func (q *Queue) cancel(d *Do, which func(*job) bool) {
 	d.Cancel = append(d.Cancel, q.ids(func(j *job) bool {
 		if j.cancelled || j.state.Final() || !which(j) {
@@ -113,8 +112,8 @@ func (q *Queue) cancel(d *Do, which func(*job) bool) {
 	})...)
 }
 
-// cancelSurplus cancels what is more than wanted, as after a scheduler has run
-// a job again whose pilot has been replaced: the newest that only wait.
+// cancelSurplus cancels the newest waiting jobs while there are more pilots than wanted. That happens, for
+// example, when the scheduler reruns a job whose pilot has already been replaced.
 func (q *Queue) cancelSurplus(d *Do) {
 	surplus := q.live() + q.waited() - q.lim.Pilots - q.ending
 	for i := len(q.order) - 1; i >= 0 && surplus > 0; i-- {
@@ -127,7 +126,7 @@ func (q *Queue) cancelSurplus(d *Do) {
 	}
 }
 
-// checkCoreTime ends what takes core time when all of it is spent.
+// checkCoreTime closes the queue and drains its pilots when the core time limit is reached.
 func (q *Queue) checkCoreTime(now time.Time, d *Do, by func(time.Time)) {
 	if q.lim.CoreTime == 0 {
 		return

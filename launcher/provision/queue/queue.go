@@ -12,88 +12,87 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// After so many refused submissions, or so many jobs in a row that started and
-// brought no pilot, a site is given up.
+// A site is given up after MaxRefused consecutive refused submissions, or after maxFailed consecutive jobs
+// that started but produced no pilot.
 const (
 	MaxRefused = 10
 	maxFailed  = 3
 )
 
-// Times of what is decided.
+// Delays and thresholds of the queue's decisions.
 const (
-	endGrace = 3 * time.Second // for the call of a pilot whose job has ended by the queue's word
-	settle   = 2 * time.Second // a job has all it wants before what is still queued is surplus
-	fullLife = time.Minute     // a pilot that left at its wall time after this was no failure
+	endGrace = 3 * time.Second // time for a pilot to connect after its job is reported as ended
+	settle   = 2 * time.Second // time with all wanted workers before queued jobs count as surplus
+	fullLife = time.Minute     // minimum life for a pilot's exit at its wall time not to be a loss
 )
 
 // submitBackoff delays the next submission after a refusal or a failed start.
 var submitBackoff = backoff.Policy{First: 2 * time.Second, Max: time.Minute}
 
-// Limits say what is wanted of a queue and what is borne.
+// Limits specify how many pilots a queue provides and which failures it tolerates.
 type Limits struct {
-	Pilots int           // wanted
-	Lost   int           // how many lost pilots are replaced
+	Pilots int           // number of pilots wanted
+	Lost   int           // maximum number of lost pilots that are replaced
 	Hold   time.Duration // the timeout for held jobs and for refused submissions
-	Join   time.Duration // from the start of a job to the call of its pilot
-	Setup  time.Duration // more than Join, for lines of setup
-	Settle time.Duration // without work for them, before queued jobs are cancelled; 0 means a moment
+	Join   time.Duration // timeout from the start of a job until its pilot connects
+	Setup  time.Duration // time added to Join for the site's setup commands
+	Settle time.Duration // time without demand before queued jobs are cancelled; at least 2 s
 
-	Cores    int           // a pilot counts for so many; 0 means what it offers
-	CoreTime time.Duration // cores times time that all pilots may take together; 0 means no bound
+	Cores    int           // cores that each pilot is charged for; 0 means the cores it offers
+	CoreTime time.Duration // limit on cores multiplied by time for all pilots; 0 means no limit
 }
 
-// A Queue is what is known of a site's jobs. It is not safe for concurrent use.
+// A Queue tracks the batch jobs of a site. It is not safe for concurrent use.
 type Queue struct {
 	lim   Limits
 	jobs  map[gat.JobID]*job
-	order []*job // by submission
+	order []*job // jobs in order of submission
 
-	submitting int       // pilots of the submission under way
+	submitting int       // pilots in the submission in progress
 	asked      int       // pilots of the last submission
-	most       int       // of the next one, after a refusal; 0 means no bound
-	pauseTo    time.Time // nothing is submitted before
-	refused    int       // submissions in a row
-	refusedAt  time.Time // the first of them
-	failed     int       // jobs that brought no pilot since one did
-	lost       int       // pilots that are replaced, or not any more
+	most       int       // size limit of the next submission after a refusal; 0 means no limit
+	pauseTo    time.Time // earliest time of the next submission
+	refused    int       // number of consecutive refused submissions
+	refusedAt  time.Time // time of the first of those refusals
+	failed     int       // jobs that produced no pilot since the last pilot connected
+	lost       int       // lost pilots, counted against Limits.Lost
 	closed     error     // why nothing is submitted any more
-	trouble    error     // the last refusal or failure since a pilot has called
+	trouble    error     // the last refusal or failure since a pilot connected
 
 	ending int       // pilots whose successors are wanted already
 	full   bool      // the application has all the workers it wants
-	fullAt time.Time // since when
+	fullAt time.Time // when full became true
 
-	spent   time.Duration // cores times time
-	spentAt time.Time     // until when
+	spent   time.Duration // core time used so far
+	spentAt time.Time     // when spent was last updated
 	drained bool
 }
 
-// job is one job of the site's scheduler; it runs one pilot or, on several
-// nodes, several.
+// job is one job of the site's scheduler. It runs one pilot, or several if it spans several nodes.
 type job struct {
 	id     gat.JobID
-	ours   bool // the scheduler has told of it; else a pilot says that it runs there
-	pilots int  // it is to run
+	ours   bool // the scheduler has confirmed the ID; otherwise only a pilot has named it
+	pilots int  // number of pilots that the job is to run
 
-	state  gat.State // by the queue's word
+	state  gat.State // state reported by the scheduler
 	reason string
-	exit   int       // -1 when not known
-	since  time.Time // in that state, by when we heard of it
-	start  time.Time // when the scheduler expects it to start; zero when it does not tell
-	gone   bool      // the queue has no record of it any more
-	late   bool      // it was told of that its pilot does not call
-	slow   time.Time // when it was last told of as slow
+	exit   int       // exit status; -1 if unknown
+	since  time.Time // when that state was first seen
+	start  time.Time // start time that the scheduler expects; zero if unknown
+	gone   bool      // the scheduler no longer has a record of the job
+	late   bool      // already reported in Do.Late or Do.Ended
+	slow   time.Time // when it was last reported in Do.Slow
 
 	up     map[wire.NodeID]pilot
-	joined int // pilots that have called, at most pilots
+	joined int // pilots that have connected, at most pilots
 
-	cancelled bool // by us
-	failed    bool // it brought no pilot
+	cancelled bool // we have cancelled the job
+	failed    bool // the job produced no pilot
 	outdated  bool // see [Queue.Outdate]
 }
 
 type pilot struct {
-	says  gat.JobID // the job that it runs in, by its own word
+	says  gat.JobID // the job ID that the pilot reported
 	cores int
 	since time.Time
 }
@@ -103,19 +102,19 @@ func New(l Limits) *Queue {
 	return &Queue{lim: l, jobs: make(map[gat.JobID]*job)}
 }
 
-// pending is how many pilots of a job may still call for the first time.
+// pending returns how many pilots of the job may still connect for the first time.
 func (j *job) pending() int {
 	switch {
 	case j.cancelled, j.failed, !j.ours:
 		return 0
 	case j.state.Final() && j.joined > 0:
-		return 0 // the others of its nodes ended with it
+		return 0 // the pilots on its other nodes ended with the job
 	}
 	return max(0, j.pilots-j.joined)
 }
 
-// Submitted tells that a submission succeeded, at least in part: jobs with the
-// given identifiers are queued, each to run so many pilots.
+// Submitted records that a submission succeeded, at least in part. The jobs with the given IDs are queued,
+// and the parameter each is the number of pilots per job.
 func (q *Queue) Submitted(now time.Time, ids []gat.JobID, each int) {
 	q.account(now)
 	q.submitting = 0
@@ -132,7 +131,7 @@ func (q *Queue) Submitted(now time.Time, ids []gat.JobID, each int) {
 	q.assignPilots()
 }
 
-// add takes a job that the scheduler has told of. Its pilots may have been quicker than that.
+// add records a job that the scheduler has confirmed. Its pilots may have connected already.
 func (q *Queue) add(now time.Time, id gat.JobID, pilots int) {
 	j := q.jobs[id]
 	if j == nil {
@@ -148,7 +147,7 @@ func (q *Queue) add(now time.Time, id gat.JobID, pilots int) {
 	}
 }
 
-// hand gives a pilot to the job that it does run in.
+// hand moves a pilot from j to the job that it actually runs in.
 func (j *job) hand(to *job, node wire.NodeID) {
 	to.up[node] = j.up[node]
 	delete(j.up, node)
@@ -156,7 +155,7 @@ func (j *job) hand(to *job, node wire.NodeID) {
 	to.failed = false
 }
 
-// assignPilots gives pilots whose jobs nobody knows to those that wait for one.
+// assignPilots moves pilots from unconfirmed jobs to jobs that are waiting for a pilot.
 func (q *Queue) assignPilots() {
 	for _, o := range q.order {
 		if o.ours {
@@ -177,9 +176,10 @@ func (q *Queue) enter(now time.Time, id gat.JobID) *job {
 	return j
 }
 
-// Refused tells that a submission, or a part of one, failed. Final says that it will
-// fail the same way again. Else the next one is for half as many pilots: it may be that a
-// limit of jobs is reached. As long as there are any the site is not given up for that.
+// Refused records that a submission failed, wholly or in part. If final is set, a retry would fail the
+// same way, and the site is given up. Otherwise the next submission is for half as many pilots, because a
+// job limit may have been reached. Such refusals do not cause the site to be given up while it has
+// connected or pending pilots.
 func (q *Queue) Refused(now time.Time, err error, final bool) {
 	q.submitting, q.trouble = 0, err
 	if q.refused == 0 {
@@ -199,12 +199,13 @@ func (q *Queue) Refused(now time.Time, err error, final bool) {
 	q.backOff(now, q.refused)
 }
 
-// backOff has the next submission wait, the longer the more failed in a row.
+// backOff delays the next submission. The delay grows with the number of consecutive failures.
 func (q *Queue) backOff(now time.Time, times int) {
 	q.pauseTo = now.Add(submitBackoff.Delay(times - 1))
 }
 
-// Told takes the queue's word on a job. That it does not know one proves nothing at first.
+// Told records the status that the scheduler reports for a job. A status of [gat.Unknown] does not change
+// the job's state.
 func (q *Queue) Told(now time.Time, st gat.JobStatus) {
 	j := q.jobs[st.ID]
 	if j == nil {
@@ -218,18 +219,18 @@ func (q *Queue) Told(now time.Time, st gat.JobStatus) {
 	}
 	q.account(now)
 	if st.State != j.state || (st.State == gat.Running && j.reason != "" && st.Reason == "") {
-		j.since = now // the time that a job was suspended is not the pilot's
+		j.since = now // time spent suspended does not count towards the join timeout
 	}
 	j.state, j.reason, j.exit, j.start = st.State, st.Reason, st.Exit, st.Start
 	j.gone = st.State == gat.Failed && st.Exit < 0
 }
 
-// Up tells that a pilot called that runs in a job; an empty name means that the scheduler does
-// not tell its jobs who they are. A name that the scheduler has not told us proves nothing:
-// it may be that of a job of the user's which has nothing to do with this run. Its pilot
-// counts for a job that waits for one, until the scheduler tells of that name. Cores is what
-// the pilot offers. The answer says whether the scheduler has run the job again: another
-// pilot has called from it before.
+// Up records that a pilot has connected from the job id and offers the given number of cores. It reports
+// whether the scheduler has rerun the job, that is, whether another pilot has connected from it before.
+//
+// The id is empty if the scheduler does not give jobs their IDs. An ID that the scheduler has not
+// confirmed is not trusted, because it may belong to an unrelated job of the user. Until it is confirmed,
+// the pilot is attributed to a job that is waiting for one.
 func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (again bool) {
 	q.account(now)
 	j := q.jobs[id]
@@ -258,7 +259,7 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 	return again
 }
 
-// nameless returns the job that a pilot most likely runs in which cannot say so.
+// nameless returns the most likely job for a pilot without a confirmed job ID, or nil.
 func (q *Queue) nameless() *job {
 	var best *job
 	for _, j := range q.order {
@@ -272,16 +273,17 @@ func (q *Queue) nameless() *job {
 // Loss is why a pilot is gone.
 type Loss int
 
-// The reasons.
+// The reasons for the loss of a pilot.
 const (
 	Lost      Loss = iota // it died, or left for a reason of its own
-	Expired               // its wall time came
-	Restarted             // the scheduler runs its job again, and has started another
+	Expired               // it reached its wall time
+	Restarted             // the scheduler is rerunning its job with a new pilot
 	Unneeded              // it had no work
 )
 
-// Down tells that a pilot is gone. One whose wall time came is replaced without being
-// counted as lost, unless that was at once; for one whose job runs again another calls.
+// Down records that a pilot is gone. A pilot that reached its wall time is replaced without counting as
+// lost, unless it ran for less than a minute. If the scheduler reruns the pilot's job, the queue waits for
+// that job's new pilot.
 func (q *Queue) Down(now time.Time, node wire.NodeID, why Loss) {
 	q.account(now)
 	for _, j := range q.order {
@@ -293,10 +295,10 @@ func (q *Queue) Down(now time.Time, node wire.NodeID, why Loss) {
 		switch {
 		case j.cancelled || q.drained:
 		case why == Unneeded, why == Expired && now.Sub(p.since) >= fullLife:
-			if !q.worn() { // it makes up for a lost one, so that losses do not add up over days
+			if !q.worn() { // offset an earlier loss, so that losses do not add up over days
 				q.lost = max(0, q.lost-1)
 			}
-		case why == Restarted && len(j.up) == j.pilots: // the other one has come
+		case why == Restarted && len(j.up) == j.pilots: // the new pilot has connected already
 		case why == Restarted:
 			j.joined--
 			j.since, j.late = now, false
@@ -307,8 +309,8 @@ func (q *Queue) Down(now time.Time, node wire.NodeID, why Loss) {
 	}
 }
 
-// Fail tells that a job of which Next said that it is late, or has ended, brought no
-// pilot. Its error is shown when the site is given up for it.
+// Fail records that a job which [Queue.Next] reported as late or ended has produced no pilot. If the site
+// is given up as a result, its error wraps err.
 func (q *Queue) Fail(now time.Time, id gat.JobID, err error) {
 	j := q.jobs[id]
 	if j == nil || j.failed || j.cancelled || j.joined > 0 {
@@ -324,15 +326,15 @@ func (q *Queue) Fail(now time.Time, id gat.JobID, err error) {
 	q.backOff(now, q.failed)
 }
 
-// Outdate tells that no further pilot of the jobs so far can call. Each job is cancelled as soon
-// as none of its pilots is up.
+// Outdate records that no further pilot of the existing jobs will be able to connect. Each job is
+// cancelled as soon as none of its pilots is up.
 func (q *Queue) Outdate() {
 	for _, j := range q.order {
 		j.outdated = true
 	}
 }
 
-// Drop takes jobs for no use, which is not their fault: they are cancelled by the caller.
+// Drop marks jobs as cancelled without counting them as failures. The caller must cancel them.
 func (q *Queue) Drop(ids []gat.JobID) {
 	for _, id := range ids {
 		if j := q.jobs[id]; j != nil {
@@ -341,8 +343,7 @@ func (q *Queue) Drop(ids []gat.JobID) {
 	}
 }
 
-// Adopt takes jobs of one pilot each that somebody else has submitted in the place of those
-// that were lost.
+// Adopt records single-pilot jobs that another node has submitted to replace lost pilots.
 func (q *Queue) Adopt(now time.Time, ids []gat.JobID) {
 	q.account(now)
 	for _, id := range ids {
@@ -354,22 +355,21 @@ func (q *Queue) Adopt(now time.Time, ids []gat.JobID) {
 	q.assignPilots()
 }
 
-// Resize changes how many pilots are wanted, and for how many cores each counts, before
-// there are any.
+// Resize sets the number of pilots wanted and the cores that each is charged for. Call it before any pilot
+// exists.
 func (q *Queue) Resize(pilots, cores int) {
 	q.lim.Lost = q.lim.Lost / max(1, q.lim.Pilots) * pilots
 	q.lim.Pilots, q.lim.Cores = pilots, cores
 }
 
-// SetJoin changes how long after the start of a job its pilot is late, its lines of setup included.
+// SetJoin sets the timeout from the start of a job until its pilot connects, including the setup commands.
 func (q *Queue) SetJoin(d time.Duration) { q.lim.Join, q.lim.Setup = d, 0 }
 
-// GiveUp submits nothing more and cancels what is queued. The first error that is
-// given stays.
+// GiveUp stops all submissions and cancels the queued jobs. Only the first error is retained.
 func (q *Queue) GiveUp(err error) { q.close(err) }
 
-// Postpone tells that a submission did not take place, for a reason that is not
-// the scheduler's, and may be tried again after a while.
+// Postpone records that a submission was not made for a reason unrelated to the scheduler. It is retried
+// after a short delay.
 func (q *Queue) Postpone(now time.Time) {
 	q.submitting = 0
 	q.pauseTo = now.Add(submitBackoff.First)
@@ -381,8 +381,8 @@ func (q *Queue) close(err error) {
 	}
 }
 
-// Full tells whether the application has all the workers it wants. While it has, what is
-// still queued is surplus.
+// Full records whether the application has all the workers it wants. While it does, queued jobs are
+// surplus.
 func (q *Queue) Full(now time.Time, full bool) {
 	if full && !q.full {
 		q.fullAt = now
@@ -390,11 +390,12 @@ func (q *Queue) Full(now time.Time, full bool) {
 	q.full = full
 }
 
-// Ending tells how many pilots that are up end too soon for the work: their successors are asked for now.
+// Ending records how many connected pilots will end before the work is done, so that their successors are
+// submitted now.
 func (q *Queue) Ending(pilots int) { q.ending = min(pilots, q.lim.Pilots) }
 
-// Err returns why no more pilots are submitted: the queue is given up, or too many were
-// lost. It is nil as long as that is not so.
+// Err returns the reason why no more pilots are submitted: the queue was given up, or too many pilots were
+// lost. Otherwise it returns nil.
 func (q *Queue) Err() error {
 	if q.closed == nil && q.worn() {
 		return fmt.Errorf("%d pilots were lost, no more are submitted", q.lost)
@@ -405,10 +406,10 @@ func (q *Queue) Err() error {
 // worn reports whether more pilots were lost than are replaced.
 func (q *Queue) worn() bool { return q.lost > q.lim.Lost }
 
-// ErrCoreTime is why a queue is given up whose pilots took the core time they may.
+// ErrCoreTime is the error of a queue whose pilots have used up [Limits.CoreTime].
 var ErrCoreTime = errors.New("the core hours are used up")
 
-// live is how many pilots are up.
+// live returns the number of connected pilots.
 func (q *Queue) live() (n int) {
 	for _, j := range q.order {
 		n += len(j.up)
@@ -416,7 +417,7 @@ func (q *Queue) live() (n int) {
 	return n
 }
 
-// waited is how many pilots may still call.
+// waited returns the number of pilots that may still connect.
 func (q *Queue) waited() (n int) {
 	for _, j := range q.order {
 		n += j.pending()
@@ -424,7 +425,7 @@ func (q *Queue) waited() (n int) {
 	return n
 }
 
-// short is how many pilots are to be submitted.
+// short returns the number of pilots that need to be submitted.
 func (q *Queue) short() int {
 	if q.closed != nil || q.worn() {
 		return 0
@@ -432,7 +433,7 @@ func (q *Queue) short() int {
 	return max(0, q.lim.Pilots+q.ending-q.live()-q.waited()-q.submitting)
 }
 
-// MayGrow reports whether more pilots may still call.
+// MayGrow reports whether more pilots may still connect.
 func (q *Queue) MayGrow() bool {
 	return q.closed == nil && (q.submitting > 0 || q.waited() > 0 || q.short() > 0)
 }

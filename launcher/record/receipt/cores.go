@@ -10,16 +10,16 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// cores follows the events of a run and knows for how long cores were taken and used.
-// The zero value is ready.
+// cores computes from a run's events for how long cores were allocated and used. The zero value is ready
+// to use.
 type cores struct {
 	tally   record.Tally
-	each    int // cores of each worker; 0: a slot's
+	each    int // cores of each worker; 0 means one slot's
 	pilots  map[string]*pilotSpan
 	workers map[attemptID]*workerSpan
-	ends    map[string]time.Time // of sites
+	ends    map[string]time.Time // when each site ended
 	jobs    map[string]float64   // core-seconds of a session's jobs, by site
-	last    time.Time            // event
+	last    time.Time            // time of the last event
 }
 
 type attemptID struct{ rank, attempt int }
@@ -73,8 +73,8 @@ func (c *cores) add(e record.Event) {
 	}
 }
 
-// seconds returns the core-seconds of each site. What goes on is counted up to
-// now, or, when that is zero, up to the site's end or the last that is known.
+// seconds returns the core-seconds of each site. Pilots and workers that have not ended are counted up to
+// now. If now is zero, they are counted up to the site's end, or else up to the last event.
 func (c *cores) seconds(now time.Time) map[string]Usage {
 	end := func(site string, to time.Time) time.Time {
 		switch {
@@ -108,7 +108,7 @@ func (c *cores) seconds(now time.Time) map[string]Usage {
 	}
 	for _, site := range slices.Collect(maps.Keys(used)) {
 		u := used[site]
-		u.Taken = max(u.Taken, u.Used) // a worker's end is heard of a moment after its pilot's
+		u.Taken = max(u.Taken, u.Used) // a worker's end may be reported just after its pilot's
 		u.Idle = u.Taken - u.Used
 		used[site] = u
 	}

@@ -11,19 +11,19 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// Receipt says what a run did at its sites, for whoever answers for the machines there.
+// Receipt describes a run's activity at its sites, for the administrators of the machines there.
 type Receipt struct {
-	V       int             `json:"v"` // 1
+	V       int             `json:"v"` // format version, always 1
 	Run     string          `json:"run"`
 	State   record.RunState `json:"state"`
 	User    string          `json:"user,omitempty"`
-	Machine string          `json:"machine,omitempty"` // from where
+	Machine string          `json:"machine,omitempty"` // machine on which the run was started
 	Command []string        `json:"command,omitempty"`
 	Dir     string          `json:"dir,omitempty"` // working directory of the command
 	Version string          `json:"version,omitempty"`
 	App     string          `json:"app,omitempty"`
-	Workers int             `json:"workers,omitempty"` // wanted
-	Tasks   int             `json:"tasks,omitempty"`   // of a sweep
+	Workers int             `json:"workers,omitempty"` // number of workers wanted
+	Tasks   int             `json:"tasks,omitempty"`   // number of tasks of a sweep
 	Started time.Time       `json:"started,omitzero"`
 	Ended   time.Time       `json:"ended,omitzero"`
 	Written time.Time       `json:"written"`
@@ -33,37 +33,37 @@ type Receipt struct {
 	Sites []Site `json:"sites"`
 	Total Usage  `json:"total"`
 
-	// Files is what each site has got of inputs and packages, and from where.
+	// Files gives the amount of inputs and packages that each site received, and their source.
 	Files *record.FilesSent `json:"files,omitempty"`
 
-	// HeldIdle is for how many core-seconds slots were held for workers that had to
-	// wait for others; known once the run has ended.
+	// HeldIdle is the number of core-seconds for which slots were held for workers that had to wait for
+	// other workers. It is set once the run has ended.
 	HeldIdle float64 `json:"held_idle_core_s"`
 
-	// Unread says which parts of the run's state could not be read: what they tell is
-	// missing here.
+	// Unread lists the parts of the run's record that could not be read. Their information is missing from
+	// the receipt.
 	Unread []string `json:"unread,omitempty"`
 }
 
-// Usage is what was used, at one site or at all.
+// Usage is the resource usage at one site, or at all sites together.
 type Usage struct {
-	Logins   int   `json:"logins"`   // made
+	Logins   int   `json:"logins"`   // successful logins
 	Refused  int   `json:"refused"`  // logins that failed
-	Commands int   `json:"commands"` // run at hosts, those that ask queueing systems included
-	Jobs     int   `json:"jobs"`     // submitted to queueing systems
-	Up       int64 `json:"up"`       // bytes of content to the sites
-	Down     int64 `json:"down"`     // bytes of content from there
+	Commands int   `json:"commands"` // commands run on hosts, including scheduler queries
+	Jobs     int   `json:"jobs"`     // jobs submitted to batch schedulers
+	Up       int64 `json:"up"`       // payload bytes sent to the sites
+	Down     int64 `json:"down"`     // payload bytes received from the sites
 
-	// Core-seconds: for how long pilots had cores, for how long workers ran on
-	// them, and the rest. Hubs, which have no cores of their own, do not count.
+	// Taken is the core-seconds that pilots held, Used is the part in which workers ran, and Idle is the
+	// rest. Hubs have no cores of their own and do not count.
 	Taken float64 `json:"taken_core_s"`
 	Used  float64 `json:"used_core_s"`
 	Idle  float64 `json:"idle_core_s"`
 
-	Cost float64 `json:"usd,omitempty"` // at clouds, at most
+	Cost float64 `json:"usd,omitempty"` // maximum cost at clouds, in US dollars
 }
 
-// Site is what a run did at one site.
+// Site describes a run's activity at one site.
 type Site struct {
 	Site  string           `json:"site"`
 	URLs  []string         `json:"urls,omitempty"`
@@ -71,16 +71,17 @@ type Site struct {
 	Error string           `json:"error,omitempty"`
 	Usage
 
-	// CoreHours is what its pilots took as the queueing system's jobs tell; 0 without one.
+	// CoreHours is the usage of the site's pilots, computed from their batch jobs. It is 0 for a site
+	// without a batch scheduler.
 	CoreHours float64 `json:"core_hours,omitempty"`
 
 	Operations []record.OperationCount `json:"operations,omitempty"` // in order
-	Things     []Thing                 `json:"things,omitempty"`     // made there, in order
+	Things     []Thing                 `json:"things,omitempty"`     // resources created at the site, in order
 
 	Check   Verdict   `json:"check"`
-	Checked time.Time `json:"checked,omitzero"` // when the last thing was seen to be gone
+	Checked time.Time `json:"checked,omitzero"` // when the last resource was confirmed to be gone
 
-	// Unchecked is what that check cannot look at, at a site without a login.
+	// Unchecked lists the things that Check cannot cover at a site without a login.
 	Unchecked []string `json:"unchecked,omitempty"`
 }
 
@@ -96,27 +97,27 @@ const (
 	Unknown     Verdict = "unknown"      // part of the ledger is unreadable
 )
 
-// Thing is one thing that a run made.
+// Thing is a resource that a run created.
 type Thing struct {
-	Host  string      `json:"host,omitempty"` // behind the site's own
+	Host  string      `json:"host,omitempty"` // host behind the login host, if any
 	Kind  record.Kind `json:"kind"`
 	Path  string      `json:"path,omitempty"`
-	IDs   []string    `json:"ids,omitempty"`  // of jobs; of processes as the login names them
-	Name  string      `json:"name,omitempty"` // of jobs
+	IDs   []string    `json:"ids,omitempty"`  // IDs of jobs, processes or cloud resources
+	Name  string      `json:"name,omitempty"` // name of the jobs, or of the cloud resource
 	Made  time.Time   `json:"made,omitzero"`
-	Sure  bool        `json:"sure"` // it was made; otherwise it may have been
+	Sure  bool        `json:"sure"` // its creation was confirmed; otherwise it may not have existed
 	Gone  time.Time   `json:"gone,omitzero"`
-	How   string      `json:"how,omitempty"`  // it was seen to be gone
-	Kept  bool        `json:"kept,omitempty"` // stays on purpose
-	Left  bool        `json:"left,omitempty"` // should be gone and may not be
+	How   string      `json:"how,omitempty"`  // how its removal was established
+	Kept  bool        `json:"kept,omitempty"` // retained on purpose
+	Left  bool        `json:"left,omitempty"` // should have been removed and may still exist
 	Local bool        `json:"local,omitempty"`
-	Type  string      `json:"type,omitempty"` // of an instance
-	Cost  float64     `json:"usd,omitempty"`  // at most; that of an order includes its instances
+	Type  string      `json:"type,omitempty"` // instance type
+	Cost  float64     `json:"usd,omitempty"`  // maximum cost in US dollars; an order's cost includes its instances
 }
 
-// Read returns the receipt of a run as of now, also of one that goes on or that
-// was killed. The error matches [record.ErrNoRun] when there is no such run; parts of its
-// state that cannot be read are no error, see Receipt.Unread.
+// Read returns the current receipt of a run, which may be active, ended or killed. The error matches
+// [record.ErrNoRun] if there is no such run. Unreadable parts of the record are not an error; they are
+// listed in Receipt.Unread.
 func Read(state *record.State, name string) (Receipt, error) {
 	var use cores
 	h, err := state.History(name, use.add)
@@ -169,7 +170,7 @@ func newReceipt(h record.History, use *cores) Receipt {
 	return r
 }
 
-// now is the time up to which what goes on is counted.
+// now returns the time up to which ongoing usage is counted, or zero if the run is not active.
 func (r *Receipt) now() time.Time {
 	if r.State == record.RunRunning {
 		return r.Written
@@ -177,7 +178,7 @@ func (r *Receipt) now() time.Time {
 	return time.Time{}
 }
 
-// sites puts together what belongs to each site.
+// sites groups the run's resources, operations and usage by site, and fills in r.Sites.
 func (r *Receipt) sites(made []record.Made, st record.Status, done []record.OperationCount, used map[string]Usage) {
 	var order []string
 	byName := make(map[string]*Site)
@@ -246,7 +247,7 @@ func thingOf(m record.Made) Thing {
 	return t
 }
 
-// count adds an operation to what was used.
+// count adds an operation to the usage.
 func (u *Usage) count(op record.OperationCount) {
 	switch op.Op {
 	case gat.OpLogIn:
@@ -255,7 +256,7 @@ func (u *Usage) count(op record.OperationCount) {
 	case gat.OpRun, gat.OpRunInside, gat.OpCommand:
 		u.Commands += op.Count
 	}
-	if op.Op != gat.OpCommand { // its bytes are those of the operation it was run for
+	if op.Op != gat.OpCommand { // a command's bytes are counted with the operation that ran it
 		u.Up, u.Down = u.Up+op.Up, u.Down+op.Down
 	}
 }
@@ -266,7 +267,7 @@ func (u *Usage) add(v Usage) {
 	u.Taken, u.Used, u.Idle = u.Taken+v.Taken, u.Used+v.Used, u.Idle+v.Idle
 }
 
-// judge says what is known of what stayed behind.
+// judge sets the site's verdict on whether anything was left behind.
 func (s *Site) judge(running, unknown bool) {
 	left := 0
 	for _, t := range s.Things {
@@ -290,8 +291,8 @@ func (s *Site) judge(running, unknown bool) {
 	}
 }
 
-// unchecked lists what nobody can look at where a run made only jobs. With a login it makes a
-// directory first.
+// unchecked lists the things that cannot be checked at a site without a login. Such a site is recognized
+// by having only jobs, because with a login a run creates a directory first.
 func unchecked(things []Thing) []string {
 	if len(things) == 0 || slices.ContainsFunc(things, func(t Thing) bool { return t.Kind != record.KindJob && t.Host == "" }) {
 		return nil

@@ -16,11 +16,11 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// receiptWidth is the width of a receipt's lines, in characters, where they can be broken.
+// receiptWidth is the width in characters at which a receipt's lines are wrapped.
 const receiptWidth = 78
 
-// Text returns the receipt as a document for people, of lines that fit 80 columns
-// wherever they can be broken.
+// Text returns the receipt as a human-readable document. Lines are wrapped to fit 80 columns where
+// possible.
 func (r Receipt) Text() string {
 	w := &receiptWriter{zone: time.UTC}
 	w.head(r)
@@ -81,7 +81,7 @@ func (w *receiptWriter) head(r Receipt) {
 	if len(r.Command) > 0 {
 		w.row(0, "What", "%s", printed(strings.Join(r.Command, " ")))
 	}
-	if r.App != "" && r.Workers > 0 { // a session that stays has no application
+	if r.App != "" && r.Workers > 0 { // a long-lived session has no application
 		n, what := r.Workers, "worker"
 		if r.Tasks > 0 {
 			n, what = r.Tasks, "task"
@@ -120,7 +120,7 @@ func (w *receiptWriter) moment(t time.Time) string {
 	return t.In(w.zone).Format("2006-01-02 15:04:05 MST")
 }
 
-// clock is the time of a day that was told before.
+// clock formats only the time of day, because the receipt's header gives the date.
 func (w *receiptWriter) clock(t time.Time) string { return t.In(w.zone).Format("15:04:05") }
 
 func (w *receiptWriter) period(r Receipt) string {
@@ -199,7 +199,7 @@ func coresText(u Usage) string {
 	return fmt.Sprintf("%s core-seconds used by workers, %s held idle, %s taken in all", amount(u.Used), amount(u.Idle), amount(u.Taken))
 }
 
-// amount writes a number with as many places as mean something.
+// amount formats a number with one decimal below 100, and with none above.
 func amount(x float64) string {
 	if x < 99.95 {
 		return fmt.Sprintf("%.1f", x)
@@ -207,7 +207,7 @@ func amount(x float64) string {
 	return fmt.Sprintf("%.0f", x)
 }
 
-// tookText writes how long something took.
+// tookText formats a duration.
 func tookText(d time.Duration) string {
 	if d < 10*time.Second {
 		return fmt.Sprintf("%.1f s", d.Seconds())
@@ -232,7 +232,7 @@ func (w *receiptWriter) list(title string, items []string) {
 	}
 }
 
-// logins says how many logins were made, and by what right.
+// logins describes the logins to a site: their number and their authentication.
 func (w *receiptWriter) logins(s Site) (texts []string) {
 	behind, by := 0, ""
 	for _, op := range s.Operations {
@@ -272,7 +272,7 @@ func onHost(host string) string {
 	return " on " + printed(host)
 }
 
-// when says when an operation took place.
+// when describes when an operation took place.
 func (w *receiptWriter) when(op record.OperationCount) string {
 	switch {
 	case op.First.IsZero():
@@ -283,7 +283,7 @@ func (w *receiptWriter) when(op record.OperationCount) string {
 	return fmt.Sprintf("from %s to %s", w.clock(op.First), w.clock(op.Last))
 }
 
-// checkText says what is left, and how that is known.
+// checkText describes what remains at a site, and how that was checked.
 func (w *receiptWriter) checkText(r Receipt, s Site) string {
 	who, how := "the final clean-up", "looked for the run's directory and processes"
 	for _, t := range s.Things {
@@ -317,7 +317,7 @@ func (w *receiptWriter) checkText(r Receipt, s Site) string {
 	return text + "; what lives ends with its lease; \"zorilla gc " + r.Run + "\" removes it"
 }
 
-// things tells of what was made, of some kinds.
+// things describes the site's resources of the given kinds.
 func (w *receiptWriter) things(s Site, kinds ...record.Kind) (texts []string) {
 	for _, t := range s.Things {
 		if !slices.Contains(kinds, t.Kind) {
@@ -337,7 +337,7 @@ func (w *receiptWriter) things(s Site, kinds ...record.Kind) (texts []string) {
 	return texts
 }
 
-// maxIDs is how many identifiers of jobs are named in a line.
+// maxIDs is the maximum number of job IDs listed in one item.
 const maxIDs = 200
 
 func thingText(t Thing) string {
@@ -370,7 +370,7 @@ func thingText(t Thing) string {
 	return printed(text) + onHost(t.Host)
 }
 
-// ports tells which ports hubs opened.
+// ports describes the ports that hubs opened.
 func (w *receiptWriter) ports(s Site) (texts []string) {
 	for _, op := range s.Operations {
 		if op.Op == record.OpListen {
@@ -380,7 +380,7 @@ func (w *receiptWriter) ports(s Site) (texts []string) {
 	return texts
 }
 
-// operations tells of what was done, of some kinds.
+// operations describes the site's operations of the given kinds.
 func (w *receiptWriter) operations(s Site, ops ...gat.Op) (texts []string) {
 	for _, op := range s.Operations {
 		if !slices.Contains(ops, op.Op) {
@@ -419,7 +419,7 @@ func (w *receiptWriter) operations(s Site, ops ...gat.Op) (texts []string) {
 	return texts
 }
 
-// inputs tells what has crossed each link.
+// inputs writes the amount of input data that crossed each link.
 func (w *receiptWriter) inputs(f *record.FilesSent) {
 	w.row(0, "Inputs", "%s of files and packages went", bytesize.Format(f.Size))
 	for _, l := range f.Links {
@@ -469,7 +469,7 @@ func (w *receiptWriter) total(r Receipt) {
 	}
 }
 
-// printed replaces what a terminal would obey.
+// printed replaces control characters and invalid UTF-8, so that s is safe to print on a terminal.
 func printed(s string) string {
 	return strings.Map(func(c rune) rune {
 		if c < ' ' || c >= 0x7f && c < 0xa0 {

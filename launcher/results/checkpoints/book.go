@@ -15,35 +15,35 @@ const (
 	maxAhead = 4
 	// firstSave is how long a step is kept for ranks that have never saved.
 	firstSave = time.Minute
-	// maxTries is how often a copy may fail before the other ranks go on to a later step.
+	// maxTries is how often a copy may fail before the other ranks move on to a later step.
 	maxTries = 3
 )
 
-// A place is where a checkpoint is safe.
+// A place is a location where a copy of a checkpoint is stored: the launcher (home) or a peer.
 type place int
 
 const (
 	home place = iota
-	peer       // of another site, or a depot
+	peer       // a node of another site, or a depot
 	places
 )
 
 // A point is one checkpoint.
 type point struct {
 	name      wire.FileVersion
-	encrypted wire.FileVersion // as the peer has it
-	order     uint64           // by attempt, then by its count
+	encrypted wire.FileVersion // name of the peer's encrypted copy
+	order     uint64           // sort key: attempt, then checkpoint number
 	step      int64
-	site      string // that made it
+	site      string // site where it was written
 	heard     time.Time
-	atStop    bool              // its program saved it when it was told to stop
-	origin    wire.Peer         // zero: it is gone
-	copies    [places]wire.Peer // zero: there is none
-	copying   [places]func()    // cancels; nil: nothing is being copied
+	atStop    bool              // the program saved it when it was asked to stop
+	origin    wire.Peer         // pilot that wrote it; zero if that pilot is gone
+	copies    [places]wire.Peer // holder at each place; zero if there is no copy
+	copying   [places]func()    // cancels the copy in progress; nil if there is none
 	failures  [places]int
 
-	// volatile is set while the copy at home is only in the store of this process: it is not
-	// yet in the output directory, and would not survive a crash.
+	// volatile is set while the launcher's copy is only in the store of this process. The copy is not yet
+	// in the output directory and would not survive a crash.
 	volatile  bool
 	unwritten bool // writing it to the output directory has failed
 }
@@ -56,12 +56,12 @@ func (p *point) exists() bool        { return p.safe() || !p.origin.ID.IsZero() 
 
 // A unit is a rank or a task.
 type unit struct {
-	points []*point // the oldest first
-	order  uint64   // of the newest that it ever had
-	inGang bool     // it is a rank that names steps, and has not ended
+	points []*point // oldest first
+	order  uint64   // order of the newest point that the unit ever had
+	inGang bool     // the unit is a rank that reports steps and has not ended
 
-	// A rank that has started anew binds the others to its step, until they have saved twice more:
-	// then they have outlived it.
+	// When a rank restarts, the other ranks are bound to its step, boundStep, until they have saved twice
+	// more, which shows that they survived the restart. bound counts the remaining saves.
 	bound     int
 	boundStep int64
 
@@ -70,22 +70,22 @@ type unit struct {
 	told  record.Checkpoint
 }
 
-// start is what the newest attempt of a unit was told.
+// start records the checkpoint that was chosen for the newest attempt of a unit.
 type start struct {
 	attempt uint32
 	asked   time.Time
 	decided bool
-	point   *point // nil: it begins anew
+	point   *point // nil means start from the beginning
 }
 
-// A book knows the checkpoints of a job.
+// A book tracks the checkpoints of a job and decides which to copy, use and drop.
 type book struct {
-	ranks   int // of one program; 0 for a sweep
+	ranks   int // number of ranks of the program; 0 for a sweep
 	units   map[uint32]*unit
 	targets [places]int64 // the steps that are being copied for all ranks
-	done    int           // ranks
+	done    int           // number of finished ranks
 	dropped func(*point)
-	added   int // points, ever
+	added   int // number of points ever added
 }
 
 func (b *book) unit(rank uint32) *unit {
@@ -98,7 +98,7 @@ func (b *book) unit(rank uint32) *unit {
 func (b *book) add(rank uint32, p *point) {
 	u := b.unit(rank)
 	u.points, u.order = append(u.points, p), max(u.order, p.order)
-	slices.SortStableFunc(u.points, func(a, b *point) int { return cmp.Compare(a.order, b.order) }) // deposits are heard of late
+	slices.SortStableFunc(u.points, func(a, b *point) int { return cmp.Compare(a.order, b.order) }) // deposits may be reported late
 	b.added++
 	u.inGang = u.inGang || b.ranks > 1 && p.step != wire.NoStep
 	if !p.atStop {
@@ -129,7 +129,7 @@ func (u *unit) ofStep(step int64, ok func(*point) bool) *point {
 	return u.newest(func(p *point) bool { return step != wire.NoStep && p.step == step && ok(p) })
 }
 
-// common returns the newest step of which all ranks of the gang have a point that is ok.
+// common returns the newest step for which every rank of the gang has a point that satisfies ok.
 func (b *book) common(ok func(*point) bool) int64 {
 	gang, have := 0, make(map[int64]int)
 	for _, u := range b.units {
@@ -152,7 +152,8 @@ func (b *book) common(ok func(*point) bool) int64 {
 	return best
 }
 
-// best returns which of its points that are ok a unit would start with, or nil.
+// best returns a function that picks the point that a unit would start from, among those that satisfy ok.
+// That function returns nil if there is none.
 func (b *book) best(ok func(*point) bool) func(*unit) *point {
 	step := b.common(ok)
 	return func(u *unit) *point {
@@ -163,7 +164,8 @@ func (b *book) best(ok func(*point) bool) func(*unit) *point {
 	}
 }
 
-// decide chooses what a unit starts with, and drops its later points: it will make them again.
+// decide chooses the point that a unit starts from. It drops the unit's later points, because the new
+// attempt will write them again.
 func (b *book) decide(u *unit) *point {
 	var p *point
 	if u.bound > 0 {
@@ -183,7 +185,7 @@ func (b *book) decide(u *unit) *point {
 	}
 	u.bound, u.start.decided, u.start.point = 0, true, p
 	b.drop(u, func(q *point) bool { return p == nil || q.order > p.order })
-	if first := orderOf(u.start.attempt, 0); u.start.attempt > 0 { // a launcher that takes over counts attempts anew
+	if first := orderOf(u.start.attempt, 0); u.start.attempt > 0 { // a launcher that takes over restarts the attempt numbers
 		u.order = min(u.order, first)
 		for _, q := range u.points {
 			q.order = min(q.order, first)
@@ -192,8 +194,8 @@ func (b *book) decide(u *unit) *point {
 	return p
 }
 
-// next returns which point of a unit is to be copied to a place, or nil. Can says whether there is
-// such a place for a point.
+// next returns a function that picks a unit's next point to copy to a place, or nil. The function can
+// reports whether such a place exists for a point.
 func (b *book) next(to place, can func(*point) bool) func(*unit) *point {
 	lacks := func(p *point) bool { return p != nil && !p.at(to) && can(p) }
 	target := func(u *unit) *point {
@@ -217,7 +219,7 @@ func (b *book) next(to place, can func(*point) bool) func(*unit) *point {
 	}
 }
 
-// prune drops the points that no start will want.
+// prune drops the points that no attempt will start from.
 func (b *book) prune(now time.Time) {
 	gang, slowest := 0, int64(math.MaxInt64)
 	for _, u := range b.units {

@@ -21,21 +21,21 @@ import (
 var copyBackoff = backoff.Policy{First: time.Second, Max: 64 * time.Second}
 
 const (
-	lookEvery   = time.Second // at the peers, and at what the user is to be told
+	lookEvery   = time.Second // interval for polling the peers and reporting the status
 	roundPause  = 10 * time.Millisecond
 	dropTimeout = 30 * time.Second
-	maxDropping = 16   // nodes at once
-	maxUnwanted = 8192 // tickets of one node; the rest goes when the node leaves
-	maxToHome   = 16   // copies at once
+	maxDropping = 16   // concurrent drop requests, one per node
+	maxUnwanted = 8192 // queued drops per node; further copies remain until the node leaves
+	maxToHome   = 16   // concurrent copies to the launcher
 	maxToPeers  = 128
 )
 
-// A slot makes the copies of a unit at one place, one after the other.
+// A slot serializes the copies of one unit to one place.
 type slot struct {
 	busy      bool
-	node      wire.Peer // that took the last one, and so has most chunks of the next
+	node      wire.Peer // node that received the last copy, and so has most chunks of the next
 	notBefore time.Time
-	failures  int // in a row
+	failures  int // consecutive failures
 }
 
 func (p *point) cancel() {
@@ -46,7 +46,7 @@ func (p *point) cancel() {
 	}
 }
 
-// run keeps the copies as the book wants them.
+// run copies and drops checkpoints as the book decides, until ctx ends.
 func (k *Tracker) run(ctx context.Context) {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
@@ -77,8 +77,8 @@ func (k *Tracker) run(ctx context.Context) {
 	}
 }
 
-// hosts returns the nodes that may hold the checkpoints of a site. Pilots outside of queues live
-// longest; login nodes come last.
+// hosts returns the nodes that may hold the checkpoints of a site, in three groups by preference: pilots
+// outside batch queues, which live longest, then pilots in queues, then hubs on login nodes.
 func (k *Tracker) hosts(site string) (list [3][]wire.Peer) {
 	for _, p := range k.peers {
 		switch {
@@ -94,7 +94,8 @@ func (k *Tracker) hosts(site string) (list [3][]wire.Peer) {
 	return list
 }
 
-// pick spreads the units over the best kind of hosts. After a failure the next host has its turn.
+// pick chooses the host for a unit's next copy. It spreads the units over the best group of hosts, and
+// tries the next host after a failure.
 func (s *slot) pick(rank uint32, hosts [3][]wire.Peer) wire.Peer {
 	all := slices.Concat(hosts[:]...)
 	best := cmp.Or(len(hosts[0]), len(hosts[1]), len(hosts[2]))
@@ -153,7 +154,8 @@ func (k *Tracker) copyHome(ctx context.Context, p *point, _ wire.NodeID) (wire.F
 	return p.name, err
 }
 
-// copyToPeer has the origin of a point, or else home, encrypt it, and a node fetch that.
+// copyToPeer asks the origin of a point, or else the launcher, to encrypt the point. It then asks the
+// destination node to fetch the encrypted copy.
 func (k *Tracker) copyToPeer(ctx context.Context, p *point, to wire.NodeID) (name wire.FileVersion, err error) {
 	from := p.origin
 	if from.ID.IsZero() || p.atHome() && p.failures[peer] > 0 {
@@ -180,7 +182,7 @@ func (k *Tracker) encryptedCopy(p *point) *wire.EncryptedCopy {
 	return &wire.EncryptedCopy{Version: p.encrypted, At: k.addresses(p.copies[peer])[0], Key: k.key}
 }
 
-// copied notes how a copy has ended.
+// copied records the result of a copy.
 func (k *Tracker) copied(rank uint32, u *unit, p *point, to place, name wire.FileVersion, took time.Duration, err error) {
 	s := &u.slots[to]
 	s.busy, p.copying[to] = false, nil
@@ -205,7 +207,7 @@ func (k *Tracker) copied(rank uint32, u *unit, p *point, to place, name wire.Fil
 		} else {
 			p.volatile = true
 		}
-		if to == home && p.at(peer) && u.order > p.order { // the link is too slow for every one: leave most of it free
+		if to == home && p.at(peer) && u.order > p.order { // the link cannot keep up with all checkpoints, so leave it mostly free
 			s.notBefore = time.Now().Add(3 * took)
 		}
 	}
@@ -219,7 +221,7 @@ func (k *Tracker) order(ctx context.Context, node wire.NodeID, m *wire.Replicate
 	return k.Node.Order(ctx, node, m, within)
 }
 
-// addresses returns how other nodes reach some holders; those that are zero are left out.
+// addresses returns the addresses at which other nodes reach the holders. It skips zero holders.
 func (k *Tracker) addresses(holders ...wire.Peer) (list []wire.Address) {
 	for _, p := range holders {
 		if !p.ID.IsZero() {
@@ -229,7 +231,7 @@ func (k *Tracker) addresses(holders ...wire.Peer) (list []wire.Address) {
 	return list
 }
 
-// forget has all holders drop a point.
+// forget makes all holders drop a point.
 func (k *Tracker) forget(p *point) {
 	p.cancel()
 	delete(k.tickets, p.name.Ticket)
@@ -246,7 +248,8 @@ func (k *Tracker) dropAt(node wire.NodeID, t wire.Ticket) {
 	}
 }
 
-// sendDrops tells nodes what they need not hold any more. One that does not answer is told again.
+// sendDrops asks nodes to drop the copies that are no longer needed. Failed requests are retried by a
+// later call.
 func (k *Tracker) sendDrops(ctx context.Context) {
 	for node, tickets := range k.unwanted {
 		if k.dropping[node] || len(k.dropping) == maxDropping {
@@ -272,8 +275,8 @@ func (k *Tracker) sendDrops(ctx context.Context) {
 	}
 }
 
-// Release has other nodes drop all that they hold for a job that was closed. Nodes that leave with the job
-// need not be told; those that do not answer keep it until they leave.
+// Release asks other nodes to drop all their copies for a job that was closed. It is not needed if the
+// nodes leave with the job. A node that does not answer retains its copies until it leaves.
 func (k *Tracker) Release(ctx context.Context) {
 	if k == nil {
 		return
@@ -291,7 +294,8 @@ func (k *Tracker) Release(ctx context.Context) {
 	}
 }
 
-// tell reports the checkpoint of each unit that would survive a crash of this machine, where that has changed.
+// tell emits an event for each unit whose best durable checkpoint has changed. A durable checkpoint would
+// survive a crash of this machine.
 func (k *Tracker) tell() {
 	best := k.best((*point).durable)
 	for rank, u := range k.units {

@@ -14,19 +14,19 @@ import (
 )
 
 const (
-	farDepots     = 2 // of other sites, for one pilot: it may not reach all
+	farDepots     = 2 // depots of other sites per pilot, since a pilot may not reach all
 	listEvery     = 10 * time.Second
 	listTimeout   = 5 * time.Second
-	depotPatience = 20 * time.Second // of a start, for a hub that does not answer
+	depotPatience = 20 * time.Second // how long a start waits for an unresponsive hub
 )
 
-// A depot is a hub that takes checkpoints while this machine is away.
+// A depot is a hub that accepts checkpoints while the launcher is disconnected.
 type depot struct {
 	hub     wire.Peer
-	wake    chan struct{} // holds one
-	after   uint64        // the last deposit that is in the book
-	known   time.Time     // all deposits from before are
-	awaited time.Time     // since when starts wait for its answer; zero: none does
+	wake    chan struct{} // has a buffer of one
+	after   uint64        // sequence number of the last deposit added to the book
+	known   time.Time     // all deposits before this time are in the book
+	awaited time.Time     // when starts began to wait for its answer; zero if none waits
 }
 
 // A runner is the node that is known to have run the newest attempt of a unit.
@@ -35,7 +35,7 @@ type runner struct {
 	node    wire.NodeID
 }
 
-// wallTime goes on while this machine sleeps.
+// wallTime returns the wall clock time, which advances even while this machine sleeps.
 func wallTime() time.Time { return time.Now().Round(0) }
 
 // derive returns the key for a purpose.
@@ -45,8 +45,9 @@ func derive(secret wire.Secret, purpose string) wire.Secret {
 	return wire.Secret(mac.Sum(nil))
 }
 
-// noteKey is known to one pilot only. It depends on the pilot's site, so a note proves where
-// its checkpoint was written, also to a keeper that has never met the pilot.
+// noteKey returns the key for one pilot's notes, which no other pilot knows. The key depends on the
+// pilot's site, so a note proves where its checkpoint was written, even to a Tracker that has never seen
+// the pilot.
 func (k *Tracker) noteKey(pilot wire.NodeID, site string) wire.Secret {
 	return derive(k.notesKey, string(pilot[:])+site)
 }
@@ -61,7 +62,7 @@ func (k *Tracker) openNote(x wire.Deposited) (note replica.Note, site string, ok
 	return note, "", false
 }
 
-// findDepots adds the hubs that the launcher before this one may have used.
+// findDepots adds the hubs that the previous launcher may have used as depots.
 func (k *Tracker) findDepots() {
 	for _, p := range k.peers {
 		if k.takenOver() && p.Role == wire.RoleHub && k.Lease(p.Site) > 0 && k.depots[p.ID] == nil {
@@ -70,8 +71,9 @@ func (k *Tracker) findDepots() {
 	}
 }
 
-// Depots tells the pilot that runs an attempt where its checkpoints go while this machine is away: to a hub
-// of another site, or else to its own, which outlives the jobs of a queue.
+// Depots returns the hubs to which the pilot of an attempt sends its checkpoints while the launcher is
+// disconnected. Hubs of other sites come first. The pilot's own hub, which outlives the jobs of a queue,
+// is the fallback.
 func (k *Tracker) Depots(from wire.Peer, of wire.Attempt) *wire.Depots {
 	if k.isLocal(from.Site) {
 		return nil
@@ -103,7 +105,7 @@ func (k *Tracker) runs(pilot wire.Peer, of wire.Attempt) {
 	}
 }
 
-// openDepots begins to watch the new ones.
+// openDepots starts a watchDepot goroutine for each new depot.
 func (k *Tracker) openDepots(ctx context.Context) {
 	for _, d := range k.depots {
 		if d.wake == nil {
@@ -113,7 +115,7 @@ func (k *Tracker) openDepots(ctx context.Context) {
 	}
 }
 
-// watchDepot renews a depot's lease, and takes its deposits into the book.
+// watchDepot periodically renews a depot's lease and adds its deposits to the book.
 func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
 	for backoff.Sleep(ctx, roundPause) {
 		asked := wallTime()
@@ -144,8 +146,9 @@ func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
 	}
 }
 
-// takeDeposit reports whether a deposit is of use. Tasks start while this machine is away, so of them it
-// believes a pilot of the job unless it knows better.
+// takeDeposit adds a deposit to the book and reports whether it is useful. Tasks can start while the
+// launcher is disconnected, so a deposit for a task is accepted from any pilot of the job, unless it
+// conflicts with a known attempt.
 func (k *Tracker) takeDeposit(hub wire.Peer, x wire.Deposited) bool {
 	note, site, ok := k.openNote(x)
 	m := &note.Checkpoint
@@ -166,7 +169,7 @@ func (k *Tracker) takeDeposit(hub wire.Peer, x wire.Deposited) bool {
 		k.add(m.Of.Rank, p)
 	case p.at(peer) && p.copies[peer].Role == wire.RoleHub && hub.Site == p.site:
 		return false
-	default: // its holder may have left meanwhile
+	default: // the previous holder may have left in the meantime
 		p.cancel()
 		k.dropAt(p.copies[peer].ID, p.encrypted.Ticket)
 	}
@@ -175,7 +178,8 @@ func (k *Tracker) takeDeposit(hub wire.Peer, x wire.Deposited) bool {
 	return true
 }
 
-// awaitDepots waits until the book has all that was deposited until a moment ago.
+// awaitDepots waits, for at most depotPatience, until the book has all deposits that were made up to a
+// second before the call.
 func (k *Tracker) awaitDepots(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, depotPatience)
 	defer cancel()

@@ -1,17 +1,24 @@
-// Package checkpoints keeps the checkpoints of a job safe, and says which one a worker starts
-// with: it is home's part of --checkpoint.
+// Package checkpoints is the launcher's part of --checkpoint. It replicates the checkpoints of a job, and
+// chooses the one that a worker starts from.
 //
-// A pilot announces each complete checkpoint. The [Tracker] has it copied to a node of another site,
-// and copies it home. Each of the two takes the newest one when it has finished the last, so a slow
-// link leaves steps out and delays nothing. What no start can use any more is dropped everywhere.
-// A peer needs no grant of the job, so its copy is encrypted. While this machine is away, pilots give their
-// checkpoints to hubs, the depots; no start is decided before these were asked.
+// A pilot announces each complete checkpoint. The [Tracker] has it copied to a peer, which is a node of
+// another site, and copies it to the launcher. When either copy finishes, it continues with the newest
+// checkpoint, so a slow link skips steps and delays nothing. Checkpoints that no attempt can use any more
+// are dropped on all nodes. A peer need not be running the job, so its copy is encrypted. While the
+// launcher is disconnected, pilots send their checkpoints to hubs, called depots. The Tracker queries the
+// depots before it chooses a checkpoint.
 //
-// The one rule: ranks of one program that name steps go on from the same step. So copies aim at a
-// step that all of them have, and a step stays until a later one is safe for all. Tasks of a sweep,
-// and ranks without steps, are on their own.
+// If the ranks of one program number their checkpoints with steps, all ranks resume from the same step.
+// Copies therefore aim at a step that all ranks have, and a step is retained until a later one is safe for
+// all ranks. Tasks of a sweep, and ranks without steps, are independent of each other.
 //
-// book.go decides, without I/O; keeper.go answers pilots; copies.go moves and drops; depots.go asks hubs;
-// output.go keeps checkpoints in the output directory, where a rerun finds them even if this process is killed.
-// A checkpoint counts as safe on this machine once it is on the disk there.
+// A checkpoint counts as safe on this machine once it is on disk in the output directory, where a rerun
+// finds it even if this process is killed.
+//
+// The files of the package:
+//   - book.go makes the decisions, without I/O.
+//   - tracker.go answers pilots.
+//   - copies.go copies and drops checkpoints.
+//   - depots.go queries hubs.
+//   - output.go stores checkpoints in the output directory.
 package checkpoints

@@ -2,20 +2,20 @@ package checkpoints
 
 import "slices"
 
-// A Layout follows which workers of an MPI job share a host, from start to start. The checkpoint of a
-// host is that of its lowest worker, so a rank whose lowest worker changes does not find its own.
+// A Layout tracks which workers of an MPI job share a host, across restarts. A host's checkpoint belongs
+// to its lowest-ranked worker, so a rank does not find its own checkpoint if that worker changes.
 type Layout struct {
-	lowest       map[string]uint32 // by host
-	now, earlier []uint32          // by rank
+	lowest       map[string]uint32 // lowest rank on each host
+	now, earlier []uint32          // lowest rank on each rank's host, in this start and the previous one
 	unknown      bool              // a host of this start has no name yet
 }
 
-// LayoutChanged is what the user is told then.
+// LayoutChanged is the warning for a rank for which [Layout.Granted] reports a change.
 const LayoutChanged = "it shares its host with other workers than before, so its rank does not find what it had saved; let rank 0 write the checkpoint, or give all sites the same cores"
 
-// Granted takes the host of each rank of a start, in the order of ranks. It reports whether this one
-// has another lowest worker than in the last start that ran. A pilot's claim can come before the name of
-// its host, which is empty then: from that rank on nothing is known of this start.
+// Granted records the host of a rank, and must be called in rank order for each start. It reports whether
+// the lowest rank on that host differs from the last start that ran. The name is empty if a pilot's claim
+// arrives before its host name. Granted then returns false for this rank and all later ranks of the start.
 func (l *Layout) Granted(rank uint32, site, name string) (changed bool) {
 	if rank == 0 || l.lowest == nil {
 		l.lowest, l.now, l.unknown = make(map[string]uint32), nil, false
@@ -32,5 +32,5 @@ func (l *Layout) Granted(rank uint32, site, name string) (changed bool) {
 	return int(rank) < len(l.earlier) && l.earlier[rank] != l.lowest[host]
 }
 
-// Runs notes that the command has started.
+// Runs records that the command has started with the current layout.
 func (l *Layout) Runs() { l.earlier = slices.Clone(l.now) }

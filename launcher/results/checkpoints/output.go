@@ -21,20 +21,23 @@ import (
 )
 
 const (
-	// DirName is the directory in the output that gets the checkpoints of those that are not done.
+	// DirName is the subdirectory of the output directory that holds the checkpoints of unfinished workers
+	// and tasks.
 	DirName = "checkpoints"
-	// siteName is a file beside a checkpoint there. It names the site that made it.
+	// siteName is a file in each checkpoint's directory that names the site where the checkpoint was
+	// written.
 	siteName = ".zorilla-site"
 
-	partSuffix = ".part" // of a directory that is being written
-	oldSuffix  = ".old"  // or removed
+	partSuffix = ".part" // marks a directory that is being written
+	oldSuffix  = ".old"  // marks a directory that is being removed
 )
 
 func (k *Tracker) dirOf(rank uint32) string { return path.Join(DirName, k.Name(rank)) }
 
 func (k *Tracker) remove(name string) error { return disk.Remove(filepath.Join(k.Out.Name(), name)) }
 
-// writePart writes a checkpoint into a directory beside its place. Links that lead outside are not made.
+// writePart writes a checkpoint into a temporary directory next to its final one. It skips links that lead
+// outside the directory.
 func (k *Tracker) writePart(ctx context.Context, v *snapshot.Version, site string, rank uint32) error {
 	part := k.dirOf(rank) + partSuffix
 	if err := cmp.Or(k.remove(part), k.Umask.MkdirAll(k.Out, part, 0o777)); err != nil {
@@ -59,8 +62,9 @@ func (k *Tracker) writePart(ctx context.Context, v *snapshot.Version, site strin
 	return nil
 }
 
-// install puts the written checkpoints of some ranks in the place of their older ones. Each is on
-// the disk before the older one is removed. It waits for the disk twice, however many there are.
+// install replaces the older checkpoints of the given ranks with those that writePart has written. Each
+// new checkpoint is on disk before the older one is removed. It syncs in two rounds, regardless of the
+// number of ranks.
 func (k *Tracker) install(ranks []uint32) (err error) {
 	if len(ranks) == 0 {
 		return nil
@@ -93,7 +97,8 @@ func (k *Tracker) install(ranks []uint32) (err error) {
 	return err
 }
 
-// retire renames a checkpoint's directory before it is removed: a launcher that is killed must not leave half of it.
+// retire renames a checkpoint's directory before it is removed, so that a killed launcher cannot leave a
+// partial checkpoint under the real name.
 func (k *Tracker) retire(dir string) error {
 	err := cmp.Or(k.remove(dir+oldSuffix), k.Out.Rename(dir, dir+oldSuffix))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -102,8 +107,8 @@ func (k *Tracker) retire(dir string) error {
 	return err
 }
 
-// exportLoop has the output directory follow the checkpoints at home, so that they outlive this process. It
-// works a tenth of the time at most, unless a pilot waits.
+// exportLoop periodically writes the launcher's checkpoints to the output directory, so that they outlive
+// this process. It is busy for at most a tenth of the time, unless a pilot is waiting.
 func (k *Tracker) exportLoop(ctx context.Context) {
 	for pause := lookEvery; ; {
 		select {
@@ -118,14 +123,15 @@ func (k *Tracker) exportLoop(ctx context.Context) {
 	}
 }
 
-// installBytes is how much is written before it is installed, which frees the room of the older checkpoints.
+// installBytes is the number of bytes after which written checkpoints are installed, which frees the space
+// of the older ones.
 const installBytes = 256 << 20
 
-// exportAll writes the checkpoints that are new, and removes those of what is done. One call at a time. While the
-// job runs it leaves half of the free space to results.
+// exportAll writes the new checkpoints and removes those of finished units. While the job is running, it
+// leaves half of the free space for results. Calls must not overlap.
 func (k *Tracker) exportAll(ctx context.Context, running bool) {
 	type change struct {
-		point   *point // nil: the unit is done
+		point   *point // nil if the unit is done
 		version *snapshot.Version
 	}
 	changes := make(map[uint32]change)
@@ -185,7 +191,7 @@ func (k *Tracker) exportAll(ctx context.Context, running bool) {
 	}
 	finish(k.install(written), written...)
 	if len(changes) > 0 || !running {
-		k.Out.Remove(DirName) // only when it is empty
+		k.Out.Remove(DirName) // succeeds only if the directory is empty
 	}
 }
 
@@ -197,10 +203,10 @@ func (k *Tracker) hasRoom(size int64, running bool) bool {
 	return err != nil || size <= free
 }
 
-// ResumeBelow returns [wire.Program.ResumeBelow] for a sweep whose output directory may have checkpoints of an
-// earlier run. Index returns that of a task by its number, or -1.
+// ResumeBelow returns [wire.Program.ResumeBelow] for a sweep whose output directory may have checkpoints
+// of an earlier run. The function index returns the index of a task by its number, or -1.
 func ResumeBelow(out *os.Root, index func(number int) int) (below uint32) {
-	entries, _ := fs.ReadDir(out.FS(), DirName) // most have none
+	entries, _ := fs.ReadDir(out.FS(), DirName) // the directory usually does not exist
 	for _, e := range entries {
 		below = max(below, uint32(index(numberOf(e.Name()))+1))
 	}
@@ -224,13 +230,13 @@ type earlier struct {
 	err                 error
 }
 
-// findEarlier lists those, and finishes what a launcher was doing when it was killed. Checkpoints
-// of tasks that are done are removed by the next export.
+// findEarlier lists the checkpoints of earlier launchers, and repairs a replacement that a killed launcher
+// left unfinished. The next export removes the checkpoints of finished tasks.
 func (k *Tracker) findEarlier() {
 	if k.Earlier == nil {
 		return
 	}
-	entries, _ := fs.ReadDir(k.Out.FS(), DirName) // most have none
+	entries, _ := fs.ReadDir(k.Out.FS(), DirName) // the directory usually does not exist
 	for _, e := range entries {
 		index := k.Earlier.Index(numberOf(e.Name()))
 		if index < 0 {
@@ -250,7 +256,8 @@ func (k *Tracker) findEarlier() {
 	}
 }
 
-// wantEarlier has a task's checkpoint of an earlier run read, if there is one. It reports whether that goes on.
+// wantEarlier requests that a task's checkpoint from an earlier run be read, if there is one. It reports
+// whether the caller must wait for the read.
 func (k *Tracker) wantEarlier(rank uint32) (wait bool, err error) {
 	e := k.earlier[rank]
 	if e == nil {
@@ -260,7 +267,7 @@ func (k *Tracker) wantEarlier(rank uint32) (wait bool, err error) {
 	return !e.read, e.err
 }
 
-// readEarlier takes those into the book that are wanted.
+// readEarlier starts to read the requested checkpoints of earlier runs, and adds them to the book.
 func (k *Tracker) readEarlier(ctx context.Context) {
 	for rank, e := range k.earlier {
 		if !e.wanted || e.begun || k.reading == maxToHome {

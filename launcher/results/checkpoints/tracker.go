@@ -23,74 +23,75 @@ import (
 )
 
 const (
-	// A start waits so long for a newer checkpoint: one that other ranks may be saving, or one
-	// that is being copied.
+	// Timeouts of a start that waits for a newer checkpoint: savePatience for one that other ranks may be
+	// saving, and copyPatience for one that is being copied.
 	savePatience = 15 * time.Second
 	copyPatience = 10 * time.Minute
-	// homePatience is how long a program's last checkpoint waits for home when a peer has it.
+	// homePatience is how long a pilot waits for its program's last checkpoint to reach the launcher, if a
+	// peer already has a copy.
 	homePatience = 5 * time.Second
 	// maxPoints bounds the checkpoints of one unit, however fast its pilot announces them.
 	maxPoints = 32
 )
 
-// Config says of which job a [Tracker] has the checkpoints.
+// Config describes the job whose checkpoints a [Tracker] manages.
 type Config struct {
-	Ranks int // 0 for a sweep
-	Tasks int // of a sweep
-	// Earlier is set for a sweep that does the rest of an earlier run, or takes it over.
+	Ranks int // number of ranks; 0 for a sweep
+	Tasks int // number of tasks of a sweep
+	// Earlier is set for a sweep that runs the remaining tasks of an earlier run, or takes that run over.
 	Earlier *Earlier
-	// Secret is the source of all keys. A keeper that takes over needs that of the one before, to
-	// read what was deposited in between.
+	// Secret is the source of all keys. A Tracker that takes over a job needs the previous Tracker's
+	// Secret to read the checkpoints that were deposited in between.
 	Secret wire.Secret
 	Sites  func() []*sites.Site   // returns the current sites of the session
 	Remote func(*sites.Site) bool // reports whether a site is on another machine
 	Out    *os.Root
-	Umask  disk.Umask               // limits the modes of what is written to Out
-	Name   func(rank uint32) string // such as "worker-0"; in a sweep of a task, by its index
+	Umask  disk.Umask               // limits the modes of files written to Out
+	Name   func(rank uint32) string // such as "worker-0"; in a sweep, rank is the task's index
 	Globs  glob.List
 	Node   *replica.Node
-	Peers  func(context.Context) []wire.Peer // that are up
-	Lease  func(site string) time.Duration   // for which its hub may be a depot without this machine; 0: it may not
+	Peers  func(context.Context) []wire.Peer // returns the nodes that are up
+	Lease  func(site string) time.Duration   // lease of a depot at the site; 0 means its hub cannot be a depot
 	Emit   func(record.EventData)
 	Warn   func(rank uint32, text string)
 }
 
 // Earlier describes the run whose checkpoints a sweep continues from.
 type Earlier struct {
-	TakenOver bool                   // its pilots and hubs may still be there
-	Index     func(number int) int   // of the task with a number; -1 if there is none
-	Done      func(rank uint32) bool // the task's result is here
+	TakenOver bool                   // its pilots and hubs may still be running
+	Index     func(number int) int   // returns the index of a task by its number, or -1
+	Done      func(rank uint32) bool // reports whether the task's result has been delivered
 }
 
-// A Tracker has the checkpoints of one job. It is safe for concurrent use. On nil the methods that
-// tell it of events do nothing.
+// A Tracker manages the checkpoints of one job. It is safe for concurrent use. On a nil Tracker, Saving,
+// Saved, Done, Down, Release and Close do nothing, and Has returns false.
 type Tracker struct {
 	Config
 	stop    context.CancelFunc
 	running sync.WaitGroup
-	wake    chan struct{} // holds one
-	urgent  chan struct{} // holds one: a pilot waits until its checkpoint is on the disk
+	wake    chan struct{} // has a buffer of one
+	urgent  chan struct{} // signals that a pilot waits for its checkpoint to reach the disk
 
-	key         wire.Secret // of the copies at peers
-	notesKey    wire.Secret // that those of the pilots' notes are made from
+	key         wire.Secret // encrypts the copies at peers
+	notesKey    wire.Secret // source of the keys for the pilots' notes
 	depotTicket wire.Ticket
 
 	mu sync.Mutex
 	book
 	tickets  map[wire.Ticket]*point
-	saving   int // workers whose directories are coming home
+	saving   int // stopped workers whose directories are being fetched
 	peers    []wire.Peer
 	copying  [places]int
-	unwanted map[wire.NodeID][]wire.Ticket // what nodes are yet to drop
+	unwanted map[wire.NodeID][]wire.Ticket // copies that each node still has to drop
 	dropping map[wire.NodeID]bool
 	depots   map[wire.NodeID]*depot
 	runners  map[uint32]runner
 	earlier  map[uint32]*earlier
-	reading  int               // of those
-	exported map[uint32]*point // what the output directory has; nil: of an earlier run, and not read
+	reading  int               // earlier checkpoints being read
+	exported map[uint32]*point // checkpoints in the output directory; nil for an unread one of an earlier run
 }
 
-// New returns a keeper that works until Close.
+// New returns a Tracker that runs in the background until Close is called.
 func New(ctx context.Context, cfg Config) *Tracker {
 	k := &Tracker{Config: cfg, wake: make(chan struct{}, 1), urgent: make(chan struct{}, 1), tickets: make(map[wire.Ticket]*point),
 		unwanted: make(map[wire.NodeID][]wire.Ticket), dropping: make(map[wire.NodeID]bool), depots: make(map[wire.NodeID]*depot),
@@ -108,7 +109,7 @@ func New(ctx context.Context, cfg Config) *Tracker {
 
 func (k *Tracker) takenOver() bool { return k.Earlier != nil && k.Earlier.TakenOver }
 
-// change locks the keeper. The function that it returns unlocks it, and has copies follow the change.
+// change locks the Tracker. The returned function unlocks it and wakes the loop that starts copies.
 func (k *Tracker) change() (done func()) {
 	k.mu.Lock()
 	return func() {
@@ -124,8 +125,8 @@ func (k *Tracker) self() wire.Peer { return wire.Peer{ID: k.Node.Endpoint.ID()} 
 
 func orderOf(attempt, count uint32) uint64 { return uint64(attempt)<<32 | uint64(count) }
 
-// Announced notes a checkpoint of the pilot that runs its attempt. Wait says that the pilot is to
-// ask again.
+// Announced records a checkpoint announced by the pilot that runs its attempt. If wait is true, the pilot
+// must announce it again later.
 func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 	defer k.change()()
 	u, order := k.unit(m.Of.Rank), orderOf(m.Of.Attempt, m.Checkpoint)
@@ -133,7 +134,7 @@ func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 	k.runs(from, m.Of)
 	switch {
 	case p != nil:
-		if p.origin.ID.IsZero() && p.order == order { // a depot has told of it first
+		if p.origin.ID.IsZero() && p.order == order { // a depot reported it first
 			p.origin = from
 		}
 	case order <= u.order:
@@ -146,7 +147,7 @@ func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 		k.tickets[p.name.Ticket] = p
 		k.add(m.Of.Rank, p)
 	}
-	if m.Last && p.atHome() && !p.durable() && !p.unwritten && !u.inGang { // of a gang only a common step is written
+	if m.Last && p.atHome() && !p.durable() && !p.unwritten && !u.inGang { // for a gang, only a common step is written
 		select {
 		case k.urgent <- struct{}{}:
 		default:
@@ -156,7 +157,8 @@ func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 	return m.Last && !p.atHome() && p.failures[home] < maxTries && (!p.safe() || time.Since(p.heard) < homePatience)
 }
 
-// Saving tells that the directory of a worker that was told to stop is coming home.
+// Saving records that the directory of a stopped worker is being fetched. The caller must call done when
+// the fetch has ended.
 func (k *Tracker) Saving() (done func()) {
 	count := func(n int) {
 		if k != nil {
@@ -168,7 +170,7 @@ func (k *Tracker) Saving() (done func()) {
 	return func() { count(-1) }
 }
 
-// Saved takes the checkpoint out of such a directory.
+// Saved extracts the checkpoint from the fetched directory of a stopped worker.
 func (k *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *staging.Store, set staging.Name) error {
 	if k == nil {
 		return nil
@@ -202,7 +204,7 @@ func (k *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *s
 	return nil
 }
 
-// Wanted tells the pilot that runs an attempt which checkpoint that starts with.
+// Wanted answers a pilot's request for the checkpoint that an attempt starts from.
 func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.CheckpointWanted) (reply wire.VersionReply, err error) {
 	if v := k.Node.Held(m.Failed); v != nil && v.Intact(ctx, snapshot.Filter{}) {
 		return reply, errors.New("it is whole at home, and cannot be fetched from there")
@@ -261,7 +263,7 @@ func (k *Tracker) newerComes(u *unit) bool {
 	return u.inGang && own != nil && own != best && (k.saving > 0 || own.atStop && time.Since(own.heard) < savePatience)
 }
 
-// choose decides on the start of a unit at a site, and tells the user.
+// choose picks the checkpoint that a unit starts from at a site, and reports the choice to the user.
 func (k *Tracker) choose(rank uint32, u *unit, site string) error {
 	why := "none of its checkpoints is safe"
 	if u.inGang {
@@ -270,7 +272,7 @@ func (k *Tracker) choose(rank uint32, u *unit, site string) error {
 	if p := u.newest(func(p *point) bool { return p.site != site && k.keepsData(p.site) }); p != nil {
 		why = fmt.Sprintf(`its checkpoint must not go from site %s to %s (keep_data = "here")`, p.site, site)
 		for _, other := range k.units {
-			if u.inGang && other.inGang && other != u { // that would go on from its own
+			if u.inGang && other.inGang && other != u { // the other rank would resume from its own checkpoint
 				return fmt.Errorf("%s: run the job with --site %s alone", why, p.site)
 			}
 		}
@@ -304,7 +306,8 @@ func (k *Tracker) Has(rank uint32) bool {
 	return k.units[rank] != nil || len(k.depots) > 0
 }
 
-// Done tells that a worker or task has ended well, and its result is at home.
+// Done records that a worker or task has succeeded and its result has been delivered. Its checkpoints are
+// dropped.
 func (k *Tracker) Done(rank uint32) {
 	if k == nil {
 		return
@@ -321,7 +324,7 @@ func (k *Tracker) Done(rank uint32) {
 	}
 }
 
-// Down tells that nodes are gone, with all that they held.
+// Down records that nodes are gone, together with the copies that they held.
 func (k *Tracker) Down(peers []wire.Peer) {
 	if k == nil {
 		return
@@ -341,7 +344,7 @@ func (k *Tracker) Down(peers []wire.Peer) {
 			for _, holder := range []*wire.Peer{&p.origin, &p.copies[peer]} {
 				if gone[holder.ID] {
 					*holder = wire.Peer{}
-					p.cancel() // it goes on from the other holders
+					p.cancel() // the copy restarts from the remaining holders
 				}
 			}
 			if cancel := p.copying[peer]; cancel != nil && gone[u.slots[peer].node.ID] {
@@ -351,7 +354,7 @@ func (k *Tracker) Down(peers []wire.Peer) {
 	}
 }
 
-// Close writes the checkpoints that are at home into the output directory, and drops them.
+// Close writes the launcher's checkpoints into the output directory, and then drops all checkpoints.
 func (k *Tracker) Close(ctx context.Context) {
 	if k == nil {
 		return

@@ -35,11 +35,12 @@ var (
 	// codeDirs match directories from which tools load files of any name.
 	codeDirs   = lazyregexp.New(`^(node_modules|(site|dist)-packages|__pypackages__|.*\.(dist|egg)-info|cmakefiles)$`)
 	codeStarts = []string{"#!", "\x7fELF", "\xcf\xfa\xed\xfe", "\xca\xfe\xba\xbe", "MZ\x90\x00", "!<arch>\n"}
-	// markerEndings are the extensions of hidden files that are no settings.
+	// markerEndings are the extensions of hidden files that do not hold settings.
 	markerEndings = strings.Fields(`.lock .pid .done .log`)
 )
 
-// records uncovers the hidden names under which workflow programs keep logs and records of each job.
+// records removes from a path the hidden names under which workflow tools store the logs and records of
+// each job, so that these do not count as hidden.
 var records = strings.NewReplacer("/.snakemake/", "/", "/.submitit/", "/", "/.hydra/", "/", "/.command.", "/", "/.exitcode", "/")
 
 // spellings returns the names under which file systems may know a file. NTFS ignores everything
@@ -90,11 +91,12 @@ func (r *Run) isExecutable(mode fs.FileMode) bool { return mode&0o111 != 0 && !r
 
 // holdsCode reports whether a directory has code directly in it, so that it may be imported as a package.
 func holdsCode(dir string) bool {
-	entries, _ := os.ReadDir(dir) // a file has none
+	entries, _ := os.ReadDir(dir) // empty if dir is a file
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return isCodeName(e.Name()) })
 }
 
-// isCode reports whether a result file or link, or what it replaces, may be run here one day.
+// isCode reports whether a result file or link, or the file that it replaces, might later be executed on
+// this machine.
 func (r *Run) isCode(f *result) bool {
 	root, from := r.Layout.Root, f.copies[0].path
 	isMarker := f.info.Size() == 0 && f.old == nil && !isHidden(filepath.Dir(f.path), root)

@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// create makes a file appear whole under a new name, and replaces nothing. Part is a free name
-// beside the new one.
+// create atomically creates the file to with the content of from. It never replaces an existing file. The
+// name part must be an unused temporary name in the same directory as to.
 func create(from, to, part string) error {
 	if err := link(from, to); err == nil || errors.Is(err, fs.ErrExist) {
 		return err
@@ -31,7 +31,7 @@ func create(from, to, part string) error {
 	return os.Rename(part, to) // the file system has no hard links
 }
 
-// link gives a file or a symbolic link a second name.
+// link creates a hard link to a file, or a copy of a symbolic link.
 func link(from, to string) error {
 	if target, err := os.Readlink(from); err == nil {
 		return os.Symlink(target, to)
@@ -39,7 +39,7 @@ func link(from, to string) error {
 	return os.Link(from, to)
 }
 
-// duplicate gives a file a second name, or else copies it. After an error there is no copy.
+// duplicate links a file to a second name, or copies it if that fails. After an error, no copy remains.
 func duplicate(from, to string) error {
 	info, err := os.Lstat(from)
 	if err != nil {
@@ -78,7 +78,7 @@ func move(from, to string) error {
 	return os.Remove(from)
 }
 
-// exchangeInSteps is exchange where the file system cannot do it in one step.
+// exchangeInSteps emulates exchange on file systems that cannot swap two names atomically.
 func exchangeInSteps(part, path string) error {
 	aside := part + "." + rand.Text()
 	if link(path, aside) != nil {
@@ -95,8 +95,8 @@ func exchangeInSteps(part, path string) error {
 	return os.Rename(aside, part)
 }
 
-// equal reports whether two paths are directories, links to the same name, or files with the
-// same content of which both or none can be run. What cannot be read is not equal.
+// equal reports whether two paths are both directories, are links with the same target, or are files with
+// the same content and the same execute bit. Unreadable paths are not equal.
 func equal(a, b string) bool {
 	x, errA := os.Lstat(a)
 	y, errB := os.Lstat(b)
@@ -123,7 +123,7 @@ func extends(a, b string) bool {
 	return y.Size() > 0 && x.Size() > y.Size() && sameBytes(a, b, y.Size())
 }
 
-// sameBytes reports whether two files begin with the same size bytes.
+// sameBytes reports whether the first size bytes of two files are equal.
 func sameBytes(a, b string, size int64) bool {
 	var files [2]*os.File
 	for i, path := range []string{a, b} {
@@ -137,13 +137,13 @@ func sameBytes(a, b string, size int64) bool {
 	return disk.Equal(files[0], files[1], size)
 }
 
-// unchanged reports whether a path has the file that was seen before, as it was then.
+// unchanged reports whether the file at path still has the mode, size and modification time in was.
 func unchanged(path string, was fs.FileInfo) bool {
 	now, err := os.Lstat(path)
 	return err == nil && now.Mode() == was.Mode() && now.Size() == was.Size() && (isLink(now) || now.ModTime().Equal(was.ModTime()))
 }
 
-// head returns the first bytes of a regular file; nothing of anything else.
+// head returns up to the first 64 bytes of a regular file, and nil for any other path.
 func head(path string) []byte {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return nil
@@ -160,7 +160,7 @@ func head(path string) []byte {
 
 func isLink(info fs.FileInfo) bool { return info.Mode()&fs.ModeSymlink != 0 }
 
-// isDir reports whether a path is a directory, and no link to one.
+// isDir reports whether a path is a directory. It does not follow a symbolic link.
 func isDir(path string) bool {
 	info, err := os.Lstat(path)
 	return err == nil && info.IsDir()

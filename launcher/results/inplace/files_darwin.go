@@ -13,7 +13,7 @@ func changeTime(info fs.FileInfo) time.Time {
 	return time.Unix(info.Sys().(*syscall.Stat_t).Ctimespec.Unix())
 }
 
-// exchange gives two files each other's name.
+// exchange swaps the names of two files, atomically if possible.
 func exchange(part, path string) error {
 	if unix.RenamexNp(part, path, unix.RENAME_SWAP) == nil {
 		return nil

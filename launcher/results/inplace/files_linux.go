@@ -13,7 +13,7 @@ func changeTime(info fs.FileInfo) time.Time {
 	return time.Unix(info.Sys().(*syscall.Stat_t).Ctim.Unix())
 }
 
-// exchange gives two files each other's name.
+// exchange swaps the names of two files, atomically if possible.
 func exchange(part, path string) error {
 	if unix.Renameat2(unix.AT_FDCWD, part, unix.AT_FDCWD, path, unix.RENAME_EXCHANGE) == nil {
 		return nil

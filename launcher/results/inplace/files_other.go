@@ -10,5 +10,5 @@ import (
 // changeTime returns when a file was last written.
 func changeTime(info fs.FileInfo) time.Time { return info.ModTime() }
 
-// exchange gives two files each other's name.
+// exchange swaps the names of two files. It is not atomic.
 func exchange(part, path string) error { return exchangeInSteps(part, path) }

@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
-// Why a result is not put in place.
+// Reasons why a result is not put in place.
 const (
 	whyHistory  = "version control takes commands from there"
 	whySettings = "other programs take settings or commands from there"
@@ -20,7 +20,7 @@ const (
 	whyOutside  = "a link leads out of the project"
 )
 
-// Names as [plainName] gives them. Those with ~ are the short names of Windows.
+// These patterns match names as [plainName] returns them. Names with ~ are Windows short names.
 var (
 	historyName  = lazyregexp.New(`^(\.(git|hg|svn|jj|bzr)|(git|hg|svn|jj|bzr)~\d+)$`)
 	settingsName = lazyregexp.New(`^(\.ssh|ssh~\d+|[._]netrc|\.env|\.envrc|\.direnv|\.venv|pyvenv\.cfg|sites\.toml|sites~\d+\.tom|\.zorillaignore)$`)
@@ -28,15 +28,15 @@ var (
 	ourName      = lazyregexp.New(`^(\.zorilla-.*|zorilla-last)$`)
 )
 
-// gitHead matches the file HEAD that makes git take any directory for a repository, and obey the
-// file config in it.
+// gitHead matches the content of a HEAD file that makes git treat any directory as a repository and obey
+// the config file in it.
 var gitHead = lazyregexp.New(`^(ref:|[0-9a-fA-F]{40})`)
 
-// A guard knows where nothing that comes from a site is written.
+// A guard decides which paths must not receive files from a site.
 type guard struct {
 	home   string
-	closed map[string][]string // directories, by the reason
-	known  map[string]string   // the answers of entry
+	closed map[string][]string // forbidden directories, by reason
+	known  map[string]string   // cached results of entry
 }
 
 func newGuard(r *Run) *guard {
@@ -50,15 +50,15 @@ func newGuard(r *Run) *guard {
 			g.closed[whySettings] = append(g.closed[whySettings], dir)
 		}
 	}
-	// Who runs a command in a directory wants its results there.
+	// Allow the directory in which the user ran the command, since the results belong there.
 	g.closed[whySettings] = slices.DeleteFunc(g.closed[whySettings], func(dir string) bool {
 		return !filepath.IsAbs(dir) || within(project.Real(dir), project.Real(filepath.Dir(r.Out)))
 	})
 	return g
 }
 
-// refuses says why a result must not be put in place; empty: it may. Named is its path before
-// links here were followed, from where it lies now.
+// refuses returns the reason why a result must not be put in place, or "" if it may be. The path named is
+// its destination before local links were followed, and from is its current location.
 func (g *guard) refuses(f *result, named, from string) string {
 	if why := cmp.Or(forbiddenName(filepath.Base(named)), g.path(f.base, f.path)); why != "" {
 		return why
@@ -68,7 +68,7 @@ func (g *guard) refuses(f *result, named, from string) string {
 	}
 	if isLink(f.info) {
 		target, err := os.Readlink(from)
-		// Behind a name, which may be a link, ".." can lead anywhere.
+		// A ".." after a name can lead anywhere, because the name may be a link.
 		if err != nil || filepath.IsAbs(target) || climbsLate(target) {
 			return whyOutside
 		}
@@ -80,14 +80,14 @@ func (g *guard) refuses(f *result, named, from string) string {
 	return ""
 }
 
-// climbsLate reports whether a path has ".." behind a name.
+// climbsLate reports whether a path has ".." after a name.
 func climbsLate(path string) bool {
 	elems := strings.Split(filepath.ToSlash(path), "/")
 	first := slices.IndexFunc(elems, func(e string) bool { return e != ".." && e != "." })
 	return first >= 0 && slices.Contains(elems[first:], "..")
 }
 
-// path judges a path and the directories between base and it.
+// path returns the reason why a path or a directory between base and it is forbidden, or "".
 func (g *guard) path(base, path string) string {
 	if !within(base, path) {
 		return whyOutside
@@ -110,7 +110,8 @@ func (g *guard) path(base, path string) string {
 	return ""
 }
 
-// entry judges one entry of a directory, by its name and by what it is here.
+// entry returns the reason why one directory entry is forbidden, or "". It checks the name, and the
+// existing file of that name.
 func (g *guard) entry(path string) string {
 	name := filepath.Base(path)
 	if why := forbiddenName(name); why != "" {
@@ -139,7 +140,7 @@ func (g *guard) entry(path string) string {
 	return ""
 }
 
-// forbiddenName says why nothing of this name is written anywhere; empty: it may be.
+// forbiddenName returns the reason why a name is forbidden in every directory, or "" if it is allowed.
 func forbiddenName(name string) string {
 	for part := range strings.SplitSeq(name, `\`) {
 		part = plainName(part)
@@ -155,8 +156,8 @@ func forbiddenName(name string) string {
 	return ""
 }
 
-// plainName returns a name without what some file system overlooks: case, invisible characters
-// (HFS+), dots and spaces at the end and the name of a stream (NTFS).
+// plainName normalizes a name by removing the differences that some file systems ignore: case, invisible
+// characters (HFS+), and trailing dots, trailing spaces and stream names (NTFS).
 func plainName(name string) string {
 	name, _, _ = strings.Cut(name, ":")
 	return strings.TrimRight(strings.Map(func(r rune) rune {

@@ -18,27 +18,27 @@ import (
 
 // A result is a path that one or more tasks have written, removed, or given another mode.
 type result struct {
-	path  string // where it belongs; no directory on the way is a link
-	named string // the same before links on the way were followed
-	base  string // the project, or the directory of the path in the command, that it belongs to
+	path  string // destination, with the links in its parent directories resolved
+	named string // destination before those links were resolved
+	base  string // the project, or the directory of the command's path, that contains it
 	name  string // its path in the directory of a worker
 
-	info     fs.FileInfo // of the first copy; nil: there is none
+	info     fs.FileInfo // file info of the first copy; nil if there is none
 	copies   []source
-	removers []string      // directories of the tasks that removed what is there
-	modes    []fs.FileMode // that tasks have set explicitly
+	removers []string      // directories of the tasks that removed the existing file
+	modes    []fs.FileMode // modes that tasks set explicitly
 
-	old       fs.FileInfo // what has its place now; nil: nothing
+	old       fs.FileInfo // the existing file at path; nil if there is none
 	equal     bool        // old has the same content
-	edited    bool        // old was changed since the start, and must stay
-	unseen    bool        // old was not sent to the worker, and must stay
+	edited    bool        // old was changed since the start, and must not be replaced
+	unseen    bool        // old was not sent to the worker, and must not be replaced
 	mode      fs.FileMode // the permissions that it gets
-	code      bool        // it changes code here
-	isJournal bool        // it belongs to a database, and is removed before that is replaced
+	code      bool        // applying it changes code on this machine
+	isJournal bool        // it is a database's journal, which is removed before the database is replaced
 	stays     bool        // it is not applied, and the summary has the reason
 }
 
-// A source is a result as one task left it.
+// A source is one task's copy of a result.
 type source struct {
 	dir  string // such as "task-17"
 	path string
@@ -58,7 +58,7 @@ func (f *result) removes() bool {
 // isFile reports whether the result is a regular file or a symbolic link.
 func (f *result) isFile() bool { return f.info != nil && !f.info.IsDir() }
 
-// conflicts reports whether the result must not take the place of what is there.
+// conflicts reports whether the result must not replace the existing file.
 func (f *result) conflicts() bool { return !f.equal && (f.edited || f.unseen) }
 
 // dirs returns the directories of the tasks that wrote or removed the path.
@@ -80,7 +80,7 @@ func isIgnored(name string) bool {
 	return strings.Contains("/"+name+"/", "/__pycache__/") || name == staging.ChangesName
 }
 
-// list returns the results that may be applied, directories before what is in them.
+// list returns the results that may be applied, each directory before its contents.
 func (p *putter) list() ([]*result, error) {
 	dirs, err := os.ReadDir(p.Out)
 	if err != nil {
@@ -114,7 +114,8 @@ func (p *putter) parentStays(f *result) bool {
 	return parent != nil && parent.stays
 }
 
-// locate returns an empty result for a name in a task's directory; nil if it has no place here.
+// locate returns an empty result for a name in a task's directory, or nil if the name has no destination
+// on this machine.
 func (r *Run) locate(dir, name string) *result {
 	base, named := r.Layout.Here(name, r.Own[dir])
 	if named == "" {
@@ -128,7 +129,7 @@ func (r *Run) locate(dir, name string) *result {
 	}
 }
 
-// add returns the one result for the path of f.
+// add returns the result already recorded for the path of f. If there is none, it records and returns f.
 func (p *putter) add(f *result) *result {
 	if p.found[f.path] == nil {
 		p.found[f.path] = f
@@ -265,8 +266,8 @@ func (p *putter) isWanted(f *result) bool {
 	})
 }
 
-// compare holds the tasks' versions of a path against each other and against what is here, and
-// reports whether the result may be applied.
+// compare compares the tasks' versions of a path with each other and with the existing file, and reports
+// whether the result may be applied.
 func (p *putter) compare(f *result) bool {
 	if p.parentStays(f) {
 		return false
@@ -274,7 +275,7 @@ func (p *putter) compare(f *result) bool {
 	if !p.agree(f) {
 		return false
 	}
-	f.old, _ = os.Lstat(f.path) // writing reports what else may be wrong
+	f.old, _ = os.Lstat(f.path) // any other error is reported when writing
 	if f.old != nil && !f.old.IsDir() {
 		was := p.unedited[f.path]
 		f.edited = p.edited(f.path, f.old) && (was == nil || !unchanged(f.path, was))
@@ -335,9 +336,9 @@ func (p *putter) agree(f *result) bool {
 	return true
 }
 
-// chooseMode sets the permissions that a result gets. What exists keeps its mode unless the program
-// changed that. Nothing gets a permission that the umask forbids. Another machine cannot let more
-// users read or write what exists.
+// chooseMode sets the permissions that a result gets. An existing file retains its mode unless the program
+// changed it. No file gains a permission that the umask forbids. A result from another machine cannot let
+// more users read or write an existing file.
 func (p *putter) chooseMode(f *result) {
 	exists := f.old != nil && !isLink(f.old) && (f.info == nil || f.old.Mode().Type() == f.info.Mode().Type())
 	switch {

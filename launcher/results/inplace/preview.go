@@ -12,26 +12,28 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A Preview shows live files in their places while the run goes on, by the rules of [Run.Put]. It
-// leaves to Put what the user must be told of: scripts and programs, files that were edited here or not sent,
-// and names that several tasks have. Close takes all back, so that Put decides as without it.
-// A Preview is safe for concurrent use, and does nothing when it is nil.
+// A Preview shows live files at their destinations while the run is active, following the rules of
+// [Run.Put]. It skips the cases that Put must report to the user: scripts and programs, files that were
+// edited locally or not sent, and names that several tasks have. Close undoes all changes, so that the
+// preview does not affect Put.
+//
+// A Preview is safe for concurrent use. The methods of a nil Preview do nothing.
 type Preview struct {
 	run *Run
 
-	// These need run.mu.
-	shown   map[string]*shown // by the path here; nil after Close
-	dirs    []string          // that were made for them
+	// The following fields are guarded by run.mu.
+	shown   map[string]*shown // by local path; nil after Close
+	dirs    []string          // directories created for shown files
 	written previewLog
 }
 
 type shown struct {
-	dir      string      // of the task that has it; empty: it is not shown any more
-	info     fs.FileInfo // of what was put there; nil: nothing
-	replaced string      // where the file is that had its place; empty: there was none
+	dir      string      // directory of the task that has the file; empty if it is no longer shown
+	info     fs.FileInfo // file info of the shown file; nil if none is shown
+	replaced string      // where the replaced file is stored; empty if none was replaced
 }
 
-// Preview begins one. The run may be nil.
+// Preview starts a preview. It returns nil if r is nil.
 func (r *Run) Preview() *Preview {
 	if r == nil {
 		return nil
@@ -39,8 +41,8 @@ func (r *Run) Preview() *Preview {
 	return &Preview{run: r, shown: make(map[string]*shown)}
 }
 
-// Show brings the places of some files of a task up to date. What it cannot write stays in the
-// task's directory.
+// Show updates the destinations of the named files in a task's directory. A file that cannot be written
+// there remains only in the task's directory.
 func (v *Preview) Show(dir string, names []string) {
 	if v == nil || len(names) == 0 {
 		return
@@ -78,7 +80,7 @@ func (v *Preview) Show(dir string, names []string) {
 	}
 }
 
-// show gives a live file a second name in its place.
+// show links a live file to its destination.
 func (v *Preview) show(p *putter, f *result, s *shown, name string) error {
 	from, part := f.copies[0].path, v.run.partOf(f.path)
 	p.chooseMode(f)
@@ -89,7 +91,7 @@ func (v *Preview) show(p *putter, f *result, s *shown, name string) error {
 			v.dirs = append(v.dirs, dir)
 		}
 		return cmp.Or(p.Umask.MkdirAll(disk.Paths{}, filepath.Dir(f.path), 0o777), create(from, f.path, part))
-	case os.SameFile(f.old, f.info): // it has grown
+	case os.SameFile(f.old, f.info): // the file has grown in place
 		return nil
 	case s.info != nil && unchanged(f.path, s.info):
 	case s.info != nil || s.replaced != "" || !f.old.Mode().IsRegular() || p.edited(f.path, f.old) || !p.mayReplace(f):
@@ -107,7 +109,8 @@ func (v *Preview) show(p *putter, f *result, s *shown, name string) error {
 	return swap(from, f.path, part, f.old)
 }
 
-// swap puts a file in the place of another, unless that has changed, however late.
+// swap replaces the file at path with from, unless that file differs from was. It checks after the
+// exchange, so that it detects even a last-moment edit.
 func swap(from, path, part string, was fs.FileInfo) error {
 	if err := duplicate(from, part); err != nil {
 		return err
@@ -119,7 +122,8 @@ func swap(from, path, part string, was fs.FileInfo) error {
 	return errors.Join(err, os.Remove(part))
 }
 
-// notEdited notes that the change of a file's names was ours.
+// notEdited records that the preview changed a file's links, so that the change is not mistaken for an
+// edit by the user.
 func (v *Preview) notEdited(path string) {
 	if info, err := os.Lstat(path); err == nil {
 		if v.run.Placed == nil {
@@ -129,7 +133,8 @@ func (v *Preview) notEdited(path string) {
 	}
 }
 
-// hide puts back what had a place before, unless the user has edited what is there now.
+// hide removes a shown file and restores the file that it replaced, unless the user has edited the shown
+// file.
 func (v *Preview) hide(path string, s *shown) {
 	switch {
 	case s.info == nil || !unchanged(path, s.info):
@@ -146,7 +151,7 @@ func (v *Preview) hide(path string, s *shown) {
 	s.info, s.replaced = nil, ""
 }
 
-// Close takes back all that was shown.
+// Close removes all shown files and restores the originals.
 func (v *Preview) Close() error {
 	if v == nil {
 		return nil
@@ -161,7 +166,7 @@ func (v *Preview) Close() error {
 	}
 	slices.Sort(v.dirs)
 	for _, dir := range slices.Backward(v.dirs) {
-		os.Remove(dir) // if it is empty
+		os.Remove(dir) // succeeds only if the directory is empty
 	}
 	v.shown = nil
 	v.written.file.Close() // nil is fine

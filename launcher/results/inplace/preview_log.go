@@ -16,11 +16,12 @@ const previewLogName = "preview.gob"
 type previewRecord struct {
 	Path     string
 	Replaced string
-	Size     int64 // -1: nothing is shown there
+	Size     int64 // -1 means nothing is shown at Path
 	Modified time.Time
 }
 
-// previewLog appends to that file. Its errors are ignored, since it only serves a later launcher.
+// previewLog appends to the previewLogName file. Its errors are ignored, since it only serves a later
+// launcher.
 type previewLog struct {
 	file    *os.File
 	encoder *gob.Encoder

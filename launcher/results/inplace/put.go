@@ -19,10 +19,10 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
-// replacedName is the directory in the output directory that has the files which were replaced or removed.
+// replacedName is the subdirectory of the output directory that holds replaced and removed files.
 const replacedName = "replaced"
 
-// A putter is one call of [Run.Put].
+// A putter holds the state of one call of [Run.Put].
 type putter struct {
 	*Run
 	guard   *guard
@@ -30,23 +30,23 @@ type putter struct {
 	mask    fs.FileMode // the permissions that the user's umask allows
 	outputs glob.List
 
-	// list sets these.
+	// The list method sets the following fields.
 	found       map[string]*result        // by path
-	walked      []string                  // the directories in those of the tasks
+	walked      []string                  // subdirectories of the tasks' directories
 	changeLists map[string][]listedChange // by the path of a task's file [staging.ChangesName]
 
 	cleared map[string]bool // paths that makeRoom has removed
 	// unedited has the files that had no edits before makeRoom ran. Removing one name of a file
 	// updates the change time of its other names.
 	unedited map[string]fs.FileInfo
-	anchors  map[disk.FileID]string // for a result file with several names: one that is in place
+	anchors  map[disk.FileID]string // for a result with hard links: one of its names that is already in place
 	dirty    []string               // paths that were changed and not synced
-	applied  []*result              // whose copies are not needed any more
+	applied  []*result              // applied results, whose copies are no longer needed
 }
 
-// Put applies the results, and reports its changes in lines for the user. Failed has the
-// directories of the tasks that may run again. When Put returns, its changes are on the disk.
-// After an error the files that are not in place are where they were, and Put can be called again.
+// Put applies the results, and reports its changes to the user through tell. The map failed holds the
+// directories of the tasks that may run again. When Put returns, its changes are on disk. After an error,
+// the files that are not in place remain in the tasks' directories, and Put can be called again.
 func (r *Run) Put(failed map[string]bool, tell func(Line)) error {
 	r.takeBackPreview(r.state)
 	out, err := os.Stat(r.Out)
@@ -76,8 +76,8 @@ func (r *Run) Put(failed map[string]bool, tell func(Line)) error {
 	return os.Remove(filepath.Join(r.state, recordName))
 }
 
-// prepare lists the results, makes room for those that change the type of a path, and syncs the
-// new files. A name must never reach the disk before the content behind it.
+// prepare lists the results, makes room for those that change the type of a path, and syncs the new files.
+// A file's content must reach the disk before its new name does.
 func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 	if p.outputs, err = glob.ParseList(p.Outputs); err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 	}
 	var files []string
 	for _, f := range list {
-		if f.removes() && f.info != nil { // there is no room for it
+		if f.removes() && f.info != nil { // makeRoom could not remove the existing file
 			f.removers, f.edited = nil, true
 			p.chooseMode(f)
 		}
@@ -132,14 +132,14 @@ func (p *putter) makeRoom(list []*result) bool {
 	return len(inTheWay) > 0
 }
 
-// linkAnchors prepares for results that are hard links to each other. A file that is here with the
-// right content stays, and the other names become links to it. If the names here are linked in
-// another way than at the worker, they are replaced although their content is equal.
+// linkAnchors prepares for results that are hard links to each other. An existing file with the right
+// content is retained, and the other names become links to it. If the existing names are linked
+// differently than at the worker, they are replaced even though their content is equal.
 func (p *putter) linkAnchors(list []*result) {
 	p.anchors = make(map[disk.FileID]string)
-	becomes := make(map[disk.FileID]disk.FileID) // the result that each file here stands for
+	becomes := make(map[disk.FileID]disk.FileID) // the result that each existing file corresponds to
 	changedNames := make(map[disk.FileID]uint64)
-	splits := make(map[disk.FileID]bool) // files here of which one name is removed or gets other content
+	splits := make(map[disk.FileID]bool) // existing files of which one name is removed or gets other content
 	for _, f := range list {
 		if f.old != nil && !f.equal {
 			id, names := disk.HardLinks(f.old)
@@ -210,8 +210,9 @@ func shareModes(list []*result) {
 	}
 }
 
-// putAll applies a list of results. It names scripts and programs before it changes them, for it
-// may be killed. Removals come after the files: a program here may wait for a marker to disappear.
+// putAll applies a list of results. It warns of scripts and programs before it changes them, because the
+// process may be killed. It applies removals last, because a local program may be waiting for a marker
+// file to disappear.
 func (p *putter) putAll(list []*result) {
 	var code names
 	var files, links, removals []*result
@@ -242,11 +243,11 @@ func (p *putter) putAll(list []*result) {
 		}
 		p.told.fail(f.path, err)
 		if p.Watched {
-			return // the last file would say that all are there
+			return // the last file would wrongly signal that all files have arrived
 		}
 	}
 	if len(p.applied) < len(files) {
-		return // what is to be removed may be the source of a file that is missing
+		return // a file to be removed may be the source of one that could not be written
 	}
 	for _, f := range slices.Backward(removals) {
 		switch err := p.remove(f); {
@@ -293,8 +294,8 @@ func (p *putter) cleanUp() error {
 	if p.told.err != nil {
 		return nil // the next Put starts from the same results
 	}
-	// The lists of changes go first. Without the results beside it, a list would remove the file
-	// that has taken the place of a removed directory.
+	// Trim the lists of changes first. Without its results, a list would make the next Put remove a file
+	// that has replaced a removed directory.
 	if err := p.trimChangeLists(); err != nil {
 		return err
 	}
@@ -309,7 +310,7 @@ func (p *putter) cleanUp() error {
 		}
 	}
 	for _, dir := range slices.Backward(p.walked) {
-		os.Remove(dir) // if it is empty now
+		os.Remove(dir) // succeeds only if the directory is empty now
 	}
 	return nil
 }
@@ -338,8 +339,9 @@ func (p *putter) trimChangeLists() error {
 	return disk.SyncTrees(slices.Collect(maps.Keys(p.changeLists))...)
 }
 
-// asWritten orders directories, then links, whose times are not known, then files by their times. Of
-// files with one time the smallest is last, as a marker would be.
+// asWritten orders results as they were written: directories, then links, whose times are unknown, then
+// files by modification time. Among files with the same time the smallest comes last, because it is likely
+// to be a marker file.
 func asWritten(a, b *result) int {
 	if !a.info.Mode().IsRegular() || !b.info.Mode().IsRegular() {
 		return cmp.Compare(b.info.Mode().Type(), a.info.Mode().Type())
@@ -348,13 +350,13 @@ func asWritten(a, b *result) int {
 }
 
 var (
-	errEdited   = errors.New("it was edited here") // at the last moment
+	errEdited   = errors.New("it was edited here") // an edit made after the results were listed
 	errNotEmpty = errors.New("the directory is not empty")
 	errRelinked = errors.New("its directory has become a link")
 )
 
-// isRelinked reports whether a directory above a path has become a link since it was listed. Where
-// case does not count, a link of the results can take the name of one of their directories.
+// isRelinked reports whether a directory above a path has become a link since it was listed. On a
+// case-insensitive file system, a link in the results can take the name of a directory in the results.
 func isRelinked(path string) bool {
 	dir := filepath.Dir(path)
 	now, err := filepath.EvalSymlinks(dir)
@@ -396,7 +398,7 @@ func (p *putter) removeDir(f *result) error {
 	return err
 }
 
-// put gives one file, link or directory its place.
+// put puts one file, link or directory in place.
 func (p *putter) put(f *result) error {
 	if isRelinked(f.path) {
 		return errRelinked
@@ -408,7 +410,7 @@ func (p *putter) put(f *result) error {
 		return p.Umask.MkdirAll(disk.Paths{}, f.path, f.info.Mode().Perm()|0o700)
 	}
 	part := p.partOf(f.path)
-	if exists(part) { // a Put was killed: it is a copy of the result, or the file that the result has replaced
+	if exists(part) { // left by a killed Put: a copy of the result, or the file that the result replaced
 		from := f.copies[0].path
 		isCopy := !f.equal && (equal(from, part) || extends(from, part))
 		if !isCopy {
@@ -426,7 +428,8 @@ func (r *Run) partOf(path string) string {
 	return filepath.Join(filepath.Dir(path), fmt.Sprintf(".%s.%016x.part", filepath.Base(r.Out), hashPath(path)))
 }
 
-// write gives a file its place, or one beside it. Part is a free name in that directory.
+// write puts a file in place, or beside its destination if there is a conflict. The name part must be an
+// unused temporary name in the same directory.
 func (p *putter) write(f *result, part string) (err error) {
 	id, names := disk.HardLinks(f.info)
 	from := f.copies[0].path
@@ -461,7 +464,7 @@ func (p *putter) write(f *result, part string) (err error) {
 	return nil
 }
 
-// touch updates a file that has the right content already.
+// touch updates the modification time and mode of a file that already has the right content.
 func (p *putter) touch(f *result) {
 	if f.edited || isLink(f.info) {
 		return
@@ -472,7 +475,8 @@ func (p *putter) touch(f *result) {
 	}
 }
 
-// noteDoubts reports a file that is in place, but that a local run may have left different.
+// noteDoubts records a warning for a file that is in place but might have had different content after a
+// local run.
 func (p *putter) noteDoubts(f *result) {
 	hasContent := f.info.Mode().IsRegular() && f.info.Size() > 0
 	switch {
@@ -499,8 +503,8 @@ func (p *putter) writeBeside(f *result, part string) error {
 	return nil
 }
 
-// replace exchanges the old file for the new one, and then looks whether it has got the one that
-// it meant: so no edit is lost, whenever it is made.
+// replace exchanges the old file with the new one, and then checks that the old file is still unchanged.
+// If it was edited, replace undoes the exchange. No edit is therefore lost, whenever it is made.
 func (p *putter) replace(f *result, from, part string) error {
 	if !unchanged(f.path, f.old) {
 		return errEdited
@@ -552,8 +556,8 @@ func (p *putter) replacedDir(name string) (string, error) {
 	return dir, os.MkdirAll(dir, 0o700)
 }
 
-// nameFor returns a path for a file, with a number behind it if another file has it, and whether
-// an equal file is there already.
+// nameFor returns a name for file: path, or path with a numeric suffix if a different file has that name.
+// It also reports whether an equal file already exists under the returned name.
 func nameFor(file, path string) (name string, there bool) {
 	name = path
 	for n := 2; exists(name); n++ {

@@ -16,36 +16,37 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A Run is what must be known to put the results of a run in place. It is kept in the run's state
-// directory for as long as there may be something left to do.
+// A Run holds the information that is needed to put the results of a run in place. It is stored in the
+// run's state directory for as long as results may remain to be applied.
 type Run struct {
 	Out    string     // the output directory
-	Umask  disk.Umask // of the command that asked for the results
+	Umask  disk.Umask // umask of the command that requested the results
 	Layout project.Layout
 	Own    map[string]project.Place // the file of --each from outside the project, by the directory of its task
-	Each   map[string]string        // the path here of each task's file of --each, by the directory of the task
+	Each   map[string]string        // local path of each task's file of --each, by the directory of the task
 
 	Outputs  []string        // the globs of --output
 	AllLocal bool            // no program of the run, or of earlier runs of its sweep, runs on another machine
-	Local    map[string]bool // otherwise: the directories of the tasks and workers that ran on this machine
+	Local    map[string]bool // if AllLocal is false: directories of the tasks and workers that ran on this machine
 
-	// NoModes says that the file system shows every file as executable, as FAT and Windows shares do. [Begin] sets it.
+	// NoModes reports that the file system shows every file as executable, as FAT and Windows shares do.
+	// [Begin] sets it.
 	NoModes bool
 
 	// [Run.NoteInputs] sets these.
 	Sent   []uint64 // sorted hashes of the inputs' paths
 	Loaded Loaded
 
-	// Watched says that a program here waits for the files, and may take the last one that the job
-	// wrote for its end. So they appear in the order in which they were written.
-	// It is set for the jobs of "zorilla slurm", which trusts the sites with code.
+	// Watched reports that a local program waits for the files, and may treat the job's last file as the
+	// sign that the job has ended. The files therefore appear in the order in which they were written.
+	// Watched is set for the jobs of "zorilla slurm", which trusts the sites with code.
 	Watched bool
 
-	// The start, of a sweep that of its first run: by the clock of the project's file system,
-	// which may be a server's, and by that of this machine.
+	// Since and SinceHere are the start time of the run, or of the first run of a sweep. Since is on the
+	// clock of the project's file system, which may be a server's. SinceHere is on this machine's clock.
 	Since, SinceHere time.Time
 
-	Placed map[string]Placed // what earlier runs of the sweep have put in place, by its path here
+	Placed map[string]Placed // files that earlier runs of the sweep put in place, by local path
 
 	state string
 	mu    *sync.Mutex // held by NoteInputs and by a Preview
@@ -53,18 +54,19 @@ type Run struct {
 
 // Placed is a file that was put in place while some tasks had failed.
 type Placed struct {
-	Done     string // the directory of a task that made it and will not run again; empty: there is none
+	Done     string // directory of a task that wrote the file and will not run again; empty if none
 	Size     int64
 	Modified time.Time
 }
 
-// recordName is the file of a [Run]. It is no JSON, since names of files are any bytes.
+// recordName is the file that stores a [Run]. It uses gob rather than JSON, because file names can be
+// arbitrary bytes.
 const recordName = "inplace.gob"
 
-// Begin notes in a run's state directory that it starts now, before its inputs are read. Earlier
-// is the state directory of the run whose rest it does, if there is one.
+// Begin records the start of a run in its state directory. It must be called before the run's inputs are
+// read. If the run continues an earlier one, earlier is that run's state directory.
 func Begin(r Run, state, earlier string) (*Run, error) {
-	info, err := os.Stat(r.Out) // it was written to a moment ago
+	info, err := os.Stat(r.Out) // just written, so its change time is the file system's current time
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +110,8 @@ func merged[V any](a, b map[string]V) map[string]V {
 // trustsAll reports whether all code in the results is put in place.
 func (r *Run) trustsAll() bool { return r.AllLocal || r.Watched }
 
-// StartsNow moves the start of a run that has waited, before its inputs are read.
+// StartsNow resets the start time of a run that had to wait. It must be called before the run's inputs are
+// read.
 func (r *Run) StartsNow() error {
 	if err := os.Chtimes(r.Out, time.Time{}, time.Now()); err != nil {
 		return err
@@ -120,8 +123,8 @@ func (r *Run) StartsNow() error {
 	return err
 }
 
-// Open reads what a state directory has. The error matches [fs.ErrNotExist] when the run has
-// nothing to put in place.
+// Open reads the Run that is stored in a state directory. The error matches [fs.ErrNotExist] if the run
+// has nothing to put in place.
 func Open(state string) (*Run, error) {
 	f, err := os.Open(filepath.Join(state, recordName))
 	if err != nil {
@@ -147,8 +150,8 @@ func (r *Run) save() error {
 	return disk.WriteFile(filepath.Join(r.state, recordName), b.Bytes(), 0o600)
 }
 
-// remember notes the files that are about to be put in place, for the run that repeats the tasks
-// that failed.
+// remember records the files that are about to be put in place, for the later run that repeats the failed
+// tasks.
 func (r *Run) remember(list []*result, failed map[string]bool) error {
 	if r.Placed == nil {
 		r.Placed = make(map[string]Placed)
@@ -168,7 +171,7 @@ func (r *Run) remember(list []*result, failed map[string]bool) error {
 	return r.save()
 }
 
-// edited reports whether somebody has changed a file here since the start.
+// edited reports whether a local file has been changed since the start of the run.
 func (r *Run) edited(path string, info fs.FileInfo) bool {
 	if p, ok := r.Placed[path]; ok && p.Size == info.Size() && p.Modified.Equal(info.ModTime()) {
 		return false
@@ -177,7 +180,7 @@ func (r *Run) edited(path string, info fs.FileInfo) bool {
 	if !within(r.Layout.Root, path) && r.SinceHere.Before(since) {
 		since = r.SinceHere
 	}
-	if changed.Nanosecond() == 0 { // its file system counts seconds, FAT even pairs of them
+	if changed.Nanosecond() == 0 { // the file system's timestamps have a resolution of 1 s, or 2 s on FAT
 		return !changed.Before(since.Truncate(2 * time.Second))
 	}
 	return changed.After(since)

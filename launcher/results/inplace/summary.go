@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
-// A Line tells the user what became of results.
+// A Line is a message for the user about the results.
 type Line struct {
 	Text    string
 	Warning bool
@@ -23,7 +23,7 @@ type Line struct {
 const (
 	namesInNote    = 3
 	namesInWarning = 20
-	maxNames       = 200 // of code, which is named in several lines
+	maxNames       = 200 // for code, which is listed over several lines
 )
 
 // names is a count of paths, with the first [maxNames] of them.
@@ -39,10 +39,10 @@ func (n *names) add(path string) {
 	}
 }
 
-// A summary collects what became of results, by their paths, and reports it.
+// A summary collects the outcome for each result path and reports it to the user.
 type summary struct {
 	out  string
-	from string // where the run was started
+	from string // directory in which the run was started
 	tell func(Line)
 	kind string // "task" or "worker"
 	problems
@@ -53,11 +53,11 @@ type summary struct {
 
 	besides     int   // files that were put beside another
 	moreBesides names // those of them that got no line of their own
-	limited     names // got fewer permissions than the program gave them
-	unlinked    names // were replaced, and had hard links that were not
-	revived     names // were removed here since the start
-	unseenEqual names // were not sent, and have the content of the result
-	repeated    names // were written by several tasks, with the same content
+	limited     names // files that got fewer permissions than the program gave them
+	unlinked    names // replaced files whose other hard links were not replaced
+	revived     names // files that were removed locally since the start and written again
+	unseenEqual names // files that were not sent and already have the result's content
+	repeated    names // files that several tasks wrote with the same content
 }
 
 // problems are the results that are not applied.
@@ -68,7 +68,7 @@ type problems struct {
 	refused   map[string]*names // not put in place, by the reason
 	kept      map[string]*names // not removed, by the reason
 	failed    names
-	err       error // of the first of failed
+	err       error // error of the first path in failed
 }
 
 func (s *summary) warn(format string, args ...any) {
@@ -137,10 +137,10 @@ func addByReason(lists *map[string]*names, why, path string) {
 	}
 }
 
-// refuse notes a result that is not put in place.
+// refuse records a result that is not put in place.
 func (s *summary) refuse(path, why string) { addByReason(&s.refused, why, path) }
 
-// keep notes a path that a program removed and that stays here.
+// keep records a path that a program removed but that is not removed locally.
 func (s *summary) keep(path, why string) { addByReason(&s.kept, why, path) }
 
 func (s *summary) fail(path string, err error) {
@@ -153,7 +153,7 @@ func (s *summary) fail(path string, err error) {
 	}
 }
 
-// end reports the rest, and returns an error if something could not be written.
+// end reports the remaining messages, and returns an error if a result could not be written.
 func (s *summary) end() error {
 	sources := s.name(filepath.Join(s.out, s.kind+"-N"))
 	replaced := s.name(filepath.Join(s.out, replacedName))
@@ -188,7 +188,7 @@ func (s *summary) end() error {
 	return nil
 }
 
-// name is a path as seen from where the run was started.
+// name formats a path relative to the directory in which the run was started.
 func (s *summary) name(path string) string { return project.Shown(s.from, path) }
 
 func (s *summary) names(list names, most int) string {

@@ -15,11 +15,12 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
 )
 
-// errNoJob has Slurm's own words, which programs look for.
+// errNoJob uses Slurm's exact wording, because programs search for it.
 var errNoJob = errors.New("Invalid job id specified") //nolint:staticcheck // see above
 
-// choose returns the jobs that have one of some IDs, or without IDs those that had not ended before a
-// time; of these, the ones that the options name, partition, nodelist and states allow. All are the user's.
+// choose returns the jobs with the given IDs. If ids is empty, it returns the jobs that had not ended
+// before since. The result is filtered by the options name, partition, nodelist and states. There is no
+// filter by user, because all jobs belong to the current user.
 func (c *invocation) choose(ids []string, since time.Time, o options) ([]*slurm.LoggedJob, error) {
 	wanted, err := parseIDs(strings.Join(ids, ","))
 	if err != nil {
@@ -69,13 +70,14 @@ func (c *invocation) read(since time.Time) ([]*slurm.LoggedJob, error) {
 	return slurm.ReadLogs(filepath.Dir(c.queue), since, map[string]string{c.queue: unwritten})
 }
 
-// An idSet has jobs and whole arrays, and ranges of tasks by the numbers of their arrays.
+// An idSet is a set of job IDs. It holds the numbers of jobs and whole arrays, and ranges of tasks keyed
+// by the number of their array.
 type idSet struct {
 	whole map[int]bool
 	tasks map[int][][2]int
 }
 
-// idPattern matches the first of a list such as 17,18_2,19_[1-3,7],20.batch.
+// idPattern matches the first ID of a list such as 17,18_2,19_[1-3,7],20.batch.
 var idPattern = lazyregexp.New(`^(\d+)(?:_(\d+)|_\[(\d+(?:[-,]\d+)*)\]|_\*)?(?:\.\w+)?(?:[, ]+|$)`)
 
 func parseIDs(list string) (idSet, error) {
@@ -102,7 +104,7 @@ func (s idSet) has(j *slurm.LoggedJob) bool {
 	return s.whole[j.Number] || s.whole[j.Array] || slices.ContainsFunc(s.tasks[j.Array], func(r [2]int) bool { return r[0] <= j.Task && j.Task <= r[1] })
 }
 
-// number is 0 for what is none.
+// number parses a decimal integer. It returns 0 if text is not a number.
 func number(text string) int {
 	n, _ := strconv.Atoi(text)
 	return n
@@ -112,8 +114,8 @@ const timeLayout = "2006-01-02T15:04:05"
 
 var relativeTime = lazyregexp.New(`^now(?:([-+]\d{1,9})(?:([smhdw])[a-z]*)?)?$`)
 
-// parseTime reads a time as Slurm's options have it; nothing is the zero time. A time of day that has
-// passed is today's, or with future tomorrow's.
+// parseTime parses a time in the syntax of Slurm's options. An empty text gives the zero time. A time of
+// day without a date refers to today, or to tomorrow if future is set and that time has passed.
 func parseTime(text string, now time.Time, future bool) (time.Time, error) {
 	if m := relativeTime.FindStringSubmatch(text); m != nil {
 		unit := map[string]time.Duration{"m": time.Minute, "h": time.Hour, "d": 24 * time.Hour, "w": 7 * 24 * time.Hour}[m[2]]

@@ -26,7 +26,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/compat/getopt"
 )
 
-// An invocation is one start of a command.
+// An invocation is the state of one execution of a command.
 type invocation struct {
 	queue  string // the queue's directory; empty if there is no queue
 	now    time.Time
@@ -53,14 +53,14 @@ func noAccounts(*invocation, []string) error { return nil }
 // Names lists the commands.
 func Names() []string { return slices.Sorted(maps.Keys(commands)) }
 
-// Answers reports whether a binary that is started under a name is to call [Main]. Inside a job script
-// the commands are those of package batchjob.
+// Answers reports whether a binary that was started under the name argv0 should call [Main]. Inside a job
+// script, package batchjob implements the commands instead.
 func Answers(argv0 string) bool {
 	return commands[filepath.Base(argv0)] != nil && (os.Getenv(slurm.Variable) != "" && !batchjob.Inside() || !batchjob.IsCommand(argv0))
 }
 
-// NeedsNoQueue reports whether a name is that of a command which works on the record alone, or on the
-// queues that this names.
+// NeedsNoQueue reports whether the named command works without a current queue. Such a command uses only
+// the job logs, and the queues that the logs refer to.
 func NeedsNoQueue(name string) bool {
 	return commands[name] != nil && name != "sbatch" && name != "srun" && name != "sinfo"
 }
@@ -85,10 +85,11 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	return c.status
 }
 
-// options are the values of a command's options, by their first names. Unknown ones are under "".
+// options maps the first name of each option of a command to its values. Unknown options are stored under
+// "".
 type options map[string][]string
 
-// readOptions parts arguments into options and other words, in any order.
+// readOptions splits args into options and operands, which may appear in any order.
 func readOptions(table string, args []string) (o options, words []string, err error) {
 	t, o := getopt.New(table), make(options)
 	for len(args) > 0 && err == nil {

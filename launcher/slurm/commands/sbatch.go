@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// maxScript is Slurm's own limit.
+// maxScript is the maximum size of a script in bytes, the same as in Slurm.
 const maxScript = 4 << 20
 
 func (c *invocation) sbatch(args []string) error {
@@ -30,7 +30,7 @@ func (c *invocation) sbatch(args []string) error {
 		if err != nil {
 			return err
 		}
-		// A word behind an unknown option is its value, unless it is a file.
+		// Treat the argument after an unknown option as the option's value, unless it names a file.
 		if o.Name == "" && !strings.Contains(o.Text, "=") && len(rest) > 0 && !getopt.IsOption(rest[0]) {
 			if info, err := os.Stat(rest[0]); err != nil || info.IsDir() {
 				rest = rest[1:]
@@ -76,7 +76,8 @@ func operands(args []string) []string {
 	return args
 }
 
-// script reads the script now: its file may be gone in a moment.
+// script returns the name and text of the job's script. It reads the file at once, because the submitting
+// program may remove it soon.
 func (c *invocation) script(list []getopt.Option, args []string) (name, text string, err error) {
 	for _, o := range slices.Backward(list) {
 		if o.Name == "wrap" && len(args) > 0 {
@@ -106,7 +107,7 @@ func (c *invocation) script(list []getopt.Option, args []string) (name, text str
 	return name, text, err
 }
 
-// submission reads what a job asks for. It also returns the options that concern the queue.
+// submission parses the job's directives and options. It also returns the options that concern the queue.
 func (c *invocation) submission(name, text string, list []getopt.Option) (*slurm.Submission, options, error) {
 	script, values := jobscript.Sbatch(text, list)
 	queue := make(options)
@@ -121,14 +122,15 @@ func (c *invocation) submission(name, text string, list []getopt.Option) (*slurm
 	s.Begin, errs[1] = parseTime(values["begin"], c.now, true)
 	for _, d := range script.Directives {
 		if d.Effect == jobscript.Refused {
-			why := cmp.Or(d.Problem, d.Meaning) // sbatch has no flags of zorilla run
+			why := cmp.Or(d.Problem, d.Meaning) // omit hints about the flags of zorilla run, which sbatch lacks
 			errs = append(errs, fmt.Errorf("%s: %s", d.Text, why))
 		}
 	}
 	return s, queue, errors.Join(errs...)
 }
 
-// stepOptions are those of srun that the srun at the worker gets. Sbatch has none of them.
+// stepOptions are the options of srun that are passed on to the srun at the worker. Sbatch has none of
+// them.
 const stepOptions = "label|l unbuffered|u mpi= cpu-bind|cpu_bind= kill-on-bad-exit|K overlap exact preserve-env|E pty"
 
 // srun submits a job of one step, shows its output, and waits for its files.

@@ -18,7 +18,7 @@ func (c *invocation) scancel(args []string) error {
 	switch {
 	case err != nil:
 		return err
-	case o.has(""): // it may be meant to spare some jobs
+	case o.has(""): // an unknown option may be meant to exclude some jobs
 		return fmt.Errorf("under zorilla there is no %s", o.last(""))
 	case len(ids) == 0 && !slices.ContainsFunc(strings.Fields("name states partition nodelist user me"), o.has):
 		return errors.New("no job is named")
@@ -66,7 +66,7 @@ func (c *invocation) scontrol(args []string) error {
 	if err != nil {
 		return err
 	}
-	words = strings.Fields(strings.ToLower(strings.ReplaceAll(strings.Join(words, " "), "=", " "))) // show jobid=17
+	words = strings.Fields(strings.ToLower(strings.ReplaceAll(strings.Join(words, " "), "=", " "))) // accept "show jobid=17" too
 	switch {
 	case len(words) < 2:
 	case words[0] == "show" && strings.HasPrefix(words[1], "conf"):

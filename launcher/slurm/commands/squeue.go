@@ -13,12 +13,14 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
 )
 
-// minJobAge is how long squeue knows a job that has ended, as [batchjob.Config] says.
+// minJobAge is how long squeue still lists a job that has ended. It matches the value in
+// [batchjob.Config].
 const minJobAge = 5 * time.Minute
 
 type job = *slurm.LoggedJob
 
-// jobFields are those of squeue, or with long those of sacct and scontrol, which write times in another way.
+// jobFields returns the fields of squeue. If long is set, it returns those of sacct and scontrol, which
+// format times differently.
 func (c *invocation) jobFields(long bool) fields[job] {
 	unknown, noHost := "N/A", ""
 	if long {
@@ -75,7 +77,8 @@ func (c *invocation) jobFields(long bool) fields[job] {
 	}
 }
 
-// clock writes seconds as 1:02 or 1-02:03:04; with long as 00:01:02.
+// clock formats s seconds as 1:02 or 1-02:03:04. If long is set, it always includes the hours, as in
+// 00:01:02.
 func clock(s int, long bool) string {
 	switch {
 	case s >= 86400:
@@ -113,8 +116,9 @@ func (c *invocation) squeue(args []string) error {
 	return nil
 }
 
-// laterStep matches the ID of a step other than the first, which stands for its job here. Snakemake asks
-// for ten steps of a job that has failed, and shows each answer.
+// laterStep matches the ID of a job step other than the first. Only the first step stands for the job
+// here, and sacct lists nothing for the others. Snakemake queries ten steps of a failed job and shows each
+// answer.
 var laterStep = lazyregexp.New(`^[\d_]+\.[1-9]\d*$`)
 
 func (c *invocation) sacct(args []string) error {
@@ -152,7 +156,8 @@ func (c *invocation) sacct(args []string) error {
 	return nil
 }
 
-// sacctWidths are those other than 10. Below 0 a value stands at the left.
+// sacctWidths holds the default column widths that differ from 10. A negative width means that the value
+// is left-aligned.
 var sacctWidths = map[string]int{"JobID": -16, "JobIDRaw": -16, "ExitCode": 8, "NodeList": 15, "Submit": 19, "Start": 19, "End": 19, "Reason": 24, "WorkDir": 20}
 
 func (c *invocation) sacctColumns(o options) (columns []column[job]) {

@@ -9,17 +9,18 @@ import (
 	"unicode/utf8"
 )
 
-// A field is something that a table can tell of its rows.
+// A field is a property of a row that a table can show.
 type field[Row any] struct {
-	letters string // that stand for it behind a %
-	names   string // with spaces between them
-	title   string // for squeue and sinfo; sacct has the name
+	letters string // format letters that select the field after a %
+	names   string // names of the field, separated by spaces
+	title   string // column title for squeue and sinfo; sacct uses the name
 	value   func(Row) string
 }
 
 type fields[Row any] []field[Row]
 
-// named returns a field and how its name is written. One that we do not have has no value.
+// named returns the field with the given name, ignoring case, and the canonical spelling of that name. For
+// an unknown name it returns a field whose value is always the text none.
 func (fs fields[Row]) named(name, none string) (field[Row], string) {
 	for _, f := range fs {
 		for one := range strings.FieldsSeq(f.names) {
@@ -33,19 +34,19 @@ func (fs fields[Row]) named(name, none string) (field[Row], string) {
 
 func always[Row any](text string) func(Row) string { return func(Row) string { return text } }
 
-// A column is a field in a table.
+// A column is a field with its layout in a table.
 type column[Row any] struct {
 	field[Row]
-	width  int // 0: that of each value
+	width  int // 0 means the width of each value
 	right  bool
-	mark   string // ends a value that is cut
+	mark   string // suffix that marks a truncated value
 	suffix string
 }
 
 // maxWidth bounds the width of a column.
 const maxWidth = 4096
 
-// readWidth reads a beginning such as .18, and returns the rest.
+// readWidth parses a width such as .18 at the start of text into c, and returns the rest of text.
 func (c *column[Row]) readWidth(text string) string {
 	text, c.right = strings.CutPrefix(strings.TrimPrefix(text, "-"), ".")
 	rest := strings.TrimLeft(text, "0123456789")
@@ -55,7 +56,8 @@ func (c *column[Row]) readWidth(text string) string {
 	return rest
 }
 
-// columns reads the option Format of squeue or sinfo, else format, else the usual format.
+// columns returns the columns that the --Format option of squeue or sinfo selects. Without that option it
+// uses --format, or else the default format usual.
 func (fs fields[Row]) columns(o options, usual string) (list []column[Row]) {
 	for _, one := range o.list("Format") {
 		name, rest, sized := strings.Cut(one, ":")
@@ -106,7 +108,7 @@ func line[Row any](columns []column[Row], cell func(*column[Row]) string) string
 	return b.String()
 }
 
-// printable keeps a value on its line.
+// printable replaces control characters with '?', so that a value cannot break its line.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {

@@ -16,44 +16,43 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// A Command is a command line that was understood.
+// A Command is an interpreted command line.
 type Command struct {
-	// App is the path of a file here, or, with Site, the name of a program that is at the
-	// sites.
+	// App is the path of a local file or, if Site is set, the name of a program at the sites.
 	App  string
 	Site bool
 	Args []string
 
-	// JVMOpts are the options of a java command before its jar, which is App then.
+	// JVMOpts are the options that precede -jar in a java command. App is then the jar.
 	JVMOpts []string
 
-	// Reads says that the program may read any file of the directory it is started in,
-	// though no word names it: a script does, and python3, make or uv.
+	// Reads is set if the program may read any file in its start directory, even one that no argument
+	// names. That is true of scripts, and of programs such as python3, make and uv.
 	Reads bool
 
-	// Script is the path here of the script that runs; empty where there is none. It is App, or
-	// one of Args.
+	// Script is the local path of the script that runs, or empty if there is none. It is App or one of
+	// Args.
 	Script string
-	// Mend says that Script has line ends of Windows, or a byte order mark: see [Mend].
+	// Mend is set if Script has Windows line endings or a byte order mark; see [Mend].
 	Mend bool
 
-	// Notes say what was understood otherwise than it is written.
+	// Notes are warnings for the user about places where the command is not taken as written.
 	Notes []string
 
 	dir   string // base of relative paths; empty means the current directory
-	line  int    // index in Args of a line for a shell; 0: none
-	shell string // that reads it
-	own   bool   // it was the only word
+	line  int    // index in Args of the shell command line; 0 if there is none
+	shell string // the shell that runs that line
+	own   bool   // the shell command line was the user's only argument
 }
 
-// Literal returns a command whose first word is taken as it is: the name of a program of the sites
-// if atSites is set, else the path of a file.
+// Literal returns a command whose first argument is not interpreted. It is the name of a program at the
+// sites if atSites is set, and otherwise the path of a local file.
 func Literal(dir string, words []string, atSites bool) *Command {
 	return &Command{App: words[0], Args: slices.Clone(words[1:]), Site: atSites, dir: dir}
 }
 
-// Read interprets the words of a command that is typed in directory dir. An empty dir is the
-// current directory. Its errors are mistakes of the user.
+// Read interprets a command that was typed in directory dir. An empty dir means the current directory. All
+// errors are mistakes of the user.
 func Read(dir string, words []string) (*Command, error) {
 	if len(words) == 0 || words[0] == "" {
 		return nil, errors.New(`the command is empty: "" names no program`)
@@ -69,14 +68,14 @@ func Read(dir string, words []string) (*Command, error) {
 		return c, c.file(info)
 	case len(words) == 1 && strings.ContainsAny(c.App, " \t\n|;&<>"):
 		return c, c.setLine(c.App)
-	case !bare && isInterpreter(c.App) && errors.Is(err, os.ErrNotExist): // it may be that of a site
+	case !bare && isInterpreter(c.App) && errors.Is(err, os.ErrNotExist): // the path may be that of a site's interpreter
 		c.atSites(filepath.Base(c.App))
 	case variableSet.MatchString(c.App):
 		return nil, fmt.Errorf("%s: a variable is set by a flag before the command: --env %s", c.App, shellquote.Readable(c.App))
 	case bare:
 		c.atSites(c.App)
 		if path, err := exec.LookPath(words[0]); err == nil && isInstalled(path) {
-			c.Reads = true // it is a script, and may be the project's own
+			c.Reads = true // a script in a virtual environment, possibly the project's own
 		}
 	case err == nil && info.IsDir():
 		return nil, fmt.Errorf("%s: application is a directory; name the program in it", c.App)
@@ -91,10 +90,10 @@ func Read(dir string, words []string) (*Command, error) {
 // path returns the path by which this process finds a file that the command names.
 func (c *Command) path(name string) string { return format.PathIn(c.dir, name) }
 
-// variableSet matches what sets a variable for a command of a shell.
+// variableSet matches a shell variable assignment, such as A=1 before a command.
 var variableSet = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*=`)
 
-// atSites says that the program is one of the sites'.
+// atSites makes the program the one with the given name on each site's PATH.
 func (c *Command) atSites(name string) {
 	c.App, c.Site = name, true
 	c.Reads = isInterpreter(name) || readsDirectory(name)
@@ -108,7 +107,7 @@ func (c *Command) atSites(name string) {
 	c.findLine()
 }
 
-// setLine makes a line for the shell the command.
+// setLine makes the command run line in a shell.
 func (c *Command) setLine(line string) error {
 	shell, err := shellFor(line)
 	if err != nil {
@@ -127,7 +126,7 @@ func (c *Command) setLine(line string) error {
 	return nil
 }
 
-// findScript finds the script that an interpreter is given.
+// findScript sets c.Script to the script among the interpreter's arguments, if there is one.
 func (c *Command) findScript() {
 	for _, a := range c.Args {
 		if a == "-c" || a == "-e" || a == "-m" || a == "--eval" {
@@ -140,8 +139,8 @@ func (c *Command) findScript() {
 	}
 }
 
-// findJar makes the jar of a java command the program: then each site's Java is found, if it is
-// not on the PATH too, and must be new enough.
+// findJar makes the jar of a "java -jar" command the program. Each site then finds its own Java, even
+// outside the PATH, and checks that its version is recent enough.
 func (c *Command) findJar() {
 	i := slices.Index(c.Args, "-jar")
 	if i < 0 || i+1 >= len(c.Args) {

@@ -9,11 +9,11 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
-// moduleName matches what the user can safely copy into a line for the shell.
+// moduleName matches the module names that the user can safely copy into a shell command.
 var moduleName = lazyregexp.New(`^\w[\w./+@-]*$`)
 
-// Cure says what helps when a site has no program of a name. Module is the one that has it by
-// the site's word; empty when there is none.
+// Cure returns a hint for the user when a site lacks a program. The module argument is the environment
+// module that provides the program according to the site, or empty if there is none.
 func Cure(program, module, site string) string {
 	if moduleName.MatchString(module) {
 		return fmt.Sprintf(`a module has it: write setup = ["module load %s"] under [site.%s]`, module, site)

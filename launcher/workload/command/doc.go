@@ -1,14 +1,13 @@
-// Package command says what the words of a command line mean that is to run at sites.
+// Package command interprets a command line that is to run at sites.
 //
-// The first word is a file here, which is brought along, or the name of a program that each
-// site finds on its own PATH ([Command.Site]). Interpreters are found there too when they are
-// given by a path, for a site's own python3 fits that site. One word with spaces that names no
-// file is a line for the shell, as for ssh. [Read] tells them apart and says how a script is
-// started that does not say it itself.
+// The first argument is either a local file, which is sent to the workers, or the name of a program that
+// each site finds on its own PATH ([Command.Site]). An interpreter is looked up at the site even if it is
+// given by a path, because only a site's own python3 is sure to work there. A single argument that
+// contains spaces and names no file is a shell command line, as for ssh. [Read] distinguishes these cases,
+// and chooses an interpreter for a script that does not name one.
 //
-// [Command.Separate] prepares a line for the values of a sweep. The one rule to know: a value is
-// data. The line gets it as a variable, so that no value, whatever is in it, is read as a
-// part of the line.
+// [Command.Separate] prepares a shell command line for the values of a sweep. The shell receives each
+// value in a variable, so a value is never parsed as shell code, whatever characters it contains.
 //
-// The package runs nothing, and knows neither sites nor jobs.
+// The package runs no programs, and knows nothing about sites or jobs.
 package command

@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// file finds out how a file here is started.
+// file determines how to start the local file c.App: directly, or through an interpreter.
 func (c *Command) file(info fs.FileInfo) error {
 	head, err := beginning(c.path(c.App))
 	if err != nil {
@@ -41,7 +41,7 @@ func (c *Command) file(info fs.FileInfo) error {
 		c.through([]string{name})
 		return nil
 	}
-	// A shell runs a text that may be executed as a script of its own.
+	// As a shell does, run an executable text file without a "#!" line as a shell script.
 	if filepath.Separator == '/' && info.Mode()&0o111 != 0 && len(head) > 0 && !isProgram(head) && !bytes.Contains(head, []byte{0}) {
 		c.Script, c.Reads = c.App, true
 		c.look()
@@ -51,8 +51,8 @@ func (c *Command) file(info fs.FileInfo) error {
 	return nil
 }
 
-// namesOwnInterpreter reports whether a script's first line has a path of an interpreter that other
-// machines may have elsewhere. The system's shells are at the same place everywhere.
+// namesOwnInterpreter reports whether a script's "#!" line names an interpreter by a path that may differ
+// on other machines. The system's shells have the same path everywhere.
 func namesOwnInterpreter(line string) bool {
 	words := strings.Fields(line)
 	return len(words) > 0 && isInterpreter(words[0]) && !(isSystem(words[0]) && strings.HasSuffix(words[0], "sh"))
@@ -69,14 +69,14 @@ func (c *Command) isData(info fs.FileInfo) bool {
 	return err == nil && !isProgram(head) && !bytes.HasPrefix(head, []byte("#!"))
 }
 
-// through starts the script by its interpreter.
+// through makes the command run c.Script with the given interpreter and interpreter arguments.
 func (c *Command) through(words []string) {
 	c.Args = append(append(append([]string{}, words[1:]...), c.Script), c.Args...)
 	c.App, c.Site = words[0], true
 }
 
-// interpreterOf reads the first line of a script, after its "#!": the name of the
-// interpreter, and its arguments.
+// interpreterOf parses the text after the "#!" of a script. It returns the interpreter's base name
+// followed by its arguments, without a leading env.
 func interpreterOf(line string) []string {
 	words := strings.Fields(line)
 	if len(words) > 1 && filepath.Base(words[0]) == "env" {
@@ -91,7 +91,7 @@ func interpreterOf(line string) []string {
 	return words
 }
 
-// isProgram reports whether a file begins as machine code or an archive does.
+// isProgram reports whether head starts with the magic number of an executable binary or a zip archive.
 func isProgram(head []byte) bool {
 	for _, magic := range []string{"\x7fELF", "PK\x03\x04", "MZ", "\xca\xfe\xba\xbe", "\xcf\xfa\xed\xfe", "\xce\xfa\xed\xfe"} {
 		if bytes.HasPrefix(head, []byte(magic)) {
@@ -101,7 +101,8 @@ func isProgram(head []byte) bool {
 	return false
 }
 
-// beginning reads the beginning of a file. A text with a byte order mark is returned as plain UTF-8.
+// beginning returns the first 512 bytes of a file. Text with a byte order mark is converted to plain
+// UTF-8.
 func beginning(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// ScriptText returns the text of the file that a command begins with, mended as by [Mend]. It is
-// empty for anything that can be no script.
+// ScriptText returns the text of the file at path, fixed as by [Mend]. It returns "" if the file cannot be
+// a script.
 func ScriptText(path string) string {
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() || info.Size() > maxScript {
@@ -19,13 +19,13 @@ func ScriptText(path string) string {
 	if head, err := beginning(path); err != nil || isProgram(head) || bytes.Contains(head, []byte{0}) {
 		return ""
 	}
-	data, _ := os.ReadFile(path) // Read tells what is wrong with it
+	data, _ := os.ReadFile(path) // Read reports the error later
 	return string(Mend(data))
 }
 
-// JobScript is [Read] for a command that begins with a job script, whose text is given. As for
-// sbatch and qsub it need not be executable. It is run by shell if that is not empty, else by what
-// its first line or the ending of its name says, else by sh.
+// JobScript is like [Read], for a command that begins with a job script whose text is given. As with
+// sbatch and qsub, the script need not be executable. The interpreter is shell if that is not empty.
+// Otherwise it comes from the script's first line or file extension, and the default is sh.
 func JobScript(dir string, words []string, text, shell string) *Command {
 	c := &Command{Script: words[0], Args: slices.Clone(words[1:]), Reads: true, dir: dir}
 	c.look()

@@ -14,13 +14,13 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
-// shells take a line with -c.
+// shells are the shells that accept a command line with -c.
 var shells = []string{"sh", "bash", "dash", "ash", "ksh", "zsh"}
 
-// starters start the command that their last arguments are.
+// starters are the programs that run the command given by their trailing arguments.
 var starters = []string{"env", "time", "nice", "nohup", "timeout", "stdbuf", "xargs", "mpirun", "mpiexec"}
 
-// findLine finds the line for a shell that the command has, as in sh -c LINE.
+// findLine locates the shell command line in a command such as sh -c LINE.
 func (c *Command) findLine() {
 	words := append([]string{c.App}, c.Args...)
 	at := 0
@@ -38,13 +38,13 @@ func (c *Command) findLine() {
 		case !strings.HasPrefix(w, "-") && !strings.HasPrefix(w, "+") || w == "--":
 			return
 		case strings.Contains(w, "c"):
-			c.line, c.shell = i, filepath.Base(words[at]) // words has App before Args
+			c.line, c.shell = i, filepath.Base(words[at]) // words[i+1] is Args[i], because words starts with App
 			return
 		}
 	}
 }
 
-// parse reads a line as its shell would.
+// parse parses line in the syntax of the given shell.
 func parse(shell, line string) (*syntax.File, error) {
 	variant := syntax.LangBash
 	if shell == "sh" || shell == "dash" || shell == "ash" {
@@ -57,7 +57,7 @@ func parse(shell, line string) (*syntax.File, error) {
 	return f, nil
 }
 
-// shellFor returns the shell for a line: sh, unless only bash can read it.
+// shellFor returns the shell for a command line: sh, unless only bash can parse the line.
 func shellFor(line string) (string, error) {
 	_, err := parse("sh", line)
 	if err == nil {
@@ -69,7 +69,7 @@ func shellFor(line string) (string, error) {
 	return "", err
 }
 
-// context says how a shell reads a text.
+// A context is the quoting context of a piece of shell text.
 type context int
 
 const (
@@ -78,17 +78,17 @@ const (
 	single             // in 'quotes'
 	ansi               // in $'quotes'
 	document           // in a here-document
-	literal            // in one whose end is quoted: nothing is replaced there
-	arithmetic         // in $((brackets))
+	literal            // in a here-document with a quoted delimiter, where nothing is expanded
+	arithmetic         // in $((arithmetic))
 )
 
-// leaf is a piece of a line that is text.
+// A leaf is a piece of literal text in a shell command line, given by its byte offsets.
 type leaf struct {
 	from, to int
 	context
 }
 
-// leaves returns the pieces of a line that are text, in order, and its words.
+// leaves returns the pieces of literal text in f, in order, and the shell words of f that may name files.
 func leaves(f *syntax.File) (list []leaf, words []*syntax.Word) {
 	documents := make(map[*syntax.Word]context)
 	var stack []context
@@ -155,23 +155,28 @@ func leaves(f *syntax.File) (list []leaf, words []*syntax.Word) {
 	return list, words
 }
 
-// places are what may be the place of a value; a shell's own ${NAME} is none.
+// places matches possible placeholders, such as {} or {seed}. It also matches a shell's ${NAME}, so that
+// the caller can skip it.
 var places = lazyregexp.New(`\$?\{(#|[A-Za-z_][A-Za-z0-9_.-]*)?\}`)
 
-// variable is how our variables begin, by which a line gets its values.
+// variable is the name prefix of the shell variables that pass the values to a command line.
 const variable = "zorilla_"
 
-// firstMark stands for the first place while a line is parsed: a character of nobody's, which
-// is text to a shell wherever it stands.
+// firstMark replaces the first placeholder while a line is parsed, and the following code points replace
+// the others. They are Unicode private-use characters, which a shell treats as plain text in every
+// context.
 const firstMark = '\uE000'
 
-// maxPlaces is how many places a line has at most.
+// maxPlaces is the maximum number of distinct placeholders in a command line.
 const maxPlaces = 1000
 
-// Separate makes each place for a value in a line for the shell, such as {} or {seed}, an
-// argument of its own, which the line gets as a variable: so a value is data, whatever is in
-// it, inside "{}" and '{}' too. Is says which names are places. With last, a line that
-// was the user's only word gets {} at its end if it has none.
+// Separate turns each placeholder in the shell command line, such as {} or {seed}, into a separate
+// argument, which the line reads through a variable. A value is therefore never parsed as shell code,
+// whatever it contains. This also works inside "{}" and '{}'.
+//
+// The function is reports which names are placeholders. If last is set and the line was the user's only
+// argument, a line without placeholders gets {} appended. Separate does nothing if the command has no
+// shell command line.
 func (c *Command) Separate(is func(name string) bool, last bool) error {
 	if c.line == 0 {
 		return nil
@@ -211,7 +216,7 @@ func (c *Command) Separate(is func(name string) bool, last bool) error {
 	}
 	texts, _ := leaves(f)
 	var b strings.Builder
-	numbers := make(map[int]bool) // places that are read as numbers
+	numbers := make(map[int]bool) // placeholders used in arithmetic
 	for at, r := range marked {
 		i := int(r - firstMark)
 		if i < 0 || i >= len(names) {
@@ -248,8 +253,9 @@ func (c *Command) Separate(is func(name string) bool, last bool) error {
 	return nil
 }
 
-// prologue gives a line its values, which are the first of its arguments. What is read as a
-// number must be one: a shell would run what it finds in an index there.
+// prologue returns the shell code that moves the first n arguments into variables. It also checks that
+// each value in numbers is numeric, because a shell would execute commands in an array index in an
+// arithmetic expression.
 func prologue(n int, numbers map[int]bool) string {
 	var b strings.Builder
 	for i := range n {
@@ -264,8 +270,8 @@ func prologue(n int, numbers map[int]bool) string {
 	return b.String()
 }
 
-// Text writes a command for people. A line that was made by [Command.Separate] is written with
-// its values in their places.
+// Text formats a command for display. A shell command line produced by [Command.Separate] is shown with
+// its values substituted.
 func Text(argv []string) string {
 	for i, line := range argv[:max(0, len(argv)-2)] {
 		m := begins.FindStringSubmatch(line)

@@ -8,11 +8,11 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// maxScript is how long a script may be that is looked at, and mended.
+// maxScript is the size in bytes of the largest script that is inspected and fixed.
 const maxScript = 16 << 20
 
-// look finds out whether the script needs to be mended. A system takes the end of a line of
-// Windows for a part of what is in the line: of the interpreter's name, or of an argument.
+// look sets c.Mend if the script has a byte order mark or Windows line endings. Unix treats the carriage
+// return as part of the line, and so as part of the interpreter's name or of an argument.
 func (c *Command) look() {
 	info, err := os.Stat(c.path(c.Script))
 	if err != nil || info.Size() > maxScript {
@@ -43,7 +43,8 @@ func (c *Command) note(format string, args ...any) {
 	c.Notes = append(c.Notes, fmt.Sprintf(format, args...))
 }
 
-// Mend returns the text of a script as UTF-8, without a byte order mark and line ends of Windows.
+// Mend returns the text of a script as UTF-8, without a byte order mark, and with Windows line endings
+// converted to Unix ones.
 func Mend(data []byte) []byte {
 	return bytes.ReplaceAll(format.UTF8(data), []byte("\r\n"), []byte("\n"))
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// mpiStarters start the processes of an MPI program.
+// mpiStarters are the programs that start the processes of an MPI program.
 var mpiStarters = []string{"mpirun", "mpiexec", "mpiexec.hydra", "mpirun.openmpi", "mpiexec.openmpi", "mpirun.mpich", "mpiexec.mpich", "orterun", "prterun"}
 
-// Starter returns the program in the command that starts many processes itself, such as mpirun or
-// srun, so that several workers with it would each start all of them; empty: there is none.
+// Starter returns the program in the command that starts many processes itself, such as mpirun or srun, or
+// "" if there is none. If several workers ran such a command, each would start all the processes.
 func (c *Command) Starter() string {
 	for _, program := range c.Programs() {
 		if name := filepath.Base(program); name == "srun" || slices.Contains(mpiStarters, name) {
@@ -26,12 +26,14 @@ func (c *Command) Starter() string {
 	return ""
 }
 
-// IsMPIRun reports whether the command itself is mpirun, also behind a program such as env or uv run.
+// IsMPIRun reports whether the command itself is mpirun, possibly started through a program such as env or
+// uv run.
 func (c *Command) IsMPIRun() bool {
 	return slices.ContainsFunc(programsIn(c.Calls()[0]), func(program string) bool { return slices.Contains(mpiStarters, filepath.Base(program)) })
 }
 
-// MPIRun returns the mpirun that the command needs; empty when it is not seen to use MPI.
+// MPIRun returns the name or path of the mpirun that the command needs, or "" if no use of MPI is
+// detected.
 func (c *Command) MPIRun() string {
 	for _, words := range c.Calls() {
 		for _, w := range programsIn(words) {
@@ -46,8 +48,8 @@ func (c *Command) MPIRun() string {
 	return ""
 }
 
-// MPIUser returns the program or script in the command that uses MPI, whose processes find each
-// other only when mpirun has started them; empty: there is none.
+// MPIUser returns the program or script in the command that uses MPI, or "" if there is none. The
+// processes of such a program find each other only if mpirun starts them.
 func (c *Command) MPIUser() string {
 	for _, program := range c.Programs() {
 		if importsMPI.MatchString(program) || program == "mpi4py" || program == "mpi4py.futures" {
@@ -70,7 +72,8 @@ func (c *Command) usesMPI(word string) bool {
 	return err == nil && info.Mode().IsRegular() && (linksMPI(path) || importsMPI.MatchString(scriptText(path)))
 }
 
-// importsMPI matches scripts that always use MPI. One that imports it in a branch can do without.
+// importsMPI matches scripts that always use MPI. It does not match an indented import, because a script
+// that imports MPI in a branch can run without it.
 var importsMPI = lazyregexp.New(`(?m)^((from|import) +mpi4py|(using|import) +MPI|library\("?(Rmpi|pbdMPI))\b`)
 
 // linksMPI reports whether a program is linked to MPI.

@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
-// Paths gives each word that may name a file to a function, and puts what that returns in its
-// place. In a line for the shell these are its words, but for the names of commands.
+// Paths calls change for each argument that may name a file, and replaces the argument with the result. In
+// a shell command line it does this for each shell word except the command names.
 func (c *Command) Paths(change func(word string) string) {
 	for i, a := range c.Args {
 		if i != c.line || c.line == 0 {
@@ -25,7 +25,7 @@ func (c *Command) Paths(change func(word string) string) {
 	line := c.Args[c.line]
 	f, err := parse(c.shell, line)
 	if err != nil {
-		return // its shell will tell
+		return // the shell will report the syntax error
 	}
 	for _, w := range lastFirst(f) {
 		text, ok := pathOf(w)
@@ -43,7 +43,8 @@ func (c *Command) Paths(change func(word string) string) {
 	c.Args[c.line] = line
 }
 
-// textOf returns a word without its quotes; ok is false when a shell puts something in.
+// textOf returns the text of a shell word without its quotes. The result ok is false if the word contains
+// an expansion.
 func textOf(parts []syntax.WordPart) (text string, ok bool) {
 	for _, part := range parts {
 		switch p := part.(type) {
@@ -66,10 +67,10 @@ func textOf(parts []syntax.WordPart) (text string, ok bool) {
 
 var escaped = lazyregexp.New(`\\(.)`)
 
-// wildcards are the parts of a pattern that must not be in quotes.
+// wildcards matches the parts of a glob that must remain unquoted.
 var wildcards = lazyregexp.New(`[*?]+|\[[!^]?[\w.:-]+\]|\{[\w.-]*,[\w.,-]*\}`)
 
-// isPattern reports whether the shell puts names of files in the place of a word.
+// isPattern reports whether w is a glob that the shell expands to file names.
 func isPattern(w *syntax.Word) bool {
 	return slices.ContainsFunc(w.Parts, func(part syntax.WordPart) bool {
 		l, ok := part.(*syntax.Lit)
@@ -77,7 +78,7 @@ func isPattern(w *syntax.Word) bool {
 	})
 }
 
-// pathOf is textOf for a path, which may begin with $HOME.
+// pathOf is like textOf, but also accepts a leading $HOME, which it returns as "~".
 func pathOf(w *syntax.Word) (text string, ok bool) {
 	parts := w.Parts
 	if q, ok := parts[0].(*syntax.DblQuoted); ok && len(q.Parts) > 0 {
@@ -90,16 +91,18 @@ func pathOf(w *syntax.Word) (text string, ok bool) {
 	return textOf(w.Parts)
 }
 
-// lastFirst returns the words of a line in the order in which they can be replaced.
+// lastFirst returns the words of a line in reverse order, so that replacing one does not change the
+// offsets of the remaining ones.
 func lastFirst(f *syntax.File) []*syntax.Word {
 	_, words := leaves(f)
 	slices.SortFunc(words, func(a, b *syntax.Word) int { return int(b.Pos().Offset()) - int(a.Pos().Offset()) })
 	return words
 }
 
-// wholePaths makes one place of each path that has a place in it, such as /data/{}.csv: as an
-// argument of its own it is looked at for each task, as in a command without a shell. The line has
-// a mark for each of names.
+// wholePaths replaces each path that contains a placeholder, such as /data/{}.csv, with a single
+// placeholder. The path then becomes a separate argument that is examined for each task, as in a command
+// without a shell. The line contains a mark (see firstMark) for each element of names. The results are the
+// new line and names.
 func wholePaths(f *syntax.File, line string, names []string) (string, []string) {
 	var pairs []string
 	for i, name := range names {
@@ -117,17 +120,17 @@ func wholePaths(f *syntax.File, line string, names []string) (string, []string) 
 	return line, names
 }
 
-// plainName matches a file name of letters, digits and marks.
+// plainName matches a file name that consists of letters, digits and placeholder marks.
 var plainName = lazyregexp.New(`^[\w\x{E000}-\x{E3E7}-]{2,}$`)
 
-// isPathWithPlace reports whether a word, whose text is given, may be a path with a mark in it
-// and needs no shell.
+// isPathWithPlace reports whether the word w, whose unquoted text is given, may be a path that contains a
+// placeholder mark and needs no expansion by the shell.
 func isPathWithPlace(w *syntax.Word, text string) bool {
 	slash := strings.LastIndex(text, "/")
 	if !strings.ContainsAny(text, "/.") && !plainName.MatchString(w.Lit()) || !strings.ContainsFunc(text, isMark) {
 		return false
 	}
-	if strings.HasPrefix(text, "~/") { // what is not here is below the site's home directory
+	if strings.HasPrefix(text, "~/") { // a path that does not exist here refers to the site's home directory
 		home, _ := os.UserHomeDir()
 		_, err := os.Stat(home + text[1:slash])
 		return err == nil

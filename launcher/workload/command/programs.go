@@ -20,7 +20,7 @@ func scriptText(path string) string {
 	return string(Mend(text))
 }
 
-// Programs returns the words that may be programs or scripts which the command starts.
+// Programs returns the arguments that may name programs or scripts which the command starts.
 func (c *Command) Programs() (list []string) {
 	for _, words := range c.Calls() {
 		list = append(list, programsIn(words)...)
@@ -28,8 +28,8 @@ func (c *Command) Programs() (list []string) {
 	return list
 }
 
-// Calls returns the command, and the simple commands in its line or its script for a shell. A word
-// is empty where the shell puts something in.
+// Calls returns the command itself, followed by the simple commands in its shell command line or shell
+// script. An argument that contains a shell expansion is returned as "".
 func (c *Command) Calls() [][]string {
 	list := [][]string{append([]string{c.App}, c.Args...)}
 	text := ""
@@ -47,7 +47,7 @@ func (c *Command) Calls() [][]string {
 	}
 	syntax.Walk(f, func(node syntax.Node) bool {
 		switch n := node.(type) {
-		case *syntax.IfClause, *syntax.CaseClause: // it may be for one rank only
+		case *syntax.IfClause, *syntax.CaseClause: // a conditional command may run in only one rank
 			return false
 		case *syntax.CallExpr:
 			words := make([]string, len(n.Args))
@@ -61,7 +61,8 @@ func (c *Command) Calls() [][]string {
 	return list
 }
 
-// programsIn returns the first word of a simple command, and what that is told to run.
+// programsIn returns the first word of a simple command. If that is an interpreter or a wrapper such as
+// env, the programs that it runs follow.
 func programsIn(words []string) (list []string) {
 	for _, w := range words {
 		if len(list) > 0 && notProgram.MatchString(w) {
@@ -75,5 +76,6 @@ func programsIn(words []string) (list []string) {
 	return list
 }
 
-// notProgram matches what stands between a program such as env, timeout or uv and what it runs.
+// notProgram matches the arguments between a program such as env, timeout or uv and the program that it
+// runs.
 var notProgram = lazyregexp.New(`^(-|\w+=|[0-9.]+[smhd]?$|run$)`)

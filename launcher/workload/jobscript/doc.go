@@ -1,17 +1,17 @@
-// Package jobscript reads what a job script asks of its scheduler: the lines that begin with
-// #SBATCH (Slurm), #PBS (PBS Professional, OpenPBS, Torque), #$ (Grid Engine) or #BSUB (LSF).
-// Text goes in, a [Script] comes out; the package touches no file.
+// Package jobscript parses the scheduler directives of a job script: the lines that begin with #SBATCH
+// (Slurm), #PBS (PBS Professional, OpenPBS, Torque), #$ (Grid Engine) or #BSUB (LSF). It turns text into a
+// [Script], and does not access files.
 //
-// It follows each scheduler's own rules, as the manual pages of sbatch, qsub and bsub give them.
-// Lines after the first command do not count, except for Grid Engine. Of two lines that say the
-// same thing the last one wins, but the first of two resources of PBS.
-// Units of memory are powers of 1024. The tests submit scripts to a
-// real Slurm, Grid Engine and OpenPBS and compare; LSF is by its manual alone.
+// It follows each scheduler's own rules, as documented in the manual pages of sbatch, qsub and bsub.
+// Directives after the first command are ignored, except for Grid Engine. If two lines set the same
+// option, the last one wins, except that PBS uses the first of two requests for a resource. Units of
+// memory are powers of 1024. The tests compare the results with a real Slurm, Grid Engine and OpenPBS.
+// Support for LSF is based only on its manual.
 //
-// Each option becomes a [Directive] with one [Effect]: it is obeyed, is a name that only some
-// clusters know, has no meaning here, or is refused. Nothing is dropped without a trace.
+// Each option becomes a [Directive] with one [Effect]: it is obeyed, it is a name that only some clusters
+// know, it has no meaning in Zorilla, or it is refused. No option is dropped silently.
 //
 // [Uses] finds the files and variables that the script's commands name.
 //
-// What a script finds when it runs is in package pilot/compat/batchjob.
+// Package pilot/compat/batchjob provides the environment of a running script.
 package jobscript

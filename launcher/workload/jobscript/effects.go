@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// note records what becomes of the option that is being read.
+// note records the current option as a [Directive] with the given effect, and returns that directive.
 func (r *reader) note(effect Effect, meaning string) *Directive {
 	r.Directives = append(r.Directives, Directive{Line: r.line, Text: r.text, Effect: effect, Meaning: meaning})
 	return r.last()
@@ -17,7 +17,7 @@ func (r *reader) note(effect Effect, meaning string) *Directive {
 
 func (r *reader) last() *Directive { return &r.Directives[len(r.Directives)-1] }
 
-// replace is note for an option that replaces an earlier one of the same key.
+// replace is like note, but also marks an earlier directive with the same key as ignored.
 func (r *reader) replace(key string, effect Effect, meaning string) *Directive {
 	if old := r.find(key); old != nil {
 		*old = Directive{Line: old.Line, Text: old.Text, Effect: Ignored, Meaning: fmt.Sprintf("line %d replaces it", r.line)}
@@ -26,7 +26,7 @@ func (r *reader) replace(key string, effect Effect, meaning string) *Directive {
 	return r.last()
 }
 
-// find returns the directive that has set something; nil when none has.
+// find returns the directive with the given key, or nil if there is none.
 func (r *reader) find(key string) *Directive {
 	if i := slices.IndexFunc(r.Directives, func(d Directive) bool { return d.key == key }); i >= 0 {
 		return &r.Directives[i]
@@ -42,18 +42,19 @@ func (r *reader) refuse(format string, args ...any) { r.note(Refused, fmt.Sprint
 
 func (r *reader) ignore(why string) { r.note(Ignored, why).Warning = why }
 
-// given reports whether the command line has a flag.
+// given reports whether the named flag is set on zorilla's command line.
 func (r *reader) given(flag string) bool { return slices.Contains(r.flags.Set, flag) }
 
-// A form is a kind of value.
+// A form describes how one kind of option value is parsed and displayed.
 type form[T any] struct {
 	parse func(string) (T, bool)
 	show  func(T) string
-	want  string // what to write
+	want  string // describes valid values, for error messages
 }
 
-// set obeys an option that has a value of some form, and reports whether it did. What says what the
-// value is, and is the directive's key. If the command line has the flag, the value is not looked at.
+// set parses value in form f and stores it in *to, and reports whether it did. An invalid value makes the
+// directive refused. The argument what describes the value, and is the directive's key. If the command
+// line sets the named flag, the directive is ignored and the value is not parsed.
 func set[T any](r *reader, to *T, f form[T], value, what, flag string) bool {
 	if r.given(flag) {
 		r.note(Ignored, "--"+flag+" replaces it")
@@ -76,14 +77,15 @@ func set[T any](r *reader, to *T, f form[T], value, what, flag string) bool {
 
 const whereKnown = "used at sites whose scheduler knows it"
 
-// setName takes a name that only some clusters know, in place of an earlier one of its kind.
+// setName records a cluster-specific name, such as that of a queue. It replaces earlier names of the same
+// kind.
 func (r *reader) setName(kind gat.NameKind, value string) {
 	r.Names = slices.DeleteFunc(r.Names, func(n gat.Name) bool { return n.Kind == kind })
 	r.replace(string(kind), ClustersOwn, whereKnown)
 	r.keepName(kind, value)
 }
 
-// addName takes one of which a job may have several.
+// addName is like setName, for the kinds of name of which a job may have several.
 func (r *reader) addName(kind gat.NameKind, value string) {
 	r.note(ClustersOwn, whereKnown)
 	r.keepName(kind, value)
@@ -99,27 +101,27 @@ func (r *reader) keepName(kind gat.NameKind, value string) {
 	}
 }
 
-// named handles an option whose value only some clusters know.
+// named returns a handler for an option whose value is a cluster-specific name.
 func named(kind gat.NameKind) handler {
 	return func(r *reader, value string) { r.setName(kind, value) }
 }
 
-// noMeaning handles an option that changes nothing here.
+// noMeaning returns a handler for an option that has no effect in Zorilla.
 func noMeaning(why string) handler {
 	return func(r *reader, _ string) { r.note(NoMeaning, why) }
 }
 
-// refused handles an option with which the script cannot run.
+// refused returns a handler for an option with which the script cannot run.
 func refused(why string) handler {
 	return func(r *reader, _ string) { r.note(Refused, why) }
 }
 
-// always handles an option that asks for what every worker has.
+// always returns a handler for an option that requests something which every worker has anyway.
 func always(what string) handler {
 	return func(r *reader, _ string) { r.note(Obeyed, what) }
 }
 
-// Handlers that all dialects have.
+// Handlers that all dialects share.
 var (
 	forQueue     = noMeaning("it is about the job's place in a queue, and a queue sees only pilots")
 	forSubmit    = noMeaning("it is about the submit command")
@@ -136,7 +138,7 @@ var (
 
 const noMail = "no mail is sent; --on-end COMMAND runs a command here when the run ends"
 
-// later handles an option that puts the start off.
+// later handles an option that delays the start of the job. The delay is not applied.
 func later(r *reader, value string) {
 	if d := r.note(NoMeaning, "the run begins now"); value != "now" {
 		d.Warning = r.text + " is left out: the run begins now"

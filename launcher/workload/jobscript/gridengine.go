@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// gridEngine reads the options of Grid Engine's qsub(1).
+// gridEngine returns the dialect for the options of Grid Engine's qsub(1).
 func gridEngine() *dialect {
 	return dialect{scheduler: wire.GridEngine, title: "Grid Engine", prefix: "#$", anywhere: true, finish: func(r *reader) { r.Append = true }}.with(true, map[string]handler{
 		"l=":     func(r *reader, v string) { r.each("-l ", strings.Split(v, ","), r.gridEngineResource) },
@@ -47,7 +47,8 @@ func gridEngine() *dialect {
 	})
 }
 
-// parallelEnvironment takes -pe NAME SLOTS. Each site has a name of its own for slots on one host.
+// parallelEnvironment handles -pe NAME SLOTS. It ignores NAME, because each site has its own name for
+// slots on one host.
 func parallelEnvironment(r *reader, _ string) {
 	if len(r.rest) == 0 {
 		r.refuse("want a name and a number of slots, such as -pe smp 4")
@@ -58,7 +59,8 @@ func parallelEnvironment(r *reader, _ string) {
 	cores(r, least(slots, "-"))
 }
 
-// gridEngineSize has powers of 1000 in lower case, of 1024 in upper case.
+// gridEngineSize is the form of a size in Grid Engine. Lower-case units are powers of 1000, and upper-case
+// units are powers of 1024.
 var gridEngineSize = form[int64]{
 	func(s string) (int64, bool) {
 		if s == strings.ToLower(s) {
@@ -68,7 +70,7 @@ var gridEngineSize = form[int64]{
 	},
 	bytesize.FormatBinary, size(1).want}
 
-// gridEngineResource takes one resource of -l.
+// gridEngineResource handles one resource of -l.
 func (r *reader) gridEngineResource(name, value, text string) {
 	switch name {
 	case "h_rt":
@@ -80,7 +82,8 @@ func (r *reader) gridEngineResource(name, value, text string) {
 		}
 		set(r, &r.Walltime, seconds, value, keyWalltime, FlagWalltime)
 	case "h_vmem", "s_vmem", "h_data", "h_rss", "mem", "mem_free", "mf", "m_mem_free", "virtual_free", "vf", "tmem", "rmem", "mem_per_core":
-		// Clusters use different ones, and scripts name several: the largest counts.
+		// Clusters use different resources for memory, and scripts often name several. Use the largest
+		// value.
 		if r.memories == nil {
 			r.memories = make(map[string]int64)
 		}
@@ -115,7 +118,8 @@ func notify(r *reader, _ string) {
 	r.obey(keyWarning, "%s: SIGUSR2, 60 s before", keyWarning)
 }
 
-// gridEnginePath has the variables that Grid Engine replaces.
+// gridEnginePath converts an output path with Grid Engine's variables to one with the placeholders of
+// sbatch.
 func gridEnginePath(value, byDefault string) string {
 	return outputPath(value, byDefault, "JOB_ID", "%j", "JOB_NAME", "%x", "TASK_ID", "%a", "HOSTNAME", "%N", "USER", "%u", "HOME", "~")
 }

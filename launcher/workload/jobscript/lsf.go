@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// lsf reads the options of bsub(1).
+// lsf returns the dialect for the options of bsub(1).
 func lsf() *dialect {
 	return dialect{scheduler: wire.LSF, title: "LSF", prefix: "#BSUB", finish: finishLSF}.with(true, map[string]handler{
 		"n=":      func(r *reader, v string) { processes(r, least(v, ",")) },
@@ -63,7 +63,7 @@ func lsf() *dialect {
 func finishLSF(r *reader) {
 	r.Join = r.Stdout != "" && r.Stderr == ""
 	if r.Processes == 0 {
-		r.perHost = 0 // a limit, not a request
+		r.perHost = 0 // without -n, ptile is only a limit, not a request
 	}
 	r.Warning.Shell = r.Warning.Signal != ""
 }
@@ -72,7 +72,7 @@ var lsfTime = form[time.Duration]{
 	func(s string) (time.Duration, bool) { return parseClock(s, time.Minute, time.Hour) },
 	timeText, "minutes, or hours and minutes such as 2:30"}
 
-// lsfName takes NAME, or NAME[NUMBERS]%LIMIT for an array.
+// lsfName handles a job name: NAME, or NAME[NUMBERS]%LIMIT for an array.
 func lsfName(r *reader, value string) {
 	name, numbers, isArray := strings.Cut(value, "[")
 	jobName(r, name)
@@ -81,8 +81,8 @@ func lsfName(r *reader, value string) {
 	}
 }
 
-// lsfMemory takes a size. Each cluster chooses the unit of a plain number, so it is guessed from
-// what a job can sensibly want.
+// lsfMemory handles a memory size. Each cluster configures its own unit for a plain number, so the unit is
+// guessed from the magnitude: GiB below 50, KiB from one million, and otherwise MiB.
 func lsfMemory(r *reader, to *int64, value, what string) {
 	n, err := strconv.ParseFloat(value, 64)
 	unit := int64(mb)
@@ -100,7 +100,7 @@ func lsfMemory(r *reader, to *int64, value, what string) {
 // lsfSection matches a part of a resource requirement, such as rusage[mem=4GB].
 var lsfSection = lazyregexp.New(`(\w+)\s*\[([^\]]*)\]`)
 
-// lsfResources takes the requirement of -R.
+// lsfResources handles the resource requirement of -R.
 func lsfResources(r *reader, value string) {
 	sections := lsfSection.FindAllStringSubmatch(value, maxDirectives)
 	if sections == nil {
@@ -133,7 +133,7 @@ func lsfResources(r *reader, value string) {
 	}
 }
 
-// lsfGPUs takes a requirement such as num=2:mode=shared:gmodel=V100.
+// lsfGPUs handles a GPU requirement such as num=2:mode=shared:gmodel=V100.
 func lsfGPUs(r *reader, value string) {
 	fields := make(map[string]string)
 	for field := range strings.SplitSeq(value, ":") {

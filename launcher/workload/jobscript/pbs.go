@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// pbs reads the options of qsub(1B) of PBS Professional and OpenPBS, and those of Torque's.
+// pbs returns the dialect for the options of qsub(1B) in PBS Professional, OpenPBS and Torque.
 func pbs() *dialect {
 	return dialect{scheduler: wire.PBS, title: "PBS", prefix: "#PBS", indented: true, finish: finishPBS}.with(false, map[string]handler{
 		"l=":    func(r *reader, v string) { r.each("-l ", strings.Split(v, ","), r.pbsResource) },
@@ -48,12 +48,12 @@ func finishPBS(r *reader) {
 		r.Cores, r.Processes, r.GPUs = max(r.Cores, 1)*r.chunks, max(r.Processes, 1)*r.chunks, r.GPUs*r.chunks
 		r.Memory = times(r.Memory, r.chunks)
 	}
-	if r.Cores > 0 && r.ProcessCores*max(r.Processes, 1) > r.Cores { // more threads than cores get no more cores
+	if r.Cores > 0 && r.ProcessCores*max(r.Processes, 1) > r.Cores { // requesting more threads than cores does not add cores
 		r.ProcessCores = max(1, r.Cores/max(r.Processes, 1))
 	}
 }
 
-// pbsResource takes one resource of -l. Of two with one name the first counts.
+// pbsResource handles one resource of -l. If a resource is requested twice, the first request wins.
 func (r *reader) pbsResource(name, value, text string) {
 	if slices.Contains(r.resources, name) {
 		r.ignore("PBS takes the first " + name + " of a script, not this one")
@@ -89,8 +89,8 @@ func (r *reader) pbsResource(name, value, text string) {
 	}
 }
 
-// pbsAmount takes a resource that a whole job or a chunk can ask for, if it is one of those that
-// all clusters have.
+// pbsAmount handles a standard resource that a whole job or a chunk can request, such as ncpus or mem. It
+// reports false, and does nothing, for other resources.
 func (r *reader) pbsAmount(name, value string) bool {
 	switch name {
 	case "ncpus":
@@ -113,7 +113,8 @@ func (r *reader) pbsAmount(name, value string) bool {
 	return true
 }
 
-// pbsChunks takes [COUNT:]NAME=VALUE:... of select, and COUNT|HOST:NAME=VALUE:PROPERTY... of nodes.
+// pbsChunks handles the value of select, [COUNT:]NAME=VALUE:..., or of nodes,
+// COUNT|HOST:NAME=VALUE:PROPERTY....
 func (r *reader) pbsChunks(option, value string) {
 	if n := strings.Count(value, "+"); n > 0 {
 		r.refuse("it asks for %d kinds of hosts; %s", n+1, alike)
@@ -142,7 +143,7 @@ func (r *reader) pbsChunks(option, value string) {
 	})
 }
 
-// pbsAttribute takes the attribute of -W.
+// pbsAttribute handles the attribute of -W.
 func (r *reader) pbsAttribute(name, value, text string) {
 	switch {
 	case strings.Contains(text, "depend="):
@@ -172,7 +173,8 @@ func join(r *reader, on bool) {
 	r.obey("join", "%s", cmp.Or(meaning, "standard output and error stay apart"))
 }
 
-// pbsPath has the variables that Torque replaces, and the placeholder of PBS Professional.
+// pbsPath converts an output path with Torque's variables, or PBS Professional's ^array_index^, to one
+// with the placeholders of sbatch.
 func pbsPath(value, byDefault string) string {
 	path := outputPath(value, byDefault, "PBS_JOBID", "%j", "PBS_JOBNAME", "%x", "PBS_ARRAYID", "%a", "PBS_O_WORKDIR", ".")
 	return strings.ReplaceAll(path, "^array_index^", "%a")

@@ -13,22 +13,22 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/compat/getopt"
 )
 
-// A dialect is how one scheduler's lines are read.
+// A dialect describes how the directives of one scheduler are parsed.
 type dialect struct {
 	scheduler string
 	title     string
 	prefix    string
-	indented  bool // lines may begin with blanks
-	anywhere  bool // lines after the first command count
+	indented  bool // directives may be indented
+	anywhere  bool // directives after the first command are valid
 	options   *getopt.Table
 	handlers  map[string]handler // by the first name of the option
-	finish    func(*reader)      // applies the scheduler's defaults when all lines are read
+	finish    func(*reader)      // applies the scheduler's defaults after all lines are read
 }
 
-// A handler takes the value of an option.
+// A handler processes the value of an option.
 type handler func(r *reader, value string)
 
-// with gives a dialect its options, which are written as for [getopt.New].
+// with returns a copy of d with the given options. The keys of options use the syntax of [getopt.New].
 func (d dialect) with(singleDash bool, options map[string]handler) *dialect {
 	var all []string
 	d.handlers = make(map[string]handler)
@@ -43,14 +43,15 @@ func (d dialect) with(singleDash bool, options map[string]handler) *dialect {
 	return &d
 }
 
-// dialects makes each dialect when it is needed: every run looks for directives, few have any.
+// dialects maps each directive prefix to a function that builds its dialect. Dialects are built on demand,
+// because every run checks for directives but few runs have any.
 var dialects = map[string]func() *dialect{"#SBATCH": slurm, "#PBS": pbs, "#$": gridEngine, "#BSUB": lsf}
 
-// maxDirectives is how many options are read for each scheduler.
+// maxDirectives is the maximum number of options that are read for each scheduler.
 const maxDirectives = 1000
 
-// Read reads a script. It returns one [Script] for each scheduler that the text has lines
-// for, in the order of their first lines, and none for a text that is no job script.
+// Read parses the directives in the text of a script. It returns one [Script] for each scheduler that has
+// directives there, in the order of their first lines. It returns nil if the text is not a job script.
 func Read(text string, flags Flags) []*Script {
 	var scripts []*Script
 	for _, r := range readLines(text, flags) {
@@ -59,7 +60,8 @@ func Read(text string, flags Flags) []*Script {
 	return scripts
 }
 
-// readLines gives each directive to the reader for its scheduler, and adds the readers that are missing.
+// readLines passes each directive in text to the reader for its scheduler. It returns readers, with new
+// ones appended for the schedulers that had none.
 func readLines(text string, flags Flags, readers ...*reader) []*reader {
 	number, commands := 0, false
 	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
@@ -92,7 +94,7 @@ func readLines(text string, flags Flags, readers ...*reader) []*reader {
 	return readers
 }
 
-// script returns what all options together ask for.
+// script returns the combined request of all options that were read.
 func (r *reader) script() *Script {
 	r.Scheduler, r.Prefix = r.scheduler, r.prefix
 	if len(r.Directives) >= maxDirectives {
@@ -103,18 +105,20 @@ func (r *reader) script() *Script {
 	return &r.Script
 }
 
-// typographic has the characters that web pages and word processors make of dashes, quotes and spaces.
+// typographic replaces the typographic dashes, quotes and spaces of web pages and word processors with
+// their ASCII forms.
 var typographic = strings.NewReplacer("\u2010", "-", "\u2011", "-", "\u2012", "-", "\u2013", "-", "\u2014", "-", "\u2212", "-",
 	"\u201c", `"`, "\u201d", `"`, "\u2018", "'", "\u2019", "'", "\u00a0", " ")
 
-// directiveOf returns the prefix of a comment that is a directive, and what follows it.
+// directiveOf splits a directive line into its prefix and the rest. It returns empty strings if the line
+// is an ordinary comment.
 func directiveOf(line string) (string, string) {
 	for prefix := range dialects {
 		rest, ok := strings.CutPrefix(line, prefix)
 		if !ok {
 			continue
 		}
-		// Comments begin so, too: "#$HOME/bin/sim", "#PBS settings", "#$ ----".
+		// Ordinary comments can start with a prefix too: "#$HOME/bin/sim", "#PBS settings", "#$ ----".
 		plain := strings.TrimSpace(typographic.Replace(rest))
 		if strings.HasPrefix(plain, "-") && strings.Trim(plain, "- ") != "" || prefix == "#SBATCH" && plain != "" && plain != rest || strings.HasPrefix(plain, "{{") {
 			return prefix, strings.TrimSpace(rest)
@@ -130,12 +134,13 @@ type reader struct {
 	request
 	flags Flags
 
-	line int      // that is being read
-	text string   // of the option that is being read
-	rest []string // words of the line that follow it
+	line int      // number of the current line
+	text string   // text of the current option
+	rest []string // words of the line after the current option
 }
 
-// Patterns for what somebody or something was to replace.
+// Patterns for template placeholders and variables that should have been replaced before the script was
+// submitted.
 var (
 	template    = lazyregexp.New(`\{\{.*?\}\}|\{%.*?%\}|<%.*?%>`)
 	placeholder = lazyregexp.New(`<[A-Za-z][^<>=]*>|\{[A-Za-z_]\w*\}`)
@@ -176,7 +181,7 @@ func (r *reader) readLine(line string) {
 	}
 }
 
-// operands takes the words up to the next option.
+// operands consumes the words up to the next option, and returns them joined by spaces.
 func (r *reader) operands() string {
 	n := slices.IndexFunc(r.rest, getopt.IsOption)
 	if n < 0 {
@@ -187,7 +192,7 @@ func (r *reader) operands() string {
 	return text
 }
 
-// stray takes words that belong to no option.
+// stray handles words that belong to no option.
 func (r *reader) stray() {
 	r.text = r.operands()
 	if r.text == "hetjob" || r.text == "packjob" {
@@ -197,7 +202,7 @@ func (r *reader) stray() {
 	r.ignore(fmt.Sprintf("%q is no option and is left out; a value with spaces needs quotes, a comment a #", r.text))
 }
 
-// unknown takes an option that a cluster may have added.
+// unknown handles an unknown option, which a cluster may have added.
 func (r *reader) unknown() {
 	r.text = strings.TrimSpace(r.text + " " + r.operands())
 	r.addName(gat.OptionName, r.text)
@@ -209,8 +214,8 @@ func (r *reader) unknown() {
 	}
 }
 
-// split parts a line into words, with quotes and backslashes as for a shell. A # outside of
-// quotes begins a comment.
+// split splits a line into words, treating quotes and backslashes as a shell does. A # outside quotes
+// starts a comment.
 func split(line string) (words []string, err error) {
 	var word strings.Builder
 	var quote byte
@@ -245,7 +250,8 @@ func split(line string) (words []string, err error) {
 	return words, nil
 }
 
-// unfilled tells of a variable or of a template's placeholder in a value; empty when it has none.
+// unfilled returns a message for the user if value contains a variable or a template placeholder.
+// Otherwise it returns "".
 func unfilled(value string) string {
 	if found := variable.FindString(value); found != "" {
 		return fmt.Sprintf("no scheduler replaces %s in a directive; write its value", found)

@@ -10,24 +10,24 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A request holds the values that mean something only together with others, when all lines are read.
+// A request holds the values that can be interpreted only together with others, after all lines are read.
 type request struct {
 	hosts           int
-	perHost         int // processes
+	perHost         int // processes per host
 	processesPerGPU int
 	coresPerGPU     int
 	memoryPerGPU    int64
-	leastMemory     int64            // what a second resource for memory asks for
-	memories        map[string]int64 // for each core, by the resources of Grid Engine
-	mostTasks       int              // of an array that run at once
-	resources       []string         // of PBS, that were named
-	chunks          int              // of PBS
+	leastMemory     int64            // lower bound from a secondary memory resource, such as vmem
+	memories        map[string]int64 // Grid Engine: memory per core, by resource name
+	mostTasks       int              // limit on the array tasks that run at once
+	resources       []string         // PBS: names of the resources seen so far
+	chunks          int              // PBS: number of chunks
 	packed          bool             // all chunks are on one host
-	allGPUs         bool             // their number is that of all hosts
+	allGPUs         bool             // the number of GPUs is the total for all hosts
 	joinToStderr    bool
 }
 
-// What directives set, where other code looks for them.
+// The keys of the directives that are used in several places. They also appear in messages.
 const (
 	keyHosts     = "hosts"
 	keyPerHost   = "processes on each host"
@@ -41,7 +41,7 @@ const (
 
 const alike = "the workers of a job are all alike"
 
-// total adds up what one worker needs.
+// total computes the resources that one worker needs.
 func (r *reader) total() {
 	r.divide()
 	if r.perHost > 0 {
@@ -82,12 +82,12 @@ func (r *reader) total() {
 	}
 }
 
-// times multiplies a size, up to the largest there is.
+// times returns size multiplied by n, capped at [wire.MaxBytes].
 func times(size int64, n int) int64 {
 	return int64(min(float64(size)*float64(n), float64(wire.MaxBytes)))
 }
 
-// divide makes the numbers of a script for several hosts those of each host.
+// divide converts the totals of a script for several hosts to the amounts per host.
 func (r *reader) divide() {
 	hosts := r.hosts
 	if r.perHost > 0 && r.Processes > r.perHost*max(hosts, 1) {
@@ -98,7 +98,7 @@ func (r *reader) divide() {
 	}
 	r.Hosts = hosts
 	each := func(all int) int { return (all + hosts - 1) / hosts }
-	if r.scheduler != wire.PBS { // whose numbers are those of each chunk
+	if r.scheduler != wire.PBS { // the counts of PBS are already per chunk
 		r.AllProcesses, r.Processes = r.Processes, each(r.Processes)
 	} else if slices.Contains(r.resources, "mem") {
 		r.Memory /= int64(hosts)
@@ -114,7 +114,8 @@ func cores(r *reader, value string) { set(r, &r.Cores, positive, value, "cores",
 
 func gpus(r *reader, value string) { set(r, &r.GPUs, count, value, "GPUs", FlagGPUs) }
 
-// Processes stay when --cores is given, as far as each has a core.
+// processes sets the number of processes. The flag --cores does not replace that number, but limits it to
+// one process per core.
 func processes(r *reader, value string) { set(r, &r.Processes, positive, value, keyProcesses, "") }
 
 func perHost(r *reader, value string) { set(r, &r.perHost, positive, value, keyPerHost, "") }
@@ -134,7 +135,7 @@ func exclusive(r *reader, _ string) {
 	r.note(Obeyed, "a host for itself, with all that it has")
 }
 
-// setText obeys an option whose value is a name or a path.
+// setText applies an option whose value is a name or a path.
 func (r *reader) setText(to *string, value, what string) {
 	*to = value
 	if d := r.obey(what, "%s: %s", what, value); unfilled(value) != "" {
@@ -147,7 +148,7 @@ func jobName(r *reader, value string) { r.setText(&r.Name, value, "name of the j
 func directory(r *reader, value string) { r.setText(&r.Dir, value, "directory to start in") }
 
 func shell(r *reader, value string) {
-	path, _, _ := strings.Cut(value, "@") // PBS has one for each host
+	path, _, _ := strings.Cut(value, "@") // PBS allows PATH@HOST, to name a shell for each host
 	r.setText(&r.Shell, path, "shell")
 }
 
@@ -160,7 +161,7 @@ func stdin(r *reader, value string) {
 	set(r, &r.Stdin, file, value, "standard input", FlagStdin)
 }
 
-// export takes a list such as A,B=1.
+// export handles a list of variables such as A,B=1.
 func export(r *reader, value string) {
 	for one := range strings.SplitSeq(value, ",") {
 		one = strings.TrimSpace(one)
@@ -173,7 +174,7 @@ func export(r *reader, value string) {
 	r.note(Obeyed, "as --env").Warning = unfilled(value)
 }
 
-// exportOnly is export for schedulers that send no other variable, unless the list has ALL.
+// exportOnly is like export, for schedulers that send no other variables unless the list contains ALL.
 func exportOnly(r *reader, value string) {
 	r.Export = nil
 	export(r, value)
@@ -187,7 +188,7 @@ func exportOnly(r *reader, value string) {
 	}
 }
 
-// requeue takes whether a job may be started again.
+// requeue handles an option that says whether a job may be restarted.
 func requeue(r *reader, value string) {
 	const key = "requeue"
 	r.Requeue, r.NoRequeue = yes(value), !yes(value)
@@ -202,16 +203,16 @@ func requeue(r *reader, value string) {
 	}
 }
 
-// mail takes on which events a job wants mail.
+// mail handles an option that lists the events on which a job wants mail.
 func mail(r *reader, value string) {
 	r.Mail = !strings.EqualFold(value, "none") && value != "n"
 	r.note(NoMeaning, noMail)
 }
 
-// fixed handles an option without a value as another that has one.
+// fixed returns a handler for an option without a value, which calls h with the given value.
 func fixed(h handler, value string) handler { return func(r *reader, _ string) { h(r, value) } }
 
-// each handles the parts of a list, each as a directive of its own.
+// each calls h for each NAME=VALUE part of a list, so that each part becomes a separate directive.
 func (r *reader) each(option string, parts []string, h func(name, value, part string)) {
 	for _, part := range parts {
 		part = strings.TrimSpace(part)
@@ -223,8 +224,9 @@ func (r *reader) each(option string, parts []string, h func(name, value, part st
 	}
 }
 
-// outputPath turns [HOST:]PATH of qsub into a path with the placeholders of sbatch. Pairs has
-// variables and their placeholders. In a directory the file has a name by default.
+// outputPath converts qsub's [HOST:]PATH to a path with the placeholders of sbatch. The pairs are variable
+// names, each followed by its placeholder. If the path ends in a slash, the file name byDefault is
+// appended.
 func outputPath(value, byDefault string, pairs ...string) string {
 	if host, path, ok := strings.Cut(value, ":"); ok && !strings.Contains(host, "/") {
 		value = path
@@ -240,7 +242,7 @@ func outputPath(value, byDefault string, pairs ...string) string {
 	return value
 }
 
-// Names of output files in a directory, as PBS and Grid Engine make them.
+// The default names that PBS and Grid Engine give to output files in a directory.
 const (
 	StdoutName = "%x.o%j"
 	StderrName = "%x.e%j"

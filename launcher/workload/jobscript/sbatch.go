@@ -6,15 +6,15 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/compat/getopt"
 )
 
-// queueOptions are those of sbatch that a queue decides about, not a worker.
+// queueOptions are the options of sbatch that concern the queue rather than a worker.
 const queueOptions = "dependency hold begin comment partition parsable quiet wait wrap test-only exclusive"
 
 // SbatchOptions returns the options of sbatch.
 func SbatchOptions() *getopt.Table { return slurm().options }
 
-// Sbatch reads a script as sbatch does: its #SBATCH lines, then the options of the command line, whose
-// directives have line 0. It returns the values of the options that concern the queue, by their long
-// names, and does not judge them.
+// Sbatch parses a script as sbatch does: first its #SBATCH lines, then the command-line options, whose
+// directives get line number 0. It also returns the values of the options that concern the queue, keyed by
+// their long names and not validated.
 func Sbatch(text string, options []getopt.Option) (s *Script, queue map[string]string) {
 	r, queue := &reader{dialect: slurm()}, make(map[string]string)
 	for name := range strings.FieldsSeq(queueOptions) {

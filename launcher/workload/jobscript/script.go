@@ -14,60 +14,62 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A Script is what the lines for one scheduler ask for. What is zero was not asked for.
+// A Script is the request that a script's directives make of one scheduler. A zero field was not
+// requested.
 type Script struct {
-	// What the worker is told. Stdout, Stderr and Dir are as the script has them: they may
-	// lead anywhere. Path, SubmitHost, Array, Defaults and Withheld are the caller's to set.
+	// The embedded Script is the part that is sent to the worker. Stdout, Stderr and Dir are as written in
+	// the script, and may point anywhere. The caller must set Path, SubmitHost, Array, Defaults and
+	// Withheld.
 	wire.Script
 
-	Prefix     string // of the lines, such as "#SBATCH"
+	Prefix     string // prefix of the directives, such as "#SBATCH"
 	Directives []Directive
 
-	Memory   int64 // bytes, of all processes together
+	Memory   int64 // bytes, for all processes of a worker together
 	Disk     int64 // bytes
 	GPUs     int
 	GPUModel string // such as "a100"
 	Walltime time.Duration
-	Tasks    string // the numbers of an array, as --array takes them
+	Tasks    string // the task numbers of an array, in the syntax of --array
 
-	Requeue   bool // it may be started again
-	NoRequeue bool // it must not
-	Mail      bool // it wants mail
+	Requeue   bool // the job may be restarted
+	NoRequeue bool // the job must not be restarted
+	Mail      bool // the job requests mail
 
-	Shell      string   // that runs it, whatever its first line says
-	Stdin      string   // a file to read
-	Export     []string // variables to set: K=V, or K for the value that it has here
-	OnlyExport bool     // no other variable goes along
+	Shell      string   // the shell that runs the script, overriding its first line
+	Stdin      string   // the file to use as standard input
+	Export     []string // variables to set: K=V, or K for its value on this machine
+	OnlyExport bool     // no variables other than Export are sent
 
-	Names []gat.Name // that only some clusters know
+	Names []gat.Name // cluster-specific names, such as those of queues and accounts
 }
 
-// A Directive is one option of a script, and what becomes of it.
+// A Directive is one option of a script, and how Zorilla treats it.
 type Directive struct {
 	Line    int    `json:"line"`
 	Text    string `json:"text"`
 	Effect  Effect `json:"effect"`
-	Meaning string `json:"meaning"` // what is done, or why not
+	Meaning string `json:"meaning"` // what Zorilla does, or why it does not
 
-	// Warning is what the user is told at each run; mostly empty.
+	// Warning is shown to the user at each run. It is usually empty.
 	Warning string `json:"warning,omitempty"`
 
 	// Problem is set if Meaning suggests a flag of zorilla run. It is Meaning without that suggestion.
 	Problem string `json:"-"`
 
-	key  string // what it sets: a later directive with the same key replaces it
-	flag string // of zorilla run, that replaces it
+	key  string // the setting's name; a later directive with the same key replaces this one
+	flag string // the flag of zorilla run that overrides the directive
 }
 
-// Effect is what becomes of a directive.
+// An Effect says how Zorilla treats a directive.
 type Effect string
 
 // The effects.
 const (
 	Obeyed      Effect = "obeyed"
-	ClustersOwn Effect = "cluster's own" // used where the scheduler knows the name
+	ClustersOwn Effect = "cluster's own" // used at the sites whose scheduler knows the name
 	NoMeaning   Effect = "no meaning here"
-	Ignored     Effect = "ignored" // its scheduler would ignore it too, or a flag replaces it
+	Ignored     Effect = "ignored" // the real scheduler would ignore it too, or it is overridden
 	Refused     Effect = "refused"
 )
 
@@ -83,16 +85,17 @@ const (
 	FlagStdin    = "stdin"
 )
 
-// Flags says what the command line sets: that wins over the script.
+// Flags describes the settings on the command line, which override those of the script.
 type Flags struct {
 	Set   []string // names of the flags that are given
-	Cores int      // values of those on which other values depend
+	Cores int      // Cores and GPUs are needed because other values depend on them
 	GPUs  int
 }
 
-// Prefer chooses among the lines for several schedulers that one script has: those for the first of
-// the sites' schedulers that has any, else the first kind. The directives of the others are added to
-// it as ignored. Their names stay, for sites of their own kind.
+// Prefer chooses among the results of [Read] for a script with directives for several schedulers. It
+// returns the Script for the first of the sites' schedulers that has one, or else kinds[0]. The directives
+// of the other schedulers are added to the result as ignored. Their cluster-specific names are kept if a
+// site has that scheduler.
 func Prefer(kinds []*Script, schedulers []string) *Script {
 	chosen := kinds[0]
 	for _, name := range slices.Backward(schedulers) {
@@ -120,7 +123,7 @@ func Prefer(kinds []*Script, schedulers []string) *Script {
 	return chosen
 }
 
-// Err tells why the script cannot run, line by line; nil when it can.
+// Err returns an error that lists the refused directives with their lines, or nil if the script can run.
 func (s *Script) Err(file string) error {
 	var errs []error
 	for _, d := range s.Directives {
@@ -131,8 +134,8 @@ func (s *Script) Err(file string) error {
 	return errors.Join(errs...)
 }
 
-// Warnings returns what is not as the author of the script may think. Lines with the same
-// warning share one.
+// Warnings returns the warnings about directives that may not work as the script's author expects. Lines
+// with the same warning are combined into one message.
 func (s *Script) Warnings(file string) []string {
 	var texts []string
 	lines := make(map[string][]string)
@@ -151,7 +154,7 @@ func (s *Script) Warnings(file string) []string {
 	return texts
 }
 
-// Setting returns the directive that is obeyed in place of a flag; nil when there is none.
+// Setting returns the obeyed directive that corresponds to the named flag, or nil if there is none.
 func (s *Script) Setting(flag string) *Directive {
 	for i, d := range s.Directives {
 		if d.flag == flag && d.Effect == Obeyed {
@@ -161,7 +164,7 @@ func (s *Script) Setting(flag string) *Directive {
 	return nil
 }
 
-// String says what the script asks for, such as "2 cores, 4 GB and 12 h".
+// String describes the script's request, such as "2 cores, 4 GB and 12 h".
 func (s *Script) String() string {
 	var list []string
 	switch {
@@ -196,7 +199,8 @@ func (s *Script) String() string {
 
 func counted(n int, word string) string { return fmt.Sprintf("%d %s", n, format.Plural(n, word)) }
 
-// ArrayOf describes the sorted numbers of tasks, of which there is at least one.
+// ArrayOf returns the description of an array with the given task numbers, which must be sorted and not
+// empty.
 func ArrayOf(numbers []int) wire.Array {
 	a := wire.Array{First: numbers[0], Last: numbers[len(numbers)-1], Step: 1, Count: len(numbers)}
 	if a.Count > 1 {

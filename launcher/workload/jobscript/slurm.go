@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// slurm reads the options of sbatch(1).
+// slurm returns the dialect for the options of sbatch(1).
 func slurm() *dialect {
 	return dialect{scheduler: wire.Slurm, title: "Slurm", prefix: "#SBATCH", finish: finishSlurm}.with(false, map[string]handler{
 		"nodes|N=":                        func(r *reader, v string) { hosts(r, least(v, "-")) },
@@ -73,7 +73,7 @@ func slurm() *dialect {
 
 func finishSlurm(r *reader) {
 	r.Join = r.Stdout != "" && r.Stderr == ""
-	if r.Processes > 0 { // sbatch leaves no host without a process
+	if r.Processes > 0 { // sbatch allocates no more hosts than there are processes
 		r.hosts = min(r.hosts, r.Processes)
 	}
 	if d := r.find(keyMemory); d != nil && r.Memory+r.MemoryPerCore+r.memoryPerGPU == 0 {
@@ -82,7 +82,8 @@ func finishSlurm(r *reader) {
 	}
 }
 
-// slurmTime is M, M:S, H:M:S, D-H, D-H:M or D-H:M:S. Slurm rounds up to minutes.
+// slurmTime is the form of a time limit in Slurm: M, M:S, H:M:S, D-H, D-H:M or D-H:M:S. Slurm rounds it up
+// to whole minutes.
 var slurmTime = form[time.Duration]{
 	func(s string) (time.Duration, bool) {
 		if days, clock, ok := strings.Cut(s, "-"); ok && days != "" {
@@ -95,7 +96,7 @@ var slurmTime = form[time.Duration]{
 	},
 	timeText, "minutes, or a time such as 02:30:00 or 1-12"}
 
-// slurmMemory takes one of the three ways to ask for memory, in place of the others.
+// slurmMemory handles one of the three options that request memory, and clears the other two.
 func slurmMemory(r *reader, to *int64, value, each string) {
 	r.Memory, r.MemoryPerCore, r.memoryPerGPU = 0, 0, 0
 	if set(r, to, size(mb), value, keyMemory, FlagMemory) {
@@ -103,7 +104,7 @@ func slurmMemory(r *reader, to *int64, value, each string) {
 	}
 }
 
-// gres takes a list such as gpu:a100:2,lscratch:10.
+// gres handles a list of generic resources such as gpu:a100:2,lscratch:10.
 func gres(r *reader, list string) {
 	r.each("--gres=", strings.Split(list, ","), func(_, _, part string) {
 		switch name, rest, _ := strings.Cut(part, ":"); name {
@@ -116,7 +117,7 @@ func gres(r *reader, list string) {
 	})
 }
 
-// slurmGPUs takes COUNT, MODEL:COUNT or MODEL.
+// slurmGPUs handles a GPU request: COUNT, MODEL:COUNT or MODEL.
 func slurmGPUs(r *reader, to *int, value, what string) {
 	model, number, both := strings.Cut(value, ":")
 	switch {
@@ -133,7 +134,7 @@ func slurmGPUs(r *reader, to *int, value, what string) {
 	}
 }
 
-// slurmSignal takes [{R|B}:]SIGNAL[@SECONDS].
+// slurmSignal handles the value of --signal: [{R|B}:]SIGNAL[@SECONDS].
 func slurmSignal(r *reader, value string) {
 	to, rest, ok := strings.Cut(value, ":")
 	if !ok {

@@ -10,19 +10,22 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// Used is what the commands of a script name, as far as can be told without running it.
+// Used lists the files and variables that the commands of a script name, as far as they can be determined
+// without running it.
 type Used struct {
-	// Reads are words that may name files, relative to the submit directory. A * stands for
-	// what is known only when the script runs. Absolute paths are the host's own, and not listed.
+	// Reads are the words that may name files, relative to the submit directory. A * stands for a part
+	// that is known only when the script runs. Absolute paths refer to the worker's host, and are not
+	// listed.
 	Reads []string
-	// Writes are such words that name what the script makes.
+	// Writes are the words, in the same form, that name files and directories which the script creates.
 	Writes []string
 	// Variables are those that the script reads before it sets them.
 	Variables []string
 }
 
-// Uses looks at the commands of a script that starts in dir, a relative path. Shell says that it is
-// one for sh or bash. Getenv returns the value of a variable that the script gets, or "".
+// Uses analyzes the commands of a script that starts in the relative directory dir. The shell argument is
+// true for an sh or bash script. For other languages the result is a guess. Getenv returns the value of a
+// variable that the script will get, or "".
 func Uses(text, dir string, shell bool, getenv func(string) string) Used {
 	u := &usage{dir: path.Clean(dir), values: make(map[string]string), getenv: getenv}
 	u.add(u.dir)
@@ -41,21 +44,21 @@ func Uses(text, dir string, shell bool, getenv func(string) string) Used {
 	return Used{slices.Compact(u.Reads), u.Writes, slices.Compact(u.Variables)}
 }
 
-// usage follows a script from top to bottom.
+// usage is the state of the analysis as it follows a script from top to bottom.
 type usage struct {
 	Used
-	dir    string            // the current one
-	values map[string]string // of variables that the script has set
+	dir    string            // the script's current directory
+	values map[string]string // values of the variables that the script has set
 	getenv func(string) string
 }
 
 // submitDir stands for the submit directory in a value.
 const submitDir = "\x00"
 
-// maxValue is the length beyond which a value is taken for unknown.
+// maxValue is the length above which a value is treated as unknown.
 const maxValue = 4096
 
-// readNoFiles are commands whose arguments are no inputs.
+// readNoFiles are the commands whose arguments are not input files.
 var readNoFiles = []string{"echo", "printf", "rm", "rmdir", "module", "ml", "set", "unset", "exit", "trap"}
 
 func (u *usage) visit(node syntax.Node) bool {
@@ -65,7 +68,7 @@ func (u *usage) visit(node syntax.Node) bool {
 			u.reads(n.Param.Value)
 		}
 	case *syntax.ArithmExp:
-		syntax.Walk(n, func(node syntax.Node) bool { // there a name needs no $
+		syntax.Walk(n, func(node syntax.Node) bool { // in arithmetic, a variable needs no $
 			if lit, ok := node.(*syntax.Lit); ok {
 				u.reads(lit.Value)
 			}
@@ -85,7 +88,7 @@ func (u *usage) visit(node syntax.Node) bool {
 		default:
 			u.values[n.Name.Value] = "*"
 		}
-	case *syntax.DeclClause: // programs read what exported variables name
+	case *syntax.DeclClause: // programs may read the files that exported variables name
 		for _, a := range n.Args {
 			if a.Value != nil && n.Variant.Value == "export" {
 				u.names(a.Value)
@@ -111,7 +114,7 @@ func (u *usage) visit(node syntax.Node) bool {
 	return true
 }
 
-// call takes a command.
+// call analyzes a simple command.
 func (u *usage) call(args []*syntax.Word) {
 	if len(args) == 0 {
 		return
@@ -142,7 +145,7 @@ func (u *usage) reads(name string) {
 	}
 }
 
-// names takes words that may name files, by themselves or behind a =.
+// names records words that may name input files, either as a whole or after an "=".
 func (u *usage) names(words ...*syntax.Word) {
 	for _, w := range words {
 		text := u.expand(w.Parts)
@@ -157,7 +160,7 @@ func (u *usage) names(words ...*syntax.Word) {
 	}
 }
 
-// makes takes words that name what is written.
+// makes records words that name files which the script writes.
 func (u *usage) makes(words ...*syntax.Word) {
 	for _, w := range words {
 		if file, ok := u.resolve(u.expand(w.Parts)); ok {
@@ -172,8 +175,8 @@ func (u *usage) add(file string) {
 	}
 }
 
-// resolve returns the path that a word means. A word that begins with an unknown directory, or is
-// unknown as a whole, means none.
+// resolve returns the path that a word refers to. It reports false if the word is not a relative path,
+// starts with an unknown directory, or is unknown as a whole.
 func (u *usage) resolve(word string) (string, bool) {
 	dir := u.dir
 	if rest, ok := strings.CutPrefix(word, submitDir); ok {
@@ -189,7 +192,7 @@ func (u *usage) resolve(word string) (string, bool) {
 	return path.Join(dir, word), true
 }
 
-// expand returns a word as the shell would, with a * for each part that is not known.
+// expand expands a word as the shell would, with a * for each part that is unknown.
 func (u *usage) expand(parts []syntax.WordPart) string {
 	var b strings.Builder
 	for _, part := range parts {
@@ -214,7 +217,8 @@ func (u *usage) expand(parts []syntax.WordPart) string {
 	return b.String()
 }
 
-// output knows what $(pwd) prints.
+// output returns the output of a command substitution. It knows only $(pwd), and returns "*" for all
+// others.
 func (u *usage) output(p *syntax.CmdSubst) string {
 	if len(p.Stmts) == 1 {
 		if call, ok := p.Stmts[0].Cmd.(*syntax.CallExpr); ok && len(call.Args) > 0 && call.Args[0].Lit() == "pwd" {
@@ -224,7 +228,7 @@ func (u *usage) output(p *syntax.CmdSubst) string {
 	return "*"
 }
 
-// value returns that of $NAME or ${NAME:-DEFAULT}.
+// value returns the value of $NAME or ${NAME:-DEFAULT}, or "*" if it is unknown.
 func (u *usage) value(p *syntax.ParamExp) string {
 	withDefault := p.Exp != nil && p.Exp.Word != nil && strings.ContainsAny(p.Exp.Op.String(), "-=")
 	if p.Param == nil || p.Length || p.Index != nil || p.Slice != nil || p.Repl != nil || p.Exp != nil && !withDefault {
@@ -238,7 +242,7 @@ func (u *usage) value(p *syntax.ParamExp) string {
 	case slices.Contains([]string{"SLURM_SUBMIT_DIR", "PBS_O_WORKDIR", "SGE_O_WORKDIR", "LS_SUBCWD"}, name):
 		return submitDir
 	case strings.HasSuffix(name, "JOB_ID"), strings.HasSuffix(name, "JOBID"):
-		return name // a new number: what earlier jobs have made is not meant
+		return name // the job's number is new, so it must not match the files of earlier jobs
 	case name == "PWD":
 		return submitDir + "/" + u.dir
 	case u.getenv(name) != "":
@@ -255,7 +259,7 @@ var (
 	likeVariable = lazyregexp.New(`(?:environ(?:\.get)?|getenv|ENV)\s*[\[({,]\s*["']?(\w+)|\$\{?([A-Z]\w*)`)
 )
 
-// guess finds what looks like a path or a variable of the environment in any language.
+// guess records the strings that look like paths or environment variables in a script of any language.
 func (u *usage) guess(text string) {
 	for line := range strings.Lines(text) {
 		if strings.HasPrefix(strings.TrimSpace(line), "#") {

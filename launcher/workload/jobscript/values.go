@@ -29,7 +29,7 @@ func parseCount(s string) (int, bool) {
 	return n, err == nil && n >= 0 && n <= wire.MaxCores
 }
 
-// least returns the lower end of a range such as 2-8; -8 has 1.
+// least returns the lower bound of a range such as 2-8. The lower bound of -8 is 1.
 func least(value, dash string) string {
 	if strings.HasPrefix(value, dash) {
 		return "1"
@@ -38,12 +38,13 @@ func least(value, dash string) string {
 	return low
 }
 
-// size is the form of an amount of memory whose number counts units where no unit follows.
+// size returns the form of a memory size. A number without a suffix is multiplied by unit.
 func size(unit int64) form[int64] {
 	return form[int64]{func(s string) (int64, bool) { return parseSize(s, unit, 1024) }, bytesize.FormatBinary, "a size such as 500M or 4G"}
 }
 
-// parseSize reads sizes such as 500, 4G, 1.5gb and 8mw. Kilo is what k stands for.
+// parseSize parses sizes such as 500, 4G, 1.5gb and 8mw, and returns bytes. A number without a suffix is
+// multiplied by unit. Kilo is the factor for "k": 1000 or 1024.
 func parseSize(s string, unit int64, kilo float64) (int64, bool) {
 	suffix := strings.TrimLeft(s, "0123456789.")
 	n, err := strconv.ParseFloat(s[:len(s)-len(suffix)], 64)
@@ -53,7 +54,7 @@ func parseSize(s string, unit int64, kilo float64) (int64, bool) {
 	} else if i := strings.IndexByte("kmgtp", suffix[0]); i >= 0 {
 		n, suffix = n*math.Pow(kilo, float64(i+1)), suffix[1:]
 	}
-	if suffix == "w" { // PBS counts words
+	if suffix == "w" { // the PBS unit "word" is 8 bytes
 		n *= 8
 	}
 	return int64(n), err == nil && n <= float64(wire.MaxBytes) && slices.Contains([]string{"", "b", "ib", "w"}, suffix)
@@ -61,8 +62,8 @@ func parseSize(s string, unit int64, kilo float64) (int64, bool) {
 
 const day = 24 * time.Hour
 
-// parseClock reads numbers with colons between them. Units are those of the numbers, from the
-// last one backwards. A time that no run can last is no limit.
+// parseClock parses numbers separated by colons. The units apply to the numbers from right to left. It
+// returns 0, which means no limit, for "UNLIMITED" and for a time longer than any run can last.
 func parseClock(s string, units ...time.Duration) (time.Duration, bool) {
 	if slices.Contains([]string{"UNLIMITED", "INFINITE", "INFINITY", "-1"}, strings.ToUpper(s)) {
 		return 0, true
@@ -90,7 +91,7 @@ var seconds = form[time.Duration]{
 	func(s string) (time.Duration, bool) { return parseClock(s, time.Second, time.Minute, time.Hour, day) },
 	timeText, "a time such as 02:30:00"}
 
-// timeText writes a time such as "1 h 30 min".
+// timeText formats a duration, such as "1 h 30 min".
 func timeText(d time.Duration) string {
 	if d == 0 {
 		return "no limit"
@@ -107,7 +108,7 @@ func timeText(d time.Duration) string {
 
 var arrayPattern = lazyregexp.New(`^\d+(-\d+(:\d+)?)?(,\d+(-\d+(:\d+)?)?)*(%\d+)?$`)
 
-// array is the form of the numbers of tasks. A limit of 0 is none.
+// array is the form of the task numbers of an array. The suffix %0 means no limit.
 var array = form[string]{
 	func(s string) (string, bool) {
 		s = strings.TrimSuffix(strings.NewReplacer("[", "", "]", "", " ", "").Replace(s), "%0")
@@ -115,7 +116,7 @@ var array = form[string]{
 	},
 	func(s string) string { return s }, "numbers such as 1-100, 0-99:3 or 1-100%10"}
 
-// signals are those that warn a job, by their numbers on Linux.
+// signals maps Linux signal numbers to the names of the signals that can warn a job of its end.
 var signals = map[string]string{"1": "HUP", "2": "INT", "3": "QUIT", "6": "ABRT", "9": "KILL", "10": "USR1", "12": "USR2", "14": "ALRM",
 	"15": "TERM", "18": "CONT", "20": "TSTP", "23": "URG", "24": "XCPU"}
 

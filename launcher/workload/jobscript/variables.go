@@ -9,15 +9,16 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Variables says which of the user's variables a script gets.
+// Variables describes which of the user's environment variables a script gets.
 type Variables struct {
-	Set      []string // K=V, that its directives set
-	Defaults []string // K=V, that it reads: they count where the site has no value of its own
-	NeedFlag []string // names that it reads, which look like secrets or are too long: only --env sends them
-	Withheld []string // these, and those that its directives keep back
+	Set      []string // K=V for the variables that the directives set
+	Defaults []string // K=V for the variables that the script reads; used if the site has no value of its own
+	NeedFlag []string // names of variables that look like secrets or are too long; only --env sends them
+	Withheld []string // the names in NeedFlag, and those that the directives exclude
 }
 
-// Choose decides about the variables that the script reads or exports. Lookup is os.LookupEnv.
+// Choose decides which of the variables that the script reads or exports are sent. The lookup function
+// behaves like [os.LookupEnv].
 func (s *Script) Choose(read []string, lookup func(string) (string, bool)) (v Variables) {
 	var exported []string
 	for _, one := range s.Export {
@@ -56,8 +57,8 @@ var (
 	secretValue = lazyregexp.New(`://[^/@\s]*:[^/@\s]*@|PRIVATE KEY|^(hf_|gh[opsu]_|github_pat_|glpat-|sk-|xox[abp]-|AKIA|eyJ)[\w.-]{16}`)
 )
 
-// OfHost reports whether an environment variable describes one machine, login or job, so that its
-// value here means nothing at a site.
+// OfHost reports whether an environment variable describes one machine, login or job, so that its local
+// value is meaningless at a site.
 func OfHost(name string) bool { return ofHost.MatchString(name) }
 
 // IsSecret reports whether an environment variable looks like a password or a token.

@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// build makes a wheel of a package's source on this machine. It fits the platform when it is
-// Python alone, or when the platform is that of this machine.
+// build builds a wheel from a package's source on this machine. It fails unless the wheel is pure Python,
+// or the target platform accepts wheels built for this machine.
 func (w *preparation) build(p lockedPackage, minor int) (artefact, error) {
 	w.tell(fmt.Sprintf("builds %s %s", p.Name, p.Version))
 	dir, err := os.MkdirTemp(w.dir, "build-")
@@ -53,19 +53,19 @@ func (w *preparation) build(p lockedPackage, minor int) (artefact, error) {
 	return wheel, nil
 }
 
-// cloneName is the directory of a package's git repository.
+// cloneName is the name of the directory into which a package's git repository is cloned.
 const cloneName = "clone"
 
-// cloneTime bounds how long git may take.
+// cloneTime is the timeout for the git commands that fetch a package's source.
 const cloneTime = 30 * time.Minute
 
-// sourceOf brings the source of a package into a directory, and returns its path.
+// sourceOf downloads or clones the source of a package into dir, and returns its path.
 func (w *preparation) sourceOf(p lockedPackage, dir string) (string, error) {
 	if a := cmp.Or(p.Sdist, p.Archive); a != nil {
 		if err := w.fetch([]artefact{*a}); err != nil {
 			return "", err
 		}
-		archive := filepath.Join(dir, a.fileName()) // uv knows an archive by its name
+		archive := filepath.Join(dir, a.fileName()) // uv detects the type of an archive from its name
 		return archive, os.Symlink(w.cache.fileOf(*a), archive)
 	}
 	if p.VCS == nil || !isHex(p.VCS.Commit) || !filepath.IsLocal(cmp.Or(p.VCS.Subdirectory, ".")) {

@@ -17,24 +17,25 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// MaxCache bounds the artefacts that are kept at home, in bytes: those used last stay.
+// MaxCache is the limit in bytes on the artefacts cached on this machine. The least recently used ones are
+// removed first.
 const MaxCache = 20e9
 
-// Parts of the cache.
+// Subdirectories of the cache.
 const (
-	filesName = "files" // artefacts, by their SHA-256
-	usedName  = "used"  // an empty file for each, with the time of its last use
-	setsName  = "sets"  // what a platform needs of them
-	toolsName = "tools" // uv, where the user has none
+	filesName = "files" // artefacts, named by their hash
+	usedName  = "used"  // an empty file for each artefact, whose modification time is the last use
+	setsName  = "sets"  // the prepared sets, one directory each
+	toolsName = "tools" // uv and other downloaded tools
 	treesName = "installed"
 )
 
-// A Cache is the user's directory for packages: artefacts, and what is installed on this
-// machine. It is 0700.
+// A Cache is the user's directory for packages. It holds the downloaded artefacts and the packages
+// installed on this machine. Its mode is 0700.
 type Cache struct{ Dir string }
 
-// OpenCache makes the cache unless it is there. An empty dir is the user's own: zorilla/packages in
-// the directory that the system has for caches.
+// OpenCache opens the cache in dir, creating it if necessary. An empty dir means zorilla/packages in the
+// user's cache directory.
 func OpenCache(dir string) (*Cache, error) {
 	dir, err := cacheDir(dir)
 	if err != nil {
@@ -52,7 +53,7 @@ func OpenCache(dir string) (*Cache, error) {
 	return c, nil
 }
 
-// cacheDir is the path of a cache, see [OpenCache].
+// cacheDir returns the path of a cache; see [OpenCache] for dir.
 func cacheDir(dir string) (string, error) {
 	if dir != "" {
 		return dir, nil
@@ -65,7 +66,7 @@ func (c *Cache) at(parts ...string) string {
 	return filepath.Join(append([]string{c.Dir}, parts...)...)
 }
 
-// Installed is where the packages of jobs on this machine are kept.
+// Installed returns the directory in which the packages of jobs on this machine are installed.
 func (c *Cache) Installed() string { return c.at(treesName) }
 
 // lock prevents two runs from downloading the same files at once.
@@ -78,8 +79,8 @@ func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
 	return f, nil
 }
 
-// touch notes that a file is in use, if it is an artefact. The file itself stays as it is: another job
-// may be sending it, and would take a new time for a change.
+// touch records the use of the file at path, if it is an artefact. It does not change the file's own
+// modification time, because another job may be sending the file and would treat a new time as a change.
 func (c *Cache) touch(path string) {
 	if filepath.Dir(path) != c.at(filesName) {
 		return
@@ -98,7 +99,7 @@ func (c *Cache) lastUse(artefact fs.FileInfo) time.Time {
 	return artefact.ModTime()
 }
 
-// useSet is readSet for a job that is going to use the set.
+// useSet is like readSet, but also records the use of the set's artefacts.
 func (c *Cache) useSet(dir string) *Set {
 	s := readSet(dir)
 	if s != nil {
@@ -109,8 +110,8 @@ func (c *Cache) useSet(dir string) *Set {
 	return s
 }
 
-// prune removes the artefacts that nobody has used for longest, until the others are within the
-// bound, and sets that lack one. The caller holds the lock.
+// prune removes the least recently used artefacts until the rest total at most the given number of bytes.
+// It then removes the sets with missing files. The caller must hold the cache's lock.
 func (c *Cache) prune(most int64) error {
 	entries, err := os.ReadDir(c.at(filesName))
 	if err != nil {
@@ -136,7 +137,7 @@ func (c *Cache) prune(most int64) error {
 	for _, e := range sets {
 		info, err := e.Info()
 		if err != nil || strings.HasPrefix(e.Name(), "new-") && time.Since(info.ModTime()) < 24*time.Hour {
-			continue // it is being made
+			continue // the set is still being prepared
 		}
 		if dir := c.at(setsName, e.Name()); readSet(dir) == nil {
 			errs = append(errs, disk.Remove(dir))
@@ -145,20 +146,20 @@ func (c *Cache) prune(most int64) error {
 	return errors.Join(append(errs, err)...)
 }
 
-// MaxInstalled bounds what is installed on this machine, in bytes.
+// MaxInstalled is the limit in bytes on the packages installed on this machine.
 const MaxInstalled = install.MaxCacheBytes
 
-// CacheSize is how much a cache holds, in bytes, and where; see [OpenCache] for dir.
+// CacheSize returns the path of a cache and its size in bytes. See [OpenCache] for dir.
 func CacheSize(dir string) (path string, size int64) {
 	path, err := cacheDir(dir)
 	if err != nil {
 		return "", 0
 	}
-	size, _ = sizeOf(path) // what can be seen counts
+	size, _ = sizeOf(path) // after an error, report the size counted so far
 	return path, size
 }
 
-// sizeOf counts the bytes of a file, or of all files below a directory.
+// sizeOf returns the size in bytes of a file, or of all files below a directory.
 func sizeOf(path string) (size int64, err error) {
 	if path, err = filepath.EvalSymlinks(path); err != nil {
 		return 0, err
@@ -176,7 +177,8 @@ func sizeOf(path string) (size int64, err error) {
 	return size, err
 }
 
-// Clear empties a cache, but for what a run is using.
+// Clear empties a cache, except for the installed packages that a run is using. It fails if another run is
+// downloading packages. See [OpenCache] for dir.
 func Clear(dir string) error {
 	path, err := cacheDir(dir)
 	if err != nil || !isDir(path) {

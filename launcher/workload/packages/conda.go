@@ -13,11 +13,11 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
-// A condaSource is a conda environment, or the archive that conda-pack has made of one: the one
-// built environment that travels, to hosts of the same platform.
+// A condaSource is a conda environment, or an archive of one made by conda-pack. It is the only kind of
+// built environment that is sent to sites, and works only on hosts of the same platform.
 type condaSource struct {
-	prefix  string // of the environment
-	archive string // or this
+	prefix  string // directory of the environment
+	archive string // path of the archive; set instead of prefix
 }
 
 func (s *condaSource) label() string {
@@ -27,8 +27,9 @@ func (s *condaSource) label() string {
 	return "the conda environment " + filepath.Base(s.prefix)
 }
 
-// conda is the active environment, if it is to go along: when the program's interpreter is its own.
-// Every shell has the base environment, so that goes only when it is named.
+// conda returns the active conda environment if it should be sent, or nil. It is sent if the command runs
+// a program from it, or if the user chose [Conda]. The base environment is active in every shell, so it is
+// sent only if the user chose it.
 func (o *Options) conda() (source, error) {
 	prefix, named := o.Getenv("CONDA_PREFIX"), o.Choice == Conda
 	switch {
@@ -87,13 +88,15 @@ func (s *condaSource) prepare(w *preparation) error {
 	const tree = install.Tree
 	w.recipe.Steps = append(w.recipe.Steps,
 		install.Step{Argv: []string{"tar", "-xzf", "environment.tar.gz", "-C", tree}},
-		// It mends the paths in the environment, by the environment's own Python if it has one.
+		// conda-unpack fixes the paths in the environment. Run it with the environment's own Python if
+		// there is one.
 		install.Step{Argv: []string{"sh", "-c", `[ ! -f "$1/bin/conda-unpack" ] || { PATH="$1/bin:$PATH"; "$(command -v python3 || echo python)" "$1/bin/conda-unpack"; }`, "sh", tree}, Env: []string{"PYTHONHOME=", "PYTHONPATH="}})
 	w.activateConda(tree)
 	return nil
 }
 
-// activateConda compiles the bytecode of the environment at a path, and has workers use it.
+// activateConda extends the recipe to compile the bytecode of the environment at tree, and to activate
+// that environment for workers.
 func (w *preparation) activateConda(tree string) {
 	w.recipe.Steps = append(w.recipe.Steps,
 		install.Step{Argv: []string{"sh", "-c", `"$1/bin/python" -m compileall -q -j 0 "$1"/lib/python3*/site-packages >/dev/null 2>&1 || :`, "sh", tree}, Env: []string{"PYTHONHOME=", "PYTHONPATH="}})
@@ -101,7 +104,7 @@ func (w *preparation) activateConda(tree string) {
 	w.recipe.Activate = tree + "/etc/conda/activate.d"
 }
 
-// pack has conda-pack make an archive of the environment, and keeps it in the cache.
+// pack runs conda-pack to archive the environment, stores the archive in the cache, and returns its path.
 func (s *condaSource) pack(w *preparation) (string, error) {
 	w.tell("packs it with conda-pack")
 	out := filepath.Join(w.dir, "packed.tar.gz")

@@ -8,18 +8,18 @@ import (
 	"io"
 )
 
-// Which registry a package comes from, and with which login, depends on the environment of the user's
-// command. So a session in the background makes no sets: it gets a description of the packages, has
-// the command make each set, and finds that in the cache.
+// The registry that a package comes from, and the login for it, depend on the environment of the user's
+// command. A background session therefore prepares no sets itself. It receives a description of the
+// packages, asks the user's command to prepare each set, and then reads the set from the cache.
 
-// description is what another process gets of [Packages].
+// A description is the form in which [Packages] are passed to another process.
 type description struct {
 	Name        [32]byte
 	From, Cache string
 }
 
 func (d description) label() string            { return d.From }
-func (d description) identify(io.Writer) error { return nil } // it has its name
+func (d description) identify(io.Writer) error { return nil } // the name is already known
 func (d description) prepare(*preparation) error {
 	return errors.New("only the command that named these packages can fetch them")
 }
@@ -39,7 +39,8 @@ func (p *Packages) GobDecode(data []byte) error {
 	return err
 }
 
-// Delegate names the function that has a set made which is not in the cache.
+// Delegate sets the function that [Packages.Prepare] calls for a set that is not in the cache. The
+// function must put the set into the cache, or return an error.
 func (p *Packages) Delegate(prepare func(ctx context.Context, on string, lacks []string) error) {
 	p.delegate = prepare
 }

@@ -1,15 +1,15 @@
-// Package packages finds what a command needs besides its files: the packages that a lock
-// file, a list of requirements or the active environment names.
+// Package packages finds the software that a command needs besides its own files: the packages named by a
+// lock file, a list of requirements or the active environment.
 //
-// The one rule to know: what crosses sites are the lock's own artefacts, checked against its
-// hashes; built environments do not. Each host installs them by itself, offline, as
-// [github.com/zorilla-grid/zorilla/pilot/executor/install] tells.
+// Only the artefacts that the lock file lists are sent to sites, and they are checked against its hashes.
+// Built environments are not sent. Each host installs the artefacts itself, offline, as described in
+// [github.com/zorilla-grid/zorilla/pilot/executor/install].
 //
-//	Find      what the command's directory has; quick: it reads and downloads nothing
-//	Prepare   what one platform needs of it: locked if it was not, fetched once, and a recipe
+//	Find     detects the packages of the command's directory; quick, and downloads nothing
+//	Prepare  locks them if necessary, downloads them once, and writes a recipe, for one platform
 //
-// Everything about Python is done by uv, everything about JavaScript by npm. This package
-// reads what uv has locked, chooses the wheels for a platform, and downloads them into the user's
-// cache directory ([Cache]). Where there is no uv at home, pip brings it. Passwords of registries
-// are used for these downloads only: no site gets them.
+// The package delegates Python to uv and JavaScript to npm. It reads uv's lock, chooses the wheels for a
+// platform, and downloads them into the user's cache directory ([Cache]). If uv is not installed on this
+// machine, it is installed with pip. Registry passwords are used only for these downloads, and are never
+// sent to a site.
 package packages

@@ -7,10 +7,11 @@ import (
 	"net/http"
 )
 
-// ErrUnreachable says that a server could not be reached or denies access, which may be different elsewhere.
+// ErrUnreachable reports that a server could not be reached or denied access. The download may succeed
+// from another machine.
 var ErrUnreachable = errors.New("not reachable")
 
-// unreachable makes an error match [ErrUnreachable].
+// unreachable wraps an error so that it matches [ErrUnreachable].
 type unreachable struct{ error }
 
 func (e unreachable) Unwrap() []error { return []error{e.error, ErrUnreachable} }
@@ -18,8 +19,9 @@ func (e unreachable) Unwrap() []error { return []error{e.error, ErrUnreachable} 
 // Dial opens a connection.
 type Dial = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// Download returns the file in a cache that has a SHA-256, and fetches it from a URL if it is not there. See
-// [OpenCache] for dir. It calls begin before it fetches. Dial connects to servers; nil is this machine's own way.
+// Download returns the path of the cached file with the given SHA-256. If the file is not in the cache,
+// Download calls begin and then downloads it from url. See [OpenCache] for dir. The dial function connects
+// to servers; nil means this machine's default way of connecting.
 func Download(ctx context.Context, dir, url, sha256 string, dial Dial, begin func()) (path string, err error) {
 	c, err := OpenCache(dir)
 	if err != nil {
@@ -33,12 +35,12 @@ func Download(ctx context.Context, dir, url, sha256 string, dial Dial, begin fun
 	a := artefact{URL: url, Hashes: map[string]string{"sha256": sha256}}
 	path = c.fileOf(a)
 	if isFile(path) {
-		return path, nil // its time stays: another run may be sending it
+		return path, nil // keep the modification time: another run may be sending the file
 	}
 	begin()
 	d := newDownloader(new(logins))
 	defer d.client.HTTPClient.CloseIdleConnections()
-	d.client.RetryWaitMin /= 10 // another machine may reach it
+	d.client.RetryWaitMin /= 10 // give up quickly, because another machine may reach the server
 	if t, ok := d.client.HTTPClient.Transport.(*http.Transport); ok && dial != nil {
 		t.DialContext, t.Proxy, d.relayed = dial, nil, true
 	}

@@ -21,15 +21,16 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Bounds on downloads.
+// Limits on downloads.
 const (
-	downloads   = 8           // at a time
-	maxArtefact = 8 << 30     // bytes of one
-	stall       = time.Minute // without a byte
-	maxResumes  = 20          // of one
+	downloads   = 8           // concurrent downloads
+	maxArtefact = 8 << 30     // bytes per artefact
+	stall       = time.Minute // timeout while no data arrives
+	maxResumes  = 20          // resumptions per download
 )
 
-// fetch sees to it that artefacts are in the cache, whole and with the bytes that the lock tells.
+// fetch downloads the artefacts that are not in the cache, and verifies each against the hash in the lock
+// file.
 func (w *preparation) fetch(list []artefact) error {
 	g, ctx := errgroup.WithContext(w.ctx)
 	g.SetLimit(downloads)
@@ -64,7 +65,7 @@ func (c *Cache) fetchOne(ctx context.Context, d *downloader, a artefact) error {
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name()) // it has another name when all went well
+	defer os.Remove(f.Name()) // has no effect after the rename
 	n, err := io.Copy(io.MultiWriter(f, h), io.LimitReader(from, maxArtefact+1))
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
@@ -78,8 +79,8 @@ func (c *Cache) fetchOne(ctx context.Context, d *downloader, a artefact) error {
 	return os.Rename(f.Name(), to)
 }
 
-// digest returns a hash that is strong enough to trust what comes from anywhere, and the sum that
-// the lock has for it; nil if it has none.
+// digest returns a new hash that is strong enough to verify data from an untrusted source, and the sum
+// that the lock file has for it. The hash is nil if the lock file has neither a SHA-256 nor a SHA-512.
 func (a artefact) digest() (h hash.Hash, sum string) {
 	if sum := a.Hashes["sha256"]; len(sum) == 2*sha256.Size && isHex(sum) {
 		return sha256.New(), strings.ToLower(sum)
@@ -92,17 +93,17 @@ func (a artefact) digest() (h hash.Hash, sum string) {
 
 func isHex(s string) bool { return s != "" && strings.Trim(s, "0123456789abcdefABCDEF") == "" }
 
-// fileOf is where an artefact is in the cache.
+// fileOf returns the path of an artefact in the cache.
 func (c *Cache) fileOf(a artefact) string {
 	_, sum := a.digest()
 	return c.at(filesName, sum)
 }
 
-// A downloader reads from registries.
+// A downloader downloads files from registries.
 type downloader struct {
 	client  *retryablehttp.Client
 	logins  *logins
-	relayed bool // another machine sees what is not encrypted
+	relayed bool // connections go through another machine, which can read unencrypted data
 }
 
 func newDownloader(l *logins) *downloader {
@@ -115,7 +116,7 @@ func newDownloader(l *logins) *downloader {
 	return &downloader{client: client, logins: l}
 }
 
-// open begins to read an artefact from where the lock file says that it is.
+// open opens an artefact at the path or URL that the lock file gives.
 func (d *downloader) open(ctx context.Context, a artefact) (io.ReadCloser, error) {
 	if a.Path != "" {
 		return os.Open(a.Path)
@@ -129,11 +130,11 @@ func (d *downloader) open(ctx context.Context, a artefact) (io.ReadCloser, error
 	return r, err
 }
 
-// resuming reads an answer, and asks for the rest when the connection breaks.
+// resuming reads an HTTP response body, and requests the rest if the connection breaks.
 type resuming struct {
 	io.ReadCloser
 	get        func(from int64) (io.ReadCloser, error)
-	read, from int64 // bytes so far; before this answer
+	read, from int64 // bytes read in total, and before the current response
 	resumes    int
 }
 
@@ -153,7 +154,7 @@ func (r *resuming) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// get begins to read a URL from an offset on.
+// get requests url and returns its content, starting at offset from.
 func (d *downloader) get(ctx context.Context, url string, from int64) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	req, err := retryablehttp.NewRequestWithContext(ctx, http.MethodGet, url, nil)
@@ -161,7 +162,7 @@ func (d *downloader) get(ctx context.Context, url string, from int64) (io.ReadCl
 		cancel(nil)
 		return nil, err
 	}
-	req.Header.Set("Accept-Encoding", "identity") // offsets and hashes are those of the file
+	req.Header.Set("Accept-Encoding", "identity") // offsets and hashes refer to the file's own bytes
 	if from > 0 {
 		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", from))
 	}
@@ -169,7 +170,7 @@ func (d *downloader) get(ctx context.Context, url string, from int64) (io.ReadCl
 	if err == nil && wantsLogin(res) && (!d.relayed || req.URL.Scheme == "https") {
 		if header := d.logins.header(ctx, req.URL); header != "" {
 			res.Body.Close()
-			req.Header.Set("Authorization", header) // a redirect to another host drops it
+			req.Header.Set("Authorization", header) // a redirect to another host drops this header
 			res, err = d.client.Do(req)
 		}
 	}
@@ -195,7 +196,7 @@ func (d *downloader) get(ctx context.Context, url string, from int64) (io.ReadCl
 	}
 	b := &body{ReadCloser: res.Body, cancel: cancel}
 	b.timer = time.AfterFunc(stall, func() { cancel(fmt.Errorf("%s sends nothing any more", req.URL.Host)) })
-	if res.StatusCode == http.StatusOK { // the server knows no ranges
+	if res.StatusCode == http.StatusOK { // the server sent the whole file: skip to the offset
 		if _, err := io.CopyN(io.Discard, b, from); err != nil {
 			b.Close()
 			return nil, err
@@ -204,12 +205,13 @@ func (d *downloader) get(ctx context.Context, url string, from int64) (io.ReadCl
 	return b, nil
 }
 
-// wantsLogin reports whether a password may help. Some registries hide what is private.
+// wantsLogin reports whether a request may succeed with a login. That includes 404, because some
+// registries hide private packages.
 func wantsLogin(res *http.Response) bool {
 	return res.StatusCode == http.StatusUnauthorized || res.StatusCode == http.StatusForbidden || res.StatusCode == http.StatusNotFound
 }
 
-// A body is an answer that is given up when nothing comes for a while.
+// A body is an HTTP response body whose request is canceled if no data arrives for the duration stall.
 type body struct {
 	io.ReadCloser
 	cancel context.CancelCauseFunc

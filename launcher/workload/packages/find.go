@@ -15,49 +15,49 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// Choices of [Options.Choice] that are no files.
+// Values of [Options.Choice] that are not file names.
 const (
-	None  = "none"  // no packages go along: each site has its own
-	Conda = "conda" // the active conda environment does, whichever it is
+	None  = "none"  // send no packages; each site uses its own
+	Conda = "conda" // send the active conda environment, even the base one
 )
 
-// Options say whose packages are looked for.
+// Options describe the command for which [Find] looks for packages.
 type Options struct {
 	Command []string   // the program and its arguments
-	Calls   [][]string // the commands in its line or its script for a shell
-	Starts  []string   // programs and scripts that it starts, as they were typed
-	Dir     string     // where it is run; empty is the current directory
-	Root    string     // of the project that goes along; empty is Dir
-	Choice  string     // a lock file, a list, a packed environment, [None] or [Conda]; empty: what is found
-	Prefix  string     // a virtual or conda environment that goes along, unless Choice names something
-	Build   bool       // run install scripts, and build what has no wheel
-	Cache   string     // directory; empty is the user's own
+	Calls   [][]string // the simple commands in the shell command line or shell script
+	Starts  []string   // the programs and scripts that the command starts, as typed
+	Dir     string     // the command's directory; empty means the current directory
+	Root    string     // root of the project that is sent; empty means Dir
+	Choice  string     // a lock file, a list of requirements, a packed environment, [None] or [Conda]; empty means detect
+	Prefix  string     // a virtual or conda environment to send if Choice is empty
+	Build   bool       // run install scripts, and build packages that have no wheel
+	Cache   string     // cache directory; empty means the user's default
 	Getenv  func(string) string
 
 	uv uvRun
 }
 
-// Packages are what a command needs.
+// Packages describes the packages that a command needs.
 type Packages struct {
 	opts   Options
 	source source
 	name   [32]byte
 	cache  *Cache
 
-	delegate func(ctx context.Context, on string, lacks []string) error // nil: this process makes the sets
+	delegate func(ctx context.Context, on string, lacks []string) error // nil if this process prepares the sets itself
 }
 
-// A source is what packages are named by.
+// A source is a file or environment that specifies packages.
 type source interface {
-	// label says it in a word or two, such as "uv.lock".
+	// label returns a short name for the user, such as "uv.lock".
 	label() string
-	// identify writes all that decides on what is installed, but for the platform.
+	// identify writes to w everything that determines which packages are installed, except the platform.
 	identify(w io.Writer) error
-	// prepare makes the set for one platform.
+	// prepare builds the set for one platform.
 	prepare(p *preparation) error
 }
 
-// Find looks for what the command needs; nil is nothing.
+// Find detects the packages that a command needs. It returns nil if there are none.
 func Find(o Options) (*Packages, error) {
 	if o.Choice == None || len(o.Command) == 0 {
 		return nil, nil
@@ -91,19 +91,20 @@ func Find(o Options) (*Packages, error) {
 	return p, nil
 }
 
-// Name is the same for the same packages, and for no others.
+// Name returns a digest that identifies the packages. It is equal only for equal packages.
 func (p *Packages) Name() [32]byte { return p.name }
 
-// String says what they were found by.
+// String describes the packages by their source, such as "packages of uv.lock".
 func (p *Packages) String() string { return "packages of " + p.From() }
 
-// Installed is where the packages of jobs on this machine stay.
+// Installed returns the directory in which the packages of jobs on this machine are installed.
 func (p *Packages) Installed() string { return p.cache.Installed() }
 
-// From is what names them, such as "uv.lock".
+// From returns the name of the packages' source, such as "uv.lock".
 func (p *Packages) From() string { return p.source.label() }
 
-// Archive is the path of the packed environment that they are; empty: they are none.
+// Archive returns the path of the packed environment that the packages come from, or "" if they do not
+// come from one.
 func (p *Packages) Archive() string {
 	switch s := p.source.(type) {
 	case *condaSource:
@@ -134,7 +135,7 @@ func (o *Options) find() (source, error) {
 		return o.conda()
 	case o.uv.Is && !o.uv.Tool && script != "":
 		return &pythonSource{o: o, kind: scriptList, path: script}, nil
-	case (o.uv.Tool || o.uv.NoProject) && languageOf(o.Command[0]) == python: // a shell may run more
+	case (o.uv.Tool || o.uv.NoProject) && languageOf(o.Command[0]) == python: // only if the command itself is uv: a shell may run other programs too
 		return &pythonSource{o: o, kind: commandLine}, nil
 	}
 	if path := o.nearest("uv.lock", "pylock.toml", "requirements.txt"); path != "" && language != javascript {
@@ -163,8 +164,8 @@ func (o *Options) find() (source, error) {
 	return nil, nil
 }
 
-// nearest returns the first of some files in the command's directory or above it, in the project;
-// empty: there is none.
+// nearest searches the command's directory, and its parents within the project, for a file with one of the
+// names. It returns the path of the first match, or "".
 func (o *Options) nearest(names ...string) string {
 	for dir := o.Dir; ; dir = filepath.Dir(dir) {
 		for _, name := range names {
@@ -178,7 +179,8 @@ func (o *Options) nearest(names ...string) string {
 	}
 }
 
-// environment returns the virtual environment that the command names, or the active one; empty: none.
+// environment returns the directory of the virtual environment that the command names, or else of the
+// active one or the project's .venv. It returns "" if there is none.
 func (o *Options) environment() string {
 	var dirs []string
 	for _, program := range o.Starts {
@@ -194,7 +196,7 @@ func (o *Options) environment() string {
 	return ""
 }
 
-// named is the source that a file is.
+// named returns the source for the file at path, chosen by the file's name.
 func (o *Options) named(path string) (source, error) {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(o.Dir, path)
@@ -219,10 +221,11 @@ func (o *Options) named(path string) (source, error) {
 	return nil, fmt.Errorf("--packages %s: it is none of uv.lock, pylock.toml, requirements.txt, package-lock.json, the .tar.gz of conda-pack and the .tar of pixi-pack", o.Choice)
 }
 
-// script is the Python script of the command that lists its own packages; empty: none.
+// script returns the path of the command's Python script if it lists its own packages (PEP 723), and ""
+// otherwise.
 func (o *Options) script() string {
 	words := o.Command
-	if o.uv.Is { // "uv run python x.py" does not read the list
+	if o.uv.Is { // "uv run python x.py" ignores the script's list
 		words = []string{o.uv.Program}
 	}
 	for _, word := range words {
@@ -240,7 +243,7 @@ func (o *Options) script() string {
 	return ""
 }
 
-// listOf returns the list of packages that a script holds (PEP 723); empty when it has none.
+// listOf returns the inline metadata (PEP 723) of a script, or "" if the script lists no dependencies.
 func listOf(script []byte) string {
 	text := "\n" + strings.ReplaceAll(string(script), "\r\n", "\n") + "\n"
 	_, rest, ok := strings.Cut(text, "\n# /// script\n")
@@ -259,7 +262,7 @@ func isFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// readSmall reads a text file that people or their tools write, and returns it as UTF-8.
+// readSmall reads a text file of at most 64 MiB, and returns its content as UTF-8.
 func readSmall(path string) ([]byte, error) {
 	data, err := readExact(path)
 	return format.UTF8(data), err
@@ -283,7 +286,7 @@ func readExact(path string) ([]byte, error) {
 	return data, nil
 }
 
-// readIfThere is readSmall, and nothing for a file that is not there.
+// readIfThere is like readSmall, but returns nil and no error for a file that does not exist.
 func readIfThere(path string) ([]byte, error) {
 	data, err := readSmall(path)
 	if errors.Is(err, fs.ErrNotExist) {

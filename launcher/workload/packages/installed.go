@@ -14,18 +14,21 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// ownDistribution is our Python package. Its wheel has the programs for this machine, and a registry
-// may have another package of that name; so only its installed modules go along.
+// ownDistribution is the name of Zorilla's own Python package. Only its installed modules are sent,
+// because its wheel contains programs for this machine, and a registry may have a different package of
+// that name.
 const ownDistribution = "zorilla_grid"
 
 var (
-	// withoutWheel matches the name of a package in uv's complaint.
+	// withoutWheel matches uv's error about a package without a usable wheel, and captures the package's
+	// name.
 	withoutWheel = lazyregexp.New(`([\w.-]+)==\S+ has no usable wheels`)
 	separators   = lazyregexp.New(`[-_.]+`)
 )
 
-// lockEnvironment locks what is installed in a virtual environment. A package that has no wheel and is
-// Python alone is packed from its installed files, which needs no build and runs none of its code.
+// lockEnvironment locks the packages that are installed in a virtual environment. A pure Python package
+// without a wheel is repacked from its installed files, which needs no build and runs none of the
+// package's code.
 func (w *preparation) lockEnvironment(prefix, version string) ([]lockedPackage, error) {
 	frozen, err := w.uv.run(w.ctx, w.dir, "pip", "freeze", "--python", prefix)
 	if err != nil {
@@ -55,7 +58,7 @@ func (w *preparation) lockEnvironment(prefix, version string) ([]lockedPackage, 
 	}
 }
 
-// nameOf returns the name of a requirement's package, as the names of wheels have it.
+// nameOf returns the package name in a requirement, normalized as in the file names of wheels.
 func nameOf(requirement string) string {
 	name := requirement[:strings.IndexAny(requirement+" ", "= ")]
 	return strings.ToLower(separators.ReplaceAllString(name, "_"))
@@ -68,8 +71,8 @@ func distInfos(prefix string) []string {
 	return append(found, onWindows...)
 }
 
-// repack makes a wheel of an installed package, and returns a requirement that names it. For a package
-// that is not Python alone it returns the requirement that it was given.
+// repack builds a wheel from an installed package, and returns a requirement that names the wheel. If the
+// package is not pure Python, it returns the requirement unchanged.
 func (w *preparation) repack(prefix, requirement string) (string, error) {
 	name := nameOf(requirement)
 	for _, info := range distInfos(prefix) {
@@ -94,8 +97,8 @@ func (w *preparation) repack(prefix, requirement string) (string, error) {
 	return requirement, nil
 }
 
-// installedFiles returns the files of an installed package by their names in a wheel, without those
-// that installers make.
+// installedFiles returns the contents of an installed package's files, keyed by their names in a wheel. It
+// omits the files that installers generate.
 func installedFiles(prefix, info string, withScripts bool) (map[string]string, error) {
 	record, err := readSmall(filepath.Join(info, "RECORD"))
 	if err != nil {
@@ -105,7 +108,7 @@ func installedFiles(prefix, info string, withScripts bool) (map[string]string, e
 	if err != nil {
 		return nil, err
 	}
-	entries, _ := readSmall(filepath.Join(info, "entry_points.txt")) // most have none
+	entries, _ := readSmall(filepath.Join(info, "entry_points.txt")) // most packages have no such file
 	entryPoints := strings.ReplaceAll(string(entries), " ", "")
 	dataDir := strings.TrimSuffix(filepath.Base(info), ".dist-info") + ".data/"
 	files := make(map[string]string)
@@ -129,7 +132,7 @@ func installedFiles(prefix, info string, withScripts bool) (map[string]string, e
 		}
 		files[name] = string(data)
 		if first, rest, _ := strings.Cut(files[name], "\n"); script && strings.HasPrefix(first, "#!") && strings.Contains(first, "python") {
-			files[name] = "#!python\n" + rest // the installer at the host names its own
+			files[name] = "#!python\n" + rest // the installer on the host fills in its own interpreter
 		}
 	}
 	return files, nil

@@ -7,23 +7,24 @@ import (
 	"strings"
 )
 
-// Languages whose packages are known.
+// Languages whose packages are supported.
 const (
 	python     = "python"
 	javascript = "javascript"
-	either     = "any" // whatever the project has: a shell or make may start it
+	either     = "any" // any language that the project uses, as for a shell or make
 )
 
-// starters start programs of any language.
+// starters are the programs that can start programs in any language.
 var starters = []string{"sh", "bash", "zsh", "dash", "ksh", "fish", "make", "ninja", "just", "env", "time", "nice", "parallel", "xargs", "snakemake", "mpirun", "mpiexec", "srun"}
 
-// pythonPrograms come with Python packages or run Python.
+// pythonPrograms are the programs that come with Python packages or run Python.
 var pythonPrograms = []string{"uv", "uvx", "pytest", "py.test", "ipython", "jupyter", "torchrun", "accelerate", "ray", "dask", "papermill", "tox", "nox", "mypy", "ruff"}
 
-// nodePrograms run JavaScript.
+// nodePrograms are the programs that run JavaScript.
 var nodePrograms = []string{"node", "npm", "npx", "tsx", "ts-node", "vitest", "jest"}
 
-// languageOf says whose packages a program may use, by its name; empty is nobody's.
+// languageOf returns the language whose packages a program may use, judging by its name. It returns "" if
+// the program uses none.
 func languageOf(program string) string {
 	base := strings.TrimSuffix(strings.ToLower(filepath.Base(program)), ".exe")
 	switch {
@@ -37,7 +38,7 @@ func languageOf(program string) string {
 	return ""
 }
 
-// language says whose packages the command may use; empty is nobody's.
+// language returns the language whose packages the command may use, or "" if it uses none.
 func (o *Options) language() (language string) {
 	for _, program := range append([]string{o.Command[0]}, o.Starts...) {
 		switch one := languageOf(program); {
@@ -53,7 +54,7 @@ func (o *Options) language() (language string) {
 	return language
 }
 
-// runsFrom reports whether a program of the command is, here, one of the environment in a directory.
+// runsFrom reports whether, on this machine, one of the command's programs is in the environment in dir.
 func (o *Options) runsFrom(dir string) bool {
 	return slices.ContainsFunc(append([]string{o.Command[0]}, o.Starts...), func(program string) bool {
 		if filepath.Base(program) != program {

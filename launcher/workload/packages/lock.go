@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// lock returns the packages that the source has for the platform.
+// lock returns the locked packages of the source for the platform and the given Python version.
 func (s *pythonSource) lock(w *preparation, version string) ([]lockedPackage, error) {
 	dir := filepath.Dir(s.path)
 	var data []byte
@@ -53,7 +53,7 @@ func (s *pythonSource) lock(w *preparation, version string) ([]lockedPackage, er
 
 var devGroup = lazyregexp.New(`(?ms)^\[dependency-groups\].*^dev *=`)
 
-// selection returns the flags by which uv chooses the packages that "uv run" would install.
+// selection returns the flags that make uv select the packages which "uv run" would install.
 func (s *pythonSource) selection() []string {
 	flags := slices.Clone(s.o.uv.Select)
 	has := func(flag string) bool {
@@ -61,7 +61,7 @@ func (s *pythonSource) selection() []string {
 	}
 	switch {
 	case s.kind == uvLock:
-		// In the directory of a workspace's member, that member is meant.
+		// In the directory of a workspace member, select that member.
 		file := s.o.nearest("pyproject.toml")
 		if p, _ := readProject(file); p != nil && p.Project.Name != "" && len(filepath.Dir(file)) > len(filepath.Dir(s.path)) && !has("--package") && !has("--all-packages") {
 			flags = append(flags, "--package="+p.Project.Name)
@@ -76,8 +76,9 @@ func (s *pythonSource) selection() []string {
 	return nil
 }
 
-// applying returns the packages of a lock whose markers hold for the platform. It has uv decide, on a
-// copy in which each package is a plain wheel, so that nothing is fetched or built for that.
+// applying returns the packages of a lock whose environment markers match the platform. It lets uv
+// evaluate the markers on a copy of the lock in which each package is a dummy wheel, so that nothing is
+// downloaded or built.
 func (w *preparation) applying(lock *pylock, version string) (list []lockedPackage, err error) {
 	probe := *lock
 	probe.Packages = nil
@@ -107,8 +108,8 @@ func (w *preparation) applying(lock *pylock, version string) (list []lockedPacka
 	return list, err
 }
 
-// addWith adds what "uv run --with" names. As for uv, it goes before the project's own packages,
-// whose versions stay where they can.
+// addWith adds the packages that "uv run --with" names to base. As in uv, they take precedence over the
+// project's own packages, whose versions are kept where possible.
 func (w *preparation) addWith(base []lockedPackage, version string) ([]lockedPackage, error) {
 	u := w.opts.uv
 	if len(u.With)+len(u.WithFiles) == 0 {
@@ -140,7 +141,7 @@ func (w *preparation) addWith(base []lockedPackage, version string) ([]lockedPac
 	return append(base, with...), nil
 }
 
-// compileList is compile for requirements that are in no file.
+// compileList is like compile, for requirements that are not in a file.
 func (w *preparation) compileList(version string, list []string, args ...string) ([]lockedPackage, error) {
 	file := filepath.Join(w.dir, "wanted.txt")
 	if err := os.WriteFile(file, []byte(strings.Join(list, "\n")), 0o600); err != nil {
@@ -150,14 +151,14 @@ func (w *preparation) compileList(version string, list []string, args ...string)
 	return w.compile(version, w.opts.Dir, append([]string{file}, args...)...)
 }
 
-// compile has uv lock lists of requirements for the platform.
+// compile runs uv to lock files of requirements for the platform.
 func (w *preparation) compile(version, dir string, args ...string) ([]lockedPackage, error) {
 	data, err := w.uv.run(w.ctx, dir, slices.Concat([]string{"pip", "compile", "--generate-hashes", "--python-version", version, "--python-platform", w.platform.uv(), "--format", "pylock.toml"},
 		w.opts.uv.Index, w.noBuild(), args)...)
 	if err != nil {
 		if text := err.Error(); strings.Contains(text, "no usable wheels") || strings.Contains(text, "is disabled") {
 			if w.opts.Build && w.planned {
-				return nil, nil // only a build can tell more
+				return nil, nil // a plan cannot know more without building
 			}
 			err = fmt.Errorf("%w; --build builds here what has no wheel", err)
 		}
@@ -170,7 +171,7 @@ func (w *preparation) compile(version, dir string, args ...string) ([]lockedPack
 	return lock.locate(dir).Packages, nil
 }
 
-// noBuild returns the flags that keep uv from running the code of a package.
+// noBuild returns the flags that prevent uv from running a package's code, unless builds are allowed.
 func (w *preparation) noBuild() []string {
 	if w.opts.Build && !w.planned {
 		return nil
@@ -180,11 +181,12 @@ func (w *preparation) noBuild() []string {
 
 var editables = lazyregexp.New(`(?m)^\s*(?:-e|--editable)[ =]*(?:file:(?://)?)?([^\s\[#]+)`)
 
-// editableByCode returns an editable package of a list whose code uv would run to lock the list, for
-// --no-build does not hold for those; "" if there is none.
+// editableByCode returns an editable package in the requirements file list whose code uv would have to run
+// in order to lock the file, or "" if there is none. The check is needed because --no-build does not apply
+// to editable packages.
 func editableByCode(list string) string {
 	for _, file := range withReferences(list) {
-		text, _ := readSmall(file) // uv tells what is wrong with it
+		text, _ := readSmall(file) // uv reports the error later
 		for _, m := range editables.FindAllStringSubmatch(string(text), -1) {
 			dir := absolute(filepath.Dir(list), m[1])
 			if p, err := readProject(filepath.Join(dir, "pyproject.toml")); err == nil && isDir(dir) && !p.static() {
@@ -195,23 +197,26 @@ func editableByCode(list string) string {
 	return ""
 }
 
-// foreign leaves out of a list of what is installed the packages whose source is in a directory here.
+// foreign splits the output of "uv pip freeze" into lines, and omits the packages whose source is in a
+// local directory.
 func foreign(list []byte) []string {
 	return slices.DeleteFunc(strings.Split(string(list), "\n"), func(line string) bool {
 		return strings.HasPrefix(line, "-e ") || strings.Contains(line, " @ file:") && !strings.Contains(line, ".whl")
 	})
 }
 
-// references match where a list or a lock file names another list, or the directory of a package.
+// references matches a reference, in a requirements or lock file, to another such file or to the directory
+// of a package.
 var references = lazyregexp.New(`(?m)^\s*(?:-[rce]|--requirement|--constraint|--editable)[ =]*([^\s\[]+)|^(\.[^\s\[]*)|(?:editable|directory|path) = "([^"]+)"`)
 
-// maxReferences bounds the files that decide on one set of packages.
+// maxReferences is the maximum number of files that are searched for references, for one set of packages.
 const maxReferences = 1000
 
-// withReferences returns files that name packages, and all such files that they refer to.
+// withReferences returns the given requirements or lock files, followed by all such files that they refer
+// to, recursively.
 func withReferences(files ...string) []string {
 	for i := 0; i < len(files) && i < maxReferences; i++ {
-		text, _ := readSmall(files[i]) // uv tells what is wrong with it
+		text, _ := readSmall(files[i]) // uv reports the error later
 		for _, m := range references.FindAllStringSubmatch(string(text), -1) {
 			file := absolute(filepath.Dir(files[i]), m[1]+m[2]+m[3])
 			if isDir(file) {
@@ -225,7 +230,7 @@ func withReferences(files ...string) []string {
 	return files
 }
 
-// absolute returns a path as seen from a directory.
+// absolute returns path resolved relative to dir.
 func absolute(dir, path string) string {
 	if filepath.IsAbs(path) {
 		return path

@@ -19,22 +19,23 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// logins are the user's passwords and tokens for registries, from where uv, pip and npm have them.
-// They are used for downloads to this machine, are sent only to the host that they are for, and are
-// written nowhere.
+// logins holds the user's passwords and tokens for registries, read from the settings of uv, pip and npm.
+// They are used only for downloads to this machine. Each is sent only to the host that it belongs to, and
+// none is written to disk.
 type logins struct {
 	list []login
-	uv   *tool // knows those of "uv auth login"; may be nil
+	uv   *tool // provides the logins of "uv auth login"; may be nil
 }
 
 type login struct {
 	host, path string
-	secure     bool   // for https only
-	header     string // the value of Authorization
+	secure     bool   // use only with https
+	header     string // value of the Authorization header
 }
 
-// header returns the Authorization for a download; empty: there is none. Of those for its host the
-// one counts whose path is most like its own: files seldom lie below their index.
+// header returns the Authorization header for a download from u, or "" if there is no login. Among the
+// logins for u's host it chooses the one whose path has the longest common prefix with u's path, because
+// files are seldom below the path of their index. If there is none, it tries .netrc and then uv.
 func (l *logins) header(ctx context.Context, u *url.URL) string {
 	best, most := "", -1
 	for _, one := range l.list {
@@ -89,13 +90,15 @@ var (
 	notLetters  = lazyregexp.New(`[^A-Z0-9]`)
 )
 
-// expanded returns the text of a file with the values of ${NAME}; nothing if it cannot be read.
+// expanded returns the text of a file with each ${NAME} replaced by that environment variable. It returns
+// "" if the file cannot be read.
 func expanded(file string) string {
 	text, _ := readSmall(file)
 	return variable.ReplaceAllStringFunc(string(text), os.ExpandEnv)
 }
 
-// settings reads lines of KEY = VALUE, as npm and pip have them. Later files win.
+// settings parses KEY = VALUE lines, as in the configuration files of npm and pip. Later files take
+// precedence.
 func settings(files ...string) map[string]string {
 	all := make(map[string]string)
 	for _, file := range files {
@@ -106,7 +109,7 @@ func settings(files ...string) map[string]string {
 	return all
 }
 
-// readNPM takes the logins of the user's .npmrc and of that in a directory.
+// readNPM adds the logins in the user's .npmrc and in the .npmrc in dir.
 func (l *logins) readNPM(dir string) {
 	home, _ := os.UserHomeDir()
 	all := settings(cmp.Or(os.Getenv("NPM_CONFIG_USERCONFIG"), os.Getenv("npm_config_userconfig"), filepath.Join(home, ".npmrc")), filepath.Join(dir, ".npmrc"))
@@ -123,15 +126,16 @@ func (l *logins) readNPM(dir string) {
 	}
 }
 
-// configFiles returns where a tool's settings may be: the system's first.
+// configFiles returns the possible paths of a tool's configuration file, starting with the system-wide
+// one.
 func configFiles(name string) []string {
 	home, _ := os.UserHomeDir()
 	config, _ := os.UserConfigDir()
 	return []string{filepath.Join("/etc", name), filepath.Join(home, ".config", name), filepath.Join(config, name)}
 }
 
-// useRegistries finds the user's Python registries and their logins. Lists are the files that name
-// the packages.
+// useRegistries finds the user's Python registries and their logins. The lists are the files that name the
+// packages.
 func (w *preparation) useRegistries(lists []string) {
 	type index struct{ Name, URL string }
 	var indexes []index
@@ -154,7 +158,8 @@ func (w *preparation) useRegistries(lists []string) {
 		}
 	}
 	if len(own) == 0 && !w.opts.uv.Is && !slices.ContainsFunc(texts, namesIndex.MatchString) {
-		// Who installs with pip must not get a public package in place of a private one.
+		// Use pip's registries, so that a user of pip does not get a public package in place of a private
+		// one.
 		own = pipIndexes()
 		w.uv.env = append(w.uv.env, own...)
 	}
@@ -173,7 +178,8 @@ func (w *preparation) useRegistries(lists []string) {
 	}
 }
 
-// pipIndexes returns the registries of pip's settings as variables for uv, which does not read these.
+// pipIndexes returns the registries in pip's settings as environment variables for uv, which does not read
+// pip's settings.
 func pipIndexes() (env []string) {
 	home, _ := os.UserHomeDir()
 	all := settings(slices.Concat([]string{"/etc/pip.conf", filepath.Join(home, ".pip", "pip.conf")}, configFiles("pip/pip.conf"), configFiles("pip/pip.ini"), []string{os.Getenv("PIP_CONFIG_FILE")})...)

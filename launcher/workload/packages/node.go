@@ -25,7 +25,8 @@ type nodeSource struct {
 
 func (s *nodeSource) label() string { return filepath.Base(s.path) }
 
-// A nodeLock is a package-lock.json, as far as it matters here. Everything else stays in it.
+// A nodeLock is a parsed package-lock.json. It keeps all fields, including those that this package does
+// not use.
 type nodeLock struct {
 	all      map[string]any
 	packages map[string]any
@@ -59,7 +60,7 @@ func (s *nodeSource) identify(w io.Writer) error {
 	return nil
 }
 
-// node returns npm's names of systems and processors.
+// node returns npm's names for the platform's operating system and processor.
 func (p platform) node() (system, machine string) {
 	machine = map[string]string{"x86_64": "x64", "amd64": "x64", "aarch64": "arm64"}[p.machine]
 	switch p.family {
@@ -76,7 +77,8 @@ func (p platform) node() (system, machine string) {
 	return system, machine
 }
 
-// allows reports whether a list of npm's, such as ["linux", "!arm"], has a value; an absent one has all.
+// allows reports whether an npm list, such as ["linux", "!arm"], allows value. A missing or empty list
+// allows every value.
 func allows(list any, value string) bool {
 	names, _ := list.([]any)
 	if len(names) == 0 {
@@ -98,7 +100,7 @@ func allows(list any, value string) bool {
 	return negative
 }
 
-// lacksNode is what a host without node lacks.
+// lacksNode is the name under which a host reports that it has no node program.
 const lacksNode = "Node.js"
 
 // prepare implements [source].
@@ -134,7 +136,7 @@ func (s *nodeSource) prepare(w *preparation) error {
 			w.tell(fmt.Sprintf("%s %s has an install script, which does not run: --build lets it", name, version))
 		}
 		resolved, _ := p["resolved"].(string)
-		if resolved == "" { // npm may leave it out
+		if resolved == "" { // npm may omit the URL
 			if registry == "" {
 				if registry, err = registryOf(w, filepath.Dir(s.path)); err != nil {
 					return err
@@ -152,7 +154,7 @@ func (s *nodeSource) prepare(w *preparation) error {
 		}
 		list = append(list, a)
 		if !w.planned {
-			// The lock that a host gets leads to the files that came along.
+			// In the lock file for the host, point to the files that are sent with it.
 			dst := fmt.Sprintf("npm/%.32s.tgz", filepath.Base(w.cache.fileOf(a)))
 			if !slices.ContainsFunc(w.set.Files, func(f File) bool { return f.Dst == dst }) {
 				w.add(w.cache.fileOf(a), dst)
@@ -161,7 +163,7 @@ func (s *nodeSource) prepare(w *preparation) error {
 		}
 	}
 	if w.planned {
-		return nil // the lock tells no sizes
+		return nil // the lock file has no sizes
 	}
 	w.logins.readNPM(filepath.Dir(s.path))
 	if err := w.fetch(list); err != nil {
@@ -203,7 +205,7 @@ func (s *nodeSource) prepare(w *preparation) error {
 	return nil
 }
 
-// cutLast is strings.Cut at the last place.
+// cutLast is like [strings.Cut], but cuts at the last instance of sep.
 func cutLast(s, sep string) (before, after string, found bool) {
 	if i := strings.LastIndex(s, sep); i >= 0 {
 		return s[:i], s[i+len(sep):], true
@@ -211,7 +213,8 @@ func cutLast(s, sep string) (before, after string, found bool) {
 	return s, "", false
 }
 
-// integrityOf reads hashes as npm writes them: "sha512-BASE64".
+// integrityOf parses hashes in npm's form, "sha512-BASE64", and returns them in hexadecimal, keyed by
+// algorithm.
 func integrityOf(s string) map[string]string {
 	sums := make(map[string]string)
 	for _, word := range strings.Fields(s) {
@@ -223,7 +226,7 @@ func integrityOf(s string) map[string]string {
 	return sums
 }
 
-// registryOf asks npm where it gets packages from.
+// registryOf returns the URL of the registry that npm uses in dir.
 func registryOf(w *preparation, dir string) (string, error) {
 	cmd := exec.CommandContext(w.ctx, "npm", "config", "get", "registry")
 	cmd.Dir = dir

@@ -11,7 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
-// addMembers adds what npm reads of the members of a workspace, and returns their directories.
+// addMembers adds the package.json of each workspace member to the set, and returns the members'
+// directories.
 func (s *nodeSource) addMembers(w *preparation, lock *nodeLock) (members []string, err error) {
 	for _, at := range slices.Sorted(maps.Keys(lock.packages)) {
 		if at == "" || strings.Contains(at, "node_modules/") {
@@ -32,8 +33,9 @@ func (s *nodeSource) addMembers(w *preparation, lock *nodeLock) (members []strin
 	return members, nil
 }
 
-// workspaceLinks returns a link for each package of a workspace, which lies below a worker's
-// directory: to the worker's own copy of a member, and to the host's of all others.
+// workspaceLinks returns the symbolic links for the packages of a workspace, which is at the path below in
+// a worker's directory. The link for a workspace member points to the worker's own copy. All other links
+// point to the packages installed on the host.
 func (l *nodeLock) workspaceLinks(below string) map[string]string {
 	links := make(map[string]string)
 	for at, entry := range l.packages {

@@ -20,18 +20,18 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// An ownPackage is a package whose source is in the project's own directory: the project itself,
-// or another one of its workspace. Each worker has a copy of that source, so what is installed leads
-// to the copy of whoever imports it.
+// An ownPackage is a package whose source is in the project's directory: the project itself, or another
+// member of its workspace. Each worker has its own copy of that source, so the installed package refers to
+// the copy of the worker that imports it.
 type ownPackage struct {
 	Name    string
 	Version string
-	Scripts map[string]string            // commands, each with the function that it calls
+	Scripts map[string]string            // maps each command to the function that it calls
 	Entries map[string]map[string]string // other entry points
-	Sources []string                     // slash paths below the project's root that modules are looked for in
+	Sources []string                     // module directories, as slash-separated paths relative to the project's root
 }
 
-// A pyproject is a pyproject.toml, as far as it matters here.
+// A pyproject holds the fields of a pyproject.toml that this package uses.
 type pyproject struct {
 	Project struct {
 		Name        string                       `toml:"name"`
@@ -58,17 +58,17 @@ type pyproject struct {
 	} `toml:"tool"`
 }
 
-// static reports whether the file itself has all that a lock needs to know of the package (PEP 621).
+// static reports whether the file declares all the metadata that is needed to lock the package (PEP 621).
 func (p *pyproject) static() bool {
 	return p.Project.Name != "" && !slices.ContainsFunc(p.Project.Dynamic, func(field string) bool {
 		return slices.Contains([]string{"version", "dependencies", "optional-dependencies", "requires-python"}, field)
 	})
 }
 
-// compiled are build backends of packages that are not Python alone.
+// compiled lists the build backends of packages that are not pure Python.
 var compiled = []string{"maturin", "scikit_build_core", "mesonpy", "setuptools_rust", "cmake"}
 
-// readProject reads a pyproject.toml; one that is not there is empty.
+// readProject reads a pyproject.toml. A missing file gives an empty result.
 func readProject(file string) (*pyproject, error) {
 	data, err := readIfThere(file)
 	if err != nil {
@@ -81,8 +81,9 @@ func readProject(file string) (*pyproject, error) {
 	return p, nil
 }
 
-// ownPackageOf describes the package in a directory below the project's root. Locked is its name in
-// a lock file; without one it may return nil, for a project may be no package.
+// ownPackageOf describes the package in dir, which must be below the project's root. The locked argument
+// is the package's name in a lock file. If locked is empty, the result may be nil, because a project need
+// not be a package.
 func ownPackageOf(root, dir, locked string) (*ownPackage, error) {
 	p, err := readProject(filepath.Join(dir, "pyproject.toml"))
 	if err != nil {
@@ -115,7 +116,8 @@ func ownPackageOf(root, dir, locked string) (*ownPackage, error) {
 	return own, nil
 }
 
-// sources are the directories, below that of the project, that hold its modules.
+// sources returns the directories that hold the package's modules, relative to the package's directory
+// dir.
 func (p *pyproject) sources(dir string) []string {
 	if root := p.Tool.UV.Backend.Root; root != nil {
 		return []string{*root}
@@ -144,17 +146,17 @@ func (p *pyproject) sources(dir string) []string {
 
 var notInNames = lazyregexp.New(`[^A-Za-z0-9.]+`)
 
-// wheel makes the wheel that a host installs: it has no modules, but adds the worker's own copy to
-// the places where Python looks for them.
+// wheel builds the wheel that a host installs. The wheel has no modules. Instead it adds the worker's own
+// copy of the source to Python's module search path.
 func (p *ownPackage) wheel() (name string, data []byte, err error) {
 	var paths strings.Builder
-	for _, source := range p.Sources { // Python runs lines that begin with import
+	for _, source := range p.Sources { // Python executes the lines of a .pth file that begin with import
 		fmt.Fprintf(&paths, "import os, sys; 'ZORILLA_SCRATCH' in os.environ and sys.path.append(os.path.normpath(os.path.join(os.environ['ZORILLA_SCRATCH'], %s)))\n", inPython(source))
 	}
 	return p.wheelOf(map[string]string{strings.ToLower(notInNames.ReplaceAllString(p.Name, "_")) + ".pth": paths.String()})
 }
 
-// wheelOf makes a wheel with these files.
+// wheelOf builds a wheel from files, to which it adds the package's metadata.
 func (p *ownPackage) wheelOf(files map[string]string) (name string, data []byte, err error) {
 	stem := strings.ToLower(notInNames.ReplaceAllString(p.Name, "_")) + "-" + notInNames.ReplaceAllString(p.Version, "_")
 	info := stem + ".dist-info/"
@@ -172,7 +174,8 @@ func (p *ownPackage) wheelOf(files map[string]string) (name string, data []byte,
 	return packWheel(stem, files)
 }
 
-// packWheel makes a wheel for all platforms of files that include its metadata. Stem is NAME-VERSION.
+// packWheel builds a wheel for all platforms from files, which must include the metadata. The stem is
+// NAME-VERSION.
 func packWheel(stem string, files map[string]string) (name string, data []byte, err error) {
 	info := stem + ".dist-info/"
 	files[info+"WHEEL"] = "Wheel-Version: 1.0\nGenerator: zorilla\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
@@ -197,12 +200,12 @@ func packWheel(stem string, files map[string]string) (name string, data []byte, 
 	return stem + "-py3-none-any.whl", b.Bytes(), err
 }
 
-// inPython writes a text as Python does.
+// inPython returns s as a Python string literal.
 func inPython(s string) string {
 	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`, "\n", `\n`).Replace(s) + "'"
 }
 
-// addOwn puts the wheel of an own package into the set.
+// addOwn adds the wheel of an [ownPackage] to the set, and returns its entry for the lock file.
 func (w *preparation) addOwn(p *ownPackage) (lockedPackage, error) {
 	name, data, err := p.wheel()
 	if err != nil {
@@ -214,7 +217,7 @@ func (w *preparation) addOwn(p *ownPackage) (lockedPackage, error) {
 	return lockedPackage{Name: p.Name, Version: p.Version, Wheels: []artefact{{Path: "wheels/" + name, Hashes: map[string]string{"sha256": sumOf(data)}}}}, nil
 }
 
-// sumOf is the SHA-256 as lock files have it.
+// sumOf returns the SHA-256 of data in hexadecimal, as in lock files.
 func sumOf(data []byte) string {
 	sum := sha256.Sum256(data)
 	return hex.EncodeToString(sum[:])

@@ -13,20 +13,20 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
-// A pixiSource is the archive that pixi-pack has made of an environment. It holds packages, not
-// installed files. Hosts install them with rattler, as pixi-pack does; that library comes as a wheel
-// for each platform, so it travels as any package.
+// A pixiSource is an archive of an environment made by pixi-pack. It holds packages, not installed files.
+// Hosts install them with the rattler library, as pixi-pack does. That library has a wheel for each
+// platform, so it is sent like any other package.
 type pixiSource struct{ condaSource }
 
 const (
 	rattler       = "py-rattler==0.28.0"
-	rattlerPython = ">=3.10" // one wheel serves all
+	rattlerPython = ">=3.10" // one wheel works for all these versions
 )
 
 //go:embed pixi.py
 var pixiScript []byte
 
-// platform returns what the archive was made for, such as "linux-64".
+// platform returns the platform that the archive was made for, such as "linux-64".
 func (s *pixiSource) platform() (string, error) {
 	f, err := os.Open(s.archive)
 	if err != nil {
@@ -52,7 +52,7 @@ func (s *pixiSource) platform() (string, error) {
 	}
 }
 
-// conda is conda's name of the platform.
+// conda returns conda's name for the platform.
 func (p platform) conda() string {
 	system := map[string]string{"manylinux": "linux", "musllinux": "linux", "macosx": "osx", "win": "win"}[p.family]
 	if p.machine == "x86_64" || p.machine == "amd64" {

@@ -16,38 +16,39 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
-// A File is one of a set: where it is here, and its slash path in the set.
+// A File is one file of a [Set]. Src is its local path, and Dst is its slash-separated path in the set.
 type File struct{ Src, Dst string }
 
-// A Set is what a host of one platform needs to install packages.
+// A Set holds the files that a host of one platform needs to install the packages.
 type Set struct {
 	Files []File
-	Bytes int64 // of all
+	Bytes int64 // total size of the files
 }
 
-// preparation is the making of a set.
+// A preparation is the state of building one [Set].
 type preparation struct {
 	*Packages
 	ctx      context.Context
-	uv       *tool // of Python packages
+	uv       *tool // set for Python packages
 	logins   logins
 	platform platform
 	lacks    []string
 	tell     func(string)
-	dir      string // for files of its own
-	planned  bool   // only the size is wanted
+	dir      string // temporary directory for the files that are generated
+	planned  bool   // compute only the size, for a plan
 	set      Set
 	recipe   install.Recipe
 }
 
-// Here is the platform of this machine.
+// Here returns the platform of this machine.
 func Here() string { return install.Platform() }
 
-// setNote is the name of what is noted of a set.
+// setNote is the name of the file that describes a set in its directory.
 const setNote = "set.json"
 
-// Prepare makes the set for a platform, see [install.Platform]; lacks names what such a host was
-// found to lack. What was made before is taken as it is. Tell is told what takes long.
+// Prepare returns the set for the platform on (see [install.Platform]), and builds it unless it is already
+// in the cache. The lacks argument lists the programs that such a host was found to lack. The tell
+// function is called with a description of each slow step.
 func (p *Packages) Prepare(ctx context.Context, on string, lacks []string, tell func(string)) (*Set, error) {
 	made, err := parsePlatform(on)
 	if err != nil {
@@ -86,14 +87,14 @@ func (p *Packages) Prepare(ctx context.Context, on string, lacks []string, tell 
 	return &work.set, p.cache.prune(MaxCache)
 }
 
-// setDir is where the set for a platform is kept.
+// setDir returns the cache directory of the set for a platform.
 func (p *Packages) setDir(on platform, lacks []string) string {
 	h := sha256.New()
 	fmt.Fprintf(h, "%x %s %q", p.name, on.uv(), lacks)
 	return p.cache.at(setsName, hex.EncodeToString(h.Sum(nil))[:32])
 }
 
-// Ready returns the set for a platform if it was made before, else nil.
+// Ready returns the set for a platform if it is already in the cache, and nil otherwise.
 func (p *Packages) Ready(on string) *Set {
 	made, err := parsePlatform(on)
 	if err != nil {
@@ -102,8 +103,8 @@ func (p *Packages) Ready(on string) *Set {
 	return readSet(p.setDir(made, nil))
 }
 
-// Plan returns how much a platform needs, in bytes, as far as that is known without fetching
-// it; the error is what it lacks.
+// Plan returns the size in bytes of the packages for a platform, as far as that is known without
+// downloading them. It returns an error if some package is not available for the platform.
 func (p *Packages) Plan(ctx context.Context, on string) (int64, error) {
 	made, err := parsePlatform(on)
 	if err != nil {
@@ -121,17 +122,17 @@ func (p *Packages) Plan(ctx context.Context, on string) (int64, error) {
 	return work.set.Bytes, nil
 }
 
-// add puts a file into the set.
+// add adds the local file src to the set as dst.
 func (w *preparation) add(src, dst string) { w.set.Files = append(w.set.Files, File{src, dst}) }
 
-// write puts a file with a content of its own into the set.
+// write adds a generated file with the given content to the set.
 func (w *preparation) write(dst string, data []byte) error {
 	path := filepath.Join(w.dir, url.PathEscape(dst))
 	w.add(path, dst)
 	return os.WriteFile(path, data, 0o600)
 }
 
-// finish writes the recipe and gives the set its final place.
+// finish writes the recipe and moves the set to its final directory dir.
 func (w *preparation) finish(dir string) error {
 	recipe, err := json.Marshal(w.recipe)
 	if err != nil {
@@ -157,11 +158,11 @@ func (w *preparation) finish(dir string) error {
 	if err := os.WriteFile(filepath.Join(w.dir, setNote), note, 0o600); err != nil {
 		return err
 	}
-	removeDir(dir) // one that is not whole any more
+	removeDir(dir) // an earlier set there is incomplete
 	return os.Rename(w.dir, dir)
 }
 
-// readSet returns a set that was made before; nil when it, or a file of it, is not there.
+// readSet returns the cached set in dir, or nil if the set or one of its files is missing.
 func readSet(dir string) *Set {
 	data, err := os.ReadFile(filepath.Join(dir, setNote))
 	s := new(Set)

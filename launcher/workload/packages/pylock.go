@@ -11,7 +11,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 )
 
-// A pylock is a standard lock file of Python packages (PEP 751), as far as it matters here.
+// A pylock holds the fields that this package uses of a standard lock file for Python packages (PEP 751).
 type pylock struct {
 	Version  string          `toml:"lock-version"`
 	Creator  string          `toml:"created-by"`
@@ -42,7 +42,7 @@ type lockedDirectory struct {
 	Editable bool   `toml:"editable,omitempty"`
 }
 
-// An artefact is a file of a package.
+// An artefact is a file of a package, such as a wheel or a source archive.
 type artefact struct {
 	Name   string            `toml:"name,omitempty"`
 	URL    string            `toml:"url,omitempty"`
@@ -51,7 +51,7 @@ type artefact struct {
 	Hashes map[string]string `toml:"hashes"`
 }
 
-// fileName is the name that the artefact has by itself.
+// fileName returns the artefact's original file name.
 func (a artefact) fileName() string {
 	if a.Name != "" {
 		return path.Base(a.Name)
@@ -63,7 +63,7 @@ func (a artefact) fileName() string {
 	return name
 }
 
-// readLock reads a lock file, whose name is for people.
+// readLock parses a lock file. The name is used in errors.
 func readLock(name string, data []byte) (*pylock, error) {
 	l := new(pylock)
 	if err := toml.Unmarshal(data, l); err != nil {
@@ -80,7 +80,7 @@ func readLock(name string, data []byte) (*pylock, error) {
 	return l, nil
 }
 
-// locate makes the paths in a lock absolute, which are seen from a directory.
+// locate resolves the relative paths in the lock against dir, and returns l.
 func (l *pylock) locate(dir string) *pylock {
 	for _, p := range l.Packages {
 		files := []*artefact{p.Sdist, p.Archive}

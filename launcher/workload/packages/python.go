@@ -18,19 +18,19 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
-// pythonKind says what Python packages are named by.
+// A pythonKind is a kind of source of Python packages.
 type pythonKind int
 
 const (
 	uvLock       pythonKind = iota // uv.lock of a project
 	standardLock                   // pylock.toml
 	requirements                   // requirements.txt, or pyproject.toml without a lock
-	scriptList                     // the list in a script
+	scriptList                     // the inline list in a script (PEP 723)
 	environment                    // a virtual environment
-	commandLine                    // nothing but what the command of uv names
+	commandLine                    // only the packages that the uv command line names
 )
 
-// A pythonSource is a file that names Python packages.
+// A pythonSource is a file, environment or command line that names Python packages.
 type pythonSource struct {
 	o    *Options
 	kind pythonKind
@@ -44,7 +44,8 @@ func (s *pythonSource) label() string {
 	return filepath.Base(s.path)
 }
 
-// text is what is written in the source.
+// text returns the content of the source. For an environment, that is the list of its dist-info
+// directories.
 func (s *pythonSource) text() ([]byte, error) {
 	if s.kind == commandLine {
 		return nil, nil
@@ -73,19 +74,19 @@ func (s *pythonSource) identify(w io.Writer) error {
 	uv.Program = "" // all scripts of a project have the same packages
 	fmt.Fprintf(w, "%d python %s\n%d\n%s%+v\n%+v %q %v\n", s.kind, s.version(), len(text), text, own, uv, s.selection(), s.inProject())
 	for _, file := range s.lists() {
-		text, _ := readSmall(file) // uv tells what is wrong with it
+		text, _ := readSmall(file) // uv reports the error later
 		at, _ := filepath.Rel(s.o.Root, file)
 		fmt.Fprintf(w, "%q %s\n", at, sumOf(text))
 	}
 	return nil
 }
 
-// inProject reports whether "uv run" would bring the environment up to a project's lock file.
+// inProject reports whether "uv run" would synchronize the environment with a project's lock file.
 func (s *pythonSource) inProject() bool {
 	return s.kind != scriptList && s.kind != commandLine && (s.o.nearest("pyproject.toml") != "" || isFile(filepath.Join(filepath.Dir(s.path), "pyproject.toml")))
 }
 
-// lists are the files that name the packages.
+// lists returns the files that name the packages.
 func (s *pythonSource) lists() (files []string) {
 	if s.kind == uvLock || s.kind == standardLock || s.kind == requirements {
 		files = append(files, s.path)
@@ -96,12 +97,13 @@ func (s *pythonSource) lists() (files []string) {
 	return withReferences(files...)
 }
 
-// usualPython is the version where nothing names one.
+// usualPython is the default Python version.
 const usualPython = "3.12"
 
 var leastPython = lazyregexp.New(`(?m)^(?:# )?requires-python *= *["'] *[>~=]= *(3\.\d+)`)
 
-// version is that of the Python for the workers: the one here, unless the source needs a newer one.
+// version returns the Python version for the workers. It is the version that the command uses on this
+// machine, unless the source requires a newer one.
 func (s *pythonSource) version() string {
 	version := s.o.uv.Python
 	if version == "" && s.kind == environment {
@@ -126,7 +128,8 @@ func minorOf(version string) int {
 
 var minorVersion = lazyregexp.New(`3\.(\d+)`)
 
-// pythonVersion is the version that the command runs here, such as "3.12"; empty when there is none.
+// pythonVersion returns the Python version that the command would use on this machine, such as "3.12", or
+// "" if none is found.
 func (o *Options) pythonVersion() string {
 	if v := minorVersion.FindString(filepath.Base(o.Command[0])); v != "" {
 		return v
@@ -156,7 +159,7 @@ func (o *Options) pythonVersion() string {
 	return ""
 }
 
-// environmentVersion reads the version from the note that a virtual environment has.
+// environmentVersion returns the Python version in the text of a virtual environment's pyvenv.cfg.
 func environmentVersion(cfg string) string {
 	for line := range strings.Lines(cfg) {
 		if name, value, ok := strings.Cut(line, "="); ok && strings.HasPrefix(strings.TrimSpace(name), "version") {
@@ -194,17 +197,17 @@ func (s *pythonSource) prepare(w *preparation) (err error) {
 	w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"sh", "-c", `chmod +x uvx && cp uv uvx "$0"`, install.Tree}})
 	w.recipe.Env = append(w.recipe.Env, "PATH="+venv+"/bin:"+install.Tree+":{PATH}", "VIRTUAL_ENV="+venv, "UV_PROJECT_ENVIRONMENT="+venv,
 		"UV_OFFLINE=1", "UV_PYTHON_DOWNLOADS=never", "UV_CACHE_DIR="+install.Cache, "UV_TOOL_DIR="+install.Cache+"/tools", "CONDA_PREFIX=", "PYTHONHOME=")
-	if s.inProject() { // elsewhere uv warns of it
+	if s.inProject() { // outside a project, uv warns about this variable
 		w.recipe.Env = append(w.recipe.Env, "UV_NO_SYNC=1")
 	}
-	if (s.kind == scriptList || s.o.uv.Tool) && len(list) > 0 { // uv makes an environment of its own for these
+	if (s.kind == scriptList || s.o.uv.Tool) && len(list) > 0 { // uv creates a separate environment for scripts and tools
 		w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"cp", "-R", "wheels", install.Tree + "/wheels"}})
 		w.recipe.Env = append(w.recipe.Env, "UV_FIND_LINKS="+install.Tree+"/wheels", "UV_NO_INDEX=1", "UV_PYTHON="+venv+"/bin/python")
 	}
 	return w.write("uvx", []byte("#!/bin/sh\nexec \"${0%x}\" tool run \"$@\"\n"))
 }
 
-// addPython puts the wheels of packages into the set, and a lock file of these.
+// addPython adds the wheels of the packages to the set, together with a lock file that lists them.
 func (w *preparation) addPython(list []lockedPackage, own []ownPackage, version string) error {
 	for _, p := range list {
 		if p.Directory != nil {
@@ -271,7 +274,7 @@ func (w *preparation) choose(list []lockedPackage, minor int) (wheels []artefact
 	return wheels, errors.Join(errs...)
 }
 
-// noWheel says why a package cannot be had for a platform.
+// noWheel returns the error for a package that has no wheel for a platform.
 func noWheel(p lockedPackage, on platform, minor int) error {
 	name := strings.TrimSpace(p.Name + " " + p.Version)
 	if len(p.Wheels) == 0 {
@@ -280,12 +283,13 @@ func noWheel(p lockedPackage, on platform, minor int) error {
 	return fmt.Errorf("%s has no wheel for Python 3.%d and %v; another version of it may have one", name, minor, on)
 }
 
-// offline is the environment in which uv installs at a host.
+// offline holds the environment variables with which uv installs packages on a host.
 var offline = []string{"UV_OFFLINE=1", "UV_PYTHON_DOWNLOADS=never", "UV_CACHE_DIR=" + install.Files + "/cache", "UV_NO_CONFIG=1", "NO_COLOR=1",
 	"VIRTUAL_ENV=", "CONDA_PREFIX=", "PYTHONHOME=", "PYTHONPATH="}
 
-// installSteps say how a host makes an environment of the set's wheels, with an interpreter of its
-// own such as "3.12" or ">=3.10". A host that has none is sent one of a version.
+// installSteps adds the recipe steps that create the environment venv from the set's wheels. The host uses
+// a Python of its own that matches interpreter, such as "3.12" or ">=3.10". A host that has none is sent a
+// Python of the given version.
 func (w *preparation) installSteps(venv, interpreter, version string) error {
 	uv, err := w.uvFor()
 	if err != nil {
@@ -308,7 +312,7 @@ func (w *preparation) installSteps(venv, interpreter, version string) error {
 	return nil
 }
 
-// own returns the project itself, where that is a package which the source may not name.
+// own returns the project itself if it is a package, because the source may not list it.
 func (s *pythonSource) own() ([]ownPackage, error) {
 	dir := filepath.Dir(s.path)
 	switch s.kind {
@@ -321,13 +325,14 @@ func (s *pythonSource) own() ([]ownPackage, error) {
 	switch {
 	case p != nil:
 		return []ownPackage{*p}, nil
-	case s.o.Choice != "": // the user has said what is wanted
+	case s.o.Choice != "": // the user chose the packages explicitly, so ignore the error
 		return nil, nil
 	}
 	return nil, err
 }
 
-// standalone has uv fetch a Python that runs on any host of the platform, and returns where it is.
+// standalone runs uv to download a Python that runs on any host of the platform, and returns its
+// directory.
 func (w *preparation) standalone(version string) (string, error) {
 	if !w.platform.linux() {
 		return "", fmt.Errorf("there is no Python %s for %v", version, w.platform)

@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// A platform is what a host can run, as the names of wheels have it.
+// A platform is a host's operating system and processor, as in the platform tags of wheels.
 type platform struct {
 	family       string // "manylinux", "musllinux", "macosx", "win" or "linux"
-	major, minor int    // of the C library, or of the system
+	major, minor int    // version of the C library, or of the operating system
 	machine      string
 }
 
@@ -50,7 +50,7 @@ func parsePlatform(s string) (p platform, err error) {
 // linux reports whether the platform is a Linux one.
 func (p platform) linux() bool { return p.family == "manylinux" || p.family == "musllinux" }
 
-// uv is the platform's name on uv's command line.
+// uv returns the platform's name for uv's command line.
 func (p platform) uv() string {
 	switch p.family {
 	case "manylinux":
@@ -75,7 +75,7 @@ func (p platform) uv() string {
 	return "x86_64-pc-windows-msvc"
 }
 
-// String says it for people.
+// String describes the platform for the user.
 func (p platform) String() string {
 	switch p.family {
 	case "manylinux":
@@ -88,7 +88,8 @@ func (p platform) String() string {
 	return "Windows on " + p.machine
 }
 
-// takes says how well what was made for another platform fits; 0 is not at all.
+// takes returns a score for how well code built for the platform made fits p. Higher is better, and 0
+// means that it does not run.
 func (p platform) takes(made platform) int {
 	machine := made.machine == p.machine
 	switch {
@@ -112,8 +113,8 @@ func btoi(b bool) int {
 	return 0
 }
 
-// fit says how well the wheel of a name fits a platform and CPython 3.minor: the larger the
-// better, 0 not at all.
+// fit returns a score for how well the wheel with the given file name fits a platform and CPython 3.minor.
+// Higher is better, and 0 means that it does not fit.
 func fit(wheel string, p platform, minor int) int {
 	parts := strings.Split(strings.TrimSuffix(wheel, ".whl"), "-")
 	if len(parts) < 5 || !strings.HasSuffix(wheel, ".whl") {
@@ -142,7 +143,7 @@ func fit(wheel string, p platform, minor int) int {
 	return interpreter*1_000_000 + system
 }
 
-// fitPython says how well a wheel's tags for the interpreter and its ABI fit CPython 3.minor.
+// fitPython returns a score for how well a wheel's interpreter and ABI tags fit CPython 3.minor.
 func fitPython(py, abi string, minor int) int {
 	own := fmt.Sprintf("cp3%d", minor)
 	version, isC := strings.CutPrefix(py, "cp3")
@@ -170,7 +171,7 @@ func fitPython(py, abi string, minor int) int {
 	return 0
 }
 
-// best returns the wheel that fits best.
+// best returns the wheel that fits best, and reports whether it fits at all.
 func best(wheels []artefact, p platform, minor int) (artefact, bool) {
 	if len(wheels) == 0 {
 		return artefact{}, false

@@ -18,15 +18,16 @@ import (
 // installUV is the command that installs uv on a machine without pip.
 const installUV = "curl -LsSf https://astral.sh/uv/install.sh | sh"
 
-// A tool is uv on this machine.
+// A tool is the uv program on this machine, with its environment variables.
 type tool struct {
 	path string
 	env  []string
 }
 
-// uv finds uv: the user's own, or else the one that pip has brought into the cache.
+// uv returns the user's own uv if it is recent enough. Otherwise it returns the one in the cache, which it
+// downloads with pip if necessary.
 func (c *Cache) uv(ctx context.Context, tell func(string)) (*tool, error) {
-	t := &tool{env: append(toolEnvironment(), "TMPDIR="+c.at(toolsName))} // it leaves locks there
+	t := &tool{env: append(toolEnvironment(), "TMPDIR="+c.at(toolsName))} // uv leaves lock files in its TMPDIR
 	home, _ := os.UserHomeDir()
 	name := "uv"
 	if runtime.GOOS == "windows" {
@@ -56,7 +57,8 @@ func (c *Cache) uv(ctx context.Context, tell func(string)) (*tool, error) {
 	return t, nil
 }
 
-// toolEnvironment is what uv gets of our own environment: not the active one, which it would install into.
+// toolEnvironment returns this process's environment variables for uv. It omits those that name the active
+// Python environment, because uv would install into it.
 func toolEnvironment() []string {
 	var env []string
 	for _, kv := range os.Environ() {
@@ -70,13 +72,13 @@ func toolEnvironment() []string {
 	return append(env, "NO_COLOR=1", "UV_PYTHON_DOWNLOADS=never", "UV_NO_PROGRESS=1")
 }
 
-// knowsLocks reports whether it is new enough for standard lock files.
+// knowsLocks reports whether uv is recent enough to support standard lock files.
 func (t *tool) knowsLocks(ctx context.Context) bool {
 	out, err := t.run(ctx, "", "export", "--help")
 	return err == nil && bytes.Contains(out, []byte("pylock.toml"))
 }
 
-// run runs uv in a directory and returns what it prints. Its error has what uv complained of.
+// run runs uv in dir and returns its standard output. The error includes uv's own error message.
 func (t *tool) run(ctx context.Context, dir string, args ...string) ([]byte, error) {
 	out, _, err := t.both(ctx, dir, args...)
 	return out, err
@@ -100,7 +102,8 @@ func (t *tool) both(ctx context.Context, dir string, args ...string) (stdout, st
 	return out.Bytes(), complaints.Bytes(), err
 }
 
-// complaint is what a tool said, in one line, without its warnings.
+// complaint returns a tool's error message from its output text, as one line and without the preceding
+// warnings. It returns the text of err if the output is empty.
 func complaint(text string, err error) string {
 	if _, after, ok := strings.Cut(text, "error: "); ok {
 		text = after
@@ -116,7 +119,7 @@ func complaint(text string, err error) string {
 	return text
 }
 
-// uvByPip has pip download the wheel of uv, and takes the program out of it.
+// uvByPip downloads uv's wheel with pip, and extracts the program to the path to.
 func (c *Cache) uvByPip(ctx context.Context, to string) error {
 	dir, err := os.MkdirTemp(c.at(toolsName), "new-")
 	if err != nil {
@@ -143,7 +146,7 @@ func (c *Cache) uvByPip(ctx context.Context, to string) error {
 	return errors.Join(errs...)
 }
 
-// unpackUV takes the program out of a wheel of uv.
+// unpackUV extracts the program from a wheel of uv to the path to.
 func unpackUV(wheel, to string) error {
 	z, err := zip.OpenReader(wheel)
 	if err != nil {
@@ -180,7 +183,7 @@ func (w *preparation) uvFor() (string, error) {
 	}
 	on := w.platform
 	if on.linux() {
-		on = platform{"musllinux", 1, 2, on.machine} // it is linked statically, and runs on all
+		on = platform{"musllinux", 1, 2, on.machine} // this build is statically linked, and runs on any Linux
 	}
 	path := w.cache.at(toolsName, "uv-"+on.uv())
 	if isFile(path) {
@@ -212,7 +215,7 @@ func (w *preparation) uvFor() (string, error) {
 	return "", fmt.Errorf("there is no uv for %v", w.platform)
 }
 
-// isProgram reports whether a file is one for the machine itself, not a script that starts another.
+// isProgram reports whether a file is a native executable rather than a wrapper script.
 func isProgram(path string) bool {
 	f, err := os.Open(path)
 	if err != nil {

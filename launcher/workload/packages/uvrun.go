@@ -6,20 +6,20 @@ import (
 	"strings"
 )
 
-// uvRun is what the flags of "uv run" or "uvx" say of packages.
+// uvRun holds the package settings from the flags of "uv run" or "uvx".
 type uvRun struct {
-	Is        bool     // the command is one of them
-	Tool      bool     // uvx, which has an environment of its own
-	NoProject bool     // the packages of the directory do not count
-	Program   string   // what it runs
-	Python    string   // such as "3.12"
+	Is        bool     // the command is "uv run" or "uvx"
+	Tool      bool     // the command is uvx, which uses a separate environment
+	NoProject bool     // the project's packages are not used
+	Program   string   // the program that uv runs
+	Python    string   // Python version, such as "3.12"
 	Select    []string // flags that choose among the project's packages
-	Index     []string // flags that say where packages are found
+	Index     []string // flags that select registries and versions
 	With      []string // further requirements
-	WithFiles []string // files of such
+	WithFiles []string // files of further requirements
 }
 
-// Flags of uv by what they are for. Those of uvSwitches have no value.
+// Flags of uv, grouped by purpose. The flags in uvSwitches take no value.
 var (
 	uvSwitches = strings.Fields("--all-extras --all-groups --no-dev --only-dev --no-default-groups --all-packages")
 	uvSelect   = strings.Fields("--extra --no-extra --group --no-group --only-group --package")
@@ -28,7 +28,8 @@ var (
 		--directory --project --config-file --cache-dir --color --link-mode -C --config-setting -P --keyring-provider --allow-insecure-host`))
 )
 
-// readUVRun reads the flags of uv in a command. Those behind the program's name are the program's.
+// readUVRun parses uv's flags in a command. It stops at the name of the program, because the later flags
+// belong to the program.
 func readUVRun(command []string) (u uvRun) {
 	name := strings.TrimSuffix(filepath.Base(command[0]), ".exe")
 	if name != "uv" && name != "uvx" {
@@ -61,7 +62,7 @@ func readUVRun(command []string) (u uvRun) {
 			return u
 		case slices.Contains(uvSwitches, flag):
 			u.Select = append(u.Select, flag)
-		case value == "" && flag != "--no-project": // a shell puts it in
+		case value == "" && flag != "--no-project": // the value comes from a shell expansion, so it is unknown
 		case slices.Contains(uvSelect, flag):
 			u.Select = append(u.Select, flag+"="+value)
 		case slices.Contains(uvIndex, flag):
@@ -81,8 +82,8 @@ func readUVRun(command []string) (u uvRun) {
 	return u
 }
 
-// uvRunOf returns what the uses of uv among some commands need together. One that runs a tool, or
-// does without the project, counts only where it is the only one.
+// uvRunOf returns the combined settings of all calls of uv in commands. A call that runs a tool, or
+// ignores the project, is used only if there is no other call.
 func uvRunOf(commands [][]string) (all uvRun) {
 	for _, words := range commands {
 		i := slices.IndexFunc(words, func(w string) bool { return strings.HasPrefix(filepath.Base(w), "uv") })
@@ -105,7 +106,7 @@ func uvRunOf(commands [][]string) (all uvRun) {
 	return all
 }
 
-// splitRequirements cuts "a[x,y]>=1,<2,b" into its two requirements.
+// splitRequirements splits a comma-separated list of requirements. For example, "a[x,y]>=1,<2,b" has two.
 func splitRequirements(text string) (list []string) {
 	for part := range strings.SplitSeq(text, ",") {
 		part = strings.TrimSpace(part)

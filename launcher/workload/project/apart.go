@@ -14,10 +14,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Apart takes a value of a sweep that may name a file. Only the tasks get it that have the
-// value, so it does not go with its directory, unless [Project.Shared] says otherwise. It returns
-// the value as such a task gets it, and where the file is in the worker's directory; at is empty
-// when the value names nothing here.
+// Apart registers a sweep value that may name a file. The file is sent only to the tasks that have this
+// value, and not with its directory, unless [Project.Shared] reports true. Apart returns the argument to
+// pass to such a task, and the file's path in the worker's directory. The path is empty if the value names
+// no local file.
 func (p *Project) Apart(value string) (word, at string) {
 	if value == "" || len(value) > wire.MaxPath || strings.ContainsAny(value, "\x00\n") {
 		return value, ""
@@ -28,7 +28,7 @@ func (p *Project) Apart(value string) (word, at string) {
 	}
 	file, direct := p.route(typed)
 	if file == p.Root {
-		return value, "" // the directory itself goes to all
+		return value, "" // the project directory is sent to all tasks
 	}
 	at = p.at(file)
 	p.apart[at] = file
@@ -48,7 +48,7 @@ func (p *Project) Companions(at string) []string { return p.beside[at] }
 // because the command also names it or a link leads to it. It is valid after [Project.Scan].
 func (p *Project) Shared(at string) bool { return p.shared[at] }
 
-// share decides which files of single tasks every task needs.
+// share decides which of the per-task files must be sent to every task.
 func (p *Project) share() {
 	if len(p.apart) == 0 {
 		return

@@ -1,18 +1,17 @@
-// Package project decides which files of this machine go along with a command: the
-// directory that it is run from, and what its words name elsewhere.
+// Package project decides which local files are sent with a command: the directory that the command runs
+// in, and the files elsewhere that its arguments name.
 //
-// The one rule: a path in the command means the same at the worker. A relative one does
-// because workers start in their copy of the same directory; any other is replaced by the
-// one that the file has there, see [Project.Word].
+// A path in the command must refer to the same file on a worker as on the user's machine. Relative paths
+// do, because workers start in their copy of the same directory. Any other path is replaced by the file's
+// path on the worker. See [Project.Word].
 //
-// A file outside the project is sent to outside/ in the worker's directory, followed by its whole
-// absolute path. So it keeps the names of its directories, and its neighbours stay its neighbours.
+// A file outside the project is sent to outside/ in the worker's directory, followed by its whole absolute
+// path. This preserves its directory names, and files in one directory remain together.
 //
-// The target of a symbolic link is sent with the link, also if it is ignored or outside the project.
-// Secrets, files of the system and very large directories are not; package staging reports these links.
-// [Project.Left] names the files that stay here though the program may read them.
+// The target of a symbolic link is sent with the link, even if it is ignored or outside the project.
+// Secrets, system files and very large directories are not sent, and package staging reports links to
+// them. [Project.Left] lists the files that are not sent although the program may read them.
 //
-// [New] finds the directory, [Project.Word] takes the words of the command, one after
-// another, and [Project.Scan] then looks at the files. Package staging reads
-// their content.
+// Call [New] to find the directory, [Project.Word] for each argument of the command, and then
+// [Project.Scan] to list the files. Package staging reads their content.
 package project

@@ -9,14 +9,15 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 )
 
-// maxElsewhere is how many paths sites are asked for. Each task of a sweep may name its own.
+// maxElsewhere limits the number of paths that sites are asked to check. Each task of a sweep may name a
+// different one.
 const maxElsewhere = 16
 
-// Elsewhere returns the words of the command that may be paths which only sites have.
+// Elsewhere returns the command's arguments that may be paths that exist only at the sites.
 func (p *Project) Elsewhere() []string { return p.far }
 
-// elsewhere notes a word that names nothing here, if it is an absolute path that cannot be an
-// output of this machine either.
+// elsewhere reports whether an argument that names no local file may be a path at a site, and if so
+// records it. That is the case for an absolute path that cannot be a local output file.
 func (p *Project) elsewhere(word string) bool {
 	if !path.IsAbs(word) {
 		return false

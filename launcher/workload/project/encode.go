@@ -6,13 +6,13 @@ import (
 	"fmt"
 )
 
-// fields lists what is known of a project before [Project.Scan].
+// fields returns pointers to the fields that are set before [Project.Scan].
 func (p *Project) fields() []any {
 	return []any{&p.Root, &p.Dir, &p.App, &p.start, &p.typedIn, &p.command, &p.script, &p.own, &p.few, &p.note,
 		&p.named, &p.wants, &p.holds, &p.given, &p.places, &p.placeOf, &p.far, &p.apart, &p.common, &p.via, &p.all, &p.thin}
 }
 
-// GobEncode describes the project to another process of this machine, which scans it again.
+// GobEncode encodes the project for another process on this machine, which scans it again.
 func (p *Project) GobEncode() ([]byte, error) {
 	var b bytes.Buffer
 	enc := gob.NewEncoder(&b)

@@ -6,17 +6,17 @@ import (
 	"strings"
 )
 
-// A Layout says which path of this machine a file in a worker's directory stands for.
+// A Layout maps the files in a worker's directory to paths on this machine.
 type Layout struct {
-	Root    string            // what the directory itself stands for
-	Outside string            // the directory in it for what lies elsewhere; empty: there is none
-	Places  map[string]string // what the command names elsewhere: paths here, by those there
+	Root    string            // local path that corresponds to the worker's directory
+	Outside string            // subdirectory for files from outside Root; empty if there is none
+	Places  map[string]string // local paths of named files outside Root, keyed by path on the worker
 }
 
-// A Place is a path in a worker's directory, and the one here that it stands for.
+// A Place pairs a path in a worker's directory (At) with the corresponding local path (Path).
 type Place struct{ At, Path string }
 
-// Layout is to be called when all words are known.
+// Layout returns the project's layout. Call it after all arguments have been registered.
 func (p *Project) Layout() Layout {
 	l := Layout{Root: p.Root, Places: make(map[string]string)}
 	for _, file := range p.apart {
@@ -33,16 +33,16 @@ func (p *Project) Layout() Layout {
 	}
 	for at := range p.named {
 		to := Real(filepath.Join(p.Root, filepath.FromSlash(at)))
-		if !in(p.Root, to) && !isShared(to) && !p.onlyPassed(at) { // the command names a link to it
+		if !in(p.Root, to) && !isShared(to) && !p.onlyPassed(at) { // the command names a link that leads out of Root
 			l.Places[at], l.Places[p.at(to)] = to, to
 		}
 	}
 	return l
 }
 
-// Here returns the path that a name in a worker's directory stands for, and a directory that this
-// must not lead out of; nothing when it has no place here. Own is the place of a task's own file,
-// if that lies outside the project.
+// Here returns the local path for a name in a worker's directory, and a base directory that this path must
+// not escape. Both are empty if the name has no local equivalent. Own is the place of the task's own file,
+// if that file is outside the project.
 func (l Layout) Here(name string, own Place) (base, file string) {
 	for at := name; at != ""; at = parent(at) {
 		to, ok := l.Places[at]
@@ -62,7 +62,7 @@ func (l Layout) Here(name string, own Place) (base, file string) {
 	if parent(name) == "" {
 		return "", ""
 	}
-	// Programs name files after those that they are given: x.bam.bai, x.log, prefix_1.csv.
+	// Programs derive the names of output files from their arguments: x.bam.bai, x.log, prefix_1.csv.
 	var best Place
 	try := func(o Place) {
 		stem := strings.TrimSuffix(o.At, path.Ext(o.At))

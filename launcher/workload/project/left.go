@@ -18,21 +18,21 @@ import (
 // leftOut is a file or directory below Root that is not sent.
 type leftOut struct {
 	at       string
-	likely   bool // the program probably reads it
-	unlikely bool // it is listed only if the program mentions it
-	excluded bool // .zorillaignore has it, so the user knows: it is listed only if it is large
+	likely   bool // the program probably reads the entry
+	unlikely bool // list the entry only if the program mentions it
+	excluded bool // .zorillaignore excludes the entry, so list it only if it is large
 	amount
 }
 
 const (
-	largeLeft  = 1_000_000 // bytes from which the size of an entry is shown
-	maxLooked  = 20_000    // files that are looked at to find the sizes
-	maxListed  = 8         // entries that are named
-	maxSibling = 3         // a directory is named instead of more entries in it than this
+	largeLeft  = 1_000_000 // size in bytes from which an entry's size is shown
+	maxLooked  = 20_000    // maximum number of files examined to compute sizes
+	maxListed  = 8         // maximum number of entries listed
+	maxSibling = 3         // with more entries in one directory, the directory is listed instead
 )
 
 var (
-	// settings matches the names of files that programs and libraries read without being told to.
+	// settings matches the names of configuration files, which programs and libraries read implicitly.
 	settings = lazyregexp.New(`(?i)^\.env($|\.)|^\.(Renviron|Rprofile)$|\.(env|conf|cfg|cnf|config|ini|toml|ya?ml|nml|properties)$|config|settings|params|(^|[._])local([._]|$)`)
 	// byproducts matches the names of files that compilers, editors and other tools leave behind.
 	byproducts = lazyregexp.New(`^(\.(mypy_cache|pytest_cache|ruff_cache|ipynb_checkpoints|tox|nox|cache|idea|vscode|DS_Store|coverage|Rhistory|Rproj\.user|snakemake|nextflow.*)|` +
@@ -48,7 +48,7 @@ func (p *Project) leave(dir, at string, d fs.DirEntry, list []fs.DirEntry, r *ru
 	default:
 		e := leftOut{at: at, excluded: r.excluded(at, d.IsDir())}
 		isDotenv := strings.HasPrefix(name, ".env")
-		// Of a directory with many projects, such as the home directory, nearly everything stays.
+		// In a directory with many projects, such as the home directory, nearly everything is left out.
 		e.unlikely = !isDotenv && (p.few && p.sparse[parent(at)] || byproducts.MatchString(name) || isPrivate(dir, d))
 		e.likely = !e.unlikely && settings.MatchString(name)
 		p.left = append(p.left, e)
@@ -103,7 +103,7 @@ func shellArgument(name string) string {
 	return shellquote.Readable(name)
 }
 
-// listLeft returns the entries that Left names, the most important first.
+// listLeft returns the entries that [Project.Left] lists, the most important first.
 func (p *Project) listLeft() []leftOut {
 	if len(p.left) == 0 {
 		return nil
@@ -146,7 +146,8 @@ func (p *Project) listLeft() []leftOut {
 		index[e.at] = len(merged)
 		merged = append(merged, e)
 	}
-	// Small files come first among the likely ones: settings change a result without an error.
+	// Small files come first among the likely ones: a missing configuration file changes a result without
+	// an error.
 	slices.SortStableFunc(merged, func(a, b leftOut) int {
 		switch {
 		case a.likely && b.likely:
@@ -161,7 +162,8 @@ func (p *Project) listLeft() []leftOut {
 	return merged
 }
 
-// weigh finds the size of an entry. Looked counts the files of all calls, and bounds their work.
+// weigh computes the size of an entry. Looked counts the files examined by all calls, which stop at
+// maxLooked.
 func (p *Project) weigh(e *leftOut, looked *int) {
 	file := Real(filepath.Join(p.Root, filepath.FromSlash(e.at)))
 	filepath.WalkDir(file, func(_ string, d fs.DirEntry, err error) error { //nolint:errcheck // what cannot be read is not counted

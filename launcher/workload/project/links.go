@@ -15,8 +15,8 @@ import (
 type link struct {
 	path string // the local path
 	at   string // the path below Root; empty for a link outside it
-	// partial is set for a link that would stay here, had not a path in the command passed through it.
-	// Only the named files of its target are sent.
+	// partial is set for a link that is sent only because a path in the command passes through it. Only
+	// the named files in its target are sent.
 	partial bool
 }
 
@@ -41,7 +41,7 @@ func (p *Project) route(typed string) (file string, direct bool) {
 			break
 		}
 		file = filepath.Join(target, slashed(from, file))
-		if filepath.Base(from) == lastResults { // it will lead to the results of the new run
+		if filepath.Base(from) == lastResults { // this link will point to the results of the new run
 			direct = false
 			continue
 		}
@@ -74,7 +74,8 @@ func (p *Project) firstLink(file string) string {
 	return ""
 }
 
-// onlyPassed reports whether a path in the command passes through a link that no word names itself.
+// onlyPassed reports whether a path in the command passes through the link, but no argument names the link
+// itself.
 func (p *Project) onlyPassed(at string) bool { return p.via[at] && !p.common[at] }
 
 // followLinks sends the targets of the links that the last walk found. It reports whether another
@@ -87,11 +88,12 @@ func (p *Project) followLinks(tried map[string]bool) (again bool) {
 			continue
 		}
 		at := p.at(target)
-		// Of a directory that holds named files, only these may have been sent so far.
+		// If the target is a directory that contains named files, only those files may have been sent so
+		// far.
 		isSent := p.sent(target) && !p.sparse[at]
 		if isSent || p.apart[at] != "" && !l.partial {
 			if len(p.apart) > 0 && !p.common[at] && !l.partial {
-				p.common[at], again = true, true // it may hold files of single tasks
+				p.common[at], again = true, true // the target may contain per-task files
 			}
 			continue
 		}
@@ -99,8 +101,8 @@ func (p *Project) followLinks(tried map[string]bool) (again bool) {
 			again = true
 			continue
 		}
-		// Package staging reports a link that leads nowhere at a worker. This one leads to a
-		// directory that lacks most of its files.
+		// Package staging reports links that are dangling on a worker. This link is not dangling, but its
+		// target directory lacks most of its files.
 		if l.at != "" && (p.holds[at] || p.placeOf[target] != 0 || p.holdsCreated(target)) {
 			p.left = append(p.left, leftOut{at: l.at, likely: !l.partial})
 		}
@@ -121,7 +123,7 @@ func (p *Project) follow(l link, target string, tried map[string]bool) bool {
 	if err != nil || in(target, p.Root) || !inside && (isSystem(target) || isShared(target)) {
 		return false
 	}
-	// To name a link is to name the file behind it, which then has no limit.
+	// Naming a link counts as naming its target file, so the size limit does not apply.
 	if l.at != "" && p.named[l.at] && info.Mode().IsRegular() && !p.common[p.at(target)] {
 		p.send(target)
 		return true
@@ -159,8 +161,9 @@ func (p *Project) holdDangling(l link) bool {
 	return true
 }
 
-// isClosed reports whether a file is sent only when the command names it: it is, or is in, something
-// private, a virtual environment, zorilla's own state, or a hidden entry of the home directory.
+// isClosed reports whether a file is sent only when the command names it. That applies to private files,
+// virtual environments, zorilla's own state, hidden entries of the home directory, and everything inside
+// them.
 func (p *Project) isClosed(file string) bool {
 	if slices.ContainsFunc(p.own, func(dir string) bool { return in(Real(dir), file) || in(file, Real(dir)) }) {
 		return true
@@ -174,7 +177,8 @@ func (p *Project) isClosed(file string) bool {
 	return false
 }
 
-// hidesClosed reports whether a file is a link to a closed one. A wildcard does not name such a link.
+// hidesClosed reports whether a file is a link to a file for which [Project.isClosed] is true. Matching a
+// wildcard is not enough to send such a link.
 func (p *Project) hidesClosed(file string) bool {
 	_, err := os.Readlink(file)
 	return err == nil && p.isClosed(Real(file))
@@ -209,7 +213,7 @@ func canRead(file string) bool {
 func measure(file string, total *amount) bool {
 	err := filepath.WalkDir(Real(file), func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
-			return nil // what cannot be read is not sent
+			return nil // unreadable files are not sent
 		}
 		info, err := d.Info()
 		if err == nil {
@@ -223,8 +227,9 @@ func measure(file string, total *amount) bool {
 	return !errors.Is(err, errMany)
 }
 
-// ThroughLinks returns a pattern of output files that also matches where they really are, if the
-// pattern begins with a link: results are collected without following links. Call it after [Project.Scan].
+// ThroughLinks extends a pattern of output files that begins with a link, so that it also matches the
+// files under the link's target. This is needed because results are collected without following links.
+// Call it after [Project.Scan].
 func (p *Project) ThroughLinks(pattern string) string {
 	for _, l := range p.links {
 		if l.at == "" {

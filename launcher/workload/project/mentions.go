@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// Limits of the search for names in the program.
+// Limits for searching the program's source files for names.
 const (
 	maxSources     = 500
 	maxSourceBytes = 4 << 20
@@ -47,7 +47,7 @@ func (p *Project) texts() iter.Seq[[]byte] {
 			if err != nil {
 				continue
 			}
-			text, _ := io.ReadAll(io.LimitReader(f, room)) // a part is as good
+			text, _ := io.ReadAll(io.LimitReader(f, room)) // a partial read is good enough
 			f.Close()
 			room -= int64(len(text))
 			if !yield(text) || room == 0 {
@@ -80,9 +80,9 @@ func tokens(text []byte, extra string) iter.Seq[[]byte] {
 	}
 }
 
-// mentionedNames returns a function that reports whether the program mentions the name of an entry
-// that stays. If loosely is set, the name without its ending counts too (a module, or a prefix), and
-// so does the ending alone (a pattern).
+// mentionedNames returns a function that reports whether the program mentions the name of an entry that is
+// not sent. If loosely is set, the name without its extension also counts (a module or a prefix), and so
+// does the extension alone (a pattern).
 func (p *Project) mentionedNames() func(name string, loosely bool) bool {
 	forms := func(name string) []string {
 		ext := path.Ext(name)

@@ -10,8 +10,8 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 )
 
-// pattern sends the files that a word matches, for a shell or the program to find them, and returns
-// the word as the worker gets it. File and portable are the results of [Project.absolute].
+// pattern sends the files that match an argument, so that a shell or the program finds them, and returns
+// the argument to pass to the worker. File and portable are the results of [Project.absolute].
 func (p *Project) pattern(word, file string, portable bool) (to string, ok bool) {
 	if !strings.ContainsAny(word, "*?[{") {
 		return "", false
@@ -46,8 +46,8 @@ func (p *Project) pattern(word, file string, portable bool) (to string, ok bool)
 	return mark(join(p.at(dir), rest)), true
 }
 
-// matches returns what a pattern matches below a directory. A pattern names nothing private: it
-// may be a regular expression, such as ".*".
+// matches returns the paths below dir that match a pattern. It omits private files, because the pattern
+// may really be a regular expression, such as ".*".
 func matches(dir, pattern string) []string {
 	found, _ := doublestar.Glob(os.DirFS(dir), pattern, doublestar.WithNoHidden())
 	slices.Sort(found)

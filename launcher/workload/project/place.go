@@ -15,7 +15,7 @@ import (
 // outside is the directory in a worker's directory that holds the files from outside Root.
 const outside = "outside"
 
-// A place is a file or directory outside Root that a worker has too.
+// A place is a file or directory outside Root that also exists on a worker.
 type place struct {
 	src  string // the local path
 	at   string // the path in a worker's directory
@@ -40,7 +40,8 @@ func (p *Project) at(file string) string {
 	return path.Join(p.outside(), filepath.ToSlash(strings.TrimSuffix(volume, ":")+file[len(volume):]))
 }
 
-// outside returns the directory for what lies elsewhere: one that the project does not have.
+// outside returns the name of the directory for files from outside Root. It picks a name that the project
+// does not use.
 func (p *Project) outside() string {
 	top := outside
 	for n := 2; p.hasEntry(p.Root, top); n++ {
@@ -58,7 +59,7 @@ func (p *Project) place(file string, kind placeKind) {
 	}
 }
 
-// placed returns the nearest place with content that is a file or contains it, or "".
+// placed returns the nearest place that is sent with its content and is or contains file, or "".
 func (p *Project) placed(file string) string {
 	for ; file != filepath.Dir(file); file = filepath.Dir(file) {
 		if p.placeOf[file]&(1<<named|1<<linked) != 0 {
@@ -79,8 +80,9 @@ func (p *Project) distinctPlaces() (list []place) {
 			list = append(list, o)
 			continue
 		}
-		// A linked directory lacks its private files, so a named one is sent by itself. That is
-		// impossible below a link in that directory, which the worker has as a link.
+		// A linked directory is sent without its private files, so a named file in it is sent separately.
+		// That is impossible below a link in that directory, because the link is also a link on the
+		// worker.
 		isPlain := Real(o.src) == filepath.Join(Real(dir), slashed(dir, o.src))
 		if o.kind == named && p.placeOf[dir]&(1<<named) == 0 && isPlain {
 			list = append(list, o)
@@ -136,7 +138,7 @@ func (p *Project) scanPlace(o place) error {
 		}
 		info, err := d.Info()
 		if err != nil {
-			return nil // it is gone
+			return nil // the file was removed meanwhile
 		}
 		if file == src {
 			p.noteSource(file, o.at)

@@ -13,17 +13,17 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// histories are directories of version control.
+// histories lists the metadata directories of version control systems.
 var histories = []string{".git", ".hg", ".svn", ".jj", ".bzr"}
 
-// isPrivate reports whether an entry of a project goes only when it is named: what version
-// control keeps, passwords and keys, and who the user's machines are.
+// isPrivate reports whether an entry of a project is sent only when it is named explicitly. That applies
+// to version control metadata, passwords, keys, and the list of the user's sites.
 func isPrivate(dir string, d fs.DirEntry) bool {
 	name := d.Name()
 	switch {
 	case slices.Contains(histories, name), name == ".ssh", name == ".netrc", name == "_netrc", name == "sites.toml", name == ".env":
 		return true
-	case strings.HasPrefix(name, ".env."): // .env.example has no secrets, .env.local has
+	case strings.HasPrefix(name, ".env."): // .env.example has no secrets, but .env.local does
 		return !slices.Contains([]string{"example", "sample", "template", "dist"}, name[len(".env."):])
 	case !d.Type().IsRegular():
 		return false
@@ -34,8 +34,9 @@ func isPrivate(dir string, d fs.DirEntry) bool {
 	return isKey(dir, name)
 }
 
-// leaveOwn keeps zorilla's own directories here: they tell of all runs and sites of the user.
-// So do the directories that hold nothing else, unless the command names something there.
+// leaveOwn excludes zorilla's own directories, which describe all of the user's runs and sites. It also
+// excludes parent directories that contain nothing else. A directory in which the command names a file is
+// not excluded.
 func (p *Project) leaveOwn() {
 	for _, dir := range p.own {
 		for dir = Real(dir); dir != p.Root && in(p.Root, dir); dir = filepath.Dir(dir) {
@@ -52,7 +53,8 @@ func (p *Project) leaveOwn() {
 	}
 }
 
-// registrySettings are files that may hold a password for a registry of packages. No site needs it.
+// registrySettings lists files that may hold a password for a package registry. No site needs that
+// password.
 var (
 	registrySettings = []string{".npmrc", ".pypirc", "pip.conf", "uv.toml", ".git-credentials"}
 	password         = lazyregexp.New(`(?i)(_auth|_authToken|password)\s*[=:]|://[^/\s]+@`)
@@ -76,8 +78,8 @@ func isKey(dir, name string) bool {
 	return bytes.Contains(head[:n], []byte("PRIVATE KEY-----"))
 }
 
-// isEnvironment reports whether a directory, by what is in it, is a virtual environment, which
-// holds paths of this machine.
+// isEnvironment reports whether a directory with the given entries is a virtual environment. Such a
+// directory contains paths that are valid only on this machine.
 func isEnvironment(list []fs.DirEntry) bool {
 	return has(list, "pyvenv.cfg") || has(list, "conda-meta")
 }
@@ -89,15 +91,15 @@ func has(list []fs.DirEntry, name string) bool {
 // lastResults is the name of the link to the results of the newest run.
 const lastResults = "zorilla-last"
 
-// IsResults reports whether a directory holds the results of a run, or is our link to them: they
-// lie where runs are started, and go along only when they are named.
+// IsResults reports whether dir holds the results of a run, or is zorilla's link to them. Results are
+// written to the directory that runs start from, and are sent only when they are named explicitly.
 func IsResults(dir string) bool {
 	name := filepath.Base(dir)
 	if name == lastResults {
 		return true
 	}
 	run, ours := strings.CutPrefix(name, "zorilla-")
-	if ours && wire.SessionID(run).Validate() == nil { // it may be under way
+	if ours && wire.SessionID(run).Validate() == nil { // the run may still be in progress
 		rules, err := os.ReadFile(filepath.Join(dir, gitRules))
 		return err == nil && strings.TrimSpace(string(rules)) == "*" || exists(filepath.Join(dir, "report.json"))
 	}

@@ -12,47 +12,47 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// Options say which command is run from where.
+// Options describe a command and the directory that it runs in.
 type Options struct {
 	// WorkDir is where the command was typed, and the base of relative paths. Empty means the
 	// current directory.
 	WorkDir string
 	// Dir is the directory that is sent. Empty means WorkDir.
 	Dir string
-	// Script says that the command is a script or an interpreter, which may need any file
-	// of its directory. [Project.Program] implies it for a program that is a file here.
+	// Script indicates that the command is a script or an interpreter, which may need any file in its
+	// directory. [Project.Program] implies it for a program that is a local file.
 	Script bool
 	// Command is the command as it was typed. It is searched for the names of files and
 	// variables that are not sent.
 	Command []string
-	// Own are directories of zorilla itself, such as that of its state. They stay, also
-	// where they lie in the project or will be made there.
+	// Own lists zorilla's own directories, such as the state directory. They are not sent, even if they
+	// are inside the project or will be created there.
 	Own []string
 }
 
-// Project is what goes along with a command.
+// A Project is the set of files that are sent with a command.
 type Project struct {
-	Root string // its content becomes that of each worker's directory; an absolute path
-	Dir  string // where workers start: a path below Root, with slashes; empty: Root itself
-	App  string // where the program is in a worker's directory; empty: it is the sites' own
+	Root string // absolute path of the directory that is copied to each worker's directory
+	Dir  string // where workers start, relative to Root and with slashes; empty means Root
+	App  string // the program's path in a worker's directory; empty if the sites provide it
 
-	start   string // where the command is run
-	typedIn string // where the user is
+	start   string // local directory that the command runs in
+	typedIn string // the user's current directory
 	command []string
 	script  bool
 	own     []string
-	few     bool            // only what the command names goes: Root holds more than one project
-	note    string          // why Root is not what one would expect
+	few     bool            // send only named files, because Root holds more than one project
+	note    string          // explanation for the user if Root is not the expected directory
 	named   map[string]bool // paths below Root that the command names
-	wants   map[string]bool // these, and others that go though they are ignored
-	holds   map[string]bool // the directories that these are in
+	wants   map[string]bool // named paths, and other paths that are sent even if ignored
+	holds   map[string]bool // directories that must exist on a worker, such as the parents of wants
 	given   map[string]bool // paths below Root that --input sends
 	places  []place         // files and directories outside Root
 	placeOf map[string]int  // a bit for each kind of place that a local path has
-	far     []string        // what may lie at a site
+	far     []string        // paths that may exist only at a site
 
 	// The keys of these maps are paths in a worker's directory, so they cover places too.
-	apart  map[string]string // files of single tasks, with their local paths
+	apart  map[string]string // local paths of the per-task files
 	common map[string]bool   // files and directories that every task needs
 	via    map[string]bool   // links that a path in the command passes through
 
@@ -66,7 +66,7 @@ type Project struct {
 	contents                       // set by Scan
 }
 
-// New finds the directory of a command.
+// New determines the project directory of a command.
 func New(o Options) (*Project, error) {
 	workDir, err := filepath.Abs(o.WorkDir)
 	if err != nil {
@@ -79,7 +79,7 @@ func New(o Options) (*Project, error) {
 	if info, err := os.Stat(start); err != nil || !info.IsDir() {
 		return nil, fmt.Errorf("%s is no directory", o.Dir)
 	}
-	o.Script = o.Script || o.Dir != "" // who names it wants it
+	o.Script = o.Script || o.Dir != "" // an explicitly named directory is always sent
 	p := newProject(workDir, start, o.Script)
 	p.own, p.command = o.Own, o.Command
 	p.few = isShared(start)
@@ -124,7 +124,7 @@ func newProject(workDir, dir string, script bool) *Project {
 	}
 }
 
-// goes reports whether the directory goes along.
+// goes reports whether the project directory is sent.
 func (p *Project) goes() bool { return p.script && !p.few || len(p.named) > 0 }
 
 // Program sets the program of the command: a local file, or empty for a program that the sites
@@ -146,11 +146,12 @@ func (p *Project) Program(file string) error {
 	return nil
 }
 
-// Input returns where a file or directory that is given besides goes: to dst, seen from where
-// workers start; without that, to where it lies here, or else there under its own name.
+// Input returns the path in a worker's directory for an additional input src. A non-empty dst is relative
+// to the directory that workers start in. Without dst, a file inside Root keeps its relative path, and any
+// other file is placed in the start directory under its base name.
 func (p *Project) Input(src, dst string) string {
 	if strings.HasPrefix(dst, "/") || filepath.IsAbs(dst) {
-		return dst // which is refused
+		return dst // an absolute destination is rejected later
 	}
 	if dst != "" {
 		at := path.Join(p.Dir, dst)
@@ -180,7 +181,7 @@ func located(file string) (string, error) {
 	return filepath.Join(Real(filepath.Dir(abs)), filepath.Base(abs)), nil
 }
 
-// Inputs are the files that go along.
+// Inputs returns the files that are sent with the command.
 func (p *Project) Inputs() []staging.Input {
 	var list []staging.Input
 	if p.goes() {

@@ -10,11 +10,11 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// marks are the files that tell the root of a project.
+// marks lists the files that identify the root of a project.
 var marks = []string{"pyproject.toml", "Project.toml", "package.json"}
 
-// rootOf returns the directory that goes along with a command run from dir: the root of
-// the git repository, else that of the nearest project, else dir itself.
+// rootOf returns the directory that is sent with a command that runs in dir. It is the root of the git
+// repository, or else the root of the nearest project, or else dir itself.
 func rootOf(dir string) string {
 	top := above(dir, ".git")
 	if top != "" && !isShared(top) {
@@ -26,10 +26,11 @@ func rootOf(dir string) string {
 	return cmp.Or(top, dir)
 }
 
-// workspace matches the files of uv and npm that make one project of several.
+// workspace matches the uv and npm settings that combine several projects into a workspace.
 var workspace = lazyregexp.New(`(?m)^\[tool\.uv\.workspace\]|"workspaces"\s*:`)
 
-// workspaceOf returns the root of the workspace that a project lies in, else the project.
+// workspaceOf returns the root of the workspace that contains a project, or the project itself if there is
+// none.
 func workspaceOf(project string) string {
 	if up := above(filepath.Dir(project), marks...); up != "" && !isShared(up) {
 		for _, name := range marks {
@@ -41,7 +42,7 @@ func workspaceOf(project string) string {
 	return project
 }
 
-// above returns the nearest directory, from dir upwards, that has one of some files.
+// above returns the nearest directory at or above dir that contains one of the named files, or "".
 func above(dir string, names ...string) string {
 	for {
 		if slices.ContainsFunc(names, func(n string) bool { return exists(filepath.Join(dir, n)) }) {
@@ -60,8 +61,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// isShared reports whether a directory holds more than one project: a home directory, what
-// is above it, one for temporary files, and those of the system.
+// isShared reports whether a directory holds more than one project. That applies to the home directory,
+// temporary directories, their ancestors, and system directories.
 func isShared(dir string) bool {
 	for _, d := range []string{home(), os.TempDir(), "/tmp", "/var/tmp"} {
 		if d != "" && in(dir, Real(d)) {
@@ -71,7 +72,7 @@ func isShared(dir string) bool {
 	return isSystem(dir)
 }
 
-// home returns the home directory; empty if there is none.
+// home returns the home directory, or "" if there is none.
 func home() string {
 	dir, err := os.UserHomeDir()
 	if err != nil || !filepath.IsAbs(dir) {
@@ -80,22 +81,22 @@ func home() string {
 	return dir
 }
 
-// system are directories that every machine has of its own.
+// system lists the system directories, which each machine provides itself.
 var system = []string{"/bin", "/boot", "/dev", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/nix", "/opt", "/proc", "/run", "/sbin", "/snap", "/sys", "/usr",
 	"/Applications", "/Library", "/System", "/private/etc", "/cvmfs"}
 
-// isSystem reports whether a path is the system's own.
+// isSystem reports whether a path is in a system directory.
 func isSystem(path string) bool {
 	return slices.ContainsFunc(system, func(dir string) bool { return in(dir, path) })
 }
 
-// in reports whether a path is dir or in it.
+// in reports whether path is dir or is inside dir.
 func in(dir, path string) bool {
 	rel, err := filepath.Rel(dir, path)
 	return err == nil && filepath.IsLocal(rel)
 }
 
-// Real returns a path without links; as much of it as there is.
+// Real resolves the symbolic links in the part of path that exists, and appends the rest unchanged.
 func Real(path string) string {
 	if r, err := filepath.EvalSymlinks(path); err == nil {
 		return r
@@ -106,7 +107,7 @@ func Real(path string) string {
 	return path
 }
 
-// slashed returns a path below a directory as a set has it; empty for the directory itself.
+// slashed returns path relative to dir and with slashes, as in a file set. It returns "" for dir itself.
 func slashed(dir, path string) string {
 	rel, err := filepath.Rel(dir, path)
 	if err != nil || rel == "." {

@@ -17,27 +17,28 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// Names of files with rules, each for the directory that it is in. Those of the second go first.
+// Names of ignore files. Each applies to the directory that contains it. Rules in ownRules take
+// precedence.
 const (
 	gitRules = ".gitignore"
 	ownRules = ".zorillaignore"
 )
 
-// rules say what is ignored in one repository, or in a directory that belongs to none. As in git,
-// the rules of a repository do not apply in a repository inside it. Our own files of rules do.
+// rules holds the ignore rules of one repository, or of a directory that belongs to none. As in git, the
+// rules of a repository do not apply in a nested repository. Rules from .zorillaignore files do.
 type rules struct {
 	all   *gitignore.Matcher
-	own   *gitignore.Matcher // the rules of our own files alone
-	files []ruleFile         // our own files that were read
-	below string             // Root, seen from the directory that the matchers' paths start in
-	noGit bool               // only our own files of rules count
+	own   *gitignore.Matcher // only the rules from .zorillaignore files
+	files []ruleFile         // the .zorillaignore files read so far
+	below string             // Root, relative to the base directory of the matchers
+	noGit bool               // only .zorillaignore files apply
 }
 
-// A ruleFile is a file of rules for the directory at.
+// A ruleFile is an ignore file that applies to the directory at.
 type ruleFile struct{ path, at string }
 
-// rootRules reads the rules that hold in Root: the user's, the repository's, and those of the
-// directories from the top of the repository down to Root.
+// rootRules reads the rules that apply in Root: the user's, the repository's, and those of the directories
+// from the top of the repository down to Root.
 func (p *Project) rootRules() *rules {
 	r := &rules{all: gitignore.New(""), own: gitignore.New(""), noGit: p.all}
 	top := above(p.Root, ".git")
@@ -71,7 +72,7 @@ func (r *rules) restart(at string, excludes []string) *rules {
 	return inner
 }
 
-// enter reads the rules that a directory has itself; at is its path below Root.
+// enter reads the ignore files in dir, whose path below Root is at.
 func (r *rules) enter(dir, at string) { r.read(dir, path.Join(r.below, at)) }
 
 func (r *rules) read(dir, at string) {
@@ -88,7 +89,7 @@ func (r *rules) read(dir, at string) {
 
 func addRules(m *gitignore.Matcher, file, at string) { m.AddPatterns(readRules(file), at) }
 
-// readRules returns the text of a file of rules, or nothing if it cannot be read.
+// readRules returns the text of an ignore file, or nil if it cannot be read.
 func readRules(file string) []byte {
 	info, err := os.Stat(file)
 	if err != nil || !info.Mode().IsRegular() {
@@ -98,15 +99,15 @@ func readRules(file string) []byte {
 	if filepath.Base(file) == ownRules {
 		return format.UTF8(data)
 	}
-	return bytes.TrimPrefix(data, []byte("\uFEFF")) // git skips this mark, but does not decode UTF-16
+	return bytes.TrimPrefix(data, []byte("\uFEFF")) // git skips the byte order mark, but does not decode UTF-16
 }
 
-// ignored reports whether a file or directory is.
+// ignored reports whether the rules ignore a file or directory.
 func (r *rules) ignored(at string, isDir bool) bool {
 	return r.all.MatchPath(path.Join(r.below, at), isDir)
 }
 
-// excluded reports whether one of our own files of rules ignores a file or directory.
+// excluded reports whether a .zorillaignore file ignores a file or directory.
 func (r *rules) excluded(at string, isDir bool) bool {
 	return r.own.MatchPath(path.Join(r.below, at), isDir)
 }
@@ -125,7 +126,7 @@ func (p *Project) isUnversioned(dir, at string, r *rules) bool {
 	return r.ignored(at, true) || isShared(top) && r.ignored(join(at, "any-file"), false)
 }
 
-// excludes returns the files of rules that a repository has besides .gitignore, the weakest first.
+// excludes returns a repository's ignore files other than .gitignore, lowest precedence first.
 func (p *Project) excludes(top string) []string {
 	user := strings.TrimSpace(p.git(top, "config", "--path", "core.excludesFile"))
 	if user == "" {
@@ -173,7 +174,7 @@ func (p *Project) git(dir string, args ...string) string {
 	}
 	ctx, stop := context.WithTimeout(context.Background(), 5*time.Second)
 	defer stop()
-	// The repository may be somebody else's: it must not name programs that are run.
+	// The repository may belong to another user, so its configuration must not make git run programs.
 	cmd := exec.CommandContext(ctx, "git", append([]string{"-c", "core.fsmonitor=false", "-C", dir}, args...)...)
 	cmd.Env = append(os.Environ(), "GIT_OPTIONAL_LOCKS=0")
 	out, err := cmd.Output()
@@ -184,8 +185,8 @@ func (p *Project) git(dir string, args ...string) string {
 	return string(out)
 }
 
-// takenBack returns the files and directories that a directory's own rules name with "!" and
-// without wildcards: they go also when git ignores the directory that they are in.
+// takenBack returns the paths that the .zorillaignore file in dir re-includes with "!" and without
+// wildcards. They are sent even if git ignores their parent directory.
 func takenBack(dir, at string) []string {
 	data := readRules(filepath.Join(dir, ownRules))
 	var list []string

@@ -9,22 +9,22 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// rule says which rules hold in a directory.
+// A rule selects which entries of a directory are sent.
 type rule int
 
 const (
-	ruled rule = iota // what is ignored stays
-	free              // it is ignored itself, and somebody has named it: all goes but what is private
-	few               // only what is named goes
+	ruled rule = iota // send everything that is not ignored
+	free              // the directory is ignored but named: send everything that is not private
+	few               // send only named entries
 )
 
-// contents is what is known of the files that go along.
+// contents holds the results of scanning the files to send.
 type contents struct {
 	*tally
-	stays   map[string]staging.Part // what does not go, or not whole
-	sparse  map[string]bool         // directories of which only what is named goes
-	left    []leftOut               // what stays that a program may want
-	unread  []string                // what the system does not let us read
+	stays   map[string]staging.Part // entries that are not sent, or are sent without content
+	sparse  map[string]bool         // directories of which only named entries are sent
+	left    []leftOut               // unsent entries that the program may need
+	unread  []string                // entries that cannot be read
 	links   []link                  // symbolic links that are sent
 	sources []string                // local paths of the source files that are sent
 	shared  map[string]bool         // see [Project.Shared]
@@ -32,7 +32,7 @@ type contents struct {
 	notes   []string                // other differences from a local run
 }
 
-// Scan looks at what goes along, when all words are known.
+// Scan determines which files are sent. Call it after all arguments have been registered.
 func (p *Project) Scan() error {
 	// The target of a link may be anywhere, and may contain more links.
 	tried := make(map[string]bool)
@@ -46,7 +46,7 @@ func (p *Project) Scan() error {
 	return err
 }
 
-// scanOnce looks at what goes along, without following links.
+// scanOnce walks the files to send once, without following links.
 func (p *Project) scanOnce() error {
 	p.contents = contents{
 		tally:  newTally(),
@@ -88,7 +88,7 @@ func (p *Project) scan() error {
 	return nil
 }
 
-// walk looks at what is in a directory, whose path below Root is at.
+// walk scans the entries of dir, whose path below Root is at.
 func (p *Project) walk(dir, at string, list []fs.DirEntry, in rule, r *rules) error {
 	// A directory of which only some files are sent may be on the way to one that is sent whole.
 	sendsAll := in != few
@@ -123,12 +123,12 @@ func (p *Project) walk(dir, at string, list []fs.DirEntry, in rule, r *rules) er
 	return nil
 }
 
-// entry decides how much of an entry goes, and looks at what is in it.
+// entry decides how much of a directory entry is sent, and scans its content.
 func (p *Project) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error {
 	if _, own := p.stays[at]; own {
 		return nil
 	}
-	if p.given[at] || p.apart[at] != "" && !p.shared[at] { // it comes by itself
+	if p.given[at] || p.apart[at] != "" && !p.shared[at] { // the entry is sent separately
 		p.stays[at] = staging.Empty
 		return nil
 	}
@@ -156,7 +156,7 @@ func (p *Project) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error 
 			in = free
 		}
 	case stays == staging.Whole:
-	case d.IsDir() && p.holds[at]: // something that goes
+	case d.IsDir() && p.holds[at]: // the directory contains an entry that is sent
 		in = few
 	default:
 		p.stays[at] = stays
@@ -169,7 +169,7 @@ func (p *Project) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error 
 	return p.file(path, at, d)
 }
 
-// judge says how much of an entry goes when nobody names it.
+// judge returns how much of an entry is sent if the command does not name it.
 func (p *Project) judge(dir, at string, d fs.DirEntry, list []fs.DirEntry, in rule, r *rules) staging.Part {
 	switch {
 	case in == few, at == p.thin, p.all && isOurs(at), isPrivate(dir, d), isEnvironment(list), d.Name() == "__pycache__":
@@ -182,21 +182,21 @@ func (p *Project) judge(dir, at string, d fs.DirEntry, list []fs.DirEntry, in ru
 	return staging.Whole
 }
 
-// cannot notes what the system does not let us read.
+// cannot records an entry that cannot be read.
 func (p *Project) cannot(at string, part staging.Part) {
 	p.stays[at] = part
 	p.unread = append(p.unread, at)
 }
 
-// file takes a file.
+// file counts a file that is to be sent. It excludes special and unreadable files.
 func (p *Project) file(path, at string, d fs.DirEntry) error {
 	info, err := d.Info()
 	if err != nil {
-		return nil // it is gone
+		return nil // the file was removed meanwhile
 	}
 	switch {
 	case info.Mode()&(fs.ModeSocket|fs.ModeNamedPipe|fs.ModeDevice|fs.ModeIrregular) != 0:
-		p.stays[at] = staging.None // it has no content of its own
+		p.stays[at] = staging.None // special files have no content to send
 		return nil
 	case info.Mode().IsRegular() && info.Mode().Perm()&0o444 != 0o444:
 		f, err := os.Open(path)
@@ -212,7 +212,8 @@ func (p *Project) file(path, at string, d fs.DirEntry) error {
 	return p.tally.file(at, info, p.named[at] || p.all)
 }
 
-// part says how much of an entry goes. What came after [Project.Scan] goes with its directory.
+// part returns how much of an entry is sent. An entry created after [Project.Scan] is sent with its
+// directory.
 func (p *Project) part(at string) staging.Part {
 	if part, ok := p.stays[at]; ok {
 		return part
@@ -251,13 +252,13 @@ func (p *Project) LeavesOut(dir string) bool {
 	return !p.wants[at] && !p.holds[at]
 }
 
-// want notes a path below Root that goes whatever the rules say.
+// want records a path below Root that is sent regardless of the ignore rules.
 func (p *Project) want(at string) {
 	p.wants[at] = true
 	p.hold(parent(at))
 }
 
-// hold notes a directory below Root that is there at a worker, if only empty.
+// hold records a directory below Root that must exist on a worker, even if it is empty there.
 func (p *Project) hold(dir string) {
 	for ; dir != "" && !p.holds[dir]; dir = parent(dir) {
 		p.holds[dir] = true

@@ -8,10 +8,12 @@ import (
 	"strings"
 )
 
-// Script notes the files that the commands of a script read and write: patterns, seen from where
-// it starts. A script is not changed, so its relative paths must lead to the same files at a
-// worker: where one leads above Root, a directory above becomes Root, of which only the old one and
-// what is named goes. It is to be called before any word is known.
+// Script records the files that a script's commands read and write, given as patterns relative to its
+// start directory. Call it before any argument is registered.
+//
+// The script is not rewritten, so its relative paths must lead to the same files on a worker. If a path
+// leads above Root, an ancestor directory becomes the new Root. Of that directory, only the old Root and
+// the named files are sent.
 func (p *Project) Script(reads, writes []string) {
 	var files, dirs []string
 	exact := make(map[string]bool)
@@ -22,7 +24,8 @@ func (p *Project) Script(reads, writes []string) {
 			writes = append(writes, pattern)
 		}
 		file := filepath.Join(p.start, pattern)
-		// A * may stand for the value of a task, and a plain word that names nothing is no prefix.
+		// A * may stand for a task's value, and a plain argument that names no file is not treated as a
+		// prefix.
 		if strings.Contains(pattern, "*") || len(found) == 0 && (!strings.Contains(pattern, "/") || isSystem(file)) {
 			continue
 		}
@@ -63,14 +66,14 @@ func (p *Project) Script(reads, writes []string) {
 	}
 }
 
-// matches returns the files that a relative pattern means, but for those of the system. What is private
-// has to be named in full.
+// matches returns the files that match a relative pattern, except system files. A private file matches
+// only if the pattern is its exact name.
 func (p *Project) matches(pattern string) (files []string) {
 	dir := p.start
 	for pattern = path.Clean(pattern); pattern == ".." || strings.HasPrefix(pattern, "../"); pattern = path.Clean("." + pattern[2:]) {
 		dir = filepath.Dir(dir)
 	}
-	found, _ := fs.Glob(os.DirFS(dir), pattern) // a word that is no pattern names nothing
+	found, _ := fs.Glob(os.DirFS(dir), pattern) // a malformed pattern matches nothing
 	for _, name := range found {
 		if name != pattern && hasPrivate(dir, name) {
 			continue
@@ -96,7 +99,7 @@ func hasPrivate(dir, at string) bool {
 	return false
 }
 
-// raise makes a directory above Root the new one.
+// raise makes root, an ancestor of Root, the new Root.
 func (p *Project) raise(root string) {
 	if root == p.Root {
 		return
@@ -112,7 +115,8 @@ func (p *Project) raise(root string) {
 	*p = *wider
 }
 
-// Inside returns the path below Root, with slashes, of a file as the command names it, if it lies there.
+// Inside returns the slash-separated path below Root of a file that the command names. It reports whether
+// the file is inside Root.
 func (p *Project) Inside(file string) (at string, ok bool) {
 	if rest, ok := strings.CutPrefix(file, "~/"); ok {
 		file = filepath.Join(home(), rest)

@@ -13,22 +13,22 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// Limits of what goes along by itself. A single file that the command names does not count.
+// Limits on the files that are sent automatically. Files that the command names individually do not count.
 const (
 	maxBytes = 1 << 30
 	maxFiles = 20_000
 
-	maxSeen = 10 * maxFiles // more are not looked at, to say which are the largest
+	maxSeen = 10 * maxFiles // the search for the largest entries stops after this many files
 )
 
-// tally counts what goes along.
+// tally counts the files that are sent.
 type tally struct {
 	amount
 	named   amount             // files that the command names
-	entries map[string]*amount // by path: directories, and large files
+	entries map[string]*amount // totals of directories and large files, by path
 }
 
-// amount is how much there is of something.
+// An amount is a number of files and their total size.
 type amount struct {
 	files int
 	bytes int64
@@ -42,10 +42,10 @@ func (a amount) String() string {
 
 func newTally() *tally { return &tally{entries: make(map[string]*amount)} }
 
-// errMany ends a walk.
+// errMany stops a walk that has exceeded a limit.
 var errMany = errors.New("too many files")
 
-// file counts a file, with the directories that it is in.
+// file adds a file to the total and, unless it is named, to the totals of its parent directories.
 func (t *tally) file(at string, info fs.FileInfo, named bool) error {
 	var bytes int64
 	if info.Mode().IsRegular() {
@@ -71,7 +71,7 @@ func (t *tally) file(at string, info fs.FileInfo, named bool) error {
 	return nil
 }
 
-// check refuses what is too much, with the largest entries and the cure.
+// check returns an error if the limits are exceeded. The error lists the largest entries and a hint.
 func (t *tally) check(p *Project) error {
 	counted := amount{t.files - t.named.files - p.followed.files, t.bytes - t.named.bytes - p.followed.bytes}
 	if counted.files <= maxFiles && counted.bytes <= maxBytes {
@@ -94,14 +94,14 @@ func (t *tally) check(p *Project) error {
 		Shown(p.start, p.Root), more, counted, maxFiles, strings.Join(list, ", "), cure)
 }
 
-// weight is how much of a limit an entry takes.
+// weight returns the fraction of the size or file limit that an entry uses, whichever is larger.
 func (t *tally) weight(at string) float64 {
 	e := t.entries[at]
 	return max(float64(e.bytes)/maxBytes, float64(e.files)/maxFiles)
 }
 
-// largest returns the entries that take the most, three at most. Of directories in each other it
-// is the innermost that has nearly all.
+// largest returns up to three entries with the highest weight. Among nested directories it picks the
+// innermost one that has nearly all of the weight.
 func (t *tally) largest() []string {
 	heavier := func(a, b string) int { return cmp.Or(cmp.Compare(t.weight(b), t.weight(a)), cmp.Compare(a, b)) }
 	in := make(map[string][]string)

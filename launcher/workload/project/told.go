@@ -10,7 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// String says what goes along with the program, and why not more; empty: nothing.
+// String describes the files that are sent with the program, and why no more are sent. It returns "" if
+// there are none.
 func (p *Project) String() string {
 	var what []string
 	switch {
@@ -42,8 +43,8 @@ func (p *Project) String() string {
 	return text
 }
 
-// Stayed reports whether a file that is here did not go along, though its directory did; name is
-// seen from where the command is run.
+// Stayed reports whether an existing file in the project was not sent. Name is relative to the directory
+// that the command runs in.
 func (p *Project) Stayed(name string) bool {
 	file, err := located(filepath.Join(p.start, name))
 	if err != nil || !in(p.Root, file) || !exists(file) {
@@ -58,12 +59,12 @@ func (p *Project) Stayed(name string) bool {
 	return at != "" && !p.sent(file)
 }
 
-// shown is a path below Root as the user would type it.
+// shown returns a path below Root as the user would type it.
 func (p *Project) shown(at string) string {
 	return Shown(p.typedIn, filepath.Join(p.Root, filepath.FromSlash(at)))
 }
 
-// Shown is a path for people who are in a directory.
+// Shown formats the path of file for a user whose current directory is dir.
 func Shown(dir, file string) string {
 	if rel, err := filepath.Rel(dir, file); err == nil && (filepath.IsLocal(rel) || strings.Count(rel, "..") <= 2) {
 		return format.Shown(rel)

@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// RootFor returns the project that a directory belongs to, for [Whole]. Dir is absolute and has no links.
+// RootFor returns the root of the project that contains dir, for [Whole]. Dir must be absolute and contain
+// no links.
 func RootFor(dir string) (string, error) {
 	if isShared(dir) {
 		return "", fmt.Errorf("%s holds more than one project, and all of it would go along with each job; work in a directory of its own, or name one with --dir", dir)
@@ -20,9 +21,9 @@ func RootFor(dir string) (string, error) {
 	return dir, nil
 }
 
-// Whole returns a project in which the results of one job are the input of the next: what git ignores
-// goes along, and there is no limit on size. What is private, or in .zorillaignore, stays. Workers start in
-// dir, which lies in root; own is [Options.Own].
+// Whole returns a project in which the results of one job are the input of the next. Files that git
+// ignores are sent too, and there is no size limit. Private files and files that .zorillaignore excludes
+// are not sent. Workers start in dir, which is inside root. Own is as in [Options.Own].
 func Whole(root, dir string, own []string) *Project {
 	workDir, _ := os.Getwd() // only for the paths in messages
 	p := newProject(workDir, dir, true)
@@ -31,10 +32,12 @@ func Whole(root, dir string, own []string) *Project {
 	return p
 }
 
-// isOurs reports whether a path is that of results on their way to their places.
+// isOurs reports whether a path is one of zorilla's temporary entries for results that are being put in
+// place.
 func isOurs(at string) bool { return strings.HasPrefix(path.Base(at), ".zorilla-") }
 
-// Thin leaves a directory of the project here, but for some paths in it and what their links lead to.
+// Thin excludes a directory of the project, except for the given paths in it and the targets of their
+// links.
 func (p *Project) Thin(dir string, paths []string) {
 	if dir == p.Root || !in(p.Root, dir) {
 		return

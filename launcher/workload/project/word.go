@@ -11,16 +11,16 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Word sends the files that a word of the command names, and returns the word as the worker gets it.
-// The path may be the whole word, or follow "KEY=", "@" or a short option as in "-I../include". It may
-// also be one of several existing paths separated by commas.
+// Word sends the files that an argument of the command names, and returns the argument to pass to the
+// worker. The path may be the whole argument, or follow "KEY=", "@" or a short option as in
+// "-I../include". It may also be one of several existing paths separated by commas.
 func (p *Project) Word(word string) string { return p.word(word, p.path) }
 
-// Existing is like [Project.Word], but it only recognizes the paths of existing files. For a word
+// Existing is like [Project.Word], but it only recognizes the paths of existing files. For an argument
 // without a directory it makes no system call, so it can be called for each of many tasks.
 func (p *Project) Existing(word string) string { return p.word(word, p.existing) }
 
-// pathPrefix matches what a program may expect directly before a path.
+// pathPrefix matches a prefix, such as @ or -I, that may come directly before a path.
 var pathPrefix = lazyregexp.New(`^(@|-[A-Za-z])[^/.]*[/.]`)
 
 func (p *Project) word(word string, path func(string) (string, bool)) string {
@@ -51,7 +51,7 @@ func (p *Project) word(word string, path func(string) (string, bool)) string {
 	return key + strings.Join(list, ",")
 }
 
-// existing is path for a file that exists.
+// existing is like [Project.path], but accepts only existing files.
 func (p *Project) existing(word string) (to string, ok bool) {
 	if !p.isHere(word) {
 		return "", false
@@ -59,7 +59,7 @@ func (p *Project) existing(word string) (to string, ok bool) {
 	return p.path(word)
 }
 
-// isHere reports whether a word is the path of an existing file.
+// isHere reports whether an argument is the path of an existing file.
 func (p *Project) isHere(word string) bool {
 	if !strings.Contains(filepath.ToSlash(word), "/") {
 		return p.hasEntry(p.start, word)
@@ -68,8 +68,8 @@ func (p *Project) isHere(word string) bool {
 	return exists(file)
 }
 
-// absolute returns the absolute path that a word stands for. Portable reports whether the word
-// leads to the same place from a worker's directory: it is relative and never leaves Root.
+// absolute returns the absolute path that an argument refers to. Portable reports whether the argument
+// also works unchanged on a worker: it is relative and never leaves Root.
 func (p *Project) absolute(word string) (file string, portable bool) {
 	if rest, ok := strings.CutPrefix(word, "~/"); ok && home() != "" {
 		return filepath.Join(home(), rest), false
@@ -80,7 +80,7 @@ func (p *Project) absolute(word string) (file string, portable bool) {
 	return filepath.Join(p.start, word), filepath.IsLocal(filepath.Join(p.Dir, word))
 }
 
-// path is Word for what may be a path; ok tells that it is one.
+// path implements [Project.Word] for a string that may be a path. Ok reports whether it is one.
 func (p *Project) path(word string) (to string, ok bool) {
 	if word == "" || len(word) > wire.MaxPath || strings.ContainsAny(word, "\x00\n") || strings.Contains(word, "://") {
 		return "", false
@@ -95,16 +95,16 @@ func (p *Project) path(word string) (to string, ok bool) {
 		if p.elsewhere(word) {
 			return word, true
 		}
-		// What is to be made has a directory already; a plain word is no path.
+		// A path to be created must have an existing directory. An argument without a slash is not a path.
 		info, err := os.Stat(filepath.Dir(typed))
 		if err != nil || !info.IsDir() || !strings.ContainsRune(filepath.ToSlash(word), '/') {
 			return "", false
 		}
 	}
 	file, direct := p.route(typed)
-	real, _ := located(file) // it is absolute
+	real, _ := located(file) // cannot fail: file is absolute
 	inside := in(p.Root, file)
-	if inside && p.few && file == p.Root { // a home directory does not go, whoever names it
+	if inside && p.few && file == p.Root { // a home directory is never sent, even if it is named
 		return word, true
 	}
 	if !inside && (isSystem(real) || isShared(real) || !isHere && filepath.Dir(file) == "/") {
@@ -125,7 +125,7 @@ func (p *Project) path(word string) (to string, ok bool) {
 	if direct && portable {
 		return word, true
 	}
-	slash := word[len(strings.TrimSuffix(word, "/")):] // programs put names right behind it
+	slash := word[len(strings.TrimSuffix(word, "/")):] // keep a trailing slash: programs append names to it
 	return mark(at) + slash, true
 }
 
@@ -142,16 +142,17 @@ func (p *Project) send(file string) string {
 	return at
 }
 
-// name notes a path below Root that the command names.
+// name records a path below Root that the command names.
 func (p *Project) name(at string) {
 	p.named[at] = true
 	p.want(at)
 }
 
-// mark is a path in the worker's directory as an argument has it.
+// mark returns a path in the worker's directory in the form used in arguments, starting with
+// [wire.DirMark].
 func mark(at string) string { return wire.DirMark + "/" + at }
 
-// parent is the path of the directory that a path is in; empty for the top.
+// parent returns the directory that contains at, or "" at the top level.
 func parent(at string) string {
 	if dir := path.Dir(at); dir != "." {
 		return dir

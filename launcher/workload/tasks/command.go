@@ -11,39 +11,40 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// A Command is the words of a command with places for the values of a sweep.
+// A Command is a command whose arguments contain placeholders for the values of a sweep.
 type Command struct {
-	// Own says of a value of --each whether it names a file that its task alone gets: what
-	// stands for it at the worker, and where the file is in the worker's directory. At is
-	// empty for a file that every task gets, and both are for any other value. Own may be nil.
+	// Own determines whether a value of --each names a file that only its task receives. It returns the
+	// argument to use on the worker, and the file's path in the worker's directory. At is empty for a file
+	// that every task receives. Both results are empty for any other value. Own may be nil.
 	Own func(value string) (word, at string)
-	// Path returns a word that may be a path as it is at the worker; nil: as it is.
+	// Path translates an argument that may be a path to its form on the worker. If Path is nil, arguments
+	// are not changed.
 	Path func(word string) string
-	// Existing is like Path, but only for the path of an existing file. It is called for the words
-	// that need not be paths, so it must be fast. It is nil if Path is.
+	// Existing is like Path, but only for the path of an existing file. It is called for arguments that
+	// need not be paths, so it must be fast. It is nil if Path is.
 	Existing func(word string) string
 
 	sweep *Sweep
 	words [][]part
 }
 
-// part is a text, or the place of a value.
+// A part is either literal text or a placeholder.
 type part struct {
 	text  string
 	place place
 }
 
-// place says which value of a task goes somewhere: that of a parameter, or one of these.
+// A place identifies a placeholder. It is the index of a parameter, or one of the constants below.
 type place int
 
 const (
 	noPlace     place = -1 - iota
 	numberPlace       // the task's number
-	arrayPlace        // the same with the leading zeros of --array
+	arrayPlace        // the task's number with the leading zeros of --array
 )
 
-// Command finds the places in a command. Where --each has none its value comes last, as for
-// xargs and GNU parallel.
+// Command finds the placeholders in a command. If there is none for --each, its value becomes the last
+// argument, as with xargs and GNU parallel.
 func (s *Sweep) Command(argv []string) *Command {
 	c := &Command{sweep: s}
 	for _, w := range argv {
@@ -55,18 +56,18 @@ func (s *Sweep) Command(argv []string) *Command {
 	return c
 }
 
-// HasPlace reports whether a word has the place of a value.
+// HasPlace reports whether an argument contains a placeholder.
 func (s *Sweep) HasPlace(word string) bool {
 	return slices.ContainsFunc(s.parts(word), func(p part) bool { return p.place != noPlace })
 }
 
-// IsPlace reports whether {name} is the place of a value.
+// IsPlace reports whether {name} is a placeholder.
 func (s *Sweep) IsPlace(name string) bool { return s.place(name) != noPlace }
 
-// braces are what may be a place.
+// braces matches possible placeholders.
 var braces = lazyregexp.New(`\{(#|[A-Za-z_][A-Za-z0-9_.-]*)?\}`)
 
-// parts cuts a word at the places in it.
+// parts splits an argument into literal text and placeholders.
 func (s *Sweep) parts(word string) (list []part) {
 	from := 0
 	for _, at := range braces.FindAllStringIndex(word, -1) {
@@ -86,7 +87,7 @@ func (s *Sweep) parts(word string) (list []part) {
 	return list
 }
 
-// place returns what goes into the place of a name.
+// place returns the placeholder with the given name, or noPlace.
 func (s *Sweep) place(name string) place {
 	if name == "#" {
 		return numberPlace
@@ -106,17 +107,18 @@ func (c *Command) has(p place) bool {
 	})
 }
 
-// ownBraces are programs in whose language braces have a meaning.
+// ownBraces matches programs whose own language uses braces.
 var ownBraces = lazyregexp.New(`(^|[\s/;|&(])([gmn]?awk|perl|ruby|jq|sed|find)(\s|$)`)
 
-// CheckPlaces refuses a name that no parameter has: it would reach every task as it is.
+// CheckPlaces returns an error if the command contains a {name} that matches no parameter, because every
+// task would receive it unchanged.
 func (s *Sweep) CheckPlaces(typed []string) error {
 	for i, w := range typed {
 		if ownBraces.MatchString(w) {
 			return nil
 		}
 		if i > 0 && (typed[i-1] == "-c" || typed[i-1] == "-e" || typed[i-1] == "--eval") {
-			continue // it is a program
+			continue // the argument is program text
 		}
 		for _, at := range braces.FindAllStringSubmatchIndex(w, -1) {
 			if at[2] < 0 || at[0] > 0 && strings.ContainsRune("$@{", rune(w[at[0]-1])) || at[1] < len(w) && w[at[1]] == '}' {
@@ -140,7 +142,7 @@ func (s *Sweep) CheckPlaces(typed []string) error {
 	return nil
 }
 
-// Varies reports whether some word differs from task to task.
+// Varies reports whether any argument differs from task to task.
 func (c *Command) Varies() bool {
 	return slices.ContainsFunc(c.words, func(w []part) bool { return len(w) > 1 || w[0].place != noPlace })
 }
@@ -159,7 +161,7 @@ func (c *Command) Unused() (names []string) {
 	return names
 }
 
-// Words returns the command of the task with an index.
+// Words returns the command and arguments of the task with the given index.
 func (c *Command) Words(index int) []string {
 	values := c.sweep.Values(index)
 	argv := make([]string, len(c.words))
@@ -186,7 +188,8 @@ func (c *Command) word(i, index int, values []string) string {
 	return b.String()
 }
 
-// Task returns what the task with an index has of its own, for the pilots.
+// Task returns the number, arguments and inputs that are specific to the task with the given index, for
+// sending to a pilot.
 func (c *Command) Task(index int) *sweep.Task {
 	t := &sweep.Task{Number: uint64(c.sweep.Number(index))}
 	typed := c.sweep.Values(index)
@@ -210,7 +213,7 @@ func (c *Command) Task(index int) *sweep.Task {
 		switch {
 		case c.Path == nil:
 		case hasFile && slices.ContainsFunc(w, func(p part) bool { return p.place == place(each) }):
-			// A word such as {}.idx or labels/{} names another file than the task's own.
+			// An argument such as {}.idx or labels/{} names a different file from the task's own.
 			if namesOwn(w, place(each)) {
 				break
 			}
@@ -228,10 +231,11 @@ func (c *Command) Task(index int) *sweep.Task {
 	return t
 }
 
-// ownPrefix matches the text before a path in a word: an option, or the end of a list.
+// ownPrefix matches the text before a path in an argument: an option, or a list separator.
 var ownPrefix = lazyregexp.New(`([=,@]|^-[A-Za-z]|(^|=)\./)$`)
 
-// namesOwn reports whether a word has the value of --each as a whole path, or as the directory of one.
+// namesOwn reports whether an argument has the value of --each as a whole path, or as the directory of
+// one.
 func namesOwn(w []part, each place) bool {
 	for i, p := range w {
 		if p.place != each {

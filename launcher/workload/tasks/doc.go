@@ -1,16 +1,16 @@
-// Package tasks says what the tasks of a sweep are.
+// Package tasks defines the tasks of a sweep.
 //
-// A sweep runs one command many times, each time with other values. [Parse] reads what the
-// user wants (--array, --each, --grid) into a [Sweep]: its parameters with their values, and
-// the tasks' numbers. A [Command] is the user's words with the places where values go:
+// A sweep runs one command many times, each time with different values. [Parse] turns the flags --array,
+// --each and --grid into a [Sweep], which holds the parameters, their values and the task numbers. A
+// [Command] is the user's command with placeholders for the values:
 //
 //	{}      the value of --each, or the number of --array
 //	{#}     the task's number
 //	{NAME}  the value of a parameter of --grid
 //
-// Nothing else is replaced. In a line for a shell a place is written as a quoted variable,
-// so that a value stays data whatever is in it.
+// Nothing else is replaced. In a shell command line, a placeholder is written as a quoted variable, so
+// that the shell never interprets a value as code.
 //
-// The package also has the format of tasks.csv, the table of what became of the tasks. It
-// reads and writes no files: package launcher does.
+// The package also defines the format of tasks.csv, the table of task outcomes. It does no file I/O, which
+// is left to the launcher.
 package tasks

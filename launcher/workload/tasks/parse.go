@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// Wanted is what the user writes to have a sweep: the values of the flags.
+// Wanted holds the values of the flags that define a sweep.
 type Wanted struct {
 	Array []string // --array
 	Each  []string // --each
@@ -19,16 +19,16 @@ type Wanted struct {
 	Most  int      // -j
 }
 
-// Any reports whether a sweep is wanted.
+// Any reports whether the flags request a sweep.
 func (w Wanted) Any() bool { return len(w.Array)+len(w.Each)+len(w.Grid) > 0 }
 
-// Files are what lists and globs are read from.
+// Files provides the file access that [Parse] needs for lists and globs.
 type Files struct {
-	Read func(name string) ([]byte, error)      // a file; "-" is standard input
-	Glob func(pattern string) ([]string, error) // what is there, in order
+	Read func(name string) ([]byte, error)      // reads a file; "-" means standard input
+	Glob func(pattern string) ([]string, error) // returns the matching paths, in order
 }
 
-// Parse reads what is wanted. Its errors are the user's.
+// Parse builds a sweep from the flags. Any error is a usage error.
 func Parse(w Wanted, files Files) (*Sweep, error) {
 	s := &Sweep{Most: w.Most}
 	if len(w.Array) > 0 {
@@ -84,7 +84,7 @@ func Parse(w Wanted, files Files) (*Sweep, error) {
 	return s, nil
 }
 
-// bounded refuses too many tasks.
+// bounded returns an error if n exceeds maxTasks.
 func bounded(n *big.Int) error {
 	if n.Cmp(big.NewInt(maxTasks)) > 0 {
 		return fmt.Errorf("that makes %v tasks; a sweep has at most %d", n, maxTasks)
@@ -92,7 +92,7 @@ func bounded(n *big.Int) error {
 	return nil
 }
 
-// array reads ranges of numbers, and after a % how many tasks run at once.
+// array parses ranges of numbers, optionally followed by % and the number of tasks that may run at once.
 func (s *Sweep) array(text string) error {
 	ranges, most, ok := strings.Cut(text, "%")
 	if ok {
@@ -134,7 +134,7 @@ func (s *Sweep) array(text string) error {
 	}
 	for _, one := range spans {
 		for n := int(one.first); n <= int(one.last); n += int(one.step) {
-			if !seen[n] { // as for queueing systems, a number is one task
+			if !seen[n] { // as in batch schedulers, a repeated number is one task
 				seen[n] = true
 				s.Numbers = append(s.Numbers, n)
 				s.pad(one.width)
@@ -152,7 +152,7 @@ func (s *Sweep) pad(width int) {
 	}
 }
 
-// each reads a glob, a list in a file, or one from standard input.
+// each returns the values of one --each flag: a glob, a list in a file, or a list on standard input.
 func each(text string, files Files) (list, error) {
 	switch name, isFile := strings.CutPrefix(text, "@"); {
 	case text == "":
@@ -191,10 +191,10 @@ func read(name string, files Files) (list, error) {
 	return lines(name, data)
 }
 
-// gridName is the name of a parameter.
+// gridName matches a valid parameter name.
 var gridName = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_.-]*$`)
 
-// grid reads NAME=VALUES.
+// grid parses NAME=VALUES.
 func grid(text string, files Files) (string, list, error) {
 	name, values, ok := strings.Cut(text, "=")
 	switch {
@@ -220,7 +220,7 @@ func grid(text string, files Files) (string, list, error) {
 	return name, l, nil
 }
 
-// emptyHint asks for the usual reason why a value is not there.
+// emptyHint returns a hint about the usual cause of an empty value, or "" if text is not empty.
 func emptyHint(text string) string {
 	if text == "" {
 		return "; is a variable of your shell empty?"
@@ -228,7 +228,7 @@ func emptyHint(text string) string {
 	return ""
 }
 
-// Ranges writes the numbers of tasks as --array takes them.
+// Ranges formats task numbers in the syntax of --array.
 func Ranges(numbers []int) string {
 	numbers = slices.Compact(slices.Sorted(slices.Values(numbers)))
 	var parts []string

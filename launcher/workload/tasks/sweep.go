@@ -10,33 +10,35 @@ import (
 // maxTasks limits the number of tasks of a sweep.
 const maxTasks = 1 << 20
 
-// maxNumber is the largest number of a task.
+// maxNumber is the largest task number.
 const maxNumber = 1<<31 - 1
 
-// A Sweep is the tasks of a job. Task number and place are two things: tasks have an index,
-// from 0, and a number, which the user sees.
+// A Sweep describes the tasks of a job. Each task has an index, starting at 0, and a number, which the
+// user sees.
 type Sweep struct {
-	// Numbers are the numbers given to --array, in order; nil: they count from 1.
+	// Numbers are the numbers given to --array, in order. If nil, tasks are numbered from 1.
 	Numbers []int `json:"numbers,omitempty"`
-	// Widths says which numbers were written with leading zeros, which {} keeps. It is sorted.
+	// Widths records which numbers were written with leading zeros, which {} preserves. It is sorted.
 	Widths []Width `json:"widths,omitempty"`
 
-	// Params differ from task to task, the last one fastest. Without any there is --array.
+	// Params are the parameters that differ from task to task. The last one varies fastest. Params is
+	// empty for --array.
 	Params []Param `json:"params,omitempty"`
 
-	Most     int `json:"most,omitempty"`      // tasks that run at once; 0: as many as there are slots
-	MaxFails int `json:"max_fails,omitempty"` // the sweep ends when more tasks have failed; 0: it goes on
+	Most     int `json:"most,omitempty"`      // maximum tasks running at once; 0 means one for each slot
+	MaxFails int `json:"max_fails,omitempty"` // the sweep ends when more tasks than this have failed; 0 means no limit
 }
 
-// A Width is the least number of digits in the numbers of the tasks from one index up to that of the next Width.
+// A Width is the minimum number of digits in task numbers, from index From up to the From of the next
+// Width.
 type Width struct {
 	From   int `json:"from"`
 	Digits int `json:"digits"`
 }
 
-// A Param is something that differs from task to task.
+// A Param is a parameter of a sweep with its list of values.
 type Param struct {
-	Name   string   `json:"name"` // as in {NAME}; empty for --each, whose place is {}
+	Name   string   `json:"name"` // as in {NAME}; empty for --each, whose placeholder is {}
 	Values []string `json:"values"`
 }
 
@@ -52,7 +54,7 @@ func (s *Sweep) Count() int {
 	return n
 }
 
-// Number returns the number of the task with an index.
+// Number returns the number of the task with the given index.
 func (s *Sweep) Number(index int) int {
 	if s.Numbers != nil {
 		return s.Numbers[index]
@@ -60,7 +62,7 @@ func (s *Sweep) Number(index int) int {
 	return index + 1
 }
 
-// written returns the number of the task with an index as the user wrote it.
+// written returns the number of the task with the given index, with the leading zeros that the user wrote.
 func (s *Sweep) written(index int) string {
 	next := sort.Search(len(s.Widths), func(i int) bool { return s.Widths[i].From > index })
 	if next == 0 {
@@ -69,7 +71,7 @@ func (s *Sweep) written(index int) string {
 	return fmt.Sprintf("%0*d", s.Widths[next-1].Digits, s.Number(index))
 }
 
-// Index returns the index of the task with a number; -1: there is none.
+// Index returns the index of the task with the given number, or -1 if there is none.
 func (s *Sweep) Index(number int) int {
 	if s.Numbers != nil {
 		return slices.Index(s.Numbers, number)
@@ -90,7 +92,7 @@ func (s *Sweep) Values(index int) []string {
 	return values
 }
 
-// Each returns the place of the --each parameter in Params; -1: there is none.
+// Each returns the index of the --each parameter in Params, or -1 if there is none.
 func (s *Sweep) Each() int {
 	return slices.IndexFunc(s.Params, func(p Param) bool { return p.Name == "" })
 }
@@ -98,7 +100,7 @@ func (s *Sweep) Each() int {
 // Name returns the name of a task's directory, and of a column.
 func Name(number int) string { return "task-" + strconv.Itoa(number) }
 
-// Check finds what is wrong with a sweep that was read from a file.
+// Check validates a sweep that was read from a file.
 func (s *Sweep) Check() error {
 	for _, p := range s.Params {
 		if len(p.Values) == 0 || len(p.Values) > maxTasks {

@@ -11,41 +11,40 @@ import (
 	"strings"
 )
 
-// TableName is the file of an output directory that says what became of the tasks.
+// TableName is the name of the file in an output directory that lists the outcome of each task.
 const TableName = "tasks.csv"
 
-// columns are those of every table. The parameters come after the first.
+// columns lists the columns that every table has. The parameters are inserted after the first.
 var columns = []string{"task", "state", "exit", "seconds", "site", "host", "result"}
 
-// eachColumn is the column of what {} stood for.
+// eachColumn is the name of the column for the value of --each.
 const eachColumn = "value"
 
-// maxResult is how many bytes of a task's last line are in the table.
+// maxResult is the maximum number of bytes of a task's last output line in the table.
 const maxResult = 1000
 
-// A State is what became of a task.
+// A State is the outcome of a task.
 type State string
 
 // The states of tasks.
 const (
-	Waiting State = "waiting" // it has not ended, or its results are not here
-	Done    State = "done"    // with exit status 0
+	Waiting State = "waiting" // the task has not ended, or its results have not arrived
+	Done    State = "done"    // the task exited with status 0
 	Failed  State = "failed"
 )
 
-// A Row tells what became of one task.
+// A Row is the outcome of one task.
 type Row struct {
 	State   State
-	Exit    int     // as a shell has it: 128+n for a signal
-	Seconds float64 // from the start of its program to the end
+	Exit    int     // exit status as a shell reports it: 128+n for signal n
+	Seconds float64 // run time of the task's program
 	Site    string
 	Host    string
-	Result  string // the last line that it printed
+	Result  string // the last line that the task printed
 }
 
-// Table is tasks.csv: a row for each task of a sweep. Its lines can be read by any program
-// that knows CSV; a line has every value of its task, so that one line alone can be put in
-// place of an older one.
+// A Table holds the contents of tasks.csv, with one row for each task of a sweep. The file is standard
+// CSV. Each line has all values of its task, so a single line can replace an older one.
 type Table struct {
 	sweep *Sweep
 	rows  []Row // by index
@@ -57,7 +56,7 @@ func NewTable(s *Sweep) *Table {
 	return &Table{sweep: s, rows: make([]Row, s.Count()), count: map[State]int{}}
 }
 
-// Row returns what became of the task with an index.
+// Row returns the outcome of the task with the given index.
 func (t *Table) Row(index int) Row {
 	r := t.rows[index]
 	if r.State == "" {
@@ -66,14 +65,14 @@ func (t *Table) Row(index int) Row {
 	return r
 }
 
-// Set puts another row in place of a task's.
+// Set replaces the row of the task with the given index.
 func (t *Table) Set(index int, r Row) {
 	t.count[t.rows[index].State]--
 	t.count[r.State]++
 	t.rows[index] = r
 }
 
-// Count returns how many tasks have a state.
+// Count returns the number of tasks in state s.
 func (t *Table) Count(s State) int {
 	if s == Waiting {
 		return len(t.rows) - t.count[Done] - t.count[Failed]
@@ -81,7 +80,7 @@ func (t *Table) Count(s State) int {
 	return t.count[s]
 }
 
-// head has the names of the columns.
+// head returns the column names.
 func (t *Table) head() []string {
 	head := []string{columns[0]}
 	for _, p := range t.sweep.Params {
@@ -94,10 +93,10 @@ func (t *Table) head() []string {
 	return append(head, columns[1:]...)
 }
 
-// appendHead appends the first line.
+// appendHead appends the header line.
 func (t *Table) appendHead(b []byte) []byte { return appendLine(b, t.head()) }
 
-// AppendRow appends the line of the task with an index.
+// AppendRow appends the CSV line of the task with the given index to b.
 func (t *Table) AppendRow(b []byte, index int) []byte {
 	r := t.Row(index)
 	exit, took := "", ""
@@ -108,7 +107,7 @@ func (t *Table) AppendRow(b []byte, index int) []byte {
 	return appendLine(b, append(fields, string(r.State), exit, took, r.Site, r.Host, r.Result))
 }
 
-// appendLine appends one line of CSV, quoted as RFC 4180 has it.
+// appendLine appends one line of CSV, quoted according to RFC 4180.
 func appendLine(b []byte, fields []string) []byte {
 	for i, f := range fields {
 		if i > 0 {
@@ -141,9 +140,8 @@ func (t *Table) Write(w io.Writer) error {
 	return err
 }
 
-// Read takes the rows of a table, or lines of one without its head: a later row of a task
-// replaces an earlier one. A last line without an end is of a write that was cut off, and
-// does not count.
+// Read parses the rows of a table, with or without the header line. A later row of a task replaces an
+// earlier one. A last line without a newline comes from an interrupted write and is ignored.
 func (t *Table) Read(data []byte) error {
 	data = data[:bytes.LastIndexByte(data, '\n')+1]
 	r := csv.NewReader(bytes.NewReader(data))
@@ -200,12 +198,13 @@ func (t *Table) Read(data []byte) error {
 	}
 }
 
-// LastLine returns the last line of a text that says something, as the table has it; text
-// may be the end of a longer one.
+// LastLine returns the last non-blank line of text in the form stored in the table: truncated to 1000
+// bytes, as valid UTF-8, and without control characters other than tab. Text may be the tail of a longer
+// output.
 func LastLine(text []byte) string {
 	text = bytes.TrimRight(text, "\r\n \t")
 	line := text[bytes.LastIndexByte(text, '\n')+1:]
-	line = line[bytes.LastIndexByte(line, '\r')+1:] // a progress bar writes over itself
+	line = line[bytes.LastIndexByte(line, '\r')+1:] // a progress bar overwrites its own line
 	if len(line) > maxResult {
 		line = line[:maxResult]
 	}

@@ -13,15 +13,15 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// A span is a range of numbers: first, first+step, ... up to last. Numbers with decimals are
-// kept as whole ones, so that 0.1-0.9:0.1 has 0.3 and not 0.30000000000000004.
+// A span is a range of numbers: first, first+step, ... up to last. Decimal numbers are stored as scaled
+// integers, so that 0.1-0.9:0.1 contains 0.3 and not 0.30000000000000004.
 type span struct {
 	first, last, step int64
 	decimals          int
-	width             int // 001-100: numbers have so many digits at least
+	width             int // minimum number of digits, such as 3 for 001-100
 }
 
-// spanText is a range, with a step or without.
+// spanText matches a range with an optional step.
 var spanText = lazyregexp.New(`^(-?[0-9]+(?:\.[0-9]+)?)-(-?[0-9]+(?:\.[0-9]+)?)(?::(-?[0-9]+(?:\.[0-9]+)?))?$`)
 
 // parseSpan reads FIRST-LAST or FIRST-LAST:STEP. It reports whether the text is a range at all.
@@ -73,7 +73,7 @@ func paddedWidth(number string) int {
 
 func (s span) count() uint64 { return uint64((s.last-s.first)/s.step) + 1 }
 
-// text writes a number of the range.
+// text formats a number of the range.
 func (s span) text(n int64) string {
 	if s.decimals == 0 {
 		return fmt.Sprintf("%0*d", s.widthOf(n), n)
@@ -94,14 +94,14 @@ func (s span) widthOf(n int64) int {
 	return s.width
 }
 
-// A list is values that are counted before they are written out: a range may stand for more
-// than there is memory for.
+// A list holds values and unexpanded ranges. It is counted before it is expanded, because a range may have
+// more values than fit in memory.
 type list []item
 
 type item struct {
-	text string // as it was written
+	text string // the item as the user wrote it
 	span span
-	is   bool // it is a range
+	is   bool // the item is a range
 }
 
 func (l list) count() *big.Int {
@@ -181,7 +181,7 @@ func splitList(text string) ([]string, error) {
 			if text[i] == ',' && len(open) == 0 {
 				from = i
 			}
-		case (c == '"' || c == '\'') && (i == 0 || strings.IndexByte(" ,=:"+openers, text[i-1]) >= 0): // not as in it's
+		case (c == '"' || c == '\'') && (i == 0 || strings.IndexByte(" ,=:"+openers, text[i-1]) >= 0): // a quote that opens a value, not an apostrophe as in it's
 			i = closingQuote(text, i)
 			if i < 0 {
 				return nil, unmatched(c)
@@ -240,8 +240,8 @@ func (l list) checkOverlap() error {
 	return nil
 }
 
-// lines returns the values of a file: one a line, blank lines left out. Commas belong to the
-// value, as does all else but the line's end.
+// lines returns the values in a file, one for each non-blank line. Everything except the line ending is
+// part of the value, including commas.
 func lines(name string, data []byte) (list, error) {
 	data = format.UTF8(data)
 	if i := bytes.IndexByte(data, 0); i >= 0 {

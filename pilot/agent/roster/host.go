@@ -8,8 +8,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 )
 
-// ownAddress returns the address at which other hosts of the site most likely reach this one: that from
-// which it talks to its hub, else that of its default route, else any.
+// ownAddress returns the address at which other hosts of the site most likely reach this one. It prefers
+// the source address of the connection to the hub, then that of the default route, then any interface
+// address.
 func ownAddress(ep *transport.Endpoint) netip.Addr {
 	if a := ep.SiteAddress(); a.IsGlobalUnicast() {
 		return a
@@ -27,8 +28,8 @@ func ownAddress(ep *transport.Endpoint) netip.Addr {
 	return netip.AddrFrom4([4]byte{127, 0, 0, 1})
 }
 
-// freePort returns a TCP port that is free now. It lies below those that systems give to
-// outgoing connections, so it is likely to stay free.
+// freePort returns a TCP port that is currently free. The port is below the ephemeral range, so it is
+// likely to remain free.
 func freePort() uint16 {
 	var port int
 	for range 100 {

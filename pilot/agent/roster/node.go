@@ -12,23 +12,25 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// A Node has the rosters of the jobs that one node manages or works for. The zero value is ready.
+// A Node holds the rosters of the jobs that one node manages or runs workers for. The zero value is ready
+// to use.
 type Node struct {
-	Host string // the name of this one; it is set before the first Apply
+	Host string // name of this host; must be set before the first Apply
 
 	mu        sync.Mutex
 	jobs      map[wire.JobID]*Roster
 	following sync.WaitGroup
 }
 
-// Job returns the roster of a job; nil when there is none here.
+// Job returns the roster of a job, or nil if this node has none.
 func (n *Node) Job(id wire.JobID) *Roster {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.jobs[id]
 }
 
-// Apply takes the effects of the node's core, before their messages are sent. It does not block.
+// Apply updates the rosters from the effects of the node's core. Call it before sending the effects'
+// messages. It does not block.
 func (n *Node) Apply(ctx context.Context, ep *transport.Endpoint, fx *core.Effects) {
 	for _, e := range fx.Events {
 		switch e := e.(type) {
@@ -62,7 +64,7 @@ func (n *Node) Apply(ctx context.Context, ep *transport.Endpoint, fx *core.Effec
 	}
 }
 
-// Wait waits for the goroutines of Apply, whose context has ended.
+// Wait waits for the goroutines that Apply started. The context passed to Apply must have ended.
 func (n *Node) Wait() { n.following.Wait() }
 
 func (n *Node) add(ctx context.Context, ep *transport.Endpoint, id wire.JobID) *Roster {
@@ -89,7 +91,7 @@ func (n *Node) drop(id wire.JobID) {
 	}
 }
 
-// granted enters a new attempt, on the primary.
+// granted records a new attempt. It runs on the primary.
 func (j *Roster) granted(e core.WorkerChanged) {
 	j.change(func() {
 		j.network = e.Placement.Network
@@ -103,7 +105,8 @@ func (j *Roster) granted(e core.WorkerChanged) {
 	})
 }
 
-// hostName makes a pilot's word safe for the files and variables of other sites.
+// hostName sanitizes a host name reported by a pilot, so that it is safe in the files and variables of
+// other sites.
 func hostName(name string) string {
 	return strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '-' {
@@ -113,7 +116,7 @@ func hostName(name string) string {
 	}, strings.TrimLeft(name, "-"))
 }
 
-// ended enters the end of an attempt, on the primary.
+// ended records the end of an attempt. It runs on the primary.
 func (j *Roster) ended(e core.WorkerChanged) {
 	j.change(func() {
 		switch m := &j.members[e.Key.Rank]; {

@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	maxEntries = 256 // in an update
+	maxEntries = 256 // entries in one update
 
-	// Updates are apart by some multiple of what it costs to make one for each pilot, so that in a large job
-	// each tells of many changes. New workers wait for them.
+	// The pause between updates is proportional to the cost of building one for every pilot, so that in a
+	// large job each update covers many changes. New workers have to wait for the next update.
 	pausePerPilot = time.Millisecond
-	pausePerRank  = 2 * time.Microsecond // for each pilot
+	pausePerRank  = 2 * time.Microsecond // per rank and pilot
 	maxPause      = 2 * time.Second
 )
 
@@ -44,7 +44,7 @@ type entry struct {
 	Rank    uint32 `cbor:"1,keyasint"`
 	Attempt uint32 `cbor:"2,keyasint"`
 	State   State  `cbor:"3,keyasint"`
-	Pilot   *Pilot `cbor:"4,keyasint,omitempty"` // nil: that of the entry before
+	Pilot   *Pilot `cbor:"4,keyasint,omitempty"` // nil means the pilot of the previous entry
 }
 
 // Serve sends a pilot the table of a job that this node manages, and its changes.
@@ -67,7 +67,8 @@ func (n *Node) Serve(ctx context.Context, s *transport.Stream, h *hello) {
 	<-sent
 }
 
-// greet enters what a pilot tells of itself. It returns false for one that was never granted a worker.
+// greet records the address, port and host name that a pilot reports. It returns false if the address is
+// invalid or the pilot was never granted a worker.
 func (j *Roster) greet(node wire.NodeID, h hello) (known bool) {
 	if a, err := netip.ParseAddr(h.Address); err != nil || a.Zone() != "" {
 		return false
@@ -117,7 +118,7 @@ func (j *Roster) betweenUpdates() time.Duration {
 	return min(time.Duration(len(j.pilots))*(pausePerPilot+time.Duration(len(j.members))*pausePerRank), maxPause)
 }
 
-// difference returns the entries that make one table of another.
+// difference returns the entries that turn the table from into the table to.
 func difference(from, to *Table) (list []entry) {
 	var last *Pilot
 	for rank, m := range to.Members {
@@ -133,7 +134,7 @@ func difference(from, to *Table) (list []entry) {
 	return list
 }
 
-// follow keeps the table the same as the primary's, until ctx ends.
+// follow keeps the table synchronized with the primary's until ctx ends.
 func (j *Roster) follow(ctx context.Context, primary wire.NodeID, host string) {
 	h := hello{j.id, ownAddress(j.ep).String(), freePort(), wire.Clip(host, wire.MaxName)}
 	if primary == j.Self() {
@@ -152,7 +153,7 @@ func (j *Roster) follow(ctx context.Context, primary wire.NodeID, host string) {
 	}
 }
 
-// receive takes updates until the stream ends or one is invalid.
+// receive applies updates until the stream ends or an update is invalid.
 func (j *Roster) receive(r io.Reader) {
 	var list []entry
 	for {

@@ -24,14 +24,14 @@ type Roster struct {
 	life   context.Context
 	cancel context.CancelFunc
 
-	unfollow context.CancelFunc // nil: it follows nobody; the agent loop's own
+	unfollow context.CancelFunc // stops following the primary; nil if not following; used only by the agent's loop
 
 	mu         sync.Mutex
 	primary    wire.NodeID
 	network    wire.Network
 	members    []Member
 	pilots     map[wire.NodeID]*Pilot
-	table      *Table // a copy of the above; nil: none was made since the last change
+	table      *Table // snapshot of the fields above; nil if none was made since the last change
 	changed    chan struct{}
 	approached map[wire.NodeID]time.Time // when the first stream to a node was opened
 }
@@ -42,7 +42,7 @@ func (j *Roster) ID() wire.JobID { return j.id }
 // Self returns this node's identity.
 func (j *Roster) Self() wire.NodeID { return j.ep.ID() }
 
-// Context ends when the job does, on this node.
+// Context returns a context that ends when the job ends on this node.
 func (j *Roster) Context() context.Context { return j.life }
 
 // Primary returns the node that manages the job.
@@ -74,14 +74,15 @@ func (j *Roster) change(f func()) {
 	}
 }
 
-// grow makes room for the members of a job of a size.
+// grow extends members to at least size entries.
 func (j *Roster) grow(size int) {
 	if more := size - len(j.members); more > 0 {
 		j.members = append(j.members, slices.Repeat([]Member{{Pilot: new(Pilot)}}, more)...)
 	}
 }
 
-// Wait returns the first table that is ok. When ctx or the job ends it returns the newest one, with an error.
+// Wait returns the first table for which ok is true. If ctx or the job ends first, it returns the newest
+// table and an error.
 func (j *Roster) Wait(ctx context.Context, ok func(*Table) bool) (*Table, error) {
 	for {
 		t, changed := j.Table()
@@ -98,7 +99,8 @@ func (j *Roster) Wait(ctx context.Context, ok func(*Table) bool) (*Table, error)
 	}
 }
 
-// Soon is Wait for what another pilot may know already. It waits for some seconds at most.
+// Soon is like Wait with a timeout of a few seconds. It is for an update that another pilot may already
+// have received.
 func (j *Roster) Soon(ctx context.Context, ok func(*Table) bool) (*Table, bool) {
 	ctx, cancel := context.WithTimeout(ctx, lateTimeout)
 	defer cancel()
@@ -120,7 +122,7 @@ func (j *Roster) Open(ctx context.Context, node wire.NodeID, kind wire.StreamKin
 		if !to.Hub.IsZero() {
 			j.ep.SetHubs(node, []wire.NodeID{to.Hub})
 		}
-		if from.Site == to.Site { // spare the head node
+		if from.Site == to.Site { // try a direct connection, to reduce the load on the head node
 			j.ep.Approach(ctx, node, wait)
 		}
 	}

@@ -11,10 +11,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A Table says where the workers of a job are, at one moment. It never changes.
+// A Table is an immutable snapshot of the locations of a job's workers.
 type Table struct {
-	Network wire.Network // host or job; empty until the primary was heard
-	Members []Member     // by rank; none until the primary was heard
+	Network wire.Network // NetworkHost or NetworkJob; empty before the primary's first update
+	Members []Member     // indexed by rank; empty before the primary's first update
 
 	listed sync.Once
 	hosts  []byte
@@ -27,7 +27,7 @@ type Member struct {
 	*Pilot  // never nil; empty while the rank waits
 }
 
-// State says how a member does.
+// State is the state of a member.
 type State uint8
 
 // The states.
@@ -35,20 +35,21 @@ const (
 	Waiting State = iota // the rank has had no slots yet
 	Live                 // it has slots, and has not ended
 	Ended                // its process has ended
-	Lost                 // with its node, or it could not start
+	Lost                 // its node was lost, or it could not start
 )
 
-// A Pilot is where members run. Host, Address and Port are its own word.
+// A Pilot is a node on which members run. Host, Address and Port are reported by the pilot and are not
+// verified.
 type Pilot struct {
 	Node    wire.NodeID `cbor:"1,keyasint"`
 	Hub     wire.NodeID `cbor:"2,keyasint,omitzero"`
 	Site    string      `cbor:"3,keyasint,omitempty"`
 	Host    string      `cbor:"4,keyasint,omitempty"`
-	Address string      `cbor:"5,keyasint,omitempty"` // in the network of its site; empty until it has told
-	Port    uint16      `cbor:"6,keyasint,omitempty"` // a TCP port that was free there; 0 until it has told
+	Address string      `cbor:"5,keyasint,omitempty"` // address in the site's network; empty until reported
+	Port    uint16      `cbor:"6,keyasint,omitempty"` // a TCP port that was free on the host; 0 until reported
 }
 
-// Member returns the member of a rank; one that waits if there is no such rank.
+// Member returns the member with the given rank, or a Waiting member if the rank is out of range.
 func (t *Table) Member(rank int) Member {
 	if rank < 0 || rank >= len(t.Members) {
 		return Member{Pilot: new(Pilot)}
@@ -56,12 +57,12 @@ func (t *Table) Member(rank int) Member {
 	return t.Members[rank]
 }
 
-// Complete reports whether the pilots of all live members have told their addresses.
+// Complete reports whether the pilots of all live members have reported their addresses.
 func (t *Table) Complete() bool {
 	return !slices.ContainsFunc(t.Members, func(m Member) bool { return m.State == Live && m.Address == "" })
 }
 
-// Address returns what other workers connect to for a rank; empty when that is not known.
+// Address returns the address at which other workers reach a rank, or "" if it is unknown.
 func (t *Table) Address(rank int) string {
 	if t.Network == wire.NetworkJob {
 		return Addr(rank).String()
@@ -70,8 +71,8 @@ func (t *Table) Address(rank int) string {
 	return cmp.Or(m.Address, m.Host)
 }
 
-// Hosts returns a line with rank and address for each worker that has an address.
-// All callers get the same bytes.
+// Hosts returns a line with rank and address for each worker that has an address. The slice is shared by
+// all callers.
 func (t *Table) Hosts() []byte {
 	t.listed.Do(func() {
 		for rank := range t.Members {
@@ -83,7 +84,7 @@ func (t *Table) Hosts() []byte {
 	return t.hosts
 }
 
-// Workers have the first addresses of each block of 256 in 198.18.0.0/15, but for 0.
+// Workers get the addresses .1 to .250 of each /24 block in 198.18.0.0/15.
 const (
 	perBlock = 250
 	// MaxRanks is how many workers a job's own network has addresses for.

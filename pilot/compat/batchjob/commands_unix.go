@@ -92,7 +92,7 @@ func (j *Allocation) showJob(id string) error {
 	return err
 }
 
-// maxRestarts is how often a script may have itself started again.
+// maxRestarts is how many times a script may requeue itself.
 const maxRestarts = 100
 
 func (j *Allocation) requeue(id string) error {
@@ -116,7 +116,7 @@ func (j *Allocation) scancel(args []string) (int, error) {
 	}
 	_, mine := options["me"]
 	if name, named := options["name"]; named && name != j.Name || strings.HasPrefix(strings.ToUpper(options["state"]), "P") {
-		return 0, nil // it means other jobs, or those that are pending
+		return 0, nil // the filter selects other jobs, or only pending ones
 	} else if len(ids) > 0 || !named && !mine && options["user"] != user() {
 		if err := j.checkOwn(ids...); err != nil {
 			return 1, err
@@ -146,7 +146,7 @@ func (j *Allocation) qdel(args []string) (int, error) {
 	return 0, j.end(orderCancel)
 }
 
-// readOptions parts arguments into options and others, in any order.
+// readOptions splits args into options and other arguments, which may come in any order.
 func readOptions(table *getopt.Table, args []string) (options map[string]string, others []string, err error) {
 	options = make(map[string]string)
 	for len(args) > 0 && err == nil {
@@ -161,8 +161,8 @@ func readOptions(table *getopt.Table, args []string) (options map[string]string,
 	return options, others, err
 }
 
-// checkOwn returns an error unless one of some identifiers means this job: NUMBER, or the number
-// of its array with or without its task, each with or without the site.
+// checkOwn returns an error unless one of ids names this job. It accepts the job's number, or the number
+// of its array with or without the task index. Each may have the site as a suffix.
 func (j *Allocation) checkOwn(ids ...string) error {
 	own, array, index := strconv.Itoa(j.number()), strconv.Itoa(j.arrayNumber()), strconv.Itoa(task())
 	for _, id := range ids {
@@ -174,7 +174,8 @@ func (j *Allocation) checkOwn(ids ...string) error {
 	return refusal{fmt.Errorf("under zorilla a script can name only its own job, %s, not %q", own, strings.Join(ids, " "))}
 }
 
-// end has the job ended, and waits for that: the script must not go on meanwhile.
+// end orders the job to terminate and waits to be killed, so that the script does not continue in the
+// meantime.
 func (j *Allocation) end(order string) error {
 	if err := j.order(order, syscall.SIGTERM); err != nil {
 		return err
@@ -183,7 +184,7 @@ func (j *Allocation) end(order string) error {
 	return nil
 }
 
-// order writes to the process that runs the script.
+// order sends an order through the control pipe to the process that runs the script.
 func (j *Allocation) order(order string, signal syscall.Signal) error {
 	pipe, err := os.OpenFile(j.file(controlName), os.O_WRONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
@@ -194,7 +195,7 @@ func (j *Allocation) order(order string, signal syscall.Signal) error {
 	return err
 }
 
-// signalOf reads USR1, SIGUSR1 or 10; it returns 0 for anything else.
+// signalOf parses a signal such as USR1, SIGUSR1 or 10. It returns 0 for an unknown name.
 func signalOf(name string) syscall.Signal {
 	if n, err := strconv.ParseUint(name, 10, 6); err == nil {
 		return syscall.Signal(n)

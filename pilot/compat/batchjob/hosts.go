@@ -10,7 +10,8 @@ import (
 	"strings"
 )
 
-// A script that asks for several hosts has a worker for each, which it sees as a node. It runs in worker 0.
+// A script that requests several hosts gets one worker per host, and sees each worker as a node. The
+// script itself runs in worker 0.
 
 // nodes returns the names of the job's nodes.
 func (j *Allocation) nodes() (names []string) {
@@ -23,10 +24,11 @@ func (j *Allocation) nodes() (names []string) {
 	return names
 }
 
-// allProcesses is how many processes the script has asked for on all nodes; 0 when it has not.
+// allProcesses returns the total number of processes that the script requested, or 0 if it requested none.
 func (j *Allocation) allProcesses() int { return cmp.Or(j.AllProcesses, j.Processes*max(j.Hosts, 1)) }
 
-// Slots returns how many ranks mpirun starts in each of so many workers. Without a job that is one.
+// Slots returns how many ranks mpirun starts in each worker, for the given number of workers. If j is nil,
+// each gets one.
 func (j *Allocation) Slots(workers int) []int {
 	if j == nil {
 		return blocks(workers, workers)
@@ -34,7 +36,7 @@ func (j *Allocation) Slots(workers int) []int {
 	return blocks(cmp.Or(j.AllProcesses, j.hostSlots()*workers), workers)
 }
 
-// blocks divides processes among nodes as evenly as can be; the first nodes have more.
+// blocks divides processes among nodes as evenly as possible. The first nodes get the remainder.
 func blocks(processes, nodes int) []int {
 	counts := slices.Repeat([]int{processes / nodes}, nodes)
 	for i := range processes % nodes {
@@ -43,7 +45,7 @@ func blocks(processes, nodes int) []int {
 	return counts
 }
 
-// countsText writes a number for each node as Slurm does: 2(x3),1.
+// countsText formats per-node counts as Slurm does, for example 2(x3),1.
 func countsText(counts []int) string {
 	var parts []string
 	for len(counts) > 0 {
@@ -60,7 +62,8 @@ func countsText(counts []int) string {
 	return strings.Join(parts, ",")
 }
 
-// hostLists returns the name of a node for each process, and for each node its name and their number.
+// hostLists returns two lists: each has the node name of every process, and counted has "NAME COUNT" for
+// every node.
 func (j *Allocation) hostLists() (each, counted []string) {
 	nodes := j.nodes()
 	for i, n := range j.Slots(len(nodes)) {

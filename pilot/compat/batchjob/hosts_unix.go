@@ -17,14 +17,14 @@ import (
 
 // A stepNode is one of the nodes of a step in a job on several hosts.
 type stepNode struct {
-	Index     int // among the job's
+	Index     int // index among the job's nodes
 	Name      string
 	Processes int
 	Devices   []string
 }
 
-// spread gives the processes of a step to the job's nodes, in blocks. Nodes, processes and perNode are
-// what srun was told, or 0. It returns the most that one node has.
+// spread distributes the processes of a step over the job's nodes, in blocks. nodes, processes and perNode
+// are srun's options, or 0 if not given. It returns the largest number of processes on one node.
 func (j *Allocation) spread(s *step, options map[string]string, nodes, processes, perNode int) (most int, err error) {
 	free, err := j.chooseNodes(options)
 	if err != nil {
@@ -46,7 +46,7 @@ func (j *Allocation) spread(s *step, options map[string]string, nodes, processes
 	return s.Nodes[0].Processes, nil
 }
 
-// chooseNodes returns the nodes that --nodelist, --exclude and --relative leave.
+// chooseNodes returns the indices of the nodes that --nodelist, --exclude and --relative allow.
 func (j *Allocation) chooseNodes(options map[string]string) (free []int, err error) {
 	lists := make(map[string][]string)
 	for _, option := range []string{"nodelist", "exclude"} {
@@ -66,7 +66,7 @@ func (j *Allocation) chooseNodes(options map[string]string) (free []int, err err
 	return free, nil
 }
 
-// nodeOf returns the node of a process in its step, and the process's number there.
+// nodeOf returns the index of a process's node in the step, and the process's index on that node.
 func (s *step) nodeOf(process int) (node, local int) {
 	for ; process >= s.Nodes[node].Processes; node++ {
 		process -= s.Nodes[node].Processes
@@ -74,7 +74,8 @@ func (s *step) nodeOf(process int) (node, local int) {
 	return node, process
 }
 
-// enterNode sets the variables that tell a process of its node, and returns its number there.
+// enterNode sets the environment variables that describe a process's node, and returns the process's index
+// on that node.
 func (s *step) enterNode(process int) (local int) {
 	node, local := s.nodeOf(process)
 	var names []string
@@ -95,7 +96,7 @@ func (s *step) enterNode(process int) (local int) {
 	return local
 }
 
-// onNode returns the command that runs another in the worker of a process.
+// onNode returns a command that runs argv in the worker to which the process is assigned.
 func (j *Allocation) onNode(s *step, process int, argv []string) []string {
 	if s.Nodes == nil {
 		return argv
@@ -104,7 +105,7 @@ func (j *Allocation) onNode(s *step, process int, argv []string) []string {
 	return append([]string{os.Getenv(mpi.AgentVariable), "--exec", roster.Name(j.plan.Workers[s.Nodes[node].Index].Rank)}, argv...)
 }
 
-// setStepHosts gives mpirun the nodes of a step.
+// setStepHosts passes the nodes of a step to mpirun, through host files and environment variables.
 func (j *Allocation) setStepHosts(s *step) error {
 	ranks := make([]int, len(j.plan.Workers))
 	for _, n := range s.Nodes {
@@ -118,7 +119,7 @@ func (j *Allocation) setStepHosts(s *step) error {
 	return err
 }
 
-// reserveFor gives a step the first nodes that have so many cores and GPUs free.
+// reserveFor assigns to a step the first nodes that have the given numbers of cores and GPUs free.
 func (j *Allocation) reserveFor(s *step, cores, gpus int) error {
 	if s.Nodes == nil {
 		return j.reserve([]int{0}, 1, cores, gpus, len(s.Devices), func(_, _ int, own []int) { s.Devices = pick(s.Devices, own) })
@@ -129,7 +130,7 @@ func (j *Allocation) reserveFor(s *step, cores, gpus int) error {
 	})
 }
 
-// pick returns some of the devices; all when it is to pick none.
+// pick returns the devices whose indices are in which, or all devices if which is empty.
 func pick(devices []string, which []int) (own []string) {
 	for i, d := range devices {
 		if len(which) == 0 || slices.Contains(which, i) {

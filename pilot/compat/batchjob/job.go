@@ -26,24 +26,24 @@ type Allocation struct {
 
 	ID        wire.JobID
 	Site      string
-	Queue     string // of the pilot's own job; empty when there is none
+	Queue     string // queue of the pilot's own batch job; empty if it has none
 	Account   string
 	Root      string // the worker's directory
-	SubmitDir string // its copy of the directory in which the user typed
-	Temp      string // its own directory for temporary files; if it has none Install makes one, for scripts empty it
-	Memory    int64  // bytes; 0 when none was asked for
+	SubmitDir string // the worker's copy of the directory from which the user started the run
+	Temp      string // private temporary directory; Install creates one if unset, because scripts empty it
+	Memory    int64  // bytes; 0 if not requested
 	GPUs      int
 
-	Walltime time.Duration // that is left when the script starts; 0 means no limit
-	Resumed  bool          // the output files have what an earlier start printed
+	Walltime time.Duration // wall time left when the script starts; 0 means no limit
+	Resumed  bool          // the output files contain the output of an earlier attempt
 	Shielded bool          // a real scheduler sends SIGUSR1 and SIGUSR2 to all processes
 
 	// WorkDir is the directory in which a submitted job starts, by the path that the job sees.
 	// It is empty for other jobs.
 	WorkDir string
 
-	dir  string    // that Install has made
-	plan *mpi.Plan // of a job on several hosts, in worker 0
+	dir  string    // directory created by Install
+	plan *mpi.Plan // set in worker 0 of a job on several hosts
 }
 
 // Files in the directory of a job.
@@ -51,28 +51,29 @@ const (
 	binName     = "bin"
 	jobName     = "job.json"
 	startName   = "start.bash"
-	hostsName   = "hosts"    // the host's name, once for each process
-	slotsName   = "pe_hosts" // the same as Grid Engine writes it
+	hostsName   = "hosts"    // the host name of each process, one per line
+	slotsName   = "pe_hosts" // the hosts in Grid Engine's format
 	gpusName    = "gpus"
 	controlName = "control"  // a named pipe
-	requeueName = "requeued" // is there when the script has asked for that
-	refusedName = "refused"  // has a line for each command that was refused
-	profileName = "profile"  // is not empty while start.bash reads the user's profile
-	tasksName   = "tasks"    // has a locked file for each process of srun
+	requeueName = "requeued" // exists if the script has requested a requeue
+	refusedName = "refused"  // one line for each refused command
+	profileName = "profile"  // non-empty while start.bash reads the user's profile
+	tasksName   = "tasks"    // directory with a locked file for each process of srun
 )
 
-// dirVariable tells our commands where the directory of their job is.
+// dirVariable is the environment variable that holds the job's directory for this package's commands.
 const dirVariable = "ZORILLA_BATCH"
 
-// RestartsVariable counts how often a task was started again in its directory, see [Allocation.Requeued].
+// RestartsVariable is the environment variable that counts how often a task was restarted in its
+// directory; see [Allocation.Requeued].
 const RestartsVariable = "ZORILLA_RESTARTS"
 
 //go:embed start.bash
 var startText string
 
-// Install makes the directory of a job, which the caller removes when the worker has ended. Program
-// is a path by which other processes can start this binary. It returns the program that is to be
-// started with the script's command as its arguments, and a variable that this needs.
+// Install creates the job's directory dir, which the caller removes after the worker has ended. program is
+// a path with which other processes can execute this binary. Install returns the program to start, with
+// the script's command as its arguments, and an environment variable (K=V) that this program needs.
 func (j *Allocation) Install(dir, program string) (starter, variable string, err error) {
 	if len(commands) == 0 {
 		return "", "", errors.New("job scripts do not run on this system; name a site with Linux: --site ssh://HOST")
@@ -99,8 +100,8 @@ func (j *Allocation) Install(dir, program string) (starter, variable string, err
 	return j.command(jobCommand), dirVariable + "=" + dir, nil
 }
 
-// Requeued reports whether the script that has just ended wants to start again, as after
-// "scontrol requeue". It reports that once. A nil job never does.
+// Requeued reports whether the script that has just ended asked to be restarted, as with "scontrol
+// requeue". It returns true only once per request. It returns false if j is nil.
 func (j *Allocation) Requeued() bool { return j != nil && os.Remove(j.file(requeueName)) == nil }
 
 // Limits of the list of refused commands.
@@ -125,8 +126,8 @@ func (j *Allocation) noteRefusal(line string) {
 	}
 }
 
-// Refusals returns warnings about the commands that the script which has just ended was refused.
-// It returns them once. A nil job has none.
+// Refusals returns warnings for the commands that were refused to the script that has just ended, and
+// clears the list. It returns nil if j is nil.
 func (j *Allocation) Refusals() (warnings []string) {
 	if j == nil {
 		return nil
@@ -149,13 +150,13 @@ func (j *Allocation) file(name string) string { return filepath.Join(j.dir, name
 
 func (j *Allocation) command(name string) string { return filepath.Join(j.dir, binName, name) }
 
-// Names of this binary that scripts do not call.
+// Names of this binary's internal commands, which scripts do not call.
 const (
 	jobCommand  = "zorilla-job"
 	taskCommand = "zorilla-task"
 )
 
-// Version is that of the Slurm whose commands these follow. Open MPI 5 asks srun for it.
+// Version is the Slurm version that these commands imitate. Open MPI 5 queries it from srun.
 const Version = "slurm 23.02.0"
 
 // Config is the answer to "scontrol show config".
@@ -164,13 +165,13 @@ MaxArraySize            = 100001
 MinJobAge               = 300 sec
 `
 
-// A command returns its exit status, or an error for status 1.
+// A command returns its exit status. If it also returns an error, the status is at least 1.
 type command func(j *Allocation, args []string) (int, error)
 
-// IsCommand reports whether this binary is one of the commands when it is started under a name.
+// IsCommand reports whether argv0 names one of this package's commands.
 func IsCommand(argv0 string) bool { return commands[filepath.Base(argv0)] != nil }
 
-// Inside reports whether this process is a part of a job script.
+// Inside reports whether this process runs inside a job script.
 func Inside() bool { return os.Getenv(dirVariable) != "" }
 
 // Main runs the command that args[0] names, and returns its exit status.
@@ -191,7 +192,7 @@ func Main(args []string) int {
 	return status
 }
 
-// load reads the job that this process is a part of.
+// load reads the description of the job in which this process runs.
 func load() (*Allocation, error) {
 	j := &Allocation{dir: os.Getenv(dirVariable)}
 	if j.dir == "" {
@@ -207,8 +208,8 @@ func load() (*Allocation, error) {
 	return j, err
 }
 
-// Numbers of jobs are far above those of schedulers (Slurm counts to 67,043,328, the others by
-// default to 9,999,999), and fit a signed 32-bit integer: scripts take them as seeds.
+// Job numbers are far above those of real schedulers: Slurm counts to 67,043,328, and the others by
+// default to 9,999,999. They fit in a signed 32-bit integer, because scripts use them as seeds.
 const (
 	leastNumber = 1_100_000_000
 	numbers     = 1_000_000_000
@@ -222,7 +223,7 @@ func (j *Allocation) arrayNumber() int {
 	return leastNumber + int(binary.BigEndian.Uint32(j.ID[:])%numbers)
 }
 
-// number is the job number of this worker or task. It is the same at each start.
+// number returns the job number of this worker or task. It is the same for every attempt.
 func (j *Allocation) number() int {
 	if j.Submitted != nil {
 		return j.Submitted.Number
@@ -233,7 +234,7 @@ func (j *Allocation) number() int {
 	return j.arrayNumber() + numberIn("ZORILLA_RANK")
 }
 
-// restarts is how many starts came before this one.
+// restarts returns the number of starts before this one.
 func restarts() int { return max(0, numberIn("ZORILLA_ATTEMPT")-1) + numberIn(RestartsVariable) }
 
 func numberIn(variable string) int {
@@ -241,7 +242,7 @@ func numberIn(variable string) int {
 	return n
 }
 
-// hostSlots is how many processes mpirun starts on a node when nobody tells it.
+// hostSlots returns how many processes mpirun starts on a node by default.
 func (j *Allocation) hostSlots() int {
 	if j.Scheduler == wire.GridEngine {
 		return j.Cores
@@ -256,7 +257,7 @@ func (j *Allocation) pathWithCommands() string {
 	return strings.Join(append([]string{bin}, rest...), string(os.PathListSeparator))
 }
 
-// host is this host's name without its domain, as schedulers have it.
+// host returns this host's name without its domain, as schedulers report it.
 func host() string {
 	name, _ := os.Hostname()
 	name, _, _ = strings.Cut(name, ".")

@@ -14,17 +14,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The processes of srun hold record locks (fcntl(2)). Such a lock stays through exec and
-// goes when its process ends, however that happens.
+// The processes of srun hold record locks (fcntl(2)). Such a lock survives exec, and is released when its
+// process exits for any reason.
 
-// openForLocks opens a file that stays open in the program that this process becomes.
+// openForLocks opens a file with a descriptor that remains open across exec.
 func openForLocks(path string) (uintptr, error) {
 	fd, err := unix.Open(path, unix.O_RDWR|unix.O_CREAT, 0o600)
 	if err != nil {
 		return 0, fmt.Errorf("open %s: %w", path, err)
 	}
 	defer unix.Close(fd)
-	const high = 100 // shell scripts use low numbers as their own
+	const high = 100 // shell scripts use the low descriptors themselves
 	moved, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD, high)
 	return uintptr(moved), err
 }
@@ -37,7 +37,7 @@ func lockByte(fd uintptr, command int, kind int16, at int) error {
 	}
 }
 
-// registerTask makes this process one that gets the signals for the processes of srun.
+// registerTask registers this process to receive the signals meant for the processes of srun.
 func (j *Allocation) registerTask() error {
 	fd, err := openForLocks(filepath.Join(j.file(tasksName), strconv.Itoa(os.Getpid())))
 	if err != nil {
@@ -63,12 +63,15 @@ func (j *Allocation) taskProcesses() (pids []int) {
 	return pids
 }
 
-// reserveEvery is the time between two looks for free cores.
+// reserveEvery is the polling interval while waiting for free cores.
 const reserveEvery = 50 * time.Millisecond
 
-// reserve waits until other steps leave so many cores and GPUs free on enough of the allowed nodes, each
-// of which has so many devices. It keeps them until this process ends, and calls got for each node in
-// order. A core or device is one byte of a file; byte 0 lets one step wait at a time.
+// reserve waits until the given number of allowed nodes each have the given numbers of cores and GPUs
+// free. devices is the total number of GPUs per node. It holds the reservation until this process exits,
+// and calls got for each chosen node in order.
+//
+// Each core or GPU is a lock on one byte of a file. The lock on byte 0 ensures that only one step searches
+// at a time.
 func (j *Allocation) reserve(allowed []int, nodes, cores, gpus, devices int, got func(i, node int, gpus []int)) error {
 	fd, err := openForLocks(j.file("reserved"))
 	if err == nil {

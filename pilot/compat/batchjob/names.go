@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// Expand replaces the placeholders in the name of an output file, as sbatch(1) lists them under
-// "filename pattern". Value returns what stands for a letter, and gets the width that a number is
-// to have. %% is a %; a % before anything else stays.
+// Expand replaces the placeholders in the name of an output file, which sbatch(1) lists under "filename
+// pattern". It calls value with each placeholder's letter and the requested width of a number. %% becomes
+// %, and a % before any other character is left unchanged.
 func Expand(pattern string, value func(letter byte, width int) string) string {
 	var b strings.Builder
 	for {
@@ -30,7 +30,8 @@ func Expand(pattern string, value func(letter byte, width int) string) string {
 	}
 }
 
-// fileName returns the name of an output file for a process of a step; the script's step is "batch".
+// fileName returns the name of an output file for one process of a step. The step of the script itself is
+// "batch".
 func (j *Allocation) fileName(pattern, step string, process int) string {
 	return Expand(pattern, func(letter byte, width int) string {
 		n := 0

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// redirect has what a script prints go to the worker's own output, as that of any program, and
-// to the files that the script names. Flush is to be called when the script has ended.
+// redirect sends the script's output both to the worker's own output and to the files that the script
+// names. The caller must call flush after the script has ended.
 func (j *Allocation) redirect(cmd *exec.Cmd) (flush func() error, err error) {
 	var tees []*tee
 	through := func(pattern string, out *os.File) *os.File {
@@ -42,14 +42,15 @@ func (j *Allocation) redirect(cmd *exec.Cmd) (flush func() error, err error) {
 
 // A tee copies from a pipe to a file and to one of the worker's outputs.
 type tee struct {
-	in, pipe *os.File // the two ends
+	in, pipe *os.File // write end and read end of the pipe
 	file     *os.File
 	out      *os.File
-	err      error // the first of writing the file
+	err      error // first error writing to file
 	stopped  chan struct{}
 }
 
-// newTee makes a file below the worker's directory, and the directories that it is in.
+// newTee creates the file name below the worker's directory, including its parent directories, and starts
+// copying.
 func (j *Allocation) newTee(name string, out *os.File) (*tee, error) {
 	root, err := os.OpenRoot(j.Root)
 	if err != nil {
@@ -77,7 +78,7 @@ func (j *Allocation) newTee(name string, out *os.File) (*tee, error) {
 	return t, nil
 }
 
-// Write never fails: a full disk must not block the script.
+// Write never fails, so that a full disk does not block the script.
 func (t *tee) Write(p []byte) (int, error) {
 	if t.err == nil {
 		_, t.err = t.file.Write(p)
@@ -89,8 +90,8 @@ func (t *tee) Write(p []byte) (int, error) {
 // maxPipe is how many bytes a pipe can hold.
 const maxPipe = 1 << 20
 
-// close copies what is in the pipe. It does not wait for the pipe's end: a process that the script has
-// left running may hold it open.
+// close copies the data that remains in the pipe and closes the file. It does not wait for EOF, because a
+// background process of the script may hold the pipe open.
 func (t *tee) close() error {
 	if err := t.pipe.SetReadDeadline(time.Now()); err != nil {
 		return err

@@ -20,12 +20,12 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// Orders of the control pipe. Each is a line with the number of a signal behind it.
+// Orders on the control pipe. Each is sent as one line, followed by a signal number.
 const (
 	orderCancel  = "cancel"
 	orderRequeue = "requeue"
-	orderShell   = "shell" // the script's own process gets the signal
-	orderTasks   = "tasks" // the processes of srun get it
+	orderShell   = "shell" // signal the script's own process
+	orderTasks   = "tasks" // signal the processes of srun
 	orderAll     = "all"
 )
 
@@ -34,11 +34,13 @@ type order struct {
 	signal syscall.Signal
 }
 
-// killWait is how long a job that has ended itself has after SIGTERM, as Slurm's KillWait.
+// killWait is the time between SIGTERM and SIGKILL for a job that cancels or requeues itself, like Slurm's
+// KillWait.
 const killWait = 30 * time.Second
 
-// ownGroup says that the script has a process group of its own, so that we decide which signal it gets
-// when. Other systems have no guard, and end a worker by its group.
+// ownGroup reports whether the script gets its own process group, so that this process controls which
+// signals it receives and when. Systems other than Linux have no guard process and kill a worker through
+// its process group.
 const ownGroup = runtime.GOOS == "linux"
 
 // run runs the script, whose command is argv, and returns its exit status.
@@ -68,7 +70,7 @@ func (j *Allocation) run(argv []string) (int, error) {
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
 	if j.Shielded && j.Warning.Signal == "" {
-		signal.Ignore(syscall.SIGUSR1, syscall.SIGUSR2) // which the script inherits
+		signal.Ignore(syscall.SIGUSR1, syscall.SIGUSR2) // the script inherits this
 	}
 	if err := cmd.Start(); err != nil {
 		return 126, err
@@ -91,7 +93,7 @@ func (j *Allocation) changeDir(argv []string) error {
 		}
 	}
 	if err := os.Chdir(dir); filepath.IsAbs(j.Dir) && errors.Is(err, fs.ErrNotExist) {
-		return nil // it is of another cluster, as the user was told
+		return nil // the path belongs to another cluster; the user was warned
 	} else if err != nil {
 		return err
 	}
@@ -102,8 +104,8 @@ func (j *Allocation) changeDir(argv []string) error {
 	return nil
 }
 
-// forBash has every bash of the job read start.bash, and returns the command to run. A script for
-// sh is run by bash where there is one: that is what sh is on most clusters.
+// forBash makes every bash in the job read start.bash, and returns the command to run. A script for sh
+// runs in bash if that is available, because sh is bash on most clusters.
 func (j *Allocation) forBash(argv []string) []string {
 	setenv("ZORILLA_BASH_ENV", os.Getenv("BASH_ENV"))
 	setenv("BASH_ENV", j.file(startName))
@@ -128,7 +130,7 @@ func (j *Allocation) forBash(argv []string) []string {
 	return argv
 }
 
-// listen returns what our commands write to the control pipe.
+// listen creates the control pipe and returns the orders that this package's commands write to it.
 func (j *Allocation) listen() (<-chan order, error) {
 	path := j.file(controlName)
 	if err := syscall.Mkfifo(path, 0o600); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -151,21 +153,21 @@ func (j *Allocation) listen() (<-chan order, error) {
 	return orders, nil
 }
 
-// running is a script that was started.
+// running is the state of a started script.
 type running struct {
 	*Allocation
 	cmd      *exec.Cmd
 	warned   bool
-	stopping bool // all its processes have got SIGTERM
+	stopping bool // all of the script's processes have received SIGTERM
 }
 
-// wait passes signals to the script until it has ended.
+// wait forwards signals to the script until it has ended, and returns its exit status.
 func (r *running) wait(stop <-chan os.Signal, orders <-chan order) (int, error) {
 	ended := make(chan int, 1)
 	go func() { ended <- waitFor(r.cmd) }()
 	var warn, terminate, kill, poll <-chan time.Time
 	if r.Warning.Signal != "" && r.Walltime > 0 {
-		// A warning that is due at the start would come before the script can catch it.
+		// A warning that is already due would arrive before the script can trap it.
 		left := r.Walltime - r.Warning.Before
 		if left <= 0 {
 			left = r.Walltime / 2
@@ -198,12 +200,12 @@ func (r *running) wait(stop <-chan os.Signal, orders <-chan order) (int, error) 
 				r.terminateAll()
 			}
 		case status = <-ended:
-			// A shell ends at once by SIGTERM, while its programs may be saving their state.
+			// A shell exits immediately on SIGTERM, while its children may still be saving their state.
 			over, poll = !r.stopping || !ownGroup, time.Tick(20*time.Millisecond)
 		case <-poll:
 			over = r.groupExited()
 		case <-kill:
-			over = true // the guard kills what is left
+			over = true // the guard kills the remaining processes
 		}
 	}
 	if endedBy == orderCancel {
@@ -215,7 +217,7 @@ func (r *running) wait(stop <-chan os.Signal, orders <-chan order) (int, error) 
 	return status, nil
 }
 
-// slowProfile is after how long the user is told that a login shell has not begun the script.
+// slowProfile is how long a login shell may read the user's profile before a warning is printed.
 const slowProfile = 30 * time.Second
 
 // inProfile reports whether a login shell has begun to read the user's profile and has not finished.
@@ -224,7 +226,8 @@ func (j *Allocation) inProfile() bool {
 	return err == nil && info.Size() > 0
 }
 
-// warn sends the signal that the script has asked for, once, and reports whether a process got it now.
+// warn sends the warning signal that the script requested, at most once. It reports whether this call
+// delivered the signal to a process.
 func (r *running) warn() bool {
 	if r.Warning.Signal == "" || r.warned {
 		return false
@@ -265,7 +268,7 @@ func (r *running) groupExited() bool {
 	}
 }
 
-// signal reports whether there was a process to get a signal.
+// signal sends the order's signal, and reports whether any process received it.
 func (r *running) signal(o order) (sent bool) {
 	switch o.what {
 	case orderShell:

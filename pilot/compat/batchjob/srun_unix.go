@@ -19,8 +19,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
 )
 
-// srunOptions are those of srun(1) that are obeyed, and then those that mean nothing here. Of
-// these only the ones with a value, or a short name, have to be known.
+// srunOptions lists the options of srun(1) that are implemented, followed by those that are ignored. An
+// ignored option needs to be listed only if it takes a value or has a short name.
 const srunOptions = `ntasks|n= ntasks-per-node|tasks-per-node= nodes|N= cpus-per-task|c= gpus-per-task= gpus|G= gpus-per-node= gres=
 	exclusive exact overlap overcommit|O label|l output|o= error|e= input|i= open-mode= chdir|D= export= mpi= kill-on-bad-exit|K
 	multi-prog container= container-image= version|V nodelist|w= exclude|x= relative|r=
@@ -31,20 +31,20 @@ const srunOptions = `ntasks|n= ntasks-per-node|tasks-per-node= nodes|N= cpus-per
 	partition|p= profile= qos|q= reservation= signal= sockets-per-node= threads-per-core= time|t= tmp= wait|W= core-spec|S=
 	unbuffered|u verbose|v quiet|Q oversubscribe|s no-kill|k preserve-env|E disable-status|X pty`
 
-// A step is what one srun starts. Each of its processes gets it in stepVariable.
+// A step describes the processes that one srun starts. Each process receives it in stepVariable.
 type step struct {
 	ID        int
 	Processes int
-	Cores     int        // of each; 0 when nobody has said it
-	GPUs      int        // of each; 0 when they share all
-	Devices   []string   // of all
-	Label     bool       // lines begin with the number of their process
+	Cores     int        // cores per process; 0 if not specified
+	GPUs      int        // GPUs per process; 0 if the processes share all
+	Devices   []string   // GPUs of the whole step
+	Label     bool       // prefix each output line with its process number
 	MPI       bool       // mpirun starts the processes
-	Nodes     []stepNode // nil: the job has one host
+	Nodes     []stepNode // nil if the job has one host
 
-	Stdin, Stdout, Stderr string // files
+	Stdin, Stdout, Stderr string // file name patterns
 
-	allowed []int // the nodes that it may use
+	allowed []int // indices of the nodes that the step may use
 }
 
 const stepVariable = "ZORILLA_STEP"
@@ -84,14 +84,15 @@ func (j *Allocation) srun(args []string) (int, error) {
 	if _, err := findProgram(args[0]); err != nil {
 		return 2, err
 	}
-	// A program need not look like MPI to use it. An mpirun that calls srun is not called again.
+	// Any program may use MPI, so use mpirun if it exists. Do not call it again if this srun runs inside a
+	// step.
 	mpirun, err := exec.LookPath("mpirun")
 	s.MPI = err == nil && s.Processes > 1 && options["mpi"] != "none" && os.Getenv(stepVariable) == ""
 	if s.MPI && s.Nodes != nil && !j.plan.SameMPI() {
 		fmt.Fprintln(os.Stderr, "srun: the nodes do not have the same MPI, so this step runs as with --mpi=none")
 		s.MPI = false
 	}
-	if s.Nodes != nil { // this process passes signals on to all nodes
+	if s.Nodes != nil { // this process forwards signals to all nodes
 		if err := cmp.Or(j.registerTask(), j.setStepHosts(s)); err != nil {
 			return 1, err
 		}
@@ -110,13 +111,13 @@ func (j *Allocation) srun(args []string) (int, error) {
 	return j.startTasks(s, args, options["kill-on-bad-exit"] != "" && options["kill-on-bad-exit"] != "0")
 }
 
-// newStep reads how many processes there are to be, and what each has.
+// newStep derives the number of processes and their resources from srun's options.
 func (j *Allocation) newStep(options map[string]string) (s *step, err error) {
 	number := func(name string) int {
 		if options[name] == "" {
 			return 0
 		}
-		// The count of gpu:a100:2, and the lower end of 1-4.
+		// Take the count from gpu:a100:2, and the lower bound from 1-4.
 		text, _, _ := strings.Cut(options[name][strings.LastIndex(options[name], ":")+1:], "-")
 		n, bad := strconv.ParseUint(text, 10, 16)
 		if bad != nil {
@@ -130,7 +131,7 @@ func (j *Allocation) newStep(options map[string]string) (s *step, err error) {
 		GPUs:      cmp.Or(number("gpus-per-task"), j.ProcessGPUs),
 		Devices:   j.devices(),
 	}
-	here, stepGPUs := s.Processes, number("gpus") // on one node
+	here, stepGPUs := s.Processes, number("gpus") // processes and GPUs on one node
 	if j.plan != nil {
 		most, bad := j.spread(s, options, number("nodes"), number("ntasks"), number("ntasks-per-node"))
 		if bad != nil {
@@ -163,7 +164,8 @@ func (j *Allocation) newStep(options map[string]string) (s *step, err error) {
 	return s, err
 }
 
-// prepareStep does what is done once for all processes.
+// prepareStep does the setup that all processes of a step share: it exports variables, changes the
+// directory and truncates the output files.
 func (j *Allocation) prepareStep(s *step, options map[string]string) error {
 	for kv := range strings.SplitSeq(options["export"], ",") {
 		if name, value, ok := strings.Cut(kv, "="); ok {
@@ -192,7 +194,7 @@ func (j *Allocation) prepareStep(s *step, options map[string]string) error {
 
 // becomeMPI replaces this process by mpirun.
 func (j *Allocation) becomeMPI(s *step, mpirun string, argv []string) error {
-	// srun has checked that the processes fit, and starts them for root too.
+	// srun has already checked that the processes fit. Like srun, allow running as root.
 	setDefault("OMPI_MCA_rmaps_base_oversubscribe OMPI_ALLOW_RUN_AS_ROOT OMPI_ALLOW_RUN_AS_ROOT_CONFIRM", 1)
 	setDefault("PRTE_MCA_rmaps_default_mapping_policy", "slot:oversubscribe")
 	setDefault("OMPI_MCA_hwloc_base_binding_policy PRTE_MCA_hwloc_default_binding_policy", "none")
@@ -200,7 +202,7 @@ func (j *Allocation) becomeMPI(s *step, mpirun string, argv []string) error {
 	if s.Nodes != nil {
 		args = slices.Insert(args, 1, mpi.Options(mpirun)...)
 	}
-	// Under its absolute path Open MPI's mpirun would put its own directory first on the PATH.
+	// If called by its absolute path, Open MPI's mpirun would put its own directory first on the PATH.
 	return syscall.Exec(mpirun, append(args, j.taskArgs(argv)...), os.Environ())
 }
 
@@ -220,7 +222,8 @@ func (j *Allocation) startTasks(s *step, argv []string, killOnFailure bool) (int
 	return supervise(cmds, killOnFailure)
 }
 
-// supervise runs commands side by side, passes signals to them, and returns their highest exit status.
+// supervise runs commands concurrently, forwards signals to them, and returns their highest exit status.
+// If killOnFailure is set, the first failure kills the other commands and its status is returned.
 func supervise(cmds []*exec.Cmd, killOnFailure bool) (status int, err error) {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGXCPU)

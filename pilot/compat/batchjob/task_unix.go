@@ -18,13 +18,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// argumentMark begins each argument of zorilla-task: mpirun would read some, such as ":", as its own.
+// argumentMark is prefixed to each argument of zorilla-task. Otherwise mpirun would interpret some
+// arguments, such as ":", itself.
 const argumentMark = "+"
 
 // taskArgs is the command that starts one process of a step.
 func (j *Allocation) taskArgs(argv []string) []string {
 	args := []string{j.command(taskCommand)}
-	if j.plan != nil { // each host has it at a path of its own
+	if j.plan != nil { // the command's path differs between hosts
 		args = []string{"/bin/sh", "-c", `exec "$` + dirVariable + "/" + binName + `/$0" "$@"`, taskCommand}
 	}
 	for _, a := range argv {
@@ -33,7 +34,7 @@ func (j *Allocation) taskArgs(argv []string) []string {
 	return args
 }
 
-// runTask is one process of a step.
+// runTask is the main function of zorilla-task. It runs one process of a step.
 func (j *Allocation) runTask(argv []string) (int, error) {
 	var s step
 	if err := json.Unmarshal([]byte(os.Getenv(stepVariable)), &s); err != nil || len(argv) == 0 {
@@ -55,7 +56,7 @@ func (j *Allocation) runTask(argv []string) (int, error) {
 
 // becomeTask replaces this process by the program, with the variables and files of one process of a step.
 func (j *Allocation) becomeTask(s *step, process int, argv []string) (int, error) {
-	// SLURM_STEP_ID is not set: by it MPI libraries would call Slurm's daemon.
+	// SLURM_STEP_ID is not set, because it would make MPI libraries contact Slurm's daemon.
 	setenv("SLURM_PROCID SLURM_LOCALID", process)
 	setenv("SLURM_NTASKS SLURM_NPROCS SLURM_STEP_NUM_TASKS SLURM_TASKS_PER_NODE SLURM_STEP_TASKS_PER_NODE", s.Processes)
 	setenv("SLURM_STEP_NODELIST", host())
@@ -94,7 +95,7 @@ func (j *Allocation) becomeTask(s *step, process int, argv []string) (int, error
 	return supervise([]*exec.Cmd{{Path: program, Args: argv, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr, WaitDelay: killWait}}, false)
 }
 
-// findProgram looks on the PATH and then, as srun does, in the current directory.
+// findProgram searches the PATH and then, as srun does, the current directory.
 func findProgram(name string) (string, error) {
 	path, err := exec.LookPath(name)
 	if err != nil && !strings.Contains(name, "/") {
@@ -108,7 +109,7 @@ func findProgram(name string) (string, error) {
 	return path, nil
 }
 
-// redirectTask gives this process the files that srun was told to.
+// redirectTask redirects this process's standard streams to the files given to srun.
 func (j *Allocation) redirectTask(s *step, process int) error {
 	for fd, pattern := range []string{s.Stdin, s.Stdout, cmp.Or(s.Stderr, s.Stdout)} {
 		flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
@@ -147,7 +148,7 @@ type labelled struct {
 	line  []byte
 }
 
-// maxLine is the length at which a line is written though it has not ended.
+// maxLine is the length above which an unfinished line is written.
 const maxLine = 64 << 10
 
 func (l *labelled) Write(p []byte) (int, error) {

@@ -11,15 +11,15 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Base returns the environment that a job script starts from, before the user's own variables: a
-// host's, without what a job around it has set, and with the script's defaults. Typed says that it is
-// the environment of the user's terminal.
+// Base returns the initial environment of a job script, before the user's own variables are added. It
+// removes from env the variables of any enclosing batch job, and adds the script's defaults. If typed is
+// true, env comes from the user's terminal, and the variables in s.Withheld are removed too.
 func Base(env []string, s *wire.Script, typed bool) []string {
 	env = slices.DeleteFunc(env, func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
 		return isJobVariable(name) || typed && slices.Contains(s.Withheld, name)
 	})
-	return slices.Concat(s.Defaults, env) // the last of two counts
+	return slices.Concat(s.Defaults, env) // for duplicate names the last value wins
 }
 
 // isJobVariable reports whether a variable is one that a scheduler sets for a job.
@@ -31,14 +31,14 @@ func isJobVariable(name string) bool {
 		SGE_O_ SGE_TASK_ JOB_ID= JOB_NAME= NSLOTS= NHOSTS= PE_HOSTFILE= LSB_ LS_SUBCWD=`) && !begins("SLURM_CONF SLURM_DIR= SLURM_ROOT= SLURM_HOME=")
 }
 
-// setenv gives variables of this process, whose names stand apart by spaces, a value.
+// setenv sets each environment variable in the space-separated list names to value.
 func setenv(names string, value any) {
 	for name := range strings.FieldsSeq(names) {
 		_ = os.Setenv(name, fmt.Sprint(value))
 	}
 }
 
-// setAsked is setenv for a value that is zero when nobody has asked for it.
+// setAsked is like setenv but does nothing for a zero value, which means not requested.
 func setAsked[T comparable](names string, value T) {
 	var none T
 	if value != none {
@@ -46,7 +46,7 @@ func setAsked[T comparable](names string, value T) {
 	}
 }
 
-// setDefault is setenv for variables that the user may have set.
+// setDefault is like setenv but does not change variables that already have a value.
 func setDefault(names string, value any) {
 	for name := range strings.FieldsSeq(names) {
 		if os.Getenv(name) == "" {
@@ -197,8 +197,8 @@ func (j *Allocation) setLSF() {
 	setenv("LSB_MCPU_HOSTS", strings.Join(counted, " "))
 }
 
-// setOrigin sets the variables by which PBS and Grid Engine tell where a job was submitted. Their
-// paths are those of this host.
+// setOrigin sets the variables in which PBS and Grid Engine describe where a job was submitted. The paths
+// refer to this host.
 func (j *Allocation) setOrigin(prefix string) {
 	setenv(prefix+"WORKDIR", j.SubmitDir)
 	setenv(prefix+"HOST", j.SubmitHost)
@@ -208,15 +208,15 @@ func (j *Allocation) setOrigin(prefix string) {
 	}
 }
 
-// setMPI has mpirun start its processes on this host. OMPI_ is for Open MPI 4, PRTE_ for 5, HYDRA_
-// for MPICH and I_MPI_ for Intel's.
+// setMPI makes mpirun start its processes on this host. OMPI_ is for Open MPI 4, PRTE_ for Open MPI 5,
+// HYDRA_ for MPICH and I_MPI_ for Intel MPI.
 func (j *Allocation) setMPI() {
 	setenv("HYDRA_LAUNCHER HYDRA_BOOTSTRAP I_MPI_HYDRA_BOOTSTRAP", "fork")
-	if !j.Exclusive { // each worker of a host would bind its processes to the first cores
+	if !j.Exclusive { // otherwise all workers of a host would bind to the first cores
 		setDefault("OMPI_MCA_hwloc_base_binding_policy PRTE_MCA_hwloc_default_binding_policy", "none")
 		setDefault("I_MPI_PIN", "off")
 	}
-	if j.Scheduler != wire.Slurm { // of Slurm mpirun reads variables; the others it would call
+	if j.Scheduler != wire.Slurm { // for Slurm mpirun reads variables, but it would contact the other schedulers
 		setenv("OMPI_MCA_ras OMPI_MCA_plm PRTE_MCA_ras PRTE_MCA_plm", "^tm,pbs,lsf,gridengine")
 		if j.hostSlots() > 1 {
 			setenv("OMPI_MCA_orte_default_hostfile PRTE_MCA_prte_default_hostfile", j.file(hostsName))
@@ -224,7 +224,7 @@ func (j *Allocation) setMPI() {
 	}
 }
 
-// gpuVariables name the devices of a process.
+// gpuVariables are the environment variables that list a process's GPUs.
 var gpuVariables = []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"}
 
 // devices returns the GPUs of this process.
@@ -237,7 +237,7 @@ func (j *Allocation) devices() []string {
 
 func (j *Allocation) queue() string { return cmp.Or(j.Queue, j.Site) }
 
-// task is the number of this task of an array; 0 without one.
+// task returns the number of this array task, or 0 if the job is not an array.
 func task() int { return numberIn("ZORILLA_TASK") }
 
 func user() string {

@@ -1,9 +1,9 @@
-// Package getopt reads options as the commands of schedulers do: --name=value, --name value,
-// --na for --name where no other begins so, -n value, -nvalue, and -ab for -a -b. These are
-// the rules of getopt_long(3).
+// Package getopt parses options as the commands of batch schedulers do, by the rules of getopt_long(3). It
+// accepts --name=value, --name value, a unique prefix such as --na for --name, -n value, -nvalue, and -ab
+// for -a -b.
 //
-// It differs from other such packages in one thing: an unknown option is no error. Clusters add
-// options of their own, and scripts that use them are to run elsewhere, too.
+// Unlike in similar packages, an unknown option is not an error. Clusters add their own options, and
+// scripts that use them must also run elsewhere.
 package getopt
 
 import (
@@ -14,18 +14,18 @@ import (
 // A Table holds the options of one command. It is safe for concurrent use.
 type Table struct {
 	specs map[string]spec
-	// SingleDash says that long names have one dash and no short forms, as for bsub.
+	// SingleDash means that long names take one dash and short options cannot be combined, as in bsub.
 	SingleDash bool
 }
 
 type spec struct {
 	name  string
-	takes bool // a value
+	takes bool // the option requires a value
 }
 
-// New makes a table. Options stand apart by spaces, the names of one option by |. An option
-// that needs a value ends with =, as in "time|t= verbose|v". Any long option may have one
-// behind a =.
+// New returns a table for a space-separated list of options. The names of one option are separated by |.
+// An option that requires a value ends with =, as in "time|t= verbose|v". Any long option also accepts a
+// value after an = sign.
 func New(options string) *Table {
 	t := &Table{specs: make(map[string]spec)}
 	for option := range strings.FieldsSeq(options) {
@@ -42,18 +42,18 @@ func Name(option string) string {
 	return name
 }
 
-// An Option is one that was read.
+// An Option is a parsed option.
 type Option struct {
-	Name  string // its first name in the table; empty when it is unknown
+	Name  string // the option's first name in the table; empty if it is unknown
 	Value string
-	Text  string // as it was written, with its value
+	Text  string // the original text, including the value
 }
 
 // IsOption reports whether a word is an option.
 func IsOption(word string) bool { return len(word) > 1 && word[0] == '-' && word != "--" }
 
-// Next reads the first of some words, which must be an option, and returns the words that
-// remain. The error says that its value is missing.
+// Next parses the first of words, which must be an option, and returns the remaining words. It returns an
+// error if the option's value is missing.
 func (t *Table) Next(words []string) (o Option, rest []string, err error) {
 	word, rest := words[0], words[1:]
 	o.Text = word
@@ -87,7 +87,7 @@ func (t *Table) Next(words []string) (o Option, rest []string, err error) {
 	return o, rest, nil
 }
 
-// long finds an option by a long name, or by a beginning that only its names have.
+// long finds an option by its long name or by an unambiguous prefix.
 func (t *Table) long(name string) (found spec) {
 	if s, ok := t.specs[name]; ok && len(name) > 1 {
 		return s

@@ -18,8 +18,9 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 )
 
-// AgentMain is "zorilla-rsh [OPTION...] HOST WORD...": as with ssh, a shell on the host reads the words,
-// and the exit status is that of the command, or 255. With --exec they are a program and its arguments.
+// AgentMain implements "zorilla-rsh [OPTION...] HOST WORD...". As with ssh, a shell on the host interprets
+// the words. With --exec, the words are a program and its arguments. AgentMain returns the command's exit
+// status, or 255 on an error of its own.
 func AgentMain(args []string) int {
 	status, err := runAgent(args[1:])
 	if err != nil {
@@ -45,7 +46,7 @@ func runAgent(args []string) (int, error) {
 	if !direct {
 		line := moved(strings.Join(words, " "), p.Workers[0].MPI.Prefix, p.Workers[i].MPI.Prefix)
 		words = []string{"/bin/sh", "-c", line}
-		if strings.Contains(line, "set path = (") { // Open MPI writes for the user's login shell
+		if strings.Contains(line, "set path = (") { // Open MPI generates csh syntax if that is the user's login shell
 			words = []string{"csh", "-f", "-c", line}
 		}
 	}
@@ -63,8 +64,8 @@ func runAgent(args []string) (int, error) {
 	return status, err
 }
 
-// find returns the index of the worker that a name means, or -1. The names in the files of hosts come
-// first: a real host may be called worker-1 too.
+// find returns the index of the worker with the given name, or -1. The names in the host files take
+// precedence, because a real host may also be called worker-1.
 func (p *Plan) find(name string) int {
 	if i := slices.IndexFunc(p.Workers, func(w Worker) bool { return name == w.Name || name == roster.Name(w.Rank) }); i >= 0 {
 		return i
@@ -121,5 +122,5 @@ func runIn(rank int, argv []string) (int, error) {
 	return client.Wait(os.Stdin, os.Stdout, os.Stderr)
 }
 
-// passed are the signals that go on to the command; 10 and 12 are SIGUSR1 and SIGUSR2 of Linux.
+// passed lists the signals that are forwarded to the command. 10 and 12 are SIGUSR1 and SIGUSR2 on Linux.
 var passed = []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.Signal(10), syscall.Signal(12)}

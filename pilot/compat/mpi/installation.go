@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// An Installation is the MPI of a host. The zero value is none.
+// An Installation describes the MPI installed on a host. The zero value means that there is none.
 type Installation struct {
 	Version string // such as "Open MPI 4.1.4"
 	Prefix  string // the directory with its bin and lib
@@ -20,7 +20,8 @@ type Installation struct {
 
 const versionTimeout = time.Minute
 
-// Find asks the mpirun of an environment what it is.
+// Find locates mpirun in the environment env and runs it to get its version. It returns the zero
+// Installation if mpirun is not found.
 func Find(ctx context.Context, mpirun string, env []string) (none Installation) {
 	path, err := process.Find(mpirun, "/", env)
 	if err != nil {
@@ -38,8 +39,9 @@ func Find(ctx context.Context, mpirun string, env []string) (none Installation) 
 	return Installation{versionIn(string(said)), filepath.Dir(filepath.Dir(file))}
 }
 
-// Options returns what a program needs before its own arguments if it is Intel's mpirun, which has no
-// variable that keeps worker 0's environment from the other hosts.
+// Options returns the options to insert before the arguments of the program at path. Only Intel's mpirun
+// needs one, because it has no variable that stops it from sending worker 0's environment to the other
+// hosts.
 func Options(path string) []string {
 	dir, name := filepath.Split(path)
 	if _, err := os.Stat(dir + "hydra_bstrap_proxy"); err == nil && (name == "mpirun" || strings.HasPrefix(name, "mpiexec")) {
@@ -48,7 +50,7 @@ func Options(path string) []string {
 	return nil
 }
 
-// versionIn reads the answer to --version.
+// versionIn extracts the implementation and version from the output of mpirun --version.
 func versionIn(said string) string {
 	for _, kind := range [][2]string{{"(Open MPI)", "Open MPI"}, {"(OpenRTE)", "Open MPI"}, {"Intel(R) MPI", "Intel MPI"}, {"HYDRA", "MPICH"}} {
 		_, rest, _ := strings.Cut(said, kind[0])
@@ -61,7 +63,7 @@ func versionIn(said string) string {
 	return "an MPI of unknown kind"
 }
 
-// moved returns a line for the shell with one prefix of paths in the place of another.
+// moved replaces the installation prefix from by to in the paths of a shell command line.
 func moved(line, from, to string) string {
 	if from == to || len(from) < 2 || to == "" {
 		return line

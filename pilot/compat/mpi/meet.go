@@ -17,28 +17,29 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 )
 
-// An Offer is what a worker tells of itself when its files are there.
+// An Offer describes a worker to worker 0. It is sent once the worker's files have arrived.
 type Offer struct {
 	Dir  string
 	GPUs []string
 	CPUs string       // see [AllowedCPUs]
-	MPI  Installation // only the leader of a host looks
+	MPI  Installation // set only by the leader of a host
 }
 
-// A Place is what a worker is told then.
+// A Place is worker 0's answer to an [Offer].
 type Place struct {
-	Path string // of worker 0's directory
-	Dir  string // of its host's leader, which is to appear at Path
-	MPI  string // the version that worker 0 has
+	Path string // path of worker 0's directory
+	Dir  string // directory of the host's leader, which must appear at Path
+	MPI  string // worker 0's MPI version
 
-	Beside bool // it belongs to a further daemon under the name of its host
+	Beside bool // the worker belongs to an additional daemon that shares its host's name
 
-	// A worker with a daemon has all of that, another worker its own.
+	// For a worker that runs a daemon, Workers and GPUs cover all workers of that daemon. For other
+	// workers they cover only the worker itself.
 	Workers int
 	GPUs    []string
 }
 
-// Hosts returns the ranks on each host, both in the order of ranks.
+// Hosts groups the ranks by host. Each group is sorted, and the groups are ordered by their lowest rank.
 func Hosts(t *roster.Table) (hosts [][]int) {
 	index := make(map[[3]string]int)
 	for rank, m := range t.Members {
@@ -56,11 +57,11 @@ const (
 	maxMessage  = 64 << 10
 )
 
-// ErrOther matches errors of a meeting whose reason is at another worker.
+// ErrOther matches the errors of [Meet] and [Attend] that were caused by another worker.
 var ErrOther = errors.New("not all workers are ready")
 
-// Meet waits for the offers of all other workers and gives each its place. It returns the plan, and
-// the place of worker 0. Open connects to a worker that attends.
+// Meet collects the offers of all other workers and sends each its place. It returns the plan and the
+// place of worker 0. The function open connects to the worker with a given rank, which must call [Attend].
 func Meet(ctx context.Context, t *roster.Table, own Offer, open func(context.Context, int) (net.Conn, error)) (*Plan, Place, error) {
 	m := meeting{open, t.Network == wire.NetworkJob, make([]Offer, len(t.Members))}
 	m.offers[0] = own
@@ -108,7 +109,7 @@ func (m meeting) host(ctx context.Context, ranks []int) error {
 		}
 		conns = append(conns, c)
 	}
-	for i, c := range conns { // the leader first: the others find its link
+	for i, c := range conns { // the leader first, because the others use the link that it creates
 		var ready bool
 		if err := cmp.Or(wire.WriteValue(c, new(m.place(ranks, others[i]))), wire.ReadValue(c, maxMessage, &ready)); err != nil {
 			return fmt.Errorf("%w: worker %d: %w", ErrOther, others[i], err)
@@ -117,13 +118,14 @@ func (m meeting) host(ctx context.Context, ranks []int) error {
 	return nil
 }
 
-// daemon returns the worker whose daemon starts the ranks of another: the leader of their host, unless
-// a scheduler keeps that from the other's cores, as it does when their pilots are two of its jobs.
+// daemon returns the worker whose daemon starts the MPI ranks of worker rank. That is the first worker on
+// the host with the same allowed CPUs. It is the host's leader, unless a scheduler confines their pilots
+// to different cores because they are separate batch jobs.
 func (m meeting) daemon(host []int, rank int) int {
 	return host[slices.IndexFunc(host, func(other int) bool { return m.offers[other].CPUs == m.offers[rank].CPUs })]
 }
 
-// AllowedCPUs names the cores that this process may use; empty where that is not known.
+// AllowedCPUs returns the list of cores that this process may use, or "" if it is unknown.
 func AllowedCPUs() string {
 	status, _ := os.ReadFile("/proc/self/status")
 	_, list, _ := strings.Cut(string(status), "Cpus_allowed_list:")
@@ -141,7 +143,8 @@ func (m meeting) place(host []int, rank int) Place {
 	return p
 }
 
-// Attend is the other end of [Meet]. Take prepares the worker for its place.
+// Attend is the other end of [Meet]. It sends own, and calls take to prepare the worker for the place that
+// it receives.
 func Attend(c net.Conn, own Offer, take func(Place) error) error {
 	var p Place
 	if err := cmp.Or(wire.WriteValue(c, &own), wire.ReadValue(c, maxMessage, &p)); err != nil {

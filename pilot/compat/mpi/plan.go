@@ -13,18 +13,18 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 )
 
-// A Plan tells the command in worker 0 where the workers are.
+// A Plan describes the locations of the workers to the command in worker 0.
 type Plan struct {
-	Workers []Worker // host by host; worker 0 is the first
+	Workers []Worker // grouped by host; worker 0 is first
 	Private bool     // the job has a network of its own
 }
 
-// A Worker is one of a plan.
+// A Worker is one worker in a [Plan].
 type Worker struct {
 	Rank   int
-	Daemon int    // the worker whose daemon starts its ranks
-	Name   string // by which the others reach it
-	Host   string // as the host calls itself
+	Daemon int    // the worker whose daemon starts this worker's MPI ranks
+	Name   string // name or address at which other workers reach it
+	Host   string // the host's own name
 	GPUs   []string
 	MPI    Installation
 }
@@ -37,15 +37,17 @@ const (
 	envName    = "environment"
 )
 
-// dirVariable names that directory.
+// dirVariable is the environment variable that holds the directory of a worker's commands.
 const dirVariable = "ZORILLA_ONCE"
 
-// AgentVariable names the agent, which scripts can use in place of ssh.
+// AgentVariable is the environment variable with the path of zorilla-rsh, which scripts can use in place
+// of ssh.
 const AgentVariable = "ZORILLA_RSH"
 
-// Install writes what mpirun and its agent read into a directory, with so many slots for each worker.
-// It returns the variables that must be set, and those that the user may set otherwise. Program is this
-// binary. OMPI_ is for Open MPI 4, PRTE_ for 5, HYDRA_ for MPICH and I_MPI_ for Intel's.
+// Install writes the files that mpirun and zorilla-rsh read into dir. program is the path of this binary,
+// and slots has the number of slots of each worker. Install returns the environment variables that must be
+// set (fixed), and those that the user may override (defaults). OMPI_ is for Open MPI 4, PRTE_ for Open
+// MPI 5, HYDRA_ for MPICH and I_MPI_ for Intel MPI.
 func (p *Plan) Install(dir, program string, slots []int) (fixed, defaults []string, err error) {
 	agent := filepath.Join(dir, AgentName)
 	text, err := json.Marshal(p)
@@ -54,15 +56,17 @@ func (p *Plan) Install(dir, program string, slots []int) (fixed, defaults []stri
 	fixed = slices.Concat(hosts,
 		set(dir, dirVariable),
 		set(agent, AgentVariable+" HYDRA_LAUNCHER_EXEC I_MPI_HYDRA_BOOTSTRAP_EXEC"),
-		// Open MPI's daemons must find an agent too, which they never call.
+		// Open MPI's daemons must also find an agent, although they never call it.
 		set(agent+":false", "OMPI_MCA_plm_rsh_agent PRTE_MCA_plm_ssh_agent"),
-		// In a scheduler's job they would ask that for hosts, and have it start their daemons.
+		// Inside a batch job, MPI would otherwise ask the scheduler for hosts and use it to start the
+		// daemons.
 		set("rsh", "OMPI_MCA_plm HYDRA_LAUNCHER HYDRA_BOOTSTRAP I_MPI_HYDRA_BOOTSTRAP"),
 		set("ssh", "PRTE_MCA_plm"),
 		set("^slurm,tm,pbs,lsf,gridengine", "OMPI_MCA_ras PRTE_MCA_ras"),
 		set("user", "HYDRA_RMK"),
 		set("0", "I_MPI_JOB_RESPECT_PROCESS_PLACEMENT"),
-		// Only worker 0 has the agent. It stays with each daemon, so that mpirun sees a host go.
+		// Only worker 0 has the agent. The agent remains attached to each daemon, so that mpirun notices a
+		// lost host.
 		set("1", "OMPI_MCA_plm_rsh_no_tree_spawn PRTE_MCA_plm_ssh_no_tree_spawn OMPI_MCA_orte_leave_session_attached PRTE_MCA_prte_leave_session_attached"),
 		set(strconv.Itoa(max(len(p.Workers), 128)), "OMPI_MCA_plm_rsh_num_concurrent PRTE_MCA_plm_ssh_num_concurrent I_MPI_HYDRA_BRANCH_COUNT"))
 	defaults = slices.Concat(
@@ -78,13 +82,13 @@ func (p *Plan) Install(dir, program string, slots []int) (fixed, defaults []stri
 	return fixed, defaults, err
 }
 
-// Begin notes the environment that the command starts with, by which the agent knows its changes.
+// Begin records the command's initial environment, so that zorilla-rsh can compute later changes to it.
 func Begin(dir string, env []string) error {
 	return os.WriteFile(filepath.Join(dir, envName), []byte(strings.Join(env, "\x00")), 0o600)
 }
 
-// WriteHosts writes files of hosts for so many ranks in each of the plan's workers, and returns the
-// variables that name them.
+// WriteHosts writes host files for each MPI implementation, and returns the environment variables that
+// point to them. ranks has the number of MPI ranks in each worker of the plan.
 func (p *Plan) WriteHosts(path string, ranks []int) ([]string, error) {
 	byDaemon, byName := make(map[int]int), make(map[string]int)
 	for i, n := range ranks {
@@ -100,7 +104,7 @@ func (p *Plan) WriteHosts(path string, ranks []int) ([]string, error) {
 			prte = fmt.Appendf(prte, "%s slots=%d\n", w.Name, n)
 		}
 		delete(byName, w.Name)
-		if !first { // only the agent has to know the name of a further daemon
+		if !first { // only zorilla-rsh has to resolve the name of an additional daemon
 			w.Name = roster.Name(w.Rank)
 		}
 		if n := byDaemon[w.Rank]; n > 0 {
@@ -112,7 +116,7 @@ func (p *Plan) WriteHosts(path string, ranks []int) ([]string, error) {
 	return env, errors.Join(os.WriteFile(path+".orte", orte, 0o600), os.WriteFile(path+".prte", prte, 0o600), os.WriteFile(path+".hydra", hydra, 0o600))
 }
 
-// Warnings says why ranks may be slower than they should.
+// Warnings returns warnings about a placement that makes the ranks slower than necessary.
 func (p *Plan) Warnings() []string {
 	for i, w := range p.Workers {
 		if i > 0 && w.Daemon == w.Rank && w.Name == p.Workers[i-1].Name && strings.HasPrefix(w.MPI.Version, "Open MPI 5") {
@@ -127,7 +131,7 @@ func (p *Plan) SameMPI() bool {
 	return !slices.ContainsFunc(p.Workers, func(w Worker) bool { return w.MPI.Version != p.Workers[0].MPI.Version })
 }
 
-// Load returns the plan of the command that this process is a part of.
+// Load returns the plan of the command in which this process runs.
 func Load() (*Plan, error) {
 	dir := os.Getenv(dirVariable)
 	if dir == "" {
@@ -141,7 +145,7 @@ func Load() (*Plan, error) {
 	return p, json.Unmarshal(text, p)
 }
 
-// set gives a value to variables whose names stand apart by spaces.
+// set returns NAME=value for each name in the space-separated list names.
 func set(value, names string) (env []string) {
 	for name := range strings.FieldsSeq(names) {
 		env = append(env, name+"="+value)

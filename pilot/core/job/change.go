@@ -1,20 +1,20 @@
 package job
 
-// Change is what happened to an attempt, as its job's user sees it.
+// Change is a state change of an attempt, as reported to the job's user.
 type Change uint8
 
 // The changes, in the order in which an attempt goes through them. Exited is
 // followed by Done once everything is collected; Lost, Failed and Stopped are final.
 const (
 	Granted   Change = iota + 1 // it has slots
-	Staging                     // its files are on their way
+	Staging                     // its input files are being fetched
 	Running                     // its process runs
-	Exited                      // its process has ended; its outputs are on their way home
-	HeldByHub                   // a hub has what it left, for its pilot had to leave; before or after Exited
-	Done                        // final: its outputs are home, it counts
-	Failed                      // final: the program failed by itself and is tried again
-	Lost                        // final: node, pilot or start failed; see the policy
-	Stopped                     // final: the job has no more use for it
+	Exited                      // its process has ended; its outputs are being collected
+	HeldByHub                   // a hub holds its results because its pilot had to leave; before or after Exited
+	Done                        // final: its outputs are collected, and it is the attempt that counts
+	Failed                      // final: the program failed and is retried
+	Lost                        // final: its node or pilot was lost, or it did not start; the policy decides what follows
+	Stopped                     // final: the job no longer needs it
 )
 
 func (c Change) String() string {
@@ -41,5 +41,5 @@ func (c Change) String() string {
 	return "invalid"
 }
 
-// Final reports whether nothing more is told of the attempt.
+// Final reports whether c is the last change that is reported for an attempt.
 func (c Change) Final() bool { return c >= Done }

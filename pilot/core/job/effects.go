@@ -7,42 +7,41 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// Send is a message to hand to the transport. To need not have a link: then
-// the shell opens one, direct or through hubs, and tells the node; until then
-// it may drop messages for it.
+// Send is a message to pass to the transport. If there is no link to To, the shell opens one, directly or
+// through hubs, and reports it to the node. Until then it may drop messages for To.
 type Send struct {
 	To  wire.NodeID
-	Msg wire.Message // not to be changed: other Sends may share it
+	Msg wire.Message // must not be modified: other Sends may share it
 }
 
-// Fetch asks for a job's files, to be answered once.
+// Fetch asks the shell to download a job's files. The shell answers it once.
 type Fetch struct {
 	Job   wire.JobID
-	Root  wire.Digest   // of the manifest
+	Root  wire.Digest   // digest of the manifest
 	From  []wire.NodeID // holders, the origin last
-	Times wire.Digest   // of the files' modification times
+	Times wire.Digest   // digest of the files' modification times
 	Swarm int64         // as in [wire.Program]
-	Size  int64         // of the files, in bytes; 0: not known
+	Size  int64         // total size of the files in bytes; 0 means unknown
 }
 
-// Start asks for a worker's process. It is answered when the process runs, and
-// once more when it has ended; a start that fails is answered with its end alone.
+// Start asks the shell to start a worker's process. The shell answers once when the process is running and
+// again when it has ended. For a failed start it reports only the end.
 type Start struct {
 	Key     wire.Key
-	Primary wire.NodeID   // where its output goes; never a manager, see [PrimaryChange]
-	Slots   []int         // numbers of the slots it takes, ascending
-	Size    int           // workers the job wants in all
-	Program *wire.Program // not to be changed
-	From    wire.From     // what an earlier attempt had changed, to be put over the program's files
+	Primary wire.NodeID   // destination of the output; never a manager, see [PrimaryChange]
+	Slots   []int         // indices of the worker's slots, ascending
+	Size    int           // total number of workers that the job needs
+	Program *wire.Program // must not be modified
+	From    wire.From     // files changed by an earlier attempt, which overwrite the program's files
 }
 
-// Kill ends a worker's process; its end is told as for every worker. A second
-// Kill for a worker shortens the grace.
+// Kill asks the shell to stop a worker's process. Its exit is reported like any other. A second Kill for
+// the same worker shortens the grace period.
 type Kill struct {
 	Key    wire.Key
-	Grace  time.Duration // from the polite signal to the other one
+	Grace  time.Duration // delay between the termination signal and the kill signal
 	Reason wire.Reason
-	Save   bool // all that it has changed is wanted, for its next attempt
+	Save   bool // save all changed files for the next attempt
 }
 
 // Discard asks for the working directory and the outputs of a worker that has ended to be removed.
@@ -50,16 +49,16 @@ type Discard struct {
 	Key wire.Key
 }
 
-// Collect asks the primary's shell to bring home what a worker left: its
-// output files and the bytes of its output streams up to the given sizes. It is void
-// once the worker is told to be [Lost], or the job to have ended.
+// Collect asks the primary's shell to download a worker's results: its output files, and its output
+// streams up to the sizes in Result. The request is cancelled once the worker is reported as [Lost] or the
+// job has ended.
 type Collect struct {
 	Key    wire.Key
-	Node   wire.NodeID // its pilot
+	Node   wire.NodeID // the worker's pilot
 	Result wire.Result
 
-	// Save is for a worker that was told to stop: what it left is for its next
-	// attempt, of which Result.Root will be the [Start].From.
+	// Save is set for a worker that was asked to stop. Its files are the state for its next attempt, whose
+	// [Start].From will have Result.Root.
 	Save bool
 }
 
@@ -67,38 +66,38 @@ type Collect struct {
 type Update struct {
 	Key    wire.Key
 	Change Change
-	Node   wire.NodeID // its pilot
-	PID    int         // while it runs
-	Result wire.Result // from Exited on
-	From   wire.From   // when Granted: what it goes on from, see [Start]
+	Node   wire.NodeID // the attempt's pilot
+	PID    int         // set while the process runs
+	Result wire.Result // set from Exited on
+	From   wire.From   // set when Granted: the state from which the attempt resumes; see [Start]
 	Reason wire.Reason // why the attempt was lost or stopped, or why output files are missing
 
-	Placement Placement // when Granted
+	Placement Placement // set when Granted
 }
 
-// End says how a job ended.
+// End describes how a job ended.
 type End struct {
 	Outcome Outcome
 	Exit    int         // exit status for the user
 	Reason  wire.Reason // zero if the job succeeded
 }
 
-// Shunned tells that a job takes no more claims of a pilot.
+// Shunned reports that a job accepts no more claims from a pilot.
 type Shunned struct {
 	Node   wire.NodeID
 	Reason wire.Reason
 }
 
-// Dispersed tells that a gang has let go of what was held for it.
+// Dispersed reports that a gang has released the slots that were held for it.
 type Dispersed struct {
-	Held    int           // workers that there were slots for
-	Missing int           // and that there were not
-	Waited  time.Duration // since the first of them
-	Pause   time.Duration // before it tries again
+	Held    int           // workers that had slots
+	Missing int           // workers that had no slots
+	Waited  time.Duration // time since the first slots were held
+	Pause   time.Duration // delay before the gang retries
 }
 
-// Effects are what a machine of this package wants done. Its methods append to
-// the Effects they are given.
+// Effects lists the actions that a state machine of this package requests. Methods append to the Effects
+// that they are given.
 type Effects struct {
 	Sends         []Send
 	RosterWatches []RosterWatch
@@ -107,9 +106,9 @@ type Effects struct {
 	Kills         []Kill
 	Collects      []Collect
 	Discards      []Discard
-	DroppedJobs   []wire.JobID   // jobs whose files to forget
-	Freed         []int          // slots that workers no longer take
-	Adverts       []*wire.Advert // to flood
+	DroppedJobs   []wire.JobID   // jobs whose files can be removed
+	Freed         []int          // slots that workers no longer use
+	Adverts       []*wire.Advert // adverts to send
 	Updates       []Update
 	Shunned       []Shunned
 	Ended         *End
@@ -117,7 +116,7 @@ type Effects struct {
 	Dispersed *Dispersed
 	Handovers []Handover
 
-	// Of sweeps.
+	// The following effects concern sweeps.
 	PrimaryChanges []PrimaryChange
 	TaskBatches    []sweep.TaskBatch
 	BundleAcks     []sweep.BundleAck

@@ -46,7 +46,7 @@ func (p *Primary) sitesFailed() End {
 	return End{Outcome: Sites, Exit: ExitSites, Reason: p.lastFailure}
 }
 
-// advance draws the consequences of a change: it plans an advert, and ends the job if it is complete.
+// advance runs after a change. It reschedules the next advert, and ends the job if it is complete.
 func (p *Primary) advance(now time.Duration, fx *Effects) {
 	p.replan(now)
 	p.finish(now, fx)

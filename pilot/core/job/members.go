@@ -7,7 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A member is a pilot as one job's primary knows it.
+// A member is a primary's record of one pilot in its job.
 type member struct {
 	id        wire.NodeID
 	site      string
@@ -24,13 +24,13 @@ type member struct {
 	earlyUntil time.Duration
 
 	involved     bool // it must be notified of the job's end
-	failedStarts int  // consecutive
+	failedStarts int  // number of consecutive failed starts
 	shunned      bool // it gets no more workers
 	silent       bool // it has stopped answering renewals
 	gone         bool // no Stop must be sent to it
 
 	heardAt    time.Duration
-	grantedAt  time.Duration // its oldest unconfirmed grant, or its latest report
+	grantedAt  time.Duration // time of its oldest unconfirmed grant, or of its latest report
 	repeatAt   time.Duration // when unanswered messages are repeated
 	backoff    time.Duration
 	renewAt    time.Duration
@@ -42,8 +42,8 @@ type member struct {
 type heldClaim struct {
 	seq      uint64
 	workers  int
-	cores    int  // of all its workers together
-	holdSent bool // the pilot knows that it has to wait
+	cores    int  // total cores of the claim's workers
+	holdSent bool // a Hold was sent for the claim
 }
 
 // A stop is a [wire.Stop] that is repeated until the pilot has obeyed it.

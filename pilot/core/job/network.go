@@ -16,10 +16,10 @@ type RosterWatch struct {
 	Primary wire.NodeID
 }
 
-// Placement says where an attempt was granted, and how it reaches the other workers.
+// Placement describes where an attempt was granted, and how it reaches the other workers.
 type Placement struct {
-	Network wire.Network // host or job; empty if the workers do not know of each other
-	Size    int          // workers of the job
+	Network wire.Network // NetworkHost or NetworkJob; empty if the workers are not told about each other
+	Size    int          // number of workers in the job
 	Hub     wire.NodeID  // the hub that relays to its pilot
 	Bound   bool         // replacements come from the same site while any worker runs
 }

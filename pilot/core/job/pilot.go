@@ -9,32 +9,33 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// Pilot is one job as a pilot sees it that works for it: the workers it has there.
+// Pilot is the state of one job on a pilot. It tracks the job's workers on that pilot and reports them to
+// the primary.
 type Pilot struct {
 	job     wire.JobID
 	epoch   uint32
 	primary wire.NodeID
 	lease   time.Duration
-	heard   time.Duration // when something last came from the primary
-	renewed time.Duration // when it last showed that it counts on this pilot
-	ended   bool          // its workers were, because that is long ago
-	first   uint64        // the lowest claim that it was granted
+	heard   time.Duration // time of the last message from the primary, from which the lease counts
+	renewed time.Duration // when the primary last renewed this pilot
+	ended   bool          // the lease has expired and the workers were stopped
+	first   uint64        // lowest number of a granted claim
 	size    int
-	program *wire.Program // of the latest grant, never changed
+	program *wire.Program // from the latest grant; never modified
 	files   fileState
-	workers []*worker     // by attempt
-	hub     wire.NodeID   // that gets what workers left; zero: none
-	queue   *sweep.Queue  // of a sweep's tasks; nil: the job is none
-	tasksAt time.Duration // when a pilot that leaves hands over what tasks left; 0: it stays
-	handed  bool          // the hub gets that
-	quota   int           // 1 + the bound on a sweep's workers; 0: none
-	closing bool          // nothing more is reported; the Pilot goes when its processes have ended
+	workers []*worker     // sorted by rank and attempt
+	hub     wire.NodeID   // the hub that may fetch the workers' results; zero if none
+	queue   *sweep.Queue  // the tasks of a sweep; nil for other jobs
+	tasksAt time.Duration // when a leaving pilot hands over task results; 0 if it is not leaving
+	handed  bool          // task results are being handed to the hub
+	quota   int           // 1 + the limit on a sweep's workers; 0 means no limit
+	closing bool          // nothing more is reported; the Pilot is dropped when its processes have exited
 
 	following
 
-	seq     uint64 // of the latest change
-	acked   uint64 // changes up to this one are known to the primary
-	flying  uint64 // Seq of the report on its way; 0 means none
+	seq     uint64 // number of the latest change
+	acked   uint64 // the primary has acknowledged changes up to this number
+	flying  uint64 // Seq of the unacknowledged report; 0 means none
 	due     time.Duration
 	backoff time.Duration
 }
@@ -49,25 +50,25 @@ const (
 
 type worker struct {
 	wire.Attempt
-	local   wire.Attempt // its name for the shell, which stays when a new primary gives it another rank
+	local   wire.Attempt // the shell's key for the worker; unchanged when a new primary assigns another rank
 	claim   uint64
 	from    wire.From
-	ends    time.Duration // when its wall time is over; 0: never, or it does not run
+	ends    time.Duration // end of its wall time; 0 if it has no limit or is not running
 	slots   []int
 	state   wire.WorkerState
-	started bool // its Start was asked for
+	started bool // its Start effect was emitted
 	pid     int
 	result  *wire.Result
 	changed uint64
 
-	killed  wire.ExitReason // why we killed it; 0 means that we did not
+	killed  wire.ExitReason // why the pilot killed it; 0 if it was not killed
 	why     wire.Reason     // the exact reason
 	grace   time.Duration
-	discard bool // goes with its end
+	discard bool // remove the worker as soon as it exits
 
-	ended  time.Duration // when it had exited
-	handed bool          // what it left is given to the hub
-	of     wire.NodeID   // on a hub: the pilot that gave it
+	ended  time.Duration // when it exited
+	handed bool          // its results are being handed to the hub
+	of     wire.NodeID   // on a hub: the pilot that handed it over
 }
 
 // NewPilot returns the Pilot for a job's first grant.
@@ -87,10 +88,11 @@ func (c *Pilot) Primary() wire.NodeID { return c.primary }
 // First returns the lowest number of a claim that was granted.
 func (c *Pilot) First() uint64 { return c.first }
 
-// Closing reports whether the pilot takes no more workers.
+// Closing reports whether the pilot accepts no more workers for the job.
 func (c *Pilot) Closing() bool { return c.closing }
 
-// Heard tells that something came from the primary. A manager does not extend the lease.
+// Heard records that a message has arrived from the primary. A message from a manager does not extend the
+// lease.
 func (c *Pilot) Heard(now time.Duration) {
 	c.ledAt = now
 	if !c.Managed() {
@@ -98,8 +100,9 @@ func (c *Pilot) Heard(now time.Duration) {
 	}
 }
 
-// expires returns when the primary has been silent for too long: for workers, and once these
-// were ended for what others have left.
+// expires returns when the job expires here if the primary remains silent. That is the end of the lease
+// while workers run. Once they were stopped, it is the end of the longer period for which undelivered
+// results are stored.
 func (c *Pilot) expires() time.Duration {
 	if c.ended {
 		return c.heard + Stay(c.lease)
@@ -107,7 +110,8 @@ func (c *Pilot) expires() time.Duration {
 	return c.heard + c.lease
 }
 
-// alone ends the workers after the job's lease. What finished ones have left waits longer.
+// alone stops the workers after the job's lease has expired. The results of finished workers and tasks are
+// stored for longer; see [Stay].
 func (c *Pilot) alone(now time.Duration, fx *Effects) {
 	waits := c.queue != nil && c.queue.Waits() ||
 		slices.ContainsFunc(c.workers, func(w *worker) bool { return w.state == wire.WorkerExited && collected(w.result) })
@@ -124,7 +128,7 @@ func (c *Pilot) alone(now time.Duration, fx *Effects) {
 	}
 }
 
-// Renew sets the job's lease.
+// Renew handles a renewal from the primary. It sets the job's lease, unless the primary is a manager.
 func (c *Pilot) Renew(now time.Duration, lease time.Duration, fx *Effects) {
 	if !c.Managed() {
 		c.lease = lease
@@ -134,7 +138,8 @@ func (c *Pilot) Renew(now time.Duration, lease time.Duration, fx *Effects) {
 	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Renewed(now, sx) })
 }
 
-// Granted reports whether a grant was taken before; then the primary is told again.
+// Granted reports whether g repeats an earlier grant. If so, it reports the grant's workers to the primary
+// again.
 func (c *Pilot) Granted(now time.Duration, g *wire.Grant, fx *Effects) bool {
 	again := false
 	for _, w := range c.workers {
@@ -151,10 +156,10 @@ func (c *Pilot) Granted(now time.Duration, g *wire.Grant, fx *Effects) bool {
 	return again
 }
 
-// Grant takes a grant; slots are those of each of its workers.
+// Grant handles a new grant. slots has the slot indices for each of its workers.
 func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effects) {
 	c.size, c.first = int(g.Size), min(c.first, g.Seq)
-	if c.changes == 0 || c.files == filesNone { // else it keeps the files of the earlier launcher
+	if c.changes == 0 || c.files == filesNone { // otherwise keep using the files of the earlier launcher
 		c.program = &g.Program
 	}
 	if c.program.Network != "" {
@@ -166,12 +171,12 @@ func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effec
 		}
 		c.supersede(now, a, fx)
 		w := &worker{Attempt: a, local: a, claim: g.Seq, slots: slots[i], state: wire.WorkerStaging}
-		w.local.Attempt += c.changes << 16 // each primary counts attempts anew
+		w.local.Attempt += c.changes << 16 // each primary numbers attempts from 1, so keep local keys unique
 		if i < len(g.From) {
 			w.from = g.From[i]
 		}
 		at, found := c.find(a)
-		if found { // never from a sound primary
+		if found { // only a faulty primary grants an attempt twice
 			fx.Freed = append(fx.Freed, slots[i]...)
 			continue
 		}
@@ -184,7 +189,7 @@ func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effec
 	case c.files == filesNone:
 		c.files = filesComing
 		fx.Fetches = append(fx.Fetches, Fetch{c.job, c.program.Root, slices.Clone(c.program.Holders), c.program.Times, c.program.Swarm, c.program.Size})
-		if c.Managed() { // only a launcher leads a swarm
+		if c.Managed() { // only a launcher can track a swarm
 			fx.Fetches[len(fx.Fetches)-1].Swarm = 0
 		}
 	}
@@ -233,7 +238,7 @@ func (c *Pilot) worker(key wire.Key) *worker {
 	return nil
 }
 
-// Fetched tells that the job's files are here, or why not.
+// Fetched records that the job's files have arrived or, if err is not empty, that the download failed.
 func (c *Pilot) Fetched(now time.Duration, root wire.Digest, err string, fx *Effects) {
 	if c.files != filesComing || root != c.program.Root {
 		return
@@ -254,7 +259,7 @@ func (c *Pilot) Fetched(now time.Duration, root wire.Digest, err string, fx *Eff
 	c.report(now, fx)
 }
 
-// Started tells that a worker's process runs.
+// Started records that a worker's process is running.
 func (c *Pilot) Started(now time.Duration, key wire.Key, pid int, fx *Effects) {
 	if w := c.worker(key); w != nil && w.started && w.state < wire.WorkerRunning {
 		w.state, w.pid = wire.WorkerRunning, pid
@@ -266,7 +271,7 @@ func (c *Pilot) Started(now time.Duration, key wire.Key, pid int, fx *Effects) {
 	}
 }
 
-// Exited tells that a worker's process has ended, or could not be started.
+// Exited records that a worker's process has ended or could not be started.
 func (c *Pilot) Exited(now time.Duration, key wire.Key, r wire.Result, fx *Effects) {
 	w := c.worker(key)
 	if w == nil || !w.started || w.state >= wire.WorkerExited {
@@ -292,24 +297,24 @@ func (c *Pilot) exited(w *worker, r wire.Result, fx *Effects) {
 	c.touch(w)
 }
 
-// GoOn sets how long workers go on without a sign of life from the primary.
+// GoOn sets how long workers continue without a heartbeat from the primary.
 func (c *Pilot) GoOn(lease time.Duration) { c.lease = lease }
 
-// Needed reports whether something is computed here, or was and is not home.
+// Needed reports whether the job has work or undelivered results on this pilot.
 func (c *Pilot) Needed() bool {
 	if c.closing || c.queue == nil {
 		return !c.closing && len(c.workers) > 0
 	}
-	return !c.queue.Empty() || c.Managed() && len(c.workers) > 0 // its workers stay, and may have nothing to do
+	return !c.queue.Empty() || c.Managed() && len(c.workers) > 0 // a sweep's workers can be idle, so they count only under a manager
 }
 
-// Empty reports whether there is no worker, ended or not, and nothing of a sweep's tasks.
+// Empty reports whether the job has no workers here, including ended ones, and no tasks or task results.
 func (c *Pilot) Empty() bool { return len(c.workers) == 0 && (c.queue == nil || c.queue.Empty()) }
 
 // Len returns the number of workers, ended ones included.
 func (c *Pilot) Len() int { return len(c.workers) }
 
-// Tick lets time pass. It is wanted at [Pilot.Next].
+// Tick handles timeouts and repeats unanswered messages. Call it at [Pilot.Next].
 func (c *Pilot) Tick(now time.Duration, fx *Effects) {
 	if c.closing {
 		return
@@ -337,7 +342,7 @@ func (c *Pilot) Tick(now time.Duration, fx *Effects) {
 	}
 }
 
-// Next returns when Tick is wanted; false means never.
+// Next returns when Tick is due, or false if no timer is pending.
 func (c *Pilot) Next() (time.Duration, bool) {
 	if c.closing {
 		return 0, false

@@ -9,28 +9,28 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// A Leader is a node that says by an advert that it manages a sweep.
+// A Leader is a node that announces in an advert that it manages a sweep.
 type Leader struct {
 	Node  wire.NodeID
-	Order uint64        // of its adverts; it grows when a manager begins anew
-	Place uint8         // 0 for a launcher, else as in its mandate
-	By    wire.NodeID   // the launcher: Node, or who gave the mandate
+	Order uint64        // Order of its adverts; increases when a manager takes over again
+	Place uint8         // 0 for a launcher, otherwise the Place in its mandate
+	By    wire.NodeID   // the launcher: Node itself, or the issuer of its mandate
 	Until time.Duration // when the mandate ends, on this node's clock
 }
 
-// Before reports whether l goes before o when both are heard.
+// Before reports whether l takes precedence over o when both are active.
 func (l Leader) Before(o Leader) bool {
 	return cmp.Or(cmp.Compare(l.Place, o.Place), l.Node.Compare(o.Node)) < 0
 }
 
-// Latest remembers the newest advert of a job's launchers. Hubs keep adverts and tell them to new
-// neighbours, so only a newer one is a sign of life.
+// Latest records the newest advert from a job's launchers. Hubs store adverts and replay them to new
+// neighbours, so only a newer advert counts as a heartbeat.
 type Latest struct {
 	epoch uint32
 	seq   uint64
 }
 
-// News takes a launcher's advert and reports whether it is newer.
+// News reports whether a launcher's advert is newer than all earlier ones, and records it if so.
 func (l *Latest) News(ad *wire.Advert) bool {
 	if cmp.Or(cmp.Compare(ad.Epoch, l.epoch), cmp.Compare(ad.Seq, l.seq)) <= 0 {
 		return false
@@ -39,44 +39,45 @@ func (l *Latest) News(ad *wire.Advert) bool {
 	return true
 }
 
-// PrimaryChange tells the executor who manages a sweep from now on.
+// PrimaryChange notifies the executor of a sweep's new primary.
 type PrimaryChange struct {
 	Job      wire.JobID
-	Primary  wire.NodeID // it has the job's files and packages
+	Primary  wire.NodeID // serves the job's files and packages
 	Launcher wire.NodeID
 }
 
-// following is what a pilot knows of the primaries of a sweep.
+// following is a pilot's state for changes of a sweep's primary.
 type following struct {
 	leader   Leader
 	launcher wire.NodeID
 	latest   Latest
 	ledAt    time.Duration // when the primary was last heard
-	changes  uint32        // of the primary
-	offered  []*worker     // in the Rejoin
+	changes  uint32        // number of times that the primary has changed
+	offered  []*worker     // workers offered in the pending Rejoin
 }
 
 // noRank is the rank of workers that the primary does not know.
 const noRank = wire.MaxRanks
 
-// silentBeats is for how many beats a pilot waits for its primary before it follows a later one.
+// silentBeats is the number of beats for which a pilot waits for its primary before it follows a leader
+// with lower precedence.
 const silentBeats = 2
 
-// Launcher returns the node that the job's results are for.
+// Launcher returns the node that receives the job's results.
 func (c *Pilot) Launcher() wire.NodeID { return c.launcher }
 
 // Managed reports whether the primary is a manager.
 func (c *Pilot) Managed() bool { return c.leader.Place > 0 }
 
-// Listens reports whether the pilot takes orders from a node now.
+// Listens reports whether the pilot currently accepts orders from the node to.
 func (c *Pilot) Listens(to wire.NodeID) bool { return to == c.primary && !c.closing && !c.joining() }
 
-// Sweeps reports whether the job is a sweep that goes on here.
+// Sweeps reports whether the job is a sweep that is still active on this pilot.
 func (c *Pilot) Sweeps() bool { return c.queue != nil }
 
 func (c *Pilot) joining() bool { return c.queue != nil && c.queue.Joining() }
 
-// Under tells a new Pilot that its first primary is a manager.
+// Under records that the first primary of a new Pilot is the manager l.
 func (c *Pilot) Under(l Leader, fx *Effects) {
 	if c.queue != nil {
 		c.leader, c.launcher, c.heard = l, l.By, l.Until-c.lease
@@ -85,7 +86,8 @@ func (c *Pilot) Under(l Leader, fx *Effects) {
 	}
 }
 
-// Follow takes an advert of a sweep that has managers. The pilot changes to the first leader that it hears.
+// Follow handles an advert of a sweep that has managers. The pilot switches to the advert's leader if that
+// has precedence over the current primary, or if the current primary is silent.
 func (c *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects) {
 	if c.queue == nil || l.Place == 0 && !c.latest.News(ad) {
 		return
@@ -128,7 +130,8 @@ func (c *Pilot) rejoin(now time.Duration, fx *Effects) {
 	fx.send(c.primary, m)
 }
 
-// Rejoined takes the new primary's answer: the workers go on under the ranks that it gives them.
+// Rejoined handles the new primary's answer to a Rejoin. The workers continue with the ranks that it
+// assigns.
 func (c *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) {
 	awaited := false
 	c.queueing(fx, func(sx *sweep.Effects) { awaited = c.queue.Rejoined(now, m, sx) })
@@ -151,8 +154,8 @@ func (c *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) {
 	c.report(now, fx)
 }
 
-// Rest frees a pilot in a queue that a manager has no more work for: the hub gets its results, and
-// then the pilot forgets the job. Otherwise it would hold its node until the launcher is back.
+// Rest releases a pilot in a batch job for which a manager has no more work. The pilot hands its results
+// to the hub and then drops the job. Otherwise it would occupy its node until the launcher returns.
 func (c *Pilot) Rest(now time.Duration, hub wire.NodeID, fx *Effects) {
 	if c.queue == nil || !c.Managed() || len(c.workers) > 0 || !c.queue.Idle() {
 		return
@@ -164,7 +167,7 @@ func (c *Pilot) Rest(now time.Duration, hub wire.NodeID, fx *Effects) {
 	}
 }
 
-// TasksHanded tells that the hub has a bundle.
+// TasksHanded records that the hub has accepted a bundle.
 func (c *Pilot) TasksHanded(seq uint64) {
 	if c.queue != nil {
 		c.queue.Handed(seq)

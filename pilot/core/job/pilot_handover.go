@@ -9,24 +9,25 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// What a worker left waits at its pilot until it is home. A pilot that must leave at a known
-// time hands it over to the hub of its site, which outlives it. The hub has a [Pilot] of such
-// workers, and stands in the pilot's place for the primary: it reports them, what they left is
-// collected from it, and it forgets them when it is told to, or when the job's lease ends.
+// A worker's results remain on its pilot until the launcher has collected them. A pilot that must leave at
+// a known time hands them over to its site's hub, which outlives it. The hub holds a [Pilot] for such
+// workers and takes the pilot's place towards the primary. It reports the workers and serves their
+// results. It drops them when the primary orders that or the job's lease ends.
 
-// Handover asks the shell of a pilot to give a hub what a worker left, for as long as it takes.
+// Handover asks a pilot's shell to transfer a worker's results to a hub. The transfer has no timeout.
 type Handover struct {
 	Key     wire.Key
-	Tasks   bool // it is what tasks of the job left, and will leave: all bundles that are not forgotten
+	Tasks   bool // hand over all current and future task bundles that are not yet acknowledged
 	Hub     wire.NodeID
 	Epoch   uint32
 	Primary wire.NodeID
-	Lease   time.Duration // the job's
+	Lease   time.Duration // the job's lease
 	Result  wire.Result
 }
 
-// HandOver hands over what workers left that ended a pause ago, or longer: home has had the time
-// to collect what does not take long. It returns when to look again; 0 is never.
+// HandOver hands over the results of workers that ended at least pause ago. The pause lets the launcher
+// collect small results directly. HandOver returns when it must be called again, or 0 if that is not
+// needed.
 func (c *Pilot) HandOver(now, pause time.Duration, hub wire.NodeID, fx *Effects) (next time.Duration) {
 	for _, w := range c.workers {
 		switch {
@@ -64,7 +65,7 @@ func (c *Pilot) handOver(w *worker, hub wire.NodeID, fx *Effects) {
 	fx.Handovers = append(fx.Handovers, Handover{Key: c.key(w), Hub: hub, Epoch: c.epoch, Primary: c.primary, Lease: c.lease, Result: *w.result})
 }
 
-// collected reports whether a primary collects what an attempt left.
+// collected reports whether the primary collects the files of an attempt with result r.
 func collected(r *wire.Result) bool {
 	switch r.Exit.Reason {
 	case wire.ExitProgram, wire.ExitLimit:
@@ -75,20 +76,20 @@ func collected(r *wire.Result) bool {
 	return false
 }
 
-// MayRead reports whether a node may have what workers left.
+// MayRead reports whether a node may fetch the workers' results.
 func (c *Pilot) MayRead(with wire.NodeID) bool { return with == c.launcher || with == c.hub }
 
-// AllowReader lets a hub have what workers left.
+// AllowReader permits a hub to fetch the workers' results.
 func (c *Pilot) AllowReader(hub wire.NodeID) { c.hub = hub }
 
-// NewHolder returns the Pilot with which a hub keeps what workers of a job left.
+// NewHolder returns the Pilot in which a hub tracks the handed-over results of a job.
 func NewHolder(now time.Duration, m *wire.Handover) *Pilot {
 	c := NewPilot(now, m.Primary, &wire.Grant{Job: m.Job, Epoch: m.Epoch, Lease: m.Lease})
-	c.ledAt -= wire.MaxTime // it has not heard the launcher
+	c.ledAt -= wire.MaxTime // the hub has not heard from the launcher yet
 	return c
 }
 
-// HoldWorker takes a worker that a pilot has handed over.
+// HoldWorker adds a worker that a pilot has handed over.
 func (c *Pilot) HoldWorker(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) error {
 	i, found := c.find(m.Worker)
 	switch {
@@ -106,8 +107,8 @@ func (c *Pilot) HoldWorker(now time.Duration, pilot wire.NodeID, m *wire.Handove
 	return nil
 }
 
-// HoldTasks takes a bundle of a sweep's tasks that a pilot has handed over, and returns the number under
-// which it will be forgotten.
+// HoldTasks adds a bundle of a sweep's tasks that a pilot has handed over. It returns the number under
+// which the bundle will be acknowledged.
 func (c *Pilot) HoldTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) (seq uint64, err error) {
 	if c.closing {
 		return 0, errors.New("the job has ended, or is another node's")

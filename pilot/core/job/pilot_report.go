@@ -15,7 +15,7 @@ func (c *Pilot) touch(w *worker) {
 	w.changed = c.seq
 }
 
-// report tells the primary what it does not know, one report at a time.
+// report sends the unacknowledged changes to the primary. Only one report is in flight at a time.
 func (c *Pilot) report(now time.Duration, fx *Effects) {
 	if c.flying == 0 && !c.closing && !c.joining() && c.acked < c.seq {
 		c.backoff = repeatBackoff.First
@@ -30,7 +30,7 @@ func (c *Pilot) send(now time.Duration, fx *Effects) {
 			news = append(news, w)
 		}
 	}
-	if len(news) == 0 { // what changed is gone, and was told
+	if len(news) == 0 { // the changed workers were removed, which was reported separately
 		c.acked, c.flying = c.seq, 0
 		return
 	}
@@ -51,7 +51,7 @@ func (c *Pilot) gone(a wire.Attempt) *wire.Report {
 	return &wire.Report{Job: c.job, Epoch: c.epoch, Workers: []wire.Status{{Attempt: a, State: wire.WorkerGone}}}
 }
 
-// Ack takes the acknowledgement of a report.
+// Ack handles the acknowledgement of a report.
 func (c *Pilot) Ack(now time.Duration, seq uint64, fx *Effects) {
 	if seq > c.seq || seq <= c.acked {
 		return
@@ -63,7 +63,7 @@ func (c *Pilot) Ack(now time.Duration, seq uint64, fx *Effects) {
 	c.report(now, fx)
 }
 
-// Up tells that the primary can be reached (again).
+// Up records that the primary is reachable, and repeats the unacknowledged messages.
 func (c *Pilot) Up(now time.Duration, fx *Effects) {
 	if c.joining() {
 		c.rejoin(now, fx)
@@ -73,12 +73,12 @@ func (c *Pilot) Up(now time.Duration, fx *Effects) {
 	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Up(now, sx) })
 }
 
-// remindAfter is longer than two pauses between the renewals of any primary.
+// remindAfter is longer than two renewal intervals of any primary.
 const remindAfter = 70 * time.Second
 
-// Remind takes an advert. A primary that advertises, and does not renew this pilot, has taken it for dead.
-// The workers would then hold their slots for the whole lease, so they are reported again: the primary
-// stops them, and the slots can be claimed anew.
+// Remind handles an advert. If the primary advertises but no longer renews this pilot, it considers the
+// pilot dead. The workers would then hold their slots for the whole lease. So Remind reports them again,
+// the primary stops them, and the slots can be claimed again.
 func (c *Pilot) Remind(now time.Duration, ad *wire.Advert, fx *Effects) {
 	if !c.Listens(ad.Primary) || now < c.renewed+remindAfter {
 		return

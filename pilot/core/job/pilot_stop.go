@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Stop takes a primary's Stop.
+// Stop handles a primary's Stop message.
 func (c *Pilot) Stop(now time.Duration, m *wire.Stop, fx *Effects) {
 	for _, a := range m.Workers {
 		i, ok := c.find(a)
@@ -18,7 +18,7 @@ func (c *Pilot) Stop(now time.Duration, m *wire.Stop, fx *Effects) {
 		}
 		w := c.workers[i]
 		if w.state == wire.WorkerExited && m.Keep && w.changed <= c.acked {
-			c.touch(w) // the primary should know by now, and does not
+			c.touch(w) // the primary has acknowledged the exit but seems not to know it
 		}
 		grace := c.grace()
 		if m.Now {
@@ -29,8 +29,8 @@ func (c *Pilot) Stop(now time.Duration, m *wire.Stop, fx *Effects) {
 	c.report(now, fx)
 }
 
-// Close ends all workers at once: the job has ended, or this pilot was alone for
-// the job's lease.
+// Close kills all workers immediately. It is called when the job has ended, its lease has expired, or the
+// pilot leaves.
 func (c *Pilot) Close(now time.Duration, why wire.ExitReason, fx *Effects) {
 	if c.closing {
 		return
@@ -45,8 +45,8 @@ func (c *Pilot) Close(now time.Duration, why wire.ExitReason, fx *Effects) {
 	}
 }
 
-// Drain ends the workers that run, for the pilot leaves. They have a grace, or when
-// that is 0 the program's own, to save what they have.
+// Drain stops the running workers because the pilot is leaving. They have the duration grace to save their
+// state; 0 means the program's own grace period.
 func (c *Pilot) Drain(now time.Duration, reason wire.Reason, grace time.Duration, fx *Effects) {
 	c.Recall(fx)
 	for _, w := range slices.Clone(c.workers) {
@@ -78,7 +78,7 @@ func (c *Pilot) end(now time.Duration, w *worker, discard bool, why wire.ExitRea
 
 func (c *Pilot) grace() time.Duration { return cmp.Or(c.program.KillGrace, defaultKillGrace) }
 
-// remove forgets a worker that has ended, and tells the primary.
+// remove drops a worker that has ended, and notifies the primary.
 func (c *Pilot) remove(w *worker, fx *Effects) {
 	if w.started {
 		fx.Discards = append(fx.Discards, Discard{Key: c.key(w)})
@@ -90,7 +90,7 @@ func (c *Pilot) remove(w *worker, fx *Effects) {
 	c.drop(fx)
 }
 
-// drop forgets the job's files once a closing Pilot has no worker left.
+// drop requests the removal of the job's files once a closing Pilot has no worker left.
 func (c *Pilot) drop(fx *Effects) {
 	if c.closing && len(c.workers) == 0 {
 		fx.DroppedJobs = append(fx.DroppedJobs, c.job)

@@ -7,12 +7,13 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// Tasks takes a primary's message about the tasks of a sweep.
+// Tasks handles a primary's message about the tasks of a sweep.
 func (c *Pilot) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Tasks(now, m, sx) })
 }
 
-// queueing does something with the tasks of a sweep, if the job is one.
+// queueing calls do, which operates on the task queue, and adds its effects to fx. It does nothing if the
+// job is not a sweep.
 func (c *Pilot) queueing(fx *Effects, do func(sx *sweep.Effects)) {
 	if c.queue == nil {
 		return
@@ -26,13 +27,13 @@ func (c *Pilot) queueing(fx *Effects, do func(sx *sweep.Effects)) {
 	fx.BundleAcks = append(fx.BundleAcks, sx.BundleAcks...)
 }
 
-// TasksEnded takes the executor's next bundle.
+// TasksEnded records the executor's next bundle of task results.
 func (c *Pilot) TasksEnded(now time.Duration, b wire.Bundle, fx *Effects) {
 	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Ended(now, b, sx) })
 }
 
-// Recall takes back the tasks that have not begun, for the pilot leaves. It reports whether that was all
-// that the workers had to do.
+// Recall withdraws the tasks that have not started, because the pilot is leaving. It reports whether the
+// job is a sweep whose workers are now idle.
 func (c *Pilot) Recall(fx *Effects) bool {
 	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Drain(sx) })
 	return c.queue != nil && c.queue.Idle()

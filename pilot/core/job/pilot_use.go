@@ -1,13 +1,13 @@
 package job
 
-// Use is what a job has on one pilot.
+// Use is the resource usage of a job on one pilot.
 type Use struct {
 	Workers, Slots int
 	Sweep          bool
-	Tasks          int // that run or wait there
+	Tasks          int // running and waiting tasks
 }
 
-// Use returns what the job has here now.
+// Use returns the job's current usage on this pilot.
 func (c *Pilot) Use() (u Use) {
 	for _, w := range c.workers {
 		if len(w.slots) > 0 {
@@ -21,7 +21,8 @@ func (c *Pilot) Use() (u Use) {
 	return u
 }
 
-// SetQuota notes a bound on the workers here, -1 for none, and reports whether it is a new one.
+// SetQuota records the limit on the job's workers on this pilot, where -1 means no limit. It reports
+// whether the limit has changed.
 func (c *Pilot) SetQuota(workers int) bool {
 	old := c.quota
 	c.quota = workers + 1

@@ -14,7 +14,7 @@ type policy interface {
 	lifetime
 }
 
-// demand says how much work a job has, and where.
+// demand reports how much work a job has, and where.
 type demand interface {
 	// wanted returns how many of the open ranks should get a worker.
 	wanted() int

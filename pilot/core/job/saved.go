@@ -15,9 +15,9 @@ const maxMoves = 3
 // whatever its exit status. The files of an attempt whose pilot died are never used.
 type savedFiles struct {
 	from wire.From
-	site string // of the newest attempt
+	site string // site of the newest attempt
 
-	moves     int // attempts that began anew because the files were from another site
+	moves     int // attempts that started from scratch because the files were from another site
 	timeouts  int // attempts that used the whole wall time of a pilot
 	fruitless int // the latest consecutive timeouts that left nothing new for the next attempt
 }
@@ -37,7 +37,7 @@ func (s *savedFiles) moveTo(site string, checkpoints bool) {
 	s.site = site
 }
 
-// record notes the result of a stopped attempt that ran for some time. Collected says whether
+// record stores the result of a stopped attempt that ran for the duration ran. collected reports whether
 // its changed files have reached the launcher.
 func (s *savedFiles) record(res *wire.Result, ran time.Duration, collected bool) {
 	if collected {

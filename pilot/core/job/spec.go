@@ -17,14 +17,14 @@ const (
 	defaultKillGrace = 5 * time.Second
 )
 
-// FailurePolicy says what happens when a worker is lost: its node died, its pilot
-// left, we killed it, or it could not be started.
+// FailurePolicy selects what happens when a worker is lost: its node died, its pilot left or killed it, or
+// it could not be started.
 type FailurePolicy string
 
 // The policies.
 const (
 	Replace FailurePolicy = "replace" // start the rank again on other slots
-	Ignore  FailurePolicy = "ignore"  // go on without it
+	Ignore  FailurePolicy = "ignore"  // continue without the rank
 	Cancel  FailurePolicy = "cancel"  // end the job
 )
 
@@ -41,52 +41,52 @@ func ParseFailurePolicy(s string) (FailurePolicy, error) {
 type Spec struct {
 	ID      wire.JobID
 	Want    int // workers wanted, at least 1
-	Min     int // workers without which nothing starts; 0 means Want
+	Min     int // workers needed before any is started; 0 means Want
 	Needs   wire.Requirements
 	Program wire.Program
 
 	OnFailure FailurePolicy // empty means Replace
-	Retries   int           // how often, for each rank, a program that failed by itself is started again
+	Retries   int           // restarts per rank after the program itself has failed
 
-	// Sweep makes the job one: the workers run task after task, as many at once as there are
-	// slots, up to Want. Its own Retries count.
+	// Sweep, if not nil, makes the job a sweep. Its workers run one task after another, and there are as
+	// many workers as slots allow, up to Want. Sweep.Retries applies instead of Retries.
 	Sweep *sweep.Spec
 
-	// Mandate lets a node that is no launcher manage the job.
+	// Mandate authorizes a node that is not a launcher to manage the job.
 	Mandate *wire.Mandate
 
-	// Managers lets a launcher's sweep go on without it: it returns the terms of a site. The node calls
-	// it now and then. Nil means that the job has no managers.
+	// Managers enables a sweep to continue without its launcher. It returns the terms for a site's
+	// managers, and the node calls it periodically. Nil means that the job has no managers.
 	Managers func(site string) Terms
-	// Beat is the longest time between two adverts of such a sweep; 0 means one that suits the leases.
+	// Beat is the maximum interval between two adverts of a sweep with managers. 0 means a value derived
+	// from the leases.
 	Beat time.Duration
-	// Epoch is over 1 when this launcher takes over the sweep of one that died.
+	// Epoch is greater than 1 if this launcher takes over the sweep of a launcher that died.
 	Epoch uint32
 
-	// Lease is how long the primary waits for a node that is cut off before its workers are
-	// lost. 0 means [DefaultLease].
+	// Lease is how long the primary waits for an unreachable node before its workers count as lost. 0
+	// means [DefaultLease].
 	Lease time.Duration
-	// Alone is how long the job's workers go on without a sign of life from the primary; what
-	// they leave then waits for it, see [Stay]. 0 means Lease.
+	// Alone is how long the job's workers continue without a heartbeat from the primary. Their results are
+	// stored for longer; see [Stay]. 0 means Lease.
 	Alone time.Duration
-	// Shortest is the shortest lease that a pilot has of its own, in place of Alone. The primary
-	// gives signs of life often enough for it. 0 means that no pilot has one.
+	// Shortest is the shortest lease that any pilot uses in place of Alone. The primary sends heartbeats
+	// often enough for that lease. 0 means that no pilot overrides Alone.
 	Shortest time.Duration
-	// GangWait is the longest time for which claims are held while there are
-	// fewer than Min; then they are refused and the job starts to gather again.
-	// 0 means defaultGangWait.
+	// GangWait is the maximum time for which claims are held while they cover fewer than Min workers.
+	// After that the primary refuses them and starts to gather claims again. 0 means defaultGangWait.
 	GangWait time.Duration
 }
 
 // maxBeat is the usual time between two adverts of a sweep that has managers.
 const maxBeat = 10 * time.Second
 
-// stay is how long results wait for home.
+// stay is how long undelivered results are stored by default.
 const stay = 3 * 24 * time.Hour
 
-// Stay returns how long results wait that are not home, at a node whose workers go on alone for
-// so long: three days, or longer where workers do. Who wants all to be gone within less than
-// [DefaultLease] means results too.
+// Stay returns how long a node stores undelivered results, given how long its workers continue without the
+// primary. That is three days, or alone if that is longer. If alone is shorter than [DefaultLease], the
+// results expire together with the workers.
 func Stay(alone time.Duration) time.Duration {
 	if alone < DefaultLease {
 		return alone
@@ -94,7 +94,7 @@ func Stay(alone time.Duration) time.Duration {
 	return max(alone, stay)
 }
 
-// Complete fills in what is unset and checks the rest.
+// Complete returns s with defaults for the unset fields, or an error if s is invalid.
 func (s Spec) Complete() (Spec, error) {
 	if s.Sweep != nil {
 		if err := s.Sweep.Validate(); err != nil {
@@ -157,16 +157,16 @@ func (s Spec) Complete() (Spec, error) {
 	return s, s.Program.Validate()
 }
 
-// Outcome says how a job ended.
+// Outcome is the category of a job's end.
 type Outcome string
 
 // The outcomes.
 const (
 	OK          Outcome = "ok"          // every worker that counts exited with status 0
 	App         Outcome = "app"         // the program failed
-	Usage       Outcome = "usage"       // what the user wrote was wrong, and no job began
+	Usage       Outcome = "usage"       // the user's input was invalid, and no job started
 	Sites       Outcome = "sites"       // there were no resources, or they failed
-	Limit       Outcome = "limit"       // a limit of the user ended it
+	Limit       Outcome = "limit"       // the job reached a limit that the user set
 	Interrupted Outcome = "interrupted" // the user ended it
 )
 

@@ -6,19 +6,20 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// maxBytes bounds what the signals, candidacies and suspicions of members may add to a pool: every
-// pilot keeps all events until the job ends.
+// maxBytes limits the total size of the signals, candidacies and suspicions that members may add to a
+// pool, because every pilot stores all events until the job ends.
 const maxBytes = 8 << 20
 
-// registry decides which events happen. Events are numbered from 1; 0 is none.
+// registry holds the state of a pool and turns requests into events. Events are numbered from 1, and 0
+// means no event.
 type registry struct {
-	size      int // ranks of the job
+	size      int // number of ranks in the job
 	log       []wire.MembershipEvent
-	spent     int // of maxBytes
+	spent     int // bytes counted against maxBytes
 	members   map[wire.Attempt]*member
 	elections map[string]*election
 
-	present     int // members that have neither left nor died
+	present     int // number of members that have neither left nor died
 	closedWorld bool
 	closed      bool
 	terminated  bool
@@ -27,18 +28,18 @@ type registry struct {
 type member struct {
 	id                       wire.Attempt
 	node                     wire.NodeID
-	joined, suspected, ended uint64 // events
+	joined, suspected, ended uint64 // event numbers; 0 means no such event
 	candidacies              map[string]bool
 	won                      []*election
 }
 
 type election struct {
 	name       string
-	candidates []*member // in the order in which they asked
-	elected    uint64    // the event that names the winner
+	candidates []*member // in order of request
+	elected    uint64    // number of the event that names the winner
 }
 
-// sizeOf returns at least the number of bytes that an event takes in a message.
+// sizeOf returns an upper bound on the encoded size of e in bytes.
 func sizeOf(e *wire.MembershipEvent) int {
 	return 36 + len(e.Name) + len(e.Data) + len(e.Site) + len(e.Host) + 13*len(e.To)
 }
@@ -46,7 +47,8 @@ func sizeOf(e *wire.MembershipEvent) int {
 // last returns the number of the newest event.
 func (r *registry) last() uint64 { return uint64(len(r.log)) }
 
-// add appends an event and returns its number. Nothing follows the termination.
+// add appends an event and returns its number. After the pool has terminated, it appends nothing and
+// returns the number of the last event.
 func (r *registry) add(e wire.MembershipEvent) uint64 {
 	if !r.terminated {
 		r.log = append(r.log, e)
@@ -54,7 +56,7 @@ func (r *registry) add(e wire.MembershipEvent) uint64 {
 	return r.last()
 }
 
-// request handles a valid request of a worker on a node.
+// request handles a valid request from a worker on node.
 func (r *registry) request(node wire.NodeID, q *wire.MembershipEvent) (event uint64, refusal wire.MembershipRefusal) {
 	m := r.members[q.Member]
 	switch {
@@ -107,7 +109,8 @@ func (r *registry) join(node wire.NodeID, q *wire.MembershipEvent) (event uint64
 	return event, 0
 }
 
-// end takes members out that have left or died at one time. None of them succeeds another.
+// end removes members that have left or died at the same time. Their elections are decided only
+// afterwards, so that none of them wins an election from another.
 func (r *registry) end(ends []wire.MembershipEvent) {
 	var vacant []*election
 	for _, e := range ends {
@@ -122,7 +125,7 @@ func (r *registry) end(ends []wire.MembershipEvent) {
 	}
 }
 
-// spend reports whether the pool has room for what a request adds.
+// spend counts the size of q against maxBytes. It reports false, and counts nothing, if q does not fit.
 func (r *registry) spend(q *wire.MembershipEvent) bool {
 	if r.spent+sizeOf(q) > maxBytes {
 		return false
@@ -154,7 +157,7 @@ func (r *registry) elect(m *member, q *wire.MembershipEvent) (event uint64, refu
 	return e.elected, 0
 }
 
-// decide gives an election to its oldest candidate, if possible to one that is not suspected.
+// decide elects the oldest candidate that is not suspected, or the oldest candidate if all are suspected.
 func (r *registry) decide(e *election) {
 	e.elected = 0
 	e.candidates = slices.DeleteFunc(e.candidates, func(m *member) bool { return m.ended != 0 })
@@ -198,7 +201,8 @@ func (r *registry) suspect(m *member) {
 	}
 }
 
-// refute ends the suspicion of a member if its pilot, which has so many events, has heard of it.
+// refute clears the suspicion of m if its pilot has received the event that announced the suspicion. have
+// is the number of events that the pilot has received.
 func (r *registry) refute(m *member, have uint64) {
 	if m.ended == 0 && m.suspected != 0 && have >= m.suspected {
 		m.suspected = 0

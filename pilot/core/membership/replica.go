@@ -7,47 +7,47 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// beatEvery is how often a pilot gives a sign of life, and repeats requests.
+// beatEvery is the interval at which a pilot sends a heartbeat and retransmits its requests.
 const beatEvery = 2 * time.Second
 
-// Request is what a worker asks of its pool.
+// Request is a worker's request to its pool.
 type Request struct {
-	Ticket uint64 // comes back with the answer
+	Ticket uint64 // copied into the Answer
 	Event  wire.MembershipEvent
 }
 
-// Answer answers a [Request]. It never comes before the event that it names.
+// Answer is the response to a [Request]. It is never delivered before the event that it names.
 type Answer struct {
 	Ticket uint64
 	wire.MembershipAnswer
 }
 
-// News is what a pilot's workers have not heard yet.
+// News holds the events and answers that have not yet been delivered to a pilot's workers.
 type News struct {
 	Job     wire.JobID
-	Events  []wire.MembershipEvent // the next ones, without a gap; not to be changed
+	Events  []wire.MembershipEvent // the next events, without a gap; read-only
 	Answers []Answer
 }
 
-// A Replica is the pool at a pilot. It passes each request on exactly once, and hands each event
-// out exactly once. Its methods return the message for the primary, or nil.
+// A Replica is a pilot's copy of the pool. It forwards each request exactly once and delivers each event
+// exactly once. Its methods return the message to send to the primary, or nil.
 type Replica struct {
 	id   wire.JobID
 	life uint64
 	have uint64
 
-	queue  []Request // not answered
-	sent   int       // how many of them are in the current batch
+	queue  []Request // unanswered requests
+	sent   int       // number of queued requests in the current batch
 	batch  uint64
-	early  []Answer // their events have not come yet
+	early  []Answer // answers whose events have not arrived yet
 	beatAt time.Duration
 }
 
-// NewReplica returns a replica without events. A pilot that makes another one for the same job
-// gives it a greater life.
+// NewReplica returns a replica without events. life is its incarnation number: a pilot that creates
+// another replica for the same job must pass a greater one.
 func NewReplica(id wire.JobID, life uint64) *Replica { return &Replica{id: id, life: life} }
 
-// Ask takes a valid request. The caller bounds how many are open at a time.
+// Ask queues a valid request. The caller must limit the number of unanswered requests.
 func (r *Replica) Ask(now time.Duration, q Request) *wire.MembershipRequests {
 	r.queue = append(r.queue, q)
 	if r.sent > 0 {
@@ -56,7 +56,7 @@ func (r *Replica) Ask(now time.Duration, q Request) *wire.MembershipRequests {
 	return r.send(now)
 }
 
-// send returns the current batch, or begins the next one.
+// send returns a message with the current batch. If there is no current batch, it starts the next one.
 func (r *Replica) send(now time.Duration) *wire.MembershipRequests {
 	r.beatAt = now + beatEvery
 	if r.sent == 0 && len(r.queue) > 0 {
@@ -74,7 +74,7 @@ func (r *Replica) acknowledgement() *wire.MembershipRequests {
 	return &wire.MembershipRequests{Job: r.id, Life: r.life, Have: r.have}
 }
 
-// Receive takes a message of the primary.
+// Receive handles a message from the primary.
 func (r *Replica) Receive(now time.Duration, m *wire.MembershipEvents) (News, *wire.MembershipRequests) {
 	news := News{Job: r.id}
 	if m.Life != r.life {
@@ -108,10 +108,10 @@ func (r *Replica) Receive(now time.Duration, m *wire.MembershipEvents) (News, *w
 	return news, nil
 }
 
-// Next returns when Tick is wanted.
+// Next returns the time at which Tick should be called.
 func (r *Replica) Next() time.Duration { return r.beatAt }
 
-// Tick lets time pass.
+// Tick returns the next heartbeat, with the current batch of requests, if it is due.
 func (r *Replica) Tick(now time.Duration) *wire.MembershipRequests {
 	if now < r.beatAt {
 		return nil

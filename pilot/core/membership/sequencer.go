@@ -8,24 +8,25 @@ import (
 )
 
 const (
-	// Timeouts count rounds, not time: a primary that has slept suspects nobody for it.
+	// Timeouts count rounds, not elapsed time, so that a primary that was suspended does not suspect
+	// members when it resumes.
 	round         = time.Second
-	suspectRounds = 6  // of silence
-	firstRepeat   = 2  // rounds until events are sent again
-	lastRepeat    = 16 // the same, after it has doubled
+	suspectRounds = 6  // silent rounds until a pilot's members are suspected
+	firstRepeat   = 2  // rounds until events are retransmitted
+	lastRepeat    = 16 // limit for that delay, which doubles each time
 
-	batchBytes   = 32 << 10  // of events in one message
-	siteWindow   = 512 << 10 // bytes on their way to one site, whose pilots share a link to the primary
-	messageBytes = 64        // of a message without events
-	// sendPause is the pause after a flush, for each message of it: a large pool sends larger batches.
+	batchBytes   = 32 << 10  // target size of the events in one message
+	siteWindow   = 512 << 10 // limit on bytes in flight to a site, whose pilots share a link to the primary
+	messageBytes = 64        // size of a message without events
+	// sendPause is the pause after a flush, per message sent. A large pool therefore sends larger batches.
 	sendPause = 50 * time.Microsecond
 )
 
-// Job is what a [Sequencer] asks the job's primary.
+// Job is the interface through which a [Sequencer] queries the job's primary.
 type Job interface {
 	// Granted reports whether a pilot has workers of the job.
 	Granted(pilot wire.NodeID) bool
-	// Runs reports whether an attempt counts, and is on that pilot.
+	// Runs reports whether a is the current attempt of its rank and runs on pilot.
 	Runs(pilot wire.NodeID, a wire.Attempt) bool
 }
 
@@ -35,49 +36,49 @@ type Send struct {
 	Msg *wire.MembershipEvents
 }
 
-// A Sequencer is the pool at the job's primary.
+// A Sequencer is the primary's side of the pool. It orders the events and sends them to the pilots.
 type Sequencer struct {
 	id  wire.JobID
 	job Job
 	reg registry
 
 	pilots map[wire.NodeID]*follower
-	queue  []*follower    // the same; those that were served last come last
-	asking []*follower    // those whose answers wait for events, in the order in which they asked
-	flying map[string]int // bytes, by site
+	queue  []*follower    // all pilots, least recently served first
+	asking []*follower    // pilots whose answers wait for events, in order of request
+	flying map[string]int // bytes in flight, by site
 
 	flushed uint64 // the newest event at the last flush
-	ready   bool   // a pilot has become ready for more since then
+	ready   bool   // a pilot has become ready for more events since the last flush
 	flushAt time.Duration
 	roundAt time.Duration
 }
 
-// follower is a pilot that gets the events.
+// follower is the state of a pilot that receives the events.
 type follower struct {
 	node    wire.NodeID
 	site    string
 	members []*member
 	life    uint64
 	have    uint64
-	batch   uint64                  // the last one that was handled
-	answers []wire.MembershipAnswer // to it
-	awaits  uint64                  // the newest event that they name; 0: it is not among those that ask
-	silence int                     // in rounds
+	batch   uint64                  // number of the last batch handled
+	answers []wire.MembershipAnswer // answers to that batch
+	awaits  uint64                  // newest event that the answers name; 0 if not in Sequencer.asking
+	silence int                     // rounds since the pilot's last message
 
-	flying   int // bytes of the one message with events that it has not acknowledged
-	age      int // of that message, in rounds
-	patience int // the age at which it counts as lost
+	flying   int // size in bytes of the single unacknowledged message with events
+	age      int // age of that message in rounds
+	patience int // age at which that message is considered lost
 }
 
-// NewSequencer returns the empty pool of a job of so many ranks.
+// NewSequencer returns an empty pool for a job with size ranks.
 func NewSequencer(now time.Duration, id wire.JobID, size int, job Job) *Sequencer {
 	return &Sequencer{id: id, job: job, roundAt: now + round,
 		reg:    registry{size: size, members: make(map[wire.Attempt]*member), elections: make(map[string]*election)},
 		pilots: make(map[wire.NodeID]*follower), flying: make(map[string]int)}
 }
 
-// Receive takes the message of a pilot at a site, and returns the reply or nil. It ignores pilots
-// without a grant.
+// Receive handles a message from a pilot at site, and returns the reply or nil. It ignores pilots without
+// a grant.
 func (s *Sequencer) Receive(from wire.NodeID, site string, m *wire.MembershipRequests) *wire.MembershipEvents {
 	f := s.pilots[from]
 	if !s.job.Granted(from) || m.Have > s.reg.last() || f != nil && m.Life < f.life {
@@ -131,22 +132,24 @@ func (s *Sequencer) answer(f *follower, q wire.MembershipEvent) (a wire.Membersh
 	return a
 }
 
-// resume lets a pilot that answers have the next events at once.
+// resume resets the retransmission timeout of a responsive pilot and makes the pilot ready for the next
+// events.
 func (s *Sequencer) resume(f *follower) {
 	f.patience = firstRepeat
 	s.release(f)
 }
 
-// release ends the wait for an acknowledgement.
+// release stops waiting for an acknowledgement from f.
 func (s *Sequencer) release(f *follower) {
 	s.flying[f.site] -= f.flying
 	f.flying, f.age, s.ready = 0, 0, true
 }
 
-// End takes the workers whose end the job has seen at one time, as [Exit] describes them.
+// End removes workers that the job saw end at the same time. The events come from [Exit].
 func (s *Sequencer) End(exits []wire.MembershipEvent) { s.reg.end(exits) }
 
-// Exit returns the event for a worker that has ended: it has left if its program ended well.
+// Exit returns the event for a worker that has ended: MemberLeft if its program succeeded, and MemberDied
+// otherwise.
 func Exit(key wire.Key, exit wire.Exit) wire.MembershipEvent {
 	e := wire.MembershipEvent{Kind: wire.MemberDied, Member: wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}}
 	if exit.OK() {
@@ -157,7 +160,7 @@ func Exit(key wire.Key, exit wire.Exit) wire.MembershipEvent {
 
 func (s *Sequencer) wantsFlush() bool { return s.ready || s.flushed < s.reg.last() }
 
-// Next returns when Tick is wanted; that may be in the past.
+// Next returns the time at which Tick should be called, which may be in the past.
 func (s *Sequencer) Next() time.Duration {
 	if s.wantsFlush() {
 		return min(s.flushAt, s.roundAt)
@@ -165,7 +168,7 @@ func (s *Sequencer) Next() time.Duration {
 	return s.roundAt
 }
 
-// Tick lets time pass, and returns the events to send.
+// Tick handles timeouts and returns the events to send.
 func (s *Sequencer) Tick(now time.Duration) (sends []Send) {
 	if now >= s.roundAt {
 		s.roundAt = now + round
@@ -198,8 +201,8 @@ func (s *Sequencer) countRound() {
 	}
 }
 
-// flush sends events to the pilots that lack some, as far as the windows of their sites allow. Pilots
-// whose workers wait for an answer go first.
+// flush sends the missing events to each pilot, as far as the window of its site allows. Pilots whose
+// workers wait for an answer go first.
 func (s *Sequencer) flush() (sends []Send) {
 	s.flushed, s.ready = s.reg.last(), false
 	s.asking = slices.DeleteFunc(s.asking, func(f *follower) bool {
@@ -230,7 +233,7 @@ func (s *Sequencer) takesMore(f *follower) bool {
 	return f.have < s.flushed && f.flying == 0 && f.silence < suspectRounds && s.flying[f.site] < siteWindow && s.job.Granted(f.node)
 }
 
-// nextBatch returns the next events for a pilot, which are then on their way.
+// nextBatch returns the next events for f and counts them as in flight.
 func (s *Sequencer) nextBatch(f *follower) Send {
 	end := f.have
 	for f.flying = messageBytes; end < s.flushed && f.flying < batchBytes; end++ {

@@ -7,122 +7,124 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// maxLosses is how often a task may be lost through us, and not by its program, before it is given up.
+// maxLosses is how often a task may be lost to a failure of Zorilla, as opposed to a failure of its
+// program, before the task is given up.
 const maxLosses = 6
 
-const unusedPause = 10 * time.Second // a task may be lost, and want another worker
+const unusedPause = 10 * time.Second // delay before idle workers are released, as a lost task may need one
 
-// Dispatcher is what the primary knows of a sweep: where each task is, and what every pilot has.
+// Dispatcher is the primary's state of a sweep. It tracks where each task is and which tasks each pilot
+// has.
 type Dispatcher struct {
 	job   wire.JobID
 	spec  Spec
 	tasks []task
 	wait  pending
-	left  int // tasks that are not done
-	fails int // tasks that have failed, as it stands
+	left  int // number of tasks that are not done
+	fails int // number of tasks that currently count as failed
 
-	pilots []*pilot // by their index
+	pilots []*pilot // indexed by pilot.index
 	index  map[wire.NodeID]*pilot
 	hosts  map[string]*host
-	doubts bool          // there may be hosts that are suspect
-	slots  int           // of all pilots
-	lease  time.Duration // for so long pilots go on by themselves
+	doubts bool          // some hosts may be suspect
+	slots  int           // total slots of all pilots
+	lease  time.Duration // how long pilots continue without the primary
 
-	// As of the latest Tick.
+	// Estimates from the latest Tick.
 	idle    int           // slots without a task
-	ahead   int           // tasks that wait, here or at pilots
-	horizon time.Duration // until none does, the lease at most
-	took    time.Duration // by a task, on average; 0: none has ended
-	seq     uint64        // of the newest batch
+	ahead   int           // tasks that wait, here or on pilots
+	horizon time.Duration // time until no task waits; at most the lease
+	took    time.Duration // average duration of a task; 0 until one has ended
+	seq     uint64        // sequence number of the newest batch
 
-	asks   []BundleCollect // that wait for others to be answered
-	coming int             // that are not answered
+	asks   []BundleCollect // collect requests that wait until earlier ones are answered
+	coming int             // number of unanswered collect requests
 
-	unrecorded int // bundles of all pilots
+	unrecorded int // number of bundles, of all pilots, that wait for Recorded
 
 	sites     map[wire.NodeID]string
 	siteBits  map[string]uint32
-	successor bool // it has taken over from another primary
+	successor bool // this dispatcher took over from another primary
 	roll      rollCall
-	moved     int // tasks that were given since the shares were made
+	moved     int // tasks assigned since the last call of Partitions
 
-	stopped wire.Reason // why no more tasks are handed out; zero while they are
+	stopped wire.Reason // why dispatching has stopped; zero if it has not
 }
 
 type taskState uint8
 
 const (
 	taskOut     taskState = iota // not to be run
-	taskWaits                    // for a pilot
-	taskGiven                    // to a pilot
-	taskComing                   // it has ended, its result is on its way
-	taskDone                     // its result is at home
-	taskGivenUp                  // there is none
+	taskWaits                    // waiting for a pilot
+	taskGiven                    // assigned to a pilot
+	taskComing                   // ended, and the result is being collected
+	taskDone                     // the result has been delivered
+	taskGivenUp                  // given up without a result
 )
 
 type task struct {
-	newest    uint32 // attempt
-	attempt   uint32 // that counts, and its pilot
+	newest    uint32 // number of the newest attempt
+	attempt   uint32 // the attempt that counts; pilot is the index of its pilot
 	pilot     int32
-	earlier   uint32 // attempt of a pilot that was lost, and may come back with a result first; 0: none
-	owner     int32  // that pilot
+	earlier   uint32 // attempt on a lost pilot, which may still return a result first; 0 means none
+	owner     int32  // index of the pilot of the earlier attempt
 	state     taskState
 	recalled  bool
-	lost      bool            // its pilot is, and has not answered
-	heldByHub bool            // a hub has what it left, and its pilot may have it, too
-	reason    wire.ExitReason // of its end
+	lost      bool            // the task's pilot was lost before it answered
+	heldByHub bool            // a hub has the result, and the pilot may also have it
+	reason    wire.ExitReason // why the task ended
 	losses    uint8
 	retries   uint16
-	status    int32  // of its program
-	retried   uint16 // the attempts that retries counts, see attemptBit
-	partition uint16 // 1 + the site in whose share it is; 0: none
-	sites     uint32 // that have had it, see siteBit
-	holder    int32  // for a manager, 1 + the node that has its result; 0: home
+	status    int32  // exit status of the program
+	retried   uint16 // bit set of the attempts counted in retries; see attemptBit
+	partition uint16 // 1 + index of the site whose partition has the task; 0 means none
+	sites     uint32 // bit set of the sites that have had the task; see siteBit
+	holder    int32  // on a manager, 1 + index of the node with the result; 0 means the launcher
 }
 
-// pilot is a node as the dispatcher knows it.
+// pilot is the dispatcher's state of one node.
 type pilot struct {
 	id    wire.NodeID
 	index int32
 	host  *host
 	site  uint32 // see siteBit
-	slots int    // workers that run tasks
+	slots int    // number of workers that run tasks
 
-	silent bool // it is cut off, it seems
-	spared bool // it is to leave when its tasks have ended
+	silent bool // the pilot appears to be disconnected
+	spared bool // the pilot will leave when its tasks have ended
 
-	rejoined bool   // it may have results of tasks that another primary gave
-	replay   uint64 // its bundles up to this one are from before it rejoined
-	holds    bool   // for a manager: it has results
+	rejoined bool   // the pilot may have results of tasks from another primary
+	replay   uint64 // last bundle that was closed before the pilot rejoined
+	holds    bool   // on a manager: the pilot stores results
 
-	life    uint64 // 0: it was not heard of
+	life    uint64 // incarnation of the pilot's Queue; 0 until it has reported
 	term    uint32
-	seen    uint64 // batch
+	seen    uint64 // newest batch that the pilot has acknowledged
 	batches []batch
-	given   int // tasks that it has not answered
-	back    int // of them, those that should come back
+	given   int // number of assigned tasks that are unanswered
+	back    int // number of those that are recalled and expected back
 	backBy  time.Duration
-	void    []uint32 // tasks that another pilot has done meanwhile
-	order   []uint32 // tasks in the order in which they were given; some have ended
+	void    []uint32 // tasks that another pilot has finished in the meantime
+	order   []uint32 // tasks in order of assignment, including some that have ended
 
-	known, home, told uint64 // bundles: heard of, at home, and what it knows of that
+	known, home, told uint64 // newest bundle reported, delivered, and announced to the pilot as delivered
 	gathers           []gather
-	unrecorded        []uint64 // bundles that are gathered, and wait for [Dispatcher.Recorded]
+	unrecorded        []uint64 // gathered bundles that wait for [Dispatcher.Recorded]
 
 	rtt     time.Duration
-	took    time.Duration // by a task here, on average; 0: none has ended
-	pace    time.Duration // the same as it is assumed; 0: it is not known
-	since   time.Duration // when it could run tasks first
-	due     time.Duration // when what it has not seen is sent again
+	took    time.Duration // average duration of a task on this pilot; 0 until one has ended
+	pace    time.Duration // assumed duration of a task on this pilot; 0 means unknown
+	since   time.Duration // when the pilot was first able to run tasks
+	due     time.Duration // when unacknowledged batches are retransmitted
 	backoff time.Duration
-	tellAt  time.Duration // when it is told what is at home; 0: it knows
-	idleAt  time.Duration // when its workers are let go; 0: they have something to do
+	tellAt  time.Duration // when to acknowledge delivered bundles; 0 if the pilot is up to date
+	idleAt  time.Duration // when the idle workers are released; 0 if they are needed
 }
 
 type batch struct {
 	wire.Batch
-	sent      time.Duration // 0: not yet
-	again     bool          // it was sent more than once
+	sent      time.Duration // time of sending; 0 if not yet sent
+	again     bool          // the batch was sent more than once
 	preparing bool
 }
 
@@ -131,7 +133,8 @@ type gather struct {
 	ended  bool
 }
 
-// New returns the dispatcher of a new sweep. Pilots go on by themselves for the job's lease.
+// New returns the dispatcher of a new sweep. lease is the job's lease, during which pilots continue
+// without the primary.
 func New(job wire.JobID, spec Spec, lease time.Duration) (*Dispatcher, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, err
@@ -151,13 +154,14 @@ func New(job wire.JobID, spec Spec, lease time.Duration) (*Dispatcher, error) {
 	return d, nil
 }
 
-// queue lets a task wait for a pilot.
+// queue marks task i as waiting for a pilot.
 func (d *Dispatcher) queue(i uint32) {
 	d.tasks[i].state, d.tasks[i].recalled, d.tasks[i].lost = taskWaits, false, false
 	d.wait.add(i)
 }
 
-// Slots says how many workers of the job a pilot has, and gives them tasks. Host is the name of its host.
+// Slots sets the number of the job's workers on a pilot, and assigns tasks to new workers. host is the
+// pilot's host name.
 func (d *Dispatcher) Slots(now time.Duration, id wire.NodeID, host string, slots int, fx *Effects) {
 	p := d.index[id]
 	if p == nil {
@@ -188,13 +192,13 @@ func (d *Dispatcher) add(id wire.NodeID, h *host) *pilot {
 	return p
 }
 
-// Busy reports whether a pilot has tasks, or results that are on their way.
+// Busy reports whether a pilot has tasks or undelivered results.
 func (d *Dispatcher) Busy(id wire.NodeID) bool {
 	p := d.index[id]
 	return p != nil && (p.given > 0 || len(p.gathers) > 0 || len(p.unrecorded) > 0 || p.holds)
 }
 
-// Well reports whether a task has ended well anywhere.
+// Well reports whether a task has succeeded on any host.
 func (d *Dispatcher) Well() bool {
 	for _, h := range d.hosts {
 		if h.well {
@@ -204,8 +208,8 @@ func (d *Dispatcher) Well() bool {
 	return false
 }
 
-// Lost tells that a pilot is gone, or has forgotten the job: what it had runs elsewhere. What it tells of
-// that later, before it has begun there, counts all the same.
+// Lost records that a pilot is gone or has forgotten the job, and requeues its tasks. A result that the
+// pilot reports later still counts if the task has not started elsewhere.
 func (d *Dispatcher) Lost(id wire.NodeID) {
 	if p := d.index[id]; p != nil {
 		d.lose(p)
@@ -224,19 +228,20 @@ func (d *Dispatcher) lose(p *pilot) {
 	p.seen, p.batches, p.order, p.given, p.back = 0, nil, nil, 0, 0
 }
 
-// has reports whether a pilot has a task that it has not answered.
+// has reports whether task i is assigned to p and unanswered.
 func (d *Dispatcher) has(p *pilot, i uint32) bool {
 	return d.tasks[i].state == taskGiven && d.tasks[i].pilot == p.index
 }
 
-// Runs reports whether a pilot has the attempt of a task that counts, and has not ended it.
+// Runs reports whether the given attempt of a task is the one that counts, is assigned to node, and has
+// not ended.
 func (d *Dispatcher) Runs(node wire.NodeID, index, attempt uint32) bool {
 	p := d.index[node]
 	return p != nil && int(index) < len(d.tasks) && d.has(p, index) && d.tasks[index].attempt == attempt
 }
 
-// Tick lets time pass, gives tasks to pilots that have room, and repeats what they have not seen. It is
-// wanted at [Dispatcher.Next] and soon after every change.
+// Tick assigns tasks to pilots that have room and retransmits unacknowledged batches. It should be called
+// at the time that [Dispatcher.Next] returns, and soon after every change.
 func (d *Dispatcher) Tick(now time.Duration, fx *Effects) {
 	if d.Calling() && now >= d.roll.end() {
 		d.roll.until, d.roll.absent = 0, nil
@@ -262,7 +267,7 @@ func (d *Dispatcher) Tick(now time.Duration, fx *Effects) {
 	}
 }
 
-// Next returns when Tick is wanted; false means never.
+// Next returns the time at which Tick should be called, or false if no call is needed.
 func (d *Dispatcher) Next() (next time.Duration, some bool) {
 	at := func(t time.Duration) {
 		if !some || t < next {
@@ -286,29 +291,29 @@ func (d *Dispatcher) Next() (next time.Duration, some bool) {
 	return next, some
 }
 
-// Silent tells that a pilot has not been heard of for a while, or is again. It goes on, and its results
-// count, but when others have nothing to do they get its tasks.
+// Silent records that a pilot has stopped responding, or responds again. A silent pilot continues and its
+// results count, but its tasks are reassigned when other pilots are idle.
 func (d *Dispatcher) Silent(id wire.NodeID, silent bool) {
 	if p := d.index[id]; p != nil {
 		p.silent = silent
 	}
 }
 
-// Spare gives a pilot no more tasks, and takes back those that have not begun.
+// Spare stops assigning tasks to a pilot and recalls its tasks that have not started.
 func (d *Dispatcher) Spare(id wire.NodeID) {
 	if p := d.index[id]; p != nil {
 		p.spared = true
 	}
 }
 
-// Up tells that a pilot can be reached (again).
+// Up records that a pilot has become reachable.
 func (d *Dispatcher) Up(now time.Duration, id wire.NodeID) {
 	if p := d.index[id]; p != nil {
 		p.due, p.backoff = now, 0
 	}
 }
 
-// Wanted returns for how many more workers there are tasks, up to a number.
+// Wanted returns how many more workers the remaining tasks could use, up to most.
 func (d *Dispatcher) Wanted(most int) int {
 	if !d.stopped.IsZero() {
 		return 0
@@ -320,8 +325,8 @@ func (d *Dispatcher) Wanted(most int) int {
 	return min(n, most)
 }
 
-// Unused returns the pilots whose workers have had nothing to do for a while, now that no task waits. They
-// could do other work, or end.
+// Unused returns the pilots whose workers have been idle for unusedPause while no task waits. These
+// workers could do other work or exit.
 func (d *Dispatcher) Unused(now time.Duration) (list []wire.NodeID) {
 	for _, p := range d.pilots {
 		switch {
@@ -336,16 +341,16 @@ func (d *Dispatcher) Unused(now time.Duration) (list []wire.NodeID) {
 	return list
 }
 
-// Stop gives no more tasks, and takes those back that have not begun.
+// Stop stops assigning tasks and recalls those that have not started.
 func (d *Dispatcher) Stop(reason wire.Reason) {
 	d.stopped = cmp.Or(d.stopped, reason)
 	d.AwaitNoSites()
 }
 
-// Stopped returns why no more tasks are given; empty when they are.
+// Stopped returns the reason why dispatching has stopped, or the zero Reason if it has not.
 func (d *Dispatcher) Stopped() wire.Reason { return d.stopped }
 
-// Ended reports whether nothing is left to be done, or to come home.
+// Ended reports whether no task remains to be run and no result remains to be delivered.
 func (d *Dispatcher) Ended() bool {
 	if d.unrecorded > 0 {
 		return false

@@ -1,9 +1,9 @@
-// Package sweep has what belongs to the tasks of a sweep: the file with their arguments
-// ([Table]), the file with their short outputs ([Output]), and the two pure machines that see to
-// each task being run and its result being home.
+// Package sweep dispatches and retries the tasks of a sweep. It defines the file with the tasks' arguments
+// ([Table]), the file with their short outputs ([Output]), and two pure state machines, [Dispatcher] and
+// [Queue], which ensure that each task runs and that its result reaches the launcher.
 //
-// A sweep is a job whose workers do not run the program once, but task after task. A task has an
-// index, from 0 on, by which messages name it, and the user's number, which the table has.
+// A sweep is a job whose workers run task after task instead of running the program once. Messages
+// identify a task by its index, which starts at 0. The table maps the index to the user's task number.
 //
 //	launcher            Dispatcher (its primary)              Queue (a pilot's)  executor
 //	InputRequest  <───  own inputs of a batch
@@ -12,31 +12,35 @@
 //	BundleCollect <───  results that count
 //	Gathered      ───>  Tasks: the last stored bundle   ───>  BundleAck    ───>  removes them
 //
-// The one rule to know: each start of a task is an attempt, and one of them counts: the newest or, when its
-// pilot was lost and is back with the result first, the one before. Whatever comes of others is dropped,
-// so that a task's result is from one attempt only.
+// Each start of a task is an attempt, and only one attempt counts. Normally that is the newest. The
+// previous attempt counts instead if its pilot was lost and then returns with the result first. The
+// results of other attempts are dropped, so a task's result comes from a single attempt.
 //
-// A pilot that must leave at a known time gives the hub of its site the bundles that are not at home. The hub
-// has a Queue as well, in which they are numbered anew, and stands in the pilot's place from then on.
+// A pilot that must leave at a known time hands its undelivered bundles over to the hub of its site. The
+// hub has its own Queue, which renumbers the bundles, and from then on the hub reports them in place of
+// the pilot.
 //
-// The primary may change (see package core). A pilot keeps the record of its tasks with their results: it tells the
-// new primary which tasks it holds, and reports again all bundles that are not at home. The first result of a
-// task counts, whoever has started it. A manager's Dispatcher gathers nothing; it notes where each result lies,
-// and runs the task again if that node dies.
+// The primary may change (see package core). Each pilot therefore keeps a record of its tasks and their
+// results. It sends the new primary the list of tasks that it holds, and reports all undelivered bundles
+// again. The first result of a task counts, regardless of which primary started the task. A manager's
+// Dispatcher collects no results. It records which node has each result, and runs the task again if that
+// node dies.
 //
-// For the executor: a [TaskBatch] is a batch of tasks to run, in order, by the job's workers that are
-// there; with Recall set it takes back those of them that have not begun. Every task that was
-// handed over is answered once, with a [wire.TaskEnd] in some bundle. One that was taken back, or
-// whose worker was told to stop, has [wire.ExitDrained] as its exit's reason: it runs elsewhere, and
-// its answer does not wait for others. Bundles are numbered from 1 on, without a gap, and given to
-// the node's TasksEnded; [BundleWait] and BundleBytes say when. What a bundle holds stays until a
-// [BundleAck] names it or a later one. The program's wall time is that of a task.
+// The executor's contract is as follows. A [TaskBatch] is a batch of tasks that the job's workers on the
+// pilot run in order. With Recall set, it withdraws those of the listed tasks that have not started. The
+// executor answers every task that it received exactly once, with a [wire.TaskEnd] in some bundle. A task
+// that was recalled, or whose worker was asked to stop, has the exit reason [wire.ExitDrained]. Such a
+// task runs elsewhere, and its answer is sent without waiting for other tasks. Bundles are numbered
+// consecutively from 1 and passed to the node's TasksEnded. [BundleWait] and BundleBytes determine when a
+// bundle is closed. The executor stores a bundle's files until a [BundleAck] names that bundle or a later
+// one. The program's wall time limit applies to each task.
 //
-// For the launcher: a [BundleCollect] asks for the results of a bundle, and is answered once. They are put
-// into their place when the event TasksDone names their tasks: meanwhile another attempt may
-// have come to count. A task that is done can run again, when its host turns out to be broken; the
-// event TasksAgain tells of that, and what the later attempt leaves replaces what is there. Results that home
-// cannot take count as gathered once the launcher has had them stay on their host, see [wire.Stay].
-// The launcher answers each TasksDone with Recorded when the results and their rows in the table are on its
-// disk. Only then is the bundle at home, so neither a killed launcher nor a power cut loses a result.
+// The launcher's contract is as follows. A [BundleCollect] requests the results of a bundle, and is
+// answered once. The launcher moves the results into place only when a TasksDone event names their tasks,
+// because another attempt may have become the one that counts in the meantime. A finished task can run
+// again if its host turns out to be broken. The TasksAgain event reports that, and the later attempt's
+// output files replace the earlier ones. Results that the launcher cannot store count as gathered once it
+// has arranged for them to remain on their host (see [wire.Stay]). The launcher answers each TasksDone
+// with Recorded when the results and their rows in the table are on its disk. Only then is the bundle
+// delivered, so neither a killed launcher nor a power cut loses a result.
 package sweep

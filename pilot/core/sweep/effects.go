@@ -6,57 +6,61 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// When the executor closes the bundle that it fills: when a worker finds no task that waits, when
-// it has [wire.MaxEnded] tasks or BundleBytes, and when its first task ended [BundleWait] ago.
+// BundleBytes is the size at which the executor closes the current bundle. It also closes the bundle when
+// a worker finds no waiting task, when the bundle has [wire.MaxEnded] tasks, and [BundleWait] after the
+// bundle's first task ended.
 const BundleBytes = 1 << 20
 
-// BundleWait returns for how long the first task of a bundle waits for others, when the job's first task
-// here ended so long ago. The user sees the first results soon; later on fewer messages count for more.
+// BundleWait returns how long a bundle stays open after its first task has ended. sinceFirst is the time
+// since the job's first task on this pilot ended. The wait starts short so that the user sees the first
+// results soon, and grows to save messages.
 func BundleWait(sinceFirst time.Duration) time.Duration {
 	return min(max(sinceFirst/10, 100*time.Millisecond), maxBundleWait)
 }
 
 const maxBundleWait = 2 * time.Second
 
-// TaskBatch gives the executor a batch of tasks, or takes tasks back.
+// TaskBatch gives the executor a batch of tasks, or recalls tasks.
 type TaskBatch struct {
 	Job   wire.JobID
-	Batch wire.Batch // not to be changed
+	Batch wire.Batch // read-only
 }
 
-// BundleAck says that the bundles up to this one are at home: what they hold can be removed.
+// BundleAck reports that all bundles up to and including Bundle are delivered, so their files can be
+// removed.
 type BundleAck struct {
 	Job    wire.JobID
 	Bundle uint64
 }
 
-// InputRequest asks the launcher for the file set with the own inputs of a batch's tasks.
+// InputRequest asks the launcher for the file set with the per-task inputs of a batch.
 type InputRequest struct {
 	Job   wire.JobID
-	Batch wire.Batch // not to be changed; its Root is what is asked for
+	Batch wire.Batch // read-only; the request is for the value of its Root
 }
 
-// BundleCollect asks the launcher to fetch what tasks left. Its bundle names only those that are wanted.
+// BundleCollect asks the launcher to fetch the results of tasks. Its bundle lists only the tasks whose
+// results are needed.
 type BundleCollect struct {
 	Job    wire.JobID
-	Node   wire.NodeID // where it is
-	Bundle wire.Bundle // not to be changed
+	Node   wire.NodeID // node that stores the bundle
+	Bundle wire.Bundle // read-only
 }
 
-// Done tells that results of tasks are at home.
+// Done reports that results of tasks have reached the launcher.
 type Done struct {
 	Node   wire.NodeID
-	Bundle wire.Bundle // with those tasks only that count
+	Bundle wire.Bundle // lists only the attempts that count
 }
 
-// Again tells that tasks that have ended will run once more.
+// Again reports that tasks that have ended will run again.
 type Again struct {
 	Node   wire.NodeID
 	Ended  []wire.TaskEnd
 	Reason wire.Reason
 }
 
-// Broken tells that a host gets no more tasks.
+// Broken reports that a host gets no more tasks.
 type Broken struct {
 	Node   wire.NodeID
 	Reason wire.Reason
@@ -68,8 +72,8 @@ type Order struct {
 	Msg *wire.Tasks
 }
 
-// Effects are what a [Dispatcher] or a [Queue] wants done. Their methods append to the Effects they
-// are given.
+// Effects holds the actions that a [Dispatcher] or a [Queue] requests. Their methods append to the Effects
+// that the caller passes.
 type Effects struct {
 	Orders         []Order
 	InputRequests  []InputRequest
@@ -78,7 +82,7 @@ type Effects struct {
 	Again          []Again
 	Broken         []Broken
 
-	Reports     []*wire.TaskReport // to the primary
+	Reports     []*wire.TaskReport // messages for the primary
 	TaskBatches []TaskBatch
 	BundleAcks  []BundleAck
 }

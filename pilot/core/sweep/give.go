@@ -8,23 +8,23 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Pilots have tasks ahead: their share of all that wait, as far as they can run them within the job's
-// lease. So no link's delay is waited for, and they go on when home is away for the night. The last tasks
-// stay here when they take long: they are better off where a worker will be free first. What turns
-// out to be at the wrong pilot is taken back for those that would run out of tasks.
+// Each pilot prefetches its share of the waiting tasks, up to as many as it can run within the job's
+// lease. Workers therefore do not wait for network round trips, and pilots continue while the launcher is
+// offline overnight. If tasks are long, the last ones stay with the dispatcher, so that they go to the
+// first worker that becomes free. Surplus tasks are recalled for pilots that would run out of tasks.
 
 const (
-	firstRTT   = 200 * time.Millisecond // assumed until it is measured
-	tickPause  = 50 * time.Millisecond  // that a change may wait for the next Tick
-	trialTime  = time.Minute            // a host that has not failed for so long is trusted with more tasks
-	maxComing  = 64                     // bundles that are fetched at once
-	maxGathers = 64                     // bundles of a pilot that are not at home, before it gets no more tasks
+	firstRTT   = 200 * time.Millisecond // round-trip time assumed until it is measured
+	tickPause  = 50 * time.Millisecond  // longest delay between a change and the next Tick
+	trialTime  = time.Minute            // a host without failures for this long may prefetch tasks
+	maxComing  = 64                     // limit on bundles fetched concurrently
+	maxGathers = 64                     // a pilot with this many undelivered bundles gets no more tasks
 
 	batchRanges  = 256
 	recallRanges = 32
 )
 
-// turn is how long it takes from the end of a task until a task comes that is given for it.
+// turn returns the time from the end of a task until a replacement task arrives at the pilot.
 func (p *pilot) turn() time.Duration { return cmp.Or(p.rtt, firstRTT) + tickPause }
 
 // open reports whether a pilot can run tasks.
@@ -32,13 +32,13 @@ func (d *Dispatcher) open(p *pilot) bool {
 	return p.slots > 0 && !p.silent && !p.spared && d.mayRun(p.host)
 }
 
-// waits returns how many tasks a pilot has not begun, about.
+// waits estimates how many of the pilot's tasks have not started.
 func (p *pilot) waits() int { return max(0, p.given-p.back-p.slots) }
 
-// look finds out how long it will take until no task waits, and how many workers have none.
+// look estimates the time until no task waits, and counts the idle workers.
 func (d *Dispatcher) look(now time.Duration) {
 	d.idle, d.ahead = 0, d.wait.n
-	rate := 0.0 // tasks a second
+	rate := 0.0 // tasks per second
 	for _, p := range d.pilots {
 		if !d.open(p) {
 			continue
@@ -48,7 +48,7 @@ func (d *Dispatcher) look(now time.Duration) {
 		}
 		p.pace = cmp.Or(p.took, d.took)
 		if p.pace == 0 && now-p.since >= trialTime {
-			p.pace = now - p.since // at least
+			p.pace = now - p.since // a lower bound
 		}
 		if p.pace > 0 {
 			rate += float64(p.slots) / p.pace.Seconds()
@@ -62,8 +62,8 @@ func (d *Dispatcher) look(now time.Duration) {
 	}
 }
 
-// prefetch returns how many tasks more than workers a pilot should have, and with how many it
-// runs out of them before it gets more.
+// prefetch returns how many tasks p should have in addition to one per worker. most is the target. With
+// fewer than least, p would run out of tasks before more arrive.
 func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
 	long := p.pace > 50*p.turn()
 	if p.pace == 0 || !p.host.well && (len(p.host.failed) > 0 || now-p.since < trialTime) || long && d.ahead < d.slots {
@@ -72,7 +72,7 @@ func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
 	n := func(t time.Duration) int { return int(float64(p.slots) * float64(t) / float64(p.pace)) }
 	most = n(d.horizon)
 	if d.spec.Inputs {
-		most = min(most, 4*p.slots+n(p.turn()+maxBundleWait)) // with files that have to get there
+		most = min(most, 4*p.slots+n(p.turn()+maxBundleWait)) // prefetch less, as input files must be transferred
 	}
 	least = n(p.turn() + maxBundleWait)
 	if !long {
@@ -81,7 +81,7 @@ func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
 	return most, min(least, most)
 }
 
-// feed gives a pilot the tasks that it should have.
+// feed assigns tasks to p until it has its target number.
 func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
 	if d.wait.n == 0 || d.Calling() || !d.stopped.IsZero() || len(p.gathers) >= maxGathers || !d.open(p) {
 		return
@@ -94,7 +94,7 @@ func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
 	for n > 0 && d.wait.n > 0 && len(p.batches) < wire.MaxBatches/2 && p.ranges()+batchRanges <= wire.MaxTaskRanges/2 {
 		most := n
 		if d.spec.Inputs {
-			most = min(n, p.slots) // so that the first ones begin soon
+			most = min(n, p.slots) // small batches let the first tasks start soon
 		}
 		b := d.next(p, most)
 		n -= count(b.Ranges)
@@ -112,7 +112,8 @@ func count(list []wire.Range) (n int) {
 	return n
 }
 
-// next takes a batch of at most n tasks that wait, all of which are at the same attempt.
+// next assigns up to n waiting tasks to p and returns them as a batch. All tasks of a batch have the same
+// attempt number.
 func (d *Dispatcher) next(p *pilot, n int) wire.Batch {
 	d.seq++
 	b := wire.Batch{Seq: d.seq}
@@ -149,8 +150,8 @@ func (d *Dispatcher) next(p *pilot, n int) wire.Batch {
 	return b
 }
 
-// recall takes tasks back: all from pilots that are not to begin any, and from those that have more than
-// their share for those that run out of them.
+// recall withdraws all tasks from pilots that must not start any. It also withdraws surplus tasks when
+// other pilots are running out of tasks.
 func (d *Dispatcher) recall(now time.Duration) {
 	need := -d.wait.n
 	type victim struct {
@@ -160,7 +161,7 @@ func (d *Dispatcher) recall(now time.Duration) {
 	var list []victim
 	for _, p := range d.pilots {
 		if now >= p.backBy {
-			p.back = 0 // these had begun
+			p.back = 0 // the recalled tasks had already started
 		}
 		need -= p.back
 		if p.silent {
@@ -182,7 +183,7 @@ func (d *Dispatcher) recall(now time.Duration) {
 		if has := p.given - p.slots; has < least || has < 0 {
 			need += most - has
 		}
-		// What waits is not worth a recall when it begins before it would be back.
+		// Waiting tasks are not worth recalling if they would start before the recall completes.
 		if over := p.waits() - most; over > most/4 && time.Duration(p.waits())*cmp.Or(p.pace, time.Hour)/time.Duration(p.slots) > 2*p.turn() {
 			list = append(list, victim{p, over})
 		}
@@ -196,7 +197,7 @@ func (d *Dispatcher) recall(now time.Duration) {
 	}
 }
 
-// takeBack recalls the tasks that a pilot was given last, and returns how many.
+// takeBack recalls up to n of the tasks most recently assigned to p, and returns how many it recalled.
 func (d *Dispatcher) takeBack(now time.Duration, p *pilot, n int) int {
 	if n <= 0 {
 		return 0
@@ -218,13 +219,14 @@ func (d *Dispatcher) takeBack(now time.Duration, p *pilot, n int) int {
 	return len(taken)
 }
 
-// callBack recalls tasks, or the last of them, as many as a message holds. It returns these.
+// callBack queues a recall of the tasks in list, which it sorts. If they do not fit in one message, it
+// recalls only the last ones. It returns the recalled tasks.
 func (d *Dispatcher) callBack(p *pilot, list []uint32) []uint32 {
 	if len(list) == 0 || len(p.batches) == wire.MaxBatches || p.ranges()+recallRanges > wire.MaxTaskRanges {
 		return nil
 	}
 	slices.Sort(list)
-	list = slices.Compact(list) // it may have had one before
+	list = slices.Compact(list) // the pilot may have had a task more than once
 	var ranges []wire.Range
 	for _, i := range list {
 		ranges = appendIndex(ranges, i)
@@ -235,7 +237,7 @@ func (d *Dispatcher) callBack(p *pilot, list []uint32) []uint32 {
 	return list[len(list)-count(ranges):]
 }
 
-// ranges counts those of the batches that a pilot has not seen.
+// ranges returns the number of ranges in the pilot's unacknowledged batches.
 func (p *pilot) ranges() (n int) {
 	for i := range p.batches {
 		n += len(p.batches[i].Ranges)

@@ -2,19 +2,21 @@ package sweep
 
 import "github.com/zorilla-grid/zorilla/overlay/wire"
 
-// A pilot that must leave before all that its tasks left is at home hands that over to the hub of its site.
-// The hub has a [Queue] for it, and reports the bundles as its own: each names the pilot whose tasks they are.
+// A pilot that must leave before all its results are delivered hands them over to the hub of its site. The
+// hub stores them in a [Queue] and reports the bundles as its own. Each bundle names the pilot that ran
+// its tasks.
 
-// AddHolder lets a hub report bundles that pilots have handed over to it. In a sweep that has managers
-// these may be of pilots that this primary never knew.
+// AddHolder allows a hub to report bundles that pilots have handed over to it. In a sweep with managers,
+// the bundles may come from pilots that this primary never knew.
 func (d *Dispatcher) AddHolder(hub wire.NodeID, managers bool) {
 	if d.index[hub] == nil {
-		d.add(hub, new(host)) // nothing runs there
+		d.add(hub, new(host)) // no task runs on a hub
 	}
 	d.index[hub].rejoined = managers
 }
 
-// ranBy returns the pilot whose tasks are in a bundle that is at a node, or nil.
+// ranBy returns the pilot that ran the tasks of bundle b, which is stored on node at. It returns nil if
+// that pilot is unknown.
 func (d *Dispatcher) ranBy(at *pilot, b *wire.Bundle) *pilot {
 	if b.Of.IsZero() {
 		return at

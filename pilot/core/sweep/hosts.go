@@ -6,19 +6,20 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A broken host, on which every task fails within a second, would eat a sweep: it is always the
-// first that has room for more. So a host has to show that tasks can end well there. When
-// its first ones all fail it waits until another host has shown it: then it gets no more, and what failed
-// there runs again elsewhere. When all hosts fail so, it is the program, and the sweep stops.
+// A broken host, on which every task fails within a second, would consume a whole sweep, because it is
+// always the first to have room for more tasks. Each host must therefore prove that tasks can succeed on
+// it. A host whose first tasks all fail is paused until a task has succeeded on another host. It is then
+// considered broken: it gets no more tasks, and its failed tasks run again elsewhere. If all hosts fail in
+// this way, the program is at fault and the sweep stops.
 const (
 	suspectAfter = 5
-	loneAfter    = 20 // where there is no other host
+	loneAfter    = 20 // failures allowed if there is no other host
 )
 
 type host struct {
 	slots  int
-	well   bool     // a task ended well there
-	failed []uint32 // the tasks that did not, until one does
+	well   bool     // a task has succeeded on the host
+	failed []uint32 // failed tasks, recorded until the first success
 	broken bool
 }
 
@@ -36,10 +37,10 @@ func (h *host) suspect() bool { return !h.well && !h.broken && len(h.failed) >= 
 // lone reports whether no other host has workers.
 func (d *Dispatcher) lone(h *host) bool { return h.slots == d.slots }
 
-// mayRun reports whether a host gets tasks.
+// mayRun reports whether h may receive tasks.
 func (d *Dispatcher) mayRun(h *host) bool { return !h.broken && (!h.suspect() || d.lone(h)) }
 
-// failedAt counts a task that has failed against its host.
+// failedAt counts the failure of task i against h.
 func (d *Dispatcher) failedAt(h *host, i uint32) {
 	if h.well {
 		return
@@ -48,10 +49,11 @@ func (d *Dispatcher) failedAt(h *host, i uint32) {
 	d.doubts = d.doubts || len(h.failed) >= suspectAfter
 }
 
-// wellAt clears a host of all doubt.
+// wellAt records that a task has succeeded on h, which clears any suspicion.
 func (h *host) wellAt() { h.well, h.failed = true, nil }
 
-// judge decides on hosts that are suspect.
+// judge marks suspect hosts as broken if a task has succeeded elsewhere. It stops the sweep if all hosts
+// are failing.
 func (d *Dispatcher) judge(fx *Effects) {
 	if !d.doubts || d.Calling() || !d.stopped.IsZero() {
 		return
@@ -68,7 +70,7 @@ func (d *Dispatcher) judge(fx *Effects) {
 	case suspects == 0:
 		d.doubts = false
 	case well:
-		for _, p := range d.pilots { // in an order that does not change
+		for _, p := range d.pilots { // iterate over pilots for a deterministic order
 			if p.host.suspect() {
 				d.breakHost(p, fx)
 			}
@@ -78,7 +80,7 @@ func (d *Dispatcher) judge(fx *Effects) {
 	}
 }
 
-// failedAlone reports whether the only host has had its chance.
+// failedAlone reports whether a suspect host has reached loneAfter failures.
 func (d *Dispatcher) failedAlone() bool {
 	for _, h := range d.hosts {
 		if h.suspect() && len(h.failed) >= loneAfter {
@@ -88,7 +90,7 @@ func (d *Dispatcher) failedAlone() bool {
 	return false
 }
 
-// breakHost gives the host of a pilot no more tasks, and runs elsewhere what has failed there.
+// breakHost marks the host of p as broken and requeues the tasks that failed on it.
 func (d *Dispatcher) breakHost(p *pilot, fx *Effects) {
 	h := p.host
 	h.broken = true
@@ -118,8 +120,8 @@ func (d *Dispatcher) breakHost(p *pilot, fx *Effects) {
 	}
 }
 
-// checkFails stops the sweep when as many tasks have failed as may. Those of a host that may be broken
-// do not count, as long as there is another.
+// checkFails stops the sweep when the number of failed tasks reaches MaxFails. Failures on a host that may
+// be broken do not count, as long as there is another host.
 func (d *Dispatcher) checkFails() {
 	if d.spec.MaxFails == 0 || d.fails < d.spec.MaxFails || !d.stopped.IsZero() {
 		return

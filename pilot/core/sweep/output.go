@@ -12,14 +12,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Outputs (stdout or stderr) of at most MaxPacked bytes travel in one file, PackName at the top of
-// their bundle's file set. Longer outputs are files in the task's directory. The launcher writes
-// each packed output to a file of its own, unless the sweep has more than PackOver tasks: then it
-// appends them to a file of the same name and format in the output directory.
+// Outputs (stdout or stderr) of at most MaxPacked bytes travel in one file, PackName at the top of their
+// bundle's file set. Longer outputs are files in the task's directory. The launcher writes each packed
+// output to a file of its own, unless the sweep has more than PackOver tasks: then it appends them to a
+// file of the same name and format in the output directory.
 //
-// The file is a list: of each task its index, its attempt, and the lengths of both outputs
-// (uint32, little-endian), then the outputs. So two such files, one behind the other, are one; of
-// a task that is in it twice the later one counts.
+// The file is a sequence of records. Each record has the task's index, its attempt and the lengths of both
+// outputs (all uint32, little-endian), followed by the outputs. The concatenation of two such files is
+// therefore a valid file. If a task appears twice, the later record counts.
 const (
 	PackOver  = 10_000
 	PackName  = "outputs"
@@ -29,16 +29,16 @@ const (
 // MaxPackSize is the largest size in bytes of a bundle's packed outputs.
 const MaxPackSize = BundleBytes + outputHead + 2*MaxPacked
 
-// Output is what a task printed.
+// Output holds the stdout and stderr of one attempt of a task.
 type Output struct {
 	Index, Attempt uint32
 	Stdout, Stderr []byte
 }
 
-// ErrOutputs matches the errors about a file that has no outputs of tasks.
+// ErrOutputs is wrapped by the errors for a malformed file of packed outputs.
 var ErrOutputs = errors.New("no outputs of tasks")
 
-// Append writes the output behind others.
+// Append appends the encoding of o to b and returns the extended slice.
 func (o *Output) Append(b []byte) []byte {
 	for _, n := range []uint32{o.Index, o.Attempt, uint32(len(o.Stdout)), uint32(len(o.Stderr))} {
 		b = binary.LittleEndian.AppendUint32(b, n)
@@ -46,8 +46,8 @@ func (o *Output) Append(b []byte) []byte {
 	return append(append(b, o.Stdout...), o.Stderr...)
 }
 
-// Outputs reads the outputs in a file. What it yields is good until the next one; an error is the
-// last.
+// Outputs iterates over the packed outputs in r. Each Output is valid only until the next iteration. The
+// iteration ends after an error.
 func Outputs(r io.Reader) iter.Seq2[*Output, error] {
 	return func(yield func(*Output, error) bool) {
 		in := bufio.NewReader(r)
@@ -78,10 +78,11 @@ func Outputs(r io.Reader) iter.Seq2[*Output, error] {
 	}
 }
 
-// outputHead is how many bytes are before the texts of an output.
+// outputHead is the size in bytes of a record's header.
 const outputHead = 16
 
-// parseOutput reads what comes before the texts: how long the first is, and both together.
+// parseOutput decodes the header of a record. out is the length of stdout, and all is the length of stdout
+// and stderr together.
 func parseOutput(head [outputHead]byte) (o *Output, out, all uint32, err error) {
 	at := func(i int) uint32 { return binary.LittleEndian.Uint32(head[4*i:]) }
 	o, out, all = &Output{Index: at(0), Attempt: at(1)}, at(2), at(2)+at(3)
@@ -91,7 +92,7 @@ func parseOutput(head [outputHead]byte) (o *Output, out, all uint32, err error) 
 	return o, out, all, err
 }
 
-// OutputAt reads the one output that begins at a place of a file.
+// OutputAt reads the record that starts at byte offset at.
 func OutputAt(r io.ReaderAt, at int64) (*Output, error) {
 	var head [outputHead]byte
 	if err := readFull(r, head[:], at); err != nil {
@@ -106,5 +107,5 @@ func OutputAt(r io.ReaderAt, at int64) (*Output, error) {
 	return o, readFull(r, buf, at+outputHead)
 }
 
-// Size is how many bytes [Output.Append] adds.
+// Size returns the number of bytes that [Output.Append] adds.
 func (o *Output) Size() int64 { return int64(outputHead + len(o.Stdout) + len(o.Stderr)) }

@@ -6,13 +6,13 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Locate says which site a node is of, before it gets tasks or tells of any.
+// Locate records the site of a node. It must be called before the node receives or reports tasks.
 func (d *Dispatcher) Locate(node wire.NodeID, site string) { d.sites[node] = site }
 
-// Site returns what [Dispatcher.Locate] was told; "" for an unknown node.
+// Site returns the site recorded by [Dispatcher.Locate], or "" for an unknown node.
 func (d *Dispatcher) Site(node wire.NodeID) string { return d.sites[node] }
 
-// siteBit returns the bit of a site in the sites of a task. Where there are over 32, some have the same.
+// siteBit returns the bit for site in task.sites. With more than 32 sites, some share a bit.
 func (d *Dispatcher) siteBit(site string) uint32 {
 	if d.siteBits[site] == 0 {
 		d.siteBits[site] = 1 << (len(d.siteBits) % 32)
@@ -20,13 +20,14 @@ func (d *Dispatcher) siteBit(site string) uint32 {
 	return d.siteBits[site]
 }
 
-// mayHave reports whether a node's site has ever had a task, by a batch or in its share. A primary that
-// has taken over cannot know.
+// mayHave reports whether the site of p has ever had task t, in a batch or in its partition. A primary
+// that has taken over cannot know, and reports true.
 func (d *Dispatcher) mayHave(p *pilot, t *task) bool { return d.successor || t.sites&p.site != 0 }
 
-// Partitions divides the open tasks among the named sites, which keep their order from call to call. A site gets
-// those that its pilots have, and of the free ones a part by its weight. Pilots of the near sites stop with
-// the launcher, so their tasks are free.
+// Partitions divides the unfinished tasks among the named sites, which must be in the same order in every
+// call. Each site gets the tasks that its pilots already have, plus a part of the free tasks in proportion
+// to its weight. Pilots of the sites in near stop together with the launcher, so their tasks count as
+// free.
 func (d *Dispatcher) Partitions(names []string, weights []int, near []string) [][]wire.Range {
 	d.moved = 0
 	shares := make([][]wire.Range, len(weights))
@@ -42,7 +43,7 @@ func (d *Dispatcher) Partitions(names []string, weights []int, near []string) []
 			free += p.given
 		}
 	}
-	// A task stays in its share if that has room, for its files may be at the site already.
+	// A task stays in its partition if there is room, because its input files may already be at that site.
 	room := Divide(free, weights)
 	var rest []*task
 	for i := len(d.tasks) - 1; i >= 0; i-- {
@@ -75,10 +76,10 @@ func (d *Dispatcher) Partitions(names []string, weights []int, near []string) []
 	return shares
 }
 
-// Stale reports whether pilots got many tasks since the last call of [Dispatcher.Partitions].
+// Stale reports whether many tasks were assigned since the last call of [Dispatcher.Partitions].
 func (d *Dispatcher) Stale() bool { return d.moved > d.slots+d.left/20 }
 
-// FailsLeft returns how many more tasks may fail; 0 means any number.
+// FailsLeft returns how many more tasks may fail; 0 means no limit.
 func (d *Dispatcher) FailsLeft() int {
 	if d.spec.MaxFails == 0 {
 		return 0

@@ -10,7 +10,7 @@ import (
 type pending struct {
 	words []uint64
 	n     int
-	low   int // no word before this one has a task
+	low   int // all words before this index are zero
 }
 
 func newPending(tasks int) pending { return pending{words: make([]uint64, (tasks+63)/64)} }
@@ -30,7 +30,7 @@ func (s *pending) remove(i uint32) {
 	}
 }
 
-// next returns the first task from i on; the set has one there, or it returns false.
+// next returns the lowest task in the set that is at least i, or false if there is none.
 func (s *pending) next(i uint32) (uint32, bool) {
 	at := int(i / 64)
 	if at <= s.low {
@@ -49,7 +49,7 @@ func (s *pending) next(i uint32) (uint32, bool) {
 	return 0, false
 }
 
-// appendIndex adds a task behind those of some ranges.
+// appendIndex appends task i to list, extending the last range if possible.
 func appendIndex(list []wire.Range, i uint32) []wire.Range {
 	if n := len(list); n > 0 && list[n-1].First+list[n-1].Count == i {
 		list[n-1].Count++

@@ -8,50 +8,50 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Rhythms of the messages between a Dispatcher and a Queue.
+// Timing of the messages between a Dispatcher and a Queue.
 const (
-	quietPause = maxBundleWait + 200*time.Millisecond // for a message that is due anyway, before one tells only what was seen, or is at home
+	quietPause = maxBundleWait + 200*time.Millisecond // how long an acknowledgement waits to be sent along with another message
 )
 
 // repeatBackoff paces the retransmission of unanswered orders and reports.
 var repeatBackoff = backoff.Policy{First: 4 * time.Second, Max: 30 * time.Second}
 
-// everything is what a pilot takes back that has to leave.
+// everything covers all tasks. It is used to recall every task that has not started.
 var everything = []wire.Range{{Count: wire.MaxTasks}}
 
-// Queue is what a pilot knows of the tasks of one sweep: that is between its primary and the executor,
-// which has the tasks that wait and those that run.
+// Queue is a pilot's state of one sweep. It sits between the sweep's primary and the executor, which holds
+// the waiting and running tasks.
 type Queue struct {
 	job     wire.JobID
 	life    uint64
-	greeted bool // the primary knows of this life
+	greeted bool // the primary knows the current value of life
 	term    uint32
-	seen    uint64        // the newest batch
-	seenAt  time.Duration // when it came
-	tellAt  time.Duration // when the primary is to know that; 0: it does
-	running int           // tasks that the executor has not answered
+	seen    uint64        // sequence number of the newest batch
+	seenAt  time.Duration // when that batch arrived
+	tellAt  time.Duration // when to acknowledge that batch; 0 if no acknowledgement is pending
+	running int           // number of tasks that the executor has not answered
 	leaving bool
 
 	record
 	joining  bool // see [Queue.Joining]
-	followed bool // it has had another primary
-	managed  bool // the primary is a manager, which cannot have results removed
+	followed bool // the queue has had another primary
+	managed  bool // the primary is a manager, which may not have results removed
 
-	bundles []wire.Bundle   // that are not at home
-	handed  map[uint64]bool // of them, those that the hub has
-	known   uint64          // the newest that the primary knows of
-	last    uint64          // the newest of all
+	bundles []wire.Bundle   // undelivered bundles
+	handed  map[uint64]bool // undelivered bundles that the hub has a copy of
+	known   uint64          // newest bundle that the primary knows of
+	last    uint64          // newest bundle
 	home    uint64
-	flying  uint64 // the newest in the report on its way; 0: there is none
+	flying  uint64 // newest bundle in the unacknowledged report; 0 means none
 	due     time.Duration
 	backoff time.Duration
 }
 
-// NewQueue returns the queue of a job that a pilot has got workers of. Life is more than that of any queue
-// which the pilot had for the job before.
+// NewQueue returns the queue for a job that has granted workers to this pilot. life is the incarnation
+// number, and must be greater than that of any earlier queue of the pilot for the same job.
 func NewQueue(job wire.JobID, life uint64) *Queue { return &Queue{job: job, life: life} }
 
-// Tasks takes the primary's message.
+// Tasks handles a message from the primary.
 func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	seen := q.seen
 	if m.Term > q.term {
@@ -61,7 +61,8 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	case q.joining, m.Term < q.term:
 		return
 	case (m.Life != 0 || q.followed) && m.Life != q.life, m.After > seen, m.Known > q.last:
-		// It is for what this pilot was before. The primary sees that when it is told of this life.
+		// The message is for an earlier incarnation of this queue. Report the current one so that the
+		// primary notices.
 		fx.Reports = append(fx.Reports, &wire.TaskReport{Job: q.job, Term: m.Term, Life: q.life})
 		return
 	case m.Term > q.term && q.term != 0:
@@ -82,7 +83,7 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	}
 	switch {
 	case len(m.Batches) == 0:
-	case first || q.seen == seen: // the primary measures the way, or does not know yet
+	case first || q.seen == seen: // the primary is measuring the round trip, or has not seen the acknowledgement
 		q.tellAt = max(now, 1)
 	case q.tellAt == 0:
 		q.tellAt = now + quietPause
@@ -112,12 +113,12 @@ func (q *Queue) take(b wire.Batch, fx *Effects) {
 	fx.TaskBatches = append(fx.TaskBatches, TaskBatch{q.job, b})
 }
 
-// Ended takes the executor's next bundle.
+// Ended adds the executor's next bundle.
 func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 	if b.Seq != q.last+1 {
 		return
 	}
-	b.Ended = slices.Clone(b.Ended) // the executor may still read its own
+	b.Ended = slices.Clone(b.Ended) // the executor may still read the original
 	b.Clip()
 	q.last = b.Seq
 	q.running -= len(b.Ended)
@@ -128,16 +129,16 @@ func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 	q.Tick(now, fx)
 }
 
-// Hold takes a bundle of another pilot, for a hub. It returns its number here.
+// Hold adds a pilot's bundle to a hub's queue, and returns the bundle's number in this queue.
 func (q *Queue) Hold(now time.Duration, pilot wire.NodeID, b wire.Bundle, fx *Effects) (seq uint64) {
 	b.Seq, b.Of = q.last+1, pilot
-	q.term = max(q.term, 1) // nobody gives it tasks
+	q.term = max(q.term, 1) // a hub receives no tasks that would set the term
 	q.running += len(b.Ended)
 	q.Ended(now, b, fx)
 	return b.Seq
 }
 
-// Drain takes back all tasks that have not begun, for the pilot leaves.
+// Drain recalls all tasks that have not started, now and in later batches, because the pilot is leaving.
 func (q *Queue) Drain(fx *Effects) {
 	if !q.leaving {
 		q.leaving = true
@@ -148,32 +149,33 @@ func (q *Queue) Drain(fx *Effects) {
 // Len returns how many tasks have not ended.
 func (q *Queue) Len() int { return max(0, q.running) }
 
-// Recall takes back all tasks that have not begun. The pilot may get others later.
+// Recall withdraws all tasks that have not started. The pilot may receive other tasks later.
 func (q *Queue) Recall(fx *Effects) { q.take(wire.Batch{Ranges: everything, Recall: true}, fx) }
 
 // Idle reports whether every task has ended.
 func (q *Queue) Idle() bool { return q.running <= 0 }
 
-// Waits reports whether something that tasks left is not known to be at home.
+// Waits reports whether any results are not yet known to be delivered.
 func (q *Queue) Waits() bool { return q.home != q.last }
 
-// Empty reports whether every task has ended, and what they left is at home.
+// Empty reports whether every task has ended and all results are delivered.
 func (q *Queue) Empty() bool { return q.Idle() && !q.Waits() }
 
-// Renewed tells that the primary has given a sign of life: one that does not know of this queue learns of it.
+// Renewed handles a sign of life from the primary. If the primary does not know this queue yet, Renewed
+// sends it a report.
 func (q *Queue) Renewed(now time.Duration, fx *Effects) {
 	if !q.greeted {
 		fx.Reports = append(fx.Reports, &wire.TaskReport{Job: q.job, Term: max(q.term, 1), Life: q.life})
 	}
 }
 
-// Up tells that the primary can be reached (again).
+// Up records that the primary has become reachable, and retransmits unacknowledged bundles.
 func (q *Queue) Up(now time.Duration, fx *Effects) {
 	q.flying = 0
 	q.Tick(now, fx)
 }
 
-// Tick lets time pass. It is wanted at [Queue.Next].
+// Tick sends a report if one is due. It should be called at the time that [Queue.Next] returns.
 func (q *Queue) Tick(now time.Duration, fx *Effects) {
 	switch {
 	case q.term == 0, q.joining:
@@ -200,7 +202,7 @@ func (q *Queue) Tick(now time.Duration, fx *Effects) {
 	fx.Reports = append(fx.Reports, rep)
 }
 
-// Next returns when Tick is wanted; false means never.
+// Next returns the time at which Tick should be called, or false if no call is needed.
 func (q *Queue) Next() (time.Duration, bool) {
 	switch {
 	case q.flying != 0 && q.tellAt != 0:

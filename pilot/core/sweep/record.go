@@ -7,17 +7,17 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// maxRecent is how many tasks a pilot remembers at least after their results went home. A manager's
-// share is some seconds old, and may still list them.
+// maxRecent is the minimum number of successful tasks that a pilot remembers after their results were
+// delivered. A manager's partition is some seconds old and may still list them.
 const maxRecent = 4096
 
-// record is what a pilot tells a new primary, beside its bundles.
+// record is the state that a pilot sends to a new primary, in addition to its bundles.
 type record struct {
-	held   []wire.HeldTasks // in the order in which they run
+	held   []wire.HeldTasks // unanswered tasks, in the order in which they run
 	recent []uint32
 }
 
-// answered removes a task from those that are held. It is one of the first, as a rule.
+// answered removes a task from r.held. The task is usually near the front.
 func (r *record) answered(e wire.TaskEnd) {
 	for i := range r.held {
 		h := &r.held[i].Tasks
@@ -49,15 +49,15 @@ func (r *record) wentHome(b *wire.Bundle) {
 	}
 }
 
-// Follow begins a new life under another primary. The tasks go on. The queue is silent until
-// [Queue.Rejoined].
+// Follow starts a new incarnation of the queue under another primary. The tasks continue. The queue sends
+// no reports of bundles until [Queue.Rejoined] is called.
 func (q *Queue) Follow(now time.Duration, manager bool) {
 	q.life = max(q.life+1, uint64(now))
 	q.joining, q.followed, q.managed = true, true, manager
 	q.seen, q.tellAt, q.flying, q.known = 0, 0, 0, q.home
 }
 
-// UnderManager tells a new queue that its first primary is a manager.
+// UnderManager records that the first primary of a new queue is a manager.
 func (q *Queue) UnderManager() { q.managed = true }
 
 // Joining reports whether the new primary has not answered yet.
@@ -73,7 +73,7 @@ func (q *Queue) Rejoin() *wire.Rejoin {
 		Held: slices.Clone(q.held[:min(len(q.held), wire.MaxTaskRanges)]), Done: wire.TaskSetOf(done)}
 }
 
-// Rejoined takes the new primary's answer, and reports whether the queue has waited for it.
+// Rejoined handles the new primary's answer, and reports whether the queue was waiting for it.
 func (q *Queue) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) bool {
 	if !q.joining || m.Life != q.life {
 		return false
@@ -94,5 +94,5 @@ func (q *Queue) Handed(seq uint64) {
 	q.handed[seq] = true
 }
 
-// Safe reports whether every task has ended, and its result is at home or with the hub.
+// Safe reports whether every task has ended and every result is delivered or copied to the hub.
 func (q *Queue) Safe() bool { return q.Idle() && len(q.handed) == len(q.bundles) }

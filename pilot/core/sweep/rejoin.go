@@ -7,21 +7,21 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A primary that takes over gives no tasks while nodes tell it what they have: the roll call.
-// Otherwise it would start tasks that are done.
+// A primary that takes over first holds a roll call, in which nodes report their tasks and results. It
+// assigns no tasks during the roll call, because it might start tasks that are already done.
 const (
-	rollQuiet = 2 * time.Second // it ends when nobody has told anything for so long
-	rollMost  = time.Minute     // and after this time in any case
-	rollRest  = 5 * time.Minute // before nodes can cause another one
+	rollQuiet = 2 * time.Second // a roll call ends after this long without reports
+	rollMost  = time.Minute     // maximum duration of a roll call
+	rollRest  = 5 * time.Minute // minimum pause before nodes can trigger another roll call
 )
 
-// maxAttempt bounds the attempts that nodes tell of, so that the next one does not overflow.
+// maxAttempt limits the attempt numbers that nodes report, so that the next number does not overflow.
 const maxAttempt = 1 << 30
 
 type rollCall struct {
-	until  time.Duration // 0: there is none
+	until  time.Duration // 0 if no roll call is in progress
 	limit  time.Duration
-	absent []string // sites that have not answered; logins take different times
+	absent []string // sites that have not answered; some logins take longer than others
 }
 
 func (r *rollCall) end() time.Duration {
@@ -31,7 +31,8 @@ func (r *rollCall) end() time.Duration {
 	return r.until
 }
 
-// TakeOver tells a new dispatcher that another primary has managed the sweep until now.
+// TakeOver records that another primary has managed the sweep until now, and starts a roll call. It is
+// called on a new dispatcher.
 func (d *Dispatcher) TakeOver(now time.Duration) {
 	d.successor = true
 	d.answering(now)
@@ -44,7 +45,7 @@ func (d *Dispatcher) AwaitNoSites() { d.roll.absent = nil }
 // Calling reports whether a roll call is under way.
 func (d *Dispatcher) Calling() bool { return d.roll.until != 0 }
 
-// Gathering reports whether results are on their way home, or are being told of.
+// Gathering reports whether results are being collected, or are being reported in a roll call.
 func (d *Dispatcher) Gathering() bool { return d.coming > 0 || d.unrecorded > 0 || d.Calling() }
 
 // answering extends the roll call, or begins one.
@@ -56,8 +57,8 @@ func (d *Dispatcher) answering(now time.Duration) {
 	}
 }
 
-// Rejoin takes over the tasks of a node that has worked for another primary. It returns the node's
-// term, which is 0 if the node gets no answer now, and whether the message was new.
+// Rejoin takes over the tasks of a node that has worked for another primary. It returns the node's term
+// and whether the message was new. A term of 0 means that the node gets no answer now.
 func (d *Dispatcher) Rejoin(now time.Duration, id wire.NodeID, host string, m *wire.Rejoin) (term uint32, news bool) {
 	p := d.index[id]
 	if p == nil {
@@ -71,7 +72,7 @@ func (d *Dispatcher) Rejoin(now time.Duration, id wire.NodeID, host string, m *w
 	}
 	d.answering(now)
 	d.roll.absent = slices.DeleteFunc(d.roll.absent, func(site string) bool { return site == d.sites[id] })
-	if len(p.gathers) > 0 { // those bundles come first, or fail
+	if len(p.gathers) > 0 { // wait until those bundles are collected or have failed
 		return 0, false
 	}
 	d.Lost(id)
@@ -88,14 +89,14 @@ func (d *Dispatcher) Rejoin(now time.Duration, id wire.NodeID, host string, m *w
 	return p.term, true
 }
 
-// each calls f for the tasks of a range that the table has.
+// each calls f for each task in r that exists in the table.
 func (d *Dispatcher) each(r wire.Range, f func(i uint32)) {
 	for i := r.First; i < min(r.First+r.Count, uint32(len(d.tasks))); i++ {
 		f(i)
 	}
 }
 
-// atHome tells a manager that the launcher has the result of a task.
+// atHome records on a manager that the launcher has the result of task i.
 func (d *Dispatcher) atHome(i uint32) {
 	if t := &d.tasks[i]; t.state == taskWaits || t.state == taskGiven {
 		d.release(i, nil)
@@ -104,10 +105,11 @@ func (d *Dispatcher) atHome(i uint32) {
 	}
 }
 
-// hold leaves a task with the pilot that has it, unless it is done.
+// hold assigns task i to p, which reports that it already has the task. If the task is done or cannot
+// belong to p, it is recalled instead.
 func (d *Dispatcher) hold(p *pilot, i, attempt uint32) {
 	t := &d.tasks[i]
-	if t.state == taskOut && d.spec.Manager { // the launcher gave it after it had made the share
+	if t.state == taskOut && d.spec.Manager { // the launcher assigned the task after it computed the partition
 		d.queue(i)
 		d.left++
 	}
@@ -121,8 +123,8 @@ func (d *Dispatcher) hold(p *pilot, i, attempt uint32) {
 	p.given++
 }
 
-// release takes an open task from where it is; the caller gives it its next state. Its pilot gets a
-// recall, unless that is the one to keep it.
+// release unassigns the unfinished task i. The caller sets its next state. The task's pilot gets a recall,
+// unless that pilot is keeps.
 func (d *Dispatcher) release(i uint32, keeps *pilot) {
 	t := &d.tasks[i]
 	if t.state == taskGiven {
@@ -139,8 +141,8 @@ func (d *Dispatcher) release(i uint32, keeps *pilot) {
 	t.state, t.earlier, t.recalled, t.lost, t.heldByHub = taskWaits, 0, false, false, false
 }
 
-// adopt takes the end of an attempt that another primary has started. It reports whether that is the
-// result of the open task; then this attempt counts.
+// adopt handles the end of an attempt that another primary started. It reports whether the attempt is the
+// result of the unfinished task, in which case it becomes the attempt that counts.
 func (d *Dispatcher) adopt(p *pilot, e wire.TaskEnd) bool {
 	t := &d.tasks[e.Index]
 	t.newest = max(t.newest, min(e.Attempt, maxAttempt))
@@ -148,7 +150,7 @@ func (d *Dispatcher) adopt(p *pilot, e wire.TaskEnd) bool {
 	case e.Exit.OK(), e.Exit.Reason == wire.ExitLimit:
 	case e.Exit.Reason != wire.ExitProgram:
 		return false
-	case t.retried&attemptBit(e.Attempt) != 0: // it is told again, or by the hub too
+	case t.retried&attemptBit(e.Attempt) != 0: // a duplicate report, from the pilot or the hub
 		return false
 	case int(t.retries) < d.spec.Retries:
 		t.retries++
@@ -162,10 +164,10 @@ func (d *Dispatcher) adopt(p *pilot, e wire.TaskEnd) bool {
 
 func attemptBit(attempt uint32) uint16 { return 1 << (attempt % 16) }
 
-// liesAt tells a manager which node has the result of a task.
+// liesAt records on a manager that p stores the result of t.
 func (t *task) liesAt(p *pilot) { t.holder, p.holds = p.index+1, true }
 
-// loseResults lets a manager run again the tasks whose results lay at a node.
+// loseResults requeues, on a manager, the tasks whose results were stored on p.
 func (d *Dispatcher) loseResults(p *pilot) {
 	if !p.holds {
 		return

@@ -7,7 +7,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// sendable returns how many batches, from the first one on that a pilot has not seen, can be sent.
+// sendable returns how many of the pilot's unacknowledged batches can be sent. It stops at the first batch
+// whose inputs are still being prepared.
 func (p *pilot) sendable() int {
 	if i := slices.IndexFunc(p.batches, func(b batch) bool { return b.preparing }); i >= 0 {
 		return i
@@ -15,13 +16,13 @@ func (p *pilot) sendable() int {
 	return len(p.batches)
 }
 
-// unsent reports whether there is a batch that was never sent and can be.
+// unsent reports whether a batch is ready to be sent for the first time.
 func (p *pilot) unsent() bool {
 	n := p.sendable()
 	return n > 0 && p.batches[n-1].sent == 0
 }
 
-// send tells a pilot all that it is not known to know.
+// send sends a pilot its unacknowledged batches and the current acknowledgements of its bundles.
 func (d *Dispatcher) send(now time.Duration, p *pilot, fx *Effects) {
 	m := &wire.Tasks{Job: d.job, Life: p.life, Term: p.term, After: p.seen, Known: p.known, Home: p.home}
 	news := false
@@ -43,7 +44,7 @@ func (d *Dispatcher) send(now time.Duration, p *pilot, fx *Effects) {
 	fx.Orders = append(fx.Orders, Order{p.id, m})
 }
 
-// Report takes a pilot's report, and answers it.
+// Report handles a pilot's report and answers it.
 func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskReport, fx *Effects) {
 	p := d.index[from]
 	if p == nil || rep.Life < p.life || rep.Term > p.term {
@@ -51,7 +52,7 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 	}
 	if rep.Life > p.life {
 		if len(p.gathers) > 0 {
-			return // what is on its way from its former life fails first
+			return // wait until the fetches from the previous incarnation have failed
 		}
 		if p.life != 0 {
 			d.Lost(from)
@@ -84,7 +85,7 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 		p.order = slices.DeleteFunc(p.order, func(i uint32) bool { return !d.has(p, i) })
 	}
 	d.judge(fx)
-	if p.pace == 0 && p.took > 0 { // its first result: it need not wait for a Tick to get its share
+	if p.pace == 0 && p.took > 0 { // first result: compute the pilot's share without waiting for a Tick
 		d.look(now)
 	}
 	d.feed(now, p, fx)
@@ -94,7 +95,7 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 	}
 }
 
-// mean adds a measurement to an average, of which the first is all of it.
+// mean adds measurement v to the moving average old. If old is 0, it returns v.
 func mean(old, v time.Duration) time.Duration {
 	if old == 0 {
 		return v
@@ -102,10 +103,10 @@ func mean(old, v time.Duration) time.Duration {
 	return (7*old + v) / 8
 }
 
-// take follows what ended, and asks for the results that count.
+// take records the ended tasks of bundle b, and requests the results that count.
 func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 	var want, again []wire.TaskEnd
-	at := p // where the results are
+	at := p // the node that stores the results
 	p = d.ranBy(at, b)
 	if p == nil {
 		return
@@ -116,7 +117,7 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 		}
 		t := &d.tasks[e.Index]
 		if t.state == taskComing && at != p && t.pilot == p.index && t.attempt == e.Attempt {
-			t.heldByHub = true // its pilot may be gone before all is fetched from there
+			t.heldByHub = true // the pilot may exit before the fetch from it completes
 			want = append(want, e)
 			continue
 		}
@@ -128,11 +129,11 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 		}
 		switch old := b.Seq <= at.replay; {
 		case !old && t.earlier == e.Attempt && t.owner == p.index && e.Exit.Reason == wire.ExitProgram:
-			d.release(e.Index, nil) // its pilot was lost, and is back with the result first
+			d.release(e.Index, nil) // the lost pilot has returned with the result first
 			t.pilot, t.attempt = p.index, e.Attempt
 		case !old && t.pilot == p.index && t.attempt == e.Attempt:
 		case !at.rejoined || !d.mayHave(at, t) || !d.adopt(p, e):
-			continue // it was not given this task, or another attempt counts
+			continue // the pilot was not given this task, or another attempt counts
 		}
 		if t.state == taskGiven {
 			p.given--
@@ -181,7 +182,8 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 	d.ask(fx)
 }
 
-// ask has results fetched, not too many bundles at once: after a night there are thousands.
+// ask emits waiting collect requests, with at most maxComing outstanding. Thousands of bundles may wait
+// after the launcher was offline overnight.
 func (d *Dispatcher) ask(fx *Effects) {
 	for len(d.asks) > 0 && d.coming < maxComing {
 		fx.BundleCollects = append(fx.BundleCollects, d.asks[0])
@@ -190,10 +192,10 @@ func (d *Dispatcher) ask(fx *Effects) {
 	}
 }
 
-// retry reports whether a task that has failed runs once more.
+// retry counts a failure of t and reports whether the task should run again.
 func (d *Dispatcher) retry(t *task, why wire.ExitReason) bool {
 	switch {
-	case why == wire.ExitLimit: // it would again
+	case why == wire.ExitLimit: // the task would exceed the limit again
 		return false
 	case why == wire.ExitProgram:
 		t.retries++
@@ -203,7 +205,7 @@ func (d *Dispatcher) retry(t *task, why wire.ExitReason) bool {
 	return t.losses < maxLosses
 }
 
-// statusOf is the exit status that a shell would show.
+// statusOf returns the exit status that a shell would show.
 func statusOf(e wire.Exit) int32 {
 	if e.Signal != 0 {
 		return 128 + int32(e.Signal)
@@ -211,7 +213,8 @@ func statusOf(e wire.Exit) int32 {
 	return e.Code
 }
 
-// settle finds out up to which bundle all is at home, and sees to the pilot being told.
+// settle computes the last bundle up to which all of the pilot's bundles are delivered, and schedules the
+// acknowledgement.
 func (p *pilot) settle(now time.Duration) {
 	p.gathers = slices.DeleteFunc(p.gathers, func(g gather) bool { return g.ended })
 	p.home = p.known
@@ -223,15 +226,15 @@ func (p *pilot) settle(now time.Duration) {
 	}
 	switch {
 	case p.home <= p.told:
-	case p.slots == 0: // it may want to leave
+	case p.slots == 0: // the pilot may be waiting to exit
 		p.tellAt = max(now, 1)
 	case p.tellAt == 0:
 		p.tellAt = now + quietPause
 	}
 }
 
-// Prepared takes the file set with the own inputs of a batch's tasks or, when err is not empty, the
-// news that there is none: then they cannot run.
+// Prepared sets the file set with the per-task inputs of batch seq. If err is not empty, the inputs are
+// unavailable and the tasks are given up.
 func (d *Dispatcher) Prepared(now time.Duration, seq uint64, root, times wire.Digest, err string, fx *Effects) {
 	for _, p := range d.pilots {
 		i := slices.IndexFunc(p.batches, func(b batch) bool { return b.Seq == seq })
@@ -257,7 +260,7 @@ func (d *Dispatcher) giveUp(p *pilot, b wire.Batch, why wire.Reason, fx *Effects
 				t.state, t.reason = taskGivenUp, wire.ExitStagingFailed
 				p.given--
 				d.left--
-				if !d.spec.Manager { // else the launcher runs it later
+				if !d.spec.Manager { // under a manager, the launcher runs the task later
 					d.fails++
 				}
 				ended = append(ended, wire.TaskEnd{Index: i, Attempt: t.attempt, Exit: wire.Exit{Reason: t.reason, Why: why}})
@@ -269,8 +272,8 @@ func (d *Dispatcher) giveUp(p *pilot, b wire.Batch, why wire.Reason, fx *Effects
 	}
 }
 
-// Gathered tells that the results of a bundle are at home or, when err is not empty, that they cannot be
-// had: then its tasks run again.
+// Gathered records that the launcher has fetched the results of a bundle. If err is not empty, the fetch
+// has failed and the bundle's tasks run again.
 func (d *Dispatcher) Gathered(now time.Duration, node wire.NodeID, seq uint64, err string, fx *Effects) {
 	p := d.index[node]
 	if p == nil {
@@ -292,10 +295,10 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 	for _, e := range g.bundle.Ended {
 		t := &d.tasks[e.Index]
 		if t.pilot != ran.index || t.attempt != e.Attempt || t.state != taskComing {
-			continue // it runs again
+			continue // the task is running again
 		}
 		if err != "" && t.heldByHub && ran == p {
-			continue // it comes from the hub
+			continue // the result will come from the hub
 		}
 		t.state = taskDone
 		if err != "" {
@@ -326,8 +329,8 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 	}
 }
 
-// Recorded answers a [Done]: the results are in their place and in the table, where the next launcher
-// would find them. The node may remove its copy.
+// Recorded answers a [Done]. It means that the results are in place and in the table, where the next
+// launcher would find them. The node may then remove its copy.
 func (d *Dispatcher) Recorded(now time.Duration, node wire.NodeID, seq uint64) {
 	p := d.index[node]
 	if p == nil {

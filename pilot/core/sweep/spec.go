@@ -6,36 +6,38 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// RefusalName is a file among the own inputs of a task that must not run, because its inputs cannot
-// be had as they were. It has the reason, and the task fails with that.
+// RefusalName is the name of a marker file among a task's own inputs. It means that the task must not run,
+// because its inputs are no longer available in their original state. The file contains the reason with
+// which the task fails.
 const RefusalName = ".zorilla-refusal"
 
-// RefusalStatus is the exit status of such a task. It is that of a run with missing results.
+// RefusalStatus is the exit status of a task refused through [RefusalName]. It equals the status of a run
+// with missing results.
 const RefusalStatus = 3
 
 // Spec describes a sweep to the primary of its job.
 type Spec struct {
-	Tasks    int          // in the table
-	Run      []wire.Range // those to be run, ascending; nil: all; empty: none
-	Inputs   bool         // tasks have files of their own: see [InputRequest]
-	Retries  int          // how often a task whose program failed is started again
-	MaxFails int          // failed tasks after which no more are started; 0: never
+	Tasks    int          // number of tasks in the table
+	Run      []wire.Range // tasks to run, in ascending order; nil means all, and empty means none
+	Inputs   bool         // tasks have their own input files; see [InputRequest]
+	Retries  int          // how often a task is restarted after its program failed
+	MaxFails int          // number of failed tasks that stops the sweep; 0 means no limit
 
 	// AwaitRecord makes nodes keep their copy of a result until the launcher has it on its disk,
 	// see [Dispatcher.Recorded].
 	AwaitRecord bool
-	// Earlier names the sites that have worked for the launcher before this one. The roll call waits for them.
+	// Earlier names the sites that worked for the previous launcher. The roll call waits for them.
 	Earlier []string
 
-	// Manager is set where the primary stands in for a launcher. It runs no tasks but those in Run and those
-	// that its pilots have, and leaves the results where they are.
+	// Manager is set if the primary stands in for a launcher. A manager runs only the tasks in Run and
+	// those that its pilots already have, and does not collect results.
 	Manager bool
 }
 
 // maxRetries bounds how often a task is started again because its program failed.
 const maxRetries = 1000
 
-// Validate reports the first field that is out of its limits.
+// Validate returns an error for the first field that is out of range.
 func (s *Spec) Validate() error {
 	if s.Tasks < 1 || s.Tasks > wire.MaxTasks {
 		return fmt.Errorf("sweep of %d tasks: want 1 to %d", s.Tasks, wire.MaxTasks)

@@ -2,30 +2,30 @@ package sweep
 
 import "github.com/zorilla-grid/zorilla/overlay/wire"
 
-// failed reports whether a task has ended, and not well.
+// failed reports whether t has ended unsuccessfully.
 func (t *task) failed() bool {
 	return t.state >= taskComing && (t.status != 0 || t.reason != wire.ExitProgram)
 }
 
-// forgive lets the failure of a task, if it is one, count no more.
+// forgive removes task i from the count of failures, if the task has failed.
 func (d *Dispatcher) forgive(i uint32) {
 	if d.tasks[i].failed() {
 		d.fails--
 	}
 }
 
-// Summary says how many of a sweep's tasks are where.
+// Summary counts the tasks of a sweep by state.
 type Summary struct {
-	Tasks   int // to be run in all
-	Waiting int // for a pilot
-	Given   int // to pilots
-	Coming  int // ended, their results are on their way
-	Done    int // at home, failed ones included
-	GivenUp int // which have no result
-	Failed  int // of those that ended
+	Tasks   int // total number of tasks to run
+	Waiting int // waiting for a pilot
+	Given   int // assigned to pilots
+	Coming  int // ended, with results being collected
+	Done    int // delivered, including failed tasks
+	GivenUp int // given up without a result
+	Failed  int // ended unsuccessfully
 }
 
-// Summary returns how far the sweep is.
+// Summary returns the progress of the sweep.
 func (d *Dispatcher) Summary() Summary {
 	s := Summary{Waiting: d.wait.n, Failed: d.fails}
 	for i := range d.tasks {
@@ -46,8 +46,9 @@ func (d *Dispatcher) Summary() Summary {
 	return s
 }
 
-// Status returns the exit status of the program in the tasks that failed by its doing: 1 when they
-// differ, 0 when there are none. Limit says that one was ended because its wall time was over.
+// Status returns the common exit status of the tasks whose program failed. It is 1 if their statuses
+// differ, and 0 if there are no such tasks. limit reports whether a task was killed for exceeding its wall
+// time.
 func (d *Dispatcher) Status() (status int, limit bool) {
 	for i := range d.tasks {
 		t := &d.tasks[i]

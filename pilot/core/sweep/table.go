@@ -10,30 +10,34 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A table of tasks is a file: a line that says so, the tasks one after another, where in the file
-// each begins and the last one ends (uint32), and how many there are (uint32). All numbers of a fixed
-// size are little-endian, the others are as encoding/binary has them.
+// A table of tasks is a file with these parts:
+//   - the header line tableHead
+//   - the encoded tasks, one after another
+//   - the index: the offset of each task, and that of the end of the last task (uint32)
+//   - the number of tasks (uint32)
+//
+// Fixed-size numbers are little-endian. The others are varints as in encoding/binary.
 const (
 	tableHead = "zorilla tasks 1\n"
-	maxTable  = 1<<32 - 1 // bytes before the index
+	maxTable  = 1<<32 - 1 // limit on the bytes before the index
 	maxTask   = wire.MaxWords
 )
 
-// Task is what one task of a sweep has of its own.
+// Task holds the settings that are specific to one task of a sweep.
 type Task struct {
-	Number uint64   // the user's
-	Words  []Word   // of its command
-	Env    []string // K=V
-	Inputs []string // paths of files that it alone gets
+	Number uint64   // task number as the user sees it
+	Words  []Word   // arguments that differ from the program's
+	Env    []string // environment variables, as K=V
+	Inputs []string // paths of input files that only this task receives
 }
 
-// Word is a word of a task's command, in the place of one of the program's.
+// Word is an argument of a task's command. It replaces one of the program's arguments.
 type Word struct {
-	At   int // in Argv; one that is behind its end is added there
+	At   int // index in Argv; the argument is appended if At is past the end
 	Text string
 }
 
-// Argv returns the command of the task, made of the program's.
+// Argv returns a copy of the command line program with the task's arguments applied.
 func (t *Task) Argv(program []string) []string {
 	argv := append(make([]string, 0, len(program)+1), program...)
 	for _, w := range t.Words {
@@ -46,7 +50,7 @@ func (t *Task) Argv(program []string) []string {
 	return argv
 }
 
-// ErrTable matches every error about a file that is no table of tasks.
+// ErrTable is wrapped by every error for a malformed table of tasks.
 var ErrTable = errors.New("no table of tasks")
 
 // TableWriter writes a [Table].
@@ -57,7 +61,8 @@ type TableWriter struct {
 	buf    []byte
 }
 
-// NewTable returns a writer of a table into an empty file. [TableWriter.Close] completes it.
+// NewTable returns a TableWriter that writes to w, which must be empty. [TableWriter.Close] completes the
+// table.
 func NewTable(w io.Writer) *TableWriter { return &TableWriter{w: w} }
 
 // Add writes the next task.
@@ -100,7 +105,7 @@ func (t *TableWriter) write(b []byte) error {
 	return err
 }
 
-// Close writes what follows the last task. It does not close the file.
+// Close writes the index. It does not close the underlying writer.
 func (t *TableWriter) Close() error {
 	if len(t.starts) == 0 {
 		return errors.New("a table without tasks")
@@ -114,10 +119,10 @@ func appendText(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// check reports what no program can be given.
+// check returns an error if an argument, variable or input path of t is invalid.
 func (t *Task) check() error {
 	for _, w := range t.Words {
-		if w.At < 0 || w.At >= wire.MaxArgs { // a NUL is a wire.DirMark
+		if w.At < 0 || w.At >= wire.MaxArgs { // NUL bytes are allowed: they are wire.DirMark
 			return fmt.Errorf("task %d: argument %d, %.64q", t.Number, w.At, w.Text)
 		}
 	}
@@ -134,15 +139,15 @@ func (t *Task) check() error {
 	return nil
 }
 
-// Table reads a table of tasks. Any number of goroutines may use it.
+// Table reads a table of tasks. It is safe for concurrent use.
 type Table struct {
 	r    io.ReaderAt
 	n    int
-	from int64 // where the index begins
+	from int64 // offset of the index
 }
 
-// OpenTable returns the table in a file of the given size. Its errors, and those of
-// [Table.Task], match ErrTable when the file is none.
+// OpenTable opens the table in a file of the given size. Its errors, and those of [Table.Task], match
+// ErrTable if the file is malformed.
 func OpenTable(r io.ReaderAt, size int64) (*Table, error) {
 	var head [len(tableHead)]byte
 	var last [4]byte
@@ -170,7 +175,7 @@ func readFull(r io.ReaderAt, b []byte, at int64) error {
 // Len returns how many tasks there are.
 func (t *Table) Len() int { return t.n }
 
-// Task returns the task with an index.
+// Task returns the task at index.
 func (t *Table) Task(index int) (*Task, error) {
 	if index < 0 || index >= t.n {
 		return nil, fmt.Errorf("task %d of %d", index, t.n)
@@ -194,7 +199,7 @@ func (t *Table) Task(index int) (*Task, error) {
 	return task, nil
 }
 
-// parseTask reads a task that takes all of some bytes.
+// parseTask decodes a task, which must occupy all of b.
 func parseTask(b []byte) (*Task, bool) {
 	p := parser{b, true}
 	t := &Task{Number: p.number()}
@@ -210,7 +215,7 @@ func parseTask(b []byte) (*Task, bool) {
 	return t, p.ok && len(p.rest) == 0
 }
 
-// parser takes values off the front of some bytes until one is not right.
+// parser consumes values from the front of a byte slice. The first malformed value sets ok to false.
 type parser struct {
 	rest []byte
 	ok   bool
@@ -226,7 +231,8 @@ func (p *parser) number() uint64 {
 	return v
 }
 
-// count is the length of something that follows, each part of which takes a byte or more.
+// count reads the length of a string or list. Each element takes at least one byte, so the length cannot
+// exceed the remaining input.
 func (p *parser) count() int {
 	n := p.number()
 	if n > uint64(len(p.rest)) {

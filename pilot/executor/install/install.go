@@ -10,28 +10,28 @@ import (
 	"time"
 )
 
-// Bounds on an installation.
+// Limits on an installation.
 const (
-	// MaxTime is how long it may take.
+	// MaxTime is the timeout for one installation.
 	MaxTime = 30 * time.Minute
-	// LeastFree is the room that it leaves on the disk, in bytes.
+	// LeastFree is the disk space in bytes that an installation must leave free.
 	LeastFree = 256 << 20
 )
 
-// A LackingError says that a host lacks something that home can send.
+// A LackingError reports that a host lacks a prerequisite that the launcher can send.
 type LackingError struct {
-	What string // as the recipe names it
+	What string // the value of [Step.Lacks]
 	Err  error
 }
 
 func (e *LackingError) Error() string { return fmt.Sprintf("there is no %s: %v", e.What, e.Err) }
 func (e *LackingError) Unwrap() error { return e.Err }
 
-// Run runs one command to its end and returns what it complained of as an error.
+// A Run runs one command to completion. If the command fails, the error includes its error output.
 type Run func(ctx context.Context, argv, env []string) error
 
-// Install makes the tree by a recipe, from the artefacts in a directory. Afterwards the place is
-// ready, and others can use it too.
+// Install builds the tree by running recipe r on the artefacts in the directory files. Afterwards the
+// place is ready, and other processes can use it too.
 func (p *Place) Install(ctx context.Context, r *Recipe, files string, run Run) error {
 	if err := p.begin(); err != nil {
 		return err
@@ -59,7 +59,8 @@ func (p *Place) Install(ctx context.Context, r *Recipe, files string, run Run) e
 	return p.finish(r, files, more)
 }
 
-// activated writes the environment down before and after scripts have set theirs.
+// activated is a shell script that saves the environment to $1, sources the scripts in directory $3, and
+// saves the environment to $2.
 const activated = `env -0 >"$1"; for script in "$3"/*.sh; do [ ! -f "$script" ] || . "$script"; done; env -0 >"$2"`
 
 // activate returns the variables that the recipe's scripts set.

@@ -8,7 +8,7 @@ import (
 	"runtime"
 )
 
-// libraries are where the C library of a Linux host may be.
+// libraries lists glob patterns for the C library of a Linux host.
 var libraries = []string{"/lib/*-linux-gnu/libc.so.6", "/lib64/libc.so.6", "/usr/lib64/libc.so.6", "/usr/lib/libc.so.6", "/lib/libc.so.6"}
 
 // glibcVersion finds the version in the file of glibc, which has a line such as
@@ -24,11 +24,11 @@ func glibcVersion(file []byte) (major, minor int, ok bool) {
 	return 0, 0, false
 }
 
-// machines are the names of processors in those of platforms.
+// machines maps GOARCH to the processor name in a platform tag.
 var machines = map[string]string{"amd64": "x86_64", "arm64": "aarch64", "386": "i686"}
 
-// Platform returns what this host can run, as the names of wheels have it: such as
-// "manylinux_2_36_x86_64" where the C library is glibc 2.36.
+// Platform returns this host's platform tag, as used in the names of Python wheels. An example is
+// "manylinux_2_36_x86_64" for a host with glibc 2.36.
 func Platform() string {
 	machine := machines[runtime.GOARCH]
 	if machine == "" {
@@ -55,5 +55,5 @@ func Platform() string {
 	if found, _ := filepath.Glob("/lib/ld-musl-*.so.1"); len(found) > 0 {
 		return "musllinux_1_2_" + machine
 	}
-	return "manylinux_2_17_" + machine // what most wheels are made for
+	return "manylinux_2_17_" + machine // the platform that most wheels are built for
 }

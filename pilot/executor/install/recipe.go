@@ -11,33 +11,34 @@ import (
 // RecipeName is the name of the recipe's file among the artefacts.
 const RecipeName = "recipe.json"
 
-// Words that stand for places in the texts of a [Recipe].
+// Placeholders for directories in the strings of a [Recipe].
 const (
-	Tree  = "{tree}"  // where the packages are at the end
-	Files = "{files}" // the artefacts, while they are installed
-	Cache = "{cache}" // a directory beside the tree, where programs may write
+	Tree  = "{tree}"  // final location of the packages
+	Files = "{files}" // location of the artefacts during the installation
+	Cache = "{cache}" // writable directory beside the tree
 )
 
 // maxSteps limits the steps of a recipe.
 const maxSteps = 64
 
-// A Recipe says how packages are installed from artefacts.
+// A Recipe describes how to install packages from artefacts.
 type Recipe struct {
 	Steps []Step `json:"steps"`
-	// Env are variables for the workers, K=V. {K} in V is the value that K has there before.
+	// Env lists variables for the workers, as K=V. {K} in V expands to the previous value of K.
 	Env []string `json:"env,omitempty"`
-	// Activate is a directory with scripts for the shell that set further variables, as conda
-	// packages have them; empty: none.
+	// Activate is an optional directory of shell scripts that set further variables, as in conda packages.
 	Activate string `json:"activate,omitempty"`
-	// Links are made in each worker's directory: from a slash path in it to what it leads to.
+	// Links lists the symbolic links to create in each worker's directory. It maps a slash-separated path
+	// in that directory to the link's target.
 	Links map[string]string `json:"links,omitempty"`
 }
 
 // A Step is a command that a host runs, in the directory of the artefacts.
 type Step struct {
 	Argv []string `json:"argv"`
-	Env  []string `json:"env,omitempty"` // on top of what workers have
-	// Lacks names what the host lacks when the command fails, for home to send it too.
+	Env  []string `json:"env,omitempty"` // added to the workers' environment
+	// Lacks names the prerequisite that the host lacks if the command fails, so that the launcher can send
+	// it too.
 	Lacks string `json:"lacks,omitempty"`
 }
 
@@ -63,7 +64,7 @@ func ReadRecipe(data []byte) (*Recipe, error) {
 	return r, nil
 }
 
-// at returns texts with the places in them.
+// at returns a copy of texts with the placeholders expanded.
 func (p *Place) at(texts []string, files string) []string {
 	places := strings.NewReplacer(Tree, p.Tree(), Files, files, Cache, filepath.Join(p.path, cacheName))
 	list := make([]string, len(texts))
@@ -73,8 +74,8 @@ func (p *Place) at(texts []string, files string) []string {
 	return list
 }
 
-// Environ returns an environment with more variables, in whose values {K} stands for what K is
-// there before. An empty value takes the variable away.
+// Environ returns env with the variables in more applied. In the value of a variable K, {K} expands to the
+// previous value of K. An empty value removes the variable.
 func Environ(env, more []string) []string {
 	for _, kv := range more {
 		name, value, _ := strings.Cut(kv, "=")

@@ -24,25 +24,25 @@ const (
 	cacheName  = "cache"
 )
 
-// MaxCacheBytes bounds what is kept on a host for later sessions: 20 GB, some five environments with
-// PyTorch.
+// MaxCacheBytes limits the size of the packages that a host caches for later sessions. 20 GB holds about
+// five environments with PyTorch.
 const MaxCacheBytes = 20e9
 
-// lockEvery is how often a lock is tried that somebody else has.
+// lockEvery is the interval between attempts to take a lock that another process holds.
 const lockEvery = 100 * time.Millisecond
 
-// A Store holds trees of packages in a directory that is for them alone.
+// A Store holds trees of packages in a dedicated directory.
 type Store struct {
 	Dir string
-	// Most bounds the bytes of all trees together: a new one takes the place of those that
-	// nobody has used for longest. 0 is no bound.
+	// Most limits the total size of all trees in bytes. A new tree evicts the least recently used ones. 0
+	// means no limit.
 	Most int64
-	// Age is how long after it was made a tree is taken for whole: hosts remove old files
-	// from scratch, one by one. 0 is for ever.
+	// Age is how long after its creation a tree is trusted to be complete. Some hosts remove old files
+	// from scratch space one by one. 0 means no limit.
 	Age time.Duration
 }
 
-// ready is what is noted of a tree that is whole.
+// ready is the content of the file that marks a tree as complete.
 type ready struct {
 	Env   []string          `json:"env,omitempty"`
 	Links map[string]string `json:"links,omitempty"`
@@ -50,7 +50,8 @@ type ready struct {
 	Made  time.Time         `json:"made"`
 }
 
-// A Place is where one tree is, or is to be. Whoever holds it can rely on it until Close.
+// A Place is the locked directory of one tree, which may not be installed yet. No other process removes
+// the tree until Close is called.
 type Place struct {
 	store *Store
 	path  string
@@ -58,8 +59,8 @@ type Place struct {
 	ready *ready
 }
 
-// Open finds the place of a tree by its name. While somebody else makes the tree it waits. When the
-// tree is not [Place.Ready] the place is the caller's alone, who is to make it.
+// Open locks and returns the place of the named tree. It waits while another process installs the tree. If
+// [Place.Ready] reports false, the caller holds an exclusive lock and should install the tree.
 func (s *Store) Open(ctx context.Context, name string) (*Place, error) {
 	if err := s.make(); err != nil {
 		return nil, err
@@ -109,7 +110,7 @@ func (p *Place) tryLock() error {
 	return filelock.ErrLocked // another process installed the tree between the two locks
 }
 
-// read returns what is noted of a tree, nil unless that is whole.
+// read returns the content of the tree's ready file, or nil if the tree is incomplete or expired.
 func (p *Place) read() *ready {
 	if disk.CheckDir(p.path) != nil {
 		return nil
@@ -125,16 +126,16 @@ func (p *Place) read() *ready {
 // Ready reports whether the packages are installed.
 func (p *Place) Ready() bool { return p.ready != nil }
 
-// Tree is the path that the packages are installed at.
+// Tree returns the path at which the packages are installed.
 func (p *Place) Tree() string { return filepath.Join(p.path, treeName) }
 
-// Environ returns the environment of a program that finds the packages.
+// Environ returns env with the variables that a program needs to find the packages.
 func (p *Place) Environ(env []string) []string { return Environ(env, p.ready.Env) }
 
-// Links are to be made in each worker's directory, as [Recipe.Links] has them.
+// Links returns the links to create in each worker's directory. See [Recipe.Links].
 func (p *Place) Links() map[string]string { return p.ready.Links }
 
-// Close gives the place back. A tree that was begun and not finished goes.
+// Close releases the lock. It removes the tree if the installation has not finished.
 func (p *Place) Close() (err error) {
 	if p.lock == nil {
 		return nil
@@ -148,7 +149,7 @@ func (p *Place) Close() (err error) {
 	return err
 }
 
-// begin makes an empty place for a tree, and room for it.
+// begin creates an empty directory for the tree, and prunes the store to make room for it.
 func (p *Place) begin() error {
 	err := disk.Remove(p.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -166,7 +167,7 @@ func (p *Place) begin() error {
 	return nil
 }
 
-// finish notes that the tree is whole.
+// finish makes the tree read-only, marks it as complete, and downgrades the lock to a shared one.
 func (p *Place) finish(r *Recipe, files string, more []string) error {
 	now := &ready{Env: append(p.at(r.Env, files), more...), Made: time.Now()}
 	for from, to := range r.Links {
@@ -197,7 +198,7 @@ func (p *Place) finish(r *Recipe, files string, more []string) error {
 	return nil // another process took the lock while its mode changed; the tree is complete
 }
 
-// protect takes the right to write away from all below a directory, and counts its bytes.
+// protect removes the write permission from everything in dir, and returns the total size of its files.
 func protect(dir string) (size int64, err error) {
 	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.Type()&fs.ModeSymlink != 0 {
@@ -218,14 +219,15 @@ func protect(dir string) (size int64, err error) {
 	return size, err
 }
 
-// CachedTree is a tree that a store has.
+// CachedTree describes a tree in a store.
 type CachedTree struct {
 	Path  string
 	Bytes int64
-	Used  time.Time // for the last time
+	Used  time.Time // time of the last use
 }
 
-// List returns the trees that are whole, the one used last first.
+// List returns the store's trees, most recently used first. An incomplete or expired tree is listed with a
+// size of 0.
 func (s *Store) List() (list []CachedTree) {
 	if disk.CheckDir(s.Dir) != nil {
 		return nil
@@ -249,8 +251,8 @@ func (s *Store) List() (list []CachedTree) {
 	return list
 }
 
-// Prune removes trees that are over the store's bound, or not whole, unless somebody uses them.
-// Except is left alone.
+// Prune removes incomplete trees, and trees that exceed the store's size limit. It skips trees that are in
+// use, and the tree at the path except.
 func (s *Store) Prune(except string) error {
 	var errs []error
 	total := int64(0)
@@ -269,7 +271,7 @@ func (s *Store) Prune(except string) error {
 	return errors.Join(errs...)
 }
 
-// remove removes a tree that nobody uses.
+// remove removes the tree unless it is in use, and reports whether it did.
 func (p *Place) remove() (gone bool, err error) {
 	f, err := filelock.TryPath(p.path+lockSuffix, filelock.Exclusive)
 	if errors.Is(err, filelock.ErrLocked) {
@@ -285,8 +287,8 @@ func (p *Place) remove() (gone bool, err error) {
 	return true, os.Remove(p.path + lockSuffix)
 }
 
-// Clear removes all trees that nobody uses, and the directory when it is empty then. It returns
-// what it removed.
+// Clear removes all trees that are not in use, and then the store's directory if it is empty. It returns
+// the removed trees.
 func (s *Store) Clear() (removed []CachedTree, err error) {
 	var errs []error
 	for _, k := range s.List() {
@@ -306,6 +308,6 @@ func (s *Store) Clear() (removed []CachedTree, err error) {
 			}
 		}
 	}
-	os.Remove(s.Dir) // only when it is empty
+	os.Remove(s.Dir) // succeeds only if the directory is empty
 	return removed, errors.Join(errs...)
 }

@@ -19,13 +19,13 @@ import (
 // Kind is a way to run an application.
 type Kind int
 
-// The kinds of applications, and Auto for "as its content says".
+// The kinds of applications. Auto means that the kind is detected from the file's content.
 const (
 	Auto    Kind = iota
 	Native       // machine code of some platform
 	Script       // text that names its interpreter in the first line
 	JVM          // a jar with a main class
-	Command      // a program that each site has on its PATH; nothing is brought there
+	Command      // a program on each site's PATH; no file is sent
 )
 
 var kinds = [...]string{Auto: "auto", Native: "native", Script: "script", JVM: "jvm", Command: "command"}
@@ -54,8 +54,7 @@ func Lookup(name string) (Kind, error) {
 	return Auto, fmt.Errorf("%w %q; this pilot supports %s", ErrNoRuntime, name, strings.Join(Names(), ", "))
 }
 
-// ParseKind reads what a user may write after --runtime: auto, command, native (which
-// includes scripts) or jvm.
+// ParseKind parses the value of --runtime: auto, command, native (which includes scripts) or jvm.
 func ParseKind(s string) (Kind, error) {
 	switch s {
 	case "", "auto":
@@ -70,8 +69,7 @@ func ParseKind(s string) (Kind, error) {
 	return Auto, fmt.Errorf("runtime %q: want auto, command, native or jvm", s)
 }
 
-// What InspectAs refuses. The error that wraps one of these says which file and
-// what to do about it.
+// Errors for files that InspectAs rejects. InspectAs wraps them with the file name and a hint.
 var (
 	ErrMissing       = errors.New("no such application")
 	ErrDirectory     = errors.New("application is a directory")
@@ -83,20 +81,20 @@ var (
 	ErrNoMain        = errors.New("jar has no main class")
 )
 
-// App is what InspectAs found out about an application.
+// App describes an application that InspectAs has examined.
 type App struct {
-	Path string // as given
+	Path string // as passed to InspectAs
 	Kind Kind
 
-	// Of a JVM application: the class to start, and the oldest Java that can
-	// load every class of the jar (8 or more; 0 if it has no classes).
+	// For a JVM application, MainClass is the class to start. Java is the oldest Java version that can
+	// load every class of the jar: at least 8, or 0 if the jar has no classes.
 	MainClass string
 	Java      int
 
-	// Of a native one: the format ("elf", "mach-o" or "pe"), the operating
-	// system and processor in Go's words ("linux", "amd64"; several separated
-	// by commas for a universal binary; "" if Go has no word), and whether it
-	// needs shared libraries of the machine it runs on.
+	// For a native application, Format is "elf", "mach-o" or "pe". OS and Machine use the names of GOOS
+	// and GOARCH, such as "linux" and "amd64". Machine is a comma-separated list for a universal binary,
+	// and "" for an unrecognised processor. Dynamic reports whether the program needs the host's shared
+	// libraries.
 	Format  string
 	OS      string
 	Machine string
@@ -149,7 +147,7 @@ func InspectAs(path string, kind Kind) (App, error) {
 	return app, nil
 }
 
-// inspect recognises content; it believes nothing that it has not read.
+// inspect identifies an application by its content, which it does not trust.
 func inspect(r io.ReaderAt, size int64, kind Kind, name string) (App, error) {
 	head := make([]byte, 512)
 	n, err := r.ReadAt(head, 0)
@@ -185,7 +183,7 @@ func inspect(r io.ReaderAt, size int64, kind Kind, name string) (App, error) {
 		err = fmt.Errorf("%w: it is Java source; compile it and make a jar: javac -d classes %s && jar --create --file app.jar --main-class %s -C classes .", //nolint:staticcheck // the dot is an argument of jar
 			ErrUnknown, name, strings.TrimSuffix(name, ".java"))
 	case kind == Auto && size > 0 && jarAtEnd(r, size):
-		return inspectJar(r, size) // a jar with something put before it
+		return inspectJar(r, size) // a jar with other data prepended
 	default:
 		err = fmt.Errorf("%w: neither a jar, a program (ELF, Mach-O, PE) nor a script; a script must begin with a line such as #!/bin/sh", ErrUnknown)
 	}
@@ -195,9 +193,8 @@ func inspect(r io.ReaderAt, size int64, kind Kind, name string) (App, error) {
 	return app, err
 }
 
-// isClass tells a class file from a universal Mach-O file, which begins alike:
-// the latter has a count of a few architectures where the former has its
-// version, 45 or more.
+// isClass distinguishes a Java class file from a universal Mach-O file, which has the same magic number. A
+// class file has its version, 45 or more, where the Mach-O file has its small count of architectures.
 func isClass(head []byte) bool {
 	return len(head) >= 8 && int(head[6])<<8|int(head[7]) >= 45
 }

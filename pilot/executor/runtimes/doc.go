@@ -1,14 +1,12 @@
-// Package runtimes says what an application is and how it is run.
+// Package runtimes identifies the kind of an application and builds the command that runs it.
 //
-// It has two halves. [InspectAs] runs where the user is: it recognises an
-// application by its content, whatever its name, and refuses early, in words
-// that help, what could not run anywhere. A [Finder] runs where the worker will
-// be: it turns the [App] into the [Launch] of a worker, for which it may have
-// to find a Java runtime on a machine nobody has prepared.
+// [InspectAs] runs on the user's machine. It recognises an application by its content, regardless of its
+// name, and rejects a file that could not run anywhere with a helpful error. A [Finder] runs on the
+// worker's host. It turns the [App] into the [Launch] of a worker, for which it may have to find a Java
+// runtime on a machine that nobody has prepared.
 //
-// The one rule to know: files are not trusted. An archive is read within fixed
-// bounds, whatever it claims about itself, and nothing of it is executed here.
+// Files are not trusted. An archive is read within fixed limits, regardless of the sizes that it declares,
+// and none of its content is executed here.
 //
-// It starts no worker; that is
-// [github.com/zorilla-grid/zorilla/pilot/process].
+// The package does not start workers. [github.com/zorilla-grid/zorilla/pilot/process] does that.
 package runtimes

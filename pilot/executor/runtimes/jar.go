@@ -10,22 +10,21 @@ import (
 	"strings"
 )
 
-// What is read of a jar at most. An archive can claim and hide a lot; these
-// keep a hostile one from costing more than a moment.
+// Limits on how much of a jar is read. They keep a malicious archive from consuming much time or memory.
 const (
-	jarTail     = 1 << 16   // bytes searched for the end record, its comment's limit
+	jarTail     = 1 << 16   // bytes searched for the end record; the size limit of its comment
 	jarDir      = 128 << 20 // bytes of central directory
 	jarEntries  = 1 << 18   // entries
 	jarManifest = 1 << 20   // bytes of manifest, unpacked
-	classHeader = 8         // bytes of a class file that tell its version
+	classHeader = 8         // bytes of a class file needed to read its version
 )
 
 const (
 	oldestMajor = 45  // class files of Java 1.1
-	newestMajor = 200 // beyond that it is no class file
+	newestMajor = 200 // a higher version means that the file is not a class
 )
 
-// inspectJar reads the manifest and the head of every class.
+// inspectJar reads the manifest and the header of every class.
 func inspectJar(r io.ReaderAt, size int64) (App, error) {
 	if err := checkDirectory(r, size); err != nil {
 		return App{}, err
@@ -66,16 +65,17 @@ func inspectJar(r io.ReaderAt, size int64) (App, error) {
 	return app, nil
 }
 
-// countsForVersion leaves out what an older Java does not load: classes for
-// newer versions of a multi-release jar, and module descriptors.
+// countsForVersion reports whether the named entry is a class that affects the required Java version. It
+// excludes the files that an older Java does not load: the versioned classes of a multi-release jar, and
+// module descriptors.
 func countsForVersion(name string) bool {
 	return strings.HasSuffix(name, ".class") &&
 		!strings.HasPrefix(name, "META-INF/") &&
 		name != "module-info.class" && !strings.HasSuffix(name, "/module-info.class")
 }
 
-// classVersion returns the Java that a class needs, 0 for a file that is no
-// class in spite of its name.
+// classVersion returns the Java version that a class needs, or 0 if the file is not a class despite its
+// name.
 func classVersion(f *zip.File) (int, error) {
 	rc, err := f.Open()
 	if err != nil {
@@ -93,10 +93,10 @@ func classVersion(f *zip.File) (int, error) {
 	if binary.BigEndian.Uint32(head[:]) != 0xcafebabe || major < oldestMajor || major > newestMajor {
 		return 0, nil
 	}
-	return max(8, major-44), nil // nobody has an older Java than 8
+	return max(8, major-44), nil // Java versions before 8 are no longer in use
 }
 
-// mainClass reads the main section of a manifest.
+// mainClass returns the Main-Class attribute from the main section of a manifest.
 func mainClass(f *zip.File) (string, error) {
 	rc, err := f.Open()
 	if err != nil {
@@ -112,8 +112,8 @@ func mainClass(f *zip.File) (string, error) {
 	}
 	b = bytes.ReplaceAll(b, []byte("\r\n"), []byte("\n"))
 	b = bytes.ReplaceAll(b, []byte("\r"), []byte("\n"))
-	b, _, _ = bytes.Cut(b, []byte("\n\n"))      // the first section is the jar's
-	b = bytes.ReplaceAll(b, []byte("\n "), nil) // long lines are continued
+	b, _, _ = bytes.Cut(b, []byte("\n\n"))      // the first section describes the jar itself
+	b = bytes.ReplaceAll(b, []byte("\n "), nil) // join continuation lines
 	for line := range strings.Lines(string(b)) {
 		key, value, ok := strings.Cut(line, ":")
 		if ok && strings.EqualFold(key, "Main-Class") {
@@ -127,7 +127,7 @@ func mainClass(f *zip.File) (string, error) {
 	return "", nil
 }
 
-// jarAtEnd reports whether a zip archive ends here, whatever it begins with.
+// jarAtEnd reports whether the file ends with a zip archive, regardless of how it begins.
 func jarAtEnd(r io.ReaderAt, size int64) bool {
 	_, _, err := endRecord(r, size)
 	return err == nil
@@ -135,7 +135,7 @@ func jarAtEnd(r io.ReaderAt, size int64) bool {
 
 var errNoEnd = errors.New("its end is missing, as after an interrupted copy")
 
-// endRecord returns the end-of-central-directory record and its place.
+// endRecord returns the end-of-central-directory record and its offset.
 func endRecord(r io.ReaderAt, size int64) (end []byte, at int64, err error) {
 	const length = 22
 	if size < length {
@@ -154,7 +154,8 @@ func endRecord(r io.ReaderAt, size int64) (end []byte, at int64, err error) {
 	return nil, 0, errNoEnd
 }
 
-// checkDirectory refuses an archive before its directory is read into memory.
+// checkDirectory rejects an archive whose central directory is missing or too large, before the directory
+// is read into memory.
 func checkDirectory(r io.ReaderAt, size int64) error {
 	end, at, err := endRecord(r, size)
 	if errors.Is(err, errNoEnd) {
@@ -176,8 +177,8 @@ func checkDirectory(r io.ReaderAt, size int64) error {
 	return nil
 }
 
-// length64 returns the length of the directory of an archive in the 64-bit
-// format, whose own end record is found through a locator before the end.
+// length64 returns the size of the central directory of a ZIP64 archive. It finds the ZIP64 end record
+// through the locator that precedes the ordinary end record at offset end.
 func length64(r io.ReaderAt, end int64) (uint64, bool) {
 	var locator [20]byte
 	if end < int64(len(locator)) {

@@ -22,34 +22,33 @@ import (
 // machine is new enough. The error names those that were found.
 var ErrNoJava = errors.New("no suitable java")
 
-// javaHint is what a user can do about it.
+// javaHint is the hint appended to errors that wrap ErrNoJava.
 const javaHint = `; if the site has another, setup = ["module load java"] in the sites file brings it in`
 
-// Bounds of what is asked of other programs while looking for Java.
+// Limits on the search for Java runtimes.
 const (
-	javaLimit   = 10 * time.Second // java -version, on a slow shared file system
-	outputLimit = 64 << 10         // bytes of the answer of that
+	javaLimit   = 10 * time.Second // timeout for java -version, allowing for a slow shared file system
+	outputLimit = 64 << 10         // bytes of that command's output
 	releaseSize = 64 << 10         // bytes of a release file
-	jvmDirs     = 256              // entries of /usr/lib/jvm
+	jvmDirs     = 256              // entries of a directory such as /usr/lib/jvm
 )
 
 // Java is one Java runtime.
 type Java struct {
-	Path    string // of the java program, symbolic links resolved
+	Path    string // path of the java program, with symbolic links resolved
 	Version int    // 8, 11, 17...
 	From    string // where it was found: JAVA_HOME, PATH, or a directory
 }
 
 func (j Java) String() string { return fmt.Sprintf("java %d at %s", j.Version, j.Path) }
 
-// Finder looks for the runtimes of one machine and remembers what it found.
-// The zero value looks where a user would expect. It may be used from any
-// goroutine; the fields must not change after its first use.
+// Finder finds the runtimes of one machine and caches the result. The zero value searches the standard
+// locations. A Finder is safe for concurrent use, but its fields must not change after the first use.
 type Finder struct {
 	// Getenv replaces os.Getenv for JAVA_HOME and PATH.
 	Getenv func(string) string
-	// Dirs are searched for one JVM in each subdirectory; nil stands for the
-	// usual ones of the system, such as /usr/lib/jvm.
+	// Dirs are searched for one JVM in each subdirectory. nil means the system's usual directories, such
+	// as /usr/lib/jvm.
 	Dirs []string
 
 	mu     sync.Mutex
@@ -57,15 +56,15 @@ type Finder struct {
 	looked bool
 }
 
-// Java returns the oldest Java runtime that is at least of the version needed:
-// what an application was built for is what it was tested on.
+// Java returns the oldest Java runtime whose version is at least needed. It prefers the oldest because an
+// application was probably tested on the version that it was built for.
 func (f *Finder) Java(ctx context.Context, needed int) (Java, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.looked {
 		found := f.look(ctx)
 		if err := ctx.Err(); err != nil {
-			return Java{}, err // incomplete: not to be remembered
+			return Java{}, err // do not cache an incomplete search
 		}
 		f.found, f.looked = found, true
 	}
@@ -123,7 +122,7 @@ func (f *Finder) dirs() []string {
 	return []string{"/usr/lib/jvm"}
 }
 
-// look searches what needs no other program to be found.
+// look searches JAVA_HOME, PATH and the JVM directories for Java runtimes.
 func (f *Finder) look(ctx context.Context) []Java {
 	s := search{seen: make(map[string]bool)}
 	name := "java"
@@ -154,7 +153,7 @@ type search struct {
 	found []Java
 }
 
-// add examines one candidate, once whatever names it has.
+// add examines one candidate. It skips a file that it has already seen under another name.
 func (s *search) add(ctx context.Context, path, from string) {
 	real, err := filepath.EvalSymlinks(path)
 	if err != nil || s.seen[real] || ctx.Err() != nil {
@@ -173,10 +172,10 @@ func (s *search) add(ctx context.Context, path, from string) {
 	}
 }
 
-// releaseVersion reads the file that says what a Java home contains, so that
-// no JVM has to be started; 0 if there is none.
+// releaseVersion reads the Java version from the release file of a Java home, which avoids starting a JVM.
+// It returns 0 if it finds no version.
 func releaseVersion(home string) int {
-	for _, dir := range []string{home, filepath.Dir(home)} { // a JRE lies in its JDK up to Java 8
+	for _, dir := range []string{home, filepath.Dir(home)} { // up to Java 8, a JRE is inside its JDK
 		f, err := os.Open(filepath.Join(dir, "release"))
 		if err != nil {
 			continue
@@ -197,7 +196,8 @@ func releaseVersion(home string) int {
 	return 0
 }
 
-// parseVersion reads 17.0.15, 1.8.0_412, 25-ea; 0 if it is none of these.
+// parseVersion returns the major version of a string such as 17.0.15, 1.8.0_412 or 25-ea, or 0 if it
+// cannot parse s.
 func parseVersion(s string) int {
 	s = strings.TrimPrefix(s, "1.")
 	if i := strings.IndexFunc(s, func(r rune) bool { return r < '0' || r > '9' }); i >= 0 {
@@ -210,7 +210,7 @@ func parseVersion(s string) int {
 	return n
 }
 
-// askVersion starts the JVM to learn its version; 0 if it does not say.
+// askVersion runs java -version and returns the major version, or 0 on failure.
 func askVersion(ctx context.Context, java string) int {
 	ctx, cancel := context.WithTimeout(ctx, javaLimit)
 	defer cancel()
@@ -227,8 +227,8 @@ func askVersion(ctx context.Context, java string) int {
 	return 0
 }
 
-// output runs a program without input and returns the beginning of what it
-// prints. A process that it leaves behind with the pipe open does not keep us.
+// output runs a program without input and returns the first outputLimit bytes of its output. It does not
+// wait for child processes that hold the pipe open.
 func output(cmd *exec.Cmd) ([]byte, error) {
 	var buf capped
 	cmd.Stdout, cmd.Stderr = &buf, &buf
@@ -241,7 +241,7 @@ func output(cmd *exec.Cmd) ([]byte, error) {
 	return buf.b, err
 }
 
-// capped keeps the first bytes and swallows the rest.
+// capped is a writer that stores the first outputLimit bytes and discards the rest.
 type capped struct{ b []byte }
 
 func (c *capped) Write(p []byte) (int, error) {

@@ -8,26 +8,26 @@ import (
 	"strings"
 )
 
-// Options say in which world an application will run.
+// Options describe the environment in which an application will run.
 type Options struct {
 	// Dir is the absolute path of the worker's working directory.
 	Dir string
-	// Temp is that of its directory for temporary files; empty for the host's.
+	// Temp is the absolute path of the worker's directory for temporary files. Empty means the host's
+	// default.
 	Temp string
-	// App is the path of the application inside it, with slashes.
+	// App is the slash-separated path of the application, relative to Dir.
 	App string
-	// From is where it starts, relative to Dir, with slashes; empty for Dir itself.
+	// From is the slash-separated path of the start directory, relative to Dir. Empty means Dir itself.
 	From string
 	// Args are the arguments of the application.
 	Args []string
-	// Memory is what the worker may use, in bytes: that of its slots. If the
-	// site does not say, give the machine's memory divided by its slots; zero
-	// leaves the choice to the runtime, which takes a quarter of the machine
-	// for each worker.
+	// Memory is the memory of the worker's slots in bytes. If the site does not specify it, pass the
+	// machine's memory divided by its slots. Zero leaves the choice to the runtime, which takes a quarter
+	// of the machine's memory for each worker.
 	Memory int64
-	// Cores that the worker may use; 0 for all.
+	// Cores is the number of cores that the worker may use. 0 means all.
 	Cores int
-	// JVMOpts are options of the user for the JVM. They come last and win.
+	// JVMOpts are the user's options for the JVM. They come last, so they override the defaults.
 	JVMOpts []string
 }
 
@@ -37,12 +37,12 @@ type Launch struct {
 	Env  []string
 }
 
-// Prepare turns an application into a command. For a JVM application it looks
-// for a Java runtime first; if there is none that is new enough the error wraps
-// [ErrNoJava] and says what was found. The caller knows the site and adds it.
+// Prepare returns the command that runs an application. For a JVM application it first finds a Java
+// runtime. If none is new enough, the error wraps [ErrNoJava] and lists the runtimes found. The caller
+// adds the name of the site to the error.
 func (f *Finder) Prepare(ctx context.Context, app App, o Options) (Launch, error) {
 	if app.Kind == Command {
-		return Launch{Argv: append([]string{o.App}, o.Args...)}, nil // whoever starts it finds it on the worker's PATH
+		return Launch{Argv: append([]string{o.App}, o.Args...)}, nil // the caller looks it up on the worker's PATH
 	}
 	if !filepath.IsLocal(filepath.FromSlash(o.App)) {
 		return Launch{}, fmt.Errorf("prepare %q: not a path inside the working directory", o.App)
@@ -64,10 +64,10 @@ func (f *Finder) Prepare(ctx context.Context, app App, o Options) (Launch, error
 	return Launch{Argv: append(argv, o.Args...), Env: []string{"JAVA_HOME=" + home(java.Path)}}, nil
 }
 
-// path is that of the application for who is where it starts.
+// path returns the path of the application relative to the start directory.
 func (o Options) path() string {
 	rel, err := filepath.Rel(filepath.FromSlash(o.From), filepath.FromSlash(o.App))
-	if err != nil { // both are local
+	if err != nil { // unexpected, since both paths are local
 		return o.App
 	}
 	rel = filepath.ToSlash(rel)
@@ -82,10 +82,10 @@ func home(java string) string { return filepath.Dir(filepath.Dir(java)) }
 // jvmFlags keep a JVM within its slot and its files within the working directory.
 func jvmFlags(o Options) []string {
 	flags := []string{
-		"-XX:-UsePerfData", // else a file in /tmp that outlives a killed JVM
+		"-XX:-UsePerfData", // avoids a file in /tmp that outlives a killed JVM
 		"-XX:ErrorFile=" + filepath.Join(o.Dir, "hs_err_pid%p.log"),
 	}
-	if o.Temp != "" { // Java reads no TMPDIR
+	if o.Temp != "" { // Java ignores TMPDIR
 		flags = append(flags, "-Djava.io.tmpdir="+o.Temp)
 	}
 	if o.Cores > 0 {
@@ -97,11 +97,12 @@ func jvmFlags(o Options) []string {
 	return flags
 }
 
-// Heap is the largest heap, in bytes, that a JVM gets of so much memory: what
-// is left after an allowance for classes, compiled code, thread stacks and
-// buffers of an eighth of it, but no less than 64 MiB and no more than 1 GiB,
-// and of a half when there is too little for that. It is a multiple of 1 MiB,
-// 16 MiB at least; 0 for an unknown memory.
+// Heap returns the maximum heap size in bytes for a JVM that may use memory bytes in total. It reserves an
+// eighth of the memory for classes, compiled code, thread stacks and buffers, but at least 64 MiB and at
+// most 1 GiB. The heap is never less than half of the memory.
+//
+// The result is a multiple of 1 MiB and at least 16 MiB. It is 0 if memory is not positive, which means
+// unknown.
 func Heap(memory int64) int64 {
 	const mib = 1 << 20
 	if memory <= 0 {

@@ -8,9 +8,11 @@ import (
 	"runtime"
 )
 
-// FindProgram finds a program in the directories of a PATH, as a shell does; an error matches
-// fs.ErrNotExist. By python people mean Python 3: where a directory has that as python3, it is
-// taken, for python is an old one there, or the same.
+// FindProgram searches the directories of path for a program, as a shell does. The error matches
+// fs.ErrNotExist if there is none.
+//
+// For the name "python" it prefers python3 within each directory. Users mean Python 3, and the python next
+// to a python3 is either the same program or an older version.
 func FindProgram(name, path string) (string, error) {
 	names := []string{name}
 	switch {
@@ -20,7 +22,7 @@ func FindProgram(name, path string) (string, error) {
 		names = []string{"python3", "python"}
 	}
 	for _, dir := range filepath.SplitList(path) {
-		if !filepath.IsAbs(dir) { // it would be one of the worker's own
+		if !filepath.IsAbs(dir) { // a relative entry would be inside the worker's directory
 			continue
 		}
 		for _, n := range names {

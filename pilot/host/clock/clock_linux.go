@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/procstat"
 )
 
-// Now is the core's clock: CLOCK_BOOTTIME, which runs through suspend, so
-// that a machine that slept knows how long it was away.
+// Now returns the time for the core. It reads CLOCK_BOOTTIME, which includes the time during which the
+// machine was suspended.
 func Now() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {

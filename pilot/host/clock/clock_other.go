@@ -4,9 +4,9 @@ package clock
 
 import "time"
 
-// Now is the core's clock. Where the system offers no clock that runs through
-// suspend it is the monotonic one.
+// Now returns the time for the core. It uses the monotonic clock, because this system offers no clock that
+// includes time spent suspended.
 func Now() time.Duration { return time.Since(processStart) }
 
-// StartTime is not known without proc(5).
+// StartTime returns "", because the start time of the process is unknown without proc(5).
 func StartTime() string { return "" }

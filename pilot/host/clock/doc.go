@@ -1,3 +1,3 @@
-// Package clock tells the time that runs while a machine sleeps: leases and time
-// limits go on then.
+// Package clock provides a clock that keeps running while the machine is suspended, as leases and time
+// limits require.
 package clock

@@ -1,8 +1,7 @@
-// Package load tells how much of a host is used by others than us, so that a pilot on
-// somebody's workstation takes only what nobody uses.
+// Package load measures how much of a host other programs use, so that a pilot on somebody's workstation
+// takes only the idle resources.
 //
-// [Meter] is the pure part: it makes of samples of processor time how many cores others use, and
-// is slow enough for a machine's own short noise not to matter. [Look] takes a sample on
-// this host. What pilots and their workers use, of this session or another one of the
-// same user, is ours.
+// [Look] samples the CPU time of this host. [Meter], which is pure, turns the samples into the number of
+// cores that other programs use. It reacts slowly enough to ignore short bursts of activity. The user's
+// pilots and their workers, of any session, do not count as other programs.
 package load

@@ -13,12 +13,13 @@ import (
 )
 
 const (
-	gpuPatience = 5 * time.Second // with a tool that tells of GPUs
-	idleGPU     = 10              // percent at most of one that nobody uses
+	gpuPatience = 5 * time.Second // timeout for nvidia-smi and rocm-smi
+	idleGPU     = 10              // highest utilisation of an idle GPU, in percent
 )
 
-// GPUs reports which of a host's devices others use, as nvidia-smi or rocm-smi tell; without
-// them none. An AMD device is in use while it computes, which includes our own workers.
+// GPUs reports which of the devices other programs use, according to nvidia-smi or rocm-smi. Without these
+// tools it reports none. An AMD device counts as in use whenever it is busy, even with one of Zorilla's
+// own workers.
 func GPUs(ctx context.Context, all []process.GPU) []bool {
 	busy := make([]bool, len(all))
 	if len(all) == 0 {
@@ -31,7 +32,7 @@ func GPUs(ctx context.Context, all []process.GPU) []bool {
 	return busy
 }
 
-// nvidiaInUse returns the devices on which somebody else computes, by number and by name.
+// nvidiaInUse returns the set of devices on which other programs run, keyed by both index and UUID.
 func nvidiaInUse(ctx context.Context) map[string]bool {
 	programs := lines(ctx, "nvidia-smi", "--query-compute-apps=gpu_uuid,pid", "--format=csv,noheader")
 	if len(programs) == 0 {
@@ -54,7 +55,7 @@ func nvidiaInUse(ctx context.Context) map[string]bool {
 	return used
 }
 
-// amdInUse returns the devices that compute, by number.
+// amdInUse returns the set of busy devices, keyed by index.
 func amdInUse(ctx context.Context) map[string]bool {
 	var cards map[string]map[string]string
 	if json.Unmarshal([]byte(strings.Join(lines(ctx, "rocm-smi", "--showuse", "--json"), "\n")), &cards) != nil {
@@ -70,7 +71,7 @@ func amdInUse(ctx context.Context) map[string]bool {
 	return used
 }
 
-// lines returns what a tool prints, nothing where there is none.
+// lines runs a tool and returns the lines of its output, or nil if the tool is missing or fails.
 func lines(ctx context.Context, name string, args ...string) []string {
 	path, err := exec.LookPath(name)
 	if err != nil {

@@ -13,10 +13,10 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 )
 
-// Look takes a sample on this host. It reports false where the system does not tell.
+// Look samples the CPU time of this host. It reports false if the system does not provide it.
 func Look() (Sample, bool) { return look("/proc", os.Getuid()) }
 
-// Load returns the load of the last minute.
+// Load returns the one-minute load average.
 func Load() float64 {
 	b, _ := os.ReadFile("/proc/loadavg")
 	first, _, _ := strings.Cut(string(b), " ")
@@ -32,7 +32,7 @@ func look(proc string, uid int) (s Sample, ok bool) {
 		return s, false
 	}
 	s.At = clock.Now()
-	for _, i := range []int{1, 2, 3, 6, 7} { // not idle, not waiting for disks
+	for _, i := range []int{1, 2, 3, 6, 7} { // user, nice, system, irq and softirq; not idle or iowait
 		s.All += ticks(f[i])
 	}
 	for _, p := range ours(proc, uid) {
@@ -41,15 +41,15 @@ func look(proc string, uid int) (s Sample, ok bool) {
 	return s, true
 }
 
-// A procEntry is one line of /proc.
+// A procEntry describes one process in /proc.
 type procEntry struct {
 	parent int
-	used   time.Duration // by it, and by its children that have ended
+	used   time.Duration // CPU time of the process and of its exited children
 	ours   bool
-	known  bool // ours is
+	known  bool // the field ours has been determined
 }
 
-// ours returns the processes that pilots of a user have started, and the pilots.
+// ours returns the pilots of user uid and their descendants, by process ID.
 func ours(proc string, uid int) map[int]*procEntry {
 	all := make(map[int]*procEntry)
 	list, _ := procstat.List(proc) // without /proc no process counts as ours
@@ -71,7 +71,7 @@ func ours(proc string, uid int) map[int]*procEntry {
 	return all
 }
 
-// decide finds out whether a process descends from one of ours.
+// decide reports whether a process is a pilot or descends from one, and caches the answer in all.
 func decide(all map[int]*procEntry, pid, depth int) bool {
 	p := all[pid]
 	if p == nil || depth > 1000 {
@@ -83,7 +83,7 @@ func decide(all map[int]*procEntry, pid, depth int) bool {
 	return p.ours
 }
 
-// isPilot reports whether a command line is that of an agent, or of the guard of its workers.
+// isPilot reports whether the cmdline file at path belongs to an agent or to the guard of its workers.
 func isPilot(path string) bool {
 	b, err := os.ReadFile(path)
 	args := strings.Split(string(b), "\x00")

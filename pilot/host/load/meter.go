@@ -5,37 +5,38 @@ import (
 	"time"
 )
 
-// Every is how often samples are taken.
+// Every is the interval between samples.
 const Every = 5 * time.Second
 
 const (
-	remembered = 5   // samples: others have come, or gone, when most of them say so
-	slack      = 0.7 // cores by which the load has to differ from what counts
+	remembered = 5   // number of samples of which the median is taken
+	slack      = 0.7 // cores by which the load must differ from the reported value to change it
 )
 
-// A Sample is the processor time that was used on a host until a moment.
+// A Sample is the cumulative CPU time used on a host at one moment.
 type Sample struct {
-	At   time.Duration // by a clock that does not stop
-	All  time.Duration // by all processes
-	Ours time.Duration // of that by ours
+	At   time.Duration // time of the sample, from a clock that runs during suspend
+	All  time.Duration // CPU time of all processes
+	Ours time.Duration // the part of All used by the user's pilots and their descendants
 }
 
-// A Meter tells how many cores others use.
+// A Meter estimates how many cores other programs use.
 type Meter struct {
 	last  Sample
-	loads []float64 // in cores, the newest last
+	loads []float64 // recent loads in cores, newest last
 	cores int
 }
 
-// Start takes the first two samples, which may be near each other, and the load of the last
-// minute as the system tells it. Others use what both tell of.
+// Start initialises the meter and returns how many cores other programs use. It takes two samples, which
+// may be close in time, and the system's one-minute load average. The estimate is the lower of the two
+// measurements.
 func (m *Meter) Start(first, second Sample, load float64) int {
 	load = min(load, used(first, second))
 	m.last, m.loads, m.cores = second, []float64{load}, int(load+0.5)
 	return m.cores
 }
 
-// Add takes the next sample and returns how many cores others use now.
+// Add records the next sample and returns how many cores other programs use now.
 func (m *Meter) Add(s Sample) int {
 	m.loads = append(m.loads, used(m.last, s))
 	m.loads = m.loads[max(0, len(m.loads)-remembered):]
@@ -47,7 +48,7 @@ func (m *Meter) Add(s Sample) int {
 	return m.cores
 }
 
-// used returns how many cores others used between two samples.
+// used returns how many cores other programs used between two samples.
 func used(a, b Sample) float64 {
 	if b.At <= a.At {
 		return 0

@@ -10,10 +10,10 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// Named returns the devices of a model, such as "a100", and the names of the others, as nvidia-smi
-// or rocm-smi tell them. Without these tools no device has a name.
+// Named returns the devices of a model such as "a100", and the names of the other devices. The names come
+// from nvidia-smi or rocm-smi. Without these tools no device has a name.
 func Named(ctx context.Context, all []process.GPU, model string) (found []process.GPU, others []string) {
-	nvidia := make(map[string]string) // by number and by UUID
+	nvidia := make(map[string]string) // device names by index and by UUID
 	for _, line := range lines(ctx, "nvidia-smi", "--query-gpu=index,uuid,name", "--format=csv,noheader") {
 		if f := strings.SplitN(line, ", ", 3); len(f) == 3 {
 			nvidia[f[0]], nvidia[f[1]] = f[2], f[2]
@@ -37,9 +37,9 @@ func Named(ctx context.Context, all []process.GPU, model string) (found []proces
 	return found, others
 }
 
-// isModel reports whether each word of a model is a word of a device's name, or several of them
-// together: "a100_80gb" is "NVIDIA A100-SXM4-80GB", "rtx2080ti" is "GeForce RTX 2080 Ti", but "a100"
-// is not "RTX A1000".
+// isModel reports whether each word of model equals a word of the device's name, or several consecutive
+// words joined together. For example, "a100_80gb" matches "NVIDIA A100-SXM4-80GB" and "rtx2080ti" matches
+// "GeForce RTX 2080 Ti", but "a100" does not match "RTX A1000".
 func isModel(name, model string) bool {
 	words := func(text string) []string {
 		return strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })

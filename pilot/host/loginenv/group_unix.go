@@ -11,11 +11,13 @@ import (
 	"time"
 )
 
-// alone gives a shell a session, so that it does not take a terminal of another and stop.
+// alone makes a shell run in its own session, so that it does not try to take over another process's
+// terminal and get stopped.
 func alone(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} }
 
-// watch has the group of a shell end with this process, should that be killed meanwhile. A shell
-// that hangs in a start file would stay for good. It gets the same time as from [Shells.run].
+// watch starts a watchdog that kills the shell's process group if this process dies before it calls
+// unwatch. Otherwise a shell that hangs in a startup file would remain forever. The watchdog uses the same
+// timeouts as [Shells.run].
 func watch(shell *exec.Cmd) (unwatch func()) {
 	const script = `read -r over && exit
 group=-$1
@@ -34,16 +36,16 @@ await "$2" || { kill -s HUP -- "$group"; await "$3"; } || kill -s KILL -- "$grou
 	}
 }
 
-// endings are ways to end a shell and its group. Interactive shells end when their terminal
-// closes, and ignore SIGTERM, by which programs end that ignore that.
+// endings lists the ways to end a shell's process group, mildest first. SIGHUP comes first because
+// interactive shells exit on it and ignore SIGTERM. SIGTERM then ends the programs that ignore SIGHUP.
 var endings = []func(*exec.Cmd){
 	func(cmd *exec.Cmd) { syscall.Kill(-cmd.Process.Pid, syscall.SIGHUP) },  //nolint:errcheck // gone is as good
 	func(cmd *exec.Cmd) { syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }, //nolint:errcheck // as above
 	func(cmd *exec.Cmd) { syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }, //nolint:errcheck // as above
 }
 
-// gone reports whether nothing is left of the group of a shell that has ended. What the
-// shell left may have become this process's own, to be waited for.
+// gone reports whether the process group of an exited shell is empty. It first reaps the group's exited
+// processes, which this process may have adopted.
 func gone(cmd *exec.Cmd) bool {
 	for {
 		if pid, err := syscall.Wait4(-cmd.Process.Pid, nil, syscall.WNOHANG, nil); err != nil || pid <= 0 {

@@ -1,13 +1,13 @@
-// Package loginenv finds the environment that a user has after logging in to this host and
-// typing: what ~/.profile and ~/.bashrc add for conda, pyenv or module is not there for a
-// program that "ssh host program" or a queueing system starts.
+// Package loginenv determines the environment that a user has in an interactive login on this host. A
+// program started by "ssh host program" or by a batch scheduler lacks the settings that ~/.profile and
+// ~/.bashrc add for conda, pyenv or module.
 //
-// The one rule to know: start files may do anything. They print, wait for input, start
-// another shell or an agent that stays. So the login shell gets no input and a session of
-// its own, its answer stands between marks that nobody can know, and it has a few seconds.
-// While they run, [Variable] is set, by which they can leave out what is slow.
+// Shell startup files may do anything: print text, wait for input, or start another shell or a long-lived
+// agent. The login shell therefore runs in its own session, without input and with a timeout of a few
+// seconds. It prints its environment between two random markers. [Variable] is set while the startup files
+// run, so that they can skip slow steps.
 //
-// [Setup] runs the lines that a user gave for a site, on top of that environment.
+// [Shells.Setup] runs the user's setup lines for a site on top of that environment.
 package loginenv
 
 import (
@@ -27,32 +27,34 @@ import (
 	"time"
 )
 
-// Variable is set to 1 while start files run for us.
+// Variable is the environment variable that is set to 1 while this package runs the startup files.
 const Variable = "ZORILLA_PROBE"
 
-// Bounds of what shells may take.
+// Limits on the shells.
 const (
-	patience  = 5 * time.Second        // for one start of the login shell
-	endTime   = 3 * time.Second        // after each means to end a shell that is not wanted any more
-	overEvery = 10 * time.Millisecond  // between two looks whether it has
-	drainTime = 100 * time.Millisecond // for the pipe of a shell that has ended, which something it started may hold
-	maxAnswer = 8 << 20                // bytes of an environment, with what start files print before it
+	patience  = 5 * time.Second        // timeout for one start of the login shell
+	endTime   = 3 * time.Second        // wait after each signal that should end a shell
+	overEvery = 10 * time.Millisecond  // interval for polling whether the shell has ended
+	drainTime = 100 * time.Millisecond // wait for the pipe of an exited shell, which a child may hold open
+	maxAnswer = 8 << 20                // bytes of output, including text that startup files print first
 )
 
-// Shells are the shells of a process that asks. The zero value is good.
+// Shells runs shells and tracks them until they have exited. The zero value is ready to use.
 type Shells struct {
 	running sync.WaitGroup
 	shell   string // replaces the user's login shell in tests
 }
 
-// Wait waits until all of them have ended, those too whose answer was there or nobody waits
-// for any more. It takes some seconds at most when the contexts that they were given are over.
+// Wait waits until all shells have exited, including those that have already answered or were abandoned.
+// Once their contexts have ended, this takes some seconds at most.
 func (s *Shells) Wait() { s.running.Wait() }
 
-// Environment returns what the user's login shell, started as after a login with a
-// terminal, hands to programs when it begins with base. The error says why that is not
-// known; the environment then is what the shell hands on without a terminal, else base without
-// what belongs to one connection.
+// Environment returns the environment that the user's interactive login shell passes to programs when it
+// starts with base.
+//
+// If that fails, Environment returns an error together with a fallback: the environment of a
+// non-interactive login shell or, failing that, base. Variables that belong to one connection are always
+// removed.
 func (s *Shells) Environment(ctx context.Context, base []string) ([]string, error) {
 	if runtime.GOOS == "windows" {
 		return base, nil
@@ -65,7 +67,7 @@ func (s *Shells) Environment(ctx context.Context, base []string) ([]string, erro
 	if lookup(base, "TERM") == "" {
 		start = append(start, "TERM=dumb")
 	}
-	// Many start files put the shell into tmux or screen, unless it is in one.
+	// Many startup files start tmux or screen, unless the shell already runs inside one.
 	start = append(start, "TMUX=none", "STY=none")
 	var errs []error
 	for _, interactive := range []bool{true, false} {
@@ -84,20 +86,20 @@ func (s *Shells) Environment(ctx context.Context, base []string) ([]string, erro
 	return settle(base, base), fmt.Errorf("the login shell %s does not tell its environment: %w", shell, errors.Join(errs...))
 }
 
-// ask starts the shell once and has it print its environment.
+// ask starts the shell once and returns the environment that it prints.
 func (s *Shells) ask(ctx context.Context, shell string, interactive bool, env []string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	mark := rand.Text()
-	// Words that mean the same to sh, csh, fish and nushell, and that no alias replaces.
+	// This command means the same in sh, csh, fish and nushell, and no alias replaces it.
 	words := "echo " + mark + "; " + printer() + "; echo " + mark
 	cmd := exec.Command(shell)
 	csh := strings.HasSuffix(shell, "csh")
 	switch {
-	case csh && interactive: // with -c it has no prompt, by which start files know that people type
+	case csh && interactive: // with -c, csh has no prompt, which startup files use to detect an interactive shell
 		cmd.Args = []string{"-" + filepath.Base(shell), "-i"}
 		cmd.Stdin = strings.NewReader(words + "\n")
-	case csh: // it takes no -l with -c
+	case csh: // csh does not accept -l with -c
 		cmd.Args = []string{"-" + filepath.Base(shell), "-c", words}
 	case interactive:
 		cmd.Args = []string{shell, "-l", "-i", "-c", words}
@@ -125,8 +127,8 @@ func (s *Shells) ask(ctx context.Context, shell string, interactive bool, env []
 	return nil, err
 }
 
-// printer is a command that prints the environment, each variable with a zero byte
-// behind it: functions that bash exports have several lines.
+// printer returns a command that prints the environment with a NUL byte after each variable. Newlines
+// would not do, because functions exported by bash have several lines.
 func printer() string {
 	if runtime.GOOS == "linux" {
 		return "/usr/bin/env cat /proc/self/environ"
@@ -134,12 +136,12 @@ func printer() string {
 	return "/usr/bin/env -0"
 }
 
-// run runs a shell in a session of its own, without input, until it ends, until its answer
-// is whole, or until ctx ends. It does not wait for a shell that goes on then.
+// run runs a shell in its own session. It returns when the shell exits, when its answer is complete, or
+// when ctx ends. A shell that is still running then is ended in the background.
 //
-// A signal can come in the middle of something: pyenv, for one, leaves a lock then which holds
-// up every later login. So a shell that has not answered gets none in its first seconds, even
-// if nobody wants the answer any more. Then it is told to end as when its terminal closes.
+// A signal could interrupt a critical step. For example, pyenv then leaves a lock behind that blocks every
+// later login. A shell that has not answered therefore gets no signal in its first seconds, even if ctx
+// has ended. After that it gets SIGHUP first, as if its terminal had closed.
 func (s *Shells) run(ctx context.Context, cmd *exec.Cmd, a *answer) error {
 	alone(cmd)
 	cmd.WaitDelay = drainTime
@@ -148,7 +150,7 @@ func (s *Shells) run(ctx context.Context, cmd *exec.Cmd, a *answer) error {
 	}
 	began, unwatch := time.Now(), watch(cmd)
 	ended := make(chan struct{})
-	var err error // once it has ended
+	var err error // valid once ended is closed
 	s.running.Go(func() { err = cmd.Wait(); close(ended) })
 	over := func() bool {
 		select {
@@ -175,7 +177,7 @@ func (s *Shells) run(ctx context.Context, cmd *exec.Cmd, a *answer) error {
 		case <-time.After(patience - time.Since(began)):
 		}
 		select {
-		case <-ended: // by itself
+		case <-ended: // the shell exited without a signal
 		case <-time.After(drainTime):
 			end(cmd, func(*exec.Cmd) bool { return over() })
 			<-ended
@@ -186,8 +188,8 @@ func (s *Shells) run(ctx context.Context, cmd *exec.Cmd, a *answer) error {
 	return ctx.Err()
 }
 
-// end has the group of a shell end, by ever harder means, with some time after each: what
-// tidies up when its terminal closes may start programs for that.
+// end sends increasingly strong signals to a shell's process group until over reports true. It waits up to
+// endTime after each signal, because cleanup code that runs on SIGHUP may start other programs.
 func end(cmd *exec.Cmd, over func(*exec.Cmd) bool) {
 	for _, signal := range endings {
 		for late := time.Now().Add(endTime); !over(cmd); time.Sleep(overEvery) { //nolint:forbidigo // a process group can only be polled; endTime bounds it
@@ -202,10 +204,10 @@ func end(cmd *exec.Cmd, over func(*exec.Cmd) bool) {
 	}
 }
 
-// An answer is what a shell prints between two marks.
+// An answer is a writer that captures the text that a shell prints between two markers.
 type answer struct {
 	mark  []byte
-	whole chan struct{} // closed when both marks have come: what follows is nobody's business
+	whole chan struct{} // closed when both markers have arrived; later output is ignored
 
 	mu   sync.Mutex
 	text []byte
@@ -230,7 +232,7 @@ func (a *answer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// environment reads the answer, nil if there is none.
+// environment returns the variables in the answer, or nil if the answer is incomplete.
 func (a *answer) environment() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -247,12 +249,12 @@ func (a *answer) environment() []string {
 	return env
 }
 
-// passing are names, or their beginnings, of variables that belong to one connection, one
-// terminal or one shell.
+// passing lists the prefixes of variables that belong to one connection, terminal or shell.
 var passing = []string{"SSH_", "DISPLAY=", "WAYLAND_DISPLAY=", "XAUTHORITY=", "XDG_SESSION_", "XDG_SEAT", "XDG_VTNR=", "DBUS_", "TMUX", "STY=", "WINDOWID=", "GPG_TTY=",
 	"COLUMNS=", "LINES=", "SHLVL=", "PWD=", "OLDPWD=", "_=", "TERM=", "GAT_", Variable + "="}
 
-// settle leaves out what would mislead a worker. Whether there is a terminal is as before.
+// settle returns env without the variables in passing, which would mislead a worker. TERM gets its value
+// from base.
 func settle(env, base []string) []string {
 	env = slices.DeleteFunc(slices.Clone(env), func(kv string) bool {
 		return slices.ContainsFunc(passing, func(own string) bool { return strings.HasPrefix(kv, own) })
@@ -272,7 +274,8 @@ func lookup(env []string, name string) (value string) {
 	return value
 }
 
-// userShell is the shell that the password file names; $SHELL may be another.
+// userShell returns the user's shell from the password database. $SHELL, which may differ, is only a
+// fallback.
 func userShell(ctx context.Context) string {
 	id := strconv.Itoa(os.Getuid())
 	entry := func(text string) string {
@@ -283,7 +286,7 @@ func userShell(ctx context.Context) string {
 		}
 		return ""
 	}
-	users, _ := os.ReadFile("/etc/passwd") // others are found below
+	users, _ := os.ReadFile("/etc/passwd") // getent finds users who are not in this file
 	shell := entry(string(users))
 	if shell == "" && runtime.GOOS == "linux" {
 		ctx, cancel := context.WithTimeout(ctx, patience)

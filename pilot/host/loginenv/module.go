@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// moduleScript loads one module after another until the program $1 is there, first those whose names
-// are like it. It answers between two marks, $2. It has no home: some modules write there.
+// moduleScript tries one module after another until the program $1 is on the PATH, starting with the
+// modules whose names resemble it. It prints the answer between two markers, $2. It sets HOME to
+// /dev/null, because some modules write to the home directory.
 const moduleScript = modules + `command -v module >/dev/null || exit
 export HOME=/dev/null
 all=$(module -t avail 2>&1 | sed -e 's/[( ].*//' -e '/[:/]$/d' | sort -r)
@@ -21,8 +22,8 @@ for one in $(grep -i -E -e "$like" <<<"$all") $all; do
 	fi
 done`
 
-// ModuleWith returns the module of Lmod or Environment Modules that brings a program to the PATH of
-// an environment. It returns nothing when it finds none within some seconds.
+// ModuleWith returns the module of Lmod or Environment Modules that adds program to the PATH of env. It
+// returns "" if it finds none within 10 seconds.
 func (s *Shells) ModuleWith(ctx context.Context, env []string, program string) string {
 	ctx, cancel := context.WithTimeout(ctx, 2*patience)
 	defer cancel()

@@ -13,14 +13,15 @@ import (
 	"time"
 )
 
-// SetupPatience bounds the lines of a site's setup, all together. A pilot joins after them.
+// SetupPatience is the timeout for all setup lines of a site together. A pilot joins the session only
+// after they have run.
 const SetupPatience = 10 * time.Minute
 
-// SetupRuns is a command for sh that succeeds while lines of setup run on its host, if that has /proc.
+// SetupRuns is a sh command that succeeds while setup lines are running on the host. It needs /proc.
 const SetupRuns = `grep -qs 'gat_mar[k]=' /proc/[0-9]*/cmdline`
 
-// Functions that start files define for people, and do not hand on to programs: lines
-// that call them get them first.
+// These snippets define shell functions that startup files create for interactive use and do not export.
+// They run before setup lines that use the functions.
 const (
 	modules = `command -v module >/dev/null 2>&1 || for gat_f in ${MODULESHOME:+"$MODULESHOME/init/sh"} /etc/profile.d/lmod.sh /etc/profile.d/z00_lmod.sh ` +
 		`/etc/profile.d/modules.sh /usr/share/lmod/lmod/init/sh /usr/share/Modules/init/sh /usr/share/modules/init/sh; do ` +
@@ -33,12 +34,12 @@ const (
 const Functions = modules + `declare -F conda >/dev/null || ` + conda +
 	`[ -x "$MAMBA_EXE" ] && ! declare -F "${MAMBA_EXE##*/}" >/dev/null && eval "$("$MAMBA_EXE" shell hook --shell bash)"`
 
-// A setupError says which line of a site's setup failed, and how.
+// A setupError describes a setup line that has failed.
 type setupError struct {
-	Number int    // of the line, from 1; 0 is not known
-	Line   string // itself
+	Number int    // line number, from 1; 0 means unknown
+	Line   string // text of the line
 	Status int    // exit status
-	Said   string // the last that was printed as an error
+	Said   string // last lines of the error output
 }
 
 func (e *setupError) Error() string {
@@ -53,11 +54,12 @@ func (e *setupError) Error() string {
 	return text
 }
 
-// Setup runs lines in an environment and returns the environment that they leave. They
-// are bash's where there is one, for so are the lines that people copy: source,
-// conda activate, module load. Without bash they are sh's. The first line that fails is
-// the end. They have no input, and what they print is kept only as long as it takes to
-// say why one failed.
+// Setup runs lines in the environment env and returns the resulting environment. It uses bash if
+// available, because the lines that users copy, such as source, conda activate and module load, are
+// written for bash. Otherwise it uses sh.
+//
+// Setup stops at the first line that fails. The lines get no input, and their output is used only to
+// explain a failure.
 func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, SetupPatience)
 	defer cancel()
@@ -69,7 +71,7 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, erro
 		}
 	}
 	mark := rand.Text()
-	const before = 1 // line of ours
+	const before = 1 // number of script lines before the user's lines
 	all := strings.Join(lines, "\n")
 	text := "exec 9>&1 >&2; gat_mark=" + mark + "; "
 	if strings.Contains(all, "module") || strings.HasPrefix(all, "ml ") || strings.Contains(all, "\nml ") {
@@ -112,7 +114,7 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, erro
 	return nil, failed
 }
 
-// tail keeps the end of what is written.
+// tail is a writer that retains the last maxTail bytes.
 type tail struct {
 	mu   sync.Mutex
 	text []byte
@@ -128,8 +130,8 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// complaint parts what a shell prints as an error of its own, such as "bash: line 3: x: command
-// not found", into the number of the line and the rest. (Package regexp is 250 KiB.)
+// complaint splits a shell's own error message, such as "bash: line 3: x: command not found", into the
+// line number and the rest. It avoids package regexp, which would add 250 KiB to the pilot.
 func complaint(text string) (number int, rest string) {
 	before, rest, ok := strings.Cut(text, "sh: ")
 	if !ok || strings.Contains(before, " ") {
@@ -143,7 +145,7 @@ func complaint(text string) (number int, rest string) {
 	return number, rest
 }
 
-// last returns the last words, and the number of the line if the shell says it.
+// last returns the last two lines of output, and the script's line number if the shell reported one.
 func (t *tail) last() (number int, words string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

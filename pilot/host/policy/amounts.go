@@ -8,18 +8,18 @@ import (
 	"time"
 )
 
-// Limits of what can be capped.
+// Valid ranges of the limits in a policy.
 const (
-	MinCPU  = 10          // thousandths of a core: a hub's own needs
-	MaxCPU  = 1024 * 1000 // more cores than hosts have
-	MinRate = 64 << 10    // bytes per second: less would hardly carry what nodes say to each other
+	MinCPU  = 10          // thousandths of a core; a hub needs this much itself
+	MaxCPU  = 1024 * 1000 // more cores than any host has
+	MinRate = 64 << 10    // bytes per second; less would barely carry the control messages
 	MaxRate = 1e12
 	minTime = time.Minute
 	maxTime = 10 * 365 * 24 * time.Hour
 )
 
-// ParseCPU reads a share of one core, such as "10%" or "250%", which is two and
-// a half cores, in thousandths of a core.
+// ParseCPU parses a percentage of one core, such as "10%" or "250%" (two and a half cores), and returns
+// thousandths of a core.
 func ParseCPU(s string) (int, error) {
 	number, ok := strings.CutSuffix(strings.TrimSpace(s), "%")
 	if !ok {
@@ -37,10 +37,10 @@ func ParseCPU(s string) (int, error) {
 	return int(n*10 + 0.5), nil
 }
 
-// insteadOfNothing is what to write by those who want none of it.
+// insteadOfNothing is the hint for users who try to set a limit near zero.
 const insteadOfNothing = `to have none at all write hub = "none" in a sites file, deny = true in a policy`
 
-// FormatCPU writes thousandths of a core as [ParseCPU] reads them.
+// FormatCPU formats thousandths of a core in the syntax of [ParseCPU].
 func FormatCPU(n int) string { return strconv.FormatFloat(float64(n)/10, 'f', -1, 64) + "%" }
 
 // rates are the units of bandwidths.
@@ -52,7 +52,7 @@ var rates = [...]struct {
 	{"KiB/s", 1 << 10}, {"MiB/s", 1 << 20}, {"GiB/s", 1 << 30}, {"B/s", 1},
 }
 
-// ParseRate reads a bandwidth such as "10MB/s", in bytes per second.
+// ParseRate parses a bandwidth such as "10MB/s" and returns bytes per second.
 func ParseRate(s string) (int64, error) {
 	t := strings.TrimSpace(s)
 	cut := strings.LastIndexAny(t, "0123456789.") + 1
@@ -79,7 +79,7 @@ func ParseRate(s string) (int64, error) {
 	return 0, fmt.Errorf(`%q has the unknown unit %q; known are kB/s, MB/s, GB/s, KiB/s, MiB/s, GiB/s`, shorten(s), shorten(unit))
 }
 
-// FormatRate writes bytes per second for people.
+// FormatRate formats n bytes per second for display.
 func FormatRate(n int64) string {
 	v, unit := float64(n)/1e3, "kB/s"
 	for _, next := range []string{"MB/s", "GB/s"} {
@@ -90,7 +90,7 @@ func FormatRate(n int64) string {
 	return strconv.FormatFloat(math.Round(v*10)/10, 'f', -1, 64) + " " + unit
 }
 
-// parseTime reads a time such as "90m", "12h" or "7d".
+// parseTime parses a duration such as "90m", "12h" or "7d".
 func parseTime(s string) (time.Duration, error) {
 	t := strings.TrimSpace(s)
 	wrong := fmt.Errorf(`%q is not a time; write a number and a unit, such as "90m", "12h" or "7d"`, shorten(s))
@@ -118,7 +118,7 @@ func parseTime(s string) (time.Duration, error) {
 	return d, nil
 }
 
-// formatTime writes a time as [parseTime] reads it, to the second.
+// formatTime formats d, rounded to seconds, in the syntax of [parseTime].
 func formatTime(d time.Duration) string {
 	d = d.Round(time.Second)
 	var b strings.Builder
@@ -134,7 +134,7 @@ func formatTime(d time.Duration) string {
 	return b.String()
 }
 
-// parseNumber reads digits, with a point among them or not.
+// parseNumber parses an unsigned decimal number with an optional decimal point.
 func parseNumber(s string) (float64, error) {
 	s = strings.TrimSpace(s)
 	if s == "" || strings.Trim(s, "0123456789.") != "" || len(s) > 20 {

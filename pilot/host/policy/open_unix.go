@@ -6,4 +6,4 @@ import "syscall"
 
 const openNoWait = syscall.O_NONBLOCK
 
-var errNotDir error = syscall.ENOTDIR // /etc/zorilla is a file: then there is no policy in it
+var errNotDir error = syscall.ENOTDIR // /etc/zorilla is a file, so there is no policy

@@ -7,11 +7,11 @@ import (
 	"unicode/utf8"
 )
 
-// keys are what a policy may say.
+// keys lists the valid keys, for error messages.
 const keys = "deny, message, max_cpu, max_bandwidth, max_pilots, max_lifetime"
 
-// Parse reads a policy: lines of KEY = VALUE, and comments. The error names the
-// line, what is wrong with it and what to write.
+// Parse parses a policy, which consists of KEY = VALUE lines and comments. An error gives the line number,
+// the problem and a hint.
 func Parse(data []byte) (Policy, error) {
 	var p Policy
 	switch {
@@ -43,7 +43,7 @@ func Parse(data []byte) (Policy, error) {
 	return p, nil
 }
 
-// set takes one key of a policy.
+// set parses the value of one key and stores it in p.
 func (p *Policy) set(key, value string) (err error) {
 	switch key {
 	case "deny":
@@ -83,8 +83,7 @@ func (p *Policy) set(key, value string) (err error) {
 	return nil
 }
 
-// split parts a line into key and value, as they are written; it is false for
-// a line that says nothing.
+// split splits a line into its key and its still quoted value. ok is false for a blank line or a comment.
 func split(line string) (key, value string, ok bool, err error) {
 	if strings.ContainsFunc(line, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {
 		return "", "", false, fmt.Errorf("it holds control characters")
@@ -121,7 +120,8 @@ func split(line string) (key, value string, ok bool, err error) {
 	return key, value, true, nil
 }
 
-// closing returns where a text in quotes ends, after the quote; 0 when it does not.
+// closing returns the index after the closing quote of the string at the start of s, or 0 if the string is
+// unterminated.
 func closing(s string) int {
 	for i := 1; i < len(s); i++ {
 		switch {
@@ -134,8 +134,8 @@ func closing(s string) int {
 	return 0
 }
 
-// unquote reads a text in quotes: in single ones as it is, in double ones with
-// backslashes before those and before backslashes.
+// unquote returns the content of a quoted string. Single quotes are literal. Within double quotes, a
+// backslash escapes a double quote or a backslash.
 func unquote(s string) (string, error) {
 	if s[0] == '\'' {
 		return s[1 : len(s)-1], nil
@@ -152,7 +152,7 @@ func unquote(s string) (string, error) {
 			break
 		}
 		b.WriteString(s[:i])
-		s = s[i+1:] // never empty: closing has skipped what is escaped
+		s = s[i+1:] // never empty, because closing skips escaped characters
 		if s[0] != '"' && s[0] != '\\' {
 			return "", fmt.Errorf(`it holds an escape other than \" and \\; write a backslash as \\`)
 		}
@@ -162,7 +162,8 @@ func unquote(s string) (string, error) {
 	return b.String(), nil
 }
 
-// oneLine makes a text fit for a terminal and for a line of a log.
+// oneLine makes s safe for a terminal or a log line. It replaces unprintable characters, collapses white
+// space, and truncates s to MaxMessage bytes.
 func oneLine(s string) string {
 	s = strings.Join(strings.Fields(strings.Map(func(r rune) rune {
 		if !strconv.IsPrint(r) {
@@ -180,7 +181,7 @@ func oneLine(s string) string {
 	return s
 }
 
-// shorten keeps the beginning of what somebody wrote.
+// shorten truncates user input for an error message.
 func shorten(s string) string {
 	const most = 40
 	if len(s) <= most {

@@ -16,28 +16,27 @@ const Path = "/etc/zorilla/policy.toml"
 // Limits of a policy.
 const (
 	maxSize    = 16 << 10 // bytes of the file
-	MaxMessage = 400      // bytes of the message that are kept
+	MaxMessage = 400      // bytes of the message; the rest is cut off
 	maxPilots  = 1 << 16
 )
 
-// Policy is what is allowed on a host. The zero value allows everything.
+// Policy holds the limits of a host. The zero value allows everything.
 type Policy struct {
-	Deny    bool   // nothing runs
-	Message string // for those who are denied something, one line; may be empty
+	Deny    bool   // no hub or pilot may run
+	Message string // optional one-line message for users who are denied
 
-	CPU       int           // thousandths of a core, of a hub, and of all pilots of one user together; 0: no bound
-	Bandwidth int64         // bytes per second, of each hub and pilot; 0: no bound
-	Pilots    int           // of one user at a time; 0: no bound
-	NoPilots  bool          // hubs only
-	Lifetime  time.Duration // of each hub and pilot; 0: no bound
+	CPU       int           // thousandths of a core, for a hub and for all of a user's pilots together; 0 means no limit
+	Bandwidth int64         // bytes per second for each hub and pilot; 0 means no limit
+	Pilots    int           // concurrent pilots per user; 0 means no limit
+	NoPilots  bool          // only hubs may run
+	Lifetime  time.Duration // maximum run time of each hub and pilot; 0 means no limit
 }
 
-// Read reads the policy in a file. A file that does not exist allows everything.
-// The error says in one line what is wrong with one that does, its name and the
-// number of the line first; the policy is then not to be relied on, and nothing
-// may run.
+// Read reads the policy file at path. A missing file allows everything. For an invalid file, the error is
+// one line that starts with the file name and the line number. After any error the policy is unknown, and
+// the caller must not let anything run.
 func Read(path string) (Policy, error) {
-	// A pipe in its place must not hold us up.
+	// Do not block if path is a named pipe.
 	f, err := os.OpenFile(path, os.O_RDONLY|openNoWait, 0)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNotDir) {
 		return Policy{}, nil
@@ -60,8 +59,8 @@ func Read(path string) (Policy, error) {
 	return p, nil
 }
 
-// Bounds says in words what a policy allows of a host, such as "at most 10% of
-// a core, 10 MB/s"; empty when it bounds nothing.
+// Bounds describes the policy's limits for the user, such as "at most 10% of a core, 10 MB/s". It returns
+// "" if there are no limits.
 func (p Policy) Bounds() string {
 	if p.Deny {
 		return "nothing"

@@ -24,34 +24,33 @@ import (
 // Names below a base directory.
 const (
 	sessionPrefix = "s-"   // session directories
-	LockName      = "lock" // in a session directory: held shared by its agents
+	LockName      = "lock" // file in a session directory on which its agents hold shared locks
 )
 
 // staleAfter is how old a session directory must be before a free or missing lock proves that
 // no agent uses it: the launcher makes the directory some time before the first agent starts.
 const staleAfter = 10 * time.Minute
 
-// An agent that starts while the directory is being removed tries again.
+// Timeout and retry interval for an agent that starts while the directory is being removed.
 const (
 	enterPatience = 10 * time.Second
 	enterPause    = 5 * time.Millisecond
 )
 
-// Name is the name of a session's directory below a base directory.
+// Name returns the name of a session's directory in a base directory.
 func Name(s wire.SessionID) string { return sessionPrefix + string(s) }
 
-// A sessionDir is a session's directory, shared by its agents on one host, or on
-// several when the scratch directory is.
+// A Dir is a session's directory. It is shared by the session's agents on one host, or on several hosts if
+// they share the scratch directory.
 type Dir struct {
 	base string
 	Path string
-	me   string // in the names of what belongs to this process; unique on all hosts
+	me   string // suffix for the names of this process's files; unique across hosts
 	lock *os.File
-	held io.Closer // keeps hosts from removing old files of the base; nil if that cannot be
+	held io.Closer // protects the base directory from the host's cleanup of old files; nil if that is not possible
 }
 
-// Enter makes the session's directory if it is not there, and holds it
-// until leave.
+// Enter creates the session's directory if necessary, and holds a shared lock on it until [Dir.Leave].
 func Enter(base string, session wire.SessionID) (*Dir, error) {
 	d := &Dir{
 		base: base,
@@ -91,18 +90,17 @@ func (d *Dir) tryLock() (*os.File, error) {
 	return filelock.TryPath(filepath.Join(d.Path, LockName), filelock.Shared)
 }
 
-// Own returns the path for a thing in the directory that belongs to this process alone.
+// Own returns a path in the directory that starts with the name what and is unique to this process.
 func (d *Dir) Own(what string) string { return filepath.Join(d.Path, what+"-"+d.me) }
 
 // Temporary returns the directory for temporary files of this process's workers. Its name is short.
 func (d *Dir) Temporary() string { return filepath.Join(d.Path, temporaryName(d.me)) }
 
-// temporaryName returns that directory's name.
+// temporaryName returns the base name of [Dir.Temporary].
 func temporaryName(me string) string { return "t" + me[:min(len(me), 4)] }
 
-// Sign writes a file by which clean-up scripts find the agents of a session: its name ends with
-// the process id; it holds the time when the process started, as the system counts it, and the
-// host's name.
+// Sign writes a file by which cleanup scripts find the agents of a session. The file's name ends with the
+// process ID. It contains the start time of the process (see [clock.StartTime]) and the host name.
 func (d *Dir) Sign() (path string, err error) {
 	path = d.Own("agent")
 	host, _ := os.Hostname()
@@ -117,10 +115,10 @@ func (d *Dir) Leave() error {
 		defer d.held.Close()
 	}
 	if err := filelock.Try(d.lock, filelock.Exclusive); err != nil {
-		return nil // others are still here
+		return nil // other agents still use the directory
 	}
 	err := removeHeld(d.Path)
-	os.Remove(d.base) // only when it is empty
+	os.Remove(d.base) // succeeds only if the directory is empty
 	return err
 }
 
@@ -141,16 +139,16 @@ func removeHeld(path string) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	gone := path + "." + rand.Text()[:8] // swept like any other, should we die here
+	gone := path + "." + rand.Text()[:8] // RemoveStale also finds this name if this process dies here
 	if err := os.Rename(path, gone); err != nil {
 		return err
 	}
 	return disk.Remove(gone)
 }
 
-// RemoveStale removes what killed agents left below a base directory: session directories without an
-// agent, with the processes that still run in them, and old pilot programs and files. It returns what it
-// removed. It goes on after errors, until ctx ends.
+// RemoveStale removes the leftovers of killed agents from a base directory: session directories without an
+// agent, and the processes that still run in them. It also removes old pilot programs, old cached files
+// and expired results. It returns the removed paths. It continues after errors, and stops when ctx ends.
 func RemoveStale(ctx context.Context, base string) (removed []string, err error) {
 	if err := disk.CheckDir(base); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -185,8 +183,8 @@ func RemoveStale(ctx context.Context, base string) (removed []string, err error)
 	return removed, err
 }
 
-// Pilot programs that a site keeps for later runs are removed when nobody has used them for this
-// long, or when there are this many newer ones. Each use renews a program's time.
+// A cached pilot program is removed when it has been unused for keepPilots, or when there are maxPilots
+// newer ones. Each use updates the program's modification time.
 const (
 	keepPilots = 30 * 24 * time.Hour
 	maxPilots  = 4
@@ -221,7 +219,7 @@ func removeAbandoned(path string) (bool, error) {
 	if err != nil {
 		return false, nil
 	}
-	defer f.Close() // after the removal: whoever comes meanwhile waits
+	defer f.Close() // unlock after the removal, so that a starting agent waits
 	_, err = process.RemoveStale(filepath.Join(path, LockName))
 	if err := errors.Join(err, removeHeld(path)); err != nil {
 		return false, fmt.Errorf("sweep: %w", err)

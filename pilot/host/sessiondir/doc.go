@@ -1,11 +1,11 @@
-// Package sessiondir keeps what agents make on a host in one place, and removes it.
+// Package sessiondir keeps all files that agents create on a host in one place, and removes them.
 //
-// Each user has a base directory in the host's scratch space; a session has a directory
-// there ([Dir]), which all of its agents on the host share. Each agent holds a shared
-// lock on it. The last agent to leave removes everything. An agent that was killed cannot:
-// then its reaper, a process that outlives it, removes what it left, or the next
-// agent that comes does ([RemoveStale]).
+// Each user has a base directory in the host's scratch space. Each session has a directory there ([Dir]),
+// which all of its agents on the host share. Each agent holds a shared lock on that directory, and the
+// last agent to leave removes it. If an agent is killed, its files are removed by its reaper, a process
+// that outlives it, or by the next agent that starts on the host ([RemoveStale]).
 //
-// Results that could not be brought home stay beside the session's directory until their
-// lease ends ([Results]). So do the files of jobs, where a site keeps them for later runs ([Files]).
+// Results that could not be delivered to the launcher stay beside the session's directory until their
+// lease ends ([Results]). The file cache, in which a site stores the files of jobs for later runs, is also
+// there ([Files]).
 package sessiondir

@@ -8,19 +8,19 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
-// FilesName is the directory, beside those of the sessions, in which a site with "keep" has the files of
-// jobs for later runs.
+// FilesName is the name of the file cache, a directory beside the session directories. A site with "keep"
+// stores the files of jobs there for later runs.
 const FilesName = "files"
 
-// Bounds of that directory. Every agent that comes to the host holds it to the lease, and whoever adds to it
-// to the size.
+// Limits of the file cache. Every agent that starts on the host enforces the lease. An agent that adds
+// files enforces the size limit.
 const (
-	filesLease = 7 * 24 * time.Hour // after a file's last use
-	MaxFiles   = 10e9               // bytes, unless the site says otherwise
+	filesLease = 7 * 24 * time.Hour // measured from a file's last use
+	MaxFiles   = 10e9               // default size limit in bytes; a site can override it
 )
 
-// Files returns the cache of files below a base directory: of so many bytes at most, and no more than half of what
-// is free on the disk.
+// Files returns the file cache in a base directory. Its size is limited to most bytes, and to half of the
+// free disk space.
 func Files(base string, most int64) *store.Cache {
 	if free, err := disk.Free(base); err == nil {
 		most = min(most, free/2)

@@ -15,11 +15,11 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// minScratch is the free space, in bytes, without which a directory is no scratch.
+// minScratch is the free space in bytes that a scratch directory must have.
 const minScratch = 32 << 20
 
-// ScratchPlaces returns the directories that hosts usually have for scratch, in the order in which
-// to try them. Home directories are left out: they have quotas and lie on other machines.
+// ScratchPlaces returns the usual scratch directories of hosts, in order of preference. It omits home
+// directories, because they have quotas and are stored on other machines.
 func ScratchPlaces(getenv func(string) string) []string {
 	var list []string
 	add := func(dir string) {
@@ -47,8 +47,8 @@ func isHome(dir, home string) bool {
 	return dir == home || strings.HasPrefix(dir, home+"/")
 }
 
-// FindBase makes the user's base directory in the first suitable place. The error tells why each
-// place is not suitable.
+// FindBase creates the user's base directory in the first suitable place. If there is none, the error
+// gives the reason for each place.
 func FindBase(ctx context.Context, places []string) (base string, err error) {
 	var why []error
 	for i, dir := range places {
@@ -74,9 +74,9 @@ func contains(list []string, s string) bool {
 	return false
 }
 
-// TryScratch makes the user's base directory below dir and checks that it is safe, has room, and
-// lets programs run. If not, it removes the directory again. Probe.sh has the same rules for hosts
-// that the launcher logs in to.
+// TryScratch creates the user's base directory in dir, and checks that it is safe, has enough free space,
+// and allows programs to run. If a check fails, it removes the directory again. The script probe.sh
+// applies the same rules on hosts that the launcher logs in to.
 func TryScratch(ctx context.Context, dir string) (base string, err error) {
 	if info, err := os.Stat(dir); err != nil {
 		return "", fmt.Errorf("%s: %w", dir, reasonOf(err))
@@ -91,7 +91,7 @@ func TryScratch(ctx context.Context, dir string) (base string, err error) {
 		return "", err
 	}
 	if err := fits(ctx, made); err != nil {
-		os.Remove(made) // only when it is empty
+		os.Remove(made) // succeeds only if the directory is empty
 		return "", err
 	}
 	return made, nil
@@ -109,10 +109,10 @@ func fits(ctx context.Context, base string) error {
 	return tryProgram(ctx, base)
 }
 
-// tryProgram runs a program in a directory.
+// tryProgram checks that a program in the directory base can be executed.
 func tryProgram(ctx context.Context, base string) error {
 	if runtime.GOOS == "windows" {
-		return nil // it may run programs anywhere
+		return nil // Windows can run programs from any directory
 	}
 	f, err := os.CreateTemp(base, ".probe-")
 	if err != nil {
@@ -123,7 +123,7 @@ func tryProgram(ctx context.Context, base string) error {
 	if err = errors.Join(err, f.Chmod(0o700), f.Close()); err != nil {
 		return fmt.Errorf("%s: cannot write: %w", base, reasonOf(err))
 	}
-	for range 20 { // another process of ours may be forked while the file is open
+	for range 20 { // a concurrent fork may still hold the file open for writing
 		cmd := exec.CommandContext(ctx, f.Name())
 		cmd.Dir, cmd.Env = "/", []string{"PATH=/usr/bin:/bin"}
 		if err = cmd.Run(); !errors.Is(err, syscall.ETXTBSY) {

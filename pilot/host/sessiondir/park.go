@@ -14,8 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// IsPlace reports whether [Results.Park] can have returned a path in a session. The parent
-// directory of such a path has the lease, and contains nothing else.
+// IsPlace reports whether place has the form of a path that [Results.Park] returns for session. The parent
+// directory of such a path carries the lease, and contains nothing else.
 func IsPlace(place string, session wire.SessionID) bool {
 	place = filepath.ToSlash(place)
 	return place == path.Clean(place) && path.Base(place) == placePrefix+string(session) &&
@@ -27,9 +27,9 @@ const placePrefix = "parked-"
 // WorkerName returns the name of a worker's directory in the place that [Results.Park] returns.
 func WorkerName(a wire.Attempt) string { return fmt.Sprintf("worker-%d-%d", a.Rank, a.Attempt) }
 
-// Park moves a result set from the directory of a worker or of a bundle to the place of its job,
-// and returns that place. There a worker has the directory [WorkerName], and a task the directory
-// "task-NUMBER". All sets of a job share the place and the lease of the first set.
+// Park moves a result set from the directory of a worker or a bundle to the job's directory for parked
+// results, and returns the path of that directory. In it, a worker has the subdirectory [WorkerName], and
+// a task has "task-NUMBER". All sets of a job share the directory and the lease of the first set.
 func (s *Results) Park(from Movable, m *wire.Stay) (place string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -45,11 +45,11 @@ func (s *Results) Park(from Movable, m *wire.Stay) (place string, err error) {
 	}
 	for _, t := range m.Tasks {
 		to := filepath.Join(place, fmt.Sprintf("task-%d", t.Number))
-		if err := disk.Remove(to); err != nil { // an earlier attempt
+		if err := disk.Remove(to); err != nil { // remove the results of an earlier attempt
 			return "", err
 		}
 		err := os.Rename(filepath.Join(bundle, indexName(t.Index)), to)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a task may have left nothing
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a task may have no output files
 			return "", err
 		}
 	}
@@ -58,8 +58,9 @@ func (s *Results) Park(from Movable, m *wire.Stay) (place string, err error) {
 
 func indexName(index uint32) string { return strconv.FormatUint(uint64(index), 10) }
 
-// place makes the place of a job's results, once. It lies inside the directory that has the
-// lease, because the modification time of that directory must not change when results are added.
+// place returns the job's directory for parked results, and creates it on the first call. It is a
+// subdirectory of the one that carries the lease, because that directory's modification time must not
+// change when results are added.
 func (s *Results) place(m *wire.Stay) (string, error) {
 	if place, ok := s.places[m.Job]; ok {
 		return place, disk.CheckDir(place)
@@ -76,7 +77,7 @@ func (s *Results) place(m *wire.Stay) (string, error) {
 	return s.places[m.Job], nil
 }
 
-// unpackOutputs writes the outputs that share one file in a bundle to their tasks' directories.
+// unpackOutputs writes a bundle's packed outputs to the directories of their tasks.
 func unpackOutputs(bundle string) error {
 	root, err := os.OpenRoot(bundle)
 	if err != nil {
@@ -97,7 +98,7 @@ func unpackOutputs(bundle string) error {
 		}
 		for name, text := range map[string][]byte{"stdout": o.Stdout, "stderr": o.Stderr} {
 			if len(text) == 0 {
-				continue // there is none, or it is long and has its file
+				continue // the output is empty, or is long and already has its own file
 			}
 			dir := indexName(o.Index)
 			if err := errors.Join(root.MkdirAll(dir, 0o777), root.WriteFile(filepath.Join(dir, name), text, 0o666)); err != nil {

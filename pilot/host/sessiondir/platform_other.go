@@ -7,7 +7,7 @@ import (
 	"os/exec"
 )
 
-// OpenNoFollow is the flag by which a file is not opened through a link.
+// OpenNoFollow is the open flag that refuses symbolic links. This system has none.
 const OpenNoFollow = 0
 
 func apart(*exec.Cmd) {}

@@ -9,10 +9,10 @@ import (
 	"syscall"
 )
 
-// OpenNoFollow is the flag by which a file is not opened through a link.
+// OpenNoFollow is the open flag that refuses symbolic links.
 const OpenNoFollow = syscall.O_NOFOLLOW
 
-// apart keeps a command from being ended with the group of whoever starts it.
+// apart gives a command its own process group, so that it is not killed with the caller's group.
 func apart(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }
 
 const openNonBlock = syscall.O_NONBLOCK

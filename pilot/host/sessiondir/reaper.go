@@ -13,19 +13,20 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Times of a reaper whose agent was killed.
+// Timing of a reaper whose agent was killed.
 const (
-	reaperTime  = 30 * time.Second      // until the agent's guards have ended and the session's directory is free
-	reaperPause = 20 * time.Millisecond // between looks
+	reaperTime  = 30 * time.Second      // timeout for the agent's guards to exit and the directory's lock to become free
+	reaperPause = 20 * time.Millisecond // polling interval
 )
 
-// reaperDone is what an agent that ends in good order writes to its reaper.
+// reaperDone is the byte that an agent writes to its reaper on a clean exit.
 const reaperDone = 'd'
 
-// ReaperMain is the main function of a reaper. It waits until the agent at the other end of
-// a pipe has ended. If the agent was killed, the reaper removes what the agent and its
-// guards could not: on a host that nobody can log in to, no other agent may come to do it. Dir
-// is the session's directory; me is part of the names of all that belongs to the agent there.
+// ReaperMain is the main function of a reaper. It waits until the agent at the other end of pipe has
+// exited. If the agent was killed, the reaper removes the files that the agent and its guards could not.
+// This matters on hosts that nobody can log in to, where no other agent may ever start.
+//
+// dir is the session's directory. me is the suffix of the names of the agent's files in it.
 func ReaperMain(pipe io.Reader, dir, me string) error {
 	var said [1]byte
 	if n, _ := io.ReadFull(pipe, said[:]); n == 1 && said[0] == reaperDone {
@@ -54,7 +55,7 @@ func ReaperMain(pipe io.Reader, dir, me string) error {
 func removeDead(dir, me string) error {
 	f, err := os.OpenFile(filepath.Join(dir, LockName), os.O_RDWR|OpenNoFollow, 0o600)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // it is gone
+		return nil // the directory has already been removed
 	}
 	if err != nil {
 		return err
@@ -69,6 +70,6 @@ func removeDead(dir, me string) error {
 		return err
 	}
 	err = removeHeld(dir)
-	os.Remove(filepath.Dir(dir)) // only when it is empty
+	os.Remove(filepath.Dir(dir)) // succeeds only if the directory is empty
 	return err
 }

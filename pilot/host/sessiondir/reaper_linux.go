@@ -13,10 +13,11 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// StartReaper starts the reaper of an agent. Program is a path of this program, name what the
-// process is listed under. The agent calls dismiss when it has removed all that it can. The
-// reaper has a process group of its own, because schedulers kill groups; it stays in the
-// agent's process session, because guards take children in other sessions for strays.
+// StartReaper starts the reaper of an agent. program is a path of this binary, and name is the reaper's
+// argv[0]. The agent calls dismiss when it has finished its own cleanup.
+//
+// The reaper has its own process group, because schedulers kill whole groups. It stays in the agent's
+// process session, because guards treat children in other sessions as strays.
 func StartReaper(program, name string, d *Dir) (dismiss func(), err error) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -44,7 +45,8 @@ func StartReaper(program, name string, d *Dir) (dismiss func(), err error) {
 	}, nil
 }
 
-// IgnoreSignals makes this process ignore the signals that end a job: a reaper outlives its agent.
+// IgnoreSignals sets the process name and ignores the signals that end a job, because a reaper must
+// outlive its agent.
 func IgnoreSignals() {
 	process.SetName(filepath.Base(os.Args[0]))
 	signal.Ignore(unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGQUIT, unix.SIGUSR1, unix.SIGUSR2, unix.SIGXCPU, unix.SIGPIPE)

@@ -2,7 +2,8 @@
 
 package sessiondir
 
-// StartReaper does nothing: reapers are for hosts that queueing systems choose.
+// StartReaper does nothing on this system. Reapers are needed only on the compute nodes of batch
+// schedulers.
 func StartReaper(string, string, *Dir) (dismiss func(), err error) { return func() {}, nil }
 
 func IgnoreSignals() {}

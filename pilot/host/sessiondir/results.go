@@ -16,8 +16,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// resultsPrefix begins the names of the directories for results that could not be brought home.
-// They lie beside the session directories; the session's name follows.
+// resultsPrefix begins the name of the directory for results that could not be delivered to the launcher.
+// The session's name follows the prefix. That directory is beside the session directories.
 const resultsPrefix = "results-"
 
 // FinishedPrefix begins the names of the links in a session's directory that [Dir.Finished] returns.
@@ -30,21 +30,22 @@ func (d *Dir) Finished(key wire.Key) string {
 	return d.Own(FinishedPrefix + WorkerName(wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}) + "-" + key.Job.Short())
 }
 
-// maxStay is the longest time for which results stay.
+// maxStay is the longest time for which parked results are stored.
 const maxStay = 30 * 24 * time.Hour
 
-// reserveLease is how long the directory for results stays when their agent dies before they are in it.
+// reserveLease is how long the results directory remains if its agent dies before moving results into it.
 const reserveLease = time.Minute
 
-// Results keeps, on this host, results of one session that could not be brought home, each until
-// its lease ends. They outlive the agent: a process of its own removes them.
+// Results stores the results of one session that could not be delivered to the launcher. Each result stays
+// on this host until its lease ends. Results outlive the agent, so a separate process removes them.
 //
-// They are renamed, not copied, so they take no more room than the program had taken, and none is
-// refused for its size: it is the only copy. A hub, which does copy, takes half of its free space at most.
+// Results are renamed, not copied, so they need no additional disk space. No result is refused for its
+// size, because it is the only copy. A hub does copy results, and uses at most half of its free space for
+// them.
 type Results struct {
 	dir     string
-	program string // a path that this program can be started by
-	name    string // that it is listed under
+	program string // a path by which this process can execute its own binary
+	name    string // argv[0] for the process that removes results
 	session string
 	own     func(what string) string // see [Dir.Own]
 
@@ -52,8 +53,8 @@ type Results struct {
 	places map[wire.JobID]string // see [Results.Park]
 }
 
-// NewResults returns those of a session. Program is a path that this program can be started by,
-// and name what its processes are listed under.
+// NewResults returns the Results of the session that owns dir. program is a path of this binary, and name
+// is argv[0] for the processes started from it.
 func NewResults(dir *Dir, program, name string) *Results {
 	session := strings.TrimPrefix(filepath.Base(dir.Path), sessionPrefix)
 	return &Results{dir: filepath.Join(dir.base, resultsPrefix+session), program: program, name: name,
@@ -63,19 +64,20 @@ func NewResults(dir *Dir, program, name string) *Results {
 // A Movable is a directory that contains a result set.
 type Movable interface {
 	Path() string
-	MoveTo(path string) error // on the same file system
+	MoveTo(path string) error // path must be on the same file system
 }
 
 // A Folder is a plain directory of results.
 type Folder string
 
-// Path returns where it is.
+// Path returns the path of the directory.
 func (f Folder) Path() string { return string(f) }
 
-// MoveTo renames it.
+// MoveTo renames the directory to path.
 func (f Folder) MoveTo(path string) error { return os.Rename(string(f), path) }
 
-// take moves a directory to a name in the results directory, under a lease.
+// take moves box into the results directory under the given name, and schedules its removal for the end of
+// the lease.
 func (s *Results) take(box Movable, name string, lease time.Duration) (string, error) {
 	path := filepath.Join(s.dir, name)
 	release, err := s.reserve(name)
@@ -83,14 +85,14 @@ func (s *Results) take(box Movable, name string, lease time.Duration) (string, e
 		return "", err
 	}
 	defer release()
-	// The process that removes the results starts before they are there.
+	// Start the process that removes the results before moving them into place.
 	cmd := exec.Command(s.program, "results", path, min(lease, maxStay).String())
 	cmd.Args[0], cmd.Dir, cmd.Env = s.name, "/", []string{"GOMAXPROCS=1"}
 	apart(cmd)
 	if err := cmd.Start(); err != nil {
 		return "", err
 	}
-	// Its time of change says when it may be removed: that process may be killed.
+	// That process may be killed, so the directory's modification time also records the end of the lease.
 	end := time.Now().Add(min(lease, maxStay))
 	err = os.Chtimes(box.Path(), end, end)
 	if err == nil {
@@ -105,8 +107,8 @@ func (s *Results) take(box Movable, name string, lease time.Duration) (string, e
 	return path, nil
 }
 
-// reserve makes the directory, and puts a mark with a short lease into it until release is called. Other
-// sessions on this host remove the directory whenever they find it empty.
+// reserve creates the results directory and puts a marker file with a short lease into it, until release
+// is called. Other sessions on this host remove the directory whenever they find it empty.
 func (s *Results) reserve(name string) (release func(), err error) {
 	own, end := s.own("for-"+name), time.Now().Add(reserveLease)
 	mark := filepath.Join(s.dir, filepath.Base(own))
@@ -116,7 +118,7 @@ func (s *Results) reserve(name string) (release func(), err error) {
 	release = func() {
 		os.Remove(own)
 		os.Remove(mark)
-		os.Remove(s.dir) // only when it is empty
+		os.Remove(s.dir) // succeeds only if the directory is empty
 	}
 	for deadline := time.Now().Add(enterPatience); ; {
 		if err = disk.SafeDir(s.dir); err == nil {
@@ -133,7 +135,7 @@ func (s *Results) reserve(name string) (release func(), err error) {
 	}
 }
 
-// removeExpiredResults removes results below a directory whose lease is over.
+// removeExpiredResults removes the results in dir whose lease has ended.
 func removeExpiredResults(dir string) (removed []string, err error) {
 	if disk.CheckDir(dir) != nil {
 		return nil, nil
@@ -151,11 +153,12 @@ func removeExpiredResults(dir string) (removed []string, err error) {
 		}
 		removed = append(removed, path)
 	}
-	os.Remove(dir) // only when it is empty
+	os.Remove(dir) // succeeds only if the directory is empty
 	return removed, err
 }
 
-// ResultsMain removes a directory of results when its lease is over.
+// ResultsMain is the main function of the process that removes a directory of results when its lease has
+// ended.
 func ResultsMain(path, lease string) error {
 	d, err := time.ParseDuration(lease)
 	dir := filepath.Dir(path)
@@ -163,15 +166,15 @@ func ResultsMain(path, lease string) error {
 		return errors.New("this command is run by agents, not by hand")
 	}
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM) // they are meant for the agent that started this process
-	// The clock that runs while the machine sleeps.
+	// Use the clock that keeps running while the machine is suspended.
 	for end := clock.Now() + d; clock.Now() < end; {
 		if _, err := os.Lstat(dir); errors.Is(err, os.ErrNotExist) {
-			return nil // somebody has removed it
+			return nil // another process has removed the results
 		}
 		time.Sleep(min(max(end-clock.Now(), 0), time.Minute)) //nolint:forbidigo // this process only waits for the lease to end
 	}
 	err = disk.Remove(path)
-	os.Remove(dir)               // only when it is empty
+	os.Remove(dir)               // succeeds only if the directory is empty
 	os.Remove(filepath.Dir(dir)) // as above
 	return err
 }

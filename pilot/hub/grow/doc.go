@@ -1,7 +1,7 @@
-// Package grow follows a launcher's grow order while the launcher is away: a hub then
-// submits jobs to its site's scheduler, looks at them and cancels those that nobody
-// needs any more. While the hub manages a sweep, its mandate says how many it may submit.
+// Package grow carries out a launcher's grow order while the launcher is offline. The hub then submits
+// batch jobs to its site's scheduler, polls their status, and cancels those that are no longer needed.
+// While the hub manages a sweep, its mandate limits how many jobs it may submit.
 //
-// A [Growth] is pure: it is told what is the case ([View]) and says which command to run
-// next. Package pilot runs the commands.
+// A [Growth] is pure: it takes the current state ([View]) and returns the next command to run. Package hub
+// runs the commands.
 package grow

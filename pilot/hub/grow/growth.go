@@ -8,45 +8,46 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits of what a hub does under a grow order.
+// Limits that apply while a hub follows a grow order.
 const (
-	growTries  = 3  // failures in a row after which nothing more is submitted
-	growMisses = 2  // looks in which a job is not known before it counts as over
-	MaxBatch   = 64 // jobs of one command
+	growTries  = 3  // consecutive failed submissions after which the hub stops submitting
+	growMisses = 2  // consecutive polls that omit a job before it counts as done
+	MaxBatch   = 64 // jobs per submit or cancel command
 )
 
-// A growth is what becomes of a grow order: a pure machine that is told what is
-// the case and says what to do. Silence is never death: a job that the
-// scheduler does not tell of for a while may run, and a pilot that is there is
-// there, whatever is said of its job.
+// A Growth is the progress of a grow order. It is a pure state machine that takes the current state of the
+// site and returns the next command.
+//
+// Missing information does not mean that a job has ended. A job that the scheduler briefly omits may still
+// be running. A connected pilot counts as present, regardless of the state reported for its job.
 type Growth struct {
 	Order    wire.GrowOrder
-	given    time.Duration // when
-	jobs     []growJob     // in the order in which they were submitted
+	given    time.Duration // when the order was received
+	jobs     []growJob     // in order of submission
 	Done     wire.Grown
 	pollAt   time.Duration
 	submitAt time.Duration
 	cancelAt time.Duration
-	failed   int // submissions in a row
+	failed   int // number of consecutive failed submissions
 }
 
 type growJob struct {
 	wire.GrowJob
-	joined bool // its pilot was seen
-	here   bool // at the last look
+	joined bool // the job's pilot has connected at some time
+	here   bool // the job's pilot was connected in the last View
 	misses int
 }
 
-// A siteView is what a hub knows of its site's pilots.
+// A View is a hub's current knowledge of its site's pilots.
 type View struct {
 	Now    time.Duration
-	Quiet  time.Duration   // since the launcher was heard
-	Pilots int             // that are there
-	Joined map[string]bool // names of the jobs that they run in
-	Work   bool            // there is a job that may want them
+	Quiet  time.Duration   // time since the last message from the launcher
+	Pilots int             // number of connected pilots
+	Joined map[string]bool // IDs of the batch jobs of the connected pilots
+	Work   bool            // there is a job that may need pilots
 
-	Manages  bool // the hub manages a sweep in the place of the launcher
-	Mandated int  // then it submits so many pilots at most, whatever the order says
+	Manages  bool // the hub manages a sweep in place of the launcher
+	Mandated int  // if Manages is set, the limit on submitted pilots, which overrides the order's
 }
 
 // A growStep is a command to run: at most one of its fields is set.
@@ -56,7 +57,7 @@ type growStep struct {
 	Submit int
 }
 
-// New returns the growth of an order that was given now.
+// New returns the Growth for an order received at now.
 func New(now time.Duration, o wire.GrowOrder) *Growth {
 	g := &Growth{Order: o, given: now, Done: wire.Grown{Seq: o.Seq}}
 	for _, id := range o.Jobs {
@@ -72,11 +73,10 @@ func (g *Growth) add(id string, ours bool) {
 	}
 }
 
-// waits reports whether a job is in the queue, as far as is known, and its
-// pilot yet to come.
+// waits reports whether the job is believed to be active but its pilot has not connected yet.
 func (j *growJob) waits() bool { return !j.joined && !j.Cancelled && j.State != wire.GrowDone }
 
-// See notes which pilots are there.
+// See records which pilots are connected.
 func (g *Growth) See(v View) {
 	for i := range g.jobs {
 		j := &g.jobs[i]
@@ -85,7 +85,7 @@ func (g *Growth) See(v View) {
 	}
 }
 
-// Next says what to do now.
+// Next returns the command to run now. The step is empty if there is nothing to do.
 func (g *Growth) Next(v View) growStep {
 	g.See(v)
 	if v.Quiet < g.Order.Away {
@@ -115,7 +115,7 @@ func (g *Growth) Next(v View) growStep {
 	switch {
 	case have > wanted && len(queued) > 0 && v.Now >= g.cancelAt && (wanted == 0 || g.polled()):
 		g.cancelAt = v.Now + g.Order.Every
-		// The latest are furthest from their turn.
+		// Cancel the newest jobs, which are furthest from starting.
 		n := min(have-wanted, len(queued), MaxBatch)
 		return growStep{Cancel: slices.Clone(queued[len(queued)-n:])}
 	case len(open) > 0 && v.Now >= g.pollAt:
@@ -135,15 +135,15 @@ func (g *Growth) Next(v View) growStep {
 	return growStep{}
 }
 
-// polled reports whether the scheduler was asked for every job whose pilot is not there:
-// until then nobody knows how many are missing.
+// polled reports whether the scheduler has been queried about every inherited job whose pilot has not
+// connected. Until then the number of missing pilots is unknown.
 func (g *Growth) polled() bool {
 	return !slices.ContainsFunc(g.jobs, func(j growJob) bool {
 		return j.waits() && j.State == wire.GrowUnknown && j.misses == 0 && !j.Ours
 	})
 }
 
-// Ran takes what a command printed, or why it failed.
+// Ran records the output or the error of a command that Next returned.
 func (g *Growth) Ran(s growStep, out string, err error) {
 	g.Done.Commands++
 	if err != nil {
@@ -177,8 +177,8 @@ func (g *Growth) Ran(s growStep, out string, err error) {
 	}
 }
 
-// listed takes a list of jobs and states. One that is held counts as queued: a
-// further one would be held, too.
+// listed updates the jobs in asked from the output of the status command. A held job counts as queued,
+// because another job would be held too.
 func (g *Growth) listed(asked []string, out string) {
 	states := make(map[string]wire.GrowState)
 	for line := range strings.Lines(out) {
@@ -194,7 +194,7 @@ func (g *Growth) listed(asked []string, out string) {
 		}
 		if state, ok := states[j.ID]; ok {
 			j.State, j.misses = state, 0
-			j.joined = j.joined && state != wire.GrowQueued // else the scheduler runs it again
+			j.joined = j.joined && state != wire.GrowQueued // a queued job that had joined was requeued by the scheduler
 			continue
 		}
 		j.misses++
@@ -204,8 +204,9 @@ func (g *Growth) listed(asked []string, out string) {
 	}
 }
 
-// Report is what a launcher is told. A job whose pilot has come and gone counts as done: the scheduler
-// may take minutes to say so, and the launcher would wait for that pilot meanwhile.
+// Report returns the progress report for the launcher. A job whose pilot has connected and left again is
+// reported as done. The scheduler may take minutes to report that, and the launcher would wait for the
+// pilot in the meantime.
 func (g *Growth) Report() *wire.Grown {
 	if g == nil {
 		return new(wire.Grown)
@@ -220,8 +221,7 @@ func (g *Growth) Report() *wire.Grown {
 	return &r
 }
 
-// Rest returns the jobs that are to be cancelled when the session is over:
-// all that may not be.
+// Rest returns the jobs to cancel when the session ends: all that are not known to be done or cancelled.
 func (g *Growth) Rest() []string {
 	var list []string
 	for i := range g.jobs {

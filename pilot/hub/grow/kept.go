@@ -10,7 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Write writes what is to be kept of a growth.
+// Write saves the order and its progress to w. now and wall are the current time on the core's clock and
+// on the wall clock.
 func (g *Growth) Write(w io.Writer, now time.Duration, wall time.Time) error {
 	if err := binary.Write(w, binary.BigEndian, wall.Add(g.given-now).UnixNano()); err != nil {
 		return err
@@ -21,8 +22,8 @@ func (g *Growth) Write(w io.Writer, now time.Duration, wall time.Time) error {
 	return wire.WriteFrame(w, g.Report())
 }
 
-// Read reads what write has written, perhaps before a reboot. What the scheduler
-// said of jobs that may not be over is forgotten.
+// Read restores a Growth that [Growth.Write] has saved, possibly before a reboot. The state of jobs that
+// are not done is reset to unknown.
 func Read(r io.Reader, now time.Duration, wall time.Time) (*Growth, error) {
 	var given int64
 	if err := binary.Read(r, binary.BigEndian, &given); err != nil {

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	ioTime    = 30 * time.Second // to send a request, and to read its response
-	maxLinger = 16 << 20         // bytes that are read of a request that was refused
+	ioTime    = 30 * time.Second // timeout for reading a request, and for writing its response
+	maxLinger = 16 << 20         // limit on the bytes discarded after a refused request
 )
 
 // serve answers the one request of a connection. Errors of the connection concern only the client.
@@ -26,7 +26,7 @@ func (w *Worker) serve(c net.Conn) {
 	c.SetDeadline(time.Now().Add(ioTime))
 	r, refused := readRequest(c)
 	if refused != nil {
-		// Closing with unread bytes would reset the connection before the client has read why.
+		// Closing with unread bytes would reset the connection before the client has read the response.
 		refused.write(c)
 		if tcp, ok := c.(*net.TCPConn); ok {
 			tcp.CloseWrite()
@@ -102,13 +102,14 @@ func (w *Worker) ask(kind wire.MembershipKind, body []byte) *response {
 		w.joined.Store(true)
 	}
 	entries, _ := w.server.read(w.history)
-	if a.Event > uint64(len(entries)) { // the pilot has dropped the job, and taken it up again
+	if a.Event > uint64(len(entries)) { // the pilot has dropped the job and received it again
 		return refused(wire.RefusedEnded)
 	}
 	return &response{statusOK, entries[a.Event-1].line}
 }
 
-// stream writes the events after a number, until the member or the pool ends or the client hangs up.
+// stream writes the events whose numbers are greater than after, until the member ends, the pool
+// terminates or the client disconnects.
 func (w *Worker) stream(c net.Conn, after int) {
 	closed := make(chan struct{})
 	w.running.Go(func() {
@@ -118,7 +119,7 @@ func (w *Worker) stream(c net.Conn, after int) {
 	out := bufio.NewWriter(c)
 	writeHead(out, statusOK, "Content-Type: application/jsonl")
 	me := w.member()
-	for next := 0; ; { // from the beginning, for the end may lie before after
+	for next := 0; ; { // scan from the start, because the final event may precede after
 		entries, grown := w.server.read(w.history)
 		for ; next < len(entries); next++ {
 			e := &entries[next]

@@ -15,7 +15,7 @@ const (
 	maxBody = 16 << 10
 )
 
-// The HTTP statuses that the server gives.
+// The HTTP statuses that the server returns.
 const (
 	statusOK           = "200 OK"
 	statusBad          = "400 Bad Request"
@@ -63,7 +63,7 @@ func (r *response) write(w io.Writer) error {
 func readRequest(c io.ReadWriter) (*request, *response) {
 	limited := &io.LimitedReader{R: c, N: maxHead}
 	in := bufio.NewReader(limited)
-	line, _ := in.ReadString('\n') // an error comes again below
+	line, _ := in.ReadString('\n') // a read error is reported below
 	words := strings.Fields(line)
 	if len(words) != 3 || !strings.HasPrefix(words[2], "HTTP/1.") {
 		return nil, refusal(statusBad, "the pool speaks HTTP/1.1")

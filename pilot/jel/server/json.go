@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// eventLine returns an event as programs read it.
+// eventLine encodes an event as the JSON line that programs read.
 func eventLine(seq int, e *wire.MembershipEvent) []byte {
 	member := ""
 	if e.Kind != wire.MembershipClosed {
@@ -32,12 +32,13 @@ func eventLine(seq int, e *wire.MembershipEvent) []byte {
 func jsonLine(v any) []byte {
 	b, err := json.Marshal(v)
 	if err != nil {
-		panic(err) // strings and numbers
+		panic(err) // cannot happen: v has only strings and numbers
 	}
 	return append(b, '\n')
 }
 
-// parseRequest reads the body of a request, which may be empty. What it returns is valid on the wire.
+// parseRequest parses the body of a request, which may be empty. The returned event has been validated for
+// sending to the primary.
 func parseRequest(kind wire.MembershipKind, body []byte) (wire.MembershipEvent, error) {
 	var in struct {
 		Name, Data, Member string

@@ -1,14 +1,13 @@
-// Package server lets the workers of a pilot use the pools of their jobs (package membership), by HTTP
-// and JSON lines. examples/pool/README.md describes the protocol.
+// Package server gives the workers of a pilot access to the pools of their jobs (see package membership),
+// over HTTP and JSON lines. examples/pool/README.md describes the protocol.
 //
-// The one rule to know: each worker has an address and a token of its own, and no other token
-// works at that address.
+// Each worker has its own address and token. No other token works at that address.
 //
-// The server keeps each event once, for all workers of the job. A worker that does not read its
-// events costs no memory and delays nobody.
+// The server stores each event once, for all workers of the job. A worker that does not read its events
+// uses no extra memory and does not delay other workers.
 //
-// It speaks only as much HTTP as that takes, one request on each connection: net/http would make
-// the pilot too large.
+// The server implements only the part of HTTP that it needs, with one request per connection, because
+// net/http would make the pilot too large.
 package server
 
 import (
@@ -18,7 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/membership"
 )
 
-// A Server serves the pools of one pilot. Its methods may be called from any goroutine.
+// A Server serves the pools of one pilot. It is safe for concurrent use.
 type Server struct {
 	ask func(wire.JobID, membership.Request)
 
@@ -28,13 +27,13 @@ type Server struct {
 	waiting map[uint64]chan wire.MembershipAnswer
 }
 
-// history holds the events of one pool, under the server's lock.
+// history holds the events of one pool. It is guarded by Server.mu.
 type history struct {
-	entries []entry       // only grows
-	grown   chan struct{} // is closed and replaced when it does
+	entries []entry       // append-only
+	grown   chan struct{} // closed and replaced when entries grows
 }
 
-// entry is an event as the line that workers read, with what decides who reads it.
+// entry is an encoded event, with the fields that determine which workers receive it.
 type entry struct {
 	line   []byte
 	kind   wire.MembershipKind
@@ -42,12 +41,12 @@ type entry struct {
 	to     []wire.Attempt
 }
 
-// New returns a server that hands requests to ask. [Server.Tell] brings the answers.
+// New returns a server that passes requests to ask. The caller delivers the answers with [Server.Tell].
 func New(ask func(wire.JobID, membership.Request)) *Server {
 	return &Server{ask: ask, jobs: make(map[wire.JobID]*history), waiting: make(map[uint64]chan wire.MembershipAnswer)}
 }
 
-// Tell takes events and answers. It does not block.
+// Tell delivers events and answers to the workers. It does not block.
 func (s *Server) Tell(news membership.News) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,7 +69,7 @@ func (s *Server) Tell(news membership.News) {
 	}
 }
 
-// Drop forgets a job whose workers are closed.
+// Drop removes the events of a job. The job's workers must have been closed.
 func (s *Server) Drop(job wire.JobID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,8 +92,8 @@ func (s *Server) read(h *history) ([]entry, <-chan struct{}) {
 	return h.entries, h.grown
 }
 
-// call asks the pool and waits for the answer, or until the worker has ended. The job's lease
-// bounds that.
+// call sends a request to the pool, and waits until the answer arrives or ended is closed. The job's lease
+// bounds the wait.
 func (s *Server) call(ended <-chan struct{}, job wire.JobID, e wire.MembershipEvent) wire.MembershipAnswer {
 	answer := make(chan wire.MembershipAnswer, 1)
 	s.mu.Lock()

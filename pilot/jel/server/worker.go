@@ -18,13 +18,13 @@ import (
 
 // Limits for one worker.
 const (
-	// maxRequests bounds the open requests that have the token; more are refused.
+	// maxRequests limits the concurrent authenticated requests. Further requests are refused.
 	maxRequests = 64
-	// maxIdle bounds all other connections. The oldest one makes room, so that another user of the
-	// host cannot lock the worker out by holding connections.
+	// maxIdle limits all other connections. At the limit the oldest one is closed, so that another user of
+	// the host cannot lock the worker out by holding connections open.
 	maxIdle = 128
 
-	acceptPause = 100 * time.Millisecond // when the process has run out of descriptors
+	acceptPause = 100 * time.Millisecond // retry delay when the process has run out of descriptors
 )
 
 // A Worker is one worker's access to its pool.
@@ -43,11 +43,11 @@ type Worker struct {
 	asked, joined atomic.Bool
 
 	mu   sync.Mutex
-	idle []net.Conn // the oldest first
+	idle []net.Conn // unauthenticated connections, oldest first
 }
 
-// Add writes a worker's token to a new file. Host is the name or address by which the other workers
-// reach it. The caller closes the Worker.
+// Add registers a worker and writes its token to the new file tokenFile. host is the name or address at
+// which the other workers reach it. The caller must close the Worker.
 func (s *Server) Add(key wire.Key, host, tokenFile string) (*Worker, error) {
 	w := &Worker{server: s, history: s.historyOf(key.Job), key: key, host: host, token: rand.Text(), tokenFile: tokenFile,
 		requests: make(chan struct{}, maxRequests)}
@@ -86,7 +86,7 @@ func (w *Worker) Listen() (url string, err error) {
 	return "http://" + l.Addr().String() + "/", nil
 }
 
-// Dial returns a connection to the server in memory, for a worker in the job's own network.
+// Dial returns an in-memory connection to the server, for a worker in the job's private network.
 func (w *Worker) Dial(context.Context) (net.Conn, error) {
 	ours, theirs := net.Pipe()
 	w.take(ours)
@@ -126,9 +126,9 @@ func (w *Worker) removeIdle(c net.Conn) {
 	w.idle = slices.DeleteFunc(w.idle, func(other net.Conn) bool { return other == c })
 }
 
-// Close ends the worker's connections, removes its token, and tells the pool how the worker ended.
-// The job would tell that too, but only after the worker's files are collected. Close does nothing
-// on a nil Worker, or a second time.
+// Close closes the worker's connections, removes its token, and reports its exit to the pool. The job
+// would also report the exit, but only after the worker's files are collected. Close does nothing on a nil
+// Worker or when called again.
 func (w *Worker) Close(exit wire.Exit) {
 	if w == nil {
 		return

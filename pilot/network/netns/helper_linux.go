@@ -19,17 +19,17 @@ import (
 const (
 	innerFD, outerFD = 3, 4 // the helper's connections to the pilot, one for each namespace
 
-	loIndex, innerIndex, outerIndex = 1, 100, 101 // kernels put tunnel devices into each new namespace
+	loIndex, innerIndex, outerIndex = 1, 100, 101 // high indexes, because kernels put tunnel devices into each new namespace
 	outerName                       = "outer"
 )
 
-// Helper is the life of the process that holds a worker's namespaces; it has one thread in each. It
-// starts in the inner one, and ends when the pilot closes its connections.
+// Helper is the main function of the process that holds a worker's namespaces. It has one thread in each
+// network namespace. It starts in the inner one, and exits when the pilot closes its connections.
 func Helper(rank int, device string) error {
-	signal.Ignore(unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGUSR1, unix.SIGUSR2) // a scheduler sends them to all
+	signal.Ignore(unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGUSR1, unix.SIGUSR2) // a scheduler sends these to all processes of a job
 	runtime.LockOSThread()
 	addr, thread := roster.Addr(rank), unix.Gettid()
-	// Without ARP a device sends to its own hardware address, so both ends have the same.
+	// Without ARP a device sends to its own hardware address, so both ends get the same address.
 	link := sock.Link{Name: device, Index: innerIndex, Flags: unix.IFF_NOARP, Hardware: sock.HardwareAddr(addr), Prefix: netip.PrefixFrom(addr, sock.PrefixBits)}
 	var outside int
 	made := make(chan error)
@@ -47,7 +47,7 @@ func Helper(rank int, device string) error {
 	if err != nil {
 		return err
 	}
-	// Workers may follow /proc/THREAD/exe only if the thread has no more rights than they.
+	// Workers may follow /proc/THREAD/exe only if the thread has no more capabilities than they have.
 	var none [2]unix.CapUserData
 	if err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0]); err != nil {
 		return err
@@ -98,13 +98,14 @@ func makeOuter(inner sock.Link, innerThread int) (packets int, err error) {
 
 func makeInner(link sock.Link, name string) (packets, raw int, err error) {
 	tune("ip_unprivileged_port_start")
-	_ = os.WriteFile("/proc/sys/net/ipv6/conf/"+link.Name+"/disable_ipv6", []byte("1"), 0) // no address that leads nowhere
+	_ = os.WriteFile("/proc/sys/net/ipv6/conf/"+link.Name+"/disable_ipv6", []byte("1"), 0) // avoid an IPv6 address that has no connectivity
 	if err := errors.Join(unix.Sethostname([]byte(name)), up(loIndex), up(innerIndex), change(unix.RTM_NEWADDR, link.Address()),
 		change(unix.RTM_NEWROUTE, sock.Route(everywhere(), unix.RT_TABLE_MAIN, unix.RT_SCOPE_LINK, unix.RTN_UNICAST, innerIndex)),
 	); err != nil {
 		return 0, 0, fmt.Errorf("set up the worker's namespace: %w", err)
 	}
-	// The host's name server may be on localhost. This socket keeps the kernel from refusing questions to it.
+	// The host's name server may be on localhost. This socket keeps the kernel from refusing queries to
+	// it.
 	dns, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)
 	if err := errors.Join(err, unix.BindToDevice(dns, "lo"), unix.SetsockoptInt(dns, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1), unix.Bind(dns, &unix.SockaddrInet4{Port: sock.DNSPort})); err != nil {
 		return 0, 0, fmt.Errorf("take the port of DNS: %w", err)
@@ -118,7 +119,7 @@ func makeInner(link sock.Link, name string) (packets, raw int, err error) {
 
 func everywhere() netip.Prefix { return netip.PrefixFrom(netip.IPv4Unspecified(), 0) }
 
-// tune sets settings of this thread's namespace to 0, where /proc/sys may be written.
+// tune sets IPv4 sysctls of this thread's namespace to 0, if /proc/sys is writable.
 func tune(names ...string) {
 	for _, name := range names {
 		_ = os.WriteFile("/proc/sys/net/ipv4/"+name, []byte("0"), 0)
@@ -129,7 +130,7 @@ func up(index int) error {
 	return change(unix.RTM_SETLINK, slices.Concat(sock.Uint32(0), sock.Uint32(index), sock.Uint32(unix.IFF_UP), sock.Uint32(unix.IFF_UP)))
 }
 
-// change sends the kernel one request about this thread's namespace.
+// change sends one netlink request that configures this thread's namespace, and waits for the result.
 func change(kind int, body []byte) error {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW, unix.NETLINK_ROUTE)
 	if err != nil {

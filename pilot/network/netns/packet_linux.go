@@ -18,7 +18,7 @@ const (
 	flagSYN, flagRST, flagACK      = 0x02, 0x04, 0x10
 )
 
-// packetSocket returns a socket that gets the SYNs and the UDP datagrams that arrive at a device.
+// packetSocket returns a packet socket that receives the SYNs and UDP datagrams that arrive at a device.
 func packetSocket(device int) (int, error) {
 	code := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_ABS, K: protocolAt},
@@ -41,7 +41,7 @@ func packetSocket(device int) (int, error) {
 		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: binary.BigEndian.Uint16(sock.Uint16(unix.ETH_P_IP)), Ifindex: device}))
 }
 
-// A packet is a SYN, or the head of a datagram.
+// A packet holds the header fields of a SYN or a datagram.
 type packet struct {
 	udp      bool
 	from, to netip.AddrPort
@@ -62,7 +62,8 @@ func parse(b []byte) (p packet, data []byte, ok bool) {
 	}, body[udpHeader:], true
 }
 
-// build returns an IP packet with ports, and room for size bytes from these on. The kernel fills in the rest of the IP header.
+// build returns an IP packet with a body of size bytes, which starts with the two ports. The kernel fills
+// in the rest of the IP header.
 func build(protocol byte, from, to netip.AddrPort, size int) (whole, body []byte) {
 	whole = slices.Concat([]byte{0: 0x45, 8: 64, protocolAt: protocol, 11: 0}, from.Addr().AsSlice(), to.Addr().AsSlice(), make([]byte, size))
 	body = whole[ipHeader:]
@@ -84,7 +85,7 @@ func refusal(syn packet) []byte {
 	binary.BigEndian.PutUint32(body[8:], syn.seq+1)
 	body[12], body[tcpFlagsAt] = tcpHeader/4<<4, flagRST|flagACK
 	sum := uint32(unix.IPPROTO_TCP + tcpHeader)
-	for pair := range slices.Chunk(whole[12:], 2) { // from the addresses on
+	for pair := range slices.Chunk(whole[12:], 2) { // the checksum covers the addresses and the TCP header
 		sum += uint32(binary.BigEndian.Uint16(pair))
 	}
 	sum = sum>>16 + sum&0xffff

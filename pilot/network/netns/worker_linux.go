@@ -33,19 +33,19 @@ type Worker struct {
 	life         context.Context
 	nsenter      string
 	helper       *exec.Cmd
-	proc         string // the directory of the helper's inner thread
+	proc         string // /proc directory of the helper's inner thread
 	inner, outer channel
 	packets      []*os.File
 	raw          *os.File // sends packets within the inner namespace
 	watching     sync.WaitGroup
 
 	mu       sync.Mutex
-	pending  map[packet]bool // SYNs that the router has; the kernel repeats them
+	pending  map[packet]bool // SYNs that the router is handling; the kernel retransmits them
 	diverted map[netip.AddrPort]*sock.Hold
 }
 
-// Start makes a worker's namespaces. This program calls [Helper] when it is started as the
-// command, with the two arguments that Start appends.
+// Start creates a worker's namespaces. It starts this binary with the command line command and two more
+// arguments, with which the binary must call [Helper].
 func Start(ctx context.Context, command []string, rank int, router sock.Router) (_ *Worker, err error) {
 	w := &Worker{addr: roster.Addr(rank), router: router, life: ctx, pending: make(map[packet]bool), diverted: make(map[netip.AddrPort]*sock.Hold)}
 	if w.nsenter, err = exec.LookPath("nsenter"); err != nil {
@@ -96,7 +96,7 @@ func (w *Worker) startHelper() error {
 	return err
 }
 
-// Close ends the helper. The namespaces go with their last process and socket.
+// Close stops the helper. The namespaces disappear with their last process and socket.
 func (w *Worker) Close() {
 	for _, f := range w.packets {
 		_ = f.SetReadDeadline(time.Now())
@@ -131,7 +131,7 @@ func (w *Worker) outerSocket() (int, error) {
 	return fd, err
 }
 
-// Dial connects to a port of the worker, from the address of another.
+// Dial connects to a port of the worker, with another worker's address as the source.
 func (w *Worker) Dial(ctx context.Context, from netip.AddrPort, port uint16) (net.Conn, error) {
 	return sock.Maker(w.outerSocket).DialFrom(ctx, from, netip.AddrPortFrom(w.addr, port))
 }
@@ -145,7 +145,7 @@ func (w *Worker) DialOwn(ctx context.Context, port uint16) (net.Conn, error) {
 	return inner.Dial(ctx, netip.AddrPortFrom(w.addr, 0), netip.AddrPortFrom(w.addr, port))
 }
 
-// Divert sends the worker's connects to a port of localhost to the router.
+// Divert passes the worker's connections to a port of localhost to the router.
 func (w *Worker) Divert(port uint16) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -160,7 +160,7 @@ func (w *Worker) Divert(port uint16) error {
 	return err
 }
 
-// Deliver gives a datagram to a port of the worker.
+// Deliver delivers a datagram to a port of the worker.
 func (w *Worker) Deliver(from netip.AddrPort, port uint16, data []byte) {
 	to := netip.AddrPortFrom(w.addr, port)
 	if from.Addr().IsLoopback() {
@@ -177,7 +177,8 @@ func (w *Worker) inject(to netip.AddrPort, packet []byte) {
 	}
 }
 
-// watch gives the router what the worker sends over a device, up to its last datagram.
+// watch passes the SYNs and datagrams that the worker sends over a device to the router. When it is
+// stopped, it first drains the queued packets.
 func (w *Worker) watch(packets *os.File, loopback bool) {
 	defer packets.Close()
 	buf := make([]byte, sock.MTU)
@@ -227,7 +228,7 @@ func (w *Worker) connect(syn packet, loopback bool) {
 	})
 }
 
-// A channel leads to one thread of the helper.
+// A channel is the pilot's connection to one thread of the helper.
 type channel struct {
 	mu   sync.Mutex
 	conn *net.UnixConn
@@ -269,7 +270,7 @@ func (c *channel) socket() (int, error) {
 	return fds[0], nil
 }
 
-// receive reads a number with so many descriptors.
+// receive reads a message with a number and exactly want descriptors.
 func (c *channel) receive(want int) (number uint32, fds []int, err error) {
 	_ = c.conn.SetReadDeadline(time.Now().Add(helperTimeout))
 	data, control := make([]byte, 4), make([]byte, unix.CmsgSpace(4*want))

@@ -26,8 +26,8 @@ func (w *Worker) bound(udp bool, port uint16) (binding, bool) {
 	return b, ok
 }
 
-// onLocalhost returns the binding that an address of localhost means: the worker believes to have
-// that port on all addresses, and has it on its own only.
+// onLocalhost returns the binding that the localhost address a refers to. This is the case if the program
+// bound the port on all addresses, while the socket is really bound only to the worker's address.
 func (w *Worker) onLocalhost(udp bool, a netip.AddrPort) (binding, bool) {
 	b, ok := w.bound(udp, a.Port())
 	return b, ok && isLocalhost(a.Addr()) && b.wanted.Addr().IsUnspecified() && w.net.has(b.actual.Addr())
@@ -37,19 +37,19 @@ func isLocalhost(a netip.Addr) bool {
 	return a == sock.Localhost(0).Addr() || a == netip.IPv6Loopback() || a.IsUnspecified()
 }
 
-// reachedAt returns where the pilot reaches a bound socket.
+// reachedAt returns the address at which the pilot can reach a bound socket.
 func (w *Worker) reachedAt(s socket) netip.AddrPort {
 	switch a := s.local(); {
 	case !a.Addr().IsUnspecified() || s.onlyV6():
 		return a
 	case s.udp:
-		return sock.Localhost(a.Port()) // which it also sends from
+		return sock.Localhost(a.Port()) // the socket also sends from this address
 	default:
 		return netip.AddrPortFrom(w.net.loopback(w.addr), a.Port())
 	}
 }
 
-// note records a bound socket, unless that was done.
+// note records a bound socket, unless it is already recorded.
 func (w *Worker) note(s socket, wanted netip.AddrPort) {
 	b := binding{w, s.cookie, wanted, w.reachedAt(s)}
 	if wanted.Port() == 0 {
@@ -83,9 +83,9 @@ func (w *Worker) bind(c *call) error {
 	s, everywhere := c.socket, a.Addr().IsUnspecified()
 	var err error
 	switch {
-	case everywhere && a.Port() == 0: // it may be about to connect to anywhere
+	case everywhere && a.Port() == 0: // the socket may be about to connect to any host
 		err = s.bind(a.Addr(), 0)
-	case everywhere && s.onlyV6(): // no worker connects to it, so any port does if another worker has this one
+	case everywhere && s.onlyV6(): // no worker connects to it, so any port will do if another worker has this one
 		if s.tcp && !w.reserve(a.Port()) || s.bind(a.Addr(), a.Port()) != nil {
 			err = s.bind(a.Addr(), 0)
 		}
@@ -105,8 +105,9 @@ func (w *Worker) bind(c *call) error {
 // maxReserved bounds the ports that a worker reserves.
 const maxReserved = 64
 
-// reserve reports whether no other worker of the host has a TCP port of IPv6, and keeps it for
-// this one. The kernel does not tell: with SO_REUSEADDR two may bind it, and the second listen fails.
+// reserve reserves an IPv6 TCP port for this worker, and reports false if another worker of the host has
+// it. bind cannot detect the conflict: with SO_REUSEADDR two sockets may bind the port, and only the
+// second listen fails.
 func (w *Worker) reserve(port uint16) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -120,11 +121,11 @@ func (w *Worker) reserve(port uint16) bool {
 	return err == nil
 }
 
-// bindOwn binds a socket to the worker's address. In place of a port that needs root, or that a
-// program of the host has on all addresses, it takes another.
+// bindOwn binds a socket to the worker's address. It substitutes another port if the requested one needs
+// root, or if a program of the host has bound it on all addresses.
 func (w *Worker) bindOwn(s socket, port uint16) error {
 	own := w.net.loopback(w.addr)
-	if b, ok := w.bound(s.udp, port); ok { // the kernel knows whether that socket is still there
+	if b, ok := w.bound(s.udp, port); ok { // the kernel reports whether the earlier socket still exists
 		return s.bind(own, b.actual.Port())
 	}
 	err := s.bind(own, port)
@@ -134,7 +135,8 @@ func (w *Worker) bindOwn(s socket, port uint16) error {
 	return err
 }
 
-// bindElsewhere sees to it that a port of localhost no longer means an earlier socket of the worker.
+// bindElsewhere handles a bind to an address outside the job's network. If the address is on localhost, it
+// ensures that the port no longer refers to an earlier socket of the worker. It returns errPass.
 func (w *Worker) bindElsewhere(s socket, a netip.AddrPort) error {
 	if b, ok := w.onLocalhost(s.udp, a); ok {
 		key := w.endpoint(s.udp, a.Port())
@@ -146,7 +148,8 @@ func (w *Worker) bindElsewhere(s socket, a netip.AddrPort) error {
 	return errPass
 }
 
-// listen keeps the host's network away from a listener that is bound to all addresses.
+// listen restricts a listener that is bound to all addresses to the loopback device, so that the host's
+// network cannot reach it.
 func (w *Worker) listen(c *call) error {
 	if !c.take() || !c.socket.tcp {
 		return errPass
@@ -176,7 +179,7 @@ func (w *Worker) getsockname(c *call) error {
 	if b, ok := w.net.bindingAt(s.udp, w.reachedAt(s)); ok && b.cookie == s.cookie && !peer.IsValid() {
 		a = b.wanted
 	} else if to := w.peerOf(s, peer).Addr(); to.Is4() && !isLocalhost(to) && (s.udp || peer == w.net.hold.Addr) {
-		a = netip.AddrPortFrom(w.addr, a.Port()) // programs connect by UDP to anywhere to learn their address
+		a = netip.AddrPortFrom(w.addr, a.Port()) // programs connect a UDP socket to any host to learn their own address
 	}
 	if a == actual {
 		return errPass
@@ -195,7 +198,7 @@ func (w *Worker) getpeername(c *call) error {
 	return c.writeAddr(c.args[1], c.args[2], c.socket.encode(w.peerOf(c.socket, peer)))
 }
 
-// peerOf returns what a program is told of the address that its socket talks to.
+// peerOf returns the peer address to report to the program for a socket whose real peer is actual.
 func (w *Worker) peerOf(s socket, actual netip.AddrPort) netip.AddrPort {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -29,19 +29,19 @@ type notification struct {
 	args   [6]uint64
 }
 
-// A call is one system call of a worker's thread, which waits for the answer.
+// A call is an intercepted system call of a worker's thread. The thread blocks until the call is answered.
 type call struct {
 	notification
 	listener syscall.RawConn
-	socket   socket // its first argument, once it was taken
-	value    int    // its result, without an error
+	socket   socket // the first argument, once take has been called
+	value    int    // return value on success
 }
 
-// A handler of a call returns nil, an errno, a [*blocked], or one of these.
+// A handler of a call returns nil, an errno, a [*blocked], or one of these values.
 const (
-	errPass     = unix.Errno(1 << 20)   // the kernel is to make the call as it is
-	errAnswered = unix.Errno(1<<20 + 1) // the thread has its answer
-	errRestart  = unix.Errno(512)       // ERESTARTSYS: the signal's handler decides whether the call is made again
+	errPass     = unix.Errno(1 << 20)   // let the kernel execute the call unchanged
+	errAnswered = unix.Errno(1<<20 + 1) // the thread needs no further answer
+	errRestart  = unix.Errno(512)       // ERESTARTSYS: the signal's handler decides whether the call is restarted
 )
 
 func (c *call) ioctl(request uintptr, arg unsafe.Pointer) (n int, err error) {
@@ -65,7 +65,7 @@ func errorOf(errno unix.Errno) error {
 // finish answers the call with a handler's result.
 func (c *call) finish(err error) {
 	if c.socket.cookie != 0 {
-		unix.Close(c.socket.fd) // first, or the socket could outlive the program's close
+		unix.Close(c.socket.fd) // before answering, or the socket could outlive the program's close
 	}
 	response := struct {
 		id    uint64
@@ -94,8 +94,8 @@ func (c *call) waits() bool {
 	return err == nil
 }
 
-// give makes a copy of a descriptor the call's result. It does not use SECCOMP_ADDFD_FLAG_SEND: a
-// signal to the pilot would leave that half done.
+// give installs a copy of fd in the program and makes it the call's result. It does not use
+// SECCOMP_ADDFD_FLAG_SEND, because a signal to the pilot would leave that operation half done.
 func (c *call) give(fd int, flags uint64) (err error) {
 	add := struct {
 		id                       uint64
@@ -105,13 +105,14 @@ func (c *call) give(fd int, flags uint64) (err error) {
 	return err
 }
 
-// take takes the socket that is the call's first argument, and reports whether it could.
+// take copies the socket that is the call's first argument into c.socket, and reports whether it
+// succeeded.
 func (c *call) take() bool {
 	c.socket = socketOf(int(c.thread), int(int32(c.args[0])))
-	return c.socket.cookie != 0 && c.waits() // else the number may be another thread's by now
+	return c.socket.cookie != 0 && c.waits() // otherwise the thread ID may have been reused
 }
 
-// read returns bytes of the program's memory; nil unless it can have all.
+// read returns n bytes of the program's memory, or nil if it cannot read all of them.
 func (c *call) read(at uint64, n int) []byte {
 	b := make([]byte, n)
 	if c.copy(unix.ProcessVMReadv, b, []unix.RemoteIovec{{Base: uintptr(at), Len: n}}) != nil {
@@ -141,7 +142,8 @@ func (c *call) copy(move func(int, []unix.Iovec, []unix.RemoteIovec, uint) (int,
 	return nil
 }
 
-// readAddr returns a struct sockaddr of the program, and what it says if it is of IPv4 or IPv6.
+// readAddr reads a struct sockaddr from the program's memory. For IPv4 and IPv6 it also returns the parsed
+// address.
 func (c *call) readAddr(at, size uint64) (raw []byte, a netip.AddrPort) {
 	raw = c.read(at, int(min(uint32(size), unix.SizeofSockaddrAny)))
 	switch {
@@ -153,7 +155,8 @@ func (c *call) readAddr(at, size uint64) (raw []byte, a netip.AddrPort) {
 	return raw, a
 }
 
-// writeAddr stores a struct sockaddr as the kernel does: as much as there is room for, and its whole size.
+// writeAddr stores a struct sockaddr in the program's memory as the kernel does. It truncates the address
+// to the buffer, and stores the untruncated size at sizeAt.
 func (c *call) writeAddr(at, sizeAt uint64, raw []byte) error {
 	if at == 0 {
 		return nil
@@ -168,10 +171,10 @@ func (c *call) writeAddr(at, sizeAt uint64, raw []byte) error {
 
 // blocked is the result of a call that has to wait for its socket.
 type blocked struct {
-	events  uint32       // of epoll
+	events  uint32       // epoll events to wait for
 	timeout int          // the socket option that bounds the wait
-	late    error        // the result after that time
-	try     func() error // makes the call; EAGAIN means not yet
+	late    error        // result of the call after that timeout
+	try     func() error // attempts the call; EAGAIN means that it must wait longer
 }
 
 func (*blocked) Error() string { return "the call blocks" }
@@ -179,7 +182,8 @@ func (*blocked) Error() string { return "the call blocks" }
 // lookEvery is how often a blocked call is checked for signals and for the end of its thread.
 const lookEvery = 50 * time.Millisecond
 
-// wait tries a call whenever its socket is ready. It takes no thread of the pilot meanwhile.
+// wait retries a blocked call whenever its socket is ready. It does not occupy an OS thread of the pilot
+// while it waits.
 func (c *call) wait(b *blocked) error {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
@@ -219,22 +223,22 @@ func (c *call) wait(b *blocked) error {
 		switch {
 		case own:
 			return errRestart
-		case unhandled > 4: // no other thread takes it
+		case unhandled > 4: // no other thread has handled the signal
 			return unix.EINTR
 		}
 	}
 }
 
-// signals reports whether a signal waits for a thread, and whether one waits for any thread of its
-// process. The kernel does not interrupt a call for them while the pilot has it.
+// signals reports whether a signal is pending for the thread, and whether one is pending for its process
+// as a whole. The kernel does not interrupt a call for signals while the pilot is handling it.
 func signals(thread int) (own, shared bool) {
 	field := status(thread)
 	open := ^field("SigBlk", 16)
 	shared = field("ShdPnd", 16)&open != 0
-	return field("SigPnd", 16)&open != 0 || shared && field("Tgid", 10) == uint64(thread), shared // the kernel prefers the first thread
+	return field("SigPnd", 16)&open != 0 || shared && field("Tgid", 10) == uint64(thread), shared // the kernel prefers the main thread
 }
 
-// status reads the numbers in /proc/THREAD/status.
+// status reads /proc/THREAD/status and returns a function that parses its numeric fields.
 func status(thread int) func(name string, base int) uint64 {
 	text, _ := os.ReadFile("/proc/" + strconv.Itoa(thread) + "/status")
 	return func(name string, base int) uint64 {

@@ -40,7 +40,7 @@ func Install(socket string) error {
 	return nil
 }
 
-// taken is the pilot's answer when all is well.
+// taken is the pilot's answer when it has taken over the filter.
 const taken = "taken"
 
 func loadFilter() (listener int, err error) {
@@ -49,8 +49,9 @@ func loadFilter() (listener int, err error) {
 	}
 	code := filter()
 	program := unix.SockFprog{Len: uint16(len(code)), Filter: &code[0]}
-	// Without SPEC_ALLOW older kernels slow the program down, against attacks from a sandbox.
-	// WAIT_KILLABLE_RECV (Linux 5.19) keeps signals from interrupting a call that the pilot has half done.
+	// Without SPEC_ALLOW, older kernels slow the program down with mitigations that are meant for
+	// sandboxes. WAIT_KILLABLE_RECV (Linux 5.19) keeps signals from interrupting a call that the pilot has
+	// half done.
 	for _, more := range []uintptr{unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, 0} {
 		flags := unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_SPEC_ALLOW | more
 		fd, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, uintptr(unsafe.Pointer(&program)))
@@ -65,7 +66,7 @@ func loadFilter() (listener int, err error) {
 // A condition holds when the low half of an argument lies in a range.
 type condition struct{ arg, least, most uint32 }
 
-// filter returns the BPF program that chooses the calls.
+// filter returns the BPF program that selects the calls to intercept.
 func filter() []unix.SockFilter {
 	const number, architecture, arguments = 0, 4, 16 // offsets in struct seccomp_data
 	load := func(offset uint32) unix.SockFilter {
@@ -82,7 +83,8 @@ func filter() []unix.SockFilter {
 	allow := result(unix.SECCOMP_RET_ALLOW)
 	code := []unix.SockFilter{
 		load(architecture), jump(unix.BPF_JEQ, native, 1, 0), allow, load(number),
-		// The connects of io_uring would pass the filter. Libraries do without it.
+		// Connections made through io_uring would bypass the filter. Libraries fall back to ordinary calls
+		// without it.
 		jump(unix.BPF_JEQ, unix.SYS_IO_URING_SETUP, 0, 1), result(unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)),
 	}
 	catch := func(call uint32, when ...condition) {

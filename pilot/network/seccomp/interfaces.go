@@ -16,8 +16,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
-// A worker sees two interfaces, so that it cannot choose a wrong one. Programs ask for them by
-// netlink, as getifaddrs does, or by the ioctls of netdevice(7).
+// links returns the only two interfaces that a worker sees, so that a program cannot choose a wrong one.
+// Programs query interfaces through netlink, as getifaddrs does, or through the ioctls of netdevice(7).
 
 func (w *Worker) links() (lo, own sock.Link) {
 	const up = unix.IFF_UP | unix.IFF_RUNNING | unix.IFF_LOWER_UP
@@ -55,7 +55,8 @@ func (w *Worker) openNetlink(c *call) error {
 	return errors.Join(unix.SetNonblock(pair[1], c.args[1]&unix.SOCK_NONBLOCK != 0), c.give(pair[1], c.args[1]))
 }
 
-// traceable reports whether the pilot may take the thread's descriptors. Programs that hold keys forbid that.
+// traceable reports whether the pilot may copy the thread's descriptors. Programs that hold secret keys
+// forbid that.
 func (c *call) traceable() bool {
 	_, err := descriptorOf(int(c.thread), -1)
 	return errors.Is(err, unix.EBADF)
@@ -85,7 +86,7 @@ func (w *Worker) serveNetlink(conn *os.File, cookie uint64) {
 		delete(w.netlink, cookie)
 	}()
 	for {
-		buf := make([]byte, 2048) // zeros stand for what a short request leaves out
+		buf := make([]byte, 2048) // the fields that a short request omits read as zero
 		if _, err := conn.Read(buf); err != nil {
 			return
 		}
@@ -135,7 +136,7 @@ func (w *Worker) lookUp(kind uint16, dump bool, request []byte) (found [][]byte)
 	return found
 }
 
-// sizeofIfreq is the size of struct ifreq: a name, and a value behind it.
+// sizeofIfreq is the size of struct ifreq: a name followed by a value.
 const sizeofIfreq = 40
 
 func inet(a netip.Addr) []byte { return socket{}.encode(netip.AddrPortFrom(a, 0)) }
@@ -155,7 +156,7 @@ func (w *Worker) interfaceIoctl(c *call) error {
 	case request == unix.SIOCGIFNAME && int(binary.NativeEndian.Uint32(r[unix.IFNAMSIZ:])) == own.Index:
 		return c.write(at, []byte(own.Name+"\x00"))
 	case request == unix.SIOCGIFFLAGS && name != own.Name && name != "lo":
-		return answer(sock.Uint16(0)) // the host's other interfaces are down
+		return answer(sock.Uint16(0)) // report the host's other interfaces as down
 	case name != own.Name:
 		return errPass
 	}
@@ -179,7 +180,7 @@ func (w *Worker) interfaceIoctl(c *call) error {
 	return errPass
 }
 
-// listInterfaces fills a struct ifconf: a size, and a pointer to so much room.
+// listInterfaces fills a struct ifconf, which consists of a size and a pointer to a buffer of that size.
 func (w *Worker) listInterfaces(c *call) error {
 	conf := c.read(c.args[2], 16)
 	if conf == nil {

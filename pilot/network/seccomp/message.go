@@ -23,14 +23,15 @@ const (
 	maxMessage = 1 << 16
 )
 
-// A message is the arguments of a call that sends or receives with an address. Of the several
-// messages of sendmmsg and recvmmsg it is the first: these calls may do fewer than they are asked for.
+// A message holds the arguments of a call that sends or receives with an address. For sendmmsg and
+// recvmmsg it describes only the first message, because these calls may transfer fewer messages than
+// requested.
 type message struct {
-	header               uint64 // 0: the call has none
-	name, nameSize       uint64 // to receive, nameSize is a pointer
+	header               uint64 // address of the msghdr; 0 if the call has none
+	name, nameSize       uint64 // in a receiving call, nameSize is a pointer
 	control, controlSize uint64
 	data                 []unix.RemoteIovec
-	size                 int // of all data, at most maxMessage
+	size                 int // total size of the data, at most maxMessage
 	flags                int
 	several              bool
 }
@@ -95,7 +96,7 @@ func (w *Worker) send(c *call) error {
 	if err := c.copy(unix.ProcessVMReadv, data, m.data); err != nil {
 		return err
 	}
-	if err := unix.Sendto(c.socket.fd, data, m.flags|unix.MSG_DONTWAIT, sock.Sockaddr(at)); err != nil { // loopback always has room
+	if err := unix.Sendto(c.socket.fd, data, m.flags|unix.MSG_DONTWAIT, sock.Sockaddr(at)); err != nil { // sending on loopback never blocks
 		return err
 	}
 	return c.moved(m, m.size)

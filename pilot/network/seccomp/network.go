@@ -18,22 +18,22 @@ import (
 
 const (
 	privateBase  = 198<<24 | 18<<16
-	loopbackBase = 127<<24 | 16<<16 // programs use lower addresses
-	blockSize    = 1 << 12          // a job takes whole blocks of addresses
+	loopbackBase = 127<<24 | 16<<16 // other programs use the lower addresses
+	blockSize    = 1 << 12          // a job reserves whole blocks of addresses
 	blocks       = (255 - 16) << 16 / blockSize
-	pilotOffset  = 254 // of the address of the pilot's own sockets, which no worker has
+	pilotOffset  = 254 // offset of the address of the pilot's own sockets, which no worker has
 )
 
 // A Network is the part of a job's network on one pilot.
 type Network struct {
-	base, size uint32         // of its range of loopback addresses
-	locks      []net.Listener // tell other pilots of the host that the range is taken
+	base, size uint32         // the job's range of loopback addresses
+	locks      []net.Listener // mark the range as taken for other pilots of the host
 	hold       *sock.Hold
-	link       sock.Link // of each worker, but for the addresses
+	link       sock.Link // template for each worker's interface, without the addresses
 
 	mu       sync.Mutex
 	workers  map[netip.Addr]*Worker
-	byWanted map[endpoint]binding // by the worker's address and the port that it believes to have
+	byWanted map[endpoint]binding // by the worker's address and the port that the program sees
 	byActual map[endpoint]binding
 }
 
@@ -42,15 +42,15 @@ type endpoint struct {
 	netip.AddrPort
 }
 
-// A binding is a port that a worker has bound. It stays when the socket is closed.
+// A binding is a port that a worker has bound. It remains after the socket is closed.
 type binding struct {
 	worker *Worker
 	cookie uint64
-	wanted netip.AddrPort // as the program said it, perhaps with 0.0.0.0
-	actual netip.AddrPort // where the socket is reached
+	wanted netip.AddrPort // address that the program requested, possibly 0.0.0.0
+	actual netip.AddrPort // address at which the socket is really reached
 }
 
-// New takes loopback addresses for a job of so many workers.
+// New reserves loopback addresses for a job with the given number of workers.
 func New(ctx context.Context, workers int) (n *Network, err error) {
 	n = &Network{workers: make(map[netip.Addr]*Worker), byWanted: make(map[endpoint]binding), byActual: make(map[endpoint]binding)}
 	n.link.Name, n.link.Index = sock.Interface()
@@ -64,7 +64,8 @@ func New(ctx context.Context, workers int) (n *Network, err error) {
 	return n, nil
 }
 
-// lock takes blocks in a row. Its locks are abstract sockets, which go with the process.
+// lock reserves count consecutive blocks. The locks are abstract Unix sockets, which disappear when the
+// process exits.
 func (n *Network) lock(count uint32) bool {
 	for range 100 {
 		first := rand.Uint32N(blocks - count)
@@ -101,7 +102,7 @@ func address(n uint32) netip.Addr {
 	return netip.AddrFrom4([4]byte(binary.BigEndian.AppendUint32(nil, n)))
 }
 
-// loopback returns the address that stands for a worker's on this host.
+// loopback returns the loopback address that represents the worker address a on this host.
 func (n *Network) loopback(a netip.Addr) netip.Addr { return address(number(a) - privateBase + n.base) }
 
 // has reports whether an address lies in the job's range.
@@ -111,10 +112,10 @@ func (n *Network) pilot(port uint16) netip.AddrPort {
 	return netip.AddrPortFrom(address(n.base+pilotOffset), port)
 }
 
-// closedPort is where every connect is refused.
+// closedPort returns an address at which every connection is refused.
 func (n *Network) closedPort() netip.AddrPort { return n.pilot(0) }
 
-// shown returns what programs are told in place of an address of the kernel.
+// shown translates an address from the kernel into the address that programs should see.
 func (n *Network) shown(udp bool, a netip.AddrPort) netip.AddrPort {
 	if !n.has(a.Addr()) {
 		return a

@@ -14,21 +14,22 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
-// maxProxies bounds the proxies of a worker. The one that was not used for longest goes first.
+// maxProxies limits the proxies of a worker. The least recently used proxy is closed first.
 const maxProxies = 1024
 
-// A proxy is a UDP socket of the pilot that stands for one address, towards one worker.
+// A proxy is a UDP socket of the pilot that represents one remote address to one worker.
 type proxy struct {
 	conn       *net.UDPConn
 	at, remote netip.AddrPort
-	used       time.Time // the worker's lock guards it
+	used       time.Time // time of the last use; guarded by Worker.mu
 }
 
-// datagramTarget returns where the kernel is to send a socket's datagrams for an address, or errPass.
+// datagramTarget returns the address to which the kernel should send the datagrams that s addresses to the
+// address to. It returns errPass if no translation is needed.
 func (w *Worker) datagramTarget(s socket, to netip.AddrPort) (netip.AddrPort, error) {
 	local := s.local()
 	_, own := w.onLocalhost(true, to)
-	confined := w.net.has(local.Addr()) // on loopback it reaches no other host by itself
+	confined := w.net.has(local.Addr()) // a socket bound to loopback cannot reach other hosts directly
 	if !own && !confined && !roster.Private(to.Addr()) && to.Port() != sock.DNSPort {
 		return to, errPass
 	}
@@ -47,7 +48,7 @@ func (w *Worker) datagramTarget(s socket, to netip.AddrPort) (netip.AddrPort, er
 	return p.at, nil
 }
 
-// Deliver gives a datagram to a port of the worker.
+// Deliver delivers a datagram to a port of the worker.
 func (w *Worker) Deliver(from netip.AddrPort, port uint16, data []byte) {
 	if b, ok := w.bound(true, port); ok {
 		if p, err := w.proxy(from); err == nil {
@@ -101,7 +102,8 @@ func (w *Worker) closeProxies() {
 
 func (p *proxy) stop() { _ = p.conn.SetReadDeadline(time.Now()) }
 
-// forward passes on what the worker sends to a proxy, up to its last datagram.
+// forward forwards the datagrams that the worker sends to a proxy. When it is stopped, it first drains the
+// queued datagrams.
 func (w *Worker) forward(p *proxy) {
 	defer p.conn.Close()
 	raw, _ := p.conn.SyscallConn()
@@ -113,7 +115,8 @@ func (w *Worker) forward(p *proxy) {
 	})
 }
 
-// forwardOne reports whether a datagram was there. A proxy that waits has no buffer.
+// forwardOne forwards one datagram, and reports false if none was queued. It allocates a buffer per
+// datagram, so that an idle proxy holds none.
 func (w *Worker) forwardOne(p *proxy, fd int) bool {
 	size, _, err := unix.Recvfrom(fd, nil, unix.MSG_PEEK|unix.MSG_TRUNC)
 	if err != nil {

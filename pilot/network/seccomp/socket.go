@@ -15,7 +15,7 @@ import (
 // A socket is the pilot's copy of a descriptor of a program.
 type socket struct {
 	fd           int
-	cookie       uint64 // names it for as long as the host runs; 0: there is no socket
+	cookie       uint64 // identifies the socket until the host reboots; 0 means no socket
 	v6, tcp, udp bool
 }
 
@@ -24,7 +24,7 @@ func descriptorOf(thread, fd int) (int, error) {
 	const ofThread = unix.O_EXCL // PIDFD_THREAD, Linux 6.9
 	process, err := unix.PidfdOpen(thread, ofThread)
 	if err != nil {
-		process, err = unix.PidfdOpen(thread, 0) // works for the first thread
+		process, err = unix.PidfdOpen(thread, 0) // works for the main thread
 	}
 	if err != nil {
 		process, err = unix.PidfdOpen(int(status(thread)("Tgid", 10)), 0)
@@ -71,7 +71,7 @@ func (s socket) blocks() bool {
 	return flags&unix.O_NONBLOCK == 0
 }
 
-// state returns that of a TCP socket.
+// state returns the TCP state of the socket.
 func (s socket) state() uint8 {
 	info, err := unix.GetsockoptTCPInfo(s.fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 	if err != nil {
@@ -110,7 +110,7 @@ func (s socket) bind(a netip.Addr, port uint16) error {
 	return s.withAddr(unix.SYS_BIND, s.encode(netip.AddrPortFrom(a, port)))
 }
 
-// connect never blocks.
+// connect starts to connect the socket. It never blocks.
 func (s socket) connect(to netip.AddrPort) error {
 	if s.tcp && s.blocks() && unix.SetNonblock(s.fd, true) == nil {
 		defer unix.SetNonblock(s.fd, false) //nolint:errcheck // it has just worked
@@ -118,7 +118,7 @@ func (s socket) connect(to netip.AddrPort) error {
 	return s.withAddr(unix.SYS_CONNECT, s.encode(to))
 }
 
-// ready returns which events a descriptor has, or gets within some milliseconds.
+// ready polls fd for up to wait milliseconds and returns the events that occurred.
 func ready(fd int, events int16, wait int) int16 {
 	list := []unix.PollFd{{Fd: int32(fd), Events: events}}
 	for {

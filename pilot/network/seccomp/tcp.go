@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/network/tunnel"
 )
 
-// Dial connects to a port of the worker, from the address of another.
+// Dial connects to a port of the worker, with another worker's address as the source.
 func (w *Worker) Dial(ctx context.Context, from netip.AddrPort, port uint16) (net.Conn, error) {
 	b, ok := w.bound(false, port)
 	if !ok {
@@ -36,7 +36,7 @@ func (w *Worker) DialOwn(ctx context.Context, port uint16) (net.Conn, error) {
 	return host.Dial(ctx, sock.Localhost(0), sock.Localhost(port))
 }
 
-// Divert sends the worker's connects to a port of localhost to the router.
+// Divert passes the worker's connections to a port of localhost to the router.
 func (w *Worker) Divert(port uint16) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -44,7 +44,8 @@ func (w *Worker) Divert(port uint16) error {
 	return nil
 }
 
-// target returns where the kernel is to connect a TCP socket to; the zero value if nothing changes.
+// target returns the address to which the kernel should connect a TCP socket, or the zero value if no
+// translation is needed.
 func (w *Worker) target(to netip.AddrPort) netip.AddrPort {
 	w.mu.Lock()
 	diverted := isLocalhost(to.Addr()) && w.diverted[to.Port()]
@@ -67,7 +68,7 @@ func (w *Worker) target(to netip.AddrPort) netip.AddrPort {
 func (w *Worker) connect(c *call) error {
 	raw, to := c.readAddr(c.args[1], c.args[2])
 	if !to.IsValid() && bytes.Contains(raw, []byte("/io.systemd.Resolve\x00")) {
-		return unix.ECONNREFUSED // it knows no workers; the C library then asks by DNS
+		return unix.ECONNREFUSED // systemd-resolved knows no workers; the C library falls back to DNS
 	}
 	if !to.IsValid() || !c.take() || c.socket.onlyV6() {
 		return errPass
@@ -82,13 +83,13 @@ func (w *Worker) connect(c *call) error {
 	}
 	at := w.target(to)
 	if !at.IsValid() && to.Addr().Is4() && to.Addr().IsGlobalUnicast() && w.net.has(s.local().Addr()) {
-		at = w.net.hold.Addr // it is bound to loopback, and reaches no other host by itself
+		at = w.net.hold.Addr // a socket bound to loopback cannot reach other hosts directly
 	}
 	if !s.tcp || !at.IsValid() {
 		return errPass
 	}
 	if local := s.local(); roster.Private(to.Addr()) && local.Addr().IsUnspecified() && local.Port() == 0 {
-		_ = unix.SetsockoptInt(s.fd, unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1) // then ports are used again sooner
+		_ = unix.SetsockoptInt(s.fd, unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1) // lets the kernel reuse ports sooner
 		if err := s.bind(w.net.loopback(w.addr), 0); err != nil {
 			return err
 		}
@@ -98,7 +99,7 @@ func (w *Worker) connect(c *call) error {
 		defer w.connecting.Unlock()
 		return s.connect(at)
 	}
-	blocks := s.blocks() // before a refusal changes that for a moment
+	blocks := s.blocks() // read this first, because refuse changes it briefly
 	err := connect()
 	if errors.Is(err, unix.EINPROGRESS) && at == w.net.hold.Addr {
 		w.route(c, to)
@@ -107,15 +108,15 @@ func (w *Worker) connect(c *call) error {
 		return err
 	}
 	return &blocked{unix.EPOLLOUT, unix.SO_SNDTIMEO, unix.EINPROGRESS, func() error {
-		if err := connect(); !sock.InProgress(err) { // tells how it went
+		if err := connect(); !sock.InProgress(err) { // a repeated connect returns the outcome
 			return err
 		}
 		return unix.EAGAIN
 	}}
 }
 
-// route gives a connect that is in progress to the router. The pilot keeps no copy of the socket
-// meanwhile: the program may close it, and must then get no more events of it.
+// route passes a connect that is in progress to the router. The pilot keeps no copy of the socket in the
+// meantime, because the program may close the socket and must then get no more events for it.
 func (w *Worker) route(c *call, to netip.AddrPort) {
 	from, cookie, thread, number := c.socket.local(), c.socket.cookie, int(c.thread), int(int32(c.args[0]))
 	w.mu.Lock()
@@ -137,7 +138,7 @@ func (w *Worker) route(c *call, to netip.AddrPort) {
 			if !w.stillWaits(from, &to) || w.refuse(socketOf(thread, number), cookie) {
 				return
 			}
-			if conn, err := accept(); err == nil { // the socket has another number by now
+			if conn, err := accept(); err == nil { // the socket has another descriptor number by now
 				tunnel.Reset(conn)
 			}
 		},
@@ -151,8 +152,9 @@ func (w *Worker) route(c *call, to netip.AddrPort) {
 	})
 }
 
-// stillWaits reports whether a connect is the newest from its address. A program may have given
-// it up, and its port may be that of a connect to another worker now.
+// stillWaits reports whether a connect is the newest one from its address, and if so removes it from
+// w.waiting. The program may have abandoned the connect, and its port may now belong to a connect to
+// another worker.
 func (w *Worker) stillWaits(from netip.AddrPort, to *netip.AddrPort) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -163,8 +165,8 @@ func (w *Worker) stillWaits(from netip.AddrPort, to *netip.AddrPort) bool {
 	return true
 }
 
-// refuse ends a connect that is in progress with ECONNREFUSED: it takes the connect back, and
-// connects to a closed port. It closes s, and reports whether that was the socket meant.
+// refuse makes a connect that is in progress fail with ECONNREFUSED. It aborts the connect and then
+// connects to a closed port. It closes s, and reports whether s was the socket identified by cookie.
 func (w *Worker) refuse(s socket, cookie uint64) bool {
 	if s.cookie == 0 {
 		return false

@@ -31,26 +31,26 @@ type Worker struct {
 	name    string
 	addr    netip.Addr
 	router  sock.Router
-	entry   *net.UnixListener // where processes hand in their filters
+	entry   *net.UnixListener // socket through which processes hand over their filters
 	life    context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
 	connecting sync.Mutex          // held while the state of a connect is changed or read
-	accepting  sync.Mutex          // held from a look at a listener to the accept, which must not block
-	unclaimed  map[uint64]accepted // by listener: a connection whose accept a signal has interrupted; accepting guards it
+	accepting  sync.Mutex          // held from polling a listener until the accept, which must not block
+	unclaimed  map[uint64]accepted // by listener: a connection whose accept was interrupted; guarded by accepting
 
 	mu       sync.Mutex
-	peers    map[uint64]*netip.AddrPort         // what sockets that the router has connected believe to be connected to
-	waiting  map[netip.AddrPort]*netip.AddrPort // the same by their own address, while the connect is in progress
+	peers    map[uint64]*netip.AddrPort         // by cookie: the peer that the program sees for a routed socket
+	waiting  map[netip.AddrPort]*netip.AddrPort // the same peers by local address, while the connect is in progress
 	diverted map[uint16]bool                    // ports of localhost that go to the router
 	reserved map[uint16]net.Listener            // locks on ports of the host, see [Worker.reserve]
-	netlink  map[uint64]int                     // the sockets that stand for netlink ones, and their port ids
-	proxies  map[netip.AddrPort]*proxy          // by the address that they stand for
+	netlink  map[uint64]int                     // by cookie: port IDs of the sockets that emulate netlink sockets
+	proxies  map[netip.AddrPort]*proxy          // by the remote address that they represent
 	proxyAt  map[netip.AddrPort]*proxy
 }
 
-// Add adds a worker, in place of an earlier one of its rank.
+// Add adds a worker, which replaces any earlier worker of the same rank.
 func (n *Network) Add(ctx context.Context, rank int, router sock.Router) (*Worker, error) {
 	entry, err := net.ListenUnix("unix", &net.UnixAddr{Name: "@zorilla-" + rand.Text()})
 	if err != nil {
@@ -73,7 +73,7 @@ func (n *Network) Add(ctx context.Context, rank int, router sock.Router) (*Worke
 // Socket returns the name that [Install] needs.
 func (w *Worker) Socket() string { return w.entry.Addr().String() }
 
-// Close ends the worker's network. Calls of its processes fail from now on.
+// Close removes the worker from the network. The intercepted calls of its processes fail from now on.
 func (w *Worker) Close() {
 	w.cancel()
 	w.entry.Close()
@@ -96,7 +96,7 @@ func (w *Worker) Close() {
 	}
 }
 
-// admit takes the filters of this user's processes.
+// admit accepts filters from the processes of this user.
 func (w *Worker) admit() {
 	for {
 		conn, err := w.entry.AcceptUnix()
@@ -135,13 +135,13 @@ func (w *Worker) takeFilter(conn net.Conn, pid int) error {
 	if err != nil {
 		return fmt.Errorf("pidfd_getfd: %w; it needs Linux 5.9 and kernel.yama.ptrace_scope 0 or 1", err)
 	}
-	_ = unix.IoctlSetInt(fd, unix.SECCOMP_IOCTL_NOTIF_SET_FLAGS, unix.SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP) // Linux 6.6: faster
+	_ = unix.IoctlSetInt(fd, unix.SECCOMP_IOCTL_NOTIF_SET_FLAGS, unix.SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP) // speeds up notifications on Linux 6.6 and later
 	_ = unix.SetNonblock(fd, true)
 	w.running.Go(func() { w.serve(os.NewFile(uintptr(fd), "filter")) })
 	return nil
 }
 
-// serve answers the calls under one filter, until no process has it any more.
+// serve answers the calls of one filter until no process uses the filter any more.
 func (w *Worker) serve(listener *os.File) {
 	defer listener.Close()
 	defer context.AfterFunc(w.life, func() { listener.Close() })()
@@ -173,7 +173,7 @@ func (w *Worker) serve(listener *os.File) {
 	}
 }
 
-// handle never blocks.
+// handle dispatches a call to its handler. It never blocks.
 func (w *Worker) handle(c *call) error {
 	switch c.number {
 	case unix.SYS_BIND:

@@ -8,20 +8,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The parts of messages of rtnetlink(7).
+// This file encodes the parts of rtnetlink(7) messages.
 
-// Uint16 encodes a number as the kernel has it.
+// Uint16 encodes n in native byte order.
 func Uint16(n int) []byte { return binary.NativeEndian.AppendUint16(nil, uint16(n)) }
 
-// Uint32 encodes a number as the kernel has it.
+// Uint32 encodes n in native byte order.
 func Uint32(n int) []byte { return binary.NativeEndian.AppendUint32(nil, uint32(n)) }
 
-// Message returns a whole message.
+// Message returns a netlink message with its header.
 func Message(kind, flags, seq, port int, body []byte) []byte {
 	return slices.Concat(Uint32(unix.NLMSG_HDRLEN+len(body)), Uint16(kind), Uint16(flags), Uint32(seq), Uint32(port), body)
 }
 
-// Attr returns an attribute.
+// Attr returns a padded netlink attribute whose value is the concatenation of parts.
 func Attr(kind int, parts ...[]byte) []byte {
 	data := slices.Concat(parts...)
 	return slices.Concat(Uint16(4+len(data)), Uint16(kind), data, make([]byte, -len(data)&3))

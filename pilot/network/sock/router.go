@@ -5,16 +5,17 @@ import (
 	"net/netip"
 )
 
-// A Router takes what one worker sends from a port of its own. Its methods do not block.
+// A Router handles the traffic that one worker sends. The port argument is the worker's source port. The
+// methods do not block.
 type Router interface {
 	// Connect makes a TCP connection for the worker.
 	Connect(port uint16, to netip.AddrPort, c Pending)
-	// Send sends a datagram, or drops it. It does not keep data.
+	// Send sends a datagram, or drops it. It does not retain data.
 	Send(port uint16, to netip.AddrPort, data []byte)
 }
 
-// Pending is a worker's connect that is in progress. The router calls Accept or Refuse, and Done
-// when the connection is over.
+// Pending is a worker's connect that is in progress. The router calls Accept or Refuse, and calls Done
+// when the connection has ended.
 type Pending struct {
 	Accept func() (net.Conn, error) // returns the pilot's end
 	Refuse func()
@@ -29,13 +30,13 @@ const (
 	DNSPort     = 53
 )
 
-// Localhost returns a port of 127.0.0.1.
+// Localhost returns the address 127.0.0.1:port.
 func Localhost(port uint16) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), port)
 }
 
-// Interface returns the name and index of a worker's interface. They are those of a real one,
-// because programs also look into /sys/class/net, which stays the host's.
+// Interface returns the name and index of a worker's interface. They are copied from a real interface,
+// because programs also read /sys/class/net, which still shows the host's interfaces.
 func Interface() (name string, index int) {
 	all, _ := net.Interfaces()
 	for _, i := range all {

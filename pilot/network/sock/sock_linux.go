@@ -11,10 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// connectTimeout bounds a connect within the host, which waits only for a listener's full queue.
+// connectTimeout is the timeout for a connect within the host, which waits only if the listener's queue is
+// full.
 const connectTimeout = 2 * time.Minute
 
-// A Maker makes TCP sockets that do not block, in some network namespace.
+// A Maker creates non-blocking TCP sockets in a particular network namespace.
 type Maker func() (fd int, err error)
 
 // Host is the [Maker] of the pilot's own namespace.
@@ -27,7 +28,7 @@ func Sockaddr(a netip.AddrPort) unix.Sockaddr {
 	return &unix.SockaddrInet4{Addr: a.Addr().As4(), Port: int(a.Port())}
 }
 
-// AddrPort converts an address of IPv4 or IPv6; others give the zero value.
+// AddrPort converts an IPv4 or IPv6 address. It returns the zero value for other families.
 func AddrPort(sa unix.Sockaddr) netip.AddrPort {
 	switch sa := sa.(type) {
 	case *unix.SockaddrInet4:
@@ -38,13 +39,13 @@ func AddrPort(sa unix.Sockaddr) netip.AddrPort {
 	return netip.AddrPort{}
 }
 
-// Local returns what a socket is bound to.
+// Local returns the local address of a socket.
 func Local(fd int) netip.AddrPort {
 	sa, _ := unix.Getsockname(fd)
 	return AddrPort(sa)
 }
 
-// bound returns a socket at an address, which other sockets of this user may have too.
+// bound returns a socket bound to at. Other sockets of this user may share the address.
 func (m Maker) bound(at netip.AddrPort) (int, error) {
 	fd, err := m()
 	if err != nil {
@@ -76,7 +77,7 @@ func (m Maker) Dial(ctx context.Context, from, to netip.AddrPort) (net.Conn, err
 	_ = f.SetWriteDeadline(time.Now().Add(connectTimeout))
 	defer context.AfterFunc(ctx, func() { _ = f.SetWriteDeadline(time.Now()) })()
 	late := raw.Write(func(uintptr) bool {
-		err = unix.Connect(fd, Sockaddr(to)) // a further call tells how the first one went
+		err = unix.Connect(fd, Sockaddr(to)) // a repeated call returns the outcome of the first
 		return !InProgress(err)
 	})
 	if err := errors.Join(late, err); err != nil {
@@ -85,7 +86,7 @@ func (m Maker) Dial(ctx context.Context, from, to netip.AddrPort) (net.Conn, err
 	return net.FileConn(f)
 }
 
-// DialFrom is Dial that takes another port to connect from if the wanted one cannot be had.
+// DialFrom is like Dial, but uses another source port if the requested one is unavailable.
 func (m Maker) DialFrom(ctx context.Context, from, to netip.AddrPort) (net.Conn, error) {
 	c, err := m.Dial(ctx, from, to)
 	if errors.Is(err, unix.EADDRINUSE) || errors.Is(err, unix.EADDRNOTAVAIL) || errors.Is(err, unix.EACCES) {
@@ -94,7 +95,7 @@ func (m Maker) DialFrom(ctx context.Context, from, to netip.AddrPort) (net.Conn,
 	return c, err
 }
 
-// InProgress reports whether the result of a connect says that it goes on.
+// InProgress reports whether err means that a connect is still in progress.
 func InProgress(err error) bool {
 	return errors.Is(err, unix.EINPROGRESS) || errors.Is(err, unix.EALREADY)
 }
@@ -106,14 +107,14 @@ type Hold struct {
 	filler   net.Conn
 }
 
-// Hold makes one at an address; port 0 means any.
+// Hold creates a Hold at an address. Port 0 means any free port.
 func (m Maker) Hold(ctx context.Context, at netip.AddrPort) (*Hold, error) {
 	fd, err := m.bound(at)
 	if err != nil {
 		return nil, err
 	}
 	h := &Hold{listener: fd}
-	if err = unix.Listen(fd, 1); err == nil { // without SYN cookies a queue of length 0 takes nobody
+	if err = unix.Listen(fd, 1); err == nil { // without SYN cookies, a queue of length 0 accepts no connection
 		h.Addr = Local(fd)
 		h.filler, err = m.Dial(ctx, netip.AddrPortFrom(at.Addr(), 0), h.Addr)
 	}

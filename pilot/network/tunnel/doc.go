@@ -1,13 +1,14 @@
-// Package tunnel carries one TCP connection of a worker between two pilots, over a stream that may
-// break and be replaced.
+// Package tunnel carries one TCP connection of a worker between two pilots, over a stream that may break
+// and be replaced.
 //
 //	worker ── socket ── Tunnel ══ stream, then another ══ Tunnel ── socket ── worker
 //
-// Both ends are the same. What an end reads from its socket becomes frames: data, and last an end
-// or a reset. It keeps each frame until the other end has written it to its own socket and said
-// so. On a new stream it sends again all that it keeps, and the other end skips what it has had.
+// The two ends are symmetric. Each end turns the data that it reads from its socket into data frames,
+// followed by an end frame or a reset frame. It retains each frame until the other end has written the
+// frame to its own socket and acknowledged it. On a new stream it retransmits all retained frames, and the
+// other end skips duplicates.
 //
-// The one rule to know: an end reads its socket only while what it keeps fits a window, which
-// follows what the other worker has lately taken. So a slow reader slows the writer down, and
-// the stream is always read: neither direction holds up the other.
+// An end reads its socket only while the retained frames fit in a window, whose size follows the recent
+// throughput to the other worker. A slow reader therefore slows the writer down. The stream itself is
+// always read, so neither direction blocks the other.
 package tunnel

@@ -7,15 +7,16 @@ import (
 	"time"
 )
 
-// A frame is a kind, a number of four bytes, and for kindData so many bytes. Counts of frames wrap around.
+// A frame consists of a kind byte and a four-byte number. For kindData, the number is the length of the
+// data that follows. Frame counts wrap around.
 type frame []byte
 
 const (
 	kindData  = iota + 1
 	kindEnd   // the worker sends no more
 	kindReset // the connection is broken
-	kindAck   // so many frames of the three kinds above were delivered
-	kindStart // so many of them came before the next one
+	kindAck   // the number counts the delivered frames of the three kinds above
+	kindStart // the number counts the frames of those kinds that precede the next one
 
 	headerSize = 5
 	smallFrame = 2 << 10
@@ -27,26 +28,26 @@ func header(kind byte, n uint32) frame { return binary.BigEndian.AppendUint32(fr
 func (f frame) kind() byte     { return f[0] }
 func (f frame) number() uint32 { return binary.BigEndian.Uint32(f[1:]) }
 
-// cost is about how much memory a frame takes while it waits.
+// cost estimates the memory that a buffered frame uses.
 func (f frame) cost() int { return len(f) + 64 }
 
-// Bounds on frames that wait, in bytes.
+// Limits on buffered frames, in bytes.
 const (
-	ackAfter  = 16 << 10  // delivered, until the sender is told
-	reserved  = 32 << 10  // what a tunnel may keep whatever the others do
-	minWindow = 512 << 10 // of one tunnel
+	ackAfter  = 16 << 10  // delivered bytes that trigger an acknowledgement
+	reserved  = 32 << 10  // bytes that a tunnel may retain regardless of other tunnels
+	minWindow = 512 << 10 // per tunnel
 	maxWindow = 64 << 20
-	maxKept   = 128 << 20 // of all tunnels, to send
-	maxQueued = 1 << 30   // of all tunnels, to deliver; peers that keep to their windows stay far below
+	maxKept   = 128 << 20 // unacknowledged frames of all tunnels
+	maxQueued = 1 << 30   // undelivered frames of all tunnels; peers that obey their windows stay far below
 )
 
-// Buffers is the memory that the tunnels of one pilot share. The zero value is ready.
+// Buffers is the memory that the tunnels of one pilot share. The zero value is ready to use.
 type Buffers struct {
 	kept, queued atomic.Int64
 	large        sync.Pool // of *[largeFrame]byte
 }
 
-// Held returns how many bytes wait in all tunnels.
+// Held returns the number of bytes buffered in all tunnels.
 func (b *Buffers) Held() int64 { return b.kept.Load() + b.queued.Load() }
 
 func (b *Buffers) get(size int) frame {
@@ -65,12 +66,13 @@ func (b *Buffers) put(f frame) {
 	}
 }
 
-// A window says how much a tunnel may keep: what was acknowledged in the last few round trips. It
-// doubles each round trip while it limits the sender, and does not shrink while nothing is sent.
+// A window limits the unacknowledged bytes of a tunnel to roughly the amount acknowledged in the last few
+// round trips. It doubles each round trip while it limits the sender, and does not shrink while nothing is
+// sent.
 type window struct {
 	period      time.Duration
 	began       time.Time
-	now, before int // bytes in this period and in the last one
+	now, before int // bytes acknowledged in this period and in the previous one
 }
 
 func (w *window) size() int { return min(minWindow+max(w.now, w.before), maxWindow) }

@@ -5,17 +5,18 @@ import (
 	"time"
 )
 
-// resetGrace is how long a worker has to take what was sent before a reset.
+// resetGrace is how long a worker has to read the data that precedes a reset.
 const resetGrace = time.Second
 
-// A Stream leads to the tunnel's other end. Close and Reset do not block, and make Read and
-// Write fail. After Close what was written still arrives.
+// A Stream connects the two ends of a tunnel. Close and Reset do not block, and make Read and Write fail.
+// Data written before Close is still delivered.
 type Stream interface {
 	io.ReadWriteCloser
 	Reset()
 }
 
-// Cancel resets the connection at the other end of a stream, for which there is none at this end.
+// Cancel resets the connection at the other end of s, and closes s. It is used when this end has no
+// connection for the stream.
 func Cancel(s Stream) {
 	if _, err := s.Write(append(header(kindStart, 0), header(kindReset, 0)...)); err == nil {
 		late := time.AfterFunc(Patience, s.Reset)
@@ -25,8 +26,8 @@ func Cancel(s Stream) {
 	s.Close()
 }
 
-// Carry uses a stream, in place of the one before, until it breaks or the connection ends, and
-// reports whether the connection has ended. Setup is how long it took to open the stream: some round trips.
+// Carry replaces the tunnel's stream by s, and uses it until it breaks or the connection ends. It reports
+// whether the connection has ended. setup is the time that it took to open s, which is a few round trips.
 func (t *Tunnel) Carry(s Stream, setup time.Duration) (ended bool) {
 	t.mu.Lock()
 	t.setStream(s)
@@ -79,7 +80,7 @@ func (t *Tunnel) release(s Stream) {
 	}
 }
 
-// finished reports whether nothing is left to do but, perhaps, to acknowledge.
+// finished reports whether all work is done, except possibly a last acknowledgement.
 func (t *Tunnel) finished() bool {
 	return t.got == kindReset || len(t.kept) == 0 && (t.last == kindReset || t.last == kindEnd && t.got == kindEnd)
 }
@@ -102,7 +103,7 @@ func (t *Tunnel) send(s Stream) {
 			f, t.untold = header(kindAck, t.delivered), 0
 		case t.finished():
 			return
-		case ahead < 0: // an earlier stream has brought them
+		case ahead < 0: // an earlier stream has already delivered these frames
 			f, next = header(kindStart, t.acked), t.acked
 		case ahead < len(t.kept):
 			f = t.kept[ahead]
@@ -178,7 +179,7 @@ func (t *Tunnel) enqueue(number uint32, f frame) (valid bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if number != t.received {
-		return int32(number-t.received) < 0 // it came before
+		return int32(number-t.received) < 0 // a duplicate is valid
 	}
 	if t.closed || t.queuedCost > 2*maxWindow || t.queuedCost > 2*reserved && t.buffers.queued.Load() > maxQueued {
 		return false

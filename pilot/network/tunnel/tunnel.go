@@ -10,7 +10,7 @@ import (
 // Patience is how long a tunnel waits for another stream before it resets its connection.
 const Patience = time.Minute
 
-// A Tunnel is one end of a connection. Its methods may be called from any goroutine.
+// A Tunnel is one end of a connection. It is safe for concurrent use.
 type Tunnel struct {
 	local    net.Conn
 	buffers  *Buffers
@@ -21,26 +21,27 @@ type Tunnel struct {
 
 	mu                         sync.Mutex
 	mayRead, maySend, mayWrite sync.Cond
-	stream                     Stream // nil: it has none
+	stream                     Stream // the current stream, or nil
 	giveUp                     *time.Timer
 	closed                     bool
-	broken                     bool // the socket takes no more
+	broken                     bool // a write to the socket has failed
 
-	kept     []frame // not acknowledged
+	kept     []frame // unacknowledged frames
 	keptCost int
-	acked    uint32 // frames before those
-	last     byte   // the kind of the newest one
+	acked    uint32 // number of frames before kept
+	last     byte   // kind of the newest frame added to kept
 	window   window
 
-	queue      []frame // not delivered
+	queue      []frame // received frames not yet written to the socket
 	queuedCost int
 	received   uint32
 	delivered  uint32
-	untold     int  // cost of what was delivered and not acknowledged
+	untold     int  // cost of the frames delivered but not yet acknowledged
 	got        byte // the kind of the last delivered frame
 }
 
-// New makes a tunnel for a worker's connection, and closes that in the end. It waits for [Tunnel.Carry].
+// New returns a tunnel for a worker's connection, and closes the connection when the tunnel ends. The
+// caller supplies a stream with [Tunnel.Carry].
 func New(local net.Conn, b *Buffers) *Tunnel {
 	t := &Tunnel{local: local, buffers: b, done: make(chan struct{}), flushed: make(chan struct{})}
 	t.mayRead.L, t.maySend.L, t.mayWrite.L = &t.mu, &t.mu, &t.mu
@@ -52,13 +53,15 @@ func New(local net.Conn, b *Buffers) *Tunnel {
 	return t
 }
 
-// Done is closed when the connection has ended.
+// Done returns a channel that is closed when the connection has ended.
 func (t *Tunnel) Done() <-chan struct{} { return t.done }
 
-// Flushed is closed when the worker sends no more and all has arrived, or never will.
+// Flushed returns a channel that is closed when the worker has finished sending and all its data has been
+// delivered, or when the connection has ended.
 func (t *Tunnel) Flushed() <-chan struct{} { return t.flushed }
 
-// Abort ends the connection now. The worker sees a reset, unless it has got all that was sent to it.
+// Abort ends the connection immediately. The worker sees a reset, unless it has already received the end
+// of the data.
 func (t *Tunnel) Abort() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -93,7 +96,7 @@ func Reset(c net.Conn) {
 	c.Close()
 }
 
-// CloseWrite ends the writing half of a connection, or all of one that has no halves.
+// CloseWrite shuts down the writing side of c. If c does not support that, it closes c.
 func CloseWrite(c net.Conn) error {
 	if half, ok := c.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -101,7 +104,8 @@ func CloseWrite(c net.Conn) error {
 	return c.Close()
 }
 
-// readLocal makes frames of what the worker sends. A connection that says little holds a small buffer only.
+// readLocal turns the data that the worker sends into frames. A connection with little traffic holds only
+// a small buffer.
 func (t *Tunnel) readLocal() {
 	small := make(frame, smallFrame)
 	for more := false; ; {
@@ -134,7 +138,7 @@ func (t *Tunnel) readLocal() {
 	}
 }
 
-// awaitRoom waits until another frame may be kept, and returns its largest size.
+// awaitRoom waits until there is room for another frame, and returns the maximum size of that frame.
 func (t *Tunnel) awaitRoom() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -142,7 +146,7 @@ func (t *Tunnel) awaitRoom() int {
 		switch {
 		case t.keptCost < t.window.size() && t.buffers.kept.Load() < maxKept:
 			return largeFrame
-		case t.keptCost < reserved || t.closed || t.broken: // a broken socket has little left
+		case t.keptCost < reserved || t.closed || t.broken: // a broken socket has little data left
 			return ackAfter
 		}
 		t.mayRead.Wait()
@@ -200,7 +204,7 @@ func (t *Tunnel) written(f frame, err error) {
 	t.buffers.put(f)
 	if err != nil && !t.broken {
 		t.broken = true
-		t.mayRead.Signal() // readLocal sends what is left, and then the reset
+		t.mayRead.Signal() // readLocal sends the remaining data, and then the reset
 		if t.last == kindEnd {
 			t.keep(header(kindReset, 0))
 		}

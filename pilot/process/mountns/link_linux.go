@@ -12,8 +12,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Link makes the path a symbolic link, with the directories above it that are missing. It refuses
-// a place where another user could replace the link. Remove removes what it has made.
+// Link creates b.Path as a symbolic link to b.Real, and any missing parent directories. It returns an
+// error if another user could replace the link. The returned function removes everything that Link
+// created.
 func Link(b Bind) (remove func(), err error) {
 	var made []string
 	remove = func() {

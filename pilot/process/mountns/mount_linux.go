@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Mount makes the binds in this order. The calling process must have its own mount namespace, and
-// CAP_SYS_ADMIN in it.
+// Mount performs the bind mounts in the given order. The calling process must have its own mount
+// namespace, and CAP_SYS_ADMIN in it.
 func Mount(binds []Bind) error {
 	// One bind may hide the directory of the next, so all are opened first.
 	held := slices.Clone(binds)
@@ -34,7 +34,7 @@ func Mount(binds []Bind) error {
 	return nil
 }
 
-// hold returns a path of a directory that stays good when something is mounted over it.
+// hold opens dir and returns a path to it that remains valid when something is mounted over dir.
 func hold(dir string) (string, error) {
 	fd, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -45,8 +45,8 @@ func hold(dir string) (string, error) {
 
 func bind(from, to string) error { return unix.Mount(from, to, "", unix.MS_BIND|unix.MS_REC, "") }
 
-// mount makes a bind. Where its path does not exist, the deepest directory that does is replaced by
-// one in memory with the same entries, in which the path can be made.
+// mount performs the bind mount. If b.Path does not exist, its deepest existing ancestor is covered with a
+// tmpfs that has the same entries, and b.Path is created there.
 func (b Bind) mount() error {
 	dir := existing(b.Path)
 	if dir == b.Path {
@@ -54,14 +54,14 @@ func (b Bind) mount() error {
 	}
 	at := dir
 	if dir == "/" {
-		at = "/tmp" // nobody sees a mount over the root: the new root is put together here
+		at = "/tmp" // a mount over / is invisible, so the new root is built here
 	}
 	covered, err := hold(at)
 	if err != nil {
 		return err
 	}
 	entries := entriesOf(dir)
-	// It is unbindable at first, so that no bind copies it into itself.
+	// The tmpfs is unbindable at first, so that no recursive bind copies it into itself.
 	if err := cmp.Or(unix.Mount("none", at, "tmpfs", 0, "mode=755"), unix.Mount("", at, "", unix.MS_UNBINDABLE, "")); err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (b Bind) mount() error {
 		return err
 	}
 	if dir == "/" {
-		// The old root stays mounted, for the binds that are yet to be made.
+		// The old root remains mounted, because later binds need it.
 		old, err := os.MkdirTemp(at, ".root")
 		if err = cmp.Or(err, unix.PivotRoot(at, old)); err != nil {
 			return err
@@ -90,12 +90,12 @@ func (b Bind) mount() error {
 	return bind(b.Real, b.Path)
 }
 
-// maxEntries is how many entries of a covered directory are all kept.
+// maxEntries is the largest number of entries for which a covered directory remains fully visible.
 const maxEntries = 256
 
-// entriesOf returns what stays visible of a directory that is to be covered. That is often a cluster's /home,
-// which may have thousands of entries, forbid to list them, or mount each that is touched. Then only
-// those stay that the command or its environment names.
+// entriesOf returns the entries of dir that should remain visible after dir is covered. The directory is
+// often a cluster's /home, which may have thousands of entries, be unreadable, or automount each entry on
+// access. In those cases only the entries named in the command line or the environment are returned.
 func entriesOf(dir string) []fs.DirEntry {
 	var system unix.Statfs_t
 	if unix.Statfs(dir, &system) == nil && system.Type != unix.AUTOFS_SUPER_MAGIC {
@@ -114,7 +114,7 @@ func entriesOf(dir string) []fs.DirEntry {
 	return slices.Collect(maps.Values(named))
 }
 
-// keep shows an entry of a covered directory in the one that covers it.
+// keep makes the entry from, of a covered directory, visible at to, in the covering directory.
 func keep(from, to string, kind fs.FileMode) (err error) {
 	switch kind {
 	case fs.ModeSymlink:

@@ -13,7 +13,7 @@ import (
 // A Bind makes the directory Real appear at Path. Both paths are absolute.
 type Bind struct{ Path, Real string }
 
-// Holds reports whether the path leads to the directory already.
+// Holds reports whether b.Path already refers to the directory b.Real.
 func (b Bind) Holds() bool {
 	here, err := os.Stat(b.Path)
 	if err != nil {
@@ -23,7 +23,7 @@ func (b Bind) Holds() bool {
 	return err == nil && os.SameFile(here, wanted)
 }
 
-// existing returns the deepest directory of a path that this user can see.
+// existing returns the longest prefix of path that is a directory visible to this user.
 func existing(path string) string {
 	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
 		if info, err := os.Stat(path); err == nil && info.IsDir() {

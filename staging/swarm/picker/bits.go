@@ -50,13 +50,13 @@ func (b Bits) Len() (n int) {
 // quarters is the number of bits in [wire.Quarters].
 const quarters = 4
 
-// maskOf returns the pieces of some quarters, in any word of a set.
+// maskOf returns the mask that selects the pieces of the quarters q in any word of a set.
 func maskOf(q wire.Quarters) uint64 { return uint64(q&wire.AllQuarters) * 0x1111111111111111 }
 
-// counts has a counter for each piece of a word: element n holds bit n of all 64.
+// counts holds a counter for each of the 64 pieces of a word. Element n holds bit n of all 64 counters.
 type counts [7]uint64
 
-// add counts the pieces of a word once more, up to [wire.MaxNeighbours] times.
+// add increments the counter of each piece in word. It may be called up to [wire.MaxNeighbours] times.
 func (c *counts) add(word uint64) {
 	for n := 0; word != 0; n++ {
 		c[n], word = c[n]^word, c[n]&word

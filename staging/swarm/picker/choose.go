@@ -9,9 +9,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// assign decides what each source may be asked for: the rule of the package.
+// assign decides which quarters may be requested from each source, by the rules in the package comment.
 func (p *Picker) assign(now time.Duration) {
-	var atSite, atSeniorSites wire.Quarters // what can be expected there
+	var atSite, atSeniorSites wire.Quarters // quarters that working neighbours there will provide
 	for _, s := range p.peers {
 		switch {
 		case !s.works(now):
@@ -36,13 +36,15 @@ func (p *Picker) assign(now time.Duration) {
 	}
 }
 
-// awaitsSenior reports whether it is too early for the first piece from outside: a senior at this site may have all.
+// awaitsSenior reports whether it is too early to request the first piece from another site, because a
+// senior at this site may have all pieces.
 func (p *Picker) awaitsSenior(now time.Duration) bool {
 	return p.far == 0 && slices.ContainsFunc(p.peers, func(s *source) bool { return s.near && s.senior && s.state == opening && s.works(now) })
 }
 
-// opensLater reports whether the stream to a source can wait until the first piece has come: a junior at this site
-// gets its own from members such as this one. So the streams that bring the first pieces open sooner.
+// opensLater reports whether opening the stream to a source can wait until the first piece has arrived.
+// That is so for a junior at this site, which gets its own pieces from members such as this one. The
+// streams that bring the first pieces then open sooner.
 func (p *Picker) opensLater(now time.Duration, s *source) bool {
 	return s.near && !s.senior && s.imports == 0 && p.near == 0 && p.far == 0 && now-p.began < lateLeast
 }
@@ -86,11 +88,12 @@ func (p *Picker) choose(now time.Duration, s *source) (piece int, ok bool) {
 	return piece, alone || now >= p.repeatAt
 }
 
-// maxCompared bounds the pieces among which the rarest is looked for.
+// maxCompared limits how many pieces are compared in the search for the rarest.
 const maxCompared = 64
 
-// rarest returns a wanted piece of a source that the fewest neighbours have, and their number; -1 if there is
-// none. What a neighbour at this site has is not taken from outside.
+// rarest returns a wanted piece of s that the fewest neighbours have, and the number of those neighbours.
+// The piece is -1 if there is none. A piece that a neighbour at this site has is never taken from another
+// site.
 func (p *Picker) rarest(s *source) (piece, fewest int) {
 	piece, fewest = -1, math.MaxInt
 	i, compared, ties, mask := p.rand.IntN(len(p.wanted)), 0, 0, maskOf(s.use)

@@ -7,18 +7,19 @@ import (
 )
 
 const (
-	leastSeniors = 2   // of a vertex
-	spareEdges   = 4   // above its degree, of a vertex that others choose as their senior
-	draws        = 128 // tries to find neighbours for a vertex
+	leastSeniors = 2   // fewest seniors that a vertex should have
+	spareEdges   = 4   // edges beyond the degree that are allowed for giving a vertex its seniors
+	draws        = 128 // random draws in the search for a vertex's neighbours
 )
 
-// A mesh is a random graph in which every vertex but the first has seniors. All have about as many edges: a
-// member with fewer would get less than its share of bandwidth.
+// A mesh is a random graph in which every vertex but the first has seniors, that is, older neighbours. All
+// vertices have about the same number of edges, because a member with fewer would get less than its share
+// of bandwidth.
 type mesh[T any] struct {
 	degree   int
 	rand     *rand.Rand
-	changed  func(T)      // is told whose edges have changed
-	vertices []*vertex[T] // by age
+	changed  func(T)      // called for each vertex whose edges have changed
+	vertices []*vertex[T] // oldest first
 	joins    int
 }
 
@@ -47,7 +48,7 @@ func (g *mesh[T]) remove(v *vertex[T]) {
 	}
 }
 
-// oldest returns the first n vertices, or all.
+// oldest returns the n oldest vertices, or all if there are fewer.
 func (g *mesh[T]) oldest(n int) []*vertex[T] { return g.vertices[:min(n, len(g.vertices))] }
 
 func (g *mesh[T]) index(v *vertex[T]) int {
@@ -55,8 +56,8 @@ func (g *mesh[T]) index(v *vertex[T]) int {
 	return i
 }
 
-// connect gives a vertex the neighbours that it lacks, from among those that are older. Where these have enough, it
-// steps into an edge between two of them.
+// connect gives a vertex the neighbours that it lacks, chosen among the older vertices. If an older vertex
+// already has enough edges, connect splits one of them and links v to both of its ends.
 func (g *mesh[T]) connect(v *vertex[T]) {
 	g.changed(v.of)
 	older := g.vertices[:g.index(v)]

@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// TickEvery is how often [Picker.Tick] is to be called.
+// TickEvery is the interval at which [Picker.Tick] must be called.
 const TickEvery = 100 * time.Millisecond
 
 // Config describes a member of a swarm.
@@ -16,14 +16,14 @@ type Config struct {
 	Site   string
 	Origin wire.NodeID
 	Pieces int
-	Have   Bits // at the start
+	Have   Bits // pieces that the member has at the start
 	Rand   *rand.Rand
 }
 
-// Effects are what a picker wants done, in this order.
+// Effects are the actions that a picker requests. They must be carried out in the order of the fields.
 type Effects struct {
-	Closes []wire.NodeID // streams to end; the picker wants to hear no more of them
-	Opens  []wire.NodeID // streams to open; answered by Opened or Failed
+	Closes []wire.NodeID // streams to close; report no more of their events to the picker
+	Opens  []wire.NodeID // streams to open; report the result with Opened or Failed
 	Asks   []Ask
 }
 
@@ -33,24 +33,25 @@ type Ask struct {
 	wire.PieceWanted
 }
 
-// A Picker decides which pieces one member asks for, and whom. It asks nobody before its first roster.
+// A Picker decides which pieces one member requests, and from which source. It requests nothing before its
+// first roster.
 type Picker struct {
 	site    string
 	rand    *rand.Rand
-	have    Bits // replaced, never changed
-	wanted  Bits // missing, and not expected of any source that is in time
+	have    Bits // replaced on change, never modified in place
+	wanted  Bits // missing pieces that are not requested from a source that is on time
 	missing int
 
 	peers   []*source
 	origin  *source
 	liars   []wire.NodeID
-	listed  bool // a roster has come
+	listed  bool // a roster has arrived
 	feeds   bool
 	imports wire.Quarters
 
 	began     time.Duration
-	fresh     bool          // the origin may have pieces that nobody else has
-	repeatAt  time.Duration // from then on the origin is asked for pieces that other sites have
+	fresh     bool          // the origin may have pieces that no member has
+	repeatAt  time.Duration // earliest time to ask the origin for pieces that other sites have
 	near, far pace
 
 	fx Effects
@@ -67,13 +68,13 @@ func NewPicker(now time.Duration, c Config) *Picker {
 	return p
 }
 
-// Have returns the pieces that the member has. The result never changes.
+// Have returns the pieces that the member has. The returned set is never modified.
 func (p *Picker) Have() Bits { return p.have }
 
 // Done reports whether the member has all pieces.
 func (p *Picker) Done() bool { return p.missing == 0 }
 
-// Ready returns what is to be done. The result is valid until the next call of any method.
+// Ready returns the pending effects. The result is valid until the next call of any method.
 func (p *Picker) Ready() Effects {
 	fx := p.fx
 	p.fx = Effects{Asks: fx.Asks[:0]}
@@ -103,7 +104,8 @@ func (p *Picker) SetRoster(now time.Duration, r *wire.Roster) {
 	p.Tick(now)
 }
 
-// Opened tells that a stream is open, its round-trip time, and what the source has.
+// Opened records that the stream to a source is open, with its round-trip time and the pieces that the
+// source has.
 func (p *Picker) Opened(now time.Duration, id wire.NodeID, rtt time.Duration, has Bits) {
 	if s := p.source(id); s != nil && s.state == opening {
 		s.state, s.rtt = open, rtt
@@ -112,7 +114,7 @@ func (p *Picker) Opened(now time.Duration, id wire.NodeID, rtt time.Duration, ha
 	}
 }
 
-// Has tells what a source has now. The picker keeps the set, and does not change it.
+// Has records the pieces that a source has now. The picker retains the set, but does not modify it.
 func (p *Picker) Has(now time.Duration, id wire.NodeID, has Bits) {
 	switch s := p.source(id); {
 	case s == nil || s.state != open && s.state != late:
@@ -124,7 +126,8 @@ func (p *Picker) Has(now time.Duration, id wire.NodeID, has Bits) {
 	}
 }
 
-// Got tells that a source has sent a piece, which is verified and stored, or has answered [wire.AnyPiece].
+// Got records that a source has sent a piece, which the caller has verified and stored, or that it has
+// answered with [wire.AnyPiece].
 func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 	s := p.source(id)
 	if s == nil {
@@ -136,7 +139,7 @@ func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 	}
 	isNew := piece != wire.AnyPiece && !p.have.Has(piece)
 	if !isNew && s.asks[0] == wire.AnyPiece && p.fresh {
-		// What the origin has sent last is still on its way between the sites.
+		// The last pieces that the origin sent are still spreading between the sites.
 		p.fresh, p.repeatAt = false, now+(now-p.began)/8
 	}
 	if piece != wire.AnyPiece {
@@ -156,7 +159,7 @@ func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 	p.fill(now, s)
 }
 
-// Failed tells that a stream has ended, or could not be opened. It is opened again later.
+// Failed records that a stream has ended or could not be opened. The picker reopens it later.
 func (p *Picker) Failed(now time.Duration, id wire.NodeID) {
 	if s := p.source(id); s != nil && s.state != banned {
 		p.close(s)
@@ -166,7 +169,8 @@ func (p *Picker) Failed(now time.Duration, id wire.NodeID) {
 	}
 }
 
-// Lied tells that a source has sent wrong bytes, or lacks a piece that it had claimed. It is never asked again.
+// Lied records that a source has sent wrong bytes, or lacks a piece that it claimed to have. The source is
+// never used again.
 func (p *Picker) Lied(now time.Duration, id wire.NodeID) {
 	if s := p.source(id); s != nil && s.state != banned {
 		p.close(s)
@@ -175,7 +179,7 @@ func (p *Picker) Lied(now time.Duration, id wire.NodeID) {
 	}
 }
 
-// Tick opens streams, and asks others for the pieces that are late.
+// Tick opens streams, and requests overdue pieces from other sources.
 func (p *Picker) Tick(now time.Duration) {
 	if p.Done() || !p.listed {
 		return
@@ -229,7 +233,8 @@ func (p *Picker) close(s *source) {
 	s.asks, s.has = nil, nil
 }
 
-// release lets others be asked for the pieces that a source, which is not open any more, was asked for.
+// release makes the pieces that were requested from s wanted again, so that other sources can be asked.
+// The state of s must no longer be open.
 func (p *Picker) release(s *source) {
 	for _, piece := range s.asks {
 		if piece != wire.AnyPiece && !p.have.Has(piece) {

@@ -9,11 +9,12 @@ import (
 // A Seeder chooses the pieces that the origin sends.
 type Seeder struct{ unsent Bits }
 
-// NewSeeder returns the seeder of a set of so many pieces.
+// NewSeeder returns a seeder for a set with the given number of pieces.
 func NewSeeder(pieces int) *Seeder { return &Seeder{All(pieces)} }
 
-// Answer returns the piece to send to a member that has asked for one of the set, or for [wire.AnyPiece].
-// The latter gets one that was not sent yet, or AnyPiece when there is none.
+// Answer returns the piece to send for a member's request. A request for a specific piece gets that piece.
+// A request for [wire.AnyPiece] gets a piece in the requested quarters that has not been sent yet, or
+// AnyPiece if there is none.
 func (s *Seeder) Answer(m wire.PieceWanted) int {
 	for i := 0; m.Piece == wire.AnyPiece && i < len(s.unsent); i++ {
 		if word := s.unsent[i] & maskOf(m.Among); word != 0 {

@@ -8,15 +8,15 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// MaxAsks is how many pieces a member has asked one source for at most, and not yet received.
+// MaxAsks is the largest number of outstanding requests from a member to one source.
 const MaxAsks = 128
 
 // How long a picker waits for a source.
 const (
-	lateFactor = 6                    // times what a piece usually takes: then others are asked for its pieces
-	lateLeast  = 2 * time.Second      // and at least this long
-	stallTime  = 15 * time.Second     // a senior that is late for so long is not relied on
-	leastRTT   = 2 * time.Millisecond // a busy host takes this long to answer
+	lateFactor = 6                    // a piece is late after this multiple of the usual time
+	lateLeast  = 2 * time.Second      // shortest time after which a piece is late
+	stallTime  = 15 * time.Second     // a senior that is late for this long is no longer relied on
+	leastRTT   = 2 * time.Millisecond // lower bound on the round-trip time: the response time of a busy host
 )
 
 // sourceBackoff is how long a source is not used after its stream has failed.
@@ -26,10 +26,10 @@ type state uint8
 
 const (
 	closed  state = iota // there is no stream
-	opening              // it has not told yet what it has
-	open                 // it can be asked
-	late                 // its next answer is overdue
-	banned               // it has lied
+	opening              // the source has not yet announced its pieces
+	open                 // pieces can be requested
+	late                 // the source's next answer is overdue
+	banned               // the source sent wrong data or a false claim
 )
 
 // A source is a neighbour or the origin, as a picker sees it.
@@ -38,18 +38,19 @@ type source struct {
 	state   state
 	near    bool // at the same site
 	senior  bool
-	imports wire.Quarters // into its site
-	use     wire.Quarters // what it may be asked for at present
+	imports wire.Quarters // quarters that the source imports into its site
+	use     wire.Quarters // quarters that may currently be requested from the source
 	has     Bits
-	asks    []int           // not answered yet, the oldest first
-	since   time.Duration   // when the wait for its next answer began
-	recent  []time.Duration // when its last pieces came
+	asks    []int           // outstanding requests, oldest first
+	since   time.Duration   // when the wait for the next answer began
+	recent  []time.Duration // arrival times of the latest pieces
 	rtt     time.Duration
-	fails   int // since its last piece
+	fails   int // stream failures since the last piece
 	retry   time.Duration
 }
 
-// works reports whether pieces can be expected of the source. A stream that fails gets a second chance.
+// works reports whether pieces can be expected from the source. A single failure of its stream is
+// tolerated.
 func (s *source) works(now time.Duration) bool {
 	switch s.state {
 	case banned:
@@ -60,19 +61,19 @@ func (s *source) works(now time.Duration) bool {
 	return s.fails < 2 || s.state == open && len(s.asks) == 0
 }
 
-// window returns for how many pieces the source may be asked at once: those that it sent in the last two
-// round trips, and one that waits. The window grows until the path is full. A larger one would tie pieces to this source
-// that another could send sooner.
+// window returns how many requests may be outstanding at the source. It is the number of pieces that the
+// source sent in the last two round trips, plus one. The window therefore grows until the path is
+// saturated. A larger window would tie pieces to this source that another could send sooner.
 func (s *source) window(now time.Duration) int {
 	old, _ := slices.BinarySearch(s.recent, now-2*max(s.rtt, leastRTT))
 	s.recent = slices.Delete(s.recent, 0, old)
 	return min(max(len(s.recent), 1)+1, MaxAsks)
 }
 
-// pace is how long pieces usually take; zero before the first.
+// pace is the moving average of the time that a piece takes. It is zero before the first piece.
 type pace time.Duration
 
-// add takes a sample into the moving average.
+// add adds a sample to the moving average.
 func (p *pace) add(took time.Duration) {
 	if *p == 0 {
 		*p = pace(took)
@@ -80,7 +81,7 @@ func (p *pace) add(took time.Duration) {
 	*p += (pace(took) - *p) / 8
 }
 
-// limit returns after how long a piece is late.
+// limit returns the time after which a piece is late.
 func (p pace) limit() time.Duration {
 	if p == 0 {
 		return stallTime

@@ -10,11 +10,11 @@ import (
 // The shape of a swarm.
 const (
 	siteDegree     = 10 // neighbours of a member at its site
-	importerDegree = 8  // neighbours of a site among the sites
-	feeders        = 8  // sites that fetch from the origin in any case
-	quarterFeeders = 64 // sites that do so for one quarter: the first few alone could not pass all on fast enough
-	// From so many pieces on a site has several importers. Their streams share its line, so each piece takes longer,
-	// which would show in a small set.
+	importerDegree = 8  // neighbouring sites of each site
+	feeders        = 8  // oldest sites, which always fetch from the origin
+	quarterFeeders = 64 // oldest sites that fetch one quarter from the origin; the feeders alone are too slow
+	// manyPieces is the number of pieces from which a site has several importers. Their streams share the
+	// site's link, so each piece takes longer, which would be noticeable in a small set.
 	manyPieces = 1024
 )
 
@@ -31,8 +31,8 @@ type Tracker struct {
 type site struct {
 	wire.SiteRate
 	members   mesh[*member]
-	importers []*member      // its oldest members
-	vertex    *vertex[*site] // nil: it is metered
+	importers []*member      // the site's oldest members
+	vertex    *vertex[*site] // nil if the site is metered
 }
 
 type member struct {
@@ -41,8 +41,8 @@ type member struct {
 	changed bool
 }
 
-// NewTracker returns the tracker of an empty swarm. A site with a rate has one importer, which keeps to it. A
-// metered site gets no neighbours at other sites.
+// NewTracker returns the tracker of an empty swarm. A site with a rate limit has one importer, which
+// enforces the limit. A metered site gets no neighbours at other sites.
 func NewTracker(r *rand.Rand, pieces int, limits ...wire.SiteRate) *Tracker {
 	t := &Tracker{pieces: pieces, limits: make(map[string]wire.SiteRate), members: make(map[wire.NodeID]*member), sites: make(map[string]*site)}
 	t.wide = mesh[*site]{degree: importerDegree, rand: r, changed: t.changeImporters}
@@ -52,7 +52,7 @@ func NewTracker(r *rand.Rand, pieces int, limits ...wire.SiteRate) *Tracker {
 	return t
 }
 
-// Join adds a member. One that is there already keeps its neighbours.
+// Join adds a member. A member that has already joined keeps its neighbours.
 func (t *Tracker) Join(n wire.Neighbour) {
 	if m := t.members[n.ID]; m != nil {
 		m.Hub = n.Hub
@@ -73,7 +73,8 @@ func (t *Tracker) Join(n wire.Neighbour) {
 	t.appoint(s)
 }
 
-// Leave removes a member. Its neighbours get others, and its site another importer.
+// Leave removes a member. Its neighbours get new neighbours, and its site gets another importer if
+// necessary.
 func (t *Tracker) Leave(id wire.NodeID) {
 	m := t.members[id]
 	if m == nil {
@@ -95,7 +96,8 @@ func (t *Tracker) Leave(id wire.NodeID) {
 	}
 }
 
-// appoint makes the oldest members of a site its importers. The first has the quarters that no other has.
+// appoint makes the oldest members of a site its importers. The first importer gets the quarters that no
+// other has.
 func (t *Tracker) appoint(s *site) {
 	oldest := s.members.oldest(quarters)
 	if t.pieces < manyPieces || s.Rate > 0 || s.Metered {
@@ -142,7 +144,7 @@ func (t *Tracker) Changed() (ids []wire.NodeID) {
 	return ids
 }
 
-// Roster returns what a member is to be told. That of a stranger is empty.
+// Roster returns the roster to send to a member. It is empty for a node that is not a member.
 func (t *Tracker) Roster(id wire.NodeID) *wire.Roster {
 	m := t.members[id]
 	if m == nil {
@@ -160,7 +162,7 @@ func (t *Tracker) Roster(id wire.NodeID) *wire.Roster {
 	if m.Imports == 0 || s.vertex == nil {
 		return r
 	}
-	for _, other := range s.importers { // the first has to see whether the others work
+	for _, other := range s.importers { // the first importer must see whether the others are working
 		if first := s.importers[0]; (m == first) != (other == first) && !slices.Contains(m.vertex.edges, other.vertex) {
 			add(other.Neighbour, other == first)
 		}

@@ -4,26 +4,26 @@ import (
 	"slices"
 )
 
-// A link is one direction of a node's card, or of a site's line to the others.
+// A link is one direction of a node's network card, or of a site's connection to the other sites.
 type link struct {
-	capacity float64 // bytes in a step
-	carried  float64 // bytes so far
+	capacity float64 // bytes per step
+	carried  float64 // total bytes carried so far
 
-	// While a step is shared out:
+	// These fields are used while the capacity of one step is divided among the flows.
 	step  int
 	free  float64
-	flows int // that can still take more
+	flows int // flows that can still take more bytes
 }
 
-// A flow is a piece on its way.
+// A flow is a piece in transit.
 type flow struct {
 	path []*link
-	left float64 // bytes
-	gain float64 // in this round
+	left float64 // bytes left to transfer
+	gain float64 // bytes allotted in the current round
 }
 
-// rounds is how often the capacity that slower flows leave is shared out again. The result comes close to
-// max-min fairness, which is what TCP aims at, and never exceeds a link's capacity.
+// rounds is how many times the capacity that slower flows leave unused is redistributed. The result
+// approximates max-min fairness, which is what TCP aims at, and never exceeds a link's capacity.
 const rounds = 4
 
 // advanceFlows moves flows on by one step. It reorders and overwrites the list.

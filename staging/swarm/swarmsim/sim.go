@@ -17,7 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// The model.
+// Parameters of the model.
 const (
 	cardRate  = 125e6 // bytes per second
 	stepTime  = time.Millisecond
@@ -28,32 +28,34 @@ const (
 // Config describes a run.
 type Config struct {
 	Nodes, Sites int
-	Size         int64   // of the one file, in bytes
-	WAN          float64 // the speed of a site's line over that of a card
-	Apart        bool    // sites meet only through home
-	Isolated     int     // so many sites do, while the others reach each other
-	Faults       bool    // one node in twenty each joins late, dies, lies or stalls
-	OriginLeaves bool    // with the tracker, as soon as the members together have everything
+	Size         int64   // size of the single file, in bytes
+	WAN          float64 // speed of a site's link, relative to that of a network card
+	Apart        bool    // no site can reach another; all reach the launcher
+	Isolated     int     // number of sites that reach only the launcher; the others reach each other
+	Faults       bool    // each node has a 1 in 20 chance each to join late, die, lie or stall
+	OriginLeaves bool    // the origin and tracker leave once the members together have all pieces
 	Seed         uint64
 }
 
-// Result is what a run has measured. Times are virtual seconds, and copies are bytes over the file's size.
+// Result holds the measurements of a run. Times are in virtual seconds. Copies are bytes divided by the
+// file's size.
 type Result struct {
 	Seed       uint64  `json:"seed"`
 	Nodes      int     `json:"nodes"`
 	Sites      int     `json:"sites"`
 	Pieces     int     `json:"pieces"`
-	Time       float64 `json:"time"`                    // until the last node has everything
-	Bound      float64 `json:"bound"`                   // what the links allow
-	Copies     float64 `json:"max_copies_per_wan_link"` // into one site, from home and all other sites together
-	HomeCopies float64 `json:"copies_from_home"`        // to all sites together
-	OutCopies  float64 `json:"max_copies_from_a_site"`  // likewise
-	Duplicates float64 `json:"duplicates"`              // the part of all pieces that came to a node which had them
-	Digest     string  `json:"digest"`                  // of who got what when
+	Time       float64 `json:"time"`                    // time until the last node has the whole file
+	Bound      float64 `json:"bound"`                   // lower bound on Time, given the capacity of the links
+	Copies     float64 `json:"max_copies_per_wan_link"` // most copies into one site, from the launcher and all other sites
+	HomeCopies float64 `json:"copies_from_home"`        // copies from the launcher to all sites together
+	OutCopies  float64 `json:"max_copies_from_a_site"`  // most copies from one site to all other sites together
+	Duplicates float64 `json:"duplicates"`              // fraction of all pieces that reached a node which already had them
+	Digest     string  `json:"digest"`                  // hash of which node got which piece when
 }
 
-// bound returns max(F/up, F/down, NF/sum of up) over the links that exist. All cards are alike, and so are all
-// lines, so the last term counts only where home alone can send to a site.
+// bound returns the lower bound on the distribution time in seconds: max(F/up, F/down, NF/sum of up) over
+// the links that exist. All network cards are equal, and so are all site links. The last term therefore
+// matters only where the launcher alone can send to a site.
 func (c Config) bound() float64 {
 	once := float64(c.Size) / (cardRate * min(c.WAN, 1))
 	if c.Apart {
@@ -62,7 +64,7 @@ func (c Config) bound() float64 {
 	return once * float64(min(c.Isolated+1, c.Sites))
 }
 
-// Run brings one file from home to all nodes.
+// Run simulates the distribution of one file from the launcher to all nodes.
 func Run(c Config) (Result, error) {
 	switch {
 	case c.Sites < 1 || c.Nodes < c.Sites:

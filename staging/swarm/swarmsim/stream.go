@@ -11,14 +11,14 @@ import (
 // openTrips is how many round trips it takes to open a stream.
 const openTrips = 3
 
-// A stream brings pieces from a source to a client.
+// A stream carries pieces from a source to a client.
 type stream struct {
 	source, client *node
-	delay          int  // steps, one way
-	untold         bool // the source has got pieces since it has told last
+	delay          int  // one-way delay, in steps
+	untold         bool // the source has new pieces that it has not announced
 	busy, closed   bool
-	asks           []wire.PieceWanted // that have come to the source
-	piece          int                // that it sends, while busy
+	asks           []wire.PieceWanted // requests that have reached the source
+	piece          int                // the piece being sent, while busy
 	flow
 }
 
@@ -99,7 +99,8 @@ func (w *world) deliver(m message) {
 	w.apply(s.client)
 }
 
-// serve lets a source go on with a stream, unless it sends a piece there.
+// serve lets a source announce its pieces and answer the next request on a stream, unless it is still
+// sending a piece there.
 func (w *world) serve(s *stream) {
 	if s.busy || s.source.dead {
 		return
@@ -124,7 +125,7 @@ func (w *world) serve(s *stream) {
 	}
 }
 
-// transmit moves the pieces that are under way.
+// transmit advances the pieces in transit by one step.
 func (w *world) transmit() {
 	sending := slices.DeleteFunc(w.sending, func(s *stream) bool { return s.closed || s.source.dead })
 	w.flows = w.flows[:0]
@@ -132,7 +133,7 @@ func (w *world) transmit() {
 		w.flows = append(w.flows, &s.flow)
 	}
 	advanceFlows(w.step, w.flows)
-	w.sending = sending[:0] // each stream comes back once at most
+	w.sending = sending[:0] // safe to reuse: each stream is appended at most once
 	for _, s := range sending {
 		if s.left > 0 {
 			w.sending = append(w.sending, s)

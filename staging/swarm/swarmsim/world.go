@@ -11,25 +11,25 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
 )
 
-// A world is the state of a run. Time goes on in steps.
+// A world is the state of a run. Time advances in fixed steps.
 type world struct {
 	Config
 	rand    *rand.Rand
 	pieces  int
 	sites   []*site
-	nodes   []*node // by the number in their identity
+	nodes   []*node // indexed by the number in their node ID
 	origin  *node
 	tracker *picker.Tracker
 	seeder  *picker.Seeder
 
 	step    int
-	plans   map[int][]func()        // by step
-	mail    [farSteps + 1][]message // by step, in a ring
+	plans   map[int][]func()        // scheduled actions, by step
+	mail    [farSteps + 1][]message // ring of messages in flight, by step of arrival
 	sending []*stream
 	flows   []*flow
 
-	waiting    int         // nodes that live, or will, and lack pieces
-	out        picker.Bits // pieces that have come from the origin
+	waiting    int         // live or not yet joined nodes that lack pieces
+	out        picker.Bits // pieces that members have received from the origin
 	duplicates int
 	digest     uint64
 }
@@ -37,14 +37,14 @@ type world struct {
 type site struct {
 	name     string
 	up, down link
-	isolated bool // it reaches home only
+	isolated bool // the site can reach only the launcher
 }
 
 type node struct {
 	id               wire.NodeID
 	site             *site
 	up, down         link
-	picker           *picker.Picker // nil: it has not joined, or is the origin
+	picker           *picker.Picker // nil if the node has not joined, or is the origin
 	have             picker.Bits
 	sources, clients []*stream
 	dead             bool
@@ -98,10 +98,10 @@ func (w *world) after(steps int, do func()) {
 	w.plans[w.step+steps] = append(w.plans[w.step+steps], do)
 }
 
-// fetches reports whether a node's picker is at work.
+// fetches reports whether a node has joined, is alive and still lacks pieces.
 func (n *node) fetches() bool { return n.picker != nil && !n.dead && !n.picker.Done() }
 
-// advance lets one step pass.
+// advance simulates one step.
 func (w *world) advance() {
 	w.step++
 	w.transmit()
@@ -137,7 +137,7 @@ func (w *world) join(n *node) {
 	w.after(openTrips*2*farSteps, func() { w.tracker.Join(wire.Neighbour{ID: n.id, Site: n.site.name}) })
 }
 
-// kill ends a node without a word. The others notice it a second later.
+// kill ends a node without notice. The other nodes detect that a second later.
 func (w *world) kill(n *node) {
 	if n.fetches() {
 		w.waiting--
@@ -152,7 +152,7 @@ func (w *world) kill(n *node) {
 	})
 }
 
-// apply does what a node's picker wants done.
+// apply carries out the effects of a node's picker.
 func (w *world) apply(n *node) {
 	fx := n.picker.Ready()
 	for _, id := range fx.Closes {
@@ -168,7 +168,7 @@ func (w *world) apply(n *node) {
 	}
 }
 
-// got gives a node the answer to a question.
+// got delivers a source's answer to a node's request for a piece.
 func (w *world) got(n, from *node, piece int) {
 	n.picker.Got(w.now(), from.id, piece)
 	switch {

@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 )
 
-// A provider is one cloud, and the launcher's site there.
+// A provider simulates one cloud, together with the launcher's site there.
 type provider struct {
 	*world
 	cfg    budget.Config
@@ -20,18 +20,18 @@ type provider struct {
 	downTo time.Time
 }
 
-// A guest is an instance as it really is.
+// A guest is the true state of a simulated instance.
 type guest struct {
 	iaas.Thing
 	order *budget.Order
 	kind  budget.Type
 
-	start, end time.Time // it is paid for in between
-	shown      time.Time // in listings from then
+	start, end time.Time // the billed period
+	shown      time.Time // when it first appears in listings
 	boots      time.Time
-	cut        time.Time // it loses its network
-	leaves     time.Time // its pilot
-	clocks     bool      // it runs its user-data
+	cut        time.Time // when it loses its network
+	leaves     time.Time // when its pilot leaves
+	clocks     bool      // it runs its user-data, which sets its timers
 	sent       int64
 
 	called, ready, joined bool
@@ -59,7 +59,7 @@ func newProvider(w *world, ledger *budget.Budget) *provider {
 	return &provider{world: w, cfg: cfg, site: ledger.Add(cfg), byID: make(map[string]*guest), fleets: make(map[*budget.Order]bool)}
 }
 
-// launch takes an order. Without fleets it takes it as often as it comes.
+// launch accepts an order. Without fleets it is not idempotent: each call starts new instances.
 func (p *provider) launch(o *budget.Order) iaas.Refusal {
 	if p.fault(1) {
 		return iaas.Refusal{Cause: []iaas.Cause{iaas.Busy, iaas.Busy, iaas.Capacity, iaas.Capacity, iaas.Quota}[p.rand.IntN(5)]}
@@ -80,7 +80,7 @@ func (p *provider) launch(o *budget.Order) iaas.Refusal {
 	return iaas.Refusal{}
 }
 
-// start decides the fate of an instance that nobody terminates.
+// start creates an instance and decides what happens to it if nobody terminates it.
 func (p *provider) start(o *budget.Order, at time.Time) {
 	never, address := at.Add(1000*time.Hour), netip.IPv6Loopback()
 	g := &guest{
@@ -96,7 +96,7 @@ func (p *provider) start(o *budget.Order, at time.Time) {
 	}
 	if g.clocks {
 		g.endBy(g.boots.Add(o.Lifetime + p.upTo(time.Minute)))
-		if !p.fault(0.5) { // else its date is wrong
+		if !p.fault(0.5) { // otherwise its clock is wrong
 			g.endBy(o.Expires.Add(p.upTo(time.Minute)))
 		}
 	}

@@ -1,9 +1,9 @@
-// Package budgetsim runs package budget against providers, guests and a laptop that fail at every
-// step, in virtual time, from a seed.
+// Package budgetsim runs package budget against providers, guests and a laptop that can fail at every
+// step. It runs in virtual time and is deterministic for a seed.
 //
-// The decisions are those of the real code. Provider and guest are models, and the provider
-// writes its bill by itself: it never looks at what was reserved. A provider without fleets has
-// no guest that fails to run its user-data, since nothing would end that one.
+// The real code makes all decisions. Provider and guest are models, and the provider computes its bill
+// independently of the reservations. At a provider without fleets every guest runs its user-data, because
+// otherwise nothing would terminate the guest.
 package budgetsim
 
 import (
@@ -14,35 +14,35 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 )
 
-// Options take safeguards away, to show that the simulation notices.
+// Options disable safeguards, to show that the simulation detects their absence.
 type Options struct {
-	NoExpiry bool // fleets do not end their instances
-	NoQuota  bool // guests send what they like
+	NoExpiry bool // fleets do not terminate their instances at expiry
+	NoQuota  bool // guests ignore their traffic quota
 }
 
-// Result is how one run went.
+// Result is the outcome of one simulated run.
 type Result struct {
 	Cap, Billed iaas.Money
 	OverCap     bool // the bill is above a cap
-	Understated bool // the bill is above what the launcher reckoned
+	Understated bool // the bill is above the launcher's estimate
 	Leaked      int  // instances that lived beyond their lifetime
 	Instances   int
 	Faults      int
-	Done        bool // the job got to its end
+	Done        bool // the job finished
 }
 
 type world struct {
 	Options
 	rand   *rand.Rand
 	now    time.Time
-	risk   float64 // of each step to fail
+	risk   float64 // probability that a step fails
 	faults int
-	dead   bool      // the laptop
-	heard  time.Time // when it was last awake
+	dead   bool      // the laptop has died
+	heard  time.Time // when the laptop was last awake
 	clouds []*provider
 }
 
-// fault reports whether a step fails; weight makes that more or less likely.
+// fault reports whether a step fails. The probability is the world's risk multiplied by weight.
 func (w *world) fault(weight float64) bool {
 	if w.rand.Float64() >= w.risk*weight {
 		return false
@@ -69,7 +69,7 @@ func Run(seed uint64, o Options) (r Result) {
 	for end := w.now.Add(8 * time.Hour); !w.dead && work > 0 && w.now.Before(end); {
 		step := time.Second + w.upTo(40*time.Second)
 		w.heard, w.now = w.now, w.now.Add(step)
-		if w.fault(0.03) { // the lid is closed
+		if w.fault(0.03) { // the laptop sleeps
 			w.now = w.now.Add(w.upTo(3 * time.Hour))
 		}
 		if w.rand.IntN(60) == 0 {
@@ -96,9 +96,10 @@ func Run(seed uint64, o Options) (r Result) {
 	return r
 }
 
-// step does what the launcher's loop does, and returns for how many workers pilots are up.
+// step simulates one iteration of the launcher's loop. It returns the number of workers that fit on the
+// joined pilots.
 func (p *provider) step(d budget.Demand) (room int) {
-	now := p.now.Add(-p.upTo(2 * time.Second)) // as the launcher reckons
+	now := p.now.Add(-p.upTo(2 * time.Second)) // the launcher's estimate of the provider's clock
 	for _, g := range p.guests {
 		p.stepGuest(now, g)
 		d.Busy[g.ID] = g.joined && d.Least == 1
@@ -142,9 +143,9 @@ func (p *provider) step(d budget.Demand) (room int) {
 	return room
 }
 
-// call makes a call that may not arrive, and reports whether its reply does.
+// call simulates a call to the provider, which may be lost. It reports whether the reply arrived.
 func (p *provider) call(do func()) bool {
-	if p.fault(0.02) { // credentials expire, or the network goes
+	if p.fault(0.02) { // credentials expire, or the network fails
 		p.downTo = p.now.Add(p.upTo(2 * time.Hour))
 	}
 	if p.dead || p.now.Before(p.downTo) || p.fault(0.5) {
@@ -155,7 +156,7 @@ func (p *provider) call(do func()) bool {
 	return !p.dead && !p.fault(0.7)
 }
 
-// stepGuest tells the launcher what it would notice of a guest.
+// stepGuest reports to the planner the changes of a guest that the launcher would observe.
 func (p *provider) stepGuest(now time.Time, g *guest) {
 	if p.now.Sub(p.heard) > p.cfg.Idle && g.clocks && !g.joined {
 		g.endBy(p.heard.Add(budget.JoinTimeout))
@@ -184,7 +185,7 @@ func (p *provider) stepGuest(now time.Time, g *guest) {
 	}
 }
 
-// shut ends the run in good order, if launcher and provider are there for it.
+// shut ends the run cleanly, if the launcher is alive and the provider is reachable.
 func (p *provider) shut() {
 	p.site.Shut()
 	if p.call(func() {

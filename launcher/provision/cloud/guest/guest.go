@@ -1,11 +1,12 @@
-// Package guest is what runs on an instance before any agent does, and the way to log in there.
+// Package guest provides the boot script that runs on an instance before any agent, and the login to that
+// instance.
 //
-// The user-data is a boothook of cloud-init. It starts two clocks, lifetime and idle, before all
-// else, sets the traffic quota, and only then lets a user without privileges log in. If a step
-// fails the instance powers off, which terminates it.
+// The user-data is a cloud-init boothook. It first starts two timers, lifetime and idle. It then sets the
+// traffic quota, and only after that lets an unprivileged user log in. If a step fails, the instance
+// powers off, which terminates it.
 //
-// Whoever may read the account's user-data knows the host key in it. So that key serves the first
-// login only, which replaces it by one that was made on the instance.
+// Anyone who can read the account's user-data knows the host key in it. That key is therefore used only
+// for the first login, which replaces it with a key that was generated on the instance.
 package guest
 
 import (
@@ -27,31 +28,32 @@ var Script string
 
 // Paths on an instance.
 const (
-	Scratch    = "/var/lib/zorilla/scratch" // on its disk: /tmp may be memory
+	Scratch    = "/var/lib/zorilla/scratch" // on disk, because /tmp may be in memory
 	StopFile   = "/run/zorilla/stop"        // root writes a [wire.ReasonCode] there to stop the workers
 	FinishFile = "/run/zorilla/ask/finish"  // the launcher writes a [wire.ReasonCode] there to make the pilot leave
 	HubsFile   = "/run/zorilla/ask/hubs"
 )
 
 const (
-	// agentless is how long an instance outlives its last agent. Agents leave by their lease.
+	// agentless is how long an instance continues to run after its last agent has exited. Agents exit when
+	// their lease expires.
 	agentless = 20 * time.Second
 
-	lastBytes = 100_000 // that a sealed instance may still send
+	lastBytes = 100_000 // bytes that a sealed instance may still send
 )
 
-// Boot is what the instances of one order are told.
+// Boot holds the boot parameters for the instances of one order.
 type Boot struct {
 	Run      string
 	Expires  time.Time
-	Lifetime time.Duration // from the first boot, in case the guest's date is wrong
+	Lifetime time.Duration // counted from the first boot, in case the guest's clock is wrong
 	Traffic  int64
 	Spot     bool
-	Port     uint16         // of a public hub; 0 means none
+	Port     uint16         // port of a public hub; 0 means none
 	Allow    []netip.Prefix // the launcher's addresses
-	Inner    []netip.Prefix // those of other instances
-	Host     Key            // for the first login
-	User     Key            // only its public half is told
+	Inner    []netip.Prefix // addresses of the other instances
+	Host     Key            // host key for the first login
+	User     Key            // login key; the instance gets only the public half
 }
 
 // UserData returns the boothook.
@@ -72,7 +74,7 @@ func (b Boot) UserData() []byte {
 	return append(text, Script...)
 }
 
-// set writes addresses for nft.
+// set formats addresses as an nft set. It returns "" for an empty list.
 func set(list []netip.Prefix) string {
 	var texts []string
 	for _, p := range list {

@@ -25,7 +25,7 @@ type Key struct {
 	public  string
 }
 
-// NewKey makes a key.
+// NewKey generates an Ed25519 key.
 func NewKey() (Key, error) {
 	public, private, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -46,20 +46,20 @@ func publicText(key ssh.PublicKey) string {
 	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
 }
 
-// scriptTimeout bounds each conversation with an instance.
+// scriptTimeout limits each script that runs on an instance.
 const scriptTimeout = 20 * time.Second
 
-// A Login is the way to one instance. It uses none of the user's keys or ssh settings.
+// A Login is the SSH access to one instance. It uses none of the user's keys or SSH settings.
 type Login struct {
 	Gat   *gat.Site
-	dir   string // its .ssh
+	dir   string // its private .ssh directory
 	first Key
 }
 
-// NewLogin prepares a login, and keeps its keys in cfg.Home. It does not connect.
+// NewLogin prepares a login and stores its keys in cfg.Home. It does not connect.
 func NewLogin(cfg gat.SiteConfig, address netip.Addr, b Boot) (l *Login, err error) {
 	l = &Login{dir: filepath.Join(cfg.Home, ".ssh"), first: b.Host}
-	const keyName = "made-for-this-run" // receipts show it
+	const keyName = "made-for-this-run" // the name appears in receipts
 	const config = "HostKeyAlias instance\nStrictHostKeyChecking yes\nIdentityAgent none\nConnectTimeout 10\nIdentityFile ~/.ssh/" + keyName + "\n"
 	if err := errors.Join(os.MkdirAll(l.dir, 0o700), l.write("config", config), l.write(keyName, string(b.User.private)), l.trust(b.Host.public)); err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func (l *Login) run(ctx context.Context, script string, args ...string) ([]byte,
 	return (&host.Host{Gat: l.Gat}).Script(ctx, script, nil, args...)
 }
 
-// askRoot asks the boothook for something and returns its answer.
+// askRoot sends a request to the boothook, which runs as root, and returns the reply.
 func (l *Login) askRoot(ctx context.Context, what string) ([]byte, error) {
 	return l.run(ctx, `cd /run/zorilla && : >"ask/$1" && until [ -s "$1" ]; do sleep 0.1; done && cat "$1"`, what)
 }
@@ -102,7 +102,7 @@ func (l *Login) Enter(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("its own host key: %w", err)
 	}
-	// If the connection breaks now, the next one may meet either key.
+	// If the connection breaks now, the server may present either key next time.
 	if err := l.trust(l.first.public, publicText(key)); err != nil {
 		return err
 	}
@@ -112,14 +112,14 @@ func (l *Login) Enter(ctx context.Context) error {
 	return l.trust(publicText(key))
 }
 
-// Tell writes a line into one of the files that the pilot reads.
+// Tell atomically replaces one of the files that the pilot reads with the given line.
 func (l *Login) Tell(ctx context.Context, file, line string) error {
 	_, err := l.run(ctx, `umask 077; echo "$2" >"$1.new" && mv "$1.new" "$1"`, file, line)
 	return err
 }
 
-// Seal has the instance stop sending and power off. It returns the most that the instance
-// will have sent to the internet, and to other subnets.
+// Seal makes the instance stop sending and power off. It returns upper bounds on the total bytes that the
+// instance sends to the internet and to other subnets.
 func (l *Login) Seal(ctx context.Context) (out, inner int64, err error) {
 	text, err := l.askRoot(ctx, "seal")
 	if err == nil {
