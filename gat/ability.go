@@ -12,13 +12,14 @@ import (
 	"sync/atomic"
 )
 
-// cannot is the error of a missing ability, said as what cannot be done.
+// cannot is the error for a missing ability. Its value names the unsupported action.
 type cannot string
 
 func (c cannot) Error() string        { return "cannot " + string(c) }
 func (c cannot) Is(target error) bool { return target == ErrCannot }
 
-// able returns a login's ability, or the error that says it lacks it.
+// able returns l as the ability A. If l does not implement A, it returns an error that matches
+// [ErrCannot].
 func able[A any](l Login, what string) (A, error) {
 	a, ok := l.(A)
 	if !ok {
@@ -27,8 +28,8 @@ func able[A any](l Login, what string) (A, error) {
 	return a, nil
 }
 
-// Run starts a command at the site and returns it running. When ctx ends the
-// process is closed. See [Runner].
+// Run starts a command at the site and returns without waiting for it. The process is closed when ctx
+// ends. See [Runner].
 func (s *Site) Run(ctx context.Context, c Command) (Process, error) {
 	if err := c.Validate(); err != nil {
 		return nil, &Error{Class: Invalid, Op: OpRun, Site: s.cfg.Name, Err: err}
@@ -53,8 +54,8 @@ func (s *Site) Run(ctx context.Context, c Command) (Process, error) {
 	return p, nil
 }
 
-// Forward connects to a socket of the site's own host. It is tried once, over
-// the URL in use. See [Forwarder].
+// Forward connects to a socket on the site's login host. A failed connection is neither retried nor tried
+// over another URL. See [Forwarder].
 func (s *Site) Forward(ctx context.Context, network, address string) (net.Conn, error) {
 	var conn net.Conn
 	err := s.each(ctx, OpForward, s.routes, func(ctx context.Context, r *route, l Login) error {
@@ -72,7 +73,7 @@ func (s *Site) Forward(ctx context.Context, network, address string) (net.Conn, 
 	return conn, err
 }
 
-// process adds to errors where they happened.
+// process wraps a Process to add the site and URL to the errors of Wait.
 type process struct {
 	Process
 	site *Site
@@ -87,9 +88,8 @@ func (p *process) Wait() (int, error) {
 	return code, nil
 }
 
-// Put writes a file at the site in one step. It is tried again, or over
-// another URL, only when r can seek back or nothing was read from it yet.
-// See [Files].
+// Put writes a file at the site atomically. It retries, or falls back to another URL, only if r is
+// seekable or nothing has been read from r yet. See [Files].
 func (s *Site) Put(ctx context.Context, path string, mode fs.FileMode, r io.Reader) error {
 	src := &counter{r: r}
 	seeker, canSeek := r.(io.Seeker)
@@ -120,9 +120,8 @@ func (s *Site) Put(ctx context.Context, path string, mode fs.FileMode, r io.Read
 	})
 }
 
-// Get copies at most limit bytes of a file at the site to w; negative means
-// all. It is tried again, or over another URL, only while nothing was written
-// to w. See [Files].
+// Get copies at most limit bytes of a file at the site to w. A negative limit means the whole file. Get
+// retries, or falls back to another URL, only if nothing has been written to w yet. See [Files].
 func (s *Site) Get(ctx context.Context, path string, w io.Writer, limit int64) error {
 	dst := &counter{w: w}
 	return s.each(ctx, OpGet, s.routes, func(ctx context.Context, r *route, l Login) error {
@@ -141,7 +140,7 @@ func (s *Site) Get(ctx context.Context, path string, w io.Writer, limit int64) e
 	})
 }
 
-// Remove removes files at the site; missing ones are no error. See [Files].
+// Remove removes files at the site. A missing file is not an error. See [Files].
 func (s *Site) Remove(ctx context.Context, paths ...string) error {
 	return s.each(ctx, OpRemove, s.routes, func(ctx context.Context, r *route, l Login) error {
 		a, err := able[Files](l, "remove files")
@@ -152,12 +151,12 @@ func (s *Site) Remove(ctx context.Context, paths ...string) error {
 	})
 }
 
-// counter counts what passes through a reader or a writer. It hides everything
-// else they can, so that nothing passes uncounted.
+// counter counts the bytes that pass through a reader or a writer. It hides their other methods, so that
+// no copy can bypass the count.
 type counter struct {
 	r io.Reader
 	w io.Writer
-	n atomic.Int64 // a host that does not let go may still be read from, or written to
+	n atomic.Int64 // atomic because a hung transfer may still be reading or writing
 }
 
 func (c *counter) Read(b []byte) (int, error) {
@@ -172,11 +171,11 @@ func (c *counter) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Inner returns a site for a host that only this site's host can reach, logged
-// in already. Its name is that of this site, a slash, and the host. With dial
-// nil the connection is made by this site's host itself; where that is
-// forbidden the error matches [ErrForwarding]. The new site renews its login
-// through this one; close it before this one. See [Inward].
+// Inner logs in to a host that is reachable only from this site's host, and returns it as a site named
+// "SITE/HOST". If dial is nil, this site's host opens the connection. If that host forbids forwarding, the
+// error matches [ErrForwarding].
+//
+// The new site renews its login through s, so close it before s. See [Inward].
 func (s *Site) Inner(ctx context.Context, host string, dial DialFunc) (*Site, error) {
 	u, err := url.Parse(s.routes[0].url.Scheme + "://" + host)
 	if err == nil && (u.Host == "" || u.Path != "" || u.RawQuery != "" || u.Fragment != "") {
@@ -198,8 +197,7 @@ func (s *Site) Inner(ctx context.Context, host string, dial DialFunc) (*Site, er
 	return in, nil
 }
 
-// inward logs in through another site. Retrying is the business of the site
-// that uses it.
+// inward is a backend that logs in through another site. It does not retry, because the inner Site does.
 type inward struct {
 	outer *Site
 	host  string
@@ -219,7 +217,7 @@ func (b inward) Open(ctx context.Context, _ Target) (Login, error) {
 			if err != nil {
 				return err
 			}
-			// Only now: the login it goes through may have had to be made.
+			// Acquire the slot only now, because the outer login may have needed a slot first.
 			if err := slot.acquire(ctx); err != nil {
 				return err
 			}

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Describe describes the site's queueing system. Sites without one give an error
-// that matches [ErrCannot]. See [Describer].
+// Describe returns a description of the site's queueing system. If the site has none, the error matches
+// [ErrCannot]. See [Describer].
 func (s *Site) Describe(ctx context.Context) (QueueInfo, error) {
 	var info QueueInfo
 	err := s.each(ctx, OpDescribe, s.routes, func(ctx context.Context, r *route, l Login) error {
@@ -22,10 +22,9 @@ func (s *Site) Describe(ctx context.Context) (QueueInfo, error) {
 	return info, err
 }
 
-// Find returns the user's jobs of a name that have not ended, as the first URL
-// that can tells, by a listing that is not older than since. It waits for one, up to
-// the time between two listings. Sites without a queueing system give an error that matches [ErrCannot].
-// See [Finder].
+// Find returns the user's unfinished jobs that have the given name, using the first URL that supports it.
+// The result comes from a listing that is not older than since, so Find may wait for up to one poll
+// interval. If the site has no queueing system, the error matches [ErrCannot]. See [Finder].
 func (s *Site) Find(ctx context.Context, name string, since time.Time) ([]JobStatus, error) {
 	var all []JobStatus
 	err := s.each(ctx, OpFindJobs, s.routes, func(ctx context.Context, r *route, l Login) error {
@@ -49,9 +48,9 @@ func (s *Site) Find(ctx context.Context, name string, since time.Time) ([]JobSta
 	return all, err
 }
 
-// Inside runs a command on a node of a running job, counted from 0, by the
-// scheduler's own means. When ctx ends the process is closed. It is tried over the URL the
-// job was submitted by first. See [Insider].
+// Inside uses the scheduler to run a command on a node of a running job. Nodes are numbered from 0. Inside
+// first tries the URL through which the job was submitted. The process is closed when ctx ends. See
+// [Insider].
 func (s *Site) Inside(ctx context.Context, id JobID, node int, c Command) (Process, error) {
 	if err := c.ValidateInside(); err != nil {
 		return nil, &Error{Class: Invalid, Op: OpRunInside, Site: s.cfg.Name, Err: err}
@@ -85,11 +84,12 @@ func (s *Site) Inside(ctx context.Context, id JobID, node int, c Command) (Proce
 	return p, nil
 }
 
-// Head returns a site for the host that the queueing system's commands run on:
-// its jobs are processes there, not in the queue. It makes no login of its own:
-// it uses, renews and waits for those of this site, URL by URL. Where this site
-// has no queueing system the operations of its head match [ErrCannot]. Close it
-// before this one; that leaves the logins open.
+// Head returns a site for the host that runs the queueing system's commands. The jobs of that site are
+// plain processes on the host and bypass the queue. It has no logins of its own: for each URL it uses,
+// renews and waits for the login of s. If s has no queueing system, the errors of its operations match
+// [ErrCannot].
+//
+// Close the returned site before s. Closing it leaves the logins open.
 func (s *Site) Head() *Site {
 	cfg := s.cfg
 	cfg.Name += "/head"
@@ -100,7 +100,7 @@ func (s *Site) Head() *Site {
 	return in
 }
 
-// head gets the login below that of one route of a site.
+// head is a backend that returns the host login underneath one route of a site. See [Headed].
 type head struct {
 	outer *Site
 	via   *route

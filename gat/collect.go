@@ -7,26 +7,28 @@ import (
 	"time"
 )
 
-// collectGrace is how long a process that was closed may still take to end.
+// collectGrace is how long Collect waits for a process after its context has ended.
 const collectGrace = 3 * time.Second
 
-// Printed is what a process wrote to its end.
+// Printed holds the output and exit status of a finished process.
 type Printed struct {
 	Stdout, Stderr []byte
 	Status         int // exit status, see [Process]
 }
 
-// Collect gives a process its input, which may be nil, and returns what it printed. One that
-// prints more than stdout bytes is closed, with an error; of its standard error it returns the
-// first stderr bytes. Ctx is the one that the process was started with. It returns soon after ctx has ended also where the host neither ends the process nor
-// the conversation, as one does whose disks hang.
+// Collect copies stdin, which may be nil, to p, waits for p, and returns its output. If p writes more than
+// stdout bytes to standard output, Collect closes p and returns an error. Standard error is truncated to
+// stderr bytes.
+//
+// The context must be the one that p was started with. Collect returns soon after ctx ends, even if the
+// host neither ends the process nor closes its streams, as happens when the host's disks hang.
 func Collect(ctx context.Context, p Process, stdin io.Reader, stdout, stderr int64) (Printed, error) {
 	type result struct {
 		Printed
 		err error
 	}
 	got := make(chan result, 1)
-	go func() { // nothing can interrupt the reader, so nobody waits for it
+	go func() { // not waited for, because reading stdin cannot be interrupted
 		if stdin != nil {
 			_, _ = io.Copy(p.Stdin(), stdin) // a broken pipe shows in the exit status
 		}

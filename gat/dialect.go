@@ -1,53 +1,53 @@
 package gat
 
-// CustomDialect describes a queueing system in texts, for those that have no dialect
-// of their own. Submit, Status and Cancel are lines of sh with placeholders in braces:
+// CustomDialect describes a queueing system that has no built-in dialect. Submit, Status and Cancel are sh
+// command lines with placeholders in braces:
 //
-//	{script}    a file with the job's script, gone after Submit; without it the
-//	            script is on standard input
-//	{ids}       identifiers with spaces between, {ids_comma} with commas
-//	{user}      the user's name at the host
+//	{script}    a file with the job's script, removed after Submit; without this
+//	            placeholder the script is on standard input
+//	{ids}       job identifiers separated by spaces; {ids_comma} uses commas
+//	{user}      the user's name on the host
 //	{name} {count} {nodes} {cores} {gpus} {queue} {account} {constraint}
 //	{walltime_s} {walltime_m} {walltime_hm} {walltime_hms}
 //	{memory_kb} {memory_mb} {memory_gb}
 //	{native}    the user's own flags
 //
-// A placeholder whose value is not given is empty; {queue:-q %s} is the text after the
-// colon with the value in it, or nothing without a value; {count:...} is nothing for
-// one job. Values hold letters,
-// digits and _.,:/@=+*- only, so that they mean the same wherever they stand in a
-// line; others are refused. Put {script}, {user} and {native} outside of single
-// quotes.
+// A placeholder without a value expands to nothing. The form {queue:-q %s} expands to the text after the
+// colon with the value inserted, or to nothing if there is no value. {count:...} expands to nothing for a
+// single job.
+//
+// Values may contain only letters, digits and _.,:/@=+*-, so that they need no quoting anywhere in a line.
+// Other values are rejected. Do not put {script}, {user} or {native} inside single quotes.
 type CustomDialect struct {
-	Name   string // of the dialect; begins the URLs' scheme
+	Name   string // name of the dialect; the first part of its URL schemes
 	Submit string
 	Status string
 	Cancel string
 
-	// ID finds an identifier in what Submit prints: its first group, or all of it.
+	// ID is a regular expression that finds the job identifier in the output of Submit. The identifier is
+	// the first group, or the whole match if there is no group.
 	ID string
 
-	// Job finds a job in a line of what Status prints, by groups called id, state,
-	// and perhaps reason, exit and name. Lines it does not match are skipped, but
-	// some line must match if there are any.
+	// Job is a regular expression that parses one line of the output of Status. It has the named groups id
+	// and state, and optionally reason, exit and name. Lines that do not match are skipped, but at least
+	// one line must match unless the output is empty.
 	Job string
 
 	// States translates states to unknown, queued, held, running, done, failed and
 	// cancelled.
 	States map[string]string
 
-	// Array says that Submit makes an array of {count} jobs. Task is the form of
-	// their identifiers, "{id}[{index}]" when empty, with indexes from 1, or
-	// from 0 where it has {index0}.
+	// Array is set if Submit creates an array of {count} jobs. Task is the format of their identifiers, by
+	// default "{id}[{index}]". {index} counts from 1, and {index0} counts from 0.
 	Array bool
 	Task  string
 
-	// Directives are lines of the script below the first. One with a placeholder whose
-	// value is not given is left out.
+	// Directives are inserted after the first line of the job script. A directive is omitted if one of its
+	// placeholders has no value.
 	Directives []string
 
-	// Env is sh between double quotes for the variables that a job finds: GAT_JOB,
-	// GAT_CORES, GAT_MEMORY, GAT_GPUS, GAT_LEFT.
+	// Env defines the job's variables GAT_JOB, GAT_CORES, GAT_MEMORY, GAT_GPUS and GAT_LEFT. Each value is
+	// expanded by sh between double quotes.
 	Env map[string]string
 }
 

@@ -10,27 +10,28 @@ import (
 	"time"
 )
 
-// Detector is the ability of the [Backend] of a queueing system to find out whether a host
-// has it, and to speak over a login to that host which is there already.
+// Detector is the ability of a queueing system's [Backend] to detect that system on a host, and to use an
+// existing login to that host.
 type Detector interface {
-	// Detect is sh that succeeds at a host where jobs can be submitted to the system, also
-	// while that does not answer. Empty means that it cannot be told.
+	// Detect returns a sh script that succeeds on a host where jobs can be submitted to the system, even
+	// while the scheduler is not responding. It returns "" if the system cannot be detected.
 	Detect() string
 
-	// Over returns the login that Open would, over a login of the host's own.
+	// Over is like Backend.Open, but uses an existing login to the host.
 	Over(t Target, host Login) (Login, error)
 }
 
-// detectTime is how long a host may take to look for queueing systems.
+// detectTime is the timeout for detecting the queueing systems of a host.
 const detectTime = 30 * time.Second
 
-// strange names commands of queueing systems that need a description, see [Site.FindQueue].
+// strange is a script that prints the submit commands of queueing systems that need a [CustomDialect]. See
+// [Site.FindQueue].
 const strange = "for c in bsub oarsub; do command -v $c; done\n" +
 	`case $(qstat --version 2>&1) in Version:*|*"ersion: "[0-9]*) command -v qsub;; esac` + "\n"
 
-// FindQueue finds out which queueing system the host logged in to has, by the name that URLs
-// have for it; empty is none. A system that none of the backends speaks gives an error of
-// class [Permanent].
+// FindQueue detects the queueing system of the login host. It returns the system's name as used in URL
+// schemes, or "" if there is none. If the host has a system that no backend supports, the error has class
+// [Permanent].
 func (s *Site) FindQueue(ctx context.Context) (string, error) {
 	const op = "look for a queueing system"
 	var script strings.Builder
@@ -66,9 +67,8 @@ func (s *Site) FindQueue(ctx context.Context) (string, error) {
 	return name, nil
 }
 
-// UseQueue has the site's jobs go through a queueing system of its host from then on, over the
-// same login, and returns the URLs and the kind that it has by that. It is to be called before
-// any job is submitted.
+// UseQueue makes the site submit its jobs to the named queueing system of its host, over the same login.
+// It returns the site's new URLs and kind. It must be called before any job is submitted.
 func (s *Site) UseQueue(name string) (urls []*url.URL, k Kind, err error) {
 	for _, r := range s.routes {
 		if err := s.layer(r, name); err != nil {
@@ -79,7 +79,7 @@ func (s *Site) UseQueue(name string) (urls []*url.URL, k Kind, err error) {
 	return urls, s.Kind(), nil
 }
 
-// layer has a route lead to a queueing system of its host.
+// layer switches a route to the backend for a queueing system on its host.
 func (s *Site) layer(r *route, queue string) error {
 	u := *r.url
 	u.Scheme = queue + "+" + u.Scheme

@@ -1,20 +1,21 @@
-// Package gat is the Grid Application Toolkit: one portable way to reach any
-// middleware a scientist can log in to.
+// Package gat is the Grid Application Toolkit: a portable API for any middleware that a scientist can log
+// in to.
 //
-// A [Backend] is the thin adapter for one kind of middleware (a shell on this
-// machine, an SSH server, a queueing system). It says how that middleware logs
-// in, submits, lists, cancels, runs a command and moves a file, and does nothing
-// by itself: it never retries, polls, logs or caches. The concrete [Site] sits
-// above one or more backends and carries everything they would otherwise each
-// repeat: fall-back over several URLs per operation and in order, retry of
-// transient errors, one poll for all jobs of a site, states that only move
-// forward, and errors that name the site, the URL, the operation and a cure.
+// A [Backend] is a thin adapter for one kind of middleware, such as a local shell, an SSH server or a
+// queueing system. It implements logging in, submitting, listing and cancelling jobs, running commands and
+// copying files. It never retries, polls, logs or caches.
 //
-// What a middleware may or may not be able to do beyond starting jobs is an
-// optional ability, a small interface found by assertion: [Runner], [Files],
-// [Forwarder], [Inward], and what a queueing system adds to a host: [Headed],
-// [Describer], [Finder], [Insider], [Namer]. A backend that lacks one is still a backend.
+// A [Site] uses one or more backends and provides the logic that they all need:
+//   - Each operation falls back through the site's URLs, in order.
+//   - Transient errors are retried.
+//   - One poll covers all jobs of the site.
+//   - Job states only move forward.
+//   - Errors name the site, the URL and the operation, and carry a hint.
 //
-// The package imports the standard library only and knows nothing of pilots:
-// it sees commands and files.
+// Everything beyond starting jobs is an optional ability, a small interface that is found by type
+// assertion. Hosts may offer [Runner], [Files], [Forwarder] and [Inward]. Queueing systems may also offer
+// [Headed], [Describer], [Finder], [Insider] and [Namer].
+//
+// The package imports only the standard library and the small helper packages below it. It deals with
+// commands and files, and has no knowledge of pilots.
 package gat

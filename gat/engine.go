@@ -14,13 +14,14 @@ import (
 // step is one operation over one open login.
 type step func(ctx context.Context, r *route, l Login) error
 
-// finalError marks an error after which neither a retry nor another URL is
-// right, because part of the operation may have taken effect.
+// finalError marks an error that must not be retried or tried over another URL, because part of the
+// operation may have taken effect.
 type finalError struct{ error }
 
 func (e *finalError) Unwrap() error { return e.error }
 
-// each does an operation over the first of the routes that can.
+// each tries an operation over the routes in order, until it succeeds or fails with an error that rules
+// out another route.
 func (s *Site) each(ctx context.Context, op Op, routes []*route, do step) error {
 	var tries []*Error
 	for _, r := range routes {
@@ -39,12 +40,11 @@ func (s *Site) each(ctx context.Context, op Op, routes []*route, do step) error 
 	return s.join(op, tries)
 }
 
-// try does an operation over one route, again while its errors are transient
-// and the retries last.
+// try runs an operation over one route. It retries transient errors, at most SiteConfig.Retries times.
 func (s *Site) try(ctx context.Context, op Op, r *route, do step) error {
 	retry := backoff.Policy{First: s.cfg.Backoff, Max: maxBackoff}
 	wait := retry.First
-	var login time.Duration // spent on logins that failed
+	var login time.Duration // total time spent on failed logins
 	for n := 0; ; n++ {
 		began := time.Now()
 		err := s.once(ctx, op, r, do)
@@ -86,8 +86,8 @@ func (s *Site) once(ctx context.Context, op Op, r *route, do step) error {
 	return nil
 }
 
-// passOver holds a route whose login kept failing for transient reasons, when
-// there are others.
+// passOver suspends a route for loginHold after its login has repeatedly failed with transient errors. It
+// does nothing if the site has no other route.
 func (s *Site) passOver(ctx context.Context, r *route, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -96,7 +96,7 @@ func (s *Site) passOver(ctx context.Context, r *route, err error) {
 	}
 }
 
-// mark fills in an error and keeps its held or final mark.
+// mark is like fill, but preserves a heldError or finalError wrapper.
 func (s *Site) mark(err error, op Op, r *route) error {
 	e := s.fill(err, op, r)
 	if _, ok := errors.AsType[*heldError](err); ok {
@@ -108,7 +108,7 @@ func (s *Site) mark(err error, op Op, r *route) error {
 	return e
 }
 
-// fill returns err as an Error that says where and at what it happened.
+// fill converts err to an [Error] and sets its operation, site and URL if they are empty.
 func (s *Site) fill(err error, op Op, r *route) *Error {
 	for {
 		switch e := err.(type) { //nolint:errorlint // only the outermost wrappers are removed
@@ -145,13 +145,13 @@ func (s *Site) fill(err error, op Op, r *route) *Error {
 // tries is the error of an operation that failed over several URLs.
 type tries []*Error
 
-// Error lists the tries, one a line.
+// Error lists the error of each URL on its own line.
 func (t tries) Error() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "none of %d ways worked", len(t))
 	for _, e := range t {
 		local := *e
-		local.Site = "" // said once, by the error around this
+		local.Site = "" // the enclosing error names the site
 		b.WriteString("\n  " + strings.ReplaceAll(local.Error(), "\n", "\n  "))
 	}
 	return b.String()
@@ -166,8 +166,9 @@ func (t tries) Unwrap() []error {
 	return errs
 }
 
-// join makes one error of those of all tries. Its class is that of the try
-// that ended the sequence, transient when trying again may help.
+// join combines the errors of all URLs into one. Its class is Transient if any of them is transient,
+// unless the last is Invalid. Otherwise it is the class of the last error, preferring errors that do not
+// match [ErrCannot].
 func (s *Site) join(op Op, all []*Error) error {
 	if len(all) == 1 {
 		return all[0]

@@ -6,16 +6,16 @@ import (
 	"strings"
 )
 
-// Class says what a caller can do about an error.
+// Class classifies an error by how a caller can react to it.
 type Class int
 
 // The classes of errors.
 const (
-	Permanent Class = iota // trying again the same way gives the same error
-	Transient              // may go away by itself: try again later
-	Denied                 // the site refuses us: credentials, host key, policy
-	NotFound               // the thing named does not exist
-	Invalid                // our own input is wrong: no other URL will help
+	Permanent Class = iota // a retry gives the same error
+	Transient              // a later retry may succeed
+	Denied                 // access is refused: credentials, host key or policy
+	NotFound               // the named object does not exist
+	Invalid                // the caller's input is wrong, so no other URL will help
 )
 
 func (c Class) String() string {
@@ -34,8 +34,8 @@ func (c Class) String() string {
 	return "unclassified"
 }
 
-// ErrForwarding matches errors of [Inward.Inner] that say the site's own host
-// refuses to open connections for us.
+// ErrForwarding matches the errors returned when a site's login host refuses to forward connections, as in
+// [Inward.Inner].
 var ErrForwarding = errors.New("the host forbids forwarding")
 
 // Error is an error of one operation at one site.
@@ -44,7 +44,7 @@ type Error struct {
 	Op    Op     // one of the constants, or a verb phrase of the caller's own
 	Site  string // filled in by [Site] when a backend leaves it empty
 	URL   string // without secrets
-	Hint  string // what the user can try, a phrase; may be empty
+	Hint  string // a phrase that suggests a fix to the user; may be empty
 	Key   string // the key of the site's configuration that the user should change; may be empty
 	Err   error
 }

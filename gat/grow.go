@@ -2,29 +2,27 @@ package gat
 
 import "context"
 
-// Grower is the ability to render scripts by which another program, at the host of a
-// queueing system, submits more jobs of a kind, follows and cancels them while this
-// program is away.
+// Grower is the ability to generate scripts that submit, list and cancel jobs. Another program on the
+// queueing system's host uses them to submit more jobs while this program is disconnected.
 type Grower interface {
-	// Grow renders a submission of single jobs like spec, whose Count does not
-	// count. Script is the absolute path, at the host logged in to, of the file
-	// that SubmitScripts.Script will be put into. Nothing is submitted.
+	// Grow returns the scripts for submitting individual jobs like spec. It ignores spec.Count and submits
+	// nothing. The argument script is the absolute path on the login host where the caller will store
+	// SubmitScripts.Script.
 	Grow(ctx context.Context, spec JobSpec, script string) (SubmitScripts, error)
 }
 
-// SubmitScripts is what [Grower] renders. Its texts are for /bin/sh to read from its
-// standard input. They hold nothing secret; the script may.
+// SubmitScripts is the result of [Grower]. Submit, Status and Cancel are scripts for /bin/sh to read from
+// standard input, and contain no secrets. Script may contain secrets.
 type SubmitScripts struct {
-	Script []byte // to be put into the file, of mode 0600
+	Script []byte // the job script; must be stored with mode 0600
 
-	Submit string // submits as many jobs as its argument says; prints each one's JobID, one a line
-	Status string // prints "JobID queued", "held", "running" or "done" for jobs that are known, those of its arguments among them
-	Cancel string // cancels the jobs that its arguments name; those that are over do no harm
+	Submit string // submits the number of jobs in its argument, and prints one JobID per line
+	Status string // prints "JobID queued", "held", "running" or "done" for known jobs, including those in its arguments
+	Cancel string // cancels the jobs in its arguments; finished jobs are ignored
 }
 
-// Grow renders what is needed to submit, follow and cancel jobs at the site's
-// first URL that can. Sites without a queueing system, and those whose system
-// has no such texts, give an error that matches [ErrCannot]. See [Grower].
+// Grow returns scripts that submit, list and cancel jobs, using the first URL that supports it. If the
+// site has no queueing system, or one without such scripts, the error matches [ErrCannot]. See [Grower].
 func (s *Site) Grow(ctx context.Context, spec JobSpec, script string) (SubmitScripts, error) {
 	var g SubmitScripts
 	err := s.each(ctx, OpRender, s.routes, func(ctx context.Context, r *route, l Login) error {

@@ -8,11 +8,11 @@ import (
 	"slices"
 )
 
-// Submit starts spec.Count jobs and returns their identifiers, in order, the
-// same whether one URL or several were needed. When only some could be started
-// it returns those together with an error. When it cannot be known whether jobs
-// started, because the connection broke or the answer was lost, they are not
-// submitted again: that is an error at once, which matches [ErrUnsure].
+// Submit starts spec.Count jobs, over several URLs if necessary, and returns their identifiers in order.
+// If only some jobs could be started, it returns their identifiers together with an error.
+//
+// If the connection broke or the reply was lost, jobs may or may not have started. Submit then does not
+// retry, and returns an error that matches [ErrUnsure].
 func (s *Site) Submit(ctx context.Context, spec JobSpec) ([]JobID, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, &Error{Class: Invalid, Op: OpSubmit, Site: s.cfg.Name, Err: err}
@@ -45,8 +45,8 @@ func (s *Site) Submit(ctx context.Context, spec JobSpec) ([]JobID, error) {
 	return got, err
 }
 
-// Status reports what the site knows of the given jobs, now, in the same order
-// and with states that never move back (see [Site.Watch]).
+// Status queries the site and returns the status of the given jobs, in the same order. States never move
+// backwards (see [Site.Watch]).
 func (s *Site) Status(ctx context.Context, ids ...JobID) ([]JobStatus, error) {
 	if err := s.check(OpStatus, ids); err != nil {
 		return nil, err
@@ -55,7 +55,7 @@ func (s *Site) Status(ctx context.Context, ids ...JobID) ([]JobStatus, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Being unknown counts against a job in the poll's rhythm only.
+	// Only the periodic poll counts Unknown answers towards SiteConfig.Grace.
 	maps.DeleteFunc(answers, func(_ JobID, st JobStatus) bool { return st.State == Unknown })
 	all := make([]JobStatus, len(ids))
 	s.mu.Lock()
@@ -67,8 +67,8 @@ func (s *Site) Status(ctx context.Context, ids ...JobID) ([]JobStatus, error) {
 	return all, nil
 }
 
-// Cancel ends the given jobs with everything they started. Jobs that are
-// finished or unknown are no error.
+// Cancel ends the given jobs and all their processes. Cancelling a finished or unknown job is not an
+// error.
 func (s *Site) Cancel(ctx context.Context, ids ...JobID) error {
 	if err := s.check(OpCancel, ids); err != nil {
 		return err
@@ -82,7 +82,7 @@ func (s *Site) Cancel(ctx context.Context, ids ...JobID) error {
 	return either(errs)
 }
 
-// either returns the one error there is, or all joined.
+// either is like [errors.Join], but returns a single error unwrapped.
 func either(errs []error) error {
 	if len(errs) == 1 {
 		return errs[0]
@@ -99,9 +99,8 @@ func (s *Site) check(op Op, ids []JobID) error {
 	return nil
 }
 
-// cancel ends jobs that share a home. Identifiers mean something only where
-// they were given, so anywhere but home a job is cancelled only after that
-// middleware said that it knows it.
+// cancel cancels jobs that were submitted over the same route. An identifier may be meaningless on another
+// route, so there a job is cancelled only if Status shows that the middleware knows it.
 func (s *Site) cancel(ctx context.Context, g group) error {
 	left := g.ids
 	var tried []*Error
@@ -136,12 +135,12 @@ func (s *Site) cancel(ctx context.Context, g group) error {
 		}
 	}
 	if len(tried) == 0 {
-		return nil // nobody knows them
+		return nil // no route knows the remaining jobs
 	}
 	return s.join(OpCancel, tried)
 }
 
-// known returns the jobs that a middleware knows.
+// known returns the identifiers of the jobs whose state is not Unknown.
 func known(all []JobStatus) []JobID {
 	var ids []JobID
 	for _, st := range all {
@@ -152,8 +151,8 @@ func known(all []JobStatus) []JobID {
 	return ids
 }
 
-// ask asks for the states of jobs, each at its home. Another URL's answer
-// counts when it knows the job; that it does not proves nothing.
+// ask queries the status of jobs, starting with the route over which each was submitted. An answer from
+// another route is used only if it is not Unknown.
 func (s *Site) ask(ctx context.Context, ids []JobID) (map[JobID]JobStatus, error) {
 	answers := make(map[JobID]JobStatus, len(ids))
 	var errs []error
@@ -188,7 +187,7 @@ func (s *Site) ask(ctx context.Context, ids []JobID) (map[JobID]JobStatus, error
 	return answers, either(errs)
 }
 
-// sift takes over the answers of r that count and returns the jobs still open.
+// sift copies the valid answers of route r into answers. It returns the jobs that still have no answer.
 func (s *Site) sift(answers map[JobID]JobStatus, asked []JobID, all []JobStatus, r, home *route) []JobID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -210,13 +209,15 @@ func (s *Site) sift(answers map[JobID]JobStatus, asked []JobID, all []JobStatus,
 	return left
 }
 
-// group is jobs that were submitted over the same route, nil if not known.
+// group is a set of jobs that were submitted over the same route, home. If the route is not known, home is
+// nil.
 type group struct {
 	home *route
-	ids  []JobID // sorted, each once
+	ids  []JobID // sorted, without duplicates
 }
 
-// byHome groups jobs, those of unknown homes last.
+// byHome groups jobs by the route over which they were submitted. The group with an unknown route comes
+// last.
 func (s *Site) byHome(ids []JobID) []group {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -253,8 +254,7 @@ func (s *Site) homeFirst(home *route) []*route {
 	return order
 }
 
-// submitted remembers where jobs were submitted and that the site has heard of
-// them.
+// submitted records that the jobs were submitted over r.
 func (s *Site) submitted(r *route, ids []JobID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -263,19 +263,19 @@ func (s *Site) submitted(r *route, ids []JobID) {
 	}
 }
 
-// maxKnown is how many jobs are remembered beyond those being watched.
+// maxKnown is the number of job records at which the records of unwatched jobs are dropped.
 const maxKnown = 4 * MaxCount
 
-// record is what the site remembers of a job.
+// record is the cached state of one job.
 type record struct {
 	home     *route
 	status   JobStatus
-	told     bool // status is an answer, not merely the beginning
-	missing  int  // consecutive polls that did not know the job
+	told     bool // the site has answered at least once
+	missing  int  // consecutive polls that reported the job as Unknown
 	watchers int
 }
 
-// record returns what is remembered of a job, made if it is new.
+// record returns the record of a job, and creates it if necessary.
 func (p *poller) record(id JobID) *record {
 	rec := p.known[id]
 	if rec == nil {
@@ -288,8 +288,9 @@ func (p *poller) record(id JobID) *record {
 	return rec
 }
 
-// merge takes over an answer of the site and reports whether it is news. A
-// state lower than one seen is no news, and a final one is the last.
+// merge updates the record with a reported status, and reports whether watchers should be notified. A
+// state does not move backwards once the job has started, and a final state never changes. A job that is
+// Unknown grace times in a row becomes Failed.
 func (rec *record) merge(st JobStatus, grace int) bool {
 	first := !rec.told
 	rec.told = true

@@ -2,30 +2,31 @@ package gat
 
 import "slices"
 
-// Kind says of a site, before any login, where its jobs run.
+// Kind describes where a site's jobs run. It is known without logging in.
 type Kind struct {
-	// Here says that the host logged in to is this machine.
+	// Here is set if the login host is this machine.
 	Here bool
 
-	// Queue is the name of the queueing system that starts jobs on nodes of its choice, such
-	// as "slurm". It is empty where jobs run on the host logged in to.
+	// Queue is the name of the site's queueing system, such as "slurm". It is empty if jobs run directly
+	// on the login host.
 	Queue string
 
-	// NoShell says that the site runs no commands: it has no head node to log in to. Its
-	// queue takes jobs that carry their files.
+	// NoShell is set if the site has no head node to log in to, and so cannot run commands. Its jobs must
+	// include their files.
 	NoShell bool
 
-	// MakesHosts says that the site takes no jobs: it starts instances, which cost money. See package iaas.
+	// MakesHosts is set if the site starts paid instances instead of accepting jobs. See package iaas.
 	MakesHosts bool
 }
 
-// Kinded is the ability of a [Backend] to say of what kind its sites are. Those of others
-// are hosts elsewhere.
+// Kinded is the ability of a [Backend] to report the kind of its sites. The sites of other backends are
+// plain remote hosts.
 type Kinded interface {
 	Kind() Kind
 }
 
-// KindOf returns the kind of a backend's sites; that of nil is the zero value.
+// KindOf returns the kind of a backend's sites. It returns the zero Kind if b is nil or does not implement
+// [Kinded].
 func KindOf(b Backend) Kind {
 	if k, ok := b.(Kinded); ok {
 		return k.Kind()
@@ -33,7 +34,7 @@ func KindOf(b Backend) Kind {
 	return Kind{}
 }
 
-// Serving returns the one of the backends that serves a URL scheme, nil if there is none.
+// Serving returns the backend for a URL scheme, or nil if there is none.
 func Serving(backends []Backend, scheme string) Backend {
 	for _, b := range backends {
 		if slices.Contains(b.Schemes(), scheme) {
@@ -43,5 +44,5 @@ func Serving(backends []Backend, scheme string) Backend {
 	return nil
 }
 
-// Kind returns the kind of the site, by its first URL.
+// Kind returns the kind of the site's first URL.
 func (s *Site) Kind() Kind { return KindOf(s.routes[0].backend) }

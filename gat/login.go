@@ -13,29 +13,29 @@ import (
 // fields are guarded by Site.mu.
 type route struct {
 	url     *url.URL
-	text    string // url, fit to be printed
+	text    string // url without its password, for messages
 	backend Backend
 
-	borrowed bool // its logins are part of another site's, which closes them
+	borrowed bool // another site owns and closes the logins
 
 	login Login
 	dial  *dial
-	lost  bool // a login broke since the last explicit one
+	lost  bool // a login broke and has not been replaced yet
 
-	// prompted: a login used an answer that cannot be given again without the user.
+	// prompted is set if a login used an answer that cannot be repeated without the user.
 	prompted bool
 
-	held  error     // the last login's error, given again instead of a new try
-	until time.Time // end of held; zero means until an explicit Login
+	held  error     // error of the last login, returned instead of logging in again
+	until time.Time // expiry of held; zero means until an explicit Login
 }
 
-// dial is a login in progress, shared by all who wait for it. It is abandoned
-// when the last of them has gone.
+// dial is a login in progress, shared by all operations that wait for it. It is cancelled when the last of
+// them stops waiting.
 type dial struct {
 	waiters  int
 	cancel   context.CancelCauseFunc
 	prompted bool // guarded by Site.mu
-	answered bool // guarded by Site.mu: somebody answered a question
+	answered bool // guarded by Site.mu; the user answered a prompt
 
 	done  chan struct{}
 	login Login
@@ -44,7 +44,7 @@ type dial struct {
 
 var errAbandoned = errors.New("nobody waits for the login any more")
 
-// acquire returns the login of a route, made now if there is none.
+// acquire returns the login of a route, and logs in first if necessary.
 func (s *Site) acquire(ctx context.Context, r *route) (Login, error) {
 	s.mu.Lock()
 	if s.closed {
@@ -88,8 +88,8 @@ func (s *Site) acquire(ctx context.Context, r *route) (Login, error) {
 // explicitKey marks the context of an explicit login.
 type explicitKey struct{}
 
-// refusal returns why this route may not be logged in to now; nil when it may. Once
-// its login was lost, only an explicit call of Login makes another that needs the user.
+// refusal returns an error if a login over r is not allowed now. After a login that needed the user has
+// broken, or any login if neverRedial is set, only an explicit [Site.Login] may replace it.
 func (r *route) refusal(neverRedial, explicit bool) error {
 	switch {
 	case r.lost && (neverRedial || r.prompted) && !explicit:
@@ -100,7 +100,7 @@ func (r *route) refusal(neverRedial, explicit bool) error {
 	return nil
 }
 
-// heldError is the error of an earlier login; trying again is pointless for now.
+// heldError wraps a login error that must not be retried for now.
 type heldError struct{ error }
 
 func (e *heldError) Unwrap() error { return e.error }
@@ -119,8 +119,8 @@ func (s *Site) dialLocked(r *route) {
 	})
 }
 
-// settle hands the outcome of a login to those who wait, and reports whether
-// the login is wanted.
+// settle publishes the result of a login to the waiting operations. It reports whether the route adopted
+// the login.
 func (s *Site) settle(r *route, d *dial, login Login, err error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,10 +132,10 @@ func (s *Site) settle(r *route, d *dial, login Login, err error) bool {
 	r.dial = nil
 	d.login, d.err = login, err
 	if err != nil {
-		r.prompted = r.prompted || d.prompted // a try that failed early asked for nothing
+		r.prompted = r.prompted || d.prompted // an attempt that failed early must not clear the flag
 		s.holdLocked(r, err)
 		if d.prompted && d.answered && r.held == nil {
-			// Nobody is asked again because the network failed after the answer.
+			// Do not prompt the user again when the network fails after an answer.
 			r.held, r.until = err, time.Time{}
 			d.err = &heldError{err}
 		}
@@ -147,7 +147,7 @@ func (s *Site) settle(r *route, d *dial, login Login, err error) bool {
 	return true
 }
 
-// monitorLocked forgets a login when it ends.
+// monitorLocked starts a goroutine that removes login from r when the login ends.
 func (s *Site) monitorLocked(r *route, login Login) {
 	s.wg.Go(func() {
 		select {
@@ -203,7 +203,7 @@ func (s *Site) open(ctx context.Context, r *route, d *dial) (Login, error) {
 	s.log.Debug("logging in", "url", r.text)
 	login, err := s.observeLogin(ctx, r, slot, func() (Login, error) {
 		ctx := context.WithValue(ctx, loginSlotKey{}, slot)
-		if _, further := r.backend.(inward); !further { // which has a login to wait for first
+		if _, further := r.backend.(inward); !further { // inward acquires the slot after its outer login
 			if err := slot.acquire(ctx); err != nil {
 				return nil, err
 			}
@@ -228,12 +228,12 @@ func (s *Site) open(ctx context.Context, r *route, d *dial) (Login, error) {
 	return login, nil
 }
 
-// holdLocked remembers a failed login, so that operations do not knock at a
-// server that keeps us out: for good where we were refused (repeated refusals lock
-// accounts), for a while where another URL can do the work meanwhile.
+// holdLocked caches the error of a failed login, so that operations do not repeat it. A denied login is
+// held until an explicit Login, because repeated failures can lock the account. Other non-transient errors
+// are held for loginHold if the site has another URL.
 func (s *Site) holdLocked(r *route, err error) {
 	switch {
-	case errors.Is(err, ErrDetached): // a login that goes through another is possible as soon as that one is back
+	case errors.Is(err, ErrDetached): // a nested login can succeed as soon as the outer login is back
 	case ClassOf(err) == Denied:
 		r.held, r.until = err, time.Time{}
 	case len(s.routes) > 1 && ClassOf(err) != Transient:
@@ -241,7 +241,7 @@ func (s *Site) holdLocked(r *route, err error) {
 	}
 }
 
-// useLocked notes that r serves operations now.
+// useLocked records r as the route in use.
 func (s *Site) useLocked(r *route) {
 	if s.closed || r.login == nil {
 		return
@@ -252,7 +252,7 @@ func (s *Site) useLocked(r *route) {
 	}
 }
 
-// dropLocked forgets a login that ended.
+// dropLocked removes a login that has ended from r.
 func (s *Site) dropLocked(r *route, l Login) {
 	if r.login != l {
 		return

@@ -7,11 +7,11 @@ import "context"
 type Name struct {
 	Kind  NameKind
 	Value string
-	// Scheduler is the queueing system in whose words Value is written, such as "slurm".
+	// Scheduler is the queueing system whose syntax Value uses, such as "slurm".
 	Scheduler string
 }
 
-// NameKind says what a [Name] names.
+// NameKind is the type of object that a [Name] refers to.
 type NameKind string
 
 // The kinds of names.
@@ -21,13 +21,13 @@ const (
 	ProjectName     NameKind = "project"
 	QOSName         NameKind = "QOS"
 	ReservationName NameKind = "reservation"
-	ConstraintName  NameKind = "constraint" // what the node must have
-	ResourceName    NameKind = "resource"   // what the job must have
+	ConstraintName  NameKind = "constraint" // a required property of the node
+	ResourceName    NameKind = "resource"   // a resource that the job requires
 	LicenseName     NameKind = "license"
 	NodeName        NameKind = "node"
 	ExcludedName    NameKind = "excluded node"
 	GPUName         NameKind = "GPU model"
-	OptionName      NameKind = "option" // of the submit command, with its value
+	OptionName      NameKind = "option" // an option of the submit command, with its value
 )
 
 // String returns kind and value, such as "partition short".
@@ -40,13 +40,13 @@ func (n Name) String() string {
 
 // Namer is the ability to ask a queueing system which names it knows.
 type Namer interface {
-	// AddNames returns those of some names that the system knows, and resources that ask for
-	// them too. It submits nothing.
+	// AddNames returns a copy of r that also requests those names that the system knows, and the list of
+	// those names. It submits nothing.
 	AddNames(ctx context.Context, r Resources, names []Name) (Resources, []Name, error)
 }
 
-// AddNames adds to resources the names that the site's queueing system knows. Sites without
-// one give an error that matches [ErrCannot]. See [Namer].
+// AddNames adds the names that the site's queueing system knows to a resource request, and returns the
+// request and those names. If the site has no queueing system, the error matches [ErrCannot]. See [Namer].
 func (s *Site) AddNames(ctx context.Context, to Resources, names []Name) (with Resources, known []Name, err error) {
 	const op = "look up names"
 	err = s.each(ctx, op, s.routes, func(ctx context.Context, r *route, l Login) error {

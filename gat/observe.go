@@ -33,45 +33,44 @@ const (
 	OpRemove    Op = "remove"
 	OpForward   Op = "forward"
 
-	// OpCommand is a command that a backend ran for one of the others, such as a query to a
+	// OpCommand is a command that a backend ran as part of another operation, such as a query to a
 	// queueing system.
 	OpCommand Op = "command"
 )
 
-// Operation is one thing that a [Site] did at its host, or tried to: one try over
-// one URL. It holds no secrets: of what was given to a command's standard input,
-// and of files, only the sizes.
+// Operation records one attempt of a [Site] operation over one URL. It holds no secrets: for standard
+// input and files it has only the sizes.
 type Operation struct {
 	Site string // the site's name; "SITE/HOST" for a host behind it
 	URL  string // without secrets
 
 	Op Op
 
-	// Detail is the argument list, the path or the address, at most [MaxDetail]
-	// bytes; of a login, by what right it was made (see [Described]). Arguments of
-	// more than one line are shown as their first line, size and SHA-256.
+	// Detail is the argument list, path or address, at most [MaxDetail] bytes. For a login it is the
+	// authentication method (see [Described]). A multi-line argument is shown as its first line, size and
+	// SHA-256.
 	Detail string
 
-	Jobs     []JobID       // that Op submitted, or is about
-	Up, Down int64         // bytes of content to the site and from it, as far as they are known
-	At       time.Time     // beginning
+	Jobs     []JobID       // the jobs that the operation submitted or refers to
+	Up, Down int64         // payload bytes sent to and received from the site, if known
+	At       time.Time     // start time
 	Took     time.Duration // 0 while Going
-	Going    bool          // it has begun, and will be told of again when it has ended
-	Told     bool          // it has ended, and was told of before as Going
+	Going    bool          // the operation is in progress, and is reported again when it ends
+	Told     bool          // the operation has ended, and was reported earlier with Going set
 	Err      error
 }
 
 // MaxDetail is the longest Operation.Detail, in bytes.
 const MaxDetail = 1 << 10
 
-// Described is the ability of a [Login] to say by what right it was made, such as
-// "key ~/.ssh/id_ed25519". It never tells a secret.
+// Described is the ability of a [Login] to report how it was authenticated, such as "key
+// ~/.ssh/id_ed25519". The text never contains a secret.
 type Described interface {
 	How() string
 }
 
-// How says by what right the login in use was made, in the words of its backend;
-// empty before the first login, and where the backend does not say. See [Described].
+// How returns the authentication method of the current login, as its backend describes it. It returns ""
+// before the first login, or if the backend does not implement [Described].
 func (s *Site) How() string {
 	s.mu.Lock()
 	var l Login
@@ -89,8 +88,8 @@ func how(l Login) string {
 	return ""
 }
 
-// An observation is an operation under way. A nil one is of a site that nobody
-// observes.
+// An observation tracks an operation in progress. It is nil if the site has no observer, and its methods
+// then do nothing.
 type observation struct {
 	tell     func(Operation)
 	op       Operation
@@ -98,7 +97,7 @@ type observation struct {
 	once     sync.Once
 }
 
-// observe begins an operation over a route.
+// observe starts the observation of an operation over a route.
 func (s *Site) observe(r *route, op Op, detail string) *observation {
 	if s.cfg.Observe == nil {
 		return nil
@@ -106,7 +105,7 @@ func (s *Site) observe(r *route, op Op, detail string) *observation {
 	return &observation{tell: s.cfg.Observe, op: Operation{Site: s.cfg.Name, URL: r.text, Op: op, Detail: shorten(detail, MaxDetail), At: time.Now()}}
 }
 
-// last tells that the operation has begun and takes a while.
+// last reports the start of a long-running operation to the observer.
 func (o *observation) last() {
 	if o != nil {
 		begun := o.op
@@ -132,7 +131,7 @@ func (o *observation) finish(err error) {
 	}
 }
 
-// about notes which jobs the operation is about.
+// about records the jobs that the operation refers to.
 func (o *observation) about(ids []JobID) *observation {
 	if o != nil {
 		o.op.Jobs = append([]JobID(nil), ids...)
@@ -140,7 +139,7 @@ func (o *observation) about(ids []JobID) *observation {
 	return o
 }
 
-// moved counts what moved besides streams.
+// moved adds to the counts of bytes sent and received.
 func (o *observation) moved(up, down int64) {
 	if o != nil {
 		o.up.Add(up)
@@ -148,8 +147,8 @@ func (o *observation) moved(up, down int64) {
 	}
 }
 
-// Text returns the command as an operation's Detail shows it: its argument list,
-// and before it the names of the variables it is given. Values of variables are not shown.
+// Text formats the command for Operation.Detail: the names of its environment variables, without their
+// values, followed by its arguments.
 func (c Command) Text() string {
 	var words []string
 	for _, kv := range c.Env {
@@ -184,7 +183,7 @@ func word(arg string) string {
 	return shellquote.Readable(arg)
 }
 
-// printing replaces what a terminal would obey.
+// printing replaces control characters and invalid UTF-8 with question marks.
 func printing(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' || r >= 0x7f && r < 0xa0 {
@@ -194,7 +193,7 @@ func printing(s string) string {
 	}, strings.ToValidUTF8(s, "?"))
 }
 
-// shorten cuts a text at n bytes, marked.
+// shorten truncates s to at most n bytes. A truncated result ends with "...".
 func shorten(s string, n int) string {
 	if len(s) <= n {
 		return s
@@ -202,7 +201,7 @@ func shorten(s string, n int) string {
 	return strings.ToValidUTF8(s[:n-3], "") + "..."
 }
 
-// observed returns a process whose streams are counted.
+// process reports that p has started, and wraps it to count the bytes on its streams.
 func (o *observation) process(p Process) Process {
 	if o == nil {
 		return p
@@ -240,7 +239,7 @@ func (p *observedProcess) Close() error {
 	return err
 }
 
-// conn returns a connection that is counted.
+// conn reports that c is open, and wraps it to count its bytes.
 func (o *observation) conn(c net.Conn) net.Conn {
 	if o == nil || c == nil {
 		return c
@@ -293,7 +292,7 @@ func (w *countedWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// backendObserver is what backends tell the commands to that they run by themselves.
+// backendObserver returns the value of Target.Observe for a route, or nil if the site has no observer.
 func (s *Site) backendObserver(r *route) func(Operation) {
 	if s.cfg.Observe == nil {
 		return nil
@@ -304,7 +303,8 @@ func (s *Site) backendObserver(r *route) func(Operation) {
 	}
 }
 
-// observeLogin tells of one login. Its time at the gate does not count.
+// observeLogin calls open and reports the login to the observer. The duration excludes the wait for the
+// [Semaphore].
 func (s *Site) observeLogin(ctx context.Context, r *route, slot *loginSlot, open func() (Login, error)) (Login, error) {
 	if s.cfg.Observe == nil || r.borrowed {
 		return open()
@@ -322,7 +322,7 @@ func (s *Site) observeLogin(ctx context.Context, r *route, slot *loginSlot, open
 	return login, o.end(err)
 }
 
-// text is a job as an operation's Detail shows it.
+// text formats the job for Operation.Detail.
 func (s JobSpec) text() string {
 	text := Command{Argv: s.Argv, Env: s.Env, Dir: s.Dir}.Text()
 	if s.Count > 1 {
@@ -334,7 +334,7 @@ func (s JobSpec) text() string {
 	return shorten(text, MaxDetail)
 }
 
-// size is how many bytes go with a job, besides its script.
+// size returns the total number of bytes in the job's Stdin and Files.
 func (s JobSpec) size() int64 {
 	n := int64(len(s.Stdin))
 	for _, f := range s.Files {

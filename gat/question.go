@@ -6,22 +6,20 @@ import (
 	"fmt"
 )
 
-// ErrUnanswered matches errors of logins whose question nobody answered in time.
+// ErrUnanswered matches the error of a login whose prompt timed out.
 var ErrUnanswered = errors.New("nobody answered")
 
-// errUnseen matches errors of logins whose question was withdrawn before it had its turn.
+// errUnseen matches the error of a login whose prompt was cancelled before it was shown.
 var errUnseen = errors.New("the question was withdrawn while others were answered")
 
-// unseenError is the error of a login that waited for an answer to another one's
-// question; it matches errUnseen.
+// unseenError wraps the error of a login that waited for another login's prompt. It matches errUnseen.
 type unseenError struct{ error }
 
 func (e *unseenError) Unwrap() error        { return e.error }
 func (e *unseenError) Is(target error) bool { return target == errUnseen }
 
-// put puts a question of a login to the user when it has its turn, and waits for
-// the answer for a bounded time. Its errors are classified: Denied, or Transient
-// for a question that was withdrawn before anybody saw it.
+// put waits for its turn, prompts the user, and waits up to SiteConfig.AskTimeout for the answer. Its
+// errors have class Denied, or Transient if the prompt was cancelled before it was shown.
 func (s *Site) put(ctx context.Context, site, question string, secret bool) (string, error) {
 	select {
 	case s.cfg.Questions <- struct{}{}:

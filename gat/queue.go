@@ -7,29 +7,29 @@ import (
 	"time"
 )
 
-// Limits of the files that travel with a job.
+// Limits of JobSpec.Files.
 const (
 	MaxJobFiles    = 8
-	MaxJobFileSize = 16 << 20 // bytes of all of them together
+	MaxJobFileSize = 16 << 20 // total size in bytes
 )
 
-// JobFile is a file that travels with a job to the node it runs on.
+// JobFile is a file that is sent with a job to the job's node.
 type JobFile struct {
 	Name string      // a plain file name: letters, digits, '.', '_' and '-', beginning with a letter
 	Mode fs.FileMode // permission bits; group and others get none
 	Data []byte
 }
 
-// Shape says how jobs of several nodes or processes are asked for.
+// Shape specifies how several jobs or nodes are requested from a queueing system.
 type Shape int
 
 // The shapes of a submission.
 const (
-	// Array is one array of JobSpec.Count jobs where the middleware has arrays;
-	// each task is a job of its own.
+	// Array submits JobSpec.Count jobs as one job array, if the middleware supports arrays. Each array
+	// task is a separate job.
 	Array Shape = iota
 
-	// Single is JobSpec.Count jobs, each submitted by itself.
+	// Single submits JobSpec.Count jobs individually.
 	Single
 
 	// Multi is JobSpec.Count jobs of Resources.Nodes nodes each: the command runs
@@ -49,7 +49,8 @@ func (s Shape) String() string {
 	return "invalid"
 }
 
-// ParseShape reads what String writes; empty means [Array].
+// ParseShape is the inverse of [Shape.String], and reports whether text is valid. An empty text means
+// [Array].
 func ParseShape(text string) (Shape, bool) {
 	for s := Array; s <= Multi; s++ {
 		if text == s.String() {
@@ -59,37 +60,35 @@ func ParseShape(text string) (Shape, bool) {
 	return Array, text == ""
 }
 
-// Resources is what is asked of a queueing system for each job. Zero values ask
-// for nothing: the queue's own default counts. Other middleware ignores it.
+// Resources is the request to a queueing system for each job. A zero field selects the queue's default.
+// Other middleware ignores Resources.
 type Resources struct {
 	Shape    Shape
 	Nodes    int           // nodes of a Multi job; 0 means 1
-	Cores    int           // cores of each node
-	GPUs     int           // GPUs of each node
-	Memory   int64         // bytes of each node
-	Walltime time.Duration // rounded up to what the scheduler counts in
+	Cores    int           // cores per node
+	GPUs     int           // GPUs per node
+	Memory   int64         // bytes per node
+	Walltime time.Duration // rounded up to the scheduler's unit
 
 	Queue      string // queue, partition or pool
 	Account    string // account or project that is charged
-	Constraint string // property that nodes must have, in the scheduler's words
-	Exclusive  bool   // whole nodes
+	Constraint string // required node property, in the scheduler's syntax
+	Exclusive  bool   // request whole nodes
 	Inside     bool   // commands will be run in the job: see [Insider]
 
-	// Native holds flags of the scheduler's own submit command. They come last.
-	// Each entry is split into words as sh does it; nothing is expanded.
+	// Native holds extra flags for the scheduler's submit command, which follow all other flags. Each
+	// entry is split into words as by sh, without any expansion.
 	Native []string
 
-	// Warning is how long before the end of the wall time the command gets a
-	// signal (SIGUSR1 or what the scheduler has), where it can be asked for.
+	// Warning is how long before the end of the wall time the command receives a signal (SIGUSR1 or the
+	// scheduler's equivalent), if the scheduler supports that.
 	Warning time.Duration
 }
 
-// Headed is the ability of a login to a queueing system to hand out the plain
-// login below it.
+// Headed is the ability of a login to a queueing system to return the underlying login to its host.
 type Headed interface {
-	// Head returns the login that the queueing system's commands run over. Its
-	// jobs run on the host logged in to, not in the queue. It is part of the
-	// login it was got from, ends with that, and is not to be closed by itself.
+	// Head returns the login over which the queueing system's commands run. Its jobs run on the login host
+	// and bypass the queue. It ends with the login that returned it, and must not be closed separately.
 	Head() Login
 }
 
@@ -101,63 +100,63 @@ type Describer interface {
 // QueueInfo describes a queueing system as the user of the login sees it.
 type QueueInfo struct {
 	Scheduler string // such as "Slurm"
-	Version   string // as it calls itself; may be empty
+	Version   string // version as the scheduler reports it; may be empty
 	Queues    []QueueState
 
 	AccountNeeded bool     // jobs without an account are refused
-	Accounts      []string // those the user may charge, where they can be told
+	Accounts      []string // accounts that the user may charge, if known
 	Nodes         []string // host names of compute nodes, at most 16
-	Notes         []string // what else the user should know, a sentence each
+	Notes         []string // further information for the user, one sentence each
 }
 
 // QueueState is one queue, partition or pool. Numbers that are not known are 0.
 type QueueState struct {
 	Name        string
 	Default     bool
-	MaxWalltime time.Duration // 0: no limit, or not known
+	MaxWalltime time.Duration // 0 means no limit or unknown
 	Nodes       int           // nodes that are not down
 	FreeSlots   int           // cores that are idle now
-	Slots       int           // cores
+	Slots       int           // total cores
 	NodeCores   int           // cores of its largest node
-	State       string        // in the scheduler's words
-	Usable      bool          // takes and starts jobs of this user, as far as can be told
-	Why         string        // why not
+	State       string        // state as the scheduler reports it
+	Usable      bool          // the queue appears to accept and start this user's jobs
+	Why         string        // the reason if Usable is false
 }
 
-// Insider is the ability to run a command where a job runs.
+// Insider is the ability to run a command inside a running job.
 type Insider interface {
-	// Inside runs a command on a node of a running job, by the scheduler's own
-	// means and within what the job was granted. Nodes are counted from 0; which
-	// is which stays the same as long as the job runs. The command is a [Process]
-	// like those of [Runner]. Some systems enter only jobs that were submitted
-	// with Resources.Inside, and run one command at a time in each.
+	// Inside uses the scheduler to run a command on a node of a running job, within the job's allocation.
+	// Nodes are numbered from 0, and the numbering is stable while the job runs. The [Process] behaves
+	// like that of a [Runner].
+	//
+	// Some systems support this only for jobs that were submitted with Resources.Inside, and run one
+	// command at a time in each job.
 	Inside(ctx context.Context, id JobID, node int, c Command) (Process, error)
 }
 
 // Finder is the ability to find jobs by the name they were submitted with.
 type Finder interface {
-	// Find returns the user's jobs of that name (JobSpec.Name) that the queueing
-	// system lists and that have not ended, tasks of arrays each by itself, at most
-	// MaxCount of them. The listing may be the shared one (see [Polls]), but is not
-	// older than since: Find waits until there may be one that is new enough.
+	// Find returns at most MaxCount of the user's unfinished jobs whose JobSpec.Name is name. Each array
+	// task is a separate job. Find may use the shared listing (see [Polls]) if that is not older than
+	// since. Otherwise it waits until the poll interval allows a new listing.
 	Find(ctx context.Context, name string, since time.Time) ([]JobStatus, error)
 }
 
 // Renderer is the ability of a [Backend] to show what it would submit.
 type Renderer interface {
-	// Render does no I/O. What depends on the site's version is shown as for a
-	// current one.
+	// Render returns the script and commands for spec, without any I/O. It assumes a current version of
+	// the scheduler.
 	Render(u *url.URL, spec JobSpec) (Rendering, error)
 }
 
-// Rendering is what a backend would run at the site, for people to read.
+// Rendering shows the user the commands that a backend would run at the site.
 type Rendering struct {
-	Script                 string   // goes to the submit command's standard input; bulk data is shortened
+	Script                 string   // standard input of the submit command, with bulk data shortened
 	Submit, Status, Cancel []string // command lines
 }
 
-// Paced is the ability of a [Login] to say how often it should be polled at
-// most, when SiteConfig.PollEvery does not.
+// Paced is the ability of a [Login] to report its minimum poll interval. The interval applies if
+// SiteConfig.PollEvery is not set.
 type Paced interface {
 	PollEvery() time.Duration
 }
@@ -165,10 +164,11 @@ type Paced interface {
 // Polls lets many logins, of one program or of several, share the answers of
 // one query. It is safe for concurrent use.
 type Polls interface {
-	// Poll returns the answer to the query that key names, at most every old,
-	// with the time it was asked. It calls ask when there is none, and
-	// remembers what that returns; an error is remembered by nobody but bounds
-	// the rate all the same: until every has passed, the same error may be
-	// returned again. Of simultaneous callers one asks.
+	// Poll returns the answer to the query that key identifies, and the time of that query. If no cached
+	// answer is younger than every, it calls ask and caches the result. Only one of several concurrent
+	// callers calls ask.
+	//
+	// An error is not cached as an answer, but the rate limit still applies: Poll may return the same
+	// error again until every has passed.
 	Poll(ctx context.Context, key string, every time.Duration, ask func(context.Context) ([]byte, error)) ([]byte, time.Time, error)
 }

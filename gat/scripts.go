@@ -14,10 +14,9 @@ import _ "embed"
 //go:embed scratch.sh
 var ScratchScript string
 
-// RemoveScript defines the function gat_remove for scripts that run at sites: the only
-// way in which they remove a directory with what is in it, for programs mount things in
-// their directories. It needs no more than /bin/sh and POSIX commands. Its names begin
-// with gat_.
+// RemoveScript defines the shell function gat_remove for scripts that run at sites. Those scripts must use
+// it for every recursive removal, because programs may have mounted file systems inside their directories.
+// It needs only /bin/sh and POSIX commands. All names that it defines begin with gat_.
 //
 //go:embed remove.sh
 var RemoveScript string

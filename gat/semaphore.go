@@ -6,21 +6,19 @@ import (
 	"time"
 )
 
-// Semaphore bounds how many logins are being made at once, over all sites that share
-// it: servers, and the head nodes on the way to others, refuse connections of
-// which too many have not said who they are (MaxStartups of OpenSSH).
+// Semaphore limits the number of logins in progress across all sites that share it. Servers and jump hosts
+// refuse connections when too many are still unauthenticated (MaxStartups in OpenSSH).
 //
-// A [Site] enters it before each login of its own and each login further, and
-// leaves it when the login is made, has failed, or asks the user something. The wait
-// does not count towards SiteConfig.LoginTimeout.
+// A [Site] acquires it before each login, including logins to inner hosts. The site releases it when the
+// login succeeds, fails or prompts the user. The wait does not count towards SiteConfig.LoginTimeout.
 type Semaphore interface {
-	// Acquire waits for room until ctx ends. Release is called exactly once when
-	// there is no error.
+	// Acquire waits for a free slot or until ctx ends. On success the caller must call release exactly
+	// once.
 	Acquire(ctx context.Context) (release func(), err error)
 }
 
-// NewSemaphore returns a [Semaphore] with room for n logins at once; it is safe for concurrent
-// use. N is at least 1.
+// NewSemaphore returns a [Semaphore] that allows n logins at once. It is safe for concurrent use. The
+// limit n must be at least 1.
 func NewSemaphore(n int) Semaphore { return semaphore(make(chan struct{}, n)) }
 
 type semaphore chan struct{}
@@ -34,28 +32,28 @@ func (g semaphore) Acquire(ctx context.Context) (func(), error) {
 	}
 }
 
-// loginSlot is one login's room at the semaphore, and the clock that bounds the login.
+// loginSlot holds one login's slot in the semaphore and the timer for its timeout.
 type loginSlot struct {
-	semaphore Semaphore   // nil: there is none
-	timer     *time.Timer // bounds the login; it stands still while the login waits
+	semaphore Semaphore   // nil means no limit
+	timer     *time.Timer // login timeout; stopped while the login waits
 	limit     time.Duration
-	note      func(answered bool) // told when the login cannot be made again without the user, and when one has answered
+	note      func(answered bool) // called with false when the login needs the user, and with true after an answer
 
 	mu      sync.Mutex
-	release func()    // nil while it is outside
-	over    bool      // it is not to be inside any more
-	user    bool      // it needs the user
-	since   time.Time // when it got room; zero before
+	release func()    // nil while the slot is not held
+	over    bool      // free was called, so the slot must not be held again
+	user    bool      // the login needs the user
+	since   time.Time // time when the slot was acquired; zero before that
 }
 
-// acquired returns when the login began to be made; zero if it never waited.
+// acquired returns the time when the slot was acquired, or zero if it never was.
 func (p *loginSlot) acquired() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.since
 }
 
-// acquire waits until the login may be made.
+// acquire waits for a slot in the semaphore. The login timer is stopped during the wait.
 func (p *loginSlot) acquire(ctx context.Context) error {
 	p.mu.Lock()
 	inside := p.release != nil
@@ -79,7 +77,7 @@ func (p *loginSlot) acquire(ctx context.Context) error {
 	return nil
 }
 
-// free makes room for others, for good.
+// free releases the slot permanently.
 func (p *loginSlot) free() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -90,9 +88,9 @@ func (p *loginSlot) free() {
 	}
 }
 
-// pause does what takes the user's time. The login's clock stands still and its room
-// is given up. It does not wait for room again with an answer, which may be good for some
-// seconds only: what counts is how many connections are opened at once, and this one is open.
+// pause runs do, which prompts the user, with the login timer stopped and the slot released. It does not
+// acquire the slot again, because the answer may be valid for only a few seconds. The semaphore limits how
+// many connections are opened at once, and this connection is already open.
 func (p *loginSlot) pause(do func() (string, error)) (string, error) {
 	p.free()
 	p.timer.Stop()
@@ -100,8 +98,8 @@ func (p *loginSlot) pause(do func() (string, error)) (string, error) {
 	return do()
 }
 
-// aside waits for other logins. The login's clock stands still and its room is given up
-// meanwhile; it goes on once there is room again.
+// aside runs wait, which blocks on other logins, with the login timer stopped and the slot released. It
+// acquires the slot again before it returns.
 func (p *loginSlot) aside(ctx context.Context, wait func()) {
 	p.timer.Stop()
 	defer func() { p.timer.Reset(p.patience()) }()
@@ -118,7 +116,8 @@ func (p *loginSlot) aside(ctx context.Context, wait func()) {
 	_ = p.acquire(ctx) // it fails only if ctx has ended, which the caller checks
 }
 
-// prompted notes that the login needs the user, who may have to confirm it elsewhere.
+// prompted records that the login needs the user, and extends the timeout so that the user can confirm the
+// login on another device.
 func (p *loginSlot) prompted() {
 	p.mu.Lock()
 	p.user = true
@@ -129,7 +128,7 @@ func (p *loginSlot) prompted() {
 	}
 }
 
-// patience is how long the login may take from now on.
+// patience returns the timeout for the rest of the login.
 func (p *loginSlot) patience() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -141,8 +140,8 @@ func (p *loginSlot) patience() time.Duration {
 
 type loginSlotKey struct{}
 
-// loginSlotOf returns the slot of the login that a call is part of. A login further
-// asks by way of the login it goes through, with a context of its own.
+// loginSlotOf returns the login slot in ctx, or otherwise if ctx has none. A login to an inner host
+// prompts through the callbacks of the outer login, so it passes its own slot in the context.
 func loginSlotOf(ctx context.Context, otherwise *loginSlot) *loginSlot {
 	if p, ok := ctx.Value(loginSlotKey{}).(*loginSlot); ok {
 		return p

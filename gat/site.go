@@ -23,74 +23,67 @@ const (
 	DefaultAskTimeout   = 5 * time.Minute
 
 	maxBackoff = 10 * time.Second // longest wait between two tries
-	loginHold  = 30 * time.Second // how long a URL that did not answer is passed over
+	loginHold  = 30 * time.Second // how long a URL is skipped after a failed login
 
-	// confirmTime is how long a login may take after a question or a prompt: the user
-	// may have to confirm it on a telephone.
+	// confirmTime is the minimum timeout of a login that needs the user, who may have to confirm it on a
+	// phone.
 	confirmTime = 2 * time.Minute
 )
 
-// SiteConfig says what a [Site] is made of. Name, URLs and Backends are
-// required, everything else has a default.
+// SiteConfig configures a [Site]. Name, URLs and Backends are required. All other fields have defaults.
 type SiteConfig struct {
 	Name     string
 	URLs     []*url.URL // tried in this order, per operation
 	Backends []Backend  // looked up by URL scheme
 
-	Dial   DialFunc     // nil: a plain net.Dialer
-	Ask    Asker        // nil: nobody can be asked
-	Home   string       // holds the user's .ssh; empty: the user's home
-	Logger *slog.Logger // nil: silent
+	Dial   DialFunc     // nil means a plain net.Dialer
+	Ask    Asker        // nil means that the user cannot be prompted
+	Home   string       // directory that holds .ssh; empty means the user's home directory
+	Logger *slog.Logger // nil means no logging
 
-	// AskTimeout bounds the time from a question's being put to its answer. A
-	// question that nobody answers ends the login with class Denied. Default 5 min.
+	// AskTimeout is how long a prompt waits for an answer. After that the login fails with class Denied.
+	// Default 5 min.
 	AskTimeout time.Duration
 
-	// Questions is held by who puts a question: a channel with room for one value. Sites
-	// whose questions go to the same user share it; a question waits for its turn
-	// without its time running. Nil: the site's own.
+	// Questions is a channel of capacity one that serves as a lock, held during a prompt. Sites that
+	// prompt the same user share it. The wait for the lock does not count towards AskTimeout. If it is
+	// nil, the site creates its own.
 	Questions chan struct{}
 
-	// PollEvery is the least time between two polls of the site, whatever
-	// the number of jobs and watchers. Default 5 s, or what the login in use
-	// says (see [Paced]).
+	// PollEvery is the minimum interval between two polls of the site, regardless of the number of jobs
+	// and watchers. The default is the interval of the current login (see [Paced]), or else 5 s.
 	PollEvery time.Duration
 
-	// Polls lets logins share the answers of a queueing system, see [Polls].
-	// Default: in the memory of each login.
+	// Polls lets logins share the answers of a queueing system; see [Polls]. By default each login has its
+	// own cache in memory.
 	Polls Polls
 
-	// Retries is how often a transient error of one URL is tried again before
-	// the next URL has its turn. Default 3; negative means never.
+	// Retries is the number of retries after a transient error before the next URL is tried. Default 3;
+	// negative means none.
 	Retries int
 
 	// Backoff is the wait before the first retry; it doubles up to 10 s.
 	// Default 500 ms.
 	Backoff time.Duration
 
-	// LoginTimeout bounds one login. The time the user takes to answer
-	// questions does not count. A login is not tried again once its tries took
-	// this long together. Default 30 s.
+	// LoginTimeout is the timeout of one login, excluding the time that the user takes to answer prompts.
+	// Retries also stop once the failed attempts have taken this long in total. Default 30 s.
 	LoginTimeout time.Duration
 
-	// Grace is the number of consecutive polls a job may be unknown to the
-	// site before it counts as lost: queues forget jobs for a moment.
-	// Default 3.
+	// Grace is the number of consecutive polls that must report a job as unknown before it counts as lost.
+	// Schedulers sometimes omit a job briefly. Default 3.
 	Grace int
 
-	// Logins bounds how many logins are made at once, together with other sites;
-	// nil means no bound.
+	// Logins limits the number of concurrent logins, together with other sites. Nil means no limit.
 	Logins Semaphore
 
-	// Observe is told of everything that is done at the site, each try by itself,
-	// when it has ended, and when it begins if it may take long (see
-	// Operation.Going). It is called from any goroutine and must not block.
-	// Nil: nobody.
+	// Observe, if not nil, is called at the end of each attempt of each operation. For a long-running
+	// operation it is also called at the start (see Operation.Going). It may be called from any goroutine
+	// and must not block.
 	Observe func(Operation)
 
-	// NeverRedial says that a login that broke is replaced by an explicit
-	// Login only. That is always so for a login that needed the user (see
-	// Target.Prompted).
+	// NeverRedial specifies that only an explicit [Site.Login] replaces a broken login. This always
+	// applies to a login that needed the user (see Target.Prompted).
 	NeverRedial bool
 }
 
@@ -98,32 +91,29 @@ var (
 	// ErrClosed matches errors of operations on a [Site] or a login after its Close.
 	ErrClosed = errors.New("closed")
 
-	// ErrDetached matches errors of operations on a [Site] whose login broke
-	// and is not to be replaced silently. [Site.Login] brings it back.
+	// ErrDetached matches errors of operations on a [Site] whose login broke and is not renewed
+	// automatically. Call [Site.Login] to reconnect.
 	ErrDetached = errors.New("detached: the login broke and is not renewed without being asked")
 
-	// ErrCannot matches errors that say that a backend lacks an optional ability.
+	// ErrCannot matches the errors returned when a backend lacks an optional ability.
 	ErrCannot = errors.New("the backend lacks the ability")
 
-	// ErrUnsure matches errors of Submit after which jobs may be there, or come
-	// soon, whose identifiers are not known. [Site.Find] finds them by their name.
+	// ErrUnsure matches errors of Submit after which jobs with unknown identifiers may exist or appear
+	// soon. [Site.Find] finds such jobs by name.
 	ErrUnsure = errors.New("jobs may have been submitted nevertheless")
 )
 
-// Site is one site, reached by one or more URLs. It carries what all backends
-// share: every operation logs in when needed, over one login per URL that all
-// operations share, is retried where the error is transient, and falls back to
-// the next URL when the first cannot do it. Errors name the site and each URL
-// tried.
+// Site is one site, reachable by one or more URLs. It implements the logic that all backends share. Every
+// operation logs in if necessary, retries transient errors, and falls back to the next URL if it fails.
+// All operations share one login per URL. Errors name the site and each URL that was tried.
 //
-// All methods are safe for concurrent use. A Site makes no connection until
-// its first operation.
+// All methods are safe for concurrent use. A Site makes no connection until its first operation.
 type Site struct {
 	cfg    SiteConfig
 	log    *slog.Logger
 	routes []*route
 
-	life context.Context // ends with Close; parent of logins and polls only
+	life context.Context // cancelled by Close; the parent context of logins and polls only
 	end  context.CancelFunc
 	wg   sync.WaitGroup // logins in progress, their monitors, the poller
 
@@ -216,9 +206,8 @@ func (c *SiteConfig) fill() error {
 // Name returns the site's name.
 func (s *Site) Name() string { return s.cfg.Name }
 
-// Login logs in now, by the first URL that works, also where a login broke
-// before or was refused. It returns at once when there is a login already. When it
-// fails, a login that broke is still not replaced silently.
+// Login logs in over the first URL that works, even if an earlier login broke or was denied. It returns at
+// once if the site is already logged in. If it fails, a detached site remains detached.
 func (s *Site) Login(ctx context.Context) error {
 	s.mu.Lock()
 	for _, r := range s.routes {
@@ -240,17 +229,15 @@ func (s *Site) Via() string {
 	return s.via.text
 }
 
-// Broken returns a channel that is closed when the login in use breaks or the
-// site is closed. Before the first login it waits for that login; once broken,
-// the channel stays closed and the next login has a new one.
+// Broken returns a channel that is closed when the current login breaks or the site is closed. Before the
+// first login, the channel refers to that future login. The next login after a break has a new channel.
 func (s *Site) Broken() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.broken
 }
 
-// Detached reports whether the site has no login because one broke that is not
-// renewed silently, see [ErrDetached].
+// Detached reports whether the site's login broke and is not renewed automatically. See [ErrDetached].
 func (s *Site) Detached() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -264,16 +251,16 @@ func (s *Site) Detached() bool {
 	return detached
 }
 
-// Attended reports whether the login in use needed the user: there is no other one
-// beside it, and it is not made again silently.
+// Attended reports whether a current login needed the user. Such a login can be neither duplicated nor
+// renewed automatically.
 func (s *Site) Attended() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(s.routes, func(r *route) bool { return r.login != nil && r.prompted })
 }
 
-// Close ends all logins of the site and waits until nothing of it runs any
-// more. Jobs go on. Operations in progress end with errors.
+// Close closes all logins of the site and waits for its goroutines to exit. Jobs continue to run.
+// Operations in progress return errors.
 func (s *Site) Close() error {
 	s.mu.Lock()
 	if s.closed {

@@ -1,17 +1,16 @@
 package gat
 
-// State is the state of a job as its middleware knows it. States are ordered:
-// a job's state never moves to a lower one, whatever a confused queue says
-// (see [Site]). The one exception is a job that was held and is released.
+// State is the state of a job in its middleware. States are ordered, and a [Site] never moves a job to a
+// lower state, even if the scheduler reports one. The only exception is a held job that is released.
 type State int
 
 // The states of a job, in order.
 const (
-	Unknown   State = iota // no record of it
+	Unknown   State = iota // the middleware has no record of the job
 	Queued                 // accepted, waiting
 	Held                   // accepted, will not start without intervention
 	Running                // started
-	Done                   // ended with exit status 0, or with one that the middleware does not tell
+	Done                   // ended with exit status 0, or with an unknown exit status
 	Failed                 // ended otherwise
 	Cancelled              // ended by request
 )
@@ -36,5 +35,5 @@ func (s State) String() string {
 	return "invalid"
 }
 
-// Final reports whether a job in this state has ended for good.
+// Final reports whether a job in this state has ended.
 func (s State) Final() bool { return s >= Done }

@@ -8,15 +8,15 @@ import (
 	"strings"
 )
 
-// Limits of what describes a job.
+// Limits of job specifications and identifiers.
 const (
 	MaxStdin = 64 << 10 // bytes of JobSpec.Stdin
 	MaxCount = 10_000   // jobs of one Submit
 	maxJobID = 256
 )
 
-// Validate reports what is wrong with a specification by itself. Backends may
-// call it before anything else; [Site] does.
+// Validate checks the specification without contacting a site. [Site] calls it before a submission, and
+// backends may call it too.
 func (s JobSpec) Validate() error {
 	if i := strings.IndexFunc(s.Name, func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r))
@@ -75,7 +75,8 @@ func (s JobSpec) validateFiles() error {
 	return nil
 }
 
-// plainName accepts names that mean nothing else to anybody.
+// plainName reports whether name is valid for a [JobFile]. Valid names have no special meaning to shells
+// or schedulers.
 func plainName(name string) bool {
 	if name == "" || len(name) > 64 {
 		return false
@@ -106,8 +107,8 @@ func (r Resources) validate() error {
 	return nil
 }
 
-// Validate reports what is wrong with a command by itself. Backends may call
-// it before anything else; [Site] does.
+// Validate checks the command without contacting a site. [Site] calls it before running a command, and
+// backends may call it too.
 func (c Command) Validate() error {
 	if c.Input != "" {
 		return errors.New("a file as input is for commands inside jobs only")
@@ -147,13 +148,12 @@ func validate(argv, env []string, dir, out string) error {
 	return nil
 }
 
-// absolute accepts the absolute paths of Unix anywhere, and those of this
-// machine.
+// absolute reports whether path is absolute on Unix or on this machine's operating system.
 func absolute(path string) bool {
 	return strings.HasPrefix(path, "/") || filepath.IsAbs(path)
 }
 
-// Validate reports whether id has the form every identifier has.
+// Validate returns an error unless id consists of 1 to 256 printable ASCII characters without white space.
 func (id JobID) Validate() error {
 	if id == "" || len(id) > maxJobID {
 		return fmt.Errorf("job identifier of %d bytes: 1 to %d are allowed", len(id), maxJobID)

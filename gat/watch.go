@@ -10,10 +10,11 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 )
 
-// pollLimit bounds one poll, login included.
+// pollLimit is the timeout of one poll, including any login.
 const pollLimit = 2 * time.Minute
 
-// poller is the one poll for all watched jobs of a site. Guarded by Site.mu.
+// poller holds the state of the single poll that covers all watched jobs of a site. It is guarded by
+// Site.mu.
 type poller struct {
 	known    map[JobID]*record
 	watchers []*watcher
@@ -21,12 +22,12 @@ type poller struct {
 	last     time.Time // start of the last poll
 }
 
-// watcher is one run of a Watch sequence.
+// watcher is the state of one iteration over a Watch sequence.
 type watcher struct {
-	open  []JobID            // jobs not told to be final yet
-	news  map[JobID]struct{} // jobs whose status is to be told
-	err   error              // the last poll's, to be told
-	ready chan struct{}      // holds a token when there is something to tell
+	open  []JobID            // jobs whose final state has not been yielded yet
+	news  map[JobID]struct{} // jobs with a status that has not been yielded yet
+	err   error              // error of the last poll, if not yielded yet
+	ready chan struct{}      // holds a token when there is something to yield
 }
 
 func (w *watcher) wake() {
@@ -36,18 +37,16 @@ func (w *watcher) wake() {
 	}
 }
 
-// Watch follows jobs: it gives each job's state, as soon as the site has been
-// asked, and again whenever it or its reason changed. States never move back: a
-// lower one than was seen before is not believed, except that a job held may be
-// released. A job the site has no record of is
-// given as [Unknown], and as [Failed] with a reason when that stays so for
-// SiteConfig.Grace polls. A slow consumer gets the latest state only.
+// Watch yields the status of each job after the first poll, and again whenever its state or reason
+// changes. A slow consumer gets only the latest status.
 //
-// The sequence ends when all jobs ended, when ctx ends, or when the site is
-// closed (the last error then matches [ErrClosed]). A poll that failed is told
-// as an error with an empty status, and polling goes on; breaking off is up to
-// the consumer. However many watchers there are, the site is asked at most
-// once per SiteConfig.PollEvery.
+// States never move backwards, except that a held job may be released. A job that the site has no record
+// of is reported as [Unknown], and after SiteConfig.Grace such polls as [Failed] with a reason.
+//
+// The sequence ends when all jobs have ended, when ctx ends, or when the site is closed. In the last case
+// the final error matches [ErrClosed]. A failed poll yields an error with an empty status, and polling
+// continues unless the consumer stops. The site is polled at most once per SiteConfig.PollEvery,
+// regardless of the number of watchers.
 func (s *Site) Watch(ctx context.Context, ids ...JobID) iter.Seq2[JobStatus, error] {
 	return func(yield func(JobStatus, error) bool) {
 		if err := s.check("watch", ids); err != nil {
@@ -155,8 +154,8 @@ func (s *Site) pollLoop() {
 	}
 }
 
-// pollEveryLocked is the least time between two polls: what was configured, else
-// the longest that a login asks for.
+// pollEveryLocked returns the minimum interval between two polls: SiteConfig.PollEvery if set, else the
+// longest interval that a login requests, else the default.
 func (s *Site) pollEveryLocked() time.Duration {
 	if s.cfg.PollEvery > 0 {
 		return s.cfg.PollEvery
@@ -203,7 +202,8 @@ func (s *Site) pollOnce() {
 	}
 }
 
-// learnLocked takes over answers of the site and tells the watchers the news.
+// learnLocked merges the site's answers into the job records, and wakes the watchers of the jobs that
+// changed.
 func (s *Site) learnLocked(answers map[JobID]JobStatus) {
 	changed := make(map[JobID]bool, len(answers))
 	for id, st := range answers {

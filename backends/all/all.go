@@ -23,10 +23,9 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Role does what this program has to do when it was started by a backend's
-// helper rather than by a user, such as by ssh to ask something, and reports whether it
-// was and the status to exit with. A program that uses the [Registry] calls it
-// first of all.
+// Role runs the helper role of this program if it was started as a backend's helper and not by a user, for
+// example by ssh to prompt for a password. It returns the exit status and reports whether it ran such a
+// role. A program that uses the [Registry] must call Role before anything else.
 func Role() (status int, played bool) { return openssh.Role() }
 
 // Registry returns all backends, each serving its own URL schemes. The backends of one registry
@@ -50,8 +49,8 @@ func RegistryWith(helper string) []gat.Backend {
 	return append(all, ec2.Backend{})
 }
 
-// Program returns the backend for a scheme that a program of the user's own serves, by itself
-// or below a queueing system of the registry (see package plugin).
+// Program returns the backend for a scheme that is served by a user's plugin program (see package plugin),
+// either alone or as the shell of one of the registry's batch schedulers.
 func Program(registry []gat.Backend, scheme string) (gat.Backend, bool) {
 	_, name, queue := strings.Cut(scheme, "+")
 	if !queue {
@@ -72,7 +71,7 @@ func Program(registry []gat.Backend, scheme string) (gat.Backend, bool) {
 	return nil, false
 }
 
-// isShell reports whether a queueing system's commands can be run over a backend.
+// isShell reports whether a batch scheduler's commands can be run over b.
 func isShell(b gat.Backend) bool {
 	k := gat.KindOf(b)
 	return k.Queue == "" && !k.NoShell && !k.MakesHosts
@@ -83,11 +82,11 @@ func Hosts() []string {
 	return slices.DeleteFunc(sshconfig.Names(""), func(name string) bool { return strings.ContainsAny(name, "*?!") })
 }
 
-// IsHost reports whether the user's ssh configuration is about a host of that name.
+// IsHost reports whether the user's ssh configuration has an entry for the named host.
 func IsHost(name string) bool { return sshconfig.Named(sshconfig.Names(""), name) }
 
-// Custom returns the backends for a queueing system that is described in texts, over
-// the shells of a registry. See [batch.Custom] for its errors.
+// Custom returns the backends for the batch scheduler that cfg describes, one for each shell in registry.
+// See [batch.Custom] for its errors.
 func Custom(registry []gat.Backend, cfg gat.CustomDialect) ([]gat.Backend, error) {
 	d, err := batch.Custom(cfg)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// A Catalog is a list of backends that grows by the queueing systems which a sites file describes,
-// and by the plugins which URLs need. It is not safe for concurrent use.
+// A Catalog is a list of backends that can be extended with the custom dialects of a sites file and with
+// the plugins that URLs need. It is not safe for concurrent use.
 type Catalog struct {
 	backends []gat.Backend
 }
@@ -25,7 +25,7 @@ func NewCatalog(backends []gat.Backend) *Catalog {
 // Backends returns the backends that the catalog has so far.
 func (c *Catalog) Backends() []gat.Backend { return slices.Clip(c.backends) }
 
-// AddDialect adds the backends for a queueing system that is described in texts. See [Custom].
+// AddDialect adds the backends for the batch scheduler that d describes. See [Custom].
 func (c *Catalog) AddDialect(d gat.CustomDialect) error {
 	if gat.Serving(c.backends, d.Name+"+ssh") != nil {
 		return errors.New("there is a dialect of that name already; write another")

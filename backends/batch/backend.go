@@ -11,16 +11,17 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// pollEvery is how often a queueing system is asked for a user's jobs at most,
-// unless [gat.Target] says otherwise.
+// pollEvery is the minimum interval between two listings of a user's jobs, unless [gat.Target] sets
+// another.
 const pollEvery = 60 * time.Second
 
-// New returns the backend that speaks a dialect over a shell: a backend whose
-// logins are [gat.Runner]s. It serves the shell's schemes with the dialect's name
-// and a plus sign before them; URLs are the shell's but for that.
+// New returns the backend that runs the commands of dialect d over shell, a backend whose logins are
+// [gat.Runner]s. Its schemes are the shell's, prefixed with the dialect's name and a plus sign. Otherwise
+// its URLs are the same as the shell's.
 func New(d *Dialect, shell gat.Backend) gat.Backend { return backend{d, shell, new(squeezer)} }
 
-// Over returns the backend that speaks over another shell what b speaks, if b is one of [New]'s.
+// Over returns a backend with the dialect of b over another shell. It returns false if b was not created
+// by [New].
 func Over(b, shell gat.Backend) (gat.Backend, bool) {
 	queue, ok := b.(backend)
 	if !ok {
@@ -43,7 +44,7 @@ func (b backend) Schemes() []string {
 	return all
 }
 
-// below returns a URL as the shell has it.
+// below returns u without the dialect's prefix, which is the URL for the shell.
 func (b backend) below(u *url.URL) *url.URL {
 	v := *u
 	v.Scheme = strings.TrimPrefix(u.Scheme, b.d.Name+"+")
@@ -52,11 +53,11 @@ func (b backend) below(u *url.URL) *url.URL {
 
 func (b backend) Check(u *url.URL) error { return b.shell.Check(b.below(u)) }
 
-// Kind is that of the shell, with a queue.
+// Kind returns the shell's location together with the name of the scheduler.
 func (b backend) Kind() gat.Kind { return gat.Kind{Here: gat.KindOf(b.shell).Here, Queue: b.d.Name} }
 
-// Open logs in to the shell. The system itself is first asked when something is
-// wanted of it, so that the host can be used while its scheduler is down.
+// Open logs in to the shell. It does not contact the scheduler, so that the host can be used while its
+// scheduler is down.
 func (b backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	below := t
 	below.URL = b.below(t.URL)
@@ -71,7 +72,7 @@ func (b backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	return l, err
 }
 
-// Detect is sh that succeeds where the system is set up.
+// Detect returns shell code that succeeds on a host where the scheduler is configured.
 func (b backend) Detect() string {
 	if b.d.Present == "" {
 		return ""
@@ -79,7 +80,7 @@ func (b backend) Detect() string {
 	return b.d.tools() + plain + b.d.Present
 }
 
-// Over speaks with the system over a login to its host.
+// Over returns a login to the scheduler that uses head, an existing login to its host.
 func (b backend) Over(t gat.Target, head gat.Login) (gat.Login, error) {
 	shown := *t.URL
 	if shown.User != nil {
@@ -90,7 +91,7 @@ func (b backend) Over(t gat.Target, head gat.Login) (gat.Login, error) {
 	}
 	l := &login{Login: head, d: b.d, key: shown.String(), polls: t.Polls, every: pollEvery, observe: t.Observe, files: b.files}
 	if t.PollEvery > 0 {
-		// A shared answer is a little younger than the interval: each poll gets a new one.
+		// Cached listings expire a little before the interval ends, so that each poll gets a new one.
 		l.every, l.paced = t.PollEvery*4/5, t.PollEvery
 	}
 	if l.polls == nil {
@@ -99,7 +100,7 @@ func (b backend) Over(t gat.Target, head gat.Login) (gat.Login, error) {
 	return l, nil
 }
 
-// Render shows what Submit would run.
+// Render returns the commands and the script that Submit would run.
 func (b backend) Render(u *url.URL, spec gat.JobSpec) (gat.Rendering, error) {
 	var r gat.Rendering
 	if err := b.Check(u); err != nil {
@@ -123,7 +124,7 @@ func (b backend) Render(u *url.URL, spec gat.JobSpec) (gat.Rendering, error) {
 	return r, nil
 }
 
-// shellWords is sh as a command line.
+// shellWords returns the command line that runs text with /bin/sh.
 func shellWords(text string) []string { return []string{"/bin/sh", "-c", strings.TrimSpace(text)} }
 
 func invalid(op gat.Op, err error) error {
@@ -133,7 +134,7 @@ func invalid(op gat.Op, err error) error {
 	return &gat.Error{Class: gat.Invalid, Op: op, Err: err}
 }
 
-// valid reports what is wrong with a job by itself.
+// valid returns an error if spec is invalid for the dialect, whatever the site.
 func (d *Dialect) valid(spec gat.JobSpec) error {
 	if err := spec.Validate(); err != nil {
 		return invalid(gat.OpSubmit, err)
@@ -155,7 +156,7 @@ func (d *Dialect) valid(spec gat.JobSpec) error {
 	return nil
 }
 
-// job is one submission of n jobs.
+// job returns the description of one submission of n jobs.
 func (d *Dialect) job(spec gat.JobSpec, n int, facts *Facts) *Job {
 	name := spec.Name
 	if name == "" {

@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
-// Limits of a description.
+// Limits of a custom dialect's description.
 const (
 	maxPattern    = 4 << 10
 	maxDirectives = 100
@@ -33,14 +33,14 @@ var (
 	defaultTask = "{id}[{index}]"
 )
 
-// custom is a description that was read.
+// custom is a parsed and validated [gat.CustomDialect].
 type custom struct {
 	gat.CustomDialect
 	id, job *regexp.Regexp
 	states  map[string]gat.State
 }
 
-// Custom makes a dialect of a description. The error is a [gat.DialectError].
+// Custom returns the dialect that cfg describes. The error is a [gat.DialectError].
 func Custom(cfg gat.CustomDialect) (*Dialect, error) {
 	c, err := readCustom(cfg)
 	if err != nil {
@@ -48,7 +48,7 @@ func Custom(cfg gat.CustomDialect) (*Dialect, error) {
 	}
 	tool := strings.Fields(cfg.Submit)[0]
 	if !safe.MatchString(tool) || strings.Contains(tool, "=") {
-		tool = "sh" // a longer line of sh: its commands are looked for when it runs
+		tool = "sh" // compound shell code: its commands are resolved when it runs
 	}
 	d := &Dialect{
 		Name:       cfg.Name,
@@ -178,13 +178,13 @@ func checkPlaceholders(text string) error {
 	return nil
 }
 
-// fill puts values into placeholders.
+// fill replaces the placeholders in text with their values.
 func fill(text string, values map[string]string) string {
 	return placeholder.ReplaceAllStringFunc(text, func(s string) string {
 		m := placeholder.FindStringSubmatch(s)
 		value := values[m[1]]
 		if m[1] == "count" && value == "1" && strings.Contains(s, ":") {
-			return "" // no array
+			return "" // a single job is not an array
 		}
 		if value == "" || !strings.Contains(s, ":") {
 			return value
@@ -208,7 +208,7 @@ func customJobName(name string) string {
 	return name
 }
 
-// values are those of a job.
+// values returns the placeholder values for j.
 func (c *custom) values(j *Job) map[string]string {
 	r := j.Spec.Resources
 	v := map[string]string{"script": `"$gat_script"`, "user": "$(id -un)", "name": j.Name, "count": strconv.Itoa(j.Count),
@@ -229,7 +229,7 @@ func (c *custom) values(j *Job) map[string]string {
 		v["walltime_hm"] = fmt.Sprintf("%d:%02d", m/60, m%60)
 		v["walltime_hms"] = HMS(r.Walltime)
 	}
-	words, _ := Native(r.Native) // checked before
+	words, _ := Native(r.Native) // already validated
 	v["native"] = shellquote.Join(words)
 	return v
 }
@@ -261,7 +261,8 @@ cat >"$gat_script" && chmod 700 "$gat_script" || exit
 ` + text + "\n"}, nil
 }
 
-// directives leaves out those whose values are not given.
+// directives returns the directive lines for j. It omits a line if one of its required placeholders has no
+// value.
 func (c *custom) directives(j *Job) []string {
 	values := c.values(j)
 	var lines []string
@@ -310,7 +311,7 @@ func (c *custom) ids(out string, j *Job) []gat.JobID {
 	return found
 }
 
-// list reads the lines that Status prints.
+// list parses the output of the Status command.
 func (c *custom) list(out string) (*Listing, error) {
 	var l Listing
 	some, unread := false, ""

@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	factsLast   = 15 * time.Minute // what is known of a site serves for submissions
-	silenceLast = time.Minute      // that a site does not describe itself
+	factsLast   = 15 * time.Minute // how long submissions use a site's cached Facts
+	silenceLast = time.Minute      // how long empty Facts are cached after a probe timeout
 	probeTime   = 15 * time.Second // see Dialect.ProbeTime
 )
 
-// Describe asks the system for its queues, now.
+// Describe queries the scheduler for its queues. It does not use the cache.
 func (l *login) Describe(ctx context.Context) (gat.QueueInfo, error) {
 	facts, err := l.probe(ctx)
 	if err != nil {
@@ -23,8 +23,8 @@ func (l *login) Describe(ctx context.Context) (gat.QueueInfo, error) {
 	return facts.Info, nil
 }
 
-// known returns what is known of the site, asked when that was too long ago. Of
-// simultaneous callers one asks. Nothing is known of a site that does not answer in time.
+// known returns the site's cached facts, and probes the site if they have expired. Concurrent callers
+// share one probe. If the probe times out, known returns empty facts.
 func (l *login) known(ctx context.Context) (*Facts, error) {
 	short, cancel := context.WithTimeout(ctx, cmp.Or(l.d.ProbeTime, probeTime))
 	defer cancel()
@@ -86,7 +86,7 @@ func (l *login) probe(ctx context.Context) (*Facts, error) {
 	return facts, nil
 }
 
-// MaxNodeNames is how many names of compute nodes a description has at most.
+// MaxNodeNames is the maximum number of compute node names in a site's description.
 const MaxNodeNames = 16
 
 // Sections splits the output of a probe at its lines "== NAME".

@@ -10,135 +10,136 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// A Dialect is what the engine knows of one queueing system. Its functions are
-// pure and safe for concurrent use. Texts called sh are run by /bin/sh at the
-// host logged in to, with the tools found; parsers get the output of commands
-// that succeeded, to the last line, and return an error for anything they do not
-// understand: what is not understood proves nothing.
+// A Dialect describes one batch scheduler to the engine. Its functions are pure and safe for concurrent
+// use. Shell code is run by /bin/sh on the login host, with the scheduler's commands in PATH. Parsers
+// receive the complete output of commands that succeeded. They must return an error for anything that they
+// do not understand, because no conclusion may be drawn from such output.
 type Dialect struct {
-	Name  string // how URLs call it: "slurm"
-	Title string // what its makers call it: "Slurm"
+	Name  string // name in URL schemes, such as "slurm"
+	Title string // product name, such as "Slurm"
 
-	Tool  string   // a command that is there where the system is: "sbatch"
-	Paths []string // directories it often is in when PATH does not have it
+	Tool  string   // a command that every installation has, such as "sbatch"
+	Paths []string // directories to search for Tool if it is not in PATH
 
-	// Present is sh that succeeds where the system is set up, and not only its tools are
-	// there: also while it does not answer. Empty means that nobody looks for it.
+	// Present is shell code that succeeds if the scheduler is configured on the host, even while it is not
+	// responding. Installed commands alone are not enough. If Present is empty, the scheduler is never
+	// detected automatically.
 	Present string
 
-	Variables Variables // of the system, in the environment
+	Variables Variables // the scheduler's environment variables
 
-	// ID reports whether an identifier has this system's form. Others never
-	// reach a command line.
+	// ID reports whether id has the form of this scheduler's job IDs. Other IDs are never put on a command
+	// line.
 	ID func(id gat.JobID) bool
 
-	// Limits of one submission. 0 means no limit for the script, and no arrays.
-	MaxScript int // bytes of a script
-	MaxTasks  int // jobs of an array
+	// Limits of one submission. A MaxScript of 0 means no limit. A MaxTasks of 0 means that the scheduler
+	// has no job arrays.
+	MaxScript int // maximum size of a script in bytes
+	MaxTasks  int // maximum number of jobs in an array
 
-	JobName func(name string) string       // makes a name one that the system takes
-	Refuse  func(spec gat.JobSpec) error   // what it cannot be asked for, nil for nothing
-	Submit  func(j *Job) ([]string, error) // the command line that reads the script from its standard input
+	JobName func(name string) string       // converts a name to one that the scheduler accepts
+	Refuse  func(spec gat.JobSpec) error   // rejects unsupported jobs; nil accepts all
+	Submit  func(j *Job) ([]string, error) // returns the command line, which reads the script from stdin
 
-	// Unsure matches errors of the submit command after which the jobs may be in the
-	// queue all the same. What is said of any system to time out is among them.
+	// Unsure matches errors of the submit command after which the jobs may nevertheless be in the queue.
+	// The timeout messages common to all schedulers are always treated this way.
 	Unsure *lazyregexp.Regexp
 
-	// Directives are lines of the script, below "#!/bin/sh".
+	// Directives returns the script lines that follow "#!/bin/sh".
 	Directives func(j *Job) []string
 
-	// IDs reads the identifiers of the submitted jobs, in order, from what the
-	// command printed, whatever a site's wrapper prints around them.
+	// IDs extracts the IDs of the submitted jobs, in order, from the output of the submit command. It
+	// ignores any text that a site's wrapper prints around them.
 	IDs func(out string, j *Job) []gat.JobID
 
-	// Env is sh for the job's script that sets and exports what the scheduler
-	// tells: the variables of [gat.JobSpec], without GAT_NODE in jobs of one node.
-	// In a job of several nodes it runs on each, too.
+	// Env returns shell code for the job script that sets and exports the variables of [gat.JobSpec] from
+	// the scheduler's own. GAT_NODE is not set in single-node jobs. In a multi-node job the code also runs
+	// on each node.
 	Env func(j *Job) string
 
-	// Spread is sh for a job of several nodes: it runs the output of the function
-	// gat_node, a script, once on each of them, as "gat_node | ... &", calls
-	// "gat_wait $!", which hands signals on, and leaves the exit status in gat_s. Where it
-	// cannot reach the other nodes it exits with 117, before anything has run. Files and
-	// the input of a job may be secret: they are in no list of arguments.
-	// Nil means that there are no such jobs, or Everywhere.
+	// Spread returns shell code that starts a multi-node job. The shell function gat_node prints a script.
+	// The code must run that script once on each node, as "gat_node | ... &", then call "gat_wait $!",
+	// which forwards signals, and leave the exit status in gat_s. If it cannot reach the other nodes, it
+	// must exit with status 117 before anything has run. A job's files and input may be secret, so they
+	// must not appear in any argument list.
+	//
+	// Spread is nil if the scheduler has no multi-node jobs or if Everywhere is set.
 	Spread func(j *Job) string
 
-	// Everywhere says that the system itself runs a script on each node of a job, so
-	// that Spread is not needed. Env sets GAT_NODE then.
+	// Everywhere is true if the scheduler itself runs the script on each node of a job, so that Spread is
+	// not needed. Env must then set GAT_NODE.
 	Everywhere bool
 
-	// Status is sh that lists the user's jobs, in one command where the ids are of
-	// one cluster; States reads it.
+	// Status returns shell code that lists the user's jobs, with a single command if all ids belong to one
+	// cluster. States parses its output.
 	Status func(ids []gat.JobID) string
 	States func(out string) (*Listing, error)
 
-	Nameless bool // listings do not tell the jobs' names
+	Nameless bool // listings do not include job names
 
-	// Account is sh that looks up jobs that are not listed any more, or whose exit
-	// status the listing does not tell; Accounts reads it. Its failure means that
-	// nothing is known. Nil means that there is no accounting.
+	// Account returns shell code that looks up jobs that are no longer listed, or whose exit status is not
+	// in the listing. Accounts parses its output. If the code fails, nothing is known about the jobs.
+	// Account is nil if the scheduler has no accounting.
 	Account  func(ids []gat.JobID) string
 	Accounts func(out string) (*Listing, error)
 
-	// Unclear reports that a listed job's state is to be looked up, too, because the
-	// listing does not tell its reason. Nil means never. Exit statuses are looked
-	// up anyway.
+	// Unclear reports whether a listed job must also be looked up with Account, because the listing lacks
+	// the reason for its state. Nil means never. Missing exit statuses are always looked up.
 	Unclear func(st gat.JobStatus) bool
 
-	// Cancel is the command line that ends jobs. Gone matches lines of its error
-	// output that say that a job ended already or never was.
+	// Cancel returns the command line that cancels jobs. Gone matches the lines of its error output that
+	// mean that a job has already ended or never existed.
 	Cancel func(ids []gat.JobID) []string
 	Gone   *lazyregexp.Regexp
 
-	// Inside is sh that runs "$@" in a running job, on one of its nodes, counted from
-	// 0. Nil means that it cannot be done.
+	// Inside returns shell code that runs "$@" on one node of a running job. Nodes are numbered from 0.
+	// Inside is nil if the scheduler does not support this.
 	Inside func(id gat.JobID, node int) string
 
-	// Growing is what others need to submit, follow and cancel jobs. Nil means that
-	// they cannot.
+	// Growing holds the scripts with which another program can submit, list and cancel jobs. It is nil if
+	// the dialect does not support this.
 	Growing *Growing
 
-	// Naming is for the queues, accounts and other names of job scripts; nil: the site knows none.
+	// Naming looks up the queues, accounts and other names that job scripts use. If it is nil, all such
+	// names count as unknown.
 	Naming *Naming
 
-	// Probe is sh that describes the system, for Facts to read. An error of class
-	// Invalid from Facts says that this is another system.
+	// Probe is shell code that prints a description of the scheduler, and Facts parses it. An error of
+	// class Invalid from Facts means that the host runs a different scheduler.
 	Probe string
 	Facts func(out string) (*Facts, error)
 
-	// ProbeTime is how long a submission waits for Probe: a system that is slow to describe
-	// itself may take jobs. 0 means 15 s.
+	// ProbeTime is how long a submission waits for Probe. It then proceeds without facts, because a
+	// scheduler that is slow to answer the probe may still accept jobs. 0 means 15 s.
 	ProbeTime time.Duration
 
-	// Faults tell errors of the system's commands apart; the first that matches
-	// counts.
+	// Faults classifies the errors of the scheduler's commands. The first match is used.
 	Faults []Fault
 }
 
-// A Job is one submission: what a [Dialect] renders.
+// A Job is one submission, which a [Dialect] renders as a command line and a script.
 type Job struct {
-	Spec  gat.JobSpec // valid; Spec.Count does not count
-	Name  string      // fit for the system, never empty
-	Count int         // jobs of this submission: an array when above 1
-	Facts *Facts      // what is known of the site; nil when only a rendering is wanted
+	Spec  gat.JobSpec // already validated; Spec.Count is ignored
+	Name  string      // job name that the scheduler accepts; never empty
+	Count int         // number of jobs; more than 1 means an array
+	Facts *Facts      // facts about the site; nil if the job is only rendered
 }
 
-// Facts is what is known of a site.
+// Facts is the result of probing a site's scheduler.
 type Facts struct {
 	Info gat.QueueInfo
 
-	// Features holds the constraints that some node of a queue fulfils, by queue;
-	// nil means that they are not known.
+	// Features maps each queue to the constraints that at least one of its nodes fulfils. Nil means
+	// unknown.
 	Features map[string][]string
 
-	// Largest is what the largest node of a queue has, by queue; 0 is not known.
+	// Largest maps each queue to the size of its largest node. A value of 0 means unknown.
 	Largest map[string]Node
 
-	MaxTasks  int // jobs of an array, when the site says so
-	MaxScript int // bytes of a script, when the site says so
+	MaxTasks  int // maximum number of jobs in an array, if the site reports it
+	MaxScript int // maximum script size in bytes, if the site reports it
 
-	Own any // the dialect's own
+	Own any // dialect-specific data
 }
 
 // A Node is the size of a node.
@@ -148,7 +149,7 @@ type Node struct {
 	Memory int64 // bytes
 }
 
-// queue returns what is known of the queue that a job would go to.
+// queue returns the state of the named queue, or of the default queue if name is empty.
 func (f *Facts) queue(name string) (gat.QueueState, bool) {
 	if f == nil {
 		return gat.QueueState{}, false
@@ -161,23 +162,22 @@ func (f *Facts) queue(name string) (gat.QueueState, bool) {
 	return gat.QueueState{}, false
 }
 
-// A Listing holds states of jobs, and of ranges of tasks that share one.
+// A Listing holds the states of single jobs, and of ranges of array tasks that have the same state.
 type Listing struct {
 	Jobs   map[gat.JobID]gat.JobStatus
-	Names  map[gat.JobID]string // where they are told
+	Names  map[gat.JobID]string // job names, if the scheduler reports them
 	Ranges []Range
 
-	// Gone are jobs of which the system has said, asked for them by Account, that there
-	// are none of that name.
+	// Gone lists the jobs that the scheduler, when queried by Account, reported as nonexistent.
 	Gone []gat.JobID
 }
 
-// A Range is tasks of an array: Prefix, a number from First to Last by Step,
-// Suffix.
+// A Range is a set of array tasks. Their IDs consist of Prefix, a number from First to Last in steps of
+// Step, and Suffix.
 type Range struct {
 	Prefix, Suffix    string
 	First, Last, Step int
-	Status            gat.JobStatus // without ID
+	Status            gat.JobStatus // status of every task; its ID is not set
 	Name              string
 }
 
@@ -198,7 +198,7 @@ func (l *Listing) AddNamed(st gat.JobStatus, name string) {
 	l.Names[st.ID] = name
 }
 
-// named returns the jobs of a name that have not ended, sorted.
+// named returns the jobs with the given name that have not ended, sorted by ID.
 func (l *Listing) named(name string) []gat.JobStatus {
 	var all []gat.JobStatus
 	for id, n := range l.Names {
@@ -248,7 +248,7 @@ func (r Range) number(id string) (int, bool) {
 	return Number(text)
 }
 
-// Number reads a decimal number of at most nine digits without a sign.
+// Number parses an unsigned decimal number of at most nine digits.
 func Number(text string) (int, bool) {
 	if text == "" || len(text) > 9 {
 		return 0, false

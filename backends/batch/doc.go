@@ -1,22 +1,19 @@
-// Package batch is the engine for queueing systems: a [gat.Backend] made of a
-// [Dialect] (what one system's commands are called, what they are given and how
-// their answers read, as pure functions from text to text) and of a shell, any
-// backend with the ability to run commands. So slurm over ssh and slurm on this
-// machine are compositions, not code: [New] serves "slurm+ssh" and "slurm+local".
+// Package batch is the engine for batch schedulers. It builds a [gat.Backend] from a [Dialect] and a
+// shell. A dialect knows one scheduler's commands, their arguments and their output, as pure functions
+// from text to text. A shell is any backend that can run commands. Slurm over ssh and Slurm on this
+// machine therefore need no code of their own: [New] serves both "slurm+ssh" and "slurm+local".
 //
-// The one rule to know: a queue's word is a hint. A listing that fails, is cut
-// off or empty is an error of class [gat.Transient], never the end of a job; a
-// job that a good listing does not hold is looked up in the system's accounting,
-// and is [gat.Unknown] when that does not know it either. Deciding that it is
-// lost is the business of whoever waits for it.
+// The scheduler's job listing is not fully trusted. A listing that fails, is truncated or is empty gives
+// an error of class [gat.Transient] and never means that a job has ended. A job that is missing from a
+// valid listing is looked up in the scheduler's accounting, and is [gat.Unknown] if it is missing there
+// too. The caller that waits for the job decides when it is lost.
 //
-// What is submitted goes to the submit command's standard input in one remote
-// command, an array of jobs in one submission; jobs are cancelled many at a time;
-// and all logins of a user share one status command per interval through
-// [gat.Target] Polls. Nothing of the user's is interpreted by a shell:
-// arguments, environment, paths and files are in the script as data. The engine keeps no state but what it may forget: it never retries,
-// polls or logs by itself.
+// A submission is one remote command, with the job script on its standard input. An array of jobs is one
+// submission, and many jobs are cancelled with one command. All logins of a user share one status command
+// per interval through [gat.Target] Polls. No shell interprets the user's input: arguments, environment,
+// paths and files appear in the script as data. The engine holds only state that it can safely discard. It
+// never retries, polls or logs by itself.
 //
-// Commands and jobs do not inherit what another job, or a user's filter, has put into the
-// environment: see [Variables].
+// Commands and jobs do not inherit environment variables that come from another job or that filter the
+// output of the user's commands. See [Variables].
 package batch

@@ -9,16 +9,16 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// A Fault tells one kind of error of a system's commands.
+// A Fault recognizes and classifies one kind of error from a scheduler's commands.
 type Fault struct {
 	Match *lazyregexp.Regexp
 	Class gat.Class
-	About Subject // what of the job it is about
-	Hint  string  // what the user can try, where About does not say it
-	Key   string  // of the site, that the hint is about; may be empty
+	About Subject // the part of the job that was rejected
+	Hint  string  // advice for the user, if About does not imply any
+	Key   string  // the site's key that the hint refers to; may be empty
 }
 
-// Subject is what of a job is refused.
+// A Subject is the part of a job that a scheduler rejects.
 type Subject int
 
 // The subjects of a refusal.
@@ -33,11 +33,11 @@ const (
 	Memory
 	GPUs
 	NativeFlags
-	Size // more than any node has, whatever it is of
+	Size // more of an unspecified resource than any node has
 )
 
-// refusal is what is wrong with a job. Its text begins the same whether we, the
-// submit command or the queue found out.
+// refusal returns the error for a rejected job. The message starts with the same text whether this
+// package, the submit command or the queue detected the problem.
 func refusal(about Subject, spec gat.JobSpec, limit string) error {
 	r := spec.Resources
 	if about == Size {
@@ -88,7 +88,7 @@ func refusal(about Subject, spec gat.JobSpec, limit string) error {
 	return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: errors.New(what), Key: key}
 }
 
-// fault makes an error of a command that failed.
+// fault converts the output and exit status of a failed command into a classified error.
 func (d *Dialect) fault(op gat.Op, spec gat.JobSpec, out, complaint string, status int) error {
 	said := d.said(complaint)
 	if said == "" {
@@ -112,23 +112,22 @@ func (d *Dialect) fault(op gat.Op, spec gat.JobSpec, out, complaint string, stat
 		said = fmt.Sprintf("nothing, with status %d", status)
 	}
 	class := gat.Permanent
-	if op == gat.OpStatus { // a listing that fails is no answer, whatever the reason
+	if op == gat.OpStatus { // a failed listing is always worth a retry
 		class = gat.Transient
 	}
 	return &gat.Error{Class: class, Op: op, Err: fmt.Errorf("%s says: %s", d.Title, said)}
 }
 
-// anySystem is what any system's commands may say.
+// anySystem holds the faults that are common to all schedulers.
 var anySystem = []Fault{
 	{Match: lazyregexp.New(`(?i)timed out|time-?out|temporarily unavailable|try again|connection (refused|reset|closed)|cannot connect|can't connect|unable to (connect|contact)|could not connect|communication (failure|error)|no route to host|server (is )?(down|not running|busy)`), Class: gat.Transient, Hint: "the scheduler does not answer at the moment"},
 	{Match: lazyregexp.New(`(?i)permission denied|not authori[sz]ed|access denied|not allowed|unauthori[sz]ed`), Class: gat.Denied},
 }
 
-// maxSaid bounds the words of a scheduler in an error, in bytes.
+// maxSaid is the maximum length, in bytes, of scheduler output quoted in an error.
 const maxSaid = 400
 
-// said makes one line of what a command printed, without its own name and terminal
-// codes.
+// said joins a command's output into one line, without the command's name and without control characters.
 func (d *Dialect) said(text string) string {
 	var lines []string
 	n := 0
@@ -138,7 +137,7 @@ func (d *Dialect) said(text string) string {
 			line = strings.TrimPrefix(line, p)
 		}
 		if strings.HasPrefix(strings.ToLower(line), "usage: ") {
-			break // what is wrong was said before, and is in the line of the user's
+			break // the error comes before the usage text
 		}
 		if line == "" || len(lines) > 0 && lines[len(lines)-1] == line {
 			continue
@@ -152,7 +151,7 @@ func (d *Dialect) said(text string) string {
 	return strings.Join(lines, "; ")
 }
 
-// clean drops what is not to be printed.
+// clean removes control characters and invalid UTF-8, and replaces tabs with spaces.
 func clean(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '\t' {

@@ -8,16 +8,17 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// A Growing is what a [Dialect] says for scripts by which another program submits,
-// follows and cancels jobs: texts for sh whose output programs read.
+// A Growing holds a [Dialect]'s shell code for the scripts with which another program submits, lists and
+// cancels jobs. The output of the code is machine-readable.
 type Growing struct {
-	ID     string // a filter: of what the submit command printed for one job, its identifier
-	Status string // prints lines of an identifier and queued, held, running or done for the user's jobs
-	Cancel string // ends the jobs "$@"; fails unless each has ended or is being ended
+	ID     string // filter that extracts the job ID from the submit command's output
+	Status string // prints a line per job of the user: ID, then queued, held, running or done
+	Cancel string // cancels the jobs "$@"; fails unless each has ended or is ending
 	Refuse func(spec gat.JobSpec) error
 }
 
-// more is sh that submits "$1" jobs; the command line and the filter follow.
+// more is the format of shell code that submits "$1" jobs. Its operands are the submit command line, the
+// script's path and the ID filter.
 const more = `gat_n=$1
 while [ "$gat_n" -gt 0 ]; do
 	gat_n=$((gat_n - 1))
@@ -26,7 +27,7 @@ while [ "$gat_n" -gt 0 ]; do
 done
 `
 
-// Grow renders submissions of single jobs, for others to make.
+// Grow returns the scripts with which another program can submit single jobs.
 func (l *login) Grow(ctx context.Context, spec gat.JobSpec, script string) (gat.SubmitScripts, error) {
 	const op = "render submissions"
 	d := l.d

@@ -15,41 +15,41 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// login is a login to a queueing system's host. Its life is the shell's.
+// login is a login to a batch scheduler's host. It lives as long as the shell's login.
 type login struct {
-	gat.Login // the shell's
+	gat.Login // the shell's login
 	d         *Dialect
-	key       string // names the site in queries that are shared
+	key       string // identifies the site in shared queries
 	polls     gat.Polls
-	every     time.Duration // between two status commands
+	every     time.Duration // minimum interval between two status commands
 	paced     time.Duration
-	observe   func(gat.Operation) // told of each command; may be nil
+	observe   func(gat.Operation) // called for each command; may be nil
 
 	mu      sync.Mutex
 	facts   *Facts
 	factsAt time.Time
-	probing chan struct{} // closed when the probe in progress ended
+	probing chan struct{} // closed when the running probe ends
 	jobs    map[gat.JobID]*memo
 
-	submittedAt time.Time // the last submission
-	listedAt    time.Time // when the newest listing was asked for, or one failed
-	askedAt     time.Time // the last call of Status
+	submittedAt time.Time // time of the last submission
+	listedAt    time.Time // time of the newest listing request, or of a failed one
+	askedAt     time.Time // time of the last call of Status
 
 	files *squeezer
 }
 
-// memo is what a login remembers of a job.
+// memo is a login's cached information about one job.
 type memo struct {
-	submitted time.Time     // zero when another login did it
-	cancelled bool          // by us
-	looked    time.Time     // when the listing was asked that made us look it up
-	found     gat.JobStatus // by the last look-up
+	submitted time.Time     // time of submission; zero if another login submitted the job
+	cancelled bool          // this login cancelled the job
+	looked    time.Time     // time of the listing that caused the last accounting lookup
+	found     gat.JobStatus // result of the last accounting lookup
 }
 
-// maxMemos bounds the memory of jobs.
+// maxMemos is the maximum number of memos that a login caches.
 const maxMemos = 4 * gat.MaxCount
 
-// memo returns what is remembered of a job. l.mu is held.
+// memo returns the memo of a job, creating it if necessary. The caller must hold l.mu.
 func (l *login) memo(id gat.JobID) *memo {
 	m := l.jobs[id]
 	if m == nil {
@@ -65,13 +65,13 @@ func (l *login) memo(id gat.JobID) *memo {
 // Head returns the shell's login.
 func (l *login) Head() gat.Login { return l.Login }
 
-// settle is how long after a submission the jobs' first listing is worth its while:
-// a free node has started them by then.
+// settle returns the delay between a submission and the first listing of its jobs. By then a free node has
+// started them.
 func (l *login) settle() time.Duration { return min(5*time.Second, l.every/12) }
 
-// pollEvery is a little longer than answers are shared, so that whoever keeps to it
-// gets a new one each time. After a submission it is shorter where a listing is due:
-// the one that tells that the jobs started.
+// PollEvery returns the interval at which to call Status. It is a little longer than listings are cached,
+// so that each call gets a new listing. After a submission it is shorter if a listing is due sooner, so
+// that the start of the jobs is noticed early.
 func (l *login) PollEvery() time.Duration {
 	if l.paced > 0 {
 		return l.paced
@@ -88,7 +88,7 @@ func (l *login) PollEvery() time.Duration {
 	return l.every + time.Second
 }
 
-// usable reports why no operation can begin any more.
+// usable returns an error if the login has ended or ctx is done.
 func (l *login) usable(ctx context.Context, op gat.Op) error {
 	select {
 	case <-l.Done():
@@ -101,17 +101,17 @@ func (l *login) usable(ctx context.Context, op gat.Op) error {
 	}
 }
 
-// lacks is the error of an ability that the shell does not have.
+// lacks returns the error for an operation that the shell does not support.
 func lacks(op gat.Op) error {
 	return &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("%w: to %s", gat.ErrCannot, op)}
 }
 
-// Run runs a command at the host logged in to.
+// Run runs a command on the login host.
 func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	return l.Login.(gat.Runner).Run(ctx, c)
 }
 
-// Put writes a file at the host logged in to.
+// Put writes a file on the login host.
 func (l *login) Put(ctx context.Context, path string, mode fs.FileMode, r io.Reader) error {
 	if a, ok := l.Login.(gat.Files); ok {
 		return a.Put(ctx, path, mode, r)
@@ -119,7 +119,7 @@ func (l *login) Put(ctx context.Context, path string, mode fs.FileMode, r io.Rea
 	return lacks("put files")
 }
 
-// Get reads a file of the host logged in to.
+// Get reads a file from the login host.
 func (l *login) Get(ctx context.Context, path string, w io.Writer, limit int64) error {
 	if a, ok := l.Login.(gat.Files); ok {
 		return a.Get(ctx, path, w, limit)
@@ -127,7 +127,7 @@ func (l *login) Get(ctx context.Context, path string, w io.Writer, limit int64) 
 	return lacks("get files")
 }
 
-// Remove removes files of the host logged in to.
+// Remove removes files on the login host.
 func (l *login) Remove(ctx context.Context, paths ...string) error {
 	if a, ok := l.Login.(gat.Files); ok {
 		return a.Remove(ctx, paths...)
@@ -135,7 +135,7 @@ func (l *login) Remove(ctx context.Context, paths ...string) error {
 	return lacks("remove files")
 }
 
-// Forward connects to a socket of the host logged in to.
+// Forward connects to a socket on the login host.
 func (l *login) Forward(ctx context.Context, network, address string) (net.Conn, error) {
 	if a, ok := l.Login.(gat.Forwarder); ok {
 		return a.Forward(ctx, network, address)
@@ -143,7 +143,7 @@ func (l *login) Forward(ctx context.Context, network, address string) (net.Conn,
 	return nil, lacks("forward connections")
 }
 
-// Inner logs in further, to a plain host.
+// Inner logs in from the login host to another host, without the scheduler.
 func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.Login, error) {
 	if a, ok := l.Login.(gat.Inward); ok {
 		return a.Inner(ctx, host, dial)
@@ -177,9 +177,9 @@ func (l *login) Inside(ctx context.Context, id gat.JobID, node int, c gat.Comman
 	return l.Run(ctx, gat.Command{Argv: append([]string{"/bin/sh", "-c", text, "sh"}, argv...)})
 }
 
-// tools is sh that finds the system's commands: on many hosts only the start files
-// of a login with a terminal set the PATH, and variables without which they fail. What
-// would make the commands do something else is forgotten.
+// tools returns shell code that puts the scheduler's commands in PATH. On many hosts only the startup
+// files of an interactive login set PATH and the variables that the commands need. The code also unsets
+// variables that would change the commands' behaviour.
 func (d *Dialect) tools() string {
 	return fmt.Sprintf(`set +e +u
 gat_find() { command -v %[1]s >/dev/null 2>&1; }
@@ -191,27 +191,27 @@ gat_find || { echo "%[1]s: not found" >&2; exit 127; }
 %[3]s`, d.Tool, strings.Join(append([]string{"/usr/local/bin", "/usr/bin"}, d.Paths...), ":"), d.Variables.outside())
 }
 
-// plain is sh for commands whose output is read: words of no other language.
+// plain is shell code that precedes commands whose output is parsed. It turns off translated messages.
 const plain = "LC_ALL=C; export LC_ALL; unset GREP_OPTIONS\n"
 
-// Limits of what commands print, in bytes.
+// Limits on a command's standard output and standard error, in bytes.
 const (
 	maxOut       = 32 << 20
 	maxComplaint = 64 << 10
 )
 
-// notRun is the error of a command that did not begin.
+// notRun is the error for a command that did not start.
 type notRun struct{ error }
 
 func (e notRun) Unwrap() error { return e.error }
 
-// answer is what a command of ours printed.
+// answer is the standard output, standard error and exit status of a command.
 type answer struct {
 	out, complaint string
 	status         int
 }
 
-// sh runs sh at the host, with the system's commands in its PATH.
+// sh runs shell code on the login host, with the scheduler's commands in PATH.
 func (l *login) sh(ctx context.Context, text, in string, args ...string) (answer, error) {
 	return l.observed(text, in, args, func() (answer, error) { return l.run(ctx, text, in, args...) })
 }
@@ -223,17 +223,18 @@ func (l *login) run(ctx context.Context, text, in string, args ...string) (answe
 	}
 	defer p.Close()
 	said, err := gat.Collect(ctx, p, strings.NewReader(in), maxOut, maxComplaint)
-	if ctx.Err() != nil { // which ends the command; what its pipes say of that is no reason
+	if ctx.Err() != nil { // cancellation killed the command, so a pipe error is not the cause
 		err = context.Cause(ctx)
 	}
 	return answer{string(said.Stdout), string(said.Stderr), said.Status}, err
 }
 
-// newSeal returns what is printed behind the output of a command that is to be whole;
-// nothing in the output is taken for it.
+// newSeal returns a marker that is printed after a command's output to prove that the output is complete.
+// It is random, so no output can be mistaken for it.
 func newSeal() string { return "end-" + rand.Text() + " " }
 
-// ask runs sh whose whole output is an answer, and returns that.
+// ask runs shell code and returns its standard output. It returns an error if the code fails or the output
+// is truncated.
 func (l *login) ask(ctx context.Context, op gat.Op, text string, args ...string) (string, error) {
 	seal := newSeal()
 	a, err := l.observed(text, "", args, func() (answer, error) {
@@ -254,7 +255,8 @@ func (l *login) ask(ctx context.Context, op gat.Op, text string, args ...string)
 	return body, nil
 }
 
-// unseal takes the seal off an answer.
+// unseal splits out into the command's output and the exit status that follows the seal. ok is false if
+// the seal is missing or malformed.
 func unseal(out, seal string) (body string, status int, ok bool) {
 	i := strings.LastIndex(out, "\n"+seal)
 	if i < 0 {
@@ -268,8 +270,8 @@ func unseal(out, seal string) (body string, status int, ok bool) {
 	return out[:i], status, ok
 }
 
-// transient makes an error of a parser one of class Transient: the answer may be
-// good the next time.
+// transient wraps a parser's error in one of class Transient, because the next output may be valid. An
+// error that already has a class is returned unchanged.
 func (d *Dialect) transient(op gat.Op, err error) error {
 	if _, ok := errors.AsType[*gat.Error](err); ok {
 		return err

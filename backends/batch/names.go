@@ -10,13 +10,14 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Naming is how a dialect finds out whether a site knows a name, and asks for it.
+// Naming is how a dialect checks whether a name, such as a queue or an account, exists at a site, and how
+// a job requests it.
 type Naming struct {
-	// Script is sh that fails when the system does not answer, and defines the function gat_knows. That
-	// gets kind, value and scheduler of a [gat.Name], and succeeds when the site knows it. Queues
-	// come first.
+	// Script is shell code that defines the function gat_knows, and fails if the scheduler does not
+	// respond. The function takes the kind, value and scheduler of a [gat.Name], and succeeds if the name
+	// exists at the site. Queues are checked first.
 	Script string
-	// Add has a job ask for a name that is known.
+	// Add changes r to request a name that exists at the site.
 	Add func(r *gat.Resources, n gat.Name)
 }
 
@@ -66,10 +67,10 @@ done`
 	return r, known, nil
 }
 
-// AddFlag adds words to the submit command of a job.
+// AddFlag adds arguments to the submit command of a job.
 func AddFlag(r *gat.Resources, words ...string) { r.Native = append(r.Native, quoteAll(words)) }
 
-// Joined adds a part to a list that may be empty.
+// Joined appends part to list, with separator between them unless list is empty.
 func Joined(list, separator, part string) string {
 	if list == "" {
 		return part
@@ -77,7 +78,7 @@ func Joined(list, separator, part string) string {
 	return list + separator + part
 }
 
-// OptionWords parts the value of a [gat.OptionName], --NAME=VALUE or -NAME VALUE, into words.
+// OptionWords splits the value of a [gat.OptionName], --NAME=VALUE or -NAME VALUE, into arguments.
 func OptionWords(option string) []string {
 	if name, value, ok := strings.Cut(option, " "); ok && !strings.Contains(name, "=") {
 		return []string{name, value}

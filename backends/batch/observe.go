@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// How says by what right the shell's login was made.
+// How describes how the shell's login was authenticated.
 func (l *login) How() string {
 	if d, ok := l.Login.(gat.Described); ok {
 		return d.How()
@@ -16,8 +16,8 @@ func (l *login) How() string {
 	return ""
 }
 
-// observed runs sh and tells of it. What the text is wrapped in is not told, so that
-// equal commands read equally.
+// observed calls run and reports the command to l.observe. The report omits the code that wraps text, so
+// that equal commands have equal reports.
 func (l *login) observed(text, in string, args []string, run func() (answer, error)) (answer, error) {
 	began := time.Now()
 	a, err := run()

@@ -10,10 +10,10 @@ import (
 	"sync"
 )
 
-// packer packs a file for a script: gzip's output in lines of text.
+// A packer encodes a file as lines of text for inclusion in a script.
 type packer func(data []byte) []byte
 
-// encoded writes packed bytes as lines of base64, which every host has a tool for.
+// encoded returns packed as lines of base64, which every host has a tool to decode.
 func encoded(packed []byte) []byte {
 	var lines bytes.Buffer
 	for line := range slices.Chunk([]byte(base64.StdEncoding.EncodeToString(packed)), 1024) {
@@ -32,10 +32,11 @@ func squeeze(data []byte) []byte {
 	return out.Bytes()
 }
 
-// large is from where on compressing takes time, in bytes.
+// large is the size in bytes from which compression is slow enough to cache its result.
 const large = 64 << 10
 
-// squeezer compresses files, a large one that comes again and again once.
+// A squeezer compresses files. It caches the results for the last two large files, because the same file
+// is often submitted repeatedly.
 type squeezer struct {
 	mu   sync.Mutex
 	last [2]squeezed // the last large files, the newest first
@@ -52,7 +53,7 @@ func (s *squeezer) squeeze(data []byte) []byte {
 	}
 	digest := sha256.Sum256(data)
 	s.mu.Lock()
-	defer s.mu.Unlock() // whoever comes meanwhile wants the same file most likely
+	defer s.mu.Unlock() // a concurrent caller most likely needs the same file
 	for _, f := range s.last {
 		if f.digest == digest && f.packed != nil {
 			return f.packed
@@ -63,7 +64,7 @@ func (s *squeezer) squeeze(data []byte) []byte {
 	return f.packed
 }
 
-// shorten is a packer for scripts that people read.
+// shorten is a packer for scripts that are shown to people. It returns only a note of the file's size.
 func shorten(data []byte) []byte {
 	return fmt.Appendf(nil, "(%d bytes, packed with gzip and base64)\n", len(data))
 }

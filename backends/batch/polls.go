@@ -9,21 +9,21 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// memory is the [gat.Polls] of one login.
+// memory is an in-memory [gat.Polls] for a single login.
 type memory struct {
 	mu   sync.Mutex
 	asks map[string]*asked
 }
 
-// asked is one query.
+// asked is the cached result of one query.
 type asked struct {
-	semaphore chan struct{} // holds a token while nobody asks
-	when      time.Time     // of the last answer or error
+	semaphore chan struct{} // holds a token while no query is running
+	when      time.Time     // start time of the last completed query
 	answer    []byte
 	err       error
 }
 
-// maxQueries bounds the queries remembered; there are as many as clusters.
+// maxQueries is the maximum number of cached queries. There is one for each cluster.
 const maxQueries = 64
 
 func (m *memory) Poll(ctx context.Context, key string, every time.Duration, ask func(context.Context) ([]byte, error)) ([]byte, time.Time, error) {
@@ -48,7 +48,7 @@ func (m *memory) Poll(ctx context.Context, key string, every time.Duration, ask 
 		when := time.Now()
 		answer, err := ask(ctx)
 		if err != nil && (ctx.Err() != nil || errors.Is(err, gat.ErrClosed)) {
-			return nil, time.Time{}, err // says nothing of the site
+			return nil, time.Time{}, err // not the site's failure, so it is not cached
 		}
 		a.when, a.answer, a.err = when, answer, err
 	}

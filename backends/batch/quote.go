@@ -16,7 +16,7 @@ func Quote(s string) string {
 	return strings.ReplaceAll(word, "\r", `'"$gat_cr"'`)
 }
 
-// quoteAll makes words of all of list, with spaces between.
+// quoteAll quotes each element of list and joins them with spaces.
 func quoteAll(list []string) string {
 	words := make([]string, len(list))
 	for i, s := range list {
@@ -30,7 +30,7 @@ func quoteAll(list []string) string {
 func Words(text string) ([]string, error) {
 	var words []string
 	var w strings.Builder
-	inside := false // of a word
+	inside := false // a word is in progress
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; c {
 		case ' ', '\t':
@@ -71,7 +71,7 @@ func Words(text string) ([]string, error) {
 	return words, nil
 }
 
-// Native returns the user's own flags as words.
+// Native splits the user's native scheduler flags into arguments.
 func Native(flags []string) ([]string, error) {
 	var all []string
 	for _, f := range flags {

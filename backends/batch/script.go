@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// What every script begins with, and the functions for private directories.
+// The code at the start of every script, and the shell functions for private directories.
 var (
 	//go:embed start.sh
 	startText string
@@ -18,15 +18,15 @@ var (
 	nodeText string
 )
 
-// The statuses of a script that failed before its command began.
+// The exit statuses of a script that failed before its command started.
 const (
 	exitNodes = 117 // the job's other nodes cannot be reached
-	exitDir   = 118 // the working directory is not there
+	exitDir   = 118 // the working directory does not exist
 	exitFile  = 119 // a file could not be unpacked
-	exitPlace = 120 // no directory for the files
+	exitPlace = 120 // no usable directory for the files
 )
 
-// exitReasons explains them.
+// exitReasons maps those exit statuses to messages for the user.
 var exitReasons = map[int]string{
 	exitNodes: "the job's nodes do not let each other in by ssh without a password, and its files have no other way: name a directory that all nodes see, by the key shared of the site in the sites file, or write shape = \"array\"",
 	exitDir:   "the job's working directory is not there on the node",
@@ -34,7 +34,7 @@ var exitReasons = map[int]string{
 	exitPlace: "the node has no directory for the job's files: none of $TMPDIR, /local, /scratch, /var/tmp, /tmp and /dev/shm is writable, has room and lets programs run",
 }
 
-// roomKiB is what must be free in a directory beyond what goes there.
+// roomKiB is the free space that a directory must have in addition to the size of the job's files.
 const roomKiB = 32 << 10
 
 // Script returns the script for one job on one node, for middleware that submits it by other
@@ -60,8 +60,8 @@ func (d *Dialect) script(j *Job, pack packer) string {
 			b.WriteString(line + "\n")
 		}
 	}
-	// The whole is one command, read before anything of it runs: some systems give
-	// the script to the shell as its standard input.
+	// The script is one compound command, so the shell reads all of it before it runs anything. This is
+	// needed because some schedulers pass the script on the shell's standard input.
 	b.WriteString("{\n" + startText + d.Env(j) + wanted(j.Spec.Resources))
 	if j.Spec.Resources.Shape == gat.Multi && !d.Everywhere {
 		b.WriteString("gat_node() { cat <<'GAT_NODE'\n{\n" + startText + d.Env(j) + wanted(j.Spec.Resources))
@@ -76,8 +76,8 @@ func (d *Dialect) script(j *Job, pack packer) string {
 	return b.String()
 }
 
-// wanted is sh that sets what was asked for, where the scheduler does not tell what
-// was granted: it grants no less.
+// wanted returns shell code that sets GAT_LEFT, GAT_CORES and GAT_MEMORY to the requested values if the
+// scheduler does not report the granted ones. A scheduler never grants less than was requested.
 func wanted(r gat.Resources) string {
 	var b strings.Builder
 	set := func(name string, value int64) {
@@ -91,7 +91,7 @@ func wanted(r gat.Resources) string {
 	return b.String()
 }
 
-// node renders what runs on a node: files, the command.
+// node writes the part of the script that runs on a node: it unpacks the files and runs the command.
 func (d *Dialect) node(b *strings.Builder, spec gat.JobSpec, pack packer) {
 	b.WriteString(gat.ScratchScript + gat.RemoveScript)
 	b.WriteString(nodeText)
@@ -111,7 +111,7 @@ func (d *Dialect) node(b *strings.Builder, spec gat.JobSpec, pack packer) {
 	if spec.Dir != "" {
 		dir := spec.Dir
 		if !strings.HasPrefix(dir, "/") {
-			dir = "./" + dir // neither an option nor a name for CDPATH
+			dir = "./" + dir // so that cd neither reads an option nor searches CDPATH
 		}
 		fmt.Fprintf(b, "cd %s >/dev/null 2>&1 || gat_fail %d\n", Quote(dir), exitDir)
 	}
@@ -128,7 +128,8 @@ func (d *Dialect) node(b *strings.Builder, spec gat.JobSpec, pack packer) {
 	fmt.Fprintf(b, "%s %s\n", run, command(spec.Argv, env))
 }
 
-// carried renders the private directory with what goes into it.
+// carried writes the code that creates the private directory and unpacks the job's files and input into
+// it.
 func carried(b *strings.Builder, spec gat.JobSpec, pack packer) {
 	need := len(spec.Stdin)
 	for _, f := range spec.Files {
@@ -164,7 +165,7 @@ var (
 	fixed      = []string{"UID", "EUID", "PPID", "GID", "BASHOPTS", "SHELLOPTS", "BASH_VERSINFO", "IFS", "OPTIND", "_"}
 )
 
-// exports renders variables that sh can export and returns the others.
+// exports writes export statements for the variables that sh can export, and returns the other variables.
 func exports(b *strings.Builder, env []string) []string {
 	var rest []string
 	for _, kv := range env {
@@ -178,7 +179,7 @@ func exports(b *strings.Builder, env []string) []string {
 	return rest
 }
 
-// command renders a command as words that can follow exec.
+// command returns the quoted command line that follows exec. It passes env through env(1).
 func command(argv, env []string) string {
 	if len(env) == 0 {
 		return quoteAll(argv)

@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Status reports what the listing that all share says, and what the accounting
-// knows of jobs that are not listed any more.
+// Status returns the jobs' states from the shared listing. Jobs that are no longer listed are looked up in
+// the accounting.
 func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, error) {
 	if err := l.usable(ctx, gat.OpStatus); err != nil {
 		return nil, err
@@ -51,8 +51,8 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 	return all, nil
 }
 
-// young reports that all the jobs were submitted a moment ago, so that asking for
-// them would be a waste of the one listing in a while.
+// young reports whether all the jobs were submitted so recently that a listing would not yet show them as
+// started. Listings are rate limited, so it is better to wait.
 func (l *login) young(ids []gat.JobID) bool {
 	now := time.Now()
 	l.mu.Lock()
@@ -64,7 +64,7 @@ func (l *login) young(ids []gat.JobID) bool {
 	})
 }
 
-// list returns the listing, and when the system was asked for it.
+// list returns the shared listing and the time at which it was requested from the scheduler.
 func (l *login) list(ctx context.Context, ids []gat.JobID) (*Listing, time.Time, error) {
 	text := l.d.Status(ids)
 	out, when, err := l.polls.Poll(ctx, l.key+" "+text, l.every, func(ctx context.Context) ([]byte, error) {
@@ -89,7 +89,7 @@ func (l *login) list(ctx context.Context, ids []gat.JobID) (*Listing, time.Time,
 	return listing, when, nil
 }
 
-// listed notes that the system was asked.
+// listed records the time of a listing request.
 func (l *login) listed(when time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -98,7 +98,7 @@ func (l *login) listed(when time.Time) {
 	}
 }
 
-// Find returns the jobs of a name that a shared listing holds which is new enough.
+// Find returns the unfinished jobs with the given name, from a shared listing that is no older than since.
 func (l *login) Find(ctx context.Context, name string, since time.Time) ([]gat.JobStatus, error) {
 	if err := l.usable(ctx, gat.OpFindJobs); err != nil {
 		return nil, err
@@ -113,8 +113,8 @@ func (l *login) Find(ctx context.Context, name string, since time.Time) ([]gat.J
 	return listing.named(l.d.job(gat.JobSpec{Name: name}, 1, nil).Name), nil
 }
 
-// listSince returns a listing that was asked for no earlier than that, and waits
-// until that may be done. A listing that failed may be the last one for a while.
+// listSince returns a listing that was requested no earlier than since. It waits until the rate limit
+// allows such a request. A failed request also counts against the rate limit.
 func (l *login) listSince(ctx context.Context, since time.Time) (*Listing, error) {
 	for {
 		next := time.Until(since)
@@ -138,8 +138,8 @@ func (l *login) listSince(ctx context.Context, since time.Time) (*Listing, error
 	}
 }
 
-// lookUp asks the accounting about jobs that the listing does not tell enough of,
-// once for each listing. What it does not answer stays unknown.
+// lookUp queries the accounting for jobs that are missing or incomplete in the listing, at most once per
+// job and listing. Jobs for which the query fails remain unknown.
 func (l *login) lookUp(ctx context.Context, listing *Listing, when time.Time, ids []gat.JobID) error {
 	if l.d.Account == nil {
 		return nil
@@ -187,7 +187,7 @@ func (l *login) lookUp(ctx context.Context, listing *Listing, when time.Time, id
 
 func (d *Dialect) unclear(st gat.JobStatus) bool { return d.Unclear != nil && d.Unclear(st) }
 
-// judge says what is known of a job. l.mu is held.
+// judge returns a job's status, combined from the listing and the job's memo. The caller must hold l.mu.
 func (l *login) judge(id gat.JobID, listing *Listing, when time.Time) gat.JobStatus {
 	m := l.memo(id)
 	st, listed := listing.Find(id)
@@ -198,16 +198,16 @@ func (l *login) judge(id gat.JobID, listing *Listing, when time.Time) gat.JobSta
 		st.Reason = m.found.Reason
 	case listed:
 	case m.submitted.After(when):
-		st = gat.JobStatus{State: gat.Queued, Exit: -1} // the listing is older
+		st = gat.JobStatus{State: gat.Queued, Exit: -1} // the listing predates the submission
 	case m.found.State != gat.Unknown && !m.looked.Before(when):
 		st = m.found
 	case m.cancelled:
-		st = gat.JobStatus{State: gat.Cancelled, Exit: -1} // while it waited: no system keeps a record of that
+		st = gat.JobStatus{State: gat.Cancelled, Exit: -1} // cancelled while queued, which no scheduler records
 	default:
 		st = gat.JobStatus{Exit: -1}
 	}
 	if m.cancelled && st.State == gat.Failed {
-		st.State = gat.Cancelled // how it ended is our own doing
+		st.State = gat.Cancelled // the cancellation caused the failure
 	}
 	if why := exitReasons[st.Exit]; why != "" && st.State == gat.Failed {
 		st.Reason = strings.TrimPrefix(st.Reason+"; perhaps "+why, "; ")

@@ -11,14 +11,15 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// one is sh that runs a submit command with the script as its input.
+// one is shell code that runs the command in its arguments once, with the job script as standard input.
 const one = `exec "$@"`
 
-// readable lets submit commands read the files that they write for themselves, whatever
-// the account's umask is.
+// readable is shell code that lets a submit command read its own temporary files, whatever the account's
+// umask is.
 const readable = "umask u+rw 2>/dev/null\n"
 
-// several is sh that does so again and again, up to the first failure.
+// several is shell code that runs a submit command "$1" times with the same script. It stops at the first
+// failure.
 const several = `gat_n=$1; shift
 gat_script=$(cat)
 while [ "$gat_n" -gt 0 ]; do
@@ -26,7 +27,8 @@ while [ "$gat_n" -gt 0 ]; do
 	printf '%s\n' "$gat_script" | "$@" || exit
 done`
 
-// Submit submits jobs: an array in one submission, up to what an array holds.
+// Submit submits the jobs of spec. An array takes one submission, or several if it exceeds the scheduler's
+// maximum array size.
 func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, error) {
 	d := l.d
 	if err := d.valid(spec); err != nil {
@@ -53,14 +55,14 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 	return all, nil
 }
 
-// permitting returns what is known of the site, which does not speak against the job.
+// permitting returns the site's facts, and an error if they show that the job cannot run.
 func (l *login) permitting(ctx context.Context, spec gat.JobSpec) (*Facts, error) {
 	facts, err := l.known(ctx)
 	switch class := gat.ClassOf(err); {
 	case err != nil && (class == gat.Transient || class == gat.Invalid || ctx.Err() != nil):
 		return nil, err
 	case err != nil:
-		return &Facts{}, nil // a site may keep its description to itself and take jobs
+		return &Facts{}, nil // a site may refuse the probe and still accept jobs
 	}
 	return facts, facts.allow(spec)
 }
@@ -80,7 +82,7 @@ func (l *login) script(j *Job) (string, error) {
 	return script, nil
 }
 
-// maxTasks is how many jobs an array holds.
+// maxTasks returns the maximum number of jobs in an array.
 func (d *Dialect) maxTasks(f *Facts) int {
 	if f != nil && f.MaxTasks > 0 {
 		return min(d.MaxTasks, f.MaxTasks)
@@ -88,7 +90,7 @@ func (d *Dialect) maxTasks(f *Facts) int {
 	return d.MaxTasks
 }
 
-// submit makes one submission several times over, in one remote command.
+// submit submits j the given number of times, in one remote command.
 func (l *login) submit(ctx context.Context, j *Job, times int) ([]gat.JobID, error) {
 	d := l.d
 	argv, err := d.Submit(j)
@@ -106,7 +108,7 @@ func (l *login) submit(ctx context.Context, j *Job, times int) ([]gat.JobID, err
 	a, err := l.sh(ctx, readable+text, script, args...)
 	ids := d.IDs(a.out, j)
 	if n := times * j.Count; len(ids) > n {
-		ids = ids[len(ids)-n:] // what a wrapper printed before
+		ids = ids[len(ids)-n:] // earlier matches are a wrapper's output
 	}
 	switch {
 	case err != nil:
@@ -128,11 +130,12 @@ func (l *login) submit(ctx context.Context, j *Job, times int) ([]gat.JobID, err
 	return ids, nil
 }
 
-// unsure is the error of a submission that may have succeeded.
+// unsure marks err as the error of a submission that may have succeeded, unless err is a definite
+// rejection.
 func unsure(err error) error {
 	switch gat.ClassOf(err) {
 	case gat.Invalid, gat.Denied, gat.NotFound:
-		return err // it was refused
+		return err // definitely rejected
 	}
 	if e, ok := errors.AsType[*gat.Error](err); ok {
 		u := *e
@@ -142,20 +145,19 @@ func unsure(err error) error {
 	return &gat.Error{Class: gat.Transient, Op: gat.OpSubmit, Err: fmt.Errorf("%w: %w", gat.ErrUnsure, err)}
 }
 
-// late matches what commands say that have waited too long for an answer.
+// late matches the messages of commands that timed out or lost their connection.
 var late = lazyregexp.New(`(?i)timed out|time-?out|connection (was )?(reset|closed)|broken pipe`)
 
-// refused matches what commands say that reached nobody.
+// refused matches the messages of commands that never reached the scheduler.
 var refused = lazyregexp.New(`(?i)connection refused|connect failure|no route to host|unable to (contact|resolve)`)
 
-// unsure reports whether jobs may have been submitted by a command that failed: it
-// waited too long, or was killed.
+// unsure reports whether a failed command may have submitted jobs, because it timed out or was killed.
 func (d *Dialect) unsure(a answer) bool {
 	text := a.complaint + "\n" + a.out
 	if refused.MatchString(text) {
 		return false
 	}
-	signalled := a.status > 128 && a.status <= 128+15 // PBS refuses with the statuses from 153 on
+	signalled := a.status > 128 && a.status <= 128+15 // statuses from 153 up are PBS rejections
 	return signalled || late.MatchString(text) || d.Unsure != nil && d.Unsure.MatchString(text)
 }
 
@@ -168,8 +170,8 @@ func (l *login) submitted(ids []gat.JobID) {
 	}
 }
 
-// allow refuses what the site is known not to have. Some schedulers would refuse it,
-// others let it wait for ever; either way it is said in the same words.
+// allow returns an error if spec requests something that the site is known to lack. Some schedulers would
+// reject such a job and others would leave it queued forever. This check gives the same message for both.
 func (f *Facts) allow(spec gat.JobSpec) error {
 	r := spec.Resources
 	if f == nil || len(f.Info.Queues) == 0 {
@@ -215,7 +217,7 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 	return nil
 }
 
-// widest is the limits of all queues together, for jobs that go to any.
+// widest returns the combined limits of all queues, for jobs that may go to any queue.
 func (f *Facts) widest() gat.QueueState {
 	all := gat.QueueState{Name: "any queue"}
 	for _, q := range f.Info.Queues {
@@ -227,7 +229,7 @@ func (f *Facts) widest() gat.QueueState {
 	return all
 }
 
-// Cancel ends jobs, many with one command.
+// Cancel cancels jobs, up to idsAtOnce with each command.
 func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 	if err := l.usable(ctx, gat.OpCancel); err != nil {
 		return err
@@ -257,7 +259,7 @@ func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 	return errors.Join(errs...)
 }
 
-// idsAtOnce is how many identifiers one command line gets.
+// idsAtOnce is the maximum number of job IDs on one command line.
 const idsAtOnce = 500
 
 func (l *login) cancel(ctx context.Context, ids []gat.JobID) error {
@@ -268,7 +270,7 @@ func (l *login) cancel(ctx context.Context, ids []gat.JobID) error {
 	if a.status == 0 {
 		return nil
 	}
-	// Jobs that are gone are no error, whatever status the command ends with.
+	// Jobs that no longer exist are not an error, whatever the command's exit status.
 	var rest strings.Builder
 	for line := range strings.Lines(a.complaint + "\n" + a.out) {
 		if strings.TrimSpace(line) != "" && (l.d.Gone == nil || !l.d.Gone.MatchString(line)) {

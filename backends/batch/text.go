@@ -2,8 +2,7 @@ package batch
 
 import "strings"
 
-// lines returns the lines of text without their ends and without white space
-// around them.
+// lines splits text into lines and trims the white space around each.
 func lines(text string) []string {
 	all := strings.Split(text, "\n")
 	for i, line := range all {

@@ -5,33 +5,34 @@ import (
 	"strings"
 )
 
-// Variables are names, as patterns of sh, of what a queueing system and its users put
-// into the environment. A submit command hands the environment it runs in to the job,
-// and listing commands take flags from there. Whoever types zorilla in a job, or keeps
-// filters in a start file, is not to change what a run submits and sees.
+// Variables lists, as shell patterns, the environment variables that a batch scheduler and its users set.
+// They are unset before the scheduler's commands run, because a submit command passes its environment on
+// to the job and listing commands read options from it. Otherwise, starting zorilla inside a job, or
+// setting filters in a shell startup file, would change what a run submits and lists.
 type Variables struct {
-	Job  []string // set in a job, and true in that job only
-	Keep []string // matched by Job or View, but how clusters and users configure the system
-	View []string // by which people shape what commands print, or which jobs they mean
+	Job  []string // set inside a job, and valid only in that job
+	Keep []string // exceptions to Job and View that configure the scheduler
+	View []string // user settings that change the commands' output or job selection
 }
 
-// What jobs set whatever their queueing system is.
+// Variables that are set in jobs under any scheduler.
 var (
-	// ranks tell a process its place among those that a launcher of parallel programs
-	// has started.
+	// ranks lists the variables in which launchers of parallel programs, such as mpirun, pass a process
+	// its rank.
 	ranks = []string{"PMI_*", "PMI2_*", "PMIX_*", "PRTE_*", "PALS_*", "HYDI_*", "MPI_LOCALRANKID", "MPI_LOCALNRANKS", "MV2_COMM_WORLD_*",
 		"OMPI_COMM_WORLD_*", "OMPI_UNIVERSE_SIZE", "OMPI_APP_CTX_NUM_PROCS", "OMPI_FIRST_RANKS", "OMPI_NUM_APP_CTX", "OMPI_FILE_LOCATION",
 		"OMPI_ARGV", "OMPI_COMMAND", "OMPI_MCA_ess*", "OMPI_MCA_orte_*", "OMPI_MCA_pmix*", "OMPI_MCA_initial_wdir"}
 
-	// grants name what a job was granted: GPUs, and what our own scripts tell of it.
+	// grants lists the variables that describe a job's granted resources: its GPUs, and the values that
+	// this package's scripts export.
 	grants = []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES", "GPU_DEVICE_ORDINAL", "ZE_AFFINITY_MASK",
 		"GAT_JOB", "GAT_JOB_*", "GAT_NODE", "GAT_CORES", "GAT_MEMORY", "GAT_GPUS", "GAT_LEFT", "GAT_NOTIFY"}
 )
 
-// The variables of each system.
+// The variables of each scheduler.
 var (
-	// SlurmVariables are those of Slurm, which adds some with each version: all that are
-	// not known to configure it count as a job's.
+	// SlurmVariables are the variables of Slurm. Each version adds new ones, so all that are not known to
+	// be configuration count as job variables.
 	SlurmVariables = Variables{
 		Job: []string{"SLURM_*", "SLURMD_*", "SBATCH_ARRAY_INX", "SBATCH_CPU_BIND*", "SBATCH_MEM_BIND*", "SBATCH_MEM_PER_*", "SBATCH_CPUS_PER_*",
 			"SBATCH_WAIT", "SBATCH_INPUT", "SBATCH_OUTPUT", "SBATCH_ERROR", "SBATCH_DEPENDENCY"},
@@ -40,15 +41,15 @@ var (
 		View: []string{"SINFO_*", "SQUEUE_*", "SACCT_*", "SCONTROL_*", "SCANCEL_*", "SHOW_*"},
 	}
 
-	// SGEVariables are those of the Grid Engine family.
+	// SGEVariables are the variables of the Grid Engine family.
 	SGEVariables = Variables{
 		Job: []string{"JOB_ID", "JOB_NAME", "JOB_SCRIPT", "NSLOTS", "NHOSTS", "NQUEUES", "PE", "PE_HOSTFILE", "QUEUE", "REQUEST", "RESTARTED", "ARC",
 			"ENVIRONMENT", "SGE_*"},
 		Keep: []string{"SGE_ROOT", "SGE_CELL", "SGE_CLUSTER_NAME", "SGE_QMASTER_PORT", "SGE_EXECD_PORT", "SGE_ARCH", "SGE_BINARY_PATH"},
 	}
 
-	// PBSVariables are those of PBS and Torque, whose configuration has the same prefix
-	// and many more names than a job.
+	// PBSVariables are the variables of PBS and Torque. Job variables are listed explicitly, because the
+	// far more numerous configuration variables have the same prefix.
 	PBSVariables = Variables{
 		Job: []string{"PBS_O_*", "PBS_JOB*", "PBS_ARRAY*", "PBS_ENVIRONMENT", "PBS_NODE*", "PBS_NUM_*", "PBS_NP", "PBS_PPN", "PBS_GPUFILE",
 			"PBS_MICFILE", "PBS_QUEUE", "PBS_TASKNUM", "PBS_VNODENUM", "PBS_VERSION", "PBS_WALLTIME", "PBS_MOMPORT", "PBS_SID", "PBS_COOKIE",
@@ -56,8 +57,8 @@ var (
 		View: []string{"PBS_QSTAT_*"},
 	}
 
-	// customVariables are those that a system which is described in texts may have:
-	// LSF's, OAR's, and all with names that mean nothing else.
+	// customVariables are the variables that the scheduler of a custom dialect may use: those of LSF and
+	// OAR, and those of other schedulers if their names have no other meaning.
 	customVariables = Variables{
 		Job: slices.Concat(SlurmVariables.Job, PBSVariables.Job[:len(PBSVariables.Job)-1], []string{"JOB_ID", "NSLOTS", "PE_HOSTFILE", "SGE_*", "LSB_*",
 			"LS_JOBPID", "LS_SUBCWD", "OAR_*", "COBALT_*", "FLUX_*"}),
@@ -66,20 +67,21 @@ var (
 	}
 )
 
-// With adds another system's variables.
+// With returns the union of v and w.
 func (v Variables) With(w Variables) Variables {
 	return Variables{slices.Concat(v.Job, w.Job), slices.Concat(v.Keep, w.Keep), slices.Concat(v.View, w.View)}
 }
 
-// outside is sh that forgets what a command at the host is not to inherit.
+// outside returns shell code that unsets the variables that commands on the login host must not inherit.
 func (v Variables) outside() string { return v.forget(slices.Concat(v.Job, v.View, ranks, grants)) }
 
-// inside is sh that forgets what is told to a job for its first process alone. What was
-// granted stays: the job's script has put that into variables of its own.
+// inside returns shell code that unsets the variables that are meant only for a job's first process. The
+// variables in grants remain set, including those into which the job script has copied the granted
+// resources.
 func (v Variables) inside() string { return v.forget(slices.Concat(v.Job, ranks)) }
 
-// forget is sh that unsets the variables that match patterns. Names that sh does not take
-// are none of a queueing system's.
+// forget returns shell code that unsets the variables that match patterns, except those in v.Keep. It
+// ignores names that are not valid in sh, since no scheduler uses them.
 func (v Variables) forget(patterns []string) string {
 	var b strings.Builder
 	b.WriteString("for gat_v in $(PATH=${gat_path:-$PATH}; env | sed -n 's/^\\([A-Za-z_][A-Za-z0-9_]*\\)=.*/\\1/p'); do\ncase $gat_v in\n")

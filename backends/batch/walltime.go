@@ -16,15 +16,14 @@ func Minutes(d time.Duration) int64 {
 	return int64((d + time.Minute - 1) / time.Minute)
 }
 
-// HMS writes d as HOURS:MM:SS, rounded up to seconds.
+// HMS formats d as HOURS:MM:SS, rounded up to seconds.
 func HMS(d time.Duration) string {
 	s := Seconds(d)
 	return fmt.Sprintf("%02d:%02d:%02d", s/3600, s/60%60, s%60)
 }
 
-// ParseWalltime reads [DAYS-]HOURS:MINUTES:SECONDS, MINUTES:SECONDS or a number of the
-// given unit. Words for no limit (INFINITY, UNLIMITED, N/A...) and anything else
-// give false.
+// ParseWalltime parses [DAYS-]HOURS:MINUTES:SECONDS, MINUTES:SECONDS or a number of the given unit. It
+// returns false for anything else, including the words for no limit (INFINITY, UNLIMITED, N/A and so on).
 func ParseWalltime(text string, unit time.Duration) (time.Duration, bool) {
 	days, rest, dashed := strings.Cut(text, "-")
 	if !dashed {
@@ -57,7 +56,7 @@ func ParseWalltime(text string, unit time.Duration) (time.Duration, bool) {
 	return time.Duration(n[0]) * unit, true
 }
 
-// Span writes d for people: 1h30m, 2d.
+// Span formats d compactly for messages, such as 1h30m or 2d.
 func Span(d time.Duration) string {
 	if d >= 48*time.Hour && d%(24*time.Hour) == 0 {
 		return fmt.Sprintf("%dd", d/(24*time.Hour))

@@ -1,10 +1,10 @@
-// Package ec2 reaches Amazon EC2, and other clouds that have its API:
+// Package ec2 is the backend for Amazon EC2 and other clouds that have its API:
 //
 //	ec2://REGION[?profile=NAME][&endpoint=https://HOST]
 //
-// The client of that API takes minutes and gigabytes to compile. So it is in package sdk, which
-// only the program zorilla-backend-ec2 imports, and only with the build tag ec2. This package has
-// what needs no client: the URL, prices, and the way to that program.
+// The API's client library takes minutes and gigabytes to compile. It is therefore confined to package
+// sdk, which only the program zorilla-backend-ec2 imports, and only with the build tag ec2. This package
+// has the parts that need no client: URL parsing, prices, and starting that program.
 package ec2
 
 import (
@@ -29,22 +29,22 @@ const scheme = "ec2"
 
 // Backend reaches a region through zorilla-backend-ec2. Its logins are [iaas.Cloud]s.
 type Backend struct {
-	Path string // of the program; empty means on PATH or beside this one
+	Path string // path of the program; empty means in PATH or beside this executable
 }
 
 // Schemes returns "ec2".
 func (Backend) Schemes() []string { return []string{scheme} }
 
-// Kind says that its sites are clouds.
+// Kind reports that the backend's sites create hosts.
 func (Backend) Kind() gat.Kind { return gat.Kind{MakesHosts: true} }
 
-// Check reports what is wrong with u.
+// Check returns an error if u is not a valid ec2 URL.
 func (Backend) Check(u *url.URL) error {
 	_, err := Parse(u)
 	return err
 }
 
-// Installed reports whether the program is at hand.
+// Installed reports whether zorilla-backend-ec2 is available.
 func (b Backend) Installed() bool { return b.Path != "" || plugin.Locate(scheme) != "" }
 
 // At returns the backend for a program that the caller has built.
@@ -61,11 +61,11 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	return plugin.Backend{Scheme: scheme, Path: b.Path}.Open(ctx, t)
 }
 
-// Address is what a URL says.
+// An Address is a parsed ec2 URL.
 type Address struct {
 	Region   string
-	Profile  string // empty means as the environment has it
-	Endpoint string // empty means Amazon's
+	Profile  string // empty means that the environment selects the profile
+	Endpoint string // empty means Amazon's endpoint
 }
 
 var (
@@ -73,7 +73,7 @@ var (
 	amazonRegion = lazyregexp.New(`^[a-z]{2,4}(-gov|-de)?-(central|(north|south)(east|west)?|east|west)-[1-9]$`)
 )
 
-// Parse reads a URL.
+// Parse parses and validates an ec2 URL.
 func Parse(u *url.URL) (Address, error) {
 	q, err := url.ParseQuery(u.RawQuery)
 	a := Address{Region: u.Host, Profile: q.Get("profile"), Endpoint: q.Get("endpoint")}
@@ -94,7 +94,8 @@ func Parse(u *url.URL) (Address, error) {
 	return a, err
 }
 
-// CheckRegion refuses a region that Amazon cannot have, unless the endpoint is another one.
+// CheckRegion returns an error if the region does not have the form of an Amazon region. With a custom
+// endpoint, any region is accepted.
 func (a Address) CheckRegion() error {
 	if a.Endpoint == "" && !amazonRegion.MatchString(a.Region) {
 		return fmt.Errorf("%q is no region of Amazon's; write for example ec2://eu-west-1", a.Region)
@@ -102,11 +103,11 @@ func (a Address) CheckRegion() error {
 	return nil
 }
 
-// AddressService is Amazon's service that tells callers their public address.
+// AddressService is Amazon's service that returns the caller's public IP address.
 const AddressService = "https://checkip.amazonaws.com"
 
-// OwnAddress asks a service for the address from which this machine's logins come. So it
-// uses IPv4 and no proxy.
+// OwnAddress asks service for the public address from which this machine's logins come. Like those logins,
+// it uses IPv4 and no proxy.
 func OwnAddress(ctx context.Context, service string) (netip.Prefix, error) {
 	q, err := http.NewRequestWithContext(ctx, http.MethodGet, service, nil)
 	if err != nil {

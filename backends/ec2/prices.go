@@ -17,19 +17,20 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// table has the prices for accounts that may not read Amazon's list. The command pricetable
-// makes it from a public catalog; with an account that may, this makes it from the list:
+// table holds the prices for accounts that are not allowed to read Amazon's price list. The command
+// pricetable generates it from a public catalog. With an account that can read the list, this command
+// generates it from the list:
 //
 //	go run -tags ec2 ./cmd/zorilla-backend-ec2 prices us-east-1 eu-west-1 ... >new && mv new backends/ec2/prices.txt
 //
 //go:embed prices.txt
 var table string
 
-// keepPrices is how long Amazon's list is used before it is asked for again.
+// keepPrices is how long Amazon's price list is cached.
 const keepPrices = 24 * time.Hour
 
-// Fees returns the dearest fees in a region's part of the world. Free allowances do not
-// count, since others may have used them. Other providers are taken to ask no more than Amazon.
+// Fees returns the highest fees in the region's part of the world. It ignores free allowances, since other
+// users of the account may have used them. Other providers are assumed to charge no more than Amazon.
 func (a Address) Fees() iaas.Fees {
 	f := iaas.Fees{Disk: 16 * iaas.Cent / (28 * 24), Address: iaas.Cent / 2, Out: 16 * iaas.Cent, Inner: 2 * iaas.Cent}
 	for _, prefix := range []string{"us-east-", "us-west-", "eu-", "ca-"} {
@@ -47,8 +48,9 @@ func (Backend) Prices(u *url.URL) iaas.Catalogue {
 	return c
 }
 
-// Prices returns the types whose price is known here, and whether they are from a list of
-// Amazon's that is less than a day old. Amazon's prices say nothing about other endpoints.
+// Prices returns the instance types whose price is known locally, and reports whether they come from a
+// copy of Amazon's list that is less than a day old. It returns no types for other endpoints, where
+// Amazon's prices do not apply.
 func (a Address) Prices() (c iaas.Catalogue, fresh bool) {
 	c.Fees, c.Fleets = a.Fees(), a.Endpoint == ""
 	if a.Endpoint != "" {
@@ -80,7 +82,7 @@ func (a Address) Prices() (c iaas.Catalogue, fresh bool) {
 // ListSource, followed by a date, names Amazon's list as the source of prices.
 const ListSource = "Amazon's list of "
 
-// TableHead returns the first lines of a table of today.
+// TableHead returns the header of a price table with today's date.
 func TableHead() string {
 	return time.Now().Format(time.DateOnly) + "\n# region, type, processor, cores, MiB, GPUs, US dollars an hour on demand\n"
 }
@@ -99,7 +101,7 @@ func (a Address) cache() (string, error) {
 	return filepath.Join(dir, "zorilla", "prices", a.Region), err
 }
 
-// Keep saves Amazon's list for a day.
+// Keep caches the types of Amazon's price list on disk, where Prices uses them for a day.
 func (a Address) Keep(types []iaas.Type) error {
 	path, err := a.cache()
 	if err == nil {
@@ -115,13 +117,13 @@ func (a Address) Keep(types []iaas.Type) error {
 	defer os.Remove(f.Name())
 	_, err = f.WriteString(TableHead() + a.TableRows(types))
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err // half a price would be a lower one
+		return err // a truncated price would be too low
 	}
 	return os.Rename(f.Name(), path)
 }
 
-// ReadProduct reads one entry of Amazon's list. It reports false if that has no price in US
-// dollars for an hour, or one of 0, as new types often do.
+// ReadProduct parses one entry of Amazon's price list. It returns false if the entry has no hourly price
+// in US dollars, or a price of 0, as new types often do.
 func ReadProduct(text string) (t iaas.Type, ok bool) {
 	var p struct {
 		Product struct {
@@ -163,7 +165,8 @@ func Dearest(list []iaas.Type) []iaas.Type {
 	return slices.CompactFunc(list, func(a, b iaas.Type) bool { return a.Name == b.Name })
 }
 
-// Arch turns Amazon's name of a processor into Go's. It is empty where no pilot runs.
+// Arch converts Amazon's name of an architecture to Go's. It returns "" if the pilot does not run on that
+// architecture.
 func Arch(name string) string { return map[string]string{"x86_64": "amd64", "arm64": "arm64"}[name] }
 
 var usualType = lazyregexp.New(`^([cmr]([5-9]|[1-9][0-9])[agi]?|g4dn|[gp][5-9]e?|p4d)\.(medium|[0-9]*x?large)$`)

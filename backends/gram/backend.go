@@ -21,9 +21,9 @@ import (
 type Backend struct {
 	getenv  func(string) string
 	now     func() time.Time
-	timeout time.Duration // of one request
+	timeout time.Duration // timeout of one request
 
-	lock  chan struct{} // guards users; held while the user is asked
+	lock  chan struct{} // guards users; held during a passphrase prompt
 	users map[gsi.Paths]*gsi.User
 }
 
@@ -113,7 +113,8 @@ func (b *Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	return l, nil
 }
 
-// user loads a credential once, so that several sites ask for one passphrase.
+// user returns the credential at paths. It loads each credential once, so that the user types the
+// passphrase once for all sites.
 func (b *Backend) user(ctx context.Context, t gat.Target, paths gsi.Paths) (_ *gsi.User, err error) {
 	wait := func() { err = acquire(ctx, b.lock) }
 	if t.Pause != nil && len(b.lock) > 0 {
@@ -139,7 +140,7 @@ func (b *Backend) user(ctx context.Context, t gat.Target, paths gsi.Paths) (_ *g
 	return u, err
 }
 
-// acquire takes a place in a semaphore.
+// acquire takes a slot of semaphore, or returns an error when ctx is done.
 func acquire(ctx context.Context, semaphore chan<- struct{}) error {
 	select {
 	case semaphore <- struct{}{}:

@@ -10,7 +10,7 @@ import (
 // Code is an error number of the GRAM protocol.
 type Code int
 
-// The codes that we act on.
+// The codes that the backend handles specially.
 const (
 	codeNotAuthorized Code = 7
 	codeCancelled     Code = 8
@@ -29,7 +29,7 @@ func (c Code) Error() string {
 
 const fullDisk = "a disk may be full there, or your home directory over its quota"
 
-// explain adds a class and a cure to the code. Detail may come from the site.
+// explain returns the code as an error with a class and a hint. The detail may be text from the site.
 func (c Code) explain(detail string) error {
 	e := &gat.Error{Class: gat.Permanent, Err: c}
 	if detail != "" {

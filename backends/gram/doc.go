@@ -1,24 +1,24 @@
-// Package gram submits jobs to a Globus GRAM5 gatekeeper: gram://host:2119/jobmanager-slurm.
-// Such a site takes jobs and has no login. Package gsi holds the certificates.
+// Package gram submits jobs to a Globus GRAM5 gatekeeper: gram://host:2119/jobmanager-slurm. Such a site
+// accepts jobs but offers no shell. Package gsi handles the certificates.
 //
-// Every request has a TLS connection of its own, and at most four are open at a time.
+// Every request has its own TLS connection, and at most four are open at a time.
 //
 //	to the gatekeeper    a limited proxy and the job in RSL; it answers with the job's contact
 //	to that contact      commit, status, renew, cancel, commit the end
 //
-// The gatekeeper proves that it is the host. The contact leads to a job manager, which runs
-// under the user's account on another port and proves that it acts for the user.
+// The gatekeeper authenticates as the host. The contact is the URL of a job manager, which runs under the
+// user's account on another port and proves that it acts for the user.
 //
-// The one rule: a job runs only after its commit, and we commit only when we have its contact.
-// So a lost reply never makes a second job. The site drops what is not committed.
+// A job runs only after it is committed, and the backend commits it only after receiving its contact. A
+// lost reply therefore never creates a second job. The site discards jobs that are not committed.
 //
-// The backend does nothing in the background. Asking for a job's state also renews its
-// proxy, restarts a job manager that has died, and lets the site remove a job that has ended.
+// The backend does nothing in the background. A status query also renews the job's proxy, restarts a job
+// manager that has died, and lets the site remove a job that has ended.
 //
-// A job is /bin/sh with the script of package batch. GRAM moves files only from a server of
-// the client's, so the script travels in the job's environment, with its files and input. It
-// is unset before anything runs. The site keeps it in its own files until the job ends:
-// a secret in it should be good only once.
+// A job is /bin/sh with the script of package batch. GRAM can stage files only from a server that the
+// client runs, so the script, including its files and input, is sent in an environment variable of the
+// job. The variable is unset before anything runs. The site stores it in its own files until the job ends,
+// so any secret in it should be valid only once.
 //
-// GRAM cannot list jobs or queues, and most job managers tell no exit status.
+// GRAM cannot list jobs or queues, and most job managers report no exit status.
 package gram

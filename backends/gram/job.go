@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// What a job manager can be asked.
+// The queries that a job manager accepts.
 const (
 	queryStatus    = "status"
 	queryCancel    = "cancel"
@@ -35,26 +35,26 @@ const (
 )
 
 const (
-	maxJobs    = 4 * gat.MaxCount // that a login remembers
-	endTime    = 10 * time.Second // for a job manager to take the commit of a job's end
+	maxJobs    = 4 * gat.MaxCount // maximum number of jobs that a login caches
+	endTime    = 10 * time.Second // timeout for the commit of a job's end
 	stopBefore = 10 * time.Minute // a job manager stops this long before its proxy expires
 )
 
-// contactForm matches a job contact, with its address and its path.
+// contactForm matches a job contact and captures its address and path.
 var contactForm = lazyregexp.New(`^https://((?:[\w.-]{1,190}|\[[0-9a-fA-F:.]{2,45}\]):\d{1,5})(/\d{1,20}/\d{1,20}/)$`)
 
-// A job is what a login knows of one GRAM job. Its identifier is its first contact.
+// A job is a login's state for one GRAM job. The job's ID is its first contact.
 type job struct {
 	l    *login
-	lock chan struct{} // guards the rest
+	lock chan struct{} // guards the fields below
 
-	contact gat.JobID // a restarted job manager has another port
-	expires time.Time // the job's proxy; zero if another login submitted it
+	contact gat.JobID // current contact; a restarted job manager has another port
+	expires time.Time // expiry of the job's proxy; zero if another login submitted the job
 	status  gat.JobStatus
-	over    bool // it has ended, or the site does not know it
+	over    bool // the job has ended, or the site does not know it
 }
 
-// with calls f with the job locked. It skips identifiers that are not GRAM's.
+// with calls f with the job locked. It does nothing if id is not a GRAM job contact.
 func (l *login) with(ctx context.Context, id gat.JobID, f func(*job) error) error {
 	if !contactForm.MatchString(string(id)) {
 		return nil
@@ -62,7 +62,7 @@ func (l *login) with(ctx context.Context, id gat.JobID, f func(*job) error) erro
 	l.mu.Lock()
 	j := l.jobs[id]
 	if j == nil {
-		if len(l.jobs) >= maxJobs { // the site can be asked again
+		if len(l.jobs) >= maxJobs { // evicted jobs can be queried again
 			maps.DeleteFunc(l.jobs, func(_ gat.JobID, j *job) bool { return len(j.lock) == 0 })
 		}
 		j = &job{l: l, lock: make(chan struct{}, 1), contact: id, status: gat.JobStatus{ID: id, Exit: -1}}
@@ -95,7 +95,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 	return all, nil
 }
 
-// Cancel tries every job, also after an error.
+// Cancel cancels the jobs. It tries every job, even after an error.
 func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 	errs := make([]error, len(ids))
 	err := each(ctx, len(ids), func(i int) error {
@@ -114,7 +114,7 @@ func (j *job) cancel(ctx context.Context) error {
 	if err := j.update(ctx, queryStatus); err != nil || j.over {
 		return err
 	}
-	if errors.Is(refusal, codeWrongState) && j.restart(ctx) == nil { // its manager had stopped
+	if errors.Is(refusal, codeWrongState) && j.restart(ctx) == nil { // the job's manager had stopped
 		return j.update(ctx, queryCancel)
 	}
 	return refusal
@@ -125,7 +125,7 @@ func (j *job) request(query string) *request {
 	return &request{kind: querying, address: m[1], path: m[2], body: message("", query)}
 }
 
-// update sends a query and notes the job's state. It restarts a job manager that is gone.
+// update sends a query and records the job's state. It restarts the job manager if that is unreachable.
 func (j *job) update(ctx context.Context, query string) error {
 	if j.over {
 		return nil
@@ -150,7 +150,8 @@ func (j *job) update(ctx context.Context, query string) error {
 	return nil
 }
 
-// note takes the job's state from an answer. If the job has ended it lets the site remove it.
+// note records the job's state from answer. If the job has ended, note commits the end so that the site
+// can remove the job.
 func (j *job) note(ctx context.Context, answer reply) {
 	st := gat.JobStatus{ID: j.status.ID, Exit: -1}
 	switch answer.status {
@@ -182,9 +183,10 @@ func (j *job) note(ctx context.Context, answer reply) {
 	}
 }
 
-// restart has a job manager take the job over from its saved state. The job is not run again.
+// restart makes a new job manager take over the job from its saved state. The job is not run again.
 func (j *job) restart(ctx context.Context) error {
-	// A job manager crashes on a restart without a callback, and keeps an ended job that has one.
+	// A job manager crashes on a restart without a callback, but never removes an ended job that has one.
+	// So a dummy callback is registered and then unregistered.
 	const callback = "https://localhost:1/"
 	var r rsl
 	r.add("restart", string(j.contact))
@@ -200,8 +202,8 @@ func (j *job) restart(ctx context.Context) error {
 	return err
 }
 
-// renew gives the job a new proxy when half of a lifetime is left. If that fails the next poll
-// tries again; the job itself goes on without a proxy.
+// renew gives the job a new proxy when less than half of a proxy's lifetime is left. If that fails, the
+// next poll retries. The job itself continues to run without a proxy.
 func (j *job) renew(ctx context.Context) {
 	now := j.l.backend.now()
 	left := j.expires.Sub(now)

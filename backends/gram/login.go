@@ -13,10 +13,10 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// maxConnections is how many connections a login has open at a time.
+// maxConnections is the maximum number of connections that a login has open at a time.
 const maxConnections = 4
 
-// A login holds no connection, so it never breaks.
+// A login is a user's access to one service. It holds no connection, so it never breaks.
 type login struct {
 	backend *Backend
 	service service
@@ -24,11 +24,11 @@ type login struct {
 	slots   chan struct{} // a semaphore for connections
 
 	user  *gsi.User
-	owner *x509.Certificate // the user's
+	owner *x509.Certificate // the user's certificate
 	trust *gsi.Trust
 	how   string
 
-	life context.Context // ends with Close
+	life context.Context // cancelled by Close
 	end  context.CancelFunc
 
 	mu   sync.Mutex
@@ -50,8 +50,9 @@ func (l *login) ping(ctx context.Context, proxy *gsi.Credential) error {
 	return err
 }
 
-// checkClock returns an error if the gatekeeper rejects our proxies because they begin in its
-// future. GRAM does not tell the time, so it searches for the newest proxy that is accepted.
+// checkClock returns an error if the gatekeeper rejects proxies because, by its clock, they are not yet
+// valid. GRAM does not report its time, so checkClock does a binary search for the newest proxy that is
+// accepted.
 func (l *login) checkClock(ctx context.Context) error {
 	accepts := func(age time.Duration) bool {
 		proxy, err := l.user.Backdated(l.backend.now(), age)

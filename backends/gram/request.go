@@ -20,30 +20,30 @@ import (
 // maxMessage is the size of GRAM's buffers, in bytes.
 const maxMessage = 64000
 
-// A kind of request says whom it goes to, and whether it delegates a proxy.
+// A kind specifies a request's recipient, and whether the request delegates a proxy.
 type kind int
 
 const (
-	pinging    kind = iota // gatekeeper
-	submitting             // gatekeeper, with a proxy
-	querying               // job manager
-	renewing               // job manager, with a proxy
+	pinging    kind = iota // to the gatekeeper
+	submitting             // to the gatekeeper, with a proxy
+	querying               // to a job manager
+	renewing               // to a job manager, with a proxy
 )
 
 func (k kind) toGatekeeper() bool { return k <= submitting }
 
-// A request is one message with its tries.
+// A request is one message and the state of the attempts to send it.
 type request struct {
 	kind          kind
 	address, path string
 	body          string
-	proxy         *gsi.Credential // to log in with; nil means the user's current one
+	proxy         *gsi.Credential // credential to log in with; nil means the user's current proxy
 
-	sent      bool      // some try may have arrived
-	delegated time.Time // when the proxy expires that the site got
+	sent      bool      // at least one attempt may have reached the site
+	delegated time.Time // expiry of the proxy that was delegated to the site
 }
 
-// message makes the body of a request. Its last value is quoted.
+// message returns the body of a request: head, followed by value in quotes.
 func message(head, value string) string {
 	return "protocol-version: 2\r\n" + head + `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(value) + "\"\r\n\x00"
 }
@@ -53,8 +53,8 @@ var (
 	errSilent  = errors.New("no answer")
 )
 
-// send makes a request. It repeats those to a job manager when their answer is lost: they are
-// idempotent, and a commit cannot wait for the caller.
+// send sends a request and returns the reply. Requests to a job manager are retried if the reply is lost,
+// because they are idempotent and a commit cannot wait for the caller's retry.
 func (l *login) send(ctx context.Context, r *request) (_ reply, err error) {
 	if l.life.Err() != nil {
 		return reply{}, gat.ErrClosed
@@ -98,7 +98,7 @@ func (l *login) send(ctx context.Context, r *request) (_ reply, err error) {
 	if err := l.refusal(response.StatusCode); err != nil || r.kind == pinging {
 		return reply{}, err
 	}
-	body, _ := io.ReadAll(response.Body) // it is in memory
+	body, _ := io.ReadAll(response.Body) // the body is already in memory
 	answer, err := parseReply(string(body))
 	if err != nil {
 		return reply{}, r.classify(err)
@@ -106,7 +106,7 @@ func (l *login) send(ctx context.Context, r *request) (_ reply, err error) {
 	return answer, nil
 }
 
-// classify gives a failed exchange its class and cure.
+// classify adds a class and a hint to the error of a failed request.
 func (r *request) classify(err error) error {
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err
@@ -120,7 +120,7 @@ func (r *request) classify(err error) error {
 	case errors.Is(err, errGarbage):
 		e.Class, e.Hint = gat.Permanent, "check the host and the port"
 	case errors.Is(err, errSilent) && r.sent && r.kind == submitting:
-		// A job manager that cannot write its files hangs, and each new try would start another.
+		// A job manager that cannot write its files hangs, and each retry would start another one.
 		e.Class, e.Hint = gat.Permanent, "the job manager does not start: "+fullDisk
 	case !r.sent && !r.kind.toGatekeeper():
 		e.Hint = "firewalls must let you reach the site's GLOBUS_TCP_PORT_RANGE too"
@@ -131,7 +131,7 @@ func (r *request) classify(err error) error {
 	return &e
 }
 
-// refusal translates an HTTP status.
+// refusal returns the error for an HTTP status, or nil for 200.
 func (l *login) refusal(status int) error {
 	switch status {
 	case http.StatusOK:
@@ -147,9 +147,9 @@ func (l *login) refusal(status int) error {
 // A reply is the answer of a gatekeeper or a job manager.
 type reply struct {
 	status     int  // a gatekeeper's code, or the state of a job
-	failure    Code // of the request
+	failure    Code // error code of the request itself
 	jobFailure Code
-	exit       int // -1 if it is not told
+	exit       int // exit status; -1 if not reported
 	contact    string
 	detail     string
 }

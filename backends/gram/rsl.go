@@ -19,12 +19,13 @@ import (
 // ended. It is longer than the time between two polls.
 const commitTime = 150 * time.Second
 
-// Commands for sh, each of one line.
+// One-line shell commands.
 const (
-	// unpack runs the script in a new shell, so that no process keeps it in its environment.
+	// unpack runs the script in a new shell, so that no process has the script in its environment.
 	unpack = `gat_s=$(printf %b "$GAT_SCRIPT"); unset GAT_SCRIPT; eval "$(printf 'exec /bin/sh <<E\n$gat_s\nE')"`
 
-	// onlyFirst ends all copies of a command but one. Grid Engine gives each job its own TMPDIR.
+	// onlyFirst makes all copies of a command exit except the first. It relies on Grid Engine giving each
+	// job its own TMPDIR.
 	onlyFirst = `mkdir "$TMPDIR/gat-first" || exit 0; `
 )
 
@@ -53,7 +54,7 @@ func (r rsl) String() string {
 	return b.String()
 }
 
-// quote makes literals, in which RSL replaces nothing.
+// quote returns values as RSL literals, in which no substitution takes place.
 func quote(values ...string) string {
 	quoted := make([]string, len(values))
 	for i, v := range values {
@@ -75,7 +76,8 @@ func (s service) describe(want gat.Resources, script string) (rsl, error) {
 	cores, memory := int64(max(1, want.Cores)), want.Memory
 	command, jobType, env := unpack, "single", "("+quote("GAT_SCRIPT", oneLine(script))+")"
 	if s.pe != "" && cores > 1 {
-		// This job manager makes an array of a single job with a count. Memory is that of a slot.
+		// This job manager would turn a single job with a count into an array. Memory is requested per
+		// slot.
 		command, jobType, memory = onlyFirst+unpack, "multiple", memory/cores
 		env += "(" + quote("SGE_PE", s.pe) + ")"
 	}
@@ -114,8 +116,8 @@ func (s service) describe(want gat.Resources, script string) (rsl, error) {
 	return r, nil
 }
 
-// oneLine encodes text for printf %b. Job managers copy it into their own scripts, where a
-// scheduler could take a part of it for a directive.
+// oneLine encodes text as one line for printf %b. Job managers copy the text into their own scripts, where
+// a scheduler could otherwise mistake part of it for a directive.
 func oneLine(text string) string {
 	var b strings.Builder
 	for _, c := range []byte(text) {
@@ -133,8 +135,8 @@ func oneLine(text string) string {
 	return b.String()
 }
 
-// dialect makes scripts that find out on the node which scheduler has started them. They ask it
-// for the time that is left, because Slurm's job manager does not pass max_wall_time on.
+// dialect returns a dialect whose scripts detect on the node which scheduler started them. They query the
+// scheduler for the remaining time, because Slurm's job manager does not pass on max_wall_time.
 func dialect() *batch.Dialect {
 	return &batch.Dialect{
 		Variables: batch.SlurmVariables.With(batch.SGEVariables).With(batch.PBSVariables),

@@ -12,11 +12,11 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 )
 
-// handOverTime is how long a submission waits for the scheduler to take or refuse the job.
+// handOverTime is how long a submission waits for the scheduler to accept or reject the job.
 const handOverTime = 20 * time.Second
 
-// Submit makes a GRAM job for each job. It returns every job that may run, so its errors
-// never leave a doubt.
+// Submit creates one GRAM job for each job of spec. Even with an error it returns the ID of every job that
+// may run, so the outcome is never uncertain.
 func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, &gat.Error{Class: gat.Invalid, Err: err}
@@ -36,7 +36,8 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 	return slices.DeleteFunc(ids, func(id gat.JobID) bool { return id == "" }), err
 }
 
-// each makes n calls, a few at a time. After an error it begins no more of them.
+// each runs call for 0 to n-1, at most maxConnections at a time. After an error it starts no further
+// calls.
 func each(ctx context.Context, n int, call func(i int) error) error {
 	group, going := errgroup.WithContext(ctx)
 	group.SetLimit(maxConnections)
@@ -62,7 +63,7 @@ func (l *login) submit(ctx context.Context, r rsl) (gat.JobID, error) {
 		answer, err := l.send(ctx, commit)
 		switch {
 		case err != nil && commit.sent:
-			return nil // the job may run: its state will tell
+			return nil // the job may run; a later status query will show that
 		case err != nil:
 			return err
 		case answer.failure != 0:
@@ -76,13 +77,14 @@ func (l *login) submit(ctx context.Context, r rsl) (gat.JobID, error) {
 	return id, nil
 }
 
-// jobMessage asks for no callbacks, whatever their URL is: the site cannot reach us.
+// jobMessage returns the body of a job request. It subscribes to no state changes, whatever callback is,
+// because the site cannot connect to this machine.
 func jobMessage(r rsl, callback string) string {
 	return message("job-state-mask: 0\r\ncallback-url: "+callback+"\r\nrsl: ", r.String())
 }
 
-// propose is the first phase of a submission or a restart. It returns the job's contact and
-// the end of the proxy that the site got.
+// propose is the first phase of a submission or a restart. It returns the job's contact and the expiry of
+// the delegated proxy.
 func (l *login) propose(ctx context.Context, body string) (contact gat.JobID, expires time.Time, err error) {
 	post := &request{kind: submitting, address: l.service.address(), path: "/" + l.service.name, body: body}
 	answer, err := l.send(ctx, post)
@@ -99,7 +101,7 @@ func (l *login) propose(ctx context.Context, body string) (contact gat.JobID, ex
 // awaitScheduler returns an error if the scheduler refuses a job that was just committed.
 // Without an answer the job counts as submitted.
 func (j *job) awaitScheduler(ctx context.Context) error {
-	// A second commit changes nothing. Unlike a status it never tells a failure without its code.
+	// A second commit has no effect. Unlike a status query, it never reports a failure without its code.
 	answer := j.repeat(ctx, queryCommit, handOverTime, func(r reply) bool { return r.status == stateUnsubmitted })
 	if answer.status != stateFailed || answer.jobFailure == 0 {
 		return nil
@@ -108,8 +110,8 @@ func (j *job) awaitScheduler(ctx context.Context) error {
 	return answer.jobFailure.explain(answer.detail)
 }
 
-// repeat sends a query as long as it comes too early, for a limited time. It returns the zero
-// reply if it gets no other answer.
+// repeat sends a query with backoff for as long as early accepts the reply, up to limit. It returns the
+// zero reply after an error or when the limit is reached.
 func (j *job) repeat(ctx context.Context, query string, limit time.Duration, early func(reply) bool) reply {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

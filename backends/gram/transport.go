@@ -19,14 +19,14 @@ const dialTimeout = 15 * time.Second
 
 var errRejected = errors.New("the gatekeeper rejects your proxy")
 
-// transport carries a request over a connection of its own. Package http cannot do that: GRAM
-// exchanges proxies around the request, and takes its headers in one order only.
+// transport sends a request over its own connection. The transport of package http cannot be used, because
+// GRAM exchanges proxies before and after the request and accepts headers in only one order.
 type transport struct {
 	*login
 	*request
 }
 
-// A stream is a connection that gives a bounded number of bytes.
+// A stream is a connection from which only a limited number of bytes can be read.
 type stream struct {
 	*bufio.Reader
 	io.Writer
@@ -68,7 +68,7 @@ func (t transport) connect(ctx context.Context, port string) (net.Conn, error) {
 	defer cancel()
 	conn, err := t.dial(ctx, "tcp", t.address)
 	if _, unknown := errors.AsType[*net.DNSError](err); unknown && !t.kind.toGatekeeper() {
-		// A job manager may go by a name that only its own site knows.
+		// A job manager's host name may resolve only inside its site.
 		return t.dial(ctx, "tcp", net.JoinHostPort(t.service.host, port))
 	}
 	return conn, err
@@ -91,11 +91,11 @@ func (t transport) config() *tls.Config {
 	}
 }
 
-// greet does what a gatekeeper expects before a request.
+// greet performs the handshake and the delegation exchange that a gatekeeper expects before a request.
 func (t transport) greet(conn *tls.Conn, s stream) error {
 	err := conn.Handshake()
 	if err == nil && conn.ConnectionState().Version >= tls.VersionTLS13 {
-		// It sends a zero when it has accepted our certificate.
+		// The gatekeeper sends a zero byte when it has accepted the client's certificate.
 		var b byte
 		if b, err = s.ReadByte(); b != 0 {
 			return errGarbage
@@ -115,7 +115,7 @@ func (t transport) greet(conn *tls.Conn, s stream) error {
 	return err
 }
 
-// delegate gives a gatekeeper a proxy. It has our chain from the handshake.
+// delegate sends a proxy to a gatekeeper, which already has the chain from the handshake.
 func (t transport) delegate(s stream) error {
 	if _, err := io.WriteString(s, "D"); err != nil {
 		return err
@@ -134,8 +134,8 @@ func (t transport) delegate(s stream) error {
 	return err
 }
 
-// delegateAgain gives a job manager a proxy with its chain, between two responses. Here each part
-// has its length before it.
+// delegateAgain sends a proxy and its chain to a job manager, between two responses. In this exchange each
+// part is prefixed with its length.
 func (t transport) delegateAgain(s stream, post *http.Request) error {
 	ready, err := readResponse(s, post)
 	if err != nil {

@@ -87,7 +87,7 @@ func (l *login) fileOp(ctx context.Context, op gat.Op, path string) error {
 	return nil
 }
 
-// reader ends with its context.
+// reader is an io.Reader that fails once ctx is done.
 type reader struct {
 	ctx context.Context
 	r   io.Reader

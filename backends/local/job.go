@@ -20,7 +20,7 @@ const (
 	// markEnv is the variable by which a job's processes are found.
 	markEnv = "GAT_MARK"
 
-	// terminalEnv tells programs that their environment is that of the terminal.
+	// terminalEnv indicates to programs that they have inherited the environment of the user's terminal.
 	terminalEnv = "GAT_TERMINAL=1"
 
 	// inputPatience is how long Submit waits for a job to read the part of its
@@ -31,23 +31,23 @@ const (
 	// before they are killed.
 	termPatience = time.Second
 
-	// killPatience bounds the hunt for processes that go on making others.
+	// killPatience is the timeout for killing processes that continue to start new ones.
 	killPatience = 5 * time.Second
 )
 
-// key is what a job identifier says: PID-START-BOOT-MARK.
+// key is a parsed job ID: PID-START-BOOT-MARK.
 type key struct {
 	pid   int
-	start uint64 // when the process started, in the system's own measure
-	boot  string // which boot of the machine that was
-	mark  string // random
+	start uint64 // start time of the process, in a system-specific unit
+	boot  string // identifies the boot of the machine
+	mark  string // random value of markEnv
 }
 
 func (k key) id() gat.JobID {
 	return gat.JobID(fmt.Sprintf("%d-%d-%s-%s", k.pid, k.start, k.boot, k.mark))
 }
 
-// parse reads an identifier. Only what id prints is one.
+// parse parses a job ID. It accepts only the exact form that key.id returns.
 func parse(id gat.JobID) (key, bool) {
 	parts := strings.Split(string(id), "-")
 	if len(parts) != 4 || len(parts[3]) != len(rand.Text()) {
@@ -65,7 +65,7 @@ func parse(id gat.JobID) (key, bool) {
 	return k, k.id() == id
 }
 
-// alive reports whether the job's own process is there.
+// alive reports whether the job's main process is running.
 func (k key) alive() bool {
 	start, ok := startTime(k.pid)
 	return ok && start == k.start && bootID() == k.boot
@@ -134,7 +134,7 @@ func (l *login) submit(spec gat.JobSpec) (gat.JobID, error) {
 		return "", err
 	}
 	k.pid = cmd.Process.Pid
-	k.start, _ = startTime(k.pid) // there until it is waited for, below
+	k.start, _ = startTime(k.pid) // the process exists until cmd.Wait below reaps it
 
 	j := &job{done: make(chan struct{})}
 	id := k.id()
@@ -142,12 +142,11 @@ func (l *login) submit(spec gat.JobSpec) (gat.JobID, error) {
 	l.jobs[id] = j
 	l.mu.Unlock()
 	rest := feed(input, spec.Stdin)
-	// The job outlives the login, and so does the wait for it: it ends with
-	// the job or with this program.
+	// The job outlives the login, and so does this goroutine. It ends with the job or with this program.
 	go func() {
 		_ = cmd.Wait() // the exit status is in cmd.ProcessState
 		if input != nil {
-			input.Close() // ends the feeding, should it go on
+			input.Close() // interrupts a pending write of the input
 		}
 		j.exit = exitCode(cmd.ProcessState)
 		close(j.done)
@@ -162,8 +161,8 @@ func (l *login) submit(spec gat.JobSpec) (gat.JobID, error) {
 	return id, nil
 }
 
-// feed writes data to w and closes it, and returns what could not be written
-// at once, with w open.
+// feed writes data to w and closes w. If the write times out, feed leaves w open and returns the unwritten
+// data.
 func feed(w *os.File, data []byte) []byte {
 	if w == nil {
 		return nil
@@ -175,12 +174,12 @@ func feed(w *os.File, data []byte) []byte {
 	if err != nil && os.IsTimeout(err) {
 		return data[n:]
 	}
-	w.Close() // done, or nobody reads
+	w.Close() // all was written, or the job closed its input
 	return nil
 }
 
-// Status asks the operating system for the processes. It tells exit statuses
-// of jobs that this login submitted.
+// Status queries the operating system for the jobs' processes. It reports exit statuses only for jobs that
+// this login submitted.
 func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, error) {
 	if err := l.usable(ctx, gat.OpStatus); err != nil {
 		return nil, err
@@ -238,7 +237,7 @@ func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 	for _, id := range ids {
 		k, ok := parse(id)
 		if !ok || k.boot != bootID() {
-			continue // none of ours
+			continue // not a job of this machine's current boot
 		}
 		l.mu.Lock()
 		if j := l.jobs[id]; j != nil {
@@ -259,9 +258,8 @@ func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 	return nil
 }
 
-// end signals the processes of jobs until there are none left or the patience
-// is at its end, and returns how many there are still. Asking is done once a
-// process, killing again and again.
+// end signals the jobs' processes until none is left or the timeout expires, and returns the number that
+// remain. It asks each process to terminate only once, but repeats kill signals.
 func end(ctx context.Context, keys []key, kill bool, patience time.Duration) int {
 	deadline := time.NewTimer(patience)
 	defer deadline.Stop()

@@ -1,17 +1,13 @@
-// Package local is the backend for the machine the program runs on, with the
-// URL "local:". Its middleware is the operating system: a job is a process in a
-// session of its own.
+// Package local is the backend for the machine that the program runs on, with the URL "local:". Its
+// middleware is the operating system: a job is a process in its own session.
 //
-// The one rule to know: a job is more than its process. Its identifier carries
-// the process's number together with its start time and the machine's boot, so
-// that a number used again is never mistaken for it, and a random mark that all
-// its descendants find in their environment (GAT_MARK), so that on Linux
-// cancelling a job finds those that left its session, too. On other systems
-// cancelling reaches the process group only.
+// A job ID contains the process ID, the process's start time and the machine's boot ID, so that a reused
+// process ID is never mistaken for the job. It also contains a random mark that all descendants inherit in
+// their environment (GAT_MARK). On Linux, cancelling a job uses the mark to find descendants that have
+// left the session. On other systems, cancelling reaches only the process group.
 //
-// The operating system keeps no record of a process that ended. Exit statuses
-// are known to the login that submitted the job; for any other login a job that
-// ended is unknown.
+// The operating system has no record of a process that has ended. Only the login that submitted a job
+// knows its exit status. For any other login, a job that has ended is unknown.
 package local
 
 import (
@@ -28,15 +24,15 @@ import (
 
 // Backend is the backend for "local:".
 type Backend struct {
-	// Whole has a command of Run end with all that it started in its process group.
-	// Otherwise what it leaves running goes on, as over any other login.
+	// Whole makes Run kill a command's whole process group when the command exits. Otherwise its
+	// background processes continue, as they do with any other login.
 	Whole bool
 }
 
 // Schemes returns "local".
 func (Backend) Schemes() []string { return []string{"local"} }
 
-// Check accepts "local:" and nothing more: there is nothing to choose.
+// Check accepts only "local:", without a host, path or option.
 func (Backend) Check(u *url.URL) error {
 	v := *u
 	v.Scheme = ""
@@ -46,7 +42,7 @@ func (Backend) Check(u *url.URL) error {
 	return nil
 }
 
-// Kind says that this is here.
+// Kind reports that the backend's site is this machine.
 func (Backend) Kind() gat.Kind { return gat.Kind{Here: true} }
 
 // Open returns a login, which costs nothing here.
@@ -62,12 +58,12 @@ func (b Backend) Open(ctx context.Context, _ gat.Target) (gat.Login, error) {
 	}, nil
 }
 
-// login is an open login. It remembers the jobs it started, for their exit
-// statuses, and ends the processes it runs.
+// login is an open login. It records the jobs that it started, for their exit statuses. Closing it kills
+// the processes of Run.
 type login struct {
 	whole bool
 	done  chan struct{}
-	wg    sync.WaitGroup // processes of Run
+	wg    sync.WaitGroup // counts the processes of Run
 
 	mu     sync.Mutex
 	closed bool
@@ -97,7 +93,7 @@ func (l *login) Close() error {
 	return nil
 }
 
-// usable reports why an operation cannot begin.
+// usable returns an error if the login is closed or ctx is done.
 func (l *login) usable(ctx context.Context, op gat.Op) error {
 	select {
 	case <-l.done:
@@ -110,7 +106,7 @@ func (l *login) usable(ctx context.Context, op gat.Op) error {
 	return nil
 }
 
-// classify makes an error of the operating system one of the contract's.
+// classify converts an operating system error to a [gat.Error].
 func classify(op gat.Op, err error) error {
 	if err == nil {
 		return nil

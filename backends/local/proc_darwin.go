@@ -17,7 +17,7 @@ func startTime(pid int) (uint64, bool) {
 	return uint64(t.Sec)*1_000_000 + uint64(t.Usec), true
 }
 
-// bootID is not needed where start times are dates.
+// bootID returns a constant. Start times are absolute on macOS, so boots need no ID.
 func bootID() string { return "mac" }
 
 // members returns the live process groups of jobs, as negative numbers.

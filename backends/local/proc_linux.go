@@ -16,7 +16,7 @@ func startTime(pid int) (uint64, bool) {
 	return p.Start, err == nil && !p.Zombie
 }
 
-// bootID tells this boot of the machine from others.
+// bootID returns an identifier of the machine's current boot.
 func bootID() string {
 	text, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil || len(text) < 36 {
@@ -25,8 +25,8 @@ func bootID() string {
 	return strings.ReplaceAll(string(text[:13]), "-", "")
 }
 
-// members returns the live processes of jobs: their own, and whoever has
-// their mark in the environment.
+// members returns the live processes of jobs: each job's main process, and every process that has the
+// job's mark in its environment.
 func members(keys []key) []int {
 	var pids []int
 	var marks [][]byte

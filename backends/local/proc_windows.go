@@ -17,7 +17,7 @@ func detached() *syscall.SysProcAttr {
 // killGroup kills a process with its descendants.
 func killGroup(p *os.Process) { signal(p.Pid, true) }
 
-// signal kills a process with its descendants: there is no asking.
+// signal kills a process and its descendants. On Windows it never asks them to terminate first.
 func signal(pid int, _ bool) {
 	exec.Command("taskkill", "/T", "/F", "/PID", strconv.Itoa(pid)).Run()
 }
@@ -44,7 +44,7 @@ func startTime(pid int) (uint64, bool) {
 	return uint64(created.HighDateTime)<<32 | uint64(created.LowDateTime), alive
 }
 
-// bootID is not needed where start times are dates.
+// bootID returns a constant. Start times are absolute on Windows, so boots need no ID.
 func bootID() string { return "windows" }
 
 // members returns the live processes of jobs.

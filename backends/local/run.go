@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// process is a command of Run. It is the leader of a session, which is killed
-// as far as it is one process group.
+// process is a command started by Run. It is a session leader. Killing it reaches its process group, but
+// not other groups in the session.
 type process struct {
 	cmd                   *exec.Cmd
 	stdin, stdout, stderr *os.File
@@ -20,7 +20,7 @@ type process struct {
 	exit                  int // valid when done is closed
 
 	mu    sync.Mutex
-	ended bool // the process was waited for: its number may be another's
+	ended bool // the process was reaped, so its ID may have been reused
 }
 
 // Run starts a process that is killed when it is closed, ctx ends, or the
@@ -59,8 +59,8 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	go func() { // the login waits for it in Close
 		_ = cmd.Wait() // the exit status is in cmd.ProcessState
 		if l.whole {
-			// While there is anybody in the group, its number is no other's; and
-			// numbers are given out in turn, so that a free one is not yet, either.
+			// This cannot hit another group. The group's ID is not reused while the group has members, and
+			// IDs are assigned in sequence, so one that was just freed is not reused yet either.
 			killGroup(cmd.Process)
 		}
 		p.mu.Lock()
@@ -117,7 +117,7 @@ func (p *process) Stdin() io.WriteCloser { return p.stdin }
 func (p *process) Stdout() io.Reader     { return p.stdout }
 func (p *process) Stderr() io.Reader     { return p.stderr }
 
-// Wait waits for the end of the process itself, not of what it left running.
+// Wait waits for the process itself to exit, not for its background processes.
 func (p *process) Wait() (int, error) {
 	<-p.done
 	return p.exit, nil

@@ -10,11 +10,11 @@ import (
 	"unicode"
 )
 
-// An address is what a URL says; ssh knows the rest.
+// An address is a parsed openssh URL. All other settings come from ssh's configuration.
 type address struct {
-	user  string // empty: as ssh has it
+	user  string // empty means ssh's default
 	alias string // what the user types after ssh
-	port  string // empty: as ssh has it
+	port  string // empty means ssh's default
 }
 
 func (a address) String() string {
@@ -31,7 +31,7 @@ func (a address) String() string {
 	return s
 }
 
-// args are the arguments that name the destination.
+// args returns the ssh arguments that name the destination.
 func (a address) args() []string {
 	var args []string
 	if a.user != "" {
@@ -43,10 +43,10 @@ func (a address) args() []string {
 	return append(args, a.alias)
 }
 
-// command renders the command that logs in by hand.
+// command returns the command with which the user can log in manually.
 func (a address) command() string { return "ssh " + strings.Join(a.args(), " ") }
 
-// parseURL takes a URL apart. Its errors say what to write instead.
+// parseURL parses an openssh URL. Its errors say what to write instead.
 func parseURL(u *url.URL) (address, error) {
 	const form = "write openssh://[user@]alias[:port]"
 	var a address
@@ -79,8 +79,8 @@ func parseURL(u *url.URL) (address, error) {
 	if n, err := strconv.ParseUint(a.port, 10, 16); a.port != "" && (err != nil || n == 0) {
 		return a, fmt.Errorf("the port %q is not a number from 1 to 65535", a.port)
 	}
-	// Both are arguments of ssh, which hands them on to commands of the user's
-	// configuration, and appear in commands that errors tell users to type.
+	// The user and the alias are restricted because ssh passes them on to commands in the user's
+	// configuration, and because they appear in commands that error messages suggest.
 	if strings.HasPrefix(a.user, "-") || strings.IndexFunc(a.user, func(r rune) bool {
 		return unicode.IsSpace(r) || unicode.IsControl(r) || strings.ContainsRune(`'"\$;&|<>()*?!`+"`", r)
 	}) >= 0 {

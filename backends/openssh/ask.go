@@ -15,28 +15,28 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// maxAsking is how many programs of ssh's may want to ask at once: one for each
-// host that a login goes through, and a notice.
+// maxAsking is the maximum number of concurrent askpass helpers: one for each host that a login passes
+// through, and one for a notice.
 const maxAsking = 8
 
-// asks puts the prompts of one master to the user, one at a time.
+// asks passes the prompts of one master to the user, one at a time.
 type asks struct {
 	listener  net.Listener
 	site      string
 	ask       gat.Asker
-	tell      func()          // called when an answer cannot be given again
+	tell      func()          // called after an answer that cannot be replayed
 	ctx       context.Context // ends with the login
 	cancel    context.CancelFunc
 	semaphore chan struct{}
 	asking    sync.Mutex
 
 	mu   sync.Mutex
-	open int  // prompts that wait for an answer
-	need bool // an answer cannot be given again
+	open int  // number of prompts that are waiting for an answer
+	need bool // the login needed an answer that cannot be replayed
 	err  error
 }
 
-// newAsks listens in dir. Questions are withdrawn when ctx ends.
+// newAsks listens for prompts on a socket in dir. Pending prompts are cancelled when ctx ends.
 func newAsks(ctx context.Context, dir string, t gat.Target) (*asks, error) {
 	listener, err := net.Listen("unix", filepath.Join(dir, "a"))
 	if err != nil {
@@ -85,7 +85,7 @@ func (a *asks) answer(conn net.Conn) {
 	}
 	ctx, cancel := context.WithCancel(a.ctx)
 	defer cancel()
-	go func() { // ssh withdraws its prompt when it ends the program that asks
+	go func() { // ssh cancels a prompt by ending the helper, which closes conn
 		_, _ = io.Copy(io.Discard, conn)
 		cancel()
 	}()
@@ -95,7 +95,7 @@ func (a *asks) answer(conn net.Conn) {
 	}
 }
 
-// put asks the user, when no other prompt of this login is before him.
+// put prompts the user, after all earlier prompts of this login have ended.
 func (a *asks) put(ctx context.Context, kind byte, prompt string) (string, error) {
 	a.count(1)
 	defer a.count(-1)
@@ -113,7 +113,7 @@ func (a *asks) put(ctx context.Context, kind byte, prompt string) (string, error
 	answer, err := a.ask(ctx, a.site, prompt, kind == kindQuestion && !host)
 	switch {
 	case ctx.Err() != nil || kind == kindNotice:
-		// A notice needs no answer: ssh goes on when the user has done his part.
+		// A notice needs no answer. ssh continues when the user has done what it asks.
 		if kind == kindNotice {
 			a.prompted()
 		}
@@ -138,8 +138,8 @@ func (a *asks) put(ctx context.Context, kind byte, prompt string) (string, error
 	return answer, nil
 }
 
-// isHostKey reports whether a prompt is about a host key. The answer is no
-// secret, and need not be given again: ssh writes it down.
+// isHostKey reports whether a prompt is about a host key. The answer is not secret and is needed only
+// once, because ssh saves the key.
 func isHostKey(prompt string) bool {
 	return strings.Contains(prompt, "(yes/no") || strings.HasPrefix(prompt, "Please type 'yes'")
 }
@@ -157,7 +157,7 @@ func (a *asks) waiting() bool {
 	return a.open > 0
 }
 
-// fail remembers why the login is given up: nothing more is asked.
+// fail records why the login is abandoned. No further prompts are shown.
 func (a *asks) fail(err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -166,7 +166,7 @@ func (a *asks) fail(err error) {
 	}
 }
 
-// prompted notes an answer that cannot be given again.
+// prompted records that the login needed an answer that cannot be replayed.
 func (a *asks) prompted() {
 	a.mu.Lock()
 	a.need = true

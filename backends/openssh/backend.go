@@ -14,36 +14,35 @@ import (
 )
 
 const (
-	aliveMisses = 3 // signs of life of the server that may be missing
-	loginSteps  = 4 // times the timeout for a whole login, which may go through several hosts
+	aliveMisses = 3 // number of keepalives that may go unanswered
+	loginSteps  = 4 // a whole login, possibly through several hosts, may take this many timeouts
 )
 
-// Backend logs in with the system's ssh. The zero value is ready to use, asks
-// nobody and logs in to no inner hosts; it is safe for concurrent use.
+// Backend logs in with the system's ssh. The zero value is ready to use, but cannot prompt the user or log
+// in to inner hosts. A Backend is safe for concurrent use.
 type Backend struct {
 	// Program is the ssh to use, by name or path. Empty means ssh.
 	Program string
 
-	// Self is the path of a program that calls [Role] first of all: ssh starts
-	// it to have its questions asked, and to speak over connections that we make. Empty
-	// means that nobody can be asked, and that inner hosts cannot be reached.
+	// Self is the path of a program that calls [Role] before anything else. ssh runs it to prompt the user
+	// and to use connections that this process dials. If Self is empty, the user cannot be prompted and
+	// inner hosts cannot be reached.
 	Self string
 
-	// Limits are those of the connection. KeepAlive is in whole seconds; a
-	// ServerAliveInterval in the configuration takes its place.
+	// Limits are the connection's limits. KeepAlive is used in whole seconds, and a ServerAliveInterval in
+	// ssh's configuration overrides it.
 	shell.Limits
 
-	// Single makes each command a connection and an authentication of its own,
-	// as it is anyway where the system's ssh cannot share connections
-	// (Windows). Nobody is asked anything then, and there are no inner hosts and
-	// no forwarding.
+	// Single makes each command connect and authenticate separately. That is always the case if the
+	// system's ssh cannot share connections (Windows). In this mode there are no prompts, no inner hosts
+	// and no forwarding.
 	Single bool
 }
 
 // Schemes returns "openssh".
 func (Backend) Schemes() []string { return []string{"openssh"} }
 
-// Check reports what is wrong with u.
+// Check returns an error if u is not a valid openssh URL.
 func (Backend) Check(u *url.URL) error {
 	if _, err := parseURL(u); err != nil {
 		e := &gat.Error{Class: gat.Invalid, Op: "read", Err: err}
@@ -55,10 +54,10 @@ func (Backend) Check(u *url.URL) error {
 	return nil
 }
 
-// Open logs in as ssh does. If the user has an open ControlMaster for the host, its
-// connection is used and left as it is. Else one connection is made, which ends with the
-// login, or with this process. The login has the abilities [gat.Runner], [gat.Files],
-// [gat.Forwarder] and [gat.Inward], the last two not with Single.
+// Open logs in as ssh does. If the user has an open ControlMaster for the host, Open uses its connection
+// and leaves it open. Otherwise Open makes one connection, which ends with the login or with this process.
+// The login implements [gat.Runner] and [gat.Files], and unless Single is set also [gat.Forwarder] and
+// [gat.Inward].
 func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	if err := b.Check(t.URL); err != nil {
 		return nil, err
@@ -94,12 +93,12 @@ type connector struct {
 	p       program
 	t       gat.Target
 	to      address
-	options []string // where the configuration is
+	options []string // ssh options that name the configuration file
 
-	dial  gat.DialFunc // how an inner host is reached, else nil
-	fresh bool         // a connection of the user's is not looked for
+	dial  gat.DialFunc // dials an inner host; nil for other hosts
+	fresh bool         // never use a master that the user opened
 
-	user string // that ssh logs in as
+	user string // the user name that ssh logs in with
 }
 
 // connect finds a connection that is open, or makes one.
@@ -163,12 +162,12 @@ func (c *connector) connectIn(ctx context.Context, m *master) (*line, error) {
 	}
 	again := c.again
 	if m.prompted() {
-		again = nil // he would be asked once more
+		again = nil // another connection would prompt the user again
 	}
 	return newLine(m.socket(), w, m, c.b.Sessions, again), nil
 }
 
-// again makes another connection like the first, for which nobody is asked anything.
+// again makes another connection like the first, without prompting the user.
 func (c *connector) again(ctx context.Context) (*line, error) {
 	more := *c
 	more.t.Ask, more.options, more.fresh = nil, nil, true
@@ -191,8 +190,8 @@ func (c *connector) findConfig(dir string) error {
 	return err
 }
 
-// borrow returns the connection of a master of the user's, or nil when there is none that
-// is of use. One that does not get an answer from its server is none.
+// borrow returns a line that uses the user's own master at path. It returns nil if there is no such master
+// or its server does not respond.
 func (c *connector) borrow(ctx context.Context, path string) *line {
 	w, err := dialMux(ctx, path)
 	if err != nil {
@@ -201,8 +200,8 @@ func (c *connector) borrow(ctx context.Context, path string) *line {
 	if w.alive() == nil {
 		n := newLine(path, w, nil, 0, nil)
 		if n.answers(ctx, c.b.Timeout) {
-			// Whoever opened it may have given a password or a code, which only he
-			// can do again.
+			// Opening the master may have needed a password or a code, which only the user can enter
+			// again.
 			if c.t.Prompted != nil {
 				c.t.Prompted(ctx)
 			}
@@ -213,7 +212,8 @@ func (c *connector) borrow(ctx context.Context, path string) *line {
 	return nil
 }
 
-// answers runs the shortest of commands. That a server has no more room for it is an answer too.
+// answers reports whether the server responds to a trivial command within limit. A refusal to open another
+// session also counts as a response.
 func (n *line) answers(ctx context.Context, limit time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -231,9 +231,8 @@ func (n *line) answers(ctx context.Context, limit time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// dialer is how to make the connection when ssh is not to make it itself, or nil.
-// What the configuration says of a way to the host comes before a dialer of
-// the caller's.
+// dialer returns the function that dials the connection for ssh, or nil if ssh dials it. A ProxyCommand or
+// ProxyJump in the configuration takes precedence over the caller's dialer.
 func (c *connector) dialer(s settings) gat.DialFunc {
 	if c.dial != nil || c.b.Self == "" || s.has("proxycommand") != "" || s.has("proxyjump") != "" {
 		return c.dial

@@ -1,28 +1,24 @@
-// Package openssh reaches hosts by the system's own ssh program, and so in
-// whatever way the user's ssh does: its configuration, Kerberos, hardware keys,
-// certificates, ProxyJump and ProxyCommand, second factors.
+// Package openssh reaches hosts through the system's ssh program, and so supports everything that the
+// user's ssh does: its configuration, Kerberos, hardware keys, certificates, ProxyJump and ProxyCommand,
+// and second factors.
 //
 //	openssh://[user@]alias[:port]
 //
-// The alias is what the user types after ssh; there are no options in the URL, for
-// their place is ~/.ssh/config.
+// The alias is what the user types after ssh. The URL has no options; they belong in ~/.ssh/config.
 //
-// The one rule to know: a login is one connection, which ssh processes share by
-// OpenSSH's ControlMaster. If the user has one open for the host it is used, without
-// any prompt, and left open; such a login is never made again silently, since what
-// opened it may have been a password or a code. Else ssh is started as a master of our own, with
-// a socket in a directory of mode 0700, and ends with this process whatever ends that.
-// Commands, files and forwardings do not start further programs: they speak the
-// master's protocol (OpenSSH's PROTOCOL.mux), and what is said over them is
-// package shell's, as for ssh://.
+// A login is one connection, shared through OpenSSH's ControlMaster. If the user already has a master open
+// for the host, the login uses it without any prompt and leaves it open. Such a login is never
+// re-established silently, because opening it may have needed a password or a code. Otherwise the backend
+// starts its own master, with a socket in a directory of mode 0700. That master ends when this process
+// ends, for whatever reason. Commands, file transfers and forwarding start no further programs. They use
+// the master's protocol (OpenSSH's PROTOCOL.mux), with package shell on top of it, as for ssh://.
 //
-// No ssh ever writes on the terminal or reads from it. What it says is kept and
-// becomes the error, with its class and a cure; what it asks (SSH_ASKPASS) is put
-// to the user by [gat.Target.Ask] under the site's name, one question at a time.
-// Where nobody can be asked it runs with BatchMode.
+// ssh never reads from or writes to the terminal. Its messages are captured and turned into an error with
+// a class and a hint. Its prompts (SSH_ASKPASS) are passed to [gat.Target.Ask] with the site's name, one
+// at a time. If the user cannot be prompted, ssh runs with BatchMode.
 //
-// The package reads no configuration itself and knows no keys. On systems whose ssh
-// cannot share a connection (Windows) every command is a login of its own: there
-// only keys that need no prompt are of use, and no inner hosts are reached. A master
-// of the user's notices a dead network no sooner than its ServerAliveInterval says.
+// The package itself reads no configuration and no keys. On systems whose ssh cannot share a connection
+// (Windows), every command logs in separately. There, only keys that need no prompt work, and inner hosts
+// cannot be reached. A master that the user opened detects a dead network only as fast as its
+// ServerAliveInterval allows.
 package openssh

@@ -9,15 +9,15 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// A sign is a text by which ssh tells why it ended.
+// A sign is a message of ssh that shows why it exited, together with the error to report.
 type sign struct {
-	says  string // in lower case; one of several with | between
+	says  string // lower-case substrings to look for, separated by |
 	class gat.Class
-	text  string // in place of ssh's own words; may be empty
+	text  string // description that precedes ssh's own message; may be empty
 	hint  string
 }
 
-// signs are looked for in this order, so that the cause comes before what it leads to.
+// signs are tried in order. A cause is listed before the messages that follow from it.
 var signs = [...]sign{
 	{"revoked host key detected|is revoked by|is marked as revoked", gat.Denied, "the host key is revoked", "somebody may be listening in: ask the host's administrator"},
 	{"remote host identification has changed", gat.Denied, "the host key has changed", "somebody may be listening in; if the host's administrator confirms the new key, run CURE, then log in once with `COMMAND`"},
@@ -38,13 +38,13 @@ var signs = [...]sign{
 	{"connection closed by|connection reset by|broken pipe|closed by remote host", gat.Transient, "", "the server may limit connections (MaxStartups) or refuse this address"},
 }
 
-// chatter is what ssh says when nothing is wrong.
+// chatter matches the messages that ssh prints when nothing is wrong.
 var chatter = lazyregexp.New(`(?m)^(Transferred: |Bytes per second: |Authenticated to ).*\n?`)
 
 var removeKey = lazyregexp.New(`ssh-keygen -f .*`)
 
-// explain makes an error of what ssh said before it ended. Whether somebody could
-// be asked is part of the cure.
+// explain converts the messages that ssh printed before it exited to an error. The hint depends on asked,
+// which is true if the user could be prompted.
 func explain(said string, to address, asked bool) error {
 	said = chatter.ReplaceAllString(said, "")
 	lower := strings.ToLower(said)
@@ -84,7 +84,8 @@ func explain(said string, to address, asked bool) error {
 	return problem(gat.Transient, "try `"+to.command()+"`", errors.New("ssh ended without a word"))
 }
 
-// lineWith is the last line that has a text in lower case.
+// lineWith returns the last line of said that contains text, ignoring case. The text must be in lower
+// case.
 func lineWith(said, text string) string {
 	found := ""
 	for line := range strings.Lines(said) {
@@ -95,7 +96,8 @@ func lineWith(said, text string) string {
 	return printable(strings.TrimSpace(found))
 }
 
-// lineOf prefers a line that names a key's fingerprint, or tells what a command said.
+// lineOf returns the most informative line of said: a key's fingerprint, the message of a failed proxy
+// command, or else line.
 func lineOf(said, line string) string {
 	for l := range strings.Lines(said) {
 		l = strings.TrimSpace(l)

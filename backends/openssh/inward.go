@@ -20,7 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
-// A login is one connection that is shared, and everything done over it.
+// A login is one shared connection and all operations over it.
 type login struct {
 	*shell.Login
 	c    *connector
@@ -36,7 +36,7 @@ func (l *login) How() string {
 	if l.line.own == nil {
 		return "the open ControlMaster"
 	}
-	// The last is that of the host itself.
+	// The last match is for the destination; earlier ones are for jump hosts.
 	all := authenticated.FindAllStringSubmatch(l.line.own.said.String(), -1)
 	if len(all) == 0 {
 		return "the system's ssh"
@@ -44,12 +44,12 @@ func (l *login) How() string {
 	return all[len(all)-1][1] + ", by the system's ssh"
 }
 
-// authenticated is how ssh tells by what it has logged in.
+// authenticated matches the line in which ssh reports its authentication method.
 var authenticated = lazyregexp.New(`(?m)^Authenticated to .* using "([a-z0-9-]{1,40})"`)
 
-// Forward implements [gat.Forwarder]. To unix sockets OpenSSH before 9.4 connects only
-// by listening here too, which would not tell whether the host does; the error then
-// matches [gat.ErrCannot].
+// Forward implements [gat.Forwarder]. For a unix socket and OpenSSH before 9.4, it returns an error that
+// matches [gat.ErrCannot]. Those versions can forward to a socket only through a local listener, which
+// would not show whether anything listens on the host.
 func (l *login) Forward(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := l.forward(ctx, network, address)
 	if err != nil {
@@ -58,7 +58,7 @@ func (l *login) Forward(ctx context.Context, network, address string) (net.Conn,
 	return conn, nil
 }
 
-// forward has the master connect through the host, which is also a [gat.DialFunc].
+// forward makes the master connect to address from the remote host. It is a [gat.DialFunc].
 func (l *login) forward(ctx context.Context, network, address string) (net.Conn, error) {
 	host, port := address, uint32(muxUnix)
 	switch network {
@@ -87,7 +87,7 @@ func (l *login) forward(ctx context.Context, network, address string) (net.Conn,
 	return conn, nil
 }
 
-// forward asks the master for a connection to a host and port from the far end.
+// forward asks the master for a connection from the remote host to host and port.
 func (n *line) forward(ctx context.Context, host string, port uint32) (*pipes, error) {
 	m, err := n.dial(ctx)
 	if err != nil {
@@ -137,8 +137,8 @@ func (n *line) forward(ctx context.Context, host string, port uint32) (*pipes, e
 	}
 }
 
-// refused says why the far end would not connect. The server gave the reason to the
-// master, which writes it down; one of the user's does that elsewhere.
+// refused returns the error for a connection that the remote host refused to forward. The server sends the
+// reason to the master, which logs it. That log is available only if this package started the master.
 func (n *line) refused(ctx context.Context, mark int, r *refusal) error {
 	said := ""
 	if n.own != nil {
@@ -168,8 +168,8 @@ func (n *line) refused(ctx context.Context, mark int, r *refusal) error {
 	return problem(gat.Transient, "", err)
 }
 
-// forwards reports whether a connection to where the server itself listens can be had,
-// which tells whether it forwards at all.
+// forwards reports whether the server allows forwarding at all. It tests this with a connection to the
+// server's own port.
 func (n *line) forwards(ctx context.Context) bool {
 	m, err := n.dial(ctx)
 	if err != nil {
@@ -189,9 +189,9 @@ func (n *line) forwards(ctx context.Context) bool {
 	return err == nil && m.opened() == nil
 }
 
-// Inner logs in to a host that only this login's host can reach: by the system's
-// ssh, as its configuration says for that name, over a connection that dial or this
-// login's host makes. The user is the same unless host names another.
+// Inner logs in to a host that only this login's host can reach. It uses the system's ssh with its
+// configuration for that name. The connection is made by dial or, if dial is nil, forwarded by this
+// login's host. The user is the same unless host names another.
 func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.Login, error) {
 	in, err := l.inner(ctx, host, dial)
 	if err != nil {
@@ -223,7 +223,7 @@ func (l *login) inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 	if dial == nil {
 		dial = l.forward
 	}
-	// The outer login's file of configuration is gone with its directory.
+	// The outer login's configuration file was removed with its directory, so its options are not reused.
 	c := &connector{b: l.c.b, p: l.c.p, t: l.c.t, to: to, dial: dial, fresh: true}
 	n, err := c.connect(ctx)
 	if err != nil {
@@ -232,8 +232,7 @@ func (l *login) inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 	return newLogin(c, u.String(), n), nil
 }
 
-// A relayer hands the connection that dial makes to the one program that ssh starts
-// to have one.
+// A relayer connects the single ProxyCommand that ssh starts to a connection made by a dial function.
 type relayer struct {
 	listener net.Listener
 
@@ -274,13 +273,13 @@ func newRelayer(ctx context.Context, dir string, dial gat.DialFunc, host, port s
 	return r, nil
 }
 
-// command is the ProxyCommand that uses the relayer.
+// command returns the ProxyCommand that uses the relayer.
 func (r *relayer) command(self string) string {
 	c := "/usr/bin/env " + relayVariable + "=" + shellquote.Word(r.listener.Addr().String()) + " " + shellquote.Word(self)
 	return escaped(c)
 }
 
-// failed is why there is no connection.
+// failed returns the error of the dial function, if any.
 func (r *relayer) failed() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -289,7 +288,7 @@ func (r *relayer) failed() error {
 
 func (r *relayer) close() { r.listener.Close() }
 
-// pipes are a connection that a master makes, over two pipes.
+// pipes is a connection that a master forwards, carried over two pipes.
 type pipes struct {
 	mux     *mux
 	in, out *os.File
@@ -318,7 +317,7 @@ func (p *pipes) SetDeadline(t time.Time) error {
 func (p *pipes) SetReadDeadline(t time.Time) error  { return p.in.SetReadDeadline(t) }
 func (p *pipes) SetWriteDeadline(t time.Time) error { return p.out.SetWriteDeadline(t) }
 
-// farAddr is an address as the far end knows it.
+// farAddr is an address as seen from the remote host.
 type farAddr string
 
 func (farAddr) Network() string  { return "ssh" }

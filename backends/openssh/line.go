@@ -13,11 +13,11 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// A line is a connection of an ssh process, the master, that lets us use it.
+// A line is an SSH connection that an ssh process, the master, shares through its control socket.
 type line struct {
 	path  string // the master's socket
-	port  string // where the server listens
-	watch *mux   // ends with the master
+	port  string // the server's port
+	watch *mux   // idle control connection that ends with the master
 	own   *master
 	life  context.Context // ends when the line is cut
 	cut   context.CancelFunc
@@ -27,10 +27,11 @@ type line struct {
 
 	mu   sync.Mutex
 	over bool
-	wg   sync.WaitGroup // of the spares
+	wg   sync.WaitGroup // counts the spare lines
 }
 
-// newLine makes a line of a master. Further ones are made by again, nil when none may be.
+// newLine returns a line that uses the master at path. The function again makes spare lines; it is nil if
+// none may be made.
 func newLine(path string, watch *mux, own *master, most int, again func(context.Context) (*line, error)) *line {
 	n := &line{path: path, watch: watch, own: own}
 	n.life, n.cut = context.WithCancel(context.Background())
@@ -42,7 +43,7 @@ func newLine(path string, watch *mux, own *master, most int, again func(context.
 	return n
 }
 
-// further makes a line that ends with this one.
+// further makes a spare line that ends with n.
 func (n *line) further(ctx context.Context, again func(context.Context) (*line, error)) (*line, error) {
 	n.mu.Lock()
 	if n.over {
@@ -66,9 +67,8 @@ func (n *line) further(ctx context.Context, again func(context.Context) (*line, 
 	return more, nil
 }
 
-// Wait implements [shell.Line]: the master keeps a conversation open as long as
-// it lives, and one with nothing said in it keeps a master of the user's from
-// ending for want of use.
+// Wait implements [shell.Line]. It waits on an idle control connection, which the master holds open for as
+// long as it lives. That connection also prevents the user's own master from exiting because it is unused.
 func (n *line) Wait() error {
 	_, _ = io.Copy(io.Discard, n.watch.conn)
 	n.Cut()
@@ -104,8 +104,8 @@ func (n *line) Open(ctx context.Context) (shell.Session, error) {
 	return &session{ctx: ctx, line: n, mux: m, over: make(chan struct{})}, nil
 }
 
-// dial starts another conversation with the master. A master that does not
-// want one is of no use any more.
+// dial opens another control connection to the master. If the master refuses, the line is unusable and
+// dial cuts it.
 func (n *line) dial(ctx context.Context) (*mux, error) {
 	m, err := dialMux(ctx, n.path)
 	if err == nil {
@@ -118,12 +118,11 @@ func (n *line) dial(ctx context.Context) (*mux, error) {
 	return nil, fmt.Errorf("%w: %w", shell.ErrBroken, err)
 }
 
-// A session is one conversation with the master and the pipes it reads and
-// writes for us.
+// A session is one control connection to the master, and the pipes that carry the command's streams.
 type session struct {
-	ctx  context.Context // of the call that opens it, which it outlives
+	ctx  context.Context // context of the Open call; the session outlives it
 	line *line
-	over chan struct{} // closed when the master ended the conversation, or never began it
+	over chan struct{} // closed when the session has ended or has failed to start
 
 	finished sync.Once
 
@@ -173,7 +172,7 @@ func (s *session) request(m *mux, command string, subsystem uint32) error {
 		return err
 	}
 	const noEscape = 0xffffffff
-	var none uint32 // terminal, X11 and agent
+	var none uint32 // no terminal, X11 forwarding or agent forwarding
 	err = m.send(muxNewSession, uint32(0), "", none, none, none, subsystem, uint32(noEscape), "", command)
 	if err == nil {
 		err = m.pass(theirs...)
@@ -189,7 +188,7 @@ func (s *session) request(m *mux, command string, subsystem uint32) error {
 	r, ok := errors.AsType[*refusal](err)
 	switch {
 	case s.isClosed():
-		return net.ErrClosed // by us, which is no sign of the master
+		return net.ErrClosed // closed locally, so the master is not at fault
 	case !ok:
 		return fmt.Errorf("%w: %w", shell.ErrBroken, err)
 	case r.denied:
@@ -198,8 +197,8 @@ func (s *session) request(m *mux, command string, subsystem uint32) error {
 	return fmt.Errorf("%w: %w", shell.ErrRefused, r)
 }
 
-// pipes makes the session's pipes for a conversation, in place of earlier ones,
-// and returns the ends that are the master's.
+// pipes creates the session's pipes for the control connection m, replacing any earlier ones. It returns
+// the master's ends.
 func (s *session) pipes(m *mux) (theirs []*os.File, err error) {
 	ours, theirs, err := newStreams()
 	if err != nil {
@@ -236,7 +235,8 @@ func (s *session) abandon() {
 // finish notes that the session is over.
 func (s *session) finish() { s.finished.Do(func() { close(s.over) }) }
 
-// follow takes the master's word on how the command ended.
+// follow reads the master's messages until the control connection ends, and records the command's exit
+// status.
 func (s *session) follow(m *mux) {
 	defer s.finish()
 	defer m.conn.Close()
@@ -246,7 +246,7 @@ func (s *session) follow(m *mux) {
 			return
 		}
 		if kind == muxExit {
-			body.number() // the session's
+			body.number() // skip the session ID
 			s.mu.Lock()
 			s.status, s.exited = int(body.number()), true
 			s.mu.Unlock()
@@ -267,11 +267,11 @@ func (s *session) Status() (int, bool) {
 // Why implements [shell.Session].
 func (s *session) Why() error { return nil }
 
-// Kill implements [shell.Session]: masters pass no signals on.
+// Kill implements [shell.Session]. It returns false, because masters do not forward signals.
 func (s *session) Kill() bool { return false }
 
-// Close implements [shell.Session]: the master closes its side when the
-// conversation ends.
+// Close implements [shell.Session]. It closes the control connection, which makes the master close its
+// side.
 func (s *session) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -17,25 +17,25 @@ import (
 )
 
 const (
-	maxSocket = 86 // bytes of a socket's path: ssh adds 17 for a while, and macOS takes 104
+	maxSocket = 86 // maximum bytes in a socket's path; ssh temporarily adds 17, and macOS allows 104
 	pollTime  = 5 * time.Millisecond
-	endTime   = 2 * time.Second        // for a master to end by itself
-	wordsTime = 200 * time.Millisecond // for the last words of one that is not waited for any more
-	keptText  = 16 << 10               // bytes of what ssh says
+	endTime   = 2 * time.Second        // time for a master to exit before it is killed
+	wordsTime = 200 * time.Millisecond // wait for a master's last message after cancellation
+	keptText  = 16 << 10               // bytes of ssh's messages that are retained
 )
 
-// watchdogScript binds the life of a process to a pipe of ours.
+// watchdogScript runs a process and ends it when a pipe from this process is closed.
 //
 //go:embed watchdog.sh
 var watchdogScript string
 
-// A master is an ssh process of ours that makes a connection and lets others
-// use it over a socket. It lives no longer than this process, whatever ends that.
+// A master is an ssh process, started by this package, that makes a connection and shares it through a
+// socket. It never outlives this process, however this process ends.
 type master struct {
-	dir  string // ours alone, and gone with the master
+	dir  string // private directory, removed with the master
 	to   address
-	said *text // what ssh wrote
-	asks *asks // nil when nobody can be asked
+	said *text // ssh's standard error
+	asks *asks // nil if the user cannot be prompted
 	life io.Closer
 	cmd  *exec.Cmd
 	done chan struct{} // closed when the master has ended
@@ -55,7 +55,7 @@ func newDir() (string, error) {
 	return dir, nil
 }
 
-// removeDir removes a directory that newDir made: it holds files only.
+// removeDir removes a directory that newDir made. Such a directory has no subdirectories.
 func removeDir(dir string) {
 	files, _ := os.ReadDir(dir)
 	for _, f := range files {
@@ -87,7 +87,8 @@ func (m *master) start(program string, args, env []string) error {
 	return nil
 }
 
-// await waits for the connection. The time of a user who is asked does not count.
+// await waits up to limit for the master to connect. Time spent waiting for the user's answer to a prompt
+// does not count.
 func (m *master) await(ctx context.Context, limit time.Duration) (*mux, error) {
 	tick := time.NewTicker(pollTime)
 	defer tick.Stop()
@@ -97,7 +98,7 @@ func (m *master) await(ctx context.Context, limit time.Duration) (*mux, error) {
 			return nil, m.why()
 		case <-ctx.Done():
 			for late := time.Now().Add(wordsTime); m.lastSaid() == "" && time.Now().Before(late); {
-				<-tick.C // what it has said may still be on its way
+				<-tick.C // ssh's output may not have been read yet
 			}
 			return nil, fmt.Errorf("ssh has not logged in%s: %w", m.lastSaid(), context.Cause(ctx))
 		case <-tick.C:
@@ -121,7 +122,7 @@ func (m *master) await(ctx context.Context, limit time.Duration) (*mux, error) {
 		fmt.Errorf("ssh has not logged in within %v%s", limit, m.lastSaid()))
 }
 
-// why says what ssh gave as the reason for its end.
+// why returns the reason why the master exited.
 func (m *master) why() error {
 	if m.asks != nil {
 		if err := m.asks.failed(); err != nil {
@@ -138,10 +139,10 @@ func (m *master) lastSaid() string {
 	return ""
 }
 
-// prompted reports whether the user was asked something but about a host's key.
+// prompted reports whether the user was prompted for anything other than a host key.
 func (m *master) prompted() bool { return m.asks != nil && m.asks.needed() }
 
-// stop tells the master to end, and does not wait for it.
+// stop asks the master to exit. It does not wait.
 func (m *master) stop() {
 	m.once.Do(func() {
 		if m.life != nil {
@@ -153,7 +154,7 @@ func (m *master) stop() {
 	})
 }
 
-// end ends the master and returns when nothing of it is left.
+// end stops the master, waits for it to exit, and removes its directory.
 func (m *master) end() {
 	m.stop()
 	if m.cmd != nil && m.cmd.Process != nil {
@@ -169,7 +170,7 @@ func (m *master) end() {
 	removeDir(m.dir)
 }
 
-// A text keeps the end of what is written to it.
+// A text is a writer that retains the last keptText bytes.
 type text struct {
 	mu    sync.Mutex
 	kept  []byte
@@ -193,21 +194,21 @@ func (t *text) String() string {
 	return string(t.kept)
 }
 
-// mark is a place in the text for since.
+// mark returns the current position, for use with since.
 func (t *text) mark() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.total
 }
 
-// since is what was written after a mark and is still kept.
+// since returns the retained text that was written after mark.
 func (t *text) since(mark int) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return string(t.kept[max(0, len(t.kept)-(t.total-mark)):])
 }
 
-// lastLine is the last line of text that says something.
+// lastLine returns the last non-blank line of text, made printable.
 func lastLine(text string) string {
 	text = strings.TrimSpace(text)
 	return printable(strings.TrimSpace(text[strings.LastIndexByte(text, '\n')+1:]))

@@ -26,25 +26,26 @@ const (
 	muxAlive   = 0x80000005
 	muxOpened  = 0x80000006
 
-	// muxUnix as a port says that the host is the path of a unix socket (OpenSSH's PORT_STREAMLOCAL).
+	// muxUnix is the port number that marks the host as the path of a unix socket (OpenSSH's
+	// PORT_STREAMLOCAL).
 	muxUnix = 0xfffffffe
 
-	maxPacket = 256 << 10       // bytes of a message
-	localTime = 5 * time.Second // for a process of this machine to answer
+	maxPacket = 256 << 10       // maximum bytes in a message
+	localTime = 5 * time.Second // timeout for a reply from a local process
 )
 
-// errMuxGone says that a master does not answer, or not in its protocol.
+// errMuxGone is the error for a master that does not respond, or responds in another protocol.
 var errMuxGone = errors.New("the shared connection's socket does not answer")
 
-// A refusal is a master's or a server's word that it does not do what it was asked.
+// A refusal is the error for a request that the master or the server rejected.
 type refusal struct {
-	denied bool // by the master; else by the server
+	denied bool // true if the master refused, false if the server did
 	reason string
 }
 
 func (r *refusal) Error() string { return r.reason }
 
-// mux is a conversation with a master: one session, one forwarding or nothing.
+// mux is a control connection to a master. It carries one session or one forwarding, or is idle.
 type mux struct {
 	conn *net.UnixConn
 }
@@ -75,7 +76,7 @@ func dialMux(ctx context.Context, path string) (*mux, error) {
 	return m, nil
 }
 
-// alive asks the master for a sign of life.
+// alive checks that the master responds.
 func (m *mux) alive() error {
 	m.conn.SetDeadline(time.Now().Add(localTime))
 	defer m.conn.SetDeadline(time.Time{})
@@ -95,7 +96,7 @@ func (m *mux) opened() error {
 	if err != nil {
 		return err
 	}
-	body.number() // the request's
+	body.number() // skip the request ID
 	switch kind {
 	case muxOpened:
 		return nil
@@ -105,7 +106,7 @@ func (m *mux) opened() error {
 	return errMuxGone
 }
 
-// send writes a message of numbers and texts.
+// send writes a message whose values are uint32s and strings.
 func (m *mux) send(kind uint32, values ...any) error {
 	b := binary.BigEndian.AppendUint32(make([]byte, 4, 256), kind)
 	for _, v := range values {
@@ -140,7 +141,7 @@ func (m *mux) receive() (kind uint32, body fields, err error) {
 	return kind, body, nil
 }
 
-// fields are what is left of a message. What is missing reads as zero.
+// fields is the unread part of a message. Missing fields read as zero.
 type fields []byte
 
 func (f *fields) number() uint32 {

@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// shares says whether this system's ssh lets several processes use one connection.
+// shares is true if this system's ssh lets several processes use one connection.
 const shares = false
 
 func (m *mux) pass(...*os.File) error { return errors.ErrUnsupported }

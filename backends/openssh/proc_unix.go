@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// apart starts cmd in a session of its own: it has no terminal to write or ask
-// on, and what ends our process group does not end it.
+// apart makes cmd start in its own session. It then has no terminal to write to or prompt on, and signals
+// to this process group do not reach it.
 func apart(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} }
 
-// killAll kills a command that is apart with all that is in its group.
+// killAll kills the process group of a command that was prepared with apart.
 func killAll(cmd *exec.Cmd) { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

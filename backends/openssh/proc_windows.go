@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// apart starts cmd so that what interrupts us does not interrupt it.
+// apart makes cmd start in its own process group, so that an interrupt of this process does not reach it.
 func apart(cmd *exec.Cmd) {
 	const newProcessGroup = 0x200
 	cmd.SysProcAttr = &syscall.SysProcAttr{CreationFlags: newProcessGroup}

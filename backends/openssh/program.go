@@ -19,13 +19,13 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// A version is one of OpenSSH, such as 9.2.
+// A version is an OpenSSH version, such as 9.2.
 type version struct{ major, minor int }
 
 var (
-	oldest   = version{6, 8} // ssh -G
-	requires = version{8, 4} // SSH_ASKPASS_REQUIRE
-	sockets  = version{9, 4} // forwarding to a unix socket without a listener
+	oldest   = version{6, 8} // first version with ssh -G
+	requires = version{8, 4} // first version with SSH_ASKPASS_REQUIRE
+	sockets  = version{9, 4} // first version that forwards to a unix socket without a listener
 )
 
 func (v version) before(w version) bool {
@@ -40,7 +40,7 @@ var versionForm = lazyregexp.New(`OpenSSH_(?:for_Windows_)?([0-9]{1,4})\.([0-9]{
 type program struct {
 	path    string
 	version version
-	limit   time.Duration // for ssh to say what is in its configuration
+	limit   time.Duration // timeout for ssh to print its version or configuration
 }
 
 // find looks for ssh and asks it for its version.
@@ -70,7 +70,7 @@ func find(ctx context.Context, name string, limit time.Duration) (program, error
 	return p, nil
 }
 
-// errHung says that ssh did not end.
+// errHung is the error for an ssh that did not exit in time.
 var errHung = errors.New("it does not end")
 
 // run runs ssh to its end and returns what it prints.
@@ -92,11 +92,11 @@ func (p program) run(ctx context.Context, env []string, args ...string) (out, er
 	return stdout.String(), stderr.String(), err
 }
 
-// settings are what ssh says of a destination, by key in lower case. Of keys that
-// come several times the first counts.
+// settings is ssh's configuration for a destination, by lower-case key. If a key occurs several times, the
+// first value is used.
 type settings map[string]string
 
-// has returns the value of a key, empty when it is not set.
+// has returns the value of key, or "" if it is unset, "none" or "0".
 func (s settings) has(key string) string {
 	if v := s[key]; v != "none" && v != "0" {
 		return v
@@ -104,7 +104,7 @@ func (s settings) has(key string) string {
 	return ""
 }
 
-// resolve asks ssh what its configuration says of a destination.
+// resolve returns ssh's configuration for a destination, using ssh -G.
 func (p program) resolve(ctx context.Context, env, options []string, to address) (settings, error) {
 	args := slices.Concat([]string{"-G"}, options, to.args())
 	out, errs, err := p.run(ctx, env, args...)
@@ -145,10 +145,10 @@ func configFile(dir, home string) (string, error) {
 	return path, nil
 }
 
-// quoted makes a path one word for ssh, which knows no escapes in it.
+// quoted quotes a path for ssh's configuration, which has no escape sequences.
 func quoted(path string) string { return `"` + filepath.ToSlash(path) + `"` }
 
-// escaped is a path where ssh expands what follows a percent sign.
+// escaped protects the percent signs in path from expansion by ssh.
 func escaped(path string) string { return strings.ReplaceAll(path, "%", "%%") }
 
 func exists(path string) bool {
@@ -156,14 +156,14 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// options are those that hold for every connection we have ssh make:
+// options returns the options for every connection that ssh makes for this package:
 //
 //	-T -a -x                no terminal, no agent or X11 forwarding
-//	BatchMode               yes when nobody can be asked
+//	BatchMode               yes if the user cannot be prompted
 //	ClearAllForwardings     the user's forwardings are for the user's own sessions
 //	PermitLocalCommand      no, for the same reason
-//	EscapeChar              none: all bytes pass
-//	LogLevel                VERBOSE for a master, so that it can be told how it logged in, else INFO
+//	EscapeChar              none, so that all bytes pass unchanged
+//	LogLevel                VERBOSE for a master, to learn how it authenticated; otherwise INFO
 //	ServerAliveInterval     unless the user has set it
 //	ConnectTimeout          unless the user has set it
 func (b Backend) options(s settings, asks bool, level string) []string {
@@ -172,7 +172,7 @@ func (b Backend) options(s settings, asks bool, level string) []string {
 	if !asks {
 		o = append(o, "-o", "BatchMode=yes")
 	}
-	if alive := s.has("serveraliveinterval"); alive == "" || alive == "300" && s.has("batchmode") == "yes" { // as Debian's ssh has it by itself
+	if alive := s.has("serveraliveinterval"); alive == "" || alive == "300" && s.has("batchmode") == "yes" { // Debian's default in batch mode
 		o = append(o, "-o", fmt.Sprintf("ServerAliveInterval=%d", seconds(b.KeepAlive)), "-o", fmt.Sprintf("ServerAliveCountMax=%d", aliveMisses))
 	}
 	if s.has("connecttimeout") == "" {
@@ -181,10 +181,11 @@ func (b Backend) options(s settings, asks bool, level string) []string {
 	return o
 }
 
-// seconds rounds up, for ssh knows whole seconds only.
+// seconds returns d in seconds, rounded up. ssh accepts only whole seconds.
 func seconds(d time.Duration) int { return int((d + time.Second - 1) / time.Second) }
 
-// environment is what ssh finds: with a socket it asks over that, else it asks nobody.
+// environment returns the environment for ssh. If socket is set, ssh sends its prompts there through the
+// helper self. Otherwise it does not prompt.
 func (p program) environment(self, socket string) []string {
 	env := slices.DeleteFunc(os.Environ(), func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
@@ -195,14 +196,14 @@ func (p program) environment(self, socket string) []string {
 	}
 	env = append(env, "SSH_ASKPASS="+self, "SSH_ASKPASS_REQUIRE=force", askVariable+"="+socket)
 	if p.version.before(requires) && os.Getenv("DISPLAY") == "" {
-		// It asks that way without a terminal, which it has not, and with a
-		// display, which nobody will use.
+		// Older versions use SSH_ASKPASS only if there is no terminal, which is already the case, and
+		// DISPLAY is set. The display is never used.
 		env = append(env, "DISPLAY=:")
 	}
 	return env
 }
 
-// A problem is an error with a class and a cure, see [shell.Problem].
+// problem returns err with a class and a hint. See [shell.Problem].
 func problem(class gat.Class, hint string, err error) error { return shell.Problem(class, hint, err) }
 
 func printable(s string) string { return shell.Printable(s) }

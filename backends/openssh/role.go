@@ -8,26 +8,25 @@ import (
 	"os"
 )
 
-// The variables that tell a program started by ssh what is wanted of it. They hold
-// the path of a socket of the process that started ssh.
+// The environment variables that select the role of a helper started by ssh. Each holds the path of a
+// socket of the process that started ssh.
 const (
 	askVariable   = "ZORILLA_SSH_ASK"
 	relayVariable = "ZORILLA_SSH_RELAY"
 )
 
-// The kinds of prompts, as ssh tells them in SSH_ASKPASS_PROMPT.
+// The kinds of prompts, which ssh indicates in SSH_ASKPASS_PROMPT.
 const (
 	kindQuestion byte = 'q'
 	kindConfirm  byte = 'c' // yes or no
-	kindNotice   byte = 'n' // as long as the user has to do something
+	kindNotice   byte = 'n' // shown while the user has to do something
 )
 
-const maxPrompt = 4 << 10 // bytes of a prompt or an answer
+const maxPrompt = 4 << 10 // maximum bytes in a prompt or an answer
 
-// Role does what a program that [Backend.Self] names has to do when ssh
-// starts it: to ask for ssh, or to be the connection that ssh speaks over. It
-// reports whether that is what this process was started for, and then
-// the status to exit with. Call it before anything else.
+// Role runs the helper for which ssh starts the program named by [Backend.Self]. The helper either passes
+// on one of ssh's prompts or relays ssh's connection. Role returns the exit status and reports whether
+// this process was started as such a helper. Call it before anything else.
 func Role() (status int, played bool) {
 	if path := os.Getenv(relayVariable); path != "" && len(os.Args) == 1 {
 		return exit(relay(path, os.Stdin, os.Stdout)), true
@@ -45,7 +44,8 @@ func Role() (status int, played bool) {
 	return 0, false
 }
 
-// exit turns an error into an exit status. Whom it would be told knows already.
+// exit converts an error to an exit status. It prints nothing, because the process that started ssh
+// already knows of the failure.
 func exit(err error) int {
 	if err != nil {
 		return 1
@@ -53,7 +53,7 @@ func exit(err error) int {
 	return 0
 }
 
-// askOver passes a prompt of ssh's on and prints the answer.
+// askOver sends one of ssh's prompts to the socket at path and writes the answer to out.
 func askOver(path string, kind byte, prompt string, out io.Writer) error {
 	conn, err := net.Dial("unix", path)
 	if err != nil {

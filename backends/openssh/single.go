@@ -17,10 +17,12 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// failStatus is ssh's own exit status; a command's may be the same.
+// failStatus is the exit status of ssh when it fails itself. A remote command may exit with the same
+// status.
 const failStatus = 255
 
-// singleLine makes a connection for each session. It breaks with none of them.
+// singleLine makes a separate connection for each session. The failure of a session does not break the
+// line.
 type singleLine struct {
 	p       program
 	to      address
@@ -33,7 +35,7 @@ type singleLine struct {
 	cut  chan struct{}
 }
 
-// openSingle tries whether ssh logs in.
+// openSingle checks that ssh can log in, and returns a login that uses a singleLine.
 func (b Backend) openSingle(ctx context.Context, p program, t gat.Target, to address) (gat.Login, error) {
 	dir, err := newDir()
 	if err != nil {
@@ -107,7 +109,7 @@ func (n *singleLine) session() *singleSession {
 // A singleSession is an ssh process.
 type singleSession struct {
 	line *singleLine
-	log  string // where ssh writes its own words
+	log  string // file to which ssh writes its own messages
 	over chan struct{}
 
 	streams
@@ -115,7 +117,7 @@ type singleSession struct {
 	mu     sync.Mutex
 	cmd    *exec.Cmd
 	closed bool
-	said   string // ssh's own words, when it is over
+	said   string // contents of log, set when ssh has exited
 }
 
 // Exec implements [shell.Session].
@@ -130,7 +132,7 @@ func (s *singleSession) begin(command string, flags ...string) error {
 	if s.closed {
 		return net.ErrClosed
 	}
-	s.closed = true // unless it begins
+	s.closed = true // reset below if ssh starts
 	args := slices.Concat(s.line.options, flags, []string{"-E", s.log}, s.line.to.args(), []string{command})
 	cmd := exec.Command(s.line.p.path, args...)
 	cmd.Env = s.line.env
@@ -188,7 +190,7 @@ func (s *singleSession) Why() error {
 	return explain(s.said, s.line.to, false)
 }
 
-// Kill implements [shell.Session]: ssh passes no signals on.
+// Kill implements [shell.Session]. It returns false, because ssh does not forward signals.
 func (s *singleSession) Kill() bool { return false }
 
 // Close implements [shell.Session].

@@ -6,10 +6,10 @@ import (
 	"os"
 )
 
-// streams are our ends of the pipes that a command has as its standard streams. They
-// are the part of [shell.Session] that moves bytes.
+// streams holds this process's ends of the pipes for a command's standard streams. It implements the I/O
+// methods of [shell.Session].
 type streams struct {
-	in, out, errs *os.File // nil until begun
+	in, out, errs *os.File // nil until the command has started
 }
 
 // newStreams makes the pipes. It returns the command's ends, too: standard input, output
@@ -46,7 +46,7 @@ func (r stderr) Read(p []byte) (int, error) { return end(r.s.errs.Read(p)) }
 func (s *streams) Write(p []byte) (int, error) {
 	n, err := s.in.Write(p)
 	if err != nil {
-		err = io.EOF // as of a channel that is closed
+		err = io.EOF // like a closed SSH channel
 	}
 	return n, err
 }
@@ -58,7 +58,7 @@ func (s *streams) CloseWrite() error {
 	return nil
 }
 
-// end makes a pipe that is closed one that has nothing more.
+// end converts the error of reading a closed pipe to io.EOF.
 func end(n int, err error) (int, error) {
 	if errors.Is(err, os.ErrClosed) {
 		err = io.EOF

@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Prefix is what a program's name has before the scheme that it serves.
+// Prefix is the part of a plugin's program name that precedes its scheme.
 const Prefix = "zorilla-backend-"
 
 // The defaults of [Backend].
@@ -25,16 +25,16 @@ const (
 	defaultAnswer = time.Minute
 )
 
-// maxQuestions is how much one login may ask the user.
+// maxQuestions is the maximum number of questions that one login may ask the user.
 const maxQuestions = 10
 
-// Backend reaches sites by one program.
+// Backend reaches sites through one plugin program.
 type Backend struct {
 	Scheme string
-	Path   string // of the program
+	Path   string // path of the program
 
-	Start  time.Duration // for its first line; 0 means defaultStart
-	Answer time.Duration // for any answer but those to open, read, write and wait; 0 means defaultAnswer
+	Start  time.Duration // timeout for the program's greeting; 0 means 10 s
+	Answer time.Duration // timeout for answers except to open, read, write and wait; 0 means 1 minute
 
 	kind gat.Kind
 }
@@ -64,8 +64,8 @@ func Locate(scheme string) string {
 	return ""
 }
 
-// askKind reads the program's greeting. A program that fails is taken for a shell; the login
-// will report its error.
+// askKind returns the kind of site that the program's greeting announces. A program that fails is assumed
+// to be a shell, and the login reports its error later.
 func (b Backend) askKind() gat.Kind {
 	l, err := b.start(context.Background())
 	if err != nil {
@@ -82,13 +82,13 @@ func (b Backend) askKind() gat.Kind {
 	return gat.Kind{Queue: b.Scheme, NoShell: true}
 }
 
-// Kind returns what [Find] has learnt.
+// Kind returns the kind of site that [Find] determined.
 func (b Backend) Kind() gat.Kind { return b.kind }
 
 // Schemes returns the one scheme.
 func (b Backend) Schemes() []string { return []string{b.Scheme} }
 
-// Check accepts every URL: what it means is the program's business, which says so at the login.
+// Check accepts every URL. The program interprets the URL and reports any problem at login.
 func (b Backend) Check(*url.URL) error { return nil }
 
 // Open starts the program and has it log in.
@@ -129,7 +129,7 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	return l, nil
 }
 
-// open has the program log in, and puts its questions to the user.
+// open asks the program to log in, and passes its questions on to the user.
 func (l *login) open(ctx context.Context, t gat.Target) error {
 	const op = "log in"
 	c, err := l.begin(ctx, op)

@@ -16,8 +16,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// cloud is the ability to start instances. Each method of [iaas.Cloud] is a request with its
-// argument under "with", and an answer with its "result".
+// cloud is the login of a program that can start instances. Each method of [iaas.Cloud] sends a request
+// with its argument under "with", and reads the answer's "result".
 type cloud struct{ *login }
 
 func callCloud[Result any](ctx context.Context, c cloud, op gat.Op, with any) (r Result, err error) {
@@ -69,7 +69,8 @@ func (c cloud) Remove(ctx context.Context, things []iaas.Thing) error {
 // thingID matches identifiers that are safe as names of hosts and files.
 var thingID = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
 
-// checkThings refuses odd identifiers, and makes tags printable: others in the account can write them.
+// checkThings rejects unsafe IDs and makes tags printable, because other users of the account can write
+// them.
 func checkThings(things []iaas.Thing) error {
 	for i := range things {
 		t := &things[i]
@@ -83,7 +84,7 @@ func checkThings(things []iaas.Thing) error {
 	return nil
 }
 
-// ServeCloud is the program's side of the protocol, for a cloud. It returns when in ends.
+// ServeCloud implements the plugin's side of the protocol for a cloud. It returns at the end of in.
 func ServeCloud(ctx context.Context, in io.Reader, out io.Writer, open func(context.Context, *url.URL) (iaas.Cloud, error)) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -137,7 +138,7 @@ func serveCloud(ctx context.Context, c iaas.Cloud, q request) answer {
 }
 
 func serveCall[With, Result any](ctx context.Context, q request, call func(context.Context, With) (Result, error)) answer {
-	ctx, cancel := context.WithTimeout(ctx, defaultAnswer*9/10) // an error is better than the end of the login
+	ctx, cancel := context.WithTimeout(ctx, defaultAnswer*9/10) // fail before the client's timeout ends the login
 	defer cancel()
 	var with With
 	var result Result

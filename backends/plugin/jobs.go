@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// idsAtOnce is how many jobs one request is about.
+// idsAtOnce is the maximum number of jobs in one request.
 const idsAtOnce = 1000
 
 // Submit starts jobs.
@@ -24,7 +24,7 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 	return a.IDs, err
 }
 
-// Status reports what the program knows of jobs.
+// Status returns the jobs' states as the program reports them.
 func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, error) {
 	const op = "status"
 	all := make([]gat.JobStatus, 0, len(ids))
@@ -64,7 +64,7 @@ func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 	})
 }
 
-// parts does something with as many identifiers at once as a request has.
+// parts validates ids and calls do with batches of at most idsAtOnce.
 func (l *login) parts(ids []gat.JobID, do func([]gat.JobID) error) error {
 	for _, id := range ids {
 		if err := id.Validate(); err != nil {

@@ -18,31 +18,31 @@ import (
 )
 
 const (
-	maxCalls = 4096            // requests without an answer
-	leave    = 3 * time.Second // for a program to end when its input has
-	last     = time.Second     // for the last words of one that is over
+	maxCalls = 4096            // maximum number of unanswered requests
+	leave    = 3 * time.Second // time for a program to exit after its input is closed
+	last     = time.Second     // time to read the remaining output of a program that exited
 	maxWords = 4 << 10         // bytes of standard error that are kept
 )
 
-// login is a program that runs. It has no abilities but jobs: see runner and files.
+// login is a running plugin program. It handles only jobs; runner and files add the other abilities.
 type login struct {
 	name    string
-	limit   time.Duration // for an answer
-	host    gat.Login     // what the program runs in
+	limit   time.Duration // timeout for an answer
+	host    gat.Login     // the local login that runs the program
 	process gat.Process
 	words   words
 
-	greeted chan greeting // has the first line
-	lines   chan []byte   // to the program
+	greeted chan greeting // receives the program's first line
+	lines   chan []byte   // lines to write to the program
 	exited  chan struct{} // closed when the program ended
-	status  int           // its exit status then
+	status  int           // exit status; valid once exited is closed
 	done    chan struct{}
-	wg      sync.WaitGroup // what follow has started
+	wg      sync.WaitGroup // counts the goroutines that follow has started
 
 	mu     sync.Mutex
 	closed bool
-	err    error // why the login is over
-	number int64 // of the newest call
+	err    error // why the login ended
+	number int64 // ID of the newest call
 	calls  map[int64]*call
 }
 
@@ -51,8 +51,8 @@ type call struct {
 	id      int64
 	op      gat.Op
 	answers chan answer
-	stays   bool // it begins what is to be closed
-	left    bool // nobody waits any more
+	stays   bool // the call opens a stream, which must be closed
+	left    bool // the caller has stopped waiting
 }
 
 // start starts the program.
@@ -79,11 +79,12 @@ func (b Backend) start(ctx context.Context) (*login, error) {
 	return l, nil
 }
 
-// follow reads what the program writes, until it ends or is wrong, and ends it.
+// follow reads the program's output until the program exits or violates the protocol, and then stops the
+// program.
 func (l *login) follow() {
 	defer close(l.done)
 	defer l.wg.Wait()
-	defer l.host.Close() // ends the others, too
+	defer l.host.Close() // also unblocks the other goroutines
 	over := make(chan struct{})
 	defer close(over)
 	heard := make(chan struct{})
@@ -95,12 +96,12 @@ func (l *login) follow() {
 		l.status, _ = l.process.Wait()
 		close(l.exited)
 		wait(over, last)
-		l.process.Close() // what it has left running may hold its output open
+		l.process.Close() // its background processes may hold its output open
 	})
 	l.wg.Go(func() { l.write(over) })
 
 	greeted, err := l.read()
-	// It ends by itself, and what it runs with it, unless it hangs.
+	// At the end of its input the program stops its commands and exits, unless it hangs.
 	l.process.Stdin().Close()
 	l.wg.Go(func() { _, _ = io.Copy(io.Discard, l.process.Stdout()) })
 	ended := wait(l.exited, leave)
@@ -117,7 +118,7 @@ func (l *login) follow() {
 	l.fail(err)
 }
 
-// wait reports whether something happened within a limit.
+// wait reports whether the channel what is closed within limit.
 func wait(what <-chan struct{}, limit time.Duration) bool {
 	select {
 	case <-what:
@@ -127,7 +128,7 @@ func wait(what <-chan struct{}, limit time.Duration) bool {
 	}
 }
 
-// write sends lines to the program until it is over.
+// write sends lines to the program until over is closed.
 func (l *login) write(over <-chan struct{}) {
 	for {
 		select {
@@ -144,7 +145,7 @@ func (l *login) write(over <-chan struct{}) {
 	}
 }
 
-// read takes the program's lines, and returns what ended that.
+// read handles the program's output lines, and returns the error that stopped it.
 func (l *login) read() (greeted bool, err error) {
 	in := bufio.NewReaderSize(l.process.Stdout(), 64<<10)
 	for {
@@ -171,7 +172,7 @@ func (l *login) read() (greeted bool, err error) {
 	}
 }
 
-// readLine reads a line of at most maxLine bytes. A last one without an end is none.
+// readLine reads a line of at most maxLine bytes. It discards a final line that has no newline.
 func readLine(in *bufio.Reader) ([]byte, error) {
 	var line []byte
 	for {
@@ -189,7 +190,7 @@ func readLine(in *bufio.Reader) ([]byte, error) {
 	}
 }
 
-// answered gives an answer to whoever waits for it.
+// answered delivers an answer to the call that is waiting for it.
 func (l *login) answered(a answer) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -214,7 +215,7 @@ func (l *login) answered(a answer) error {
 	}
 }
 
-// fail notes why the login is over, unless that is known, and ends the program.
+// fail records why the login ended, unless a reason is already known, and kills the program.
 func (l *login) fail(err error) {
 	l.mu.Lock()
 	if !l.closed && l.err == nil {
@@ -245,7 +246,7 @@ func (l *login) greeting(ctx context.Context, limit time.Duration) (greeting, er
 	}
 }
 
-// begin makes a call, which is to be exchanged.
+// begin registers a new call. The caller then passes it to exchange.
 func (l *login) begin(ctx context.Context, op gat.Op) (*call, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, shell.Classified(op, "", err)
@@ -264,8 +265,8 @@ func (l *login) begin(ctx context.Context, op gat.Op) (*call, error) {
 	return c, nil
 }
 
-// exchange sends a request of a call and waits for what the program says to it. When
-// there is no word within the limit, the login is over; 0 means no limit.
+// exchange sends a request for c and waits for the program's response. If none arrives within limit, the
+// login ends. A limit of 0 means no limit.
 func (l *login) exchange(ctx context.Context, c *call, q request, limit time.Duration) (answer, error) {
 	q.ID = c.id
 	line, err := json.Marshal(q)
@@ -295,7 +296,7 @@ func (l *login) exchange(ctx context.Context, c *call, q request, limit time.Dur
 			c.left = true
 			l.mu.Unlock()
 			select {
-			case a := <-c.answers: // it came at the same time
+			case a := <-c.answers: // the answer arrived together with the cancellation
 				return l.result(c, a)
 			default:
 			}
@@ -304,7 +305,7 @@ func (l *login) exchange(ctx context.Context, c *call, q request, limit time.Dur
 	}
 }
 
-// result makes an error of an answer that is one.
+// result returns a, together with the error that it contains, if any.
 func (l *login) result(c *call, a answer) (answer, error) {
 	if a.Error == nil {
 		return a, nil
@@ -321,7 +322,7 @@ func (l *login) call(ctx context.Context, op gat.Op, q request, limit time.Durat
 	return l.exchange(ctx, c, q, limit)
 }
 
-// endedError is the error of what cannot be done as the login is over.
+// endedError returns the error for an operation on a login that has ended.
 func (l *login) endedError(op gat.Op) error {
 	if err := l.Err(); err != nil {
 		return shell.Classified(op, "", err)
@@ -337,7 +338,7 @@ func (l *login) Err() error {
 	return l.err
 }
 
-// Close ends the program's input, by which it ends, and kills it if it does not.
+// Close closes the program's input, which tells it to exit, and kills it if it does not.
 func (l *login) Close() error {
 	l.mu.Lock()
 	l.closed = true
@@ -349,7 +350,7 @@ func (l *login) Close() error {
 	return nil
 }
 
-// words are the last bytes that a program wrote for people.
+// words retains the last maxWords bytes of a program's standard error.
 type words struct {
 	mu   sync.Mutex
 	text []byte
@@ -363,7 +364,7 @@ func (w *words) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// last returns the last lines, as one.
+// last returns the last three non-blank lines, joined into one.
 func (w *words) last() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -14,10 +14,11 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// version is that of the protocol. It changes when a program that is right would no longer be.
+// version is the protocol's version. It changes whenever a correct plugin would otherwise stop being
+// correct.
 const version = 1
 
-// Limits of what a program may write.
+// Limits on a program's output.
 const (
 	maxLine  = 4 << 20 // bytes of a line
 	maxPiece = 1 << 20 // bytes of content in one answer
@@ -42,32 +43,32 @@ type request struct {
 	ID int64  `json:"id"`
 	Do string `json:"do,omitempty"`
 
-	Site   string `json:"site,omitempty"` // open
+	Site   string `json:"site,omitempty"` // for open
 	URL    string `json:"url,omitempty"`
-	Answer string `json:"answer,omitempty"` // to a question
+	Answer string `json:"answer,omitempty"` // the user's answer to a question
 
-	Argv []text `json:"argv,omitempty"` // submit, run
+	Argv []text `json:"argv,omitempty"` // for submit and run
 	Env  []text `json:"env,omitempty"`
 	Dir  text   `json:"dir,omitempty"`
 
-	Name      string     `json:"name,omitempty"` // submit
+	Name      string     `json:"name,omitempty"` // for submit
 	Count     int        `json:"count,omitempty"`
 	Stdin     []byte     `json:"stdin,omitempty"`
 	Output    text       `json:"output,omitempty"`
 	Files     []file     `json:"files,omitempty"`
 	Resources *resources `json:"resources,omitempty"`
 
-	Jobs []gat.JobID `json:"jobs,omitempty"` // status, cancel
+	Jobs []gat.JobID `json:"jobs,omitempty"` // for status and cancel
 
-	Path  text        `json:"path,omitempty"` // get, put
+	Path  text        `json:"path,omitempty"` // for get and put
 	Paths []text      `json:"paths,omitempty"`
 	Mode  fs.FileMode `json:"mode,omitempty"`
 
-	Of     int64  `json:"of,omitempty"` // read, write, wait, close: the request that began it
+	Of     int64  `json:"of,omitempty"` // for read, write, wait and close: ID of the request that opened the stream
 	Stream string `json:"stream,omitempty"`
 	Data   []byte `json:"data,omitempty"`
 
-	With json.RawMessage `json:"with,omitempty"` // of a cloud
+	With json.RawMessage `json:"with,omitempty"` // argument of a cloud request
 }
 
 type file struct {
@@ -92,7 +93,7 @@ type resources struct {
 	Native     []string `json:"native,omitempty"`
 }
 
-// submission is a job as the program is asked for it.
+// submission returns the submit request for spec.
 func submission(spec gat.JobSpec) request {
 	q := request{
 		Do: "submit", Name: spec.Name, Count: max(spec.Count, 1), Stdin: spec.Stdin, Output: text(spec.Stderr),
@@ -110,18 +111,18 @@ func submission(spec gat.JobSpec) request {
 	return q
 }
 
-// An answer is what the program says to the request with the same ID.
+// An answer is the program's response to the request with the same ID.
 type answer struct {
 	ID     int64       `json:"id"`
 	Error  *fault      `json:"error"`
-	Ask    string      `json:"ask"` // a question for the user, not yet the answer
+	Ask    string      `json:"ask"` // a question for the user; the final answer follows later
 	Secret bool        `json:"secret"`
 	Jobs   []jobState  `json:"jobs"`
 	IDs    []gat.JobID `json:"ids"`
 	Data   []byte      `json:"data"`
 	Exit   *int        `json:"exit"`
 
-	Result json.RawMessage `json:"result"` // of a cloud
+	Result json.RawMessage `json:"result"` // result of a cloud request
 }
 
 type fault struct {
@@ -149,7 +150,7 @@ func readGreeting(line []byte) (greeting, error) {
 	return g, nil
 }
 
-// readAnswer reads any other line.
+// readAnswer parses and validates any line after the greeting.
 func readAnswer(line []byte) (answer, error) {
 	var a answer
 	if err := decode(line, &a); err != nil {
@@ -180,7 +181,7 @@ func decode(line []byte, to any) error {
 	return nil
 }
 
-// shown is the beginning of a text from the program.
+// shown truncates text from the program for use in an error message.
 func shown(s string) string {
 	if len(s) > maxShown {
 		return strings.ToValidUTF8(s[:maxShown], "") + "..."
@@ -197,14 +198,14 @@ func parseState(text string) (gat.State, bool) {
 	return gat.Unknown, false
 }
 
-// parseClass reads the class of an error; one that is not known is permanent.
+// parseClass parses the class of an error. An unknown class counts as Permanent.
 func parseClass(text string) gat.Class {
 	classes := []gat.Class{gat.Permanent, gat.Transient, gat.Denied, gat.NotFound, gat.Invalid}
 	return classes[max(0, slices.IndexFunc(classes, func(c gat.Class) bool { return c.String() == text }))]
 }
 
-// A text is an argument, a variable or a path: any bytes. One that is no UTF-8 is written as
-// half a surrogate pair, \udc80 to \udcff, as Python's surrogateescape has it.
+// A text is an argument, a variable or a path, which may contain any bytes. A byte that is not valid UTF-8
+// is encoded as a lone surrogate, \udc80 to \udcff, as in Python's surrogateescape.
 type text string
 
 func texts(list []string) []text {

@@ -12,11 +12,11 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// piece is how much content one request takes along.
+// piece is the maximum number of content bytes in one request.
 const piece = 256 << 10
 
-// A stream is what the program keeps open for us: a command, or a file that is read or
-// written. Its context ends with it.
+// A stream is a running command or an open file in the plugin program. Its context is cancelled when it is
+// closed.
 type stream struct {
 	l     *login
 	op    gat.Op
@@ -46,8 +46,8 @@ func (l *login) stream(ctx context.Context, op gat.Op, q request) (*stream, erro
 	return s, nil
 }
 
-// drop has the program forget a stream: it kills a command that runs, and removes what is
-// there of a file that is not whole.
+// drop asks the program to close a stream. The program kills a running command and removes an incompletely
+// written file.
 func (l *login) drop(id int64) {
 	const op = "close"
 	_, _ = l.call(context.Background(), op, request{Do: op, Of: id}, l.limit)
@@ -59,13 +59,13 @@ func (s *stream) read(of string) ([]byte, error) {
 	return a.Data, err
 }
 
-// write gives the next piece; an empty one is the end.
+// write sends the next piece. An empty piece marks the end.
 func (s *stream) write(b []byte) error {
 	_, err := s.l.call(s.ctx, s.op, request{Do: "write", Of: s.id, Data: b}, 0)
 	return err
 }
 
-// runner is the ability to run commands.
+// runner implements [gat.Runner] for a login.
 type runner struct{ l *login }
 
 // Run starts a command.
@@ -98,7 +98,7 @@ func (p *process) Close() error {
 	return nil
 }
 
-// wait waits for the exit status. That of a command that was closed is not waited for.
+// wait returns the command's exit status. It returns an error without waiting if the stream was closed.
 func (s *stream) wait() (int, error) {
 	a, err := s.l.call(s.ctx, s.op, request{Do: "wait", Of: s.id}, 0)
 	if err == nil && a.Exit == nil {
@@ -126,7 +126,7 @@ func (in input) Write(b []byte) (int, error) {
 
 func (in input) Close() error { return in.s.write(nil) }
 
-// output is one of the two that a command has.
+// output reads a command's standard output or standard error, or a file.
 type output struct {
 	s  *stream
 	of string
@@ -153,7 +153,7 @@ func (o *output) Read(b []byte) (int, error) {
 	return 0, o.err
 }
 
-// files is the ability to move files.
+// files implements [gat.Files] for a login.
 type files struct{ l *login }
 
 // Put writes a file.

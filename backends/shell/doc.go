@@ -1,16 +1,13 @@
-// Package shell makes a login of any connection over which a host executes
-// commands: it runs commands, starts and follows jobs, and moves files. What makes the
-// connection is a [Line] of a few methods; an SSH library is one, the system's
-// ssh program another.
+// Package shell builds a login on any connection over which a host executes commands. The login runs
+// commands, starts and monitors jobs, and transfers files. The connection is a [Line], which has only a
+// few methods. An SSH library provides one implementation and the system's ssh program another.
 //
-// The one rule to know: no text of ours or of the user's ever meets the login
-// shell. The host is asked to execute one constant string that reads the same
-// in every shell and starts /bin/sh on a script that follows on standard input
-// (see [Exec]). The script marks where the command's own output begins with a
-// random nonce on both streams, so that whatever start files print is dropped and the
-// command's bytes pass exactly. No terminal is ever requested.
+// The account's login shell never interprets text from this package or from the user. The host is asked to
+// execute one constant string, which means the same in every shell and runs /bin/sh on a script that
+// follows on standard input (see [Exec]). The script prints a random nonce on both output streams to mark
+// where the command's own output begins. Anything that startup files print is therefore dropped, and the
+// command's output passes unchanged. No terminal is ever requested.
 //
-// A host needs /bin/sh, dd, printf and cat, nothing of ours. The package makes
-// no connection, asks nobody anything, and does not try again by itself except
-// for a free session slot on a connection.
+// A host needs only /bin/sh, dd, printf and cat; nothing has to be installed. The package makes no
+// connections and never prompts the user. It retries only to get a free session slot on a connection.
 package shell

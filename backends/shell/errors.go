@@ -11,8 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// A fault is an error with a class and a hint that does not know its operation
-// yet.
+// A fault is an error that has a class and a hint but no operation yet.
 type fault struct {
 	class gat.Class
 	hint  string
@@ -27,8 +26,9 @@ func Problem(class gat.Class, hint string, err error) error {
 	return &fault{class, hint, err}
 }
 
-// Classified makes err the [gat.Error] of an operation, with the class and hint of
-// the [Problem] in it. Without one it is permanent, unless time or the connection ended.
+// Classified converts err to the [gat.Error] of an operation, with the class and hint of the [Problem] in
+// it. Without a Problem, the class is Transient for a timeout, a cancellation or a broken connection, and
+// Permanent otherwise.
 func Classified(op gat.Op, url string, err error) error {
 	e := &gat.Error{Class: gat.Permanent, Op: op, URL: url, Err: err}
 	if f, ok := errors.AsType[*fault](err); ok {
@@ -39,13 +39,14 @@ func Classified(op gat.Op, url string, err error) error {
 	return e
 }
 
-// Broken reports whether err says that the connection is gone.
+// Broken reports whether err indicates a lost connection.
 func Broken(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.ECONNRESET) ||
 		errors.Is(err, syscall.EPIPE) || errors.Is(err, io.ErrClosedPipe) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
-// Printable makes text from elsewhere fit to show, on one line of some 200 bytes.
+// Printable makes untrusted text safe to display. It replaces control characters and truncates the text to
+// one line of about 200 bytes.
 func Printable(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if r < ' ' || r == 0x7f || (r >= 0x80 && r < 0xa0) {

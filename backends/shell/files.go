@@ -21,15 +21,15 @@ import (
 )
 
 const (
-	sftpGreeting = 5 * time.Second  // for the subsystem to say its version
-	sftpIdle     = 10 * time.Second // an idle subsystem is closed, for it takes a session
-	stopGrace    = 2 * time.Second  // for a transfer to end by itself and clean up
+	sftpGreeting = 5 * time.Second  // timeout for the subsystem to send its version
+	sftpIdle     = 10 * time.Second // idle time after which the subsystem is closed to free its session
+	stopGrace    = 2 * time.Second  // time for a cancelled transfer to end and clean up
 )
 
-// errNoSFTP says that files go through the shell.
+// errNoSFTP means that files must be transferred through the shell.
 var errNoSFTP = errors.New("the server has no usable sftp")
 
-// transfers is a login's way to move files: sftp while it works.
+// transfers holds a login's sftp client, which is used for files if it works.
 type transfers struct {
 	mu      sync.Mutex
 	without bool // sftp was tried and does not work
@@ -39,8 +39,8 @@ type transfers struct {
 	idle    *time.Timer
 }
 
-// sftp returns the login's sftp client, starting it if there is none, and what
-// to call when done with it.
+// sftp returns the login's sftp client, starting it if necessary, and a function to call when done with
+// it.
 func (l *Login) sftp(ctx context.Context) (*sftp.Client, func(), error) {
 	t := &l.files
 	t.mu.Lock()
@@ -69,7 +69,8 @@ func (l *Login) sftp(ctx context.Context) (*sftp.Client, func(), error) {
 	}, nil
 }
 
-// drop forgets the client and closes its channel; with idle set, only when nobody uses it.
+// drop discards client and closes its channel. If idle is set, it does so only when the client has no
+// users.
 func (t *transfers) drop(client *sftp.Client, idle bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -79,8 +80,8 @@ func (t *transfers) drop(client *sftp.Client, idle bool) {
 	}
 }
 
-// startSFTP starts the subsystem. Start files that print spoil it, and then
-// its greeting is garbage or does not come.
+// startSFTP starts the subsystem. Shell startup files that print output break it: its greeting is then
+// garbled or never arrives.
 func (l *Login) startSFTP(ctx context.Context) error {
 	return l.patiently(ctx, func() error {
 		s, err := l.open(ctx)
@@ -100,7 +101,7 @@ func (l *Login) startSFTP(ctx context.Context) error {
 		}
 		s.Close()
 		if errors.Is(err, ErrRefused) {
-			<-over // its slot is free
+			<-over // wait until the session's slot is free
 			return err
 		}
 		if lost := l.Lost(nil); lost != nil {
@@ -114,7 +115,7 @@ func (l *Login) startSFTP(ctx context.Context) error {
 	})
 }
 
-// greetSFTP starts the subsystem in a session and hears its greeting.
+// greetSFTP starts the subsystem in a session and reads its greeting.
 func greetSFTP(ctx context.Context, s Session) (*sftp.Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, sftpGreeting)
 	defer cancel()
@@ -131,8 +132,8 @@ func greetSFTP(ctx context.Context, s Session) (*sftp.Client, error) {
 	return client, err
 }
 
-// Put writes a file in one step: under a temporary name beside it, with its mode
-// from the start, then renamed. On failure the temporary file is removed.
+// Put writes a file atomically. It creates a temporary file beside the destination, sets the mode, and
+// renames the file. On failure the temporary file is removed.
 func (l *Login) Put(ctx context.Context, name string, mode fs.FileMode, r io.Reader) error {
 	if err := checkPath(name); err != nil {
 		return l.Fault(gat.OpPut, err)
@@ -149,8 +150,8 @@ func (l *Login) put(ctx context.Context, name string, mode fs.FileMode, r io.Rea
 	var client *sftp.Client
 	var done func()
 	err := errNoSFTP
-	// Over sftp a file is made before its mode can be set. What is private
-	// goes through the shell, which has a umask.
+	// sftp creates a file before its mode can be set. Private files therefore go through the shell, which
+	// can set a umask.
 	if mode&0o077 != 0 {
 		client, done, err = l.sftp(ctx)
 	}
@@ -198,8 +199,8 @@ func (l *Login) putSFTP(ctx context.Context, c *sftp.Client, name, tmp string, m
 	return c.Rename(tmp, name)
 }
 
-// diskFull is err, or says that the disk is full when that is behind a failure
-// that sftp has no better word for.
+// diskFull returns err, annotated if a full disk caused it. sftp reports a full disk only as a generic
+// failure.
 func diskFull(c *sftp.Client, name string, err error) error {
 	status, ok := errors.AsType[*sftp.StatusError](err)
 	if !ok || status.FxCode() != sftp.ErrSSHFxFailure {
@@ -214,7 +215,8 @@ func diskFull(c *sftp.Client, name string, err error) error {
 	return err
 }
 
-// bound ends the use of c a little after ctx ends, even if the server stalls.
+// bound closes c stopGrace after ctx ends, so that a stalled server cannot block the caller. The caller
+// calls release when it is done with c.
 func (l *Login) bound(ctx context.Context, c *sftp.Client) (release func()) {
 	finished := make(chan struct{})
 	unwatch := context.AfterFunc(ctx, func() {
@@ -234,7 +236,7 @@ func (l *Login) bound(ctx context.Context, c *sftp.Client) (release func()) {
 
 // bounded reads until ctx ends.
 type bounded struct {
-	ctx context.Context // of the call that reads
+	ctx context.Context // context of the call that reads
 	r   io.Reader
 }
 
@@ -245,8 +247,8 @@ func (b *bounded) Read(p []byte) (int, error) {
 	return b.r.Read(p)
 }
 
-// putShell needs cat, chmod, mv and wc only. The end of input may mean that the
-// connection broke, so the host does not rename before we agree on the length.
+// putShell writes a file using only cat, chmod, mv and wc. The end of the input could also mean a broken
+// connection, so the file is renamed only after its length has been verified.
 func (l *Login) putShell(ctx context.Context, name, tmp string, mode fs.FileMode, r io.Reader) (err error) {
 	sent := &counting{r: &bounded{ctx, r}}
 	remove := func() {
@@ -254,7 +256,7 @@ func (l *Login) putShell(ctx context.Context, name, tmp string, mode fs.FileMode
 		defer cancel()
 		_, _ = l.sh(ctx, "rm -f "+shellquote.Word(tmp), nil) // best effort: the caller reports the first error
 	}
-	// A broken connection closes standard output too: then printf fails.
+	// If the connection breaks, standard output is closed too, so printf fails.
 	body := fmt.Sprintf("LC_ALL=C; export LC_ALL; umask 077; t=%s\n"+
 		`trap 'rm -f "$t"; exit 1' HUP INT TERM PIPE`+"\n"+
 		`cat >"$t" && chmod %04o "$t" && n=$(wc -c <"$t") && printf '%%s\n' "$n" || { rm -f "$t"; exit 1; }`, shellquote.Word(tmp), mode)
@@ -336,12 +338,12 @@ func (l *Login) getSFTP(ctx context.Context, c *sftp.Client, name string, w io.W
 	return err
 }
 
-// errEnough ends a copy that has all it may take.
+// errEnough stops a copy that has reached its limit.
 var errEnough = errors.New("enough")
 
 // limited writes at most left bytes, all when negative, until ctx ends.
 type limited struct {
-	ctx  context.Context // of the call that writes
+	ctx  context.Context // context of the call that writes
 	w    io.Writer
 	left int64
 }
@@ -379,7 +381,7 @@ func (l *Login) getShell(ctx context.Context, name string, w io.Writer, limit in
 		return l.Gone()
 	}
 	if limit == 0 {
-		// Only whether the file can be read is of interest.
+		// The caller only wants to know whether the file can be read.
 		w, limit = io.Discard, 1
 	}
 	_, err = io.Copy(&limited{ctx, w, limit}, p.Stdout())
@@ -399,14 +401,14 @@ func (l *Login) getShell(ctx context.Context, name string, w io.Writer, limit in
 	return nil
 }
 
-// Remove removes files, through the shell: that is one round trip for all.
+// Remove removes files. It uses the shell, which needs only one round trip for many files.
 func (l *Login) Remove(ctx context.Context, names ...string) error {
 	for _, n := range names {
 		if err := checkPath(n); err != nil {
 			return l.Fault(gat.OpRemove, err)
 		}
 	}
-	const most = 64 << 10 // bytes of one command's arguments
+	const most = 64 << 10 // maximum bytes of arguments in one command
 	for len(names) > 0 {
 		n, size := 0, 0
 		for n < len(names) && (n == 0 || size+len(names[n]) < most) {
@@ -428,7 +430,7 @@ func checkPath(name string) error {
 	return nil
 }
 
-// fileError classifies what a server or a shell says of a file.
+// fileError classifies a file error from the sftp server or the shell.
 func fileError(name string, err error) error {
 	if _, ok := errors.AsType[*fault](err); ok {
 		return err

@@ -8,14 +8,14 @@ import (
 )
 
 const (
-	maxNoise = 1 << 20 // bytes dropped while waiting for a frame
-	maxWord  = 64      // bytes behind the nonce
+	maxNoise = 1 << 20 // maximum bytes dropped while waiting for a frame
+	maxWord  = 64      // maximum bytes after the nonce on its line
 )
 
-// errNoise says that a start file prints without end.
+// errNoise is the error for a startup file that prints endlessly.
 var errNoise = fmt.Errorf("start files printed more than %d bytes before the command began", maxNoise)
 
-// errNoFrame says that the stream ended before the frame.
+// errNoFrame is the error for a stream that ended before the frame.
 var errNoFrame = errors.New("the session ended before the command began")
 
 // awaitFrame reads r up to and including the line "NONCE[ word]\n" and drops all before
@@ -61,7 +61,7 @@ func awaitFrame(r io.Reader, n nonce) (word string, rest io.Reader, noise []byte
 	}
 }
 
-// prefixed reads some bytes that were read too early, then the rest.
+// prefixed reads head, which was already consumed from r, and then the rest of r.
 type prefixed struct {
 	head []byte
 	r    io.Reader

@@ -15,19 +15,18 @@ import (
 )
 
 const (
-	maxAnswer = 4 << 20 // bytes a script of ours may answer
-	idsAtOnce = 1000    // identifiers of one round trip
+	maxAnswer = 4 << 20 // maximum bytes of output from one of this package's scripts
+	idsAtOnce = 1000    // maximum job IDs in one round trip
 )
 
-// jobScript holds the shell functions for jobs. A job is a process that leads
-// its own session and outlives ours; nothing of it is kept in a file.
+// jobScript holds the shell functions for jobs. A job is a process that leads its own session and outlives
+// the login. No state of it is stored in a file.
 //
 //go:embed jobs.sh
 var jobScript string
 
-// idForm is PID.START.BOOT: the number of a process, when it started as the
-// host tells it, and the beginning of the host's boot id. A number that is used
-// again thus is another job.
+// idForm matches PID.START.BOOT: the process ID, the start time as the host reports it, and the beginning
+// of the host's boot ID. A reused process ID therefore gives a different job ID.
 var idForm = lazyregexp.New(`^[1-9][0-9]{0,9}\.[A-Za-z0-9_:]{1,64}\.[a-z0-9-]{1,36}$`)
 
 // Submit starts jobs on the host itself, all in one round trip. They lead
@@ -79,7 +78,7 @@ func (l *Login) submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 	return ids, nil
 }
 
-// missing is the part of spec that text calls missing.
+// missing returns the directory or the program of spec, whichever text reports as missing.
 func missing(text string, spec gat.JobSpec) string {
 	if strings.Contains(text, "directory") {
 		return spec.Dir
@@ -87,8 +86,8 @@ func missing(text string, spec gat.JobSpec) string {
 	return spec.Argv[0]
 }
 
-// escape renders data as a word for printf %b, which is a command inside the
-// shell: the data is in no argument list and no file.
+// escape quotes data as an argument for printf %b. Because printf is a shell builtin, the data appears in
+// no argument list and no file.
 func escape(data []byte) string {
 	var b strings.Builder
 	b.WriteByte('\'')
@@ -107,7 +106,7 @@ func escape(data []byte) string {
 // a job that ended is Unknown.
 func (l *Login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, error) {
 	all := make([]gat.JobStatus, len(ids))
-	var at []int // those the host is asked about
+	var at []int // indexes of the valid IDs, which are sent to the host
 	for i, id := range ids {
 		all[i] = gat.JobStatus{ID: id, State: gat.Unknown, Exit: -1}
 		if idForm.MatchString(string(id)) {
@@ -158,8 +157,8 @@ func (l *Login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 	return nil
 }
 
-// sh runs a script of ours with in as its standard input and returns what it prints.
-// A status other than 0 is an error with the last line of its standard error.
+// sh runs a script with in as its standard input and returns its standard output. A status other than 0
+// gives an error with the last line of standard error.
 func (l *Login) sh(ctx context.Context, body string, in io.Reader) (string, error) {
 	return within(ctx, leaveTime, func() (string, error) { return l.run(ctx, body, in) }, nil)
 }
@@ -170,10 +169,10 @@ func (l *Login) run(ctx context.Context, body string, in io.Reader) (string, err
 		return "", err
 	}
 	defer p.Close()
-	go func() { // nothing can interrupt the reader, so nobody waits for it
+	go func() { // reading in cannot be interrupted, so nothing waits for this goroutine
 		if in != nil {
 			if _, err := io.Copy(p.Stdin(), in); err != nil && !errors.Is(err, io.ErrClosedPipe) {
-				p.end(err) // our side failed: the script must not take this for the end
+				p.end(err) // kill the script, which must not mistake the failure for EOF
 				return
 			}
 		}
@@ -203,7 +202,7 @@ func (l *Login) run(ctx context.Context, body string, in io.Reader) (string, err
 	return string(out), err
 }
 
-// unclassified strips the operation that Wait gives to an error.
+// unclassified removes the [gat.Error] in which Wait wraps its errors.
 func unclassified(err error) error {
 	if e, ok := errors.AsType[*gat.Error](err); ok {
 		return e.Err
@@ -211,7 +210,7 @@ func unclassified(err error) error {
 	return err
 }
 
-// An exitError says that a script of ours failed.
+// An exitError reports that one of this package's scripts failed.
 type exitError struct {
 	status int
 	said   string

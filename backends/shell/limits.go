@@ -5,15 +5,14 @@ import (
 	"time"
 )
 
-// Limits are those of a connection to a host. Zero values mean the defaults.
+// Limits holds the limits of a connection to a host. Zero values mean the defaults.
 type Limits struct {
-	// Timeout bounds each step of making a connection, of which there may be several.
-	// The time that a user takes to answer a question is not counted. A ConnectTimeout in
-	// the user's configuration takes its place. Zero means 10 s.
+	// Timeout limits each of the steps of making a connection. Time spent waiting for the user to answer a
+	// prompt does not count. A ConnectTimeout in the user's configuration overrides it. Zero means 10 s.
 	Timeout time.Duration
 
-	// KeepAlive is how often the server is asked for a sign of life; three missing ones
-	// end the login. Zero means 15 s.
+	// KeepAlive is the interval between keepalive requests to the server. The login ends after three go
+	// unanswered. Zero means 15 s.
 	KeepAlive time.Duration
 
 	// Sessions is how many commands and file transfers one login runs at once; more wait.

@@ -17,29 +17,28 @@ import (
 )
 
 const (
-	slotPatience = 5 * time.Second // how long a refused session is tried again
-	killTime     = 2 * time.Second // for the server to say that it passed a signal on
-	lookTime     = time.Second     // for a command that we have ended before it began to say why it did not
-	leaveTime    = 3 * time.Second // for any other conversation that we have ended; longer than killTime and stopGrace
+	slotPatience = 5 * time.Second // how long a refused session is retried
+	killTime     = 2 * time.Second // timeout for the server to confirm a kill request
+	lookTime     = time.Second     // time for a command cancelled before its start to report why it was stuck
+	leaveTime    = 3 * time.Second // time for other cancelled operations to end; longer than killTime and stopGrace
 )
 
 var (
-	// ErrRefused matches errors of a line that say that the server takes no
-	// further session now. It is asked again for a little while.
+	// ErrRefused matches a line's errors when the server accepts no further session at the moment. The
+	// login retries for a short time.
 	ErrRefused = errors.New("the server refuses another session")
 
 	// ErrBroken matches errors of a line whose connection is gone, or about to be.
 	ErrBroken = errors.New("the connection is broken")
 
-	// ErrNoExec matches errors of [Session.Exec] at servers that execute nothing.
+	// ErrNoExec matches errors of [Session.Exec] when the server does not execute commands.
 	ErrNoExec = errors.New("the server refuses to execute commands")
 
-	// errClosed is the cause of what ends because our own side closed it.
+	// errClosed is the cause recorded for a process that this side closed.
 	errClosed = errors.New("the process was closed")
 )
 
-// A Line is an authenticated connection to a host. Its methods may be called
-// at the same time.
+// A Line is an authenticated connection to a host. It is safe for concurrent use.
 type Line interface {
 	// Open asks for a session. Its errors match [ErrRefused], [ErrBroken] or are final.
 	Open(ctx context.Context) (Session, error)
@@ -47,61 +46,60 @@ type Line interface {
 	// Wait returns, with the reason, when the connection is no longer usable.
 	Wait() error
 
-	// Cut ends the connection without a word, which never blocks.
+	// Cut closes the connection without notifying the server. It never blocks.
 	Cut()
 }
 
-// A Session is one conversation with the host (RFC 4254, section 6): reading
-// is the command's standard output, writing its standard input. Reads, writes and the
-// other methods may be called at the same time.
+// A Session is one SSH session with the host (RFC 4254, section 6). Read returns the command's standard
+// output, and Write sends its standard input. All methods may be called concurrently.
 type Session interface {
 	io.ReadWriteCloser
 	CloseWrite() error
 	Stderr() io.Reader
 
-	// Exec has the server execute a command. When the caller is sure that the server does
-	// so, its answer is not waited for. Errors match [ErrNoExec] or are as those of
-	// [Line.Open]; after one that matches [ErrRefused] the session is over.
+	// Exec asks the server to execute a command. If sure is true, the server is known to execute commands
+	// and Exec does not wait for its reply. Errors match [ErrNoExec] or are like those of [Line.Open].
+	// After an error that matches [ErrRefused], the session is over.
 	Exec(command string, sure bool) error
 
 	// Subsystem starts a subsystem in place of a command.
 	Subsystem(name string) error
 
-	// Kill has the server kill the command, and reports whether there is
-	// nothing left to do about it. It may be called after Close.
+	// Kill asks the server to kill the command. It returns false if the caller must kill the command by
+	// other means. It may be called after Close.
 	Kill() bool
 
 	// Wait returns when the session is over.
 	Wait()
 
-	// Status is how the command ended: 128+n by signal n. It is false as long as, and
-	// for ever if, the server does not tell.
+	// Status returns the command's exit status, which is 128+n for signal n. ok is false until the server
+	// reports the status, which it may never do.
 	Status() (status int, ok bool)
 
-	// Why says why the session is over when that is not the command's doing and
-	// the line knows; else nil.
+	// Why returns the reason why the session ended, if the command did not end it and the line knows the
+	// reason. Otherwise it returns nil.
 	Why() error
 }
 
 // Config describes a login. All fields but Signals are required.
 type Config struct {
-	URL      string // for errors
-	Host     string // for errors
-	Sessions int    // open at once; more wait
+	URL      string // used in error messages
+	Host     string // used in error messages
+	Sessions int    // maximum number of open sessions; further ones wait
 
-	// Signals says that the line tells which signal ended a command. If not, the
-	// host's shell stays and tells, as status 128+n.
+	// Signals is true if the line reports which signal ended a command. Otherwise the host's shell waits
+	// for the command and reports signal n as status 128+n.
 	Signals bool
 }
 
-// A Login is one connection and everything done over it. It has the abilities
-// [gat.Runner] and [gat.Files], and starts jobs as processes of the host.
+// A Login is one connection and all operations over it. It implements [gat.Runner] and [gat.Files], and
+// starts jobs as processes on the host.
 type Login struct {
 	cfg  Config
 	line Line
 
 	semaphore chan struct{} // one per session that is open
-	proven    atomic.Bool   // the server executes what it is asked to
+	proven    atomic.Bool   // the server has executed at least one command
 	files     transfers
 
 	wg     sync.WaitGroup
@@ -112,10 +110,10 @@ type Login struct {
 	mu     sync.Mutex
 	err    error
 	closed bool
-	procs  map[*process]struct{} // those that run
+	procs  map[*process]struct{} // the running processes
 }
 
-// New makes a login of a line, which ends with it.
+// New returns a login that uses line. Closing the login cuts the line.
 func New(line Line, cfg Config) *Login {
 	l := &Login{
 		cfg: cfg, line: line,
@@ -144,7 +142,7 @@ func (l *Login) Fault(op gat.Op, err error) error { return Classified(op, l.cfg.
 // Done is closed when the login is no longer usable.
 func (l *Login) Done() <-chan struct{} { return l.done }
 
-// Err says why the login ended; nil while it lives and after Close.
+// Err returns the reason why the login ended. It returns nil while the login is usable and after Close.
 func (l *Login) Err() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -190,7 +188,8 @@ func (l *Login) Fail(err error) {
 	l.line.Cut()
 }
 
-// Spawn runs f in a goroutine that Close waits for, unless the login is closed.
+// Spawn runs f in a goroutine that Close waits for. If the login is closed, it returns false and does not
+// run f.
 func (l *Login) Spawn(f func()) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -201,10 +200,9 @@ func (l *Login) Spawn(f func()) bool {
 	return true
 }
 
-// within does something at the host for as long as ctx lasts. A host may take a command
-// and neither begin it nor let go of it: its disks hang, or a start file does. Such a
-// conversation is left alone when it is not over some time after ctx; it ends with the login, and
-// drop takes what comes of it after all.
+// within calls do and waits for it until grace has passed after the end of ctx. A host may accept a
+// command and then neither start nor release it, because its disks or a startup file hang. within abandons
+// such a call, which ends with the login. If the call succeeds after all, its result is passed to drop.
 func within[T any](ctx context.Context, grace time.Duration, do func() (T, error), drop func(T)) (T, error) {
 	type result struct {
 		value T
@@ -238,8 +236,7 @@ func within[T any](ctx context.Context, grace time.Duration, do func() (T, error
 	}
 }
 
-// Gone says why nothing more can be done over the login. It waits until the
-// login is done.
+// Gone waits until the login has ended and returns the reason.
 func (l *Login) Gone() error {
 	<-l.done
 	if err := l.Err(); err != nil {
@@ -249,7 +246,8 @@ func (l *Login) Gone() error {
 	return Problem(gat.Permanent, "", fmt.Errorf("the login is closed: %w", net.ErrClosed))
 }
 
-// Lost is err, or why the login ended when that is behind it.
+// Lost returns the reason why the login ended if it has ended or err matches [ErrBroken]. Otherwise it
+// returns err.
 func (l *Login) Lost(err error) error {
 	if errors.Is(err, ErrBroken) {
 		return l.Gone()
@@ -298,8 +296,8 @@ func (l *Login) open(ctx context.Context) (Session, error) {
 	return s, nil
 }
 
-// patiently does what needs a session, again for a little while at a server that
-// allows fewer than we do.
+// patiently calls do, which opens a session. It retries for up to slotPatience if the server allows fewer
+// sessions than the login does.
 func (l *Login) patiently(ctx context.Context, do func() error) error {
 	end := time.Now().Add(slotPatience)
 	retry := backoff.Policy{First: 50 * time.Millisecond, Max: time.Second}

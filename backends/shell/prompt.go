@@ -13,9 +13,9 @@ const (
 	maxLines = 48  // lines of a text
 )
 
-// Lines makes text from a server fit to show: its lines without those that are empty,
-// at most 48 of at most 200 characters, with nothing in them that moves a cursor or the
-// direction of writing.
+// Lines splits text from a server into lines that are safe to display. It drops empty lines, truncates
+// lines to 200 characters, and replaces characters that could move the cursor or change the direction of
+// writing. It stops as soon as it has more than 48 lines.
 func Lines(text string) []string {
 	var list []string
 	for l := range strings.Lines(text) {
@@ -44,18 +44,18 @@ func shown(r rune) rune {
 	return '?'
 }
 
-// HintExpired is the cure where [Expired] is true.
+// HintExpired is the hint for an error when [Expired] is true.
 const HintExpired = "log in with ssh in a terminal and choose a new one there; nothing was answered"
 
-// renewal matches what servers say when they want a new password: PAM's modules, those
-// of directories and of one-time codes, whose PIN is such a password. "Will expire" is a
-// warning only, and a new code is none of it.
+// renewal matches messages that demand a new password. It covers PAM's modules, directory services, and
+// one-time code systems, whose PIN counts as a password. It does not match "will expire", which is only a
+// warning, or a request for a new code.
 var renewal = lazyregexp.New(`(?i)\b(new|retype|re-enter)\s+(\S+\s+){0,2}(password|passphrase|pin)\b` +
 	`|\b(must|required to|need to|have to)\s+(\S+\s+){0,2}(change|reset|renew)\s+(\S+\s+){0,2}(password|passphrase|pin)\b` +
 	`|\b(password|passphrase|pin)\s+(has\s+|is\s+)?expired\b|\bexpired\s+(password|passphrase|pin)\b` +
 	`|\b(password|passphrase|pin)\s+change\s+(is\s+)?required\b`)
 
-// Expired tells whether a server that says this wants a new password.
+// Expired reports whether any of a server's messages demands a new password.
 func Expired(texts ...string) bool {
 	return slices.ContainsFunc(texts, func(text string) bool {
 		return renewal.MatchString(strings.Join(Lines(text), " "))

@@ -22,8 +22,8 @@ func (l *Login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	}
 	body := "exec " + words(c.Argv, c.Env)
 	if !l.cfg.Signals {
-		// The shell stays to tell how the command ended, and keeps to itself what
-		// it has to say about signals.
+		// The shell waits for the command in order to report its status. The shell's own messages about
+		// signals are discarded.
 		body = "exec 3>&2 2>/dev/null; (exec " + words(c.Argv, c.Env) + " 2>&3 3>&-); exit $?"
 	}
 	p, err := within(ctx, lookTime, func() (*process, error) { return l.start(ctx, c.Dir, body) }, func(p *process) { p.Close() })
@@ -33,8 +33,8 @@ func (l *Login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	return p, nil
 }
 
-// start runs a shell script at the host, and returns when its first line of
-// output is about to come: the frames have been seen on both streams.
+// start runs a shell script on the host. It returns once the frames have arrived on both streams, so that
+// all further output is the script's.
 func (l *Login) start(ctx context.Context, dir, body string) (p *process, err error) {
 	n := newNonce()
 	script, err := n.render(dir, body)
@@ -63,15 +63,15 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 	fail := func(err error) (*process, error) {
 		p.end(err)
 		if errors.Is(err, ErrRefused) {
-			<-p.ended // its slot is free
+			<-p.ended // wait until the session's slot is free
 		}
 		if ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
 			err = fmt.Errorf("%w: %w", err, context.Cause(ctx))
 		}
 		return nil, err
 	}
-	// The first answer shows that the server executes commands at all. Later
-	// ones are not waited for: that saves a round trip.
+	// The reply to the first Exec shows that the server executes commands at all. Later replies are not
+	// awaited, which saves a round trip.
 	sure := l.proven.Load()
 	err := s.Exec(Exec(len(script)), sure)
 	if errors.Is(err, ErrNoExec) {
@@ -80,7 +80,7 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 	if err == nil {
 		_, err = io.WriteString(s, script)
 	}
-	if err != nil && err != io.EOF { // what was printed before tells more than EOF
+	if err != nil && err != io.EOF { // after EOF, the output so far gives a better error
 		return fail(l.Lost(err))
 	}
 
@@ -94,7 +94,7 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 		var f frame
 		_, p.stderr, f.noise, f.err = awaitFrame(s.Stderr(), n)
 		if f.err != nil && !errors.Is(f.err, errNoFrame) {
-			p.end(f.err) // else the other stream would wait for ever
+			p.end(f.err) // otherwise reading standard output would block forever
 		}
 		stderr <- f
 	})
@@ -125,8 +125,9 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 	return p, nil
 }
 
-// cutOff reports whether a session whose output has ended is over without an exit status. A shell that refuses has
-// one. A connection that breaks ends its sessions before the login knows of that.
+// cutOff reports whether a session whose output has ended is over without an exit status, which indicates
+// a broken connection. A shell that refuses the command does have an exit status. This check is needed
+// because a broken connection ends its sessions before the login notices.
 func (p *process) cutOff() bool {
 	select {
 	case <-p.ended:
@@ -137,7 +138,7 @@ func (p *process) cutOff() bool {
 	}
 }
 
-// unframed says why a command did not begin.
+// unframed returns the error for a command that did not start.
 func (l *Login) unframed(ctx context.Context, cut bool, why, out, errs error, noise []byte) error {
 	err := out
 	if err == nil || errors.Is(err, errNoFrame) && errs != nil {
@@ -160,7 +161,7 @@ func (l *Login) unframed(ctx context.Context, cut bool, why, out, errs error, no
 			return Problem(gat.Denied, "its administrator limits it: ask for one that may run commands",
 				errors.New("the account may only transfer files, and runs no commands"))
 		}
-		if Expired(string(noise)) { // a login by key comes this far
+		if Expired(string(noise)) { // a login by key succeeds even with an expired password
 			return Problem(gat.Denied, "log in with ssh in a terminal and choose a new one",
 				errors.New("the account runs no commands until its password, which has expired, is changed"))
 		}
@@ -172,7 +173,7 @@ func (l *Login) unframed(ctx context.Context, cut bool, why, out, errs error, no
 	return l.Lost(err)
 }
 
-// lastLine is the last line of text that says something, fit to show.
+// lastLine returns the last non-blank line of text, made printable.
 func lastLine(text []byte) string {
 	s := strings.TrimSpace(string(text))
 	if i := strings.LastIndexByte(s, '\n'); i >= 0 {
@@ -185,7 +186,7 @@ func lastLine(text []byte) string {
 type process struct {
 	l       *Login
 	s       Session
-	release func() // gives back what the session took
+	release func() // frees the session's slot
 	pid     atomic.Int64
 	unwatch func() bool
 
@@ -195,7 +196,7 @@ type process struct {
 	ended chan struct{} // closed when the session is over
 
 	mu    sync.Mutex
-	cause error // why we ended it
+	cause error // why this side ended the process
 }
 
 // follow waits for the end of the session.
@@ -233,8 +234,8 @@ func (w stdin) Close() error {
 	return nil
 }
 
-// Wait returns how the command ended. What was not read stays readable, but a
-// command that has more than 2 MiB unread does not go on.
+// Wait waits for the command to end and returns its exit status. Unread output remains readable, but a
+// command with more than 2 MiB of unread output blocks.
 func (p *process) Wait() (int, error) {
 	<-p.ended
 	p.mu.Lock()
@@ -251,7 +252,7 @@ func (p *process) Wait() (int, error) {
 	return -1, p.l.Fault(gat.OpRun, Problem(gat.Transient, "", errors.New("the server does not say how the command ended")))
 }
 
-// Close ends the conversation and has the server kill the command.
+// Close asks the server to kill the command and closes the session.
 func (p *process) Close() error {
 	p.end(errClosed)
 	return nil
@@ -266,15 +267,15 @@ func (p *process) end(cause error) {
 			return
 		default:
 		}
-		if _, ok := p.s.Status(); ok { // only its output is left
+		if _, ok := p.s.Status(); ok { // the command has exited; only its output remains
 			p.s.Close()
 			return
 		}
 		p.mu.Lock()
 		p.cause = cause
 		p.mu.Unlock()
-		// Servers kill the whole process group, but not all do it: then the
-		// pid that came with the frame is used.
+		// Most servers kill the whole process group on request. For the others, the pid from the frame is
+		// killed with a separate command.
 		if !p.l.Spawn(func() {
 			killed := make(chan bool, 1)
 			p.l.Spawn(func() {
@@ -306,7 +307,7 @@ func (l *Login) kill(pid int) {
 	if err != nil {
 		return
 	}
-	// It takes no slot: what it ends has one and waits for it.
+	// This session takes no slot, because the process that it kills holds one and waits for it.
 	s, err := l.line.Open(ctx)
 	if err != nil {
 		return

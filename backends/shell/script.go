@@ -10,7 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
-// maxScript bounds a script in bytes: systems take no longer argument lists.
+// maxScript is the maximum size of a script in bytes. Operating systems do not accept longer argument
+// lists.
 const maxScript = 2 << 20
 
 // Exec returns the text that a server is asked to execute, for a script of n
@@ -21,32 +22,32 @@ func Exec(n int) string {
 	return fmt.Sprintf(`exec /bin/sh -c 'eval "$(dd iflag=fullblock bs=%[1]d count=1 2>/dev/null || dd bs=1 count=%[1]d 2>/dev/null)"'`, n)
 }
 
-// A nonce marks where a command's own output begins. The script holds its
-// halves apart, so that a shell that echoes its input (set -v, set -x) does not forge it.
+// A nonce marks where a command's own output begins. The script contains it in two separate halves, so
+// that a shell that echoes its input (set -v, set -x) cannot print it by accident.
 type nonce string
 
 func newNonce() nonce { return nonce(rand.Text()) }
 
-// frame renders the lines that print the nonce, with a word behind it on standard output.
+// frame returns the commands that print the nonce on both streams. On standard output, word follows the
+// nonce.
 func (n nonce) frame(word string) string {
 	a, b := n[:len(n)/2], n[len(n)/2:]
 	return fmt.Sprintf("printf '%%s%%s %%s\\n' %s %s %s; printf '%%s%%s\\n' %s %s >&2", a, b, word, a, b)
 }
 
-// prologue has the shell not echo what it reads, and closes copies of the standard
-// streams that a login shell leaves open (that of BSD csh does): a job that lives on
-// would have them too, and the server would wait for it.
+// prologue turns off the shell's echo and closes copies of the standard streams that a login shell leaves
+// open, as BSD csh does. A background job would inherit those copies, and the server would wait for the
+// job to close them.
 const prologue = "{ set +vx; } 2>/dev/null\nexec 3>&- 4>&- 5>&- 6>&- 7>&- 8>&- 9>&-\n"
 
-// render writes the script that goes to dir, prints the frames and runs body.
-// When it cannot go to dir the word behind the nonce is "-" and the shell's words
-// follow on standard error.
+// render returns the script that changes to dir, prints the frames and runs body. If cd fails, the word
+// after the nonce is "-" and the shell's error message follows on standard error.
 func (n nonce) render(dir, body string) (string, error) {
 	var b strings.Builder
 	b.WriteString(prologue)
 	if dir != "" {
 		if !strings.HasPrefix(dir, "/") {
-			dir = "./" + dir // neither an option nor looked for in CDPATH
+			dir = "./" + dir // so that cd neither reads an option nor searches CDPATH
 		}
 		fmt.Fprintf(&b, "cd %s >/dev/null 2>&1 || { %s; cd %s >/dev/null; exit 126; }\n", shellquote.Word(dir), n.frame("-"), shellquote.Word(dir))
 	}
@@ -64,7 +65,7 @@ func (n nonce) render(dir, body string) (string, error) {
 	return s, nil
 }
 
-// words renders a valid command as words that can follow exec.
+// words returns a validated command as a quoted command line that can follow exec.
 func words(argv, env []string) string {
 	dash := strings.HasPrefix(argv[0], "-")
 	for _, kv := range env {
@@ -73,7 +74,7 @@ func words(argv, env []string) string {
 	if len(env) == 0 && !dash {
 		return shellquote.Join(argv)
 	}
-	// env(1) rather than export: names a shell does not take pass too.
+	// Unlike export, env(1) also accepts names that are not valid shell identifiers.
 	w := "env "
 	if dash {
 		w += "-- "

@@ -9,19 +9,19 @@ import (
 	"time"
 )
 
-// spareAfter is how long a server refuses sessions before a further connection is
-// made: one that has just ended may still be counted.
+// spareAfter is how long a server must refuse sessions before a further connection is made. The server may
+// still be counting a session that has just ended.
 const spareAfter = 300 * time.Millisecond
 
-// Spares are further connections to a server that allows fewer sessions on one
-// than are needed (MaxSessions 1 allows a single command at a time). They are
-// made one after the other and kept until the login ends, and must be such that nobody is
-// asked again. Methods may be called at the same time.
+// Spares holds further connections to a server that allows fewer sessions per connection than the login
+// needs. With MaxSessions 1, for example, a connection runs a single command at a time. Spares are made
+// one at a time and stay open until the login ends. Making one must not prompt the user. Spares is safe
+// for concurrent use.
 type Spares[C comparable] struct {
-	again     func(context.Context) (C, error) // makes one; nil when none may be made
+	again     func(context.Context) (C, error) // makes a connection; nil if none may be made
 	end       func(C)
 	most      int
-	semaphore chan struct{} // held while a session is looked for
+	semaphore chan struct{} // held while Use searches for a free connection
 
 	mu   sync.Mutex
 	cut  bool
@@ -31,21 +31,23 @@ type Spares[C comparable] struct {
 	since time.Time
 }
 
-// NewSpares returns none, which become at most so many. A connection is made by
-// again and ended by end, which does not block; again is nil when none may be made.
+// NewSpares returns an empty set that grows to the given maximum number of connections. The function again
+// makes a connection, and is nil if none may be made. The function end closes a connection and must not
+// block.
 func NewSpares[C comparable](most int, again func(context.Context) (C, error), end func(C)) *Spares[C] {
 	return &Spares[C]{again: again, end: end, most: most, semaphore: make(chan struct{}, 1)}
 }
 
-// Served notes that the login's own connection took a session.
+// Served records that the login's own connection accepted a session.
 func (s *Spares[C]) Served() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.since = time.Time{}
 }
 
-// Use calls use with another connection, after the login's own was refused a session,
-// until one is not. It returns what use does for the last, or refused when there is no other.
+// Use is called when the login's own connection has refused a session. It calls use with each spare
+// connection, and then with a new one, until one is not refused. It returns the result of the last call,
+// or refused if no connection is available.
 func (s *Spares[C]) Use(ctx context.Context, refused error, use func(C) error) error {
 	s.mu.Lock()
 	if s.since.IsZero() {
@@ -68,7 +70,7 @@ func (s *Spares[C]) Use(ctx context.Context, refused error, use func(C) error) e
 		case err == nil:
 			return nil
 		case errors.Is(err, ErrBroken):
-			s.drop(c) // the login itself may be well
+			s.drop(c) // the login's own connection may still work
 		case !errors.Is(err, ErrRefused):
 			return err
 		}
@@ -104,7 +106,7 @@ func (s *Spares[C]) drop(c C) {
 	s.end(c)
 }
 
-// add keeps a connection, unless all have been ended.
+// add adds c to the set. After Close, it closes c instead and returns false.
 func (s *Spares[C]) add(c C) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -116,7 +118,7 @@ func (s *Spares[C]) add(c C) bool {
 	return true
 }
 
-// Close ends all of them and never blocks.
+// Close closes all spare connections. It never blocks.
 func (s *Spares[C]) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -15,9 +15,8 @@ import (
 // maxJumps bounds the chain of jump hosts in a URL.
 const maxJumps = 8
 
-// An endpoint is one SSH server and the user to be there. As it is written the user
-// and the port may be missing, and the host may be a name that only the user's
-// configuration knows; see [hop].
+// An endpoint is one SSH server and the user to log in as. Before the configuration is applied, the user
+// and the port may be missing, and the host may be an alias from the user's configuration. See [hop].
 type endpoint struct {
 	user string // empty means as configured, else the local user's name
 	host string // name or address, without brackets
@@ -37,14 +36,14 @@ func (e endpoint) String() string {
 	return e.user + "@" + host
 }
 
-// An address is what a URL says.
+// An address is a parsed ssh URL.
 type address struct {
 	endpoint
 	jumps    []endpoint
 	identity string // path of a key; empty means as configured
 }
 
-// parseURL takes a URL apart. Its errors say what to write instead.
+// parseURL parses an ssh URL. Its errors say what to write instead.
 func parseURL(u *url.URL) (address, error) {
 	const form = "write ssh://[user@]host[:port]"
 	var a address
@@ -145,7 +144,8 @@ func parseEndpoint(s string) (endpoint, error) {
 	return makeEndpoint(name, host, port)
 }
 
-// makeEndpoint checks the parts: they appear in commands that errors tell users to type.
+// makeEndpoint validates the parts and returns the endpoint. The parts are restricted because they appear
+// in commands that error messages suggest.
 func makeEndpoint(name, host, port string) (endpoint, error) {
 	if n, err := strconv.ParseUint(port, 10, 16); port != "" && (err != nil || n == 0) {
 		return endpoint{}, fmt.Errorf("the port %q is not a number from 1 to 65535", port)
@@ -177,8 +177,7 @@ func cutLast(s, sep string) (before, after string, ok bool) {
 	return s[:i], s[i+len(sep):], true
 }
 
-// redact renders a URL for messages, with any password taken out and the
-// options of no interest left in.
+// redact formats a URL for messages. It hides any password and leaves the options in.
 func redact(u *url.URL) string {
 	if u == nil {
 		return ""

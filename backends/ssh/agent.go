@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	agentTime = 2 * time.Second  // to connect to the agent and list its keys
-	touchTime = 60 * time.Second // to sign: the user may have to confirm or touch a device
+	agentTime = 2 * time.Second  // timeout to connect to the agent and list its keys
+	touchTime = 60 * time.Second // timeout to sign; the user may have to confirm or touch a device
 )
 
-// agentKeys lists the keys of the agent, nil when there is none. An agent that does not
-// answer is done without; the error then says why.
+// agentKeys returns the keys of the agent at path, or nil if there is no agent. An agent that does not
+// respond is skipped, and the errors give the reason.
 func agentKeys(path string) ([]*key, []error) {
 	if path == "" {
 		path = os.Getenv("SSH_AUTH_SOCK")
@@ -52,7 +52,7 @@ func agentKeys(path string) ([]*key, []error) {
 	return keys, errs
 }
 
-// agentSign has the agent sign. The user may have to confirm.
+// agentSign asks the agent to sign data. The user may have to confirm.
 func (k *key) agentSign(ctx context.Context, data []byte, algorithm string) (*gossh.Signature, error) {
 	ctx, cancel := context.WithTimeout(ctx, touchTime)
 	defer cancel()

@@ -10,14 +10,15 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/ssh/sshconfig"
 )
 
-// ciphers lists the authenticated ciphers first, the cheap ones before.
+// ciphers lists the ciphers in order of preference: authenticated ones first, and cheaper ones first
+// within each group.
 var ciphers = [...]string{
 	gossh.CipherAES128GCM, gossh.CipherChaCha20Poly1305, gossh.CipherAES256GCM,
 	gossh.CipherAES128CTR, gossh.CipherAES192CTR, gossh.CipherAES256CTR,
 }
 
-// algorithms fills in what is offered to a server: what is sound, in our order, and
-// after that what old servers need and the user's configuration allows, such as by
+// algorithms sets the algorithms that config offers to a server. The secure ones come first. They are
+// followed by those that old servers need, if the user's configuration allows them, for example with
 // HostKeyAlgorithms +ssh-rsa.
 func algorithms(config *gossh.ClientConfig, host sshconfig.Host) {
 	config.Ciphers = ciphers[:]
@@ -44,7 +45,8 @@ func algorithms(config *gossh.ClientConfig, host sshconfig.Host) {
 	}
 }
 
-// allowing says how to allow what a server wants and we know but do not offer.
+// allowing returns a hint on how to enable an algorithm that the server requires and that is supported but
+// not offered by default.
 func allowing(host string, neg *gossh.AlgorithmNegotiationError) string {
 	old := gossh.InsecureAlgorithms()
 	keyword, known := "Ciphers", old.Ciphers

@@ -13,23 +13,22 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// manyKeys is how many keys offered make a server hang up that allows few
-// (MaxAuthTries of sshd_config(5)), the request without one included.
+// manyKeys is the number of offered keys after which a strict server disconnects (MaxAuthTries of
+// sshd_config(5)). The server also counts the initial request without a key.
 const manyKeys = 5
 
-// An authentication offers each key once, one by one, and then
-// lets the user answer what the server asks.
+// An authentication offers each key once, one by one, and then lets the user answer the server's prompts.
 type authentication struct {
-	ctx   context.Context // of the call that authenticates, which outlives it; ends also when the server hangs up
-	call  context.Context // the same without that: an unlocked key is of use whatever the server does
+	ctx   context.Context // derived from call; also ends when the server disconnects
+	call  context.Context // the caller's context, for unlocking keys, which is useful even after a disconnect
 	ring  *keyring
 	end   endpoint
 	clock *alarm
 
 	at      int      // index of the next key
-	tried   []string // what became of each key
-	allowed []string // methods the server would take
-	partial bool     // the server took a key and wants more
+	tried   []string // the outcome for each key
+	allowed []string // methods that the server would accept
+	partial bool     // the server accepted a key and requires another method
 	signed  *key     // the key that signed last; nil if none has
 	factors
 }
@@ -74,8 +73,8 @@ func (t *authentication) nextKey() gossh.AuthMethod {
 	return nil
 }
 
-// An offer is a key on offer to a server. It signs only after the server said
-// that it takes the key, so a passphrase is asked for a key that is of use only.
+// An offer is a key that is being offered to a server. It signs only after the server has accepted the
+// key, so the user is prompted only for the passphrase of a useful key.
 type offer struct {
 	t   *authentication
 	k   *key
@@ -100,7 +99,7 @@ func (o *offer) SignWithAlgorithm(rand io.Reader, data []byte, algorithm string)
 	return sig, nil
 }
 
-// failure says why the server did not let us in.
+// failure returns the error that explains why authentication failed.
 func (t *authentication) failure(ctx context.Context, timedOut bool, err error) error {
 	at := "authenticate as " + t.end.user + " at " + t.end.addr()
 	if ctx.Err() != nil {
@@ -110,7 +109,7 @@ func (t *authentication) failure(ctx context.Context, timedOut bool, err error) 
 		return fmt.Errorf("%s: %w", at, t.stopped)
 	}
 	text := err.Error()
-	switch { // never Transient once somebody has typed: who is asked again should have wanted it
+	switch { // never Transient after the user has typed, because a retry would prompt again
 	case t.typed > 0 && strings.Contains(text, "unexpected message type 60"): // SSH_MSG_USERAUTH_PASSWD_CHANGEREQ
 		return fmt.Errorf("%s: %w", at, expiry())
 	case t.answered && timedOut:
@@ -148,11 +147,11 @@ func (t *authentication) failure(ctx context.Context, timedOut bool, err error) 
 	return problem(gat.Denied, key, fmt.Errorf("%s: permission denied: %s", at, tried))
 }
 
-// farewell matches what a server says when it ends a connection (RFC 4253, section
-// 11.1), in the words of the SSH library.
+// farewell matches the SSH library's error text for a server's disconnect message (RFC 4253, section
+// 11.1).
 var farewell = lazyregexp.New(`ssh: disconnect, reason \d+: "?(.*?)"?$`)
 
-// disconnectReason is what a server said at the end of a login, without the library's words.
+// disconnectReason extracts the server's disconnect message from the library's error text.
 func disconnectReason(text string) string {
 	if m := farewell.FindStringSubmatch(text); m != nil {
 		text = m[1]
@@ -160,7 +159,7 @@ func disconnectReason(text string) string {
 	return printable(text)
 }
 
-// offered says which keys were tried and which could not be.
+// offered describes which keys were tried and which could not be used.
 func (t *authentication) offered() string {
 	_, notes := t.ring.list()
 	tried := "no key was found (the agent, ~/.ssh/id_rsa, id_ecdsa, id_ed25519)"
@@ -179,12 +178,12 @@ func (t *authentication) offered() string {
 	return tried
 }
 
-// how says by what right the login was made, in a few words.
+// how briefly describes how the login was authenticated.
 func (t *authentication) how(h *hop, k *verifier) string {
 	var parts []string
 	switch {
 	case t.signed == nil:
-	case t.signed.path == "": // a certificate or a key of the agent, whose name says so
+	case t.signed.path == "": // a certificate or an agent's key; its name shows which
 		parts = append(parts, t.signed.name)
 	default:
 		parts = append(parts, "key "+t.signed.name)

@@ -16,9 +16,9 @@ import (
 // Backend logs in to SSH servers. The zero value is ready to use and safe for
 // concurrent use.
 type Backend struct {
-	// Limits are those of each connection. Its steps are to connect, and to greet and
-	// exchange keys; authentication gets three times as long. Any byte from the server is
-	// a sign of life.
+	// Limits apply to each connection. Timeout applies separately to connecting and to the greeting and
+	// key exchange. Authentication gets three times as long. Any byte from the server counts as an answer
+	// to a keepalive.
 	shell.Limits
 
 	// Agent is the path of the agent's socket; "none" means no agent. Empty
@@ -28,15 +28,15 @@ type Backend struct {
 	// Config resolves the user's ssh configuration.
 	Config sshconfig.Resolver
 
-	// Shared is what logins share beyond one site, such as keys that the user has
-	// unlocked. Nil means that each login has its own.
+	// Shared holds state that the logins of several sites share, such as keys that the user has unlocked.
+	// Nil means that each login has its own.
 	Shared *Shared
 }
 
 // Schemes returns "ssh".
 func (Backend) Schemes() []string { return []string{"ssh"} }
 
-// Check reports what is wrong with u.
+// Check returns an error if u is not a valid ssh URL.
 func (Backend) Check(u *url.URL) error {
 	if _, err := parseURL(u); err != nil {
 		return &gat.Error{Class: gat.Invalid, Op: "read", URL: redact(u), Err: err}
@@ -96,7 +96,7 @@ func (b Backend) open(ctx context.Context, t gat.Target, a address) (*login, err
 	return newLogin(c, redact(t.URL), links), nil
 }
 
-// through is the error of a login to h by way of a host that did let us in.
+// through wraps the error of a login to h through last, a jump host at which the login succeeded.
 func through(h *hop, last endpoint, err error) error {
 	if errors.Is(err, gat.ErrForwarding) {
 		return fmt.Errorf("%s: %s lets us in, but not through: %w", h, last, err)

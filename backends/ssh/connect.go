@@ -16,14 +16,14 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// readAhead is how much is taken from the network at once. The SSH library
-// reads 4 KiB and a packet of 32 KiB by turns, which costs two system calls each.
+// readAhead is the size of the network read buffer. Without it, the SSH library alternates between reading
+// 4 KiB and the rest of a 32 KiB packet, which costs two system calls per packet.
 const readAhead = 256 << 10
 
 // A connector makes connections with the credentials of one login.
 type connector struct {
 	backend  Backend // with its defaults filled in
-	home     string  // holds .ssh
+	home     string  // the directory that contains .ssh
 	identity string  // the one key that the URL names, or empty
 	target   gat.Target
 	shared   *Shared
@@ -32,18 +32,18 @@ type connector struct {
 // A link is one authenticated connection to an SSH server.
 type link struct {
 	end    endpoint
-	how    string // by what right the login was made
+	how    string // describes how the login was authenticated
 	client *gossh.Client
 	wire   *wire
-	again  func(context.Context) (*link, error) // makes another; nil when the user was asked for more than a key
+	again  func(context.Context) (*link, error) // makes another link; nil if the user had to answer a server's prompt
 }
 
-// dial opens a connection from the server onwards.
+// dial opens a connection from the server to address.
 func (k *link) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	return k.client.DialContext(ctx, network, address)
 }
 
-// close cuts the connection without a word, which never blocks.
+// close closes the connection without notifying the server. It never blocks.
 func (k *link) close() {
 	k.wire.Close()
 }
@@ -55,12 +55,12 @@ func closeLinks(links []*link) {
 	}
 }
 
-// A wire is a network connection that reads ahead and counts what it receives.
+// A wire is a network connection with a read buffer and a count of received bytes.
 type wire struct {
 	net.Conn
 	r        *bufio.Reader
 	received atomic.Uint64 // bytes
-	ended    func()        // called when nothing more comes
+	ended    func()        // called when a read fails or reaches EOF
 	once     sync.Once
 	err      error
 }
@@ -90,8 +90,8 @@ func (c counter) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// An alarm closes a connection when a step takes longer than its bound. Its
-// clock stands still while the user is being asked something.
+// An alarm closes a connection when a step exceeds its timeout. It is paused while the user is being
+// prompted.
 type alarm struct {
 	mu    sync.Mutex
 	timer *time.Timer
@@ -136,7 +136,7 @@ func (a *alarm) pause() (resume func()) {
 	}
 }
 
-// stop ends the alarm and reports whether it rang.
+// stop cancels the alarm and reports whether it had fired.
 func (a *alarm) stop() bool {
 	a.timer.Stop()
 	a.mu.Lock()
@@ -144,8 +144,8 @@ func (a *alarm) stop() bool {
 	return a.rang
 }
 
-// connect makes a connection to a server, exchanges keys and authenticates, with one
-// connection from dial and one authentication, whatever comes of it.
+// connect connects to a server, exchanges keys and authenticates. It dials and authenticates only once,
+// whatever the outcome.
 func (c *connector) connect(ctx context.Context, h *hop, dial gat.DialFunc) (*link, error) {
 	d := c.shared.server(h.addr())
 	if err := d.acquire(ctx, c.target.Pause); err != nil {
@@ -156,7 +156,7 @@ func (c *connector) connect(ctx context.Context, h *hop, dial gat.DialFunc) (*li
 	return k, err
 }
 
-// handshake is connect, once the semaphore has room for it.
+// handshake does the work of connect, after the server's semaphore has been acquired.
 func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*link, error) {
 	dialCtx, cancel := context.WithTimeout(ctx, h.timeout)
 	var conn net.Conn
@@ -170,14 +170,14 @@ func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*
 	if err != nil {
 		return nil, err
 	}
-	// Nobody is asked on behalf of a server that has gone.
+	// Prompts are cancelled when the server disconnects.
 	asking, hungUp := context.WithCancelCause(ctx)
 	defer hungUp(nil)
 	w := newWire(conn, func() { hungUp(errHungUp) })
 	clock := newAlarm(h.timeout, func() { w.Close() })
 	unwatch := context.AfterFunc(ctx, func() { w.Close() })
 
-	// What the callbacks saw tells the steps of a failed handshake apart.
+	// The state that the callbacks record shows at which step a handshake failed.
 	verifier, err := c.verifier(ctx, h, clock)
 	if err != nil {
 		clock.stop()
@@ -236,7 +236,7 @@ func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*
 	return nil, greetError(ctx, h, timedOut, err)
 }
 
-// foreign is an error with text of a server's in it, made fit to show.
+// foreign wraps an error that contains text from a server, and makes that text safe to display.
 type foreign struct{ error }
 
 func (f *foreign) Error() string { return strings.Join(lines(f.error.Error()), " ") }

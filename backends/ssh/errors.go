@@ -16,8 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// errTimeout says that one step took longer than its bound; the step's name
-// is in the error that wraps it.
+// errTimeout is the error for a step that exceeded its timeout. The wrapping error names the step.
 var errTimeout = errors.New("timed out")
 
 // problem gives err a class and a hint, which may be empty.
@@ -26,13 +25,13 @@ func problem(class gat.Class, hint string, err error) error { return shell.Probl
 // classified makes err the [gat.Error] of an operation.
 func classified(op gat.Op, url string, err error) error { return shell.Classified(op, url, err) }
 
-// broken reports whether err says that the connection is gone.
+// broken reports whether err indicates a lost connection.
 func broken(err error) bool { return shell.Broken(err) }
 
-// printable makes text from elsewhere fit to show.
+// printable makes untrusted text safe to display.
 func printable(s string) string { return shell.Printable(s) }
 
-// dialError says why no connection to e could be made.
+// dialError classifies the error of a failed connection to e.
 func dialError(ctx context.Context, e endpoint, err error) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("connect to %s: %w", e.addr(), context.Cause(ctx))
@@ -64,7 +63,8 @@ func dialError(ctx context.Context, e endpoint, err error) error {
 	return problem(gat.Transient, "", fmt.Errorf("%s: %w", at, err))
 }
 
-// worded is an error in words of ours, which say all that those of its cause do.
+// worded is an error whose message replaces that of its cause, because it already contains the same
+// information.
 type worded struct {
 	text  string
 	cause error
@@ -73,7 +73,7 @@ type worded struct {
 func (w worded) Error() string { return w.text }
 func (w worded) Unwrap() error { return w.cause }
 
-// forwardError says why a server would not connect to e for us.
+// forwardError classifies a server's refusal to forward a connection to e.
 func forwardError(e endpoint, err *gossh.OpenChannelError) error {
 	msg := strings.ToLower(err.Message)
 	at := "connect to " + e.addr()
@@ -94,7 +94,7 @@ func forwardError(e endpoint, err *gossh.OpenChannelError) error {
 	return problem(gat.Transient, "", fmt.Errorf("%s: %w", at, err))
 }
 
-// greetError says why no secure channel came about on an open connection.
+// greetError classifies a failure of the greeting or the key exchange on an open connection.
 func greetError(ctx context.Context, h *hop, timedOut bool, err error) error {
 	at := "greet " + h.addr()
 	if ctx.Err() != nil {
@@ -118,5 +118,5 @@ func greetError(ctx context.Context, h *hop, timedOut bool, err error) error {
 	return problem(gat.Transient, "", fmt.Errorf("%s: %w", at, err))
 }
 
-// errNotGreeted says that a server hung up on us before anything else.
+// errNotGreeted is the error for a server that disconnected before its greeting.
 var errNotGreeted = errors.New("the connection was closed")

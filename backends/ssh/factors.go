@@ -14,17 +14,17 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Bounds on what a server may ask during one login. Servers have theirs: OpenSSH's
-// sshd takes six wrong answers and two minutes.
+// Limits on a server's prompts during one login. Servers have their own limits: OpenSSH's sshd allows six
+// wrong answers and two minutes.
 const (
-	maxWrong     = 6               // answers to one question, the first included
-	maxRounds    = 32              // requests of keyboard-interactive, those without a question included
-	maxQuestions = 8               // of one request
-	maxSaid      = 24              // lines of the server's that are shown with one question
-	confirmTime  = 2 * time.Minute // for a server's word on an answer: the user may have to confirm on a telephone
+	maxWrong     = 6               // attempts to answer one question, including the first
+	maxRounds    = 32              // keyboard-interactive requests, including those without a question
+	maxQuestions = 8               // questions in one request
+	maxSaid      = 24              // lines of server text shown with one question
+	confirmTime  = 2 * time.Minute // timeout for the server's verdict; the user may have to confirm on a phone
 )
 
-// errHungUp is why a question is withdrawn whose server has gone.
+// errHungUp is the cause of a prompt that is cancelled because the server disconnected.
 var errHungUp = errors.New("the server closed the connection while it waited for an answer")
 
 const (
@@ -32,23 +32,22 @@ const (
 	hintWrong  = "codes are good for a few seconds and once; some servers lock an account after several wrong answers: log in with ssh first"
 )
 
-// factors is what a server wanted in one login besides keys, and what came of it.
+// factors is the state of the authentication methods other than keys during one login.
 type factors struct {
-	stage int  // steps of the login that the server has taken
-	tries int  // exchanges of keyboard-interactive in this stage
-	asked bool // the one under way had a question
-	mute  bool // the server refuses keyboard-interactive without a question
-	gave  int  // passwords typed
-	typed int  // answers of this stage, to no avail so far
+	stage int  // number of methods that the server has accepted
+	tries int  // keyboard-interactive exchanges in this stage
+	asked bool // the current exchange had a question
+	mute  bool // the server failed keyboard-interactive without asking a question
+	gave  int  // number of passwords typed
+	typed int  // answers in this stage, none of them accepted so far
 
-	answered bool // something was typed
+	answered bool // the user has typed something
 	rounds   int
-	said     []string // what it said when it asked nothing
-	stopped  error    // why we went no further
+	said     []string // server text to show with the next question
+	stopped  error    // why this side gave up
 }
 
-// factor picks what the user has to do next. No method means that nothing is left
-// to try.
+// factor returns the next interactive method, or nil if none is left to try.
 func (t *authentication) factor(c *gossh.ClientAuthContext) (gossh.AuthMethod, error) {
 	f := &t.factors
 	if n := len(c.PartialSuccessMethods); n > f.stage {
@@ -66,16 +65,16 @@ func (t *authentication) factor(c *gossh.ClientAuthContext) (gossh.AuthMethod, e
 		f.asked = false
 		return gossh.KeyboardInteractive(t.challenge), nil
 	case slices.Contains(c.AllowedMethods, "password") && f.gave == 0:
-		// It is asked for again within the method: an error that is no refusal,
-		// such as the wish for a new password, then ends the login.
+		// Retries happen inside the method, so that an error other than a rejection, such as a demand for
+		// a new password, ends the login.
 		return gossh.RetryableAuthMethod(gossh.PasswordCallback(t.password), maxWrong), nil
 	}
 	return nil, nil
 }
 
-// challenge answers one request of keyboard-interactive (RFC 4256): the SSH library
-// calls it. What the server says is shown to the user and never acted upon, but for
-// one thing: a new password is not chosen here.
+// challenge answers one keyboard-interactive request (RFC 4256). The SSH library calls it. The server's
+// text is shown to the user and is not interpreted, except that a demand for a new password ends the
+// login.
 func (t *authentication) challenge(name, instruction string, questions []string, echos []bool) ([]string, error) {
 	f := &t.factors
 	t.prompted()
@@ -119,15 +118,15 @@ func (t *authentication) password() (string, error) {
 	return answer, nil
 }
 
-// prompted notes that this login cannot be made again without the user.
+// prompted reports to the caller that this login cannot be repeated without the user.
 func (t *authentication) prompted() {
 	if t.ring.prompted != nil {
 		t.ring.prompted(t.ctx)
 	}
 }
 
-// put puts one question of the server's to the user. Nothing of a server looks like
-// a question of ours: its lines are marked, and the question has the server's name.
+// put asks the user one of the server's questions. The server's lines are marked and the question carries
+// the server's name, so that a server cannot imitate one of this program's own prompts.
 func (t *authentication) put(question string, secret, again bool) (string, error) {
 	words := lines(question)
 	if len(words) == 0 {
@@ -158,7 +157,7 @@ func (t *authentication) put(question string, secret, again bool) (string, error
 	refused, classified := errors.AsType[*gat.Error](err)
 	switch {
 	case errors.Is(context.Cause(t.ctx), errHungUp):
-		// One that nobody has seen yet may be put again.
+		// A question that was never shown may be retried.
 		if classified && refused.Class == gat.Transient {
 			return "", problem(gat.Transient, "", fmt.Errorf("%w: %w", errHungUp, refused.Err))
 		}
@@ -173,7 +172,7 @@ func (t *authentication) put(question string, secret, again bool) (string, error
 	return "", t.nobody(err)
 }
 
-// nobody is the error of a question that could not be put.
+// nobody returns the error for a question that the user could not be asked.
 func (t *authentication) nobody(err error) error {
 	wants := "the server asks for a password or a code"
 	if tried := t.offered(); tried != "" && t.stage == 0 {
@@ -182,7 +181,7 @@ func (t *authentication) nobody(err error) error {
 	return problem(gat.Denied, hintNobody, fmt.Errorf("%s: %w", wants, err))
 }
 
-// stop ends the login for a reason of ours.
+// stop abandons the login with err, unless it was already abandoned. It returns the first such error.
 func (t *authentication) stop(err error) error {
 	if t.stopped == nil {
 		t.stopped = err
@@ -194,8 +193,8 @@ func expiry() error {
 	return problem(gat.Denied, shell.HintExpired, errors.New("the password has expired: the server asks for a new one"))
 }
 
-// expired tells whether a server wants a new password.
+// expired reports whether a server's messages demand a new password.
 func expired(texts ...string) bool { return shell.Expired(texts...) }
 
-// lines makes text from a server fit to show.
+// lines splits text from a server into lines that are safe to display.
 func lines(text string) []string { return shell.Lines(text) }

@@ -13,21 +13,21 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// A hop is an SSH server with what the user's configuration says of it. Its
-// endpoint is complete: the host is the name or address to connect to.
+// A hop is an SSH server together with the user's configuration for it. Its endpoint is complete: the host
+// is the name or address to connect to.
 type hop struct {
 	endpoint
-	written endpoint       // as the URL or the configuration names it
-	jumps   []endpoint     // that the URL names before it, for hints
-	config  sshconfig.Host // of this server alone
-	ring    *keyring       // the keys for it
-	timeout time.Duration  // of each step of making the connection
-	proxied bool           // the connection is made by its ProxyCommand
+	written endpoint       // the endpoint as written in the URL or the configuration
+	jumps   []endpoint     // the preceding jump hosts, for hints
+	config  sshconfig.Host // the configuration for this server
+	ring    *keyring       // the keys to offer to this server
+	timeout time.Duration  // timeout for each step of making the connection
+	proxied bool           // the connection is made by the server's ProxyCommand
 	network string         // "tcp", "tcp4" or "tcp6"
 }
 
-// name is the address that the server's keys are known under. An alias stands for
-// itself, whatever the port.
+// name returns the address under which the server's host keys are stored. With a HostKeyAlias, that is the
+// alias, whatever the port.
 func (h *hop) name() string {
 	if alias := h.config.HostKeyAlias; alias != "" {
 		return net.JoinHostPort(strings.ToLower(alias), "22")
@@ -35,8 +35,9 @@ func (h *hop) name() string {
 	return h.addr()
 }
 
-// names are the addresses that the server's keys may be known under. As ssh(1) does,
-// a server at an unusual port is trusted by the key of the host, but not refused by it.
+// names returns the addresses under which the server's host keys may be stored. As in ssh(1), for a server
+// on a non-standard port, a matching entry for the plain host name is accepted and a mismatching one is
+// ignored.
 func (h *hop) names() []string {
 	if h.config.HostKeyAlias != "" || h.port == "22" {
 		return []string{h.name()}
@@ -44,7 +45,7 @@ func (h *hop) names() []string {
 	return []string{h.name(), net.JoinHostPort(h.host, "22")}
 }
 
-// resolve looks up what the user's configuration says of a server.
+// resolve applies the user's configuration to e.
 func (c *connector) resolve(ctx context.Context, e endpoint) (*hop, error) {
 	config, err := c.backend.Config.Resolve(ctx, c.home, e.host, e.user, e.port)
 	if err != nil {
@@ -58,7 +59,7 @@ func (c *connector) resolve(ctx context.Context, e endpoint) (*hop, error) {
 		return nil, problem(gat.Permanent, hint, err)
 	}
 	h := &hop{written: e, config: config, timeout: c.backend.Timeout, network: "tcp"}
-	// What is configured must be fit for hints and messages as much as what is typed.
+	// Configured values appear in hints and messages too, so they are validated like typed ones.
 	if h.endpoint, err = makeEndpoint(config.User, config.HostName, config.Port); err != nil {
 		return nil, problem(gat.Permanent, "mend ~/.ssh/config", fmt.Errorf("the ssh configuration of %s: %w", e.host, err))
 	}
@@ -78,10 +79,9 @@ func (c *connector) resolve(ctx context.Context, e endpoint) (*hop, error) {
 	return h, nil
 }
 
-// route returns the servers on the way to a host, the host itself last. Jump hosts
-// that the URL names take the place of those that are configured. The first of them
-// is reached as its own configuration says and each other through the one before it,
-// as `ssh -J` does.
+// route returns the servers on the way to a host, with the host itself last. Jump hosts in the URL replace
+// configured ones. As with `ssh -J`, the first jump host is reached according to its own configuration,
+// and each later one through its predecessor.
 func (c *connector) route(ctx context.Context, a address) ([]*hop, error) {
 	end, err := c.resolve(ctx, a.endpoint)
 	if err != nil {
@@ -98,8 +98,8 @@ func (c *connector) route(ctx context.Context, a address) ([]*hop, error) {
 	return hops, nil
 }
 
-// expand returns the way to a host through jumps or, when there are none, as it is
-// configured. Within lists the hosts whose ways are being looked for.
+// expand returns the route to end through jumps or, if jumps is empty, as configured. The list within
+// holds the hosts whose routes are being expanded, to detect cycles.
 func (c *connector) expand(ctx context.Context, end *hop, jumps []endpoint, within []*hop) ([]*hop, error) {
 	if i := slices.IndexFunc(within, func(h *hop) bool { return h.endpoint == end.endpoint }); i >= 0 {
 		return nil, problem(gat.Permanent, "mend ProxyJump in ~/.ssh/config, for instance by `Host * !"+end.written.host+"`",

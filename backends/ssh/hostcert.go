@@ -11,15 +11,15 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// hostCertOrder is the order certificates are asked for in, of hosts whose authority
-// is known.
+// hostCertOrder is the order of preference for certificate algorithms. It is used for hosts with a known
+// authority.
 var hostCertOrder = [...]string{
 	gossh.CertAlgoED25519v01, gossh.CertAlgoECDSA256v01, gossh.CertAlgoECDSA384v01, gossh.CertAlgoECDSA521v01,
 	gossh.CertAlgoRSASHA512v01, gossh.CertAlgoRSASHA256v01,
 }
 
-// checkCertificate says what to make of a host's certificate that was refused for a
-// reason: as with ssh(1) the key in it counts then as if there were no certificate.
+// checkCertificate handles a host certificate that was rejected with the error why. As in ssh(1), the key
+// in the certificate is then checked as a plain host key.
 func (k *knownHosts) checkCertificate(h *hop, cert *gossh.Certificate, why error) error {
 	if re, ok := errors.AsType[*knownhosts.RevokedError](k.look(h, cert.SignatureKey)); ok {
 		return k.revoked(h, "authority", cert.SignatureKey, re)
@@ -40,7 +40,7 @@ func (k *knownHosts) checkCertificate(h *hop, cert *gossh.Certificate, why error
 	}
 	switch reason := why.Error(); {
 	case noAuthority(why):
-		// Authorities for many hosts (*) need not be those of all of them.
+		// An authority listed for a pattern (*) need not have signed every matching host.
 		return problem(gat.Denied, "somebody may be listening in; if the host's administrator confirms the authority, add it to the @cert-authority lines",
 			&unknownHost{text: fmt.Sprintf("%s: the authority is not known for this host: known is %s", at, strings.Join(known, ", "))})
 	case strings.Contains(reason, "principal"):
@@ -53,13 +53,13 @@ func (k *knownHosts) checkCertificate(h *hop, cert *gossh.Certificate, why error
 	}
 }
 
-// revoked is the error of a key that a line of a known_hosts file revokes.
+// revoked returns the error for a key that a line of a known_hosts file revokes.
 func (k *knownHosts) revoked(h *hop, what string, key gossh.PublicKey, re *knownhosts.RevokedError) error {
 	return problem(gat.Denied, fmt.Sprintf("ask the host's administrator for its new key; then run `%s` and log in once with `%s`", k.keygen(h, k.file), k.ssh(h)),
 		fmt.Errorf("the %s of %s (%s %s) is revoked at %s:%d", what, h.addr(), key.Type(), gossh.FingerprintSHA256(key), re.Revoked.Filename, re.Revoked.Line))
 }
 
-// noAuthority reports whether err says that a certificate is by no authority for the host.
+// noAuthority reports whether err means that no known authority of the host signed the certificate.
 func noAuthority(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "no authorities")
 }

@@ -12,11 +12,10 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Inner logs in to a host that only this login's host can reach. The user's configuration
-// is asked for it, with two exceptions: whatever it says of jumps or proxies is
-// passed over, and when neither it nor host names a user, it is the same as here. A
-// passphrase that was given is not asked for again. A login made with a nil dial ends with
-// this one.
+// Inner logs in to a host that only this login's host can reach. It applies the user's configuration for
+// that host, with two exceptions: jump hosts and proxies are ignored, and if neither the configuration nor
+// host names a user, this login's user is used. A passphrase that was already entered is not requested
+// again. A login made with a nil dial ends with this login.
 func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.Login, error) {
 	e, err := parseEndpoint(host)
 	if err != nil {

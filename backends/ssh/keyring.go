@@ -16,15 +16,15 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-const maxKeys = 32 // offered to one server
+const maxKeys = 32 // maximum number of keys offered to one server
 
-// A keyring holds the keys for one server, in the order they are offered. It is
-// filled when the server asks for one.
+// A keyring holds the keys for one server, in the order in which they are offered. It is loaded on first
+// use.
 type keyring struct {
 	site     string
 	home     string
 	identity string // the one key to use; empty means as configured
-	jump     bool   // the server is on the way only: identity comes before what is configured
+	jump     bool   // the server is a jump host, so identity only precedes the configured keys
 	agent    string // the agent's socket, "none", or empty for the environment's
 	config   sshconfig.Host
 	shared   *Shared
@@ -36,7 +36,7 @@ type keyring struct {
 	mu     sync.Mutex
 	loaded bool
 	keys   []*key
-	notes  []string // what was looked for and not usable
+	notes  []string // why certain keys could not be used
 }
 
 // keyring makes the keyring for a server.
@@ -49,7 +49,7 @@ func (c *connector) keyring(h *hop) *keyring {
 	return r
 }
 
-// list returns the keys in the order they are offered, and what was not usable.
+// list returns the keys in the order in which they are offered, and notes on those that could not be used.
 func (r *keyring) list() ([]*key, []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -60,10 +60,14 @@ func (r *keyring) list() ([]*key, []string) {
 	return r.keys, r.notes
 }
 
-// load fills the keyring in the order of ssh(1), which matters to servers that hang
-// up after some keys (MaxAuthTries of sshd_config(5), 6 by default): certificates that
-// are configured, the agent's keys that are configured, its other keys unless
-// IdentitiesOnly, and then what is configured and not in the agent.
+// load fills the keyring in the same order as ssh(1):
+//   - the configured certificates;
+//   - the agent's keys that are configured;
+//   - the agent's other keys, unless IdentitiesOnly is set;
+//   - the configured keys that are not in the agent.
+//
+// The order matters because servers disconnect after some keys (MaxAuthTries of sshd_config(5), 6 by
+// default).
 func (r *keyring) load() {
 	if v := r.config.Value("pubkeyauthentication"); (v == "no" || v == "false") && r.identity == "" {
 		r.notes = append(r.notes, "no keys are used, for the ssh configuration says PubkeyAuthentication no")
@@ -116,7 +120,7 @@ func (r *keyring) add(k *key) {
 	}
 }
 
-// files reads the key files there are, and reports whether the agent may add none.
+// files reads the key files that exist, and reports whether the agent's other keys must be left out.
 func (r *keyring) files() (keys []*key, only bool) {
 	paths, usual, only := r.config.IdentityFiles, r.config.UsualIdentities, r.config.IdentitiesOnly
 	if r.identity != "" {
@@ -144,10 +148,10 @@ func (r *keyring) files() (keys []*key, only bool) {
 	return keys, only
 }
 
-// usualNames are files nobody misses.
+// usualNames are the default key files, whose absence is not reported.
 var usualNames = []string{"id_rsa", "id_ecdsa", "id_ecdsa_sk", "id_ed25519", "id_ed25519_sk", "id_xmss", "id_dsa"}
 
-// short is a path for messages.
+// short abbreviates the home directory in path to ~, for messages.
 func (r *keyring) short(path string) string {
 	if rest, ok := strings.CutPrefix(path, filepath.Clean(r.home)+string(filepath.Separator)); ok {
 		return "~/" + filepath.ToSlash(rest)
@@ -183,7 +187,7 @@ func (r *keyring) certificate(path string, have []*key) (*key, error) {
 		return nil, fmt.Errorf("%s is no certificate of a user", name)
 	}
 	if i := slices.IndexFunc(have, func(k *key) bool { return k.is(cert) }); i >= 0 {
-		return have[i], nil // the agent has it
+		return have[i], nil // the agent has the certificate
 	}
 	i := slices.IndexFunc(have, func(k *key) bool { return k.is(cert.Key) && k.secret() })
 	if i < 0 {

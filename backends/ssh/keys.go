@@ -19,29 +19,29 @@ import (
 )
 
 const (
-	maxTries = 3        // passphrases asked for one key
-	maxKey   = 64 << 10 // bytes of a key file
+	maxTries = 3        // passphrase attempts for one key
+	maxKey   = 64 << 10 // maximum bytes in a key file
 )
 
-// A key is one key or certificate to offer. Its secret part is read when a server
-// takes it. Encrypted ones are shared by the logins of a session.
+// A key is one key or certificate to offer. Its private part is unlocked when a server accepts it.
+// Encrypted keys are shared by the logins of a session.
 type key struct {
-	name  string // where it is from
-	path  string // of its file, without .pub
+	name  string // the key's origin, for messages
+	path  string // path of the key file, without .pub
 	agent string // the socket of the agent that holds it, or empty
-	of    *key   // of a certificate whose secret part is elsewhere: its key
+	of    *key   // for a certificate, the key that holds its private part
 
 	asking mutex // held by the login that asks for the passphrase
 
 	mu      sync.Mutex
-	pub     gossh.PublicKey // nil while it is hidden in a locked file without .pub
+	pub     gossh.PublicKey // nil until unlocked, for an encrypted file without .pub
 	signer  gossh.Signer    // nil while locked
-	pem     []byte          // the locked file
-	locked  error           // why it could not be unlocked
-	refused time.Time       // when
+	pem     []byte          // contents of the encrypted file
+	locked  error           // why the key could not be unlocked
+	refused time.Time       // time of that failure
 }
 
-// public returns the public half, nil while it is hidden.
+// public returns the public key, or nil if it is not known until the key is unlocked.
 func (k *key) public() gossh.PublicKey {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -54,8 +54,8 @@ func (k *key) is(pub gossh.PublicKey) bool {
 	return own != nil && pub != nil && bytes.Equal(own.Marshal(), pub.Marshal())
 }
 
-// signWith signs for one attempt. The user may be asked for the passphrase, or to
-// confirm by the agent.
+// signWith signs data for one authentication. The user may be prompted for the passphrase, or by the agent
+// for a confirmation.
 func (k *key) signWith(ctx context.Context, r *keyring, clock *alarm, rand io.Reader, data []byte, algorithm string) (*gossh.Signature, error) {
 	if k.of != nil {
 		return k.of.signWith(ctx, r, clock, rand, data, algorithm)
@@ -74,8 +74,8 @@ func (k *key) signWith(ctx context.Context, r *keyring, clock *alarm, rand io.Re
 	return signer.Sign(rand, data)
 }
 
-// readKey reads a key file; of a locked one, the public half. A file that is a public
-// key itself names one that an agent holds.
+// readKey reads a key file. Of an encrypted file it reads only the public key. A file that is itself a
+// public key selects a key that an agent holds.
 func (s *Shared) readKey(path, name string) (*key, error) {
 	data, err := readFile(path, maxKey)
 	if err != nil {
@@ -92,7 +92,7 @@ func (s *Shared) readKey(path, name string) (*key, error) {
 	}
 	k.pub = parsePublic(data)
 	if k.pub == nil {
-		// Hardware keys have a file that only their public half can be taken from.
+		// For a hardware key, only the public half is usable here.
 		k.pub = readPublic(path + ".pub")
 	}
 	if k.pub == nil {
@@ -138,7 +138,7 @@ func (k *key) secret() bool {
 	return k.of != nil || k.agent != "" || k.signer != nil || k.asking != nil
 }
 
-// absent says why there is no secret half.
+// absent returns the error for a key whose private part is not available.
 func (k *key) absent() error {
 	if pub := k.public(); pub != nil && strings.HasPrefix(pub.Type(), "sk-") {
 		return fmt.Errorf("the key %s is in a security key and not in the agent: ssh-add it, or use openssh://", k.name)
@@ -146,8 +146,8 @@ func (k *key) absent() error {
 	return fmt.Errorf("the key %s has its secret half neither there nor in the agent", k.name)
 }
 
-// unlock returns the key ready to sign, asking for its passphrase if it is
-// locked: once for all who share it, whatever comes of it. A refusal is good for a while.
+// unlock returns a signer for the key, and prompts for the passphrase if the key is locked. All logins
+// that share the key share one prompt, whatever its outcome. A failure is cached for refusalTime.
 func (k *key) unlock(ctx context.Context, r *keyring, clock *alarm) (gossh.Signer, error) {
 	ready := func() (gossh.Signer, error, bool) {
 		k.mu.Lock()
@@ -171,7 +171,7 @@ func (k *key) unlock(ctx context.Context, r *keyring, clock *alarm) (gossh.Signe
 		return nil, fmt.Errorf("wait for the passphrase of %s: %w", k.name, err)
 	}
 	defer k.asking.unlock()
-	if signer, err, ok := ready(); ok { // another login was told
+	if signer, err, ok := ready(); ok { // another login has prompted in the meantime
 		return signer, err
 	}
 	defer clock.pause()()
@@ -185,14 +185,14 @@ func (k *key) unlock(ctx context.Context, r *keyring, clock *alarm) (gossh.Signe
 		err = locked(err)
 		if again, ok := errors.AsType[*gat.Error](err); ctx.Err() == nil && !(ok && again.Class == gat.Transient) {
 			k.locked, k.refused = err, time.Now()
-		} // else nobody saw the question: the next login may ask
+		} // otherwise the prompt was never shown, so the next login may ask
 		return nil, err
 	}
 	k.signer, k.pub, k.pem, k.locked = signer, signer.PublicKey(), nil, nil
 	return signer, nil
 }
 
-// open asks for the passphrase until it is right.
+// open prompts for the passphrase, at most maxTries times, and decrypts the key.
 func (k *key) open(ctx context.Context, r *keyring) (gossh.Signer, error) {
 	question := "passphrase of " + k.name + ":"
 	for range maxTries {
@@ -216,8 +216,8 @@ func (k *key) open(ctx context.Context, r *keyring) (gossh.Signer, error) {
 	return nil, fmt.Errorf("wrong passphrase, %d times", maxTries)
 }
 
-// plainly is the error of a question that came to nothing, without what is said around
-// it, unless the question may be put again.
+// plainly returns the cause of a failed prompt without its [gat.Error] wrapper. A Transient error is
+// returned unchanged, because the prompt may be retried.
 func plainly(err error) error {
 	if e, ok := errors.AsType[*gat.Error](err); ok && e.Class != gat.Transient {
 		return e.Err
@@ -225,8 +225,8 @@ func plainly(err error) error {
 	return err
 }
 
-// unchecked reports whether a locked key is of the old form (RFC 1421), which has no
-// check of the passphrase: one wrong passphrase in some hundred yields nonsense.
+// unchecked reports whether an encrypted key has the old format (RFC 1421), which cannot verify the
+// passphrase. One wrong passphrase in a few hundred decrypts to garbage and is not detected as wrong.
 func unchecked(key []byte) bool {
 	block, _ := pem.Decode(key)
 	return block != nil && block.Headers["DEK-Info"] != ""

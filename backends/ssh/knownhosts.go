@@ -24,32 +24,32 @@ import (
 // maxKnownHosts bounds a known_hosts file in bytes.
 const maxKnownHosts = 16 << 20
 
-// hostKeyOrder is the order host keys are asked for in, as ssh(1) does, so that
-// it shows the same fingerprint for a host unknown to both.
+// hostKeyOrder is the order of preference for host key algorithms. It is the same as that of ssh(1), so
+// that both show the same fingerprint for an unknown host.
 var hostKeyOrder = [...]string{
 	gossh.KeyAlgoED25519, gossh.KeyAlgoECDSA256, gossh.KeyAlgoECDSA384, gossh.KeyAlgoECDSA521,
 	gossh.KeyAlgoRSASHA512, gossh.KeyAlgoRSASHA256,
 }
 
-// unknownHost is the error of a host of which nothing is known.
+// unknownHost is the error for a host that has no known key.
 type unknownHost struct {
 	text string
-	bad  bool // it shows a certificate that is not valid
+	bad  bool // the host presented an invalid certificate
 }
 
 func (u *unknownHost) Error() string { return u.text }
 
-// knownHosts is what the known_hosts files of a server said when they were read.
+// knownHosts is a snapshot of the known_hosts files for one server.
 type knownHosts struct {
-	file     string // the one that takes new keys; empty means none does
-	home     string // holds .ssh
-	standard bool   // ssh and ssh-keygen look there by themselves
+	file     string // the file to which new keys are added; empty means none
+	home     string // the directory that contains .ssh
+	standard bool   // home is where ssh and ssh-keygen look by default
 	callback gossh.HostKeyCallback
 	lines    map[string][][]byte // by file
 }
 
-// readKnownHosts reads the user's files and the machine's for a server. Missing files
-// know nobody. A line that cannot be understood is skipped as ssh(1) does.
+// readKnownHosts reads the user's and the machine's known_hosts files for a server. Missing files count as
+// empty. As in ssh(1), a line that cannot be parsed is skipped.
 func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
 	k := &knownHosts{home: home, lines: map[string][][]byte{}}
 	for _, name := range config.UserKnownHostsFiles {
@@ -61,8 +61,8 @@ func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
 	if h, err := os.UserHomeDir(); err == nil {
 		k.standard = filepath.Clean(h) == filepath.Clean(home)
 	}
-	// The library reads files only and refuses a whole file for one line, so
-	// it is given copies without the lines it would stumble over. Line numbers stay.
+	// The library reads only files, and rejects a whole file because of one bad line. It therefore gets
+	// copies in which such lines are blank, which preserves the line numbers.
 	dir, err := os.MkdirTemp("", "zorilla-known-hosts-")
 	if err != nil {
 		return nil, fmt.Errorf("read the known host keys: %w", err)
@@ -168,7 +168,7 @@ func (k *knownHosts) want(h *hop) []knownhosts.KnownKey {
 
 // wantAs lists the keys, and authorities, that are known by a name.
 func (k *knownHosts) wantAs(name string) []knownhosts.KnownKey {
-	// A key nobody has makes the library say which it would take.
+	// Looking up a key that no host has makes the library list the keys that it would accept.
 	probe, err := gossh.NewPublicKey(ed25519.PublicKey(make([]byte, ed25519.PublicKeySize)))
 	if err != nil {
 		return nil
@@ -192,7 +192,7 @@ func (k *knownHosts) look(h *hop, key gossh.PublicKey) error {
 		switch {
 		case err == nil:
 			return nil
-		case !ok: // something is known by this name
+		case !ok: // the name has an entry, such as a revocation
 			return err
 		case i == 0:
 			first = err
@@ -204,14 +204,14 @@ func (k *knownHosts) look(h *hop, key gossh.PublicKey) error {
 	return first
 }
 
-// lookAs looks up a key or certificate by a name. The address behind it is never
-// looked at.
+// lookAs looks up a key or certificate under one name. It never uses the host's IP address.
 func (k *knownHosts) lookAs(name string, key gossh.PublicKey) error {
 	err := k.callback(name, named(name), key)
 	if _, cert := key.(*gossh.Certificate); err != nil || cert {
 		return err
 	}
-	// To the library an authority's own key is good for every host of its.
+	// The library would accept an authority's own key as the plain host key of any host that the authority
+	// covers.
 	list := k.wantAs(name)
 	if slices.ContainsFunc(list, func(w knownhosts.KnownKey) bool {
 		return !k.authority(w) && bytes.Equal(w.Key.Marshal(), key.Marshal())
@@ -221,8 +221,8 @@ func (k *knownHosts) lookAs(name string, key gossh.PublicKey) error {
 	return &knownhosts.KeyError{Want: list}
 }
 
-// algorithms lists the host key algorithms to ask h for: those of the keys
-// known for it first, so that a server with several keys shows that one.
+// algorithms returns the host key algorithms to request from h. Those of its known keys come first, so
+// that a server with several keys presents a known one.
 func (k *knownHosts) algorithms(h *hop) []string {
 	var first []string
 	for _, w := range k.want(h) {
@@ -255,8 +255,7 @@ func (k *knownHosts) authority(w knownhosts.KnownKey) bool {
 		bytes.HasPrefix(bytes.TrimSpace(lines[w.Line-1]), []byte("@cert-authority"))
 }
 
-// check says whether key is h's. The error of one that is not known at all is an
-// [unknownHost].
+// check returns nil if key is a known key of h. If h has no known key, the error is an [unknownHost].
 func (k *knownHosts) check(h *hop, key gossh.PublicKey) error {
 	err := k.look(h, key)
 	if err == nil {
@@ -304,12 +303,12 @@ func (k *knownHosts) check(h *hop, key gossh.PublicKey) error {
 		fmt.Errorf("the host key of %s has changed: the host shows %s %s, known is %s", h.addr(), key.Type(), print, strings.Join(have, ", ")))
 }
 
-// noCommonKey says that the server has no key of a kind we take.
+// noCommonKey returns the error for a server that has no host key of an accepted type.
 func (k *knownHosts) noCommonKey(h *hop, neg *gossh.AlgorithmNegotiationError) error {
 	hint := allowing(h.written.host, neg)
 	want := k.want(h)
 	for _, w := range want {
-		if slices.Contains(neg.RequestedAlgorithms, w.Key.Type()) { // the right key, by a signature we do not take
+		if slices.Contains(neg.RequestedAlgorithms, w.Key.Type()) { // the known key type, but with a signature algorithm that is not accepted
 			return problem(gat.Permanent, hint, fmt.Errorf("the server signs with its host keys by %s only", strings.Join(neg.RequestedAlgorithms, ", ")))
 		}
 	}
@@ -320,7 +319,7 @@ func (k *knownHosts) noCommonKey(h *hop, neg *gossh.AlgorithmNegotiationError) e
 	return problem(gat.Denied, hint, fmt.Errorf("the server has host keys of the kinds %s only", strings.Join(neg.RequestedAlgorithms, ", ")))
 }
 
-// ssh renders the command that logs in to h by hand.
+// ssh returns the command with which the user can log in to h manually.
 func (k *knownHosts) ssh(h *hop) string {
 	command := "ssh "
 	if !k.standard && k.file != "" {

@@ -14,9 +14,9 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-const aliveMisses = 3 // intervals without a sign of life
+const aliveMisses = 3 // keepalive intervals that may pass without any data
 
-// A login is one connection and everything done over it.
+// A login is one connection and all operations over it.
 type login struct {
 	*shell.Login
 	c    *connector
@@ -33,7 +33,8 @@ func newLogin(c *connector, url string, hops []*link) *login {
 	return l
 }
 
-// watch asks the server for a sign of life now and then. Any byte received is one.
+// watch sends periodic keepalive requests and fails the login if the server stays silent. Any received
+// byte counts as an answer.
 func (l *login) watch() {
 	every := l.c.backend.KeepAlive
 	tick := time.NewTicker(every)
@@ -107,8 +108,8 @@ func (n *line) Open(ctx context.Context) (shell.Session, error) {
 	return s, nil
 }
 
-// openSession opens a session on a connection. The library cannot be interrupted, so when
-// ctx ends first the channel is closed as soon as it is there.
+// openSession opens a session on a connection. The library call cannot be interrupted, so if ctx ends
+// first, the channel is closed as soon as it opens.
 func openSession(ctx context.Context, client *gossh.Client) (shell.Session, error) {
 	type result struct {
 		s   *session
@@ -150,7 +151,7 @@ func openSession(ctx context.Context, client *gossh.Client) (shell.Session, erro
 // A session is one session channel.
 type session struct {
 	gossh.Channel
-	over chan struct{} // closed when the channel is
+	over chan struct{} // closed when the channel is closed
 
 	mu     sync.Mutex
 	status int
@@ -163,7 +164,7 @@ func newSession(ch gossh.Channel, reqs <-chan *gossh.Request) *session {
 	return s
 }
 
-// follow takes the server's word on how the command ended.
+// follow handles the channel's requests until it is closed, and records the command's exit status.
 func (s *session) follow(reqs <-chan *gossh.Request) {
 	for r := range reqs {
 		s.mu.Lock()

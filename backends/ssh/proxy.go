@@ -15,28 +15,27 @@ import (
 )
 
 const (
-	maxProxySaid = 4 << 10     // bytes kept of what a ProxyCommand prints on standard error, the last ones
-	proxyEnd     = time.Second // for a command whose connection broke to end by itself and say why
+	maxProxySaid = 4 << 10     // bytes retained from the end of a ProxyCommand's standard error
+	proxyEnd     = time.Second // time for a command whose connection broke to exit and print the reason
 )
 
-// A proxyConn is a connection over the standard input and output of the user's
-// ProxyCommand. The command has no terminal, and it and all that it started end with
-// the connection.
+// A proxyConn is a connection over the standard input and output of the user's ProxyCommand. The command
+// has no terminal. Closing the connection kills the command and its descendants.
 type proxyConn struct {
 	io.WriteCloser
 	io.Reader
 	command string
 	cmd     *exec.Cmd
 	once    sync.Once
-	ended   chan struct{} // closed when the command has
+	ended   chan struct{} // closed when the command has exited
 
 	mu   sync.Mutex
 	said []byte
-	err  error // how the command ended, valid after ended
+	err  error // result of cmd.Wait; valid once ended is closed
 }
 
-// startProxy starts a ProxyCommand as ssh does: by the user's shell, as `exec COMMAND`.
-// It is the one text that a shell here ever sees, the user's own.
+// startProxy starts a ProxyCommand as ssh does: with the user's shell, as `exec COMMAND`. This text, which
+// the user wrote, is the only one that a local shell interprets.
 func startProxy(command string) (*proxyConn, error) {
 	p := &proxyConn{command: command, cmd: shellCommand(command), ended: make(chan struct{})}
 	fail := func(err error) (*proxyConn, error) {
@@ -46,7 +45,7 @@ func startProxy(command string) (*proxyConn, error) {
 	if p.WriteCloser, err = p.cmd.StdinPipe(); err != nil {
 		return fail(err)
 	}
-	// Not StdoutPipe: what was printed can be read after the command has ended.
+	// Unlike StdoutPipe, this pipe remains readable after the command has exited.
 	r, w, err := os.Pipe()
 	if err != nil {
 		return fail(err)
@@ -62,7 +61,7 @@ func startProxy(command string) (*proxyConn, error) {
 	}
 	go func() { // ends when the command is killed at the latest
 		err := p.cmd.Wait()
-		killGroup(p.cmd) // what it left behind
+		killGroup(p.cmd) // its background processes
 		p.mu.Lock()
 		p.err = err
 		close(p.ended)
@@ -71,13 +70,13 @@ func startProxy(command string) (*proxyConn, error) {
 	return p, nil
 }
 
-// Close ends the command with all it started.
+// Close kills the command and its descendants.
 func (p *proxyConn) Close() error {
 	p.once.Do(func() {
 		p.WriteCloser.Close()
 		p.mu.Lock()
 		select {
-		case <-p.ended: // its number may be another's by now
+		case <-p.ended: // the process ID may have been reused
 		default:
 			killGroup(p.cmd)
 		}
@@ -87,7 +86,7 @@ func (p *proxyConn) Close() error {
 	return nil
 }
 
-// failure says why no SSH connection came about through the command.
+// failure returns the error for an SSH handshake that failed over the command's connection.
 func (p *proxyConn) failure(h *hop, timedOut bool, err error) error {
 	at := fmt.Sprintf("greet %s through its ProxyCommand `%s`", h.addr(), printable(p.command))
 	said := func() string {
@@ -145,7 +144,7 @@ func (p *proxyConn) SetDeadline(time.Time) error      { return errNoDeadlines }
 func (p *proxyConn) SetReadDeadline(time.Time) error  { return errNoDeadlines }
 func (p *proxyConn) SetWriteDeadline(time.Time) error { return errNoDeadlines }
 
-// proxyAddr is where a ProxyCommand leads.
+// proxyAddr is the placeholder address of a ProxyCommand's connection.
 type proxyAddr struct{}
 
 func (proxyAddr) Network() string { return "proxy" }

@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// shellCommand makes a command of the user's shell that becomes the given one, in
-// a session of its own: what interrupts us must not end our connections before
-// we do, and there is nobody at a terminal to answer it.
+// shellCommand returns a command that makes the user's shell exec the given command line. It runs in its
+// own session, so that an interrupt does not end the connection before this process closes it, and so that
+// it cannot prompt on a terminal where nobody would answer.
 func shellCommand(command string) *exec.Cmd {
 	shell := os.Getenv("SHELL")
 	if shell == "" {
@@ -21,5 +21,5 @@ func shellCommand(command string) *exec.Cmd {
 	return cmd
 }
 
-// killGroup kills a started command and what it started.
+// killGroup kills the process group of a started command.
 func killGroup(cmd *exec.Cmd) { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // it may have ended

@@ -6,8 +6,7 @@ import (
 	"syscall"
 )
 
-// shellCommand makes a command that cmd.exe runs, away from the console and its
-// Ctrl-C.
+// shellCommand returns a command that cmd.exe runs, detached from the console and its Ctrl-C.
 func shellCommand(command string) *exec.Cmd {
 	shell := os.Getenv("ComSpec")
 	if shell == "" {
@@ -20,5 +19,5 @@ func shellCommand(command string) *exec.Cmd {
 	return cmd
 }
 
-// killGroup kills a started command. What it started ends with its input.
+// killGroup kills a started command. Its child processes are left to exit when their input ends.
 func killGroup(cmd *exec.Cmd) { _ = cmd.Process.Kill() } // it may have ended

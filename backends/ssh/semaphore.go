@@ -6,9 +6,9 @@ import (
 	"sync"
 )
 
-// mostGreeted is how many logins to one server are under way at once. Servers hang up on
-// who comes while many others have yet to authenticate: OpenSSH's begins with one in three
-// of those that find ten (MaxStartups 10:30:100).
+// mostGreeted is the maximum number of concurrent handshakes with one server. Servers drop new connections
+// while many others have not yet authenticated. OpenSSH starts to drop about one in three when ten are
+// pending (MaxStartups 10:30:100).
 const mostGreeted = 4
 
 // A semaphore bounds the logins that a session makes to one server at a time. It is
@@ -17,7 +17,7 @@ type semaphore struct {
 	mu   sync.Mutex
 	room int
 	used int
-	left chan struct{} // closed, and another one made, when one leaves
+	left chan struct{} // closed and replaced at each release
 }
 
 // server returns the semaphore of a server.
@@ -60,8 +60,8 @@ func (d *semaphore) acquire(ctx context.Context, pause func(context.Context, fun
 	}
 }
 
-// release ends a login. A server that hung up instead of greeting is from then on
-// given one login at a time.
+// release ends a handshake. If the server disconnected before its greeting, the limit drops to one
+// handshake at a time.
 func (d *semaphore) release(hungUp bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// refusalTime is how long a question that came to nothing is not put again: the
-// other logins that wait for its answer are answered by it.
+// refusalTime is how long the result of a failed or declined prompt is cached. Other logins that need the
+// same answer get that result and do not prompt again.
 const refusalTime = time.Minute
 
-// Shared is what the logins of one session share, over all its sites: the keys
-// that the user has unlocked and the host keys that the user has decided about, so
-// that each is asked for once; and how many logins are made to each server at once.
-// Secrets are in memory only. It is safe for concurrent use.
+// Shared is the state that the logins of one session share across all sites. It holds the keys that the
+// user has unlocked and the user's decisions on host keys, so that the user is asked about each only once.
+// It also limits the concurrent handshakes with each server. Secrets are held only in memory. Shared is
+// safe for concurrent use.
 type Shared struct {
 	mu      sync.Mutex
 	keys    map[string]*key       // encrypted key files by their digest
@@ -41,7 +41,7 @@ func (s *Shared) locked(path string, text []byte, read func() *key) *key {
 	return k
 }
 
-// host returns what was decided about a host key.
+// host returns the decision on a host key, creating an empty one if necessary.
 func (s *Shared) host(name string, key string) *decision {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -54,22 +54,21 @@ func (s *Shared) host(name string, key string) *decision {
 	return d
 }
 
-// A decision is what the user said to an unknown host key. Its fields belong to who has
-// the mutex.
+// A decision is the user's answer about an unknown host key. The mutex guards its fields.
 type decision struct {
 	mutex
-	trusted bool      // also where no file remembers it
-	refused error     // why it is not trusted
-	at      time.Time // of refused
+	trusted bool      // the key is trusted, even if it could not be saved to a file
+	refused error     // why the key is not trusted
+	at      time.Time // time at which refused was set
 }
 
-// A mutex is held by the one login that asks the user something, while others that
-// want to know the same wait.
+// A mutex is held by the login that prompts the user, while other logins that need the same answer wait.
 type mutex chan struct{}
 
 func newMutex() mutex { return make(mutex, 1) }
 
-// lock waits for the mutex until ctx ends. The wait is the user's time.
+// lock waits for the mutex until ctx ends. The wait counts as waiting for the user, so timeouts are
+// paused.
 func (t mutex) lock(ctx context.Context, clock *alarm, pause func(context.Context, func())) error {
 	select {
 	case t <- struct{}{}:

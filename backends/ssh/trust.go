@@ -18,9 +18,9 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/filelock"
 )
 
-// A verifier decides about the host key that one server shows. A key that has
-// changed or is revoked is never taken, whoever says so; an unknown one as
-// StrictHostKeyChecking says: never, when the user says yes, or always the first time.
+// A verifier decides whether to trust the host key that one server presents. A changed or revoked key is
+// always rejected, whatever the configuration. For an unknown key, StrictHostKeyChecking selects whether
+// it is rejected, accepted if the user agrees, or accepted on first use.
 type verifier struct {
 	c     *connector
 	h     *hop
@@ -29,8 +29,8 @@ type verifier struct {
 	known *knownHosts
 
 	trusted bool
-	err     error  // why the key is not taken
-	note    string // what the user should know of how it was
+	err     error  // why the key was rejected
+	note    string // a remark for the user on how the key was accepted
 }
 
 func (c *connector) verifier(ctx context.Context, h *hop, clock *alarm) (*verifier, error) {
@@ -41,7 +41,7 @@ func (c *connector) verifier(ctx context.Context, h *hop, clock *alarm) (*verifi
 	return &verifier{c: c, h: h, ctx: ctx, clock: clock, known: known}, nil
 }
 
-// check says whether to go on with a server that shows key.
+// check returns nil if the login may continue with a server that presents key.
 func (k *verifier) check(key gossh.PublicKey) error {
 	k.err = k.known.check(k.h, key)
 	if unknown, ok := errors.AsType[*unknownHost](k.err); ok {
@@ -54,7 +54,7 @@ func (k *verifier) check(key gossh.PublicKey) error {
 	return k.err
 }
 
-// first decides about the key of a host of which nothing is known; refusal says so.
+// first decides about the key of an unknown host. The error refusal is returned if the key is rejected.
 func (k *verifier) first(key gossh.PublicKey, unknown *unknownHost, refusal error) error {
 	ask := k.c.target.Ask
 	strict := k.h.config.StrictHostKeyChecking
@@ -63,7 +63,7 @@ func (k *verifier) first(key gossh.PublicKey, unknown *unknownHost, refusal erro
 		return fmt.Errorf("wait for the decision on the host key of %s: %w", k.h.addr(), err)
 	}
 	defer d.unlock()
-	// Somebody may have decided meanwhile.
+	// Another login or program may have added the key in the meantime.
 	known, err := readKnownHosts(k.c.home, k.h.config)
 	if err != nil {
 		return err
@@ -82,7 +82,7 @@ func (k *verifier) first(key gossh.PublicKey, unknown *unknownHost, refusal erro
 				return fmt.Errorf("ask about the host key of %s: %w", k.h.addr(), context.Cause(k.ctx))
 			}
 			if again, ok := errors.AsType[*gat.Error](err); ok && again.Class == gat.Transient {
-				return problem(gat.Transient, again.Hint, again.Err) // nobody has seen it
+				return problem(gat.Transient, again.Hint, again.Err) // the prompt was never shown
 			}
 			d.refused, d.at = err, time.Now()
 			return fmt.Errorf("%w: %w", refusal, err)
@@ -100,7 +100,7 @@ func (k *verifier) first(key gossh.PublicKey, unknown *unknownHost, refusal erro
 	return nil
 }
 
-// ask has the user decide, as ssh does: by yes, no or the fingerprint.
+// ask prompts the user to trust the key. Like ssh, it accepts yes, no or the fingerprint.
 func (k *verifier) ask(key gossh.PublicKey, unknown *unknownHost) error {
 	print := gossh.FingerprintSHA256(key)
 	at := k.h.addr()

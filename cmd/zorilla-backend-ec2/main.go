@@ -38,7 +38,7 @@ func run(ctx context.Context, args []string) error {
 	case len(args) > 0:
 		return errors.New("zorilla starts this program; by hand there is only: prices REGION [REGION ...]")
 	}
-	signal.Ignore(os.Interrupt, syscall.SIGHUP) // the clean-up after Ctrl-C needs it
+	signal.Ignore(os.Interrupt, syscall.SIGHUP) // needed for the clean-up after Ctrl-C
 	return plugin.ServeCloud(ctx, os.Stdin, os.Stdout, func(ctx context.Context, u *url.URL) (iaas.Cloud, error) {
 		c, err := sdk.Open(ctx, u)
 		if err != nil {

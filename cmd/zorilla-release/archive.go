@@ -81,7 +81,7 @@ func addToZip(z *zip.Writer, name string, mode int64, data []byte) error {
 	return err
 }
 
-// modeOf tells a program from a text.
+// modeOf returns the permissions of a file in an archive. Programs are executable, and text files are not.
 func modeOf(path string) int64 {
 	if strings.HasPrefix(filepath.Base(path), "zorilla") {
 		return 0o755

@@ -1,11 +1,10 @@
-// Command zorilla-release builds what people install: the program for Linux, macOS and
-// Windows, with the pilots for all sites inside.
+// Command zorilla-release builds the release files: the zorilla program for Linux, macOS and Windows, with
+// the pilots for all site platforms embedded.
 //
 //	go run ./cmd/zorilla-release --out dist
 //
-// The directory gets an archive and a Python wheel for each platform, and
-// SHA256SUMS. The version is the one that the go command finds in the repository, so
-// a release is built from a clean checkout of its tag.
+// It writes an archive and a Python wheel for each platform, and SHA256SUMS. The go command takes the
+// version from the repository, so build a release from a clean checkout of its tag.
 package main
 
 import (
@@ -43,7 +42,8 @@ func main() {
 	}
 }
 
-// release builds everything, in the module of the working directory.
+// release builds the release files for platforms into out. The working directory must be the root of the
+// module.
 func release(ctx context.Context, out string, platforms []string) error {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err
@@ -100,8 +100,8 @@ func programName(platform string) string {
 	return "zorilla"
 }
 
-// embedPilots builds the pilots, and returns a file for the flag -overlay of the go
-// command, which puts them among the program's sources; the checkout stays clean.
+// embedPilots builds the pilots and returns a file for the -overlay flag of the go command. The overlay
+// adds the pilots to the program's sources without modifying the checkout.
 func embedPilots(ctx context.Context, tmp string) (overlay string, err error) {
 	dir, err := os.Getwd()
 	if err != nil {

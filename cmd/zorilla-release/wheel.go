@@ -15,8 +15,8 @@ import (
 // distribution is the name of the Python package.
 const distribution = "zorilla_grid"
 
-// wheelTags say to Python's installers where the program runs. It is static, so one file does
-// for each C library.
+// wheelTags maps each platform to its wheel platform tags. The program is statically linked, so one file
+// works with both glibc and musl.
 var wheelTags = map[string]string{
 	"linux/amd64":   "manylinux2014_x86_64.musllinux_1_1_x86_64",
 	"linux/arm64":   "manylinux2014_aarch64.musllinux_1_1_aarch64",
@@ -25,9 +25,9 @@ var wheelTags = map[string]string{
 	"windows/amd64": "win_amd64",
 }
 
-// writeWheel packs a program as a Python package, in the binary distribution format of the
-// Python packaging specifications. Installing it puts zorilla into the environment's
-// programs, and zorilla-grid, which uvx looks for, beside it; and the module with the pool.
+// writeWheel packs a program as a Python package, in the binary distribution format of the Python
+// packaging specifications. The package installs the zorilla command, the zorilla-grid command (the name
+// that uvx searches for), and the Python module that provides the pool.
 func writeWheel(dir, platform, version, program string, backends ...string) (name string, err error) {
 	tag, ok := wheelTags[platform]
 	if !ok {
@@ -103,10 +103,10 @@ Description-Content-Type: text/markdown
 	})
 }
 
-// goVersion matches what the go command calls a version: of a tag, or of a commit after one.
+// goVersion matches a Go module version: a tag, or the pseudo-version of a commit after a tag.
 var goVersion = regexp.MustCompile(`^v(\d+\.\d+\.\d+)(?:-(?:(alpha|beta|rc)\.?(\d+)|(?:0\.|.*\.0\.)?(\d{14})-[0-9a-f]{12}))?(?:\+.*)?$`)
 
-// pythonVersion writes a version as Python's installers read it.
+// pythonVersion converts a Go module version to the format of Python packages.
 func pythonVersion(v string) string {
 	m := goVersion.FindStringSubmatch(v)
 	switch {

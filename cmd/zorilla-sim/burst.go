@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget/budgetsim"
 )
 
-// burstCommand runs bursts to the cloud under faults.
+// burstCommand returns the command that simulates renting cloud instances under faults.
 func burstCommand(stdout io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:  "burst",
@@ -36,7 +36,7 @@ type burstTotal struct {
 	OverCap     int     `json:"over_cap"`
 	Understated int     `json:"understated"`
 	Leaked      int     `json:"leaked"`
-	Closest     float64 `json:"closest_to_cap"` // the highest bill, as a part of its cap
+	Closest     float64 `json:"closest_to_cap"` // highest bill, as a fraction of its cap
 	Seconds     float64 `json:"seconds"`
 }
 

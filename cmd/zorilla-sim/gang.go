@@ -17,7 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
-// gangCommand lets one gang look for slots in a session that has few.
+// gangCommand returns the command that simulates one gang searching a session with few free slots.
 func gangCommand(stdout, stderr io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:  "gang",
@@ -87,7 +87,7 @@ func runGang(c *cli.Context, stdout, stderr io.Writer) error {
 	return err
 }
 
-// counted names kinds of messages with their numbers.
+// counted formats message counts as a list that is sorted by kind.
 func counted(kinds map[string]int) string {
 	var list []string
 	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
@@ -96,7 +96,8 @@ func counted(kinds map[string]int) string {
 	return strings.Join(list, ", ")
 }
 
-// parseFree reads how many of some nodes are free.
+// parseFree returns the number of free nodes that s specifies: a fraction of nodes, a percentage or a
+// count.
 func parseFree(s string, nodes int) (int, error) {
 	digits, percent := strings.CutSuffix(s, "%")
 	f, err := strconv.ParseFloat(digits, 64)
@@ -116,7 +117,7 @@ func parseFree(s string, nodes int) (int, error) {
 	return int(f + 0.5), nil
 }
 
-// realMatrix reads the matrix that is asked for, if any.
+// realMatrix reads the round-trip time matrix that --rtt names. It returns nil without that flag.
 func realMatrix(c *cli.Context) ([][]time.Duration, error) {
 	if c.String("rtt") == "" {
 		return nil, nil
@@ -141,7 +142,7 @@ func realMatrix(c *cli.Context) ([][]time.Duration, error) {
 	return m, nil
 }
 
-// logTo returns where a simulation tells what happens.
+// logTo returns the log function for a simulation, or nil without --log.
 func logTo(c *cli.Context, stderr io.Writer) func(time.Duration, string) {
 	if !c.Bool("log") {
 		return nil

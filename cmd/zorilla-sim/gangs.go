@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
-// gangsCommand lets many gangs look for slots at once.
+// gangsCommand returns the command that simulates many gangs competing for slots.
 func gangsCommand(stdout, stderr io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:  "gangs",

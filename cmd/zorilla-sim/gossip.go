@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/sim/gossipsim"
 )
 
-// gossipCommand simulates peer sampling alone.
+// gossipCommand returns the command that simulates peer sampling in isolation.
 func gossipCommand(stdout io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:  "gossip",

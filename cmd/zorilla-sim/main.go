@@ -1,5 +1,5 @@
-// Command zorilla-sim runs the whole distributed system in memory, in virtual
-// time, under faults, and says whether everything held.
+// Command zorilla-sim runs the whole distributed system in memory, in virtual time and with injected
+// faults, and reports whether any invariant was violated.
 package main
 
 import (

@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/examples/paper"
 )
 
-// paperCommand repeats an experiment of the paper.
+// paperCommand returns the command that repeats an experiment of the Zorilla paper.
 func paperCommand(stdout, stderr io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:  "paper",

@@ -17,10 +17,10 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
-// errViolated is how a run ends in which something did not hold.
+// errViolated is returned when a simulation violated an invariant.
 var errViolated = errors.New("something did not hold")
 
-// measured is what one line of output holds beside the outcome.
+// measured holds the measurements that are printed with the result of a simulation.
 type measured struct {
 	Wall  float64 `json:"wall_s"`
 	Bytes int64   `json:"bytes_per_idle_node"`
@@ -54,8 +54,8 @@ func run(c *cli.Context, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("run takes no argument, not %q", c.Args().First())
 	}
-	// A simulation makes much that is short-lived, in one goroutine: memory is
-	// cheaper than looking through it often.
+	// A simulation allocates many short-lived objects in one goroutine. Use more memory so that the
+	// garbage collector runs less often.
 	defer debug.SetGCPercent(debug.SetGCPercent(300))
 	trace, err := openTrace(c)
 	if err != nil {
@@ -74,7 +74,7 @@ func run(c *cli.Context, stdout, stderr io.Writer) error {
 	return errors.Join(err, trace.close())
 }
 
-// idleBytes is the memory of an idle node. Measuring it takes a second or two.
+// idleBytes returns the memory use of an idle node. The first call takes a second or two.
 var idleBytes = sync.OnceValue(func() int64 { return sim.IdleBytes(100) })
 
 func runSeeds(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, string), trace *trace) error {
@@ -165,7 +165,7 @@ func play(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, stri
 	return nil
 }
 
-// draw writes the pictures that are asked for.
+// draw writes the pictures of the overlay that --dot and --svg request.
 func draw(c *cli.Context, o *sim.Overlay) error {
 	for flag, f := range map[string]func() string{"dot": o.Dot, "svg": o.SVG} {
 		if name := c.String(flag); name != "" {
@@ -177,7 +177,7 @@ func draw(c *cli.Context, o *sim.Overlay) error {
 	return nil
 }
 
-// show prints a result for people.
+// show prints a result in human-readable form.
 func show(w io.Writer, r sim.Result, m measured) {
 	fmt.Fprintf(w, "seed %d: digest %s, %d nodes, %d events, %d messages, %d faults, %.0f virtual seconds in %.1f s, %d bytes per idle node\n",
 		r.Seed, r.Digest, r.Nodes, r.Events, r.Messages, r.Faults, r.Virtual, m.Wall, m.Bytes)

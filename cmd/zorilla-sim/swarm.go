@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm/swarmsim"
 )
 
-// swarmCommand brings one file to many nodes.
+// swarmCommand returns the command that simulates distributing one file to many nodes.
 func swarmCommand(stdout io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:  "swarm",

@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
-// sweepCommand runs one large sweep.
+// sweepCommand returns the command that simulates one large sweep.
 func sweepCommand(stdout, stderr io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:  "sweep",

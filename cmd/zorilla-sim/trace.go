@@ -12,12 +12,12 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
-// traceFlag is the flag that [openTrace] looks at.
+// traceFlag returns the --trace flag, which [openTrace] reads.
 func traceFlag() cli.Flag {
 	return &cli.StringFlag{Name: "trace", Usage: "write every message to `FILE`, as lines of JSON with time, from, to, kind and bytes"}
 }
 
-// trace writes the messages of a simulation to a file. The nil trace writes none.
+// trace writes the messages of a simulation to a file. A nil *trace writes nothing.
 type trace struct {
 	file *os.File
 	buf  *bufio.Writer
@@ -25,7 +25,7 @@ type trace struct {
 	err  error
 }
 
-// openTrace makes the file that the flag names; without the flag it returns nil.
+// openTrace creates the file that --trace names. It returns nil without that flag.
 func openTrace(c *cli.Context) (*trace, error) {
 	if c.String("trace") == "" {
 		return nil, nil
@@ -39,7 +39,7 @@ func openTrace(c *cli.Context) (*trace, error) {
 	return t, nil
 }
 
-// message returns what takes the messages of a simulation.
+// message returns the callback that records each message of a simulation, or nil if t is nil.
 func (t *trace) message() func(sim.Message) {
 	if t == nil {
 		return nil
@@ -51,7 +51,7 @@ func (t *trace) message() func(sim.Message) {
 	}
 }
 
-// close writes what is left, and reports whether everything was written.
+// close flushes and closes the file. It returns an error if any write failed.
 func (t *trace) close() error {
 	if t == nil {
 		return nil
@@ -62,7 +62,7 @@ func (t *trace) close() error {
 	return nil
 }
 
-// abandon closes the file of a run that has failed; after close it does nothing.
+// abandon closes the file without flushing it, after a failed run. It has no effect after close.
 func (t *trace) abandon() {
 	if t != nil {
 		t.file.Close()

@@ -60,7 +60,7 @@ func version() string {
 	return "devel-" + revision + modified
 }
 
-// manCommand prints the manual page: what --help of all commands tells.
+// manCommand prints the manual page, which contains the --help text of all commands.
 func manCommand(stdout *os.File) *cli.Command {
 	return &cli.Command{
 		Name:  "man",

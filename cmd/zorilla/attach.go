@@ -59,7 +59,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	info, err := chosenRun(c, state, anyRun)
 	if err == nil && !c.Args().Present() && !info.Running && !record.Resumable(info) {
-		if of, err := state.Run(info.Session); err == nil && record.Resumable(of) { // the newest has ended before its session was killed
+		if of, err := state.Run(info.Session); err == nil && record.Resumable(of) { // the newest run had ended before its session was killed
 			info = of
 		}
 	}
@@ -148,7 +148,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		screen.Say("run %s goes on", info.Begun.Run)
 		return exitStatus(record.ExitInterrupted)
 	case errors.Is(err, record.ErrNotRunning):
-		// It died, or ended just now.
+		// The launcher died, or the run ended just now.
 		if state, serr := openState(); serr == nil {
 			if now, rerr := state.Run(info.Begun.Run); rerr == nil {
 				info = now

@@ -50,8 +50,7 @@ run; 3 when its launcher is dead: "zorilla gc" removes what it left.`,
 	}
 }
 
-// controlOf returns the one run that the arguments name, and the means to
-// speak to its launcher.
+// controlOf returns the run that the single argument names, and a client for its launcher.
 func controlOf(c *cli.Context) (record.RunInfo, *control.RunClient, error) {
 	if c.NArg() != 1 {
 		return record.RunInfo{}, nil, usage(c.Command.HelpName, "want one RUN; zorilla ps lists them")
@@ -73,8 +72,8 @@ func namedControl(c *cli.Context) (record.RunInfo, *control.RunClient, error) {
 	return info, launcher, err
 }
 
-// tellEnded tells that a run has no launcher any more. It returns the error
-// that the command should end with: the run's own status if own is set.
+// tellEnded prints that a run no longer has a launcher, and returns the error that sets the command's exit
+// status. If own is set and the run has ended, that is the run's own status.
 func tellEnded(stderr *os.File, info record.RunInfo, own bool) error {
 	name := info.Begun.Run
 	status := record.ExitSites
@@ -101,7 +100,7 @@ func tellEnded(stderr *os.File, info record.RunInfo, own bool) error {
 	return statusOf(status)
 }
 
-// elsewhere says what is known of a run that another machine has started.
+// elsewhere returns a message about a run that was started on another machine.
 func elsewhere(r record.RunInfo) string {
 	return fmt.Sprintf("it was started on %s and may go on there, where \"zorilla ps\", cancel and attach reach it; if not, all that it made elsewhere has ended at %s",
 		r.Begun.Machine, r.Until.Local().Format("15:04"))

@@ -113,7 +113,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 			return check.ProbeSite(ctx, site, wait, opts)
 		}
 	}
-	var found []check.SiteCheck // in the order in which they answered
+	var found []check.SiteCheck // in the order in which the sites answered
 	if !c.Bool("json") {
 		t := newCheckTable(terminal.PlainFile{File: stdout}, chosen)
 		o.Found = func(s check.SiteCheck) {
@@ -162,10 +162,10 @@ const exitUnusable = 1
 // defaultProbeWait is how long a probe waits for a queue.
 const defaultProbeWait = 5 * time.Minute
 
-// A checkTable has a row for each site, written as soon as that has answered.
+// A checkTable has a row for each site, which is written as soon as the site has answered.
 type checkTable struct {
 	*terminal.Table
-	least []int // widths that its columns most likely need
+	least []int // minimum column widths, estimated in advance
 }
 
 func newCheckTable(out io.Writer, sites []*sites.Site) checkTable {
@@ -186,7 +186,7 @@ func (t checkTable) add(s check.SiteCheck) {
 	_ = t.Flush(t.least...)
 }
 
-// printCheck writes what there is to say about one site.
+// printCheck writes the problems, queues and notes of one site.
 func printCheck(out io.Writer, s check.SiteCheck) {
 	if len(s.Wrong)+len(s.Notes)+len(s.Behind) == 0 && s.Queue == nil && s.Probe == nil {
 		return
@@ -226,7 +226,7 @@ func printCheck(out io.Writer, s check.SiteCheck) {
 	}
 }
 
-// printProbe writes what a worker saw where it ran.
+// printProbe writes what the probe's worker found on its host.
 func printProbe(out io.Writer, p *check.ProbeCheck) {
 	fmt.Fprintf(out, "  a worker ran on %s after %s: %d %s offered, %d %s to use, %s of scratch in %s, java %s", p.Host, terminal.Seconds(p.Waited),
 		p.Slots, format.Plural(p.Slots, "slot"), p.Cores, format.Plural(p.Cores, "core"), size(p.Free), p.Scratch, javaVersions(p.Java))
@@ -320,7 +320,7 @@ func hostsCell(s check.SiteCheck) string {
 	return fmt.Sprintf("%d of %d", usable(s.Behind), len(s.Behind))
 }
 
-// clockCell says how far a clock is off; a second is our own inaccuracy.
+// clockCell formats the offset of a site's clock. Less than a second is within the measurement error.
 func clockCell(s check.SiteCheck) string {
 	switch off := time.Duration(s.ClockOffset * float64(time.Second)); {
 	case s.Platform == "":

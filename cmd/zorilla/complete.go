@@ -20,23 +20,23 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// A candidate is a word that may stand where the user is typing.
+// A candidate is a possible completion and its description.
 type candidate struct {
 	word, tells string
 }
 
-// candidates are what may stand at one place of a command line.
+// candidates holds the possible completions at one position of a command line.
 type candidates struct {
 	list  []candidate
-	files bool // the name of a file as well
+	files bool // file names are possible too
 }
 
-// filesLine ends the answer to a shell when it is to offer the names of files.
+// filesLine is the last line of the output if the shell should also offer file names.
 const filesLine = ":files"
 
-// completeCommand answers the completion scripts: its arguments are the words
-// of a command line after the program's name, the last of them as far as it is
-// typed. It prints candidates, one a line, with a tab before what each means.
+// completeCommand serves the completion scripts. Its arguments are the words of a command line after the
+// program's name; the last word may be incomplete. It prints one candidate per line, followed by a tab and
+// its description.
 func completeCommand(app func() *cli.App, stdout io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:            "__complete",
@@ -55,7 +55,7 @@ func completeCommand(app func() *cli.App, stdout io.Writer) *cli.Command {
 	}
 }
 
-// complete returns what may stand in the place of the last word.
+// complete returns the completions of the last word.
 func complete(commands []*cli.Command, words []string) candidates {
 	if len(words) == 0 {
 		words = []string{""}
@@ -101,7 +101,7 @@ func complete(commands []*cli.Command, words []string) candidates {
 	return found.begin(typed)
 }
 
-// programs are those on the PATH whose names begin with what is typed.
+// programs returns the programs in PATH whose names start with typed.
 func programs(typed string) (found []string) {
 	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
 		entries, err := os.ReadDir(dir)
@@ -118,7 +118,7 @@ func programs(typed string) (found []string) {
 	return slices.Compact(found)
 }
 
-// begin keeps those that begin with what is typed.
+// begin returns the candidates that start with typed.
 func (c candidates) begin(typed string) candidates {
 	kept := candidates{files: c.files}
 	for _, x := range c.list {
@@ -177,7 +177,7 @@ func flagsOf(c *cli.Command) (found candidates) {
 	return found
 }
 
-// flagTells returns what a flag is for.
+// flagTells returns a flag's description.
 func flagTells(f cli.Flag) string {
 	d, ok := f.(cli.DocGenerationFlag)
 	if !ok {
@@ -186,7 +186,8 @@ func flagTells(f cli.Flag) string {
 	return strings.ReplaceAll(d.GetUsage(), "`", "")
 }
 
-// valuesOf returns what a flag may be given, beside the flags that were given.
+// valuesOf returns the possible values of flag f. The map given holds the values of earlier flags on the
+// line.
 func valuesOf(f cli.Flag, given map[string]string) (found candidates) {
 	switch f.Names()[0] {
 	case "sites", "input", "out", "stdin", "pilot", "dir", "packages":
@@ -194,7 +195,7 @@ func valuesOf(f cli.Flag, given map[string]string) (found candidates) {
 	case "site":
 		list, err := sites.Choose(provision.RulesOf(newCatalog()), "", given["sites"], nil)
 		if err != nil {
-			return found // running the command tells what is wrong
+			return found // running the command will report the error
 		}
 		for _, s := range list {
 			found.add(s.URLs[0].Redacted(), s.Name)
@@ -210,7 +211,7 @@ func valuesOf(f cli.Flag, given map[string]string) (found candidates) {
 	return found
 }
 
-// argumentsOf returns what a command takes as its argument of that number.
+// argumentsOf returns the possible values of a command's argument, counted from 0.
 func argumentsOf(c *cli.Command, number int) (found candidates) {
 	switch c.Name {
 	case "run", "plan":
@@ -238,7 +239,7 @@ func argumentsOf(c *cli.Command, number int) (found candidates) {
 	return found
 }
 
-// completionCommand prints what teaches a shell to complete our command lines.
+// completionCommand prints the completion script for a shell.
 func completionCommand(stdout *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "completion",
@@ -271,8 +272,8 @@ Exit status: 0; 2 when there is no completion for SHELL.`,
 	}
 }
 
-// completionScripts teach shells to ask "zorilla __complete WORD..." for what
-// may stand in the place of the last word.
+// completionScripts holds the scripts that make shells call "zorilla __complete WORD..." to complete the
+// last word.
 //
 //go:embed completion
 var completionScripts embed.FS
@@ -281,7 +282,7 @@ var completionScripts embed.FS
 func shells() (list []string) {
 	entries, err := completionScripts.ReadDir("completion")
 	if err != nil {
-		return nil // it was built in
+		return nil // cannot happen: the directory is embedded
 	}
 	for _, e := range entries {
 		list = append(list, strings.TrimPrefix(e.Name(), "zorilla."))

@@ -73,7 +73,7 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 			screen.Say("%s", line)
 		}
 		jobs := fmt.Sprintf("%d running %s", n, format.Plural(n, "job"))
-		answer, _ := asker.Ask(ctx, "", fmt.Sprintf("End session %s with its %s? [y/N]", info.Name, jobs), false) // no answer is no
+		answer, _ := asker.Ask(ctx, "", fmt.Sprintf("End session %s with its %s? [y/N]", info.Name, jobs), false) // an error counts as "no"
 		answer = strings.ToLower(strings.TrimSpace(answer))
 		if answer != "y" && answer != "yes" {
 			return usage("", "session %s stays up for its %s; --yes ends it all the same", info.Name, jobs)
@@ -95,13 +95,13 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 	return nil
 }
 
-// tellSweepsAlone names the sweeps that have outlived sessions of a name.
+// tellSweepsAlone prints the sweeps that have outlived a session with the given name.
 func tellSweepsAlone(screen *terminal.Screen, name string) {
 	state, err := openState()
 	if err != nil {
 		return
 	}
-	all, _ := state.Runs() // ps tells why there are none
+	all, _ := state.Runs() // "zorilla ps" reports this error
 	for _, r := range all {
 		if r.Name == name {
 			for _, text := range sweepsAlone(r) {
@@ -111,7 +111,8 @@ func tellSweepsAlone(screen *terminal.Screen, name string) {
 	}
 }
 
-// costText tells, after a comma, what a session has cost so far.
+// costText returns a session's cost so far as a clause that starts with a comma, or "" if the cost is
+// unknown.
 func costText(run string) string {
 	state, err := openState()
 	if err != nil {

@@ -103,7 +103,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 			opts.Runs = append(opts.Runs, info.Begun.Run)
 		}
 	}
-	if state, err := openState(); err == nil { // else cleaning up tells why
+	if state, err := openState(); err == nil { // otherwise cleanup.Run reports the error
 		all, _ := state.Runs()
 		for _, run := range all {
 			if len(opts.Runs) == 0 && !record.Resumable(run) || slices.Contains(opts.Runs, run.Begun.Run) {
@@ -200,7 +200,7 @@ func decideOnResults(c *cli.Context, asker *terminal.Asker) func(context.Context
 			return cleanup.Keep
 		}
 		question := fmt.Sprintf("%s has the only copy of results of run %s. Fetch, discard or keep them? [f/d/K]", r.Host, r.Run)
-		answer, _ := asker.Ask(ctx, "", question, false) // without an answer they are kept
+		answer, _ := asker.Ask(ctx, "", question, false) // without an answer the results are kept
 		switch strings.ToLower(strings.TrimSpace(answer)) {
 		case "f", "fetch":
 			return cleanup.Fetch
@@ -220,7 +220,7 @@ func confirmDiscardOfSweeps(ctx context.Context, c *cli.Context, asker *terminal
 	}
 	risk := fmt.Sprintf("the sites of run %s may have the only copy of results; \"zorilla attach %s\" fetches them", run.Begun.Run, sweeps[0])
 	if !c.Bool("fetch") {
-		answer, _ := asker.Ask(ctx, "", risk+". Discard them? [y/N]", false) // no answer is no
+		answer, _ := asker.Ask(ctx, "", risk+". Discard them? [y/N]", false) // an error counts as "no"
 		answer = strings.ToLower(strings.TrimSpace(answer))
 		if answer == "y" || answer == "yes" {
 			return nil
@@ -248,7 +248,8 @@ func resultsText(r cleanup.Results) string {
 	return fmt.Sprintf(`%s keeps the only copy of results in %s%s; "zorilla gc --fetch %s" fetches them, "zorilla gc --yes %[4]s" discards them`, r.Host, r.Path, until, r.Run)
 }
 
-// leftText tells of one thing that is left, and why, unless that was the last reason told.
+// leftText describes one leftover resource and the reason why it remains. It does not repeat the reason if
+// that equals last.
 func leftText(l record.Leftover, last string) string {
 	text := "left at site " + l.Site + ": " + l.Name
 	if l.Reason != "" && l.Reason == last {

@@ -62,7 +62,7 @@ Exit status: 0; 2 when there is no such run, or no such worker.`,
 					w    io.Writer
 					tty  bool
 				}{{"stdout", s.Stdout(), s.OutTTY}, {"stderr", s.Stderr(), s.ErrTTY}} {
-					w := out.w // of one worker: byte for byte, as run does
+					w := out.w // a single worker's output is copied unchanged, as in run
 					if c.Bool("prefix") || len(ranks) > 1 {
 						opts := spool.LinesOptions{Terminate: true}
 						if c.Bool("prefix") || out.tty {
@@ -80,7 +80,8 @@ Exit status: 0; 2 when there is no such run, or no such worker.`,
 	}
 }
 
-// ranksOf returns the ranks whose output is asked for and there, in order.
+// ranksOf returns the sorted ranks that have an output directory, or only the rank in arg if that is not
+// empty.
 func ranksOf(info record.RunInfo, arg string) ([]int, error) {
 	list, err := os.ReadDir(info.Begun.Out)
 	if err != nil {
@@ -107,7 +108,7 @@ func ranksOf(info record.RunInfo, arg string) ([]int, error) {
 	return []int{rank}, nil
 }
 
-// show copies a file of output; a missing one is empty.
+// show copies an output file to w. A missing file counts as empty.
 func show(path string, w io.Writer) error {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {

@@ -42,7 +42,7 @@ func runMain(args []string, stdout, stderr *os.File) int {
 	return tell(newApp(stdout, stderr).Run(args), stderr)
 }
 
-// tell writes an error for the user and returns the status to end with.
+// tell prints an error for the user and returns the exit status.
 func tell(err error, stderr io.Writer) int {
 	if err == nil {
 		return 0
@@ -66,8 +66,7 @@ func tell(err error, stderr io.Writer) int {
 	return record.ExitSites
 }
 
-// exitStatus is an error that was told already: the program only has to end
-// with this status.
+// exitStatus is an error that has already been reported. The program only has to exit with this status.
 type exitStatus int
 
 func (s exitStatus) Error() string { return fmt.Sprintf("exit status %d", int(s)) }
@@ -80,8 +79,7 @@ func statusOf(status int) error {
 	return exitStatus(status)
 }
 
-// failure is an error that ends the program with a status other than that of a
-// site's failure.
+// failure is an error with its own exit status. Other errors get the status for a failed site.
 type failure struct {
 	err    error
 	status int
@@ -93,7 +91,7 @@ func (f *failure) Unwrap() error { return f.err }
 // usageError is something wrong with the command line or a file it names.
 type usageError struct {
 	err  error
-	help string // the command whose help tells more
+	help string // the command whose --help is suggested
 }
 
 func (e *usageError) Error() string { return e.err.Error() }
@@ -149,7 +147,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 		DisableSliceFlagSeparator: true, // a comma belongs to the value
 		Commands:                  commands,
 		OnUsageError:              onUsage,
-		ExitErrHandler:            func(*cli.Context, error) {}, // runMain does it
+		ExitErrHandler:            func(*cli.Context, error) {}, // runMain handles errors
 		Writer:                    stdout,
 		ErrWriter:                 stderr,
 		CustomAppHelpTemplate:     appHelp,
@@ -200,8 +198,8 @@ func openState() (*record.State, error) {
 	return s, nil
 }
 
-// findRun returns the run that an argument names: by its whole name, or by
-// a beginning that no other run has. The newest is also called zorilla-last.
+// findRun returns the run that arg names, by its full name or a unique prefix. The name zorilla-last means
+// the newest run.
 func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error) {
 	if filepath.Clean(arg) == record.LastOut {
 		return newestRun(s, anyRun)

@@ -54,7 +54,7 @@ func psOverlay(c *cli.Context, stdout *os.File) error {
 	return writeOverlay(terminal.PlainFile{File: stdout}, o)
 }
 
-// liveRun returns the run that is named, or the only one that goes on.
+// liveRun returns the run that the argument names or, without an argument, the only running run.
 func liveRun(c *cli.Context, state *record.State) (string, error) {
 	if c.NArg() == 1 {
 		info, err := findRun(c, state, c.Args().First())
@@ -133,7 +133,7 @@ func rank(role wire.Role) int {
 	return slices.Index([]wire.Role{wire.RoleLauncher, wire.RoleHub, wire.RolePilot}, role)
 }
 
-// short is the beginning of an identity, enough to tell nodes apart.
+// short returns a prefix of a node ID that is long enough to distinguish nodes.
 func short(id string) string { return id[:min(len(id), 8)] }
 
 func place(c *record.OverlayCoordinate) string {

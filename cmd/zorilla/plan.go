@@ -87,11 +87,11 @@ func showPlan(c *cli.Context, r workload.Request, stdout *os.File) error {
 	return nil
 }
 
-// leastRoom is how many bytes a worker's copy has that are worth a line.
+// leastRoom is the size in bytes above which the plan mentions each worker's copy of the inputs.
 const leastRoom = 1_000_000
 
-// printPlan writes a plan for people: what happens in sentences, then, if that is wanted,
-// the scripts of jobs, which are hundreds of lines.
+// printPlan writes a plan in human-readable form. If scripts is set, it appends the job scripts, which
+// have hundreds of lines.
 func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 	fmt.Fprintf(out, "%s: %s, ", p.App, p.Kind)
 	if p.Tasks > 0 {
@@ -165,7 +165,7 @@ func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 	}
 }
 
-// printDirectives tells what becomes of each line of a job script.
+// printDirectives writes a table of a job script's directives and the effect of each.
 func printDirectives(out io.Writer, directives []jobscript.Directive) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "LINE\tDIRECTIVE\tEFFECT\tWHAT OR WHY")
@@ -175,7 +175,7 @@ func printDirectives(out io.Writer, directives []jobscript.Directive) {
 	_ = table.Flush()
 }
 
-// printScripts lists our scripts, and writes them whole if that is wanted.
+// printScripts lists the scripts that are run on hosts. If whole is set, it also writes their text.
 func printScripts(out io.Writer, scripts []provision.ScriptPlan, whole bool) {
 	if len(scripts) == 0 {
 		return

@@ -34,14 +34,14 @@ func poolCommand(stdout, stderr *os.File) *cli.Command {
 			if err := cmp.Or(flags.apply(c), sizes.apply(c)); err != nil {
 				return err
 			}
-			r.Spec.Walltime = 0 // here the flag means the time of the pilots
+			r.Spec.Walltime = 0 // here --walltime applies to the pilots, not to the workers
 			return servePool(c, r, stdout, stderr)
 		},
 	}
 }
 
 func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) error {
-	signal.Notify(make(chan os.Signal, 1), os.Interrupt, syscall.SIGHUP, syscall.SIGPIPE) // Python decides what they mean
+	signal.Notify(make(chan os.Signal, 1), os.Interrupt, syscall.SIGHUP, syscall.SIGPIPE) // Python handles these signals
 	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGTERM)
 	defer stop()
 	sizeForManyJobs(&r.Machines)
@@ -66,8 +66,8 @@ func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) erro
 	return pool.Serve(ctx, os.Stdin, stdout)
 }
 
-// poolPrinter shows what the user of a pool wants to know of its jobs, each thing once. A session of
-// the pool's own tells of its sites itself.
+// poolPrinter returns an event handler that prints the events of a pool's jobs that matter to the user,
+// without repeats. If the pool has its own session, that session already prints the events about sites.
 func poolPrinter(c *cli.Context, stderr *os.File, ownSession bool) func(record.Event) {
 	printer := terminal.NewPrinter(terminal.NewScreen(stderr, stderr, false), terminal.PrinterOptions{Quiet: c.Bool("quiet")})
 	var mu sync.Mutex

@@ -70,7 +70,7 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 					notes = append(notes, r.Begun.Run+": "+goesOnAlone(r.Begun.Run, r.Owner()))
 				}
 				if r.Running {
-					left = 0 // in use
+					left = 0 // the resources are still in use
 					if now, err := statusNow(c.Context, state, r.Begun.Run); err == nil {
 						st = now
 					}
@@ -131,7 +131,8 @@ func sessionNow(ctx context.Context, r record.RunInfo) (info launcher.Info, ok b
 	return info, err == nil && info.Run == r.Begun.Run
 }
 
-// statusNow asks a launcher, who may be busy, how its run does.
+// statusNow asks a run's launcher for its current status. It has a short timeout, because the launcher may
+// be busy.
 func statusNow(ctx context.Context, s *record.State, run string) (record.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()

@@ -81,11 +81,11 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 		}
 	}
 	r.Spec.Earlier.Same = c.Bool("same")
-	r.Machines.MaxCost = 0 // that consent was for the first run
+	r.Machines.MaxCost = 0 // the spending limit applied only to the first run
 	if err := rerunFlags(&r).apply(c); err != nil {
 		return refuse(err, r.Spec.View.JSON || c.Bool("json"), stdout)
 	}
-	if r.Machines.New { // it overrides an earlier --in
+	if r.Machines.New { // --new overrides a saved --in
 		r.Machines.Session = ""
 	}
 	return run(c, r, r.Spec.View, stdout, stderr)
@@ -128,7 +128,7 @@ func anyRun(record.RunInfo) bool { return true }
 
 func isSweep(r record.RunInfo) bool { return r.Status.Sweep != nil }
 
-// hasRest reports whether a run is of a kind that may leave something to do.
+// hasRest reports whether rerun applies to r: a sweep, or a run with --out . that is no longer running.
 func hasRest(r record.RunInfo) bool {
 	if isSweep(r) {
 		return true
@@ -137,7 +137,8 @@ func hasRest(r record.RunInfo) bool {
 	return err == nil && !r.Running
 }
 
-// putRest finishes a run with --out . of which nothing has to run again.
+// putRest puts the remaining files of a run with --out . in place, if nothing has to run again. It reports
+// whether it did so.
 func putRest(c *cli.Context, info record.RunInfo, stderr *os.File) (bool, error) {
 	put, err := launcher.FinishInPlace(info, func(l inplace.Line) {
 		if l.Warning {
@@ -156,8 +157,9 @@ func putRest(c *cli.Context, info record.RunInfo, stderr *os.File) (bool, error)
 	return true, nil
 }
 
-// chosenRun returns the run that the first argument names, or the newest one of a kind: that of
-// this directory, where it has results, for the user may work in several.
+// chosenRun returns the run that the first argument names, or else the newest run that the predicate is
+// accepts. If the current directory has results, its runs are preferred, because the user may work in
+// several directories.
 func chosenRun(c *cli.Context, s *record.State, is func(record.RunInfo) bool) (record.RunInfo, error) {
 	if c.Args().Present() {
 		return findRun(c, s, c.Args().First())

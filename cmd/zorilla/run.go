@@ -253,7 +253,7 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 	if view.JSON && !printer.Ended() { // the job was refused before it began
 		printEnd(stdout, result)
 	}
-	warnOfPipe() // the writer may have been slow
+	warnOfPipe() // the pipe's writer may have been slow
 	unwritten := printer.Close()
 	screen.Close()
 	if result.Err != nil && (job.Sweep == nil || result.Outcome != record.OutcomeApp) { // each failed task was reported

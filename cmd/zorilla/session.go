@@ -23,8 +23,8 @@ func sessionFlags(r *workload.Request) boundFlags {
 	return slices.Concat(jobFlags(r).only("in", "new"), machineFlags(r))
 }
 
-// redial logs in again to the sites of a session in the background that need the user for it. That
-// goes on beside the command's work until stop is called.
+// redial logs in again to those sites of a background session that need input from the user. It runs
+// concurrently with the command until stop is called.
 func redial(session *launcher.Session, ask gat.Asker, say func(string, ...any)) (stop func()) {
 	if !terminal.HaveTerminal() {
 		return func() {}

@@ -56,7 +56,7 @@ func openShell(c *cli.Context, stdout, stderr *os.File) error {
 	context.AfterFunc(ctx, func() { conn.Close() })
 
 	command := access.ShellCommand{Argv: c.Args().Slice()[min(2, c.NArg()):]}
-	if len(command.Argv) == 1 && strings.Contains(command.Argv[0], " ") { // a line, as for run
+	if len(command.Argv) == 1 && strings.Contains(command.Argv[0], " ") { // a shell command line, as for run
 		command.Argv = []string{"sh", "-c", command.Argv[0]}
 	}
 	if in := int(os.Stdin.Fd()); term.IsTerminal(in) && term.IsTerminal(int(stdout.Fd())) {
@@ -86,7 +86,8 @@ func terminalSize(f *os.File) access.TerminalSize {
 	return access.TerminalSize{Rows: uint16(rows), Columns: uint16(columns)}
 }
 
-// followSize tells of changes of the window. It looks for them, as Windows has no signal for that.
+// followSize sends changes of the terminal's size to the remote shell. It polls, because Windows has no
+// signal for them.
 func followSize(ctx context.Context, f *os.File, size access.TerminalSize, client *access.ShellClient) {
 	for tick := time.Tick(200 * time.Millisecond); ctx.Err() == nil; <-tick {
 		if now := terminalSize(f); now != size {

@@ -16,25 +16,25 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// What signals mean, in every command that does something elsewhere:
+// Every command that acts on remote machines handles signals as follows:
 //
-//	SIGINT, SIGTERM   end it, gracefully
-//	SIGHUP            the terminal was closed: nothing
-//	SIGPIPE           nobody reads what we write: the write fails, no more
-//	SIGQUIT           leave at once, without cleaning up
+//	SIGINT, SIGTERM  stop gracefully
+//	SIGHUP           the terminal was closed; continue
+//	SIGPIPE          the output has no reader; only the write fails
+//	SIGQUIT          exit at once, without cleaning up
 //
-// SIGHUP and SIGPIPE are taken, not ignored: being ignored is inherited by the programs we
-// start. Where SIGHUP was ignored when we started (nohup) it stays so, for them as well.
+// SIGHUP and SIGPIPE are caught, not ignored, because child processes inherit ignored signals. If SIGHUP
+// was already ignored at startup (nohup), it remains ignored, for child processes too.
 
-// leavePatience bounds the last words before the program leaves at once: the terminal may
-// have been stopped.
+// leavePatience is the timeout for printing the last message before an immediate exit. Output to the
+// terminal may be blocked.
 const leavePatience = time.Second
 
 // sameInterrupt is the time within which signals count as one. The command timeout signals both its
 // child and its process group, and wrappers pass on what the terminal has sent to all.
 const sameInterrupt = 100 * time.Millisecond
 
-// listen has a channel take the signals, but for those that mean nothing.
+// listen relays the handled signals to c. It leaves SIGHUP alone if that is ignored.
 func listen(c chan os.Signal) {
 	signal.Notify(c, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGPIPE)
 	if !signal.Ignored(syscall.SIGHUP) {
@@ -42,8 +42,8 @@ func listen(c chan os.Signal) {
 	}
 }
 
-// interruptible returns a context that ends when the user ends the command, and what gives
-// the signals their usual meaning back. A command that is left at once says left.
+// interruptible returns a context that is cancelled by SIGINT or SIGTERM, and a function that restores the
+// default signal handling. On SIGQUIT it prints the message left and exits.
 func interruptible(ctx context.Context, s *terminal.Screen, a *terminal.Asker, left string) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	signals := make(chan os.Signal, 4)
@@ -71,7 +71,7 @@ func interruptible(ctx context.Context, s *terminal.Screen, a *terminal.Asker, l
 	}
 }
 
-// quits lets SIGQUIT end a command that has nothing to tell then.
+// quits makes SIGQUIT exit the command c without any message.
 func quits(c *cli.Command) *cli.Command {
 	c.Before = func(*cli.Context) error {
 		quit := make(chan os.Signal, 1)
@@ -85,7 +85,7 @@ func quits(c *cli.Command) *cli.Command {
 	return c
 }
 
-// leave ends the program at once, after a last line. The terminal is left as it was.
+// leave prints text, restores the terminal and exits at once.
 func leave(s *terminal.Screen, a *terminal.Asker, text string) {
 	said := make(chan struct{})
 	go func() {
@@ -108,22 +108,21 @@ type stopper struct {
 	screen        *terminal.Screen
 	asker         *terminal.Asker
 	signals       chan os.Signal
-	words         chan func() // what is said, by a goroutine of its own: the terminal may have been stopped
+	words         chan func() // pending output; a separate goroutine writes it, as the terminal may block
 	done          chan struct{}
 	wg            sync.WaitGroup
 
 	mu     sync.Mutex
 	count  int
-	last   time.Time // of the last interrupt that counted
-	run    string    // its name, once it has one
-	closed bool      // the terminal was
-	detach func()    // see Detaches
+	last   time.Time // time of the last interrupt that counted
+	run    string    // the run's name, once it has one
+	closed bool      // the terminal was closed
+	detach func()    // set by detaches
 
-	terminal bool // there was one at the start
+	terminal bool // there was a terminal at the start
 }
 
-// interrupts begins to listen for signals. The first one also withdraws what
-// is being asked.
+// interrupts starts to listen for signals. The first interrupt also cancels any pending prompt.
 func interrupts(s *terminal.Screen, a *terminal.Asker) *stopper {
 	st := &stopper{
 		graceful: make(chan struct{}),
@@ -174,7 +173,7 @@ func (st *stopper) stopper() launcher.Stopper {
 	return launcher.Stopper{Graceful: st.graceful, Now: st.now}
 }
 
-// detaches has signals end the context that it returns, and leave the run alone.
+// detaches returns a context that signals cancel. From then on, signals do not stop the run.
 func (st *stopper) detaches(ctx context.Context) context.Context {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -189,7 +188,7 @@ func (st *stopper) began(run string) {
 	st.run = run
 }
 
-// say has a line said as soon as the terminal takes it.
+// say queues a line for the terminal without blocking. It drops the line if the queue is full.
 func (st *stopper) say(format string, args ...any) {
 	select {
 	case st.words <- func() { st.screen.Say(format, args...) }:
@@ -222,7 +221,7 @@ func (st *stopper) interrupt(now time.Time) {
 	}
 }
 
-// left says what to do after this program has left at once.
+// left returns the advice to print when the program exits at once.
 func (st *stopper) left() string {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -239,12 +238,12 @@ func (st *stopper) leftLocked() string {
 	return fmt.Sprintf("left at once, without cleaning up; remove what is left with: zorilla gc %s", st.run)
 }
 
-// hangUp notes that the terminal was closed. The run goes on.
+// hangUp records that the terminal was closed. The run continues.
 func (st *stopper) hangUp() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if st.closed {
-		return // the shell and the kernel may each say so
+		return // both the shell and the kernel may send SIGHUP
 	}
 	st.closed = true
 	if st.run != "" {
@@ -252,8 +251,7 @@ func (st *stopper) hangUp() {
 	}
 }
 
-// gone stops the run because nobody reads what we write any more, unless it is because the
-// terminal was closed.
+// gone stops the run because the output no longer has a reader, unless the cause is a closed terminal.
 func (st *stopper) gone() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -269,7 +267,7 @@ func (st *stopper) gone() {
 	st.say("nobody reads the output any more; stopping the workers")
 }
 
-// close gives the signals their usual meaning back.
+// close restores the default signal handling.
 func (st *stopper) close() {
 	signal.Stop(st.signals)
 	close(st.done)

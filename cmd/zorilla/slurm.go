@@ -107,7 +107,7 @@ func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stde
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	if !signal.Ignored(syscall.SIGHUP) { // else COMMAND is to ignore it too
+	if !signal.Ignored(syscall.SIGHUP) { // otherwise COMMAND must inherit the ignored signal
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
 	if !slices.Contains(cfg.Commands, c.Args().First()) { // a program submits many jobs
@@ -123,14 +123,15 @@ func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stde
 	if err != nil {
 		return err
 	}
-	// env looks for the program on the new PATH, which is not ours: a site's scheduler is the real one.
+	// env searches the child's PATH, which has zorilla's Slurm commands first. This process's PATH is
+	// unchanged, so that sites use the real scheduler.
 	cmd := exec.Command("/usr/bin/env", c.Args().Slice()...)
 	cmd.Env = append(os.Environ(), slurm.Variable+"="+q.Dir(), "PATH="+q.Bin()+":"+os.Getenv("PATH"))
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, stdout, stderr
 	return cmp.Or(runWithQueue(q, cmd, signals, c.Bool("quiet")), q.Close())
 }
 
-// runWithQueue runs a command, and waits for the jobs that it leaves.
+// runWithQueue runs a command, and then waits for the jobs that it submitted.
 func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet bool) error {
 	if err := cmd.Start(); err != nil {
 		return err
@@ -144,7 +145,7 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 			running = false
 		case s := <-signals: // the command decides whether it ends
 			interrupted = time.Now()
-			if s != os.Interrupt || !terminal.HaveTerminal() { // else it has got it too
+			if s != os.Interrupt || !terminal.HaveTerminal() { // otherwise the terminal has signalled the command too
 				cmd.Process.Signal(s) //nolint:errcheck // it has ended
 			}
 		}
@@ -153,7 +154,8 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 	if s, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && s.Signaled() {
 		status = 128 + int(s.Signal())
 	}
-	// An interpreter may have gone on after a Ctrl-C of long ago.
+	// Only a recent Ctrl-C cancels the jobs. An interactive interpreter may have continued after an
+	// earlier one.
 	cancelled := time.Since(interrupted) < time.Minute
 	left, done := q.Drain()
 	if cancelled {
@@ -176,8 +178,8 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 	return statusOf(status)
 }
 
-// queueForShell runs this command again in the background, where it is the queue until the session ends,
-// and prints the line that this gives.
+// queueForShell starts this command again in the background, where it serves the queue until the session
+// ends. It prints the export line that the background process returns.
 func queueForShell(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stderr *os.File) error {
 	session, err := launcher.Connect(c.Context, configOf(r))
 	if errors.Is(err, launcher.ErrNoSession) {
@@ -195,7 +197,7 @@ func queueForShell(c *cli.Context, r workload.Request, cfg slurm.Config, stdout,
 	}
 	cmd := &exec.Cmd{Path: self, Args: os.Args, Env: append(os.Environ(), backgroundVariable+"=1"), SysProcAttr: daemon.Detached()}
 	if info, err := stderr.Stat(); err == nil && info.Mode().IsRegular() || term.IsTerminal(int(stderr.Fd())) {
-		cmd.Stderr = stderr // the reader of a pipe would wait for its end
+		cmd.Stderr = stderr // never a pipe, whose reader would wait for the background process
 	}
 	out, err := cmd.StdoutPipe()
 	if err == nil {
@@ -204,7 +206,7 @@ func queueForShell(c *cli.Context, r workload.Request, cfg slurm.Config, stdout,
 	if err != nil {
 		return err
 	}
-	line, _ := bufio.NewReader(out).ReadString(0) // the status tells
+	line, _ := bufio.NewReader(out).ReadString(0) // a failure is reported through the exit status
 	if !strings.HasPrefix(line, "export ") {
 		return fmt.Errorf("the queue has not started: %s", cmp.Or(line, fmt.Sprint(cmd.Wait())))
 	}
@@ -212,7 +214,8 @@ func queueForShell(c *cli.Context, r workload.Request, cfg slurm.Config, stdout,
 	return err
 }
 
-// serveQueue writes the line for the shell, or an error, and stays until the session has ended.
+// serveQueue writes the export line for the shell, or an error, to starter. It then serves the queue until
+// the session ends.
 func serveQueue(ctx context.Context, session *launcher.Session, cfg slurm.Config, starter io.Writer) error {
 	_ = os.Unsetenv(backgroundVariable)
 	signal.Ignore(syscall.SIGPIPE, syscall.SIGHUP)

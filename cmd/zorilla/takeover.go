@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// errTaken says that another terminal was quicker to take a run over.
+// errTaken means that another process took the run over first.
 var errTaken = errors.New("another launcher has taken the run over")
 
 // takeOver makes this process the launcher of a sweep whose launcher was killed. The flags of attach
@@ -48,7 +48,7 @@ func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, st
 				return err
 			}
 		}
-		if waits == 1 { // until then the other terminal may have been after the same sweep
+		if waits == 1 { // at first the other process may be taking over this same sweep
 			fmt.Fprintf(stderr, "zorilla: another sweep of the same session is being brought home; run %s goes on, and follows then\n", info.Begun.Run)
 		}
 		time.Sleep(time.Second) //nolint:forbidigo // it polls another launcher
@@ -60,7 +60,8 @@ func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, st
 	return errTaken
 }
 
-// afterKilledSession tells of the other sweeps of a sweep's session, or frees its name after the last one.
+// afterKilledSession prints the other waiting sweeps of a sweep's session. After the last sweep it frees
+// the session's name.
 func afterKilledSession(state *record.State, sweep record.RunInfo, stderr *os.File) {
 	of, err := state.Run(sweep.Session)
 	if err != nil {
@@ -76,12 +77,12 @@ func afterKilledSession(state *record.State, sweep record.RunInfo, stderr *os.Fi
 	}
 }
 
-// goesOnAlone says what can be done with a sweep that has no launcher.
+// goesOnAlone returns the hint for a sweep that has no launcher.
 func goesOnAlone(run, session string) string {
 	return fmt.Sprintf(`its sites go on without a launcher; "zorilla attach %s" brings the results, "zorilla gc %s" discards them`, run, session)
 }
 
-// sweepsAlone says the same of each sweep of a run, which may be a session.
+// sweepsAlone returns the hint of goesOnAlone for each waiting sweep of run, which may be a session.
 func sweepsAlone(run record.RunInfo) (lines []string) {
 	for _, sweep := range record.WaitingSites(run) {
 		lines = append(lines, goesOnAlone(sweep, run.Owner()))
@@ -99,7 +100,8 @@ func finishedMeanwhile(run string) bool {
 	return err == nil && !record.Resumable(info)
 }
 
-// notFinished tells why a run that was to be taken over is left to its sites.
+// notFinished prints why a takeover ended while the run continues at its sites, and returns the command's
+// error.
 func notFinished(r launcher.Result, say func(string, ...any)) error {
 	if errors.Is(r.Err, record.ErrRunning) || errors.Is(r.Err, record.ErrOutInUse) || r.Err != nil && finishedMeanwhile(r.Run) {
 		return errTaken

@@ -43,7 +43,8 @@ Examples:
 Exit status: 0 when the session is up; 2 for a mistake, or when one of that name is up
 already; 3 when no site gave resources; 130 for Ctrl-C, which ends the session.`
 
-// backgroundVariable is set for the process in which a session stays.
+// backgroundVariable is set in the environment of the background process that holds a session or serves a
+// Slurm queue.
 const backgroundVariable = "ZORILLA_IN_BACKGROUND"
 
 func upCommand(stdout, stderr *os.File) *cli.Command {
@@ -85,7 +86,8 @@ func up(c *cli.Context, r workload.Request, stdout, stderr *os.File) error {
 	return launcher.ServeBackground(ctx, configOf(r), name, os.Stdin, stdout)
 }
 
-// startSession runs this command again in the background, and shows what happens until a slot is there.
+// startSession starts this command again in the background, and displays its events until the first slot
+// is available.
 func startSession(r workload.Request, name string, stdout, stderr *os.File) error {
 	self, err := os.Executable()
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 type Policy struct {
 	First  time.Duration
 	Max    time.Duration
-	Factor float64 // by which each delay exceeds the one before; zero means 2
+	Factor float64 // ratio of each delay to the previous one; zero means 2
 }
 
 // Next returns the delay that follows the given one. It is at least First, so Next(0) is the

@@ -86,7 +86,7 @@ func (m *Machine) mode(name string) (fs.FileMode, bool) {
 	return f.mode, ok
 }
 
-// appender appends to a file as it is written to.
+// appender is a writer that appends to a file of a machine.
 type appender struct {
 	m    *Machine
 	name string
@@ -158,7 +158,7 @@ func (l *login) fileOp(ctx context.Context, op gat.Op, names ...string) error {
 	return nil
 }
 
-// reader ends with its context.
+// reader is an io.Reader that fails once its context has ended.
 type reader struct {
 	ctx context.Context
 	r   io.Reader

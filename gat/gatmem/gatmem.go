@@ -1,14 +1,11 @@
-// Package gatmem is a backend in memory, for tests of whatever uses package
-// gat. A [Machine] is a little computer: its programs are Go functions, its
-// files a map, its processes goroutines; it is reached by the URL "mem:", or
-// "mem://NAME" where there are several.
+// Package gatmem is an in-memory backend for testing code that uses package gat. A [Machine] is a
+// simulated computer: its programs are Go functions, its files are a map, and its processes are
+// goroutines. Its URL is "mem:", or "mem://NAME" if there are several machines.
 //
-// The one rule: it passes the same conformance suite as the real backends, so
-// that what works with it works with them. Beyond the contract it can be told
-// what to do: to hold jobs in the queue, to report odd states, to refuse,
-// fail, hang or break off, and how often it was asked. It is fit for
-// testing/synctest: it never sleeps and its goroutines end with
-// [Machine.Close].
+// The backend passes the same conformance suite as the real backends, so code that works with it works
+// with them. A test can also make it hold jobs in the queue, report arbitrary states, deny logins, fail,
+// hang or disconnect, and can count its calls. It is suitable for testing/synctest: it never sleeps, and
+// [Machine.Close] ends all its goroutines.
 package gatmem
 
 import (
@@ -26,8 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Backend reaches machines by the host of the URL; the empty name is that of
-// "mem:".
+// Backend maps the host name of a URL to a machine. The URL "mem:" has the empty host name.
 type Backend map[string]*Machine
 
 // Schemes returns "mem".
@@ -68,17 +64,17 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	return m.login(), nil
 }
 
-// Machine is a computer in memory. The exported fields are set before its
-// first login. Its methods are safe for concurrent use.
+// Machine is an in-memory computer. Set its exported fields before the first login. Its methods are safe
+// for concurrent use.
 type Machine struct {
-	Password        string              // asked for at login when not empty
+	Password        string              // if not empty, each login prompts for it
 	JobsOnly        bool                // logins lack all optional abilities
-	ForbidForwards  bool                // logging in further needs a dial function
-	Behind          map[string]*Machine // the machines that can be reached from it
+	ForbidForwards  bool                // Inner fails without a dial function
+	Behind          map[string]*Machine // inner hosts, by name
 	HoldJobs        bool                // jobs stay queued until Start
-	ForgetEndedJobs bool                // jobs that ended are unknown
-	Queue           *gat.QueueInfo      // what its queueing system says of itself; nil: it has none
-	PollEvery       time.Duration       // the pace its queueing system asks for
+	ForgetEndedJobs bool                // finished jobs are reported as Unknown
+	Queue           *gat.QueueInfo      // result of Describe; nil means no queueing system
+	PollEvery       time.Duration       // poll interval that the queueing system requests
 
 	mu       sync.Mutex
 	closed   bool
@@ -113,15 +109,14 @@ func New() *Machine {
 	return m
 }
 
-// Install gives the machine a program under an absolute path.
+// Install registers a program under an absolute path.
 func (m *Machine) Install(path string, p Program) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.programs[path] = p
 }
 
-// Close switches the machine off: logins break, and all processes are killed
-// and waited for.
+// Close shuts the machine down. It breaks all logins, kills all processes and waits for them.
 func (m *Machine) Close() {
 	m.Break(errors.New("switched off"))
 	m.mu.Lock()
@@ -146,35 +141,36 @@ func (m *Machine) Break(reason error) {
 	}
 }
 
-// fault is what goes wrong with an operation.
+// fault is an injected failure of an operation.
 type fault struct {
 	times int
 	do    func(context.Context) error
 }
 
-// Fault makes the next n operations of a kind fail the way do says; n < 0
-// means all from now on. The kinds are "log in", "submit", "status", "cancel",
-// "run", "put", "get", "remove", "log in further", "describe", "run inside" and
-// "find jobs". do may wait for the
-// context; when it returns nil the operation goes on.
+// Fault makes the next n operations of kind op call do first, and fail with its error. If do returns nil,
+// the operation proceeds. A negative n means all future operations. The function do may block until its
+// context ends.
+//
+// The kinds are "log in", "submit", "status", "cancel", "run", "put", "get", "remove", "log in further",
+// "describe", "run inside" and "find jobs".
 func (m *Machine) Fault(op gat.Op, n int, do func(ctx context.Context) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.faults[op] = &fault{n, do}
 }
 
-// Fail is a fault that is an error of the given class.
+// Fail returns a function for [Machine.Fault] that returns an error of the given class.
 func Fail(class gat.Class, text string) func(context.Context) error {
 	return func(context.Context) error { return &gat.Error{Class: class, Err: errors.New(text)} }
 }
 
-// Hang is a fault that never answers.
+// Hang is a function for [Machine.Fault] that blocks until ctx ends.
 func Hang(ctx context.Context) error {
 	<-ctx.Done()
 	return ctx.Err()
 }
 
-// Calls returns how many operations of a kind were begun, failed ones included.
+// Calls returns the number of operations of kind op that were started, including failed ones.
 func (m *Machine) Calls(op gat.Op) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -188,7 +184,7 @@ func (m *Machine) Logins() int {
 	return len(m.logins)
 }
 
-// begin counts an operation and lets it go wrong.
+// begin counts an operation and applies its injected fault, if any.
 func (m *Machine) begin(ctx context.Context, op gat.Op) error {
 	m.mu.Lock()
 	m.calls[op]++

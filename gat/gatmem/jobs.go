@@ -17,10 +17,10 @@ type job struct {
 	status    gat.JobStatus
 	proc      *Proc
 	cancelled bool
-	script    []gat.State // told instead of the state, one a call; the last stays
+	script    []gat.State // states that Status reports instead, one per call; the last repeats
 }
 
-// Submit starts jobs, or queues them where the machine holds jobs.
+// Submit starts jobs, or only queues them if Machine.HoldJobs is set.
 func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: err}
@@ -104,8 +104,8 @@ func (m *Machine) Start(id gat.JobID) {
 	}
 }
 
-// Report makes the machine tell these states of a job, one a call, whatever is
-// true; the last one stays.
+// Report makes Status return the given states for a job, one per call, regardless of its real state. The
+// last state repeats.
 func (m *Machine) Report(id gat.JobID, states ...gat.State) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -117,7 +117,7 @@ func (m *Machine) Report(id gat.JobID, states ...gat.State) {
 	j.script = states
 }
 
-// Status tells the states of jobs.
+// Status returns the status of the given jobs.
 func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, error) {
 	if err := l.begin(ctx, gat.OpStatus); err != nil {
 		return nil, err

@@ -26,7 +26,7 @@ type login struct {
 	procs map[*process]struct{}
 }
 
-// login logs in; gat.Login hides the abilities of a machine that has none.
+// login returns a new login. If JobsOnly is set, a wrapper hides the optional abilities.
 func (m *Machine) login() gat.Login {
 	l := &login{m: m, done: make(chan struct{}), procs: make(map[*process]struct{})}
 	m.mu.Lock()
@@ -54,7 +54,7 @@ func (l *login) Close() error {
 	return nil
 }
 
-// end ends the login with its processes and the logins below.
+// end ends the login, its processes, and the logins that were made through it.
 func (l *login) end(reason error) {
 	l.mu.Lock()
 	if l.ended {
@@ -85,7 +85,7 @@ func (l *login) begin(ctx context.Context, op gat.Op) error {
 	return l.m.begin(ctx, op)
 }
 
-// usable reports why no operation can begin any more.
+// usable returns an error if the login has ended.
 func (l *login) usable(op gat.Op) error {
 	select {
 	case <-l.done:
@@ -122,7 +122,7 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 	}
 	in := inner.login()
 	if q, ok := in.(queued); ok {
-		in = q.login // a plain host: the queue is the head's
+		in = q.login // an inner host has no queueing system of its own
 	}
 	if low, ok := in.(*login); ok {
 		l.mu.Lock()
@@ -136,7 +136,7 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 	return in, nil
 }
 
-// process is a command of Run.
+// process is a command that was started by Run.
 type process struct {
 	proc                  *Proc
 	stdin, stdout, stderr *pipe
@@ -171,7 +171,7 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	started := l.m.start(p.proc, func(code int) {
 		stop()
 		p.code = code
-		p.stdin.destroy() // nobody reads any more
+		p.stdin.destroy() // the reader has exited
 		p.stdout.Close()
 		p.stderr.Close()
 		close(p.done)
@@ -184,7 +184,7 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 		l.mu.Lock()
 		delete(l.procs, p)
 		l.mu.Unlock()
-		if err := cmp.Or(l.usable(gat.OpRun), ctx.Err()); err != nil { // ended meanwhile
+		if err := cmp.Or(l.usable(gat.OpRun), ctx.Err()); err != nil { // the login or ctx ended in the meantime
 			return nil, err
 		}
 		return nil, classify(gat.OpRun, &fs.PathError{Op: "run", Path: c.Argv[0], Err: fs.ErrNotExist})
@@ -223,7 +223,7 @@ func (m *Machine) chdir(dir string) (string, error) {
 	return dir, nil
 }
 
-// classify makes an error one of the contract's.
+// classify wraps err in a [gat.Error] with the appropriate class.
 func classify(op gat.Op, err error) error {
 	if err == nil {
 		return nil
@@ -235,7 +235,7 @@ func classify(op gat.Op, err error) error {
 	return &gat.Error{Class: class, Op: op, Err: err}
 }
 
-// input returns what a job reads.
+// input returns a reader of a copy of data, for a job's standard input.
 func input(data []byte) io.Reader { return bytes.NewReader(bytes.Clone(data)) }
 
 var (

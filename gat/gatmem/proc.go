@@ -10,13 +10,13 @@ import (
 // killed is the exit status of a process that was killed: 128 + SIGKILL.
 const killed = 128 + 9
 
-// Program is what runs as a process. It returns its exit status, soon after
-// ctx ends; the status then is that of a killed process.
+// Program is the code of a process, and returns its exit status. It must return soon after ctx ends. The
+// process then counts as killed, whatever the returned status.
 type Program func(ctx context.Context, p *Proc) int
 
 // Proc is a running process.
 type Proc struct {
-	Args   []string // of the command, its own name first
+	Args   []string // the command line, starting with the program's path
 	Env    []string
 	Dir    string
 	Stdin  io.Reader
@@ -32,7 +32,7 @@ type Proc struct {
 // tree is a process with its descendants. Guarded by Machine.mu.
 type tree struct {
 	live   map[*Proc]struct{}
-	killed bool // nothing starts in it any more
+	killed bool // no new process may start in the tree
 }
 
 func newTree() *tree { return &tree{live: make(map[*Proc]struct{})} }
@@ -47,16 +47,15 @@ func (t *tree) kill() {
 // Machine returns the machine the process runs on.
 func (p *Proc) Machine() *Machine { return p.machine }
 
-// Spawn starts a child that does the same things as another program would, in
-// the background, with no input and output.
+// Spawn starts a background child process without input or output, and reports whether it started.
 func (p *Proc) Spawn(args ...string) bool {
 	child := &Proc{Args: args, Env: p.Env, Dir: p.Dir, Stdin: empty{}, Stdout: io.Discard, Stderr: io.Discard,
 		machine: p.machine, tree: p.tree}
 	return p.machine.start(child, nil)
 }
 
-// start makes p a process of its tree and calls ended when it ended. It does not
-// start, and says so, when there is no such program or the tree was killed.
+// start starts p in its process tree, and calls ended, if not nil, when p exits. It returns false if the
+// program does not exist, the tree was killed or the machine is closed.
 func (m *Machine) start(p *Proc, ended func(code int)) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -96,16 +95,15 @@ func (p *Proc) getenv(name string) (string, bool) {
 	return "", false
 }
 
-// empty is an input that is at its end.
+// empty is a reader that is always at EOF.
 type empty struct{}
 
 func (empty) Read([]byte) (int, error) { return 0, io.EOF }
 
-// pipeSize is how much a pipe holds before its writer has to wait.
+// pipeSize is the capacity of a pipe in bytes. A write to a full pipe blocks.
 const pipeSize = 64 << 10
 
-// pipe is a pipe as operating systems have them: with a buffer, and an end on
-// either side.
+// pipe is a buffered pipe, like that of an operating system. Either end can be closed.
 type pipe struct {
 	mu      sync.Mutex
 	changed *sync.Cond
@@ -157,7 +155,7 @@ func (p *pipe) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// Close ends what the reader gets, after what is in the pipe.
+// Close closes the write end. The reader gets EOF after the buffered data.
 func (p *pipe) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -166,7 +164,7 @@ func (p *pipe) Close() error {
 	return nil
 }
 
-// destroy ends both sides at once.
+// destroy closes both ends and discards the buffered data.
 func (p *pipe) destroy() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -10,14 +10,14 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// queued is a login to a machine that has a queue: its jobs wait where the machine
-// holds jobs, those of its head do not.
+// queued is a login to a machine with a queueing system. Its jobs wait if Machine.HoldJobs is set, but the
+// jobs of its Head do not.
 type queued struct{ *login }
 
-// Head returns the login with jobs that start at once.
+// Head returns a login whose jobs start at once.
 func (q queued) Head() gat.Login { return headed(q) }
 
-// headed is a login past the queue.
+// headed is a login that bypasses the queue.
 type headed struct{ *login }
 
 // Submit starts jobs at once.
@@ -40,7 +40,7 @@ func (q queued) Describe(ctx context.Context) (gat.QueueInfo, error) {
 // PollEvery returns Machine.PollEvery.
 func (q queued) PollEvery() time.Duration { return q.m.PollEvery }
 
-// Inside runs a program of the machine, if the job runs. It has one node.
+// Inside runs a program on the machine if the job is running. Every job has a single node.
 func (q queued) Inside(ctx context.Context, id gat.JobID, node int, c gat.Command) (gat.Process, error) {
 	const op = "run inside"
 	if err := q.begin(ctx, op); err != nil {
@@ -56,7 +56,7 @@ func (q queued) Inside(ctx context.Context, id gat.JobID, node int, c gat.Comman
 	return q.Run(ctx, c)
 }
 
-// Find returns the jobs of a name that have not ended, as of now.
+// Find returns the unfinished jobs that have the given name. The result is always current.
 func (q queued) Find(ctx context.Context, name string, _ time.Time) ([]gat.JobStatus, error) {
 	if err := q.begin(ctx, gat.OpFindJobs); err != nil {
 		return nil, err

@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
 
-// TestCloud checks the contract of [iaas.Cloud], with two instances of the first type that a
-// query finds. Open makes a fresh login. The firewall has its Tags and Allow.
+// TestCloud checks the contract of [iaas.Cloud], using two instances of the first type that q finds. The
+// function open must return a new login. The firewall f must have its Tags and Allow set.
 func TestCloud(t *testing.T, open func() iaas.Cloud, q iaas.Query, f iaas.Firewall) {
 	ctx, cancel := context.WithTimeout(t.Context(), iaas.Lag)
 	defer cancel()

@@ -8,8 +8,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Refused opens a login that must fail with an error of a class that says what it should,
-// and returns the error.
+// Refused checks that a login fails with an error of the given class whose message contains each string in
+// says. It returns the error.
 func Refused(t testing.TB, b gat.Backend, to gat.Target, class gat.Class, says ...string) error {
 	t.Helper()
 	l, err := b.Open(t.Context(), to)
@@ -28,7 +28,7 @@ func Refused(t testing.TB, b gat.Backend, to gat.Target, class gat.Class, says .
 	return err
 }
 
-// Output runs a command to its end, without input.
+// Output runs a command without input, and returns its standard output, standard error and exit status.
 func Output(t testing.TB, l gat.Login, argv ...string) (out, errs string, code int) {
 	t.Helper()
 	p, err := l.(gat.Runner).Run(t.Context(), gat.Command{Argv: argv})

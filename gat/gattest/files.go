@@ -176,7 +176,7 @@ func (s *site) put(name string, mode fs.FileMode, data []byte) {
 	}
 }
 
-// dir returns a directory of the test's own, where that can be made.
+// dir creates a directory for this test. If the login cannot run commands, it returns the shared s.Dir.
 func (s *site) dir() string {
 	s.Helper()
 	if _, ok := s.Login.(gat.Runner); !ok {
@@ -190,7 +190,7 @@ func (s *site) dir() string {
 	return dir
 }
 
-// holds checks that nothing half-written is left in a directory made by dir.
+// holds checks that a directory from dir eventually contains only the files in want, and no partial files.
 func (s *site) holds(dir string, want ...string) {
 	s.Helper()
 	if dir == s.Dir {

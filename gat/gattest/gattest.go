@@ -12,13 +12,13 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Patience is how long the suite waits for what must happen.
+// Patience is the suite's timeout for an expected event.
 const Patience = 60 * time.Second
 
 // Harness describes a site to the suite. Open and Dir are required.
 type Harness struct {
-	// Open makes a fresh login, of which there may be many at a time. It fails
-	// the test by itself when it cannot. The suite closes the login.
+	// Open returns a new login, or fails the test. Many logins may be open at once. The suite closes the
+	// login.
 	Open func(t testing.TB) gat.Login
 
 	// Dir is an existing, empty directory at the site, absolute and without
@@ -36,21 +36,20 @@ type Harness struct {
 	// of. Empty means "no-such-job".
 	Foreign gat.JobID
 
-	// Break cuts the connection under a login. Nil skips that test.
+	// Break cuts the connection of a login. Nil skips that test.
 	Break func(t testing.TB, l gat.Login)
 
 	// Inner is a host to log in to from the site. Empty skips that test. The
 	// tools must work there too.
 	Inner string
 
-	// NoKill says that closing a process cannot kill a command that neither
-	// reads nor writes.
+	// NoKill is set if closing a process cannot kill a command that neither reads nor writes.
 	NoKill bool
 
-	// MissesStrays says that cancelling a job misses processes that left its session.
+	// MissesStrays is set if cancelling a job does not kill processes that left the job's session.
 	MissesStrays bool
 
-	// NoExit says that the middleware cannot tell a job that failed from one that did not.
+	// NoExit is set if the middleware cannot distinguish a failed job from a successful one.
 	NoExit bool
 
 	// MaxStdin is how many bytes of input a job can have. 0 means [gat.MaxStdin].
@@ -61,7 +60,7 @@ type Harness struct {
 	Read func(path string) ([]byte, error)
 }
 
-// Test checks that a backend keeps the contract. It returns when all is done.
+// Test runs the conformance suite. It returns when all subtests have finished.
 func Test(t *testing.T, h Harness) {
 	if h.Tool == nil {
 		h.Tool = Shell
@@ -95,7 +94,7 @@ func Test(t *testing.T, h Harness) {
 	group("inward", inward && h.Inner != "", "the login cannot log in further, or the harness names no inner host", inwardTests)
 }
 
-// site is a login in the hands of one test.
+// site is the login and context of one test.
 type site struct {
 	*testing.T
 	Harness
@@ -117,7 +116,7 @@ func (s *site) again() *site { return s.Harness.site(s.T) }
 // file returns a path at the site that no other test uses.
 func (s *site) file() string { return path.Join(s.Dir, "f-"+rand.Text()) }
 
-// mark returns an environment entry to find processes by, with its text.
+// mark returns an environment with a unique marker, and the marker's text for Harness.Find.
 func (s *site) mark() (env []string, text string) {
 	text = "mark-" + rand.Text()
 	return []string{"GATTEST_MARK=" + text}, text
@@ -143,7 +142,7 @@ func (s *site) eventually(what string, holds func() bool) {
 	}
 }
 
-// found waits until n processes or more carry a mark.
+// found waits until at least n processes have the marker text.
 func (s *site) found(text string, n int) {
 	s.Helper()
 	if s.Find == nil {
@@ -152,7 +151,7 @@ func (s *site) found(text string, n int) {
 	s.eventually("the processes run", func() bool { return len(s.Find(text)) >= n })
 }
 
-// awaitGone waits until no process carries a mark.
+// awaitGone waits until no process has the marker text.
 func (s *site) awaitGone(text string) {
 	s.Helper()
 	if s.Find == nil {
@@ -172,13 +171,13 @@ func (s *site) class(err error, want gat.Class, of string) {
 	}
 }
 
-// result is what a command left.
+// result is the output and exit status of a command.
 type result struct {
 	out, errs []byte
 	code      int
 }
 
-// run runs a tool to its end, giving it input.
+// run runs a command with the given input and waits for it.
 func (s *site) run(c gat.Command, input []byte) (result, error) {
 	p, err := s.Login.(gat.Runner).Run(s.ctx, c)
 	if err != nil {
@@ -202,7 +201,7 @@ func (s *site) run(c gat.Command, input []byte) (result, error) {
 	return result{out, <-errs, code}, err
 }
 
-// mustRun is run where nothing can go wrong.
+// mustRun runs a tool without input, and fails the test on an error.
 func (s *site) mustRun(tool string, args ...string) result {
 	s.Helper()
 	r, err := s.run(gat.Command{Argv: s.Tool(tool, args...)}, nil)
@@ -212,7 +211,8 @@ func (s *site) mustRun(tool string, args ...string) result {
 	return r
 }
 
-// read returns a file of the site by whatever ability there is.
+// read returns the contents of a file at the site, using Harness.Read or [gat.Files]. It skips the test if
+// neither is available.
 func (s *site) read(name string) ([]byte, error) {
 	if s.Read != nil {
 		return s.Read(name)
@@ -226,7 +226,7 @@ func (s *site) read(name string) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// awkward are arguments that a shell somewhere would change.
+// awkward lists arguments that a shell would change unless they are quoted correctly.
 var awkward = []string{
 	"plain", "", " ", "two words", " lead and trail ", "tab\there", "new\nline", "\n", "trail\n", "cr\r\n",
 	`'`, `''`, `"`, `it's "quoted"`, `\`, `\\`, `\n`, `a\ b`, "$HOME", "${HOME}", "$(echo no)", "`echo no`", "$$",

@@ -69,7 +69,7 @@ var jobTests = map[string]func(*site){
 	"missing program": func(s *site) {
 		ids, err := s.Submit(s.ctx, gat.JobSpec{Argv: []string{"/no/such/program"}})
 		if err != nil {
-			return // said at once: best
+			return // an immediate error is the best outcome
 		}
 		if st := s.end(ids)[0]; st.State == gat.Done && !(s.NoExit && st.Exit == -1) {
 			s.Errorf("a job whose program does not exist is %v", st)
@@ -102,7 +102,7 @@ var jobTests = map[string]func(*site){
 			}
 		}
 		s.cancel(ids[1:2])
-		s.runs([]gat.JobID{ids[0], ids[2]}) // only the one that was meant
+		s.runs([]gat.JobID{ids[0], ids[2]}) // the other jobs must still run
 		s.cancel(ids)
 		s.awaitGone(mark)
 	},
@@ -122,7 +122,7 @@ var jobTests = map[string]func(*site){
 		s.found(mark, 2)
 		s.cancel(ids)
 		s.awaitGone(mark)
-		for range 2 { // once more, and with others that are none
+		for range 2 { // cancel again, together with an unknown job
 			if err := s.Cancel(s.ctx, append(ids, s.Foreign)...); err != nil {
 				s.Errorf("cancel again: %v", err)
 			}
@@ -242,7 +242,7 @@ func testJobOutlivesLogin(s *site, again func() *site) {
 	later.awaitGone(mark)
 }
 
-// submit submits, and cancels at the end of the test what is left.
+// submit submits jobs, and cancels them at the end of the test.
 func (s *site) submit(spec gat.JobSpec) []gat.JobID {
 	s.Helper()
 	ids, err := s.Submit(s.ctx, spec)
@@ -268,7 +268,8 @@ func (s *site) status(ids []gat.JobID) []gat.JobStatus {
 	return all
 }
 
-// end waits until all the jobs ended. A middleware may forget those that did.
+// end waits until all the jobs have ended. Unknown counts as ended, because middleware may forget finished
+// jobs.
 func (s *site) end(ids []gat.JobID) []gat.JobStatus {
 	s.Helper()
 	var all []gat.JobStatus
@@ -314,7 +315,7 @@ func (s *site) cancel(ids []gat.JobID) {
 	}
 }
 
-// exited checks how a job ended, as far as its middleware knows.
+// exited checks a job's exit status, if the middleware reports it.
 func (s *site) exited(st gat.JobStatus, code int) {
 	s.Helper()
 	switch {

@@ -109,7 +109,7 @@ var loginTests = map[string]func(*site){
 	},
 }
 
-// busy does a bit of everything.
+// busy exercises each operation of the login once.
 func (s *site) busy(i int, env []string) error {
 	ids, err := s.Submit(s.ctx, gat.JobSpec{Argv: s.Tool(ToolSleep), Env: env})
 	if err != nil {

@@ -7,7 +7,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Relay opens connections with a bash at the host of a login, for servers that forward none.
+// Relay returns a dial function that opens connections by running bash on the login's host. It is for
+// servers that forbid forwarding.
 func Relay(l gat.Login) gat.DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		host, port, _ := net.SplitHostPort(addr)
@@ -23,7 +24,7 @@ func Relay(l gat.Login) gat.DialFunc {
 // processConn is a connection over the standard streams of a process.
 type processConn struct {
 	gat.Process
-	net.Conn // nil: only the methods below are used
+	net.Conn // always nil; only the methods below are called
 }
 
 func (c *processConn) Read(p []byte) (int, error) { return c.Stdout().Read(p) }

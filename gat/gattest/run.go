@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// bulk is how much data goes through a process, each way.
+// bulk is the number of bytes that the bulk tests send through a process in each direction.
 const bulk = 10 << 20
 
 var runTests = map[string]func(*site){
@@ -131,7 +131,7 @@ func testBulk(s *site) {
 	}
 }
 
-// testKill checks that a running command ends by what is done to it.
+// testKill returns a test which checks that do ends a running command.
 func testKill(do func(context.CancelFunc, gat.Login, gat.Process)) func(*site) {
 	return func(s *site) {
 		ctx, end := context.WithCancel(s.ctx)
@@ -183,8 +183,7 @@ func (s *site) start(ctx context.Context, c gat.Command) gat.Process {
 	return p
 }
 
-// over checks that a process that was ended from outside is over, and does not
-// look like one that ended well.
+// over checks that Wait returns and the output ends after a process was closed or killed.
 func (s *site) over(p gat.Process) {
 	s.Helper()
 	type end struct {

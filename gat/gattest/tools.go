@@ -21,10 +21,10 @@ const (
 	ToolHold   = "hold"   // hold FILE: copies its input to FILE, then sleeps
 	ToolSave   = "save"   // save FILE: copies its input to FILE
 	ToolTree   = "tree"   // tree: starts a child in the background, then sleeps
-	ToolEscape = "escape" // escape: like tree, and one more that is orphaned and in a session of its own
+	ToolEscape = "escape" // escape: like tree, with another child that is orphaned and in its own session
 	ToolMode   = "mode"   // mode FILE: prints its type and permissions as ls does, "-rw-r--r--"
 	ToolMkdir  = "mkdir"  // mkdir DIR: makes a directory
-	ToolList   = "list"   // list DIR: prints the names in DIR, one a line
+	ToolList   = "list"   // list DIR: prints the names in DIR, one per line
 )
 
 var scripts = map[string]string{

@@ -1,13 +1,13 @@
-// Package iaas is the contract of backends whose sites rent out machines: clouds.
+// Package iaas defines the interface of cloud backends, whose sites rent out machines.
 //
-// The login of such a backend is a [Cloud]. It takes no jobs; it starts instances, which
-// are then reached like any other host. It decides nothing about money.
+// The login of such a backend is a [Cloud]. It does not accept jobs. It starts instances, which are then
+// used like any other host. It makes no decisions about spending.
 //
-// The one rule: everything gets its [Tags] in the call that creates it. So whoever has the
-// account's credentials can find it again, even if the reply was lost.
+// Every resource gets its [Tags] in the same call that creates it. Anyone with the account's credentials
+// can therefore find the resource again, even if the reply was lost.
 //
-// All times are those of the provider's clock, which every [Listing] tells. The clock of this
-// machine may be wrong.
+// All times refer to the provider's clock, which every [Listing] reports, because the local clock may be
+// wrong.
 package iaas
 
 import (
@@ -18,59 +18,60 @@ import (
 	"time"
 )
 
-// Lag is how long a provider may deny knowing a thing that it has just created.
+// Lag is how long a provider may report a newly created resource as unknown.
 const Lag = 5 * time.Minute
 
 // Cloud is the ability of a login to start instances. Its methods are safe for concurrent use.
 type Cloud interface {
-	// Describe tells what can be rented. It creates nothing.
+	// Describe returns the instance types, images and networks that are available. It creates nothing.
 	Describe(ctx context.Context, q Query) (Catalogue, error)
 
-	// Admit creates the firewall of a run's site, or changes whom it lets in. It returns
-	// the firewall with ID and Allow filled in.
+	// Admit creates the firewall for a run's site, or updates the addresses that it allows. It returns the
+	// firewall with ID and Allow filled in.
 	Admit(ctx context.Context, f Firewall) (Firewall, error)
 
-	// Launch asks for instances. After an error they may come nevertheless; after a
-	// refusal this call has started none.
+	// Launch requests instances. If it returns an error, instances may still start. If the answer has a
+	// refusal, this call has started none.
 	Launch(ctx context.Context, o Order) (Answer, error)
 
-	// Explain tells why a fleet has fewer instances than were ordered.
+	// Explain returns the reason why a fleet has fewer instances than were ordered.
 	Explain(ctx context.Context, fleet string) (Refusal, error)
 
-	// List finds things by their tags. What is younger than [Lag] may be missing.
+	// List finds resources by their tags. Resources younger than [Lag] may be missing.
 	List(ctx context.Context, f Filter) (Listing, error)
 
-	// Remove removes things of one kind, a fleet with its instances. If the provider does not
-	// know some, it removes the others and returns an error of class NotFound.
+	// Remove removes resources, which must all be of the same kind. Removing a fleet also removes its
+	// instances. If the provider does not know some of the resources, Remove removes the others and
+	// returns an error of class NotFound.
 	Remove(ctx context.Context, things []Thing) error
 }
 
-// Priced is the ability of a backend to tell types and prices without a login.
+// Priced is the ability of a backend to list instance types and prices without a login.
 type Priced interface {
 	Prices(u *url.URL) Catalogue
 }
 
-// A Query says what the user has chosen. Empty fields leave the choice to the backend.
+// A Query holds the user's choices. The backend chooses the values of empty fields.
 type Query struct {
 	Types   []string `json:"types,omitempty"`
 	Image   string   `json:"image,omitempty"`
 	Subnets []string `json:"subnets,omitempty"`
 	Priced  bool     `json:"priced,omitempty"` // the user has given the price
-	Rights  bool     `json:"rights,omitempty"` // also try whether the account may do all that a run does
+	Rights  bool     `json:"rights,omitempty"` // also check that the account has all permissions that a run needs
 }
 
 // A Catalogue is what a cloud offers.
 type Catalogue struct {
 	Types   []Type           `json:"types"`
-	Images  map[string]Image `json:"images"`  // by processor
-	Network string           `json:"network"` // that has the subnets
+	Images  map[string]Image `json:"images"`  // by processor architecture
+	Network string           `json:"network"` // the network that contains the subnets
 	Subnets []string         `json:"subnets"`
-	Inner   []netip.Prefix   `json:"inner"` // their addresses
+	Inner   []netip.Prefix   `json:"inner"` // address ranges of the subnets
 	Fees    Fees             `json:"fees"`
-	Source  string           `json:"source"` // of the prices, with their date
+	Source  string           `json:"source"` // source and date of the prices
 
-	// Fleets says that the provider itself ends instances when they expire, and that it
-	// takes an order only once, however often it is sent.
+	// Fleets is set if the provider itself terminates instances when they expire, and executes an order
+	// only once even if it is sent repeatedly.
 	Fleets bool `json:"fleets"`
 }
 
@@ -81,58 +82,59 @@ type Type struct {
 	Cores  int    `json:"cores"`
 	Memory int64  `json:"memory"` // bytes
 	GPUs   int    `json:"gpus,omitempty"`
-	Price  Money  `json:"price"` // of an hour on demand; 0 means unknown
+	Price  Money  `json:"price"` // on-demand price per hour; 0 means unknown
 
-	Special bool `json:"special,omitempty"` // it is used only when the user names it
+	Special bool `json:"special,omitempty"` // used only if the user names this type
 }
 
-// An Image is what instances boot.
+// An Image is a boot image for instances.
 type Image struct {
 	ID    string   `json:"id"`
 	Name  string   `json:"name"`
-	GiB   int      `json:"gib"`             // least size of the disk
-	Root  string   `json:"root"`            // its device
-	Other []string `json:"other,omitempty"` // devices of further disks, which are left out
+	GiB   int      `json:"gib"`             // minimum disk size
+	Root  string   `json:"root"`            // device name of the root disk
+	Other []string `json:"other,omitempty"` // device names of additional disks, which are not created
 }
 
-// Fees are what an instance costs besides its price, at most.
+// Fees are upper bounds on the costs of an instance in addition to its hourly price.
 type Fees struct {
-	Disk    Money `json:"disk"`    // a GiB for an hour
-	Address Money `json:"address"` // a public one for an hour
-	Out     Money `json:"out"`     // a GB sent to the internet
-	Inner   Money `json:"inner"`   // a GB sent to another subnet
+	Disk    Money `json:"disk"`    // per GiB of disk and hour
+	Address Money `json:"address"` // per public address and hour
+	Out     Money `json:"out"`     // per GB sent to the internet
+	Inner   Money `json:"inner"`   // per GB sent to another subnet
 }
 
-// Tags say whose a thing is, and when anybody may remove it.
+// Tags identify the owner of a resource, and the time after which anyone may remove it.
 type Tags struct {
 	Run     string    `json:"run"`
 	Site    string    `json:"site"`
 	Owner   string    `json:"owner"`
-	Order   int       `json:"order,omitempty"` // from 1; 0 for a firewall
+	Order   int       `json:"order,omitempty"` // order number, from 1; 0 for a firewall
 	Expires time.Time `json:"expires"`
 }
 
-// Name is the name of the firewall or order with these tags. It is also the order's token.
+// Name returns the name of the firewall or order with these tags. The name is also the order's idempotency
+// token.
 func (t Tags) Name() string { return fmt.Sprintf("zorilla-%s-%s-%d", t.Run, t.Site, t.Order) }
 
-// A Firewall lets in SSH from some addresses, and everything from the instances behind it.
+// A Firewall allows SSH from some addresses, and all traffic between the instances behind it.
 type Firewall struct {
 	Tags
 	ID      string         `json:"id,omitempty"`
 	Network string         `json:"network"`
-	Allow   []netip.Prefix `json:"allow,omitempty"` // none means this machine's public address
+	Allow   []netip.Prefix `json:"allow,omitempty"` // empty means this machine's public address
 	Port    uint16         `json:"port,omitempty"`  // a TCP port that is open to everybody; 0 means none
 }
 
 // MaxUserData is the largest [Order.UserData], in bytes.
 const MaxUserData = 16 << 10
 
-// An Order asks for instances. Each has a public address, no role, and one disk. When it
-// powers off it is terminated, with disk and address.
+// An Order requests instances. Each instance has a public address, one disk and no role. An instance that
+// powers off is terminated, and its disk and address are released.
 type Order struct {
 	Tags
 	Count    int      `json:"count"`
-	Types    []string `json:"types"` // any of them, cheapest first
+	Types    []string `json:"types"` // acceptable types, cheapest first
 	Spot     bool     `json:"spot,omitempty"`
 	Fleet    bool     `json:"fleet,omitempty"` // see [Catalogue.Fleets]
 	Image    Image    `json:"image"`
@@ -142,7 +144,8 @@ type Order struct {
 	UserData []byte   `json:"user_data"`
 }
 
-// Validate refuses an order whose instances could not be found again, or would not end.
+// Validate returns an error if the order is incomplete or its user data is too large. Without tags and an
+// expiry, its instances could not be found again or would never end.
 func (o Order) Validate() error {
 	switch {
 	case o.Run == "" || o.Order < 1 || o.Expires.IsZero() || o.Count < 1 || len(o.Types) == 0 || len(o.Subnets) == 0 || o.Firewall == "" || len(o.UserData) == 0:
@@ -153,42 +156,42 @@ func (o Order) Validate() error {
 	return nil
 }
 
-// An Answer is what became of an order.
+// An Answer is the result of an order.
 type Answer struct {
-	Made    []Thing `json:"made,omitempty"` // also after a refusal
+	Made    []Thing `json:"made,omitempty"` // created resources; may be set even after a refusal
 	Refusal Refusal `json:"refusal,omitzero"`
 }
 
-// A Refusal is why instances do not come. The zero value is none.
+// A Refusal is the reason why a provider does not start instances. The zero value means no refusal.
 type Refusal struct {
 	Cause Cause  `json:"cause"`
 	Text  string `json:"text"`
 }
 
-// Cause says what helps after a refusal.
+// Cause classifies a refusal by what the caller can try next.
 type Cause string
 
 // The causes.
 const (
-	Busy     Cause = "busy"     // asking again later
-	Capacity Cause = "capacity" // another type, or the other market
-	Quota    Cause = "quota"    // the other market
-	Final    Cause = "final"    // nothing
+	Busy     Cause = "busy"     // retry later
+	Capacity Cause = "capacity" // try another type, or switch between spot and on-demand
+	Quota    Cause = "quota"    // switch between spot and on-demand
+	Final    Cause = "final"    // no retry will help
 )
 
-// A Filter chooses things.
+// A Filter selects resources.
 type Filter struct {
-	Run  string `json:"run,omitempty"` // empty means those of all runs and sites
+	Run  string `json:"run,omitempty"` // empty means all runs and sites
 	Site string `json:"site,omitempty"`
-	All  bool   `json:"all,omitempty"` // of all kinds, not only instances
+	All  bool   `json:"all,omitempty"` // include all kinds, not only instances
 }
 
-// A Listing is what a provider had at one time.
+// A Listing is a snapshot of resources at a provider.
 type Listing struct {
 	Now    time.Time `json:"now"`
 	Things []Thing   `json:"things"`
 
-	// Account is whose things these are. It is empty if the provider does not tell.
+	// Account is the account that owns the resources. It is empty if the provider does not report it.
 	Account string `json:"account,omitempty"`
 }
 
@@ -204,26 +207,26 @@ const (
 	KindFirewall Kind = "security group"
 )
 
-// A Thing is something that a run has made at a provider.
+// A Thing is a resource that a run has created at a provider.
 type Thing struct {
 	Tags
 	Kind  Kind   `json:"kind"`
 	ID    string `json:"id"`
 	State State  `json:"state,omitempty"`
 
-	// Of instances. They may get their addresses late.
+	// These fields are set only for instances. The addresses may be assigned some time after the launch.
 	Type    string     `json:"type,omitempty"`
 	Public  netip.Addr `json:"public,omitzero"`
 	Private netip.Addr `json:"private,omitzero"`
 }
 
-// State is how far a thing is with ending.
+// State is the lifecycle state of a [Thing].
 type State string
 
 // The states.
 const (
 	Alive   State = ""
-	Stopped State = "stopped" // by somebody else; its disk still costs money
+	Stopped State = "stopped" // stopped by someone else; its disk still costs money
 	Ending  State = "ending"
-	Gone    State = "gone" // it is listed for about an hour more
+	Gone    State = "gone" // terminated, but listed for about another hour
 )

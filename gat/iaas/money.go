@@ -31,7 +31,7 @@ func ParseMoney(text string) (Money, error) {
 // Dollars returns the amount in dollars.
 func (m Money) Dollars() float64 { return float64(m) / float64(Dollar) }
 
-// String writes the amount rounded up: to cents, or to tenths of a cent below a dollar.
+// String formats the amount, rounded up to cents, or to tenths of a cent if it is below a dollar.
 func (m Money) String() string {
 	const mill = Cent / 10
 	if mills := (m + mill - 1) / mill; mills < 1000 && mills%10 != 0 {
@@ -41,10 +41,10 @@ func (m Money) String() string {
 	return fmt.Sprintf("$%d.%02d", cents/100, cents%100)
 }
 
-// For returns what a time costs at this price for an hour, rounded up.
+// For returns the cost of the duration d at the hourly price m, rounded up.
 func (m Money) For(d time.Duration) Money {
 	return (m*Money((d+time.Second-1)/time.Second) + 3599) / 3600
 }
 
-// Of returns what bytes cost at this price for a GB, rounded up.
+// Of returns the cost of the given number of bytes at the price m per GB, rounded up.
 func (m Money) Of(bytes int64) Money { return (m*Money((bytes+999_999)/1e6) + 999) / 1000 }

@@ -1,7 +1,7 @@
-// Package lazyregexp has regular expressions that are compiled at their first use.
+// Package lazyregexp provides regular expressions that are compiled on first use.
 //
-// One run on this machine starts the same program as launcher, as pilot and as each guard. To
-// compile the expressions of all packages took a fourth of the processor time of a short run.
+// A local run starts the same program as the launcher, as the pilot and as each guard. Compiling the
+// expressions of all packages at each start would take a quarter of the processor time of a short run.
 package lazyregexp
 
 import (
@@ -9,11 +9,11 @@ import (
 	"sync"
 )
 
-// A Regexp has methods of [regexp.Regexp]. They may be called from any goroutine.
+// A Regexp provides some of the methods of [regexp.Regexp]. It is safe for concurrent use.
 type Regexp struct{ compiled func() *regexp.Regexp }
 
-// New is [regexp.MustCompile] for package variables. A wrong expression panics at its first
-// use, so it must be a constant without names: a test in package gat compiles them all.
+// New is like [regexp.MustCompile], for package variables. An invalid expression panics only on first use,
+// so a test in package gat compiles them all. For that test, expr must consist only of string literals.
 func New(expr string) *Regexp {
 	return &Regexp{sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr) })}
 }

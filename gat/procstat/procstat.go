@@ -18,7 +18,7 @@ const Tick = 10 * time.Millisecond
 // A Process holds the fields of /proc/PID/stat that this module uses. See proc_pid_stat(5).
 type Process struct {
 	PID      int
-	Name     string // of the program, cut to 15 bytes
+	Name     string // program name, truncated to 15 bytes
 	Zombie   bool   // the process has exited, and its parent has not waited for it yet
 	Parent   int
 	Group    int

@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// backdate is how far certificates reach into the past: two machines of a
-	// session may disagree about the time by this much before they know better.
+	// backdate is how long before its creation a certificate becomes valid. The clocks of two machines may
+	// differ by this much until they have learned the CA's time.
 	backdate = 24 * time.Hour
-	// defaultValidity is how long a session's certificates last.
+	// defaultValidity is the default lifetime of a session's certificates.
 	defaultValidity = 30 * 24 * time.Hour
 	// HubValidity is how long a hub may admit pilots without the launcher.
 	HubValidity = 24 * time.Hour
@@ -37,11 +37,11 @@ type issuer struct {
 	cert    *x509.Certificate
 	key     ed25519.PrivateKey
 	clock   clock
-	warrant []byte // of a hub's signer, by the CA; nil for the CA
+	warrant []byte // the CA's warrant for a hub's signer; nil for the CA itself
 }
 
-// NewAuthority makes the CA of a session. Nothing it signs lasts longer than
-// validity; zero means 30 days.
+// NewAuthority creates the CA of a session. Its certificates expire after validity at the latest. Zero
+// means 30 days.
 func NewAuthority(session wire.SessionID, validity time.Duration) (*Authority, error) {
 	if err := session.Validate(); err != nil {
 		return nil, err
@@ -86,8 +86,8 @@ func newAuthority(der []byte, key ed25519.PrivateKey) (*Authority, error) {
 	return &Authority{issuer: issuer{cert: cert, key: key, clock: clock{now, now}}, session: session}, nil
 }
 
-// parseCA reads a certificate that must have signed itself: otherwise anybody
-// could write other names around the CA's public key.
+// parseCA parses a certificate and verifies that it is self-signed. Without that check, anyone could wrap
+// the CA's public key in a certificate with different names.
 func parseCA(der []byte) (*x509.Certificate, error) {
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
@@ -126,8 +126,8 @@ func ParseAuthority(b []byte) (*Authority, error) {
 	return newAuthority(der, key)
 }
 
-// MarshalPEM returns certificate and key. The key is the whole session: keep
-// the result in a file of mode 0600 or nowhere.
+// MarshalPEM returns the certificate and the private key. The key gives full control of the session, so
+// store the result only in a file with mode 0600.
 func (a *Authority) MarshalPEM() ([]byte, error) {
 	key, err := x509.MarshalPKCS8PrivateKey(a.issuer.key)
 	if err != nil {
@@ -137,11 +137,10 @@ func (a *Authority) MarshalPEM() ([]byte, error) {
 	return append(b, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...), nil
 }
 
-// Pin returns the digest by which others know the session.
+// Pin returns the digest by which nodes recognise the session's CA.
 func (a *Authority) Pin() Pin { return pinOf(a.issuer.cert) }
 
-// Identity makes a key in this process and certifies it: the launcher's own
-// way in.
+// Identity generates a key in this process and certifies it. The launcher gets its own identity this way.
 func (a *Authority) Identity(role wire.Role, site string) (*Identity, error) {
 	pub, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -154,8 +153,8 @@ func (a *Authority) Identity(role wire.Role, site string) (*Identity, error) {
 	return newIdentity(key, []*x509.Certificate{leaf}, a.issuer.cert, a.issuer.clock.now(), a.issuer.prove(pub, role, site, a.session))
 }
 
-// Signer returns a signer that admits nodes of any role and site with the
-// CA's key. It shows id, which must be of this session, to those who join.
+// Signer returns a signer that uses the CA's key to admit nodes of any role and site. It presents id,
+// which must belong to this session, to joining nodes.
 func (a *Authority) Signer(id *Identity) *Signer {
 	return newSigner(id, a.issuer, nil)
 }
@@ -197,7 +196,7 @@ func (i issuer) hub(pub ed25519.PublicKey, site string, session wire.SessionID) 
 		MaxPathLenZero:              true,
 		KeyUsage:                    x509.KeyUsageCertSign,
 		PermittedURIDomains:         []string{hostOf(site, session)},
-		PermittedDNSDomainsCritical: true, // the whole extension
+		PermittedDNSDomainsCritical: true, // marks the whole name constraints extension as critical
 	}, pub)
 }
 

@@ -16,11 +16,11 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// ErrUntrusted matches certificates that are not good in this session.
+// ErrUntrusted is wrapped by errors about certificates that are not valid in this session.
 var ErrUntrusted = errors.New("untrusted certificate")
 
-// Pin is the SHA-256 digest of the session CA's public key (PKIX form). It is
-// all that a node needs to know a session by before it joins.
+// Pin is the SHA-256 digest of the session CA's public key (PKIX form). A node needs only the pin to
+// authenticate a session before it joins.
 type Pin [sha256.Size]byte
 
 // ParsePin is the inverse of String.
@@ -52,26 +52,24 @@ type Identity struct {
 	proof []byte
 }
 
-// Now returns the CA's time as learned when the node was admitted: what
-// certificates are verified against, however wrong this machine's clock is.
+// Now returns the CA's current time, which the node learned when it was admitted. Certificates are
+// verified against this time, because the local clock may be wrong.
 func (id *Identity) Now() time.Time { return id.clock.now() }
 
 // Expires returns the end of the certificate's validity, in the CA's time.
 func (id *Identity) Expires() time.Time {
 	leaf, err := x509.ParseCertificate(id.chain[0])
 	if err != nil {
-		return time.Time{} // cannot be: it was parsed when the identity was made
+		return time.Time{} // unreachable: the certificate was parsed when the identity was created
 	}
 	return leaf.NotAfter
 }
 
-// Sign signs b with the node's key. Whoever has the node's certificate can
-// verify it.
+// Sign signs b with the node's key. The signature can be verified with the node's certificate.
 func (id *Identity) Sign(b []byte) []byte { return ed25519.Sign(id.key, b) }
 
-// clock tells the CA's time: a known moment and the time that passed since.
-// The monotonic reading of start stands still while a laptop sleeps, the wall
-// clock does not; the larger of the two counts.
+// A clock computes the CA's time from a known instant and the time elapsed since then. The monotonic clock
+// stops while a laptop sleeps and the wall clock does not, so the larger of the two elapsed times is used.
 type clock struct {
 	ca    time.Time
 	start time.Time
@@ -94,8 +92,8 @@ func roleURI(site string, session wire.SessionID, role wire.Role) *url.URL {
 
 func hostOf(site string, session wire.SessionID) string { return site + "." + string(session) }
 
-// validSite reports whether a site's name can be the first label of a host:
-// 1 to 63 letters, digits, dashes and underscores.
+// validSite returns an error unless a site's name can be the first label of a host name: 1 to 63 letters,
+// digits, dashes and underscores.
 func validSite(site string) error {
 	if len(site) == 0 || len(site) > 63 {
 		return fmt.Errorf("invalid site name %q: want 1 to 63 characters", site)
@@ -115,10 +113,10 @@ type Member struct {
 	ID    wire.NodeID
 	Role  wire.Role
 	Site  string
-	ByHub bool // a hub of its site has admitted it, not the launcher
+	ByHub bool // admitted by a hub of its site rather than by the launcher
 }
 
-// memberOf reads who a verified leaf belongs to.
+// memberOf returns the member that a verified leaf certificate names.
 func memberOf(leaf *x509.Certificate, session wire.SessionID) (Member, error) {
 	id := wire.NodeIDOf(leaf.RawSubjectPublicKeyInfo)
 	if len(leaf.URIs) != 2 {
@@ -140,9 +138,9 @@ func memberOf(leaf *x509.Certificate, session wire.SessionID) (Member, error) {
 	return Member{ID: id, Role: r, Site: site}, nil
 }
 
-// verify checks a chain, leaf first, against a session's CA at a time and
-// returns who it names. A node admitted by a hub has one intermediate and can
-// only be a pilot of the hub's own site.
+// verify checks a chain, leaf first, against a session's CA at the given time, and returns the member that
+// it names. A node admitted by a hub has one intermediate certificate, and can only be a pilot of the
+// hub's own site.
 func verify(chain []*x509.Certificate, ca *x509.Certificate, session wire.SessionID, at time.Time) (Member, error) {
 	if len(chain) == 0 {
 		return Member{}, fmt.Errorf("%w: none given", ErrUntrusted)
@@ -157,7 +155,7 @@ func verify(chain []*x509.Certificate, ca *x509.Certificate, session wire.Sessio
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	})
 	if bad, ok := errors.AsType[x509.CertificateInvalidError](err); ok && bad.Reason == x509.Expired {
-		// Without the time of day: it is the same whenever it is said.
+		// Omit the current time, so that the message is the same on every attempt.
 		bad.Detail = fmt.Sprintf("good from %s to %s", bad.Cert.NotBefore.UTC().Format(time.RFC3339), bad.Cert.NotAfter.UTC().Format(time.RFC3339))
 		err = bad
 	}
@@ -184,8 +182,8 @@ func verify(chain []*x509.Certificate, ca *x509.Certificate, session wire.Sessio
 	return m, nil
 }
 
-// TLSConfig returns the configuration by which two nodes prove to each other who
-// they are: mutual TLS 1.3 of one protocol, for either end.
+// TLSConfig returns a mutual TLS 1.3 configuration for the given protocol, with which two nodes
+// authenticate each other. It works for both client and server.
 func (id *Identity) TLSConfig(protocol string) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -193,8 +191,8 @@ func (id *Identity) TLSConfig(protocol string) *tls.Config {
 		NextProtos:             []string{protocol},
 		SessionTicketsDisabled: true,
 		ClientAuth:             tls.RequireAnyClientCert,
-		// The names are URIs of the session and the roots its CA alone: checked
-		// by VerifyConnection, which runs on both ends and always.
+		// The standard check does not apply: names are session URIs, and the only root is the session's
+		// CA. VerifyConnection checks both, and it always runs on both ends.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			_, err := id.Verify(cs, protocol)
@@ -203,7 +201,8 @@ func (id *Identity) TLSConfig(protocol string) *tls.Config {
 	}
 }
 
-// Verify returns who is at the other end of a connection of a protocol.
+// Verify authenticates the peer of a TLS connection and returns its identity. The connection must have
+// negotiated the given protocol.
 func (id *Identity) Verify(cs tls.ConnectionState, protocol string) (Member, error) {
 	if cs.NegotiatedProtocol != protocol {
 		return Member{}, fmt.Errorf("%w: protocol %q, want %q", ErrUntrusted, cs.NegotiatedProtocol, protocol)

@@ -17,26 +17,26 @@ import (
 
 // Protocols of the TLS connection of a join (ALPN).
 const (
-	JoinProtocol     = "zorilla-join/1"          // any signer may serve it
-	LauncherProtocol = "zorilla-join-launcher/1" // only the session's launcher may
+	JoinProtocol     = "zorilla-join/1"          // served by any signer
+	LauncherProtocol = "zorilla-join-launcher/1" // served only by the session's launcher
 )
 
-// JoinRequest is what a process knows before it is admitted: its boot file.
+// JoinRequest holds the parameters of a join, which a process reads from its boot file.
 type JoinRequest struct {
-	Pin        Pin    // of the session's CA
+	Pin        Pin    // pin of the session's CA
 	Token      string // the token's name
 	Secret     []byte // the token's secret
-	WantSigner bool   // ask to admit pilots of the own site; for hubs
+	WantSigner bool   // request a signer for pilots of the node's own site; for hubs only
 	ByLauncher bool   // only the launcher may admit this node: it joins at a public hub
-	// Renew, if not nil, keeps the key and so the node's identity: for a new
-	// certificate before the old one's end. It takes no further join of the
-	// token from the signer that admitted the node, one from any other.
+	// Renew, if not nil, is an identity whose key is reused, so that the node keeps its ID. It is used to
+	// get a new certificate before the old one expires. A renewal uses up one of the token's joins only at
+	// a signer that has not admitted the node before.
 	Renew *Identity
 }
 
-// Join gets an identity from the signer at the other end of a fresh byte stream,
-// which it closes. A refusal matches [ErrRefused]. It takes at most 10 seconds. The
-// signer is nil unless one was asked for.
+// Join obtains an identity from the signer at the other end of raw, which must be a new connection. It
+// closes raw, and times out after 10 seconds. If the signer refuses, the error matches [ErrRefused]. The
+// returned signer is nil unless req.WantSigner is set.
 func Join(ctx context.Context, raw net.Conn, req JoinRequest) (*Identity, *Signer, error) {
 	defer raw.Close()
 	ctx, cancel := context.WithTimeout(ctx, JoinTimeout)
@@ -99,7 +99,7 @@ func request(ctx context.Context, raw net.Conn, req JoinRequest) (*Identity, *Si
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the answer: %w", err)
 	}
-	_, _ = io.Copy(io.Discard, c) // the signer ends first
+	_, _ = io.Copy(io.Discard, c) // wait for the signer to close its side first
 	_ = c.CloseWrite()
 	if a.Error != "" {
 		return nil, nil, fmt.Errorf("%w by the signer: %s", ErrRefused, a.Error)
@@ -107,8 +107,8 @@ func request(ctx context.Context, raw net.Conn, req JoinRequest) (*Identity, *Si
 	return admitted(a, req.Pin, key, hubKey)
 }
 
-// verifySigner accepts whoever the pinned CA has made a launcher, or a hub where the
-// protocol allows one, at any date: this machine does not know yet what time it is.
+// verifySigner accepts a peer that the pinned CA has certified as a launcher, or as a hub if the protocol
+// allows that. It ignores the current date, because the node does not know the CA's time yet.
 func verifySigner(cs tls.ConnectionState, pin Pin, protocol string) error {
 	certs := cs.PeerCertificates
 	if cs.NegotiatedProtocol != protocol || len(certs) < 2 {
@@ -141,7 +141,7 @@ func verifySigner(cs tls.ConnectionState, pin Pin, protocol string) error {
 	return nil
 }
 
-// admitted checks a signer's answer and makes an identity of it.
+// admitted verifies a signer's answer and builds an identity from it.
 func admitted(a *wire.Admitted, pin Pin, key, hubKey ed25519.PrivateKey) (*Identity, *Signer, error) {
 	if len(a.Chain) < 2 {
 		return nil, nil, fmt.Errorf("%w: chain of %d certificates", wire.ErrInvalid, len(a.Chain))

@@ -11,29 +11,27 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A proof of membership says in few bytes what a certificate says in many, so
-// that a card can carry it:
+// A proof of membership is a compact form of a certificate that fits in a card. It has one of two layouts:
 //
 //	key (32) expires (8) signature (64)                 by the session's CA
 //	key (32) expires (8) signature (64)                 by a hub for its site,
 //	  then of the hub's signer: key (32) expires (8) signature (64) by the CA
 //
-// Times are seconds since 1970 in the CA's time, big-endian. The signatures
-// are over [memberBytes] and [warrantBytes]; identity, role and site are those
-// of the card.
+// Times are big-endian seconds since 1970 in the CA's time. The signatures cover [memberBytes] and
+// [warrantBytes]. The identity, role and site are taken from the card.
 const (
 	warrantSize = ed25519.PublicKeySize + 8 + ed25519.SignatureSize
 	memberSize  = warrantSize
 )
 
-// Domains keep these signatures from being good for anything else, and a
-// member's from being a signer's.
+// Domain separators prevent these signatures from being valid for any other purpose, and a member's proof
+// from being used as a signer's warrant.
 const (
 	memberDomain  = "zorilla member 1\x00"
 	warrantDomain = "zorilla signer 1\x00"
 )
 
-// pkixPrefix is what comes before an Ed25519 key in its PKIX form (RFC 8410).
+// pkixPrefix is the header before an Ed25519 key in its PKIX form (RFC 8410).
 var pkixPrefix = [...]byte{0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00}
 
 func nodeIDOfKey(pub []byte) wire.NodeID {
@@ -42,15 +40,15 @@ func nodeIDOfKey(pub []byte) wire.NodeID {
 	return wire.NodeIDOf(b[:])
 }
 
-// memberBytes are what a member's proof is a signature of.
+// memberBytes returns the bytes that are signed in a member's proof.
 func memberBytes(session wire.SessionID, role wire.Role, site string, expires uint64, key []byte) []byte {
 	b := append(make([]byte, 0, 160), memberDomain...)
 	b = append(b, byte(role))
 	return appendProven(b, session, site, expires, key)
 }
 
-// warrantBytes are what a hub's warrant to admit pilots to its site is a
-// signature of.
+// warrantBytes returns the bytes that are signed in a warrant, which allows a hub to admit pilots to its
+// site.
 func warrantBytes(session wire.SessionID, site string, expires uint64, key []byte) []byte {
 	return appendProven(append(make([]byte, 0, 160), warrantDomain...), session, site, expires, key)
 }
@@ -64,14 +62,14 @@ func appendProven(b []byte, session wire.SessionID, site string, expires uint64,
 	return append(b, key...)
 }
 
-// prove makes the proof of a node that the issuer certifies.
+// prove creates the proof of membership for a node that the issuer certifies.
 func (i issuer) prove(pub ed25519.PublicKey, role wire.Role, site string, session wire.SessionID) []byte {
 	end := uint64(i.cert.NotAfter.Unix())
 	p := appendProof(nil, pub, end, ed25519.Sign(i.key, memberBytes(session, role, site, end, pub)))
 	return append(p, i.warrant...)
 }
 
-// warrantFor makes a hub's signer known to those who verify proofs by it.
+// warrantFor creates the warrant with which nodes verify proofs issued by a hub's signer.
 func (i issuer) warrantFor(pub ed25519.PublicKey, site string, session wire.SessionID, until time.Time) []byte {
 	end := uint64(until.Unix())
 	return appendProof(nil, pub, end, ed25519.Sign(i.key, warrantBytes(session, site, end, pub)))
@@ -83,8 +81,8 @@ func appendProof(b []byte, pub ed25519.PublicKey, end uint64, signature []byte) 
 	return append(b, signature...)
 }
 
-// Proof returns the node's proof of membership, for its cards. It must not be
-// changed. A renewed identity has another one.
+// Proof returns the node's proof of membership, for its cards. The caller must not modify it. A renewed
+// identity has a different proof.
 func (id *Identity) Proof() []byte { return id.proof }
 
 func verifySigned(key ed25519.PublicKey, c *wire.Card, signed []byte) error {
@@ -94,8 +92,8 @@ func verifySigned(key ed25519.PublicKey, c *wire.Card, signed []byte) error {
 	return nil
 }
 
-// verifyProof returns the key that a card's proof ties to its identity, role
-// and site, and until when it does.
+// verifyProof returns the key that a card's proof binds to its identity, role and site, and the expiry
+// time of the proof.
 func (id *Identity) verifyProof(c *wire.Card) (ed25519.PublicKey, uint64, error) {
 	refuse := func(why string) (ed25519.PublicKey, uint64, error) {
 		return nil, 0, fmt.Errorf("%w: proof of %s: %s", ErrUntrusted, c.ID.Short(), why)
@@ -143,14 +141,13 @@ func splitProof(b []byte) (key ed25519.PublicKey, end uint64, signature []byte) 
 	return b[:k:k], binary.BigEndian.Uint64(b[k:]), b[k+8 : warrantSize]
 }
 
-// checkProof reports whether a proof is the identity's own.
+// checkProof verifies that the identity's proof is valid and belongs to it.
 func (id *Identity) checkProof() error {
 	_, _, err := id.verifyProof(&wire.Card{ID: id.ID, Role: id.Role, Site: id.Site, Proof: id.proof})
 	return err
 }
 
-// maxProven bounds each of the two generations of proofs that a Verifier
-// remembers.
+// maxProven limits the size of each of the two generations in a Verifier's cache.
 const maxProven = 256
 
 // A Verifier verifies cards. It caches valid proofs, because nodes often sign new cards with the
@@ -160,12 +157,12 @@ type Verifier struct {
 	now, old map[proven]provenKey
 }
 
-// proven is a digest of a proof and what it is a proof of.
+// proven is the cache key of a proof: a digest of the proof and the ID, role and site that it certifies.
 type proven [sha256.Size]byte
 
 type provenKey struct {
 	key [ed25519.PublicKeySize]byte
-	end uint64 // in the CA's time
+	end uint64 // expiry, in seconds of the CA's time
 }
 
 // Verifier returns a verifier of cards of the identity's session.
@@ -196,8 +193,7 @@ func (v *Verifier) Verify(c *wire.Card, signed []byte) bool {
 	return verifySigned(known.key[:], c, signed) == nil
 }
 
-// cache remembers a good proof. When a generation is full, the one before it is
-// forgotten.
+// cache stores a valid proof. When the current generation is full, it replaces the previous one.
 func (v *Verifier) cache(name proven, known provenKey) {
 	if len(v.now) >= maxProven {
 		v.now, v.old = make(map[proven]provenKey), v.now
@@ -213,7 +209,7 @@ func proofName(c *wire.Card) proven {
 	return sha256.Sum256(append(b, c.Proof...))
 }
 
-// checkWarrant reports whether a warrant is the CA's, for the hub's own signer.
+// checkWarrant verifies that the CA has signed a warrant, and that it is for the hub's signing key pub.
 func (id *Identity) checkWarrant(warrant []byte, pub ed25519.PublicKey) error {
 	authority, _ := id.ca.PublicKey.(ed25519.PublicKey)
 	if len(warrant) != warrantSize || len(authority) != ed25519.PublicKeySize {

@@ -18,13 +18,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// ErrRefused matches refusals of a node by a signer; the text says why.
+// ErrRefused is wrapped by the error returned when a signer refuses a node. The error's text gives the
+// reason.
 var ErrRefused = errors.New("refused")
 
 // Limits of joins.
 const (
-	JoinTimeout = 10 * time.Second // for one whole join
-	MaxJoins    = 64               // at once, per signer and per hub that pipes them
+	JoinTimeout = 10 * time.Second // timeout for a whole join
+	MaxJoins    = 64               // concurrent joins per signer, and per hub that relays them
 )
 
 // Signer admits nodes: the CA of a session, or a hub for pilots of its own
@@ -37,9 +38,9 @@ type Signer struct {
 	tokens map[string]*Token
 }
 
-// credentials are what a signer signs with. They are immutable.
+// credentials are the key and certificates of a signer. They are immutable.
 type credentials struct {
-	id     *Identity // shown to those who join
+	id     *Identity // presented to joining nodes
 	issuer issuer
 	own    *x509.Certificate // a hub's intermediate; nil for the CA
 }
@@ -51,7 +52,7 @@ func newSigner(id *Identity, by issuer, own *x509.Certificate) *Signer {
 // Launcher reports whether the signer has the CA's own key, as only a launcher has.
 func (s *Signer) Launcher() bool { return s.credentials().own == nil }
 
-// Expires returns until when the signer can admit nodes, in the CA's time.
+// Expires returns the time at which the signer can no longer admit nodes, in the CA's time.
 func (s *Signer) Expires() time.Time { return s.credentials().issuer.cert.NotAfter }
 
 func (s *Signer) credentials() credentials {
@@ -68,9 +69,9 @@ func (s *Signer) Renew(newer *Signer) {
 	s.with = with
 }
 
-// ServeJoin runs the signer's side of one join on a fresh byte stream, closes it
-// and returns whom it has admitted. It takes at most 10 seconds and 16 KiB each way;
-// the 65th at once is refused. The error matches [ErrRefused] when the node was refused.
+// ServeJoin runs the signer's side of one join on a new connection, closes the connection, and returns the
+// admitted member. A join is limited to 10 seconds and 16 KiB in each direction. Joins beyond [MaxJoins]
+// at once are refused. The error matches [ErrRefused] if the node was refused.
 func (s *Signer) ServeJoin(ctx context.Context, conn net.Conn) (Member, error) {
 	defer conn.Close()
 	select {
@@ -123,13 +124,13 @@ func (s *Signer) serveJoin(ctx context.Context, raw net.Conn) (Member, error) {
 	if cerr := c.CloseWrite(); err == nil && cerr != nil {
 		return Member{}, fmt.Errorf("write the answer: %w", cerr)
 	}
-	// The other end closes when it has read the answer: closing first could
-	// take the answer back on some paths.
+	// Wait for the peer to close, which it does after reading the answer. On some paths, closing first
+	// could discard the answer.
 	_, _ = io.Copy(io.Discard, c)
 	return m, err
 }
 
-// admit decides about one request.
+// admit checks one join request and issues the certificates.
 func (s *Signer) admit(req *wire.Join, cs tls.ConnectionState) (Member, *wire.Admitted, error) {
 	with := s.credentials()
 	now := with.issuer.clock.now()
@@ -181,8 +182,8 @@ func (s *Signer) admit(req *wire.Join, cs tls.ConnectionState) (Member, *wire.Ad
 	return Member{ID: id, Role: t.Role, Site: t.Site}, a, nil
 }
 
-// requestedKey returns the key of a certificate request, whose holder has
-// proven to have its private part. Whatever names it carries are ignored.
+// requestedKey returns the public key of a certificate request, after verifying that the requester has the
+// private key. Names in the request are ignored.
 func requestedKey(der []byte) (ed25519.PublicKey, error) {
 	csr, err := x509.ParseCertificateRequest(der)
 	if err != nil {

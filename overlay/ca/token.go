@@ -8,16 +8,16 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Token admits up to Joins nodes, whose role and site it alone decides.
+// A Token admits up to Joins nodes. The token alone determines their role and site.
 type Token struct {
 	Name    string // public; 1 to 64 bytes
 	Secret  []byte // 16 to 64 bytes
 	Role    wire.Role
 	Site    string
-	Joins   int       // how many nodes it admits in all; one that comes again with the same key is the same node
-	Expires time.Time // in the CA's time; zero means with the signer
+	Joins   int       // total number of nodes admitted; joining again with the same key does not count
+	Expires time.Time // in the CA's time; zero means valid as long as the signer
 
-	admitted map[wire.NodeID]struct{} // no more than Joins was
+	admitted map[wire.NodeID]struct{} // nodes admitted so far; at most the initial value of Joins
 }
 
 func (t *Token) validate() error {
@@ -42,8 +42,8 @@ func (t *Token) validate() error {
 // maxTokens bounds the tokens of one signer.
 const maxTokens = 4096
 
-// AddToken makes the signer accept a token, or replaces the one of that name.
-// A hub's signer takes tokens for pilots of its own site only.
+// AddToken makes the signer accept a token, replacing any token with the same name. A hub's signer accepts
+// only tokens for pilots of its own site.
 func (s *Signer) AddToken(t Token) error {
 	if err := t.validate(); err != nil {
 		return err
@@ -62,7 +62,7 @@ func (s *Signer) AddToken(t Token) error {
 	return nil
 }
 
-// Revoke makes the signer forget a token. Nodes that it admitted stay.
+// Revoke removes a token from the signer. Nodes that it has admitted remain members.
 func (s *Signer) Revoke(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,8 +91,8 @@ var (
 	errSignerOld    = errors.New("signer's own certificate has expired")
 )
 
-// redeem takes one join from a token for a node, if proof is good for it; a
-// node that was admitted by the token before takes none.
+// redeem uses up one join of the named token for a node, if good accepts the token's secret. A node that
+// the token has admitted before does not use up another join.
 func (s *Signer) redeem(name string, node wire.NodeID, good func(secret []byte) bool) (Token, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

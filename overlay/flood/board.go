@@ -10,17 +10,17 @@ import (
 
 // Limits of a Board.
 const (
-	MaxOpen   = 1024 // adverts
-	MaxOwn    = 256  // of them of one primary
-	MaxClosed = 1024 // tombstones; the oldest give way
+	MaxOpen   = 1024 // maximum number of adverts
+	MaxOwn    = 256  // maximum number of adverts of one primary
+	MaxClosed = 1024 // maximum number of tombstones; the oldest are evicted
 )
 
 // Board holds the newest advert of every job that a node knows to be open, and
 // tombstones of closed ones. The zero Board is empty.
 type Board struct {
 	posts  []post // by age of the job, oldest first
-	closed []tomb // a ring once it is full
-	oldest int    // of closed, when it is full
+	closed []tomb // tombstones; a ring buffer once it is full
+	oldest int    // index of the oldest entry of closed, once it is full
 	order  uint64 // the latest Order seen
 }
 
@@ -29,15 +29,15 @@ type post struct {
 	expires time.Duration
 }
 
-// tomb is the end of a job as its primary has told it. Of another's job a node
-// can say what it likes.
+// A tomb records that a primary has announced the end of a job. It includes the primary, so that a node
+// cannot close another node's job.
 type tomb struct {
 	job     wire.JobID
 	primary wire.NodeID
 }
 
-// Post takes an advert and reports whether it is news, to be passed on. An
-// advert that is not renewed within its job's lease is forgotten.
+// Post stores an advert and reports whether it is new and should be forwarded. An advert that is not
+// renewed within its job's lease expires.
 func (b *Board) Post(now time.Duration, ad *wire.Advert) bool {
 	b.order = max(b.order, ad.Order)
 	if !b.News(ad) {
@@ -54,14 +54,14 @@ func (b *Board) Post(now time.Duration, ad *wire.Advert) bool {
 	return true
 }
 
-// News reports whether an advert says what is not known yet.
+// News reports whether an advert is newer than the board's state of its job.
 func (b *Board) News(ad *wire.Advert) bool {
 	if b.Closed(ad.Job, ad.Primary) {
 		return false
 	}
 	old := b.Advert(ad.Job)
 	if old != nil && (old.Mandate.ForSite() || ad.Mandate.ForSite()) && (old.Primary != ad.Primary || old.Order != ad.Order) {
-		return true // a manager takes over, or gives way
+		return true // a manager takes over the job or hands it back
 	}
 	return old == nil || cmp.Or(cmp.Compare(ad.Epoch, old.Epoch), cmp.Compare(ad.Seq, old.Seq)) > 0
 }
@@ -71,8 +71,8 @@ func compareAge(a, b *wire.Advert) int {
 	return cmp.Or(cmp.Compare(a.Order, b.Order), a.Job.Compare(b.Job))
 }
 
-// Close replaces the advert of a primary's job by a tombstone, and reports
-// whether that is news.
+// Close replaces the advert of a primary's job by a tombstone. It returns false if the tombstone already
+// exists.
 func (b *Board) Close(job wire.JobID, primary wire.NodeID) bool {
 	if b.Closed(job, primary) {
 		return false
@@ -130,14 +130,14 @@ func (b *Board) Open(max int) []*wire.Advert {
 // Len returns how many jobs are known to be open.
 func (b *Board) Len() int { return len(b.posts) }
 
-// NextOrder returns the Order for a job submitted now: later than all the
-// node has heard of.
+// NextOrder returns the Order for a newly submitted job. It is higher than every Order that the node has
+// seen.
 func (b *Board) NextOrder() uint64 {
 	b.order++
 	return b.order
 }
 
-// Expire forgets the adverts that were not renewed, and returns them.
+// Expire removes the adverts that were not renewed in time, and returns them.
 func (b *Board) Expire(now time.Duration) []*wire.Advert {
 	var gone []*wire.Advert
 	b.posts = slices.DeleteFunc(b.posts, func(p post) bool {
@@ -150,7 +150,7 @@ func (b *Board) Expire(now time.Duration) []*wire.Advert {
 	return gone
 }
 
-// Next returns when Expire is wanted; false means never.
+// Next returns when Expire should be called next, or false if the board has no adverts.
 func (b *Board) Next() (time.Duration, bool) {
 	if len(b.posts) == 0 {
 		return 0, false

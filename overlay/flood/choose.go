@@ -9,24 +9,25 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits of Choose, which bound its time: some ten milliseconds for 64 among
-// thousands of places.
+// Limits that bound the run time of Choose to tens of milliseconds for 64 workers among thousands of
+// places.
 const (
-	maxCentres = 512 // places around which a set is tried
-	maxStarts  = 8   // of them are improved
-	maxNearby  = 128 // places to which an improvement may turn
-	maxSwaps   = 256 // improvements of one start
+	maxCentres = 512 // places tried as the centre of a set
+	maxStarts  = 8   // best initial sets that are then improved
+	maxNearby  = 128 // places near a centre that an improvement may use
+	maxSwaps   = 256 // moves for each initial set
 )
 
-// unknownRTT is how far everything is from a place without a coordinate.
+// unknownRTT is the assumed round-trip time to a place without a coordinate.
 const unknownRTT = 500 * time.Millisecond
 
-// Place is a hub with its pilots, and how many workers can be, or are, there.
+// A Place is a hub with its pilots. Depending on its use, Workers is the number of workers that fit there
+// or that run there.
 type Place struct {
 	Hub        wire.NodeID
 	Site       string
-	Coordinate *wire.Coordinate // nil is not known
-	Links      []wire.HubLink   // what was measured from it to others, by identity
+	Coordinate *wire.Coordinate // nil if unknown
+	Links      []wire.HubLink   // measured links to other hubs, sorted by ID
 	Workers    int
 }
 
@@ -41,7 +42,7 @@ func Between(a, b *Place) time.Duration {
 		d = relayed(a, b)
 	}
 	if d > 0 {
-		return d + vivaldi.SiteDistance // the way to the hubs: two sites are never closer than one
+		return d + vivaldi.SiteDistance // add the path to the hubs, so two sites are never closer than one
 	}
 	if a.Coordinate == nil || b.Coordinate == nil {
 		return unknownRTT
@@ -49,12 +50,14 @@ func Between(a, b *Place) time.Duration {
 	return max(vivaldi.Distance(*a.Coordinate, *b.Coordinate), vivaldi.SiteDistance)
 }
 
-// fewLinks is the most links of a hub that counts as being behind a firewall. Others soon have more.
+// fewLinks is the number of links up to which a hub is assumed to be behind a firewall. Other hubs soon
+// have more.
 const fewLinks = 4
 
-// relayed returns the round-trip time over the best common neighbour of two places, one of which is
-// behind a firewall; else 0. Their traffic takes that way. Their coordinates tell little, for these
-// come of too few links: two sites that are equally far from home may look close to each other.
+// relayed returns the round-trip time over the best common neighbour of two places, if one of them is
+// behind a firewall. Otherwise it returns 0. Their traffic takes that route. Their coordinates are
+// unreliable because they are based on too few links: two sites that are equally far from the launcher may
+// appear close to each other.
 func relayed(a, b *Place) (best time.Duration) {
 	if len(b.Links) < len(a.Links) {
 		a, b = b, a
@@ -83,14 +86,12 @@ func (p *Place) measured(hub wire.NodeID) time.Duration {
 	return time.Duration(p.Links[i].RTT) * time.Microsecond
 }
 
-// Choose returns how many workers to put at each of the places so that want of
-// them, and those that are there already, are close together: the mean
-// round-trip time between two of them is about the least there is. It returns
-// nil when the places do not hold so many.
+// Choose returns how many workers to put at each place, want in total. It approximately minimises the mean
+// round-trip time between two workers, including the existing workers in there. It returns nil if the
+// places do not have enough room.
 //
-// Around each place the nearest ones are taken (the greedy answer); the best
-// of these sets are then improved by moving workers, the move that gains the
-// most first, until none does.
+// It first builds a greedy solution around each place from the nearest places. It then improves the best
+// of these by moving workers, the move with the largest gain first, until no move helps.
 func Choose(places []Place, there []Place, want int) []int {
 	room := 0
 	for i := range places {
@@ -144,13 +145,13 @@ func centres(places, there []Place, want int) []int {
 	return list
 }
 
-// way is how far a place is, in milliseconds.
+// A way is the index of a place and its distance in milliseconds.
 type way struct {
 	to  int
 	far float64
 }
 
-// nearest returns up to limit places with room, those nearest to one first.
+// nearest returns up to limit places that have room, sorted by distance from centre.
 func nearest(buf []way, places []Place, centre, limit int) []way {
 	list := buf[:0]
 	for i := range places {
@@ -178,14 +179,14 @@ func nearest(buf []way, places []Place, centre, limit int) []way {
 	return list
 }
 
-// set is a choice around a centre that is being improved.
+// A set is a placement of workers around a centre that is being improved.
 type set struct {
-	at    []int       // the places it may use
-	room  []int       // of each
-	taken []int       // of each
-	far   [][]float64 // between each two, in milliseconds
-	sums  []float64   // from each to all workers, those that are there already included
-	fixed []float64   // from each to those
+	at    []int       // indexes of the places that the set may use
+	room  []int       // capacity of each place, in workers
+	taken []int       // workers assigned to each place
+	far   [][]float64 // distance between each pair of places, in milliseconds
+	sums  []float64   // total distance from each place to all workers, including existing ones
+	fixed []float64   // total distance from each place to the existing workers
 }
 
 func newSet(places, there []Place, centre, want int) *set {
@@ -254,7 +255,7 @@ func (s *set) improve() {
 	}
 }
 
-// cost is the sum over all pairs, each counted twice.
+// cost returns the sum of the distances of all pairs of workers, each counted twice.
 func (s *set) cost() float64 {
 	sum := 0.0
 	for i, k := range s.taken {
@@ -271,8 +272,8 @@ func (s *set) counts(n int) []int {
 	return out
 }
 
-// Trim returns how many workers to take away at each place so that keep of them
-// are left, close together: the ones that are the farthest from all others go.
+// Trim returns how many workers to remove at each place so that keep workers remain, close together. It
+// removes the workers that are farthest from all others.
 func Trim(places []Place, keep int) []int {
 	drop := make([]int, len(places))
 	total := 0

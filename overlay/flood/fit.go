@@ -8,8 +8,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// PerWorker returns how many slots of an offer a worker with such needs takes;
-// false means that it does not fit at all.
+// PerWorker returns how many slots of an offer one worker with the given requirements needs. It returns
+// false if the worker does not fit at all.
 func PerWorker(o *wire.Offer, needs *wire.Requirements) (int, bool) {
 	n := int64(o.Slots)
 	if n == 0 {
@@ -29,8 +29,8 @@ func PerWorker(o *wire.Offer, needs *wire.Requirements) (int, bool) {
 		per = max(per, ceil(need, have, n))
 		return true
 	}
-	// An offer that does not say how much there is of cores, memory or disk is
-	// taken at one core a slot, and at its word that there is enough.
+	// If the offer does not state its cores, assume one core for each slot. If it does not state its
+	// memory or disk, assume that there is enough.
 	cores := int64(o.Cores)
 	if cores == 0 {
 		cores = n
@@ -44,15 +44,14 @@ func PerWorker(o *wire.Offer, needs *wire.Requirements) (int, bool) {
 // ceil returns need/(have/n) rounded up, without overflow: need <= have <= 2^50, n <= 2^12.
 func ceil(need, have, n int64) int64 { return (need*n + have - 1) / have }
 
-// Lasts reports whether slots that are there for the time left are there for as
-// long as a worker needs them; times of 0 are not known.
+// Lasts reports whether slots with the given time left are available for the walltime that a worker needs.
+// A time of 0 means unknown, and passes the check.
 func Lasts(needs *wire.Requirements, left time.Duration) bool {
 	return needs.Walltime == 0 || left == 0 || left >= needs.Walltime
 }
 
-// About returns what is told in a table of the time for which slots are there,
-// rounded down to one of two in an octave, so that a table does not change all
-// the time.
+// About rounds the remaining time of slots down for a table. It uses two steps for each doubling, so that
+// the table rarely changes.
 func About(left time.Duration) time.Duration {
 	if left == 0 {
 		return 0
@@ -62,13 +61,13 @@ func About(left time.Duration) time.Duration {
 	return time.Duration(s>>shift<<shift) * time.Second
 }
 
-// Runs reports whether a platform is one of those that are wanted.
+// Runs reports whether the requirements accept a platform.
 func Runs(needs *wire.Requirements, platform string) bool {
 	return len(needs.Platforms) == 0 || slices.Contains(needs.Platforms, platform)
 }
 
-// Fit returns how many workers with such needs the free slots of a table hold,
-// about: slots that are free on different pilots are not one worker's.
+// Fit estimates how many workers with the given requirements fit in the free slots of a table. It is an
+// estimate because one worker cannot use free slots of different pilots.
 func Fit(t *wire.Table, needs *wire.Requirements) int {
 	total := 0
 	for i := range t.Classes {
@@ -86,8 +85,8 @@ func Fit(t *wire.Table, needs *wire.Requirements) int {
 	return min(total, wire.MaxRanks)
 }
 
-// Alike returns what is told of an offer in a table: memory and disk to within
-// an eighth, rounded down, so that hosts that differ in little are of one class.
+// Alike returns an offer as it is published in a table. Memory and disk are rounded down by at most an
+// eighth, so that similar hosts fall into one class.
 func Alike(o wire.Offer) wire.Offer {
 	o.Memory, o.Disk = round(o.Memory), round(o.Disk)
 	return o

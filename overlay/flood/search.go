@@ -8,37 +8,37 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Rhythms and sizes of a Search.
+// Timeouts and sizes of a Search.
 const (
-	RingFirst = 8  // hubs of the first ring; a session of no more is searched at once
-	fewPilots = 64 // can all be asked for each job
+	RingFirst = 8  // hubs in the first ring; a session with no more is searched all at once
+	fewPilots = 64 // up to this many pilots can all be asked for each job
 
-	maxRounds = 3                       // of asking where slots are known, before the search opens
-	askTime   = 1500 * time.Millisecond // of a round, beside the longest round trip
-	ringTime  = 500 * time.Millisecond  // of a ring, beside the longest round trip
-	findTime  = time.Second             // for a pilot's hub to say where slots are
-	overAsk   = 16                      // one more than needed is asked for each so many
+	maxRounds = 3                       // rounds of asking hubs with known free slots before the advert is opened
+	askTime   = 1500 * time.Millisecond // timeout of a round, in addition to the longest round trip
+	ringTime  = 500 * time.Millisecond  // timeout of a ring, in addition to the longest round trip
+	findTime  = time.Second             // timeout for a pilot's hub to return its tables
+	overAsk   = 16                      // one spare worker is requested for every overAsk workers
 )
 
-// Search is one job's way to its slots, as its primary takes it.
+// A Search is the state of a primary's search for one job's slots.
 //
-// It asks where slots are known to be free, exactly those hubs whose pilots
-// are close together, for a few more than are needed. What then is still
-// missing is searched for: in rings that grow around the primary, the nearest
-// hubs first, as in the original's iterative flooding (Drost et al., Zorilla,
-// section 3.3), but each ring extends the last one, so that no hub is searched
-// twice; or everywhere at once, when the tables say that there is not enough,
-// so that the job has its place in every pilot's queue.
+// The search first asks hubs that are known to have free slots. It picks hubs whose pilots are close
+// together, and asks for a few more slots than needed.
+//
+// If slots are still missing, it searches in growing rings around the primary, nearest hubs first, as in
+// the iterative flooding of the original system (Drost et al., Zorilla, section 3.3). Each ring extends
+// the previous one, so no hub is searched twice. If the tables show that there are not enough slots, it
+// instead advertises everywhere at once, so that the job is in every pilot's queue.
 type Search struct {
 	rounds int
 	asks   []asked
-	until  time.Duration // of the round, the ring or the question under way
+	until  time.Duration // deadline of the current round, ring or request for tables
 
-	found   bool // by a pilot: its hub has answered
+	found   bool // the primary is a pilot, and its hub has returned the tables
 	finding bool
-	opened  []wire.NodeID // the frontier: hubs where the advert is open, as they were reached
+	opened  []wire.NodeID // the frontier: hubs where the advert is open, in the order reached
 	got     int           // workers claimed since the search opened
-	all     bool          // it is open everywhere
+	all     bool          // the advert is open everywhere
 }
 
 type asked struct {
@@ -48,41 +48,41 @@ type asked struct {
 	got     int
 }
 
-// View is what a search knows of the world.
+// A View is the input of a search: the node's knowledge of the session and the job.
 type View struct {
 	Tables *Tables
-	Blind  bool // do not look at free slots: search in rings
-	Stale  bool // other jobs take and free slots faster than the tables follow
+	Blind  bool // ignore the reported free slots, and search in rings
+	Stale  bool // other jobs take and free slots faster than the tables are updated
 	Needs  *wire.Requirements
 	There  []Place                              // where the job has workers or claims already
-	Links  func(hub wire.NodeID) []wire.HubLink // measured links of a hub, by identity; nil: none are known
-	From   Place                                // the primary
-	Asks   bool                                 // the tables are at its hub, which is asked: Step.Find
+	Links  func(hub wire.NodeID) []wire.HubLink // returns a hub's measured links, sorted by ID; nil if none are known
+	From   Place                                // location of the primary
+	Asks   bool                                 // the tables must be requested from the primary's hub; see Step.Find
 }
 
-// asksAll reports whether the advert should go to everybody at once. To ask where a stale table shows
-// free slots costs a whole round, and gains nothing when there are no places to choose among.
+// asksAll reports whether the advert should go to all nodes at once. Asking where a stale table shows free
+// slots costs a whole round, and gains nothing when there are no places to choose among.
 func (v *View) asksAll(want int) bool {
 	choice := v.Tables.Len() > 1 && (want > 1 || len(v.There) > 0)
 	return v.Stale && !choice && v.Tables.pilots() <= fewPilots
 }
 
-// Step is what to do next.
+// A Step is the action that a search requests next.
 type Step struct {
-	To    []wire.Ask    // send the advert to these
-	Flood bool          // or to everybody
+	To    []wire.Ask    // send the advert to these hubs
+	Flood bool          // send the advert to all nodes instead
 	Find  bool          // ask the node's hub for tables, and call Found
-	Spare int           // claims to be taken beyond the workers wanted
-	Until time.Duration // then the next step is wanted, with a new advert; 0: when the job says so
-	Liars []wire.NodeID // hubs that are distrusted from now on, for the first time
+	Spare int           // number of workers to accept claims for beyond those wanted
+	Until time.Duration // when to call Next again with a new advert; 0 means when the job changes
+	Liars []wire.NodeID // hubs that this step distrusted for the first time
 }
 
-// Open reports whether the advert is open anywhere, so that those who have it
-// are to be told of changes.
+// Open reports whether the advert is open anywhere, in which case its recipients must be notified of
+// changes.
 func (s *Search) Open() bool { return s.all || len(s.opened) > 0 }
 
-// Next returns the next step of a job that wants workers. It is to be called
-// with every new state of its advert.
+// Next returns the next step for a job that needs want more workers. Call it for every new state of the
+// job's advert.
 func (s *Search) Next(now time.Duration, want int, v View) Step {
 	var step Step
 	if want == 0 {
@@ -128,14 +128,14 @@ func (s *Search) Next(now time.Duration, want int, v View) Step {
 	return step
 }
 
-// Found tells that the hub has answered.
+// Found records that the node's hub has returned its tables.
 func (s *Search) Found() {
 	if s.finding {
 		s.found, s.finding, s.until = true, false, 0
 	}
 }
 
-// Claimed tells that workers were claimed at a place.
+// Claimed records that slots for a number of workers were claimed at a hub.
 func (s *Search) Claimed(hub wire.NodeID, workers int) {
 	s.got += workers
 	for i := range s.asks {
@@ -145,8 +145,8 @@ func (s *Search) Claimed(hub wire.NodeID, workers int) {
 	}
 }
 
-// judge ends a round. Who gave less than half of what was asked, and still says
-// to have it, is not believed for a while.
+// judge ends a round. It distrusts, for a while, each hub that supplied less than half of the requested
+// workers but still reports room for the rest. It returns the hubs that are distrusted for the first time.
 func (s *Search) judge(now time.Duration, v View) []wire.NodeID {
 	var liars []wire.NodeID
 	for _, a := range s.asks {
@@ -164,8 +164,7 @@ func (s *Search) judge(now time.Duration, v View) []wire.NodeID {
 	return liars
 }
 
-// ask asks for the set of free slots that is close together; false means that
-// there are not enough.
+// ask requests a set of free slots that are close together. It returns false if there are not enough.
 func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 	places := v.Tables.Places(now, v.Needs)
 	room := 0
@@ -180,7 +179,7 @@ func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 	}
 	spare := min(room-want, (want+overAsk-1)/overAsk)
 	if want < overAsk/2 {
-		spare = 0 // one that does not come costs a round, and no gang waits long for it
+		spare = 0 // a missing claim costs only one more round, which no gang waits long for
 	}
 	counts := Choose(places, v.There, want+spare)
 	if counts == nil {
@@ -200,8 +199,8 @@ func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 	return true
 }
 
-// ring extends the frontier by the nearest hubs that are not in it: by as many
-// as should be enough, going by what came of it so far, but at most twofold.
+// ring adds the nearest remaining hubs to the frontier. It estimates how many are needed from the claims
+// so far, but at most doubles the frontier.
 func (s *Search) ring(now time.Duration, want int, v View) Step {
 	places := v.Tables.Places(now, v.Needs)
 	places = slices.DeleteFunc(places, func(p Place) bool { return slices.Contains(s.opened, p.Hub) })
@@ -228,7 +227,7 @@ func (s *Search) ring(now time.Duration, want int, v View) Step {
 	return step
 }
 
-// frontier returns where the advert is open.
+// frontier returns the hubs where the advert is open, or nil if it is open everywhere.
 func (s *Search) frontier() []wire.Ask {
 	if s.all {
 		return nil

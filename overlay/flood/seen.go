@@ -10,15 +10,15 @@ import (
 
 // Limits of a Seen.
 const (
-	MaxSeen  = 4096            // adverts; the ones not heard of for the longest time give way
-	seenTime = 2 * time.Minute // longer than any advert is on its way
+	MaxSeen  = 4096            // maximum number of adverts; the oldest are evicted
+	seenTime = 2 * time.Minute // longer than any advert is in transit
 )
 
-// Query names one state of one job's advert, in 128 bits: whatever way and
-// however often it comes, it is one query.
+// A Query is a 128-bit identifier of one state of one job's advert. All copies of that advert have the
+// same Query, whatever route they take.
 type Query [16]byte
 
-// QueryOf returns the name of an advert.
+// QueryOf returns the Query of an advert.
 func QueryOf(ad *wire.Advert) Query {
 	var b [28]byte
 	copy(b[:], ad.Job[:])
@@ -28,13 +28,12 @@ func QueryOf(ad *wire.Advert) Query {
 	return Query(sum[:16])
 }
 
-// Seen is a duplicate filter: it remembers the latest queries, so that a node
-// handles each once. The original passed on whatever came, as often as it
-// came. The zero Seen is empty.
+// Seen is a duplicate filter. It remembers the latest queries, so that a node handles each once. (The
+// original Zorilla forwarded every copy that it received.) The zero Seen is empty.
 type Seen struct {
 	at   map[Query]time.Duration
-	ring []Query // in the order in which they came
-	next int     // of the ring, once it is full
+	ring []Query // queries in order of arrival
+	next int     // index of the next entry to evict, once the ring is full
 }
 
 // First reports whether a query is seen for the first time, and remembers it.
@@ -45,7 +44,7 @@ func (s *Seen) First(now time.Duration, q Query) bool {
 	if t, ok := s.at[q]; ok && now < t+seenTime {
 		return false
 	} else if ok {
-		s.at[q] = now // its place in the ring is the old one: it gives way early
+		s.at[q] = now // the query keeps its old position in the ring, so it is evicted early
 		return true
 	}
 	s.at[q] = now

@@ -11,16 +11,16 @@ import (
 // OfferTime is how long slots stay offered without an answer.
 const OfferTime = 5 * time.Second
 
-// State is what a slot is doing.
+// A State is the allocation state of a slot.
 type State uint8
 
 // The states of a slot.
 const (
-	Free      State = iota // nobody's
-	Offered                // a claim for it is on its way
-	Held                   // a primary gathers a gang with it
-	Committed              // a worker has it
-	Withheld               // its owner keeps it
+	Free      State = iota // not reserved
+	Offered                // a claim for the slot has been sent
+	Held                   // reserved by a primary that is gathering a gang
+	Committed              // assigned to a worker
+	Withheld               // reserved for the machine's owner
 )
 
 func (s State) String() string {
@@ -34,11 +34,11 @@ type Claim struct {
 	Epoch   uint32
 	Order   uint64 // the job's age
 	Primary wire.NodeID
-	Mandate *wire.Mandate // of a primary that is no launcher
+	Mandate *wire.Mandate // set if the primary is not a launcher
 	Seq     uint64
 	State   State // Offered or Held
 	Expires time.Duration
-	Wounded bool // its primary is asked to give it up for an older job
+	Wounded bool // the primary has been asked to release the claim for an older job
 	slots   []int
 	per     int
 }
@@ -50,9 +50,9 @@ func (c *Claim) Workers() int { return len(c.slots) / c.per }
 type Slots struct {
 	offer  wire.Offer
 	states []State
-	claims []*Claim // by Seq
+	claims []*Claim // sorted by Seq
 	last   uint64   // Seq of the latest claim
-	keep   int      // how many the owner wants to keep
+	keep   int      // number of slots that the machine's owner wants to keep
 }
 
 // NewSlots returns the slots of an offer, all free.
@@ -74,8 +74,8 @@ func (s *Slots) Count(state State) int {
 	return n
 }
 
-// Offer puts free slots for up to workers workers, per slots each, on offer. It
-// returns nil when there are not enough for one.
+// Offer reserves free slots for at most the given number of workers, with per slots for each, and returns
+// the claim. It returns nil if there are not enough slots for one worker.
 func (s *Slots) Offer(now time.Duration, ad *wire.Advert, per, workers int) *Claim {
 	workers = min(workers, s.Count(Free)/per)
 	if workers <= 0 {
@@ -111,8 +111,7 @@ func (s *Slots) Claims() []*Claim { return s.claims }
 // Last returns the number of the latest claim.
 func (s *Slots) Last() uint64 { return s.last }
 
-// Hold keeps a claim's slots for workers workers until now+ttl, and frees the
-// others.
+// Hold reserves a claim's slots for the given number of workers until now+ttl, and frees its other slots.
 func (s *Slots) Hold(now time.Duration, c *Claim, workers int, ttl time.Duration) {
 	c.slots = s.cut(c, workers)
 	for _, i := range c.slots {
@@ -124,14 +123,14 @@ func (s *Slots) Hold(now time.Duration, c *Claim, workers int, ttl time.Duration
 	}
 }
 
-// Wound notes that the primary of a claim is asked to give it up. It expires soon
-// if there is no answer.
+// Wound records that the primary of a claim has been asked to release it. Without an answer, the claim
+// expires within [OfferTime].
 func (s *Slots) Wound(now time.Duration, c *Claim) {
 	c.Wounded = true
 	c.Expires = min(c.Expires, now+OfferTime)
 }
 
-// Renew extends the lease of what is held for a job of a primary's.
+// Renew extends the lease of the claims that are held for a primary's job, except wounded ones.
 func (s *Slots) Renew(now time.Duration, job wire.JobID, primary wire.NodeID, ttl time.Duration) {
 	for _, c := range s.claims {
 		if c.Job == job && c.Primary == primary && c.State == Held && !c.Wounded {
@@ -140,8 +139,8 @@ func (s *Slots) Renew(now time.Duration, job wire.JobID, primary wire.NodeID, tt
 	}
 }
 
-// Commit ends a claim and gives its slots to workers workers: it returns the
-// numbers of the slots of each. Slots that are left over are free.
+// Commit ends a claim and assigns its slots to the given number of workers. It returns the slot numbers of
+// each worker, and frees the remaining slots.
 func (s *Slots) Commit(c *Claim, workers int) [][]int {
 	keep := s.cut(c, workers)
 	for _, i := range keep {
@@ -152,7 +151,7 @@ func (s *Slots) Commit(c *Claim, workers int) [][]int {
 	return slices.Collect(slices.Chunk(keep, c.per))
 }
 
-// cut frees the slots of a claim that workers workers do not need and returns the others.
+// cut frees the slots of a claim that the given number of workers do not need, and returns the others.
 func (s *Slots) cut(c *Claim, workers int) []int {
 	n := min(max(workers, 0)*c.per, len(c.slots))
 	for _, i := range c.slots[n:] {
@@ -170,7 +169,7 @@ func (s *Slots) Drop(c *Claim) {
 	s.claims = slices.DeleteFunc(s.claims, func(x *Claim) bool { return x == c })
 }
 
-// Free returns a worker's slots.
+// Free releases a worker's slots. It panics if one of them is not committed.
 func (s *Slots) Free(slots []int) {
 	for _, i := range slots {
 		if s.states[i] != Committed {
@@ -180,7 +179,7 @@ func (s *Slots) Free(slots []int) {
 	}
 }
 
-// release makes a slot free, or the owner's if they want to keep more.
+// release frees a slot, or withholds it if the machine's owner wants more slots.
 func (s *Slots) release(i int) {
 	s.states[i] = Free
 	if s.Count(Withheld) < s.keep {
@@ -188,8 +187,8 @@ func (s *Slots) release(i int) {
 	}
 }
 
-// Withhold keeps slots slots for their owner from now on: free ones at once,
-// others as they become free. What was promised or given to a job stays so.
+// Withhold reserves the given number of slots for the machine's owner. It takes free slots at once, and
+// others as they become free. Existing claims and workers are not affected.
 func (s *Slots) Withhold(slots int) {
 	s.keep = min(max(slots, 0), len(s.states))
 	have := s.Count(Withheld)
@@ -205,10 +204,10 @@ func (s *Slots) Withhold(slots int) {
 	}
 }
 
-// LendGPUs sets how many GPUs there are for workers, from now on.
+// LendGPUs sets the number of GPUs that are available to workers.
 func (s *Slots) LendGPUs(n int) { s.offer.GPUs = uint32(max(n, 0)) }
 
-// Expired returns the claims whose time is over.
+// Expired returns the claims that have expired.
 func (s *Slots) Expired(now time.Duration) []*Claim {
 	var list []*Claim
 	for _, c := range s.claims {
@@ -219,10 +218,9 @@ func (s *Slots) Expired(now time.Duration) []*Claim {
 	return list
 }
 
-// ToWound returns the claims held for younger jobs that must go so that the
-// job of an advert gets up to workers workers of per slots, the youngest
-// job's first; nil when not even one would fit. Those that are about to go
-// already count as gone.
+// ToWound returns the held claims of younger jobs that must be released so that the advert's job gets up
+// to the given number of workers, with per slots for each. The youngest job's claims come first. Claims
+// that are already wounded count as free. It returns nil if not even one worker would fit.
 func (s *Slots) ToWound(ad *wire.Advert, per, workers int) []*Claim {
 	free := s.Count(Free)
 	var list []*Claim

@@ -10,38 +10,35 @@ import (
 
 // Limits of a Tables.
 const (
-	MaxHubs = 4096 // with a table
+	MaxHubs = 4096 // maximum number of hubs with a table
 
-	TableEvery = 30 * time.Second           // a table is told again, though nothing has changed
-	TableLife  = 3*TableEvery + time.Second // of one that is not
+	TableEvery = 30 * time.Second           // interval at which an unchanged table is sent again
+	TableLife  = 3*TableEvery + time.Second // lifetime of a table that is not refreshed
 )
 
 // distrustBackoff is how long a hub is not asked after its table proved wrong.
 var distrustBackoff = backoff.Policy{First: 30 * time.Second, Max: 15 * time.Minute}
 
-// Tables is what a node knows of the free slots at every hub. The zero Tables
-// is empty.
+// Tables holds a node's copy of every hub's table of free slots. The zero Tables is empty.
 //
-// What it holds are words of others. A hub that claims slots it lacks costs
-// whoever asks there a round; then it is distrusted, for longer each time, and
-// the search goes on elsewhere.
+// The tables are unverified reports from other nodes. A hub that reports slots that it lacks costs a
+// search one round. The hub is then distrusted, for longer each time, and the search continues elsewhere.
 type Tables struct {
-	rows []*row // by hub
+	rows []*row // sorted by hub
 }
 
 type row struct {
 	table   *wire.Table
-	written time.Duration // when, by the node's own clock
+	written time.Duration // when the table was written, by this node's clock
 	strikes int
-	trustAt time.Duration // not to be asked before
+	trustAt time.Duration // the hub is not asked before this time
 }
 
 func (t *Tables) index(hub wire.NodeID) (int, bool) {
 	return slices.BinarySearchFunc(t.rows, hub, func(r *row, id wire.NodeID) int { return r.table.Hub.Compare(id) })
 }
 
-// Hear takes a table that was written an age ago, and reports whether it is
-// news, to be passed on.
+// Hear stores a table of the given age, and reports whether it is new and should be forwarded.
 func (t *Tables) Hear(now time.Duration, table *wire.Table, age time.Duration) bool {
 	if age >= TableLife {
 		return false
@@ -60,7 +57,7 @@ func (t *Tables) Hear(now time.Duration, table *wire.Table, age time.Duration) b
 	return true
 }
 
-// Expire forgets the tables that were not told again.
+// Expire removes the tables that were not refreshed within [TableLife].
 func (t *Tables) Expire(now time.Duration) {
 	t.rows = slices.DeleteFunc(t.rows, func(r *row) bool { return now-r.written >= TableLife })
 }
@@ -84,7 +81,7 @@ func (t *Tables) pilots() (n int) {
 	return n
 }
 
-// Rows returns the tables of some hubs as they travel, nil meaning all, by hub.
+// Rows returns the tables of the given hubs in wire format, sorted by hub. A nil list selects all hubs.
 func (t *Tables) Rows(now time.Duration, hubs []wire.NodeID) []wire.Row {
 	var list []wire.Row
 	for _, r := range t.rows {
@@ -95,8 +92,8 @@ func (t *Tables) Rows(now time.Duration, hubs []wire.NodeID) []wire.Row {
 	return list
 }
 
-// Places returns every hub that is known, by identity, with the workers that
-// fit into what it says is free; into nothing, for one that is distrusted.
+// Places returns every known hub, sorted by ID, with the number of workers that fit in its reported free
+// slots. That number is 0 for a distrusted hub.
 func (t *Tables) Places(now time.Duration, needs *wire.Requirements) []Place {
 	list := make([]Place, len(t.rows))
 	for i, r := range t.rows {
@@ -108,7 +105,7 @@ func (t *Tables) Places(now time.Duration, needs *wire.Requirements) []Place {
 	return list
 }
 
-// Place returns what is known of where a hub is.
+// Place returns the known location of a hub.
 func (t *Tables) Place(hub wire.NodeID, site string) Place {
 	if r := t.Get(hub); r != nil {
 		return Place{Hub: hub, Site: r.Site, Coordinate: r.Coordinate}
@@ -116,8 +113,8 @@ func (t *Tables) Place(hub wire.NodeID, site string) Place {
 	return Place{Hub: hub, Site: site}
 }
 
-// Distrust notes that a hub did not have what it said, and reports whether
-// that happens for the first time.
+// Distrust records that a hub lacked the slots that it advertised. It reports whether this is the first
+// time since the hub was last trusted.
 func (t *Tables) Distrust(now time.Duration, hub wire.NodeID) bool {
 	i, found := t.index(hub)
 	if !found {

@@ -11,40 +11,39 @@ import (
 
 // Limits against peers that flood or forge.
 const (
-	// Gap is the least time between two exchanges that one peer may begin.
+	// Gap is the minimum time between two exchanges that one peer may start.
 	Gap = Period / 2
-	// maxAnswers is how many exchanges of others are answered in a Period.
+	// maxAnswers limits the number of incoming exchanges that are answered in a Period.
 	maxAnswers = 128
-	// maxTakes is how many entries of one exchange may enter the moving half: a
-	// quarter of it when it is of the default size, and the same on both
-	// sides, so that what one side gives up for room the other has taken.
+	// maxTakes limits the entries of one exchange that may enter the moving half. It is a quarter of that
+	// half at the default size. Both sides use the same limit, so the entries that one side evicts are
+	// those that the other side has accepted.
 	maxTakes = 4
-	// crowdLimit is how many exchanges of others in a Period are too many to be
-	// true, since every node begins one on average; from then on one entry
-	// of all that nobody asked for may enter the moving half in a Period.
+	// crowdLimit is the average number of incoming exchanges in a Period above which a flood is assumed,
+	// since each node starts one on average. During a flood, only one unsolicited entry in each Period may
+	// enter the moving half.
 	crowdLimit = 2
-	// Budget is how many cards that nobody asked for are verified in a Period.
+	// Budget limits the number of unsolicited cards that are verified in a Period.
 	Budget = 32
-	// Shun is how long a peer is not listened to after it passed on a card
-	// that is not its subject's word.
+	// Shun is how long a peer is ignored after it has forwarded a forged card.
 	Shun = 5 * time.Minute
 
 	maxShunned = 64
 	maxBuried  = 256
 )
 
-// limits is what a node still does for others in this round.
+// limits holds the rate limits that a node applies to its peers in the current round.
 type limits struct {
-	takes, verifications int     // left in this round, for what nobody asked for
-	served               int32   // exchanges of others in this round
-	crowd                float32 // and on average in the latest eight or so
-	callers              stamps  // for Gap
-	shunned              stamps  // for Shun
-	graves               stamps  // for Expire
+	takes, verifications int     // quotas left in this round for unsolicited entries
+	served               int32   // incoming exchanges answered in this round
+	crowd                float32 // moving average of served over about eight rounds
+	callers              stamps  // peers that started an exchange within Gap
+	shunned              stamps  // peers that are ignored for Shun
+	graves               stamps  // removed peers, whose entries are refused for Expire
 	known                known
 }
 
-// stamps are peers of which something is true for a time, the latest last.
+// stamps is a list of peers with timestamps, the newest last.
 type stamps []stamp
 
 type stamp struct {
@@ -52,7 +51,7 @@ type stamp struct {
 	at moment
 }
 
-// put adds a stamp, the oldest one making room.
+// put stamps a peer with the current time. If the list already has most entries, the oldest is evicted.
 func (l *stamps) put(now time.Duration, id wire.NodeID, most int) {
 	if i := slices.IndexFunc(*l, func(x stamp) bool { return x.id == id }); i >= 0 {
 		*l = slices.Delete(*l, i, i+1)
@@ -62,7 +61,7 @@ func (l *stamps) put(now time.Duration, id wire.NodeID, most int) {
 	*l = append(*l, stamp{id, momentOf(now)})
 }
 
-// has reports whether a peer has a stamp that is younger than a length of time.
+// has reports whether a peer has a stamp that is younger than length.
 func (l stamps) has(now time.Duration, id wire.NodeID, length time.Duration) bool {
 	for i := range l {
 		if l[i].id == id {
@@ -72,7 +71,8 @@ func (l stamps) has(now time.Duration, id wire.NodeID, length time.Duration) boo
 	return false
 }
 
-// expire removes those that are not. Most nodes have none for most of the time.
+// expire removes the stamps that have reached the age length. It frees an empty list, which is the usual
+// case on most nodes.
 func (l *stamps) expire(now, length time.Duration) {
 	*l = slices.DeleteFunc(*l, func(s stamp) bool { return s.at.age(now) >= length })
 	if len(*l) == 0 {
@@ -80,7 +80,7 @@ func (l *stamps) expire(now, length time.Duration) {
 	}
 }
 
-// round gives everybody new quotas.
+// round resets the quotas for a new round.
 func (g *limits) round(now time.Duration) {
 	g.crowd += (float32(g.served) - g.crowd) / 8
 	g.takes, g.verifications, g.served = maxTakes, Budget, 0
@@ -92,7 +92,7 @@ func (g *limits) round(now time.Duration) {
 	g.graves.expire(now, Expire)
 }
 
-// admit reports whether an exchange of a peer is to be answered.
+// admit reports whether a peer's exchange should be answered.
 func (g *limits) admit(now time.Duration, id wire.NodeID) bool {
 	if g.callers.has(now, id, Gap) || len(g.callers) >= maxAnswers {
 		return false
@@ -110,8 +110,8 @@ func (g *limits) bury(now time.Duration, id wire.NodeID) { g.graves.put(now, id,
 
 func (g *limits) buried(now time.Duration, id wire.NodeID) bool { return g.graves.has(now, id, Expire) }
 
-// verify returns when a card was signed, and whether it is its subject's word.
-// It shuns a peer that passes on what is not.
+// verify checks a card's signature, and returns when the card was signed and whether it is authentic. It
+// shuns a peer that forwards a forged card.
 func (s *Sampler) verify(now time.Duration, from wire.NodeID, e wire.Entry, budget *int) (moment, bool) {
 	b := make([]byte, 0, 512)
 	for _, x := range s.view.salt {
@@ -140,9 +140,8 @@ func (s *Sampler) verify(now time.Duration, from wire.NodeID, e wire.Entry, budg
 	return issued, true
 }
 
-// known remembers cards that were verified, by their digests, in sets of four of
-// which the one that was not asked for longest makes room. Twice as many sets
-// would save one verification of fifty.
+// known is a cache of verified cards, keyed by digest. It is four-way set-associative, and evicts the
+// least recently used card of a set. Twice as many sets would save only one verification in fifty.
 type known struct {
 	sets *[knownSets][4]knownCard
 }
@@ -154,10 +153,9 @@ type knownCard struct {
 	issued moment
 }
 
-// cardDigest is what is remembered of a card: part of the digest of a salt that
-// this node alone knows, the card and its signature. Who would have a forged
-// card pass for one that was verified can but guess, one chance in 2^62 a
-// card, and is shunned for it.
+// A cardDigest is a truncated digest of this node's secret salt, a card and its signature. An attacker who
+// wants a forged card to match a cached one can only guess. The chance is 1 in 2^62 for each card, and a
+// wrong guess gets the attacker shunned.
 type cardDigest [8]byte
 
 func (k *known) set(digest cardDigest) *[4]knownCard {

@@ -2,16 +2,14 @@ package gossip
 
 import "time"
 
-// moment is a time by this node's clock in hundredths of a second, half the size
-// of a [time.Duration]. Moments go round every 497 days: the age of one that is
-// younger than that is right whatever the clock says, and nothing here is kept
-// for more than minutes.
+// A moment is a time on this node's clock in hundredths of a second. It is half the size of a
+// [time.Duration]. Moments wrap around every 497 days, but ages shorter than that are always correct, and
+// this package stores moments only for minutes.
 type moment uint32
 
 const momentLength = 10 * time.Millisecond
 
-// split returns the last moment that was not after a time, and how long before
-// that time it was.
+// split rounds t down to a moment, and also returns the remainder.
 func split(t time.Duration) (moment, time.Duration) {
 	rest := t % momentLength
 	if rest < 0 {
@@ -25,8 +23,8 @@ func momentOf(t time.Duration) moment {
 	return m
 }
 
-// age returns how long ago a moment was: at most a hundredth of a second more
-// than the time was that it stands for.
+// age returns the time elapsed since m. Because of rounding, it may be up to a hundredth of a second too
+// high.
 func (m moment) age(now time.Duration) time.Duration {
 	at, rest := split(now)
 	return time.Duration(at-m)*momentLength + rest

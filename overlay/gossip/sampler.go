@@ -10,57 +10,57 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Times of the protocol.
+// Intervals and timeouts of the protocol.
 const (
-	Period = 5 * time.Second  // between exchanges begun, give or take a tenth
-	Wait   = Period / 2       // for an answer, before a fallback partner is tried
-	Resign = 30 * time.Second // between signatures of the own card
-	Expire = 3 * time.Minute  // age at which an entry leaves
+	Period = 5 * time.Second  // interval between a node's exchanges, with 10% jitter
+	Wait   = Period / 2       // timeout for an answer, after which a fallback partner is tried
+	Resign = 30 * time.Second // interval at which a node signs its own card again
+	Expire = 3 * time.Minute  // age at which an entry is removed
 )
 
 // Sizes of the protocol.
 const (
 	DefaultView     = 32 // entries in a view
-	DefaultExchange = 10 // entries in a message, the own card included
-	fallbackSize    = 8  // latest partners that answered
+	DefaultExchange = 10 // entries in a message, including the sender's card
+	fallbackSize    = 8  // size of the cache of recent partners that answered
 )
 
-// Path says how a peer can be reached without a new link.
+// A Path describes how a peer can be reached without a new link.
 type Path uint8
 
 // The paths.
 const (
-	Nowhere Path = iota // not now
+	Nowhere Path = iota // currently unreachable
 	Routed              // through hubs
 	Linked              // over an open link
 )
 
-// Verifier tells whose word a card is.
+// A Verifier authenticates cards.
 type Verifier interface {
-	// Verify reports whether the card's subject is a member of the session in
-	// the card's role and site, and has signed these bytes, which are the
-	// card's [wire.Card.AppendSigned]. It is called at most once for a card as
-	// long as the card is remembered, at most [Budget] times a Period for what
-	// was not asked for, and must not keep the slice.
+	// Verify reports whether the card's subject is a member of the session with the card's role and site,
+	// and has signed the given bytes, which are the card's [wire.Card.AppendSigned]. It must not retain
+	// the slice.
+	//
+	// It is not called again for a card while that card is cached. It is called at most [Budget] times in
+	// a Period for unsolicited cards.
 	Verify(c *wire.Card, signed []byte) bool
 }
 
-// Config describes a node's part in the gossip.
+// Config configures a [Sampler].
 type Config struct {
-	// Card is what the node says of itself at first; Seq and Signature are the
-	// Sampler's to fill in.
+	// Card is the node's initial description of itself. The Sampler fills in Seq and Signature.
 	Card wire.Card
-	// Sign signs bytes as the node, in [wire.SignatureSize] bytes.
+	// Sign signs bytes with the node's key, and returns [wire.SignatureSize] bytes.
 	Sign   func(signed []byte) []byte
 	Verify Verifier
-	// Reach says how the subject of a card can be reached now.
+	// Reach returns how the subject of a card can currently be reached.
 	Reach func(c *wire.Card) Path
 
 	View     int // 0 means DefaultView; at least 4
 	Exchange int // 0 means DefaultExchange; from 2 to wire.MaxEntries
 
-	// Seed is all the chance there is. It must be secret: who knows it knows
-	// whom the steady half will keep.
+	// Seed is the only source of randomness. It must be secret, because it determines which peers the
+	// steady half holds.
 	Seed uint64
 }
 
@@ -68,26 +68,25 @@ type Config struct {
 type Send struct {
 	To  wire.NodeID
 	Msg wire.Message
-	// Via are hubs that relay to To, best first, as its card says; empty when
-	// a link is open, or when the message answers one and goes the way it came.
+	// Via lists the hubs that relay to To according to its card, best first. It is empty if a link is
+	// open, or if the message is a reply that returns along the request's route.
 	Via []wire.NodeID
 }
 
-// Stats count what happened since the start.
+// Stats holds counters since the Sampler was created.
 type Stats struct {
-	Begun    uint64 // exchanges of this node
-	Retried  uint64 // of them, with a fallback partner
-	Answered uint64 // of them, by the partner
-	Served   uint64 // exchanges of others that were answered
-	Limited  uint64 // and those that were not, because of a limit
+	Begun    uint64 // exchanges that this node started
+	Retried  uint64 // started exchanges that used a fallback partner
+	Answered uint64 // started exchanges that were answered
+	Served   uint64 // incoming exchanges that were answered
+	Limited  uint64 // incoming exchanges that were dropped because of a limit
 	Verified uint64 // cards verified
-	Forged   uint64 // cards that were not their subject's word
+	Forged   uint64 // cards that failed verification
 	Signed   uint64 // own cards signed
 }
 
-// Sampler is one node's view of the session and its part in keeping all
-// views fresh. Its methods must be called by one goroutine at a time, with a
-// now that never decreases.
+// A Sampler holds one node's view of the session and runs its side of the gossip protocol. Its methods
+// must be called by one goroutine at a time, with a now that never decreases.
 type Sampler struct {
 	self     wire.NodeID
 	sign     func(signed []byte) []byte
@@ -98,40 +97,39 @@ type Sampler struct {
 	view     view
 	limits   limits
 	stats    Stats
-	card     *wire.Card // signed, or nil
+	card     *wire.Card // the node's signed card, or nil
 	signed   time.Duration
-	changed  *wire.Card // what the next one is to say; nil: the same
+	changed  *wire.Card // content of the next card; nil means unchanged
 
-	round    time.Duration // when the next one begins
+	round    time.Duration // start time of the next round
 	rounds   uint64
 	pending  []exchange
 	fallback []*wire.Card
-	links    []wire.NodeID // open ones
-	met      []wire.NodeID // those among them not gossiped with yet
+	links    []wire.NodeID // peers with an open link
+	met      []wire.NodeID // linked peers that this node has not gossiped with yet
 }
 
-// exchange is one that was begun and is not answered.
+// An exchange is an exchange that this node has started and that has no answer yet.
 type exchange struct {
 	to    wire.NodeID
 	seq   uint64
 	begun time.Duration
-	retry bool          // it is one
+	retry bool          // the exchange is a retry with a fallback partner
 	late  bool          // Wait has passed
-	sent  []wire.NodeID // whom it told of
+	sent  []wire.NodeID // subjects of the entries that were sent
 }
 
-// Limits of what is remembered.
+// Limits on the lengths of Sampler.pending and Sampler.met.
 const (
 	maxPending = 4
 	maxMet     = 16
 )
 
-// linkRound is how often, in rounds, the partner is the other end of an open
-// link. Attackers do not choose those, so that a view that was all theirs
-// from the start does not stay so.
+// linkRound is the interval, in rounds, at which the partner is a peer with an open link. Attackers cannot
+// choose those peers, so a view that starts with only attackers' entries recovers.
 const linkRound = 8
 
-// New returns a Sampler that knows nobody yet.
+// New returns a Sampler with an empty view.
 func New(cfg Config, now time.Duration) *Sampler {
 	about := cfg.Card
 	s := &Sampler{self: about.ID, sign: cfg.Sign, verifier: cfg.Verify, reach: cfg.Reach, changed: &about,
@@ -143,21 +141,19 @@ func New(cfg Config, now time.Duration) *Sampler {
 	return s
 }
 
-// Describe changes what the node says of itself: hubs, offer, free slots,
-// coordinate and proof. The new card goes out with the next exchange, though
-// no card follows another within a Period.
+// Describe updates the node's card: its hubs, offer, free slots, coordinate and proof. The new card is
+// sent with the next exchange, but at most one card is signed in a Period.
 func (s *Sampler) Describe(about wire.Card) {
 	now := s.About()
 	about.ID, about.Role, about.Site = now.ID, now.Role, now.Site
 	s.changed = &about
 }
 
-// About returns what the node says of itself, or is about to say. The caller
-// must not change it.
+// About returns the node's newest card, which may not be signed yet. The caller must not modify it.
 func (s *Sampler) About() *wire.Card { return cmp.Or(s.changed, s.card) }
 
-// LinkUp tells of a link that is open now. A new link is gossiped over first:
-// it is how a node enters, and how parts of a session that were apart meet.
+// LinkUp records a newly opened link. New links are used first for gossip, because that is how a node
+// enters the session and how separated parts of a session merge.
 func (s *Sampler) LinkUp(now time.Duration, id wire.NodeID) {
 	if id == s.self || slices.Contains(s.links, id) {
 		return
@@ -171,15 +167,15 @@ func (s *Sampler) LinkUp(now time.Duration, id wire.NodeID) {
 	}
 }
 
-// LinkDown tells that a link has ended.
+// LinkDown records that a link has closed.
 func (s *Sampler) LinkDown(id wire.NodeID) {
 	is := func(x wire.NodeID) bool { return x == id }
 	s.links = slices.DeleteFunc(s.links, is)
 	s.met = slices.DeleteFunc(s.met, is)
 }
 
-// Remove forgets a peer that is known to be gone for good, and does not let
-// others bring it back for as long as entries of it may be about.
+// Remove deletes a peer that has left permanently. Entries for it are refused for [Expire], which is as
+// long as they can circulate.
 func (s *Sampler) Remove(now time.Duration, id wire.NodeID) {
 	s.view.remove(id)
 	s.fallback = slices.DeleteFunc(s.fallback, func(c *wire.Card) bool { return c.ID == id })
@@ -187,7 +183,7 @@ func (s *Sampler) Remove(now time.Duration, id wire.NodeID) {
 	s.limits.bury(now, id)
 }
 
-// Next returns the time at which Tick is wanted.
+// Next returns the time at which Tick should be called.
 func (s *Sampler) Next() time.Duration {
 	next := s.round
 	for i := range s.pending {
@@ -198,7 +194,8 @@ func (s *Sampler) Next() time.Duration {
 	return next
 }
 
-// Tick lets time pass. It is wanted at [Sampler.Next], and allowed at any time.
+// Tick handles timeouts and starts the exchanges that are due. Call it at [Sampler.Next]. Extra calls are
+// harmless.
 func (s *Sampler) Tick(now time.Duration) []Send {
 	var sends []Send
 	s.view.expire(now)
@@ -247,8 +244,8 @@ func (s *Sampler) begin(now time.Duration, to wire.NodeID, via []wire.NodeID, re
 	return Send{To: to, Via: via, Msg: &wire.Exchange{Seq: x.seq, Entries: entries}}
 }
 
-// Receive takes a message of gossip from the peer that sent it, over a link or
-// through hubs. It does nothing for other messages.
+// Receive handles a gossip message from a peer, received over a link or through hubs. It ignores other
+// kinds of message.
 func (s *Sampler) Receive(now time.Duration, from wire.NodeID, m wire.Message) []Send {
 	if from == s.self || s.limits.shuns(now, from) {
 		return nil
@@ -271,15 +268,15 @@ func (s *Sampler) Receive(now time.Duration, from wire.NodeID, m wire.Message) [
 	case *wire.ExchangeReply:
 		i := slices.IndexFunc(s.pending, func(x exchange) bool { return x.to == from && x.seq == m.Seq })
 		if i < 0 {
-			return nil // nobody asked
+			return nil // unsolicited reply
 		}
 		given := s.pending[i].sent
 		s.pending = slices.Delete(s.pending, i, i+1)
 		s.stats.Answered++
 		quota, budget := maxTakes, len(m.Entries)
 		if slices.Contains(s.links, from) {
-			// Many have links to one hub: were its view copied to all of
-			// them, some subjects would be everywhere.
+			// Many nodes have links to the same hub. If its view were copied to all of them, some subjects
+			// would be overrepresented.
 			quota = s.view.half - len(s.view.moving)
 		}
 		s.merge(now, from, m.Entries, given, &quota, &budget)
@@ -288,8 +285,8 @@ func (s *Sampler) Receive(now time.Duration, from wire.NodeID, m wire.Message) [
 	return nil
 }
 
-// remember keeps a partner that answered, in place of any other when there are
-// many. A partner whose card the view does not hold is of no use.
+// remember adds a partner that answered to the fallback cache, replacing a random entry if the cache is
+// full. A partner whose card is not in the view is not cached.
 func (s *Sampler) remember(id wire.NodeID) {
 	s.met = slices.DeleteFunc(s.met, func(x wire.NodeID) bool { return x == id })
 	h := s.view.find(id)
@@ -307,10 +304,9 @@ func (s *Sampler) remember(id wire.NodeID) {
 	}
 }
 
-// subset returns the own card and a random part of the view for a peer: three
-// parts of four from the moving half, whose entries wander, the others from
-// the steady half. Over a link it is half of each: a peer whose view has been
-// filled by attackers finds out over its links.
+// subset returns the node's own card and a random part of the view, to send to a peer. Three quarters of
+// the entries come from the moving half, and the rest from the steady half. Over a link, half come from
+// each, so that a peer whose view is filled by attackers can recover through its links.
 func (s *Sampler) subset(now time.Duration, peer wire.NodeID) []wire.Entry {
 	list := make([]wire.Entry, 1, s.exchange)
 	list[0] = s.ownCard(now)
@@ -325,7 +321,7 @@ func (s *Sampler) subset(now time.Duration, peer wire.NodeID) []wire.Entry {
 	return s.pick(list, now, s.view.steady, steady, peer)
 }
 
-// pick appends n entries of a half, by chance, without the peer's own.
+// pick appends n random entries of half to list, omitting the peer's own entry.
 func (s *Sampler) pick(list []wire.Entry, now time.Duration, half []held, n int, peer wire.NodeID) []wire.Entry {
 	for _, i := range s.rand.Perm(len(half))[:n] {
 		if h := &half[i]; h.card.ID != peer {
@@ -335,7 +331,7 @@ func (s *Sampler) pick(list []wire.Entry, now time.Duration, half []held, n int,
 	return list
 }
 
-// ownCard returns the node's own card, signed not too long ago.
+// ownCard returns the node's own card, and signs a new one if that is due.
 func (s *Sampler) ownCard(now time.Duration) wire.Entry {
 	if age := now - s.signed; s.card == nil || age >= Resign || s.changed != nil && age >= Period {
 		c := *s.About()
@@ -372,5 +368,5 @@ func (s *Sampler) Card(id wire.NodeID) *wire.Card {
 	return nil
 }
 
-// Stats returns the counts.
+// Stats returns the Sampler's counters.
 func (s *Sampler) Stats() Stats { return s.stats }

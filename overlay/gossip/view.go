@@ -12,12 +12,12 @@ import (
 // held is an entry of the view.
 type held struct {
 	card   *wire.Card
-	issued moment // as far as this node knows
-	tried  moment // when this node last began an exchange with it; at first as issued
+	issued moment // estimated time at which the card was signed
+	tried  moment // when this node last started an exchange with the peer; initially issued
 }
 
-// view holds each subject once: in its steady half those of least rank of all
-// that were heard of, in its moving half what came last.
+// A view holds each subject at most once. The steady half has the subjects with the lowest rank among all
+// that were received. The moving half has the most recently received ones.
 type view struct {
 	salt   [2]uint64
 	half   int // capacity of each half
@@ -51,7 +51,7 @@ func (v *view) remove(id wire.NodeID) {
 	v.promote()
 }
 
-// expire drops what is too old.
+// expire removes the entries that have reached the age [Expire].
 func (v *view) expire(now time.Duration) {
 	old := func(h held) bool { return h.issued.age(now) >= Expire }
 	v.steady = slices.DeleteFunc(v.steady, old)
@@ -73,9 +73,9 @@ func (v *view) promote() {
 	}
 }
 
-// rank orders subjects by chance, in an order that nobody else knows. It needs
-// to be no cryptographic hash: an identity is the digest of a key that was
-// admitted to the session, so that there are few to choose from.
+// rank orders subjects pseudo-randomly, in an order that no other node knows. A cryptographic hash is not
+// needed: an ID is the digest of a key that was admitted to the session, so an attacker has few IDs to
+// choose from.
 func (v *view) rank(id wire.NodeID) uint64 {
 	h := mix(v.salt[0] ^ binary.BigEndian.Uint64(id[:]))
 	return mix(h + v.salt[1] ^ binary.BigEndian.Uint64(id[8:]))
@@ -88,8 +88,8 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// worst returns the entry of the steady half of greatest rank and that rank; -1
-// and the greatest of all while there is room.
+// worst returns the index and rank of the highest-ranked entry in the steady half. If that half is not
+// full, it returns -1 and the maximum rank.
 func (v *view) worst() (worst int, rank uint64) {
 	if len(v.steady) < v.half {
 		return -1, math.MaxUint64
@@ -109,9 +109,9 @@ func swapDelete(list []held, i int) []held {
 	return list[:last]
 }
 
-// merge takes entries that a peer sent. Quota is how many may yet enter the
-// moving half, budget how many cards may yet be verified; given are the
-// subjects that the peer was told of, which make room first.
+// merge adds the entries that a peer sent to the view. Quota is the number of entries that may still enter
+// the moving half, and budget the number of cards that may still be verified. Given lists the subjects
+// that were sent to the peer, which are evicted first.
 func (s *Sampler) merge(now time.Duration, from wire.NodeID, entries []wire.Entry, given []wire.NodeID, quota, budget *int) {
 	v := &s.view
 	for _, e := range entries {
@@ -121,12 +121,12 @@ func (s *Sampler) merge(now time.Duration, from wire.NodeID, entries []wire.Entr
 		}
 		h := v.find(c.ID)
 		if h != nil && h.card.Seq >= c.Seq {
-			continue // of one card the first age counts
+			continue // keep the age that was first received for this card
 		}
 		worst, rank := v.worst()
 		steady := h == nil && v.rank(c.ID) < rank
 		if h == nil && !steady && (*quota <= 0 || slices.Contains(s.links, c.ID)) {
-			continue // who has a link is known by it
+			continue // a linked peer is already known through its link
 		}
 		issued, ok := s.verify(now, from, e, budget)
 		if s.limits.shuns(now, from) {
@@ -174,10 +174,10 @@ func (s *Sampler) move(h held, given []wire.NodeID) {
 	v.moving[out] = h
 }
 
-// partner chooses whom to exchange with: the other end of a new link, and now
-// and then of any, else the one of the steady half that was not heard of for
-// longest, so that it is heard of again before it expires. With none that can
-// be reached it is any of the moving half, a partner of before, or a link's.
+// partner chooses the peer for the next exchange. It prefers the peer on a new link, and every linkRound
+// rounds it picks any linked peer. Otherwise it picks the stalest peer of the steady half, to refresh that
+// entry before it expires. If no such peer is reachable, it tries a random peer of the moving half, then
+// an earlier partner, then any linked peer.
 func (s *Sampler) partner(now time.Duration) (wire.NodeID, []wire.NodeID, bool) {
 	if len(s.met) > 0 {
 		id := s.met[0]
@@ -207,8 +207,8 @@ func (s *Sampler) partner(now time.Duration) (wire.NodeID, []wire.NodeID, bool) 
 	return wire.NodeID{}, nil, false
 }
 
-// stalest returns the reachable one of the steady half that was longest not
-// heard of and not tried, or nil.
+// stalest returns the reachable entry of the steady half that has gone longest without being refreshed or
+// tried, or nil.
 func (s *Sampler) stalest(now time.Duration) *held {
 	var best *held
 	oldest := time.Duration(-1)
@@ -222,7 +222,7 @@ func (s *Sampler) stalest(now time.Duration) *held {
 	return best
 }
 
-// random returns any reachable one of the moving half, or nil.
+// random returns a random reachable entry of the moving half, or nil.
 func (s *Sampler) random(now time.Duration) *held {
 	list := s.view.moving
 	for _, i := range s.rand.Perm(len(list)) {
@@ -233,7 +233,7 @@ func (s *Sampler) random(now time.Duration) *held {
 	return nil
 }
 
-// open reports whether an exchange with a card's subject makes sense now.
+// open reports whether a card's subject is reachable and not shunned.
 func (s *Sampler) open(now time.Duration, c *wire.Card) bool {
 	return s.reach(c) != Nowhere && !s.limits.shuns(now, c.ID)
 }

@@ -27,8 +27,8 @@ import (
 )
 
 const (
-	timeout        = 30 * time.Second // for a handler to end its stream
-	lastStreamKind = 63               // that a valid [wire.Open] can name
+	timeout        = 30 * time.Second // time for a handler to end its stream
+	lastStreamKind = 63               // highest kind that a valid [wire.Open] can name
 )
 
 // Messages returns one valid message of each kind, except the given kinds. They are the
@@ -108,9 +108,9 @@ func Refuses(t testing.TB, read func(wrong wire.Message) error, right ...wire.Ki
 
 // A Peer is a hostile node that serves all kinds of stream, and a victim that is connected to it.
 type Peer struct {
-	ID       wire.NodeID // of the hostile node
+	ID       wire.NodeID // ID of the hostile node
 	Victim   *transport.Endpoint
-	Identity *ca.Identity // of the victim
+	Identity *ca.Identity // identity of the victim
 
 	reply atomic.Pointer[wire.Message]
 }

@@ -9,15 +9,15 @@ import (
 
 const maxDoubtful = 4096
 
-// batches gathers deaths that belong together.
+// batches collects deaths that happen together, so that they are reported as one.
 type batches struct {
 	dead   []wire.NodeID
-	reason wire.Reason // of the first death
+	reason wire.Reason // cause of the first death
 	since  time.Duration
-	unsure map[wire.NodeID]time.Duration // suspects that somebody has announced, and when
+	unsure map[wire.NodeID]time.Duration // suspects that any node has announced, with the time of announcement
 }
 
-// decide declares members dead that are this node's to declare, or that
+// decide declares members dead and announces that. They are either this node's own pilots, or hubs that
 // enough hubs have accused.
 func (d *Detector) decide(dead, by []wire.NodeID, reason wire.Reason) {
 	for part := range slices.Chunk(dead, wire.MaxSubjects) {
@@ -31,7 +31,7 @@ func (d *Detector) decide(dead, by []wire.NodeID, reason wire.Reason) {
 	d.bury(dead, reason)
 }
 
-// told takes decisions of others.
+// told applies the deaths in another node's notice, if that node may declare them.
 func (d *Detector) told(n *wire.Notice) {
 	var dead []wire.NodeID
 	origin := d.member(n.Origin)
@@ -42,7 +42,7 @@ func (d *Detector) told(n *wire.Notice) {
 			d.fx.Condemned = true
 		case d.gone.has(id):
 		case m == nil:
-			dead = append(dead, id) // a pilot of others
+			dead = append(dead, id) // a pilot of another hub
 		case m.Role == wire.RoleLauncher || d.decides(m):
 		case m.Role == wire.RoleHub:
 			if d.hubs.backed(id, n.By) {
@@ -55,7 +55,7 @@ func (d *Detector) told(n *wire.Notice) {
 	d.bury(dead, n.Reason)
 }
 
-// bury removes the dead and tells of them, all at once.
+// bury removes dead members and adds them to the current batch of deaths.
 func (d *Detector) bury(dead []wire.NodeID, reason wire.Reason) {
 	if len(dead) == 0 {
 		return
@@ -71,7 +71,7 @@ func (d *Detector) bury(dead []wire.NodeID, reason wire.Reason) {
 	d.tell()
 }
 
-// tell tells of the dead, unless there are others about whom more will be known in a moment.
+// tell reports the batch of deaths, unless it should wait briefly for a decision on other suspects.
 func (d *Detector) tell() {
 	b := &d.batch
 	if len(b.dead) == 0 || d.time < b.due() {
@@ -83,7 +83,7 @@ func (d *Detector) tell() {
 	b.dead = nil
 }
 
-// due returns when there is something to tell; 0: there is nothing.
+// due returns when the batch should be reported, or 0 if it is empty.
 func (b *batches) due() time.Duration {
 	switch {
 	case len(b.dead) == 0:
@@ -94,7 +94,7 @@ func (b *batches) due() time.Duration {
 	return b.since + mergeWait
 }
 
-// doubtful notes that somebody suspects a node.
+// doubtful records that a suspicion of a node was announced.
 func (b *batches) doubtful(id wire.NodeID, now time.Duration) {
 	if b.unsure == nil {
 		b.unsure = make(map[wire.NodeID]time.Duration)
@@ -104,10 +104,10 @@ func (b *batches) doubtful(id wire.NodeID, now time.Duration) {
 	}
 }
 
-// settled notes that it is known what became of it.
+// settled records that a suspect has been cleared or declared dead.
 func (b *batches) settled(id wire.NodeID) { delete(b.unsure, id) }
 
-// forget drops suspects of whom nothing was heard for long.
+// forget drops the suspects that were last announced before the given time.
 func (b *batches) forget(before time.Duration) {
 	for id, at := range b.unsure {
 		if at < before {

@@ -7,14 +7,13 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// council is the group of all hubs. Each watches some others and is watched by
-// some: its neighbours on K rings, on each of which the hubs are ordered by
-// another hash.
+// A council is the set of all hubs. Each hub watches some others and is watched by some. These are its
+// neighbours on K rings, each of which orders the hubs by a different hash.
 type council struct {
-	ids   []wire.NodeID // by identity, this node too if it is a hub
+	ids   []wire.NodeID // sorted; includes this node if it is a hub
 	rings [][]wire.NodeID
 
-	accusers map[wire.NodeID][]wire.NodeID // by subject
+	accusers map[wire.NodeID][]wire.NodeID // hubs that consider a hub dead, by subject
 	doubters map[wire.NodeID][]wire.NodeID // hubs that have announced a suspicion, by subject
 }
 
@@ -44,11 +43,11 @@ func (c *council) leave(id wire.NodeID) bool {
 	return found
 }
 
-// majority returns how many hubs decide: more than half of them.
+// majority returns the number of hubs needed for a decision: more than half of them.
 func (c *council) majority() int { return len(c.ids)/2 + 1 }
 
-// observers returns the hubs that watch one, at most [observerCount]: all when
-// there are no more. The first of them are as good as any.
+// observers returns the hubs that watch subject, at most [observerCount]. If there are no more hubs than
+// that, all of them watch it. The order of the list has no meaning.
 func (c *council) observers(subject wire.NodeID) []wire.NodeID {
 	if len(c.ids) <= observerCount+1 {
 		return slices.DeleteFunc(slices.Clone(c.ids), func(id wire.NodeID) bool { return id == subject })
@@ -85,7 +84,7 @@ func (c *council) observes(observer, subject wire.NodeID) bool {
 	return found && observer != subject && c.ids[i] == observer && slices.Contains(c.observers(subject), observer)
 }
 
-// doubted notes that a hub suspects another, and returns how many do.
+// doubted records that hub by suspects subject, and returns the number of hubs that suspect it.
 func (c *council) doubted(by, subject wire.NodeID) int {
 	if c.doubters == nil {
 		c.doubters = make(map[wire.NodeID][]wire.NodeID)
@@ -96,7 +95,7 @@ func (c *council) doubted(by, subject wire.NodeID) int {
 	return len(c.doubters[subject])
 }
 
-// accused notes that a hub holds another for dead.
+// accused records that hub by considers subject dead.
 func (c *council) accused(by, subject wire.NodeID) {
 	if c.accusers == nil {
 		c.accusers = make(map[wire.NodeID][]wire.NodeID)
@@ -106,8 +105,8 @@ func (c *council) accused(by, subject wire.NodeID) {
 	}
 }
 
-// backed reports whether this node, too, has heard hubs that a decision names
-// accuse the dead one: two of them, for no hub buries another alone.
+// backed reports whether this node has itself received accusations of subject from at least two of the
+// hubs in by. Two are required so that no hub can declare another dead alone.
 func (c *council) backed(subject wire.NodeID, by []wire.NodeID) bool {
 	heard := 0
 	for _, id := range c.accusers[subject] {
@@ -118,7 +117,7 @@ func (c *council) backed(subject wire.NodeID, by []wire.NodeID) bool {
 	return heard >= 2
 }
 
-// accuse says to all that this hub holds others for dead.
+// accuse announces that this hub considers the subjects dead.
 func (d *Detector) accuse(subjects []wire.NodeID) {
 	if len(subjects) == 0 {
 		return
@@ -130,8 +129,8 @@ func (d *Detector) accuse(subjects []wire.NodeID) {
 	d.count(subjects)
 }
 
-// recant takes an accusation back: the subject was heard. One that counted
-// when a decision was made has counted.
+// recant withdraws an accusation, because the subject was heard again. It does not undo a decision that
+// has already counted the accusation.
 func (d *Detector) recant(subject wire.NodeID) {
 	d.hubs.recanted(d.cfg.ID, subject)
 	d.announce(func(n *wire.Notice) { n.Recants = append(n.Recants, subject) })
@@ -143,9 +142,9 @@ func (c *council) recanted(by, subject wire.NodeID) {
 	}
 }
 
-// count looks what accusations have come to: a hub joins when enough of the
-// subject's observers have accused and it hears nothing to the contrary, and with a
-// majority it is decided.
+// count evaluates the accusations against the subjects. A subject that a majority accuses is declared
+// dead. Otherwise this hub adds its own accusation if enough of the subject's observers have accused it
+// and this hub has not heard it recently.
 func (d *Detector) count(subjects []wire.NodeID) {
 	var join, dead, by []wire.NodeID
 	for _, id := range subjects {
@@ -169,8 +168,8 @@ func (d *Detector) count(subjects []wire.NodeID) {
 					accusing++
 				}
 			}
-			// An observer without a link, who asks seldom, believes two that have
-			// waited longer than anybody may pause, when it has done so too.
+			// An observer without a link probes rarely. It therefore follows two accusers, which have
+			// waited longer than any node may pause, once it has waited that long too.
 			believes := len(list) >= 2 && slices.Contains(watching, d.cfg.ID) && d.time-m.heard >= d.cfg.Pause
 			if accusing*observerCount >= enough*len(watching) || believes {
 				join = append(join, id)
@@ -187,7 +186,7 @@ func (d *Detector) count(subjects []wire.NodeID) {
 	d.accuse(join)
 }
 
-// hears reports whether this node itself has heard a hub lately.
+// hears reports whether this node watches a hub and has heard from it recently.
 func (d *Detector) hears(m *member) bool {
 	return d.watches(m) && d.time-m.heard < d.begin()+2*routedEvery
 }

@@ -18,8 +18,9 @@ const (
 	defaultLease     = 10 * time.Minute
 )
 
-// observerCount is how many nodes are asked about a pilot that is suspected, and
-// how many hubs watch a hub: K of the paper, and enough is H of it, for every 8.
+// observerCount is the number of nodes that are asked about a suspected pilot, and the number of hubs that
+// watch a hub. It is K in the Rapid paper. The constant enough is the paper's threshold H, out of every 8
+// observers.
 const (
 	observerCount = 8
 	enough        = 6
@@ -28,31 +29,31 @@ const (
 // Limits of a Detector.
 const (
 	maxMembers = 64 << 10
-	maxGone    = 1024 // nodes remembered to be gone
-	maxEnded   = 64   // links remembered to have ended
+	maxGone    = 1024 // departed nodes that are remembered
+	maxEnded   = 64   // closed links that are remembered
 )
 
-// Times of the protocol that do not depend on the Config.
+// Timing constants of the protocol that do not depend on the Config.
 const (
-	slack       = 50 * time.Millisecond  // that a timer may be late
-	unwell      = 250 * time.Millisecond // lateness that is worth a point of health
-	ill         = time.Second            // and one more
-	healEvery   = 2 * time.Second        // to get a point back
-	hubEvery    = 2 * time.Second        // between beats of a hub to a pilot, and of a pilot to another hub than its own
-	routedEvery = 2 * time.Second        // between questions to a hub without a link
-	askEvery    = time.Second            // between questions to a suspect
-	urgently    = 3                      // beats in a row after a long silence of our own
-	fine        = 100 * time.Millisecond // between looks while there are suspects
-	gapFades    = 16                     // a subject's longest silence fades by its age divided by this
-	hearsay     = time.Minute            // that other pilots' words keep a pilot alive
-	endedFor    = 30 * time.Second       // that the end of a link is evidence
-	closedMost  = 8 * time.Second        // that a node whose link has ended gets because this one is not well
-	stallMost   = time.Second            // of a pause of this node that counts in this
-	batchWait   = 500 * time.Millisecond // that a decision waits for others of this node's
-	mergeWait   = time.Second            // that news of it wait for others' decisions
+	slack       = 50 * time.Millisecond  // timer lateness that is tolerated
+	unwell      = 250 * time.Millisecond // timer lateness that costs one health point
+	ill         = time.Second            // timer lateness that costs a second health point
+	healEvery   = 2 * time.Second        // time to recover one health point
+	hubEvery    = 2 * time.Second        // interval of beats from a hub to a pilot, and from a pilot to a hub other than its own
+	routedEvery = 2 * time.Second        // interval of probes to a hub without a link
+	askEvery    = time.Second            // interval of probes to a suspect
+	urgently    = 3                      // number of beats sent in quick succession after this node has stalled
+	fine        = 100 * time.Millisecond // interval of scans while there are suspects
+	gapFades    = 16                     // a subject's longest silence decays by its age divided by this
+	hearsay     = time.Minute            // how long reports from other pilots can keep a pilot alive
+	endedFor    = 30 * time.Second       // how long a closed link counts as evidence
+	closedMost  = 8 * time.Second        // how far this node's bad health can extend the timeout after a link has closed
+	stallMost   = time.Second            // how much of one stall of this node counts towards closedMost
+	batchWait   = 500 * time.Millisecond // how long a decision waits for this node's other suspects
+	mergeWait   = time.Second            // how long the report of a death waits for other hubs' decisions
 )
 
-// Config describes a node's part in failure detection.
+// Config configures a [Detector].
 type Config struct {
 	ID   wire.NodeID
 	Role wire.Role
@@ -61,92 +62,92 @@ type Config struct {
 	// Period is the time between a pilot's beats to its hub, and between hubs.
 	// 0 means defaultPeriod.
 	Period time.Duration
-	// Pause is how long a living node may say nothing at all. Silence of Pause
-	// and three Periods is death. 0 means defaultPause.
+	// Pause is how long a live node may be completely silent. A node that is silent for Pause plus three
+	// Periods is dead. 0 means defaultPause.
 	Pause time.Duration
-	// Redial is how long a node whose connection has ended is given to come
-	// back, and Confirmed how long when others have lost theirs too; each is
-	// more for those that were silent for long before. 0 means
-	// defaultRedial, defaultConfirmed.
+	// Redial is how long a node whose connection has closed has to reconnect. Confirmed replaces Redial
+	// when other nodes have lost their connections too. Both are extended for a node that has recovered
+	// from a long silence before. 0 means defaultRedial and defaultConfirmed.
 	Redial, Confirmed time.Duration
-	// Lease is how long pilots without a hub live on, see [Detector.Join].
-	// 0 means defaultLease.
+	// Lease is how long a pilot without a hub is considered alive. See [Detector.Join]. 0 means
+	// defaultLease.
 	Lease time.Duration
 
-	Seed uint64 // keeps nodes from doing the same things at the same time; any number
+	Seed uint64 // any number; staggers the timers of different nodes
 }
 
-// Member is a node to know of.
+// A Member is a node that the Detector tracks.
 type Member struct {
 	ID   wire.NodeID
 	Role wire.Role
 	Site string
-	// Home is the hub or launcher that serves a pilot, and decides about it.
-	// Of others it is zero.
+	// Home is the hub or launcher that serves a pilot and decides whether it is dead. It is zero for other
+	// roles.
 	Home wire.NodeID
 }
 
-// Send is a message to hand to the transport: over the link to the node when
-// there is one, else through hubs, by way of Relay when it is not zero.
+// A Send is a message for the transport. It goes over the link to the node if there is one. Otherwise it
+// goes through hubs, by way of Relay if that is not zero.
 type Send struct {
 	To    wire.NodeID
 	Relay wire.NodeID
 	Msg   wire.Message
 }
 
-// Batch is a group of nodes that are dead, as of one change.
+// A Batch is a group of nodes whose deaths are reported as one change.
 type Batch struct {
-	Nodes  []wire.NodeID // by identity
-	Reason wire.Reason   // of the first death
+	Nodes  []wire.NodeID // sorted
+	Reason wire.Reason   // cause of the first death
 }
 
-// Effects are what a Detector wants done, and told.
+// Effects are the messages to send and the events that a Detector reports.
 type Effects struct {
 	Sends []Send
-	// Suspected are members that this node watches and does not hear, or
-	// whose link has ended; Refuted are those of them that it hears again.
+	// Suspected lists watched members that have become silent or whose link has closed. Refuted lists
+	// suspects that have been heard again.
 	Suspected []wire.NodeID
 	Refuted   []wire.NodeID
-	// Deaths are final. A pilot is told of none, its hub is.
+	// Deaths are final. They are not reported on pilots, only on their hubs and on launchers.
 	Deaths []Batch
-	// Condemned says that others have declared this very node dead.
+	// Condemned reports that other nodes have declared this node dead.
 	Condemned bool
 }
 
-// Stats count what happened since the start.
+// Stats holds counters since the Detector was created.
 type Stats struct {
-	Suspicions uint64 // of nodes that this one watches
+	Suspicions uint64 // suspicions of nodes that this node watches
 	Refuted    uint64
 	Late       uint64 // times that this node ran late
-	Inquiries  uint64 // sent
-	Notices    uint64 // own ones
+	Inquiries  uint64 // inquiries sent
+	Notices    uint64 // notices that this node originated
 	Batches    uint64
 }
 
-// Detector is one node's part in failure detection. Its methods must be called
-// by one goroutine at a time, with a now that never decreases.
+// A Detector is one node's failure detector. Its methods must be called by one goroutine at a time, with a
+// now that never decreases.
 type Detector struct {
 	cfg   Config
 	fx    Effects
 	stats Stats
 
-	// The machine's own time: that of the caller without what it missed.
+	// time is the Detector's own clock. It follows the caller's clock, but omits the periods in which this
+	// node was stalled.
 	time time.Duration
-	real time.Duration // the same with most of what it missed, see closedMost
-	last time.Duration // the caller's, at the last call
-	due  time.Duration // the caller's, when Tick is wanted
+	real time.Duration // like time, but includes up to stallMost of each stall; see closedMost
+	last time.Duration // the caller's time at the last call
+	due  time.Duration // the caller's time at which Tick is due
 
 	scanAt   time.Duration
 	healedAt time.Duration // when health was last changed
 	health   int32
-	urgent   int32 // beats to send in a row, since nobody has heard of this node for long
+	urgent   int32 // beats still to send in quick succession, because this node was stalled
 	inc      uint32
 	asks     uint64
 
-	members  []*member               // by identity
-	index    map[wire.NodeID]*member // the same, when there are many
-	watched  []*member               // by identity
-	orphanAt time.Duration           // when the first one's lease ends, or earlier; 0: never
+	members  []*member               // sorted by ID
+	index    map[wire.NodeID]*member // members by ID; nil while there are few
+	watched  []*member               // sorted by ID
+	orphanAt time.Duration           // at or before the earliest expiry of an orphan's lease; 0 means never
 	links    links
 	ended    []ended
 	gone     nodeSet
@@ -158,30 +159,30 @@ type Detector struct {
 	batch     batches
 }
 
-// member is what is known of a node.
+// A member is the Detector's state for one node.
 type member struct {
 	Member
 	inc      uint32
-	linked   bool          // there is a link to it
-	unheard  bool          // a hub to which there is no route
-	expected uint16        // of an orphan: the seconds that it has in place of its lease; 0: it has that
-	heard    time.Duration // by this node, or when it joined
-	spoken   time.Duration // the last word over a link, not others' words
+	linked   bool          // a link to the member is open
+	unheard  bool          // the member is a hub to which there is no route
+	expected uint16        // an orphan's timeout in seconds; 0 means the lease
+	heard    time.Duration // when the member was last heard, or when it joined
+	spoken   time.Duration // when the member was last heard over a link, not through other nodes
 	beatAt   time.Duration
-	beatenAt time.Duration // to a pilot: when this hub's own last Beat came; 0: never
-	downAt   time.Duration // when its link ended; 0: it has not
-	orphan   time.Duration // when it counts as dead for want of a hub; 0: it has one
-	gap      *gap          // nil: it was never silent for long
+	beatenAt time.Duration // on a pilot: when the last Beat came from this hub; 0 means never
+	downAt   time.Duration // when the member's link closed; 0 if it has not
+	orphan   time.Duration // when the member is declared dead for lack of a hub; 0 if it has one
+	gap      *gap          // nil if the member was never silent for long
 	suspect  *suspicion
 }
 
-// gap is the longest silence that a member came back from, and when.
+// A gap is the longest silence that a member has recovered from, and the time of the recovery.
 type gap struct {
 	silence time.Duration
 	at      time.Duration
 }
 
-// fading returns what is left of it.
+// fading returns the length of the silence, reduced according to its age.
 func (g *gap) fading(now time.Duration) time.Duration {
 	if g == nil {
 		return 0
@@ -189,7 +190,7 @@ func (g *gap) fading(now time.Duration) time.Duration {
 	return max(g.silence-(now-g.at)/gapFades, 0)
 }
 
-// suspicion is what is known of a member that is not heard.
+// A suspicion is the state of a suspected member.
 type suspicion struct {
 	askAt     time.Duration
 	ask       uint64
@@ -197,8 +198,8 @@ type suspicion struct {
 	announced bool
 	accused   bool
 	confirmed []wire.NodeID
-	closedAt  time.Duration // when it was seen, as Detector.real counts, that the link has ended; 0: it has not
-	ripe      time.Duration // when its time was over; 0: it is not
+	closedAt  time.Duration // when the closed link was noticed, by Detector.real; 0 if it has not closed
+	ripe      time.Duration // when the suspicion timed out; 0 if it has not
 }
 
 type ended struct {
@@ -206,7 +207,7 @@ type ended struct {
 	at time.Duration
 }
 
-// New returns a detector that knows of no node.
+// New returns a Detector without members.
 func New(cfg Config, now time.Duration) *Detector {
 	cfg.Period = cmp.Or(cfg.Period, defaultPeriod)
 	cfg.Pause = cmp.Or(cfg.Pause, defaultPause)
@@ -227,8 +228,8 @@ func New(cfg Config, now time.Duration) *Detector {
 	return d
 }
 
-// enter begins every call: it sees how much time has passed, and how much of
-// it this node did not run.
+// enter advances the clocks at the start of every call. It measures how much time has passed, and for how
+// much of it this node was stalled.
 func (d *Detector) enter(now time.Duration) {
 	now = max(now, d.last)
 	d.real += min(now-d.last, stallMost)
@@ -249,20 +250,20 @@ func (d *Detector) enter(now time.Duration) {
 	d.last = now
 }
 
-// limit is the silence of a node that is dead.
+// limit returns the length of silence after which a node is dead.
 func (d *Detector) limit() time.Duration { return d.cfg.Pause + 3*d.cfg.Period }
 
-// begin is the silence after which a node that is well is suspected.
+// begin returns the length of silence after which a healthy observer suspects a node.
 func (d *Detector) begin() time.Duration { return 6 * d.cfg.Period }
 
-// worsen lowers this node's opinion of itself.
+// worsen raises this node's health score. Higher is worse.
 func (d *Detector) worsen(points int32) {
 	d.health = min(d.health+points, wire.MaxHealth)
 	d.healedAt = d.time
 }
 
-// settle ends every call: it tells what is known by now, and plans the next
-// Tick.
+// settle runs at the end of every call. It reports deaths, sends the notices that are due, and schedules
+// the next Tick.
 func (d *Detector) settle() {
 	d.tell()
 	d.flush()
@@ -279,8 +280,8 @@ func (d *Detector) settle() {
 	d.due = d.last + max(next-d.time, 1)
 }
 
-// Tick lets time pass. It is wanted at [Detector.Next], and allowed at any
-// time; one that comes late says that this node starves.
+// Tick performs the work that is due. Call it at [Detector.Next]. Extra calls are harmless. A late call is
+// taken as a sign that this node is starving.
 func (d *Detector) Tick(now time.Duration) {
 	d.enter(now)
 	if d.time >= d.scanAt {
@@ -289,18 +290,18 @@ func (d *Detector) Tick(now time.Duration) {
 	d.settle()
 }
 
-// Next returns the time at which Tick is wanted. It changes with every call.
+// Next returns the time at which Tick should be called. It may change with every call to the Detector.
 func (d *Detector) Next() time.Duration { return d.due }
 
-// Ready returns what is to be done since the last call of Ready.
+// Ready returns the effects that have accumulated since the last call of Ready.
 func (d *Detector) Ready() Effects {
 	fx := d.fx
 	d.fx = Effects{}
 	return fx
 }
 
-// LinkUp tells of a link to a node, whether it is a member or not. Its role
-// must be proven.
+// LinkUp records a new link to a node, which need not be a member. The caller must have authenticated the
+// node's role.
 func (d *Detector) LinkUp(now time.Duration, id wire.NodeID, role wire.Role) {
 	d.enter(now)
 	d.links.add(id, role)
@@ -321,7 +322,7 @@ func (d *Detector) LinkUp(now time.Duration, id wire.NodeID, role wire.Role) {
 	d.settle()
 }
 
-// LinkDown tells that a link has ended.
+// LinkDown records that a link has closed.
 func (d *Detector) LinkDown(now time.Duration, id wire.NodeID) {
 	d.enter(now)
 	if d.links.role(id) == 0 {
@@ -342,7 +343,7 @@ func (d *Detector) LinkDown(now time.Duration, id wire.NodeID) {
 	d.settle()
 }
 
-// Heard tells that a message has come over the link to a node: a sign of life.
+// Heard records that a message has arrived over the link to a node, which proves that the node is alive.
 func (d *Detector) Heard(now time.Duration, id wire.NodeID) {
 	d.enter(now)
 	if m := d.member(id); m != nil && m.linked {
@@ -350,8 +351,8 @@ func (d *Detector) Heard(now time.Duration, id wire.NodeID) {
 	}
 }
 
-// Receive takes a message of a node: over the link to it, or, a Beat, through
-// hubs. It reports false for messages that are another's.
+// Receive handles a message from a node. The message arrives over the link to that node, or through hubs
+// if it is a Beat. Receive returns false if the message does not belong to this protocol.
 func (d *Detector) Receive(now time.Duration, from wire.NodeID, m wire.Message) bool {
 	switch m := m.(type) {
 	case *wire.Beat:
@@ -387,7 +388,7 @@ func mix(id wire.NodeID, seed uint64) uint64 {
 	return x ^ x>>32
 }
 
-// nodeSet is a set of nodes that forgets the oldest.
+// A nodeSet is a set of at most maxGone nodes that evicts the oldest.
 type nodeSet struct {
 	set  map[wire.NodeID]bool
 	list []wire.NodeID

@@ -9,28 +9,28 @@ import (
 
 // Limits of indirect checks (SWIM, section 3.1).
 const (
-	maxInquiries = 256             // asked and not answered
-	maxChecks    = 256             // being made for others
-	checkFor     = time.Second     // until a node that does not answer counts as silent
-	inquireFor   = 3 * time.Second // until observers that do not report back are a bad sign for ourselves
-	badSign      = 3               // if there are so many of them at once
+	maxInquiries = 256             // unanswered inquiries that this node has sent
+	maxChecks    = 256             // checks in progress for other nodes
+	checkFor     = time.Second     // timeout after which a node that does not answer counts as silent
+	inquireFor   = 3 * time.Second // timeout after which a missing finding counts against this node's health
+	badSign      = 3               // number of findings missing at once that costs a health point
 )
 
-// inquiry is one that this node has asked an observer.
+// An inquiry is a request that this node has sent to an observer.
 type inquiry struct {
 	seq      uint64
 	observer wire.NodeID
 	at       time.Duration
 }
 
-// check is one that this node makes for another.
+// A check is a probe that this node performs for another node.
 type check struct {
 	client  wire.NodeID
 	seq     uint64
 	subject wire.Subject
 	ask     uint64
 	until   time.Duration
-	linked  bool // it was asked over a link
+	linked  bool // the subject was probed over a link
 	result  result
 }
 
@@ -43,8 +43,8 @@ const (
 	noWay
 )
 
-// inquireOf asks other pilots of this hub about a suspect: K of them, the same
-// ones whenever the same pilots are there.
+// inquireOf asks up to K other pilots of this hub about a suspect. For the same set of pilots it always
+// picks the same ones.
 func (d *Detector) inquireOf(m *member) {
 	var able []*member
 	for _, o := range d.watched {
@@ -71,7 +71,7 @@ func (d *Detector) inquireOf(m *member) {
 	}
 }
 
-// inquire begins to find out what another node wants to know.
+// inquire starts the checks that another node's inquiry requests.
 func (d *Detector) inquire(from wire.NodeID, m *wire.Inquiry) {
 	if l := d.links.role(from); l == 0 || l == wire.RolePilot {
 		return
@@ -103,8 +103,7 @@ func (d *Detector) inquire(from wire.NodeID, m *wire.Inquiry) {
 	d.scanAt = min(d.scanAt, d.time+fine)
 }
 
-// otherWay returns a hub or launcher besides one to which there is a link;
-// zero when there is none.
+// otherWay returns a linked hub or launcher other than besides, or zero if there is none.
 func (d *Detector) otherWay(besides wire.NodeID) wire.NodeID {
 	for _, l := range d.links {
 		if l.id != besides && l.role != wire.RolePilot {
@@ -114,7 +113,7 @@ func (d *Detector) otherWay(besides wire.NodeID) wire.NodeID {
 	return wire.NodeID{}
 }
 
-// checked takes an answer.
+// checked handles a subject's answer to a check.
 func (d *Detector) checked(from wire.NodeID, b *wire.Beat) {
 	for i := range d.checks {
 		p := &d.checks[i]
@@ -127,13 +126,14 @@ func (d *Detector) checked(from wire.NodeID, b *wire.Beat) {
 	}
 }
 
-// answerInquiries reports back what is known by now, each inquiry in whole.
+// answerInquiries answers each inquiry whose checks have all finished. It also expires this node's own
+// unanswered inquiries.
 func (d *Detector) answerInquiries() {
 	if len(d.checks) > 0 {
 		for i := range d.checks {
 			p := &d.checks[i]
 			if p.result == waiting && d.time >= p.until {
-				// A way through hubs that brings no answer says nothing about the subject.
+				// An unanswered probe through hubs is no evidence about the subject.
 				p.result = noWay
 				if p.linked {
 					p.result = silent
@@ -162,7 +162,7 @@ func (d *Detector) answerInquiries() {
 		return true
 	})
 	if missing >= badSign {
-		d.worsen(1) // nodes that are well do not answer: perhaps we do not hear
+		d.worsen(1) // healthy nodes do not answer, so the fault may be local
 	}
 }
 
@@ -185,7 +185,7 @@ func (d *Detector) report(to wire.NodeID, seq uint64) {
 	d.send(to, f)
 }
 
-// found takes an observer's answer.
+// found handles an observer's answer to an inquiry.
 func (d *Detector) found(from wire.NodeID, f *wire.Finding) {
 	i := slices.IndexFunc(d.inquiries, func(q inquiry) bool { return q.seq == f.Seq && q.observer == from })
 	if i < 0 {
@@ -195,12 +195,12 @@ func (d *Detector) found(from wire.NodeID, f *wire.Finding) {
 	for _, s := range f.Alive {
 		m := d.member(s.ID)
 		if m == nil || m.suspect == nil || !d.decides(m) || d.time-m.spoken > hearsay {
-			continue // or it should have found a way by now
+			continue // after the hearsay limit, a live pilot should have reconnected
 		}
 		if !m.linked {
 			d.vouched(m, s.Incarnation)
 		} else {
-			// The link is there and silent, the node lives.
+			// The link is open but silent, and the node is alive.
 			m.inc, m.heard = max(m.inc, s.Incarnation), d.time
 		}
 	}

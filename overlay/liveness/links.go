@@ -6,8 +6,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// links are the nodes to which there are links, by identity. Most nodes have a
-// few.
+// links lists the nodes with an open link, sorted by ID. On most nodes the list is short.
 type links []linked
 
 type linked struct {

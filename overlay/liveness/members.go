@@ -9,10 +9,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Join tells of a node that is there, or that it has another Home than before.
-// Hubs and launchers must be told of all hubs and launchers, and of the pilots
-// that they serve; launchers may be told of others' pilots. A pilot must be
-// told of those that serve it. A node that was declared dead lives again.
+// Join adds a member, or updates its Home. If the node was declared dead, it is considered alive again.
+//
+// On a hub or launcher, the caller must add all hubs and launchers, and the pilots that the node serves.
+// On a launcher it may also add other pilots. On a pilot it must add the nodes that serve the pilot.
 func (d *Detector) Join(now time.Duration, x Member) {
 	d.enter(now)
 	d.join(x)
@@ -23,7 +23,7 @@ func (d *Detector) findMember(id wire.NodeID) (int, bool) {
 	return slices.BinarySearchFunc(d.members, id, func(m *member, id wire.NodeID) int { return m.ID.Compare(id) })
 }
 
-// member returns what is known of a node; nil when it is no member.
+// member returns the state of a node, or nil if it is not a member.
 func (d *Detector) member(id wire.NodeID) *member {
 	if d.index != nil {
 		return d.index[id]
@@ -34,10 +34,11 @@ func (d *Detector) member(id wire.NodeID) *member {
 	return nil
 }
 
-// fewMembers are so many that one of them is found by search.
+// fewMembers is the number of members up to which lookups use binary search instead of a map.
 const fewMembers = 16
 
-// indexMember keeps a hub from searching among all members at every message.
+// indexMember adds m to the index, so that a hub need not search its members for every message. It builds
+// the index once there are more than fewMembers.
 func (d *Detector) indexMember(m *member) {
 	switch {
 	case d.index != nil:
@@ -84,7 +85,7 @@ func (d *Detector) join(x Member) {
 	d.rewatch(m)
 }
 
-// Leave tells of nodes that are known to have ended, or have said so.
+// Leave removes nodes that are known to have exited, or have announced their departure.
 func (d *Detector) Leave(now time.Duration, ids ...wire.NodeID) {
 	d.enter(now)
 	for _, id := range ids {
@@ -93,8 +94,8 @@ func (d *Detector) Leave(now time.Duration, ids ...wire.NodeID) {
 	d.settle()
 }
 
-// remove forgets a node that is gone for good; if it was a hub, its pilots
-// have their lease to come back.
+// remove deletes a node that has left permanently. If it was a hub, its pilots have until their lease
+// expires to reconnect.
 func (d *Detector) remove(id wire.NodeID) {
 	d.gone.add(id)
 	d.batch.settled(id)
@@ -114,8 +115,8 @@ func (d *Detector) remove(id wire.NodeID) {
 	}
 }
 
-// Reachable tells whether there is a route to a hub, or none any more; at
-// first there is. While there is none its pilots, too, have their lease to come back.
+// Reachable records whether there is a route to a hub. A hub is initially reachable. While it is
+// unreachable, its pilots have until their lease expires to reconnect.
 func (d *Detector) Reachable(now time.Duration, hub wire.NodeID, yes bool) {
 	d.enter(now)
 	if m := d.member(hub); m != nil && m.unheard == yes {
@@ -125,7 +126,7 @@ func (d *Detector) Reachable(now time.Duration, hub wire.NodeID, yes bool) {
 	d.settle()
 }
 
-// bereave begins or ends the lease of a hub's pilots.
+// bereave starts the leases of a hub's pilots if lost is set, and cancels them otherwise.
 func (d *Detector) bereave(hub wire.NodeID, lost bool) {
 	for _, m := range d.members {
 		switch {
@@ -138,13 +139,13 @@ func (d *Detector) bereave(hub wire.NodeID, lost bool) {
 	}
 }
 
-// await gives a pilot its lease from now on.
+// await starts the lease of a pilot that has lost its hub.
 func (d *Detector) await(m *member) {
 	m.expected = 0
 	d.orphaned(m, d.time+d.cfg.Lease)
 }
 
-// orphaned gives a pilot until a time.
+// orphaned sets the deadline by which a pilot must have a hub again.
 func (d *Detector) orphaned(m *member, until time.Duration) {
 	m.orphan = max(until, 1)
 	if d.orphanAt == 0 || m.orphan < d.orphanAt {
@@ -152,8 +153,8 @@ func (d *Detector) orphaned(m *member, until time.Duration) {
 	}
 }
 
-// Excuse tells that this node itself is cut off: pilots whose hub is gone have their whole time
-// to come back from now on. That is their lease, or what [Detector.Expect] has said.
+// Excuse records that this node itself is cut off. It restarts the timeout of each pilot whose hub is
+// gone. That timeout is the lease, or the time given to [Detector.Expect].
 func (d *Detector) Excuse(now time.Duration) {
 	d.enter(now)
 	for _, m := range d.members {
@@ -165,8 +166,8 @@ func (d *Detector) Excuse(now time.Duration) {
 	d.settle()
 }
 
-// Expect tells that those pilots of a site whose hub is gone would have come
-// back by now, or within a time, if they were alive.
+// Expect shortens the timeout of a site's pilots whose hub is gone. The caller knows that they will
+// reconnect within the given time if they are alive.
 func (d *Detector) Expect(now time.Duration, site string, within time.Duration) {
 	d.enter(now)
 	for _, m := range d.members {

@@ -9,47 +9,46 @@ import (
 
 // Limits of the flooding of notices.
 const (
-	gather     = 200 * time.Millisecond // to tell of several suspicions at once: links to nodes that die together do not end in one moment
-	resend     = time.Second            // until what was not acknowledged is sent again
+	gather     = 200 * time.Millisecond // delay to combine suspicions, because links to nodes that die together do not close at the same instant
+	resend     = time.Second            // timeout after which an unacknowledged notice is sent again
 	resends    = 10
-	maxPending = 256              // notices for one neighbour
-	maxLogged  = 128              // notices of deaths that a new neighbour is told
+	maxPending = 256              // notices queued for one neighbour
+	maxLogged  = 128              // death notices stored for new neighbours
 	loggedFor  = 30 * time.Minute //
-	maxOrigins = 2048             // whose notices are told apart
+	maxOrigins = 2048             // origins tracked for duplicate detection
 	maxVouches = 256
-	window     = 1024 // of an origin's latest notices
+	window     = 1024 // number of an origin's latest notices tracked for duplicate detection
 )
 
 // Notary signs the notices of a node and verifies those of others.
 type Notary interface {
-	// Sign fills in the Author of an own notice.
+	// Sign fills in the Author of a notice that this node originates.
 	Sign(*wire.Notice)
-	// Verify reports whether a notice that a neighbour has passed on is its
-	// origin's word.
+	// Verify reports whether a notice that a neighbour has forwarded was signed by its origin.
 	Verify(from wire.NodeID, m *wire.Notice) bool
 }
 
-// Trust has notices signed and verified from now on; without it all are
-// believed. Pilots have none.
+// Trust sets the Notary that signs and verifies notices from now on. Without one, all notices are
+// accepted. Trust does nothing on a pilot, which handles no notices.
 func (d *Detector) Trust(n Notary) {
 	if d.flood != nil {
 		d.flood.notary = n
 	}
 }
 
-// flood passes notices on between hubs and launchers.
+// flood is the state for forwarding notices between hubs and launchers.
 type flood struct {
-	notary Notary // nil: nothing is signed
+	notary Notary // nil if notices are not signed
 	seq    uint64
-	draft  *wire.Notice  // of this call, or of suspicions that wait for others
+	draft  *wire.Notice  // unpublished notice of this call, or of suspicions waiting to be combined
 	since  time.Duration // when the draft was begun
-	peers  []*flooded    // by identity
+	peers  []*flooded    // sorted by ID
 	seen   map[wire.NodeID]*seen
 	log    []logged
-	wakeAt time.Duration // 0: nothing is pending
-	fresh  bool          // there is something that was not sent yet
-	// vouches are nodes on a link here that others suspect, and the incarnation
-	// that they must surpass.
+	wakeAt time.Duration // time of the next resend; 0 if nothing is pending
+	fresh  bool          // some notice or acknowledgement has not been sent yet
+	// vouches holds the linked nodes that other nodes suspect, each with the incarnation that it must
+	// exceed to be cleared.
 	vouches map[wire.NodeID]uint32
 }
 
@@ -70,18 +69,18 @@ type logged struct {
 	at time.Duration
 }
 
-// seen says which notices of an origin have come.
+// seen records which notices of one origin have arrived.
 type seen struct {
 	top  uint64
 	bits [window / 64]uint64
 }
 
-// has reports whether a number is old. Those far below the greatest are.
+// has reports whether seq has been seen. Numbers that are below the window count as seen.
 func (s *seen) has(seq uint64) bool {
 	return s != nil && seq <= s.top && (s.top-seq >= window || s.bits[seq%window/64]&(1<<(seq%64)) != 0)
 }
 
-// mark notes a number and reports whether it is new.
+// mark records a sequence number and reports whether it is new.
 func (s *seen) mark(seq uint64) bool {
 	if s.has(seq) {
 		return false
@@ -99,7 +98,7 @@ func (s *seen) mark(seq uint64) bool {
 	return true
 }
 
-// announce adds to what this node tells all hubs and launchers.
+// announce calls add on the draft of this node's next notice to all hubs and launchers.
 func (d *Detector) announce(add func(*wire.Notice)) {
 	if d.flood == nil {
 		return
@@ -114,7 +113,7 @@ func (d *Detector) announce(add func(*wire.Notice)) {
 	}
 }
 
-// publish sends the draft on its way.
+// publish signs the draft and queues it for all neighbours.
 func (d *Detector) publish() {
 	if d.flood == nil {
 		return
@@ -133,7 +132,7 @@ func (d *Detector) publish() {
 	d.pass(n, wire.NodeID{})
 }
 
-// pass gives a notice to all neighbours but one.
+// pass queues a notice for all neighbours except but and the notice's origin.
 func (d *Detector) pass(n *wire.Notice, but wire.NodeID) {
 	if len(n.Dead) > 0 {
 		d.flood.log = slices.DeleteFunc(d.flood.log, func(l logged) bool { return d.time-l.at > loggedFor })
@@ -150,8 +149,8 @@ func (d *Detector) pass(n *wire.Notice, but wire.NodeID) {
 	}
 }
 
-// add puts a notice behind those that a neighbour is to get. When there are
-// too many, news of deaths is dropped last.
+// add queues a notice for a neighbour. If the queue is full, it drops the oldest notice, preferring one
+// without deaths.
 func (p *flooded) add(n *wire.Notice, now time.Duration) {
 	if len(p.pending) >= maxPending {
 		i := max(slices.IndexFunc(p.pending, func(x pending) bool { return len(x.n.Dead) == 0 }), 0)
@@ -160,9 +159,8 @@ func (p *flooded) add(n *wire.Notice, now time.Duration) {
 	p.pending = append(p.pending, pending{n, now, 0})
 }
 
-// met takes a notice off those that a neighbour is to get, for it has that one,
-// and reports whether it was on its way: the two have met, and the neighbour knows
-// as well.
+// met removes a notice from a neighbour's queue, because the neighbour already has it. It reports whether
+// the notice had been sent already. In that case the two copies crossed, and no acknowledgement is needed.
 func (p *flooded) met(n *wire.Notice) bool {
 	i := slices.IndexFunc(p.pending, func(x pending) bool { return x.n.Origin == n.Origin && x.n.Seq == n.Seq })
 	if i < 0 {
@@ -173,7 +171,7 @@ func (p *flooded) met(n *wire.Notice) bool {
 	return sent
 }
 
-// meet begins to pass notices on to a neighbour, deaths that it may have missed first.
+// meet starts forwarding notices to a neighbour, beginning with the deaths that it may have missed.
 func (d *Detector) meet(id wire.NodeID) {
 	d.part(id)
 	p := &flooded{id: id}
@@ -185,7 +183,7 @@ func (d *Detector) meet(id wire.NodeID) {
 	d.flood.fresh = true
 }
 
-// part ends that.
+// part stops forwarding notices to a neighbour.
 func (d *Detector) part(id wire.NodeID) {
 	if d.flood == nil {
 		return
@@ -193,7 +191,7 @@ func (d *Detector) part(id wire.NodeID) {
 	d.flood.peers = slices.DeleteFunc(d.flood.peers, func(p *flooded) bool { return p.id == id })
 }
 
-// flush sends what is due.
+// flush sends the notices and acknowledgements that are due.
 func (d *Detector) flush() {
 	if d.flood == nil {
 		return
@@ -240,7 +238,7 @@ func (d *Detector) flush() {
 	}
 }
 
-// notices takes what a neighbour passes on.
+// notices handles the notices and acknowledgements from a neighbour.
 func (d *Detector) notices(from wire.NodeID, m *wire.Notices) {
 	if d.flood == nil {
 		return
@@ -257,7 +255,7 @@ func (d *Detector) notices(from wire.NodeID, m *wire.Notices) {
 	}
 	for _, n := range m.List {
 		if n.Origin != d.cfg.ID && !d.knows(n.Origin) {
-			continue // it is not acknowledged, and comes again when the node is known
+			continue // not acknowledged, so it is resent and accepted once the origin is known
 		}
 		if !p.met(n) {
 			d.flood.fresh = true
@@ -268,14 +266,14 @@ func (d *Detector) notices(from wire.NodeID, m *wire.Notices) {
 		}
 		s := d.flood.seen[n.Origin]
 		if s.has(n.Seq) || d.flood.notary != nil && !d.flood.notary.Verify(from, n) {
-			continue // and the origin's own word may still come
+			continue // a forgery is not marked as seen, so the authentic notice can still arrive
 		}
 		if s == nil {
 			if d.flood.seen == nil {
 				d.flood.seen = make(map[wire.NodeID]*seen)
 			}
 			if len(d.flood.seen) >= maxOrigins {
-				clear(d.flood.seen) // what comes twice is taken twice
+				clear(d.flood.seen) // duplicates of earlier notices are then processed again
 			}
 			s = new(seen)
 			d.flood.seen[n.Origin] = s
@@ -298,9 +296,9 @@ func (d *Detector) knowsHub(id wire.NodeID) bool {
 	return m != nil && m.Role == wire.RoleHub
 }
 
-// adoptSuspicion takes another hub's suspicion of a hub. Two of them are as good as the
-// end of a link of our own: an observer without one asks at once, and no
-// longer than those that had one.
+// adoptSuspicion records another hub's suspicion of a hub. Two such suspicions count like a closed link of
+// this node. An observer without a link then probes at once, and waits no longer than the observers that
+// had a link.
 func (d *Detector) adoptSuspicion(m *member, origin wire.NodeID) {
 	if d.hubs.doubted(origin, m.ID) >= 2 && !m.linked && m.downAt == 0 && d.watches(m) {
 		m.downAt = d.time
@@ -308,7 +306,7 @@ func (d *Detector) adoptSuspicion(m *member, origin wire.NodeID) {
 	}
 }
 
-// notice takes what another hub or launcher tells.
+// notice applies a notice from another hub or launcher.
 func (d *Detector) notice(n *wire.Notice) {
 	for _, s := range n.Suspects {
 		d.batch.doubtful(s.ID, d.time)
@@ -351,7 +349,7 @@ func (d *Detector) notice(n *wire.Notice) {
 	d.told(n)
 }
 
-// vouch tells others of a node on a link here that has answered to a suspicion of theirs.
+// vouch announces that a linked node, which other nodes suspect, has answered with a higher incarnation.
 func (d *Detector) vouch(id wire.NodeID, inc uint32) {
 	if d.flood == nil {
 		return

@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// watches reports whether this node has an eye on a member.
+// watches reports whether this node monitors a member.
 func (d *Detector) watches(m *member) bool {
 	switch {
 	case d.decides(m):
@@ -18,23 +18,23 @@ func (d *Detector) watches(m *member) bool {
 	case d.cfg.Role == wire.RolePilot || m.linked:
 		return true
 	case m.Role == wire.RoleHub && m.downAt != 0:
-		return true // until it is known what became of it
+		return true // until the hub is cleared or declared dead
 	}
 	return d.hubs.observes(d.cfg.ID, m.ID)
 }
 
-// decides reports whether it is for this node alone to say that a member is dead.
+// decides reports whether this node alone decides that a member is dead.
 func (d *Detector) decides(m *member) bool {
 	return m.Role == wire.RolePilot && m.Home == d.cfg.ID
 }
 
-// rewatch brings the list of those that are watched up to date with a member.
+// rewatch adds a member to the watched list or removes it, according to [Detector.watches].
 func (d *Detector) rewatch(m *member) {
 	i, found := slices.BinarySearchFunc(d.watched, m.ID, func(m *member, id wire.NodeID) int { return m.ID.Compare(id) })
 	switch yes := d.watches(m); {
 	case yes && !found:
 		d.watched = slices.Insert(d.watched, i, m)
-		m.heard = d.time // from now on
+		m.heard = d.time // silence is counted from now
 	case !yes && found:
 		d.clear(m)
 		d.watched = slices.Delete(d.watched, i, i+1)
@@ -45,7 +45,7 @@ func (d *Detector) unwatch(m *member) {
 	d.watched = slices.DeleteFunc(d.watched, func(o *member) bool { return o == m })
 }
 
-// rewatchHubs does so for all hubs: there is one more of them, or one less.
+// rewatchHubs calls rewatch for all hubs, after a hub has been added or removed.
 func (d *Detector) rewatchHubs() {
 	for _, id := range d.hubs.ids {
 		if m := d.member(id); m != nil {
@@ -54,7 +54,7 @@ func (d *Detector) rewatchHubs() {
 	}
 }
 
-// hear takes a member's own word.
+// hear records a message received directly from a member.
 func (d *Detector) hear(m *member) {
 	if silence := d.time - m.heard; silence > d.begin() {
 		m.gap = &gap{max(m.gap.fading(d.time), silence), d.time}
@@ -65,7 +65,7 @@ func (d *Detector) hear(m *member) {
 	}
 }
 
-// vouched takes a suspect's own word that came by way of others.
+// vouched records a suspect's answer that arrived through other nodes.
 func (d *Detector) vouched(m *member, inc uint32) {
 	m.inc = max(m.inc, inc)
 	m.heard = d.time
@@ -73,8 +73,8 @@ func (d *Detector) vouched(m *member, inc uint32) {
 		return
 	}
 	if m.downAt != 0 && !m.linked && d.decides(m) {
-		// It lives, and stays suspected: as long as it has no link here, all
-		// there is are others' words.
+		// The pilot is alive, but remains a suspect: without a link to it, the only evidence comes from
+		// other nodes.
 		m.downAt = d.time
 		d.batch.settled(m.ID)
 		*m.suspect = suspicion{askAt: d.time + askEvery}
@@ -119,8 +119,8 @@ func (d *Detector) suspects(m *member) {
 	d.fx.Suspected = append(d.fx.Suspected, m.ID)
 }
 
-// silent reports whether a member has said nothing for too long. A pilot
-// expects words only of those that are responsible for it.
+// silent reports whether a member has been silent for too long. A pilot expects messages only from the
+// nodes that are responsible for it.
 func (d *Detector) silent(m *member) bool {
 	return d.time-m.heard >= d.doubtAfter(m) && (d.cfg.Role != wire.RolePilot || m.beatenAt != 0)
 }
@@ -136,13 +136,13 @@ func (d *Detector) doubtAfter(m *member) time.Duration {
 	return d.silentFor(d.begin())
 }
 
-// silentFor returns how long silence must last before a thing happens that
-// would happen after a time to others if this node were well.
+// silentFor extends a silence timeout according to this node's health score. On a healthy node it returns
+// after unchanged.
 func (d *Detector) silentFor(after time.Duration) time.Duration {
 	return after + time.Duration(d.health)*d.begin()
 }
 
-// over returns when a suspicion has lasted long enough.
+// over returns when the suspicion of a member times out.
 func (d *Detector) over(m *member) time.Duration {
 	at := m.heard + d.silentFor(d.limit())
 	if !m.linked && m.Role == wire.RoleHub {
@@ -151,28 +151,30 @@ func (d *Detector) over(m *member) time.Duration {
 	if m.downAt == 0 || m.linked {
 		return at
 	}
-	// As long as it was silent when it was known to live, and a bit; not more than others get.
+	// Allow a quarter more than the longest silence that the member has recovered from, but no more than
+	// the limit for silent nodes.
 	least := min(m.gap.fading(d.time)*5/4, d.limit())
 	slow, fast := max(d.cfg.Redial, least), max(d.cfg.Confirmed, least)
-	const all = 3 // that confirm
+	const all = 3 // confirmations that give the shortest timeout
 	c := min(len(m.suspect.confirmed), all)
 	wait := slow - (slow-fast)*time.Duration(log2(c+1))/time.Duration(log2(all+1))
 	at = min(at, m.downAt+d.silentFor(wait))
 	if m.suspect.closedAt != 0 {
-		// The end of a link is more than silence: how this node is does not matter for long.
+		// A closed link is stronger evidence than silence, so this node's bad health extends the timeout
+		// only up to closedMost.
 		left := m.suspect.closedAt + max(wait, closedMost) - d.real
 		at = min(at, d.time+max(left, 0))
 	}
 	return at
 }
 
-// log2 returns the logarithm of a small number in hundredths.
+// log2 returns the approximate base-2 logarithm of a small number, in hundredths.
 func log2(n int) int {
 	whole := bits.Len(uint(n)) - 1
 	return 100*whole + 100*(n-1<<whole)/(1<<whole)
 }
 
-// scan sends the beats that are due and looks at everybody who is watched.
+// scan sends the beats that are due and checks all watched members.
 func (d *Detector) scan() {
 	if d.health > 0 && d.time-d.healedAt >= healEvery {
 		d.health--
@@ -233,8 +235,8 @@ func (d *Detector) ask() uint64 {
 	return d.asks
 }
 
-// doubt does what is to be done about a suspect: it is asked, others are
-// asked, others are told.
+// doubt performs the steps that are due for a suspect: it probes the suspect, asks other nodes about it,
+// and announces the suspicion.
 func (d *Detector) doubt(m *member) {
 	s := m.suspect
 	if d.time >= s.askAt {
@@ -263,7 +265,7 @@ func (d *Detector) doubt(m *member) {
 	}
 }
 
-// question asks a suspect for a word: over the link, or by way of others.
+// question probes a suspect, over its link or through other hubs.
 func (d *Detector) question(m *member) {
 	b := &wire.Beat{Incarnation: d.inc, Health: uint8(d.health), Ask: m.suspect.ask, Suspected: m.inc + 1}
 	if m.linked {
@@ -287,10 +289,10 @@ func (d *Detector) question(m *member) {
 	}
 }
 
-// beat takes a sign of life.
+// beat handles a heartbeat.
 func (d *Detector) beat(from wire.NodeID, b *wire.Beat) {
 	m := d.member(from)
-	role := d.links.role(from) // 0: it came through hubs
+	role := d.links.role(from) // 0 if the beat came through hubs
 	linked := role != 0
 	if !linked && m == nil && b.Ask == 0 && b.Answer == 0 {
 		return
@@ -303,7 +305,7 @@ func (d *Detector) beat(from wire.NodeID, b *wire.Beat) {
 		d.fx.Condemned = true
 	}
 	if b.Suspected > d.inc && above {
-		// One that speaks of a far incarnation cannot take away all the numbers there are.
+		// Limit the increase, so that a peer cannot exhaust the incarnation numbers by naming a huge one.
 		d.inc = min(b.Suspected, d.inc+1000)
 		d.worsen(1)
 	}
@@ -331,8 +333,8 @@ func (d *Detector) beat(from wire.NodeID, b *wire.Beat) {
 		d.hear(m)
 		return
 	}
-	// What came through hubs is its own word when it answers what it alone was
-	// asked, or has raised its incarnation.
+	// A relayed heartbeat proves that a suspect is alive only if it answers the probe that was sent to
+	// that suspect alone, or carries a higher incarnation.
 	switch s := m.suspect; {
 	case s != nil && (b.Answer == s.ask && b.Answer != 0 || b.Incarnation > m.inc):
 		d.vouched(m, b.Incarnation)
@@ -342,9 +344,8 @@ func (d *Detector) beat(from wire.NodeID, b *wire.Beat) {
 	}
 }
 
-// judge looks for suspects whose time is over. It waits a moment for those
-// whose time is about to come, so that nodes that died together are one
-// change.
+// judge declares dead or accuses the suspects that have timed out. It waits briefly for suspects that are
+// about to time out, so that nodes that died together are reported as one change.
 func (d *Detector) judge() {
 	var ripe []*member
 	var oldest time.Duration
@@ -391,7 +392,7 @@ func (d *Detector) why(m *member) wire.Reason {
 	return wire.Reason{Code: wire.ReasonSilent, Time: (d.time - m.heard).Round(100 * time.Millisecond)}
 }
 
-// expire ends the pilots that nobody has joined for their lease.
+// expire declares dead the orphaned pilots that no hub has adopted within their lease.
 func (d *Detector) expire() {
 	if d.orphanAt == 0 || d.time < d.orphanAt {
 		return

@@ -10,21 +10,21 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// coordinates finds out where this node is in the network. Every few seconds it measures
-// the round-trip time to another node, over a link or in datagrams through hubs: the way
-// that messages really take, even when there is a shorter one that nobody can use.
+// coordinates maintains this node's network coordinate. Every few seconds it measures the round-trip time
+// to another node, over a link or with datagrams through hubs. It measures the route that messages really
+// take, even if a shorter but unusable one exists.
 type coordinates struct {
 	*linkTable
 	routing *router
 	cards   *cards
 
-	own       *vivaldi.Node // nil before there is a start, and without gossip
+	own       *vivaldi.Node // nil until the first coordinate is set, and without gossip
 	rand      *rand.Rand
 	measureAt time.Duration
-	pending   []measurement // measurements that this node has begun, or its answers have
+	pending   []measurement // measurements started by this node's probes or replies
 	allowance Bucket
 
-	*explorer // nil on others than hubs
+	*explorer // nil except on hubs
 }
 
 // measurement is a probe that was not answered yet.
@@ -32,16 +32,16 @@ type measurement struct {
 	to   wire.NodeID
 	seq  uint64
 	sent time.Duration
-	ours bool // it was asked for, not answered
+	ours bool // started by this node's probe rather than by its reply
 }
 
 // Limits of measurements.
 const (
 	maxMeasurements    = 16
 	measurementTimeout = wire.MaxRTT * time.Millisecond
-	probeRate          = 32 // of others answered, a second
+	probeRate          = 32 // incoming probes answered per second
 	probeBurst         = 128
-	tells              = 2 // nodes told, at each probe, that this one has moved
+	tells              = 2 // nodes notified of this node's new coordinate at each probe
 )
 
 func (co *coordinates) init(now time.Duration) {
@@ -52,7 +52,7 @@ func (co *coordinates) init(now time.Duration) {
 	co.measureAt = now + vivaldi.Every + time.Duration(co.rand.Int64N(int64(vivaldi.Every)))
 	co.allowance = NewBucket(probeBurst, now)
 	if co.Config.Role != wire.RolePilot {
-		co.start(now, nil) // others start from it
+		co.start(now, nil) // pilots start from this node's coordinate
 	}
 	if co.Config.Role == wire.RoleHub {
 		co.explorer = new(explorer)
@@ -69,7 +69,7 @@ func (co *coordinates) start(_ time.Duration, from *wire.Coordinate) {
 		o.Start = *from
 	}
 	here, err := vivaldi.New(o)
-	if err != nil { // the start is not valid
+	if err != nil { // the starting coordinate is invalid
 		o.Start = wire.Coordinate{}
 		here, _ = vivaldi.New(o)
 	}
@@ -85,7 +85,7 @@ func (co *coordinates) current() *wire.Coordinate {
 	return &c
 }
 
-// place returns where the node is in the network; false when it does not know.
+// place returns the node's coordinate, or false if it has none yet.
 func (co *coordinates) place() (wire.Coordinate, bool) {
 	if co.own == nil {
 		return wire.Coordinate{}, false
@@ -173,8 +173,7 @@ func (co *coordinates) measure(now time.Duration, id wire.NodeID) {
 	co.routing.sendDatagram(to, &wire.Probe{Seq: co.expect(now, id, true), At: co.routing.locality, Coordinate: co.own.Coordinate(), Hints: co.hints(now, about)})
 }
 
-// expect notes that an answer will be a measurement, and returns the number that it must
-// carry.
+// expect starts a measurement, and returns the sequence number that the answer must carry.
 func (co *coordinates) expect(now time.Duration, id wire.NodeID, ours bool) uint64 {
 	if len(co.pending) >= maxMeasurements {
 		co.pending = slices.Delete(co.pending, 0, 1)
@@ -184,7 +183,7 @@ func (co *coordinates) expect(now time.Duration, id wire.NodeID, ours bool) uint
 	return p.seq
 }
 
-// rtt returns how long ago the message was sent that a node answers.
+// rtt ends the measurement that an answer belongs to, and returns its round-trip time.
 func (co *coordinates) rtt(now time.Duration, from wire.NodeID, seq uint64) (rtt time.Duration, ok bool) {
 	i := slices.IndexFunc(co.pending, func(p measurement) bool { return p.to == from && p.seq == seq })
 	if i < 0 {
@@ -195,7 +194,7 @@ func (co *coordinates) rtt(now time.Duration, from wire.NodeID, seq uint64) (rtt
 	return rtt, true
 }
 
-// hints returns the coordinates of other nodes that are worth telling a node.
+// hints returns the coordinates of other nodes that are useful to the recipient to.
 func (co *coordinates) hints(now time.Duration, to vivaldi.Peer) []wire.Hint {
 	list := co.own.Hints(wall(now), to)
 	hints := make([]wire.Hint, 0, len(list))
@@ -206,7 +205,7 @@ func (co *coordinates) hints(now time.Duration, to vivaldi.Peer) []wire.Hint {
 	return hints
 }
 
-// learn takes the coordinates that a node tells, its own and those of others.
+// learn stores the coordinates that a node has sent: its own and those of other nodes.
 func (co *coordinates) learn(now time.Duration, p vivaldi.Peer, hints []wire.Hint) {
 	list := make([]vivaldi.Hint, 1, 1+len(hints))
 	list[0].Peer = p
@@ -232,15 +231,15 @@ func (co *coordinates) receiveProbe(now time.Duration, l *Link, from wire.Addres
 	co.learn(now, p, m.Hints)
 }
 
-// receiveReply takes the answer to a probe.
+// receiveReply handles the answer to a probe.
 func (co *coordinates) receiveReply(now time.Duration, from wire.Address, m *wire.ProbeReply) {
 	rtt, ok := co.rtt(now, from.ID, m.Seq)
 	if !ok || co.own == nil {
-		return // nobody asked
+		return // unsolicited reply
 	}
 	p := vivaldi.Peer{ID: from.ID, Coordinate: m.Coordinate, At: m.At}
 	if co.isDirect(from.ID) && co.own.Observe(wall(now), p, rtt) != nil {
-		return // it cannot be true
+		return // implausible measurement
 	}
 	co.learn(now, p, m.Hints)
 	if m.Again != 0 {
@@ -257,7 +256,7 @@ func (co *coordinates) receivePlaced(now time.Duration, from wire.Address, m *wi
 	p := vivaldi.Peer{ID: from.ID, Coordinate: m.Coordinate, At: m.At}
 	if rtt, ok := co.rtt(now, from.ID, m.Seq); ok {
 		if co.isDirect(from.ID) {
-			_ = co.own.Observe(wall(now), p, rtt) // what cannot be true changes nothing
+			_ = co.own.Observe(wall(now), p, rtt) // an implausible measurement is ignored
 		}
 		return
 	}

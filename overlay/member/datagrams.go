@@ -28,7 +28,7 @@ func (r *router) updateHubs() {
 	if len(hubs) > 0 {
 		gate = hubs[0]
 	} else if i := slices.IndexFunc(r.list, func(l *Link) bool { return l.Peer.Role == wire.RoleLauncher }); i >= 0 && r.Config.Role == wire.RoleHub {
-		gate = r.list[i].Peer.ID // which knows everybody
+		gate = r.list[i].Peer.ID // the launcher knows every node
 	}
 	if gate != r.defaultRoute {
 		r.defaultRoute, r.fx.DefaultRoute = gate, &gate
@@ -43,7 +43,7 @@ func (r *router) updateHubs() {
 	}
 }
 
-// rank sorts the hubs that a pilot can use, the best one first.
+// rank returns the sort key of a hub that a pilot can use. Lower is better.
 func (r *router) rank(l *Link) int {
 	switch {
 	case r.suspected[l.Peer.ID]:
@@ -58,8 +58,9 @@ func (r *router) rank(l *Link) int {
 	return 3
 }
 
-// distance sorts the hubs of other sites, for a pilot whose site has none. The one in use stays first
-// unless another is known to be much nearer: a second hub is for emergencies, and may be overseas.
+// distance returns the sort key among hubs of other sites, for a pilot whose site has no hub. The hub in
+// use remains first unless another is known to be much nearer, because a second hub is a fallback and may
+// be far away.
 func (r *router) distance(l *Link) time.Duration {
 	switch {
 	case l.Peer.Site == r.Config.Site:
@@ -139,7 +140,7 @@ func (r *router) nextHop(d *wire.Datagram, from wire.NodeID) (next wire.NodeID, 
 		return d.Route[0], d.Route[1:], true
 	}
 	for i := range len(d.Hubs) + 1 {
-		hub := d.Dst // which may be a hub itself
+		hub := d.Dst // the destination may itself be a hub
 		if i < len(d.Hubs) {
 			hub = d.Hubs[i]
 		}

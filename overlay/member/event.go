@@ -2,36 +2,33 @@ package member
 
 import "github.com/zorilla-grid/zorilla/overlay/wire"
 
-// Event is something that has happened among the nodes of the session: [PeerUp],
-// [PeersDown], [Remains] or [Misbehaved].
+// An Event is a change among the nodes of the session: [PeerUp], [PeersDown], [Remains] or [Misbehaved].
 type Event any
 
-// PeerUp tells of a node that became part of the session.
+// PeerUp reports that a node has joined the session.
 type PeerUp struct{ Peer wire.Peer }
 
-// PeersDown tells of nodes that are no longer part of it. Those that died
-// together are one event.
+// PeersDown reports that nodes have left the session. Nodes that died together are reported in one event.
 type PeersDown struct {
 	IDs    []wire.NodeID
-	Peers  []wire.Peer // those that were known
+	Peers  []wire.Peer // descriptions of those nodes that were known
 	Reason wire.Reason
 }
 
-// Remains tells of what a node that leaves could not remove from its host: it is in
-// the directory Dir there.
+// Remains reports files that a departing node could not remove from the directory Dir on its host.
 type Remains struct {
 	Peer      wire.Peer
 	Dir, What string
 }
 
-// Misbehaved tells, once for each link and reason, of a peer that breaks the rules
-// and is bounded.
+// Misbehaved reports a peer that has violated the protocol and is being limited. It occurs once for each
+// link and reason.
 type Misbehaved struct {
 	Peer   wire.Peer
 	Reason string
 }
 
-// Events returns what has happened since the last call of Events.
+// Events returns the events since the last call of Events.
 func (n *Node) Events() []Event {
 	list := n.events
 	n.events = nil

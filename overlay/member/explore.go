@@ -13,24 +13,24 @@ import (
 // How often hubs explore, and how far.
 const (
 	exploreEvery  = 5 * time.Second
-	exploreLinks  = 12  // with as many direct links a hub asks only for one to a nearer hub
-	exploreMost   = 20  // with as many it asks for no more
-	exploreNear   = 6   // a nearer hub: than the nearest of so many that have a link
-	exploreEnough = 4   // with as many direct links, only measurements on them count
+	exploreLinks  = 12  // with this many direct links, a hub requests links only to nearer hubs
+	exploreMost   = 20  // with this many direct links, a hub requests no more
+	exploreNear   = 6   // a hub counts as nearer if it would be among this many nearest linked hubs
+	exploreEnough = 4   // with this many direct links, only measurements on them count
 	exploreHubs   = 128 // no exploring in larger sessions: the graph of hubs would have too many links
 )
 
-// explorer is what a hub remembers of exploring.
+// explorer is a hub's state for [coordinates.explore].
 type explorer struct {
 	exploreAt   time.Duration
 	turn        uint64
-	directLinks int // links to other hubs
+	directLinks int // number of direct links to other hubs
 }
 
-// explore lets a hub measure how near other hubs are. The way over other hubs says
-// little: two hubs next door may be linked across an ocean. So the hub asks for direct
-// links, in turns to the hub that should be the nearest and to any other one, until it
-// has some. Where a hub is also tells where its pilots are.
+// explore measures the distance from this hub to other hubs. A route over other hubs is a poor measure,
+// because two adjacent hubs may be connected through another continent. The hub therefore requests direct
+// links until it has enough, alternating between the presumably nearest hub and a random one. A hub's
+// location also gives the location of its pilots.
 func (co *coordinates) explore(now time.Duration, known *flood.Tables) {
 	t := co.explorer
 	if t == nil || co.own == nil || now < t.exploreAt {
@@ -48,7 +48,7 @@ func (co *coordinates) explore(now time.Duration, known *flood.Tables) {
 	for i := range min(2, len(direct)) {
 		l := direct[(2*int(t.turn)+i)%len(direct)]
 		if r := known.Get(l.Peer.ID); r != nil && r.Coordinate != nil && l.micros > 0 && l.Peer.Site != co.Config.Site {
-			// What cannot be true changes nothing.
+			// An implausible measurement is ignored.
 			_ = co.own.Observe(wall(now), vivaldi.Peer{ID: l.Peer.ID, Coordinate: *r.Coordinate, At: &wire.Locality{Site: l.Peer.Site}}, l.rtt())
 		}
 	}
@@ -66,8 +66,8 @@ func (co *coordinates) explore(now time.Duration, known *flood.Tables) {
 	}
 }
 
-// exploreMore asks for another direct link: to any hub, or to the one that should
-// be the nearest, if it should be near enough.
+// exploreMore requests another direct link to a hub whose estimated distance is below within. It picks a
+// random hub if anyone is set, and the nearest one otherwise.
 func (co *coordinates) exploreMore(now time.Duration, known *flood.Tables, anyone bool, within time.Duration) {
 	self := flood.Place{Hub: co.Config.ID, Site: co.Config.Site, Coordinate: co.current()}
 	places := known.Places(now, &wire.Requirements{})
@@ -78,14 +78,14 @@ func (co *coordinates) exploreMore(now time.Duration, known *flood.Tables, anyon
 			continue
 		}
 		if co.routing.dialled.has(now, p.Hub) {
-			continue // there is no way, it seems: others are to have their turn
+			continue // dialled recently without success, so try other hubs
 		}
 		far := flood.Between(&self, p)
 		if far >= within {
 			continue
 		}
 		rank := uint64(far)
-		if anyone { // another one each time
+		if anyone { // a different hub each turn
 			rank = mix(binary.BigEndian.Uint64(p.Hub[:]) ^ mix(co.Config.Seed+co.turn))
 		}
 		if best < 0 || rank < least {
@@ -104,9 +104,8 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// isDirect reports whether a measurement to a node counts. A hub with enough direct
-// links to other hubs counts only what it measures on those: the way over other hubs
-// says little about the distance.
+// isDirect reports whether a measurement to a node counts. A hub with enough direct links to other hubs
+// counts only measurements on direct links, because a route over other hubs is a poor measure of distance.
 func (co *coordinates) isDirect(id wire.NodeID) bool {
 	if co.explorer == nil || co.directLinks < exploreEnough {
 		return true

@@ -14,8 +14,8 @@ type cards struct {
 	*linkTable
 	routing *router
 
-	sampler  *gossip.Sampler // nil: it takes no part
-	updateAt time.Duration   // when a coordinate alone is worth another card
+	sampler  *gossip.Sampler // nil if the node does not gossip
+	updateAt time.Duration   // earliest time at which a changed coordinate alone causes a new card
 }
 
 func (g *cards) init(now time.Duration) {
@@ -34,7 +34,7 @@ func (g *cards) card(id wire.NodeID) *wire.Card {
 	return g.sampler.Card(id)
 }
 
-// reach says how a message gets to the subject of a card.
+// reach returns how a message can reach the subject of a card.
 func (g *cards) reach(c *wire.Card) gossip.Path {
 	switch {
 	case g.Link(c.ID) != nil:
@@ -45,11 +45,11 @@ func (g *cards) reach(c *wire.Card) gossip.Path {
 	return gossip.Nowhere
 }
 
-// coordinateEvery is how often a new coordinate alone makes a new card. Coordinates
-// change all the time at first, and everybody verifies each card.
+// coordinateEvery is the minimum interval between cards that differ only in the coordinate. Coordinates
+// change constantly at first, and every recipient must verify each new card.
 const coordinateEvery = gossip.Resign / 2
 
-// update makes a new card of this node when something on it has changed.
+// update refreshes this node's card if its content has changed.
 func (g *cards) update(now time.Duration, free int, here *vivaldi.Node) {
 	said := g.sampler.About()
 	c := *said
@@ -95,8 +95,7 @@ func (g *cards) next(now time.Duration) time.Duration {
 	return g.sampler.Next()
 }
 
-// send sends the messages of the sampler. An answer goes back the way that the question
-// came.
+// send sends the sampler's messages. A reply to asker returns along the route of the request.
 func (g *cards) send(asker wire.Address, list []gossip.Send) {
 	for _, s := range list {
 		to := wire.Address{ID: s.To, Hubs: s.Via}

@@ -11,8 +11,8 @@ func (c *Config) pingEvery() time.Duration {
 	return min(max(c.Lease/6, 2*time.Second), pingEvery, c.Lease/3)
 }
 
-// receiveGreeting handles the messages by which neighbours tell of themselves and
-// of others; false means that the message is another's.
+// receiveGreeting handles the messages in which neighbours describe themselves and other nodes. It returns
+// false for all other messages.
 func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool {
 	id := l.Peer.ID
 	above := l.Peer.Role != wire.RolePilot
@@ -47,7 +47,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		if above {
 			n.peers.receive(now, id, m.Peers, m.Down, nil)
 		}
-		return n.peers.wasRequeued(id) // the adverts are for others
+		return n.peers.wasRequeued(id) // a requeued pilot must not act on the adverts
 	case *wire.PeersChanged:
 		if above {
 			n.peers.receive(now, id, m.Up, m.Down, m.Why)
@@ -74,8 +74,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 	return true
 }
 
-// hubAlive notes when a hub or launcher has last heard of those that this node works
-// for.
+// hubAlive records when a neighbouring hub or launcher last heard from the nodes that this node works for.
 func (n *Node) hubAlive(now time.Duration, l *Link, quiet time.Duration) {
 	if l.Peer.Role != wire.RolePilot {
 		n.heardFrom = max(n.heardFrom, now-quiet)
@@ -101,8 +100,8 @@ func (n *Node) welcome(now time.Duration, l *Link) {
 	}
 }
 
-// tickGreetings sends the messages by which neighbours tell of themselves and of
-// others, as far as they are due.
+// tickGreetings sends the messages that are due among those that describe this node and other nodes to its
+// neighbours.
 func (n *Node) tickGreetings(now time.Duration) {
 	if n.peers.changesAt != 0 && now >= n.peers.changesAt {
 		n.sendChanges()
@@ -130,8 +129,8 @@ func (n *Node) tickGreetings(now time.Duration) {
 	n.Quiet(now)
 }
 
-// ping tells the neighbours when this node has last heard of those that they work for.
-// Now and then a hub also repeats which peers it reaches, since messages may be lost.
+// ping sends the neighbours the time since this node last heard from the nodes that they work for. A hub
+// also repeats its list of reachable peers periodically, since messages may be lost.
 func (n *Node) ping(now time.Duration) {
 	n.routing.pingSeq++
 	n.routing.pingedAt = now
@@ -160,7 +159,7 @@ func (n *Node) pong(now time.Duration, l *Link) {
 	}
 }
 
-// nextGreeting returns when tickGreetings is wanted.
+// nextGreeting returns when tickGreetings should be called.
 func (n *Node) nextGreeting(now time.Duration) time.Duration {
 	if len(n.peers.changes) > 0 && n.peers.changesAt == 0 {
 		n.peers.changesAt = now + changePause

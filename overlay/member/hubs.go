@@ -9,44 +9,44 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// How often hubs and links are looked after.
+// Intervals and limits for maintaining hubs and links.
 const (
-	adviceEvery = 10 * time.Second // between pieces of advice to one pilot, at least
-	dialEvery   = 30 * time.Second // between requests for a direct link to the same node
-	lookEvery   = 5 * time.Second  // between checks of which links are wanted
+	adviceEvery = 10 * time.Second // minimum interval between Advice messages to one pilot
+	dialEvery   = 30 * time.Second // minimum interval between requests for a direct link to the same node
+	lookEvery   = 5 * time.Second  // interval between checks for missing links
 	hubLinks    = 4                // direct links to other hubs that a hub wants
 )
 
-// router has the hubs that relay to this node, and the routes over hubs. A hub or
-// launcher has the graph of all hubs; a pilot has a substitute, which relays for its
-// site when the hub is gone, and then has a graph, too.
+// A router tracks the hubs that relay to this node, and the routes over hubs. A hub or launcher has the
+// graph of all hubs. A pilot has a [routing.Substitute], which may make it relay for its site when the hub
+// is gone. Such a pilot also has a graph.
 type router struct {
 	*linkTable
 	graph *routing.Graph
 	sub   *routing.Substitute
 
-	locality     *wire.Locality // where this node is found; replaced, never changed
-	defaultRoute wire.NodeID    // where streams go that no other route is known for
-	deputy       wire.NodeID    // the pilot that relays in the place of the hub; zero: none
+	locality     *wire.Locality // this node's site and hubs; replaced, never modified
+	defaultRoute wire.NodeID    // next hop for streams without a known route
+	deputy       wire.NodeID    // the pilot that relays in place of the hub; zero if there is none
 	routes       map[wire.NodeID][]wire.NodeID
 	suspected    map[wire.NodeID]bool // hubs and launchers that are silent on their links
 	lost         uint64               // datagrams without a route
 
-	otherHubs   []wire.HubHint // by the advice of this pilot's hub
+	otherHubs   []wire.HubHint // other hubs, from the Advice of this pilot's hub
 	lookAt      time.Duration
 	dialled     dialled
 	*relayState // nil for a pilot that has never relayed
 }
 
-// relayState is what a node has that relays for others.
+// relayState is the additional state of a node that relays for others.
 type relayState struct {
 	advised  []wire.NodeID // the deputies in the latest advice
-	advice   *wire.Advice  // the latest
-	stale    bool          // the graph has changed since
+	advice   *wire.Advice  // the latest advice
+	stale    bool          // the graph has changed since the latest advice
 	adviseAt time.Duration
 	pingSeq  uint64
 	pingedAt time.Duration                // when the latest pings were sent
-	paths    map[[2]wire.NodeID]wire.Path // of a launcher: the kinds of links between hubs, as the first hub says
+	paths    map[[2]wire.NodeID]wire.Path // on a launcher: the kind of each link between hubs, as its first hub reports
 	requeued recent                       // pilots that were replaced because their jobs were started again
 }
 
@@ -59,7 +59,7 @@ func (r *router) init(now time.Duration) {
 	r.sub = routing.NewSubstitute(r.Config.ID, r.Config.Site)
 }
 
-// relayFrom lets the node relay from now on.
+// relayFrom makes the node a relay.
 func (r *router) relayFrom(now time.Duration) {
 	r.graph = routing.New(r.graphConfig(), now)
 	if r.relayState == nil {
@@ -101,8 +101,7 @@ func (r *router) isRelay(l *Link) bool {
 	return said
 }
 
-// serves reports whether a link leads to a pilot whose first hub is this node, by the
-// pilot's own word.
+// serves reports whether a link leads to a pilot that names this node as its first hub.
 func (r *router) serves(l *Link) bool {
 	return l.Peer.Role == wire.RolePilot && !l.Routed && len(l.hubs) > 0 && l.hubs[0] == r.Config.ID
 }
@@ -147,8 +146,8 @@ func (r *router) hasHub() bool {
 	})
 }
 
-// hubsChanged tells a pilot's substitute whether there is a hub, and a link that leaves
-// the site.
+// hubsChanged updates a pilot's substitute with whether the site has a hub, and whether the pilot has a
+// link that leaves the site.
 func (r *router) hubsChanged(now time.Duration) {
 	if r.sub == nil {
 		return
@@ -181,7 +180,7 @@ func (r *router) receive(now time.Duration, l *Link, m wire.Message) bool {
 	return true
 }
 
-// tick lets time pass.
+// tick performs the router's periodic work.
 func (r *router) tick(now time.Duration, cards *gossip.Sampler) {
 	if r.graph != nil && now >= r.graph.Next() {
 		r.graph.Tick(now)
@@ -210,7 +209,7 @@ func (r *router) next(now time.Duration) time.Duration {
 	return next
 }
 
-// absorbHubs does what the graph and the substitute want done.
+// absorbHubs carries out the effects of the graph and the substitute.
 func (n *Node) absorbHubs(now time.Duration) {
 	if n.routing.sub != nil {
 		fx := n.routing.sub.Ready()
@@ -247,8 +246,8 @@ func (n *Node) absorbHubs(now time.Duration) {
 	}
 }
 
-// greet lets a hub send a Hello to a launcher without a link, so that one is opened:
-// launchers are told of all peers.
+// greet sends a Hello from a hub to a launcher without a link, which opens one. The link is needed because
+// launchers must learn of all peers.
 func (r *router) greet(id wire.NodeID, role wire.Role) {
 	if r.Config.Role == wire.RoleHub && role == wire.RoleLauncher && r.Link(id) == nil {
 		r.Send(id, r.hello())
@@ -274,10 +273,10 @@ func (r *router) setServing(now time.Duration, serves bool) {
 	}
 }
 
-// dialled has the nodes to which a direct link was asked for lately.
+// dialled lists the nodes to which a direct link was requested recently.
 type dialled []dial
 
-// dial asks for a direct link to a node, unless it was dialled lately.
+// A dial records when a direct link to a node was requested.
 type dial struct {
 	id wire.NodeID
 	at time.Duration
@@ -297,7 +296,7 @@ func (d *dialled) has(now time.Duration, id wire.NodeID) bool {
 	return slices.ContainsFunc(*d, func(x dial) bool { return x.id == id })
 }
 
-// dial asks for a direct link, seldom for the same one.
+// dial requests a direct link to a node, unless one exists or was requested within dialEvery.
 func (r *router) dial(now time.Duration, to wire.Address) {
 	l := r.Link(to.ID)
 	if to.ID == r.Config.ID || l != nil && !l.Routed {
@@ -353,7 +352,7 @@ func (r *router) lookForLinks(now time.Duration, cards *gossip.Sampler) {
 				}
 			}
 		}
-		if len(r.locality.Hubs) < wire.MaxHubs { // with two, nobody needs to stand in
+		if len(r.locality.Hubs) < wire.MaxHubs { // a pilot with two hubs needs no substitute
 			for _, id := range r.sub.Wants() {
 				r.dial(now, wire.Address{ID: id, Hubs: r.locality.Hubs})
 			}
@@ -361,8 +360,7 @@ func (r *router) lookForLinks(now time.Duration, cards *gossip.Sampler) {
 	}
 }
 
-// advise tells the pilots of this hub which nodes to turn to when the hub is gone, if
-// that has changed.
+// advise sends this hub's pilots the nodes to use if the hub fails, when that advice has changed.
 func (r *router) advise() {
 	if r.Config.Role != wire.RoleHub {
 		return

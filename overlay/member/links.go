@@ -7,32 +7,31 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// linkTable has the open links of a node, and collects what the node wants done. All
-// parts share it.
+// A linkTable holds the open links of a node and collects its effects. All parts of a Node share it.
 type linkTable struct {
-	Config Config // but for Proof not to be changed
+	Config Config // read-only, except for Proof
 	fx     Effects
 	events []Event               // see Events
 	toSelf []wire.Message        // see ToSelf
 	list   []*Link               // sorted by identity
-	index  map[wire.NodeID]*Link // the same links; nil when there are few
+	index  map[wire.NodeID]*Link // the links by ID; nil when there are few
 
-	heardFrom     time.Duration // the latest sign of life of those that this node works for
-	heardLauncher time.Duration // the latest message of a launcher, over a link
-	abroad        time.Duration // the latest message from beyond a launcher's own machine
+	heardFrom     time.Duration // time of the latest sign of life from the nodes that this node works for
+	heardLauncher time.Duration // time of the latest message from a launcher over a link
+	abroad        time.Duration // on a launcher: time of the latest message from another machine
 }
 
-// Link is an open link to another node. It is for reading only.
+// A Link is an open link to another node. Callers must not modify it.
 type Link struct {
-	Peer       *wire.Peer    // replaced, never changed
-	hubs       []wire.NodeID // that relay to the peer, by its own word
+	Peer       *wire.Peer    // replaced, never modified
+	hubs       []wire.NodeID // hubs that relay to the peer, as the peer reports them
 	heard      time.Duration // when the latest message came, or the link was opened
 	testedAt   time.Duration // see test
 	allowance  Bucket
 	micros     uint32 // see rtt
 	distrusted uint32 // see signedBy
 	Met        bool   // the peer has answered our Hello
-	Routed     bool   // through hubs
+	Routed     bool   // the link goes through hubs
 	advised    bool
 	dead       bool   // the peer is a hub that was declared dead
 	reported   uint16 // reasons for which the peer was blamed
@@ -65,8 +64,7 @@ func (ls *linkTable) indexLink(l *Link) {
 	}
 }
 
-// Links returns all links, sorted by the identity of the other end. The list is not to
-// be changed.
+// Links returns all links, sorted by the peer's ID. The caller must not modify the list.
 func (ls *linkTable) Links() []*Link { return ls.list }
 
 // ToSelf returns the next message that this node has sent to itself.
@@ -90,9 +88,8 @@ func (ls *linkTable) Send(to wire.NodeID, m wire.Message) {
 	ls.fx.Sends = append(ls.fx.Sends, Send{To: to, Msg: m})
 }
 
-// LinkUp adds a link to a peer; routed means that it leads through hubs. Of the peer,
-// ID, Role and Site must be set and proven. The link replaces an older one to the same
-// node.
+// LinkUp adds a link to a peer, replacing any older link to it. Routed means that the link goes through
+// hubs. The peer's ID, Role and Site must be set and authenticated.
 func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
 	l := &Link{Peer: &p, heard: now, Routed: routed, allowance: NewBucket(pilotBurst, now)}
 	if i, found := slices.BinarySearchFunc(n.list, p.ID, byID); !found {
@@ -159,24 +156,24 @@ func (b *Bucket) Take(now time.Duration, rate, burst float32) bool {
 	return true
 }
 
-// How many datagrams a hub takes of a pilot, with or without a wrapping. A pilot
-// normally sends a few each second.
+// Rate limit for the datagrams that a hub accepts from a pilot, wrapped or not. A pilot normally sends a
+// few each second.
 const (
-	pilotRate  = 40 // a second
+	pilotRate  = 40 // per second
 	pilotBurst = 200
 )
 
 // The reasons for blaming a peer, see [Node.Blame].
 const (
 	reasonFlood  uint16 = 1 << iota
-	ReasonForged        // what only another node may say
+	ReasonForged        // a message that only another node may send
 	reasonBody
 	reasonProbes
 	reasonCards
 	ReasonClaim
 	ReasonMandate
 	ReasonTables
-	ReasonAdverts // too many of them
+	ReasonAdverts // too many adverts
 )
 
 // Blame reports that a peer breaks the rules, once for each link and reason.

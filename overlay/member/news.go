@@ -8,16 +8,16 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// change is a peer that came or went, to be told to others.
+// A change records that a peer joined or left, for reporting to other nodes.
 type change struct {
 	peer   wire.Peer
 	down   bool
 	why    wire.Reason
-	spread bool // to other hubs
+	spread bool // report the departure to other hubs
 	from   wire.NodeID
 }
 
-// note keeps a change for the next message. Pilots tell nobody.
+// note queues a change for the next message. Pilots report no changes.
 func (ps *peers) note(x change) {
 	if ps.Config.Role == wire.RolePilot {
 		return
@@ -25,8 +25,8 @@ func (ps *peers) note(x change) {
 	ps.changes = append(ps.changes, x)
 }
 
-// sendChanges tells launchers which peers came and went. Other hubs, and pilots that
-// manage a job, are told who is gone.
+// sendChanges reports to launchers which peers joined and left. Other hubs, and pilots that manage a job,
+// receive only the departures.
 func (n *Node) sendChanges() {
 	news := n.peers.changes[:min(len(n.peers.changes), maxChanges)]
 	n.peers.changes, n.peers.changesAt = n.peers.changes[len(news):], 0
@@ -70,8 +70,7 @@ func (n *Node) mayManage(l *Link) bool {
 	return false
 }
 
-// receive handles what a hub or launcher tells of other nodes. Only launchers keep all
-// of them.
+// receive handles a hub's or launcher's report about other nodes. Only launchers store all reported peers.
 func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, down []wire.NodeID, why []wire.Reason) {
 	for _, p := range up {
 		if ps.wasRequeued(p.ID) {
@@ -82,7 +81,7 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 		}
 		l := ps.Link(p.ID)
 		if l != nil && len(l.hubs) > 0 && !slices.Contains(l.hubs, from) {
-			continue // it says itself who serves it
+			continue // the peer's own list of hubs takes precedence
 		}
 		if ps.Config.Role == wire.RoleLauncher && (l == nil || l.Peer.Role == wire.RolePilot) {
 			ps.up(now, &p, from, from)
@@ -92,7 +91,7 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 			ps.routing.addLocation(wire.Address{ID: p.ID, Hubs: []wire.NodeID{from}})
 		}
 	}
-	// Those that are gone for the same reason are one change.
+	// Nodes that left for the same reason form one event.
 	var reasons []wire.Reason
 	gone := make(map[wire.Reason][]wire.NodeID)
 	for i, id := range down {
@@ -100,7 +99,7 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 			continue
 		}
 		if ps.known[id] == nil && ps.departed.has(id) {
-			continue // another one said so
+			continue // already reported by another node
 		}
 		if !ps.answersFor(from, id) {
 			continue
@@ -123,9 +122,9 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 	}
 }
 
-// answersFor reports whether a node is believed that another one is gone. A launcher is.
-// A hub is believed about the nodes of its site and those that it serves. Deaths that
-// others have seen come as signed notices.
+// answersFor reports whether node by is trusted to report that node id has left. A launcher always is. A
+// hub is trusted for the nodes of its site and those that it serves. Deaths that other nodes detect arrive
+// as signed notices instead.
 func (ps *peers) answersFor(by, id wire.NodeID) bool {
 	teller := ps.Link(by)
 	switch {
@@ -166,7 +165,7 @@ func (ps *peers) reached(l *Link) []wire.Peer {
 	return list
 }
 
-// withRTT adds the round-trip time to a peer that this node has a link to.
+// withRTT sets the round-trip time of a peer that this node has a link to.
 func (ps *peers) withRTT(p wire.Peer) wire.Peer {
 	if l := ps.Link(p.ID); l != nil {
 		p.RTT = l.micros

@@ -10,20 +10,20 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits of what a node knows, and how often it tells others.
+// Limits on a node's state, and the intervals of its messages.
 const (
 	maxKnown  = 64 << 10 // peers that a hub or launcher knows
-	maxDown   = 64       // nodes that are gone, in a Welcome
-	maxRecent = maxKnown // nodes that are remembered as gone: all may leave at once
+	maxDown   = 64       // departed nodes listed in a Welcome
+	maxRecent = maxKnown // departed nodes that are remembered; all known peers may leave at once
 
-	maxChanges = 4 * wire.MaxPeers // changes told at once
-	fewLinks   = 16                // with more there is an index
+	maxChanges = 4 * wire.MaxPeers // changes sent at once
+	fewLinks   = 16                // with more links than this, a map indexes them
 
-	changePause = 50 * time.Millisecond // to gather changes into one message
+	changePause = 50 * time.Millisecond // delay to combine changes into one message
 	retireEvery = 2 * time.Second
-	refreshEach = 15              // pings
-	helloEvery  = 2 * time.Second // until it is answered
-	pingEvery   = 3 * time.Second // and more often for a short lease
+	refreshEach = 15              // pings between repetitions of the list of peers
+	helloEvery  = 2 * time.Second // interval at which an unanswered Hello is repeated
+	pingEvery   = 3 * time.Second // maximum interval between pings; shorter for a short lease
 )
 
 // DefaultLease is the lease of a node whose Config names none.
@@ -31,50 +31,49 @@ const DefaultLease = 10 * time.Minute
 
 // Config describes a node.
 type Config struct {
-	ID       wire.NodeID // of this process: a restarted node has another one
+	ID       wire.NodeID // identifies this process; a restarted node gets a new ID
 	Site     string
-	Name     string     // the host's, for people
-	Offer    wire.Offer // without slots no workers
+	Name     string     // host name, for display
+	Offer    wire.Offer // a node without slots runs no workers
 	Platform string     // such as "linux/amd64"
 	Job      string     // the scheduler's job that the node runs in; Part and Start as in [wire.Peer]
 	Part     uint32
 	Start    uint32
 	Role     wire.Role
 
-	// Lease is how long a pilot or hub lives without a sign of life from those
-	// it works for: a launcher, directly or through hubs, or the primary of a
-	// job it has workers of. 0 means [DefaultLease].
+	// Lease is how long a pilot or hub keeps running without a sign of life from the nodes that it works
+	// for. These are a launcher, directly or through hubs, and the primary of any job for which it has
+	// workers. 0 means [DefaultLease].
 	Lease time.Duration
-	// Alone is how long workers of a pilot go on, and a launcher that hears nobody beyond its
-	// own machine takes itself for the one that is cut off. 0: a pilot goes by its jobs, and a
-	// launcher never does.
+	// Alone is how long a pilot's workers keep running without contact. On a launcher that hears no node
+	// beyond its own machine, it is how long the launcher assumes that it is itself cut off. If Alone is
+	// 0, a pilot uses the settings of its jobs, and a launcher never assumes that.
 	Alone time.Duration
 	// Near are the sites whose pilots run on this launcher's own machine. It
 	// watches them as a hub watches its pilots.
 	Near []string
 
-	// Sign signs bytes with the node's key, Verify checks the signatures of
-	// others, and Proof goes with the node's own signatures, for their check. A
-	// node without Sign takes no part in gossip, has no coordinate and believes
-	// what others pass on: that is for tests of single protocols.
+	// Sign signs bytes with the node's key, and Verify checks the signatures of other nodes. Proof is sent
+	// with the node's own signatures, so that others can verify them. A node without Sign does not gossip,
+	// has no coordinate and accepts forwarded messages unverified. That mode is for tests of single
+	// protocols.
 	Sign   func(signed []byte) []byte
 	Verify gossip.Verifier
 	Proof  []byte
-	// Epoch is what the clock of the session's CA shows, in seconds since 1970,
-	// when the clock of the node's methods shows 0.
+	// Epoch is the time of the session's CA, in seconds since 1970, at which the argument now of the
+	// node's methods is 0.
 	Epoch int64
 
-	// Seed keeps nodes from doing the same things at the same time. It is the
-	// only source of randomness: any number that others do not know.
+	// Seed staggers the timers of different nodes, and is the only source of randomness. It may be any
+	// number that other nodes do not know.
 	Seed uint64
 }
 
-// Send is a message for the transport. When there is no link to the node, the shell
-// opens one, direct or through hubs, and tells the Node of it; until then it may drop
-// messages for that node.
+// A Send is a message for the transport. If there is no link to the node, the shell opens one, directly or
+// through hubs, and reports it to the Node. Until then the shell may drop messages for that node.
 type Send struct {
 	To  wire.NodeID
-	Msg wire.Message // not to be changed: other Sends may share it
+	Msg wire.Message // must not be modified, because other Sends may share it
 }
 
 // Node is one member of the overlay. Each part uses the parts before it. Its methods
@@ -89,8 +88,8 @@ type Node struct {
 	Board       flood.Board // the adverts that are open
 
 	pingAt   time.Duration
-	helloAt  time.Duration         // 0: every Hello was answered
-	retireAt time.Duration         // 0: no node is asked to leave
+	helloAt  time.Duration         // when to repeat Hello; 0 if every Hello was answered
+	retireAt time.Duration         // when to repeat Retire; 0 if no node is being asked to leave
 	orders   map[string]siteOrders // by site; "" is all sites
 }
 
@@ -117,7 +116,7 @@ func New(cfg Config, now time.Duration) *Node {
 	return n
 }
 
-// Quiet returns for how long nothing was heard of those that this node works for.
+// Quiet returns the time since the last sign of life from the nodes that this node works for.
 func (n *Node) Quiet(now time.Duration) time.Duration {
 	if n.Config.Role == wire.RoleLauncher {
 		n.heardFrom = now
@@ -125,15 +124,14 @@ func (n *Node) Quiet(now time.Duration) time.Duration {
 	return min(now-n.heardFrom, wire.MaxTime)
 }
 
-// ExtendLease notes that somebody is alive now whom this node works for.
+// ExtendLease records a sign of life from a node that this node works for.
 func (n *Node) ExtendLease(now time.Duration) { n.heardFrom = now }
 
-// LauncherQuiet returns how long ago this node has heard a launcher itself, or
-// was started.
+// LauncherQuiet returns the time since this node last heard directly from a launcher, or since it started.
 func (ls *linkTable) LauncherQuiet(now time.Duration) time.Duration { return now - ls.heardLauncher }
 
-// LeaseEnds returns when the lease is over unless somebody is heard whom this node works
-// for.
+// LeaseEnds returns when the lease expires if there is no further sign of life from the nodes that this
+// node works for.
 func (n *Node) LeaseEnds() time.Duration { return n.heardFrom + n.Config.Lease }
 
 // Hubs returns the hubs that relay to this node, the best one first.
@@ -142,8 +140,8 @@ func (n *Node) Hubs() []wire.NodeID { return n.routing.locality.Hubs }
 // Relaying reports whether this node relays for others.
 func (n *Node) Relaying() bool { return n.routing.relaying() }
 
-// IsRelay reports whether the node at the other end of a link relays for others, so that
-// it may pass on what others have written.
+// IsRelay reports whether the peer of a link is a relay, and may therefore forward the messages of other
+// nodes.
 func (n *Node) IsRelay(l *Link) bool { return n.routing.isRelay(l) }
 
 // Serves reports whether a link leads to a pilot whose first hub is this node.
@@ -153,7 +151,7 @@ func (n *Node) Serves(l *Link) bool { return n.routing.serves(l) }
 // that it has measured.
 func (n *Node) HubLinks(hub wire.NodeID) []wire.HubLink { return n.routing.hubLinks(hub) }
 
-// AddLocation tells the transport which hubs relay to a node.
+// AddLocation passes the hubs that relay to a node to the transport.
 func (n *Node) AddLocation(at wire.Address) { n.routing.addLocation(at) }
 
 // HasOwnHub reports whether the node at the other end of a link gets flooded messages
@@ -164,22 +162,22 @@ func (n *Node) HasOwnHub(l *Link) bool { return n.peers.hasOwnHub(l) }
 // only messages of its own.
 func (n *Node) Flood(from wire.NodeID, m wire.Message) { n.peers.flood(from, m) }
 
-// Describe returns what is known of a node.
+// Describe returns the description of a node. For an unknown node, only the ID is set.
 func (n *Node) Describe(id wire.NodeID) wire.Peer { return n.peers.describe(id) }
 
-// WasRequeued reports whether a pilot has lost its place: its scheduler has started its
-// job again, elsewhere.
+// WasRequeued reports whether a pilot has been replaced, because its scheduler restarted its job
+// elsewhere.
 func (n *Node) WasRequeued(id wire.NodeID) bool { return n.peers.wasRequeued(id) }
 
 // Explore lets a hub measure how near other hubs are. Known has the hubs with their
 // coordinates.
 func (n *Node) Explore(now time.Duration, known *flood.Tables) { n.coordinates.explore(now, known) }
 
-// Place returns where the node is in the network; false when it does not know.
+// Place returns the node's network coordinate, or false if it has none yet.
 func (n *Node) Place() (wire.Coordinate, bool) { return n.coordinates.place() }
 
-// Peers returns the nodes known to be part of the session, other than this
-// one, by identity. A pilot knows those it has links to.
+// Peers returns the other known members of the session, sorted by ID. A pilot knows only the nodes that it
+// has links to.
 func (n *Node) Peers() []wire.Peer { return n.peers.peers() }
 
 // Effects is the work that a node asks of its shell. The shell handles the fields in the order of
@@ -216,15 +214,15 @@ type Effects struct {
 	Tokens [][]wire.Token
 }
 
-// Ready returns what is to be done since the last call of Ready.
+// Ready returns the effects that have accumulated since the last call of Ready.
 func (n *Node) Ready() Effects {
 	fx := n.fx
 	n.fx = Effects{}
 	return fx
 }
 
-// Tick lets time pass. It is wanted at [Node.Next]. Free is the number of free slots,
-// which the node tells others.
+// Tick performs the work that is due. Call it at [Node.Next]. Free is the number of free slots, which the
+// node publishes in its card.
 func (n *Node) Tick(now time.Duration, free int) {
 	n.tickGreetings(now)
 	n.watch.tick(now)
@@ -233,21 +231,20 @@ func (n *Node) Tick(now time.Duration, free int) {
 	n.coordinates.tick(now)
 }
 
-// Settle takes what the parts of the node want done after an input. It is to be called
-// after each one.
+// Settle collects the effects of the node's parts. Call it after each input.
 func (n *Node) Settle(now time.Duration) {
 	n.absorbHubs(now)
 	n.absorbWatch(now)
-	n.absorbHubs(now) // what it has done to the graph
+	n.absorbHubs(now) // absorbWatch may have changed the graph
 }
 
-// Next returns when Tick is wanted.
+// Next returns when Tick should be called.
 func (n *Node) Next(now time.Duration) time.Duration {
 	return min(n.nextGreeting(now), n.routing.next(now), n.watch.detector.Next(), n.cards.next(now), n.coordinates.next(now))
 }
 
-// Receive handles a message that came over a link. It returns false for what is left to
-// others: messages about jobs, and the adverts of a Welcome.
+// Receive handles a message that arrived over a link. It returns false if the caller must process the
+// message further: for messages about jobs, and for a Welcome with its adverts.
 func (n *Node) Receive(now time.Duration, l *Link, m wire.Message) bool {
 	l.heard = now
 	if n.Config.Role == wire.RoleLauncher && !slices.Contains(n.Config.Near, l.Peer.Site) {

@@ -8,29 +8,29 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Overview is the overlay as one node knows it, for people.
+// An Overview is one node's picture of the overlay, for display.
 type Overview struct {
-	Nodes []NodeView // by identity
-	Links []LinkView // by their ends
+	Nodes []NodeView // sorted by ID
+	Links []LinkView // sorted by the IDs of their ends
 }
 
 // NodeView is a node in an [Overview].
 type NodeView struct {
 	wire.Peer
-	Hubs  []wire.NodeID    // that relay to it, best first, as far as is known
-	Place *wire.Coordinate // nil: not known
-	Lost  bool             // it cannot be reached at present
+	Hubs  []wire.NodeID    // known hubs that relay to the node, best first
+	Place *wire.Coordinate // nil if unknown
+	Lost  bool             // the node is currently unreachable
 }
 
-// LinkView is a link between two nodes, as one of them has told: a launcher is
-// told by hubs of the links to their neighbours.
+// A LinkView is a link between two nodes, as one of them reported it. Hubs report the links to their
+// neighbours to the launcher.
 type LinkView struct {
-	A, B wire.NodeID // in the order of identities
+	A, B wire.NodeID // A is the lower ID
 	Path wire.Path
-	RTT  time.Duration // 0 is unknown
+	RTT  time.Duration // 0 if unknown
 }
 
-// maxPaths bounds what is remembered of how hubs are linked.
+// maxPaths limits the number of links between hubs whose kind is stored.
 const maxPaths = 4096
 
 // addPath remembers how a hub is linked to another.
@@ -45,8 +45,8 @@ func (ps *peers) addPath(from wire.NodeID, p wire.Peer) {
 	ps.routing.paths[ends] = p.Path
 }
 
-// Overview returns the overlay as this node knows it, itself included: on a
-// launcher all of it, where links of pilots are those to their hubs.
+// Overview returns this node's picture of the overlay, including the node itself. On a launcher it covers
+// the whole session, but shows only the links of pilots to their hubs.
 func (n *Node) Overview() Overview {
 	o := overviewer{n: n, seen: make(map[wire.NodeID]bool), at: make(map[[2]wire.NodeID]int)}
 	o.node(wire.Peer{ID: n.Config.ID, Role: n.Config.Role, Site: n.Config.Site, Name: n.Config.Name, Offer: n.Config.Offer, Platform: n.Config.Platform, Job: n.Config.Job, Part: n.Config.Part, Start: n.Config.Start}, n.routing.locality.Hubs, false)
@@ -80,7 +80,7 @@ type overviewer struct {
 	Overview
 	n    *Node
 	seen map[wire.NodeID]bool
-	at   map[[2]wire.NodeID]int // of the links
+	at   map[[2]wire.NodeID]int // index of each link in Links, by its ends
 }
 
 func (o *overviewer) node(p wire.Peer, hubs []wire.NodeID, lost bool) {
@@ -95,7 +95,7 @@ func (o *overviewer) node(p wire.Peer, hubs []wire.NodeID, lost bool) {
 	o.Nodes = append(o.Nodes, v)
 }
 
-// peer adds a known node, and its link to the hub that told of it.
+// peer adds a known node, and its link to the hub that reported it.
 func (o *overviewer) peer(p wire.Peer) {
 	var hubs []wire.NodeID
 	x := o.n.peers.known[p.ID]
@@ -129,7 +129,7 @@ func (o *overviewer) link(a, b wire.NodeID, path wire.Path, rtt time.Duration) {
 	l.Path, l.RTT = cmp.Or(l.Path, path), cmp.Or(l.RTT, rtt)
 }
 
-// View returns what gossip knows of other nodes.
+// View returns the entries of the gossip view.
 func (n *Node) View(now time.Duration) []wire.Entry {
 	if n.cards.sampler == nil {
 		return nil
@@ -137,13 +137,13 @@ func (n *Node) View(now time.Duration) []wire.Entry {
 	return n.cards.sampler.Peers(now)
 }
 
-// Stats are the sizes of what a node knows of the overlay.
+// Stats holds the sizes of a node's overlay state.
 type Stats struct {
 	Links  int
 	Peers  int
-	View   int    // peers that gossip knows of
-	Lost   uint64 // datagrams that went no further
-	Relays bool   // for others
+	View   int    // peers in the gossip view
+	Lost   uint64 // datagrams dropped because they could not be forwarded
+	Relays bool   // the node relays for others
 }
 
 func (n *Node) Stats() Stats {

@@ -8,10 +8,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// forever is when those are given up that others decide about.
+// forever is the timeout for lost peers whose death is decided elsewhere, by a failure detector.
 const forever = 2 * wire.MaxTime
 
-// peers has the nodes of the session that this node knows, and those that are gone.
+// peers holds the known members of the session, and the nodes that have left.
 type peers struct {
 	*linkTable
 	routing     *router
@@ -19,25 +19,24 @@ type peers struct {
 	coordinates *coordinates
 	watch       *watch
 
-	known     map[wire.NodeID]*peer // hubs and launchers only
+	known     map[wire.NodeID]*peer // nil on pilots
 	departed  recent                // nodes that are gone
 	changes   []change
-	changesAt time.Duration // 0: no news
-	lostAt    time.Duration // no later than the first peer's; 0: none
-	leaveAt   time.Duration // likewise
+	changesAt time.Duration // when to send the changes; 0 if there are none
+	lostAt    time.Duration // at or before the earliest lostAt of a peer; 0 if there is none
+	leaveAt   time.Duration // at or before the earliest leaveBy of a peer; 0 if there is none
 }
 
 type peer struct {
-	*wire.Peer               // replaced, never changed
-	via        wire.NodeID   // the hub that told of it; zero: a link
-	lostAt     time.Duration // when it counts as gone; 0: it can be reached
-	remains    bool          // it has told what it leaves behind
-	leaveBy    time.Duration // its scheduler has started its job again; 0: it has not
+	*wire.Peer               // replaced, never modified
+	via        wire.NodeID   // the hub that reported the peer; zero if it is known by a link
+	lostAt     time.Duration // when the unreachable peer counts as gone; 0 if it is reachable
+	remains    bool          // the peer has reported the files that it leaves behind
+	leaveBy    time.Duration // deadline for a pilot whose job was requeued; 0 if it was not
 }
 
-// lost notes that the nodes behind a link cannot be reached any more. The failure
-// detector says when they are dead. Those that it does not watch are given up after
-// their lease.
+// lost marks the nodes behind a link as unreachable. The failure detector decides when they are dead.
+// Nodes that it does not watch are removed when their lease expires.
 func (ps *peers) lost(now time.Duration, l *Link) {
 	for _, p := range ps.known {
 		wait := forever
@@ -73,13 +72,13 @@ func (ps *peers) linked(now time.Duration, l *Link) {
 	}
 }
 
-// Gone notes that the process of a node has ended for certain.
+// Gone records that the process of a node is known to have exited.
 func (n *Node) Gone(now time.Duration, id wire.NodeID, reason wire.Reason) {
 	n.watch.detector.Leave(now, id)
 	n.peers.down(now, []wire.NodeID{id}, id, reason, true)
 }
 
-// SitesBehind returns the sites of the pilots that a hub has told of, by name.
+// SitesBehind returns the sorted names of the sites whose pilots a hub has reported.
 func (n *Node) SitesBehind(hub wire.NodeID) (sites []string) {
 	for _, p := range n.peers.known {
 		if p.via == hub && p.Role == wire.RolePilot {
@@ -102,8 +101,7 @@ func (n *Node) Expect(now time.Duration, site string, within time.Duration) {
 	}
 }
 
-// peers returns the nodes known to be part of the session, other than this
-// one, by identity. A pilot knows those it has links to.
+// peers implements [Node.Peers].
 func (ps *peers) peers() []wire.Peer {
 	var list []wire.Peer
 	for _, p := range ps.known {
@@ -118,7 +116,7 @@ func (ps *peers) peers() []wire.Peer {
 	return list
 }
 
-// describe returns what is known of a node.
+// describe implements [Node.Describe].
 func (ps *peers) describe(id wire.NodeID) wire.Peer {
 	if p := ps.known[id]; p != nil {
 		return *p.Peer
@@ -148,7 +146,7 @@ func (ps *peers) up(now time.Duration, p *wire.Peer, via, from wire.NodeID) {
 		return
 	}
 	if via.IsZero() && !old.via.IsZero() && old.lostAt == 0 {
-		via = old.via // a link through its hub, which serves it
+		via = old.via // the link goes through the hub that serves the peer
 	}
 	again := old.lostAt != 0
 	changed := *old.Peer != *p
@@ -158,8 +156,8 @@ func (ps *peers) up(now time.Duration, p *wire.Peer, via, from wire.NodeID) {
 	}
 }
 
-// down removes nodes that are gone for good. Those that are given together are one
-// event. Spread means that this node tells other hubs of it.
+// down removes nodes that have left permanently, and reports them in one event. If spread is set, this
+// node also reports them to other hubs.
 func (ps *peers) down(now time.Duration, ids []wire.NodeID, from wire.NodeID, reason wire.Reason, spread bool) {
 	event := PeersDown{Reason: reason}
 	for _, id := range ids {
@@ -193,20 +191,20 @@ func (ps *peers) own(id wire.NodeID) bool {
 	return p != nil && p.via.IsZero() && p.lostAt == 0 && (l == nil || !l.Routed && (l.Peer.Role != wire.RolePilot || len(l.hubs) == 0 || ps.routing.serves(l)))
 }
 
-// awayMost is after which silence of all a launcher may be the one that is cut off, at most: its
-// lid was closed, or its network is gone.
+// awayMost is the longest total silence before a launcher assumes that it is itself cut off, for example
+// because the laptop's lid was closed or its network is down.
 const awayMost = 30 * time.Second
 
 func (c *Config) awayAfter() time.Duration { return min(awayMost, c.Lease*2/3) }
 
-// Away reports whether a launcher is cut off. Nobody is given up meanwhile.
+// Away reports whether this node is a launcher that is cut off. No peer is removed during that time.
 func (ls *linkTable) Away(now time.Duration) bool {
 	silence := now - ls.abroad
 	return ls.Config.Role == wire.RoleLauncher && ls.Config.Alone > ls.Config.Lease && silence >= ls.Config.awayAfter() && silence < ls.Config.Alone
 }
 
-// back notes that a launcher hears others. After it was away those that are lost have their
-// whole lease to be heard.
+// back records that a launcher has heard from another machine. If it was cut off, each lost peer gets a
+// full lease to reconnect.
 func (ps *peers) back(now time.Duration) {
 	if ps.Away(now) {
 		ps.watch.detector.Excuse(now)
@@ -219,9 +217,9 @@ func (ps *peers) back(now time.Duration) {
 	ps.abroad = now
 }
 
-// giveUp ends the wait for peers that did not come back in time. A launcher takes them
-// for gone and tells others of the pilots that only it knew. A hub just forgets them,
-// for it may be the one that was cut off.
+// giveUp removes the peers that did not reconnect in time. A launcher declares them gone, and reports to
+// other nodes the pilots that only it knew. A hub only forgets them, because it may itself have been cut
+// off.
 func (ps *peers) giveUp(now time.Duration) {
 	if ps.Away(now) {
 		ps.lostAt = now + ps.Config.awayAfter()
@@ -254,8 +252,8 @@ func (ps *peers) giveUp(now time.Duration) {
 	ps.down(now, others, ps.Config.ID, wire.Reason{Code: wire.ReasonUnreachable}, false)
 }
 
-// remains handles a node's message about what it could not remove from its host. The
-// node itself says so, or a hub that speaks for it. Hubs pass it on to launchers.
+// remains handles a report of files that a node could not remove from its host. The report comes from the
+// node itself, or from a hub that is responsible for it. Hubs forward it to launchers.
 func (ps *peers) remains(l *Link, m *wire.Remains) {
 	p := ps.known[m.Node]
 	if p == nil || p.remains || m.Node != l.Peer.ID && (ps.Config.Role != wire.RoleLauncher || !ps.answersFor(l.Peer.ID, m.Node)) {

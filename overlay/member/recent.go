@@ -6,15 +6,15 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// recent remembers the latest maxRecent nodes that something was true of, so that
-// messages about them do not circle for ever.
+// recent is a set that holds the last maxRecent nodes added. It keeps messages about those nodes from
+// circulating for ever.
 type recent struct {
-	set  map[wire.NodeID]uint64 // by when they were added
-	list []wire.NodeID          // a ring of those, and of some that were dropped
+	set  map[wire.NodeID]uint64 // the members, each with the value of n when it was added
+	list []wire.NodeID          // ring buffer of added nodes, including some that were dropped
 	n    uint64                 // nodes ever added
 }
 
-// add reports whether the node was not remembered.
+// add inserts a node and reports whether it was new.
 func (r *recent) add(id wire.NodeID) bool {
 	if _, ok := r.set[id]; ok {
 		return false
@@ -42,7 +42,7 @@ func (r *recent) has(id wire.NodeID) bool {
 
 func (r *recent) drop(id wire.NodeID) { delete(r.set, id) }
 
-// latest returns up to k of them, the latest last.
+// latest returns up to k of the most recently added nodes, the newest last.
 func (r *recent) latest(k int) []wire.NodeID {
 	var ids []wire.NodeID
 	for i := r.n; i > 0 && len(ids) < k && r.n-i < uint64(len(r.list)); i-- {

@@ -10,10 +10,10 @@ import (
 // saveTime is how long a requeued pilot has to deliver the files that its workers save.
 const saveTime = 30 * time.Second
 
-// replaceRequeued has an older pilot of the same scheduler's job leave. A scheduler that
-// starts a job again has given up the host it ran on: a pilot that cannot be reached is gone
-// at once, and any other after [saveTime]. Only a pilot of the same site can replace one, for the
-// site's scheduler gives the names.
+// replaceRequeued retires any older pilot of the same scheduler job as p. A scheduler that restarts a job
+// has released the job's previous host. The older pilot is removed at once if it is unreachable, and after
+// [saveTime] otherwise. Only a pilot of the same site can replace another, because job names are assigned
+// by the site's scheduler.
 func (ps *peers) replaceRequeued(now time.Duration, p *wire.Peer) {
 	if p.Job == "" || p.Role != wire.RolePilot {
 		return
@@ -35,7 +35,7 @@ func (ps *peers) replaceRequeued(now time.Duration, p *wire.Peer) {
 	}
 }
 
-// tickRequeued removes the replaced pilots whose time is over.
+// tickRequeued removes the replaced pilots whose deadline has passed.
 func (ps *peers) tickRequeued(now time.Duration) {
 	if ps.leaveAt == 0 || now < ps.leaveAt {
 		return
@@ -67,8 +67,8 @@ func (ps *peers) wasRequeued(id wire.NodeID) bool {
 	return ps.routing.relayState != nil && ps.routing.requeued.has(id)
 }
 
-// refuse reports whether the job of a pilot that says Hello runs again elsewhere. The
-// pilot is told to leave, and is no peer.
+// refuse reports whether a pilot that sent Hello has been replaced, because its job was restarted
+// elsewhere. Such a pilot is asked to leave and does not become a peer.
 func (ps *peers) refuse(l *Link) bool {
 	if !ps.wasRequeued(l.Peer.ID) {
 		return false

@@ -7,12 +7,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// siteOrders is what a launcher tells a site's nodes whenever they connect.
+// siteOrders holds the instructions that a launcher sends to a site's nodes whenever they connect.
 type siteOrders struct {
 	tokens   []wire.Token
-	admitted bool // tokens were set, perhaps to none
+	admitted bool // tokens has been set, possibly to an empty list
 	retired  bool
-	reason   wire.Reason // why they are to leave
+	reason   wire.Reason // why the nodes must leave
 }
 
 // order changes the orders of a site.
@@ -41,8 +41,8 @@ func (n *Node) sendTokens(hub wire.NodeID, site string) {
 	}
 }
 
-// Retire asks all nodes of a site to leave, now and whenever one connects; site "" means
-// all sites. Only a launcher can.
+// Retire asks all nodes of a site to leave, now and whenever one connects. An empty site means all sites.
+// Retire does nothing unless this node is a launcher.
 func (n *Node) Retire(now time.Duration, site string, reason wire.Reason) {
 	if n.Config.Role != wire.RoleLauncher {
 		return
@@ -55,8 +55,8 @@ func (n *Node) toRetire(site string) bool {
 	return n.orders[site].retired || n.orders[""].retired
 }
 
-// sendRetire asks the hubs of the sites to leave, which pass it on, and the pilots that
-// no hub of their own site serves.
+// sendRetire sends Retire to the hubs of the retired sites, which forward it, and to the pilots that no
+// hub of their own site serves.
 func (n *Node) sendRetire(now time.Duration) {
 	n.retireAt = 0
 	for _, p := range n.peers.peers() {
@@ -75,9 +75,9 @@ func (n *Node) sendRetire(now time.Duration) {
 	}
 }
 
-// test finds out whether a link through hubs still works: a hub on the way may be gone
-// long before the transport notices. A link whose other end does not answer is given up,
-// so that a new one takes the route that is known now.
+// test checks that a link through hubs still works, because a hub on the route may fail long before the
+// transport notices. If the peer does not answer, the link is dropped, so that a new one uses the current
+// route.
 func (n *Node) test(now time.Duration, l *Link) {
 	switch {
 	case now-l.testedAt < retireEvery:

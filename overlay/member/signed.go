@@ -6,14 +6,13 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// What comes over a link is the word of the node at its other end, which TLS has
-// proven. What others pass on is the word of the author that it names, when the
-// author has signed it.
+// A message that arrives over a link is attributed to the peer, which TLS has authenticated. A forwarded
+// message is attributed to the author that it names, if that author has signed it.
 
-// Signable is what an author signs.
+// A Signable is a message that its author can sign.
 type Signable interface{ AppendSigned([]byte) []byte }
 
-// Sign makes this node the author of a message.
+// Sign signs a message as this node, and stores the author's details in by.
 func (ls *linkTable) Sign(w Signable, by **wire.Author) {
 	if ls.Config.Sign == nil {
 		return
@@ -23,15 +22,14 @@ func (ls *linkTable) Sign(w Signable, by **wire.Author) {
 	a.Signature = ls.Config.Sign(w.AppendSigned(nil))
 }
 
-// SignedBy reports whether a node has signed what a link has brought. After something
-// forged nothing that is signed is taken from the link for the rest of a second of
-// this node's clock: so a peer that makes up signatures has one of them verified
-// each second, and one that behaves never brings any.
+// SignedBy reports whether node id has signed a message that arrived over l. After a forgery, all signed
+// messages from that link are rejected for the rest of the current second. A peer that forges signatures
+// therefore costs one failed verification each second. Honest peers never forward forgeries.
 func (ls *linkTable) SignedBy(now time.Duration, l *Link, id wire.NodeID, by *wire.Author, w Signable) bool {
 	if ls.Config.Sign == nil {
 		return true
 	}
-	second := uint32(now/time.Second) + 1 // 0 is none
+	second := uint32(now/time.Second) + 1 // add 1, because 0 means no forgery
 	if l.distrusted == second {
 		return false
 	}
@@ -46,8 +44,7 @@ func (ls *linkTable) SignedBy(now time.Duration, l *Link, id wire.NodeID, by *wi
 // Date returns the time of the session's CA, in seconds since 1970.
 func (ls *linkTable) Date(now time.Duration) int64 { return ls.Config.Epoch + int64(now/time.Second) }
 
-// RoleOf returns the role that the certificate of a node at the other end of a
-// link names, or this node's own.
+// RoleOf returns the certified role of a linked node, or of this node. It returns 0 for any other node.
 func (ls *linkTable) RoleOf(id wire.NodeID) wire.Role {
 	if id == ls.Config.ID {
 		return ls.Config.Role

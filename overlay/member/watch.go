@@ -9,15 +9,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// watch finds out which nodes have died. Hubs watch the pilots that they serve, and each
-// other. When a hub is not heard, its process may still live, cut off: it counts as gone
-// only after its lease, unless it is known to have ended.
+// watch detects which nodes have died. Hubs watch each other and the pilots that they serve. A silent hub
+// may only be cut off, so it counts as gone only after its lease, unless it is known to have exited.
 type watch struct {
 	*linkTable
 	routing *router
 
 	detector *liveness.Detector
-	redialAt time.Duration // of a pilot: when its hub may be called again
+	redialAt time.Duration // on a pilot: earliest time to reconnect to its hub
 }
 
 func (w *watch) init(now time.Duration) {
@@ -37,9 +36,8 @@ func (x *notary) Verify(from wire.NodeID, m *wire.Notice) bool {
 	return l != nil && (*linkTable)(x).SignedBy(l.heard, l, m.Origin, m.Author, m)
 }
 
-// watched reports whether this node watches the pilot at the other end of a link. A
-// launcher watches only pilots on its own machine: the link to any other one also ends
-// when a login does.
+// watched reports whether this node watches the pilot at the other end of a link. A launcher watches only
+// pilots on its own machine, because the link to any other pilot also closes when a login ends.
 func (w *watch) watched(l *Link) bool {
 	return w.routing.serves(l) && (w.Config.Role == wire.RoleHub || slices.Contains(w.Config.Near, l.Peer.Site))
 }
@@ -63,23 +61,23 @@ func (w *watch) linkDown(now time.Duration, l *Link) {
 	}
 	w.detector.LinkDown(now, l.Peer.ID)
 	if w.Config.Role == wire.RolePilot && l.Peer.Role != wire.RolePilot {
-		w.detector.Leave(now, l.Peer.ID) // others see to it
+		w.detector.Leave(now, l.Peer.ID) // hubs, not pilots, decide whether the node is dead
 	}
 }
 
-// pilot notes which hub watches a pilot.
+// pilot records which hub watches a pilot.
 func (w *watch) pilot(now time.Duration, l *Link) {
 	if w.Config.Role == wire.RolePilot || l.Peer.Role != wire.RolePilot || len(l.hubs) == 0 {
 		return
 	}
 	x := liveness.Member{ID: l.Peer.ID, Role: wire.RolePilot, Site: l.Peer.Site, Home: l.hubs[0]}
 	if w.routing.serves(l) && !w.watched(l) {
-		x.Home = wire.NodeID{} // nobody's
+		x.Home = wire.NodeID{} // no node watches this pilot
 	}
 	w.detector.Join(now, x)
 }
 
-// hub notes whether a hub can be reached.
+// hub records whether a hub is reachable.
 func (w *watch) hub(now time.Duration, p routing.Peer, reached bool) {
 	if reached {
 		w.detector.Join(now, liveness.Member{ID: p.ID, Role: p.Role, Site: p.Site})
@@ -116,11 +114,11 @@ func (w *watch) tick(now time.Duration) {
 	}
 }
 
-// hubSilence is how long a pilot hears nothing of its hub before it has the shell
-// connect again. A hub sends something every two seconds.
+// hubSilence is how long a pilot's hub may be silent before the pilot asks the shell to reconnect. A hub
+// sends a message every two seconds.
 const hubSilence = 4 * time.Second
 
-// absorbWatch does what the failure detector wants done.
+// absorbWatch carries out the effects of the failure detector.
 func (n *Node) absorbWatch(now time.Duration) {
 	fx := n.watch.detector.Ready()
 	for _, s := range fx.Sends {
@@ -175,8 +173,8 @@ func (r *router) setSuspected(now time.Duration, id wire.NodeID, yes bool) {
 	r.updateHubs()
 }
 
-// died handles deaths, which are one event. Every hub learns of them in the same way, so
-// that nobody needs to pass them on.
+// died handles a batch of deaths as one event. Every hub learns of them from its own failure detector, so
+// they need not be forwarded.
 func (ps *peers) died(now time.Duration, b liveness.Batch) {
 	var pilots []wire.NodeID
 	for _, id := range b.Nodes {
@@ -195,8 +193,8 @@ func (ps *peers) died(now time.Duration, b liveness.Batch) {
 	ps.down(now, pilots, ps.Config.ID, b.Reason, false)
 }
 
-// revive takes back the death of a hub that is heard again over its old link: it was cut
-// off for a while.
+// revive restores a hub that was declared dead, but is heard again over its old link. The hub was only cut
+// off.
 func (n *Node) revive(now time.Duration, l *Link) {
 	l.dead = false
 	n.watch.linkUp(now, l)
@@ -204,7 +202,7 @@ func (n *Node) revive(now time.Duration, l *Link) {
 	n.peers.linked(now, l)
 }
 
-// sooner returns the earlier of two times, of which 0 is none.
+// sooner returns the earlier of two times. A time of 0 means unset and is ignored.
 func sooner(a, b time.Duration) time.Duration {
 	if a == 0 || b != 0 && b < a {
 		return b

@@ -11,14 +11,13 @@ import (
 type Candidate struct {
 	ID   wire.NodeID
 	Site string
-	RTT  time.Duration // to it; 0 is unknown
+	RTT  time.Duration // round-trip time to the hub; 0 if unknown
 	Cuts []wire.NodeID // as in [wire.HubHint]
 }
 
-// Choose returns which hubs a node should hold links to, at most n, best
-// first. The first is one of the node's own site where there is one, then the
-// nearest; each further one is the next such that no single hub, once gone,
-// takes it and one chosen before along, when there is such a one.
+// Choose returns up to n hubs that a node should have links to, best first. It prefers hubs of the node's
+// own site, and then the nearest. Where possible, it picks each further hub so that no single hub's
+// failure cuts off both that hub and an earlier choice.
 func Choose(site string, candidates []Candidate, n int) []wire.NodeID {
 	var ids []wire.NodeID
 	var chosen []Candidate
@@ -39,7 +38,7 @@ func Choose(site string, candidates []Candidate, n int) []wire.NodeID {
 			}
 		}
 		if best == nil {
-			break // one was there twice
+			break // the remaining candidates are duplicates
 		}
 		chosen = append(chosen, *best)
 		ids = append(ids, best.ID)
@@ -47,8 +46,7 @@ func Choose(site string, candidates []Candidate, n int) []wire.NodeID {
 	return ids
 }
 
-// before reports whether a node of a site would rather have the one than the
-// other.
+// before reports whether a node of the given site prefers a to b.
 func before(site string, a, b *Candidate) bool {
 	switch {
 	case (a.Site == site) != (b.Site == site):
@@ -59,7 +57,7 @@ func before(site string, a, b *Candidate) bool {
 	return b.RTT == 0 || a.RTT != 0 && a.RTT < b.RTT
 }
 
-// common counts the hubs whose end takes both candidates along.
+// common counts the hubs whose failure would cut off both candidates.
 func common(a, b Candidate) int {
 	count := 0
 	for _, cut := range a.Cuts {
@@ -73,9 +71,8 @@ func common(a, b Candidate) int {
 	return count
 }
 
-// Advice returns what a hub tells its pilots for the day it is gone: the hubs
-// worth a link, those first that do not depend on it, and its deputies, see
-// [Deputies].
+// Advice returns the message that prepares a hub's pilots for its failure. It lists the deputies (see
+// [Deputies]) and other hubs to connect to. Hubs that do not depend on this one come first.
 func (g *Graph) Advice(deputies []wire.NodeID) *wire.Advice {
 	var list []Candidate
 	for _, v := range g.order {
@@ -105,15 +102,15 @@ func (g *Graph) Advice(deputies []wire.NodeID) *wire.Advice {
 	return m
 }
 
-// cuts returns, for each hub, the other nodes whose end would cut it off from
-// more than half of the rest, nearest first. These are articulation points (Tarjan, SIAM
-// J. Comput. 1972), found in one walk over the graph from this node on.
+// cuts returns, for each hub, the other nodes whose failure would cut it off from more than half of the
+// rest, nearest first. These are articulation points (Tarjan, SIAM J. Comput. 1972), found in one
+// depth-first search from this node.
 func (g *Graph) cuts() map[wire.NodeID][]wire.NodeID {
 	g.edges()
 	p := &g.scratch
 	size := len(g.order)
-	seen := make([]int, size) // order of the visit, from 1 on
-	low := make([]int, size)  // the earliest node that can be reached from below without the tree's own edge
+	seen := make([]int, size) // visit order, starting at 1
+	low := make([]int, size)  // earliest node reachable from the subtree without the edge to its parent
 	weight := make([]int, size)
 	parent := make([]int32, size)
 	var visited []int32
@@ -139,7 +136,7 @@ func (g *Graph) cuts() map[wire.NodeID][]wire.NodeID {
 	rest := len(visited) - 1
 	half := func(part int) bool { return 2*part > rest }
 
-	// above[c] says that the parent of c separates all below from the rest.
+	// above reports whether the parent of c separates the subtree of c from the rest.
 	above := func(c int32) bool { return parent[c] >= 0 && low[c] >= seen[parent[c]] }
 	cuts := make(map[wire.NodeID][]wire.NodeID)
 	for _, h := range visited {
@@ -156,7 +153,7 @@ func (g *Graph) cuts() map[wire.NodeID][]wire.NodeID {
 				add(parent[c])
 			}
 		}
-		// Those that separate most of the others from where this one is.
+		// Add the nodes that separate h from a subtree that holds most other nodes.
 		for _, c := range visited {
 			if above(c) && !under[c] && parent[c] != h && half(weight[c]) {
 				add(parent[c])

@@ -6,29 +6,27 @@ import (
 	"time"
 )
 
-// End is what one end of a hole punch tells the other
-// about itself. Everything in it is the end's own word: who dials by it checks
-// first where it leads.
+// An End is the description that one end of a hole punch sends to the other. Its content is unverified, so
+// the caller must check each address before dialling it.
 type End struct {
-	// Local are the addresses of its interfaces, each with its network.
+	// Local lists the addresses of the end's interfaces, each with its network prefix.
 	Local []netip.Prefix
-	// Port is the local port that it listens on, if it does, and dials from
-	// where that matters.
+	// Port is the local port that the end listens on, if it listens. Bound calls also dial from it.
 	Port uint16
-	// Observed is how others see that port: one endpoint of each one asked, no
-	// two the same. None: nobody could be asked.
+	// Observed lists the distinct addresses at which other nodes see Port, one for each node asked. It is
+	// empty if no node could be asked.
 	Observed []netip.AddrPort
-	// Listens says that it takes calls on Port while the punch lasts.
+	// Listens reports whether the end accepts connections on Port during the punch.
 	Listens bool
 }
 
-// Method tells how two ends got a direct connection.
+// A Method is the way in which two ends got a direct connection.
 type Method uint8
 
 const (
-	Direct       Method = 1 // the end that asked has called
-	Reverse      Method = 2 // the other end has called
-	Simultaneous Method = 3 // both have called from the ports that the other end called
+	Direct       Method = 1 // the requesting end dialled
+	Reverse      Method = 2 // the other end dialled
+	Simultaneous Method = 3 // both ends dialled, each from the port that the other dialled
 )
 
 func (m Method) String() string {
@@ -43,36 +41,37 @@ func (m Method) String() string {
 	return "invalid"
 }
 
-// Call is one thing that an end does in a punch: dial an address.
+// A Call is one dial attempt of an end during a punch.
 type Call struct {
 	To    netip.AddrPort
-	After time.Duration // since the moment that both ends have agreed on
+	After time.Duration // delay from the start time that both ends have agreed on
 	By    Method
-	// Bound says that it dials from End.Port, and again when it is refused:
-	// the first calls may come before the other end's filter is open.
+	// Bound means that the end dials from End.Port, and retries if it is refused. The first attempts may
+	// arrive before the other end's firewall is open.
 	Bound bool
 }
 
-// How calls follow each other: a stage begins when the one before has had the
-// time to succeed, and the ones before go on.
+// Timing and limits of the stages of a punch. A stage starts when the previous one has had time to
+// succeed. Earlier stages continue meanwhile.
 const (
-	lanLead      = 100 * time.Millisecond // before the internet is tried
-	publicLead   = 300 * time.Millisecond // before the other end calls
-	reverseLead  = 400 * time.Millisecond // before both do
+	lanLead      = 100 * time.Millisecond // delay before public addresses are tried
+	publicLead   = 300 * time.Millisecond // delay before the other end dials
+	reverseLead  = 400 * time.Millisecond // delay before both ends dial at once
 	maxStage     = 6                      // calls of one end in one stage
-	maxEndpoints = 3                      // observed endpoints that show how a translator maps
+	maxEndpoints = 3                      // observed endpoints used to determine a NAT's mapping
 )
 
-// Calls says what the end that asked for a direct connection dials, and what
-// the other end does, in the order of time. Both compute it from the same two
-// descriptions. sameSite says that both belong to one site.
+// Calls returns the dial attempts of the end that requested a direct connection and those of the other
+// end, in chronological order. Both ends compute them from the same two descriptions. sameSite indicates
+// that both belong to one site.
 //
-// The order is: addresses of a network that both are in, public addresses, the
-// same from the other end, and both at once. Private addresses are only called
-// within a network or site, or behind the same translator: elsewhere they are
-// other hosts' addresses. An end whose translator shows each host a port of its own
-// cannot be called, but it can call; then the other end's calls only open its own
-// filter. Two such ends have no way but the routed one.
+// The stages are: addresses in a network that both ends share, public addresses, the same in the reverse
+// direction, and both ends at once. Private addresses are dialled only within a network or site, or behind
+// the same NAT, because elsewhere they belong to other hosts.
+//
+// An end whose NAT uses a different port for each destination cannot be dialled, but it can dial. The
+// other end's calls then only open that other end's firewall. Two ends behind such NATs can communicate
+// only through hubs.
 func Calls(asker, other End, sameSite bool) (asks, answers []Call) {
 	a, b := asker.view(), other.view()
 	near := sameSite || a.behindSame(b)
@@ -98,13 +97,13 @@ func Calls(asker, other End, sameSite bool) (asks, answers []Call) {
 	return asks, answers
 }
 
-// view is an end with what follows from its description.
+// A view is an End with the properties derived from its description.
 type view struct {
 	End
-	public    []netip.AddrPort // its own public addresses
+	public    []netip.AddrPort // the end's own public addresses
 	private   []netip.AddrPort
-	outer     []netip.AddrPort // observed, and none of its own: a translator's
-	dependent bool             // the translator shows each host another port
+	outer     []netip.AddrPort // observed addresses that are not the end's own, and so belong to a NAT
+	dependent bool             // the NAT uses a different port for each destination
 }
 
 func (e End) view() view {
@@ -123,7 +122,7 @@ func (e End) view() view {
 			continue
 		}
 		if !isPublic(o.Addr()) {
-			continue // seen by a neighbour on the inside
+			continue // observed by a neighbour inside the private network
 		}
 		if port, ok := ports[o.Addr()]; ok && port != o.Port() {
 			v.dependent = true
@@ -140,20 +139,18 @@ func isPublic(a netip.Addr) bool {
 	return a.IsGlobalUnicast() && !a.IsPrivate() && !sharedSpace.Contains(a)
 }
 
-// sharedSpace is what providers number their customers with behind their own
-// translators (RFC 6598).
+// sharedSpace is the address range for customers behind a carrier-grade NAT (RFC 6598).
 var sharedSpace = netip.PrefixFrom(netip.AddrFrom4([4]byte{100, 64}), 10)
 
-// behindSame reports whether both ends are seen with the same address, that of
-// a translator.
+// behindSame reports whether both ends are observed at the same NAT address.
 func (v view) behindSame(w view) bool {
 	return slices.ContainsFunc(v.outer, func(o netip.AddrPort) bool {
 		return slices.ContainsFunc(w.outer, func(p netip.AddrPort) bool { return o.Addr() == p.Addr() })
 	})
 }
 
-// callable returns where an end can be called from another one: within a
-// network of both, and outside.
+// callable returns the addresses at which from can dial v: those within a shared network, and those
+// outside it.
 func (v view) callable(from view, near bool) (within, outside []netip.AddrPort) {
 	if !v.Listens {
 		return nil, nil
@@ -182,18 +179,18 @@ func (v view) in(p netip.Prefix) bool {
 	})
 }
 
-// punch returns whom both ends call at once, if that can work: the other
-// end's translator, or its public address if a firewall stands before it.
+// punch returns the addresses that the two ends dial simultaneously, and whether that can work. Each dials
+// the other's NAT, or its public address if it is only behind a firewall.
 func punch(a, b view) (there, back []netip.AddrPort, ok bool) {
 	if a.dependent && b.dependent {
 		return nil, nil, false
 	}
 	there, back = b.outside(), a.outside()
 	if len(there) == 0 || len(back) == 0 {
-		return nil, nil, false // one of them is not to be seen from outside
+		return nil, nil, false // one end has no address that is visible from outside
 	}
-	// Where one translator's port is not to be known, the other end has to
-	// take the call on a listening socket: what it dials is answered by nobody.
+	// If one NAT's port is unpredictable, the other end must accept the connection on a listening socket,
+	// because its own dial is never answered.
 	if a.dependent && !b.Listens || b.dependent && !a.Listens {
 		return nil, nil, false
 	}

@@ -8,14 +8,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits of a conversation with one neighbour.
+// Limits of the exchange with one neighbour.
 const (
-	meet      = time.Second            // to hear what a new neighbour has, before all is sent
-	rest      = 100 * time.Millisecond // after a message, to gather what goes into the next one
-	window    = 4 * wire.MaxStates     // statements that are sent and not acknowledged
-	forgeries = 8                      // before a neighbour is not listened to
-	shun      = 30 * time.Second       // for this time
-	maxSeq    = 1 << 61                // of a statement that is believed; there are greater ones on the wire
+	meet      = time.Second            // wait for a new neighbour's list of statements before sending all
+	rest      = 100 * time.Millisecond // pause after a message, to batch the next one
+	window    = 4 * wire.MaxStates     // maximum number of unacknowledged statements
+	forgeries = 8                      // forgeries after which a neighbour is ignored
+	shun      = 30 * time.Second       // how long such a neighbour is ignored
+	maxSeq    = 1 << 61                // limit on accepted sequence numbers; the wire format allows higher ones
 )
 
 // resendBackoff paces the retransmission of unacknowledged link states.
@@ -24,43 +24,42 @@ var resendBackoff = backoff.Policy{First: time.Second, Max: 8 * time.Second}
 // neighbour is the other end of a link.
 type neighbour struct {
 	Peer
-	relays bool // it is a vertex; a pilot is once it says so
+	relays bool // the neighbour is a vertex; a pilot becomes one when it declares links
 
-	rtt      uint32 // microseconds, 0: unknown
+	rtt      uint32 // in microseconds; 0 if unknown
 	samples  [4]uint32
 	declared uint32
 
 	*talk // nil for a pilot that has made no statement
 }
 
-// talk is the conversation with a neighbour about statements.
+// talk is the state of the exchange of statements with a neighbour.
 type talk struct {
-	met     bool // it has said what it has
+	met     bool // the neighbour has listed its statements
 	metAt   time.Duration
-	has     map[wire.NodeID]uint64 // until it is met
-	pending map[wire.NodeID]sent   // what it may lack
-	queue   []wire.NodeID          // of pending, in order; some may not be there any more
-	flying  int                    // of pending, sent and not acknowledged
+	has     map[wire.NodeID]uint64 // the neighbour's sequence numbers by origin; used until met is set
+	pending map[wire.NodeID]sent   // statements that the neighbour may lack
+	queue   []wire.NodeID          // keys of pending in order; may include removed keys
+	flying  int                    // number of pending statements that are sent but not acknowledged
 	acks    []wire.Held
 	ready   bool          // there may be something to send
-	wakeAt  time.Duration // there will be; 0: never
-	stirred bool          // it is in Graph.stirred
-	restTo  time.Duration // when there may be another message
+	wakeAt  time.Duration // when something is next due to be sent; 0 means never
+	stirred bool          // the neighbour is in Graph.stirred
+	restTo  time.Duration // earliest time for the next message
 	forged  int
 	shunned time.Duration
 }
 
 type sent struct {
-	seq   uint64 // 0: not sent yet
+	seq   uint64 // 0 if not sent yet
 	at    time.Duration
 	tries int
 }
 
-// due returns when it is to be sent again.
+// due returns when the statement should be sent again.
 func (p sent) due() time.Duration { return p.at + resendBackoff.Delay(p.tries-1) }
 
-// sample takes a round-trip time in microseconds and reports whether the link
-// should be declared anew.
+// sample records a round-trip time in microseconds, and reports whether the link should be declared again.
 func (n *neighbour) sample(rtt uint32) bool {
 	copy(n.samples[1:], n.samples[:])
 	n.samples[0] = rtt
@@ -82,8 +81,8 @@ func (n *neighbour) cost() uint32 {
 	return n.rtt
 }
 
-// Receive takes a message from a neighbour. It reports false for messages that
-// are another's.
+// Receive handles a message from a neighbour. It returns false if the message does not belong to this
+// protocol.
 func (g *Graph) Receive(now time.Duration, from wire.NodeID, m wire.Message) bool {
 	n := g.neighbours[from]
 	switch m := m.(type) {
@@ -97,7 +96,7 @@ func (g *Graph) Receive(now time.Duration, from wire.NodeID, m wire.Message) boo
 				g.take(now, n, s)
 			}
 			if waiting && !n.met {
-				g.know(n) // what it has was said before, and got lost
+				g.know(n) // the neighbour's list of statements was sent earlier and got lost
 			}
 		}
 	case *wire.LinksHeld:
@@ -113,7 +112,7 @@ func (g *Graph) Receive(now time.Duration, from wire.NodeID, m wire.Message) boo
 	return true
 }
 
-// take takes a statement that a neighbour passes on.
+// take handles a statement that a neighbour has forwarded.
 func (g *Graph) take(now time.Duration, n *neighbour, s *wire.LinkState) {
 	if s.Origin == g.cfg.ID {
 		g.defend(now, n, s)
@@ -123,9 +122,9 @@ func (g *Graph) take(now time.Duration, n *neighbour, s *wire.LinkState) {
 	if v != nil && v.state != nil && v.state.Seq >= s.Seq {
 		g.stats.Old++
 		if v.state.Seq > s.Seq {
-			g.offer(n, v) // it should know better
+			g.offer(n, v) // the neighbour's copy is out of date
 		} else if g.acknowledged(n, v, s.Seq) {
-			return // the two have met on their way, and n knows as well
+			return // the two copies crossed, so no acknowledgement is needed
 		}
 		g.confirm(n, wire.Held{Origin: s.Origin, Seq: v.state.Seq})
 		return
@@ -138,7 +137,7 @@ func (g *Graph) take(now time.Duration, n *neighbour, s *wire.LinkState) {
 		return
 	}
 	if !g.room(now, n, v, s) {
-		g.stats.Limited++ // it is not acknowledged, so it will come again
+		g.stats.Limited++ // not acknowledged, so the neighbour will resend it
 		return
 	}
 	if g.cfg.Verify != nil && !g.cfg.Verify(s) {
@@ -162,8 +161,8 @@ func (g *Graph) take(now time.Duration, n *neighbour, s *wire.LinkState) {
 	g.spread(v, n)
 }
 
-// room reports whether a statement may be taken: its origin does not speak too
-// often, and there is a place for it.
+// room reports whether a statement may be accepted: its origin is within its rate limit, and the graph has
+// room for it.
 func (g *Graph) room(now time.Duration, n *neighbour, v *vertex, s *wire.LinkState) bool {
 	if v != nil {
 		ok, _ := v.hear.take(now, hearBurst, hearEvery)
@@ -193,8 +192,8 @@ func (g *Graph) forgery(now time.Duration, n *neighbour) {
 	}
 }
 
-// defend answers words that others put into this node's mouth, by a statement
-// with a greater number.
+// defend handles a statement that names this node as its origin. If statements are unsigned, it overrides
+// a forged one by issuing a statement with a higher sequence number.
 func (g *Graph) defend(now time.Duration, n *neighbour, s *wire.LinkState) {
 	own := g.self.state
 	switch {
@@ -245,15 +244,15 @@ func (g *Graph) offer(n *neighbour, v *vertex) {
 	g.stir(n)
 }
 
-// acknowledged notes that a neighbour has a statement, and reports whether it
-// was on its way there.
+// acknowledged records that a neighbour has a statement, and reports whether this node had already sent
+// that statement to it.
 func (g *Graph) acknowledged(n *neighbour, v *vertex, seq uint64) bool {
 	if !n.met && n.has != nil {
 		n.has[v.ID] = max(n.has[v.ID], seq)
 	}
 	p, found := n.pending[v.ID]
 	if !found || seq < max(p.seq, v.state.Seq) {
-		return false // or what it has is older than what it will be sent
+		return false // nothing is pending, or the neighbour's copy is older than the pending one
 	}
 	delete(n.pending, v.ID)
 	if len(n.pending) == 0 {
@@ -269,19 +268,19 @@ func (g *Graph) acknowledged(n *neighbour, v *vertex, seq uint64) bool {
 	return true
 }
 
-// confirm lets a neighbour know what this node has.
+// confirm queues an acknowledgement for a neighbour.
 func (g *Graph) confirm(n *neighbour, h wire.Held) {
 	n.acks = append(n.acks, h)
 	g.rouse(n)
 }
 
-// stir notes that there may be something to send to a neighbour.
+// stir records that there may be something to send to a neighbour.
 func (g *Graph) stir(n *neighbour) {
 	n.ready = true
 	g.rouse(n)
 }
 
-// rouse has a neighbour looked at when the call ends.
+// rouse schedules a neighbour to be flushed at the end of the current call.
 func (g *Graph) rouse(n *neighbour) {
 	if !n.stirred {
 		n.stirred = true
@@ -289,7 +288,7 @@ func (g *Graph) rouse(n *neighbour) {
 	}
 }
 
-// tellHeld tells a new neighbour what this node has.
+// tellHeld sends a new neighbour the list of statements that this node has.
 func (g *Graph) tellHeld(n *neighbour) {
 	m := new(wire.LinksHeld)
 	for _, v := range g.order {
@@ -309,7 +308,7 @@ func (g *Graph) tellHeld(n *neighbour) {
 	n.has = make(map[wire.NodeID]uint64)
 }
 
-// held takes what a neighbour says it has.
+// held handles a neighbour's list of the statements that it has.
 func (g *Graph) held(n *neighbour, m *wire.LinksHeld) {
 	for _, h := range m.Held {
 		if v := g.vertices[h.Origin]; v != nil && v.state != nil {
@@ -321,7 +320,7 @@ func (g *Graph) held(n *neighbour, m *wire.LinksHeld) {
 	}
 }
 
-// know ends the meeting with a neighbour: what it has not named it is sent.
+// know ends the initial exchange with a neighbour, and queues the statements that it has not listed.
 func (g *Graph) know(n *neighbour) {
 	n.met = true
 	g.stir(n)
@@ -333,8 +332,8 @@ func (g *Graph) know(n *neighbour) {
 	n.has = nil
 }
 
-// flush sends a neighbour what is due, the first at once and what follows
-// together, and notes when something will be.
+// flush sends a neighbour the messages that are due, and records when more will be. The first message goes
+// out at once, and later ones are batched.
 func (g *Graph) flush(now time.Duration, n *neighbour) {
 	if due := n.ready || len(n.acks) > 0 || n.wakeAt != 0 && now >= n.wakeAt; !due {
 		return
@@ -383,7 +382,7 @@ func (g *Graph) sendDue(now time.Duration, n *neighbour) {
 		}
 		switch {
 		case p.seq == 0 && n.flying >= window:
-			return false // an acknowledgement makes room
+			return false // the window is full until an acknowledgement arrives
 		case p.seq != 0 && now < p.due():
 			n.wake(p.due())
 			return false

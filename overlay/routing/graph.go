@@ -16,16 +16,16 @@ const (
 	Forget      = 10 * time.Minute // how long a node that cannot be reached is remembered
 )
 
-// Times of a graph.
+// Delays and rate limits of a graph.
 const (
-	gather     = 200 * time.Millisecond // to say several new links at once
-	unhurried  = 5 * time.Second        // to say a link to a node that can be reached already: its round-trip time is known by then
-	firstRTT   = 2 * time.Second        // to say those whose round-trip times have just become known
-	rttEvery   = 20 * time.Second       // between statements that only better a round-trip time
-	sayBurst   = 8                      // own statements at once
-	sayEvery   = 2 * time.Second        // and one more in this time
-	hearBurst  = 2 * sayBurst           // statements of one origin that are taken at once
-	hearEvery  = sayEvery / 2           // and one more in this time
+	gather     = 200 * time.Millisecond // delay to declare several new links together
+	unhurried  = 5 * time.Second        // delay to declare a link to a node that is already reachable, so that its round-trip time is known by then
+	firstRTT   = 2 * time.Second        // delay to declare a link's first round-trip time
+	rttEvery   = 20 * time.Second       // delay for a statement that only updates a round-trip time
+	sayBurst   = 8                      // burst size for this node's statements
+	sayEvery   = 2 * time.Second        // time to regain one statement of sayBurst
+	hearBurst  = 2 * sayBurst           // burst size for accepting one origin's statements
+	hearEvery  = sayEvery / 2           // time to regain one statement of hearBurst
 	forgetEach = time.Minute
 )
 
@@ -34,10 +34,10 @@ var routeBackoff = backoff.Policy{First: 50 * time.Millisecond, Max: time.Second
 
 // Costs of a route, in microseconds.
 const (
-	unknownRTT   = 50_000     // a link that nobody has measured
-	crossing     = 250        // each link, besides its round-trip time
-	lastResort   = 10_000_000 // across a launcher: a laptop behind a slow line
-	maxRTTChange = 4          // a round-trip time is declared anew when it changes by one part in this
+	unknownRTT   = 50_000     // assumed for a link that has not been measured
+	crossing     = 250        // added to each link's round-trip time
+	lastResort   = 10_000_000 // added for crossing a launcher, which may be a laptop on a slow line
+	maxRTTChange = 4          // a round-trip time is declared again when it changes by 1/maxRTTChange
 )
 
 // Peer is a node that relays, or has a link to one.
@@ -47,16 +47,15 @@ type Peer struct {
 	Site string
 }
 
-// Config describes a node's part in the graph.
+// Config configures a [Graph].
 type Config struct {
 	Peer // the node itself
-	// Sign fills in the Proof and Signature of an own statement; nil leaves
-	// them empty.
+	// Sign fills in the Proof and Signature of this node's statement. If Sign is nil, they are left empty.
 	Sign func(*wire.LinkState)
-	// Verify reports whether a statement is its origin's own, and the origin
-	// a member of the session in the role and site it says. nil believes those who pass statements on. It
-	// is called at most once for each statement taken, after all limits, and
-	// must not keep it.
+	// Verify reports whether a statement was signed by its origin, and whether the origin is a member of
+	// the session with the stated role and site. If Verify is nil, forwarded statements are accepted
+	// unverified. It is called at most once for each accepted statement, after all limits are checked, and
+	// must not retain the statement.
 	Verify func(*wire.LinkState) bool
 }
 
@@ -66,23 +65,23 @@ type Send struct {
 	Msg wire.Message
 }
 
-// Effects are what a Graph wants done, and told.
+// Effects are the messages to send and the changes that a Graph reports.
 type Effects struct {
 	Sends []Send
 	// Routes is nil unless a route has changed. It maps each reachable node to the hubs to cross
 	// after this one, with that node last. Neither the map nor its slices are modified later.
 	Routes map[wire.NodeID][]wire.NodeID
-	Up     []Peer // nodes that can be reached since
-	Down   []Peer // and that cannot; they may be alive
+	Up     []Peer // nodes that have become reachable
+	Down   []Peer // nodes that have become unreachable; they may still be alive
 }
 
-// Stats count what happened since the start.
+// Stats holds counters since the Graph was created.
 type Stats struct {
-	Said     uint64 // own statements
-	Taken    uint64 // of others, newer than what was known
-	Old      uint64 // that were not newer
-	Limited  uint64 // that came too fast, or from too many nodes
-	Forged   uint64 // that were not their origin's, or for the neighbour to tell
+	Said     uint64 // statements that this node issued
+	Taken    uint64 // received statements that were new
+	Old      uint64 // received statements that were not new
+	Limited  uint64 // statements dropped by the rate limit or the limits on nodes
+	Forged   uint64 // statements that were forged, or that the neighbour may not forward
 	Computed uint64 // how often all routes were computed
 }
 
@@ -95,33 +94,33 @@ type Graph struct {
 	next  time.Duration
 
 	vertices map[wire.NodeID]*vertex
-	order    []*vertex // by identity
+	order    []*vertex // sorted by ID
 	self     *vertex
 	closed   bool
 	say      bucket
-	sayAt    time.Duration // when the own statement is due; 0: it is said
+	sayAt    time.Duration // when this node's next statement is due; 0 if none is
 	forgetAt time.Duration
 
 	neighbours map[wire.NodeID]*neighbour
-	ring       []*neighbour // by identity
-	stirred    []*neighbour // those with something to do, now or at a time
+	ring       []*neighbour // sorted by ID
+	stirred    []*neighbour // neighbours with messages to send, now or later
 
-	dirty   bool // routes are to be computed
+	dirty   bool // routes must be recomputed
 	pathAt  time.Duration
 	pause   time.Duration
 	routes  map[wire.NodeID][]wire.NodeID
 	scratch paths
 }
 
-// vertex is what is known of a node.
+// A vertex is the graph's state for one node.
 type vertex struct {
 	Peer
-	state   *wire.LinkState // the newest; nil for a neighbour that has said nothing
+	state   *wire.LinkState // the newest statement; nil for a neighbour that has issued none
 	hear    bucket
-	index   int // in Graph.order
+	index   int // position in Graph.order
 	route   []wire.NodeID
 	rtt     time.Duration
-	reached time.Duration // when it last could be reached, or was first heard of
+	reached time.Duration // when the node was last reachable, or first became known
 }
 
 // New returns the graph of a node that knows no other.
@@ -154,7 +153,7 @@ func (g *Graph) vertex(p Peer, now time.Duration) *vertex {
 	return v
 }
 
-// forget removes the nodes that nobody has reached for long.
+// forget removes the nodes that have been unreachable for [Forget].
 func (g *Graph) forget(now time.Duration) {
 	g.order = slices.DeleteFunc(g.order, func(v *vertex) bool {
 		if v == g.self || v.route != nil || g.neighbours[v.ID] != nil || now-v.reached < Forget {
@@ -168,9 +167,8 @@ func (g *Graph) forget(now time.Duration) {
 	}
 }
 
-// LinkUp tells of a link to a hub, a launcher or a pilot. What is said of the
-// peer must be proven. A second LinkUp without a LinkDown means that an older
-// link was replaced.
+// LinkUp records a link to a hub, a launcher or a pilot. The caller must have authenticated the peer's
+// details. A second LinkUp without a LinkDown means that an older link was replaced.
 func (g *Graph) LinkUp(now time.Duration, p Peer) {
 	if p.ID == g.cfg.ID || p.ID.IsZero() {
 		return
@@ -187,7 +185,7 @@ func (g *Graph) LinkUp(now time.Duration, p Peer) {
 		g.ring = slices.Insert(g.ring, i, n)
 	}
 	if v := g.vertices[p.ID]; v != nil && v.state != nil && len(v.state.Links) > 0 {
-		n.relays = true // a pilot that has said so before
+		n.relays = true // a pilot that has declared links before
 	}
 	if n.relays {
 		n.talk = new(talk)
@@ -196,11 +194,11 @@ func (g *Graph) LinkUp(now time.Duration, p Peer) {
 	g.settle(now)
 }
 
-// greet begins the conversation with a neighbour that relays.
+// greet starts the exchange of statements with a neighbour that relays.
 func (g *Graph) greet(now time.Duration, n *neighbour) {
 	n.metAt = now + meet
 	if g.cfg.Role == wire.RolePilot {
-		n.metAt = now // it is not taken for a node that relays before it says so
+		n.metAt = now // neighbours treat a pilot as a relay only after its statement, so do not wait
 	}
 	if len(g.vertices) < MaxVertices || g.vertices[n.ID] != nil {
 		g.vertex(n.Peer, now)
@@ -214,8 +212,7 @@ func (g *Graph) greet(now time.Duration, n *neighbour) {
 	g.dirty = true
 }
 
-// LinkDown tells that the link to a neighbour has ended. Routes over it are
-// replaced at once.
+// LinkDown records that the link to a neighbour has closed. Routes over it are replaced at once.
 func (g *Graph) LinkDown(now time.Duration, id wire.NodeID) {
 	n := g.neighbours[id]
 	if n == nil {
@@ -230,8 +227,8 @@ func (g *Graph) LinkDown(now time.Duration, id wire.NodeID) {
 	g.settle(now)
 }
 
-// Close declares that this node relays no more: it is about to leave, or a
-// pilot whose service has ended.
+// Close declares that this node no longer relays, because it is about to leave or is a pilot that no
+// longer substitutes for its hub.
 func (g *Graph) Close(now time.Duration) {
 	g.closed = true
 	g.declare(now)
@@ -239,7 +236,7 @@ func (g *Graph) Close(now time.Duration) {
 	g.settle(now)
 }
 
-// Measured takes a sample of the round-trip time to a neighbour.
+// Measured records a sample of the round-trip time to a neighbour.
 func (g *Graph) Measured(now time.Duration, id wire.NodeID, rtt time.Duration) {
 	n := g.neighbours[id]
 	if n == nil || rtt < 0 {
@@ -255,28 +252,28 @@ func (g *Graph) Measured(now time.Duration, id wire.NodeID, rtt time.Duration) {
 	g.settle(now)
 }
 
-// declare plans a statement for no later than a time.
+// declare schedules this node's next statement for no later than at.
 func (g *Graph) declare(at time.Duration) {
 	if g.sayAt == 0 || at < g.sayAt {
 		g.sayAt = max(at, 1)
 	}
 }
 
-// Tick lets time pass. It is wanted at [Graph.Next], and allowed at any time.
+// Tick performs the work that is due. Call it at [Graph.Next]. Extra calls are harmless.
 func (g *Graph) Tick(now time.Duration) { g.settle(now) }
 
-// Next returns the time at which Tick is wanted.
+// Next returns the time at which Tick should be called.
 func (g *Graph) Next() time.Duration { return g.next }
 
-// Ready returns what is to be done since the last call of Ready.
+// Ready returns the effects that have accumulated since the last call of Ready.
 func (g *Graph) Ready() Effects {
 	fx := g.fx
 	g.fx = Effects{}
 	return fx
 }
 
-// settle ends every input: it says what is due, computes, sends, and plans the
-// next Tick.
+// settle runs after every input. It issues a statement if one is due, recomputes routes, sends messages,
+// and schedules the next Tick.
 func (g *Graph) settle(now time.Duration) {
 	if g.sayAt != 0 && now >= g.sayAt {
 		g.speak(now)
@@ -297,7 +294,7 @@ func (g *Graph) settle(now time.Duration) {
 	}
 	g.stirred = slices.DeleteFunc(g.stirred, func(n *neighbour) bool {
 		if g.neighbours[n.ID] != n {
-			return true // its link has ended
+			return true // the neighbour's link has closed
 		}
 		g.flush(now, n)
 		if n.wakeAt != 0 {
@@ -309,7 +306,7 @@ func (g *Graph) settle(now time.Duration) {
 	g.next = max(g.next, now+1)
 }
 
-// speak makes and spreads the own statement.
+// speak creates this node's statement and offers it to the neighbours.
 func (g *Graph) speak(now time.Duration) {
 	if ok, at := g.say.take(now, sayBurst, sayEvery); !ok {
 		g.sayAt = at
@@ -333,8 +330,8 @@ func (g *Graph) speak(now time.Duration) {
 	g.dirty = true
 }
 
-// declarable returns the neighbours whose links are to be declared, by
-// identity: those that are nearest when there are too many.
+// declarable returns the neighbours whose links should be declared, sorted by ID. If there are too many,
+// it keeps the nearest.
 func (g *Graph) declarable() []*neighbour {
 	if g.closed {
 		return nil
@@ -352,8 +349,7 @@ func (g *Graph) declarable() []*neighbour {
 	return list
 }
 
-// Hubs returns the nodes that relay and can be reached, other than this one,
-// by identity.
+// Hubs returns the other reachable nodes that relay, sorted by ID.
 func (g *Graph) Hubs() []Peer {
 	var list []Peer
 	for _, v := range g.order {
@@ -364,8 +360,8 @@ func (g *Graph) Hubs() []Peer {
 	return list
 }
 
-// Links returns what a node has declared of its own links, and whether it has
-// declared anything. The caller must not change it.
+// Links returns the links that a node has declared, and whether it has issued a statement. The caller must
+// not modify the list.
 func (g *Graph) Links(id wire.NodeID) ([]wire.HubLink, bool) {
 	v := g.vertices[id]
 	if v == nil || v.state == nil {
@@ -377,12 +373,12 @@ func (g *Graph) Links(id wire.NodeID) ([]wire.HubLink, bool) {
 // bucket is a token bucket.
 type bucket struct {
 	tokens int
-	at     time.Duration // when the last one was added
+	at     time.Duration // when the last token was added
 }
 
 func newBucket(now time.Duration, burst int) bucket { return bucket{burst, now} }
 
-// take takes a token, or tells when there will be one.
+// take takes a token. If there is none, it returns false and the time at which there will be one.
 func (b *bucket) take(now time.Duration, burst int, every time.Duration) (bool, time.Duration) {
 	if n := int((now - b.at) / every); n > 0 {
 		b.tokens = min(b.tokens+n, burst)

@@ -8,20 +8,20 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// paths is the room that a computation of routes takes: one row per number of
-// links, one column per vertex.
+// paths is the scratch space for computing routes. It has one row for each number of links, and one column
+// for each vertex.
 //
-// It is Bellman and Ford's algorithm with as many rounds as a route may have
-// links: routes are bounded in length, and the cheapest way to a node may be
-// longer than allowed where a dearer one is not, which Dijkstra's would miss.
+// The algorithm is Bellman-Ford, with as many rounds as a route may have links. Dijkstra's algorithm does
+// not fit, because the cheapest path to a node may have too many links while a more expensive one does
+// not.
 type paths struct {
 	edges []edge
-	first []int32 // of a vertex's edges; one more at the end
+	first []int32 // index of each vertex's first edge, plus a final entry for the end
 	cost  [wire.MaxHops + 1][]uint32
 	prev  [wire.MaxHops + 1][]int32
 	front []int32 // vertices that the last round improved
 	next  []int32
-	best  []int8 // the row of the cheapest way; -1: none
+	best  []int8 // row of the cheapest path to each vertex; -1 if there is none
 }
 
 type edge struct {
@@ -31,8 +31,8 @@ type edge struct {
 
 const unreached = math.MaxUint32
 
-// RTT returns the round-trip time to a node along its route, the hubs' own
-// time not counted; false when it cannot be reached.
+// RTT returns the round-trip time to a node along its route, excluding processing time in hubs. It returns
+// false if the node is unreachable.
 func (g *Graph) RTT(dst wire.NodeID) (time.Duration, bool) {
 	v := g.vertices[dst]
 	if v == nil || v.route == nil {
@@ -41,7 +41,7 @@ func (g *Graph) RTT(dst wire.NodeID) (time.Duration, bool) {
 	return v.rtt, true
 }
 
-// compute brings all routes up to date and tells what has changed.
+// compute updates all routes and adds the changes to the effects.
 func (g *Graph) compute(now time.Duration) {
 	g.dirty = false
 	if now-g.pathAt > 2*routeBackoff.Max {
@@ -101,7 +101,7 @@ func (g *Graph) edges() {
 					p.edges = append(p.edges, edge{int32(w.index), max(n.cost(), w.word(g.self))})
 				}
 			}
-		case v.state != nil && v.Role != wire.RolePilot: // nothing crosses a pilot
+		case v.state != nil && v.Role != wire.RolePilot: // no route crosses a pilot
 			for i := range v.state.Links {
 				l := &v.state.Links[i]
 				w := g.vertices[l.ID]
@@ -117,8 +117,8 @@ func (g *Graph) edges() {
 	p.first = append(p.first, int32(len(p.edges)))
 }
 
-// word returns what a node says of its link to another, in microseconds; 0 when it
-// declares none.
+// word returns the round-trip time that v declares for its link to another node, in microseconds. It
+// returns 0 if v declares no such link.
 func (v *vertex) word(to *vertex) uint32 {
 	if v.state == nil {
 		return 0
@@ -134,9 +134,8 @@ func (v *vertex) word(to *vertex) uint32 {
 	return links[i].RTT
 }
 
-// search computes the cheapest ways from this node. Of two that cost the same
-// it takes the one with fewer links, then the one whose last but one node has
-// the lower identity.
+// search computes the cheapest paths from this node. Among paths of equal cost it prefers fewer links, and
+// then the lower ID of the second-to-last node.
 func (g *Graph) search() {
 	p := &g.scratch
 	size := len(g.order)
@@ -182,7 +181,7 @@ func (g *Graph) search() {
 	}
 }
 
-// route reads a way out of the rows, and its round-trip time.
+// route returns the path to v that search has found, and its round-trip time.
 func (p *paths) route(g *Graph, v *vertex) ([]wire.NodeID, time.Duration) {
 	h := int(p.best[v.index])
 	if h <= 0 {

@@ -9,26 +9,25 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Times of the agreement on a substitute.
+// Timeouts of the agreement on a substitute.
 const (
-	Bereft = 2 * time.Second        // without a hub, before another pilot is asked to relay
-	ask    = 600 * time.Millisecond // between requests to the same one, and renewals
-	give   = 3 * time.Second        // to answer, a link to it included, before the next one is asked
-	round  = 5 * time.Second        // before the first one is asked again, when all have been
-	idle   = 10 * time.Second       // without a request, before a follower is let go
+	Bereft = 2 * time.Second        // time without a hub before another pilot is asked to relay
+	ask    = 600 * time.Millisecond // interval of requests to the same deputy, including renewals
+	give   = 3 * time.Second        // timeout for a deputy to connect and answer, before the next is asked
+	round  = 5 * time.Second        // pause after all deputies have been asked, before starting again
+	idle   = 10 * time.Second       // time without a request after which a follower is dropped
 )
 
 // Limits of the agreement.
 const (
 	maxKnown     = 64  // pilots of the site that are remembered
-	maxFollowers = 256 // that one pilot relays for
-	warm         = 2   // deputies that a pilot holds links to while all is well
+	maxFollowers = 256 // pilots that one pilot relays for
+	warm         = 2   // deputies that a pilot has links to while its hub works
 )
 
-// Deputies returns those pilots of a site that can take the place of its hub,
-// in the order in which they are asked: of all that can be, by a hash of the
-// site, the hub and themselves, those with a way out of their own first. Whoever knows
-// the same pilots gets the same order.
+// Deputies returns up to [wire.MaxDeputies] pilots of a site that can replace its hub, in the order in
+// which they are asked. Pilots with their own way out of the site come first. Otherwise the order follows
+// a hash of the site, the hub and the pilot. All nodes that know the same pilots get the same order.
 func Deputies(site string, hub wire.NodeID, pilots []wire.NodeID, wayOut func(wire.NodeID) bool) []wire.NodeID {
 	type ranked struct {
 		id   wire.NodeID
@@ -55,57 +54,54 @@ func Deputies(site string, hub wire.NodeID, pilots []wire.NodeID, wayOut func(wi
 	return ids
 }
 
-// SubstituteEffects are what a Substitute wants done, and told.
+// SubstituteEffects are the actions that a Substitute requests and the changes that it reports.
 type SubstituteEffects struct {
 	Sends []Send
 	Dials []wire.NodeID // pilots of the site to which a direct link is wanted; they may be unreachable
-	// Changed says that Hub or Serves is not what it was.
+	// Changed reports that Hub or Serves has changed.
 	Changed bool
-	Hub     wire.NodeID // the pilot that relays for this one; zero: none
+	Hub     wire.NodeID // the pilot that relays for this one; zero if there is none
 	Serves  bool        // this pilot relays for others
 }
 
-// Substitute is a pilot's part in the agreement on who relays when the hub is
-// gone. Pilots that have a way out of their own, over a second hub, need nobody; the others
-// ask the deputies that their hub has named while it lived, in that order,
-// until one relays for them.
+// A Substitute is a pilot's side of the agreement on which pilot relays when the hub is gone. A pilot with
+// its own way out, over a second hub, needs no substitute. Any other pilot asks the deputies that its hub
+// named earlier, in order, until one of them relays for it.
 //
-// The one rule to know: a deputy relays for whoever asks if it has a way out,
-// whatever it thinks of the hub. So a pilot that has lost only its own link is
-// helped too, and a wrong belief costs a detour, nothing else. All pilots have the same
-// list and ask in the same order, so they come to the same deputy; when it stops
-// answering, the term grows by one and all move on to the next. Two that
-// relay at the same time, after lists that differed, do no harm.
+// A deputy that has a way out relays for any pilot that asks, whether or not the deputy considers the hub
+// dead. This also helps a pilot that has lost only its own link, and a mistake costs only a detour. All
+// pilots have the same list and ask in the same order, so they arrive at the same deputy. When that deputy
+// stops answering, the term is incremented and all pilots move on to the next. If lists differ, two
+// deputies may relay at the same time, which is harmless.
 //
-// Its methods must be called by one goroutine at a time, with a now that never
-// decreases.
+// Its methods must be called by one goroutine at a time, with a now that never decreases.
 type Substitute struct {
 	self wire.NodeID
 	site string
 	fx   SubstituteEffects
 	next time.Duration
 
-	hub       wire.NodeID // the last one
+	hub       wire.NodeID // the most recently lost hub
 	lostAt    time.Duration
 	lost      bool
 	out       bool
 	term      uint32
-	named     []wire.NodeID // by the hub
-	known     []wire.NodeID // otherwise
-	deputies  []wire.NodeID // in the order in which they are asked, this pilot not among them
-	links     []wire.NodeID // to pilots
-	since     time.Duration // the term began, or the last answer came
+	named     []wire.NodeID // deputies that the hub named
+	known     []wire.NodeID // pilots of the site that are known from other sources
+	deputies  []wire.NodeID // deputies in the order in which they are asked, excluding this pilot
+	links     []wire.NodeID // pilots with an open link
+	since     time.Duration // time of the term's start or of the last answer
 	askAt     time.Duration
-	chosen    wire.NodeID // zero: it has not answered yet
+	chosen    wire.NodeID // the deputy that relays; zero until one has answered
 	followers map[wire.NodeID]time.Duration
 }
 
-// NewSubstitute returns the machine of a pilot that has its hub.
+// NewSubstitute returns the Substitute for a pilot whose hub is working.
 func NewSubstitute(self wire.NodeID, site string) *Substitute {
 	return &Substitute{self: self, site: site}
 }
 
-// Advised takes the deputies that the hub has named, and keeps the slice.
+// Advised sets the deputies that the hub has named. It retains the slice.
 func (s *Substitute) Advised(deputies []wire.NodeID) {
 	s.named = deputies[:min(len(deputies), wire.MaxDeputies)]
 	if s.othersNamed() {
@@ -118,8 +114,8 @@ func (s *Substitute) othersNamed() bool {
 	return slices.ContainsFunc(s.named, func(id wire.NodeID) bool { return id != s.self })
 }
 
-// Known takes pilots of the site, known from elsewhere: they are asked when
-// the hub has named nobody. The first ones are kept when there are too many.
+// Known adds pilots of the site that are known from other sources. They are asked if the hub has named no
+// deputies. Pilots beyond maxKnown are ignored.
 func (s *Substitute) Known(pilots ...wire.NodeID) {
 	if s.othersNamed() {
 		return
@@ -131,14 +127,14 @@ func (s *Substitute) Known(pilots ...wire.NodeID) {
 	}
 }
 
-// Wants returns the deputies to which a link is worth having while the hub
-// can still introduce them.
+// Wants returns the deputies that the pilot should connect to in advance, while the hub can still
+// introduce them.
 func (s *Substitute) Wants() []wire.NodeID {
 	list := slices.DeleteFunc(slices.Clone(s.named), func(id wire.NodeID) bool { return id == s.self })
 	return list[:min(len(list), warm)]
 }
 
-// HubDown tells that the pilot has no working link to its hub any more.
+// HubDown records that the pilot no longer has a working link to its hub.
 func (s *Substitute) HubDown(now time.Duration, hub wire.NodeID) {
 	if !s.lost || s.hub != hub {
 		s.hub, s.lost, s.lostAt = hub, true, now
@@ -147,14 +143,14 @@ func (s *Substitute) HubDown(now time.Duration, hub wire.NodeID) {
 	s.settle(now)
 }
 
-// HubUp tells that the pilot has a working link to a hub of its site again.
+// HubUp records that the pilot again has a working link to a hub of its site.
 func (s *Substitute) HubUp(now time.Duration) {
 	s.lost = false
 	s.choose(wire.NodeID{})
 	s.settle(now)
 }
 
-// WayOut tells whether the pilot has a link to any hub or launcher.
+// WayOut records whether the pilot has a link to any hub or launcher.
 func (s *Substitute) WayOut(now time.Duration, out bool) {
 	s.out = out
 	if out {
@@ -165,7 +161,7 @@ func (s *Substitute) WayOut(now time.Duration, out bool) {
 	s.settle(now)
 }
 
-// LinkUp tells of a link to another pilot.
+// LinkUp records a new link to another pilot.
 func (s *Substitute) LinkUp(now time.Duration, id wire.NodeID) {
 	if !s.linked(id) {
 		s.links = append(s.links, id)
@@ -176,7 +172,7 @@ func (s *Substitute) LinkUp(now time.Duration, id wire.NodeID) {
 	s.settle(now)
 }
 
-// LinkDown tells that it has ended.
+// LinkDown records that the link to another pilot has closed.
 func (s *Substitute) LinkDown(now time.Duration, id wire.NodeID) {
 	s.links = slices.DeleteFunc(s.links, func(x wire.NodeID) bool { return x == id })
 	if s.followers[id] != 0 {
@@ -198,8 +194,8 @@ func (s *Substitute) asked() wire.NodeID {
 	return s.deputies[int(s.term-1)%len(s.deputies)]
 }
 
-// Receive takes a message from another pilot of the site. It reports false for messages
-// that are another's.
+// Receive handles a message from another pilot of the site. It returns false if the message does not
+// belong to this protocol.
 func (s *Substitute) Receive(now time.Duration, from wire.NodeID, m wire.Message) bool {
 	x, ok := m.(*wire.Serve)
 	if !ok {
@@ -271,13 +267,13 @@ func (s *Substitute) begin(now time.Duration, term uint32) {
 	}
 }
 
-// Tick lets time pass. It is wanted at [Substitute.Next], and allowed at any time.
+// Tick performs the work that is due. Call it at [Substitute.Next]. Extra calls are harmless.
 func (s *Substitute) Tick(now time.Duration) { s.settle(now) }
 
-// Next returns the time at which Tick is wanted.
+// Next returns the time at which Tick should be called.
 func (s *Substitute) Next() time.Duration { return s.next }
 
-// Ready returns what is to be done since the last call of Ready.
+// Ready returns the effects that have accumulated since the last call of Ready.
 func (s *Substitute) Ready() SubstituteEffects {
 	fx := s.fx
 	fx.Hub, fx.Serves = s.chosen, len(s.followers) > 0
@@ -313,7 +309,7 @@ func (s *Substitute) settle(now time.Duration) {
 	}
 	if len(s.deputies) == 0 {
 		s.term = 0
-		s.lostAt = now // perhaps some are known later
+		s.lostAt = now // try again later, when some pilots may be known
 		s.next = min(s.next, now+Bereft)
 		return
 	}

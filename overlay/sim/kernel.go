@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-// Event is something that happens once. A type that is planned often is a
-// pointer to something that is used again, so that planning it takes no memory.
+// An Event is an action that runs once each time it is scheduled. A frequently scheduled event should be a
+// pointer to a reused value, so that scheduling does not allocate.
 type Event interface {
 	Happen()
 }
 
-// call is an Event without anything of its own.
+// call adapts a function to an Event.
 type call func()
 
 func (f call) Happen() { f() }
 
-// Kernel is a virtual clock and what is to happen.
+// A Kernel is a virtual clock with a queue of scheduled events.
 type Kernel struct {
 	now    time.Duration
-	heap   []planned // a heap in which each has four below it: half as deep as one of two
+	heap   []planned // a 4-ary heap, which is half as deep as a binary one
 	seq    uint64
 	ran    uint64
 	rand   *rand.Rand
@@ -29,7 +29,7 @@ type Kernel struct {
 
 type planned struct {
 	at    time.Duration
-	seq   uint64 // events at the same time happen in the order they were planned in
+	seq   uint64 // events with the same time run in the order in which they were scheduled
 	event Event
 }
 
@@ -45,13 +45,13 @@ func New(seed uint64) *Kernel {
 // Now returns the virtual time.
 func (k *Kernel) Now() time.Duration { return k.now }
 
-// Rand returns the one source of chance.
+// Rand returns the simulation's only source of randomness.
 func (k *Kernel) Rand() *rand.Rand { return k.rand }
 
 // Chance reports true with probability p.
 func (k *Kernel) Chance(p float64) bool { return p > 0 && k.rand.Float64() < p }
 
-// Between returns a time from lo to hi, lo included.
+// Between returns a random duration in [lo, hi), or lo if that range is empty.
 func (k *Kernel) Between(lo, hi time.Duration) time.Duration {
 	if hi <= lo {
 		return lo
@@ -59,20 +59,20 @@ func (k *Kernel) Between(lo, hi time.Duration) time.Duration {
 	return lo + time.Duration(k.rand.Int64N(int64(hi-lo)))
 }
 
-// At plans something for a time, or for now when that is past.
+// At schedules do for time t, or for now if t is in the past.
 func (k *Kernel) At(t time.Duration, do func()) { k.Plan(t, call(do)) }
 
-// After plans something for after a time.
+// After schedules do to run after the delay d.
 func (k *Kernel) After(d time.Duration, do func()) { k.Plan(k.now+d, call(do)) }
 
-// Plan plans an event for a time, or for now when that is past.
+// Plan schedules an event for time t, or for now if t is in the past.
 func (k *Kernel) Plan(t time.Duration, e Event) {
 	k.seq++
 	k.push(planned{max(t, k.now), k.seq, e})
 }
 
-// Run lets everything happen that is planned up to a time, and what comes of
-// it; then it is that time.
+// Run runs all events up to the time until, including those that they schedule. It then advances the clock
+// to until.
 func (k *Kernel) Run(until time.Duration) {
 	for len(k.heap) > 0 && k.heap[0].at <= until {
 		e := k.pop()
@@ -86,7 +86,7 @@ func (k *Kernel) Run(until time.Duration) {
 // Events returns how many events have happened.
 func (k *Kernel) Events() uint64 { return k.ran }
 
-// The constants of the digest: of FNV-1a, with words for bytes, and the golden
+// Constants of the digest: those of FNV-1a, applied to 64-bit words instead of bytes, and the golden
 // ratio.
 const (
 	offset = 0xcbf29ce484222325
@@ -102,7 +102,7 @@ func (k *Kernel) Trace(words ...uint64) {
 	}
 }
 
-// TraceBytes mixes bytes, and how many they are, into the digest.
+// TraceBytes mixes b and its length into the digest.
 func (k *Kernel) TraceBytes(b []byte) {
 	k.mix(uint64(len(b)))
 	for ; len(b) >= 8; b = b[8:] {
@@ -113,15 +113,15 @@ func (k *Kernel) TraceBytes(b []byte) {
 	}
 }
 
-// mix spreads every bit of a word over the whole digest: a product carries
-// bits up, the shift brings them down.
+// mix spreads every bit of a word over the whole digest. The multiplications propagate bits upwards, and
+// the shift propagates them downwards.
 func (k *Kernel) mix(w uint64) {
 	d := (k.digest ^ w) * golden
 	k.digest = (d ^ d>>32) * prime
 }
 
-// Digest returns the digest of all that was traced. It finds differences; it
-// is no defence against anybody.
+// Digest returns the digest of everything that was traced. It detects differences between runs, but is not
+// cryptographically secure.
 func (k *Kernel) Digest() uint64 { return k.digest }
 
 func (k *Kernel) push(e planned) {

@@ -2,14 +2,13 @@ package sim
 
 import "time"
 
-// Lane is one direction of a way between two places. The zero Lane is ready
-// to use.
+// A Lane is one direction of a path between two places. The zero Lane is ready to use.
 type Lane struct {
-	last time.Duration // when the latest message arrives that keeps its turn
+	last time.Duration // arrival time of the latest in-order message
 }
 
-// Arrive returns when a message arrives that leaves now: not before those that
-// left before it, unless the path lets it be overtaken.
+// Arrive returns the arrival time of a message that is sent now. Messages arrive in order, except those
+// that [Path].Late delays.
 func (l *Lane) Arrive(k *Kernel, p Path) time.Duration {
 	at := k.Now() + p.Delay
 	if p.Jitter > 0 {
@@ -22,14 +21,13 @@ func (l *Lane) Arrive(k *Kernel, p Path) time.Duration {
 	return l.last
 }
 
-// Queue is what waits at the entrance of a way that carries so many bytes in a
-// second. The zero Queue is empty.
+// A Queue models the backlog at the entrance of a link with limited bandwidth. The zero Queue is empty.
 type Queue struct {
-	bytes int64 // left at that time
+	bytes int64 // backlog at the time at
 	at    time.Duration
 }
 
-// Len returns how many bytes wait now, on a way of the given bytes per second.
+// Len returns the number of bytes that are waiting, for a rate in bytes per second.
 func (q *Queue) Len(now time.Duration, rate int64) int64 {
 	if q.bytes == 0 {
 		return 0
@@ -38,8 +36,7 @@ func (q *Queue) Len(now time.Duration, rate int64) int64 {
 	return max(0, q.bytes-gone)
 }
 
-// Add puts a message behind those that wait, and returns how long it takes
-// until its last byte is on its way.
+// Add appends a message to the queue, and returns the time until its last byte has been sent.
 func (q *Queue) Add(now time.Duration, bytes, rate int64) time.Duration {
 	q.bytes, q.at = q.Len(now, rate)+bytes, now
 	return time.Duration(float64(q.bytes) / float64(rate) * float64(time.Second))

@@ -2,26 +2,26 @@ package sim
 
 import "time"
 
-// Path says how messages fare between two places.
+// A Path describes the delay and reliability of messages between two places.
 type Path struct {
-	Delay  time.Duration // of each message
-	Jitter time.Duration // at most, on top of it
+	Delay  time.Duration // base delay of each message
+	Jitter time.Duration // maximum additional random delay
 	Loss   float64       // probability that a message is lost
-	Twice  float64       // that it comes twice
-	Late   float64       // that it is overtaken by later ones
+	Twice  float64       // probability that a message is duplicated
+	Late   float64       // probability that a message is delayed, so that later ones overtake it
 }
 
-// Network carries messages between numbered places. A message overtakes no
-// other on its way from one place to another unless its path says so.
+// A Network carries messages between numbered places. Messages from one place to another arrive in order,
+// unless [Path].Late is set.
 type Network struct {
 	k      *Kernel
 	path   func(from, to int) Path
 	lanes  map[[2]int]*lane
 	cut    map[int]bool
 	group  func(place int) int
-	Sent   uint64 // messages
+	Sent   uint64 // number of messages sent
 	Lost   uint64
-	Queued int // the largest number of messages under way between two places so far
+	Queued int // highest number of messages in transit between two places so far
 }
 
 type lane struct {
@@ -29,15 +29,15 @@ type lane struct {
 	queued int
 }
 
-// NewNetwork returns a network whose paths are told by a function.
+// NewNetwork returns a network that calls path to get the Path between two places.
 func NewNetwork(k *Kernel, path func(from, to int) Path) *Network {
 	return &Network{k: k, path: path, lanes: make(map[[2]int]*lane), cut: make(map[int]bool)}
 }
 
-// Cut takes a place off the network; what is under way to it or from it is lost.
+// Cut disconnects a place. Messages in transit to or from it are lost.
 func (n *Network) Cut(place int) { n.cut[place] = true }
 
-// Heal puts a place back.
+// Heal reconnects a place after Cut.
 func (n *Network) Heal(place int) { delete(n.cut, place) }
 
 // Partition lets messages pass only between places of the same group; nil ends it.
@@ -48,8 +48,7 @@ func (n *Network) connected(from, to int) bool {
 	return !n.cut[from] && !n.cut[to] && (n.group == nil || n.group(from) == n.group(to))
 }
 
-// Send brings a message on its way; deliver is called when it arrives, which
-// is once, never, or twice.
+// Send sends a message and calls deliver when it arrives, which may be once, never or twice.
 func (n *Network) Send(from, to int, deliver func()) {
 	n.Sent++
 	p := n.path(from, to)

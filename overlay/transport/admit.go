@@ -12,13 +12,13 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A fresh hub cannot dial the launcher, so the launcher, which dials it, opens
-// a stream on which the hub is the one who joins.
+// A new hub cannot dial the launcher. The launcher therefore dials the hub, and opens a stream on which
+// the hub takes the joining side.
 
-// OfferAdmission offers a hub that there is a carrier to another admission, as
-// [Options].Admit does for a new carrier: a hub that must be able to admit for
-// long has to be offered one well within the last half of its signer's day.
-// That it does not want one yet is no error. It takes at most 10 seconds.
+// OfferAdmission offers a new admission to a hub over an existing carrier, as [Options].Admit does for a
+// new carrier. A hub's signer is valid for one day. To keep admitting pilots, the hub needs an offer well
+// before the second half of that day ends. It is not an error if the hub does not need one yet.
+// OfferAdmission times out after 10 seconds.
 func (e *Endpoint) OfferAdmission(ctx context.Context, hub wire.NodeID) error {
 	id, signer := e.self()
 	if id == nil || signer == nil {
@@ -38,7 +38,7 @@ func (e *Endpoint) OfferAdmission(ctx context.Context, hub wire.NodeID) error {
 	return c.offerAdmission(ctx, id, signer)
 }
 
-// offerAdmission lets the other end join, if it wants to.
+// offerAdmission lets the peer join, if it needs to.
 func (c *carrier) offerAdmission(ctx context.Context, id *ca.Identity, signer *ca.Signer) error {
 	st, err := c.mux.OpenStream()
 	if err != nil {
@@ -48,7 +48,7 @@ func (c *carrier) offerAdmission(ctx context.Context, id *ca.Identity, signer *c
 	switch err := offerStream(st, &wire.Open{Src: id.ID, Stream: wire.StreamAdmit}); {
 	case errors.Is(err, ErrRefused):
 		st.Reset()
-		return nil // it has an identity; the link will tell
+		return nil // the peer has an identity, which the link will verify
 	case err != nil:
 		st.Reset()
 		return err
@@ -56,7 +56,7 @@ func (c *carrier) offerAdmission(ctx context.Context, id *ca.Identity, signer *c
 	return c.e.admit(ctx, signer, st)
 }
 
-// admit lets whoever is at the other end join. The error is the caller's to log.
+// admit serves one join on conn. The caller logs the error.
 func (e *Endpoint) admit(ctx context.Context, signer *ca.Signer, conn net.Conn) error {
 	m, err := signer.ServeJoin(ctx, conn)
 	if err != nil {
@@ -66,11 +66,10 @@ func (e *Endpoint) admit(ctx context.Context, signer *ca.Signer, conn net.Conn) 
 	return nil
 }
 
-// renewBefore is how long before its signer's end a hub joins again when it is
-// offered to.
+// renewBefore is how long before its signer expires a hub starts to accept offers to join again.
 const renewBefore = ca.HubValidity / 2
 
-// serveAdmission joins the session of a signer that has come to this node.
+// serveAdmission joins the session of a signer that has connected to this node.
 func (c *carrier) serveAdmission(st *mux.Stream) error {
 	e := c.e
 	select {
@@ -115,8 +114,8 @@ func (c *carrier) serveAdmission(st *mux.Stream) error {
 	return nil
 }
 
-// afterAdmission returns who this node is after an admission that is going on
-// has ended: the signer's side of it ends first.
+// afterAdmission waits for any admission in progress, and returns the node's identity and signer. The wait
+// is needed because the signer's side of an admission finishes first.
 func (e *Endpoint) afterAdmission() (*ca.Identity, *ca.Signer) {
 	select {
 	case e.admitting <- struct{}{}:
@@ -126,8 +125,7 @@ func (e *Endpoint) afterAdmission() (*ca.Identity, *ca.Signer) {
 	return e.self()
 }
 
-// serveJoin admits whoever is at the other end of a stream, or passes the join
-// on to somebody who can.
+// serveJoin admits the peer of a stream. If this node has no signer, it forwards the join.
 func (c *carrier) serveJoin(st *mux.Stream, o *wire.Open, signer *ca.Signer) error {
 	id, _ := c.e.self()
 	if id == nil {

@@ -18,30 +18,30 @@ import (
 
 // Limits of lanes.
 const (
-	maxLanes    = 256              // of one carrier
-	laneTimeout = 10 * time.Second // from the ticket to the connection
-	laneDial    = 5 * time.Second  // to make the connection
-	laneRetry   = time.Minute      // after a failure the carrier gets no lane for so long
+	maxLanes    = 256              // per carrier
+	laneTimeout = 10 * time.Second // timeout from issuing a ticket until the lane is connected
+	laneDial    = 5 * time.Second  // timeout for dialling the connection
+	laneRetry   = time.Minute      // how long a carrier requests no lanes after a failure
 )
 
-// laneMagic begins a connection that is to be a lane; the ticket follows. No
-// TLS connection and no multiplexer begins with its first byte.
+// laneMagic starts a connection that is to become a lane, and is followed by the ticket. Its first byte
+// differs from that of TLS and of the multiplexer.
 const laneMagic = "Zlane/1\n"
 
 type ticket [wire.TicketSize]byte
 
-// bulk is what an endpoint knows about lanes and flows.
+// bulk is an endpoint's state for lanes and flows.
 type bulk struct {
-	held atomic.Int64 // bytes that wait for others before them, in all flows
+	held atomic.Int64 // bytes buffered for reordering, in all flows
 
 	pieces sync.Pool // of *piece
 
 	mu      sync.Mutex
 	tickets map[ticket]*awaited
-	flows   map[flowKey]*flow // that others have opened
+	flows   map[flowKey]*flow // flows that peers have opened
 }
 
-// awaited is a lane that is to come.
+// awaited is a lane whose connection has not arrived yet.
 type awaited struct {
 	c    *carrier
 	conn chan net.Conn
@@ -49,8 +49,8 @@ type awaited struct {
 
 var errNoLane = errors.New("no connection of its own")
 
-// expect makes a ticket good. The channel gives the connection that is
-// presented with it, until forget is called.
+// expect registers a ticket until forget is called. The channel delivers the connection that presents the
+// ticket.
 func (b *bulk) expect(t ticket, c *carrier) (conn <-chan net.Conn, forget func()) {
 	w := &awaited{c: c, conn: make(chan net.Conn, 1)}
 	b.mu.Lock()
@@ -71,8 +71,8 @@ func (b *bulk) expect(t ticket, c *carrier) (conn <-chan net.Conn, forget func()
 	}
 }
 
-// redeem hands a connection over to whoever waits for its ticket, which is
-// good once and on the kind of listener that its carrier came in by.
+// redeem passes a connection to the goroutine that waits for its ticket. A ticket is valid once, and only
+// on the kind of listener that its carrier uses.
 func (b *bulk) redeem(t ticket, kind CarrierKind, conn net.Conn) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -85,8 +85,8 @@ func (b *bulk) redeem(t ticket, kind CarrierKind, conn net.Conn) error {
 	return nil
 }
 
-// sortOut looks at the first byte of an accepted connection. A lane is handed
-// over, and the result is nil; the beginning of a carrier is returned whole.
+// sortOut classifies an accepted connection by its first byte. It passes a lane to redeem and returns nil.
+// It returns any other connection with the first byte still readable.
 func (e *Endpoint) sortOut(conn net.Conn, kind CarrierKind) (net.Conn, error) {
 	_ = conn.SetReadDeadline(time.Now().Add(openTimeout))
 	var first [1]byte
@@ -108,7 +108,7 @@ func (e *Endpoint) sortOut(conn net.Conn, kind CarrierKind) (net.Conn, error) {
 	return nil, e.bulk.redeem(ticket(rest[len(laneMagic)-1:]), kind, conn)
 }
 
-// firstConn gives the first byte of a connection once more.
+// firstConn replays the first byte of a connection, which has already been read.
 type firstConn struct {
 	net.Conn
 	first  []byte
@@ -124,8 +124,8 @@ func (c *firstConn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// redial returns a function that connects once more to where a TCP connection
-// leads, or nil.
+// redial returns a function that opens another connection to the remote address of conn, or nil if conn is
+// not TCP.
 func redial(conn net.Conn) func(context.Context) (io.ReadWriteCloser, error) {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
@@ -147,31 +147,31 @@ func redial(conn net.Conn) func(context.Context) (io.ReadWriteCloser, error) {
 	}
 }
 
-// setMore says how to make further connections to the carrier's other end.
+// setMore sets the function that opens further connections to the carrier's peer.
 func (c *carrier) setMore(more func(context.Context) (io.ReadWriteCloser, error)) {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
 	c.more = more
 }
 
-// mayLane reports whether it is worth while to ask for a lane, and how this end
-// connects; nil when the other end has to.
+// mayLane reports whether the carrier may request a lane. It also returns this end's dial function, which
+// is nil if the peer must dial.
 func (c *carrier) mayLane() (more func(context.Context) (io.ReadWriteCloser, error), ok bool) {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
 	return c.more, len(c.lanes) < maxLanes && time.Now().After(c.laneless)
 }
 
-// noLane notes that the carrier could not get a lane.
+// noLane records that the carrier failed to get a lane.
 func (c *carrier) noLane() {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
 	c.laneless = time.Now().Add(laneRetry)
 }
 
-// openLane opens a stream by this carrier whose bytes go over a lane. The
-// answer to o is still to be read from it. Errors that match [errNoLane] say
-// that the stream has to do without.
+// openLane opens a stream on this carrier whose bytes go over a lane. The caller must still read the
+// answer to o from the lane. An error that matches [errNoLane] means that the stream must use the carrier
+// instead.
 func (c *carrier) openLane(ctx context.Context, o *wire.Open) (*lane, error) {
 	more, ok := c.mayLane()
 	if !ok {
@@ -187,7 +187,7 @@ func (c *carrier) openLane(ctx context.Context, o *wire.Open) (*lane, error) {
 	l, err := c.agree(limited, st, o, more)
 	if err != nil {
 		st.Reset()
-		if ctx.Err() == nil { // else nobody wants it any more
+		if ctx.Err() == nil { // a cancellation by the caller is not a failure of the lane
 			c.noLane()
 		}
 		return nil, fmt.Errorf("%w: %w", errNoLane, err)
@@ -196,7 +196,7 @@ func (c *carrier) openLane(ctx context.Context, o *wire.Open) (*lane, error) {
 	return l, nil
 }
 
-// agree makes a lane together with the other end.
+// agree negotiates a lane with the peer and connects it.
 func (c *carrier) agree(ctx context.Context, st *mux.Stream, o *wire.Open, more func(context.Context) (io.ReadWriteCloser, error)) (*lane, error) {
 	var t ticket
 	rand.Read(t[:])
@@ -246,7 +246,7 @@ func connectLane(ctx context.Context, more func(context.Context) (io.ReadWriteCl
 	return mux.Conn(rwc), nil
 }
 
-// present says what a connection is for. Its few bytes do not block.
+// present sends the ticket on a new lane connection. The write is small enough not to block.
 func present(conn net.Conn, t ticket) error {
 	if _, err := conn.Write(append([]byte(laneMagic), t[:]...)); err != nil {
 		conn.Close()
@@ -269,7 +269,7 @@ func readLane(st io.Reader) error {
 	return fmt.Errorf("%w: a %T instead of a lane", wire.ErrInvalid, m)
 }
 
-// acceptLane gives a stream that the other end opens the lane it wants.
+// acceptLane sets up the lane that an incoming stream requests.
 func (c *carrier) acceptLane(st *mux.Stream, o *wire.Open) (*lane, error) {
 	more, ok := c.mayLane()
 	if !ok || o.Call && more == nil {

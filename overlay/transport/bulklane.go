@@ -10,33 +10,32 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 )
 
-// pipe is what the bytes of one stream go over between two neighbours: a
-// stream of a multiplexer, or a lane.
+// A pipe carries the bytes of one stream between two neighbours. It is a stream of a multiplexer, or a
+// lane.
 type pipe interface {
 	net.Conn
-	// EndWrite says that no more comes from this end.
+	// EndWrite closes the sending direction.
 	EndWrite() error
-	// Reset ends the pipe so that the other end's reads and writes fail, as far
-	// as the pipe can say so.
+	// Reset aborts the pipe. The peer's reads and writes fail, if the pipe can signal that.
 	Reset()
-	// Whole reports, after an end of file, whether that was one, and not the
-	// first half of a reset. It may take a moment.
+	// Whole reports whether an end of file was a clean close, and not the first half of a reset. It may
+	// block briefly.
 	Whole() bool
 }
 
-// lane is a connection between two neighbours that carries the bytes of one
-// stream and nothing else. It ends with the carrier that vouches for it.
+// A lane is a connection between two neighbours that carries only the bytes of one stream. It ends with
+// the carrier that authorised it.
 type lane struct {
 	net.Conn
 	c       *carrier
-	foreign bool // without deadlines of its own: one that passes closes it
+	foreign bool // Conn has no deadlines, so timers close it instead
 	once    sync.Once
 
 	mu          sync.Mutex
 	read, write *time.Timer // the deadlines of a foreign connection
 }
 
-// addLane makes a lane of a connection whose two ends are agreed.
+// addLane registers a negotiated connection as a lane.
 func (c *carrier) addLane(conn net.Conn) (*lane, error) {
 	tuneLane(conn)
 	l := &lane{Conn: conn, c: c}
@@ -56,7 +55,7 @@ func (c *carrier) addLane(conn net.Conn) (*lane, error) {
 	return l, nil
 }
 
-// endLanes breaks all lanes of a carrier that has ended.
+// endLanes resets all lanes of a carrier that has ended.
 func (c *carrier) endLanes() {
 	c.e.mu.Lock()
 	lanes := c.lanes
@@ -67,7 +66,7 @@ func (c *carrier) endLanes() {
 	}
 }
 
-// Close ends the lane in good order: what was written still arrives.
+// Close closes the lane gracefully. Data already written is still delivered.
 func (l *lane) Close() error {
 	var err error
 	l.once.Do(func() {
@@ -127,7 +126,7 @@ func (l *lane) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// arm has a lane without deadlines closed at a time; zero means never.
+// arm emulates a deadline by resetting the lane at the given time. The zero time means never.
 func (l *lane) arm(timer **time.Timer, at time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -144,16 +143,15 @@ func stop(t *time.Timer) {
 	}
 }
 
-// laneInfo is what the kernel knows of a lane's TCP connection.
+// laneInfo holds the kernel's statistics for a lane's TCP connection.
 type laneInfo struct {
-	rtt, least time.Duration // round trip times, now and the least so far
-	lost       uint64        // segments that were sent again
+	rtt, least time.Duration // current and minimum round-trip time
+	lost       uint64        // retransmitted segments
 }
 
-// recordConn is what TLS reads and writes on a lane. It reads many records at
-// once; and while it is corked, what is written waits for flush, so that the
-// records of a frame are written together. An end of file is an error, as of a
-// strictConn.
+// A recordConn is the connection that TLS uses on a lane. It reads many records at once. While it is
+// corked, it buffers writes until flush, so that the records of a frame are written together. As with a
+// strictConn, an end of file is an error.
 type recordConn struct {
 	*lane
 	r      *bufio.Reader
@@ -161,8 +159,8 @@ type recordConn struct {
 	held   []byte
 }
 
-// maxHeld is how many bytes a corked recordConn gathers at most: two full
-// records. With more, the two ends take turns where they should overlap.
+// maxHeld limits the bytes that a corked recordConn buffers to two full records. With more, sender and
+// receiver would alternate instead of working in parallel.
 const maxHeld = 34 << 10
 
 func newRecordConn(l *lane) *recordConn {

@@ -11,12 +11,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// spliceBuffer is how much a relay holds of one direction of a stream whose
-// bytes do not stay in the kernel.
+// spliceBuffer is the size of a relay's buffer for one direction of a stream that is not copied within the
+// kernel.
 const spliceBuffer = 64 << 10
 
-// pass opens a stream that this node passes on, by a lane if it came by one and
-// one can be made.
+// pass opens the next hop of a relayed stream. It uses a lane if the stream arrived on one and a lane can
+// be made.
 func (c *carrier) pass(ctx context.Context, o *wire.Open) (pipe, error) {
 	lane := len(o.Ticket) > 0
 	o.Ticket, o.Call = nil, false
@@ -38,9 +38,9 @@ func (c *carrier) pass(ctx context.Context, o *wire.Open) (pipe, error) {
 	return st, nil
 }
 
-// splice copies bytes both ways between two pipes until both are closed, or
-// one is reset, which resets the other. Between two lanes the kernel does it,
-// where it can. Bulk keeps to the limits.
+// splice copies bytes in both directions between two pipes until both are closed. A reset of one pipe
+// resets the other. Between two lanes the kernel does the copying, where possible. Bulk data is throttled
+// to the endpoint's limits.
 func (e *Endpoint) splice(ctx context.Context, a, b pipe, bulk bool) {
 	defer context.AfterFunc(ctx, func() { a.Reset(); b.Reset() })()
 	var wg sync.WaitGroup
@@ -51,7 +51,7 @@ func (e *Endpoint) splice(ctx context.Context, a, b pipe, bulk bool) {
 	_ = b.Close()
 }
 
-// pour copies from one pipe to another, its close and reset included.
+// pour copies from one pipe to another, and propagates a close or reset.
 func (e *Endpoint) pour(from, to pipe, bulk bool) {
 	var err error
 	in, a := from.(*lane)
@@ -66,8 +66,7 @@ func (e *Endpoint) pour(from, to pipe, bulk bool) {
 	default:
 		err = copyGrowing(e.throttle.Control(to), from)
 	}
-	// Closed: the other end of from wants nothing more, and all that it sent has
-	// been passed on. Or was it a reset?
+	// All data has been forwarded. Propagate a clean close, unless the end of file was really a reset.
 	if err == nil && from.Whole() && to.EndWrite() == nil {
 		return
 	}
@@ -75,7 +74,8 @@ func (e *Endpoint) pour(from, to pipe, bulk bool) {
 	from.Reset()
 }
 
-// copyGrowing copies with a small buffer until much has come: a hub relays thousands of streams that say little.
+// copyGrowing copies with a small buffer at first, and switches to a large one after spliceBuffer bytes. A
+// hub relays thousands of streams that carry little data.
 func copyGrowing(to io.Writer, from io.Reader) error {
 	n, err := io.CopyBuffer(onlyWriter{to}, io.LimitReader(from, spliceBuffer), make([]byte, 2<<10))
 	if err == nil && n == spliceBuffer {
@@ -84,12 +84,13 @@ func copyGrowing(to io.Writer, from io.Reader) error {
 	return err
 }
 
-// SendFile writes a file to a connection within the endpoint's limits, as fast as may
-// be. The connection is one of [Config].Request, which has checked that the request is legitimate.
+// SendFile writes a file to a connection as fast as the endpoint's limits allow. The connection must be
+// one that was passed to [Config].Request, and the caller must have checked that the request is
+// legitimate.
 func (e *Endpoint) SendFile(conn net.Conn, file *os.File) error {
 	if first, ok := conn.(*firstConn); ok {
 		first.proven()
-		conn = first.Conn // which the kernel can copy to
+		conn = first.Conn // unwrap, so that the kernel can do the copy
 	}
 	if e.throttle != nil {
 		return e.throttle.Copy(conn, file)
@@ -98,7 +99,7 @@ func (e *Endpoint) SendFile(conn net.Conn, file *os.File) error {
 	return err
 }
 
-// onlyReader and onlyWriter hide everything else from io.Copy.
+// onlyReader and onlyWriter hide all other methods from io.Copy.
 type (
 	onlyReader struct{ io.Reader }
 	onlyWriter struct{ io.Writer }

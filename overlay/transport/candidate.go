@@ -17,21 +17,21 @@ import (
 )
 
 const (
-	maxLocal     = 8               // addresses of interfaces that are told
-	maxWitnesses = 3               // acceptors that are asked how they see this end
-	observeBound = 2 * time.Second // for all of them
-	observeHold  = punchBound      // how long a translator is reminded of the port
-	maxObserved  = 200             // connections that are held for it; others end at once
-	firstPort    = 1024            // lower ports are other programs'
+	maxLocal     = 8               // interface addresses sent to the peer
+	maxWitnesses = 3               // acceptors that are asked for this end's observed address
+	observeBound = 2 * time.Second // timeout for all of those requests
+	observeHold  = punchBound      // how long a connection is held to keep a NAT's port mapping alive
+	maxObserved  = 200             // connections held for that purpose; further ones are closed at once
+	firstPort    = 1024            // lower ports belong to other programs
 )
 
-// alpnObserve is the protocol by which an acceptor tells whoever connects as
-// what it sees them. It proves the same as a carrier's.
+// alpnObserve is the protocol in which an acceptor reports the address from which a client connects. It is
+// authenticated like a carrier.
 const alpnObserve = "zorilla-observe/1"
 
-// describe returns what this end tells of itself in a punch, others being
-// asked about it or not, and closes the connections to them with the function
-// it returns: until then translators remember the port.
+// describe returns this end's description for a punch. If ask is set, it asks other nodes for its observed
+// addresses. The returned function closes the connections to those nodes, which keep the NAT's port
+// mappings alive until then.
 func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) (routing.End, func()) {
 	end := routing.End{Port: port, Listens: listens}
 	local, err := r.e.config.Network.Addresses()
@@ -74,8 +74,8 @@ func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) 
 	}
 }
 
-// witnesses returns acceptors that this end has dialled, no two at the same
-// address: a translator may show each address another port.
+// witnesses returns acceptors that this end has dialled, each at a different IP address, because a NAT may
+// use a different port for each address.
 func (r *puncher) witnesses() []netip.AddrPort {
 	r.e.mu.Lock()
 	defer r.e.mu.Unlock()
@@ -100,7 +100,7 @@ func endpointOf(conn net.Conn) netip.AddrPort {
 	return netip.AddrPortFrom(p.Addr().Unmap(), p.Port())
 }
 
-// observe asks an acceptor how it sees a local port.
+// observe asks an acceptor for the address at which it sees a local port.
 func (r *puncher) observe(ctx context.Context, port uint16, by netip.AddrPort) (netip.AddrPort, net.Conn, error) {
 	id, _ := r.e.self()
 	conn, err := r.e.config.Network.Dial(ctx, port, by)
@@ -120,8 +120,8 @@ func (r *puncher) observe(ctx context.Context, port uint16, by netip.AddrPort) (
 	return seen.Endpoint, conn, nil
 }
 
-// serveObserve tells a member of the session as what it is seen, and keeps the
-// connection for as long as a punch may take. It calls proven once the member has authenticated.
+// serveObserve sends a member of the session its observed address, and holds the connection for as long as
+// a punch may take. It calls proven once the member has authenticated.
 func (r *puncher) serveObserve(conn net.Conn, id *ca.Identity, kind CarrierKind, proven func()) error {
 	defer conn.Close()
 	defer context.AfterFunc(r.e.life, func() { conn.Close() })()
@@ -155,13 +155,13 @@ func (r *puncher) serveObserve(conn net.Conn, id *ca.Identity, kind CarrierKind,
 	return nil
 }
 
-// callable reports whether this node may call an address that a peer names. It must
-// be one host's on a network: no loopback, link-local or multicast address.
+// callable reports whether this node may dial an address that a peer names. It must be a unicast address,
+// and not loopback or link-local.
 func callable(a netip.Addr) bool {
 	return a.IsValid() && a.IsGlobalUnicast() && a.Zone() == "" && !a.Is4In6()
 }
 
-// endOf returns a peer's description without what must not be called.
+// endOf returns a peer's description without the addresses that must not be dialled.
 func endOf(m *wire.Reach) routing.End {
 	end := routing.End{Port: m.Port, Listens: m.Listens && m.Port >= firstPort}
 	for _, p := range m.Local {

@@ -31,20 +31,20 @@ type carrier struct {
 	// Guarded by the endpoint's mutex.
 	peer     Peer
 	bulk     bool
-	reached  bool           // made by a punch of this end's
-	acceptor netip.AddrPort // where this end has dialled a listener
+	reached  bool           // created by a punch that this end started
+	acceptor netip.AddrPort // address of the listener that this end dialled
 	rtt      time.Duration  // smoothed; zero before it is measured
 	lanes    map[*lane]struct{}
-	laneless time.Time                                         // until when none is asked for
-	more     func(context.Context) (io.ReadWriteCloser, error) // makes a further connection; nil: the other end can
+	laneless time.Time                                         // no lane is requested before this time
+	more     func(context.Context) (io.ReadWriteCloser, error) // opens a further connection; nil if only the peer can
 
 	once   sync.Once
 	reason error
 	setups chan struct{}
 }
 
-// startCarrier begins to multiplex and to accept streams. The peer is nil where
-// it has not been proven yet.
+// startCarrier starts multiplexing a connection and accepting streams. The peer is nil if it has not been
+// authenticated yet.
 func (e *Endpoint) startCarrier(conn net.Conn, kind CarrierKind, client bool, window uint32, peer *Peer) (*carrier, error) {
 	m, err := mux.New(conn, client, window)
 	if err != nil {
@@ -67,7 +67,7 @@ func (e *Endpoint) startCarrier(conn net.Conn, kind CarrierKind, client bool, wi
 			return nil, err
 		}
 	}
-	if !e.spawn(c.acceptLoop) { // after the peer is known, or its first streams would be a stranger's
+	if !e.spawn(c.acceptLoop) { // only after know, or the first streams would count as unauthenticated
 		c.close(ErrClosed)
 		return nil, ErrClosed
 	}
@@ -78,7 +78,7 @@ func (e *Endpoint) startCarrier(conn net.Conn, kind CarrierKind, client bool, wi
 func (c *carrier) close(reason error) {
 	c.once.Do(func() {
 		c.reason = reason
-		// In a goroutine because yamux waits for its own, one of which may call.
+		// Use a goroutine because yamux waits for its own goroutines, and the caller may be one of them.
 		go func() {
 			_ = c.mux.Close()
 			c.endLanes()
@@ -88,18 +88,17 @@ func (c *carrier) close(reason error) {
 	})
 }
 
-// cause returns why the carrier has ended; after gone is closed.
+// cause returns why the carrier has ended. It is valid after gone is closed.
 func (c *carrier) cause() error { return c.reason }
 
-// known returns who is at the other end; the zero Peer before that is proven.
+// known returns the carrier's peer, or the zero Peer if it has not been authenticated yet.
 func (c *carrier) known() Peer {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
 	return c.peer
 }
 
-// know records who is at the other end of a carrier. A carrier's peer never
-// changes.
+// know records the authenticated peer of a carrier. A carrier's peer never changes.
 func (e *Endpoint) know(c *carrier, p Peer, bulk bool) error {
 	p.Direct = true
 	if c.kind == Local {
@@ -151,8 +150,8 @@ func (e *Endpoint) forget(c *carrier) {
 	}
 }
 
-// watch closes the carrier when it is silent for too long or nobody has proven
-// to be at its other end, and otherwise keeps it alive.
+// watch keeps the carrier alive with pings. It closes the carrier if it is silent for too long, or if the
+// peer does not authenticate in time.
 func (c *carrier) watch() {
 	var pings sync.WaitGroup
 	defer pings.Wait()
@@ -166,7 +165,7 @@ func (c *carrier) watch() {
 		select {
 		case asked <- struct{}{}:
 			pings.Go(func() { c.ping(); <-asked })
-		default: // the last one is still on its way
+		default: // the previous ping is still unanswered
 		}
 	}
 	for {
@@ -192,14 +191,14 @@ func (c *carrier) watch() {
 	}
 }
 
-// ping asks for a sign of life and measures how long it takes.
+// ping checks that the peer is alive and measures the round-trip time.
 func (c *carrier) ping() {
 	if rtt, err := c.mux.Ping(); err == nil {
 		c.measured(rtt)
 	}
 }
 
-// acceptLoop takes streams that the other end opens.
+// acceptLoop serves the streams that the peer opens.
 func (c *carrier) acceptLoop() {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -222,7 +221,7 @@ func (c *carrier) acceptLoop() {
 	}
 }
 
-// open opens a stream by this carrier.
+// open opens a stream on this carrier.
 func (c *carrier) open(ctx context.Context, id *ca.Identity, o *wire.Open) (*Stream, error) {
 	st, err := c.mux.OpenStream()
 	if err != nil {
@@ -267,10 +266,9 @@ func (c *carrier) openOn(ctx context.Context, st *mux.Stream, id *ca.Identity, o
 	return s, nil
 }
 
-// prove settles who is at the two ends of a pipe on this carrier: the
-// neighbours, whom the carrier's own protection has proven, or else whoever TLS
-// on the pipe proves. A lane has the carrier's protection where that is not the
-// carrier's own TLS.
+// prove authenticates the two ends of a pipe on this carrier. If they are the carrier's own ends and the
+// carrier's protection covers the pipe, nothing more is needed. Otherwise it runs TLS on the pipe. A lane
+// shares the protection of a local carrier, but not the TLS of a TCP carrier.
 func (c *carrier) prove(ctx context.Context, p pipe, o *wire.Open, id *ca.Identity, client bool) (channel, error) {
 	_, own := p.(*lane)
 	peer := c.known()
@@ -293,7 +291,7 @@ func (c *carrier) prove(ctx context.Context, p pipe, o *wire.Open, id *ca.Identi
 	return channel{pipe: p, tls: conn, peer: other, rtt: time.Since(begin)}, nil
 }
 
-// newStream makes a stream of a channel.
+// newStream wraps a channel in a Stream.
 func (c *carrier) newStream(ch channel, o *wire.Open, id *ca.Identity, opener bool) (*Stream, error) {
 	s := &Stream{raw: ch.pipe, peer: ch.peer, self: id.ID, site: id.Site, kind: o.Stream, spawn: c.e.spawn, log: c.e.once, gone: make(chan struct{})}
 	switch {
@@ -311,9 +309,8 @@ func (c *carrier) newStream(ch channel, o *wire.Open, id *ca.Identity, opener bo
 	return s, nil
 }
 
-// confirmed waits for the acceptor's word, inside the secured stream, that it
-// trusts this end too: in TLS 1.3 a client is done before the server has seen
-// its certificate.
+// confirmed waits for the acceptor to confirm, inside the secured stream, that it trusts this end too. In
+// TLS 1.3 the client finishes its handshake before the server has seen its certificate.
 func (s *Stream) confirmed() error {
 	timer := time.AfterFunc(dialTimeout, s.raw.Reset)
 	defer timer.Stop()
@@ -353,8 +350,8 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 		return c.serveLink(st, o, id)
 	}
 
-	// All else needs a carrier whose peer is known; the link that proves it may
-	// still be on its way.
+	// All other streams need an authenticated carrier. The link that authenticates it may still be in
+	// progress.
 	timer := time.NewTimer(openTimeout)
 	defer timer.Stop()
 	select {
@@ -390,7 +387,7 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 		if err := c.e.relay(c.e.life, c, p, o); err != nil {
 			refuse(p, err)
 		}
-		return nil // not to be had is an everyday answer
+		return nil // an unreachable destination is routine and is not logged
 	case o.Stream == wire.StreamStripe:
 		if err := c.serveStripe(p, o, id, release); err != nil {
 			p.Reset()
@@ -401,8 +398,9 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 	return c.serveStream(p, o, id, release)
 }
 
-// quota returns the semaphore that counts streams of a kind. Programs decide how many connections, and
-// so stripes, there are: these must leave room for links, files and output.
+// quota returns the semaphore that limits streams of a kind. User programs decide how many connections,
+// and so how many stripes, there are. Those have a separate quota, to leave room for links, files and
+// output.
 func (e *Endpoint) quota(kind wire.StreamKind) chan struct{} {
 	if kind == wire.StreamNetwork || kind == wire.StreamStripe {
 		return e.programs
@@ -437,7 +435,7 @@ func (c *carrier) serveStream(p pipe, o *wire.Open, id *ca.Identity, release fun
 	return nil
 }
 
-// acceptOn says yes to a stream and proves its ends to each other.
+// acceptOn accepts a stream and authenticates its two ends.
 func (c *carrier) acceptOn(p pipe, o *wire.Open, id *ca.Identity) (*Stream, error) {
 	ch, err := c.greet(p, o, id)
 	if err != nil {
@@ -447,8 +445,7 @@ func (c *carrier) acceptOn(p pipe, o *wire.Open, id *ca.Identity) (*Stream, erro
 	return c.newStream(ch, o, id, false)
 }
 
-// greet says yes to a stream and proves its ends to each other. Its deadline
-// is left as it is.
+// greet accepts a pipe and authenticates its two ends. It leaves a deadline set on the pipe.
 func (c *carrier) greet(p pipe, o *wire.Open, id *ca.Identity) (channel, error) {
 	if err := accept(p); err != nil {
 		return channel{}, fmt.Errorf("accept a stream: %w", err)
@@ -459,8 +456,8 @@ func (c *carrier) greet(p pipe, o *wire.Open, id *ca.Identity) (channel, error) 
 	return c.prove(ctx, p, o, id, false)
 }
 
-// serveLink accepts a link, or the mark of a bulk carrier. One that names no
-// destination comes from the other end of the carrier and proves who that is.
+// serveLink accepts a link, or the stream that marks a carrier as bulk. A link without a destination comes
+// from the carrier's peer, and authenticates that peer.
 func (c *carrier) serveLink(st *mux.Stream, o *wire.Open, id *ca.Identity) error {
 	s, err := c.acceptOn(st, o, id)
 	if err != nil {

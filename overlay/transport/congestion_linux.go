@@ -9,25 +9,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// shortPath is the round trip below which a path lies within one machine or
-// one cluster.
+// shortPath is the round-trip time below which a path is assumed to be within one machine or one cluster.
 const shortPath = time.Millisecond
 
-// unpace keeps a socket that is still to listen or to connect from pacing, and
-// returns the congestion control it had; empty if nothing was changed.
+// unpace disables pacing on a socket before it listens or connects. It returns the previous congestion
+// control algorithm, or "" if it changed nothing.
 //
-// BBR, which many hosts have as their default, paces: between two bursts it
-// waits for a timer, which on a short path costs as much processor time as
-// moving the bytes, at each hop, and gains nothing. Once a connection has begun
-// to pace it never stops, whatever is set later, so every connection begins
-// without, and settle gives those on longer paths back what they had.
+// BBR, the default on many hosts, paces: it waits for a timer between bursts. On a short path this gains
+// nothing, and costs as much processor time at each hop as moving the bytes. A connection that has started
+// to pace never stops, whatever is set later. Every connection therefore starts without pacing, and settle
+// restores the algorithm on longer paths.
 func unpace(raw syscall.RawConn) (usual string) {
 	_ = raw.Control(func(fd uintptr) {
 		name, err := unix.GetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION)
 		if err != nil || !strings.HasPrefix(name, "bbr") {
 			return
 		}
-		for _, plain := range []string{"cubic", "reno"} { // reno is open to everybody
+		for _, plain := range []string{"cubic", "reno"} { // reno is always available to unprivileged users
 			if unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, plain) == nil {
 				usual = name
 				return
@@ -37,7 +35,7 @@ func unpace(raw syscall.RawConn) (usual string) {
 	return usual
 }
 
-// unpaceListener does the same for what a listener accepts.
+// unpaceListener is like unpace, for the connections that a listener accepts.
 func unpaceListener(l net.Listener) (usual string) {
 	tcp, ok := l.(*net.TCPListener)
 	if !ok {
@@ -58,8 +56,8 @@ func settle(conn net.Conn, usual string) {
 	}
 }
 
-// settleWithin does it where the round trip is not below a limit. It reports
-// whether it was.
+// settleWithin restores the usual congestion control unless the round-trip time is below limit. It reports
+// whether it is below.
 func settleWithin(tcp *net.TCPConn, usual string, limit time.Duration) (short bool) {
 	raw, err := tcp.SyscallConn()
 	if err != nil {

@@ -18,21 +18,19 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// CarrierKind tells how the two ends of a carrier get to trust it.
+// A CarrierKind determines how a carrier is secured.
 type CarrierKind uint8
 
 const (
 	// TCP carriers cross networks: mutual TLS 1.3 first, streams on top of it.
 	TCP CarrierKind = 1
-	// Local carriers are protected by what they run over (a unix socket of the
-	// own user, SSH): no TLS of their own, so that bulk is not encrypted twice.
-	// The nodes prove themselves on the link's stream; nothing but admission is
-	// served before.
+	// Local carriers rely on the protection of the underlying connection, such as the user's own Unix
+	// socket or SSH. They have no TLS of their own, so bulk data is not encrypted twice. The nodes
+	// authenticate on the link's stream. Until then, only admission is served.
 	Local CarrierKind = 2
-	// Public is for listening only: carriers of kind TCP from anywhere in the
-	// world. Only those that the launcher itself has admitted are let in, and only
-	// it admits there. They wait in a queue of their own, so that strangers keep no
-	// node of the site out.
+	// Public is for listeners only, and accepts TCP carriers from anywhere. It accepts only nodes that the
+	// launcher itself has admitted, and only the launcher serves joins on it. Its connections wait in a
+	// separate queue, so that strangers cannot lock out the site's nodes.
 	Public CarrierKind = 3
 )
 
@@ -43,64 +41,61 @@ const (
 // Most handlers are made by [Handle] or [HandleStream].
 type Handler func(ctx context.Context, s *Stream)
 
-// Config makes an endpoint. The zero value is one that waits to be admitted
-// and refuses everything else.
+// Config configures an [Endpoint]. With the zero value, the endpoint waits to be admitted and refuses
+// everything else.
 type Config struct {
-	// Identity is the node's own; nil until it has joined.
+	// Identity is the node's identity, or nil if it has not joined yet.
 	Identity *ca.Identity
 	// Signer serves joins; without one they are passed on towards the launcher.
 	Signer *ca.Signer
-	// Join is what a node without an identity asks of the signer that comes to
-	// it (a fresh hub); see [Options].Admit.
+	// Join is the request that a node without an identity, such as a new hub, sends to a signer that
+	// connects to it. See [Options].Admit.
 	Join *ca.JoinRequest
 	// Handlers serve incoming streams by kind; kinds without one are refused.
 	Handlers map[wire.StreamKind]Handler
-	// Request serves a TCP connection that begins as a request of HTTP does, with
-	// the letter G, from whoever calls: nobody has proven anything. The
-	// connection is closed when it returns, and may be closed earlier to make room for
-	// others, unless [Endpoint.SendFile] is sending to it. Nil: such connections are refused.
+	// Request serves an unauthenticated TCP connection that starts with the letter G, as an HTTP GET
+	// request does. The connection is closed when Request returns. It may be closed earlier to make room
+	// for others, unless [Endpoint.SendFile] is sending to it. If Request is nil, such connections are
+	// refused.
 	Request func(conn net.Conn) error
-	// Logger gets what is worth a line; nil discards.
+	// Logger receives the endpoint's log. If it is nil, nothing is logged.
 	Logger *slog.Logger
-	// Keepalive is after which silence a carrier is asked for a sign of life;
-	// zero means 5 seconds.
+	// Keepalive is how long a carrier may be silent before it is pinged. Zero means 5 seconds.
 	Keepalive time.Duration
-	// DeadAfter is after which silence, of every single byte, a carrier is
-	// closed; zero means 20 seconds.
+	// DeadAfter is how long a carrier may receive no bytes at all before it is closed. Zero means 20
+	// seconds.
 	DeadAfter time.Duration
-	// Network makes direct connections; nil: this node neither tries nor
-	// answers who would have one.
+	// Network makes direct connections. If it is nil, the node neither requests nor accepts them.
 	Network Network
-	// NoListen keeps the node from listening, for a direct connection, even for
-	// a few seconds; it can still call. For launchers, and hubs on login nodes.
+	// NoListen prevents the node from listening for a direct connection, even for a few seconds. It can
+	// still dial. It is meant for launchers, and for hubs on login nodes.
 	NoListen bool
-	// MaxStreams bounds the incoming and relayed streams, relayed links
-	// included, open at a time; zero means 4096. What one holds at most in memory, when its reader stalls, is
-	// the window of its carrier: 1 MiB on short paths, 2 MiB on local carriers,
-	// up to 16 MiB on long ones.
-	// The networks of jobs may have four times as many besides.
+	// MaxStreams limits the incoming and relayed streams that are open at a time, including relayed links.
+	// Zero means 4096. The private networks of jobs have a separate limit, which is four times as high.
+	//
+	// A stream whose reader stalls buffers at most its carrier's window: 1 MiB on short paths, 2 MiB on
+	// local carriers, and up to 16 MiB on long paths.
 	MaxStreams int
-	// Limits bound the bulk that the node moves, what it passes on for others
-	// above all.
+	// Limits bound the bulk data that the node transfers, especially the data that it relays for others.
 	Limits throttle.Limits
 }
 
 // Limits of an endpoint.
 const (
-	maxEvents   = 256  // events that wait to be taken; then links are not read
+	maxEvents   = 256  // buffered events; when the buffer is full, links are not read
 	maxPending  = 1000 // unauthenticated connections in each phase, see [callers]
-	acceptRate  = 500  // handshakes per second, in the long run
+	acceptRate  = 500  // sustained handshakes per second
 	maxPublic   = 64   // the same two limits, for a public listener
 	publicRate  = 50
-	publicJoins = 16  // passed on to the launcher at a time
+	publicJoins = 16  // joins forwarded to the launcher at a time
 	maxSetups   = 128 // streams of one carrier that are being set up
 	maxCarriers = 16  // to one peer
 	maxLinks    = 8   // to one peer, of which one is in use
 	byeTimeout  = 2 * time.Second
 )
 
-// Endpoint is a node's place in the network. It is safe for concurrent use.
-// Events must be taken, or links stop being read.
+// An Endpoint is a node's connection to the overlay. It is safe for concurrent use. The caller must drain
+// [Endpoint.Events], or links are no longer read.
 type Endpoint struct {
 	config Config
 	log    *slog.Logger
@@ -109,12 +104,12 @@ type Endpoint struct {
 
 	life context.Context // ends with Close
 	end  context.CancelFunc
-	wg   sync.WaitGroup // everything that emits events or works for a stream
+	wg   sync.WaitGroup // goroutines that emit events or work for a stream
 
-	callers   *callers // of the session's own networks
-	public    *callers // from anywhere
+	callers   *callers // unauthenticated connections on the session's own listeners
+	public    *callers // unauthenticated connections on public listeners
 	streams   chan struct{}
-	programs  chan struct{} // as streams, see quota
+	programs  chan struct{} // like streams, but for user programs; see quota
 	joins     chan struct{}
 	siteJoins *room // joins that a signer of the site serves
 	farJoins  *room // joins that the launcher serves
@@ -129,12 +124,12 @@ type Endpoint struct {
 	signer   *ca.Signer
 	carriers map[*carrier]struct{}
 	nodes    map[wire.NodeID]*node
-	fallback wire.NodeID                   // the default route; zero: none
-	graph    map[wire.NodeID][]wire.NodeID // hubs to cross to each hub; never changed, only replaced
+	fallback wire.NodeID                   // the default route; zero if there is none
+	graph    map[wire.NodeID][]wire.NodeID // hubs to cross to reach each hub; replaced, never modified
 	hubTable hubTable
 }
 
-// New makes an endpoint. Close ends it.
+// New creates an endpoint. The caller must close it.
 func New(c Config) (*Endpoint, error) {
 	if c.Signer != nil && c.Identity == nil {
 		return nil, errors.New("an endpoint with a signer needs an identity")
@@ -183,8 +178,8 @@ func New(c Config) (*Endpoint, error) {
 	return e, nil
 }
 
-// Admit gives an endpoint that has no identity the one it joined with, or a
-// renewed one (see [JoinRequest].Renew). The signer may be nil.
+// Admit sets the identity that an endpoint has joined with, or a renewed one (see [ca.JoinRequest].Renew).
+// The signer may be nil.
 func (e *Endpoint) Admit(id *ca.Identity, s *ca.Signer) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -211,7 +206,7 @@ func (e *Endpoint) SiteAddress() netip.Addr {
 	return netip.Addr{}
 }
 
-// ID returns the node's identity; zero before it is admitted.
+// ID returns the node's ID, or zero before it is admitted.
 func (e *Endpoint) ID() wire.NodeID {
 	if id, _ := e.self(); id != nil {
 		return id.ID
@@ -225,11 +220,12 @@ func (e *Endpoint) self() (*ca.Identity, *ca.Signer) {
 	return e.identity, e.signer
 }
 
-// Events returns what happens, in order for each peer. Close closes it.
+// Events returns the channel of events, which are in order for each peer. [Endpoint.Close] closes the
+// channel.
 func (e *Endpoint) Events() <-chan Event { return e.events }
 
-// spawn runs f in a goroutine that Close waits for; not at all once Close has
-// begun.
+// spawn runs f in a goroutine that Close waits for. It returns false without running f if the endpoint has
+// ended.
 func (e *Endpoint) spawn(f func()) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -240,7 +236,7 @@ func (e *Endpoint) spawn(f func()) bool {
 	return true
 }
 
-// emit hands over an event; it waits while nobody takes them.
+// emit delivers an event. It blocks while the event buffer is full.
 func (e *Endpoint) emit(ev Event) {
 	select {
 	case e.events <- ev:
@@ -262,34 +258,32 @@ func (e *Endpoint) Peers() []Peer {
 	return peers
 }
 
-// Options say how Connect treats a carrier.
+// Options configure the carrier that [Endpoint.Connect] creates.
 type Options struct {
-	// Bulk makes it a further carrier to a peer, for bulk streams; no link is
-	// made over it.
+	// Bulk makes the carrier an additional one for bulk streams. No link is opened over it.
 	Bulk bool
 	// Admit offers the other end admission first, by Config.Signer. A node
 	// that has an identity declines, which is no error.
 	Admit bool
-	// More makes a further connection to the process at the other end, for the
-	// bytes of one bulk stream. It returns soon after ctx ends; what it returns
-	// belongs to the endpoint. Nil means: where a TCP connection leads, once
-	// more, and nowhere for others. Where this end has no way, the other end's
-	// serves.
+	// More opens another connection to the peer process, for the bytes of one bulk stream. It must return
+	// soon after ctx ends. The endpoint owns the returned connection.
+	//
+	// If More is nil, a TCP connection is redialled at the same address, and other connections cannot be
+	// repeated. If this end cannot dial, the peer dials instead.
 	More func(ctx context.Context) (io.ReadWriteCloser, error)
 	// OnClose, if not nil, is called once when the carrier ends, in a goroutine
 	// of its own, unless Connect itself failed. Close waits for it.
 	OnClose func(error)
-	// Path tells how the connection was made, for whoever asks; zero means a
-	// direct call, or for local carriers a socket.
+	// Path records how the connection was made, for information only. Zero means a direct dial, or a
+	// socket for local carriers.
 	Path wire.Path
 
-	want wire.NodeID // whom a punch has made the connection with; zero: no punch has
+	want wire.NodeID // the expected peer of a punched connection; otherwise zero
 }
 
-// Connect makes a carrier of a connection that this end has dialled, and a
-// link to the node at the other end, which it returns. On errors, and when ctx
-// ends before it is done, the connection is closed; afterwards it belongs to
-// the endpoint. Closing the connection must end its blocked Reads and Writes.
+// Connect turns a connection that this end has dialled into a carrier, opens a link over it, and returns
+// the peer. It closes the connection on error, or if ctx ends first. After a success the endpoint owns the
+// connection. Closing the connection must unblock its Reads and Writes.
 func (e *Endpoint) Connect(ctx context.Context, conn io.ReadWriteCloser, kind CarrierKind, o Options) (Peer, error) {
 	p, err := e.connect(ctx, conn, kind, o)
 	if err != nil {
@@ -346,14 +340,15 @@ func (e *Endpoint) connect(ctx context.Context, conn io.ReadWriteCloser, kind Ca
 	return p, nil
 }
 
-// introduce does what must come first on a carrier.
+// introduce performs the first steps on a new carrier: the offer of admission, if requested, and the
+// stream that authenticates the peer.
 func (e *Endpoint) introduce(ctx context.Context, c *carrier, id *ca.Identity, signer *ca.Signer, o Options) (Peer, error) {
 	var refused error
 	if o.Admit {
 		if signer == nil {
 			return Peer{}, errors.New("no signer to admit with")
 		}
-		// Not the last word: a hub that could not renew can still be linked to.
+		// A failure is not fatal: a link is still possible to a hub that could not renew.
 		refused = c.offerAdmission(ctx, id, signer)
 	}
 	kind := wire.StreamLink
@@ -380,9 +375,9 @@ func (e *Endpoint) introduce(ctx context.Context, c *carrier, id *ca.Identity, s
 	return s.peer, e.attach(s, true)
 }
 
-// OpenStream opens a stream to a node, by a carrier to it or through hubs. It
-// takes at most 20 seconds, or as long as ctx. No way matches [ErrNoRoute], a
-// refusal by the node or a hub [ErrRefused].
+// OpenStream opens a stream to a node, over a carrier to it or through hubs. It gives up after 20 seconds,
+// or when ctx ends. The error matches [ErrNoRoute] if there is no route, and [ErrRefused] if the node or a
+// hub refuses.
 func (e *Endpoint) OpenStream(ctx context.Context, dst wire.NodeID, kind wire.StreamKind) (*Stream, error) {
 	switch kind {
 	case wire.StreamLink, wire.StreamJoin, wire.StreamAdmit, wire.StreamBulk, wire.StreamReach:
@@ -412,9 +407,9 @@ func (e *Endpoint) openTo(ctx context.Context, dst wire.NodeID, kind wire.Stream
 	return w.by.open(ctx, id, w.open(dst, id.ID, kind))
 }
 
-// Close says good-bye on all links, for two seconds at most, closes all
-// carriers and streams, waits for the endpoint's goroutines and closes Events.
-// Handlers must return when their context ends or their stream fails.
+// Close closes all links gracefully, waiting at most two seconds. It then closes all carriers and streams,
+// waits for the endpoint's goroutines, and closes the Events channel. Handlers must return when their
+// context ends or their stream fails.
 func (e *Endpoint) Close() error {
 	e.mu.Lock()
 	if e.closed {

@@ -13,10 +13,10 @@ var (
 	ErrNoRoute = errors.New("no route")
 	// ErrOverflow means that a link's queue was full. The link is closed.
 	ErrOverflow = errors.New("link queue full")
-	// ErrRefused matches refusals by the other end or by a hub on the way; the
-	// text says why.
+	// ErrRefused is wrapped by the error for a refusal by the peer or by a hub on the route. The error's
+	// text gives the reason.
 	ErrRefused = ca.ErrRefused
-	// ErrReset means that the other end, or the path to it, broke a stream off.
+	// ErrReset means that the peer, or a failure on the path to it, aborted a stream.
 	ErrReset = errors.New("stream reset")
 	// ErrClosed means that the endpoint or the stream is closed on this side.
 	ErrClosed = errors.New("closed")
@@ -42,16 +42,16 @@ func peerOf(m ca.Member) Peer { return Peer{ID: m.ID, Role: m.Role, Site: m.Site
 // [Joined]. Events of one peer come in order: LinkUp, any Received, LinkDown.
 type Event interface{ event() }
 
-// LinkUp says that a link to a peer is in use. A later change of the path,
-// from a hub to a direct carrier or back, is not reported; Peers tells.
+// LinkUp reports that a link to a peer is in use. A later change of path, from a hub to a direct carrier
+// or back, is not reported. [Endpoint.Peers] returns the current path.
 type LinkUp struct{ Peer Peer }
 
-// LinkDown says that there is no link to a peer any more, or, without a LinkUp
-// before, that the link which a Send wanted could not be made. Messages that
-// were queued or on their way are lost. The next Send tries again.
+// LinkDown reports that there is no longer a link to a peer. Without a preceding LinkUp, it reports that a
+// link needed by Send could not be opened. Messages that were queued or in transit are lost. The next Send
+// tries again.
 type LinkDown struct {
 	ID  wire.NodeID
-	Err error // why; nil when the other end said good-bye
+	Err error // the cause; nil if the peer closed the link gracefully
 }
 
 // Received is a message from a peer.
@@ -60,7 +60,7 @@ type Received struct {
 	Message wire.Message
 }
 
-// Joined says that a node that waited to be admitted now has an identity.
+// Joined reports that a node that was waiting for admission now has an identity.
 type Joined struct {
 	Identity *ca.Identity
 	Signer   *ca.Signer // nil unless it asked to become a signer

@@ -12,15 +12,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// When a flow asks for its first stripe: after this many bytes were sent. A swarm's flow asks with its first
-// piece: others fill the same line, and a carrier's bulk gives way to them.
+// The number of bytes after which a flow requests its first stripe. A swarm's flow requests it with its
+// first piece, because other flows fill the same network link, and bulk data on a carrier yields to them.
 const (
 	firstStripe      = 256 << 10
 	firstSwarmStripe = 16 << 10
 )
 
-// joinPatience is how long a stripe that the other end uses already may take
-// to be made on this side.
+// joinPatience is the timeout for a stripe that the peer already uses to be set up on this side.
 const joinPatience = 10 * time.Second
 
 type (
@@ -31,16 +30,14 @@ type (
 	}
 )
 
-// flow is a bulk stream: its bytes in frames with offsets, which begin on the
-// stream that was opened and go on over stripes, each a stream of its own that
-// has proven its two ends, once much is sent.
+// A flow is a bulk stream, sent as frames with offsets. It starts on the stream that was opened, and moves
+// to stripes once it has carried much data. Each stripe is a separately authenticated stream.
 //
-// On one stripe at a time frames come in order and are read where they are
-// wanted. Spread over several they are put in order first. Frames are cut in
-// order of their offsets and a stripe keeps its order, so a receiver that reads
-// no further than a limit ahead always gets the frame that is next.
+// While one stripe is in use, frames arrive in order and are read directly into the caller's buffer. With
+// several stripes they are reordered first. Frames are sent in order of their offsets and each stripe
+// preserves order, so a receiver with a bounded reorder buffer always gets the next frame.
 //
-// A stripe that fails while it is used fails the flow: nothing is sent twice.
+// If a stripe fails while it is in use, the flow fails. Nothing is retransmitted.
 type flow struct {
 	e      *Endpoint
 	peer   wire.NodeID
@@ -51,32 +48,32 @@ type flow struct {
 	stop   context.CancelFunc
 
 	mu      sync.Mutex
-	stripes []*stripe     // by when they joined; the first is the stream itself
-	joined  chan struct{} // closed and replaced when one does
+	stripes []*stripe     // in order of joining; the first is the stream itself
+	joined  chan struct{} // closed and replaced when a stripe joins
 	opening bool
 	readBy  time.Time
 	writeBy time.Time
 
-	// Sending; held while a frame is written.
+	// State for sending. The mutex is held while a frame is written.
 	sending sync.Mutex
 	out     *stripe
 	sent    uint64
 	ended   bool
 	nextAsk uint64
-	waited  time.Duration // for the path
+	waited  time.Duration // time spent waiting for the network path
 	wider   widener
 	spread  *spreader
 
-	// Receiving; the stream's reader alone.
+	// State for receiving, used only by the stream's reader.
 	in     *stripe
 	got    uint64
-	left   int // of the frame
+	left   int // unread bytes of the current frame
 	eof    bool
 	gather *gatherer
 	alarm  alarm
 }
 
-// newFlow begins a flow on a channel that was opened as one.
+// newFlow starts a flow on a channel that was opened for bulk data.
 func (e *Endpoint) newFlow(c channel, o *wire.Open, self *ca.Identity, opener bool) (*flow, error) {
 	name, err := c.name(o)
 	if err != nil {
@@ -123,7 +120,7 @@ func (f *flow) end() []*stripe {
 	return f.stripes
 }
 
-// Close ends the flow in good order, after both ends have said all.
+// Close closes the flow gracefully. Call it after both ends have finished sending.
 func (f *flow) Close() error {
 	for _, s := range f.end() {
 		_ = s.pipe.Close()
@@ -168,7 +165,7 @@ func (f *flow) stripeLocked(number uint8) *stripe {
 	return nil
 }
 
-// await returns the stripe of a number, which may be about to join.
+// await returns the stripe with the given number, and waits for it to join if necessary.
 func (f *flow) await(number uint8) (*stripe, error) {
 	timer := time.NewTimer(joinPatience)
 	defer timer.Stop()
@@ -189,7 +186,7 @@ func (f *flow) await(number uint8) (*stripe, error) {
 	}
 }
 
-// lanes returns the stripes beside the stream itself.
+// lanes returns the stripes other than the stream itself.
 func (f *flow) lanes() []*stripe {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -229,7 +226,7 @@ func (f *flow) Write(p []byte) (int, error) {
 	return done, nil
 }
 
-// turn goes over to stripes that have joined since the last frame.
+// turn switches to the stripes that have joined since the last frame.
 func (f *flow) turn() error {
 	lanes := f.lanes()
 	if len(lanes) == 0 || f.spread != nil && len(lanes) == f.spread.stripes {
@@ -256,7 +253,7 @@ func (f *flow) turn() error {
 	return nil
 }
 
-// widen asks for stripes when that promises to be worth while.
+// widen requests more stripes if they are likely to raise the throughput.
 func (f *flow) widen(begin time.Time) error {
 	want := 0
 	if f.out.number == 0 {
@@ -281,7 +278,7 @@ func (f *flow) widen(begin time.Time) error {
 	return f.out.send(frame{frameMore, want, f.sent}, nil)
 }
 
-// Write writes bytes that are no frame of a flow.
+// Write writes raw bytes, outside any frame of the flow.
 func (s *stripe) Write(p []byte) (int, error) {
 	n, err := s.w.Write(p)
 	if err == nil && s.record != nil {
@@ -290,7 +287,7 @@ func (s *stripe) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// CloseWrite says that no more comes.
+// CloseWrite signals the end of the data to the peer.
 func (f *flow) CloseWrite() error {
 	f.sending.Lock()
 	defer f.sending.Unlock()
@@ -306,7 +303,7 @@ func (f *flow) CloseWrite() error {
 	return f.out.send(frame{frameEnd, 0, f.sent}, nil)
 }
 
-// Read returns what comes next.
+// Read reads the flow's data in order.
 func (f *flow) Read(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
@@ -337,7 +334,7 @@ func (f *flow) Read(p []byte) (int, error) {
 
 var errFrame = fmt.Errorf("%w: frame of a flow", wire.ErrInvalid)
 
-// take takes in the header of a frame that comes in order.
+// take processes the header of a frame that arrives in order.
 func (f *flow) take(h frame) error {
 	if h.kind == frameMore {
 		return f.takeMore(h)
@@ -370,7 +367,7 @@ func (f *flow) take(h frame) error {
 	return nil
 }
 
-// takeMore does what the other end asks for: only the opener knows the way.
+// takeMore opens the stripes that the peer requests, because only the opener knows the route.
 func (f *flow) takeMore(h frame) error {
 	if !f.opener || h.length == 0 || h.length > wire.MaxStripes {
 		return fmt.Errorf("%w: wants %d stripes", errFrame, h.length)

@@ -9,35 +9,34 @@ import (
 	"time"
 )
 
-// Limits of frames that wait for others before them.
+// Limits on frames that are buffered for reordering.
 const (
 	maxGather    = 16 << 20         // bytes in one flow
 	maxGatherAll = 128 << 20        // bytes in all flows of an endpoint
-	gapPatience  = 10 * time.Second // for a frame that none of the stripes can bring any more
+	gapPatience  = 10 * time.Second // timeout for a missing frame that no stripe can deliver any more
 )
 
-// gatherer puts the frames of several stripes in order. The frame that comes
-// next is always taken; others wait in memory up to a limit, then on their
-// stripe, which the path holds back.
+// A gatherer reorders the frames of several stripes. It always accepts the next frame in order. Later
+// frames are buffered up to a limit. Beyond that they stay unread on their stripe, which applies back
+// pressure.
 type gatherer struct {
-	ready chan struct{} // 1: the reader may find something
+	ready chan struct{} // capacity 1; signals that the reader may be able to proceed
 
 	mu      sync.Mutex
 	room    *sync.Cond
 	held    map[uint64]*piece // by offset
-	now     *piece            // taken from there, the reader's
-	bytes   int               // of them
-	need    uint64            // what the reader takes next
-	end     uint64            // of the flow, once known
+	now     *piece            // the frame being read, removed from held
+	bytes   int               // total size of the buffered frames
+	need    uint64            // offset of the next frame for the reader
+	end     uint64            // final offset of the flow; valid if ended is set
 	ended   bool
-	readers int  // stripes that are read
-	waiting int  // of them, those that wait for room
+	readers int  // number of stripes being read
+	waiting int  // number of those stripes that wait for buffer space
 	over    bool // the flow has ended
 	err     error
 }
 
-// startGather begins to read all stripes but the stream itself, by which
-// nothing comes any more.
+// startGather starts reading all stripes except the stream itself, which carries no more data.
 func (f *flow) startGather() {
 	g := &gatherer{ready: make(chan struct{}, 1), held: make(map[uint64]*piece), need: f.got}
 	g.room = sync.NewCond(&g.mu)
@@ -45,7 +44,7 @@ func (f *flow) startGather() {
 	defer f.mu.Unlock()
 	f.gather = g
 	for _, s := range f.stripes[1:] {
-		_ = s.pipe.SetReadDeadline(time.Time{}) // those of the reader are not theirs
+		_ = s.pipe.SetReadDeadline(time.Time{}) // the reader's deadline does not apply to background reads
 		g.read(f, s)
 	}
 	f.e.spawn(func() {
@@ -58,7 +57,7 @@ func (f *flow) startGather() {
 	})
 }
 
-// read has a stripe read in the background.
+// read starts a goroutine that reads a stripe.
 func (g *gatherer) read(f *flow, s *stripe) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -68,13 +67,13 @@ func (g *gatherer) read(f *flow, s *stripe) {
 	}
 }
 
-// run takes frames from a stripe until it ends, which is an error as well.
+// run reads frames from a stripe until it ends. It always returns an error, even for a clean end.
 func (g *gatherer) run(f *flow, s *stripe) error {
 	var last uint64 // frames of a stripe come in order
 	for {
 		h, err := s.next()
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			_ = s.pipe.SetReadDeadline(time.Time{}) // set before the stripe was one of many
+			_ = s.pipe.SetReadDeadline(time.Time{}) // a deadline left over from before the flow was spread
 			continue
 		}
 		if err != nil {
@@ -100,13 +99,13 @@ func (g *gatherer) run(f *flow, s *stripe) error {
 	}
 }
 
-// take waits for room and reads a data frame.
+// take waits for buffer space and reads a data frame.
 func (g *gatherer) take(f *flow, s *stripe, h frame) error {
 	all := &f.e.bulk.held
 	g.mu.Lock()
 	for g.err == nil && h.offset > g.need && (g.bytes+h.length > maxGather || all.Load()+int64(h.length) > maxGatherAll) {
 		g.waiting++
-		g.wake() // the reader looks whether all wait
+		g.wake() // let the reader check whether all stripes are waiting
 		g.room.Wait()
 		g.waiting--
 	}
@@ -135,7 +134,7 @@ func (g *gatherer) take(f *flow, s *stripe, h frame) error {
 	return nil
 }
 
-// drop lets go of a frame. The mutex is held.
+// drop frees a frame. The caller holds the mutex.
 func (g *gatherer) drop(f *flow, p *piece) {
 	g.bytes -= p.length
 	f.e.bulk.held.Add(-int64(p.length))
@@ -149,7 +148,7 @@ func (g *gatherer) wake() {
 	}
 }
 
-// finishAt notes where the flow ends.
+// finishAt records the final offset of the flow.
 func (g *gatherer) finishAt(end uint64) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -161,8 +160,8 @@ func (g *gatherer) finishAt(end uint64) error {
 	return nil
 }
 
-// finish notes that a stripe has ended: it may, one after the other, when all
-// has come.
+// finish records that a stripe has ended. A clean end is not an error while other stripes remain, because
+// stripes close one by one after all data is sent.
 func (g *gatherer) finish(f *flow, s *stripe, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -174,7 +173,7 @@ func (g *gatherer) finish(f *flow, s *stripe, err error) {
 	g.wake()
 }
 
-// clearLocked lets go of all frames once the flow has ended and nobody brings more.
+// clearLocked frees all frames once the flow has ended and no stripe is being read.
 func (g *gatherer) clearLocked(f *flow) {
 	if !g.over || g.readers > 0 {
 		return
@@ -197,9 +196,9 @@ func (g *gatherer) failLocked(err error) {
 	g.wake()
 }
 
-// Read returns what comes next. It is for the flow's reader.
+// Read reads the flow's data in order. Only the flow's reader may call it.
 func (g *gatherer) Read(f *flow, p []byte) (int, error) {
-	var gap *time.Timer // runs while no stripe can bring what is next
+	var gap *time.Timer // runs while no stripe can deliver the next frame
 	defer func() { stop(gap) }()
 	for {
 		next, stuck, err := g.next()
@@ -227,8 +226,8 @@ func (g *gatherer) Read(f *flow, p []byte) (int, error) {
 	}
 }
 
-// next returns the frame that is read now, or what keeps it away; stuck means
-// that all stripes wait for room without having brought it.
+// next returns the frame to read from, if it is available, or else any error. Stuck means that all stripes
+// are waiting for buffer space and none has delivered that frame.
 func (g *gatherer) next() (p *piece, stuck bool, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -247,23 +246,23 @@ func (g *gatherer) next() (p *piece, stuck bool, err error) {
 	return nil, g.waiting == g.readers, g.err
 }
 
-// done lets go of a frame that was read.
+// done frees a frame that has been read completely.
 func (g *gatherer) done(f *flow, p *piece) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.need += uint64(p.length)
 	g.now = nil
-	if g.bytes > 0 { // else all was let go of already
+	if g.bytes > 0 { // otherwise clearLocked has already freed everything
 		g.drop(f, p)
 	}
 	g.room.Broadcast()
 }
 
-// alarm is a deadline that a select can wait for. The zero value never rings.
+// An alarm is a deadline that a select can wait for. The zero value never fires.
 type alarm struct {
 	mu    sync.Mutex
 	timer *time.Timer
-	rings chan struct{} // closed when it does
+	rings chan struct{} // closed when the alarm fires
 }
 
 func (a *alarm) wait() <-chan struct{} {
@@ -275,12 +274,12 @@ func (a *alarm) wait() <-chan struct{} {
 	return a.rings
 }
 
-// set changes when the alarm rings; zero means never.
+// set changes when the alarm fires. The zero time means never.
 func (a *alarm) set(at time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.timer != nil && !a.timer.Stop() {
-		<-a.rings // it is ringing
+		<-a.rings // the timer has fired; wait until it has closed the channel
 	}
 	a.timer = nil
 	if a.rings == nil || isClosed(a.rings) {

@@ -17,14 +17,14 @@ type spreader struct {
 	err    error
 }
 
-// piece is a data frame on its way, or a note to the opener.
+// A piece is a buffered data frame, or a request to the opener for more stripes.
 type piece struct {
 	frame
-	read int // bytes that were read of it already
+	read int // bytes of data that have been read
 	data [spreadPiece]byte
 }
 
-// piece returns memory for a frame; free takes it back.
+// piece returns a frame buffer from the pool. Return it with free.
 func (b *bulk) piece() *piece {
 	if p, ok := b.pieces.Get().(*piece); ok {
 		return p
@@ -38,7 +38,7 @@ func newSpreader(f *flow) *spreader {
 	return &spreader{f: f, frames: make(chan *piece), broken: make(chan struct{})}
 }
 
-// over takes stripes that have joined into use.
+// over starts using the stripes that have newly joined.
 func (s *spreader) over(lanes []*stripe) {
 	for _, lane := range lanes[s.stripes:] {
 		shorten(lane.pipe)
@@ -86,7 +86,7 @@ func (s *spreader) fail(err error) {
 	})
 }
 
-// send hands over one frame with the first bytes of p.
+// send queues one frame with the first bytes of p, and returns their number.
 func (s *spreader) send(p []byte, offset uint64) (int, error) {
 	next := s.f.e.bulk.piece()
 	n := copy(next.data[:], p)

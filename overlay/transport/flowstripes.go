@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// ask makes stripes in the background until there are so many.
+// ask opens stripes in the background until there are want of them.
 func (f *flow) ask(want int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -28,7 +28,7 @@ func (f *flow) ask(want int) {
 	})
 }
 
-// grow makes the stripes that are missing, all at once.
+// grow opens the missing stripes concurrently.
 func (f *flow) grow(want int) error {
 	f.mu.Lock()
 	var numbers []uint8
@@ -80,7 +80,7 @@ func (f *flow) openStripe(number uint8) (*stripe, error) {
 	return s, nil
 }
 
-// introduce proves the ends of a lane and says which flow it is for.
+// introduce authenticates the ends of a lane and tells the peer which flow it belongs to.
 func (f *flow) introduce(ctx context.Context, by *carrier, l *lane, o *wire.Open, number uint8) (*stripe, error) {
 	if err := readAccepted(l); err != nil {
 		return nil, err
@@ -104,7 +104,7 @@ func (f *flow) introduce(ctx context.Context, by *carrier, l *lane, o *wire.Open
 	return s, nil
 }
 
-// serveStripe takes a stripe of a flow into use, and waits for the flow's end.
+// serveStripe adds an incoming stripe to its flow, and waits for the flow to end.
 func (c *carrier) serveStripe(p pipe, o *wire.Open, id *ca.Identity, release func()) error {
 	ch, err := c.greet(p, o, id)
 	if err != nil {
@@ -121,7 +121,7 @@ func (c *carrier) serveStripe(p pipe, o *wire.Open, id *ca.Identity, release fun
 	if f == nil {
 		_ = wire.WriteFrame(s, &wire.Accepted{Error: "no such stream"})
 		_ = p.Close()
-		return nil // it may just have ended
+		return nil // the flow may just have ended
 	}
 	if err := accept(s); err != nil {
 		return err

@@ -8,9 +8,8 @@ import (
 	"net/netip"
 )
 
-// NewHostNetwork returns the network of the host. Dialling from a given port
-// works on Linux only, so elsewhere two nodes behind translators or firewalls
-// stay connected through hubs.
+// NewHostNetwork returns the network of the host. Dialling from a given port works only on Linux. On other
+// systems, two nodes behind NATs or firewalls remain connected through hubs.
 func NewHostNetwork() Network { return systemNetwork{} }
 
 type systemNetwork struct{}

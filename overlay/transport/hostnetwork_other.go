@@ -4,7 +4,7 @@ package transport
 
 import "syscall"
 
-// sharePort does nothing: a port is for one socket.
+// sharePort does nothing, because ports are not shared between sockets on this system.
 func sharePort(string, string, syscall.RawConn) error { return nil }
 
 const sharesPorts = false

@@ -10,10 +10,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Join gets an identity from the hub or launcher at the other end of a fresh
-// connection of the given kind; a hub that is no signer passes the request on.
-// The connection is used up and closed. A refusal matches [ErrRefused]. It
-// takes at most 10 seconds. The signer is nil unless one was asked for.
+// Join obtains an identity from the hub or launcher at the other end of a new connection of the given
+// kind. A hub that is not a signer forwards the request. Join closes the connection, and times out after
+// 10 seconds. A refusal matches [ErrRefused]. The returned signer is nil unless req.WantSigner is set.
 func Join(ctx context.Context, conn io.ReadWriteCloser, kind CarrierKind, req ca.JoinRequest) (*ca.Identity, *ca.Signer, error) {
 	c := mux.Conn(conn)
 	defer c.Close()

@@ -13,46 +13,46 @@ import (
 )
 
 const (
-	maxQueue = 1 << 20          // bytes that wait for one peer
+	maxQueue = 1 << 20          // bytes queued for one peer
 	maxBatch = 32 << 10         // bytes written at once
-	drain    = 30 * time.Second // for the rest of a link that is not in use any more
+	drain    = 30 * time.Second // time for the peer to finish a link that is no longer in use
 )
 
-// node is what an endpoint knows about another one. It exists while there is a
-// carrier, a link or a waiting message. Guarded by the endpoint's mutex.
+// A node is an endpoint's state for one peer. It exists while there is a carrier, a link or a queued
+// message. It is guarded by the endpoint's mutex.
 type node struct {
 	id       wire.NodeID
 	carriers []*carrier
 	next     int // carrier for the next bulk stream
 	links    []*link
-	coming   int   // links that the other end may use already, this end not yet
-	link     *link // the one in use
+	coming   int   // links being set up, which the peer may already be using
+	link     *link // the link in use
 	queue    [][]byte
-	queued   int // bytes
+	queued   int // total bytes in queue
 	dialling bool
 	changed  chan struct{} // closed and replaced at each change of link or dialling
 	epoch    *epoch
 }
 
-// epoch is the time from LinkUp to LinkDown: its events come in order.
+// An epoch is the period from LinkUp to LinkDown. Its events are emitted in order.
 type epoch struct {
 	before  *epoch
 	ended   bool
-	up      chan struct{} // LinkUp has been emitted; nil if there was never a link
-	down    chan struct{} // LinkDown has been emitted
-	failure error         // why it ends, if this end knows better than the link
+	up      chan struct{} // closed after LinkUp is emitted; nil if there was never a link
+	down    chan struct{} // closed after LinkDown is emitted
+	failure error         // cause of the end; overrides the link's own error
 }
 
-// link is one authenticated control conversation.
+// A link is one authenticated control stream.
 type link struct {
 	*Stream
 	n     *node
 	epoch *epoch
-	first bool          // the one that emits LinkUp
+	first bool          // this link emits LinkUp
 	mine  bool          // opened by this end
-	wake  chan struct{} // something for the writer to look at
+	wake  chan struct{} // wakes the writer
 	wrote chan struct{} // closed when the writer is done
-	bye   bool          // write what waits, then say good-bye
+	bye   bool          // write the queued messages, then close gracefully
 	over  chan struct{} // closed when the reader is done
 }
 
@@ -65,7 +65,7 @@ func (e *Endpoint) nodeLocked(id wire.NodeID) *node {
 	return n
 }
 
-// tidyLocked forgets a node that nothing is left of.
+// tidyLocked deletes a node that has no remaining state.
 func (e *Endpoint) tidyLocked(n *node) {
 	if len(n.carriers) == 0 && len(n.links) == 0 && n.coming == 0 && !n.dialling && (n.epoch == nil || isClosed(n.epoch.down)) {
 		delete(e.nodes, n.id)
@@ -81,8 +81,8 @@ func isClosed(c chan struct{}) bool {
 	}
 }
 
-// carrier picks a carrier to the node: for bulk, one made for it, in turn. One
-// that has just died is passed over.
+// carrier picks a carrier to the node, skipping closed ones. For bulk streams it uses the bulk carriers in
+// turn.
 func (n *node) carrier(bulk bool) *carrier {
 	if bulk {
 		for range n.carriers {
@@ -92,7 +92,7 @@ func (n *node) carrier(bulk bool) *carrier {
 			}
 		}
 	}
-	// The newest: an older one may be dead without knowing.
+	// Prefer the newest carrier, because an older one may have failed unnoticed.
 	for _, c := range slices.Backward(n.carriers) {
 		if !c.bulk && !c.mux.Session.IsClosed() {
 			return c
@@ -134,14 +134,13 @@ func (l *link) poke() {
 	}
 }
 
-// attach takes a new link into use. Both ends write to the newest direct link,
-// or else to the newest; the end with the smaller identity alone closes the
-// others, and the other end follows. So the two agree on one link at the end,
-// and nothing that was queued or written is lost.
+// attach starts using a new link. Both ends write to the newest direct link, or else to the newest link.
+// Only the end with the smaller ID closes the other links, and its peer follows. The two ends therefore
+// agree on one link eventually, and no queued or written message is lost.
 func (e *Endpoint) attach(s *Stream, mine bool) error {
 	err := e.attachLink(s, mine)
 	if err != nil {
-		s.raw.Reset() // which may wait for the carrier: not under the lock
+		s.raw.Reset() // may block on the carrier, so it must run without the lock
 	}
 	return err
 }
@@ -193,7 +192,7 @@ func (e *Endpoint) readLink(l *link) {
 		e.emit(Received{l.peer.ID, m})
 	}
 	if err == io.EOF {
-		err = nil // good-bye
+		err = nil // graceful close
 	} else if errors.Is(err, wire.ErrInvalid) {
 		e.once.warn("link closed", l.Stream, err)
 		l.raw.Reset()
@@ -208,7 +207,7 @@ func (e *Endpoint) await(c chan struct{}) {
 	}
 }
 
-// endLink takes a link that is not read any more out of use.
+// endLink removes a link whose reader has stopped.
 func (e *Endpoint) endLink(l *link, err error) {
 	e.mu.Lock()
 	n := l.n
@@ -234,10 +233,9 @@ func (e *Endpoint) endLink(l *link, err error) {
 	down()
 }
 
-// lastLocked ends a node's epoch if there is no link any more nor one coming.
-// It returns what to do then without the lock. Messages that wait for a link
-// which did not come about get an epoch of their own: a LinkDown without a
-// LinkUp.
+// lastLocked ends a node's epoch if no link exists or is being set up. It returns a function that emits
+// LinkDown, which the caller must call without the lock. Messages queued for a link that failed to open
+// get their own epoch: a LinkDown without a LinkUp.
 func (e *Endpoint) lastLocked(n *node, err error) (down func()) {
 	if len(n.links) > 0 || n.coming > 0 {
 		return func() {}
@@ -277,8 +275,8 @@ func (n *node) failLocked() {
 	n.epoch = &epoch{before: n.epoch, down: make(chan struct{})}
 }
 
-// expect counts a link to a peer as coming until the function it returns is
-// called with what became of it.
+// expect records that a link to a peer is being set up. The caller must call the returned function with
+// the outcome.
 func (e *Endpoint) expect(id wire.NodeID) (done func(error)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -319,7 +317,7 @@ func (e *Endpoint) writeLink(l *link) {
 		e.mu.Unlock()
 		if len(batch) > 0 {
 			if _, err := l.Stream.Write(batch); err != nil {
-				l.raw.Reset() // the reader tells
+				l.raw.Reset() // the reader reports the error
 				return
 			}
 			if cap(batch) > 2*maxBatch {
@@ -366,10 +364,12 @@ func (n *node) take(batch []byte) []byte {
 	return batch
 }
 
-// Send queues a message for a node and returns at once. Messages to one node
-// arrive in order while its link holds; [LinkDown] says that some may be lost.
-// Without a link, one is made in the background. No way matches [ErrNoRoute].
-// More than 1 MiB waiting closes the link: [ErrOverflow].
+// Send queues a message for a node and returns at once. If there is no link, it opens one in the
+// background. Messages to one node arrive in order while the link is up. After a [LinkDown], some may have
+// been lost.
+//
+// The error matches [ErrNoRoute] if there is no route. If more than 1 MiB is queued, Send closes the link
+// and the error matches [ErrOverflow].
 func (e *Endpoint) Send(dst wire.NodeID, m wire.Message) error {
 	frame := frameOf(m)
 	e.mu.Lock()
@@ -396,10 +396,9 @@ func (e *Endpoint) Send(dst wire.NodeID, m wire.Message) error {
 	return nil
 }
 
-// HangUp gives up the links to a node that cross hubs, of which nothing is
-// heard: a hub that is gone with its whole machine takes as long as
-// Config.DeadAfter to be noticed. [LinkDown] follows, and the next message
-// makes a link over the way that is known then. Direct links stay.
+// HangUp closes the links to a node that go through hubs. Direct links are not affected. Use it when the
+// node has become silent: if a hub's whole machine fails, the endpoint takes up to Config.DeadAfter to
+// notice. A [LinkDown] follows, and the next message opens a link over the route that is current then.
 func (e *Endpoint) HangUp(id wire.NodeID) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -414,10 +413,10 @@ func (e *Endpoint) HangUp(id wire.NodeID) {
 	}
 }
 
-// frameOf returns a message as it crosses the link.
+// frameOf returns a message encoded as a frame.
 func frameOf(m wire.Message) []byte {
 	var b bytes.Buffer
-	_ = wire.WriteFrame(&b, m) // a buffer takes everything
+	_ = wire.WriteFrame(&b, m) // writing to a buffer cannot fail
 	return b.Bytes()
 }
 
@@ -468,8 +467,8 @@ func (e *Endpoint) dial(n *node) {
 	down()
 }
 
-// Link waits until there is a link to a node, and makes one if need be. No way
-// matches [ErrNoRoute].
+// Link waits until there is a link to a node, and opens one if necessary. The error matches [ErrNoRoute]
+// if there is no route.
 func (e *Endpoint) Link(ctx context.Context, dst wire.NodeID) error {
 	e.mu.Lock()
 	n, err := e.wantLocked(dst)

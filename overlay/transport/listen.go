@@ -19,10 +19,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Serve accepts connections until the listener fails, ctx ends or the endpoint
-// is closed, closes the listener, and returns why; nil for the last two. A
-// connection that does not authenticate within 5 seconds is closed; see [callers] for how
-// many there may be. Connections outlive Serve, not the endpoint.
+// Serve accepts connections until the listener fails, ctx ends or the endpoint is closed. It then closes
+// the listener, and returns an error only if the listener failed. A connection that does not authenticate
+// within 5 seconds is closed. See [callers] for the limits on such connections. Accepted connections
+// outlive Serve, but not the endpoint.
 func (e *Endpoint) Serve(ctx context.Context, l net.Listener, kind CarrierKind) error {
 	defer l.Close()
 	defer context.AfterFunc(ctx, func() { l.Close() })()
@@ -66,8 +66,8 @@ func (e *Endpoint) Serve(ctx context.Context, l net.Listener, kind CarrierKind) 
 	}
 }
 
-// isTemporary reports whether accepting may work again: out of descriptors, or
-// a connection that was gone before it was taken.
+// isTemporary reports whether Accept may succeed again, for example after running out of file descriptors,
+// or after a connection was aborted before it was accepted.
 func isTemporary(err error) bool {
 	t, ok := errors.AsType[interface {
 		error
@@ -101,12 +101,12 @@ func newCallers(size int, rate float64) *callers {
 	}
 }
 
-// A visit is the way of an accepted connection through the rooms.
+// A visit tracks an accepted connection as it moves through the rooms.
 type visit struct {
 	conn  net.Conn
-	life  context.Context // the endpoint's
+	life  context.Context // ends when the endpoint closes
 	stay  context.Context // ends when the connection is evicted from its room, or leaves it
-	leave func()          // leaves that room
+	leave func()          // leaves the current room
 }
 
 func newVisit(life context.Context, conn net.Conn) *visit {
@@ -143,7 +143,7 @@ type rateLimit struct {
 	at         time.Time
 }
 
-// take takes one, and returns how long to wait first.
+// take takes a token, and returns how long the caller must wait before using it.
 func (r *rateLimit) take(now time.Time) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -261,8 +261,8 @@ func (e *Endpoint) serveVisit(v *visit, kind CarrierKind, from *callers) error {
 	return err
 }
 
-// mayCall refuses members on a public listener that the launcher has not admitted
-// itself: a site must not get its own pilots into others.
+// mayCall rejects members on a public listener unless the launcher itself has admitted them. Otherwise a
+// site could insert its own pilots into other sites.
 func mayCall(m ca.Member, kind CarrierKind) error {
 	if kind == Public && m.ByHub {
 		return fmt.Errorf("%w: a hub of %s has admitted %s, not the launcher", ca.ErrUntrusted, m.Site, m.ID.Short())
@@ -292,8 +292,8 @@ func (e *Endpoint) dialCarrier(ctx context.Context, conn net.Conn, kind CarrierK
 	return e.startCarrier(c, TCP, true, mux.WindowFor(time.Since(start)), &p)
 }
 
-// alpnCarrier names the TLS connection of a carrier. A stream's TLS names its kind,
-// so that a hub cannot pass one off as another.
+// alpnCarrier is the ALPN name of a carrier's TLS connection. A stream's ALPN name includes its kind, so
+// that a hub cannot substitute one kind for another.
 const alpnCarrier = "zorilla/1"
 
 func alpnStream(k wire.StreamKind) string { return fmt.Sprintf("zorilla-stream-%d/1", k) }
@@ -306,8 +306,8 @@ func carrierConfig(id *ca.Identity) *tls.Config {
 
 var errPeeked = errors.New("peeked")
 
-// peekHello reads which protocols a TLS client offers and returns a connection
-// that gives the bytes read so far once more.
+// peekHello reads the protocols that a TLS client offers. It returns a connection that replays the bytes
+// read so far.
 func peekHello(conn net.Conn) (net.Conn, []string, error) {
 	var seen bytes.Buffer
 	var protocols []string
@@ -323,14 +323,14 @@ func peekHello(conn net.Conn) (net.Conn, []string, error) {
 	return &replayConn{Conn: conn, r: bufio.NewReaderSize(io.MultiReader(&seen, conn), readAhead)}, protocols, nil
 }
 
-// readAhead is how many bytes below TLS are read at once: crypto/tls asks for
-// a record at a time, which costs a system call each.
+// readAhead is the size of the read buffer below TLS. Without it, crypto/tls makes one system call for
+// each record.
 const readAhead = 64 << 10
 
 // maxHello bounds a TLS client's first message, in bytes.
 const maxHello = 16 << 10
 
-// helloConn lets a TLS server read and say nothing.
+// A helloConn lets a TLS server read, and discards its writes.
 type helloConn struct {
 	net.Conn
 	r io.Reader
@@ -340,7 +340,7 @@ func (c helloConn) Read(p []byte) (int, error)  { return c.r.Read(p) }
 func (c helloConn) Write(p []byte) (int, error) { return len(p), nil }
 func (c helloConn) Close() error                { return nil }
 
-// replayConn reads by r.
+// A replayConn is a connection whose reads come from r.
 type replayConn struct {
 	net.Conn
 	r io.Reader

@@ -7,18 +7,18 @@ import (
 	"sync"
 )
 
-// onceLog logs a warning once per text and remote host, and so many texts of
-// one kind per host, so that a caller who tries all night fills no disk.
+// onceLog logs each warning text once for each remote host, and at most maxTexts texts for each kind and
+// host. A client that retries for hours therefore cannot fill the disk.
 type onceLog struct {
 	log  *slog.Logger
 	mu   sync.Mutex
-	seen map[string]int // texts; and kinds, with how many texts of each
+	seen map[string]int // logged texts, and the number of texts for each kind
 }
 
-// What onceLog remembers is bounded; then it starts afresh.
+// Limits of an onceLog. At maxSeen entries, it forgets all of them.
 const (
 	maxSeen  = 512
-	maxTexts = 8 // of one kind and host
+	maxTexts = 8 // per kind and host
 )
 
 func newOnceLog(log *slog.Logger) *onceLog {
@@ -34,7 +34,7 @@ func (o *onceLog) warn(what string, c net.Conn, err error) {
 		}
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok {
-		err = op.Err // without addresses, whose ports never repeat
+		err = op.Err // drop the addresses, whose ports differ every time
 	}
 	if o.first(what+"\x00"+from, err.Error()) {
 		o.log.Warn(what, "from", from, "err", err)

@@ -9,8 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Path returns how a stream to a node that is opened now would go; false when
-// there is no way.
+// Path returns the kind of path that a new stream to a node would take, or false if there is no route.
 func (e *Endpoint) Path(id wire.NodeID) (wire.Path, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -21,10 +20,8 @@ func (e *Endpoint) Path(id wire.NodeID) (wire.Path, bool) {
 	return w.by.peer.Path, true
 }
 
-// RTT returns the smoothed round-trip time of the newest carrier to a node;
-// false when there is none, or none has been measured yet. It is measured when
-// the carrier is made and in its silences: with [Config].Keepalive between two
-// measurements at least.
+// RTT returns the smoothed round-trip time of the newest measured carrier to a node, or false if there is
+// none. A carrier is measured when it is created and when it is idle, at most once per [Config].Keepalive.
 func (e *Endpoint) RTT(id wire.NodeID) (time.Duration, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -40,9 +37,8 @@ func (e *Endpoint) RTT(id wire.NodeID) (time.Duration, bool) {
 	return 0, false
 }
 
-// measured takes in what a ping took, queues of both ends included: the
-// estimate goes down at once, and up slowly, as nobody can be nearer than is
-// measured.
+// measured records the round-trip time of a ping, which includes queueing at both ends. The estimate falls
+// at once but rises slowly, because a measurement can only overestimate the distance.
 func (c *carrier) measured(rtt time.Duration) {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
@@ -53,15 +49,15 @@ func (c *carrier) measured(rtt time.Duration) {
 	c.rtt += (rtt - c.rtt) / 8
 }
 
-// madeConn is a connection that did not come about in the plain way. If two
-// nodes have made it in a punch, it is for one of them only.
+// A madeConn is a connection annotated with how it was made. If it comes from a punch, want is the only
+// peer allowed on it.
 type madeConn struct {
 	net.Conn
 	want wire.NodeID
 	path wire.Path
 }
 
-// bare returns the connection itself.
+// bare returns the connection without its madeConn wrapper.
 func bare(conn net.Conn) net.Conn {
 	if made, ok := conn.(*madeConn); ok {
 		return made.Conn
@@ -69,8 +65,8 @@ func bare(conn net.Conn) net.Conn {
 	return conn
 }
 
-// vouch completes who is at the other end of a connection, and refuses whoever
-// it is not for.
+// vouch sets the Path of a connection's peer. It returns an error if the connection was made for a
+// different peer.
 func vouch(conn net.Conn, p *Peer) error {
 	p.Path = wire.PathDirect
 	made, ok := conn.(*madeConn)

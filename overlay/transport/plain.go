@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 )
 
-// duplex is a byte stream whose ends are marked in the data: a TLS connection
-// or, where the carrier is TLS to the right node already, a plainConn.
+// A duplex is a byte stream whose end is marked in the data. It is a TLS connection, or a plainConn if the
+// carrier already has TLS to the right node.
 type duplex interface {
 	io.ReadWriter
 	CloseWrite() error
@@ -22,13 +22,12 @@ const maxRecord = 4*mux.SmallFrame - recordHeader
 
 const recordHeader = 2
 
-// plainConn marks the end of the data as TLS does, without its cost: records
-// of a big-endian uint16 length and that many bytes; length zero is the end.
-// Reads and writes are each for one goroutine at a time, Write and CloseWrite
-// lock.
+// A plainConn marks the end of the data as TLS does, without the cost of encryption. Each record is a
+// big-endian uint16 length followed by that many bytes. Length zero marks the end. Only one goroutine may
+// read at a time. Write and CloseWrite are serialised by a mutex.
 type plainConn struct {
 	r    *bufio.Reader
-	left int // of the current record
+	left int // unread bytes of the current record
 	end  bool
 
 	mu    sync.Mutex
@@ -49,7 +48,7 @@ func (c *plainConn) Read(p []byte) (int, error) {
 		if c.end {
 			return 0, io.EOF
 		}
-		head, err := c.r.Peek(recordHeader) // takes nothing when a deadline passes
+		head, err := c.r.Peek(recordHeader) // Peek consumes nothing if a deadline passes
 		if err != nil {
 			if err == io.EOF {
 				err = io.ErrUnexpectedEOF

@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	maxCallers  = 16              // accepted connections of a punch that have shown no secret
-	showBound   = 2 * time.Second // for showing it
-	firstOwn    = 20000           // ports that an end which does not listen calls from
+	maxCallers  = 16              // accepted connections of a punch that have not sent the secret yet
+	showBound   = 2 * time.Second // timeout for sending the secret
+	firstOwn    = 20000           // start of the source port range for an end that does not listen
 	lastOwn     = 60000
-	repeatAfter = 150 * time.Millisecond // a call at the same time as the other end's that was refused
+	repeatAfter = 150 * time.Millisecond // delay before retrying a refused simultaneous dial
 )
 
 // punch is one end of a hole punch.
@@ -36,11 +36,11 @@ type punch struct {
 	own      routing.End
 	other    routing.End
 	sameSite bool
-	shows    []byte // by this end
-	expects  []byte // of the other
+	shows    []byte // the secret that this end sends
+	expects  []byte // the secret expected from the other end
 }
 
-// prepare gets ready for a punch and tells each other what there is to know.
+// prepare sets up this end of a punch and exchanges descriptions with the peer.
 func (r *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
 	id, _ := r.e.self()
 	a := &punch{e: r.e, forget: func() {}, sameSite: id.Site == s.Peer().Site, shows: make([]byte, wire.ReachSecret)}
@@ -73,7 +73,7 @@ func (a *punch) listen() error {
 	return nil
 }
 
-// exchange tells the other end about this one.
+// exchange sends this end's description and reads the peer's.
 func (a *punch) exchange(s io.ReadWriter) error {
 	if err := wire.WriteFrame(s, &wire.Reach{Secret: a.shows, Port: a.port, Listens: a.own.Listens, Local: a.own.Local, Observed: a.own.Observed}); err != nil {
 		return err
@@ -112,9 +112,9 @@ func (f found) path() wire.Path {
 	return wire.PathDirect
 }
 
-// run makes an end's calls and takes the other end's, which may come by the
-// given method or both at once. It yields the connections that come about until
-// ctx ends; those that it does not yield are closed.
+// run dials the given calls and accepts the peer's connections, which must use the method takes or be
+// simultaneous. It yields the established connections until ctx ends, and closes those that it does not
+// yield.
 func (a *punch) run(ctx context.Context, calls []routing.Call, takes routing.Method) iter.Seq[found] {
 	return func(yield func(found) bool) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -157,7 +157,7 @@ func (a *punch) run(ctx context.Context, calls []routing.Call, takes routing.Met
 	}
 }
 
-// call makes one call, when its time has come, and shows the secret.
+// call waits for the call's start time, dials, and sends the secret.
 func (a *punch) call(ctx context.Context, c routing.Call) net.Conn {
 	if !backoff.Sleep(ctx, c.After) {
 		return nil
@@ -174,7 +174,7 @@ func (a *punch) call(ctx context.Context, c routing.Call) net.Conn {
 			}
 			conn.Close()
 		}
-		// Refused by a translator whose filter the other end has not opened yet.
+		// A NAT may refuse the dial until the peer has opened its filter.
 		again := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)
 		if !c.Bound || !again || !backoff.Sleep(ctx, repeatAfter) {
 			return nil
@@ -222,7 +222,7 @@ func (a *punch) take(ctx context.Context, by routing.Method, hand func(net.Conn,
 	}
 }
 
-// show begins a connection that this end has dialled.
+// show exchanges the secrets on a connection that this end has dialled.
 func (a *punch) show(ctx context.Context, conn net.Conn, by routing.Method) error {
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
 	_, err := conn.Write(append(a.shows[:len(a.shows):len(a.shows)], byte(by)))

@@ -15,8 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Network is what an endpoint makes connections with by itself. See
-// [SystemNetwork].
+// A Network lets an endpoint make its own connections. See [NewHostNetwork].
 type Network interface {
 	// Dial connects to a TCP endpoint, from a local port that a listener and
 	// other connections may use too; zero means any port. It must support a
@@ -32,12 +31,12 @@ type Network interface {
 
 // Limits of hole punches.
 const (
-	maxAtOnce   = 8                // at once, asked for and answered
-	punchBound  = 20 * time.Second // the conversation before and after the calls
-	callBound   = 5 * time.Second  // the calls
-	secureBound = 4 * time.Second  // TLS on a connection that came about
-	maxAgain    = 64               // of them at once, asked for by neighbours
-	answerEvery = 5 * time.Second  // punches of one peer that are answered
+	maxAtOnce   = 8                // concurrent punches, both requested and answered
+	punchBound  = 20 * time.Second // timeout for the whole punch, including the messages before and after dialling
+	callBound   = 5 * time.Second  // timeout for dialling
+	secureBound = 4 * time.Second  // timeout for TLS on an established connection
+	maxAgain    = 64               // concurrent requests by neighbours for further connections
+	answerEvery = 5 * time.Second  // minimum interval between answered punches of one peer
 	maxReached  = 4096             // peers that are remembered
 	maxDirect   = 128              // carriers made for bulk
 )
@@ -49,9 +48,9 @@ var punchBackoff = backoff.Policy{First: time.Minute, Max: 30 * time.Minute}
 type puncher struct {
 	e *Endpoint
 
-	semaphore chan struct{} // punches
-	again     chan struct{} // further connections
-	observed  chan struct{} // connections held for those who asked as what they are seen
+	semaphore chan struct{} // limits concurrent punches
+	again     chan struct{} // limits concurrent requests for further connections
+	observed  chan struct{} // limits the connections that serveObserve holds
 	mu        sync.Mutex
 	peers     map[wire.NodeID]*punchHistory
 }
@@ -61,16 +60,16 @@ func newPuncher(e *Endpoint) *puncher {
 		observed: make(chan struct{}, maxObserved), peers: make(map[wire.NodeID]*punchHistory)}
 }
 
-// punchHistory is what became of punches with one peer.
+// punchHistory records the outcome of the punches with one peer.
 type punchHistory struct {
-	asking   bool      // one of this end's is under way
-	failures int       // in a row
-	next     time.Time // not before that the next one
-	answered time.Time // when the last one of the peer's began
+	asking   bool      // a punch started by this end is in progress
+	failures int       // consecutive failures
+	next     time.Time // earliest time for the next punch
+	answered time.Time // start time of the peer's last punch
 }
 
-// peerLocked returns what is known of a peer; nil when there are too many that
-// cannot be forgotten yet.
+// peerLocked returns the history of a peer. It returns nil if the table is full and no entry can be
+// evicted yet.
 func (r *puncher) peerLocked(id wire.NodeID, now time.Time) *punchHistory {
 	p := r.peers[id]
 	if p != nil {
@@ -91,8 +90,8 @@ func (r *puncher) peerLocked(id wire.NodeID, now time.Time) *punchHistory {
 	return p
 }
 
-// ask reports whether a punch may begin; done ends it. One that is near may
-// begin at any time.
+// ask reports whether a punch may start. If so, the caller must end it with done. If near is set, the peer
+// is already a neighbour and the backoff does not apply.
 func (r *puncher) ask(id wire.NodeID, now time.Time, near bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -109,7 +108,7 @@ func (r *puncher) ask(id wire.NodeID, now time.Time, near bool) bool {
 	return true
 }
 
-// done says what has become of a punch.
+// done records the outcome of a punch.
 func (r *puncher) done(id wire.NodeID, now time.Time, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -124,9 +123,9 @@ func (r *puncher) done(id wire.NodeID, now time.Time, ok bool) {
 	p.failures++
 }
 
-// mayAnswer reports why a punch of a peer's may not begin, or how to say that
-// it is over. Of two punches of the same two nodes at the same time
-// that of the smaller identity goes on.
+// mayAnswer returns an error if a peer's punch may not start. Otherwise it returns a function to call when
+// the punch is over. If two nodes start punches to each other at the same time, the one from the smaller
+// ID proceeds.
 func (r *puncher) mayAnswer(self, id wire.NodeID, now time.Time) (free func(), err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -148,7 +147,7 @@ func (r *puncher) mayAnswer(self, id wire.NodeID, now time.Time) (free func(), e
 	return func() { <-r.semaphore }, nil
 }
 
-// answerNeighbour is the same for one who wants a further connection.
+// answerNeighbour is like mayAnswer, for a neighbour that requests a further connection.
 func (r *puncher) answerNeighbour() (free func(), err error) {
 	select {
 	case r.again <- struct{}{}:
@@ -158,21 +157,22 @@ func (r *puncher) answerNeighbour() (free func(), err error) {
 	}
 }
 
-// Improve asks for a direct carrier to a node that there is a way to. It
-// returns at once; the link to the node, if there is one, moves over when the
-// carrier is there, or is there already. Nothing else happens then, nor without
-// [Config].Network, while a punch is under way, within a minute of the last
-// one, which is twice as long after each failure up to half an hour, and when
-// eight punches are going on. So it may be asked for as often as wished.
+// Improve requests a direct carrier to a reachable node, and returns at once. Any link to the node moves
+// to the direct carrier as soon as one exists.
 //
-// A stream for bulk that goes through hubs does the same by itself, for a
-// carrier that later streams use and the link does not.
+// Improve may be called as often as desired. It does nothing if [Config].Network is nil, if a punch to the
+// node is in progress, or if eight punches are running. It also starts no punch within a minute of the
+// last one to the node. That delay doubles after each failure, up to half an hour.
+//
+// A bulk stream that goes through hubs requests a direct carrier automatically. Later streams use that
+// carrier, but the link does not.
 func (e *Endpoint) Improve(id wire.NodeID) { e.puncher.improve(id, Options{}) }
 
-// Approach asks for a direct carrier to a node, as a stream for bulk does, and waits for it no longer than
-// given: for a stream that will last long, and keeps the way that it has begun on.
+// Approach requests a direct carrier to a node, as a bulk stream does, and waits at most wait for it. Use
+// it before opening a long-lived stream, because a stream keeps the path that it starts on.
 func (e *Endpoint) Approach(ctx context.Context, id wire.NodeID, wait time.Duration) {
-	// Either end's punch may make the carrier, and there may be no room for a punch at first.
+	// Poll, because either end's punch may create the carrier, and the limit on punches may be reached at
+	// first.
 	const lookEvery = 10 * time.Millisecond
 	for end := time.Now().Add(wait); e.config.Network != nil && !e.puncher.neighbour(id); {
 		e.puncher.improve(id, Options{Bulk: true})
@@ -239,7 +239,7 @@ func (r *puncher) linkedByHubs(id wire.NodeID) bool {
 	return n != nil && n.link != nil && !n.link.peer.Direct
 }
 
-// moveLink makes a link over the carrier that there is to a node.
+// moveLink opens a link over the existing carrier to a node.
 func (r *puncher) moveLink(ctx context.Context, id wire.NodeID, _ Options) error {
 	s, err := r.e.openTo(ctx, id, wire.StreamLink)
 	if err != nil {
@@ -252,7 +252,7 @@ func (r *puncher) moveLink(ctx context.Context, id wire.NodeID, _ Options) error
 	return r.e.attach(s, true)
 }
 
-// punch talks a node into a direct connection and makes a carrier of it.
+// punch negotiates a direct connection with a node and turns it into a carrier.
 func (r *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 	s, err := r.e.openTo(ctx, id, wire.StreamReach)
 	if err != nil {
@@ -295,15 +295,15 @@ func (r *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 	return tried
 }
 
-// secureFound makes a carrier of a connection, soon or not at all: others may
-// wait.
+// secureFound turns a connection into a carrier. Its timeout is short, because other connections may be
+// waiting.
 func (r *puncher) secureFound(ctx context.Context, f found, o Options) (Peer, error) {
 	ctx, cancel := context.WithTimeout(ctx, secureBound)
 	defer cancel()
 	return r.e.connect(ctx, f.conn, TCP, o)
 }
 
-// measure returns how long the other end's answer takes.
+// measure returns the round-trip time to the peer of a punch.
 func measure(s *Stream) (time.Duration, error) {
 	begin := time.Now()
 	if err := wire.WriteFrame(s, &wire.Punch{}); err != nil {
@@ -317,10 +317,10 @@ func measure(s *Stream) (time.Duration, error) {
 
 func readPunch(r io.Reader) (*wire.Punch, error) { return wire.ReadAs[*wire.Punch](r, maxAccepted) }
 
-// maxPunches bounds what the end that asks may measure.
+// maxPunches limits the round-trip measurements that the requesting end may make.
 const maxPunches = 4
 
-// serveReach is the other end of punch.
+// serveReach handles the answering end of a punch.
 func (r *puncher) serveReach(ctx context.Context, s *Stream) {
 	free, err := func() {}, errors.New("no direct connections here")
 	switch {
@@ -371,7 +371,7 @@ func (r *puncher) answer(ctx context.Context, s *Stream) error {
 	defer cancel()
 	var gone sync.WaitGroup
 	defer gone.Wait()
-	gone.Go(func() { // the end that asks hangs up when it has what it wants
+	gone.Go(func() { // the requesting end closes the stream once it has a connection
 		defer cancel()
 		_, _ = readPunch(s)
 	})

@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	againBound = 2 * time.Second // the calls for a further connection
-	idleBound  = 2 * time.Minute // a carrier made for bulk ends when it is not used for so long
+	againBound = 2 * time.Second // timeout for dialling a further connection
+	idleBound  = 2 * time.Minute // idle time after which a carrier made for bulk is closed
 )
 
-// dialAgain makes a further connection to a node that there is a direct carrier
-// to, for one stream: both ends talk about it over that, and tell only what
-// they know without asking others.
+// dialAgain opens a further connection, for one stream, to a node that has a direct carrier. The two ends
+// negotiate over that carrier. They exchange only their local addresses, without asking other nodes for
+// observed ones.
 func (r *puncher) dialAgain(ctx context.Context, id wire.NodeID) (net.Conn, error) {
 	s, err := r.e.openTo(ctx, id, wire.StreamReach)
 	if err != nil {
@@ -50,9 +50,8 @@ func (r *puncher) dialAgain(ctx context.Context, id wire.NodeID) (net.Conn, erro
 	return nil, errors.New("no call came through")
 }
 
-// retire closes a carrier that was made for bulk when nothing has used it for a
-// while. From one look before that on new streams pass it over, so that none is
-// cut off.
+// retire closes a carrier that was made for bulk once it has been idle for idleBound. One check earlier,
+// it hides the carrier from new streams, so that none is cut off.
 func (e *Endpoint) retire(c *carrier) {
 	const looks = 8
 	tick := time.NewTicker(idleBound / looks)

@@ -25,7 +25,7 @@ type room struct {
 	mu       sync.Mutex
 	inside   []*caller            // oldest first
 	waiting  []*caller            // oldest first
-	count    map[netip.Prefix]int // of inside, by source
+	count    map[netip.Prefix]int // number of connections inside, by source
 	evicting bool                 // a connection was closed and has not left yet
 	timer    *time.Timer
 }
@@ -34,7 +34,7 @@ type room struct {
 type caller struct {
 	source   netip.Prefix
 	admitted chan struct{}
-	since    time.Time // of its admission
+	since    time.Time // time of admission
 	evict    context.CancelCauseFunc
 	evicted  bool
 }

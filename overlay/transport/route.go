@@ -15,8 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// SetDefaultRoute says by which node all streams without another way go; the
-// zero identity means none.
+// SetDefaultRoute sets the node through which streams go if they have no other route. The zero ID means
+// none.
 func (e *Endpoint) SetDefaultRoute(via wire.NodeID) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -26,7 +26,7 @@ func (e *Endpoint) SetDefaultRoute(via wire.NodeID) {
 // endsWithin is how long a carrier takes to end after its connection broke.
 const endsWithin = 100 * time.Millisecond
 
-// relay passes a stream on towards its destination.
+// relay forwards a stream towards its destination.
 func (e *Endpoint) relay(ctx context.Context, from *carrier, in pipe, o *wire.Open) error {
 	out, err := e.passOn(ctx, from, o)
 	if err != nil {
@@ -37,8 +37,8 @@ func (e *Endpoint) relay(ctx context.Context, from *carrier, in pipe, o *wire.Op
 	return nil
 }
 
-// passOn opens the next leg of a stream. A neighbour that turns out to be gone
-// is no reason to refuse: there may be another way.
+// passOn opens the next hop of a stream. If the chosen neighbour turns out to be gone, it tries another
+// route.
 func (e *Endpoint) passOn(ctx context.Context, from *carrier, o *wire.Open) (pipe, error) {
 	for {
 		to, next, err := e.next(o, from.known().ID)
@@ -60,12 +60,13 @@ func (e *Endpoint) passOn(ctx context.Context, from *carrier, o *wire.Open) (pip
 	}
 }
 
-// refuseDetour keeps a swarm stream off the lines of home and of third sites, which a swarm is there to spare. A
-// hub that refuses tries to get a direct way for the next time.
+// refuseDetour rejects a swarm stream that would pass through the launcher or a third site, because a
+// swarm exists to spare their bandwidth. A hub that rejects a stream tries to get a direct path for the
+// next one.
 func (e *Endpoint) refuseDetour(o *wire.Open, from, via Peer) error {
 	self, _ := e.self()
 	switch {
-	case self.Role == wire.RoleLauncher && from.Path == wire.PathLocal: // a pilot at home has no other way
+	case self.Role == wire.RoleLauncher && from.Path == wire.PathLocal: // a pilot on the user's machine has no other route
 		return nil
 	case self.Role == wire.RoleLauncher:
 	case via.ID == o.Dst || slices.Contains(o.Hubs, via.ID):
@@ -80,8 +81,8 @@ func (e *Endpoint) refuseDetour(o *wire.Open, from, via Peer) error {
 	return errors.New("the two sites do not reach each other, and files do not go through home or a third site")
 }
 
-// ending reports whether a carrier on which something has failed has ended, as
-// it does within a moment when its connection is broken. It is no way then.
+// ending reports whether a carrier has closed after an operation on it failed. It waits up to endsWithin,
+// which is enough if the connection is broken. A closed carrier is no longer chosen for routes.
 func (c *carrier) ending(ctx context.Context) bool {
 	moment := time.NewTimer(endsWithin)
 	defer moment.Stop()
@@ -94,10 +95,9 @@ func (c *carrier) ending(ctx context.Context) bool {
 	return false
 }
 
-// next returns by which carrier a stream from a neighbour goes on, and its
-// first frame there. A hub of the destination which has no carrier to it takes
-// itself off the list, so that a stream tries each once. Only the first hub
-// adds what the opener did not know.
+// next returns the carrier on which a neighbour's stream continues, and the first frame to send there. A
+// hub of the destination that has no carrier to it removes itself from the stream's list of hubs, so that
+// each is tried once. Only the first hub fills in that list if the opener left it empty.
 func (e *Endpoint) next(o *wire.Open, from wire.NodeID) (*carrier, *wire.Open, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -107,7 +107,7 @@ func (e *Endpoint) next(o *wire.Open, from wire.NodeID) (*carrier, *wire.Open, e
 	self := e.identity.ID
 	switch {
 	case o.Src.IsZero() || o.Src == self:
-		// The next node would take the stream for this node's own.
+		// The next node would mistake the stream for one that this node has opened.
 		return nil, nil, errors.New("a stream of nobody cannot be passed on")
 	case o.Hops == 0:
 		return nil, nil, errors.New("too many hubs")
@@ -131,8 +131,8 @@ func (e *Endpoint) next(o *wire.Open, from wire.NodeID) (*carrier, *wire.Open, e
 	return w.by, &next, nil
 }
 
-// pipeJoin passes a join on to a node nearer to the signer, opaque bytes in
-// both directions, within the limits of one join.
+// pipeJoin forwards a join to a node that is nearer to the signer. It copies opaque bytes in both
+// directions, within the limits of one join.
 func (e *Endpoint) pipeJoin(ctx context.Context, in net.Conn, not wire.NodeID, hops uint8, answer func(error)) error {
 	select {
 	case e.joins <- struct{}{}:
@@ -164,8 +164,8 @@ func (e *Endpoint) pipeJoin(ctx context.Context, in net.Conn, not wire.NodeID, h
 	return err
 }
 
-// offerJoin opens a join stream to the launcher, if there is a carrier to it,
-// or by the default route.
+// offerJoin opens a join stream to the launcher if there is a carrier to it, and over the default route
+// otherwise.
 func (e *Endpoint) offerJoin(ctx context.Context, not wire.NodeID, hops uint8) (*mux.Stream, error) {
 	by, o := e.signerward(not, hops)
 	if by == nil {
@@ -183,9 +183,9 @@ func (e *Endpoint) offerJoin(ctx context.Context, not wire.NodeID, hops uint8) (
 	return out, nil
 }
 
-// signerward returns by which carrier a join goes on and its first frame there.
-// A neighbour serves it or passes it on itself; to a default route that is
-// farther away the join goes as any stream does.
+// signerward returns the carrier on which a join continues, and the first frame to send there. A neighbour
+// serves or forwards the join itself. If the default route's node is farther away, the join is routed to
+// it like any other stream.
 func (e *Endpoint) signerward(not wire.NodeID, hops uint8) (*carrier, *wire.Open) {
 	if hops == 0 {
 		return nil, nil

@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	notSentLow  = 128 << 10        // bytes in the kernel that are not on their way yet
-	userTimeout = 30 * time.Second // sent and not acknowledged
+	notSentLow  = 128 << 10        // limit on unsent bytes in the kernel's queue
+	userTimeout = 30 * time.Second // how long sent data may remain unacknowledged
 )
 
-// tuneTCP keeps the kernel's queue short, so that control overtakes bulk, and
-// lets a dead path fail soon. What does not work is left as it is.
+// tuneTCP keeps the kernel's queue short, so that control messages overtake bulk data, and makes a dead
+// path fail quickly. It ignores options that cannot be set.
 func tuneTCP(conn net.Conn) {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
@@ -33,7 +33,7 @@ func tuneTCP(conn net.Conn) {
 	})
 }
 
-// checkOwner refuses a unix socket's client that is another user.
+// checkOwner returns an error if the client of a Unix socket is another user.
 func checkOwner(conn net.Conn) error {
 	u, ok := conn.(*net.UnixConn)
 	if !ok {
@@ -58,8 +58,8 @@ func checkOwner(conn net.Conn) error {
 	return nil
 }
 
-// tuneLane sends small frames at once and lets a dead path fail soon. The
-// kernel chooses the buffers: bulk is alone on a lane.
+// tuneLane disables Nagle's algorithm and makes a dead path fail quickly. It leaves the buffer sizes to
+// the kernel, because a lane carries only bulk data.
 func tuneLane(conn net.Conn) {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
@@ -102,7 +102,7 @@ func shorten(p pipe) {
 	}
 }
 
-// pathOf returns what the kernel knows of a lane's path; zeros where it is not TCP.
+// pathOf returns the kernel's statistics for a lane, or zeros if the pipe is not a TCP lane.
 func pathOf(p pipe) (path laneInfo) {
 	raw := laneTCP(p)
 	if raw == nil {

@@ -7,31 +7,31 @@ import (
 	"syscall"
 )
 
-// tuneTCP sends small frames at once; the rest is left to the system.
+// tuneTCP disables Nagle's algorithm, and leaves other options at their defaults.
 func tuneTCP(conn net.Conn) {
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		_ = tcp.SetNoDelay(true)
 	}
 }
 
-// checkOwner cannot ask who is at the other end; the mode of the socket's
-// directory has to do.
+// checkOwner accepts every client, because it cannot identify the peer on this system. The mode of the
+// socket's directory is the only protection.
 func checkOwner(net.Conn) error { return nil }
 
-// tuneLane sends small frames at once.
+// tuneLane disables Nagle's algorithm.
 func tuneLane(conn net.Conn) { tuneTCP(conn) }
 
 // shorten leaves the kernel's queue as it is.
 func shorten(pipe) {}
 
-// pathOf knows nothing of the path.
+// pathOf returns no statistics on this system.
 func pathOf(pipe) laneInfo { return laneInfo{} }
 
 // unpace leaves the choice of congestion control to the system.
 func unpace(syscall.RawConn) string { return "" }
 
-// unpaceListener does the same.
+// unpaceListener does nothing on this system.
 func unpaceListener(net.Listener) string { return "" }
 
-// settle has nothing to give back.
+// settle does nothing, because unpace changes nothing on this system.
 func settle(net.Conn, string) {}

@@ -20,15 +20,15 @@ import (
 )
 
 const (
-	openTimeout = 5 * time.Second  // for the first frame of a stream, and for each half of a handshake that others wait on
-	dialTimeout = 20 * time.Second // for opening a stream through all hubs
-	linger      = 2 * time.Minute  // how long a closed stream looks for the end of the other direction
-	maxOpen     = 1 << 10          // bytes in the first frame
-	maxAccepted = 2 << 10          // bytes in its answer
-	tlsPiece    = 16<<10 - 64      // a TLS record of it fits one frame
+	openTimeout = 5 * time.Second  // timeout for a stream's first frame, and for each half of a handshake that others wait on
+	dialTimeout = 20 * time.Second // timeout for opening a stream through all hubs
+	linger      = 2 * time.Minute  // how long a closed stream waits for the end of the other direction
+	maxOpen     = 1 << 10          // maximum bytes in the first frame
+	maxAccepted = 2 << 10          // maximum bytes in the answer to the first frame
+	tlsPiece    = 16<<10 - 64      // payload whose TLS record fits in one frame
 )
 
-// ground is what a stream rests on: a pipe, or the flow of several.
+// ground is the layer below a stream: a pipe, or a flow over several pipes.
 type ground interface {
 	Close() error
 	Reset()
@@ -53,25 +53,27 @@ func (s tlsStream) Write(p []byte) (int, error) {
 	return done, nil
 }
 
-// Stream is a byte stream to another node, authenticated by both ends. It
-// implements [net.Conn]; deadlines work as usual, except that a Write that
-// timed out leaves the stream unusable, and so does a Read where a bulk stream
-// goes over a connection without deadlines (a channel of SSH). Reads and writes may go on at the same
-// time, one of each. A read at the other end's end of data returns io.EOF only
-// if the other end said so by CloseWrite or Close; all else is [ErrReset].
+// A Stream is a mutually authenticated byte stream to another node. It implements [net.Conn]. One Read and
+// one Write may run at the same time.
+//
+// Deadlines work as usual, with two exceptions. A Write that times out leaves the stream unusable. So does
+// a Read that times out on a bulk stream over a connection without deadlines, such as an SSH channel.
+//
+// Read returns io.EOF only if the peer has called CloseWrite or Close. Any other end of the data is
+// [ErrReset].
 type Stream struct {
 	conn duplex
 	raw  ground
 	peer Peer
 	self wire.NodeID
-	site string // of this end
+	site string // this node's site
 	kind wire.StreamKind
 	gone chan struct{} // closed when the stream is over on this side
 
 	// spawn runs the stream's last goroutine unless the endpoint is closed.
 	spawn func(func()) bool
 	log   *onceLog
-	limit *throttle.Throttle // of bulk; may be nil
+	limit *throttle.Throttle // throttle for bulk data; may be nil
 
 	writers atomic.Int32
 	closed  atomic.Bool
@@ -85,7 +87,7 @@ func (s *Stream) Peer() Peer { return s.peer }
 // Far reports whether the other end is at another site, and not behind a socket of this machine.
 func (s *Stream) Far() bool { return s.peer.Site != s.site && s.peer.Path != wire.PathLocal }
 
-// Kind returns what the stream is for.
+// Kind returns the kind of the stream.
 func (s *Stream) Kind() wire.StreamKind { return s.kind }
 
 // Read implements [net.Conn].
@@ -119,7 +121,7 @@ func (s *Stream) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// write writes as the limits let it.
+// write writes p at the rate that the throttle allows.
 func (s *Stream) write(p []byte) (done int, err error) {
 	if s.limit == nil {
 		return s.conn.Write(p)
@@ -150,15 +152,14 @@ func (s *Stream) wrap(op string, err error) error {
 		return err
 	}
 	if tls, ok := errors.AsType[*net.OpError](err); ok && tls.Op == "local error" {
-		// What came is not what the other end has sent: somebody between them
-		// drops bytes, changes them or their order.
+		// TLS has rejected the data: a party between the two ends has dropped, changed or reordered bytes.
 		s.log.warn("stream altered on its way", s, err)
 	}
 	return fmt.Errorf("%s: stream to %s: %w: %w", op, s.peer.ID.Short(), ErrReset, err)
 }
 
-// CloseWrite tells the other end that no more data comes: after what was
-// written it reads io.EOF. Reading goes on.
+// CloseWrite closes the sending direction. The peer reads io.EOF after the data already written. This end
+// can still read.
 func (s *Stream) CloseWrite() error {
 	s.writers.Add(1)
 	defer s.writers.Add(-1)
@@ -171,10 +172,9 @@ func (s *Stream) CloseWrite() error {
 	return nil
 }
 
-// Close ends the stream without waiting. What was written still arrives,
-// followed by io.EOF, as long as the other end does not write to this end any
-// more: data that nobody reads resets the stream, as does a Close during a
-// Write. It is safe to call twice.
+// Close closes the stream without waiting. Data already written is still delivered, followed by io.EOF,
+// provided that the peer writes nothing more. Unread incoming data resets the stream, and so does a Close
+// during a Write. Close may be called more than once.
 func (s *Stream) Close() error {
 	s.once.Do(func() {
 		s.closed.Store(true)
@@ -185,8 +185,7 @@ func (s *Stream) Close() error {
 	return nil
 }
 
-// Reset breaks the stream off: reads and writes of both ends fail, and data
-// under way may be lost.
+// Reset aborts the stream. Reads and writes fail at both ends, and data in transit may be lost.
 func (s *Stream) Reset() {
 	s.once.Do(func() {
 		s.closed.Store(true)
@@ -196,7 +195,7 @@ func (s *Stream) Reset() {
 	})
 }
 
-// finish closes the stream in good order where that is possible.
+// finish closes the stream gracefully if possible, and resets it otherwise.
 func (s *Stream) finish() {
 	defer close(s.gone)
 	if s.writers.Load() > 0 {
@@ -209,7 +208,7 @@ func (s *Stream) finish() {
 		s.raw.Reset()
 		return
 	}
-	// Wake the reader, if there is one, then look for the end of the other direction.
+	// Wake any blocked reader, then wait for the end of the other direction.
 	if !s.reading.TryLock() {
 		_ = s.raw.SetReadDeadline(time.Now())
 		s.reading.Lock()
@@ -218,7 +217,7 @@ func (s *Stream) finish() {
 	_ = s.raw.SetReadDeadline(time.Now().Add(linger))
 	n, err := io.CopyN(io.Discard, s.conn, 1)
 	if n > 0 || (err != io.EOF && !isTimeout(err)) {
-		s.raw.Reset() // the other end still talks, or is gone
+		s.raw.Reset() // the peer is still sending, or is gone
 		return
 	}
 	_ = s.raw.Close()
@@ -266,23 +265,22 @@ func readAccepted(r io.Reader) error {
 	return nil
 }
 
-// accept answers the first frame of a stream with yes.
+// accept answers the first frame of a stream with an acceptance.
 func accept(st io.Writer) error { return wire.WriteFrame(st, &wire.Accepted{}) }
 
-// refuse answers it with no, and ends the stream.
+// refuse answers the first frame of a stream with an error, and closes the stream.
 func refuse(st io.WriteCloser, err error) {
 	_ = wire.WriteFrame(st, &wire.Accepted{Error: reason(err)})
 	_ = st.Close()
 }
 
-// reason is an error as it may cross the wire.
+// reason returns an error's text for sending to a peer, truncated to 512 bytes and made valid UTF-8.
 func reason(err error) string {
 	text := err.Error()
 	return strings.ToValidUTF8(text[:min(len(text), 512)], "?")
 }
 
-// secure proves the ends of a stream to each other by TLS, as client or as
-// server.
+// secure authenticates the two ends of a stream with TLS, as client or as server.
 func secure(ctx context.Context, id *ca.Identity, p pipe, kind wire.StreamKind, client bool) (*tls.Conn, Peer, error) {
 	alpn := alpnStream(kind)
 	config := id.TLSConfig(alpn)
@@ -305,8 +303,8 @@ func secure(ctx context.Context, id *ca.Identity, p pipe, kind wire.StreamKind, 
 // errCut is an end of data that the other end did not announce.
 var errCut = errors.New("cut off")
 
-// strictConn makes an end of file below TLS an error: crypto/tls itself would
-// take it for an end of the data where it falls between two records.
+// A strictConn turns an end of file below TLS into an error. Otherwise crypto/tls would accept it as the
+// end of the data if it falls between two records.
 type strictConn struct{ pipe }
 
 func (c strictConn) Read(p []byte) (int, error) {

@@ -13,24 +13,24 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Frames of a flow: one byte of kind, three of length, eight of offset, big
-// endian; the bytes of a data frame follow.
+// The frames of a flow. A header has one byte for the kind, three for the length and eight for the offset,
+// all big-endian. In a data frame the payload follows.
 const (
-	frameData   = 1 // length bytes at offset
-	frameEnd    = 2 // there is nothing from offset on
-	frameTurn   = 3 // from offset on, all frames come by the stripe whose number is the length
-	frameSpread = 4 // from offset on, frames come by all stripes, in any order
-	frameMore   = 5 // the opener should make stripes, up to length of them
+	frameData   = 1 // length bytes of data at offset
+	frameEnd    = 2 // the data ends at offset
+	frameTurn   = 3 // from offset on, all frames use the stripe whose number is in length
+	frameSpread = 4 // from offset on, frames use all stripes and may arrive in any order
+	frameMore   = 5 // asks the opener to open stripes, up to a total of length
 
 	flowHeader  = 12
-	maxPiece    = 256 << 10 // bytes in a data frame
-	spreadPiece = 32 << 10  // of them where frames are spread
-	laneBuffer  = 64 << 10  // read at once from a lane without TLS
+	maxPiece    = 256 << 10 // maximum bytes in a data frame
+	spreadPiece = 32 << 10  // maximum bytes in a data frame when frames are spread
+	laneBuffer  = 64 << 10  // read buffer size for a lane without TLS
 	tlsRecord   = 16 << 10
 	sshPacket   = 32 << 10
 )
 
-// frame is the header of one.
+// A frame is the header of one frame of a flow.
 type frame struct {
 	kind   byte
 	length int
@@ -47,16 +47,16 @@ func parseFrame(b []byte) frame {
 	return frame{byte(x >> 24), int(x & 0xffffff), binary.BigEndian.Uint64(b[4:])}
 }
 
-// channel is a pipe whose two ends have proven themselves.
+// A channel is a pipe whose two ends are authenticated.
 type channel struct {
 	pipe pipe
-	tls  *tls.Conn // nil where the carrier's protection does
+	tls  *tls.Conn // nil if the carrier's protection is enough
 	peer Peer
-	rtt  time.Duration // about; zero if unknown
+	rtt  time.Duration // approximate; zero if unknown
 }
 
-// name returns what the two ends of a channel, and nobody between them, know
-// as the name of the flow that begins on it.
+// name returns the name of the flow that starts on a channel. Only the two ends know it, and no hub
+// between them.
 func (c *channel) name(o *wire.Open) (flowName, error) {
 	if len(o.Flow) != wire.FlowSize {
 		return flowName{}, fmt.Errorf("%w: a bulk stream without a name", wire.ErrInvalid)
@@ -76,16 +76,16 @@ func (c *channel) name(o *wire.Open) (flowName, error) {
 type stripe struct {
 	channel
 	number uint8
-	piece  int // bytes in a data frame that is written
+	piece  int // maximum bytes in an outgoing data frame
 
 	r    io.Reader
 	head [flowHeader]byte
-	have int // bytes of head that have come
+	have int // bytes of head received so far
 
 	w      io.Writer
 	whead  [flowHeader]byte
-	record *recordConn // under TLS on a lane
-	buf    []byte      // a frame that is to be written in one piece
+	record *recordConn // the connection below TLS; set only on a lane with TLS
+	buf    []byte      // buffer for a frame that is written in one call
 }
 
 func newStripe(c channel, number uint8) *stripe {
@@ -147,7 +147,7 @@ func (s *stripe) send(h frame, data []byte) error {
 		_, err := frame.WriteTo(s.w)
 		return err
 	}
-	// A header by itself would be a record of TLS, or a packet of SSH.
+	// Send the header together with data. Alone, it would take a whole TLS record or SSH packet.
 	first := tlsRecord
 	if s.record == nil {
 		first = sshPacket

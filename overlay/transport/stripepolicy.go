@@ -6,55 +6,56 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// How a flow decides on stripes.
+// Parameters with which a flow chooses its number of stripes.
 const (
-	lookEvery  = 500 * time.Millisecond // and at least so many round trips:
+	lookEvery  = 500 * time.Millisecond // measurement period, extended to at least lookTrips round trips
 	lookTrips  = 4
-	judgeAfter = time.Second // new stripes get going, and then are judged for as long; and at least so many:
+	judgeAfter = time.Second // warm-up time for new stripes, and then their measurement period; at least judgeTrips round trips
 	judgeTrips = 10
 	farAway    = 5 * time.Millisecond // on shorter paths one connection is enough
-	fullEnough = 1 << 20              // bytes under way on each: losses do not hold it back
+	fullEnough = 1 << 20              // bytes in flight per stripe above which losses are not the bottleneck
 	lossMemory = 10 * time.Second
-	busyEnough = 0.7                  // of the time the sender waits for the path
-	gainEnough = 1.15                 // a rate that more stripes have to make of the old one
-	queueTime  = 3 * time.Millisecond // and a quarter of the path's own: more, and something queues
-	askTime    = 5 * time.Second      // for stripes to be made
-	tryAgain   = 30 * time.Second     // after more were of no use, or not to be had
+	busyEnough = 0.7                  // fraction of time that the sender must spend waiting for the path
+	gainEnough = 1.15                 // factor by which more stripes must raise the rate
+	queueTime  = 3 * time.Millisecond // delay, plus a quarter of the minimum round-trip time, that indicates queueing
+	askTime    = 5 * time.Second      // timeout for requested stripes to appear
+	tryAgain   = 30 * time.Second     // pause after more stripes did not help or could not be opened
 )
 
-// course is how the sending of a flow went until now.
+// A course is a snapshot of a flow's sending statistics.
 type course struct {
 	at      time.Time
-	sent    uint64        // bytes
-	waited  time.Duration // for the path to take them
+	sent    uint64        // bytes sent
+	waited  time.Duration // time spent waiting for the path
 	stripes int
-	rtt     time.Duration // of the whole path
-	near    time.Duration // of its first hop, as the kernel knows it; zero if it does not
-	queued  bool          // the first hop takes longer than it could: something queues
-	lost    uint64        // segments that the kernel sent again, on the first hop
+	rtt     time.Duration // round-trip time of the whole path
+	near    time.Duration // round-trip time of the first hop according to the kernel; zero if unknown
+	queued  bool          // the first hop is slower than its minimum, which indicates queueing
+	lost    uint64        // segments retransmitted on the first hop
 }
 
-// widener decides how many stripes a flow should have. One connection that
-// loses a segment now and then stays far below the path's rate (Mathis et al.,
-// "The macroscopic behavior of the TCP congestion avoidance algorithm", 1997:
-// 1.2 segments per round trip over the root of the loss rate), several share
-// the loss. So where the sender waits for a long path that loses, and little is
-// under way, it takes more: all at once where nothing queues, so that others are
-// not what it loses to; else, and where the losses happen where this end cannot
-// see them, twice as many as long as that raises the rate.
+// A widener decides how many stripes a flow should have.
+//
+// One connection that occasionally loses a segment stays far below the path's capacity: it sends 1.2
+// segments per round trip, divided by the square root of the loss rate (Mathis et al., "The macroscopic
+// behavior of the TCP congestion avoidance algorithm", 1997). Several connections share the losses.
+//
+// The widener therefore adds stripes when the sender is waiting for a long, lossy path with little data in
+// flight. If there is no queueing, the losses are not caused by competing traffic, and it requests the
+// maximum at once. If there is queueing, or the losses are on a hop that this end cannot observe, it
+// doubles the number for as long as that raises the rate.
 type widener struct {
-	last   course // when the period began
+	last   course // snapshot at the start of the current period
 	settle time.Time
 	lost   uint64
 	lossAt time.Time
-	rate   float64 // bytes per second before there were more
-	asked  int     // stripes asked for
+	rate   float64 // bytes per second before the last stripes were added
+	asked  int     // number of stripes requested
 	askAt  time.Time
 	resume time.Time
 }
 
-// look takes in how it goes, and returns how many stripes to ask for; zero
-// means that all is well.
+// look processes a snapshot, and returns the total number of stripes to request. Zero means no change.
 func (w *widener) look(c course) int {
 	if c.lost > w.lost {
 		w.lost, w.lossAt = c.lost, c.at
@@ -83,11 +84,11 @@ func (w *widener) look(c course) int {
 	case c.rtt < farAway || busy < busyEnough || c.stripes >= wire.MaxStripes || c.at.Before(w.resume):
 		return 0
 	case w.asked > c.stripes:
-		if c.at.Sub(w.askAt) >= askTime { // not to be had, it seems
+		if c.at.Sub(w.askAt) >= askTime { // the stripes apparently cannot be opened
 			w.asked, w.rate, w.resume = 0, 0, c.at.Add(tryAgain)
 		}
 		return 0
-	case w.rate > 0 && rate < gainEnough*w.rate: // the last ones were of no use
+	case w.rate > 0 && rate < gainEnough*w.rate: // the last stripes did not help
 		w.rate, w.resume = 0, c.at.Add(tryAgain)
 		return 0
 	case !loses && !blind || full:
@@ -101,7 +102,8 @@ func (w *widener) look(c course) int {
 	return w.asked
 }
 
-// look tells the widener of a frame whose sending began at a time.
+// look accounts for a frame whose sending started at begin, and returns the number of stripes that the
+// widener requests.
 func (f *flow) look(begin time.Time) int {
 	now := time.Now()
 	f.waited += now.Sub(begin)
@@ -117,7 +119,7 @@ func (f *flow) look(begin time.Time) int {
 		c.lost += path.lost
 	}
 	if f.out.peer.Direct {
-		c.rtt = c.near // and the kernel has seen more of it than one handshake
+		c.rtt = c.near // the kernel's estimate is better than that from one handshake
 	}
 	return f.wider.look(c)
 }

@@ -6,13 +6,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// maxRemembered bounds the nodes whose hubs an endpoint remembers: the last this
-// many at least, twice as many at most.
+// maxRemembered limits a hubTable. It holds at least this many of the most recently used nodes, and at
+// most twice as many.
 const maxRemembered = 16 << 10
 
-// hubTable remembers which hubs relay to which nodes, and forgets those that
-// nobody has asked for in the longest time: entries that are used move from the
-// old half to the new one.
+// A hubTable caches which hubs relay to which nodes. It evicts the least recently used entries with two
+// generations: an entry that is used moves from the old generation to the new one.
 type hubTable struct {
 	now, old map[wire.NodeID][]wire.NodeID
 }
@@ -43,19 +42,18 @@ func (h *hubTable) drop(id wire.NodeID) {
 	delete(h.old, id)
 }
 
-// SetRoutes says over which hubs each hub is reached: the ones to cross after
-// this node, in order, that hub itself last. It replaces what was said before;
-// streams that are open keep their way. The map and its lists must not be
-// changed afterwards.
+// SetRoutes replaces the routing table. It maps each hub to the hubs to cross after this node, in order,
+// ending with that hub. Open streams keep their route. The caller must not modify the map or its lists
+// afterwards.
 func (e *Endpoint) SetRoutes(routes map[wire.NodeID][]wire.NodeID) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.graph = routes
 }
 
-// SetHubs says which hubs relay to a node, best first, [wire.MaxHubs] of them
-// at most; none forgets the node. The endpoint remembers the 16,384 nodes that
-// were set or used last; SetDefaultRoute serves for others.
+// SetHubs sets the hubs that relay to a node, best first. At most [wire.MaxHubs] are used, and an empty
+// list removes the node. The endpoint remembers the 16,384 nodes that were most recently set or used.
+// Streams to other nodes take the default route.
 func (e *Endpoint) SetHubs(id wire.NodeID, hubs []wire.NodeID) {
 	var kept []wire.NodeID
 	for _, hub := range hubs {
@@ -79,31 +77,31 @@ func (e *Endpoint) HubsOf(id wire.NodeID) []wire.NodeID {
 	return slices.Clone(e.hubTable.get(id))
 }
 
-// way is how a stream leaves this node.
+// A way is the carrier and route by which a stream leaves this node.
 type way struct {
 	by    *carrier
-	hubs  []wire.NodeID // of the destination
+	hubs  []wire.NodeID // hubs of the destination
 	route []wire.NodeID // hubs to cross after the carrier's other end
 }
 
-// open returns the first frame of a stream of this node's that goes this way.
+// open returns the first frame of a stream that this node opens along w.
 func (w *way) open(dst, src wire.NodeID, kind wire.StreamKind) *wire.Open {
 	return &wire.Open{Dst: dst, Src: src, Stream: kind, Hops: wire.MaxHops, Hubs: w.hubs, Route: w.route}
 }
 
-// search is what a way is looked for with.
+// A search holds the parameters for finding a way.
 type search struct {
 	dst   wire.NodeID
 	kind  wire.StreamKind
 	self  wire.NodeID
-	not   wire.NodeID // where the stream comes from: no way leads back there
-	src   wire.NodeID // its origin, which no route crosses
+	not   wire.NodeID // the neighbour that the stream came from, which must not be used
+	src   wire.NodeID // the stream's origin, which no route may cross
 	hubs  []wire.NodeID
-	route []wire.NodeID // hubs to cross, as another node has chosen them
-	hops  int           // hubs that may be crossed
+	route []wire.NodeID // hubs to cross, as chosen by an earlier node
+	hops  int           // number of hubs that may still be crossed
 }
 
-// find returns a way for a stream of this node's own, or false.
+// find returns a way for a stream that this node opens, or false if there is none.
 func (e *Endpoint) find(dst wire.NodeID, kind wire.StreamKind) (way, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -114,10 +112,9 @@ func (e *Endpoint) findLocked(dst wire.NodeID, kind wire.StreamKind) (way, bool)
 	return e.wayLocked(search{dst: dst, kind: kind, hubs: e.hubTable.get(dst), hops: wire.MaxHops})
 }
 
-// wayLocked looks for a way: a carrier to the destination, the route that came
-// with the stream, a route to a hub of the destination, and at last the default
-// route. A route that came with the stream and goes
-// over a hub that is no neighbour any more is replaced.
+// wayLocked finds a way. It tries, in order: a carrier to the destination, the route that came with the
+// stream, a route to a hub of the destination, and the default route. The stream's own route is replaced
+// if its next hub is no longer a neighbour.
 func (e *Endpoint) wayLocked(s search) (way, bool) {
 	if s.dst.IsZero() || e.identity == nil {
 		return way{}, false
@@ -134,7 +131,7 @@ func (e *Endpoint) wayLocked(s search) (way, bool) {
 	if w, ok := e.routeLocked(s); ok {
 		return w, true
 	}
-	// Towards the default route's node, which has a way to the destination.
+	// Route towards the default route's node, which knows a way to the destination.
 	via := e.fallback
 	if via.IsZero() || via == s.dst {
 		return way{}, false
@@ -152,8 +149,8 @@ func (e *Endpoint) wayLocked(s search) (way, bool) {
 	return way{}, false
 }
 
-// routeLocked returns the shortest way over the graph to the destination, if
-// that is a hub, or to one of its hubs; of two the better hub's.
+// routeLocked returns the shortest way over the graph to the destination, if that is a hub, or to one of
+// its hubs. Among equally short ways it prefers the hub that is listed first.
 func (e *Endpoint) routeLocked(s search) (best way, found bool) {
 	try := func(route []wire.NodeID) {
 		if len(route) == 0 || found && len(route)-1 >= len(best.route) || !s.fits(route) {
@@ -175,8 +172,8 @@ func (e *Endpoint) routeLocked(s search) (best way, found bool) {
 	return best, found
 }
 
-// fits reports whether a stream may take a route: short enough, over no hub
-// twice, and not over where it has been or ends.
+// fits reports whether a stream may take a route. The route must be short enough, cross no hub twice, and
+// avoid the stream's origin, previous hop, current node and destination.
 func (s *search) fits(route []wire.NodeID) bool {
 	if len(route) > s.hops {
 		return false

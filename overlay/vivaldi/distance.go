@@ -7,17 +7,16 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// SiteDistance is how far apart two nodes of one site are taken to be.
+// SiteDistance is the assumed round-trip time between two nodes of one site.
 const SiteDistance = 100 * time.Microsecond
 
-// Peer is a node as others speak of it.
+// Peer describes another node: its identity, site and coordinate.
 type Peer struct {
 	ID         wire.NodeID
-	Site       string // "" is a node without a site
+	Site       string // empty if the node has no site
 	Coordinate wire.Coordinate
-	// At, when it is known, names the site in the place of Site, and how the
-	// peer is reached. It is kept with the peer, shared, and part of what
-	// others are told of it.
+	// At, if not nil, gives the peer's site (overriding Site) and its hubs. The Node stores the pointer
+	// without copying the value, and includes it in hints about the peer.
 	At *wire.Locality
 }
 
@@ -34,9 +33,8 @@ func peerAt(id wire.NodeID, at *wire.Locality, c wire.Coordinate) Peer {
 	return p
 }
 
-// Distance estimates the round-trip time between two nodes from their
-// coordinates alone. It is never negative; of coordinates that are not valid
-// it is meaningless.
+// Distance estimates the round-trip time between two nodes from their coordinates alone. The result is
+// never negative. It is meaningless if a coordinate is invalid.
 func Distance(a, b wire.Coordinate) time.Duration {
 	return time.Duration(distance(&a, &b) * float64(time.Millisecond))
 }

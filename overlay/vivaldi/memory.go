@@ -7,21 +7,20 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// What a node remembers of others takes little room, because a machine may
-// simulate ten thousand nodes that each remember a hundred. All of it is finer
-// than what it holds is worth: a node says where it is to within [settledLimit],
-// and no two measurements of one path are the same.
+// The types in this file store peers compactly, because one machine may simulate ten thousand nodes that
+// each remember a hundred peers. The rounding does not matter: a node publishes its position only to
+// within [settledLimit], and measurements of one path always vary.
 
-// spot is a coordinate: its position to a sixteenth of a millisecond, its
-// height to a 64th, its error to a 40000th. It is no coarser for being told on
-// and remembered again.
+// spot is a compact coordinate. It stores the position in units of 1/16 ms, the height in units of 1/64
+// ms, and the error in units of 1/40000. Forwarding a spot and storing it again loses no further
+// precision.
 type spot struct {
 	position      [wire.Dimensions]int16
 	height, error uint16
 }
 
-// How many parts a millisecond has, and an error of one. All valid coordinates
-// fit, and stay valid.
+// Fixed-point scales of a spot: units per millisecond, and units per relative error of 1. All valid
+// coordinates fit and remain valid after rounding.
 const (
 	positionParts = 16
 	heightParts   = 64
@@ -37,7 +36,7 @@ func spotOf(c *wire.Coordinate) (s spot) {
 	return s
 }
 
-// coordinate is valid if the one that the spot was made of was.
+// coordinate converts s to a coordinate, which is valid if the original was.
 func (s *spot) coordinate() (c wire.Coordinate) {
 	for k, x := range s.position {
 		c.Position[k] = float32(x) / positionParts
@@ -47,20 +46,19 @@ func (s *spot) coordinate() (c wire.Coordinate) {
 	return c
 }
 
-// span is a round trip: a floating point number of eleven bits after the
-// point, so that it is true to 0.025 %, from 15 nanoseconds to a minute. Zero
-// is none at all. Spans are ordered as numbers are.
+// span is a round-trip time, stored as a floating-point number with 11 fraction bits. It is accurate to
+// 0.025 % from 15 nanoseconds to a minute. Zero means no measurement. Spans can be compared as integers.
 type span uint16
 
 const (
-	spanShift = 23 - 11          // bits of a float32's fraction that it lacks
-	spanFirst = (127 - 16) << 11 // the upper bits of the float32 that is zero here
+	spanShift = 23 - 11          // fraction bits of a float32 that a span drops
+	spanFirst = (127 - 16) << 11 // upper bits of the float32 that maps to span 0
 	never     = math.MaxUint16   // a span longer than any round trip
 )
 
-// spanOf rounds a number of milliseconds that is not negative.
+// spanOf converts a non-negative number of milliseconds to the nearest span.
 func spanOf(ms float64) span {
-	const half = 1 << (spanShift - 1) // to round, not to cut
+	const half = 1 << (spanShift - 1) // round instead of truncating
 	bits := int(math.Float32bits(float32(ms))+half) >> spanShift
 	return span(min(max(bits-spanFirst, 1), never))
 }
@@ -72,9 +70,8 @@ func (s span) milliseconds() float64 {
 	return float64(math.Float32frombits((spanFirst + uint32(s)) << spanShift))
 }
 
-// localities are where peers are found, each once: most peers of a site have
-// the same hubs. A peer has the number of its locality; 0 is one that is not
-// known.
+// localities stores each distinct locality once, because most peers of a site have the same hubs. A peer
+// refers to its locality by index plus one; 0 means unknown.
 type localities []*wire.Locality
 
 func (l localities) get(number uint16) *wire.Locality {
@@ -84,8 +81,8 @@ func (l localities) get(number uint16) *wire.Locality {
 	return l[number-1]
 }
 
-// number returns the number of a locality, which must be kept from then on or
-// may be given to another one.
+// number returns the number of locality at, adding it if necessary. The caller must store the number in a
+// sample or candidate, or it may be reused for another locality.
 func (n *Node) number(at *wire.Locality) uint16 {
 	if at == nil {
 		return 0
@@ -111,7 +108,7 @@ func (n *Node) number(at *wire.Locality) uint16 {
 	return uint16(i + 1)
 }
 
-// prune forgets the localities of which no peer is remembered.
+// prune removes the localities that no sample or candidate refers to.
 func (n *Node) prune() {
 	used := make([]bool, len(n.localities)+1)
 	for i := range n.samples {
@@ -127,8 +124,8 @@ func (n *Node) prune() {
 	}
 }
 
-// room returns a list with room for one more: it grows by a few at a time, and
-// never beyond the limit.
+// room returns list with capacity for one more element. The capacity grows in small steps and never
+// exceeds limit.
 func room[T any](list []T, limit int) []T {
 	if len(list) < cap(list) {
 		return list

@@ -13,27 +13,28 @@ import (
 // Neighbour is a measured peer.
 type Neighbour struct {
 	ID  wire.NodeID
-	RTT time.Duration // as measured, filtered
+	RTT time.Duration // measured round-trip time, after filtering
 }
 
-// Hint is what one node tells another about a third. Durations travel, not dates.
+// Hint is information about a third node that one node sends to another. It contains durations rather than
+// absolute times.
 type Hint struct {
 	Peer Peer
-	Age  time.Duration // of the coordinate
-	RTT  time.Duration // as the teller measured it; 0 when it has not
+	Age  time.Duration // age of the coordinate
+	RTT  time.Duration // round-trip time from the sender; 0 if not measured
 }
 
-// candidate is a peer that was heard of and not measured.
+// candidate is a peer that is known from hints but has not been measured.
 type candidate struct {
 	id    wire.NodeID
 	spot  spot
-	bound span   // of the way over a common acquaintance
-	at    uint16 // its locality
-	heard tick   // when the spot was true
+	bound span   // round-trip time via a peer that knows both nodes
+	at    uint16 // locality number
+	heard tick   // time at which spot was current
 }
 
-// Best returns up to limit of the nearest measured peers, nearest first. Those
-// of the node's own site are nearer than any of them and not among them.
+// Best returns up to limit of the nearest measured peers, nearest first. It omits the peers of the node's
+// own site, which count as nearer than all others.
 func (n *Node) Best(limit int) []Neighbour {
 	order := n.nearest()
 	best := make([]Neighbour, 0, max(0, min(limit, len(order))))
@@ -54,7 +55,7 @@ func (n *Node) nearest() []int {
 	return order
 }
 
-// neighbourLimit is the round trip of the last of the neighbours.
+// neighbourLimit returns the round-trip time of the farthest of the nearestCount nearest samples.
 func (n *Node) neighbourLimit() span {
 	var room [Remembered]span
 	all := room[:0]
@@ -65,13 +66,12 @@ func (n *Node) neighbourLimit() span {
 	return all[min(nearestCount, len(all))-1]
 }
 
-// Next proposes whom to probe, within the budget: seldom a neighbour whose
-// measurement is old, else by turns a random peer of the view, which keeps the
-// coordinate true, and the candidate that should be nearest. View is whom the
-// caller knows, such as the view of its gossip; it may be empty. It reports
-// false when the budget is spent or there is nobody to probe.
+// Next returns the next peer to probe. Occasionally that is a neighbour whose measurement is old.
+// Otherwise it is either a random peer from view, which keeps the coordinate accurate, or the candidate
+// that is estimated to be nearest. view lists the peers that the caller knows, such as its gossip view,
+// and may be empty. Next returns false if the next probe is not due yet or there is no peer to probe.
 //
-// The caller then calls Observe, or [Node.Failed] when there is no answer.
+// The caller then calls Observe, or [Node.Failed] if there is no answer.
 func (n *Node) Next(now time.Time, view []wire.NodeID) (wire.NodeID, bool) {
 	if n.tick(now) < n.next {
 		return wire.NodeID{}, false
@@ -112,15 +112,16 @@ func (n *Node) choose(now time.Time, view []wire.NodeID) (wire.NodeID, bool) {
 	return wire.NodeID{}, false
 }
 
-// How probes are spent.
+// Parameters for choosing the peer to probe.
 const (
-	first     = 6 // samples before candidates are worth a probe
-	explore   = 4 // of exploreOf probes go to random peers
+	first     = 6 // samples needed before candidates are probed
+	explore   = 4 // probes to random peers, out of every exploreOf
 	exploreOf = 10
-	hope      = 1.5 // how much nearer than it should be a candidate may be
+	hope      = 1.5 // factor by which a candidate may be nearer than estimated
 )
 
-// oldNeighbour returns the neighbour whose measurement is the oldest, and old.
+// oldNeighbour returns the neighbour with the oldest measurement, if that is older than 32 probe
+// intervals.
 func (n *Node) oldNeighbour(now time.Time) (id wire.NodeID, ok bool) {
 	oldest := 32 * n.every
 	order := n.nearest()
@@ -132,9 +133,9 @@ func (n *Node) oldNeighbour(now time.Time) (id wire.NodeID, ok bool) {
 	return id, ok
 }
 
-// nearestCandidate returns the one that should be the nearest, if it may be
-// nearer than one of the neighbours is. Otherwise the probe is better spent on
-// a random peer: those tell most about where the node is.
+// nearestCandidate returns the candidate with the lowest estimated distance, if it may be nearer than a
+// current neighbour. Otherwise it is better to probe a random peer, which gives the most information about
+// the node's position.
 func (n *Node) nearestCandidate() (id wire.NodeID, ok bool) {
 	best := math.Inf(1)
 	if len(n.samples) >= nearestCount {
@@ -150,20 +151,20 @@ func (n *Node) nearestCandidate() (id wire.NodeID, ok bool) {
 	return id, ok
 }
 
-// distance is how near the candidate may be, in milliseconds. The heights do
-// not count: those of two nodes in one spot say nothing about the path between
-// them, and a candidate that is farther than hoped costs one probe.
+// distance returns an optimistic estimate of the distance to the candidate, in milliseconds. It ignores
+// heights, because the heights of two nodes at one position do not predict the path between them. An
+// estimate that is too low costs only one probe.
 func (c *candidate) distance(here *wire.Coordinate) float64 {
 	there := c.spot.coordinate()
 	flat := distance(here, &there) - float64(here.Height) - float64(there.Height)
 	return math.Min(flat, c.bound.milliseconds())
 }
 
-// Hear takes what a peer tells of others, and of itself, in the order given.
-// What is not valid, and more than [MaxHints] hints, is left out.
+// Hear processes, in order, the hints that peer from sent about other nodes or itself. It ignores invalid
+// hints and all but the first [MaxHints].
 func (n *Node) Hear(now time.Time, from wire.NodeID, hints []Hint) {
 	n.tick(now)
-	via := 0.0 // round trip to the teller
+	via := 0.0 // round-trip time to the sender
 	if s := n.sample(from); s != nil {
 		via = s.rtt()
 	}
@@ -187,8 +188,8 @@ func (n *Node) Hear(now time.Time, from wire.NodeID, hints []Hint) {
 	}
 }
 
-// consider keeps a candidate: the table holds those that should be near, and
-// chance decides among the others.
+// consider adds or updates a candidate. If the table is full, c replaces the farthest of three random
+// entries, so near candidates tend to remain.
 func (n *Node) consider(c candidate, at *wire.Locality) {
 	if i := slices.IndexFunc(n.others, func(o candidate) bool { return o.id == c.id }); i >= 0 {
 		o := &n.others[i]
@@ -218,9 +219,8 @@ func (n *Node) consider(c candidate, at *wire.Locality) {
 	n.others[victim] = c
 }
 
-// Hints returns what to tell a node that says to be at the given coordinate:
-// a quarter each of whom it should be near to and of the nearest neighbours,
-// the others at random.
+// Hints returns up to [MaxHints] hints for the peer to. A quarter are the peers nearest to its coordinate,
+// a quarter are this node's nearest neighbours, and the rest are random.
 func (n *Node) Hints(now time.Time, to Peer) []Hint {
 	all := make([]Hint, 0, len(n.samples)+len(n.others))
 	for i := range n.samples {
@@ -238,7 +238,7 @@ func (n *Node) Hints(now time.Time, to Peer) []Hint {
 	if len(all) <= MaxHints {
 		return all
 	}
-	// The front of the list is what is told.
+	// Move the hints to send to the front of the list.
 	front(all, MaxHints/4, func(h *Hint) float64 { return distance(&to.Coordinate, &h.Peer.Coordinate) })
 	front(all[MaxHints/4:], MaxHints/4, func(h *Hint) float64 {
 		if h.RTT == 0 {
@@ -249,7 +249,7 @@ func (n *Node) Hints(now time.Time, to Peer) []Hint {
 	return slices.Clip(all[:MaxHints])
 }
 
-// front moves the k least hints to the front.
+// front moves the k hints with the smallest keys to the front.
 func front(all []Hint, k int, key func(*Hint) float64) {
 	keys := make([]float64, len(all))
 	for i := range all {
@@ -267,8 +267,8 @@ func front(all []Hint, k int, key func(*Hint) float64) {
 	}
 }
 
-// Failed says that a peer did not answer a probe: it is no candidate any more.
-// A measured peer stays until [Node.Forget], or until others take its place.
+// Failed records that a peer did not answer a probe, and removes it from the candidates. A measured peer
+// remains until [Node.Forget] is called or another peer replaces it.
 func (n *Node) Failed(id wire.NodeID) {
 	n.dropCandidate(id)
 	n.markTried(id)
@@ -282,9 +282,9 @@ func (n *Node) dropCandidate(id wire.NodeID) {
 	}
 }
 
-// mark is what the ring of those tried keeps of a peer, salted, so that nobody
-// can have an identity that passes for another's. One candidate of two hundred
-// is taken for one that was tried, for as long as the ring goes round once.
+// mark returns the 16-bit hash of id that is stored in the ring of tried peers. The hash is salted, so
+// that a peer cannot choose an identity that collides with another. About one candidate in 200 is mistaken
+// for a tried one, until the ring has wrapped around once.
 func (n *Node) mark(id wire.NodeID) uint16 {
 	x := n.salt ^ binary.BigEndian.Uint64(id[:]) ^ binary.BigEndian.Uint64(id[8:])
 	return uint16(x * 0x9e3779b97f4a7c15 >> 48)

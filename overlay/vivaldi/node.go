@@ -12,56 +12,56 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits of what a node keeps, about 6 KiB when all are reached.
+// Limits on the state of a node, which takes about 6 KiB when all are reached.
 const (
 	Remembered    = 72  // peers with measurements
-	maxCandidates = 32  // peers heard of, not measured
-	nearestCount  = 8   // nearest measured peers, never forgotten for others
-	MaxHints      = 16  // in one message
-	tried         = 256 // latest measured peers, not proposed again as candidates
+	maxCandidates = 32  // peers known from hints but not measured
+	nearestCount  = 8   // nearest measured peers, which are not evicted
+	MaxHints      = 16  // hints in one message
+	tried         = 256 // recently probed peers, which are not proposed again as candidates
 )
 
 // Every is the default of Options.Every.
 const Every = 5 * time.Second
 
-// ErrRefused matches the errors about observations that cannot be true.
+// ErrRefused matches the errors for invalid observations.
 var ErrRefused = errors.New("refused")
 
-// Options say who a node is and where it starts.
+// Options holds the identity and initial position of a node.
 type Options struct {
 	ID   wire.NodeID
-	Site string // "" is a node without a site
-	// Start is the coordinate of a node nearby, such as the hub; the zero value
-	// is the origin. The node's confidence starts low all the same.
+	Site string // empty if the node has no site
+	// Start is the coordinate of a nearby node, such as the hub. The zero value means the origin. In both
+	// cases the node starts with the maximum error.
 	Start wire.Coordinate
-	// Every is the budget: Next proposes one probe in this time. 0 means [Every].
+	// Every is the minimum interval between the probes that Next proposes. 0 means [Every].
 	Every time.Duration
-	// Rand is the node's source of chance; required.
+	// Rand is the source of randomness. It is required.
 	Rand *rand.Rand
 }
 
-// Node is the coordinate of one node, and the measured neighbours around it.
+// Node maintains the coordinate of one node and its measurements of its neighbours.
 type Node struct {
 	id    wire.NodeID
 	site  string
 	every time.Duration
 	rand  *rand.Rand
-	began time.Time // of ticks
+	began time.Time // time of tick 0
 
-	salt    uint64 // of marks
+	salt    uint64 // salt for mark
 	self    position
-	said    wire.Coordinate // what others are told; follows self when that has moved
+	said    wire.Coordinate // published coordinate; updated when self has changed enough
 	samples []sample
 	others  []candidate
 	localities
-	tried   []uint16 // a ring of marks
-	turn    uint8    // where it goes on
-	probes  uint8    // proposed, modulo 256
-	version uint16   // of said
-	next    tick     // of the budget
+	tried   []uint16 // ring buffer of the marks of recently probed peers
+	turn    uint8    // next index to overwrite in tried
+	probes  uint8    // number of probes proposed, modulo 256
+	version uint16   // incremented when said changes
+	next    tick     // earliest time of the next probe
 }
 
-// position is the node's own coordinate while it moves.
+// position is the node's own coordinate at full precision.
 type position struct {
 	x             [wire.Dimensions]float64 // milliseconds
 	height, error float64
@@ -71,20 +71,20 @@ type position struct {
 type sample struct {
 	id       wire.NodeID
 	spot     spot
-	window   [3]span // of measurements, the latest first
-	told     uint16  // version of our coordinate that the peer has heard
-	at       uint16  // its locality
-	heard    tick    // when the spot was true
+	window   [3]span // last measurements, newest first
+	told     uint16  // version of our coordinate last sent to the peer
+	at       uint16  // locality number
+	heard    tick    // time at which spot was current
 	measured tick    // when the node last measured the peer
 }
 
-// tick is time since the node's first observation, in hundredths of a second:
-// half the size of a [time.Duration], and enough for 497 days.
+// tick is the time since the node's first observation, in hundredths of a second. It is half the size of a
+// [time.Duration] and covers 497 days.
 type tick uint32
 
 const tickLength = 10 * time.Millisecond
 
-// tick returns the tick of a time; what was before the first is the first.
+// tick converts t to a tick. Times before n.began map to 0.
 func (n *Node) tick(t time.Time) tick {
 	if n.began.IsZero() {
 		n.began = t
@@ -97,7 +97,7 @@ func (n *Node) age(now time.Time, t tick) time.Duration {
 	return max(0, now.Sub(n.began)-time.Duration(t)*tickLength)
 }
 
-// New returns a node that knows nobody. It refuses a start that is not valid.
+// New returns a node without peers. It returns an error if o.Rand is nil or o.Start is invalid.
 func New(o Options) (*Node, error) {
 	if o.Rand == nil {
 		return nil, errors.New("a node needs a source of chance")
@@ -120,15 +120,14 @@ func New(o Options) (*Node, error) {
 	return n, nil
 }
 
-// Coordinate returns where the node is, to within [settledLimit]. It is always
-// valid, and changes only when the node has moved by more than that or is much
-// surer or less sure than it was.
+// Coordinate returns the node's published coordinate, which is always valid. It changes only when the node
+// has moved by more than [settledLimit] or its error estimate has changed substantially.
 func (n *Node) Coordinate() wire.Coordinate { return n.said }
 
-// settledLimit is how far a node moves without saying so, in milliseconds.
+// settledLimit is how far a node may move without publishing a new coordinate, in milliseconds.
 const settledLimit = 2.0
 
-// say publishes where the node is, when it is worth it.
+// say publishes the node's coordinate if the position or error has changed enough.
 func (n *Node) say() {
 	c := n.here()
 	sum := 0.0
@@ -143,7 +142,7 @@ func (n *Node) say() {
 	}
 }
 
-// here is the node's position as a coordinate.
+// here returns the node's current position as a coordinate.
 func (n *Node) here() wire.Coordinate {
 	c := wire.Coordinate{Height: float32(n.self.height), Error: float32(n.self.error)}
 	for k, x := range n.self.x {
@@ -152,11 +151,9 @@ func (n *Node) here() wire.Coordinate {
 	return c
 }
 
-// Observe takes a round-trip time that the node has measured to a peer, and
-// the coordinate that came with it, and finds the node's position anew. The time
-// is of the path that the two have, over hubs when there is no other: distance
-// is what messages take. Peers of the node's own site are ignored. An error
-// matches [ErrRefused]; nothing has changed then.
+// Observe records a measured round-trip time to peer p, together with p's coordinate, and recomputes the
+// node's position. rtt is the time over the path that messages really take, which may include hubs. Peers
+// of the node's own site are ignored. An error matches [ErrRefused] and leaves the node unchanged.
 func (n *Node) Observe(now time.Time, p Peer, rtt time.Duration) error {
 	if p.ID == n.id {
 		return fmt.Errorf("%w: %s measured itself", ErrRefused, p.ID.Short())
@@ -168,21 +165,21 @@ func (n *Node) Observe(now time.Time, p Peer, rtt time.Duration) error {
 		return fmt.Errorf("%w: %s: %w", ErrRefused, p.ID.Short(), err)
 	}
 	if n.site != "" && n.site == p.site() {
-		n.Failed(p.ID) // as a candidate: it needs no confirmation
+		n.Failed(p.ID) // drop the candidate: a peer of this site needs no measurement
 		return nil
 	}
 	s := n.remember(p.ID)
 	s.spot, s.heard, s.measured = spotOf(&p.Coordinate), n.tick(now), n.tick(now)
 	s.at = cmp.Or(n.number(p.At), s.at)
-	s.told = n.version // it came with the probe
+	s.told = n.version // the probe carried our coordinate
 	s.add(spanOf(milliseconds(rtt)))
 	n.settle(now)
 	n.say()
 	return nil
 }
 
-// remember returns the sample of a peer, a new one in place of another when
-// the memory is full.
+// remember returns the sample for id, creating it if necessary. If the table is full, the new sample
+// replaces an existing one.
 func (n *Node) remember(id wire.NodeID) *sample {
 	n.dropCandidate(id)
 	if s := n.sample(id); s != nil {
@@ -194,7 +191,7 @@ func (n *Node) remember(id wire.NodeID) *sample {
 		n.samples = append(room(n.samples, Remembered), fresh)
 		return &n.samples[len(n.samples)-1]
 	}
-	// The older of two random ones goes; a neighbour stays.
+	// Evict the older of two random samples, but not a nearest neighbour.
 	limit := n.neighbourLimit()
 	victim := -1
 	for range 16 {
@@ -210,7 +207,7 @@ func (n *Node) remember(id wire.NodeID) *sample {
 		}
 		victim = i
 	}
-	if victim < 0 { // all are as near as each other
+	if victim < 0 { // all are equally near
 		victim = n.rand.IntN(len(n.samples))
 	}
 	n.samples[victim] = fresh
@@ -224,7 +221,7 @@ func (n *Node) sample(id wire.NodeID) *sample {
 	return nil
 }
 
-// Find returns where a peer says to be, if it has been measured or heard of.
+// Find returns the last known coordinate and locality of a measured peer or a candidate.
 func (n *Node) Find(id wire.NodeID) (Peer, bool) {
 	if s := n.sample(id); s != nil {
 		return peerAt(id, n.localities.get(s.at), s.spot.coordinate()), true
@@ -236,16 +233,15 @@ func (n *Node) Find(id wire.NodeID) (Peer, bool) {
 	return Peer{}, false
 }
 
-// Forget drops all that is known of a peer, such as one that is dead.
+// Forget removes the sample or candidate for a peer, for example a dead one.
 func (n *Node) Forget(id wire.NodeID) {
 	n.samples = slices.DeleteFunc(n.samples, func(s sample) bool { return s.id == id })
 	n.dropCandidate(id)
 }
 
-// Tell returns up to limit peers that remember the node where it no longer is,
-// those who have heard the least of it first, and takes them as told. The
-// caller sends them the node's coordinate. A node that has settled has little
-// to tell.
+// Tell returns up to limit peers that have an outdated coordinate of this node, most outdated first, and
+// marks them as up to date. The caller must send them the coordinate. Once the position is stable, Tell
+// returns few peers.
 func (n *Node) Tell(limit int) []wire.NodeID {
 	var behind []int
 	for i := range n.samples {
@@ -271,8 +267,8 @@ func (s *sample) add(rtt span) {
 	s.window[0] = rtt
 }
 
-// span is the lower median of the last three measurements: one delayed answer
-// changes nothing, a path that has changed is believed the second time.
+// span returns the lower median of the last three measurements. One delayed answer has no effect, and a
+// changed path takes effect at the second measurement.
 func (s *sample) span() span {
 	a, b, c := s.window[0], s.window[1], s.window[2]
 	switch {

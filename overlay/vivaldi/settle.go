@@ -8,31 +8,31 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// How a node finds its place.
+// Parameters of the position solver.
 const (
-	steps     = 8                   // of Gauss and Newton at each observation
-	stride    = 0.5                 // part of each step that is made: peers move at the same time
-	damping   = 1.0                 // weight of staying, beside the samples' weight together
+	steps     = 8                   // Gauss-Newton steps per observation
+	stride    = 0.5                 // fraction of each step that is applied, because peers move too
+	damping   = 1.0                 // weight of the current position, relative to the total sample weight
 	surest    = 0.05                // added to the claimed errors of peers
-	outlier   = 0.05                // relative residual from which a sample counts little, at best
-	reach     = 250.0               // milliseconds that one observation moves a node with error 1, at most
-	halfLife  = 90 * Every          // of a sample's weight
+	outlier   = 0.05                // minimum relative residual at which a sample is down-weighted
+	reach     = 250.0               // maximum move per observation at error 1, in milliseconds
+	halfLife  = 90 * Every          // half-life of a sample's weight
 	minHeight = 0.01                // milliseconds
-	minRTT    = 1.0                 // milliseconds added to round trips in weights, against noise nearby
-	minError  = 0.02                // least error of one's own
+	minRTT    = 1.0                 // milliseconds added to round trips in weights, to damp noise from near peers
+	minError  = 0.02                // lower bound of the node's own error
 	unknowns  = wire.Dimensions + 1 // the position and the height
 )
 
-// pull is what a sample is while the node settles.
+// pull is a sample in the form that the solver uses.
 type pull struct {
 	x           [wire.Dimensions]float64 // milliseconds
 	height, rtt float64                  // milliseconds
-	weight      float64                  // before it is known how well it fits
+	weight      float64                  // weight before outliers are down-weighted
 }
 
-// settle moves the node to where the remembered samples want it: damped
-// Gauss-Newton steps on the relative residuals with Cauchy's weights, so that
-// paths that fit no space, and liars, count for little.
+// settle moves the node to the position that best fits its samples. It takes damped Gauss-Newton steps on
+// the relative residuals. Cauchy weights reduce the influence of dishonest peers and of paths that do not
+// fit the space.
 func (n *Node) settle(now time.Time) {
 	before := n.self
 	var room [Remembered]pull
@@ -59,7 +59,7 @@ func (n *Node) settle(now time.Time) {
 	n.self.error = clamp(e, minError, wire.MaxError)
 }
 
-// bound limits how far an observation moves the node, and where to.
+// bound limits how far one observation moves the node, and keeps the position within the valid range.
 func (n *Node) bound(before *position) {
 	moved := 0.0
 	for k := range n.self.x {
@@ -103,7 +103,7 @@ func (here *position) residual(pulls []pull) float64 {
 	return math.Min(all[len(all)/2], wire.MaxError)
 }
 
-// step makes one step with the given width of the weights.
+// step takes one Gauss-Newton step. sigma is the scale of the Cauchy weights.
 func (n *Node) step(pulls []pull, sigma float64) {
 	var a [unknowns][unknowns]float64
 	var b [unknowns]float64
@@ -138,9 +138,8 @@ func (n *Node) step(pulls []pull, sigma float64) {
 	n.self.height = clamp(n.self.height+stride*move[wire.Dimensions], minHeight, wire.MaxHeight)
 }
 
-// direction returns how the distance to a sample's peer grows with each of the
-// unknowns, and the distance without heights. From a peer in the same spot all
-// directions are as good.
+// direction returns the gradient u of the distance to p with respect to the unknowns, and the distance d
+// without heights. If p is at the node's own position, the direction is random.
 func (n *Node) direction(p *pull) (u [unknowns]float64, d float64) {
 	u[wire.Dimensions] = 1
 	sum := 0.0

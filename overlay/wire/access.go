@@ -2,17 +2,18 @@ package wire
 
 import "slices"
 
-// StreamAccess leads into a worker, or from there to a port at home: package pilot/access has its protocol.
+// StreamAccess is a stream into a worker, or from a worker to a port on the launcher's machine. Package
+// pilot/access defines its protocol.
 const StreamAccess StreamKind = 40
 
 // MaxReversePorts is how many ports a job may share.
 const MaxReversePorts = 64
 
-// ReversePorts names ports of the launcher's machine that workers find at their own localhost.
+// ReversePorts lists ports of the launcher's machine that workers can reach on their own localhost.
 type ReversePorts struct {
 	Ports     []uint16 `cbor:"1,keyasint"`
 	Home      NodeID   `cbor:"2,keyasint"`
-	Localhost string   `cbor:"3,keyasint"` // by which a pilot knows that it is on that machine
+	Localhost string   `cbor:"3,keyasint"` // lets a pilot detect that it runs on the launcher's machine
 }
 
 func (s *ReversePorts) validate() error {
@@ -25,9 +26,10 @@ func (s *ReversePorts) validate() error {
 	return checkText("localhost", s.Localhost, MaxName)
 }
 
-// Once says that only worker 0 runs the program, which starts processes in the others.
+// Once specifies that only worker 0 runs the program, which then starts processes in the other workers.
 type Once struct {
-	// MPI is the name of mpirun, if the program is known to use it: then all hosts need the same version.
+	// MPI is the name of mpirun, if the program is known to use it. All hosts then need the same MPI
+	// version.
 	MPI string `cbor:"1,keyasint,omitempty"`
 	// Threads is how many cores each rank has; 0 means that the program decides.
 	Threads uint32 `cbor:"2,keyasint,omitempty"`
@@ -40,10 +42,10 @@ func (o *Once) validate() error {
 	return checkText("name of mpirun", o.MPI, MaxPath)
 }
 
-// Unfit says of a failed start that further ones would fail too.
+// Unfit marks a failed start after which further starts would fail too.
 type Unfit uint8
 
-// Where they would.
+// The scopes in which further starts would fail.
 const (
 	UnfitPilot Unfit = 1
 	UnfitSite  Unfit = 2

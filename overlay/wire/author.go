@@ -5,24 +5,23 @@ import (
 	"encoding/binary"
 )
 
-// Author says who wrote what other nodes pass on, and proves it. Whoever takes
-// such a message verifies it as it does a [Card], with the identity that the
-// message names: a node that relays can hold it back, and change nothing but
-// the fields that are meant for relays.
+// Author identifies and authenticates the origin of a relayed message. The receiver verifies it like a
+// [Card], using the identity named in the message. A relay can drop the message, but can change only the
+// fields that are meant for relays.
 type Author struct {
 	Role      Role   `cbor:"1,keyasint"`
 	Site      string `cbor:"2,keyasint,omitempty"`
 	Proof     []byte `cbor:"3,keyasint,omitempty"` // as in [Card]
-	Signature []byte `cbor:"4,keyasint,omitempty"` // over the message's AppendSigned
+	Signature []byte `cbor:"4,keyasint,omitempty"` // signature of the message's AppendSigned bytes
 }
 
-// Card returns what a verifier of cards has to know of the author: no more of
-// it is set than who it is, and the signature.
+// Card returns the author as a card for a card verifier. Only the identity, role, site, proof and
+// signature are set.
 func (a *Author) Card(id NodeID) *Card {
 	return &Card{ID: id, Role: a.Role, Site: a.Site, Proof: a.Proof, Signature: a.Signature}
 }
 
-// validate accepts nil: whether a signature is wanted is the receiver's part.
+// validate accepts nil, because the receiver decides whether a signature is required.
 func (a *Author) validate() error {
 	switch {
 	case a == nil:
@@ -35,7 +34,7 @@ func (a *Author) validate() error {
 	return checkText("author's site", a.Site, MaxName)
 }
 
-// Domains keep the signature of one kind of message from being good for another.
+// Domain prefixes prevent a signature for one kind of message from being valid for another.
 const (
 	advertDomain  = "zorilla advert 1\x00"
 	closedDomain  = "zorilla closed 1\x00"
@@ -44,9 +43,8 @@ const (
 	mandateDomain = "zorilla mandate 1\x00"
 )
 
-// signed gathers the bytes that a signature covers: numbers are of fixed size,
-// and what is variable comes after its length, so that two messages that differ
-// have different bytes.
+// signed accumulates the bytes that a signature covers. Numbers have a fixed size and variable-length
+// fields have a length prefix, so different messages give different bytes.
 type signed []byte
 
 func (b signed) number(list ...uint64) signed {
@@ -88,9 +86,8 @@ func (b signed) author(a *Author) []byte {
 	return append(append(b, byte(a.Role)).text(a.Site), a.Proof...)
 }
 
-// AppendSigned appends the bytes that the author of an advert signs: all but To
-// and Hops, which say who is to have it from here on, and the mandate, which has
-// a signature of its own. The advert must be valid.
+// AppendSigned appends the bytes that the author of an advert signs. It omits To and Hops, which control
+// forwarding, and the mandate, which has its own signature. The advert must be valid.
 func (m *Advert) AppendSigned(b []byte) []byte {
 	s := signed(append(b, advertDomain...))
 	s = append(append(s, m.Job[:]...), m.Primary[:]...)
@@ -107,8 +104,8 @@ func (m *Advert) AppendSigned(b []byte) []byte {
 	return s.text(m.Needs.Runtime).nodes(m.Hubs).author(m.Author)
 }
 
-// AppendSigned appends the bytes that the primary of a job that has ended
-// signs: all but Ack, which is for one receiver, and the mandate.
+// AppendSigned appends the bytes that the primary of an ended job signs. It omits the mandate, and Ack,
+// which differs between receivers.
 func (m *Closed) AppendSigned(b []byte) []byte {
 	s := signed(append(b, closedDomain...))
 	s = append(append(s, m.Job[:]...), m.Primary[:]...)
@@ -132,8 +129,8 @@ func (t *Table) AppendSigned(b []byte) []byte {
 	return s.author(t.Author)
 }
 
-// AppendSigned appends the bytes that the origin of a notice signs: all of it.
-// The notice must be valid.
+// AppendSigned appends the bytes that the origin of a notice signs: the whole notice. The notice must be
+// valid.
 func (m *Notice) AppendSigned(b []byte) []byte {
 	s := signed(append(b, noticeDomain...))
 	s = append(s, m.Origin[:]...).number(m.Seq).subjects(m.Suspects).subjects(m.Clears)
@@ -144,25 +141,24 @@ func (s signed) reason(r Reason) signed {
 	return s.text(string(r.Code)).text(r.Name).text(r.Detail).number(uint64(r.Number), uint64(r.Total), uint64(r.Time))
 }
 
-// Mandate is a launcher's signed word that another node may manage a job. A
-// pilot works for a launcher, or for the node that a mandate names, and for
-// nobody else in the session.
+// Mandate is a launcher's signed authorization for another node to manage a job. A pilot accepts work only
+// from a launcher or from the node that a mandate names.
 type Mandate struct {
-	Node    NodeID   `cbor:"1,keyasint"` // who may be the primary
+	Node    NodeID   `cbor:"1,keyasint"` // the node that may be the primary
 	Job     JobID    `cbor:"2,keyasint"`
-	Program [32]byte `cbor:"3,keyasint"` // [Program.Sum] of what the workers run, and nothing else
-	Size    uint32   `cbor:"4,keyasint"` // ranks at most
-	Until   int64    `cbor:"5,keyasint"` // seconds since 1970, in the time of the session's CA
-	By      NodeID   `cbor:"6,keyasint"` // the launcher
-	Author  *Author  `cbor:"7,keyasint"` // the launcher's
+	Program [32]byte `cbor:"3,keyasint"` // [Program.Sum] of the only program that the workers may run
+	Size    uint32   `cbor:"4,keyasint"` // maximum number of ranks
+	Until   int64    `cbor:"5,keyasint"` // expiry in Unix seconds, by the clock of the session's CA
+	By      NodeID   `cbor:"6,keyasint"` // the launcher that issued the mandate
+	Author  *Author  `cbor:"7,keyasint"` // the launcher's signature
 
-	// These are set for a manager, which stands in for the launcher of a sweep.
-	Site   string `cbor:"8,keyasint,omitempty"`  // whose nodes follow it, and no others
-	Place  uint8  `cbor:"9,keyasint,omitempty"`  // in the site's order of succession, from 1 on
-	Pilots uint32 `cbor:"10,keyasint,omitempty"` // that it may ask the site's scheduler for
+	// The following fields are set only for a manager, which takes the launcher's place in a sweep.
+	Site   string `cbor:"8,keyasint,omitempty"`  // the only site whose nodes follow the manager
+	Place  uint8  `cbor:"9,keyasint,omitempty"`  // position in the site's order of succession, starting at 1
+	Pilots uint32 `cbor:"10,keyasint,omitempty"` // number of pilots that the manager may submit to the site's scheduler
 }
 
-// ForSite reports whether there is a mandate, and it is a manager's.
+// ForSite reports whether m is non-nil and is the mandate of a site's manager.
 func (m *Mandate) ForSite() bool { return m != nil && m.Site != "" }
 
 // AppendSigned appends the bytes that the launcher signs: the whole mandate.
@@ -184,15 +180,14 @@ func (m *Mandate) validate() error {
 	return firstError(checkText("site", m.Site, MaxName), m.Author.validate())
 }
 
-// Sum is the SHA-256 digest of a program as a mandate names it: the command, its
-// environment, its files and what becomes of them, but not who has the files,
-// which changes while a job runs.
+// Sum returns the SHA-256 digest by which a mandate identifies the program. It covers the command, the
+// environment, the files and how they are handled. It omits Holders, which changes while a job runs.
 func (p *Program) Sum() [32]byte {
 	fixed := *p
 	fixed.Holders = nil
 	b, err := messages.enc.Marshal(&fixed)
 	if err != nil {
-		panic("wire: encode a program: " + err.Error()) // texts and numbers
+		panic("wire: encode a program: " + err.Error()) // unreachable: only strings and numbers
 	}
 	return sha256.Sum256(b)
 }

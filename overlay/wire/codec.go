@@ -12,17 +12,16 @@ import (
 
 // Limits of a frame.
 const (
-	// MaxFrame is the largest frame on a link, in bytes, its length field not counted.
+	// MaxFrame is the maximum size of a frame on a link in bytes, excluding the length field.
 	MaxFrame = 256 << 10
-	// MaxManifest is the largest encoded manifest, or list of times, in bytes.
+	// MaxManifest is the maximum size of an encoded manifest or list of modification times, in bytes.
 	MaxManifest = 16 << 20
 )
 
-// Kind tells messages apart on the wire. Numbers are never reused.
+// Kind identifies the type of a message on the wire. Numbers are never reused.
 type Kind uint8
 
-// Message is something that can cross a link. Every message is a pointer to a
-// struct of this package.
+// Message is a value that can be sent over a link. Every message is a pointer to a struct of this package.
 type Message interface {
 	// Kind returns the message's number on the wire.
 	Kind() Kind
@@ -30,7 +29,7 @@ type Message interface {
 	Validate() error
 }
 
-// ErrInvalid matches every error about bytes that are no valid message.
+// ErrInvalid matches every error for an invalid message or encoding.
 var ErrInvalid = errors.New("invalid message")
 
 func invalidf(format string, args ...any) error {
@@ -43,7 +42,8 @@ type codec struct {
 	dec cbor.DecMode
 }
 
-// newCodec makes a codec. Strings are text, or else any bytes: the names of files.
+// newCodec returns a codec for arrays of up to maxItems elements. If text is true, strings must be UTF-8.
+// Otherwise they may hold any bytes, as file names do.
 func newCodec(maxItems int, text bool) codec {
 	options := cbor.CoreDetEncOptions()
 	bytes := cbor.ByteStringToStringForbidden
@@ -72,16 +72,16 @@ func newCodec(maxItems int, text bool) codec {
 	return codec{enc, dec}
 }
 
-// maxListItems bounds each array of a manifest, or of its times.
+// maxListItems limits each array in a manifest or in its list of modification times.
 const maxListItems = 512 << 10
 
 var (
 	messages = newCodec(16<<10, true)
-	lists    = newCodec(maxListItems, false) // of files and their times
+	lists    = newCodec(maxListItems, false) // for manifests and modification times
 )
 
-// Encode returns the message's kind byte and body, without the length field.
-// It panics when the message is over its limits: that is a bug of the sender.
+// Encode returns the message's kind byte and body, without the length field. It panics if the message
+// exceeds its limits, which is a bug in the sender.
 func Encode(m Message) []byte {
 	if err := m.Validate(); err != nil {
 		panic(fmt.Sprintf("wire: encode %T: %v", m, err))
@@ -96,8 +96,7 @@ func Encode(m Message) []byte {
 	return append([]byte{byte(m.Kind())}, body...)
 }
 
-// Decode is the inverse of Encode for bytes from anywhere. Its errors match
-// ErrInvalid.
+// Decode is the inverse of Encode. It is safe for untrusted input. Its errors match ErrInvalid.
 func Decode(b []byte) (Message, error) {
 	if len(b) == 0 {
 		return nil, invalidf("empty")
@@ -226,8 +225,8 @@ func readFrame(r io.Reader, limit int) ([]byte, error) {
 	return b, nil
 }
 
-// Clip returns a text that may hold anything as one that fits into a message: valid
-// UTF-8 of at most the given number of bytes.
+// Clip converts an arbitrary string to valid UTF-8 no longer than most bytes, so that it fits in a
+// message. A truncated string ends in "...".
 func Clip(s string, most int) string {
 	s = strings.ToValidUTF8(s, "?")
 	if len(s) <= most {

@@ -6,31 +6,31 @@ import (
 	"time"
 )
 
-// Limits of a coordinate. A round-trip time has at most MaxRTT milliseconds;
-// the space is only as large as such times need.
+// Limits of a coordinate. The space is just large enough for round-trip times of up to MaxRTT
+// milliseconds.
 const (
-	Dimensions  = 4    // of a coordinate's position
+	Dimensions  = 4    // dimensions of a position
 	MaxPosition = 2000 // milliseconds from the origin, along each axis
 	MaxHeight   = 1000 // milliseconds
 	MaxRTT      = 3000 // milliseconds
-	MinError    = 0.01 // nobody is surer than this
-	MaxError    = 1.5  // a node that knows nothing yet
+	MinError    = 0.01 // lowest relative error that a node may claim
+	MaxError    = 1.5  // relative error of a node without measurements
 )
 
-// Coordinate says where a node is in the space of round-trip times: two nodes
-// are as far apart as their positions, plus both heights. It is part of other
-// messages. The zero Coordinate is not valid: it stands for an unknown place.
+// Coordinate is a node's location in the space of round-trip times. The distance between two nodes is the
+// distance between their positions plus both heights. A Coordinate is sent as part of other messages. The
+// zero value is invalid and means an unknown location.
 type Coordinate struct {
 	Position Position `cbor:"1,keyasint"` // milliseconds
 	Height   float32  `cbor:"2,keyasint"` // milliseconds that every path from the node has in common
-	Error    float32  `cbor:"3,keyasint"` // the node's own guess of its relative error
+	Error    float32  `cbor:"3,keyasint"` // the node's estimate of its own relative error
 }
 
 // Position is a point, in milliseconds along each axis.
 type Position [Dimensions]float32
 
-// UnmarshalCBOR refuses points of another space, which the library would fit
-// into this one.
+// UnmarshalCBOR rejects a point with the wrong number of dimensions, which the library would otherwise pad
+// or truncate.
 func (p *Position) UnmarshalCBOR(b []byte) error {
 	var list []float32
 	if err := messages.dec.Unmarshal(b, &list); err != nil {
@@ -62,8 +62,7 @@ func (c *Coordinate) Validate() error {
 // coordinateSize is how many bytes a coordinate takes on a card.
 const coordinateSize = 4 * (Dimensions + 2)
 
-// Bytes returns the coordinate as cards carry it: its numbers one after the
-// other, each a big-endian IEEE 754 single.
+// Bytes returns the encoding of c that cards use: each number in order, as a big-endian IEEE 754 single.
 func (c *Coordinate) Bytes() []byte {
 	b := make([]byte, 0, coordinateSize)
 	for _, x := range append(c.Position[:], c.Height, c.Error) {
@@ -72,8 +71,8 @@ func (c *Coordinate) Bytes() []byte {
 	return b
 }
 
-// ParseCoordinate is the inverse of [Coordinate.Bytes] for bytes from
-// anywhere. Its errors match [ErrInvalid].
+// ParseCoordinate is the inverse of [Coordinate.Bytes]. It is safe for untrusted input. Its errors match
+// [ErrInvalid].
 func ParseCoordinate(b []byte) (c Coordinate, err error) {
 	if len(b) != coordinateSize {
 		return Coordinate{}, invalidf("coordinate of %d bytes", len(b))
@@ -90,17 +89,17 @@ func ParseCoordinate(b []byte) (c Coordinate, err error) {
 	return c, nil
 }
 
-// between is false for what is not a number.
+// between reports whether low <= x <= high. It is false for NaN.
 func between(x, low, high float32) bool {
 	return x >= low && x <= high
 }
 
-// Kinds of the measurements between nodes, spoken on links and in datagrams.
-// Each message makes the one before it a measurement:
+// Kinds of the messages that measure round-trip times, sent on links and in datagrams. Each reply
+// completes a measurement for its receiver:
 //
 //	asker  Probe ──────>  asked
-//	      <── ProbeReply         the asker has measured
-//	       Placed ─────>         so has the other
+//	      <── ProbeReply  the asker has measured
+//	       Placed ─────>  the asked node has measured
 const (
 	KindProbe      Kind = 0x55
 	KindProbeReply Kind = 0x56
@@ -110,21 +109,20 @@ const (
 // maxHints is the largest number of hints in one message.
 const maxHints = 16
 
-// Hint tells of a third node where it is. Nothing is believed because of it
-// but that the node may be worth a probe.
+// Hint gives the location of a third node. The receiver uses it only to decide whether to probe that node.
 type Hint struct {
 	ID         NodeID        `cbor:"1,keyasint"`
 	At         *Locality     `cbor:"2,keyasint,omitempty"`
 	Coordinate Coordinate    `cbor:"3,keyasint"`
-	Age        time.Duration `cbor:"4,keyasint,omitempty"` // of the coordinate
-	RTT        time.Duration `cbor:"5,keyasint,omitempty"` // as the sender measured it; 0: not at all
+	Age        time.Duration `cbor:"4,keyasint,omitempty"` // age of the coordinate
+	RTT        time.Duration `cbor:"5,keyasint,omitempty"` // round-trip time from the sender; 0 if not measured
 }
 
-// Probe is to be answered at once with [ProbeReply]: the time between is
-// measured. Its sender says where it is itself.
+// Probe measures a round-trip time and carries the sender's coordinate. The receiver must answer
+// immediately with [ProbeReply].
 type Probe struct {
-	Seq        uint64     `cbor:"1,keyasint"`           // hard to guess: the answer carries it
-	At         *Locality  `cbor:"2,keyasint,omitempty"` // of the sender
+	Seq        uint64     `cbor:"1,keyasint"`           // unpredictable number that the reply echoes
+	At         *Locality  `cbor:"2,keyasint,omitempty"` // the sender's locality
 	Coordinate Coordinate `cbor:"3,keyasint"`
 	Hints      []Hint     `cbor:"4,keyasint,omitempty"`
 }
@@ -137,8 +135,8 @@ func (m *Probe) Validate() error { return checkPlace(m.At, &m.Coordinate, m.Hint
 
 // ProbeReply answers a Probe.
 type ProbeReply struct {
-	Seq        uint64     `cbor:"1,keyasint"` // that of the Probe
-	Again      uint64     `cbor:"2,keyasint"` // as Seq, for the sender's own measurement; 0: it wants none
+	Seq        uint64     `cbor:"1,keyasint"` // Seq of the Probe
+	Again      uint64     `cbor:"2,keyasint"` // number for [Placed] to echo; 0 if the sender wants no measurement
 	At         *Locality  `cbor:"3,keyasint,omitempty"`
 	Coordinate Coordinate `cbor:"4,keyasint"`
 	Hints      []Hint     `cbor:"5,keyasint,omitempty"`
@@ -150,11 +148,11 @@ func (*ProbeReply) Kind() Kind { return KindProbeReply }
 // Validate implements [Message].
 func (m *ProbeReply) Validate() error { return checkPlace(m.At, &m.Coordinate, m.Hints) }
 
-// Placed says where its sender is now: to end a measurement, or because it has
-// moved.
+// Placed carries the sender's current coordinate. It is sent to complete a measurement, or after the
+// sender has moved.
 type Placed struct {
-	Seq        uint64     `cbor:"1,keyasint,omitempty"` // Again of a ProbeReply; 0: nothing is measured
-	At         *Locality  `cbor:"2,keyasint,omitempty"` // of the sender
+	Seq        uint64     `cbor:"1,keyasint,omitempty"` // Again of the ProbeReply; 0 if this completes no measurement
+	At         *Locality  `cbor:"2,keyasint,omitempty"` // the sender's locality
 	Coordinate Coordinate `cbor:"3,keyasint"`
 }
 

@@ -3,31 +3,29 @@ package wire
 // KindDatagram is the kind of [Datagram].
 const KindDatagram Kind = 0x54
 
-// maxBody bounds the message in a datagram, in bytes: the largest exchange of
-// cards fits.
+// maxBody is the maximum size of the message in a datagram, in bytes. The largest exchange of cards fits.
 const maxBody = 32 << 10
 
-// Datagram carries one small message between two nodes that need no link for
-// it, over as many hubs as it takes. It may be lost, and nobody is told.
+// Datagram carries one small message between two nodes over any hubs between them, so the nodes need no
+// link. It may be lost without notice.
 //
-// Who wrote it is not proven: the node at the other end of a link vouches for
-// nothing but having passed it on. Hence only kinds that prove themselves, or
-// can do no harm, travel this way; see [Carried]. Hubs pass it on without
-// looking into it.
+// The sender is not authenticated: a link proves only which node forwarded the datagram. Therefore a
+// datagram may carry only messages that are signed or harmless; see [Carried]. Hubs forward the body
+// without decoding it.
 type Datagram struct {
 	Src     NodeID   `cbor:"1,keyasint"`
-	SrcHubs []NodeID `cbor:"2,keyasint,omitempty"` // those that relay to Src, for the answer
+	SrcHubs []NodeID `cbor:"2,keyasint,omitempty"` // hubs that relay to Src, for the reply
 	Dst     NodeID   `cbor:"3,keyasint"`
-	Hubs    []NodeID `cbor:"4,keyasint,omitempty"` // those that relay to Dst, as Src knows them
+	Hubs    []NodeID `cbor:"4,keyasint,omitempty"` // hubs that relay to Dst, as far as Src knows
 	Route   []NodeID `cbor:"5,keyasint,omitempty"` // hubs still to cross, next first; the first hub fills it in
-	Hops    uint8    `cbor:"6,keyasint,omitempty"` // hubs that it may still cross
+	Hops    uint8    `cbor:"6,keyasint,omitempty"` // number of hubs that the datagram may still cross
 	Body    Body     `cbor:"7,keyasint"`
 }
 
 // Kind implements [Message].
 func (*Datagram) Kind() Kind { return KindDatagram }
 
-// Validate implements [Message]. What is in the body is not looked at.
+// Validate implements [Message]. It does not decode the body.
 func (m *Datagram) Validate() error {
 	switch {
 	case m.Src.IsZero() || m.Dst.IsZero() || m.Src == m.Dst:
@@ -38,8 +36,7 @@ func (m *Datagram) Validate() error {
 	return firstError(checkHubs(m.Src, m.SrcHubs), checkHubs(m.Dst, m.Hubs), checkHubRoute(m.Route), m.Body.validate())
 }
 
-// checkHubRoute bounds a list of hubs to cross: at most [MaxHops], none of them
-// twice.
+// checkHubRoute checks that a route has at most [MaxHops] hubs and no duplicates.
 func checkHubRoute(route []NodeID) error {
 	if len(route) > MaxHops {
 		return invalidf("route over %d hubs", len(route))
@@ -57,8 +54,8 @@ func checkHubRoute(route []NodeID) error {
 	return nil
 }
 
-// Carried reports whether messages of a kind may travel in a datagram: they
-// are signed by whom they concern, or nothing is believed because of them.
+// Carried reports whether messages of kind k may be sent in a datagram. Such messages are either signed by
+// the node that they describe, or not trusted by the receiver.
 func Carried(k Kind) bool {
 	switch k {
 	case KindExchange, KindExchangeReply, KindProbe, KindProbeReply, KindPlaced, KindBeat:
@@ -67,18 +64,18 @@ func Carried(k Kind) bool {
 	return false
 }
 
-// Body is the message in a datagram. It is encoded when the datagram is, and
-// decoded only by whoever asks for it. A Body must not be changed.
+// Body is the message in a datagram. It is encoded with the datagram, and decoded only when [Body.Message]
+// is called. A Body must not be modified.
 type Body struct {
-	msg Message // of the author
-	raw []byte  // of everybody else
+	msg Message // set on the original sender
+	raw []byte  // encoded message; set on relays and the receiver
 }
 
-// BodyOf returns the body that holds a message, of a kind that is [Carried].
+// BodyOf returns a body that holds m. The kind of m must be [Carried].
 func BodyOf(m Message) Body { return Body{msg: m} }
 
-// Message returns the message in the body. Errors match [ErrInvalid]: it is no
-// message, or not one that may travel so.
+// Message returns the message in the body. The error matches [ErrInvalid] if the body is not a valid
+// message or its kind is not [Carried].
 func (b Body) Message() (Message, error) {
 	if b.msg != nil {
 		return b.msg, nil
@@ -92,10 +89,10 @@ func (b Body) Message() (Message, error) {
 // Equal reports whether two bodies have the same bytes.
 func (b Body) Equal(other Body) bool { return string(b.bytes()) == string(other.bytes()) }
 
-// MarshalCBOR makes a byte string of the encoded message.
+// MarshalCBOR encodes the message and wraps it in a CBOR byte string.
 func (b Body) MarshalCBOR() ([]byte, error) { return messages.enc.Marshal(b.bytes()) }
 
-// UnmarshalCBOR takes a byte string, whatever is in it.
+// UnmarshalCBOR stores a CBOR byte string without checking its contents.
 func (b *Body) UnmarshalCBOR(in []byte) error {
 	*b = Body{}
 	return messages.dec.Unmarshal(in, &b.raw)

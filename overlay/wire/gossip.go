@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Kinds of the gossip protocol, spoken on links and through hubs.
+// Kinds of the gossip messages, sent on links and through hubs.
 const (
 	KindExchange      Kind = 0x50
 	KindExchangeReply Kind = 0x51
@@ -20,28 +20,27 @@ const (
 	SignatureSize = 64  // bytes of a card's signature
 )
 
-// Card is what a node says of itself to those that have no link to it, signed
-// by itself. A card does not change once it is signed, so that it can be
-// shared; a newer one of the same node has a greater Seq.
+// Card is a node's signed description of itself, for nodes that have no link to it. A signed card is
+// immutable and can be shared. A newer card of the same node has a greater Seq.
 type Card struct {
 	ID         NodeID   `cbor:"1,keyasint"`
 	Site       string   `cbor:"3,keyasint,omitempty"`
-	Hubs       []NodeID `cbor:"4,keyasint,omitempty"` // those that relay to it, best first
+	Hubs       []NodeID `cbor:"4,keyasint,omitempty"` // hubs that relay to the node, best first
 	Offer      Offer    `cbor:"5,keyasint"`
 	Role       Role     `cbor:"2,keyasint"`
-	Free       uint32   `cbor:"6,keyasint,omitempty"` // slots of the offer that were free when it was signed
-	Coordinate []byte   `cbor:"7,keyasint,omitempty"` // its place in the network; opaque here
-	Seq        uint64   `cbor:"8,keyasint"`           // from 1 on
-	Proof      []byte   `cbor:"9,keyasint,omitempty"` // ties ID and Role to the session for whoever verifies; opaque here
-	Signature  []byte   `cbor:"10,keyasint"`          // over [Card.AppendSigned]
+	Free       uint32   `cbor:"6,keyasint,omitempty"` // slots of Offer that were free at signing
+	Coordinate []byte   `cbor:"7,keyasint,omitempty"` // encoded network coordinate; not interpreted here
+	Seq        uint64   `cbor:"8,keyasint"`           // starts at 1
+	Proof      []byte   `cbor:"9,keyasint,omitempty"` // proves to a verifier that ID and Role belong to the session; not interpreted here
+	Signature  []byte   `cbor:"10,keyasint"`          // signature of the [Card.AppendSigned] bytes
 }
 
-// cardDomain keeps a card's signature from being good for anything else.
+// cardDomain prevents a card's signature from being valid for any other message.
 const cardDomain = "zorilla card 1\x00"
 
-// AppendSigned appends the bytes that a card's signature covers: every field
-// but the signature, each variable one after its length. Two cards that differ
-// have different bytes. The card must be valid.
+// AppendSigned appends the bytes that a card's signature covers: every field except the signature and
+// Offer.Busy. Variable-length fields have a length prefix, so the encoding is unambiguous. The card must
+// be valid.
 func (c *Card) AppendSigned(b []byte) []byte {
 	b = append(b, cardDomain...)
 	b = append(b, c.ID[:]...)
@@ -81,17 +80,17 @@ func (c *Card) Validate() error {
 	return firstError(checkHubs(c.ID, c.Hubs), checkText("site", c.Site, MaxName), c.Offer.Validate())
 }
 
-// Entry is a card on its way, with the time since it was signed: clocks of
-// different hosts need not agree. The age is not signed.
+// Entry is a card in a gossip message, with the time since it was signed. It uses an age so that the
+// hosts' clocks need not agree. The age is not signed.
 type Entry struct {
 	Card *Card         `cbor:"1,keyasint"`
 	Age  time.Duration `cbor:"2,keyasint"`
 }
 
-// Exchange gives a peer some entries of the sender's view, its own card first,
-// and asks for some of the peer's.
+// Exchange sends a peer some entries of the sender's view, and requests some of the peer's entries. The
+// sender's own card is first.
 type Exchange struct {
-	Seq     uint64  `cbor:"1,keyasint"` // the answer carries it
+	Seq     uint64  `cbor:"1,keyasint"` // echoed in the reply
 	Entries []Entry `cbor:"2,keyasint"`
 }
 
@@ -101,9 +100,9 @@ func (*Exchange) Kind() Kind { return KindExchange }
 // Validate implements [Message].
 func (m *Exchange) Validate() error { return checkEntries(m.Entries) }
 
-// ExchangeReply answers an Exchange, the sender's own card first.
+// ExchangeReply answers an Exchange. The sender's own card is first.
 type ExchangeReply struct {
-	Seq     uint64  `cbor:"1,keyasint"` // that of the Exchange
+	Seq     uint64  `cbor:"1,keyasint"` // Seq of the Exchange
 	Entries []Entry `cbor:"2,keyasint"`
 }
 
@@ -113,7 +112,7 @@ func (*ExchangeReply) Kind() Kind { return KindExchangeReply }
 // Validate implements [Message].
 func (m *ExchangeReply) Validate() error { return checkEntries(m.Entries) }
 
-// checkEntries bounds a list of entries: no subject twice.
+// checkEntries checks the number of entries, that each is valid, and that no node appears twice.
 func checkEntries(list []Entry) error {
 	if len(list) == 0 || len(list) > MaxEntries {
 		return invalidf("%d entries", len(list))

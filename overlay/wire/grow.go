@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Kinds of the conversation on a grow stream.
+// Kinds of the messages on a grow stream.
 const (
 	KindGrowOrder Kind = 0x25
 	KindGrown     Kind = 0x26
@@ -13,33 +13,32 @@ const (
 
 // Limits of grow orders.
 const (
-	MaxGrowText = 16 << 10 // bytes of each of its texts
+	MaxGrowText = 16 << 10 // bytes of each script
 	MaxGrowJobs = 512      // jobs in one message
 )
 
-// GrowOrder tells a hub how to do for its launcher, while that is away, what
-// the launcher does for a site with a queueing system: to replace pilots that
-// are lost, and to cancel those in the queue that nobody wants. Only a launcher
-// may send it; the hub answers with [Grown]. With a Seq that is not newer than
-// the latest it is but a question.
+// GrowOrder instructs a hub to manage the pilots in its site's batch scheduler while the launcher is away.
+// The hub replaces lost pilots and cancels queued pilots that are no longer needed. Only a launcher may
+// send a GrowOrder, and the hub answers with [Grown]. An order whose Seq is not newer than the latest one
+// only queries the state.
 //
-// The texts are for /bin/sh on the hub's host, which reads them on standard
-// input, with arguments. They hold everything that is the queueing system's or
-// the user's: the hub makes no text of its own.
+// Submit, Status and Cancel are scripts that /bin/sh on the hub's host reads from standard input, with
+// arguments. They contain everything that is specific to the scheduler or the user. The hub generates no
+// script itself.
 type GrowOrder struct {
 	Seq uint64 `cbor:"1,keyasint,omitempty"`
 
-	Submit string `cbor:"2,keyasint,omitempty"` // submits as many pilots as the argument says; prints the name of each job, one a line
-	Status string `cbor:"3,keyasint,omitempty"` // prints "NAME STATE" for those of the jobs named by its arguments that are known, see [GrowState]
+	Submit string `cbor:"2,keyasint,omitempty"` // submits as many pilots as its argument specifies; prints one job name per line
+	Status string `cbor:"3,keyasint,omitempty"` // prints "NAME STATE" for each known job among its arguments; see [GrowState]
 	Cancel string `cbor:"4,keyasint,omitempty"` // cancels the jobs named by its arguments
 
-	Pilots uint32        `cbor:"5,keyasint,omitempty"` // wanted, in the queue and at work together
-	Most   uint32        `cbor:"6,keyasint,omitempty"` // that may be submitted under this order
-	Every  time.Duration `cbor:"7,keyasint,omitempty"` // at least, between two commands of a kind
-	Away   time.Duration `cbor:"8,keyasint,omitempty"` // nothing is done before the launcher was silent for so long
-	TTL    time.Duration `cbor:"9,keyasint,omitempty"` // nothing is submitted later than this after the receipt
+	Pilots uint32        `cbor:"5,keyasint,omitempty"` // target number of pilots, queued and running together
+	Most   uint32        `cbor:"6,keyasint,omitempty"` // maximum number of pilots to submit under this order
+	Every  time.Duration `cbor:"7,keyasint,omitempty"` // minimum interval between two commands of one kind
+	Away   time.Duration `cbor:"8,keyasint,omitempty"` // how long the launcher must be silent before the hub acts
+	TTL    time.Duration `cbor:"9,keyasint,omitempty"` // how long after receiving the order the hub may submit
 
-	Jobs []string `cbor:"10,keyasint,omitempty"` // that the launcher has submitted and that are not over
+	Jobs []string `cbor:"10,keyasint,omitempty"` // unfinished jobs that the launcher submitted
 }
 
 // Kind implements [Message].
@@ -69,19 +68,19 @@ func (m *GrowOrder) Validate() error {
 	return firstError(checkTime("grow order's pause", m.Every), checkTime("absence", m.Away), checkTime("grow order's time", m.TTL))
 }
 
-// GrowState is what a hub knows of a job in a queue.
+// GrowState is the state of a scheduler job as known to a hub.
 type GrowState uint8
 
-// The states of a job in a queue, and their words in the output of a status text.
+// The states of a scheduler job, with their names in the output of the Status script.
 const (
-	GrowUnknown GrowState = 0 // not asked for, or not answered
+	GrowUnknown GrowState = 0 // not queried yet, or no answer
 	GrowQueued  GrowState = 1 // "queued"
 	GrowHeld    GrowState = 2 // "held": it will not start without intervention
 	GrowRunning GrowState = 3 // "running"
-	GrowDone    GrowState = 4 // "done": it is over, however it ended
+	GrowDone    GrowState = 4 // "done": it has ended, successfully or not
 )
 
-// ParseGrowState reads the word of a state.
+// ParseGrowState parses a state name from the output of the Status script.
 func ParseGrowState(s string) (GrowState, bool) {
 	switch s {
 	case "queued":
@@ -96,22 +95,22 @@ func ParseGrowState(s string) (GrowState, bool) {
 	return GrowUnknown, false
 }
 
-// GrowJob is a job in a queue, as a hub knows it.
+// GrowJob is a scheduler job as known to a hub.
 type GrowJob struct {
 	ID        string    `cbor:"1,keyasint"`
 	State     GrowState `cbor:"2,keyasint,omitempty"`
-	Ours      bool      `cbor:"3,keyasint,omitempty"` // the hub has submitted it
-	Cancelled bool      `cbor:"4,keyasint,omitempty"` // the hub has cancelled it
+	Ours      bool      `cbor:"3,keyasint,omitempty"` // the hub submitted the job
+	Cancelled bool      `cbor:"4,keyasint,omitempty"` // the hub cancelled the job
 }
 
-// Grown tells what a hub has done under a [GrowOrder].
+// Grown reports what a hub has done under a [GrowOrder].
 type Grown struct {
-	Seq       uint64    `cbor:"1,keyasint,omitempty"` // of the latest order; 0: there was none
-	Jobs      []GrowJob `cbor:"2,keyasint,omitempty"` // of the order and since, those that are over included
-	Submitted uint32    `cbor:"3,keyasint,omitempty"` // by the hub
-	Cancelled uint32    `cbor:"4,keyasint,omitempty"` // by the hub
-	Commands  uint32    `cbor:"5,keyasint,omitempty"` // that it has run
-	Error     string    `cbor:"6,keyasint,omitempty"` // of the latest that failed, for people
+	Seq       uint64    `cbor:"1,keyasint,omitempty"` // Seq of the latest order; 0 if there was none
+	Jobs      []GrowJob `cbor:"2,keyasint,omitempty"` // jobs listed in the order or submitted since, including ended ones
+	Submitted uint32    `cbor:"3,keyasint,omitempty"` // number of jobs that the hub submitted
+	Cancelled uint32    `cbor:"4,keyasint,omitempty"` // number of jobs that the hub cancelled
+	Commands  uint32    `cbor:"5,keyasint,omitempty"` // number of commands that the hub ran
+	Error     string    `cbor:"6,keyasint,omitempty"` // readable error of the last failed command
 }
 
 // Kind implements [Message].
@@ -133,8 +132,8 @@ func (m *Grown) Validate() error {
 	return checkText("error", m.Error, MaxReason)
 }
 
-// IsGrowJob reports whether a word can be the name of a job: it is given to
-// commands as an argument, so it must not look like an option.
+// IsGrowJob reports whether id is a valid job name. Names are passed to commands as arguments, so they
+// must not look like options.
 func IsGrowJob(id string) bool { return checkGrowJob(id) == nil }
 
 func checkGrowJob(id string) error {

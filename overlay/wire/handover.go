@@ -5,19 +5,19 @@ import "time"
 // KindHandover begins a handover stream.
 const KindHandover Kind = 0x27
 
-// Handover gives a hub what a worker left that has ended, or some tasks of a sweep, because their
-// pilot must leave before that is home. What the worker printed and nobody has acknowledged follows on the
-// stream; its files the hub fetches from the pilot. [Accepted] says that the hub has
-// everything: from then on it reports the worker to the primary, see [Status].
+// Handover transfers the results of an ended worker, or of some tasks of a sweep, to a hub. A pilot sends
+// it when it must exit before the results have reached the launcher. The worker's unacknowledged output
+// follows on the stream, and the hub fetches the files from the pilot. The hub answers [Accepted] once it
+// has everything. From then on the hub reports the worker to the primary; see [Status].
 type Handover struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`
 	Primary NodeID        `cbor:"3,keyasint"`
-	Lease   time.Duration `cbor:"4,keyasint"` // the job's
+	Lease   time.Duration `cbor:"4,keyasint"` // the job's lease
 	Worker  Attempt       `cbor:"5,keyasint"`
 	Result  Result        `cbor:"6,keyasint"`
-	Room    int64         `cbor:"7,keyasint,omitempty"` // bytes that its files take, with their lists
-	Bundle  *Bundle       `cbor:"8,keyasint,omitempty"` // of tasks; then there is no Worker, and no Result
+	Room    int64         `cbor:"7,keyasint,omitempty"` // size of the files and their lists, in bytes
+	Bundle  *Bundle       `cbor:"8,keyasint,omitempty"` // task results; if set, Worker and Result are unused
 }
 
 // Kind implements [Message].
@@ -49,8 +49,8 @@ type Stay struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Primary NodeID        `cbor:"2,keyasint"`
 	Lease   time.Duration `cbor:"3,keyasint"`
-	Root    Digest        `cbor:"5,keyasint,omitzero"`  // of the set's manifest
-	Times   Digest        `cbor:"6,keyasint,omitzero"`  // of the set's modification times
+	Root    Digest        `cbor:"5,keyasint,omitzero"`  // digest of the set's manifest
+	Times   Digest        `cbor:"6,keyasint,omitzero"`  // digest of the set's modification times
 	Room    int64         `cbor:"8,keyasint,omitempty"` // size of the set in bytes; set by a pilot for its hub
 
 	Worker *Attempt     `cbor:"9,keyasint,omitempty"` // nil for a bundle
@@ -77,10 +77,10 @@ func (m *Stay) Validate() error {
 
 // Stayed answers a [Stay].
 type Stayed struct {
-	Place string `cbor:"1,keyasint,omitempty"` // contains a directory for each worker or task
-	AtHub bool   `cbor:"2,keyasint,omitempty"` // it is on the host of the site's hub
-	Host  string `cbor:"3,keyasint,omitempty"` // the name of its host
-	Error string `cbor:"4,keyasint,omitempty"` // why there is no place
+	Place string `cbor:"1,keyasint,omitempty"` // directory with a subdirectory for each worker or task
+	AtHub bool   `cbor:"2,keyasint,omitempty"` // Place is on the host of the site's hub
+	Host  string `cbor:"3,keyasint,omitempty"` // name of the host that has Place
+	Error string `cbor:"4,keyasint,omitempty"` // why the results could not be parked
 }
 
 // Kind implements [Message].

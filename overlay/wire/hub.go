@@ -1,24 +1,25 @@
 package wire
 
-// Kinds of the conversation on a listen stream.
+// Kinds of the messages on a listen stream.
 const (
 	KindListen    Kind = 0x22
 	KindListening Kind = 0x23
 )
 
-// Listen asks a hub to accept the pilots of its site on an address of its own
-// host. Only a launcher may ask. It is asked with the address that a host of
-// the site sees the hub's host come from, so that nothing listens where it
-// need not, or with a host that pilots will be on: then the hub takes the
-// address it would call that host from. The port is the hub's choice, unless
-// another hub has to be stood in for whose address pilots know.
+// Listen asks a hub to accept its site's pilots on an address of the hub's host. Only a launcher may send
+// it. Exactly one field is set:
+//   - Host is the address from which the site's hosts see the hub's host connect, so that the hub listens
+//     on no other interface.
+//   - Toward is a host on which pilots will run. The hub listens on the local address that it would use to
+//     reach that host.
+//   - Public makes the hub a public hub. It listens on that port of all its addresses, for members that
+//     the launcher has admitted and for nodes that ask the launcher for admission.
 //
-// Public makes it a public hub: it listens on that port of all its addresses, for
-// members that the launcher itself has admitted, and for those who ask it to.
+// The hub chooses the port, unless it replaces another hub whose address the pilots already know.
 type Listen struct {
-	Host   string `cbor:"1,keyasint,omitempty"` // an IP address, or with a port HOST:PORT
-	Toward string `cbor:"2,keyasint,omitempty"` // without Host: a host's name as the hub's host knows it, or its address; nothing is sent there
-	Public uint16 `cbor:"3,keyasint,omitempty"` // without the others: a port
+	Host   string `cbor:"1,keyasint,omitempty"` // an IP address, or HOST:PORT
+	Toward string `cbor:"2,keyasint,omitempty"` // a host name or address, resolved by the hub; nothing is sent to it
+	Public uint16 `cbor:"3,keyasint,omitempty"` // the port of a public hub
 }
 
 // Kind implements [Message].
@@ -41,7 +42,7 @@ func (m *Listen) Validate() error {
 // Listening answers a Listen.
 type Listening struct {
 	Address string `cbor:"1,keyasint,omitempty"` // HOST:PORT
-	Error   string `cbor:"2,keyasint,omitempty"` // why not
+	Error   string `cbor:"2,keyasint,omitempty"` // why the hub could not listen
 }
 
 // Kind implements [Message].
@@ -55,8 +56,8 @@ func (m *Listening) Validate() error {
 	return checkText("error", m.Error, MaxReason)
 }
 
-// Dial is the first frame of the acceptor's own on a dial stream: where the
-// bytes that follow go. The acceptor answers with [Accepted].
+// Dial is the first frame for the acceptor of a dial stream. It gives the address to which the following
+// bytes are forwarded. The acceptor answers with [Accepted].
 type Dial struct {
 	Address string `cbor:"1,keyasint"` // HOST:PORT as the acceptor resolves it
 }

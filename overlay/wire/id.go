@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// NodeID identifies a node: the first 16 bytes of the SHA-256 digest of its
-// public key (PKIX form), so that nobody can take another node's identity.
+// NodeID identifies a node. It is the first 16 bytes of the SHA-256 digest of the node's public key (PKIX
+// form), so a node cannot take another node's identity.
 type NodeID [16]byte
 
 // NodeIDOf returns the identity that belongs to a public key in PKIX form.
@@ -28,13 +28,13 @@ func (id NodeID) Short() string { return hex.EncodeToString(id[:4]) }
 // IsZero reports whether the identity is unset.
 func (id NodeID) IsZero() bool { return id == NodeID{} }
 
-// Compare orders identities. It is called in so many places that copies of it
-// would weigh on the pilot.
+// Compare orders identities. It is not inlined, because its many call sites would enlarge the pilot
+// binary.
 //
 //go:noinline
 func (id NodeID) Compare(other NodeID) int { return bytes.Compare(id[:], other[:]) }
 
-// JobID identifies a job within the world: 16 random bytes.
+// JobID is the globally unique identity of a job: 16 random bytes.
 type JobID [16]byte
 
 // String returns the identity as 32 hexadecimal digits.
@@ -58,7 +58,8 @@ func (d Digest) IsZero() bool { return d == Digest{} }
 // MarshalBinary returns the digest's bytes.
 func (d Digest) MarshalBinary() ([]byte, error) { return d[:], nil }
 
-// UnmarshalBinary spares the decoder a reflective call for each byte: manifests are mostly digests.
+// UnmarshalBinary sets d from its 32 bytes. It saves the decoder a reflective call per byte, which matters
+// because manifests consist mostly of digests.
 func (d *Digest) UnmarshalBinary(b []byte) error {
 	if len(b) != len(d) {
 		return invalidf("digest of %d bytes", len(b))
@@ -78,7 +79,7 @@ func SessionIDOf(random [5]byte) SessionID {
 	return SessionID(strings.ToLower(sessionEncoding.EncodeToString(random[:])))
 }
 
-// Validate reports whether the name has the form of a session name.
+// Validate returns an error if s is not a well-formed session name.
 func (s SessionID) Validate() error {
 	if len(s) != 8 {
 		return fmt.Errorf("invalid session name %q: want eight characters of a-z and 2-7", string(s))
@@ -91,8 +92,8 @@ func (s SessionID) Validate() error {
 	return nil
 }
 
-// Role is what a node may do in a session. It is written in its certificate,
-// by whoever admitted it.
+// Role determines what a node may do in a session. The signer that admits the node writes the role into
+// its certificate.
 type Role uint8
 
 // The roles.
@@ -142,9 +143,8 @@ func (r *Role) UnmarshalText(text []byte) (err error) {
 	return err
 }
 
-// Address says where a node is found: by its identity, and by the hubs that
-// relay to it. Nobody needs to know every node: whoever wants to reach one is
-// told its address, and only hubs know the ways between hubs.
+// Address locates a node by its identity and the hubs that relay to it. Nodes need no complete member
+// list: a sender is given the address of its target, and only hubs know the routes between hubs.
 type Address struct {
 	ID   NodeID   `cbor:"1,keyasint"`
 	Hubs []NodeID `cbor:"2,keyasint,omitempty"` // best first; a hub's own address may have none
@@ -158,18 +158,18 @@ func (a *Address) Validate() error {
 	return checkHubs(a.ID, a.Hubs)
 }
 
-// Path tells how two nodes that have a link are connected.
+// Path describes how two nodes with a link are connected.
 type Path uint8
 
 // The paths.
 const (
 	PathUnknown      Path = 0
 	PathLocal        Path = 1 // a socket on one machine
-	PathDirect       Path = 2 // one has called the other
-	PathReverse      Path = 3 // the same, the other way than it was wanted
-	PathSimultaneous Path = 4 // both have called at once
-	PathSSH          Path = 5 // over a login
-	PathRouted       Path = 6 // over hubs
+	PathDirect       Path = 2 // one node dialled the other
+	PathReverse      Path = 3 // direct, but dialled by the target node
+	PathSimultaneous Path = 4 // both nodes dialled at the same time
+	PathSSH          Path = 5 // through an SSH login
+	PathRouted       Path = 6 // through hubs
 )
 
 // String returns the name of the path, such as "direct".
@@ -181,15 +181,14 @@ func (p Path) String() string {
 	return names[0]
 }
 
-// Locality says where a node is, for those who look for others nearby: its
-// site, and the hubs that relay to it. One that was sent or received must not
-// be changed: it is shared by all that speak of the node.
+// Locality is a node's site and the hubs that relay to it. Nodes use it to find nearby peers. A Locality
+// is shared once it has been sent or received, and must not be modified afterwards.
 type Locality struct {
 	Site string   `cbor:"1,keyasint,omitempty"`
 	Hubs []NodeID `cbor:"2,keyasint,omitempty"` // best first
 }
 
-// validate bounds the locality of a node; nil is one that is not known.
+// validate checks the limits of a node's locality. nil means unknown and is valid.
 func (l *Locality) validate(of NodeID) error {
 	if l == nil {
 		return nil
@@ -197,8 +196,8 @@ func (l *Locality) validate(of NodeID) error {
 	return firstError(checkText("site", l.Site, MaxName), checkHubs(of, l.Hubs))
 }
 
-// checkHubs bounds the hubs of a node: there are at most [MaxHubs], each named
-// once, and none of them is the node itself.
+// checkHubs checks that a node has at most [MaxHubs] hubs, that they are distinct, and that none is the
+// node itself.
 func checkHubs(of NodeID, hubs []NodeID) error {
 	if len(hubs) > MaxHubs {
 		return invalidf("%d hubs", len(hubs))

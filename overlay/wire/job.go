@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// Kinds of the job protocol, spoken between a job's primary and pilots; Advert
-// and Closed are passed on by every node.
+// Kinds of the job protocol between a job's primary and the pilots. Every node forwards Advert and Closed.
 const (
 	KindAdvert  Kind = 0x10
 	KindClaim   Kind = 0x11
@@ -27,28 +26,27 @@ const (
 	MaxRanks    = 1 << 20   // workers of a job
 	MaxWorkers  = 64        // workers in one message
 	MaxArgs     = 4096      // arguments, and environment variables, of a program
-	MaxText     = 128 << 10 // bytes in one of them
-	MaxProgram  = 160 << 10 // bytes of all texts of a program together
+	MaxText     = 128 << 10 // bytes in one argument or variable
+	MaxProgram  = 160 << 10 // total bytes in all strings of a program
 	MaxHolders  = 64        // holders in a grant
 	MaxOutputs  = 64        // output globs
 	MaxWarnings = 16        // warnings about one attempt
-	MaxWarned   = 2 << 10   // bytes in all of them
+	MaxWarned   = 2 << 10   // total bytes in those warnings
 	MaxPlatform = 8         // platforms in requirements
-	MaxAsks     = 128       // hubs, or pilots, that one advert is for
+	MaxAsks     = 128       // hubs or pilots that one advert is addressed to
 )
 
-// Requirements say what each worker of a job needs.
+// Requirements lists the resources that each worker of a job needs.
 type Requirements struct {
-	Cores     uint32   `cbor:"1,keyasint,omitempty"` // 0 means one slot's
-	Memory    int64    `cbor:"2,keyasint,omitempty"` // bytes; 0 means one slot's
+	Cores     uint32   `cbor:"1,keyasint,omitempty"` // 0 means the cores of one slot
+	Memory    int64    `cbor:"2,keyasint,omitempty"` // bytes; 0 means the memory of one slot
 	Disk      int64    `cbor:"3,keyasint,omitempty"` // bytes of scratch
 	GPUs      uint32   `cbor:"4,keyasint,omitempty"`
 	Platforms []string `cbor:"5,keyasint,omitempty"` // such as "linux/amd64"; none means any
-	Runtime   string   `cbor:"6,keyasint,omitempty"` // kind of runtime, a hint: a pilot that knows it lacks it makes no claim
-	// Walltime is how long a worker may need: a pilot that leaves sooner makes
-	// no claim. 0 means that it is not known.
+	Runtime   string   `cbor:"6,keyasint,omitempty"` // kind of runtime; advisory: a pilot known to lack it makes no claim
+	// Walltime is how long a worker may run. A pilot that exits sooner makes no claim. 0 means unknown.
 	Walltime time.Duration `cbor:"7,keyasint,omitempty"`
-	// Exclusive says that a worker takes all slots of its pilot.
+	// Exclusive makes a worker take all slots of its pilot.
 	Exclusive bool `cbor:"8,keyasint,omitempty"`
 }
 
@@ -63,36 +61,37 @@ func (r *Requirements) Validate() error {
 		checkTime("wall time", r.Walltime))
 }
 
-// Advert says that a job wants workers. Without To it floods: a node that sees
-// a Seq newer than it knows passes it on and keeps it for those that come
-// later. With To it goes to some hubs only, each node on the way passing on to
-// every next one what is for hubs behind it.
+// Advert announces that a job needs workers.
+//
+// If To is empty, the advert is flooded: a node that sees a newer Seq forwards the advert and stores it
+// for nodes that connect later. Otherwise the advert goes only to the listed hubs, and each node on the
+// way forwards to each next hop the entries for the hubs behind that hop.
 type Advert struct {
 	Job     JobID         `cbor:"1,keyasint"`
-	Epoch   uint32        `cbor:"2,keyasint"` // grows when another launcher takes the job over
-	Seq     uint64        `cbor:"3,keyasint"` // grows with every change of the advert
+	Epoch   uint32        `cbor:"2,keyasint"` // increases when another launcher takes over the job
+	Seq     uint64        `cbor:"3,keyasint"` // increases with every change of the advert
 	Primary NodeID        `cbor:"4,keyasint"`
-	Order   uint64        `cbor:"5,keyasint"` // a Lamport clock's time at submission: of two jobs the lower one is older and goes first
-	Open    uint32        `cbor:"6,keyasint"` // workers wanted now; 0 while the job has all it wants
+	Order   uint64        `cbor:"5,keyasint"` // Lamport time of submission; the job with the lower value has priority
+	Open    uint32        `cbor:"6,keyasint"` // workers needed now; 0 while the job has enough
 	Needs   Requirements  `cbor:"7,keyasint"`
-	Lease   time.Duration `cbor:"8,keyasint"` // the job's lease: life without a sign of the primary
+	Lease   time.Duration `cbor:"8,keyasint"` // how long the job lives without a message from the primary
 
-	Hubs []NodeID `cbor:"9,keyasint,omitempty"`  // those that relay to the primary, best first
-	To   []Ask    `cbor:"10,keyasint,omitempty"` // whom it is for; none means everybody
-	Hops uint8    `cbor:"11,keyasint,omitempty"` // with To: how many more nodes may pass it on
+	Hubs []NodeID `cbor:"9,keyasint,omitempty"`  // hubs that relay to the primary, best first
+	To   []Ask    `cbor:"10,keyasint,omitempty"` // recipients; empty means all nodes
+	Hops uint8    `cbor:"11,keyasint,omitempty"` // remaining forwarding steps; used only with To
 
 	Author  *Author  `cbor:"12,keyasint,omitempty"` // the primary's signature, see [Advert.AppendSigned]
-	Mandate *Mandate `cbor:"13,keyasint,omitempty"` // of a primary that is no launcher
+	Mandate *Mandate `cbor:"13,keyasint,omitempty"` // set if the primary is not a launcher
 
 	// Beat is set for a sweep that has managers: its primary sends the next advert within this time.
 	Beat time.Duration `cbor:"30,keyasint,omitempty"`
 }
 
-// Ask names a hub that an advert is for or, from there on, a pilot.
+// Ask names a recipient of an advert: a hub or, after the hub, a pilot.
 type Ask struct {
 	Node NodeID `cbor:"1,keyasint"`
-	// Workers is how many workers are asked of it, once, whatever else is
-	// open; 0 opens the advert there as if it had flooded.
+	// Workers is the number of workers requested from Node. The request applies once, regardless of the
+	// advert's Open. 0 makes Node treat the advert as if it had been flooded.
 	Workers uint32 `cbor:"2,keyasint,omitempty"`
 }
 
@@ -121,11 +120,12 @@ type Claim struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`
 	Seq     uint64        `cbor:"3,keyasint"`           // the claim's number, unique for the pilot
-	Workers uint32        `cbor:"4,keyasint"`           // how many workers the offered slots hold
+	Workers uint32        `cbor:"4,keyasint"`           // number of workers that fit in the offered slots
 	TTL     time.Duration `cbor:"5,keyasint"`           // how long the slots stay offered
-	Hubs    []NodeID      `cbor:"6,keyasint,omitempty"` // those that relay to the pilot, best first
+	Hubs    []NodeID      `cbor:"6,keyasint,omitempty"` // hubs that relay to the pilot, best first
 
-	// NoNetwork says why a job cannot have a network of its own on the pilot's host; empty when it can.
+	// NoNetwork is the reason why the pilot's host cannot give a job a private network. It is empty if the
+	// host can.
 	NoNetwork string `cbor:"20,keyasint,omitempty"`
 }
 
@@ -140,12 +140,12 @@ func (m *Claim) Validate() error {
 	return firstError(checkTime("claim's time", m.TTL), checkHubs(NodeID{}, m.Hubs), checkText("reason", m.NoNetwork, MaxReason))
 }
 
-// Hold answers a claim that waits for the rest of a gang: the pilot keeps
-// Workers workers' slots for the job until TTL, and frees the others.
+// Hold answers a claim while the primary waits for the rest of a gang. The pilot reserves slots for
+// Workers workers until TTL has passed, and frees the other slots of the claim.
 type Hold struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`
-	Seq     uint64        `cbor:"3,keyasint"` // the claim's
+	Seq     uint64        `cbor:"3,keyasint"` // Seq of the claim
 	Workers uint32        `cbor:"4,keyasint"`
 	TTL     time.Duration `cbor:"5,keyasint"`
 }
@@ -164,7 +164,7 @@ func (m *Hold) Validate() error {
 // Attempt is one start of the worker with a rank.
 type Attempt struct {
 	Rank    uint32 `cbor:"1,keyasint"`
-	Attempt uint32 `cbor:"2,keyasint"` // from 1 on
+	Attempt uint32 `cbor:"2,keyasint"` // starts at 1
 }
 
 // Compare orders attempts by rank, then by attempt.
@@ -184,24 +184,24 @@ func (k Key) Compare(o Key) int {
 	return cmp.Or(k.Job.Compare(o.Job), cmp.Compare(k.Rank, o.Rank), cmp.Compare(k.Attempt, o.Attempt))
 }
 
-// Grant gives ranks to a claim's slots. It is repeated until a report tells of
-// its workers. Slots of the claim that it does not need are free.
+// Grant assigns ranks to the slots of a claim. The primary repeats it until a report lists its workers.
+// The pilot frees any slots of the claim that the grant does not use.
 type Grant struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`
-	Seq     uint64        `cbor:"3,keyasint"` // the claim's
-	Lease   time.Duration `cbor:"4,keyasint"` // the job's
-	Size    uint32        `cbor:"5,keyasint"` // workers the job wants in all
-	Workers []Attempt     `cbor:"6,keyasint"` // in order
+	Seq     uint64        `cbor:"3,keyasint"` // Seq of the claim
+	Lease   time.Duration `cbor:"4,keyasint"` // the job's lease
+	Size    uint32        `cbor:"5,keyasint"` // total number of workers that the job needs
+	Workers []Attempt     `cbor:"6,keyasint"` // sorted by rank and attempt
 	Program Program       `cbor:"7,keyasint"`
-	From    []From        `cbor:"8,keyasint,omitempty"` // what each of the workers goes on from; empty: all begin anew
+	From    []From        `cbor:"8,keyasint,omitempty"` // resume state of each worker; empty if all start from scratch
 }
 
-// From is what an attempt goes on from that follows one which was told to stop.
+// From is the state from which an attempt resumes after the previous attempt was asked to stop.
 type From struct {
-	Root  Digest        `cbor:"1,keyasint,omitzero"`  // of the manifest of what that one had changed, to be put over the job's files; zero: it begins anew
-	Times Digest        `cbor:"2,keyasint,omitzero"`  // of the modification times of these
-	Used  time.Duration `cbor:"3,keyasint,omitempty"` // of the program's wall time
+	Root  Digest        `cbor:"1,keyasint,omitzero"`  // manifest of the previous attempt's changed files, which overwrite the job's files; zero to start from scratch
+	Times Digest        `cbor:"2,keyasint,omitzero"`  // digest of the modification times of those files
+	Used  time.Duration `cbor:"3,keyasint,omitempty"` // wall time that the program has already used
 }
 
 // Kind implements [Message].
@@ -226,12 +226,12 @@ func (m *Grant) Validate() error {
 	return firstError(checkAttempts(m.Workers), checkTime("lease", m.Lease), m.Program.Validate())
 }
 
-// Refuse answers a claim, offered or held, that the primary has no use for.
-// The pilot frees its slots.
+// Refuse rejects an offered or held claim that the primary does not need. The pilot frees the claim's
+// slots.
 type Refuse struct {
 	Job   JobID         `cbor:"1,keyasint"`
 	Epoch uint32        `cbor:"2,keyasint"`
-	Seq   uint64        `cbor:"3,keyasint"`           // the claim's
+	Seq   uint64        `cbor:"3,keyasint"`           // Seq of the claim
 	Shun  time.Duration `cbor:"4,keyasint,omitempty"` // make no other claim for this job before this time has passed
 }
 
@@ -241,19 +241,18 @@ func (*Refuse) Kind() Kind { return KindRefuse }
 // Validate implements [Message].
 func (m *Refuse) Validate() error { return checkTime("shun", m.Shun) }
 
-// Release takes a claim back: an older job wants its slots (then it asks), they
-// expired, or the pilot leaves. It also answers a Hold or Grant for a claim that is no
-// more.
+// Release withdraws a claim because an older job needs its slots (see Ask), the claim has expired, or the
+// pilot is leaving. It also answers a Hold or Grant for a claim that no longer exists.
 type Release struct {
 	Job    JobID  `cbor:"1,keyasint"`
 	Epoch  uint32 `cbor:"2,keyasint"`
-	Seq    uint64 `cbor:"3,keyasint"` // the claim's
+	Seq    uint64 `cbor:"3,keyasint"` // Seq of the claim
 	Reason Reason `cbor:"4,keyasint,omitzero"`
-	// All says that nothing of the job is left here: no claim up to Seq, nor a
-	// worker granted to one.
+	// All reports that the pilot has no claim for the job up to Seq, and no worker granted to such a
+	// claim.
 	All bool `cbor:"5,keyasint,omitempty"`
-	// Ask says that the claim is held until the primary refuses it, or does not
-	// answer in time: what it has granted meanwhile is granted.
+	// Ask makes the release a request. The pilot holds the claim until the primary refuses it or the
+	// request times out. A grant made in the meantime remains valid.
 	Ask bool `cbor:"6,keyasint,omitempty"`
 }
 
@@ -268,9 +267,9 @@ type Ack struct {
 	Job   JobID  `cbor:"1,keyasint"`
 	Epoch uint32 `cbor:"2,keyasint"`
 	Of    Kind   `cbor:"3,keyasint"` // kind of the acknowledged message
-	Seq   uint64 `cbor:"4,keyasint"` // its Seq
-	// Before, in the acknowledgement of a Renew, says that no claim with a lower
-	// number, and no worker granted to one, is here (any more).
+	Seq   uint64 `cbor:"4,keyasint"` // Seq of the acknowledged message
+	// Before is set when a Renew is acknowledged. The pilot has no claim with a lower number, and no
+	// worker granted to such a claim.
 	Before uint64 `cbor:"5,keyasint,omitempty"`
 }
 
@@ -285,17 +284,16 @@ func (m *Ack) Validate() error {
 	return nil
 }
 
-// Stop ends attempts. It is repeated until a report says that they are gone,
-// or, with Keep, that they have exited.
+// Stop ends attempts. The primary repeats it until a report shows that the attempts are gone or, if Keep
+// is set, that they have exited.
 type Stop struct {
 	Job     JobID     `cbor:"1,keyasint"`
 	Epoch   uint32    `cbor:"2,keyasint"`
 	Workers []Attempt `cbor:"3,keyasint"`
-	// Keep keeps what they have written until it is collected. Without it the
-	// primary has no more use for the attempts: they were collected, or a
-	// newer one counts.
+	// Keep preserves the attempts' output files until they are collected. If it is false, the primary no
+	// longer needs the attempts: their results were collected, or newer attempts replace them.
 	Keep   bool   `cbor:"4,keyasint,omitempty"`
-	Now    bool   `cbor:"5,keyasint,omitempty"` // without grace
+	Now    bool   `cbor:"5,keyasint,omitempty"` // skip the grace period
 	Reason Reason `cbor:"6,keyasint,omitzero"`
 }
 
@@ -310,16 +308,15 @@ func (m *Stop) Validate() error {
 	return firstError(checkAttempts(m.Workers), m.Reason.Validate())
 }
 
-// Closed says that a job has ended. It floods like an advert; a node keeps it
-// for a while in the job's place, and answers what comes late for the job
-// with it. A pilot that had workers of the job ends and forgets them. Nobody but
-// the job's primary can say so.
+// Closed announces that a job has ended. Only the job's primary may issue it. It is flooded like an
+// advert. A node stores it for a while in place of the job, and sends it in reply to late messages for the
+// job. A pilot stops and forgets its workers of the job.
 type Closed struct {
 	Job     JobID    `cbor:"1,keyasint"`
 	Epoch   uint32   `cbor:"2,keyasint"`
-	Ack     bool     `cbor:"3,keyasint,omitempty"` // to be acknowledged: it comes from the primary itself
+	Ack     bool     `cbor:"3,keyasint,omitempty"` // the receiver must acknowledge; set when sent by the primary itself
 	Primary NodeID   `cbor:"4,keyasint"`
-	Author  *Author  `cbor:"5,keyasint,omitempty"` // as in [Advert], and so is Mandate
+	Author  *Author  `cbor:"5,keyasint,omitempty"` // Author and Mandate are as in [Advert]
 	Mandate *Mandate `cbor:"6,keyasint,omitempty"`
 }
 
@@ -334,13 +331,12 @@ func (m *Closed) Validate() error {
 	return firstError(m.Author.validate(), m.Mandate.validate())
 }
 
-// Renew is a primary's sign of life to the pilots that hold or run something
-// for its job.
+// Renew is a primary's heartbeat to the pilots that hold slots or run workers for its job.
 type Renew struct {
 	Job   JobID         `cbor:"1,keyasint"`
 	Epoch uint32        `cbor:"2,keyasint"`
 	Seq   uint64        `cbor:"3,keyasint"`
-	Lease time.Duration `cbor:"4,keyasint"` // the job's, from now on
+	Lease time.Duration `cbor:"4,keyasint"` // the job's lease, counted from now
 }
 
 // Kind implements [Message].

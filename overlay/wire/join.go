@@ -1,7 +1,7 @@
 package wire
 
-// Kinds of the join protocol, spoken inside a TLS session of its own
-// (ALPN "zorilla-join/1") between a node without a certificate and a signer.
+// Kinds of the join protocol between a node without a certificate and a signer. The protocol uses a
+// separate TLS session (ALPN "zorilla-join/1").
 const (
 	KindJoin     Kind = 0x30
 	KindAdmitted Kind = 0x31
@@ -13,8 +13,8 @@ const MaxJoin = 16 << 10
 // Join asks a signer for a certificate.
 type Join struct {
 	Token string `cbor:"1,keyasint"` // the token's public name
-	// Proof is HMAC-SHA-256 with the token's secret over the TLS exporter of
-	// this very session, so that it is worth nothing anywhere else.
+	// Proof is the HMAC-SHA-256 of this TLS session's exporter value, keyed with the token's secret. It
+	// cannot be replayed in another TLS session.
 	Proof []byte `cbor:"2,keyasint"`
 	CSR   []byte `cbor:"3,keyasint"` // PKCS #10, DER, Ed25519; its names are ignored
 	// HubCSR is present when the node asks to become a signer for its site.
@@ -40,17 +40,17 @@ func (m *Join) Validate() error {
 
 // Admitted answers a Join.
 type Admitted struct {
-	Error string   `cbor:"1,keyasint,omitempty"` // why not; the rest is then empty
-	Chain [][]byte `cbor:"2,keyasint,omitempty"` // the node's certificate and those above it, the CA's last; DER
-	// Hub is the site's intermediate, for hubs.
+	Error string   `cbor:"1,keyasint,omitempty"` // why the node was rejected; if set, the other fields are empty
+	Chain [][]byte `cbor:"2,keyasint,omitempty"` // DER certificate chain, from the node's to the CA's
+	// Hub is the site's intermediate certificate. Only hubs receive it.
 	Hub []byte `cbor:"3,keyasint,omitempty"`
-	// Time is the CA's time, in seconds since 1970: what certificates are
-	// verified against from now on.
+	// Time is the CA's current time in Unix seconds. From now on the node verifies certificates against
+	// that clock.
 	Time int64 `cbor:"4,keyasint,omitempty"`
-	// Proof ties the node to the session in few bytes, for its cards.
+	// Proof is a compact proof that the node belongs to the session. The node puts it in its cards.
 	Proof []byte `cbor:"5,keyasint,omitempty"`
-	// Warrant ties the hub's intermediate to the session likewise, for the
-	// proofs of those whom it admits.
+	// Warrant is the same kind of proof for the hub's intermediate certificate. The hub uses it in the
+	// proofs of the nodes that it admits.
 	Warrant []byte `cbor:"6,keyasint,omitempty"`
 }
 

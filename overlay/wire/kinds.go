@@ -189,7 +189,7 @@ func newMessage(k Kind) Message {
 	return nil
 }
 
-// checkText bounds a text field.
+// checkText checks that s is valid UTF-8 of at most max bytes.
 func checkText(field, s string, max int) error {
 	if len(s) > max {
 		return invalidf("%s of %d bytes", field, len(s))

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Kinds of the link-state protocol, spoken on links between nodes that relay,
-// and of what a hub and its pilots say to each other about losing it.
+// Kinds of the link-state protocol between relaying nodes, and of the messages with which a hub and its
+// pilots handle the loss of the hub.
 const (
 	KindLinkStates Kind = 0x58
 	KindLinksHeld  Kind = 0x59
@@ -17,40 +17,39 @@ const (
 // Limits of the link-state protocol.
 const (
 	MaxLinks    = 256 // links that one node declares
-	MaxStates   = 16  // statements in one message
-	MaxHeld     = 512 // statements named in one message
+	MaxStates   = 16  // link states in one LinkStates
+	MaxHeld     = 512 // link states named in one message
 	MaxAdvised  = 8   // hubs in one Advice
 	MaxDeputies = 8   // pilots in one Advice
 )
 
-// maxSeq leaves whoever is impersonated room for a greater number.
+// maxSeq limits sequence numbers, so that a node that was impersonated can always use a greater one.
 const maxSeq = 1 << 62
 
-// LinkState is what a node that relays says of itself: its links to others
-// that do. A newer one has a greater Seq and says all of it again. It does not
-// change once it is signed, so that it can be shared.
+// LinkState is a relaying node's statement of its links to other relaying nodes. A newer statement has a
+// greater Seq and replaces the older one completely. A signed LinkState is immutable and can be shared.
 type LinkState struct {
 	Origin    NodeID    `cbor:"1,keyasint"`
 	Role      Role      `cbor:"2,keyasint"`
 	Site      string    `cbor:"3,keyasint,omitempty"`
-	Seq       uint64    `cbor:"4,keyasint"`           // from 1 on
-	Links     []HubLink `cbor:"5,keyasint,omitempty"` // by identity, ascending
-	Proof     []byte    `cbor:"6,keyasint,omitempty"` // ties Origin, Role and Site to the session for whoever verifies; opaque here
+	Seq       uint64    `cbor:"4,keyasint"`           // starts at 1
+	Links     []HubLink `cbor:"5,keyasint,omitempty"` // sorted by ID, ascending
+	Proof     []byte    `cbor:"6,keyasint,omitempty"` // proves that Origin, Role and Site belong to the session; not interpreted here
 	Signature []byte    `cbor:"7,keyasint,omitempty"` // over [LinkState.AppendSigned]; empty when statements are not signed
 }
 
-// HubLink is one end's word on a link.
+// HubLink is a link as reported by one of its two ends.
 type HubLink struct {
-	ID  NodeID `cbor:"1,keyasint"`           // of the other end
-	RTT uint32 `cbor:"2,keyasint,omitempty"` // microseconds; 0 is unknown
+	ID  NodeID `cbor:"1,keyasint"`           // the other end
+	RTT uint32 `cbor:"2,keyasint,omitempty"` // microseconds; 0 means unknown
 }
 
-// linkDomain keeps a statement's signature from being good for anything else.
+// linkDomain prevents a link state's signature from being valid for any other message.
 const linkDomain = "zorilla links 1\x00"
 
-// AppendSigned appends the bytes that a statement's signature covers: every
-// field but the signature, each variable one after its length. Two statements
-// that differ have different bytes. The statement must be valid.
+// AppendSigned appends the bytes that the signature covers: every field except the signature.
+// Variable-length fields have a length prefix, so different statements give different bytes. The statement
+// must be valid.
 func (m *LinkState) AppendSigned(b []byte) []byte {
 	b = append(b, linkDomain...)
 	b = append(b, m.Origin[:]...)
@@ -97,7 +96,7 @@ func (m *LinkState) Validate() error {
 	return checkText("site", m.Site, MaxName)
 }
 
-// LinkStates passes statements on. Each is answered in a [LinksHeld].
+// LinkStates forwards link states. The receiver acknowledges each one in a [LinksHeld].
 type LinkStates struct {
 	States []*LinkState `cbor:"1,keyasint"`
 }
@@ -121,17 +120,17 @@ func (m *LinkStates) Validate() error {
 	return nil
 }
 
-// Held names the newest statement of a node that somebody has.
+// Held identifies the newest statement from Origin that the sender has.
 type Held struct {
 	Origin NodeID `cbor:"1,keyasint"`
 	Seq    uint64 `cbor:"2,keyasint"`
 }
 
-// LinksHeld says which statements the sender has, of some nodes or of all.
+// LinksHeld lists the link states that the sender has, for some or all origins.
 type LinksHeld struct {
 	Held []Held `cbor:"1,keyasint,omitempty"`
-	// More says that others follow; the last part, without it, ends the list
-	// of a node that was just met: what it has not named by then it lacks.
+	// More reports that further parts of the list follow. When two nodes first meet, the part without More
+	// completes the list, and the sender lacks every link state that it has not named.
 	More bool `cbor:"2,keyasint,omitempty"`
 }
 
@@ -155,16 +154,15 @@ func (m *LinksHeld) Validate() error {
 type HubHint struct {
 	ID   NodeID        `cbor:"1,keyasint"`
 	Site string        `cbor:"2,keyasint,omitempty"`
-	RTT  time.Duration `cbor:"3,keyasint,omitempty"` // over the hubs, from the sender
-	// Cuts are hubs without which it would be cut off from most others, itself
-	// not among them.
+	RTT  time.Duration `cbor:"3,keyasint,omitempty"` // round-trip time from the sender, through hubs
+	// Cuts lists the other hubs whose failure would disconnect this hub from most of the overlay.
 	Cuts []NodeID `cbor:"4,keyasint,omitempty"`
 }
 
-// Advice is what a hub tells its pilots for the day it is gone.
+// Advice is sent by a hub to its pilots. It lists the alternatives to use if the hub fails.
 type Advice struct {
-	Hubs     []HubHint `cbor:"1,keyasint,omitempty"` // others, best first
-	Deputies []NodeID  `cbor:"2,keyasint,omitempty"` // pilots of the site that can take its place, in this order
+	Hubs     []HubHint `cbor:"1,keyasint,omitempty"` // other hubs, best first
+	Deputies []NodeID  `cbor:"2,keyasint,omitempty"` // pilots of the site that can replace the hub, in order of preference
 }
 
 // Kind implements [Message].
@@ -187,14 +185,14 @@ func (m *Advice) Validate() error {
 	return nil
 }
 
-// Serve is said between the pilots of a site that has lost its hub. One that
-// has no way out asks another to relay for it, again and again for as long as
-// it needs it; the answer says whether it does.
+// Serve is exchanged between the pilots of a site that has lost its hub. A pilot without a route out of
+// the site asks another pilot to relay for it, and repeats the request for as long as it needs the relay.
+// The answer reports whether the other pilot relays.
 type Serve struct {
-	Hub    NodeID `cbor:"1,keyasint"`           // the one that is gone
-	Term   uint32 `cbor:"2,keyasint"`           // from 1 on; one more for each that did not answer
-	Answer bool   `cbor:"3,keyasint,omitempty"` // to a Serve that asked
-	Serves bool   `cbor:"4,keyasint,omitempty"` // of an answer: the sender relays
+	Hub    NodeID `cbor:"1,keyasint"`           // the lost hub
+	Term   uint32 `cbor:"2,keyasint"`           // starts at 1; increases for each pilot that did not answer
+	Answer bool   `cbor:"3,keyasint,omitempty"` // this message answers a request
+	Serves bool   `cbor:"4,keyasint,omitempty"` // in an answer: the sender relays
 }
 
 // Kind implements [Message].

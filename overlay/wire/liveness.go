@@ -10,22 +10,22 @@ const (
 
 // Limits of failure detection.
 const (
-	MaxSubjects = 1024 // nodes of one kind in one Notice
+	MaxSubjects = 1024 // nodes in each list of a Notice
 	MaxInquired = 64   // nodes in one Inquiry
 	MaxNotices  = 16   // notices in one message
-	MaxHealth   = 8    // of a node's local health: the worst
+	MaxHealth   = 8    // worst value of a node's local health
 )
 
-// Beat is a sign of life, over a link or through hubs.
+// Beat is a heartbeat, sent over a link or through hubs.
 type Beat struct {
-	Incarnation uint32 `cbor:"1,keyasint,omitempty"` // of the sender, raised by it when it is suspected
-	Ask         uint64 `cbor:"2,keyasint,omitempty"` // asks for a Beat with this in Answer
+	Incarnation uint32 `cbor:"1,keyasint,omitempty"` // the sender's incarnation, which it increases when it is suspected
+	Ask         uint64 `cbor:"2,keyasint,omitempty"` // requests a Beat with this value in Answer
 	Answer      uint64 `cbor:"3,keyasint,omitempty"`
-	// Suspected tells the receiver that it is suspected, as of that
-	// incarnation plus 1: it must raise its own to be believed. 0: it is not.
+	// Suspected is 1 plus the incarnation at which the receiver is suspected, or 0 if it is not suspected.
+	// The receiver must increase its incarnation to refute the suspicion.
 	Suspected uint32 `cbor:"4,keyasint,omitempty"`
 	Dead      bool   `cbor:"5,keyasint,omitempty"` // the receiver was declared dead
-	Health    uint8  `cbor:"6,keyasint,omitempty"` // of the sender, 0 (well) to MaxHealth
+	Health    uint8  `cbor:"6,keyasint,omitempty"` // the sender's local health, from 0 (healthy) to MaxHealth
 }
 
 // Kind implements [Message].
@@ -39,16 +39,15 @@ func (m *Beat) Validate() error {
 	return nil
 }
 
-// Subject is a node that is spoken of, as of an incarnation.
+// Subject identifies a node at a given incarnation.
 type Subject struct {
 	ID          NodeID `cbor:"1,keyasint"`
 	Incarnation uint32 `cbor:"2,keyasint,omitempty"`
 }
 
-// Inquiry asks a node to find out whether others live that the sender does
-// not hear.
+// Inquiry asks the receiver to probe nodes from which the sender gets no heartbeats.
 type Inquiry struct {
-	Seq      uint64    `cbor:"1,keyasint"` // the answer carries it
+	Seq      uint64    `cbor:"1,keyasint"` // echoed in the Finding
 	Subjects []Subject `cbor:"2,keyasint"`
 }
 
@@ -65,11 +64,11 @@ func (m *Inquiry) Validate() error {
 
 // Finding answers an Inquiry.
 type Finding struct {
-	Seq    uint64    `cbor:"1,keyasint"`           // that of the Inquiry
-	Alive  []Subject `cbor:"2,keyasint,omitempty"` // they have just answered the sender
-	Silent []NodeID  `cbor:"3,keyasint,omitempty"` // they did not, or their links to the sender have ended
-	NoWay  []NodeID  `cbor:"4,keyasint,omitempty"` // the sender has no way to ask them
-	Health uint8     `cbor:"5,keyasint,omitempty"` // of the sender
+	Seq    uint64    `cbor:"1,keyasint"`           // Seq of the Inquiry
+	Alive  []Subject `cbor:"2,keyasint,omitempty"` // nodes that have just answered the sender
+	Silent []NodeID  `cbor:"3,keyasint,omitempty"` // nodes that did not answer, or whose links to the sender have closed
+	NoWay  []NodeID  `cbor:"4,keyasint,omitempty"` // nodes to which the sender has no route
+	Health uint8     `cbor:"5,keyasint,omitempty"` // the sender's local health
 }
 
 // Kind implements [Message].
@@ -84,17 +83,17 @@ func (m *Finding) Validate() error {
 		checkNodes(m.Silent, MaxInquired), checkNodes(m.NoWay, MaxInquired))
 }
 
-// Notice is what one node tells all hubs and launchers about who lives. It is
-// numbered by its origin, from 1 on.
+// Notice is a liveness announcement from one node to all hubs and launchers. Each origin numbers its
+// notices, starting at 1.
 type Notice struct {
 	Origin   NodeID    `cbor:"1,keyasint"`
 	Seq      uint64    `cbor:"2,keyasint"`
-	Suspects []Subject `cbor:"3,keyasint,omitempty"`  // who hears from them, say so
-	Clears   []Subject `cbor:"4,keyasint,omitempty"`  // alive, by their own word
-	Accuses  []NodeID  `cbor:"5,keyasint,omitempty"`  // hubs that the origin holds for dead
-	Recants  []NodeID  `cbor:"6,keyasint,omitempty"`  // and those that it no longer does
-	Dead     []NodeID  `cbor:"7,keyasint,omitempty"`  // it is decided
-	By       []NodeID  `cbor:"8,keyasint,omitempty"`  // the hubs that have accused the dead; empty for pilots
+	Suspects []Subject `cbor:"3,keyasint,omitempty"`  // suspected nodes; a node that hears from one should report it
+	Clears   []Subject `cbor:"4,keyasint,omitempty"`  // nodes that have themselves confirmed that they are alive
+	Accuses  []NodeID  `cbor:"5,keyasint,omitempty"`  // hubs that the origin believes to be dead
+	Recants  []NodeID  `cbor:"6,keyasint,omitempty"`  // hubs that the origin no longer accuses
+	Dead     []NodeID  `cbor:"7,keyasint,omitempty"`  // nodes declared dead
+	By       []NodeID  `cbor:"8,keyasint,omitempty"`  // hubs that accused the nodes in Dead; empty if those are pilots
 	Reason   Reason    `cbor:"9,keyasint,omitzero"`   // why the nodes in Dead are considered dead
 	Author   *Author   `cbor:"10,keyasint,omitempty"` // the origin's signature
 }
@@ -111,10 +110,10 @@ func (m *Notice) Validate() error {
 		m.Reason.Validate(), m.Author.validate())
 }
 
-// Notices passes notices on, and says which ones the sender has.
+// Notices forwards notices, and lists the notices that the sender has.
 type Notices struct {
 	List []*Notice `cbor:"1,keyasint,omitempty"`
-	Held []Held    `cbor:"2,keyasint,omitempty"` // these very ones, not all before them
+	Held []Held    `cbor:"2,keyasint,omitempty"` // individual notices; an entry does not cover earlier ones
 }
 
 // Kind implements [Message].

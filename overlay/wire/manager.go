@@ -18,13 +18,13 @@ const StreamStock StreamKind = 45
 
 // Limits of these messages.
 const (
-	MaxManagers = 3        // of one site
+	MaxManagers = 3        // managers of one site
 	MaxTaskSet  = 48 << 10 // bytes
 	MinBeat     = 100 * time.Millisecond
 )
 
-// Appointment gives a node its mandate, and all that it needs to manage its site's share of a
-// sweep. A launcher repeats it, with the share as it is then.
+// Appointment gives a node its mandate and everything that it needs to manage its site's partition of a
+// sweep. The launcher repeats it, each time with the current partition.
 type Appointment struct {
 	Mandate   Mandate       `cbor:"1,keyasint"`
 	Program   Program       `cbor:"2,keyasint"`
@@ -32,9 +32,9 @@ type Appointment struct {
 	Lease     time.Duration `cbor:"4,keyasint"` // as in [Advert]
 	Alone     time.Duration `cbor:"5,keyasint"` // the lease of the site's workers
 	Beat      time.Duration `cbor:"6,keyasint"` // as in [Advert]
-	Tasks     uint32        `cbor:"7,keyasint"` // in the table
+	Tasks     uint32        `cbor:"7,keyasint"` // number of tasks in the whole table
 	Partition TaskSet       `cbor:"8,keyasint,omitempty"`
-	Inputs    bool          `cbor:"9,keyasint,omitempty"` // tasks have files of their own
+	Inputs    bool          `cbor:"9,keyasint,omitempty"` // tasks have their own input files
 	Retries   uint32        `cbor:"10,keyasint,omitempty"`
 	MaxFails  uint32        `cbor:"11,keyasint,omitempty"`
 	Queue     bool          `cbor:"12,keyasint,omitempty"` // pilots may join the job later, and need the job's files
@@ -52,20 +52,20 @@ func (m *Appointment) Validate() error {
 		checkTime("lease", m.Lease), checkTime("lease", m.Alone), checkTime("beat", m.Beat))
 }
 
-// Rejoin tells the new primary of a sweep what a node has of it. It is repeated until [Rejoined] comes.
-// Then the node reports all bundles again that are not at home.
+// Rejoin reports a node's state in a sweep to the sweep's new primary. The node repeats it until
+// [Rejoined] arrives, and then reports again all bundles that have not reached the launcher.
 type Rejoin struct {
 	Job     JobID       `cbor:"1,keyasint"`
-	Life    uint64      `cbor:"2,keyasint"`           // a new one, see [TaskReport]; the bundles keep their numbers
-	Claim   uint64      `cbor:"3,keyasint,omitempty"` // the lowest that was granted
+	Life    uint64      `cbor:"2,keyasint"`           // a new life number, see [TaskReport]; bundles keep their numbers
+	Claim   uint64      `cbor:"3,keyasint,omitempty"` // lowest number of a granted claim
 	Workers uint32      `cbor:"4,keyasint,omitempty"`
-	Home    uint64      `cbor:"5,keyasint,omitempty"` // bundles up to this one are at home
-	Last    uint64      `cbor:"6,keyasint,omitempty"` // the newest bundle
-	Held    []HeldTasks `cbor:"7,keyasint,omitempty"` // tasks that run or wait, in that order
-	Done    TaskSet     `cbor:"8,keyasint,omitempty"` // the last tasks whose results went home
+	Home    uint64      `cbor:"5,keyasint,omitempty"` // bundles up to this number have reached the launcher
+	Last    uint64      `cbor:"6,keyasint,omitempty"` // number of the newest bundle
+	Held    []HeldTasks `cbor:"7,keyasint,omitempty"` // running tasks, then waiting tasks
+	Done    TaskSet     `cbor:"8,keyasint,omitempty"` // the latest tasks whose results reached the launcher
 }
 
-// HeldTasks are tasks that a pilot has not answered.
+// HeldTasks is a range of tasks for which a pilot has not yet reported results.
 type HeldTasks struct {
 	Tasks   Range  `cbor:"1,keyasint"`
 	Attempt uint32 `cbor:"2,keyasint"`
@@ -92,7 +92,8 @@ func (m *Rejoin) Validate() error {
 	return m.Done.validate()
 }
 
-// Rejoined answers a [Rejoin] with new ranks for the pilot's workers. Those that get none end.
+// Rejoined answers a [Rejoin] with new ranks for the pilot's workers. Workers that get no rank are
+// stopped.
 type Rejoined struct {
 	Job     JobID     `cbor:"1,keyasint"`
 	Life    uint64    `cbor:"2,keyasint"`
@@ -111,8 +112,8 @@ func (m *Rejoined) Validate() error {
 	return checkAttempts(m.Workers)
 }
 
-// A TaskSet holds ascending ranges of tasks in few bytes: for each the gap before it and its
-// length, as varints.
+// A TaskSet is a compact encoding of ascending task ranges. Each range is two varints: the gap before it
+// and its length.
 type TaskSet []byte
 
 // TaskSetOf packs ranges. It leaves out the last ones if they exceed [MaxTaskSet].

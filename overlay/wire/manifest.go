@@ -21,13 +21,11 @@ const (
 	maxElements  = 1 << 20 // files and chunks in one manifest; each takes memory, however short its encoding is
 )
 
-// Manifest lists the files of a set: all of them, or a part. The root manifest
-// of a set that is too long for one lists the others, in order, and no files;
-// those list no others, so that a tree has two levels at most. The digest of the
-// root's encoding, see [EncodeManifest], names the set's content.
+// Manifest lists all or some of the files of a set. If a set is too large for one manifest, its root
+// manifest lists no files but the other manifests (parts), in order. Parts have no parts, so the tree has
+// at most two levels. The digest of the encoded root identifies the set's content; see [EncodeManifest].
 //
-// Files are in the order of [ComparePaths], no path twice, through all
-// manifests of the set.
+// Across all manifests of a set, paths are unique and sorted by [ComparePaths].
 type Manifest struct {
 	Files []File `cbor:"1,keyasint,omitempty"`
 	Parts []Part `cbor:"2,keyasint,omitempty"`
@@ -36,20 +34,20 @@ type Manifest struct {
 // Part is a manifest below the root.
 type Part struct {
 	Digest Digest `cbor:"1,keyasint"`
-	Files  uint32 `cbor:"2,keyasint"` // entries in it
-	Bytes  int64  `cbor:"3,keyasint"` // sizes of its files, added up
+	Files  uint32 `cbor:"2,keyasint"` // number of entries in the part
+	Bytes  int64  `cbor:"3,keyasint"` // total size of the part's files
 }
 
-// File is one entry of a manifest: a regular file, a directory, a symbolic
-// link, or something that is absent from the set and only listed.
+// File is one entry of a manifest: a regular file, a directory, a symbolic link, or a placeholder for a
+// file that could not be included.
 type File struct {
-	Path   string  `cbor:"1,keyasint"`           // any bytes but zero; slash-separated, relative, clean
-	Mode   uint32  `cbor:"2,keyasint"`           // permission bits; [ModeDir] or [ModeLink] for the others
+	Path   string  `cbor:"1,keyasint"`           // slash-separated, relative and clean; any bytes except NUL
+	Mode   uint32  `cbor:"2,keyasint"`           // permission bits, plus [ModeDir] or [ModeLink] if not a regular file
 	Size   int64   `cbor:"3,keyasint,omitempty"` // bytes
-	Link   string  `cbor:"4,keyasint,omitempty"` // a symbolic link's target: any bytes but zero
+	Link   string  `cbor:"4,keyasint,omitempty"` // target of a symbolic link; any bytes except NUL
 	Chunks []Chunk `cbor:"5,keyasint,omitempty"` // in order; their sizes add up to Size, unless the file is grouped
-	Absent Absence `cbor:"6,keyasint,omitempty"` // why there is no more than this; Link has details
-	Offset uint32  `cbor:"7,keyasint,omitempty"` // of a grouped file in its chunk
+	Absent Absence `cbor:"6,keyasint,omitempty"` // why the file's content is not in the set; Link has details
+	Offset uint32  `cbor:"7,keyasint,omitempty"` // offset of a grouped file in its chunk
 	// Inode is the same for regular files of a set that are hard links to each other, and 0 for a
 	// file with one name. Each entry is complete, so a reader that ignores Inode gets copies.
 	Inode uint32 `cbor:"8,keyasint,omitempty"`
@@ -65,19 +63,19 @@ const (
 	ModeLink uint32 = 1 << 17
 )
 
-// Absence says why something that a program left cannot be sent.
+// Absence is the reason why a program's output file cannot be sent.
 type Absence uint8
 
 // Absences.
 const (
-	AbsentLink    Absence = 1 // a link that leads outside
+	AbsentLink    Absence = 1 // a link that points outside the set
 	AbsentSocket  Absence = 2
 	AbsentPipe    Absence = 3
 	AbsentDevice  Absence = 4
-	AbsentMount   Absence = 5 // another file system, mounted there
-	AbsentRefused Absence = 6 // the system does not let us read it
-	AbsentName    Absence = 7 // its path is longer than [MaxPath]
-	AbsentChanged Absence = 8 // it was still being written
+	AbsentMount   Absence = 5 // the mount point of another file system
+	AbsentRefused Absence = 6 // the operating system denied reading the file
+	AbsentName    Absence = 7 // the path is longer than [MaxPath]
+	AbsentChanged Absence = 8 // the file was still being written
 )
 
 var absences = [...]string{AbsentLink: "link that leads outside", AbsentSocket: "socket", AbsentPipe: "named pipe", AbsentDevice: "device",
@@ -91,23 +89,25 @@ func (a Absence) String() string {
 	return absences[a]
 }
 
-// Lost reports whether content that the program made is missing. The others
-// have no content of their own: no file that is brought home could stand for them.
+// Lost reports whether content that the program wrote is missing. The other absences are for entries
+// without content that could be copied.
 func (a Absence) Lost() bool { return a >= AbsentRefused }
 
-// Chunk is a piece of a file. Without a digest it is a hole: zeros that take no
-// room on a disk.
+// Chunk is a piece of a file. A chunk without a digest is a hole: zeros that take no disk space.
 type Chunk struct {
 	Digest Digest `cbor:"1,keyasint,omitzero"`
 	Size   uint32 `cbor:"2,keyasint"`
 }
 
-// ChunkSize returns the size of a file's chunks. A node passes a chunk on only when it has all of it, so large
-// chunks cost time, and many cost memory. Their size and their number therefore grow alike, with the square root
-// of the file's size: 64 KiB at 32 MiB, 1 MiB at 8 GiB, 8 MiB at 512 GiB. The size depends on nothing else,
-// so equal files have equal chunks in every set.
+// ChunkSize returns the chunk size for a file of the given size.
 //
-// Small files come by the thousand, and a swarm moves many at once: they have few chunks, of 256 KiB.
+// A node forwards a chunk only after receiving all of it, so large chunks add latency, while many chunks
+// cost memory. Both the size and the number of chunks therefore grow with the square root of the file
+// size: 64 KiB at 32 MiB, 1 MiB at 8 GiB, 8 MiB at 512 GiB. The result depends only on size, so equal
+// files have equal chunks in every set.
+//
+// Files of up to 16 MiB use chunks of 256 KiB. Such files are numerous and a swarm transfers many at once,
+// so few chunks per file suffice.
 func ChunkSize(size int64) int64 {
 	if size <= 16<<20 {
 		return 256 << 10
@@ -122,16 +122,15 @@ func ChunkSize(size int64) int64 {
 // IsHole reports whether the chunk is a hole.
 func (c Chunk) IsHole() bool { return c.Digest == Digest{} }
 
-// Times are the modification times of a set's files. They are a blob of their
-// own, beside the manifest, so that equal files have one name whatever their times are.
+// Times holds the modification times of a set's files. It is stored separately from the manifest, so that
+// sets with equal content have the same digest regardless of their times.
 type Times struct {
-	Of    []int64  `cbor:"1,keyasint,omitempty"` // nanoseconds since 1970 of each entry of a manifest
-	Parts []Digest `cbor:"2,keyasint,omitempty"` // or the times of each part of a root
+	Of    []int64  `cbor:"1,keyasint,omitempty"` // Unix time in nanoseconds of each manifest entry
+	Parts []Digest `cbor:"2,keyasint,omitempty"` // for a root with parts: digest of each part's Times
 }
 
-// ComparePaths orders the entries of a set: a directory comes before what is
-// in it, and that before whatever follows the directory. It is the order in which
-// a tree is walked.
+// ComparePaths orders the entries of a set as a depth-first walk does: a directory, then its contents,
+// then the entries that follow the directory.
 func ComparePaths(a, b string) int {
 	n := min(len(a), len(b))
 	for i := range n {
@@ -149,8 +148,8 @@ func ComparePaths(a, b string) int {
 	return cmp.Compare(len(a), len(b))
 }
 
-// Validate reports the first entry that is out of its limits. What concerns a
-// whole set, such as that directories are listed, its reader checks.
+// Validate reports the first entry that is out of its limits. Properties of the whole set, such as that
+// all directories are listed, are checked by the reader of the set.
 func (m *Manifest) Validate() error {
 	if len(m.Parts) > MaxParts || len(m.Parts) > 0 && len(m.Files) > 0 {
 		return invalidf("manifest of %d parts and %d files", len(m.Parts), len(m.Files))
@@ -212,8 +211,8 @@ func (f *File) validate() error {
 	return nil
 }
 
-// ValidPath reports whether a path may be in a manifest: it has elements that
-// are not empty, "." or "..", and any bytes in them but zero.
+// ValidPath reports whether p may appear in a manifest. The path must have at most [MaxPath] bytes and no
+// NUL, and no element may be empty, "." or "..".
 func ValidPath(p string) bool {
 	if p == "" || len(p) > MaxPath || strings.IndexByte(p, 0) >= 0 {
 		return false
@@ -228,9 +227,9 @@ func ValidPath(p string) bool {
 	return true
 }
 
-// EncodeManifest returns the one encoding of a manifest. Like [Encode] it
-// panics when the manifest is over its limits; callers validate first. Only its
-// length may be more than [MaxManifest].
+// EncodeManifest returns the canonical encoding of a manifest. Like [Encode], it panics if the manifest
+// exceeds its limits, so callers validate first. It does not check the length of the result, which may
+// exceed [MaxManifest].
 func EncodeManifest(m *Manifest) []byte {
 	if err := m.Validate(); err != nil {
 		panic("wire: encode manifest: " + err.Error())
@@ -238,7 +237,7 @@ func EncodeManifest(m *Manifest) []byte {
 	return encodeList(m)
 }
 
-// DecodeManifest is the inverse of EncodeManifest for bytes from anywhere.
+// DecodeManifest is the inverse of EncodeManifest. It is safe for untrusted input.
 func DecodeManifest(b []byte) (*Manifest, error) {
 	if len(b) > maxElements && elements(b) > maxElements {
 		return nil, invalidf("manifest of more than %d files and chunks", maxElements)
@@ -253,10 +252,10 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	return m, m.Validate()
 }
 
-// EncodeTimes returns the one encoding of a manifest's times.
+// EncodeTimes returns the canonical encoding of a manifest's modification times.
 func EncodeTimes(t *Times) []byte { return encodeList(t) }
 
-// DecodeTimes is the inverse of EncodeTimes for bytes from anywhere.
+// DecodeTimes is the inverse of EncodeTimes. It is safe for untrusted input.
 func DecodeTimes(b []byte) (*Times, error) {
 	t := new(Times)
 	if err := decodeList(b, t); err != nil {
@@ -286,8 +285,9 @@ func decodeList(b []byte, v any) error {
 	return nil
 }
 
-// decodeFiles is a short cut for a manifest of files, as [EncodeManifest] writes it: a pilot reads each several
-// times, and the library takes five times as long. For all other bytes it returns nil, and the library decides.
+// decodeFiles is a fast path for a manifest of files as written by [EncodeManifest]. A pilot reads each
+// manifest several times, and the CBOR library takes five times as long. For any other input it returns
+// nil, and the caller falls back to the library.
 func decodeFiles(b []byte) []File {
 	r := &itemReader{rest: b}
 	if len(b) > MaxManifest || r.head(majorMap, 1) != 1 || r.head(majorUint, 1) != 1 {
@@ -360,7 +360,8 @@ func (r *itemReader) fail() uint64 {
 	return 0
 }
 
-// head reads the number that an item of a major type begins with.
+// head reads the head of an item of the given major type and returns its number. It fails if the number
+// exceeds most.
 func (r *itemReader) head(major byte, most uint64) uint64 {
 	if len(r.rest) == 0 || r.rest[0]>>5 != major {
 		return r.fail()
@@ -382,7 +383,7 @@ func (r *itemReader) head(major byte, most uint64) uint64 {
 	return n
 }
 
-// key reads the key of a map, which is larger than the one before.
+// key reads a map key, which must be greater than before and not greater than most.
 func (r *itemReader) key(before, most uint64) uint64 {
 	if key := r.head(majorUint, most); key > before {
 		return key

@@ -1,6 +1,6 @@
 package wire
 
-// Kinds of the pool protocol, spoken between a job's primary and its pilots.
+// Kinds of the membership (pool) protocol between a job's primary and its pilots.
 const (
 	KindMembershipRequests Kind = 0x90
 	KindMembershipEvents   Kind = 0x91
@@ -10,15 +10,15 @@ const (
 const (
 	MaxMembershipName       = 128  // bytes in the name of an election or a signal
 	MaxMembershipData       = 1024 // bytes that a member attaches to an event
-	MaxMembershipRecipients = 64   // of a signal that is not for all
-	MaxMembershipRequests   = 64   // in one message
-	maxMembershipEvents     = 1024 // in one message
+	MaxMembershipRecipients = 64   // recipients of a signal that is not a broadcast
+	MaxMembershipRequests   = 64   // requests in one message
+	maxMembershipEvents     = 1024 // events in one message
 )
 
-// MembershipKind says what happens in a pool.
+// MembershipKind is the type of an event in a pool.
 type MembershipKind uint8
 
-// What happens in a pool.
+// The types of events in a pool.
 const (
 	MemberJoined MembershipKind = iota + 1
 	MemberLeft
@@ -43,12 +43,12 @@ func (k MembershipKind) String() string {
 type MembershipEvent struct {
 	Kind   MembershipKind `cbor:"1,keyasint"`
 	Member Attempt        `cbor:"2,keyasint"`
-	Name   string         `cbor:"3,keyasint,omitempty"` // of an election or a signal
+	Name   string         `cbor:"3,keyasint,omitempty"` // name of an election or a signal
 	Data   string         `cbor:"4,keyasint,omitempty"`
-	To     []Attempt      `cbor:"5,keyasint,omitempty"` // the recipients of a signal, or whom a request suspects
-	Site   string         `cbor:"6,keyasint,omitempty"` // of a member that joins
-	Host   string         `cbor:"7,keyasint,omitempty"` // by which the others reach it
-	Closed bool           `cbor:"8,keyasint,omitempty"` // it wants a closed world
+	To     []Attempt      `cbor:"5,keyasint,omitempty"` // the recipients of a signal, or the members that a request suspects
+	Site   string         `cbor:"6,keyasint,omitempty"` // site of a joining member
+	Host   string         `cbor:"7,keyasint,omitempty"` // host name at which other members reach the joining member
+	Closed bool           `cbor:"8,keyasint,omitempty"` // the joining member requests a closed world
 }
 
 // Validate reports the first field that is out of its limits.
@@ -73,12 +73,12 @@ func checkMembershipEvents(list []MembershipEvent, most int) error {
 }
 
 // MembershipRequests carries a batch of requests from a pilot to the primary. Without requests it is an
-// acknowledgement, or a sign of life.
+// acknowledgement or a heartbeat.
 type MembershipRequests struct {
 	Job      JobID             `cbor:"1,keyasint"`
-	Life     uint64            `cbor:"2,keyasint,omitempty"` // grows when the pilot has forgotten the job and begins again
-	Have     uint64            `cbor:"3,keyasint,omitempty"` // events that the pilot has
-	Batch    uint64            `cbor:"4,keyasint,omitempty"` // from 1 on
+	Life     uint64            `cbor:"2,keyasint,omitempty"` // increases when the pilot has forgotten the job and starts again
+	Have     uint64            `cbor:"3,keyasint,omitempty"` // number of events that the pilot has received
+	Batch    uint64            `cbor:"4,keyasint,omitempty"` // batch number, starting at 1
 	Requests []MembershipEvent `cbor:"5,keyasint,omitempty"`
 }
 
@@ -115,7 +115,7 @@ type MembershipAnswer struct {
 type MembershipEvents struct {
 	Job     JobID              `cbor:"1,keyasint"`
 	Life    uint64             `cbor:"2,keyasint,omitempty"`
-	After   uint64             `cbor:"3,keyasint,omitempty"` // the number of the event before these
+	After   uint64             `cbor:"3,keyasint,omitempty"` // number of the event that precedes Events
 	Events  []MembershipEvent  `cbor:"4,keyasint,omitempty"`
 	Batch   uint64             `cbor:"5,keyasint,omitempty"`
 	Answers []MembershipAnswer `cbor:"6,keyasint,omitempty"`

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Kinds of the overlay protocol, spoken on links.
+// Kinds of the overlay protocol's messages, which are sent on links.
 const (
 	KindHello        Kind = 0x01
 	KindWelcome      Kind = 0x02
@@ -31,20 +31,20 @@ const (
 	MaxCores   = 1 << 16        // cores of one node
 	MaxBytes   = int64(1) << 50 // memory or disk of one node, in bytes
 	MaxName    = 255            // bytes in the name of a host, a site or a platform
-	MaxReason  = 1024           // bytes in a reason meant for people
-	MaxWhy     = 128            // bytes in one of many reasons
+	MaxReason  = 1024           // bytes in a human-readable reason
+	MaxWhy     = 128            // bytes in each reason of a list of reasons
 	MaxPart    = 1 << 20        // hosts of one job of a scheduler
 	MaxTime    = 400 * 24 * time.Hour
 )
 
-// Offer is what a node offers to jobs. A node without slots runs no workers.
+// Offer lists the resources that a node offers to jobs. A node without slots runs no workers.
 type Offer struct {
 	Slots  uint32 `cbor:"1,keyasint,omitempty"`
-	Cores  uint32 `cbor:"2,keyasint,omitempty"` // in all slots together
-	Memory int64  `cbor:"3,keyasint,omitempty"` // bytes in all slots together; 0 is unknown
-	Disk   int64  `cbor:"4,keyasint,omitempty"` // bytes of scratch in all slots together; 0 is unknown
+	Cores  uint32 `cbor:"2,keyasint,omitempty"` // total over all slots
+	Memory int64  `cbor:"3,keyasint,omitempty"` // total bytes over all slots; 0 means unknown
+	Disk   int64  `cbor:"4,keyasint,omitempty"` // total bytes of scratch space; 0 means unknown
 	GPUs   uint32 `cbor:"5,keyasint,omitempty"`
-	Busy   uint32 `cbor:"6,keyasint,omitempty"` // of the slots, used by others when the node came
+	Busy   uint32 `cbor:"6,keyasint,omitempty"` // slots that other processes were using when the node joined
 }
 
 // Validate reports the first quantity that is out of its limits.
@@ -62,24 +62,24 @@ func (o *Offer) Validate() error {
 	return nil
 }
 
-// Peer describes a node. ID, Role and Site are what its certificate says; the
-// others are its own words.
+// Peer describes a node. ID, Role and Site come from its certificate. The other fields are not verified.
 type Peer struct {
 	ID       NodeID `cbor:"1,keyasint"`
 	Site     string `cbor:"3,keyasint,omitempty"`
-	Name     string `cbor:"4,keyasint,omitempty"` // its host, for people
+	Name     string `cbor:"4,keyasint,omitempty"` // host name, for display
 	Offer    Offer  `cbor:"5,keyasint"`
 	Platform string `cbor:"6,keyasint,omitempty"` // such as "linux/amd64"
 	Role     Role   `cbor:"2,keyasint"`
-	// Path and RTT are of its link to the node that tells of it, which says so.
+	// Path and RTT describe the link between the peer and the node that reports it. The reporting node
+	// sets them.
 	Path Path   `cbor:"7,keyasint,omitempty"`
-	RTT  uint32 `cbor:"8,keyasint,omitempty"`  // microseconds; 0 is unknown
-	Part uint32 `cbor:"10,keyasint,omitempty"` // which of Job's hosts the node is on, if it has several
-	// Start is the number that the launcher gave a pilot that it started itself, else 0.
-	// Names do not tell pilots apart: a host may have several, and hosts may have one name.
+	RTT  uint32 `cbor:"8,keyasint,omitempty"`  // microseconds; 0 means unknown
+	Part uint32 `cbor:"10,keyasint,omitempty"` // index of the node's host, if Job has several hosts
+	// Start is the number that the launcher assigned to a pilot that it started itself, and otherwise 0.
+	// Host names cannot identify pilots: one host may run several, and different hosts may share a name.
 	Start uint32 `cbor:"11,keyasint,omitempty"`
-	// Job is the scheduler's name of the job that the node runs in, if any. A
-	// job that a scheduler runs again has a new node under the same name.
+	// Job is the name of the scheduler job in which the node runs, if any. If the scheduler restarts the
+	// job, the new node has the same Job.
 	Job string `cbor:"9,keyasint,omitempty"`
 }
 
@@ -102,16 +102,16 @@ func (p *Peer) Validate() error {
 		p.Offer.Validate())
 }
 
-// Hello is the first message of both ends of a link.
+// Hello is the first message that each end of a link sends.
 type Hello struct {
 	Version  uint16 `cbor:"1,keyasint"`
 	Offer    Offer  `cbor:"2,keyasint"`
 	Platform string `cbor:"3,keyasint,omitempty"`
 	Name     string `cbor:"4,keyasint,omitempty"`
-	// Hubs are those that relay to the sender, best first, as far as it knows:
-	// the first one speaks for it. Said again when they change.
+	// Hubs lists the hubs known to relay to the sender, best first. The first one represents the sender in
+	// the overlay. The sender repeats Hello when the list changes.
 	Hubs  []NodeID `cbor:"5,keyasint,omitempty"`
-	Job   string   `cbor:"6,keyasint,omitempty"` // as in [Peer], and so are Part and Start
+	Job   string   `cbor:"6,keyasint,omitempty"` // Job, Part and Start are as in [Peer]
 	Part  uint32   `cbor:"7,keyasint,omitempty"`
 	Start uint32   `cbor:"8,keyasint,omitempty"`
 }
@@ -132,14 +132,14 @@ func (m *Hello) Validate() error {
 		m.Offer.Validate())
 }
 
-// Welcome answers a Hello: what a node that was not there has missed. Peers
-// that do not fit follow in [PeersChanged].
+// Welcome answers a Hello with the state that a new node has missed. Peers that do not fit follow in
+// [PeersChanged].
 type Welcome struct {
 	Peers   []Peer        `cbor:"1,keyasint,omitempty"` // nodes reached through the sender
-	Down    []NodeID      `cbor:"2,keyasint,omitempty"` // nodes known to be gone, the latest ones
-	Adverts []*Advert     `cbor:"3,keyasint,omitempty"` // jobs that still want workers, oldest first; none with To
+	Down    []NodeID      `cbor:"2,keyasint,omitempty"` // the nodes that left or died most recently
+	Adverts []*Advert     `cbor:"3,keyasint,omitempty"` // jobs that still need workers, oldest first; To is always empty
 	Quiet   time.Duration `cbor:"4,keyasint,omitempty"` // as in [Ping]
-	Place   *Coordinate   `cbor:"5,keyasint,omitempty"` // where the sender is: a start for one that knows nothing yet
+	Place   *Coordinate   `cbor:"5,keyasint,omitempty"` // the sender's coordinate, as a starting point for a new node
 }
 
 // Kind implements [Message].
@@ -166,12 +166,12 @@ func (m *Welcome) Validate() error {
 	return firstError(checkPeers(m.Peers, m.Down), checkTime("quiet", m.Quiet))
 }
 
-// PeersChanged tells of nodes that are now reached through the sender, and of
-// nodes that are gone for good: the process is known to have ended.
+// PeersChanged reports nodes that are now reachable through the sender, and nodes whose process is known
+// to have ended.
 type PeersChanged struct {
 	Up   []Peer   `cbor:"1,keyasint,omitempty"`
 	Down []NodeID `cbor:"2,keyasint,omitempty"`
-	Why  []Reason `cbor:"3,keyasint,omitempty"` // one for each of Down, or none at all; a zero Reason is unknown
+	Why  []Reason `cbor:"3,keyasint,omitempty"` // empty, or one for each node in Down; a zero Reason means unknown
 }
 
 // Kind implements [Message].
@@ -190,9 +190,9 @@ func (m *PeersChanged) Validate() error {
 	return checkPeers(m.Up, m.Down)
 }
 
-// Ping is a sign of life, asked to be answered with [Pong]. It carries the
-// lease: Quiet is how long ago the sender itself had a sign of life from those
-// the session works for (0 for a launcher).
+// Ping is a heartbeat that the receiver answers with [Pong]. It also renews the lease: Quiet is the time
+// since the sender last heard from a launcher, directly or indirectly. It is 0 if the sender is a
+// launcher.
 type Ping struct {
 	Seq   uint64        `cbor:"1,keyasint"`
 	Quiet time.Duration `cbor:"2,keyasint,omitempty"` // nanoseconds
@@ -206,7 +206,7 @@ func (m *Ping) Validate() error { return checkTime("quiet", m.Quiet) }
 
 // Pong answers a Ping.
 type Pong struct {
-	Seq uint64 `cbor:"1,keyasint"` // that of the Ping
+	Seq uint64 `cbor:"1,keyasint"` // Seq of the Ping
 }
 
 // Kind implements [Message].
@@ -215,7 +215,7 @@ func (*Pong) Kind() Kind { return KindPong }
 // Validate implements [Message].
 func (*Pong) Validate() error { return nil }
 
-// Leave is a node's last message on a link: its process ends now.
+// Leave is a node's last message on a link. Its process is about to exit.
 type Leave struct {
 	Reason Reason `cbor:"1,keyasint,omitzero"`
 }
@@ -226,12 +226,12 @@ func (*Leave) Kind() Kind { return KindLeave }
 // Validate implements [Message].
 func (m *Leave) Validate() error { return m.Reason.Validate() }
 
-// Remains tells launchers what a node that leaves has made on its host and could not
-// remove. It comes before the node's [Leave]; its hubs pass it on.
+// Remains reports to the launchers the files that a leaving node created on its host and could not remove.
+// The node sends it before [Leave], and its hubs forward it.
 type Remains struct {
 	Node NodeID `cbor:"1,keyasint"`
-	Dir  string `cbor:"2,keyasint"` // that holds it all
-	What string `cbor:"3,keyasint"` // names and reasons, for people
+	Dir  string `cbor:"2,keyasint"` // directory that contains the files
+	What string `cbor:"3,keyasint"` // human-readable file names and errors
 }
 
 // Kind implements [Message].
@@ -245,18 +245,17 @@ func (m *Remains) Validate() error {
 	return firstError(checkText("directory", m.Dir, MaxReason), checkText("remains", m.What, MaxReason))
 }
 
-// Token admits nodes to a session, see [Join]. The secret is as long as it
-// must be to be worth nothing to guess.
+// Token admits nodes to a session; see [Join]. The secret is too long to guess.
 type Token struct {
 	Name   string        `cbor:"1,keyasint"` // public
 	Secret []byte        `cbor:"2,keyasint"` // 16 to 64 bytes
-	Role   Role          `cbor:"3,keyasint"` // what it admits as; never a launcher
+	Role   Role          `cbor:"3,keyasint"` // role of the admitted nodes; never RoleLauncher
 	Joins  uint32        `cbor:"4,keyasint"` // how many nodes it admits
-	TTL    time.Duration `cbor:"5,keyasint"` // how long it is good for, from its receipt on
+	TTL    time.Duration `cbor:"5,keyasint"` // validity, counted from receipt
 }
 
-// Tokens gives a hub the join tokens of its site, all of them: those that are
-// missing are revoked. Only a launcher may send it.
+// Tokens gives a hub the complete list of its site's join tokens. Tokens that are not listed are revoked.
+// Only a launcher may send it.
 type Tokens struct {
 	Tokens []Token `cbor:"1,keyasint,omitempty"`
 }
@@ -284,12 +283,11 @@ func (m *Tokens) Validate() error {
 	return nil
 }
 
-// Retire asks a hub or a pilot to leave now, cleanly. A hub passes it on to
-// the pilots of its site first. Only a launcher, or the site's own hub, may
-// send it.
+// Retire asks a hub or a pilot to shut down cleanly now. A hub first forwards it to the pilots of its
+// site. Only a launcher or the site's own hub may send it.
 type Retire struct {
 	Reason Reason        `cbor:"1,keyasint,omitzero"`
-	Save   time.Duration `cbor:"2,keyasint,omitempty"` // for workers to save their state, and for that to come home
+	Save   time.Duration `cbor:"2,keyasint,omitempty"` // time for workers to save their state and for it to reach the launcher
 }
 
 // Kind implements [Message].
@@ -312,7 +310,7 @@ func checkPeers(up []Peer, down []NodeID) error {
 	return nil
 }
 
-// checkTime bounds a duration.
+// checkTime checks that d is between 0 and MaxTime.
 func checkTime(field string, d time.Duration) error {
 	if d < 0 || d > MaxTime {
 		return invalidf("%s of %v", field, d)
@@ -320,7 +318,8 @@ func checkTime(field string, d time.Duration) error {
 	return nil
 }
 
-// checkList bounds a list of texts, which hold no NUL.
+// checkList checks that list has at most max strings, each valid UTF-8 of at most maxText bytes without
+// NUL.
 func checkList(field string, list []string, max, maxText int) error {
 	if len(list) > max {
 		return invalidf("%d of %s", len(list), field)

@@ -6,55 +6,59 @@ import (
 	"time"
 )
 
-// Program is what every worker of a job runs. It is data: nothing of it is
-// ever put into a shell's words.
+// Program describes what every worker of a job runs. None of its fields is ever interpolated into a shell
+// command.
 type Program struct {
 	WorkerOptions
 
-	Argv      []string      `cbor:"1,keyasint"`            // the program, a path in the manifest or an absolute one, and its arguments
+	Argv      []string      `cbor:"1,keyasint"`            // the program (a manifest path or an absolute path) and its arguments
 	Runtime   string        `cbor:"3,keyasint,omitempty"`  // kind of runtime, such as "native" or "jvm"
-	Java      uint32        `cbor:"4,keyasint,omitempty"`  // lowest Java release that will do, such as 17
-	Root      Digest        `cbor:"6,keyasint"`            // of the manifest of the job's files; zero means no files
-	Holders   []NodeID      `cbor:"7,keyasint,omitempty"`  // nodes that have all of them, the origin last
+	Java      uint32        `cbor:"4,keyasint,omitempty"`  // minimum Java release, such as 17
+	Root      Digest        `cbor:"6,keyasint"`            // digest of the manifest of the job's files; zero means no files
+	Holders   []NodeID      `cbor:"7,keyasint,omitempty"`  // nodes that have all the job's files, the origin last
 	Stdin     string        `cbor:"8,keyasint,omitempty"`  // path in the manifest; empty means no input
-	KillGrace time.Duration `cbor:"11,keyasint,omitempty"` // from the polite signal to the other one
-	GPUs      uint32        `cbor:"12,keyasint,omitempty"` // that a worker is given, for itself
-	Times     Digest        `cbor:"13,keyasint,omitzero"`  // of the modification times of the job's files; zero means none are known
+	KillGrace time.Duration `cbor:"11,keyasint,omitempty"` // delay between the termination signal and the kill signal
+	GPUs      uint32        `cbor:"12,keyasint,omitempty"` // GPUs reserved for each worker
+	Times     Digest        `cbor:"13,keyasint,omitzero"`  // digest of the files' modification times; zero means unknown
 
-	// Words is a path in the manifest, of a file with further arguments and variables where
-	// they are too many for a message: see [Words]. Empty means none.
+	// Words is the manifest path of a file with the arguments and environment variables that do not fit in
+	// a message; see [Words]. Empty means none.
 	Words string `cbor:"14,keyasint,omitempty"`
 
-	// Table is a path in the manifest, of the tasks' arguments. Set, it makes the job a sweep: its
-	// workers do not run the program once, but for each task that their pilot is given.
+	// Table is the manifest path of the file with the tasks' arguments. If it is set, the job is a sweep:
+	// workers run the program once for each task assigned to their pilot.
 	Table string `cbor:"18,keyasint,omitempty"`
-	// Packages names what each host installs before its first worker starts; zero means
-	// nothing. The primary has it: see [PackagesWanted].
+	// Packages identifies the packages that each host installs before its first worker starts. Zero means
+	// none. Pilots request them from the primary with [PackagesWanted].
 	Packages Digest `cbor:"17,keyasint,omitzero"`
 
 	// Tasks with an index below ResumeBelow may have a checkpoint of an earlier run.
 	ResumeBelow uint32 `cbor:"42,keyasint,omitempty"`
 
-	// Network is how the workers reach each other; empty means that they do not know of each other.
+	// Network selects how the workers reach each other. Empty means that they are not told about each
+	// other.
 	Network Network `cbor:"50,keyasint,omitempty"`
 
-	ReversePorts *ReversePorts `cbor:"60,keyasint,omitempty"` // nil: no port of home is shared
-	Once         *Once         `cbor:"61,keyasint,omitempty"` // nil: every worker runs the program
+	ReversePorts *ReversePorts `cbor:"60,keyasint,omitempty"` // nil if no port of the launcher's machine is shared
+	Once         *Once         `cbor:"61,keyasint,omitempty"` // nil if every worker runs the program
 
-	// Channel connects the standard input of each worker to home, see package pilot/access.
+	// Channel connects the standard input of each worker to the launcher; see package pilot/access.
 	Channel bool `cbor:"70,keyasint,omitempty"`
 
-	// Dir is where the program starts: a path below the worker's directory; empty means that itself.
+	// Dir is the directory in which the program starts, relative to the worker's directory. Empty means
+	// the worker's directory.
 	Dir string `cbor:"16,keyasint,omitempty"`
 
-	// ReadOnly are paths in the manifest of which all workers of a host have one copy, to read only.
+	// ReadOnly lists the manifest paths of which all workers on a host share one read-only copy.
 	ReadOnly []string `cbor:"20,keyasint,omitempty"`
 
-	// Swarm is from how many bytes on pilots fetch the job's files and packages from each other; 0 means never.
+	// Swarm is the size in bytes from which pilots fetch the job's files and packages from each other. 0
+	// means never.
 	Swarm int64 `cbor:"30,keyasint,omitempty"`
 	Size  int64 `cbor:"32,keyasint,omitempty"` // bytes of the files in Root
 
-	// SiteInputs are further inputs, which lie at sites. Workers have them as they have Shared.
+	// SiteInputs lists further inputs that are stored at sites. Workers get them in the same way as the
+	// ReadOnly paths.
 	SiteInputs []SiteInput `cbor:"31,keyasint,omitempty"`
 
 	// Umask is the umask of the user's command, as a value of disk.Umask. Zero means the pilot's own.
@@ -64,21 +68,21 @@ type Program struct {
 	Script *Script `cbor:"21,keyasint,omitempty"`
 }
 
-// Network says which network the workers of a job have.
+// Network selects the network that the workers of a job use.
 type Network string
 
 // The networks.
 const (
-	NetworkHost Network = "host" // each has that of its host
-	NetworkJob  Network = "job"  // one of the job's own, over the overlay
-	NetworkAuto Network = "auto" // host if all get their slots at one site, else job
+	NetworkHost Network = "host" // each worker uses its host's network
+	NetworkJob  Network = "job"  // a private network for the job, carried by the overlay
+	NetworkAuto Network = "auto" // NetworkHost if all workers are at one site, otherwise NetworkJob
 )
 
-// DirMark stands in an argument for the absolute path of the worker's directory: no argument
-// can have a NUL otherwise.
+// DirMark is a placeholder in an argument for the absolute path of the worker's directory. It is
+// unambiguous because real arguments cannot contain NUL.
 const DirMark = "\x00"
 
-// WordsIn returns arguments for a worker whose directory is dir.
+// WordsIn returns a copy of args with each [DirMark] replaced by dir.
 func WordsIn(dir string, args []string) []string {
 	out := make([]string, len(args))
 	for i, a := range args {
@@ -137,20 +141,21 @@ func (p *Program) Validate() error {
 		checkTime("grace", p.KillGrace))
 }
 
-// Limits of what Linux hands to a program: of one argument or variable, and of all together
-// with some room for the variables of a host.
+// Linux's limits on a program's arguments and environment, in bytes. MaxWord limits one argument or
+// variable. MaxWords limits the total, and leaves room for the host's own variables.
 const (
 	MaxWord  = 128<<10 - 1
 	MaxWords = 2<<20 - 256<<10
 )
 
-// Words are arguments and environment variables that travel in a file.
+// Words holds arguments and environment variables that are sent in a file.
 type Words struct {
 	Args []string `cbor:"1,keyasint,omitempty"`
 	Env  []string `cbor:"2,keyasint,omitempty"`
 }
 
-// Size is what they take of [MaxWords], with a pointer to each.
+// Size returns the bytes that w counts against [MaxWords], including a terminator and a pointer for each
+// string.
 func (w Words) Size() (n int) {
 	for _, list := range [][]string{w.Args, w.Env} {
 		for _, s := range list {
@@ -160,7 +165,7 @@ func (w Words) Size() (n int) {
 	return n
 }
 
-// Encode writes them, whatever is in them.
+// Encode returns the encoding of w. The strings may contain any bytes.
 func (w Words) Encode() []byte { return encodeList(w) }
 
 // DecodeWords reads what Encode writes.
@@ -172,15 +177,15 @@ const (
 	KindPackages       Kind = 0x2b
 )
 
-// MaxLacks bounds what a host can say that it lacks.
+// MaxLacks is the maximum length of PackagesWanted.Lacks.
 const MaxLacks = 8
 
-// PackagesWanted asks home for the packages of a job, for one platform. It is the first frame
-// of a packages stream.
+// PackagesWanted asks the launcher for a job's packages for one platform. It is the first frame of a
+// packages stream.
 type PackagesWanted struct {
 	Job      JobID    `cbor:"1,keyasint"`
-	Platform string   `cbor:"2,keyasint"`           // as wheels name it, such as "manylinux_2_36_x86_64"
-	Lacks    []string `cbor:"3,keyasint,omitempty"` // what was found to be missing on the host, in the words of the recipe
+	Platform string   `cbor:"2,keyasint"`           // wheel platform tag, such as "manylinux_2_36_x86_64"
+	Lacks    []string `cbor:"3,keyasint,omitempty"` // items missing on the host, named as in the installation recipe
 }
 
 // Kind implements [Message].
@@ -191,13 +196,13 @@ func (m *PackagesWanted) Validate() error {
 	return firstError(checkText("platform", m.Platform, 64), checkList("what a host lacks", m.Lacks, MaxLacks, 64))
 }
 
-// Packages answers a [PackagesWanted] with a file set that holds the packages and the recipe to
-// install them. While home still fetches them it says so again and again.
+// Packages answers a [PackagesWanted] with a file set that holds the packages and the recipe to install
+// them. While the launcher is still downloading them, it repeatedly sends answers with Wait set.
 type Packages struct {
 	Wait  bool   `cbor:"1,keyasint,omitempty"` // another answer follows
 	Root  Digest `cbor:"2,keyasint,omitzero"`
 	Times Digest `cbor:"3,keyasint,omitzero"`
-	Error string `cbor:"4,keyasint,omitempty"` // why there are none
+	Error string `cbor:"4,keyasint,omitempty"` // why the packages are unavailable
 }
 
 // Kind implements [Message].

@@ -5,28 +5,28 @@ import (
 	"time"
 )
 
-// Kinds of the conversation about a direct connection.
+// Kinds of the messages that negotiate a direct connection.
 const (
 	KindReach    Kind = 0x2c
 	KindPunch    Kind = 0x2d
 	KindObserved Kind = 0x2e
 )
 
-// Limits of the conversation about a direct connection.
+// Limits of the messages that negotiate a direct connection.
 const (
-	MaxCandidates = 16 // addresses of one node, seen and its own together
+	MaxCandidates = 16 // local and observed addresses of one node, in total
 	ReachSecret   = 16 // bytes of an attempt's secret
 )
 
-// Reach is what each end of a reach stream says first, at the same time: where
-// it could be called. Everything in it is the node's own word.
+// Reach is the first message that both ends of a reach stream send, simultaneously. It lists the addresses
+// at which the sender may be reachable. Its contents are not verified.
 type Reach struct {
-	Secret   []byte           `cbor:"1,keyasint,omitempty"` // what this end shows on the attempt's connections
-	Port     uint16           `cbor:"2,keyasint,omitempty"` // its local port
-	Listens  bool             `cbor:"3,keyasint,omitempty"` // it takes calls there while the attempt lasts
-	Local    []netip.Prefix   `cbor:"4,keyasint,omitempty"` // addresses of its interfaces with their networks
-	Observed []netip.AddrPort `cbor:"5,keyasint,omitempty"` // how others see its port
-	Error    string           `cbor:"6,keyasint,omitempty"` // why there will be no attempt; then nothing else is set
+	Secret   []byte           `cbor:"1,keyasint,omitempty"` // presented by the sender on the attempt's connections
+	Port     uint16           `cbor:"2,keyasint,omitempty"` // the sender's local port
+	Listens  bool             `cbor:"3,keyasint,omitempty"` // the sender accepts connections on Port during the attempt
+	Local    []netip.Prefix   `cbor:"4,keyasint,omitempty"` // addresses and prefixes of the sender's interfaces
+	Observed []netip.AddrPort `cbor:"5,keyasint,omitempty"` // Port as observed by other nodes
+	Error    string           `cbor:"6,keyasint,omitempty"` // why there will be no attempt; if set, the other fields are empty
 }
 
 // Kind implements [Message].
@@ -62,8 +62,7 @@ func (m *Reach) Validate() error {
 	return nil
 }
 
-// isPlain reports whether an address is IPv4 or IPv6, without a zone and in
-// its own form.
+// isPlain reports whether a is an IPv4 or IPv6 address that has no zone and is not IPv4-mapped.
 func isPlain(a netip.Addr) bool { return a.IsValid() && a.Zone() == "" && !a.Is4In6() }
 
 func checkEndpoint(o netip.AddrPort) error {
@@ -73,18 +72,18 @@ func checkEndpoint(o netip.AddrPort) error {
 	return nil
 }
 
-// Punch keeps the two ends of an attempt in time. The end that asked sends one
-// without Go, which the other returns at once, and half a round trip before it
-// begins itself one with Go: the other begins when that arrives.
+// Punch synchronizes the two ends of a connection attempt. The initiator sends a Punch without Go, which
+// the peer echoes immediately. The initiator then sends a Punch with Go and starts half a round trip
+// later. The peer starts when that message arrives.
 type Punch struct {
 	Go    bool          `cbor:"1,keyasint,omitempty"`
-	Bound time.Duration `cbor:"2,keyasint,omitempty"` // how long both go on, with Go
+	Bound time.Duration `cbor:"2,keyasint,omitempty"` // how long both ends keep trying; set with Go
 }
 
 // Kind implements [Message].
 func (*Punch) Kind() Kind { return KindPunch }
 
-// MaxPunch is how long an attempt may go on.
+// MaxPunch is the maximum duration of a connection attempt.
 const MaxPunch = 10 * time.Second
 
 // Validate implements [Message].
@@ -95,7 +94,7 @@ func (m *Punch) Validate() error {
 	return nil
 }
 
-// Observed tells whoever has made a connection as what it is seen.
+// Observed reports to the dialling node the source address that its peer sees.
 type Observed struct {
 	Endpoint netip.AddrPort `cbor:"1,keyasint"`
 }

@@ -1,16 +1,16 @@
 package wire
 
-// WorkerState is where an attempt is in its life, as its pilot sees it. States
-// only grow, so that of two reports about an attempt the higher one is right.
+// WorkerState is the state of an attempt as seen by its pilot. States only increase, so of two reports
+// about an attempt the one with the higher state is newer.
 type WorkerState uint8
 
 // The states of an attempt, in order.
 const (
 	WorkerGranted WorkerState = 1 // it has slots
-	WorkerStaging WorkerState = 2 // its files are on their way
+	WorkerStaging WorkerState = 2 // its input files are being fetched
 	WorkerRunning WorkerState = 3 // its process runs
 	WorkerExited  WorkerState = 4 // its process has ended; outputs wait to be collected
-	WorkerGone    WorkerState = 5 // its pilot knows nothing of it (any more)
+	WorkerGone    WorkerState = 5 // its pilot does not know it, or no longer does
 )
 
 func (s WorkerState) String() string {
@@ -29,20 +29,19 @@ func (s WorkerState) String() string {
 	return "invalid"
 }
 
-// ExitReason says why an attempt ended. Only the first is the program's own
-// doing.
+// ExitReason is the reason why an attempt ended. Only ExitProgram is caused by the program itself.
 type ExitReason uint8
 
 // The reasons.
 const (
 	ExitProgram       ExitReason = 1 // the program ended by itself
-	ExitStagingFailed ExitReason = 2 // its files could not be had
-	ExitStartFailed   ExitReason = 3 // it could not be started here
-	ExitKilled        ExitReason = 4 // we killed it: stopped, superseded, or over its memory
-	ExitDrained       ExitReason = 5 // its pilot leaves
+	ExitStagingFailed ExitReason = 2 // its input files could not be fetched
+	ExitStartFailed   ExitReason = 3 // it could not be started on this host
+	ExitKilled        ExitReason = 4 // the pilot killed it: stopped, superseded, or over its memory limit
+	ExitDrained       ExitReason = 5 // its pilot is shutting down
 	ExitLost          ExitReason = 6 // its process, or its node, vanished
 	ExitLease         ExitReason = 7 // its primary was silent for the job's lease
-	ExitLimit         ExitReason = 8 // it ran for the program's wall time
+	ExitLimit         ExitReason = 8 // it reached the program's wall time limit
 )
 
 func (r ExitReason) String() string {
@@ -70,7 +69,7 @@ func (r ExitReason) String() string {
 // Why returns the [Reason] of an attempt about which nothing more is known.
 func (r ExitReason) Why() Reason { return Reason{Code: ReasonExit, Name: r.String()} }
 
-// Exit says how an attempt ended.
+// Exit describes how an attempt ended.
 type Exit struct {
 	Reason ExitReason `cbor:"1,keyasint"`
 	Code   int32      `cbor:"2,keyasint,omitempty"` // exit status of the program
@@ -92,33 +91,33 @@ func (e *Exit) Validate() error {
 	return e.Why.Validate()
 }
 
-// Result is what an attempt that has ended leaves behind, to be collected.
+// Result describes an ended attempt and the output that can be collected from it.
 type Result struct {
 	Exit   Exit   `cbor:"1,keyasint"`
-	Root   Digest `cbor:"2,keyasint"`           // of the manifest of its output files or, of one that was told to stop, of all it changed; zero means none
-	Stdout int64  `cbor:"3,keyasint,omitempty"` // bytes written to standard output in all
-	Stderr int64  `cbor:"4,keyasint,omitempty"` // and to standard error
+	Root   Digest `cbor:"2,keyasint"`           // manifest of the output files, or of all changed files if the attempt was asked to stop; zero means none
+	Stdout int64  `cbor:"3,keyasint,omitempty"` // total bytes written to standard output
+	Stderr int64  `cbor:"4,keyasint,omitempty"` // total bytes written to standard error
 
-	Warnings []string `cbor:"5,keyasint,omitempty"` // what the user should know, such as a glob that matched nothing
+	Warnings []string `cbor:"5,keyasint,omitempty"` // warnings for the user, such as a glob that matched nothing
 
-	// Missing counts what should come home and is not in the set, for it could not be
-	// read or sent; Warnings names the first.
+	// Missing counts the output files that are not in the set because they could not be read or sent.
+	// Warnings names the first of them.
 	Missing uint32 `cbor:"6,keyasint,omitempty"`
 
-	Times Digest `cbor:"7,keyasint,omitzero"` // of the modification times of its output files; zero means none are known
+	Times Digest `cbor:"7,keyasint,omitzero"` // digest of the output files' modification times; zero means unknown
 
-	// Memory is the most that the attempt's processes had together, in bytes, where a limit
-	// was watched.
+	// Memory is the peak total memory of the attempt's processes, in bytes. It is set only if a memory
+	// limit was monitored.
 	Memory int64 `cbor:"8,keyasint,omitempty"`
 
-	// Whole says of an attempt that was told to stop that it had about all the time
-	// that a pilot there can give.
+	// Whole reports that a stopped attempt ran for nearly the longest time that a pilot at its site can
+	// provide.
 	Whole bool `cbor:"9,keyasint,omitempty"`
 
-	// Requeued says that a job script has asked to start again: it has its whole wall time anew.
+	// Requeued reports that a job script asked to be restarted. The next attempt gets the full wall time.
 	Requeued bool `cbor:"10,keyasint,omitempty"`
 
-	// Unfit says where no worker of the job can start; 0: it is not known of any place.
+	// Unfit is the scope in which no worker of the job can start. 0 means that no such scope is known.
 	Unfit Unfit `cbor:"20,keyasint,omitempty"`
 }
 
@@ -144,20 +143,20 @@ func (r *Result) Validate() error {
 type Status struct {
 	Attempt Attempt     `cbor:"1,keyasint"`
 	State   WorkerState `cbor:"2,keyasint"`
-	PID     int32       `cbor:"3,keyasint,omitempty"` // while it runs
-	Result  *Result     `cbor:"4,keyasint,omitempty"` // present when it has exited
+	PID     int32       `cbor:"3,keyasint,omitempty"` // set while the process runs
+	Result  *Result     `cbor:"4,keyasint,omitempty"` // set if and only if State is WorkerExited
 
-	// Of is the pilot that had the attempt, when a hub of its site reports it: the hub has
-	// what it left, see [Handover].
+	// Of is the pilot that ran the attempt. It is set when a hub of the pilot's site holds the results and
+	// reports them; see [Handover].
 	Of NodeID `cbor:"6,keyasint,omitzero"`
 }
 
-// Report tells the primary of the attempts of a job at a pilot that have
-// changed since the last Report that was acknowledged, the earliest first.
+// Report sends the primary the status of those attempts of a job on a pilot that have changed since the
+// last acknowledged Report, earliest change first.
 type Report struct {
 	Job     JobID    `cbor:"1,keyasint"`
 	Epoch   uint32   `cbor:"2,keyasint"`
-	Seq     uint64   `cbor:"3,keyasint"` // number of the latest change in it; 0 asks for no Ack
+	Seq     uint64   `cbor:"3,keyasint"` // number of the latest change included; 0 means no Ack is needed
 	Workers []Status `cbor:"4,keyasint,omitempty"`
 }
 

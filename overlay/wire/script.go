@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// The schedulers whose job scripts are known.
+// The schedulers whose job scripts are supported.
 const (
 	Slurm      = "slurm"
 	PBS        = "pbs"
@@ -17,62 +17,63 @@ const (
 	LSF        = "lsf"
 )
 
-// Script says that a program is a job script, and what it expects of its scheduler. A number
-// that is 0 was not asked for: schedulers set some variables only on request.
+// Script marks a program as a job script, and describes what it requests from its scheduler. A number that
+// is 0 was not requested. That matters because schedulers set some variables only on request.
 type Script struct {
 	Scheduler  string `cbor:"1,keyasint"`           // one of the constants above
-	Name       string `cbor:"2,keyasint"`           // of the job
-	Path       string `cbor:"3,keyasint"`           // of the script, as the program's arguments have it
-	SubmitHost string `cbor:"4,keyasint,omitempty"` // where the run was started
+	Name       string `cbor:"2,keyasint"`           // job name
+	Path       string `cbor:"3,keyasint"`           // path of the script, as it appears in the program's arguments
+	SubmitHost string `cbor:"4,keyasint,omitempty"` // host on which the run was started
 
-	Cores         int   `cbor:"5,keyasint,omitempty"` // of all processes together
+	Cores         int   `cbor:"5,keyasint,omitempty"` // total over all processes
 	Processes     int   `cbor:"6,keyasint,omitempty"` // Slurm calls them tasks
-	PerHost       bool  `cbor:"7,keyasint,omitempty"` // their number was given for each host
-	ProcessCores  int   `cbor:"8,keyasint,omitempty"` // of each process
+	PerHost       bool  `cbor:"7,keyasint,omitempty"` // the number of processes was given per host
+	ProcessCores  int   `cbor:"8,keyasint,omitempty"` // cores per process
 	ProcessGPUs   int   `cbor:"9,keyasint,omitempty"`
 	MemoryPerCore int64 `cbor:"10,keyasint,omitempty"` // bytes
-	Exclusive     bool  `cbor:"11,keyasint,omitempty"` // the worker has all that its pilot has
+	Exclusive     bool  `cbor:"11,keyasint,omitempty"` // the worker gets all resources of its pilot
 
-	// Hosts is how many workers a script has that asks for several hosts. The numbers above then
-	// are those of each, and AllProcesses is the sum, if the script has named that.
+	// Hosts is the number of workers of a script that requests several hosts. The numbers above are then
+	// per worker. AllProcesses is the total number of processes, if the script specifies it.
 	Hosts        int `cbor:"21,keyasint,omitempty"`
 	AllProcesses int `cbor:"22,keyasint,omitempty"`
 
-	// Stdout and Stderr are files that get a copy of what the script prints: paths below the worker's
-	// directory, with the placeholders of sbatch, such as %j. With Join there is only Stdout.
+	// Stdout and Stderr name files that receive a copy of the script's output. They are relative to the
+	// worker's directory and may contain sbatch placeholders such as %j. If Join is set, only Stdout is
+	// used.
 	Stdout string `cbor:"12,keyasint,omitempty"`
 	Stderr string `cbor:"13,keyasint,omitempty"`
 	Join   bool   `cbor:"14,keyasint,omitempty"`
 	Append bool   `cbor:"15,keyasint,omitempty"`
 
-	// Dir is where the script starts: relative to Program.Dir, or an absolute path, which is
-	// used on hosts that have it.
+	// Dir is the directory in which the script starts. It is either relative to Program.Dir, or an
+	// absolute path that is used on the hosts where it exists.
 	Dir string `cbor:"16,keyasint,omitempty"`
 
 	Warning Warning `cbor:"17,keyasint,omitzero"`
 	Array   Array   `cbor:"18,keyasint,omitzero"`
 
 	Defaults []string `cbor:"19,keyasint,omitempty"` // K=V, for variables that the site does not set
-	Withheld []string `cbor:"20,keyasint,omitempty"` // names that are not taken from the user's terminal
+	Withheld []string `cbor:"20,keyasint,omitempty"` // variables that are not copied from the user's environment
 
 	Submitted *Submitted `cbor:"30,keyasint,omitempty"`
 }
 
-// Submitted describes a job that was given to our own sbatch. Its paths are absolute ones of the machine
-// that submits, and the job sees them at the worker too.
+// Submitted describes a job submitted through Zorilla's own sbatch. Its paths are absolute paths on the
+// submitting machine, and the job sees the same paths on the worker.
 type Submitted struct {
 	Number      int `cbor:"1,keyasint"`
-	ArrayNumber int `cbor:"2,keyasint"` // Number, for a job that is no task of an array
+	ArrayNumber int `cbor:"2,keyasint"` // equal to Number if the job is not an array task
 
-	Root        string   `cbor:"3,keyasint"`           // shows the worker's directory
-	From        string   `cbor:"4,keyasint"`           // where sbatch was called
-	Environment string   `cbor:"5,keyasint,omitempty"` // of Python; it shows the job's packages, if it has any
-	Inputs      []string `cbor:"6,keyasint,omitempty"` // each shows the directory that [InputName] names
+	Root        string   `cbor:"3,keyasint"`           // path at which the worker's directory appears
+	From        string   `cbor:"4,keyasint"`           // directory in which sbatch was called
+	Environment string   `cbor:"5,keyasint,omitempty"` // path of the Python environment, at which the job's packages appear, if any
+	Inputs      []string `cbor:"6,keyasint,omitempty"` // paths at which the directories named by [InputName] appear
 
-	Link bool `cbor:"7,keyasint,omitempty"` // symbolic links may stand in for a mount namespace
+	Link bool `cbor:"7,keyasint,omitempty"` // symbolic links may be used instead of a mount namespace
 }
 
-// InputName is where one of [Submitted.Inputs] lies in the worker's directory.
+// InputName returns the name of element i of [Submitted.Inputs] in the worker's directory.
 func InputName(i int) string { return ".zorilla-input-" + strconv.Itoa(i) }
 
 func (s *Submitted) validate() error {
@@ -88,14 +89,14 @@ func (s *Submitted) validate() error {
 	return checkList("paths of a submitted job", paths, MaxArgs, MaxPath)
 }
 
-// Warning is a signal that a job script wants some time before it is ended.
+// Warning is a signal that a job script requests a given time before it is terminated.
 type Warning struct {
 	Signal string        `cbor:"1,keyasint,omitempty"` // such as "USR1"; empty means none
 	Before time.Duration `cbor:"2,keyasint,omitempty"`
-	Shell  bool          `cbor:"3,keyasint,omitempty"` // the script gets it, not the processes of srun
+	Shell  bool          `cbor:"3,keyasint,omitempty"` // send the signal to the script instead of srun's processes
 }
 
-// Array describes the numbers of a job script's tasks; Count is 0 without any.
+// Array describes the task numbers of a job array. Count is 0 if the script is not an array.
 type Array struct {
 	First int `cbor:"1,keyasint,omitempty"`
 	Last  int `cbor:"2,keyasint,omitempty"`
@@ -103,7 +104,7 @@ type Array struct {
 	Count int `cbor:"4,keyasint,omitempty"`
 }
 
-// MaxDefaults is how many bytes the Defaults of a script have together at most.
+// MaxDefaults is the maximum total size of a script's Defaults, in bytes.
 const MaxDefaults = MaxProgram / 4
 
 // Validate reports the first field that is out of its limits. A nil script is valid.

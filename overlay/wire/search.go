@@ -2,8 +2,8 @@ package wire
 
 import "time"
 
-// Kinds of the search for slots: a pilot tells its hub how many are free, hubs
-// tell each other, and a primary asks its hub.
+// Kinds of the messages that find free slots. Pilots report their free slots to their hub, hubs exchange
+// summaries, and a primary queries its hub.
 const (
 	KindFree   Kind = 0x60
 	KindTables Kind = 0x61
@@ -13,17 +13,17 @@ const (
 
 // Limits of the search for slots.
 const (
-	MaxClasses = 8       // of one table
-	MaxRows    = 64      // in one message
+	MaxClasses = 8       // classes in one table
+	MaxRows    = 64      // rows in one message
 	MaxCounted = 1 << 16 // pilots of one table
 )
 
-// Free tells a hub how many slots of a pilot nobody has. It is sent to one hub
-// only, so that they are counted once, when the number has changed.
+// Free reports a pilot's number of free slots to a hub whenever the number changes. It goes to only one
+// hub, so that the slots are counted once.
 type Free struct {
-	Seq   uint64        `cbor:"1,keyasint"` // grows
+	Seq   uint64        `cbor:"1,keyasint"` // increases with each message
 	Slots uint32        `cbor:"2,keyasint,omitempty"`
-	Left  time.Duration `cbor:"3,keyasint,omitempty"` // until the pilot leaves; 0 is not known
+	Left  time.Duration `cbor:"3,keyasint,omitempty"` // time until the pilot exits; 0 means unknown
 }
 
 // Kind implements [Message].
@@ -37,31 +37,30 @@ func (m *Free) Validate() error {
 	return checkTime("time left", m.Left)
 }
 
-// Table is what a hub says of the free slots of its pilots. It does not change
-// once it is sent, so that it can be shared; a newer one has a greater Seq.
-// It is a hint: who believes it loses a round at most.
+// Table is a hub's summary of the free slots of its pilots. A table is immutable once sent, so it can be
+// shared. A newer table has a greater Seq. Tables are advisory: a wrong one costs at most one round of the
+// search.
 type Table struct {
 	Hub        NodeID      `cbor:"1,keyasint"`
 	Site       string      `cbor:"2,keyasint,omitempty"`
-	Seq        uint64      `cbor:"3,keyasint"` // from 1 on
+	Seq        uint64      `cbor:"3,keyasint"` // starts at 1
 	Pilots     uint32      `cbor:"4,keyasint,omitempty"`
-	Classes    []Class     `cbor:"5,keyasint,omitempty"` // pilots that are alike, those with the most free slots first
-	Coordinate *Coordinate `cbor:"6,keyasint,omitempty"` // of the hub, and so of its site
+	Classes    []Class     `cbor:"5,keyasint,omitempty"` // groups of similar pilots, most free slots first
+	Coordinate *Coordinate `cbor:"6,keyasint,omitempty"` // coordinate of the hub, which also stands for its site
 	Author     *Author     `cbor:"7,keyasint,omitempty"` // the hub's signature
 }
 
-// Class sums up those pilots of a hub that are alike and have free slots.
+// Class summarizes a hub's similar pilots that have free slots.
 type Class struct {
-	Offer    Offer  `cbor:"1,keyasint"` // of each of them, about
+	Offer    Offer  `cbor:"1,keyasint"` // approximate offer of each pilot
 	Platform string `cbor:"2,keyasint,omitempty"`
 	Pilots   uint32 `cbor:"3,keyasint"`
-	Slots    uint32 `cbor:"4,keyasint"` // free, of all together
-	// Left is how long each of them is there at least, about; 0 is for as long
-	// as is known.
+	Slots    uint32 `cbor:"4,keyasint"` // total free slots
+	// Left is approximately the shortest remaining lifetime of the pilots. 0 means no known limit.
 	Left time.Duration `cbor:"5,keyasint,omitempty"`
 }
 
-// Row is a table on its way, with the time since its hub wrote it.
+// Row is a table in a message, with the time since its hub wrote it.
 type Row struct {
 	Table *Table        `cbor:"1,keyasint"`
 	Age   time.Duration `cbor:"2,keyasint,omitempty"`
@@ -89,7 +88,7 @@ func (t *Table) Validate() error {
 	return firstError(checkText("site", t.Site, MaxName), t.Author.validate())
 }
 
-// Tables passes news of hubs on to another hub, or to a launcher.
+// Tables forwards updated tables to another hub or to a launcher.
 type Tables struct {
 	Rows []Row `cbor:"1,keyasint"`
 }
@@ -102,7 +101,7 @@ func (m *Tables) Validate() error { return checkRows(m.Rows) }
 
 // Find asks a hub where workers could run. It is answered with [Found].
 type Find struct {
-	Seq     uint64       `cbor:"1,keyasint"` // the answer carries it
+	Seq     uint64       `cbor:"1,keyasint"` // echoed in the answer
 	Needs   Requirements `cbor:"2,keyasint"`
 	Workers uint32       `cbor:"3,keyasint"`
 }
@@ -118,9 +117,8 @@ func (m *Find) Validate() error {
 	return m.Needs.Validate()
 }
 
-// Found answers a Find with the tables of hubs, the asked one's among them,
-// that have fitting slots; with those of other hubs after them, for who they
-// are and where.
+// Found answers a Find. It lists first the tables of the hubs that have suitable slots, including the
+// queried hub. The tables of other hubs follow, to make their identities and locations known.
 type Found struct {
 	Seq  uint64 `cbor:"1,keyasint"`
 	Rows []Row  `cbor:"2,keyasint,omitempty"`

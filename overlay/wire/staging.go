@@ -19,14 +19,14 @@ const (
 // MaxWanted is how many blobs one [Want] can ask for.
 const MaxWanted = 1024
 
-// Want asks for chunks, by digest, on a fetch stream. A manifest is asked for
-// by its own digest: it is a blob like any other, up to [MaxManifest] bytes.
+// Want requests chunks by digest on a fetch stream. A manifest is requested in the same way, as a blob of
+// up to [MaxManifest] bytes.
 type Want struct {
-	Job     JobID    `cbor:"1,keyasint"` // whose files; a holder serves a job's members only
+	Job     JobID    `cbor:"1,keyasint"` // job that owns the files; a holder serves only its members
 	Digests []Digest `cbor:"2,keyasint"`
-	// Compress, in the first want of a stream, asks for all answers in blocks that may be compressed.
+	// Compress, in the first Want of a stream, requests all answers in blocks that may be compressed.
 	Compress bool   `cbor:"3,keyasint,omitempty"`
-	Most     uint32 `cbor:"4,keyasint,omitempty"` // a blob of more bytes is answered with [Missing]; 0: no limit
+	Most     uint32 `cbor:"4,keyasint,omitempty"` // larger blobs are answered with [Missing]; 0 means no limit
 }
 
 // Kind implements [Message].
@@ -40,8 +40,9 @@ func (m *Want) Validate() error {
 	return nil
 }
 
-// Wants are answered in their order, each by a [Missing] or by its blob. A blob is no frame, because a set may have
-// millions: its bytes follow a big-endian uint32, which is their number with blobFlag set. No frame is that long.
+// blobFlag marks the header of a blob. Requested digests are answered in order, each with a [Missing]
+// frame or a blob. Blobs are not framed, because a set may have millions. A blob's bytes follow a
+// big-endian uint32 that holds their count with blobFlag set. No frame length has that bit set.
 const blobFlag = 1 << 31
 
 // WriteBlobHeader announces a blob of at most [MaxManifest] bytes.
@@ -49,7 +50,8 @@ func WriteBlobHeader(w io.Writer, size int) error {
 	return binary.Write(w, binary.BigEndian, blobFlag|uint32(size))
 }
 
-// ReadAnswer reads the answer to one wanted blob: the number of bytes that follow, or else why none do.
+// ReadAnswer reads the answer for one requested blob. It returns either the number of blob bytes that
+// follow, or the [Missing] message.
 func ReadAnswer(r io.Reader) (size uint32, missing *Missing, err error) {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -66,7 +68,7 @@ func ReadAnswer(r io.Reader) (size uint32, missing *Missing, err error) {
 	return 0, missing, err
 }
 
-// Missing says that the holder cannot serve a wanted blob.
+// Missing reports that the holder cannot serve a requested blob.
 type Missing struct {
 	Digest Digest `cbor:"1,keyasint"`
 	Reason string `cbor:"2,keyasint,omitempty"`
@@ -78,10 +80,9 @@ func (*Missing) Kind() Kind { return KindMissing }
 // Validate implements [Message].
 func (m *Missing) Validate() error { return checkText("reason", m.Reason, 1024) }
 
-// Output opens one worker's output on an output stream. The acceptor answers
-// with [Resume]; raw blocks follow, each a big-endian uint32 length and that
-// many bytes (at most 256 KiB); length zero ends the output. The acceptor
-// sends [Received] from time to time.
+// Output starts the transfer of one worker's output on an output stream. The acceptor answers with
+// [Resume]. Raw blocks follow, each a big-endian uint32 length and that many bytes (at most 256 KiB). A
+// length of zero ends the output. The acceptor sends [Received] periodically.
 type Output struct {
 	Job     JobID  `cbor:"1,keyasint"`
 	Rank    uint32 `cbor:"2,keyasint"`
@@ -100,8 +101,8 @@ func (m *Output) Validate() error {
 	return nil
 }
 
-// Resume says from which byte on the acceptor wants the output. Refused means
-// that it wants nothing more of it: a newer attempt counts.
+// Resume gives the offset from which the acceptor needs the output. Refused means that it needs no more,
+// because a newer attempt has replaced this one.
 type Resume struct {
 	Offset  int64 `cbor:"1,keyasint"`
 	Refused bool  `cbor:"2,keyasint,omitempty"`
@@ -118,8 +119,7 @@ func (m *Resume) Validate() error {
 	return nil
 }
 
-// Received says that all bytes before Offset are safely home; the sender may
-// forget them.
+// Received reports that the launcher has stored all bytes before Offset. The sender may discard them.
 type Received struct {
 	Offset int64 `cbor:"1,keyasint"`
 }
@@ -141,28 +141,29 @@ const (
 	KindExported Kind = 0x77
 )
 
-// Limits of the inputs that lie at sites.
+// Limits of the inputs that are stored at sites.
 const (
-	MaxSiteInputs = 16   // of a job
+	MaxSiteInputs = 16   // site inputs of one job
 	MaxSiteLinks  = 1024 // sites in an Export, links in its answer
 )
 
-// Export asks a hub to serve a file or directory of its host. It is repeated to hear how far that is.
+// Export asks a hub to serve a file or directory of its host. The sender repeats it to poll for progress.
 type Export struct {
-	// Key stands for the job in all that concerns this input. It is a secret: the hub serves whoever knows it.
+	// Key is used in place of the job's ID in all requests for this input. It is a secret: the hub serves
+	// any node that knows it.
 	Key   JobID      `cbor:"1,keyasint"`
 	Src   string     `cbor:"2,keyasint"`           // absolute path on the host
 	Dst   string     `cbor:"3,keyasint"`           // path in the set
-	Sites []SiteRate `cbor:"4,keyasint,omitempty"` // whose pilots may form a swarm
-	Rate  int64      `cbor:"5,keyasint,omitempty"` // bytes per second to all of them; 0: no limit
+	Sites []SiteRate `cbor:"4,keyasint,omitempty"` // sites whose pilots may form a swarm
+	Rate  int64      `cbor:"5,keyasint,omitempty"` // total bytes per second to all sites; 0 means no limit
 	End   bool       `cbor:"6,keyasint,omitempty"` // the job has ended: the hub forgets the input
 }
 
-// SiteRate is a site with its bandwidth in bytes per second; 0: no limit.
+// SiteRate is a site with its bandwidth limit in bytes per second. A Rate of 0 means no limit.
 type SiteRate struct {
 	Site    string `cbor:"1,keyasint"`
 	Rate    int64  `cbor:"2,keyasint,omitempty"`
-	Metered bool   `cbor:"3,keyasint,omitempty"` // it pays for what it sends
+	Metered bool   `cbor:"3,keyasint,omitempty"` // the site pays for outgoing traffic
 }
 
 // Kind implements [Message].
@@ -176,19 +177,20 @@ func (m *Export) Validate() error {
 	return firstError(checkText("path", m.Src, MaxPath), checkText("path", m.Dst, MaxPath))
 }
 
-// Exported answers an [Export]. Without Root and Error the hub still reads the files.
+// Exported answers an [Export]. If neither Root nor Error is set, the hub is still reading the files.
 type Exported struct {
 	Root    Digest     `cbor:"1,keyasint,omitzero"`
 	Times   Digest     `cbor:"2,keyasint,omitzero"`
 	Error   string     `cbor:"3,keyasint,omitempty"`
-	Size    int64      `cbor:"4,keyasint,omitempty"` // of one copy
+	Size    int64      `cbor:"4,keyasint,omitempty"` // bytes in one copy of the input
 	Waiting int        `cbor:"5,keyasint,omitempty"` // pilots that lack pieces
-	Missing int64      `cbor:"6,keyasint,omitempty"` // bytes that the last of them lacks
+	Missing int64      `cbor:"6,keyasint,omitempty"` // bytes that the slowest of those pilots lacks
 	Links   []SiteLink `cbor:"7,keyasint,omitempty"`
-	Outside string     `cbor:"8,keyasint,omitempty"` // the symbolic links that lead out of the input, for people
+	Outside string     `cbor:"8,keyasint,omitempty"` // human-readable list of the symbolic links that point outside the input
 }
 
-// SiteLink is what a site has got from another. Traffic from the hub itself names no site.
+// SiteLink is the traffic that one site has received from another. Traffic from the hub itself has no
+// source site.
 type SiteLink struct {
 	To   string  `cbor:"1,keyasint"`
 	From Traffic `cbor:"2,keyasint"`
@@ -214,8 +216,8 @@ type SiteInput struct {
 	Key   JobID  `cbor:"2,keyasint"`
 	Root  Digest `cbor:"3,keyasint"`
 	Times Digest `cbor:"4,keyasint,omitzero"`
-	Path  string `cbor:"5,keyasint"`           // in the set, and in a worker's directory
-	Site  string `cbor:"6,keyasint,omitempty"` // of the hub; only there may links lead out of the input
+	Path  string `cbor:"5,keyasint"`           // path in the set and in a worker's directory
+	Site  string `cbor:"6,keyasint,omitempty"` // the hub's site; only there may links point outside the input
 }
 
 func checkSiteInputs(list []SiteInput) error {

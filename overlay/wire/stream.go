@@ -8,38 +8,38 @@ const (
 	KindAccepted Kind = 0x21
 )
 
-// StreamKind says what a stream is for.
+// StreamKind identifies the purpose of a stream.
 type StreamKind uint8
 
-// The kinds of streams. Package transport has the table of who may open each.
+// The kinds of streams. Package transport lists the roles that may open each kind.
 const (
 	StreamLink   StreamKind = 1  // a link between two nodes: control messages
 	StreamJoin   StreamKind = 2  // admission of a node without a certificate
-	StreamFetch  StreamKind = 3  // chunks of files, asked for by the opener
+	StreamFetch  StreamKind = 3  // chunks of files, requested by the opener
 	StreamOutput StreamKind = 4  // a worker's output, from the pilot to the primary
-	StreamDial   StreamKind = 5  // bytes to host:port seen from the acceptor
-	StreamLog    StreamKind = 6  // the acceptor's own log, newest part
-	StreamAdmit  StreamKind = 7  // admission the other way round: the opener is the signer
-	StreamBulk   StreamKind = 8  // marks a further carrier to a peer as one for bulk; carries nothing
+	StreamDial   StreamKind = 5  // bytes to a host:port that the acceptor dials
+	StreamLog    StreamKind = 6  // the end of the acceptor's log
+	StreamAdmit  StreamKind = 7  // like StreamJoin, but the opener is the signer
+	StreamBulk   StreamKind = 8  // marks an additional carrier to a peer for bulk transfers; carries no data
 	StreamListen StreamKind = 9  // asks a hub to listen for its site
-	StreamStripe StreamKind = 10 // a further connection for the bytes of a stream that is open
-	StreamReach  StreamKind = 11 // how two nodes could be connected without a hub
+	StreamStripe StreamKind = 10 // an additional connection for the bytes of an open stream
+	StreamReach  StreamKind = 11 // negotiates a direct connection between two nodes
 	StreamGrow   StreamKind = 12 // gives a hub a grow order
 
-	StreamHandover StreamKind = 13 // gives a hub what a worker left; pilots of its site only
-	StreamPackages StreamKind = 14 // asks home for a job's packages, for a platform
+	StreamHandover StreamKind = 13 // transfers a worker's results to a hub; only from pilots of its site
+	StreamPackages StreamKind = 14 // asks the launcher for a job's packages for one platform
 	StreamStay     StreamKind = 15 // parks a result set on a host; from the primary, or from a pilot to its hub
-	StreamSwarm    StreamKind = 16 // pieces of a file set, or who has them; a launcher does not relay it
-	StreamExport   StreamKind = 17 // has a hub serve files of its host
+	StreamSwarm    StreamKind = 16 // pieces of a file set, or their holders; launchers do not relay it
+	StreamExport   StreamKind = 17 // asks a hub to serve files of its host
 
 	StreamVersions StreamKind = 18 // one call about live files or checkpoints, to or from a launcher
-	StreamReplica  StreamKind = 19 // as StreamFetch, of the version that a [Ticket] names
+	StreamReplica  StreamKind = 19 // like StreamFetch, for the version that a [Ticket] names
 
-	StreamRoster  StreamKind = 30 // where the workers of a job are, from its primary to a pilot
+	StreamRoster  StreamKind = 30 // the locations of a job's workers, from its primary to a pilot
 	StreamNetwork StreamKind = 31 // a connection, or datagrams, between workers in a job's own network
 
-	StreamChannel StreamKind = 50 // between a worker and a program at home, from the worker's pilot
-	StreamInputs  StreamKind = 51 // asks home for the files of a [Submitted] job: a [Key], answered as for packages
+	StreamChannel StreamKind = 50 // between a worker and a program on the user's machine; opened by the pilot
+	StreamInputs  StreamKind = 51 // asks the launcher for the files of a [Submitted] job: a [Key], answered as for packages
 
 	maxStreamKind StreamKind = 63 // hubs relay all kinds; the destination refuses those that it does not serve
 )
@@ -53,25 +53,26 @@ const (
 // MaxHops is the largest number of hubs a stream may cross.
 const MaxHops = 8
 
-// Open is the first frame of every stream. A node that is not the destination
-// passes the stream on and takes one from Hops: to the destination if it has a
-// carrier to it, else to the first of Route, which it takes off, else, Route
-// being empty, along a route of its own to one of Hubs.
+// Open is the first frame of every stream. A node that is not the destination decrements Hops and forwards
+// the stream:
+//   - to the destination, if the node has a carrier to it;
+//   - otherwise to the first hub in Route, which it removes from the list;
+//   - if Route is empty, along its own route to one of Hubs.
 type Open struct {
 	Dst    NodeID     `cbor:"1,keyasint"`           // destination; zero means the other end of the carrier
-	Src    NodeID     `cbor:"2,keyasint"`           // claimed origin: a hint for routing, proven by TLS inside
-	Stream StreamKind `cbor:"3,keyasint"`           // what for
-	Hops   uint8      `cbor:"4,keyasint,omitempty"` // hubs it may still cross
-	Hubs   []NodeID   `cbor:"5,keyasint,omitempty"` // hubs of the destination, as the opener knows them
-	Route  []NodeID   `cbor:"6,keyasint,omitempty"` // hubs still to cross after the one that reads it, next first
+	Src    NodeID     `cbor:"2,keyasint"`           // claimed origin, used only for routing; the inner TLS session verifies it
+	Stream StreamKind `cbor:"3,keyasint"`           // purpose of the stream
+	Hops   uint8      `cbor:"4,keyasint,omitempty"` // number of hubs that the stream may still cross
+	Hubs   []NodeID   `cbor:"5,keyasint,omitempty"` // hubs of the destination, as far as the opener knows
+	Route  []NodeID   `cbor:"6,keyasint,omitempty"` // hubs to cross after the receiver, next first
 
-	// Flow names the stream, where it may get stripes.
+	// Flow identifies the stream, so that stripes can be added to it. It is set only if stripes are
+	// allowed.
 	Flow []byte `cbor:"10,keyasint,omitempty"`
-	// Ticket wants the stream's bytes to go over a connection of their own
-	// between these two neighbours, which whoever makes it presents with the
-	// ticket. It is good once, for 10 seconds, and of this carrier only.
+	// Ticket requests a dedicated connection between the two neighbours for the stream's bytes. The node
+	// that dials presents the ticket. It is valid once, for 10 seconds, and only for this carrier.
 	Ticket []byte `cbor:"11,keyasint,omitempty"`
-	// Call asks the acceptor to make that connection.
+	// Call asks the acceptor to dial the dedicated connection.
 	Call bool `cbor:"12,keyasint,omitempty"`
 }
 
@@ -95,8 +96,8 @@ func (m *Open) Validate() error {
 	return m.checkRoute()
 }
 
-// checkRoute refuses a route that crosses anything twice, ends of the stream
-// included, or more hubs than the stream may.
+// checkRoute rejects a route that visits a node twice, includes an end of the stream, or is longer than
+// Hops.
 func (m *Open) checkRoute() error {
 	if len(m.Route) > int(m.Hops) {
 		return invalidf("route over %d hubs where %d are allowed", len(m.Route), m.Hops)
@@ -114,8 +115,7 @@ func (m *Open) checkRoute() error {
 	return nil
 }
 
-// Accepted answers an Open: the stream's own bytes follow, or, when Error is
-// not empty, nothing does.
+// Accepted answers an Open. If Error is empty, the stream's data follows. Otherwise the stream ends.
 type Accepted struct {
 	Error string `cbor:"1,keyasint,omitempty"`
 }
@@ -126,25 +126,23 @@ func (*Accepted) Kind() Kind { return KindAccepted }
 // Validate implements [Message].
 func (m *Accepted) Validate() error { return checkText("error", m.Error, 1024) }
 
-// Kinds of the conversation that gives a stream connections of its own.
+// Kinds of the messages that set up dedicated connections for a stream.
 const (
 	KindLane   Kind = 0x28
 	KindStripe Kind = 0x29
 )
 
-// Sizes of what tells connections and flows apart, in bytes.
+// Sizes of the identifiers of connections and flows, in bytes.
 const (
-	TicketSize = 32 // of the ticket that a new connection is presented with
-	FlowSize   = 16 // of a flow's name
+	TicketSize = 32 // the ticket presented on a new connection
+	FlowSize   = 16 // the name of a flow
 )
 
-// MaxStripes is the largest number of stripes beside the stream that a flow
-// began with.
+// MaxStripes is the maximum number of stripes in a flow, in addition to its original stream.
 const MaxStripes = 8
 
-// Lane answers an [Open] with a ticket, before the Accepted: the acceptor is
-// ready to be connected to, or, where it was asked to call, has connected. The
-// stream goes on over the new connection.
+// Lane answers an [Open] that has a ticket, and precedes Accepted. It reports that the acceptor is ready
+// for the connection or, if Call was set, has connected. The stream continues on the new connection.
 type Lane struct{}
 
 // Kind implements [Message].
@@ -153,9 +151,8 @@ func (*Lane) Kind() Kind { return KindLane }
 // Validate implements [Message].
 func (*Lane) Validate() error { return nil }
 
-// Stripe is the first frame of the opener's own on a stripe stream: which flow
-// of the two nodes it is for, and its number there. The acceptor answers with
-// [Accepted].
+// Stripe is the opener's first frame on a stripe stream. It identifies the flow between the two nodes and
+// the stripe's number in it. The acceptor answers with [Accepted].
 type Stripe struct {
 	Flow   []byte `cbor:"1,keyasint"`
 	Number uint8  `cbor:"2,keyasint"` // 1 to MaxStripes
@@ -175,7 +172,7 @@ func (m *Stripe) Validate() error {
 	return nil
 }
 
-// checkLane bounds what an Open says about connections of its own.
+// checkLane validates the fields of an Open that concern dedicated connections.
 func (m *Open) checkLane() error {
 	if n := len(m.Flow); n != 0 && n != FlowSize {
 		return invalidf("name of a flow of %d bytes", n)

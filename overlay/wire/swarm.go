@@ -12,15 +12,15 @@ const (
 
 // Limits of a swarm.
 const (
-	MaxPieces     = 1 << 16 // of a file set
-	MaxNeighbours = 64      // of a member
+	MaxPieces     = 1 << 16 // pieces in one file set
+	MaxNeighbours = 64      // neighbours of one member
 )
 
-// AnyPiece in a [PieceWanted] lets the origin choose a piece that it has not sent to anybody. In a [Piece] it
-// says that there is none left.
+// AnyPiece in a [PieceWanted] lets the origin choose a piece that it has not yet sent to any node. In a
+// [Piece] it means that no such piece remains.
 const AnyPiece = -1
 
-// Quarters names some of the pieces of a set: piece n if bit n%4 is set.
+// Quarters is a bit mask that selects pieces of a set. Piece n is selected if bit n%4 is set.
 type Quarters uint8
 
 // AllQuarters names all pieces.
@@ -32,11 +32,11 @@ const AllQuarters Quarters = 1<<4 - 1
 //	to a source:     PieceWanted ->   <- Have, Piece
 type SwarmJoin struct {
 	Job      JobID  `cbor:"1,keyasint"`
-	Root     Digest `cbor:"2,keyasint"`           // of the file set
+	Root     Digest `cbor:"2,keyasint"`           // root digest of the file set
 	Tracker  bool   `cbor:"3,keyasint,omitempty"` // the stream is to the tracker
-	Hub      NodeID `cbor:"4,keyasint,omitzero"`  // that relays to the opener
+	Hub      NodeID `cbor:"4,keyasint,omitzero"`  // the hub that relays to the opener
 	Compress bool   `cbor:"5,keyasint,omitempty"` // as in [Want]
-	Fetch    bool   `cbor:"6,keyasint,omitempty"` // it goes on as a fetch stream instead: for manifests, or an [Export]
+	Fetch    bool   `cbor:"6,keyasint,omitempty"` // continue as a fetch stream instead, for manifests or an [Export]
 }
 
 // Kind implements [Message].
@@ -50,16 +50,16 @@ type Neighbour struct {
 	ID      NodeID   `cbor:"1,keyasint"`
 	Hub     NodeID   `cbor:"2,keyasint,omitzero"`
 	Site    string   `cbor:"3,keyasint,omitempty"`
-	Senior  bool     `cbor:"4,keyasint,omitempty"` // it has joined earlier
-	Imports Quarters `cbor:"5,keyasint,omitempty"` // what it brings into its site
+	Senior  bool     `cbor:"4,keyasint,omitempty"` // the neighbour joined before the receiver
+	Imports Quarters `cbor:"5,keyasint,omitempty"` // pieces that the neighbour imports into its site
 }
 
-// Roster tells a member of a swarm who its neighbours are. It replaces the one before.
+// Roster sends a member of a swarm its list of neighbours. It replaces the previous Roster.
 type Roster struct {
 	Neighbours []Neighbour `cbor:"1,keyasint,omitempty"`
-	Feeds      bool        `cbor:"2,keyasint,omitempty"` // it fetches from the origin even if it reaches other sites
-	Rate       int64       `cbor:"3,keyasint,omitempty"` // bytes per second from other sites, and to them; 0: no limit
-	Imports    Quarters    `cbor:"4,keyasint,omitempty"` // what it brings into its site
+	Feeds      bool        `cbor:"2,keyasint,omitempty"` // the member fetches from the origin even if it can reach other sites
+	Rate       int64       `cbor:"3,keyasint,omitempty"` // bytes per second from and to other sites; 0 means no limit
+	Imports    Quarters    `cbor:"4,keyasint,omitempty"` // pieces that the member imports into its site
 }
 
 // Kind implements [Message].
@@ -78,17 +78,17 @@ func (m *Roster) Validate() error {
 	return nil
 }
 
-// Traffic counts what has come from a site.
+// Traffic counts the bytes received from one site.
 type Traffic struct {
 	Site    string `cbor:"1,keyasint,omitempty"`
-	Content int64  `cbor:"2,keyasint,omitempty"` // bytes of files
-	Bytes   int64  `cbor:"3,keyasint,omitempty"` // as they travelled: compressed, and with the protocol's own
+	Content int64  `cbor:"2,keyasint,omitempty"` // bytes of file content
+	Bytes   int64  `cbor:"3,keyasint,omitempty"` // bytes on the wire: compressed, including protocol overhead
 }
 
-// SwarmStatus tells the tracker how far a member is.
+// SwarmStatus reports a member's progress to the tracker.
 type SwarmStatus struct {
-	Missing int64     `cbor:"1,keyasint,omitempty"` // bytes
-	From    []Traffic `cbor:"2,keyasint,omitempty"` // from its neighbours, since the last status
+	Missing int64     `cbor:"1,keyasint,omitempty"` // bytes still to fetch
+	From    []Traffic `cbor:"2,keyasint,omitempty"` // traffic from neighbours since the last status
 }
 
 // Kind implements [Message].
@@ -110,7 +110,7 @@ func (m *SwarmStatus) Validate() error {
 	return nil
 }
 
-// Have tells which pieces a source has. It is also the sign of life of an idle source.
+// Have lists the pieces that a source has. An idle source also sends it as a heartbeat.
 type Have struct {
 	Pieces []uint64 `cbor:"1,keyasint,omitempty"` // piece n is bit n%64 of word n/64
 }
@@ -126,10 +126,10 @@ func (m *Have) Validate() error {
 	return nil
 }
 
-// PieceWanted asks a source for a piece. Answers come in the order of the questions.
+// PieceWanted asks a source for a piece. Requests are answered in order.
 type PieceWanted struct {
 	Piece int      `cbor:"1,keyasint"`
-	Among Quarters `cbor:"2,keyasint,omitempty"` // for [AnyPiece]
+	Among Quarters `cbor:"2,keyasint,omitempty"` // pieces to choose from, if Piece is [AnyPiece]
 }
 
 // Kind implements [Message].

@@ -2,7 +2,7 @@ package wire
 
 import "time"
 
-// Kinds of the task protocol, spoken between the primary of a sweep and its pilots.
+// Kinds of the task protocol between the primary of a sweep and its pilots.
 const (
 	KindTasks      Kind = 0x1b
 	KindTaskReport Kind = 0x1c
@@ -12,42 +12,43 @@ const (
 const (
 	MaxTasks      = 1 << 20  // tasks of a sweep
 	MaxBatches    = 64       // batches in one message
-	MaxTaskRanges = 1024     // ranges in all of them
+	MaxTaskRanges = 1024     // ranges in all batches of one message
 	MaxBundles    = 32       // bundles in one message
 	MaxEnded      = 1024     // tasks in a bundle
 	MaxEndedAll   = 4096     // tasks in all bundles of a message
-	maxEndedText  = 16 << 10 // bytes of all texts of a bundle
-	maxEndedTexts = 64 << 10 // and of all bundles of a message
+	maxEndedText  = 16 << 10 // total bytes of text in one bundle
+	maxEndedTexts = 64 << 10 // total bytes of text in all bundles of a message
 )
 
-// Range is a number of tasks whose indices follow each other.
+// Range is a range of consecutive task indices.
 type Range struct {
-	First uint32 `cbor:"1,keyasint,omitempty"` // index
+	First uint32 `cbor:"1,keyasint,omitempty"` // index of the first task
 	Count uint32 `cbor:"2,keyasint"`
 }
 
-// Batch gives a pilot tasks to run or, with Recall, takes back those of them that have not begun.
+// Batch assigns tasks to a pilot. If Recall is set, it instead withdraws those of the listed tasks that
+// have not started.
 type Batch struct {
-	Seq     uint64  `cbor:"1,keyasint"`           // grows from batch to batch, in all of a sweep
-	Attempt uint32  `cbor:"2,keyasint,omitempty"` // which start it is of each of its tasks, from 1 on; 0 in a Recall
+	Seq     uint64  `cbor:"1,keyasint"`           // increases with each batch, across the whole sweep
+	Attempt uint32  `cbor:"2,keyasint,omitempty"` // attempt number of the tasks, starting at 1; 0 if Recall is set
 	Ranges  []Range `cbor:"3,keyasint"`           // ascending
 	Recall  bool    `cbor:"4,keyasint,omitempty"`
-	Root    Digest  `cbor:"5,keyasint,omitzero"` // of the manifest of what its tasks alone get, in a directory INDEX for each; zero: nothing
-	Times   Digest  `cbor:"6,keyasint,omitzero"` // of the modification times of these
+	Root    Digest  `cbor:"5,keyasint,omitzero"` // manifest of the per-task inputs, in one directory INDEX per task; zero means none
+	Times   Digest  `cbor:"6,keyasint,omitzero"` // digest of the modification times of those inputs
 }
 
-// Tasks tells a pilot what it has to do of a sweep. It holds every batch that the pilot is not
-// known to have seen, and is repeated until a [TaskReport] says that it has.
+// Tasks sends a pilot its work in a sweep. It contains every batch that the pilot has not acknowledged,
+// and the primary repeats it until a [TaskReport] acknowledges them.
 type Tasks struct {
 	Job  JobID  `cbor:"1,keyasint"`
-	Life uint64 `cbor:"7,keyasint,omitempty"` // of the pilot, see [TaskReport]; 0: the primary does not know it yet
-	// Term grows when the primary begins anew with a pilot that it had lost: what the pilot has of
-	// an older term and has not begun is void.
+	Life uint64 `cbor:"7,keyasint,omitempty"` // the pilot's life number, see [TaskReport]; 0 if not yet known
+	// Term increases when the primary starts again with a pilot that it had considered lost. The pilot
+	// discards unstarted tasks from older terms.
 	Term    uint32  `cbor:"2,keyasint"`
-	After   uint64  `cbor:"3,keyasint,omitempty"` // the batch before the first one here: the pilot has seen it
+	After   uint64  `cbor:"3,keyasint,omitempty"` // Seq of the batch that precedes Batches, which the pilot has seen
 	Batches []Batch `cbor:"4,keyasint,omitempty"` // in order
-	Known   uint64  `cbor:"5,keyasint,omitempty"` // bundles up to this one need not be told of again
-	Home    uint64  `cbor:"6,keyasint,omitempty"` // and up to this one their files are at home
+	Known   uint64  `cbor:"5,keyasint,omitempty"` // bundles up to this number need not be reported again
+	Home    uint64  `cbor:"6,keyasint,omitempty"` // the files of bundles up to this number have reached the launcher
 }
 
 // Kind implements [Message].
@@ -75,7 +76,8 @@ func (m *Tasks) Validate() error {
 	return nil
 }
 
-// CheckRanges reports the first of some ranges that is empty, out of limits or not behind the one before.
+// CheckRanges returns an error if list is empty, or for the first range that is empty, exceeds the limits,
+// or does not come after the previous one.
 func CheckRanges(list []Range) error {
 	if len(list) == 0 {
 		return invalidf("no tasks")
@@ -90,28 +92,28 @@ func CheckRanges(list []Range) error {
 	return nil
 }
 
-// TaskEnd says how a task ended. A pilot answers every task that it was given with one. Its Exit's
-// reason is [ExitDrained] when the task has not begun, or was stopped, because it was recalled or
-// the pilot leaves: then it runs elsewhere.
+// TaskEnd describes how a task ended. A pilot reports one for every task assigned to it. Exit.Reason is
+// [ExitDrained] if the task was not started, or was stopped, because it was recalled or the pilot is
+// leaving. Such a task runs again elsewhere.
 type TaskEnd struct {
 	Index   uint32        `cbor:"1,keyasint,omitempty"`
-	Attempt uint32        `cbor:"2,keyasint"` // of its batch
+	Attempt uint32        `cbor:"2,keyasint"` // Attempt of the task's batch
 	Exit    Exit          `cbor:"3,keyasint"`
-	Took    time.Duration `cbor:"4,keyasint,omitempty"` // from its start to its end
+	Took    time.Duration `cbor:"4,keyasint,omitempty"` // run time of the task
 
 	// Missing and Warnings have the same meaning as in a worker's [Result].
 	Missing  uint32   `cbor:"5,keyasint,omitempty"`
 	Warnings []string `cbor:"6,keyasint,omitempty"`
 }
 
-// Bundle is what some tasks left that ended at about the same time.
+// Bundle holds the results of tasks that ended at about the same time.
 type Bundle struct {
-	Seq   uint64    `cbor:"1,keyasint"` // from 1 on, without a gap, in one job at one pilot
+	Seq   uint64    `cbor:"1,keyasint"` // consecutive from 1, per job and pilot
 	Ended []TaskEnd `cbor:"2,keyasint"`
-	Root  Digest    `cbor:"3,keyasint,omitzero"`   // of the manifest of their files and outputs; zero: there are none
-	Times Digest    `cbor:"4,keyasint,omitzero"`   // of the modification times of these
-	Of    NodeID    `cbor:"7,keyasint,omitzero"`   // on a hub: the pilot whose tasks these are, see [Handover]
-	Host  string    `cbor:"20,keyasint,omitempty"` // and the name of its host
+	Root  Digest    `cbor:"3,keyasint,omitzero"`   // manifest of the tasks' files and output; zero means none
+	Times Digest    `cbor:"4,keyasint,omitzero"`   // digest of the modification times of those files
+	Of    NodeID    `cbor:"7,keyasint,omitzero"`   // set on a hub: the pilot that ran the tasks; see [Handover]
+	Host  string    `cbor:"20,keyasint,omitempty"` // host name of the pilot in Of
 }
 
 // Validate reports the first field that is out of its limits.
@@ -177,17 +179,17 @@ func (b *Bundle) Clip() {
 	}
 }
 
-// TaskReport tells the primary of a sweep what became of the tasks that a pilot was given. The next
-// one follows when [Tasks] shows that this one is known, or it is repeated.
+// TaskReport reports the outcome of a pilot's tasks to the primary of a sweep. The pilot repeats it until
+// a [Tasks] message acknowledges it, and then sends the next report.
 type TaskReport struct {
 	Job  JobID  `cbor:"1,keyasint"`
-	Term uint32 `cbor:"2,keyasint"` // of the latest Tasks
-	// Life grows when the pilot has forgotten the job, with all that it was given, and was granted
-	// workers of it again: then its bundles are numbered anew.
+	Term uint32 `cbor:"2,keyasint"` // Term of the latest Tasks
+	// Life increases when the pilot has forgotten the job and its tasks, and is then granted workers of
+	// the job again. Bundle numbers restart with each life.
 	Life    uint64        `cbor:"3,keyasint"`
-	Seen    uint64        `cbor:"4,keyasint,omitempty"` // the newest batch
-	Delay   time.Duration `cbor:"5,keyasint,omitempty"` // since that came
-	Bundles []Bundle      `cbor:"6,keyasint,omitempty"` // all that are not known, or the first of them
+	Seen    uint64        `cbor:"4,keyasint,omitempty"` // Seq of the newest batch received
+	Delay   time.Duration `cbor:"5,keyasint,omitempty"` // time since that batch arrived
+	Bundles []Bundle      `cbor:"6,keyasint,omitempty"` // the oldest unacknowledged bundles, as many as fit
 }
 
 // Kind implements [Message].
@@ -215,7 +217,7 @@ func (m *TaskReport) Validate() error {
 	return checkTime("delay", m.Delay)
 }
 
-// Fits returns how many of some bundles one report can hold.
+// Fits returns how many bundles from the start of list fit in one report.
 func (*TaskReport) Fits(list []Bundle) int {
 	ended, texts := 0, 0
 	for i := range list {

@@ -16,38 +16,39 @@ const (
 const (
 	MaxDropped   = 1024 // tickets that a [Replicate] can name
 	MaxDeposited = 64   // deposits in a reply
-	MaxNote      = 512  // bytes
+	MaxNote      = 512  // bytes in the note of a deposit
 )
 
 // A Secret is a key for encryption.
 type Secret [32]byte
 
-// NoStep is the step of a checkpoint whose program names none.
+// NoStep is the step number of a checkpoint for which the program gave none.
 const NoStep = -1
 
-// A Ticket is a random name for one version of files. Whoever was told it may fetch that version,
-// and nothing else: on a [StreamReplica] it stands in the place of the job.
+// A Ticket is a random name for one version of files. Knowing it authorizes a node to fetch that version
+// and nothing else. On a [StreamReplica] it is used in place of the job's ID.
 type Ticket JobID
 
-// FileVersion names files as they were at one moment while their program ran.
+// FileVersion identifies a snapshot of files, taken while their program was running.
 type FileVersion struct {
 	Ticket Ticket `cbor:"1,keyasint"`
 	Root   Digest `cbor:"2,keyasint"`
 	Times  Digest `cbor:"3,keyasint"`
 }
 
-// NewVersion tells a job's primary that a pilot holds a version of live files or a checkpoint.
+// NewVersion notifies a job's primary that a pilot holds a new version of live files or a checkpoint.
 type NewVersion struct {
 	Job     JobID       `cbor:"1,keyasint"`
 	Of      Attempt     `cbor:"2,keyasint"`           // in a sweep the rank is the index of a task
-	Version FileVersion `cbor:"3,keyasint,omitzero"`  // zero: there is only the warning
-	Warning string      `cbor:"4,keyasint,omitempty"` // why files could not be taken
+	Version FileVersion `cbor:"3,keyasint,omitzero"`  // zero if the message carries only a warning
+	Warning string      `cbor:"4,keyasint,omitempty"` // why files could not be included
 
-	Checkpoint uint32 `cbor:"5,keyasint,omitempty"` // counts those of the attempt; 0 for live files
+	Checkpoint uint32 `cbor:"5,keyasint,omitempty"` // number of the checkpoint within the attempt; 0 for live files
 	Step       int64  `cbor:"6,keyasint,omitempty"`
-	Last       bool   `cbor:"7,keyasint,omitempty"` // the program has ended: the pilot waits until this is safe
+	Last       bool   `cbor:"7,keyasint,omitempty"` // the program has ended; the pilot waits until this version is stored
 
-	// Blobs are the lists and the new chunks of live files, if they are small: then nothing has to be fetched.
+	// Blobs holds the manifests and new chunks of live files if they are small, so that the primary need
+	// not fetch them.
 	Blobs [][]byte `cbor:"8,keyasint,omitempty"`
 }
 
@@ -66,7 +67,7 @@ func (m *NewVersion) Validate() error {
 type CheckpointWanted struct {
 	Job    JobID   `cbor:"1,keyasint"`
 	Of     Attempt `cbor:"2,keyasint"`
-	Failed Ticket  `cbor:"3,keyasint,omitzero"` // of the last answer, which could not be fetched
+	Failed Ticket  `cbor:"3,keyasint,omitzero"` // ticket from the previous answer, if it could not be fetched
 }
 
 // Kind implements [Message].
@@ -75,24 +76,26 @@ func (*CheckpointWanted) Kind() Kind { return KindCheckpointWanted }
 // Validate implements [Message].
 func (*CheckpointWanted) Validate() error { return nil }
 
-// Replicate is a launcher's order to drop some versions, and to do one more thing: to fetch and hold a version,
-// to encrypt one that is held, or to keep a depot.
+// Replicate is a launcher's order to a node that holds versions. The node drops the versions in Drop, and
+// then does one of three things: it fetches and holds a version, encrypts a version that it holds, or
+// maintains a depot.
 type Replicate struct {
 	Drop    []Ticket    `cbor:"1,keyasint,omitempty"`
 	Version FileVersion `cbor:"2,keyasint,omitzero"`
 	From    []Address   `cbor:"3,keyasint,omitempty"`
 
-	EncryptAs Ticket `cbor:"4,keyasint,omitzero"` // the reply names the encrypted version
+	EncryptAs Ticket `cbor:"4,keyasint,omitzero"` // ticket for the encrypted version, which the reply describes
 	Key       Secret `cbor:"5,keyasint,omitzero"`
 
 	Depot *DepotOrder `cbor:"6,keyasint,omitempty"`
 }
 
-// A DepotOrder has a hub take a [Deposit] from whoever knows a ticket. The reply lists the deposits.
+// A DepotOrder makes a hub accept a [Deposit] from any node that knows Ticket. The reply lists the
+// deposits.
 type DepotOrder struct {
 	Ticket Ticket        `cbor:"1,keyasint"`
-	Lease  time.Duration `cbor:"2,keyasint,omitempty"` // after the last order or deposit; 0 closes the depot
-	After  uint64        `cbor:"3,keyasint,omitempty"` // the launcher knows the deposits up to this one, and has them dropped itself
+	Lease  time.Duration `cbor:"2,keyasint,omitempty"` // lifetime after the last order or deposit; 0 closes the depot
+	After  uint64        `cbor:"3,keyasint,omitempty"` // the launcher knows the deposits up to this Seq, and orders their removal itself
 }
 
 // Kind implements [Message].
@@ -121,12 +124,12 @@ func (*DepotsWanted) Kind() Kind { return KindDepotsWanted }
 // Validate implements [Message].
 func (*DepotsWanted) Validate() error { return nil }
 
-// Depots are the hubs that take a pilot's checkpoints while the launcher is away.
+// Depots lists the hubs that accept a pilot's checkpoints while the launcher is away.
 type Depots struct {
 	Hubs    []Address `cbor:"1,keyasint,omitempty"` // the best one first
 	Ticket  Ticket    `cbor:"2,keyasint"`
-	Key     Secret    `cbor:"3,keyasint"`           // of the job's checkpoints
-	NoteKey Secret    `cbor:"4,keyasint"`           // of this pilot's notes
+	Key     Secret    `cbor:"3,keyasint"`           // encrypts the job's checkpoints
+	NoteKey Secret    `cbor:"4,keyasint"`           // key for this pilot's notes
 	Own     []NodeID  `cbor:"5,keyasint,omitempty"` // the hubs that relay to this pilot
 }
 
@@ -134,10 +137,10 @@ type Depots struct {
 type Deposit struct {
 	Depot   Ticket      `cbor:"1,keyasint"`
 	Rank    uint32      `cbor:"2,keyasint,omitempty"`
-	Version FileVersion `cbor:"3,keyasint,omitzero"`  // zero: it asks only whether the hub would
-	Note    []byte      `cbor:"4,keyasint,omitempty"` // for the launcher
-	Hubs    []NodeID    `cbor:"5,keyasint,omitempty"` // that relay to the pilot
-	Done    bool        `cbor:"6,keyasint,omitempty"` // the rank needs its deposits no more
+	Version FileVersion `cbor:"3,keyasint,omitzero"`  // zero to ask only whether the hub would accept a deposit
+	Note    []byte      `cbor:"4,keyasint,omitempty"` // passed on to the launcher
+	Hubs    []NodeID    `cbor:"5,keyasint,omitempty"` // hubs that relay to the pilot
+	Done    bool        `cbor:"6,keyasint,omitempty"` // the rank no longer needs its deposits
 }
 
 // Kind implements [Message].
@@ -151,15 +154,15 @@ func (m *Deposit) Validate() error {
 	return nil
 }
 
-// Deposited is what a hub tells of a [Deposit].
+// Deposited is a hub's record of a [Deposit].
 type Deposited struct {
 	Seq    uint64 `cbor:"1,keyasint"`
 	From   NodeID `cbor:"2,keyasint"`
-	Ticket Ticket `cbor:"3,keyasint"` // that the hub serves it under
+	Ticket Ticket `cbor:"3,keyasint"` // ticket under which the hub serves the deposit
 	Note   []byte `cbor:"4,keyasint,omitempty"`
 }
 
-// An EncryptedCopy is a version at a node that cannot read it.
+// An EncryptedCopy is a version stored on a node that cannot decrypt it.
 type EncryptedCopy struct {
 	Version FileVersion `cbor:"1,keyasint"`
 	At      Address     `cbor:"2,keyasint"`
@@ -169,12 +172,13 @@ type EncryptedCopy struct {
 // VersionReply answers the other messages on a [StreamVersions].
 type VersionReply struct {
 	Error string `cbor:"1,keyasint,omitempty"`
-	Wait  bool   `cbor:"2,keyasint,omitempty"` // ask again in a moment
-	// Unknown accompanies the error that the sender is not known to run the attempt. A launcher
-	// that has just taken over may know it a moment later.
+	Wait  bool   `cbor:"2,keyasint,omitempty"` // the caller should retry shortly
+	// Unknown is set with Error if the requesting node is not known to run the attempt. A launcher that
+	// has just taken over may learn of the attempt shortly afterwards.
 	Unknown bool `cbor:"9,keyasint,omitempty"`
 
-	// For a [CheckpointWanted]. Without a version the attempt starts with no checkpoint.
+	// The following fields answer a [CheckpointWanted]. If Version is zero, the attempt starts without a
+	// checkpoint.
 	Version FileVersion    `cbor:"3,keyasint,omitzero"`
 	From    []Address      `cbor:"4,keyasint,omitempty"`
 	Copy    *EncryptedCopy `cbor:"5,keyasint,omitempty"`

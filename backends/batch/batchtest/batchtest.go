@@ -1,9 +1,9 @@
-// Package batchtest has small queueing systems for tests of dialects: a few
-// hundred lines of sh that behave as the real commands were seen to, on a PATH of
-// their own, with a directory for a queue. Jobs are processes of this machine.
+// Package batchtest provides fake batch schedulers for testing dialects. They are a few hundred lines of
+// sh that imitate the observed behaviour of the real commands. Each fake has its own PATH and stores its
+// queue in a directory. Jobs are processes on this machine.
 //
-// The one rule: they are no proof. They cover the engine and the texts it runs
-// without daemons; that the texts are right only the real systems can tell.
+// The fakes exercise the engine and its shell code without any daemons. They do not prove that the shell
+// code is correct: only tests against the real schedulers can.
 package batchtest
 
 import (
@@ -23,7 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
-// The queues' texts: what they share, and the commands of each.
+// The fakes' shell code: the common part, and the commands of each scheduler.
 var (
 	//go:embed core.sh
 	core string
@@ -37,12 +37,12 @@ var (
 	prun string
 )
 
-// Fake is a queueing system in a directory.
+// A Fake is a fake batch scheduler whose state is in a directory.
 type Fake struct {
-	Dir     string        // the queue
+	Dir     string        // the queue's directory
 	Backend gat.Backend   // the dialect over the shell, with the fake's commands in its PATH
-	Every   time.Duration // between two listings; set before the first login
-	Env     []string      // more for the environment of commands; set before the first login
+	Every   time.Duration // interval between listings; set before the first login
+	Env     []string      // extra environment for commands; set before the first login
 	dialect string
 }
 
@@ -61,14 +61,14 @@ func PBS(t testing.TB, d *batch.Dialect, shell gat.Backend) *Fake {
 	return fake(t, d, shell, "pbs")
 }
 
-// PRun returns a fake prun. Its home directory is a new one.
+// PRun returns a fake prun with a new home directory.
 func PRun(t testing.TB, d *batch.Dialect, shell gat.Backend) *Fake {
 	return fake(t, d, shell, "prun")
 }
 
-// Install puts the commands of a fake queueing system ("slurm", "sge", "pbs" or
-// "prun") into the directory bin, which is to come first in PATH. The directory queue,
-// which is made, is to be GAT_QUEUE in their environment.
+// Install writes the commands of a fake scheduler ("slurm", "sge", "pbs" or "prun") to the directory bin,
+// and creates the directory queue. The caller must put bin first in PATH and set GAT_QUEUE to queue in the
+// commands' environment.
 func Install(system, bin, queue string) error {
 	systems := map[string]struct{ text, commands string }{
 		"slurm": {slurm, "sbatch squeue scancel scontrol sinfo sacct srun"},
@@ -93,7 +93,8 @@ func Install(system, bin, queue string) error {
 	return nil
 }
 
-// stop kills what a queue has started. Jobs would else write into its directory while that is removed.
+// stop kills the processes that a queue has started. Otherwise jobs could write to its directory while it
+// is being removed.
 func stop(t testing.TB, queue string) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
@@ -138,7 +139,7 @@ func fake(t testing.TB, d *batch.Dialect, shell gat.Backend, system string) *Fak
 	return f
 }
 
-// Open logs in.
+// Open returns a login to the fake.
 func (f *Fake) Open(t testing.TB) gat.Login {
 	t.Helper()
 	l, err := f.Backend.Open(t.Context(), gat.Target{Site: "fake", URL: f.URL(), PollEvery: f.Every})
@@ -148,7 +149,7 @@ func (f *Fake) Open(t testing.TB) gat.Login {
 	return l
 }
 
-// Conformance puts the dialect through [gattest.Test].
+// Conformance runs [gattest.Test] on the dialect.
 func (f *Fake) Conformance(t *testing.T) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {
@@ -157,7 +158,8 @@ func (f *Fake) Conformance(t *testing.T) {
 	gattest.Test(t, gattest.Harness{Open: f.Open, Dir: dir, Find: gattest.Processes, MissesStrays: true})
 }
 
-// Await waits until what is told of a job is as wanted, and returns it.
+// Await polls a job's status until wanted accepts it, and returns that status. It fails the test after 30
+// seconds.
 func Await(t testing.TB, l gat.Login, id gat.JobID, wanted func(gat.JobStatus) bool) gat.JobStatus {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
@@ -176,12 +178,15 @@ func Await(t testing.TB, l gat.Login, id gat.JobID, wanted func(gat.JobStatus) b
 	}
 }
 
-// URL is the fake's URL.
+// URL returns the fake's URL.
 func (f *Fake) URL() *url.URL { return &url.URL{Scheme: f.dialect + "+local"} }
 
-// Write puts a file into the queue's directory: "hold" keeps jobs from starting,
-// "banner" is printed around identifiers, "fault-COMMAND" makes a command fail: a
-// line with the status, then what it prints; "no-history" has PBS forget jobs at their end.
+// Write creates a control file in the queue's directory:
+//   - "hold" prevents jobs from starting.
+//   - "banner" is printed around job IDs.
+//   - "fault-COMMAND" makes that command fail. The first line is the exit status and the rest is the
+//     output.
+//   - "no-history" makes PBS forget jobs when they end.
 func (f *Fake) Write(t testing.TB, name, text string) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(f.Dir, name), []byte(text), 0o600); err != nil {
@@ -189,7 +194,7 @@ func (f *Fake) Write(t testing.TB, name, text string) {
 	}
 }
 
-// Remove takes it out again.
+// Remove deletes a file that Write created.
 func (f *Fake) Remove(t testing.TB, name string) {
 	t.Helper()
 	if err := os.RemoveAll(filepath.Join(f.Dir, name)); err != nil {
@@ -207,7 +212,7 @@ func (f *Fake) Commands(t testing.TB) []string {
 	return strings.Split(strings.TrimSuffix(string(text), "\n"), "\n")
 }
 
-// pathed is a shell with more in its environment.
+// pathed is a shell backend that adds environment variables to each command.
 type pathed struct {
 	gat.Backend
 	fake *Fake

@@ -15,8 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
-// Recorded returns what a command printed, by the name it has in the txtar archive
-// that was made of a real system.
+// Recorded returns the named file of a txtar archive that holds command output recorded on a real
+// scheduler.
 func Recorded(t testing.TB, archive, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(archive)
@@ -32,8 +32,8 @@ func Recorded(t testing.TB, archive, name string) string {
 	return ""
 }
 
-// Expect compares what a listing tells of jobs with what it should; a job in the state
-// Unknown is not to be in it.
+// Expect checks that the listing has the wanted status for each job. A job whose wanted state is Unknown
+// must be absent from the listing.
 func Expect(t testing.TB, l *batch.Listing, want map[gat.JobID]gat.JobStatus) {
 	t.Helper()
 	for id, w := range want {
@@ -45,8 +45,8 @@ func Expect(t testing.TB, l *batch.Listing, want map[gat.JobID]gat.JobStatus) {
 	}
 }
 
-// Parse has all of a dialect's parsers read a text, which may be anything: they give
-// jobs of this system's form, or an error.
+// Parse runs all of a dialect's parsers on arbitrary text. It checks that each returns either an error or
+// job IDs of the dialect's form.
 func Parse(t testing.TB, d *batch.Dialect, text string) {
 	t.Helper()
 	for _, parse := range []func(string) (*batch.Listing, error){d.States, d.Accounts} {
@@ -55,7 +55,7 @@ func Parse(t testing.TB, d *batch.Dialect, text string) {
 			continue
 		}
 		for id := range l.Jobs {
-			// What may follow is the name of another cluster.
+			// A cluster name may follow the semicolon.
 			if own, _, _ := strings.Cut(string(id), ";"); !d.ID(gat.JobID(own)) {
 				t.Errorf("%q gives the job %q", text, id)
 			}
@@ -75,8 +75,8 @@ func Parse(t testing.TB, d *batch.Dialect, text string) {
 	}
 }
 
-// GrowStatus holds the text by which others follow a dialect's jobs to the dialect's own
-// reading of a listing, which is what the system's command prints.
+// GrowStatus checks that the dialect's Growing.Status script and its States parser agree. Both read
+// listing, which is the output of the named scheduler command.
 func GrowStatus(t *testing.T, d *batch.Dialect, command, listing string) {
 	t.Helper()
 	if runtime.GOOS != "linux" {

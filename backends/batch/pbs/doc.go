@@ -1,14 +1,15 @@
 // Package pbs is the dialect of PBS Professional and OpenPBS for package batch.
 //
-// It is held to recordings of OpenPBS 23.06 and to a small queue that imitates it, and
-// to a real cluster where a machine has OpenPBS: no distribution has packages of it. Torque is another system with
-// commands of the same names: it is recognised and refused, with the advice to
-// describe it as a dialect of its own.
+// It is tested against recordings of OpenPBS 23.06 and a fake that imitates it. It is tested against a
+// real cluster only on machines that have OpenPBS, which no distribution packages. Torque is a different
+// scheduler with commands of the same names. The dialect recognises and rejects it, with a hint to define
+// a custom dialect.
 //
-// The one rule to know: no JSON. qstat -F json is not valid when a variable of some
-// job holds a backslash, and a finished job turns its status to an error, so jobs
-// are read from the text of qstat -f, folded lines put together, for the ids that
-// qselect gives, each of which must be there or be excused by name. The exit status
-// of an array's parent means nothing and only that of finished jobs is read.
-// Identifiers are those that qsub prints, 3.server, and 5[1].server for tasks.
+// The dialect does not use qstat -F json: its output is invalid if a variable of any job contains a
+// backslash, and a finished job makes the command fail. Instead, qselect lists the job IDs and the dialect
+// parses the text of qstat -f for them, after joining folded lines. Each ID must appear either in that
+// text or in an error message. Exit statuses are read only for finished jobs, and never for the parent of
+// an array, where they are meaningless.
+//
+// Job IDs have the form that qsub prints: 3.server, or 5[1].server for an array task.
 package pbs

@@ -18,7 +18,7 @@ var (
 	heading     = lazyregexp.New(`^(?:Queue|Server): (\S+)$`)
 )
 
-// facts reads what probe.sh prints.
+// facts parses the output of probe.sh.
 func facts(out string) (*batch.Facts, error) {
 	s := sections(out)
 	if other := s["other"]; len(other) > 0 {
@@ -71,8 +71,8 @@ func facts(out string) (*batch.Facts, error) {
 	return f, nil
 }
 
-// things reads the text of qstat -Q -f and qstat -B -f: headings with attributes
-// below them, folded lines put together.
+// things parses the output of qstat -Q -f or qstat -B -f into one map of attributes for each heading. It
+// joins folded lines.
 func things(lines []string) []map[string]string {
 	var all []map[string]string
 	last := ""
@@ -93,7 +93,9 @@ func things(lines []string) []map[string]string {
 	return all
 }
 
-// machines reads the nodes: a name, then what of it probe.sh lets through.
+// machines parses the node list, in which each name is followed by the attributes that probe.sh selects.
+// It adds node names to f, and returns the numbers of nodes, of cores, of free cores and of cores in the
+// largest node.
 func machines(f *batch.Facts, lines []string) (nodes, slots, free, largest int) {
 	var up bool
 	for _, line := range lines {

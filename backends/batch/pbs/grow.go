@@ -6,7 +6,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch"
 )
 
-// Texts for sh that others at the host submit, follow and cancel jobs by.
+// Shell code with which other programs on the login host list and cancel jobs.
 var (
 	//go:embed growstatus.sh
 	growStatus string

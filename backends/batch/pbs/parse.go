@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// states reads what list.sh prints.
+// states parses the output of list.sh.
 func states(out string) (*batch.Listing, error) {
 	s := sections(out)
 	if s["ids"] == nil || s["end"] == nil {
@@ -23,7 +23,7 @@ func states(out string) (*batch.Listing, error) {
 	for _, id := range s["ids"] {
 		m := idForm.FindStringSubmatch(strings.TrimSpace(id))
 		if m == nil || listed[m[1]] || id == "" {
-			continue // wrappers print what they like
+			continue // wrappers may print arbitrary lines
 		}
 		if !strings.Contains(gone, m[1]) {
 			return nil, fmt.Errorf("qstat did not tell of %s", id)
@@ -34,7 +34,7 @@ func states(out string) (*batch.Listing, error) {
 
 var unknown = lazyregexp.New(`(?i)unknown job id (\S+)`)
 
-// accounts reads what qstat prints of jobs that are not listed any more.
+// accounts parses the output of qstat for jobs that are no longer listed.
 func accounts(out string) (*batch.Listing, error) {
 	s := sections("== jobs\n" + out)
 	l, _, err := jobs(s["jobs"])
@@ -47,8 +47,7 @@ func accounts(out string) (*batch.Listing, error) {
 	return l, nil
 }
 
-// sections is batch.Sections with the space at the beginnings of lines, which
-// folds them.
+// sections is like batch.Sections but preserves leading white space, which marks folded lines.
 func sections(out string) map[string][]string {
 	all := make(map[string][]string)
 	name := ""
@@ -68,9 +67,9 @@ func sections(out string) map[string][]string {
 
 var attribute = lazyregexp.New(`^    ([A-Za-z_.]+) = (.*)$`)
 
-// jobs reads the text of qstat -f: "Job Id: ID", attributes four spaces in, and lines
-// that go on after a tab. It returns the numbers of jobs, too, those of arrays whose
-// tasks are not listed included.
+// jobs parses the output of qstat -f: a line "Job Id: ID", attributes indented by four spaces, and
+// continuation lines that start with a tab. It also returns the set of job numbers, including those of
+// arrays whose tasks are not listed.
 func jobs(lines []string) (*batch.Listing, map[string]bool, error) {
 	var l batch.Listing
 	seen := make(map[string]bool)
@@ -79,7 +78,7 @@ func jobs(lines []string) (*batch.Listing, map[string]bool, error) {
 	last := ""
 	flush := func() error {
 		if id == "" || strings.Contains(id, "[]") {
-			return nil // an array's parent tells nothing of its tasks
+			return nil // an array's parent does not show its tasks' states
 		}
 		st, err := state(attrs)
 		if err != nil {
@@ -110,7 +109,7 @@ func jobs(lines []string) (*batch.Listing, map[string]bool, error) {
 	return &l, seen, flush()
 }
 
-// state reads the attributes of a job.
+// state converts a job's attributes to its status.
 func state(a map[string]string) (gat.JobStatus, error) {
 	st := gat.JobStatus{Exit: -1}
 	comment := a["comment"]
@@ -138,8 +137,8 @@ func state(a map[string]string) (gat.JobStatus, error) {
 	return st, nil
 }
 
-// ended reads how a job ended. A job that never started has no exit status; one that
-// the system ended has a negative one, or 256 and the signal.
+// ended returns the status of a finished job. A job that never started has no Exit_status. For a job that
+// PBS killed, Exit_status is negative or 256 plus the signal number.
 func ended(a map[string]string) gat.JobStatus {
 	st := gat.JobStatus{State: gat.Failed, Exit: -1, Reason: a["comment"]}
 	text, has := a["Exit_status"]

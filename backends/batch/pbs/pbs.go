@@ -12,9 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// Texts for sh: what a job learns of itself, how long it may run when nobody said
-// so, how a job of several nodes starts on each, how jobs are read and listed, and
-// what a site is asked.
+// Shell code that sets a job's variables, finds its time limit if none was requested, starts a multi-node
+// job on each node, queries and lists jobs, and probes the site.
 var (
 	//go:embed env.sh
 	envText string
@@ -34,10 +33,10 @@ var idForm = lazyregexp.New(`^([0-9]{1,12})(\[[0-9]{0,9}\])?(\.[A-Za-z0-9][A-Za-
 
 const (
 	maxTasks = 1000 // max_array_size is 10000 by default
-	maxName  = 230  // bytes of a job's name; 15 before 13
+	maxName  = 230  // maximum bytes in a job name; 15 before PBS 13
 )
 
-// present tells PBS from Grid Engine and Torque, which have a qsub too.
+// present distinguishes PBS from Grid Engine and Torque, which also have a qsub.
 const present = `[ -r "${PBS_CONF_FILE:-/etc/pbs.conf}" ] || exit 1
 case $(qstat --version 2>&1) in *pbs_version*) ;; *) exit 1;; esac`
 
@@ -61,7 +60,7 @@ func Dialect() *batch.Dialect {
 		Status:    func([]gat.JobID) string { return statusText + listText },
 		States:    states,
 		Account: func(ids []gat.JobID) string {
-			// A server that keeps no history answers nothing with -x.
+			// With -x, a server that has no job history returns nothing.
 			return statusText + "gat_ask -x -t -f" + words(ids) + " 2>/dev/null || {\necho '== jobs'\ngat_ask -t -f" + words(ids) + " || exit\n}\n"
 		},
 		Accounts: accounts,
@@ -75,7 +74,8 @@ func Dialect() *batch.Dialect {
 	}
 }
 
-// spread runs the script on each node. With files or an input it may hold a secret.
+// spread returns shell code that runs the script on each node. A script with files or input is marked as
+// private, because it may contain a secret.
 func spread(j *batch.Job) string {
 	private := ""
 	if len(j.Spec.Files)+len(j.Spec.Stdin) > 0 {
@@ -92,7 +92,7 @@ func texts(ids []gat.JobID) []string {
 	return all
 }
 
-// words quotes identifiers: their brackets are patterns to sh.
+// words returns ids as quoted shell arguments. Unquoted, their brackets would be patterns.
 func words(ids []gat.JobID) string {
 	var b strings.Builder
 	for _, id := range ids {
@@ -101,8 +101,8 @@ func words(ids []gat.JobID) string {
 	return b.String()
 }
 
-// jobName begins with a letter, and is short enough; a digest keeps names that are
-// cut apart.
+// jobName returns a name that starts with a letter and has at most maxName bytes. A truncated name ends
+// with a digest, so that different names remain different.
 func jobName(name string) string {
 	if c := name[0] | 0x20; c < 'a' || c > 'z' {
 		name = "j" + name
@@ -118,12 +118,12 @@ func submit(j *batch.Job) ([]string, error) {
 	r := j.Spec.Resources
 	argv := []string{"qsub"}
 	if !old(j.Facts) {
-		// Without it qsub leaves a process on this host for a minute, which keeps its
-		// connection to the server.
+		// Without -f, qsub leaves a background process on this host for a minute, which holds its
+		// connection to the server open.
 		argv = append(argv, "-f")
 	}
-	// Without a host in the paths the node sends a file to this one by scp, even if that is
-	// /dev/null. Where scp needs a password, the job takes its node for 95 s more.
+	// Without a host in the output paths, the node copies the output to this host with scp, even if the
+	// path is /dev/null. If scp needs a password, the job occupies its node for another 95 s.
 	argv = append(argv, "-N", shorter(j.Name, j.Facts), "-S", "/bin/sh", "-o", "localhost:/dev/null", "-e", "localhost:/dev/null", "-j", "oe")
 	if j.Count > 1 {
 		argv = append(argv, "-J", fmt.Sprintf("1-%d", j.Count))
@@ -168,7 +168,7 @@ func old(f *batch.Facts) bool {
 	return ok && n < 13
 }
 
-// shorter cuts a name for versions that take no more than 15 bytes.
+// shorter truncates name to 15 bytes for PBS versions that accept no more.
 func shorter(name string, f *batch.Facts) string {
 	if most := 15; old(f) && len(name) > most {
 		return name[:most]
@@ -178,7 +178,7 @@ func shorter(name string, f *batch.Facts) string {
 
 var submitted = lazyregexp.New(`^([0-9]{1,12})(\[\])?(\.[A-Za-z0-9][A-Za-z0-9_.-]*)$`)
 
-// ids finds the identifier among whatever else is printed.
+// ids extracts the job IDs from the output of qsub and ignores other lines.
 func ids(out string, j *batch.Job) []gat.JobID {
 	var found []gat.JobID
 	for line := range strings.Lines(out) {
@@ -208,7 +208,7 @@ var faults = []batch.Fault{
 	{Match: lazyregexp.New(`(?i)invalid (account|project)|(account|project).*(is not valid|not found|required|denied)`), About: batch.Account},
 	{Match: lazyregexp.New(`(?i)walltime`), About: batch.Walltime},
 	{Match: lazyregexp.New(`(?i)unknown resource: ngpus`), About: batch.GPUs},
-	{Match: lazyregexp.New(`(?i)unknown resource: `), About: batch.Constraint}, // one of "select"; of others the name follows without a colon
+	{Match: lazyregexp.New(`(?i)unknown resource: `), About: batch.Constraint}, // the colon appears only for resources in "select"
 	{Match: lazyregexp.New(`(?i)illegally formed job identifier`), Class: gat.Invalid},
 	{Match: lazyregexp.New(`(?i)unknown resource|illegal (attribute|option|-)|invalid option|unrecognized option`), About: batch.NativeFlags},
 	{Match: lazyregexp.New(`(?i)exceeds.*resource limits|violates queue and/or server resource limits`), About: batch.Size},

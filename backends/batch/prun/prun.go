@@ -11,8 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// Texts for sh: what starts a monitor, lists them and ends them, and what a job
-// learns of itself.
+// Shell code that starts, lists and cancels monitors, and that sets a job's variables.
 var (
 	//go:embed submit.sh
 	submitText string
@@ -52,7 +51,7 @@ func Dialect() *batch.Dialect {
 	}
 }
 
-// refuse names the keys that prun has no flags for.
+// refuse returns an error if spec uses a key that prun has no flag for.
 func refuse(spec gat.JobSpec) error {
 	r := spec.Resources
 	for key, given := range map[string]bool{"account": r.Account != "", "constraint": r.Constraint != "", "gpus": r.GPUs > 0} {
@@ -95,7 +94,7 @@ func cancel(ids []gat.JobID) []string {
 	return argv
 }
 
-// states reads what list.sh prints.
+// states parses the output of list.sh.
 func states(out string) (*batch.Listing, error) {
 	var l batch.Listing
 	started, ended := false, false
@@ -116,7 +115,7 @@ func states(out string) (*batch.Listing, error) {
 		st := gat.JobStatus{ID: gat.JobID(f[0]), State: gat.Queued, Exit: -1}
 		switch {
 		case !idForm.MatchString(f[0]):
-			continue // a directory of somebody else's making
+			continue // a directory that this dialect did not create
 		case f[1] == "running":
 			st.State = gat.Running
 		case f[1] != "queued":
@@ -130,7 +129,7 @@ func states(out string) (*batch.Listing, error) {
 	return &l, nil
 }
 
-// facts says what is known of a prun: nearly nothing.
+// facts parses the probe's output. prun reports only its version.
 func facts(out string) (*batch.Facts, error) {
 	f := &batch.Facts{}
 	if line := strings.TrimSpace(out); line != "" && len(line) < 100 && strings.ContainsAny(line, "0123456789") {

@@ -1,25 +1,24 @@
-// Package sge is the dialect of the Grid Engine family (SGE 6.2, Son of Grid
-// Engine, Univa and Open Grid Scheduler) for package batch.
+// Package sge is the dialect of the Grid Engine family (SGE 6.2, Son of Grid Engine, Univa and Open Grid
+// Scheduler) for package batch.
 //
-// The one rule to know: Grid Engine has no nodes, only slots, and every site names
-// its own parallel environments and resources. A job of more than one core gets the
-// parallel environment whose allocation rule puts its slots on one host, a job of
-// several nodes one with a fixed number of slots for each host, memory the resource
-// that the site counts; all are found in what qconf says. Where a site has none the
-// error says which flag to give as native.
+// Grid Engine allocates slots, not nodes, and every site chooses its own names for parallel environments
+// and resources. The dialect finds them in the output of qconf. A job with more than one core gets a
+// parallel environment whose allocation rule puts all slots on one host. A multi-node job gets one with a
+// fixed number of slots per host. Memory is requested through the resource that the site uses for it. If
+// the site has nothing suitable, the error names the flag to set as native.
 //
-// qstat forgets a job when it ends, and qacct learns of it a little later: between
-// the two a job is unknown. One that was deleted while it waited leaves no trace.
-// Jobs are validated by the scheduler as they are submitted (-w e), because it takes
-// ones that no queue can ever run. Identifiers are 7, and 7.3 for tasks of arrays.
+// qstat drops a job when it ends, and qacct has its record a little later. In between, the job is unknown.
+// A job that is deleted while queued leaves no record. Jobs are submitted with -w e, which makes the
+// scheduler validate them, because it otherwise accepts jobs that no queue can ever run. Job IDs have the
+// form 7, or 7.3 for an array task.
 //
-// Flags in ~/.sge_qstat count before ours, so that the states of jobs are always named: who
-// wants to see only what runs would have lost all that waits, and who has it list queues all
-// jobs. Flags in ~/.sge_request count where we give none: a script that is held for a program (-b y) would not start.
+// qstat applies the flags in ~/.sge_qstat before the dialect's, so the dialect always names the job states
+// to list. Otherwise a user's default to show only running jobs would hide the queued jobs, and a default
+// to list queues would hide all jobs. The flags in ~/.sge_request apply unless the dialect overrides them,
+// as it does for -b y, with which a script is treated as a binary and does not start.
 //
-// A running job can be entered if it is in a parallel environment with control_slaves:
-// an execution daemon takes tasks for it (qrsh -inherit) from any submit host, given
-// the job's number, one at a time for each slot. The task's host then connects to
-// qrsh, at a port that the system chooses: where a firewall lets nodes reach only the
-// qmaster there is no way in, and none to a hub either.
+// A command can be run inside a running job if its parallel environment has control_slaves. An execution
+// daemon then accepts tasks for the job (qrsh -inherit) from any submit host, given the job's number, one
+// at a time for each slot. The task's host connects back to qrsh on a port that the system chooses. If a
+// firewall lets nodes reach only the qmaster, this fails, and the nodes cannot reach a hub either.
 package sge

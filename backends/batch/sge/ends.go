@@ -7,21 +7,21 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// An end is one record of how a job ended, or one of its tasks: what the job has
-// started on its other hosts by qrsh -inherit, or somebody in it who has entered it.
-// qacct does not say which it is. A task's record is there as soon as the task has
-// ended, a job's own a while after that.
+// An end is one qacct record of how a job or one of its tasks ended. A task here is a process started with
+// qrsh -inherit, either by the job on its other hosts or by someone who ran a command inside the job.
+// qacct does not distinguish the two kinds of record. A task's record appears as soon as the task ends,
+// and the job's own record some time later.
 type end struct {
 	gat.JobStatus
 	parallel        bool      // only jobs of a parallel environment have tasks
-	asked, from, to time.Time // where they are told in the form of this version
+	asked, from, to time.Time // submission, start and end times; zero if the format is unknown
 }
 
-// soon is how long after it was asked for a task starts.
+// soon is the longest expected delay between a task's submission and its start.
 const soon = 2 * time.Second
 
-// judge says how a job ended by the records of it and of its tasks. A success that may
-// be that of a task says nothing of the job.
+// judge derives a job's final status from the records of the job and its tasks. It ignores successful
+// records that may belong to a task, and returns false if no record remains.
 func judge(ends []end) (gat.JobStatus, bool) {
 	for _, e := range ends {
 		if len(ends) > 1 && e.parallel && e.outlasts(ends) {
@@ -45,8 +45,8 @@ func judge(ends []end) (gat.JobStatus, bool) {
 	}).JobStatus, true
 }
 
-// outlasts reports whether a record is of what was asked for first, and ran around all
-// the others: of the job itself.
+// outlasts reports whether e was submitted before all other records and its run time encloses theirs,
+// which identifies the record of the job itself.
 func (e end) outlasts(ends []end) bool {
 	others := 0
 	for _, o := range ends {

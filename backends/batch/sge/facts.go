@@ -11,11 +11,11 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// siteFacts is what is known of a site beyond what other systems have.
+// siteFacts holds the facts about a site that are specific to Grid Engine.
 type siteFacts struct {
 	environments []environment
 	resources    []resource
-	known        bool // false: make up names
+	known        bool // if false, placeholder names are used
 }
 
 // environment is a parallel environment.
@@ -31,8 +31,7 @@ type resource struct {
 	name, kind, relation, requestable, consumable string
 }
 
-// ownOf returns what is known, which may be nothing; without facts only a rendering
-// is wanted.
+// ownOf returns the siteFacts in f, which may be empty. f is nil if the job is only rendered.
 func ownOf(f *batch.Facts) siteFacts {
 	if f == nil {
 		return siteFacts{}
@@ -42,15 +41,15 @@ func ownOf(f *batch.Facts) siteFacts {
 	return o
 }
 
-// environment chooses what puts a job's slots where they are wanted, and how many
-// they are. A job of one core on one host needs none, unless it is to be entered.
+// environment returns a parallel environment that places a job's slots as requested, and the number of
+// slots. A single-core job on one host needs no environment, unless commands are to be run inside it.
 func (o siteFacts) environment(r gat.Resources) (name string, slots int, err error) {
 	multi := r.Shape == gat.Multi && r.Nodes > 1
 	cores, nodes := max(r.Cores, 1), max(r.Nodes, 1)
 	if cores == 1 && !multi && !r.Inside {
 		return "", 1, nil
 	}
-	if !o.known { // a rendering
+	if !o.known { // the job is only rendered
 		return "PE", cores * nodes, nil
 	}
 	for _, e := range o.environments {
@@ -79,7 +78,7 @@ func (o siteFacts) environment(r gat.Resources) (name string, slots int, err err
 		Hint: `name one yourself: native = ["-pe NAME SLOTS"] in the sites file`}
 }
 
-// memory returns the resource that the site counts memory by.
+// memory returns the resource through which the site manages memory.
 func (o siteFacts) memory() resource {
 	best := resource{name: "mem_free", consumable: "NO"}
 	rank := -1
@@ -95,7 +94,7 @@ func (o siteFacts) memory() resource {
 			i += 20
 		}
 		if r.name == "h_vmem" && r.consumable == "NO" && r.requestable != "FORCED" {
-			continue // only a limit of address space
+			continue // limits only the address space
 		}
 		if i > rank {
 			best, rank = r, i
@@ -129,7 +128,7 @@ func (o siteFacts) exclusive() (string, error) {
 
 var versionForm = lazyregexp.New(`^(?:[A-Za-z(]+ ?)*([0-9]+(?:\.[0-9]+)*[a-z0-9_.-]*)`)
 
-// facts reads what probe.sh prints.
+// facts parses the output of probe.sh.
 func facts(out string) (*batch.Facts, error) {
 	s := batch.Sections(out)
 	if other := s["other"]; len(other) > 0 {
@@ -199,8 +198,8 @@ func facts(out string) (*batch.Facts, error) {
 	return f, nil
 }
 
-// records reads what qconf prints of several things: lines of a name and a value,
-// each beginning with the line called first.
+// records parses qconf's description of several objects. Each line has a name and a value, and a line
+// named first starts a new object.
 func records(lines []string, first string) []map[string]string {
 	var all []map[string]string
 	for _, line := range lines {
@@ -215,7 +214,7 @@ func records(lines []string, first string) []map[string]string {
 	return all
 }
 
-// load reads a line of qstat -g c: NAME LOAD USED [RES] AVAIL TOTAL aoACDS cdsuE.
+// load parses a line of qstat -g c: NAME LOAD USED [RES] AVAIL TOTAL aoACDS cdsuE.
 func load(line string) (gat.QueueState, bool) {
 	p := strings.Fields(line)
 	if len(p) < 7 {

@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// jobInfo is what qstat -xml prints, in either of its schemas: they differ in name
-// space and in fields that do not matter here.
+// jobInfo is the output of qstat -xml in either of its schemas. They differ only in namespace and in
+// fields that are not used here.
 type jobInfo struct {
 	XMLName xml.Name
 	Active  []jobList `xml:"queue_info>job_list"`
@@ -26,13 +26,13 @@ type jobInfo struct {
 type jobList struct {
 	Number string `xml:"JB_job_number"`
 	Name   string `xml:"JB_name"`
-	State  string `xml:"state"` // the attribute of the same name is a translation
+	State  string `xml:"state"` // the element; the attribute of that name is a translation
 	Tasks  string `xml:"tasks"`
 }
 
 func states(out string) (*batch.Listing, error) {
 	if i := strings.Index(out, "<?xml"); i > 0 {
-		out = out[i:] // what a wrapper prints before
+		out = out[i:] // skip a wrapper's output
 	}
 	var info jobInfo
 	if err := xml.Unmarshal([]byte(xmlText(out)), &info); err != nil {
@@ -71,7 +71,7 @@ func states(out string) (*batch.Listing, error) {
 	return &l, nil
 }
 
-// xmlText drops what no XML may hold: names of jobs are whatever users gave.
+// xmlText removes characters that are illegal in XML. Job names can contain anything.
 func xmlText(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' && r != '\n' && r != '\t' || r == '\uFFFE' || r == '\uFFFF' {
@@ -81,7 +81,7 @@ func xmlText(s string) string {
 	}, strings.ToValidUTF8(s, "?"))
 }
 
-// addTasks reads 3-8:1 and 1,5,7-9:2.
+// addTasks adds the task ranges in a list such as 3-8:1 or 1,5,7-9:2 to l.
 func addTasks(l *batch.Listing, id, tasks, name string, st gat.JobStatus) error {
 	for part := range strings.SplitSeq(tasks, ",") {
 		span, step, _ := strings.Cut(strings.TrimSpace(part), ":")
@@ -106,7 +106,7 @@ func addTasks(l *batch.Listing, id, tasks, name string, st gat.JobStatus) error 
 
 var stateForm = lazyregexp.New(`^[a-zA-Z]{1,8}$`)
 
-// state reads the letters: d deletion, E error, h hold, r running, R restarted, s S T
+// state parses a job's state letters: d deletion, E error, h hold, r running, R restarted, s S T
 // suspended, t transferring, q queued, w waiting.
 func state(letters string) (gat.JobStatus, error) {
 	st := gat.JobStatus{Exit: -1}
@@ -131,10 +131,11 @@ func state(letters string) (gat.JobStatus, error) {
 	return st, nil
 }
 
-// lookUps bounds the jobs asked about at once: each makes qacct read its whole file.
+// lookUps is the maximum number of jobs in one lookup. For each job, qacct reads the whole accounting
+// file.
 const lookUps = 50
 
-// account looks for why jobs are in error, and for how they ended.
+// account returns shell code that prints why jobs are in an error state and how they ended.
 func account(ids []gat.JobID) string {
 	var b strings.Builder
 	seen := make(map[string]bool)
@@ -151,7 +152,7 @@ func account(ids []gat.JobID) string {
 
 var reasonLine = lazyregexp.New(`^error reason\s+([0-9]+):\s*(.*)$`)
 
-// accounts reads what account prints.
+// accounts parses the output of the code that account returns.
 func accounts(out string) (*batch.Listing, error) {
 	var l batch.Listing
 	job, array := "", false
@@ -202,7 +203,7 @@ func accounts(out string) (*batch.Listing, error) {
 	return &l, nil
 }
 
-// ended reads one record of qacct.
+// ended parses one qacct record.
 func ended(r map[string]string) (e end, ok bool) {
 	e.JobStatus, ok = howEnded(r)
 	e.parallel = r["granted_pe"] != "" && r["granted_pe"] != "NONE"

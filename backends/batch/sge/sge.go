@@ -11,9 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// Texts for sh: what a job learns of itself, how long it may run when nobody said
-// so, how a job of several nodes starts on each, what a site is asked, and how a running
-// job is entered.
+// Shell code that sets a job's variables, finds its time limit if none was requested, starts a multi-node
+// job on each node, probes the site, and runs a command inside a running job.
 var (
 	//go:embed env.sh
 	envText string
@@ -29,10 +28,10 @@ var (
 
 var idForm = lazyregexp.New(`^([1-9][0-9]{0,9})(?:\.([1-9][0-9]{0,8}))?$`)
 
-// maxTasks bounds an array; max_aj_tasks is 75000 by default.
+// maxTasks is the maximum size of an array. The default of max_aj_tasks is 75000.
 const maxTasks = 10_000
 
-// present tells Grid Engine from PBS, and from tools without a cluster.
+// present distinguishes Grid Engine from PBS, and from installed tools without a cluster.
 const present = `command -v qconf >/dev/null || exit 1
 limit=; command -v timeout >/dev/null && limit="timeout 5"
 case $($limit qconf -sss 2>&1) in *"unable to read qmaster name"*|*"environment variable SGE_ROOT"*) exit 1;; esac`
@@ -70,7 +69,8 @@ func Dialect() *batch.Dialect {
 	}
 }
 
-// jobName begins with a letter: digits are refused, dashes are flags.
+// jobName returns a name that starts with a letter and is not reserved. Grid Engine rejects a leading
+// digit and reads a leading dash as a flag.
 func jobName(name string) string {
 	if c := name[0] | 0x20; c < 'a' || c > 'z' {
 		return "j" + name
@@ -90,8 +90,8 @@ func submit(j *batch.Job) ([]string, error) {
 		return nil, err
 	}
 	argv := []string{"qsub", "-terse", "-b", "n", "-sync", "n", "-S", "/bin/sh", "-N", j.Name, "-o", "/dev/null", "-j", "y", "-wd", "/"}
-	// The check of -w e ignores what hosts report, and so refuses every request for memory that
-	// the site only measures.
+	// The check of -w e ignores the values that hosts report. It would therefore reject every memory
+	// request at a site where memory is measured but not consumable.
 	if !slices.Contains(native, "-w") && (r.Memory == 0 || site.memory().consumable != "NO") {
 		argv = append(argv, "-w", "e")
 	}
@@ -117,7 +117,7 @@ func submit(j *batch.Job) ([]string, error) {
 		}
 	}
 	if r.Warning > 0 {
-		argv = append(argv, "-notify") // by SIGUSR2 some time before a job is killed, whoever wants that
+		argv = append(argv, "-notify") // sends SIGUSR2 before the job is killed for any reason
 	}
 	if r.Memory > 0 {
 		memory := site.memory()
@@ -165,8 +165,8 @@ var (
 	submitted = lazyregexp.New(`Your job(?:-array)? ([1-9][0-9]{0,9})(?:\.([0-9]+)-([0-9]+):([0-9]+))? \(`)
 )
 
-// ids finds what -terse prints, or the sentence of versions and wrappers that drop
-// the flag.
+// ids extracts the job IDs from the output of qsub -terse, or from the sentence that is printed when a
+// version or a wrapper ignores that flag.
 func ids(out string, j *batch.Job) []gat.JobID {
 	var found []gat.JobID
 	for line := range strings.Lines(out) {
@@ -188,17 +188,17 @@ func ids(out string, j *batch.Job) []gat.JobID {
 	return found
 }
 
-// inside starts a task of the job on one of its nodes, as a job that is in a parallel
-// environment with control_slaves does by itself: the execution daemon there asks for
-// the job's number only. It takes as many at once as the job has slots on the node.
-// The node connects to this host, to any port; where that is barred there is no way in.
+// inside returns shell code that starts a task on one of the job's nodes, in the same way as a job in a
+// parallel environment with control_slaves starts its own tasks. The node's execution daemon requires only
+// the job's number. It accepts as many concurrent tasks as the job has slots on the node. The node
+// connects back to this host on an arbitrary port, so this fails if a firewall blocks that.
 func inside(id gat.JobID, node int) string {
 	m := idForm.FindStringSubmatch(string(id))
 	return fmt.Sprintf("gat_job=%s gat_task=%s gat_node=%d\n", m[1], m[2], node) + gat.ScratchScript + insideText
 }
 
-// cancel names tasks in ranges: one command for the jobs that are none, and one for
-// each range.
+// cancel returns a command line that runs one qdel for all plain jobs and one for each range of array
+// tasks.
 func cancel(ids []gat.JobID) []string {
 	argv := []string{"qdel"}
 	tasks := make(map[string][]int)
@@ -207,7 +207,7 @@ func cancel(ids []gat.JobID) []string {
 		m := idForm.FindStringSubmatch(string(id))
 		switch {
 		case m == nil:
-			argv = append(argv, string(id)) // a rendering
+			argv = append(argv, string(id)) // a placeholder from Render
 		case m[2] == "":
 			argv = append(argv, m[1])
 		default:

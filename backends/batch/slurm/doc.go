@@ -1,17 +1,17 @@
 // Package slurm is the dialect of Slurm (14 and newer) for package batch.
 //
-// The one rule to know: Slurm takes jobs that can never start. A wall time over
-// the partition's limit or more nodes than there are wait for ever on one site
-// and are refused on another, so both are checked against what the site says of
-// itself first, and a reason such as PartitionTimeLimit makes a job held.
+// Slurm accepts jobs that can never start. A job that exceeds the partition's time limit or number of
+// nodes waits forever at one site and is rejected at another. Both limits are therefore checked against
+// the site's description before submission, and a job with a reason such as PartitionTimeLimit is reported
+// as held.
 //
-// Jobs are asked for with squeue, once for all jobs of the user, finished ones
-// included as long as the controller remembers them (MinJobAge). Exit statuses
-// and forgotten jobs are looked up by sacct where accounting works and by scontrol
-// show job, whose answer counts only if it is of the job asked for. Identifiers
-// are 123, tasks of arrays 123_4, and those of another cluster 123;cluster. What
-// is newer than 2014 is used only where it is there: srun --overlap is looked for
-// by the job's script, --gpus-per-node takes the place of --gres by version.
+// One squeue command lists all of the user's jobs, including finished ones for as long as the controller
+// remembers them (MinJobAge). Exit statuses and forgotten jobs are looked up with sacct if accounting
+// works, and with scontrol show job, whose output is used only if it describes the requested job. Job IDs
+// have the form 123, 123_4 for an array task, and 123;cluster for a job on another cluster.
 //
-// Each job asks squeue once, when it starts, whether it is cancelled already.
+// Features newer than 2014 are used only where they exist. The job script checks for srun --overlap, and
+// Slurm's version decides between --gpus-per-node and --gres.
+//
+// When a job starts, it runs squeue once to check whether it has already been cancelled.
 package slurm

@@ -19,7 +19,7 @@ var (
 	assignment  = lazyregexp.New(`(?:^| )([A-Za-z]+)=(\S*)`)
 )
 
-// facts reads what probe.sh prints.
+// facts parses the output of probe.sh.
 func facts(out string) (*batch.Facts, error) {
 	s := batch.Sections(out)
 	if s["partitions"] == nil || s["accounts"] == nil {
@@ -72,7 +72,7 @@ func facts(out string) (*batch.Facts, error) {
 	return f, nil
 }
 
-// partition reads a line "name*|up|1:00:00|A/I/O/T|A/I/O/T", of nodes and of cores.
+// partition parses a line "name*|up|1:00:00|A/I/O/T|A/I/O/T". The last two fields count nodes and cores.
 func partition(f *batch.Facts, line string) error {
 	p := strings.Split(line, "|")
 	if len(p) != 5 {
@@ -95,7 +95,7 @@ func partition(f *batch.Facts, line string) error {
 	}
 	q.Nodes, q.FreeSlots, q.Slots = nodes[3], cores[1], cores[3]
 	if i := slices.IndexFunc(f.Info.Queues, func(o gat.QueueState) bool { return o.Name == name }); i >= 0 {
-		o := &f.Info.Queues[i] // one line for each kind of its nodes
+		o := &f.Info.Queues[i] // sinfo prints a line for each kind of node
 		o.Nodes, o.FreeSlots, o.Slots = o.Nodes+q.Nodes, o.FreeSlots+q.FreeSlots, o.Slots+q.Slots
 		return nil
 	}
@@ -103,7 +103,7 @@ func partition(f *batch.Facts, line string) error {
 	return nil
 }
 
-// size reads "name*|cores|MiB|resources" of one kind of nodes.
+// size parses the fields "name*|cores|MiB|resources" of one kind of node.
 func size(f *batch.Facts, p []string) {
 	if len(p) < 3 {
 		return
@@ -114,7 +114,7 @@ func size(f *batch.Facts, p []string) {
 		return
 	}
 	if mib <= 1 {
-		mib = 0 // what Slurm takes for a node that is described without
+		mib = 0 // 1 is Slurm's default if a node's memory is not configured
 	}
 	if i := slices.IndexFunc(f.Info.Queues, func(q gat.QueueState) bool { return q.Name == strings.TrimSuffix(p[0], "*") }); i >= 0 {
 		f.Info.Queues[i].NodeCores = max(f.Info.Queues[i].NodeCores, cores)
@@ -132,7 +132,7 @@ func size(f *batch.Facts, p []string) {
 	f.Largest[name] = batch.Node{GPUs: max(n.GPUs, gpus), Cores: max(n.Cores, cores), Memory: max(n.Memory, int64(mib)<<20)}
 }
 
-// permit finds the partitions that do not take this user's jobs.
+// permit marks the partitions that do not accept this user's jobs as unusable.
 func permit(f *batch.Facts, limits []string, groups []string) {
 	for _, line := range limits {
 		p := make(map[string]string)

@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Texts for sh that others at the host submit, follow and cancel jobs by.
+// Shell code with which other programs on the login host list and cancel jobs.
 var (
 	//go:embed growstatus.sh
 	growStatus string
@@ -30,7 +30,7 @@ var growing = &batch.Growing{
 	},
 }
 
-// namesCluster reports whether a flag names a cluster; then identifiers have its name.
+// namesCluster reports whether flag selects a cluster. Job IDs then include the cluster's name.
 func namesCluster(flag string) bool {
 	return strings.HasPrefix(flag, "-M") || strings.Contains(flag, "--cluster")
 }

@@ -13,7 +13,7 @@ import (
 //go:embed names.sh
 var namesText string
 
-// flagOf has the flag of sbatch for each kind of name that [gat.Resources] has no field for.
+// flagOf holds the sbatch flag for each kind of name that has no field in [gat.Resources].
 var flagOf = map[gat.NameKind]string{gat.QOSName: "--qos=", gat.ReservationName: "--reservation=", gat.LicenseName: "--licenses=",
 	gat.NodeName: "--nodelist=", gat.ExcludedName: "--exclude="}
 

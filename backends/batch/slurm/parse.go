@@ -12,9 +12,9 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// status lists the user's jobs, tasks of arrays each by itself, in fields that
-// every version has. Its heading proves that the list was made. Times are written as the host's
-// clock has them: what that shows now comes first.
+// status returns shell code that lists the user's jobs, one line per array task, with fields that every
+// Slurm version has. The heading proves that squeue produced a listing. squeue prints times in the host's
+// local time, so the code first prints the host's current time.
 func status(ids []gat.JobID) string {
 	clusters, _ := byCluster(ids)
 	if len(clusters) == 0 {
@@ -28,11 +28,11 @@ func status(ids []gat.JobID) string {
 	return b.String()
 }
 
-// states reads such a list.
+// states parses the output of the code that status returns.
 func states(out string) (*batch.Listing, error) {
 	var l batch.Listing
-	headed, cluster := 0, "" // how many fields there are
-	var offset time.Duration // from the host's clock, taken for UTC, to the real time
+	headed, cluster := 0, "" // headed is the number of fields in the heading
+	var offset time.Duration // converts the host's local time, parsed as UTC, to real time
 	for line := range strings.Lines(out) {
 		line = strings.TrimSpace(line)
 		if name, ok := strings.CutPrefix(line, "CLUSTER: "); ok {
@@ -44,7 +44,7 @@ func states(out string) (*batch.Listing, error) {
 		case line == "":
 		case line == "JOBID|STATE|REASON|NAME", line == "JOBID|STATE|REASON|START_TIME|NAME":
 			headed = strings.Count(line, "|") + 1
-		case headed == 0: // what a start file or a wrapper prints
+		case headed == 0: // before the heading: the time, or output of a startup file or wrapper
 			if now := strings.Fields(line); len(now) == 3 && now[0] == "NOW" {
 				if sec, err := strconv.ParseInt(now[1], 10, 64); err == nil {
 					offset = time.Unix(sec, 0).Sub(clock(now[2]))
@@ -73,7 +73,7 @@ func states(out string) (*batch.Listing, error) {
 
 var ranged = lazyregexp.New(`^([1-9][0-9]{0,9})_\[([0-9,:-]+)(%[0-9]+)?\]$`)
 
-// add adds a job, or the tasks that wait in one line: 6_[2-3,7%2].
+// add adds a job to l, or all queued tasks of an ID such as 6_[2-3,7%2].
 func add(l *batch.Listing, id, cluster, name string, st gat.JobStatus) error {
 	if idForm.MatchString(id) {
 		st.ID = gat.JobID(id + cluster)
@@ -83,7 +83,7 @@ func add(l *batch.Listing, id, cluster, name string, st gat.JobStatus) error {
 	m := ranged.FindStringSubmatch(id)
 	if m == nil {
 		if strings.ContainsAny(id, "+[") {
-			return nil // parts of heterogeneous jobs, and lists cut short: none of ours
+			return nil // heterogeneous jobs and truncated lists are never this package's jobs
 		}
 		return fmt.Errorf("squeue wrote the identifier %.80q", id)
 	}
@@ -111,7 +111,7 @@ func add(l *batch.Listing, id, cluster, name string, st gat.JobStatus) error {
 var (
 	never = lazyregexp.New(`^(JobHeld.*|PartitionNodeLimit|PartitionTimeLimit|PartitionConfig|.*account not (known|allowed|permitted).*|PartitionDown|PartitionInactive|BadConstraints|AccountNotAllowed|Invalid(Account|QOS)|QOSNotAllowed|(QOS|Assoc).*PerJob(Limit)?|DependencyNeverSatisfied|ReservationDeleted|JobHoldMaxRequeue|.*requeued?[ _]held.*)$`)
 
-	// why says in words what some of Slurm's do not.
+	// why explains some of Slurm's reason codes.
 	why = map[string]string{
 		"PartitionTimeLimit": "the wall time is over the partition's limit",
 		"PartitionNodeLimit": "there are not so many nodes in the partition",
@@ -120,13 +120,14 @@ var (
 	}
 )
 
-// clock reads a time as a host's clock shows it; zero when it is none, such as "N/A".
+// clock parses a host's local time as if it were UTC. It returns the zero time for other text, such as
+// "N/A".
 func clock(text string) time.Time {
 	at, _ := time.Parse("2006-01-02T15:04:05", text)
 	return at
 }
 
-// state reads a state as squeue, sacct and scontrol write it, with its reason.
+// state parses a state and its reason as squeue, sacct and scontrol print them.
 func state(text, reason string) gat.JobStatus {
 	word, _, _ := strings.Cut(text, " ") // CANCELLED by 1000
 	word = strings.TrimSuffix(word, "+")
@@ -169,11 +170,11 @@ func join(a, b string) string {
 	return a + ": " + b
 }
 
-// scontrolAtOnce is how many jobs are looked up one by one.
+// scontrolAtOnce is the maximum number of jobs per cluster that are looked up individually with scontrol.
 const scontrolAtOnce = 50
 
-// account looks jobs up in the accounting, and, where there is none, in the
-// controller's memory.
+// account returns shell code that looks jobs up in the accounting, and asks the controller about those
+// that it does not find there.
 func account(ids []gat.JobID) string {
 	var b strings.Builder
 	clusters, words := byCluster(ids)
@@ -192,7 +193,8 @@ var (
 	shown     = lazyregexp.New(`(?:^| )(JobId|ArrayJobId|ArrayTaskId|JobState|Reason|ExitCode)=(\S*)`)
 )
 
-// accounts reads what account prints. Nothing of it is taken for another job's.
+// accounts parses the output of the code that account returns. Each record is stored under the job ID that
+// it contains, so it is never attributed to another job.
 func accounts(out string) (*batch.Listing, error) {
 	var l batch.Listing
 	cluster := ""
@@ -228,8 +230,8 @@ func accounts(out string) (*batch.Listing, error) {
 	return &l, nil
 }
 
-// ended adds the exit status of a job that ended. One that was ended by the system
-// has none.
+// ended adds the exit status to the status of a failed job. A job that Slurm itself ended has no exit
+// status.
 func ended(st gat.JobStatus, code, signal string) gat.JobStatus {
 	c, ok := batch.Number(code)
 	s, ok2 := batch.Number(signal)

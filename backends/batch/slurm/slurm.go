@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// Texts for sh: what a job learns of itself, how long it may run when nobody said
-// so, how a job of several nodes starts on each, and what a site is asked.
+// Shell code that sets a job's variables, finds its time limit if none was requested, checks whether it
+// was cancelled, starts a multi-node job on each node, and probes the site.
 var (
 	//go:embed env.sh
 	envText string
@@ -29,10 +29,11 @@ var (
 // Slurm's own defaults.
 const (
 	maxScript = 4 << 20 // max_script_size, in bytes
-	maxTasks  = 1000    // MaxArraySize less one
+	maxTasks  = 1000    // MaxArraySize minus one
 )
 
-// present tells tools that no cluster has configured from a controller that is away.
+// present fails if Slurm's tools are installed but no cluster is configured. It succeeds if the controller
+// is only unreachable.
 const present = `limit=; command -v timeout >/dev/null && limit="timeout 5"
 case $($limit sinfo -h -o %P 2>&1) in *"configuration source"*|*"fetch config"*|*"status file"*) exit 1;; esac`
 
@@ -107,9 +108,9 @@ func submit(j *batch.Job) ([]string, error) {
 		argv = append(argv, "--exclusive")
 	}
 	if s := batch.Seconds(r.Warning); s > 0 {
-		to := "B:" // the batch script, which hands it on
+		to := "B:" // signal the batch script, which forwards it
 		if r.Shape == gat.Multi {
-			to = "" // the steps
+			to = "" // signal the job steps
 		}
 		argv = append(argv, fmt.Sprintf("--signal=%sUSR1@%d", to, min(s, 65535)))
 	}
@@ -137,8 +138,8 @@ var (
 	submitted = lazyregexp.New(`Submitted batch job ([1-9][0-9]{0,9})(?: on cluster ([A-Za-z0-9][A-Za-z0-9_.-]{0,62}))?`)
 )
 
-// ids finds what --parsable prints, or the sentence of wrappers that drop the flag,
-// among whatever else is printed.
+// ids extracts the job IDs from the output of sbatch --parsable, or from the sentence that is printed when
+// a wrapper drops that flag. It ignores other lines.
 func ids(out string, j *batch.Job) []gat.JobID {
 	var found []gat.JobID
 	add := func(job, cluster string) {
@@ -164,11 +165,11 @@ func ids(out string, j *batch.Job) []gat.JobID {
 	return found
 }
 
-// env sets what the job learns. Where the submission names a cluster its
-// identifiers have the cluster's name.
+// env returns shell code that sets the job's variables. If the submission selects a cluster, GAT_JOB
+// includes the cluster's name.
 func env(j *batch.Job) string {
 	text := envText
-	if j.Count > 1 { // a job that is none may have inherited such variables
+	if j.Count > 1 { // a job outside an array may have inherited these variables
 		text += "GAT_JOB=${SLURM_ARRAY_JOB_ID}_$SLURM_ARRAY_TASK_ID\n"
 	}
 	text += cancelledText
@@ -181,7 +182,8 @@ func env(j *batch.Job) string {
 	return text
 }
 
-// byCluster groups identifiers, as words for commands, by their clusters.
+// byCluster groups ids by cluster. It returns the sorted cluster names, and each cluster's IDs without the
+// cluster suffix.
 func byCluster(ids []gat.JobID) (clusters []string, words map[string][]string) {
 	words = make(map[string][]string)
 	for _, id := range ids {
@@ -198,7 +200,7 @@ func byCluster(ids []gat.JobID) (clusters []string, words map[string][]string) {
 	return clusters, words
 }
 
-// on is the flag that names a cluster.
+// on returns the flag that selects a cluster, or "" for the default cluster.
 func on(cluster string) string {
 	if cluster == "" {
 		return ""
@@ -211,7 +213,7 @@ func cancel(ids []gat.JobID) []string {
 	if len(clusters) == 1 && clusters[0] == "" {
 		return append([]string{"scancel"}, words[""]...)
 	}
-	if len(clusters) == 0 { // a rendering
+	if len(clusters) == 0 { // a placeholder from Render
 		return []string{"scancel", "ID"}
 	}
 	var b strings.Builder
@@ -223,8 +225,8 @@ func cancel(ids []gat.JobID) []string {
 	return []string{"/bin/sh", "-c", b.String()}
 }
 
-// inside starts a step on one of the job's nodes. Tasks of arrays have a number of
-// their own, which srun needs. The output is not to wait for ends of lines.
+// inside returns shell code that starts a step on one of the job's nodes. An array task has its own job
+// number, which srun needs. The output is not line buffered.
 func inside(id gat.JobID, node int) string {
 	m := idForm.FindStringSubmatch(string(id))
 	return fmt.Sprintf(`gat_j=$(squeue -h -r%[2]s -j '%[1]s' -t running -o %%A </dev/null | head -n 1)

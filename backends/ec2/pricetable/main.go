@@ -31,7 +31,8 @@ func main() {
 	}
 }
 
-// convert returns the rows of the usual types. Of the prices in a region's zones the highest counts.
+// convert returns the table rows for the types that are not special. If a region's zones have different
+// prices, it uses the highest.
 func convert(catalog io.Reader) (rows string, err error) {
 	records, err := csv.NewReader(catalog).ReadAll()
 	if err != nil {

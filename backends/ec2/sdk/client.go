@@ -1,16 +1,16 @@
 //go:build ec2
 
-// Package sdk is an [iaas.Cloud] on Amazon's client library.
+// Package sdk implements [iaas.Cloud] with Amazon's client library.
 //
-// Instances come from fleets of type request, since only these live on at the provider and end
-// their instances when they expire. RunInstances has no such clock. It is used only at endpoints
-// without fleets, never because the quota of fleets is reached.
+// Instances are started through fleets of type request, because only these persist at the provider and
+// terminate their instances when they expire. RunInstances has no expiry. It is used only at endpoints
+// without fleets, and never as a fallback when the quota of fleets is reached.
 //
-// Quotas are not read beforehand: that takes a further service and right, and others in the
-// account use them too. The first refusal is told, and is final for that market.
+// Quotas are not read in advance, because that needs another service and permission, and other users of
+// the account consume them too. The first refusal is reported, and is final for that market.
 //
-// The library repeats calls that were throttled, but not those that start instances: their
-// caller must know whether an earlier try may have succeeded.
+// The library retries throttled calls, except for calls that start instances. Their caller must know
+// whether an earlier try may have succeeded.
 package sdk
 
 import (
@@ -37,16 +37,16 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
 
-// maxPages bounds the calls for one listing.
+// maxPages is the maximum number of calls for one listing.
 const maxPages = 100
 
-// Client is one account in one region.
+// A Client accesses one account in one region.
 type Client struct {
 	at  ec2.Address
 	cfg aws.Config
 	api *api.Client
 
-	id atomic.Pointer[string] // of the account, once it is known
+	id atomic.Pointer[string] // the account's ID; nil until it is known
 }
 
 // Open finds the user's credentials as Amazon's own tools do.
@@ -74,8 +74,9 @@ func Open(ctx context.Context, u *url.URL) (*Client, error) {
 	return c, nil
 }
 
-// account returns whose the credentials are. Amazon tells that without any right. Other
-// endpoints have no such service, but each of their accounts owns a default security group.
+// account returns the ID of the account that owns the credentials. At Amazon this query needs no
+// permission. Other endpoints have no such service, so the ID is taken from the owner of the default
+// security group, which every account has.
 func (c *Client) account(ctx context.Context) (id string, err error) {
 	if known := c.id.Load(); known != nil {
 		return *known, nil
@@ -92,14 +93,14 @@ func (c *Client) account(ctx context.Context) (id string, err error) {
 			return "", err
 		}
 		for _, g := range out.SecurityGroups {
-			id = max(id, aws.ToString(g.OwnerId)) // the same in any order
+			id = max(id, aws.ToString(g.OwnerId)) // independent of the order of the groups
 		}
 	}
 	c.id.Store(&id)
 	return id, nil
 }
 
-// once makes a call that is not repeated.
+// once is an option that disables retries for a call.
 func once(o *api.Options) { o.Retryer, o.RetryMaxAttempts = aws.NopRetryer{}, 0 }
 
 // has reports whether the provider's code for an error contains one of the words.
@@ -120,13 +121,13 @@ func (c *Client) lacks(err error) bool {
 	return c.at.Endpoint != "" && has(err, "InvalidAction", "Unsupported", "NotImplemented", "InvalidRequest")
 }
 
-// rejected reports whether the provider has surely done nothing.
+// rejected reports whether the failed call certainly had no effect at the provider.
 func rejected(err error) bool {
 	var r interface{ HTTPStatusCode() int }
 	return errors.As(err, &r) && r.HTTPStatusCode()/100 == 4 && !has(err, "Idempotent") || throttled(err) || has(err, "Insufficient")
 }
 
-// classify says what went wrong with a call, and what helps.
+// classify converts the error of an API call to a [gat.Error] with a class and, if possible, a hint.
 func (c *Client) classify(err error) error {
 	op, ok := errors.AsType[*smithy.OperationError](err)
 	if !ok {
@@ -153,7 +154,7 @@ func (c *Client) classify(err error) error {
 	return e
 }
 
-// refusal returns the reason for an error after which no instance comes.
+// refusal converts the error of a call that started no instance to an [iaas.Refusal].
 func (c *Client) refusal(err error) iaas.Refusal {
 	e, ok := errors.AsType[*gat.Error](c.classify(err))
 	if !ok {
@@ -161,7 +162,7 @@ func (c *Client) refusal(err error) iaas.Refusal {
 	}
 	r := refusalOf(e.Err.Error())
 	switch {
-	case throttled(err), has(err, "LaunchTemplate", "InvalidGroup") && e.Class == gat.NotFound: // they are too new
+	case throttled(err), has(err, "LaunchTemplate", "InvalidGroup") && e.Class == gat.NotFound: // just created, and not yet visible
 		r = iaas.Refusal{Cause: iaas.Busy, Text: e.Err.Error()}
 	case r.Cause == iaas.Final && e.Class == gat.Transient:
 		r.Cause = iaas.Busy
@@ -171,7 +172,7 @@ func (c *Client) refusal(err error) iaas.Refusal {
 	return r
 }
 
-// refusalOf reads the provider's words, of an error or of a fleet's history.
+// refusalOf classifies a provider's message from an error or from a fleet's history.
 func refusalOf(text string) iaas.Refusal {
 	switch {
 	case contains(text, "LimitExceeded", "CountExceeded", "vCPU limit"):
@@ -182,7 +183,7 @@ func refusalOf(text string) iaas.Refusal {
 	return iaas.Refusal{Cause: iaas.Final, Text: text}
 }
 
-// A paginator is what the library has for each call with a long answer.
+// A paginator is the library's iterator over a paged response.
 type paginator[Page, Options any] interface {
 	HasMorePages() bool
 	NextPage(context.Context, ...func(*Options)) (*Page, error)

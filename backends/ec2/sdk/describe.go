@@ -51,7 +51,7 @@ func (c *Client) fleets(ctx context.Context, _ iaas.Query, cat *iaas.Catalogue) 
 	return err
 }
 
-// subnets chooses one subnet in each zone, and refuses those where the region's prices do not hold.
+// subnets chooses one subnet in each zone. It rejects subnets where the region's prices do not apply.
 func (c *Client) subnets(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) error {
 	in := &api.DescribeSubnetsInput{SubnetIds: q.Subnets}
 	if len(q.Subnets) == 0 {
@@ -84,7 +84,7 @@ func (c *Client) subnets(ctx context.Context, q iaas.Query, cat *iaas.Catalogue)
 	return err
 }
 
-// images finds the user's image, or Debian's newest for each processor.
+// images finds the user's image, or the newest Debian image for each architecture.
 func (c *Client) images(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) error {
 	in := &api.DescribeImagesInput{ImageIds: []string{q.Image}}
 	if q.Image == "" {
@@ -125,7 +125,7 @@ func (c *Client) images(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 func (c *Client) types(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) error {
 	known, fresh := c.at.Prices()
 	if !fresh && !q.Priced && c.at.Endpoint == "" {
-		if list, err := c.Prices(ctx); err == nil { // else the table serves, and the run says so
+		if list, err := c.Prices(ctx); err == nil { // on failure the built-in table is used, and cat.Source reports that
 			known.Types, known.Source = list, ec2.ListSource+time.Now().Format(time.DateOnly)
 			c.at.Keep(list) //nolint:errcheck // then the next run asks again
 		}
@@ -165,8 +165,8 @@ func (c *Client) types(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) e
 	return nil
 }
 
-// Prices asks for Amazon's list of the region: Linux on demand, by name. Of two prices for
-// one type the higher counts.
+// Prices downloads Amazon's on-demand Linux prices for the region, sorted by type name. If a type has two
+// prices, it returns the higher.
 func (c *Client) Prices(ctx context.Context) (list []iaas.Type, err error) {
 	ctx, cancel := context.WithTimeout(ctx, pricesTimeout)
 	defer cancel()
@@ -189,8 +189,9 @@ func (c *Client) Prices(ctx context.Context) (list []iaas.Type, err error) {
 	return ec2.Dearest(list), err
 }
 
-// rights tries with DryRun what a run does. Only a denial counts: the things that the calls name
-// do not exist. Other endpoints are not tried, since some ignore DryRun.
+// rights checks the account's permissions by making a run's calls with DryRun. It ignores all errors but
+// denials, because the resources that the calls name do not exist. It does not check other endpoints,
+// since some ignore DryRun.
 func (c *Client) rights(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) error {
 	at := slices.IndexFunc(cat.Types, func(t iaas.Type) bool { return cat.Images[t.Arch].ID != "" })
 	if !q.Rights || c.at.Endpoint != "" || at < 0 {

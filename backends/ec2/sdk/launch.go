@@ -52,7 +52,7 @@ func (c *Client) Launch(ctx context.Context, o iaas.Order) (a iaas.Answer, err e
 
 var burstable = regexp.MustCompile(`^t[2-9]`)
 
-// credits keeps burstable types from buying processor time beyond their price.
+// credits prevents burstable instance types from buying CPU credits on top of their hourly price.
 func credits(o iaas.Order) *types.CreditSpecificationRequest {
 	if slices.ContainsFunc(o.Types, burstable.MatchString) {
 		return &types.CreditSpecificationRequest{CpuCredits: aws.String("standard")}
@@ -60,7 +60,8 @@ func credits(o iaas.Order) *types.CreditSpecificationRequest {
 	return nil
 }
 
-// What a gp3 disk does without a surcharge. An image may ask for more.
+// The performance of a gp3 disk without a surcharge. It is set explicitly because an image may request
+// more.
 const (
 	freeIOPS       = 3000
 	freeThroughput = 125
@@ -93,8 +94,8 @@ func templateInput(o iaas.Order) *api.CreateLaunchTemplateInput {
 	return &api.CreateLaunchTemplateInput{LaunchTemplateName: &name, ClientToken: &name, LaunchTemplateData: data, TagSpecifications: tagged(o.Tags, types.ResourceTypeLaunchTemplate)}
 }
 
-// fleetInput makes no bid: the price on demand is then the ceiling for spot, and a lower one
-// would only bring more interruptions.
+// fleetInput returns the request for o's fleet. It sets no maximum spot price, so the on-demand price is
+// the ceiling. A lower maximum would only cause more interruptions.
 func fleetInput(o iaas.Order) *api.CreateFleetInput {
 	name := o.Name()
 	config := types.FleetLaunchTemplateConfigRequest{LaunchTemplateSpecification: &types.FleetLaunchTemplateSpecificationRequest{LaunchTemplateName: &name, Version: aws.String("1")}}
@@ -115,7 +116,7 @@ func fleetInput(o iaas.Order) *api.CreateFleetInput {
 	return in
 }
 
-// runInput is for endpoints without fleets. Each order tries the next zone.
+// runInput returns the request for endpoints without fleets. Each order tries the next zone.
 func runInput(o iaas.Order) *api.RunInstancesInput {
 	yes := aws.Bool(true)
 	in := &api.RunInstancesInput{
@@ -140,7 +141,7 @@ func runInput(o iaas.Order) *api.RunInstancesInput {
 	return in
 }
 
-// Explain implements [iaas.Cloud]. A fleet tells its errors only in its history.
+// Explain implements [iaas.Cloud]. A fleet reports its errors only in its history.
 func (c *Client) Explain(ctx context.Context, fleet string) (iaas.Refusal, error) {
 	out, err := c.api.DescribeFleetHistory(ctx, &api.DescribeFleetHistoryInput{FleetId: &fleet, StartTime: aws.Time(time.Now().Add(-24 * time.Hour))})
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
 
-// The names of our tags.
+// The keys of the tags on a run's resources.
 const (
 	tagRun     = "zorilla-run"
 	tagSite    = "zorilla-site"
@@ -61,14 +61,14 @@ func thingOf(kind iaas.Kind, id *string, state string, tags []types.Tag) iaas.Th
 	return t
 }
 
-// List implements [iaas.Cloud]. Public addresses are not listed: they are not reserved, and go
-// with their instances.
+// List implements [iaas.Cloud]. Public addresses are not listed, because they are not reserved and are
+// released with their instances.
 func (c *Client) List(ctx context.Context, f iaas.Filter) (l iaas.Listing, err error) {
 	ours := []types.Filter{filter("tag-key", tagRun)}
 	if f.Run != "" {
 		ours = []types.Filter{filter("tag:"+tagRun, f.Run)}
 	}
-	add := func(t iaas.Thing) { // what is listed may be removed, so the provider's filter is not relied on
+	add := func(t iaas.Thing) { // listed resources may be deleted, so recheck the provider's filter
 		if t.Run != "" && (f.Run == "" || t.Run == f.Run && t.Site == f.Site) {
 			l.Things = append(l.Things, t)
 		}
@@ -123,7 +123,7 @@ func (c *Client) Remove(ctx context.Context, things []iaas.Thing) error {
 		for _, t := range things {
 			in.InstanceIds = append(in.InstanceIds, t.ID)
 		}
-		// One instance that is unknown, or protected, spoils the call for all.
+		// A single unknown or protected instance fails the whole call.
 		if _, err := c.api.TerminateInstances(ctx, in); !has(err, "NotFound", "NotPermitted") {
 			return c.classify(err)
 		}

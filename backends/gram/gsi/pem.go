@@ -12,7 +12,7 @@ import (
 	"github.com/youmark/pkcs8"
 )
 
-// passphraseTries is how often the user may type a passphrase.
+// passphraseTries is how many attempts the user has to type a passphrase.
 const passphraseTries = 3
 
 func readChain(path string) ([]*x509.Certificate, error) {
@@ -41,7 +41,7 @@ func parseChain(path string, data []byte) (chain []*x509.Certificate, err error)
 	return chain, nil
 }
 
-// readPrivate reads a file with a key, which must be the user's alone.
+// readPrivate reads a key file, which must be accessible only to the user.
 func readPrivate(path string) (data []byte, err error) {
 	info, err := os.Stat(path)
 	if err == nil {

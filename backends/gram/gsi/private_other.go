@@ -4,5 +4,5 @@ package gsi
 
 import "io/fs"
 
-// checkPrivate accepts every file: its mode does not tell who can read it here.
+// checkPrivate accepts every file, because on these systems the mode does not show who can read it.
 func checkPrivate(string, fs.FileInfo) error { return nil }

@@ -1,12 +1,11 @@
-// Package gsi is the Grid Security Infrastructure: a user's certificate, the proxy
-// certificates that act for it (RFC 3820), and the authorities that a grid trusts.
+// Package gsi implements the Grid Security Infrastructure: a user's certificate, the proxy certificates
+// that act for it (RFC 3820), and the authorities that a grid trusts.
 //
 //	authority > user's certificate > full proxy > limited proxy
 //	            key in a file        key here      key at the site
 //
-// The one rule: no private key is written or sent anywhere. A site makes a key of its own,
-// and [Credential.Delegate] signs a limited proxy for it. Gatekeepers start no jobs for
-// limited proxies.
+// No private key is ever written or sent anywhere. A site generates its own key, and [Credential.Delegate]
+// signs a limited proxy for it. Gatekeepers start no jobs for limited proxies.
 //
 // The package opens no connections.
 package gsi
@@ -27,7 +26,7 @@ import (
 	"time"
 )
 
-// Times of the proxies that we make.
+// The validity period of the proxies that this package creates.
 const (
 	Lifetime = 12 * time.Hour
 	Backdate = 5 * time.Minute // clocks may differ by this much
@@ -40,8 +39,8 @@ var (
 	oidLimited    = asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 3536, 1, 1, 1, 9}
 )
 
-// A Credential is a key with its chain: any proxies, the newest first, then the user's
-// certificate. It does not change.
+// A Credential is a key with its chain: any proxies, the newest first, then the user's certificate. It is
+// immutable.
 type Credential struct {
 	Chain []*x509.Certificate
 	Key   crypto.Signer
@@ -56,7 +55,7 @@ func (c *Credential) TLS() *tls.Certificate {
 	return t
 }
 
-// Expires returns when the first certificate of the chain expires.
+// Expires returns the earliest expiry of any certificate in the chain.
 func (c *Credential) Expires() time.Time {
 	return slices.MinFunc(c.Chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
 }
@@ -93,7 +92,7 @@ func (c *Credential) Delegate(request []byte, now time.Time) (*x509.Certificate,
 
 // proxyInfo is the extension ProxyCertInfo.
 type proxyInfo struct {
-	MaxBelow int `asn1:"optional,default:-1"` // proxies below this one
+	MaxBelow int `asn1:"optional,default:-1"` // maximum number of proxies below this one
 	Policy   struct {
 		Language asn1.ObjectIdentifier
 	}
@@ -115,7 +114,7 @@ func (c *Credential) sign(key crypto.PublicKey, language asn1.ObjectIdentifier, 
 	if err != nil {
 		return nil, err
 	}
-	// The issuer's name stays the same byte for byte. These values always encode.
+	// The issuer's name must be copied byte for byte. Marshal cannot fail for these values.
 	name, _ := asn1.Marshal(pkix.RelativeDistinguishedNameSET{{Type: oidCommonName, Value: serial.String()}})
 	subject, _ := asn1.Marshal(append(nameParts(c.Chain[0]), asn1.RawValue{FullBytes: name}))
 	info := proxyInfo{MaxBelow: -1}
@@ -168,7 +167,8 @@ func stripProxies(chain []*x509.Certificate, now time.Time) ([]*x509.Certificate
 	return nil, errors.New("the chain lacks the certificate of its owner")
 }
 
-// checkTime returns the rest of a sentence about a certificate that is not valid now.
+// checkTime returns an error if c is not valid at now. The error's text completes a sentence that starts
+// with the certificate's name.
 func checkTime(c *x509.Certificate, now time.Time) error {
 	const layout = "2006-01-02 15:04 MST"
 	switch {

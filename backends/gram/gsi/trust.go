@@ -65,7 +65,8 @@ func (t *Trust) Owner(chain []*x509.Certificate, now time.Time) (*x509.Certifica
 	if err := checkTime(owner, now); err != nil {
 		return nil, denied(fmt.Errorf("the certificate %q %w", Subject(owner), err), "")
 	}
-	// Authorities that the peer sends along do not count: they have no signing policy here.
+	// Intermediate authorities sent by the peer are ignored, because there is no local signing policy for
+	// them.
 	paths, err := owner.Verify(x509.VerifyOptions{Roots: t.roots, Intermediates: t.others, CurrentTime: now,
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	if err != nil {
@@ -137,12 +138,13 @@ func (t *Trust) checkPolicy(ca, c *x509.Certificate) error {
 	return fmt.Errorf("%s does not let %q sign for %q", path, Subject(ca), Subject(c))
 }
 
-// normal removes differences between spellings of one name.
+// normal returns the canonical spelling of a distinguished name.
 func normal(name string) string {
 	return strings.NewReplacer("/emailaddress=", "/email=", "/e=", "/email=", "/userid=", "/uid=").Replace(strings.ToLower(name))
 }
 
-// checkRevoked looks for a certificate in its authority's revocation list, however old that is.
+// checkRevoked returns an error if c is in its authority's revocation list. The list is used even if it is
+// out of date.
 func (t *Trust) checkRevoked(ca, c *x509.Certificate) error {
 	path := t.files[string(ca.Raw)] + ".r0"
 	data, err := os.ReadFile(path)
@@ -170,7 +172,7 @@ var attributeNames = map[string]string{
 	"0.9.2342.19200300.100.1.1": "UID", "0.9.2342.19200300.100.1.25": "DC", "1.2.840.113549.1.9.1": "emailAddress",
 }
 
-// Subject returns a certificate's name as a grid-mapfile has it: "/O=Grid/CN=Alice".
+// Subject returns a certificate's name in the form of a grid-mapfile: "/O=Grid/CN=Alice".
 func Subject(c *x509.Certificate) string {
 	var b strings.Builder
 	for _, a := range c.Subject.Names {

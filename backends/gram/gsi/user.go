@@ -13,19 +13,19 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Paths says where a user's files are.
+// Paths holds the locations of a user's credential files.
 type Paths struct {
 	Proxy       string // if set, Cert and Key are not used
 	Cert, Key   string
 	Authorities string // the CA directory
 }
 
-// Locate finds a user's files where the Globus tools do. An empty home means the user's own;
-// only then a valid proxy of grid-proxy-init in /tmp counts.
+// Locate finds a user's files in the same places as the Globus tools. An empty home means the user's own
+// home directory. Only in that case is a valid proxy that grid-proxy-init wrote to /tmp used.
 func Locate(getenv func(string) string, home string, now time.Time) Paths {
 	p := Paths{getenv("X509_USER_PROXY"), getenv("X509_USER_CERT"), getenv("X509_USER_KEY"), getenv("X509_CERT_DIR")}
 	if home == "" {
-		home, _ = os.UserHomeDir() // without one the files are missing, and the error names them
+		home, _ = os.UserHomeDir() // on failure, a later error names the missing files
 		usual := fmt.Sprintf("/tmp/x509up_u%d", os.Getuid())
 		if c, err := readProxy(usual, now); err == nil && p.Proxy+p.Cert == "" && c.Expires().Sub(now) > time.Hour {
 			p.Proxy = usual
@@ -43,17 +43,17 @@ func Locate(getenv func(string) string, home string, now time.Time) Paths {
 	return p
 }
 
-// A User gives full proxies to log in with. It is safe for concurrent use.
+// A User provides full proxies to log in with. It is safe for concurrent use.
 type User struct {
 	paths Paths
 	own   *Credential     // nil if the user has a proxy file
-	key   *rsa.PrivateKey // of the proxies that we make
+	key   *rsa.PrivateKey // key of the proxies that this User creates
 }
 
 // A Prompt asks the user for a passphrase.
 type Prompt func(question string) (string, error)
 
-// Load reads a user's credential. Ask is nil if nobody can be asked.
+// Load reads a user's credential. A nil ask means that the user cannot be prompted for a passphrase.
 func Load(p Paths, ask Prompt, now time.Time) (*User, error) {
 	if p.Proxy != "" {
 		return &User{paths: p}, nil
@@ -89,8 +89,8 @@ func (u *User) checkTime(now time.Time) error {
 	return nil
 }
 
-// Proxy returns a full proxy that is valid now. It makes a new one, or reads the user's proxy
-// file again: the user may have renewed that.
+// Proxy returns a full proxy that is valid at now. It creates a new one, or rereads the user's proxy file,
+// which the user may have renewed.
 func (u *User) Proxy(now time.Time) (*Credential, error) {
 	if u.own == nil {
 		return readProxy(u.paths.Proxy, now)
@@ -98,8 +98,8 @@ func (u *User) Proxy(now time.Time) (*Credential, error) {
 	return u.Backdated(now, Backdate)
 }
 
-// Backdated returns a full proxy that has been valid for some time already. That takes the
-// user's own key.
+// Backdated returns a full proxy whose validity starts the given duration before now. It needs the user's
+// own key, and fails if the user has only a proxy file.
 func (u *User) Backdated(now time.Time, by time.Duration) (*Credential, error) {
 	if u.own == nil {
 		return nil, errors.New("a proxy file cannot be backdated")

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// alone gives a command a session of its own, so that it has no terminal to ask on
-// and ends with all it started.
+// alone gives cmd its own session, so that it has no terminal to prompt on and cancelling it kills its
+// whole process group.
 func alone(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// errTooOld says that ssh does not know -G: it is older than OpenSSH 6.8, or another's.
+// errTooOld is the error for an ssh without -G, which is older than OpenSSH 6.8 or is not OpenSSH.
 var errTooOld = errors.New("this ssh does not tell its configuration")
 
-// ignorant reports whether ssh complains of an option it does not know.
+// ignorant reports whether complaint is ssh's error for an unknown option.
 func ignorant(complaint string) bool {
 	complaint = strings.ToLower(complaint)
 	for _, s := range []string{"option -- g", "option -- 'g'", "unknown argument", "unknown option", "usage:"} {
@@ -26,7 +26,7 @@ func ignorant(complaint string) bool {
 	return false
 }
 
-// ask has ssh resolve the query.
+// ask resolves the query with ssh -G.
 func (q query) ask(ctx context.Context, program string, limit time.Duration) (Host, error) {
 	args := []string{"-G", "-T"}
 	if !q.own {
@@ -53,7 +53,7 @@ func (q query) ask(ctx context.Context, program string, limit time.Duration) (Ho
 	cmd.Stdout, cmd.Stderr = &out, &complaint
 	err := cmd.Run()
 	if errors.Is(err, exec.ErrWaitDelay) && limited.Err() == nil {
-		err = nil // ssh has ended well; what a Match exec left behind holds its output
+		err = nil // ssh succeeded; a process left by Match exec holds its output open
 	}
 	doing := "resolve the ssh configuration of " + q.host
 	said := oneLine(string(complaint.text))
@@ -101,8 +101,8 @@ func parse(text []byte) values {
 	return v
 }
 
-// rehome moves files to another home: ssh has expanded ~ in some of them already,
-// by the user's account.
+// rehome changes paths below the home directory from to lie below to. ssh has already expanded ~ in some
+// paths, using the account's home directory.
 func (v values) rehome(from, to string) {
 	below := func(p, dir string) (string, bool) {
 		return strings.CutPrefix(p, strings.TrimSuffix(dir, string(filepath.Separator))+string(filepath.Separator))
@@ -123,7 +123,7 @@ func (v values) rehome(from, to string) {
 	}
 }
 
-// oneLine makes what ssh complains of one line that is fit to print.
+// oneLine joins ssh's error output into one printable line.
 func oneLine(s string) string {
 	var lines []string
 	for line := range strings.Lines(s) {

@@ -1,20 +1,17 @@
-// Package sshconfig says how the user's own ssh would reach a host: it resolves
-// ~/.ssh/config and the machine's configuration for one host name, so that a name
-// that works after `ssh` works here too.
+// Package sshconfig determines how the user's own ssh would reach a host. It resolves ~/.ssh/config and
+// the machine's configuration for one host name, so that a name that works after `ssh` works here too.
 //
-// The one rule to know: the installed ssh does the resolving wherever there is one,
-// by `ssh -G` (ssh(1)), for only it knows every version's Match, Include, canonical
-// names and defaults. Where there is none, or one from before 2015, a library
-// reads the files; it understands Host, Include and simple Match lines, and a file
-// it does not understand is refused with its name rather than half obeyed.
+// If ssh is installed, it does the resolving, through `ssh -G` (ssh(1)). Only ssh itself knows its
+// version's Match, Include, canonical names and defaults. If there is no ssh, or only one from before
+// 2015, a library reads the files. The library understands Host, Include and simple Match lines. A file
+// that it does not understand gives an error with the file's name, and is never partly applied.
 //
-// A [Host] has no tokens left in it: %h, ~ and ${VAR} are expanded as
-// ssh_config(5) says under TOKENS, save those ssh expands later still.
+// A [Host] contains no tokens: %h, ~ and ${VAR} are expanded as described under TOKENS in ssh_config(5),
+// except for those that ssh expands at a later stage.
 //
-// Everything is bounded, for a Match exec line runs any command: in time, in
-// output, and the command's whole process group is ended with the question. Nothing
-// asked for reaches a shell unless the user's own configuration puts it
-// there, and then it has no characters that mean something to one.
+// A Match exec line can run any command, so a query is limited in time and in output, and its whole
+// process group is killed when it is cancelled or times out. The queried names reach a shell only if the
+// user's own configuration passes them to one, and they never contain shell metacharacters.
 //
 // The package makes no connection and reads no key.
 package sshconfig

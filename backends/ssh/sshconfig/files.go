@@ -15,7 +15,7 @@ import (
 // systemConfig is the machine's configuration.
 const systemConfig = "/etc/ssh/ssh_config"
 
-// keywords are those the library is asked for; the second kind may be given often.
+// The keywords that are read with the library. Those in multiple may occur several times.
 var (
 	single = [...]string{
 		"hostname", "user", "port", "addressfamily", "hostkeyalias", "proxyjump", "proxycommand", "identitiesonly", "identityagent",
@@ -82,7 +82,7 @@ func (q query) read() (Host, error) {
 	return h, nil
 }
 
-// add adds what c says of a host to what earlier files said.
+// add merges c's values for host into v, which holds the values from earlier files.
 func (v values) add(c *ssh_config.Config, host string) error {
 	for _, k := range single {
 		all, err := c.GetAll(host, k)
@@ -117,7 +117,7 @@ func decode(name string) (c *ssh_config.Config, err error) {
 	if len(data) > maxOutput {
 		return nil, fmt.Errorf("it is larger than %d bytes", maxOutput)
 	}
-	defer func() { // the library's parser panics where it did not think of something
+	defer func() { // the library's parser panics on some unexpected input
 		if r := recover(); r != nil {
 			c, err = nil, fmt.Errorf("it is not understood: %v", r)
 		}

@@ -12,23 +12,23 @@ import (
 
 // Host is how ssh would reach one host. Paths are absolute.
 type Host struct {
-	Alias  string // the name that was asked for
-	Source string // what was asked or read, for messages: "ssh -G node1", "no configuration"
+	Alias  string // the name that was resolved
+	Source string // origin of the values, for messages: "ssh -G node1", "no configuration"
 
 	HostName string // where to connect to, in lower case
 	User     string
 	Port     string
 
 	IdentityFiles    []string // private keys, in order
-	UsualIdentities  bool     // IdentityFiles are those ssh looks for when none is configured
-	IdentitiesOnly   bool     // of the agent's keys, only those that are in IdentityFiles
+	UsualIdentities  bool     // IdentityFiles are ssh's defaults
+	IdentitiesOnly   bool     // use only those of the agent's keys that are in IdentityFiles
 	CertificateFiles []string
 	IdentityAgent    string // path of a socket, "none", or "" for $SSH_AUTH_SOCK
 
 	ProxyJump    []string // "[user@]host[:port]" each, the first hop first; nil means none
-	ProxyCommand string   // for the user's shell, expanded; "" means none
+	ProxyCommand string   // expanded command line for the user's shell; "" means none
 
-	HostKeyAlias          string // the name the host's keys are kept under; "" means HostName and Port
+	HostKeyAlias          string // the name under which host keys are stored; "" means HostName and Port
 	UserKnownHostsFiles   []string
 	GlobalKnownHostsFiles []string
 	StrictHostKeyChecking Strictness
@@ -40,16 +40,15 @@ type Host struct {
 	values values
 }
 
-// Strictness says what to do with the key of a host that is not known, as
-// StrictHostKeyChecking does.
+// Strictness is the policy for an unknown host key, as set by StrictHostKeyChecking.
 type Strictness int
 
 // The values of StrictHostKeyChecking.
 const (
 	Ask       Strictness = iota // ask the user
 	Yes                         // refuse
-	AcceptNew                   // take it and remember it
-	No                          // take even a changed one
+	AcceptNew                   // accept and save the key
+	No                          // accept even a changed key
 )
 
 func (s Strictness) String() string {
@@ -65,7 +64,7 @@ func (h Host) Value(keyword string) string {
 	return ""
 }
 
-// An Error says why a configuration could not be resolved.
+// An Error reports why a configuration could not be resolved.
 type Error struct {
 	Hint string // what the user can do; may be empty
 	Err  error
@@ -74,10 +73,10 @@ type Error struct {
 func (e *Error) Error() string { return e.Err.Error() }
 func (e *Error) Unwrap() error { return e.Err }
 
-// values are lines of a configuration by keyword in lower case.
+// values maps each lower-case keyword of a configuration to its values.
 type values map[string][]string
 
-// all returns the values of a keyword that may be given often.
+// all returns the values of a keyword that may occur several times, or nil if one of them is "none".
 func (v values) all(keyword string) []string {
 	if all := v[keyword]; !slices.Contains(all, "none") {
 		return all
@@ -85,7 +84,7 @@ func (v values) all(keyword string) []string {
 	return nil
 }
 
-// one returns the value of a keyword; "none" is none.
+// one returns the first value of a keyword, or "" if it is unset or "none".
 func (v values) one(keyword string) string {
 	if all := v.all(keyword); len(all) > 0 {
 		return all[0]
@@ -142,7 +141,7 @@ func (v values) host(q query) (Host, error) {
 	return h, v.expand(&h, q)
 }
 
-// expand fills in what has tokens in it.
+// expand sets the fields of h whose values may contain tokens.
 func (v values) expand(h *Host, q query) error {
 	t := newTokens(h, q.home, v.one("proxyjump"))
 	var err error
@@ -215,9 +214,8 @@ func seconds(s string) (time.Duration, error) {
 	return sum, nil
 }
 
-// splitPaths takes apart values that hold several paths. ssh prints them without the
-// quotes they had, so that a word that does not begin as a path does belongs to
-// the path before it.
+// splitPaths splits values that hold several paths. ssh prints the paths without their original quotes, so
+// a word that does not look like the start of a path is joined to the previous path.
 func splitPaths(lines []string) []string {
 	var paths []string
 	for _, line := range lines {

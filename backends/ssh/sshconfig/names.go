@@ -10,15 +10,15 @@ import (
 	"strings"
 )
 
-// Bounds on files that are read for names.
+// Limits on the files and patterns that Names reads.
 const (
 	maxFiles = 256
 	maxNames = 4096 // patterns of Host lines
 )
 
-// Names returns the patterns of the Host lines of a user's configuration, and of what it
-// includes, in order. Home is the directory that holds .ssh; empty is the user's. A file that
-// cannot be read has none.
+// Names returns the patterns of the Host lines in a user's configuration and its included files, in order.
+// Home is the directory that contains .ssh; empty means the user's home directory. Files that cannot be
+// read are skipped.
 func Names(home string) []string {
 	if home == "" {
 		var err error
@@ -60,7 +60,7 @@ func namesOf(file, home string, seen map[string]bool, all *[]string) {
 				} else if !filepath.IsAbs(v) {
 					v = filepath.Join(home, ".ssh", v)
 				}
-				files, _ := filepath.Glob(v) // a pattern that is none names no file
+				files, _ := filepath.Glob(v) // an invalid pattern matches no file
 				for _, f := range files {
 					namesOf(f, home, seen, all)
 				}
@@ -69,8 +69,8 @@ func namesOf(file, home string, seen map[string]bool, all *[]string) {
 	}
 }
 
-// Named reports whether a name is one that the patterns of Host lines are about: one that is
-// written there, or matches more than all names.
+// Named reports whether name matches one of the patterns of Host lines. It ignores patterns that match
+// every name.
 func Named(patterns []string, name string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool {
 		ok, err := path.Match(strings.ToLower(p), strings.ToLower(name))

@@ -14,8 +14,8 @@ import (
 
 const (
 	defaultLimit = 10 * time.Second
-	maxOutput    = 1 << 20 // bytes of what ssh -G prints, and of a configuration file
-	maxComplaint = 4 << 10 // bytes kept of what it complains of
+	maxOutput    = 1 << 20 // maximum bytes in the output of ssh -G and in a configuration file
+	maxComplaint = 4 << 10 // bytes of ssh's standard error that are retained
 )
 
 // A Resolver resolves configurations. The zero value is ready to use. A Resolver
@@ -65,20 +65,20 @@ func (r Resolver) Resolve(ctx context.Context, home, host, user, port string) (H
 	return q.read()
 }
 
-// A query is what is asked about one host.
+// A query is a request to resolve one host.
 type query struct {
 	home string
 	own  bool // home is that of the user's account
 	host string
 	user string // empty means as configured
-	port string // likewise
+	port string // empty means as configured
 }
 
 // config is the path of the user's configuration.
 func (q query) config() string { return filepath.Join(q.home, ".ssh", "config") }
 
-// check refuses what could be taken for an option, or mean something to a shell
-// that a ProxyCommand or Match exec hands it to. ssh does the same.
+// check rejects a host or user that could be mistaken for an option, or that contains shell
+// metacharacters, because a ProxyCommand or Match exec may pass it to a shell. ssh does the same.
 func (q query) check() error {
 	for what, s := range map[string]string{"host": q.host, "user": q.user} {
 		if strings.HasPrefix(s, "-") || len(s) > 1024 || strings.IndexFunc(s, func(r rune) bool {

@@ -11,8 +11,7 @@ import (
 	"strings"
 )
 
-// LocalUser is the name of the user who runs this process, whom ssh takes when
-// no other is named.
+// LocalUser returns the name of the user who runs this process, which is ssh's default user.
 func LocalUser() string {
 	name := os.Getenv("USER")
 	if u, err := user.Current(); err == nil {
@@ -24,8 +23,8 @@ func LocalUser() string {
 	return name
 }
 
-// accountHome is the home directory ssh takes for its user's: not $HOME but what the
-// user database says.
+// accountHome returns the home directory that ssh uses, which comes from the user database and not from
+// $HOME.
 func accountHome() string {
 	if u, err := user.Current(); err == nil && u.HomeDir != "" {
 		return filepath.Clean(u.HomeDir)
@@ -78,7 +77,7 @@ func (t tokens) percent(s, only string) (string, error) {
 // command expands a ProxyCommand.
 func (t tokens) command(s string) (string, error) { return t.percent(s, "%hknpr") }
 
-// path expands a path: ${VAR} or, whole, $VAR; tokens; and ~.
+// path expands a path: environment variables (${VAR}, or $VAR as the whole path), then tokens, then ~.
 func (t tokens) path(s string) (string, error) {
 	if name, ok := strings.CutPrefix(s, "$"); ok && !strings.ContainsAny(name, "{/") {
 		v := os.Getenv(name)
@@ -102,7 +101,7 @@ func (t tokens) path(s string) (string, error) {
 		if !ok {
 			return "", fmt.Errorf("the environment has no %s", name)
 		}
-		// What the environment says is not expanded again.
+		// Values from the environment are not expanded again.
 		b.WriteString(strings.ReplaceAll(v, "%", "%%"))
 		s = after
 	}
@@ -124,5 +123,5 @@ func (t tokens) path(s string) (string, error) {
 		}
 		return filepath.Join(u.HomeDir, rest), nil
 	}
-	return filepath.Abs(s) // from the directory we are started in, as ssh does
+	return filepath.Abs(s) // relative to the working directory, as in ssh
 }

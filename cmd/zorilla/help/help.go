@@ -1,4 +1,4 @@
-// Package help tells users what to type: --help, the manual page, and the answers to a mistaken command or flag.
+// Package help formats --help, the manual page, and the hints for a mistyped command or flag.
 package help
 
 import (
@@ -13,26 +13,26 @@ import (
 )
 
 const (
-	helpWidth = 80 // columns of help, where the terminal has them
-	flagWidth = 24 // of a flag and its value, when they are no longer
+	helpWidth = 80 // maximum width of the help text, in columns
+	flagWidth = 24 // width of the column for a flag and its value
 )
 
-// Set gives a command and those below it their help, for an output.
+// Set installs the help text of c and its subcommands, wrapped to the width of stdout. The argument above
+// is the full name of the parent command.
 func Set(c *cli.Command, above string, stdout *os.File) {
 	name := above + " " + c.Name
 	width := helpWidth
 	if w := terminal.WidthOf(stdout); w > 0 {
 		width = max(min(w, helpWidth), 20)
 	}
-	// The library takes a template; this one is a constant.
+	// The cli library requires a template, so use one that is a single string constant.
 	c.CustomHelpTemplate = "{{" + strconv.Quote(Of(name, c, width)) + "}}"
 	for _, s := range c.Subcommands {
 		Set(s, name, stdout)
 	}
 }
 
-// Of returns what --help of a command tells, in lines of at most width
-// columns where they can be broken.
+// Of returns the --help text of a command. Lines are wrapped at width columns where possible.
 func Of(name string, c *cli.Command, width int) string {
 	var b strings.Builder
 	Wrap(&b, name+" - "+c.Usage, "", "   ", width)
@@ -52,7 +52,7 @@ func Of(name string, c *cli.Command, width int) string {
 	return b.String()
 }
 
-// flagHead returns how a flag is written.
+// flagHead returns the names of a flag followed by the placeholder for its value.
 func flagHead(names []string, d cli.DocGenerationFlag) string {
 	var heads []string
 	for _, n := range names {
@@ -65,7 +65,7 @@ func flagHead(names []string, d cli.DocGenerationFlag) string {
 	return head
 }
 
-// dashed returns the name of a flag as it is typed.
+// dashed returns the name of a flag with its leading dashes.
 func dashed(name string) string {
 	if len(name) == 1 {
 		return "-" + name
@@ -73,7 +73,7 @@ func dashed(name string) string {
 	return "--" + name
 }
 
-// flagText returns what a flag is for, and what counts without it.
+// flagText returns the description of a flag, including its default value.
 func flagText(d cli.DocGenerationFlag) string {
 	_, text := flagWords(d)
 	if def := strings.Trim(d.GetDefaultText(), `"`); def != "" && d.TakesValue() {
@@ -82,7 +82,7 @@ func flagText(d cli.DocGenerationFlag) string {
 	return text
 }
 
-// flagWords returns the name of a flag's value, and what the flag is for.
+// flagWords returns the placeholder for a flag's value, and the flag's description.
 func flagWords(d cli.DocGenerationFlag) (value, text string) {
 	text = d.GetUsage()
 	if before, rest, ok := strings.Cut(text, "`"); ok {
@@ -96,8 +96,7 @@ func flagWords(d cli.DocGenerationFlag) (value, text string) {
 	return value, text
 }
 
-// writeFlag writes a flag, and what it is for in a column of its own where
-// there is room for one.
+// writeFlag writes a flag and its description. The description gets a separate column if width allows it.
 func writeFlag(b *strings.Builder, head, text string, width int) {
 	const margin = "   "
 	column := margin + strings.Repeat(" ", flagWidth)
@@ -113,8 +112,7 @@ func writeFlag(b *strings.Builder, head, text string, width int) {
 	}
 }
 
-// writeText writes paragraphs, anew in lines of that width when theirs are longer. Lines
-// that are indented stay as they are.
+// writeText rewraps the paragraphs of text to width columns. Indented lines are copied unchanged.
 func writeText(b *strings.Builder, text string, width int) {
 	var paragraph []string
 	end := func() {
@@ -134,8 +132,8 @@ func writeText(b *strings.Builder, text string, width int) {
 	end()
 }
 
-// Wrap writes words in lines of at most width columns, with one text before
-// the first line and another before the others.
+// Wrap writes text in lines of at most width columns, breaking only between words. The first line has the
+// prefix first, and all other lines have the prefix others.
 func Wrap(b *strings.Builder, text, first, others string, width int) {
 	line, n := first, utf8.RuneCountInString(first)
 	fresh := true

@@ -51,7 +51,7 @@ one experiment lasts. It brings a small agent, the pilot, to each machine, conne
 pilots to each other, runs a program on them, brings its results home, and leaves
 nothing behind.`
 
-// environment is what the program reads from its environment.
+// environment lists the environment variables that the manual page describes.
 var environment = [...][2]string{
 	{"XDG_STATE_HOME", "Below it zorilla keeps what it knows of its runs. Default: ~/.local/state."},
 	{"XDG_CONFIG_HOME", "Below it zorilla/sites.toml is the sites file when there is none in the working directory. Default: ~/.config."},
@@ -61,14 +61,14 @@ var environment = [...][2]string{
 	{"TERM", "When dumb or not set, there is no live view."},
 }
 
-// manFiles are the files that users meet.
+// manFiles lists the files that the manual page describes.
 var manFiles = [...][2]string{
 	{"./sites.toml", "The sites, when --sites does not name another file."},
 	{"./zorilla-RUN/", "What a run brings home: worker-RANK/stdout, worker-RANK/stderr, what it made or changed, and report.json."},
 	{"~/.local/state/zorilla/runs/RUN/", "What is known of a run: ledger.jsonl is the record of everything that was made anywhere, written before it is made."},
 }
 
-// manOf writes what is to be said of one command.
+// manOf writes the subsection for one command.
 func manOf(b *strings.Builder, name string, c *cli.Command) {
 	fmt.Fprintf(b, ".SS %s\n", strings.TrimSpace(roff(name+" "+c.UsageText)))
 	manText(b, strings.ToUpper(c.Usage[:1])+c.Usage[1:]+".")
@@ -94,7 +94,7 @@ func manOf(b *strings.Builder, name string, c *cli.Command) {
 	}
 }
 
-// manText writes paragraphs; lines that are indented stay as they are.
+// manText writes the paragraphs of text as roff. Indented lines are shown verbatim.
 func manText(b *strings.Builder, text string) {
 	verbatim := false
 	for line := range strings.SplitSeq(strings.TrimRight(text, "\n"), "\n") {
@@ -120,7 +120,7 @@ func manText(b *strings.Builder, text string) {
 	}
 }
 
-// roff writes text so that roff takes it for text.
+// roff escapes the characters of s that are special in roff.
 func roff(s string) string {
 	s = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "^", `\(ha`, "~", `\(ti`).Replace(s)
 	if strings.HasPrefix(s, ".") {

@@ -14,13 +14,13 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// badValue is what the library says of a value that is no number.
+// badValue matches the flag library's error for an invalid number.
 var badValue = lazyregexp.New(`^invalid value (".*") for flag -(\S+): (parse error|value out of range)$`)
 
-// joined is a flag of one letter with its number behind it.
+// joined matches a one-letter flag that is directly followed by a number, as in -j4.
 var joined = lazyregexp.New(`^([a-z])([0-9]+)$`)
 
-// FlagMistake says what is wrong with the flags of a command, and what to write.
+// FlagMistake returns the message for a flag parsing error, with a suggested fix if it has one.
 func FlagMistake(c *cli.Context, err error) string {
 	text := err.Error()
 	if name, ok := strings.CutPrefix(text, "flag provided but not defined: -"); ok {
@@ -48,7 +48,7 @@ func FlagMistake(c *cli.Context, err error) string {
 	return text
 }
 
-// UnknownCommand says what to write in place of a command that is none.
+// UnknownCommand returns a hint to append to the error for an unknown command, or "" if it has none.
 func UnknownCommand(word string, commands []*cli.Command) string {
 	var known []string
 	for _, c := range commands {

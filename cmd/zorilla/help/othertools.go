@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// otherTools has the flags of sbatch, qsub, GNU parallel, xargs, hq, docker and mpirun that
-// are called otherwise here, with what to do instead.
+// otherTools lists the flags of sbatch, qsub, GNU parallel, xargs, hq, docker and mpirun that zorilla does
+// not have under the same name, each with a hint.
 var otherTools = []struct{ names, instead string }{
 	{"ntasks np N nodes ntasks-per-node tasks-per-node ppn", "write -n N for N workers"},
 	{"a", "write --array 1-100"},
@@ -44,7 +44,7 @@ var otherTools = []struct{ names, instead string }{
 	{"I k keep-order u ungroup eta bar progress wait sync parsable rm it detach restart cleanup pin oversubscribe map-by bind-to", "leave it out"},
 }
 
-// insteadOf says what to write in place of another tool's flag; empty when it is of none.
+// insteadOf returns the hint for another tool's flag, or "" if name is not in otherTools.
 func insteadOf(name string) string {
 	for _, t := range otherTools {
 		if slices.Contains(strings.Fields(t.names), name) {

@@ -11,19 +11,18 @@ import (
 	"golang.org/x/term"
 )
 
-// errNoTerminal is the answer when nobody can be asked.
+// errNoTerminal is returned when there is no terminal to prompt on.
 var errNoTerminal = errors.New("there is no terminal to ask on")
 
-// errWithdrawn is the answer to a question that is of no use any more.
+// errWithdrawn is returned when a prompt is cancelled before the user answers.
 var errWithdrawn = errors.New("the question was withdrawn")
 
-// Asker puts questions to the user on the terminal, one at a time, while the live
-// view is away.
+// Asker prompts the user on the terminal, one question at a time. It hides the live view during a prompt.
 type Asker struct {
 	screen *Screen
-	open   func() (in, out *os.File, err error) // the terminal
-	turn   chan struct{}                        // held while a question is put
-	life   context.Context                      // ends with Close
+	open   func() (in, out *os.File, err error) // opens the terminal
+	turn   chan struct{}                        // semaphore, held during a prompt
+	life   context.Context                      // cancelled by Close
 	end    context.CancelFunc
 }
 
@@ -33,7 +32,8 @@ func NewAsker(s *Screen) *Asker {
 	return a
 }
 
-// Ask puts one question, as a [gat.Asker]. It is withdrawn when ctx ends.
+// Ask prompts the user and returns the answer. It implements [gat.Asker]. Cancelling ctx cancels the
+// prompt.
 func (a *Asker) Ask(ctx context.Context, site, question string, secret bool) (string, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -70,14 +70,14 @@ func (a *Asker) Ask(ctx context.Context, site, question string, secret bool) (st
 	return strings.TrimRight(text, "\r\n"), err
 }
 
-// Close withdraws a question that is being asked and refuses more.
+// Close cancels the current prompt and makes later calls of Ask fail.
 func (a *Asker) Close() {
 	a.end()
-	a.turn <- struct{}{} // the terminal is as it was once the question is gone
+	a.turn <- struct{}{} // wait until the prompt has restored the terminal
 	<-a.turn
 }
 
-// openTerminal opens the terminal whatever standard input and output are.
+// openTerminal opens the controlling terminal, even if standard input and output are redirected.
 func openTerminal() (in, out *os.File, err error) {
 	inName, outName := "/dev/tty", "/dev/tty"
 	if runtime.GOOS == "windows" {
@@ -93,7 +93,8 @@ func openTerminal() (in, out *os.File, err error) {
 	return in, out, nil
 }
 
-// HaveTerminal reports whether there is a terminal, whatever standard input and output are.
+// HaveTerminal reports whether the process has a controlling terminal, even if standard input and output
+// are redirected.
 func HaveTerminal() bool {
 	in, out, err := openTerminal()
 	if err == nil {

@@ -14,8 +14,8 @@ const (
 	countUnread     = 0x4004667f // FIONREAD
 )
 
-// awaitInput waits until one of two files can be read. Poll knows no terminals on
-// some of these systems.
+// awaitInput waits until one of two file descriptors is readable. It uses select because poll does not
+// support terminals on some of these systems.
 func awaitInput(a, b int) error {
 	if max(a, b) >= unix.FD_SETSIZE {
 		return errors.New("too many open files to wait for the terminal")

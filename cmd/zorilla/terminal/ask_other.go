@@ -10,9 +10,11 @@ import (
 	"golang.org/x/term"
 )
 
-// readAnswer reads a line from a terminal and closes it. A secret is not shown.
-// Reading a console cannot be broken off: when ctx ends first, the console is put
-// right, and the reader takes the next line that is typed and forgets it.
+// readAnswer reads a line from the terminal in and then closes in. If secret is set, the input is not
+// echoed.
+//
+// A console read cannot be interrupted. If ctx ends first, readAnswer restores the console mode and
+// returns, and the pending read discards the next line that is typed.
 func readAnswer(ctx context.Context, in, out *os.File, secret bool) (string, error) {
 	fd := int(in.Fd())
 	before, err := term.GetState(fd)
@@ -45,5 +47,5 @@ func readAnswer(ctx context.Context, in, out *os.File, secret bool) (string, err
 	}
 }
 
-// Unread reports whether something waits in a pipe; here that is not known.
+// Unread reports whether a pipe has unread data. On this platform it always returns false.
 func Unread(*os.File) bool { return false }

@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readAnswer reads a line from a terminal and closes it, until ctx ends: nothing
-// that is typed afterwards is lost to a question that is gone. A secret is not
-// shown. The terminal is then as it was.
+// readAnswer reads a line from the terminal in and then closes in. It stops reading when ctx ends, so a
+// cancelled prompt does not consume later input. If secret is set, the input is not echoed. The terminal
+// mode is restored on return.
 func readAnswer(ctx context.Context, in, out *os.File, secret bool) (string, error) {
 	defer in.Close()
 	fd := int(in.Fd())
@@ -42,7 +42,7 @@ func readAnswer(ctx context.Context, in, out *os.File, secret bool) (string, err
 		hidden.Lflag &^= unix.ECHO
 		hidden.Lflag |= unix.ICANON | unix.ISIG
 		hidden.Iflag |= unix.ICRNL
-		// What was typed before the question was no answer to it.
+		// Discard any input that was typed before the prompt.
 		if err := unix.IoctlSetTermios(fd, setTermiosFlush, &hidden); err != nil {
 			return "", err
 		}
@@ -78,7 +78,7 @@ func readAnswer(ctx context.Context, in, out *os.File, secret bool) (string, err
 	}
 }
 
-// Unread reports whether something waits in a pipe or socket. It never blocks.
+// Unread reports whether a pipe or socket has unread data. It never blocks.
 func Unread(f *os.File) bool {
 	n, err := unix.IoctlGetInt(int(f.Fd()), countUnread)
 	return err == nil && n > 0

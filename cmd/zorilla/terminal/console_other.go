@@ -4,9 +4,9 @@ package terminal
 
 import "os"
 
-// prepareConsole reports whether a terminal understands the sequences that
-// move the cursor, see dumb.
+// prepareConsole reports whether a terminal supports the escape sequences that move the cursor. On this
+// platform it always returns true; see also dumb.
 func prepareConsole(*os.File) bool { return true }
 
-// dumb reports whether the terminal is known to understand no sequences.
+// dumb reports whether TERM indicates a terminal without escape sequences.
 func dumb() bool { return os.Getenv("TERM") == "dumb" || os.Getenv("TERM") == "" }

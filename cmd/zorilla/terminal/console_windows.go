@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// prepareConsole lets a console understand the sequences that move the cursor and
-// choose colours, and reports whether it does: those before Windows 10 do not.
+// prepareConsole enables the escape sequences for cursor movement and colours, and reports whether it
+// succeeded. Consoles before Windows 10 do not support them.
 func prepareConsole(f *os.File) bool {
 	var mode uint32
 	h := windows.Handle(f.Fd())
@@ -18,6 +18,6 @@ func prepareConsole(f *os.File) bool {
 	return mode&sequences == sequences || windows.SetConsoleMode(h, mode|sequences) == nil
 }
 
-// dumb reports whether the terminal is known to understand no sequences. A
-// console sets no TERM.
+// dumb reports whether TERM indicates a terminal without escape sequences. An empty TERM does not count,
+// because Windows consoles do not set it.
 func dumb() bool { return os.Getenv("TERM") == "dumb" }

@@ -13,25 +13,25 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
-// partialLineBackoff paces how often the state of an unfinished line is shown.
+// partialLineBackoff sets the intervals at which an unfinished line, such as a progress bar, is shown.
 var partialLineBackoff = backoff.Policy{First: time.Second, Max: time.Minute}
 
-// output shows what the workers of a run print. The bytes of a single worker are passed on
-// as they come: a file gets what the program wrote, a terminal shows its progress.
-// Several workers are shown in whole lines.
+// output shows the output of a run's workers. The output of a single worker is passed through unchanged,
+// so that a file receives the exact bytes and a terminal shows progress bars. The output of several
+// workers is shown in whole lines.
 type output struct {
 	screen *Screen
-	whole  bool          // in whole lines
-	prefix bool          // with the rank before each
-	failed func(error)   // standard output cannot be written
-	stop   chan struct{} // ends the telling of states; nil: it has not begun
+	whole  bool          // output is buffered into whole lines
+	prefix bool          // each line is prefixed with the rank
+	failed func(error)   // called when a write to standard output fails
+	stop   chan struct{} // stops tellStates; nil if it has not started
 	wg     sync.WaitGroup
 
 	mu      sync.Mutex
 	streams map[streamKey]*stream
-	newest  map[int]int  // attempt of each rank that was started again
-	wrote   map[int]bool // ranks of which standard output has something of their newest attempt
-	mixed   map[int]bool // and of an older one
+	newest  map[int]int  // newest attempt of each restarted rank
+	wrote   map[int]bool // ranks whose newest attempt wrote to standard output
+	mixed   map[int]bool // ranks with output of an older attempt in standard output
 	file    grownFile
 }
 
@@ -40,13 +40,13 @@ type streamKey struct {
 	name record.Stream
 }
 
-// stream is one output of one worker.
+// stream is the standard output or standard error of one worker.
 type stream struct {
 	io.Writer
-	lines *spool.Lines  // nil: bytes as they are
-	tells bool          // how far an unfinished line is
-	next  time.Time     // when the state of an unfinished line is to be shown; zero: there was none
-	wait  time.Duration // after that
+	lines *spool.Lines  // nil if bytes are passed through unchanged
+	tells bool          // unfinished lines are shown periodically
+	next  time.Time     // when to show the unfinished line next; zero if there is none
+	wait  time.Duration // interval that follows next
 }
 
 func newOutput(s *Screen, workers int, prefix bool, failed func(error)) *output {
@@ -58,7 +58,7 @@ func newOutput(s *Screen, workers int, prefix bool, failed func(error)) *output 
 	return o
 }
 
-// Write shows a piece of output, unless a newer attempt has taken the place of its own.
+// Write shows a piece of a worker's output. It drops output from an attempt that has been replaced.
 func (o *output) Write(e record.OutputWritten) {
 	rank, name, p := e.Rank, e.Stream, e.Data
 	o.mu.Lock()
@@ -76,7 +76,7 @@ func (o *output) Write(e record.OutputWritten) {
 		s.next = time.Time{}
 	}
 	if name != record.Stdout {
-		return // who closes the pipe of our own messages does not end a run
+		return // a closed standard error must not end the run
 	}
 	o.wrote[rank] = true
 	o.file.wrote += int64(n)
@@ -85,7 +85,7 @@ func (o *output) Write(e record.OutputWritten) {
 	}
 }
 
-// open returns the stream for one output.
+// open returns a new stream for one output of a worker.
 func (o *output) open(rank int, name record.Stream) *stream {
 	w, tty, people := o.screen.Stdout(), o.screen.OutTTY, o.screen.OutTTY || o.screen.joined
 	if name == record.Stderr {
@@ -94,8 +94,8 @@ func (o *output) open(rank int, name record.Stream) *stream {
 	if !o.whole {
 		return &stream{Writer: w}
 	}
-	// Programs that read our standard output want each line once. People want to see how
-	// far it is, too.
+	// A program that reads our standard output needs each line exactly once. A person also wants to see
+	// unfinished lines.
 	opts := spool.LinesOptions{Terminate: true, States: people || o.prefix}
 	if o.prefix || tty {
 		opts.Prefix = fmt.Sprintf("[%d] ", rank)
@@ -108,7 +108,7 @@ func (o *output) open(rank int, name record.Stream) *stream {
 	return &stream{Writer: l, lines: l, tells: opts.States}
 }
 
-// tellStates shows now and then how far the lines are that have no end yet.
+// tellStates periodically shows unfinished lines, until o.stop is closed.
 func (o *output) tellStates() {
 	tick := time.NewTicker(partialLineBackoff.First / 2)
 	defer tick.Stop()
@@ -137,8 +137,8 @@ func (s *stream) tellState(now time.Time) {
 	}
 }
 
-// again says that a worker is started again: what it wrote before does not count. A
-// regular file that only this worker's bytes were written to is cut back.
+// again records that a worker was restarted, which invalidates its earlier output. If standard output is a
+// regular file that only this worker wrote to, the earlier output is truncated away.
 func (o *output) again(rank, attempt int) {
 	o.finish(rank)
 	o.mu.Lock()
@@ -150,14 +150,14 @@ func (o *output) again(rank, attempt int) {
 	delete(o.wrote, rank)
 }
 
-// Mixed returns of how many workers standard output has attempts that do not count.
+// Mixed returns the number of workers for which standard output contains output of a replaced attempt.
 func (o *output) Mixed() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(o.mixed)
 }
 
-// finish shows what is left of a worker's output.
+// finish flushes and closes a worker's streams.
 func (o *output) finish(rank int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -170,7 +170,7 @@ func (o *output) finish(rank int) {
 	}
 }
 
-// Close shows what is left of all output.
+// Close flushes and closes the streams of all workers.
 func (o *output) Close() {
 	if o.stop != nil {
 		close(o.stop)
@@ -183,9 +183,9 @@ func (o *output) Close() {
 
 // grownFile is a regular file that a program's output is appended to.
 type grownFile struct {
-	f     *os.File // nil: it is something else
-	start int64    // its size before
-	wrote int64    // since then
+	f     *os.File // nil if the output is not a regular file
+	start int64    // initial size in bytes
+	wrote int64    // bytes appended by this process
 }
 
 func newGrownFile(f *os.File) grownFile {
@@ -196,8 +196,8 @@ func newGrownFile(f *os.File) grownFile {
 	return grownFile{f: f, start: info.Size()}
 }
 
-// cutBack makes the file as it was before, if it has grown by what was written here and
-// nothing else.
+// cutBack truncates the file to its initial size and reports whether it succeeded. It does nothing if the
+// size shows that another writer has changed the file.
 func (g *grownFile) cutBack() bool {
 	if g.f == nil {
 		return false

@@ -19,14 +19,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// PrinterOptions say what a printer shows and how.
+// PrinterOptions configures a [Printer].
 type PrinterOptions struct {
 	Workers int
 	JSON    bool
 	Prefix  bool
 	Quiet   bool
 	Verbose bool
-	Gone    func() // called once when nobody reads standard output any more
+	Gone    func() // called once when standard output becomes a broken pipe
 }
 
 // A Printer shows the events of a run: the output of the workers, and the progress, either as a
@@ -42,13 +42,13 @@ type Printer struct {
 	tally        record.Tally
 	complaints   complaints
 	lastLine     map[string]string // the last line shown, by site
-	shownReasons []string          // to avoid repeating them
+	shownReasons []string          // recently shown reasons, to avoid repeating them
 	ended        bool              // the end of the run was shown
 
 	session   bool  // the events are those of a session, not of a job
-	unwritten error // why standard output cannot be written; nil while it can
+	unwritten error // first error from writing to standard output
 
-	filesMissing int64 // bytes, when a transfer was told last
+	filesMissing int64 // bytes remaining at the last transfer message
 }
 
 // NewPrinter returns a Printer that writes to s and draws its live view.
@@ -156,7 +156,7 @@ func (p *Printer) Failed(err error) {
 	p.screen.Say("%s", strings.Join(lines, "\n"))
 }
 
-// check deals with standard output that cannot be written.
+// check handles the result of a write to standard output. It acts only on the first error.
 func (p *Printer) check(err error) {
 	if err == nil || p.unwritten != nil {
 		return
@@ -166,14 +166,14 @@ func (p *Printer) check(err error) {
 	case brokenPipe(err):
 		p.o.Gone()
 	case p.screen.OutTTY:
-		// The terminal was closed, which ends no run.
+		// The terminal was closed. The run continues.
 	default:
 		p.screen.Say("standard output cannot be written: %v; the run goes on, and its output directory gets everything", err)
 	}
 }
 
-// Close shows what is left of all output. It returns an error when standard output is not
-// what the workers wrote.
+// Close flushes all remaining output. It returns the write error if standard output is incomplete, unless
+// standard output is a terminal or a broken pipe.
 func (p *Printer) Close() error {
 	p.output.Close()
 	p.tasks.Close()
@@ -186,7 +186,7 @@ func (p *Printer) Close() error {
 	return p.unwritten
 }
 
-// Notes says what is to be known about our own standard output.
+// Notes returns warnings about the contents of standard output.
 func (p *Printer) Notes() []string {
 	if n := p.output.Mixed(); n > 0 {
 		return []string{fmt.Sprintf("standard output has more than one attempt of %d %s; worker-RANK/stdout has the last one alone", n, format.Plural(n, "worker"))}
@@ -239,7 +239,7 @@ func (p *Printer) line(e record.Event) string {
 	case record.WorkerChanged:
 		return p.workerLine(d)
 	case record.FilesSent:
-		// A long transfer is told each time that a quarter of its rest has gone.
+		// Report a long transfer each time that the remaining size has dropped by a quarter.
 		if d.Waiting == 0 {
 			p.filesMissing = 0
 		} else if !p.o.Quiet && (p.filesMissing == 0 || d.Missing < p.filesMissing/4*3) {
@@ -288,7 +288,7 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 			return ""
 		}
 	case record.SiteQueued:
-		// Jobs that are held or refused are a problem, those that wait their turn are not.
+		// Always report held or rejected jobs. Jobs that are merely queued are normal.
 		text = Waiting(d)
 		if (live || p.o.Quiet) && d.Held == 0 && d.Queued > 0 {
 			return ""
@@ -300,7 +300,7 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 		text = fmt.Sprintf("site %s: %s", d.Site, d.State)
 	}
 	same := text
-	if !d.Start.IsZero() { // which the scheduler reckons anew all the time
+	if !d.Start.IsZero() { // ignore the start estimate, which changes constantly
 		same = strings.Replace(text, hour(d.Start), "then", 1)
 	}
 	if p.lastLine[d.Site] == same {
@@ -312,7 +312,7 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 
 func (p *Printer) workerLine(d record.WorkerChanged) string {
 	if p.sweep.started != nil && !p.o.Verbose {
-		return "" // what becomes of its tasks is told
+		return "" // a sweep reports its tasks instead
 	}
 	where := cmp.Or(d.Host, d.Site)
 	if where != "" {
@@ -325,7 +325,7 @@ func (p *Printer) workerLine(d record.WorkerChanged) string {
 		return fmt.Sprintf("worker %d%s: killed by %s", d.Rank, where, d.Signal)
 	case d.State == record.WorkerDone && d.Exit != nil && *d.Exit != 0:
 		return fmt.Sprintf("worker %d%s: exit status %d", d.Rank, where, *d.Exit)
-	case d.State == record.WorkerStopped && d.Reason == "" && d.Signal != "": // there are --retries
+	case d.State == record.WorkerStopped && d.Reason == "" && d.Signal != "": // with --retries
 		return fmt.Sprintf("worker %d%s: killed by %s at start %d", d.Rank, where, d.Signal, d.Attempt)
 	case d.State == record.WorkerStopped && d.Reason == "" && d.Exit != nil && *d.Exit != 0:
 		return fmt.Sprintf("worker %d%s: exit status %d at start %d", d.Rank, where, *d.Exit, d.Attempt)
@@ -361,16 +361,16 @@ func (p *Printer) endLine(d record.RunEnded) string {
 	return text
 }
 
-// brokenPipe reports whether a write failed because nobody reads any more.
+// brokenPipe reports whether a write failed because the reader closed the pipe.
 func brokenPipe(err error) bool {
 	const errorBrokenPipe, errorNoData = syscall.Errno(109), syscall.Errno(232)
 	return errors.Is(err, syscall.EPIPE) || runtime.GOOS == "windows" && (errors.Is(err, errorBrokenPipe) || errors.Is(err, errorNoData))
 }
 
-// complaintSize is how much of what workers wrote last to standard error is looked at.
+// complaintSize is the number of bytes of the workers' standard error that complaints retains.
 const complaintSize = 4 << 10
 
-// complaints keeps the end of what workers write to standard error.
+// complaints holds the last bytes that the workers wrote to standard error.
 type complaints []byte
 
 func (c *complaints) add(p []byte) {
@@ -380,7 +380,7 @@ func (c *complaints) add(p []byte) {
 	}
 }
 
-// Complaints returns the end of what the workers wrote to standard error.
+// Complaints returns the last 4 KiB that the workers wrote to standard error.
 func (p *Printer) Complaints() []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()

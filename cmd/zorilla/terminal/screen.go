@@ -14,32 +14,31 @@ import (
 // redraw is the shortest time between two drawings of the live view.
 const redraw = 100 * time.Millisecond
 
-// Screen shares the terminal between lines that stay and, below them, the live
-// view, which is redrawn in place. Its methods may be called from any
-// goroutine.
+// Screen divides the terminal between permanent lines and, below them, the live view, which is redrawn in
+// place. It is safe for concurrent use.
 type Screen struct {
 	stdout, stderr io.Writer
 	live           bool // there is a live view, on stderr
 	OutTTY, ErrTTY bool
-	joined         bool // both outputs end in one file
+	joined         bool // stdout and stderr are the same file
 	colour         bool
 	size           func() (width, height int)
 
 	mu     sync.Mutex
-	view   func() []string // content of the live view
-	drawn  int             // lines of it on the screen
-	midway [2]bool         // the last line that stays has no end yet; see at
+	view   func() []string // returns the lines of the live view
+	drawn  int             // number of live view lines on the screen
+	midway [2]bool         // the last permanent line lacks its newline; see at for the index
 	paused int
 	dirty  bool
-	last   time.Time // of drawing
+	last   time.Time // time of the last draw
 	closed bool
 
 	stop chan struct{}
 	wg   sync.WaitGroup
 }
 
-// NewScreen returns a screen for the two outputs. Live asks for a live view if
-// stderr is a terminal that can show one.
+// NewScreen returns a Screen that writes to stdout and stderr. If live is set, it shows a live view,
+// provided that stderr is a terminal that supports one.
 func NewScreen(stdout, stderr *os.File, live bool) *Screen {
 	s := &Screen{
 		stdout: stdout, stderr: stderr,
@@ -60,7 +59,7 @@ func NewScreen(stdout, stderr *os.File, live bool) *Screen {
 	return s
 }
 
-// sameFile reports whether what is written to one file ends in the other as well.
+// sameFile reports whether a and b refer to the same file.
 func sameFile(a, b *os.File) bool {
 	x, err := a.Stat()
 	if err != nil {
@@ -82,7 +81,7 @@ func (s *Screen) Start() {
 			select {
 			case <-t.C:
 				s.mu.Lock()
-				if s.dirty || time.Since(s.last) >= time.Second { // the clock in it
+				if s.dirty || time.Since(s.last) >= time.Second { // the view has a clock
 					s.draw()
 				}
 				s.mu.Unlock()
@@ -93,7 +92,7 @@ func (s *Screen) Start() {
 	})
 }
 
-// setView says what the live view shows.
+// setView sets the function that renders the live view.
 func (s *Screen) setView(view func() []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,12 +117,12 @@ func (s *Screen) Say(format string, args ...any) {
 	_, _ = s.write(s.stderr, []byte(text))
 }
 
-// Stdout returns the writer for what workers print. What is written to it stays, byte for
-// byte. While the last line has no end the live view waits, so that a program can go on
-// with it: a progress bar moves as if the program ran here.
+// Stdout returns the writer for the workers' standard output. It passes bytes through unchanged. The live
+// view is not drawn while the last line is unfinished, so a progress bar works as if its program ran
+// locally.
 func (s *Screen) Stdout() io.Writer { return screenWriter{s, s.stdout} }
 
-// Stderr is Stdout for the other output.
+// Stderr is like [Screen.Stdout], for standard error.
 func (s *Screen) Stderr() io.Writer { return screenWriter{s, s.stderr} }
 
 type screenWriter struct {
@@ -137,8 +136,7 @@ func (w screenWriter) Write(p []byte) (int, error) {
 	return w.s.write(w.w, p)
 }
 
-// at is where a writer's last line is kept in mind: two outputs that end in one place have
-// one last line.
+// at returns the index in s.midway for w. Outputs that go to the same file or terminal share an index.
 func (s *Screen) at(w io.Writer) int {
 	if w == s.stdout && !s.joined && !(s.OutTTY && s.ErrTTY) {
 		return 0
@@ -172,7 +170,7 @@ func (s *Screen) clear() {
 	s.drawn = 0
 }
 
-// draw puts the live view on the screen, in place of the one that is there.
+// draw draws the live view over the previous one.
 func (s *Screen) draw() {
 	if !s.live || s.closed || s.paused > 0 || s.view == nil || s.midway[s.at(s.stderr)] {
 		return
@@ -196,7 +194,7 @@ func (s *Screen) draw() {
 	s.drawn, s.dirty, s.last = len(lines), false, time.Now()
 }
 
-// pause takes the live view away until Resume is called as often.
+// pause hides the live view until each call has been matched by a call of resume.
 func (s *Screen) pause() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -204,7 +202,7 @@ func (s *Screen) pause() {
 	s.paused++
 }
 
-// resume ends a Pause.
+// resume undoes one call of pause.
 func (s *Screen) resume() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -212,7 +210,7 @@ func (s *Screen) resume() {
 	s.dirty = true
 }
 
-// Close removes the live view for good.
+// Close removes the live view permanently.
 func (s *Screen) Close() {
 	s.mu.Lock()
 	s.clear()

@@ -10,28 +10,28 @@ import (
 	"golang.org/x/term"
 )
 
-// A Table is written in aligned columns. Where that is wider than the terminal
-// its last column is cut, and where not even that helps each row becomes a
-// block, a line for each cell. What is no terminal is as wide as need be.
+// A Table writes rows in aligned columns. If the table is wider than the terminal, its last column is
+// truncated. If it is still too wide, each row is written as a block with one line per cell. Output that
+// is not a terminal has no width limit.
 type Table struct {
 	out   io.Writer
-	width int // of the terminal; 0: it is none
+	width int // terminal width; 0 if out is not a terminal
 	heads []string
 	rows  [][]string
-	begun []int // widths of the columns, once it was begun in columns
-	block bool  // it was begun in blocks
+	begun []int // column widths, once rows were written as columns
+	block bool  // rows are written as blocks
 }
 
 const (
-	gap      = 2  // between columns
-	leastEnd = 12 // characters that are left of the last column
+	gap      = 2  // spaces between columns
+	leastEnd = 12 // minimum width of a truncated last column
 )
 
 func NewTable(out io.Writer, heads ...string) *Table {
 	return &Table{out: out, width: WidthOf(out), heads: heads}
 }
 
-// WidthOf returns how many columns a terminal has; 0 when out is none.
+// WidthOf returns the width of the terminal out in columns, or 0 if out is not a terminal.
 func WidthOf(out io.Writer) int {
 	f, ok := out.(*os.File)
 	if p, plain := out.(PlainFile); plain {
@@ -47,7 +47,7 @@ func WidthOf(out io.Writer) int {
 	return width
 }
 
-// Row adds a row, with a cell for each column. Cells are a line each.
+// Row adds a row with one cell for each column. Each cell must be a single line.
 func (t *Table) Row(cells ...string) {
 	for i, c := range cells {
 		cells[i] = CutTo(c, 1<<16)
@@ -55,8 +55,8 @@ func (t *Table) Row(cells ...string) {
 	t.rows = append(t.rows, cells)
 }
 
-// Flush writes the rows that there are, the first time below the heads. Rows that come later
-// are written in the same columns; least has widths that they are expected to need.
+// Flush writes the buffered rows. The first call also writes the headings. Later calls use the same
+// columns, so the first call can pass minimum column widths in least.
 func (t *Table) Flush(least ...int) error {
 	rows := t.rows
 	if t.begun == nil {
@@ -71,7 +71,7 @@ func (t *Table) Flush(least ...int) error {
 			widths[i] = max(widths[i], utf8.RuneCountInString(c))
 		}
 	}
-	before := 0 // the last column
+	before := 0 // width before the last column
 	last := len(widths) - 1
 	for _, w := range widths[:last] {
 		before += w + gap
@@ -103,8 +103,7 @@ func (t *Table) Flush(least ...int) error {
 	return err
 }
 
-// blocks writes each row as lines of their own. Cells that say nothing are left
-// out.
+// blocks writes each row with one line per cell. It omits cells that are empty or "-".
 func (t *Table) blocks() error {
 	head := 0
 	for _, h := range t.heads[1:] {

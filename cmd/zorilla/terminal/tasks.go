@@ -15,26 +15,26 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
-// taskOutput shows what the tasks of a sweep print: all of one, then all of the next, to
-// whoever is no terminal. A terminal shows how the sweep does.
+// taskOutput shows the output of a sweep's tasks, one whole task after another. By default it writes only
+// to outputs that are not terminals, because a terminal shows the sweep's progress instead.
 type taskOutput struct {
 	screen *Screen
-	prefix bool // with the task's number before each line, and on a terminal too
+	prefix bool // prefix lines with the task number, and write to terminals too
 	failed func(error)
 
 	mu      sync.Mutex
 	streams map[record.Stream]*taskStream
 }
 
-// taskStream is one output, of the task that printed last.
+// taskStream is the standard output or standard error of the task that printed last.
 type taskStream struct {
 	io.Writer
 	task   int
-	midway bool         // its last line has no end
-	lines  *spool.Lines // with a prefix; nil without
+	midway bool         // the last line lacks its newline
+	lines  *spool.Lines // adds the prefix; nil if there is no prefix
 }
 
-// unseen reports whether nobody looks at what tasks print.
+// unseen reports whether the output of tasks is not shown at all.
 func (o *taskOutput) unseen() bool { return o.screen.OutTTY && o.screen.ErrTTY && !o.prefix }
 
 func (o *taskOutput) Write(e record.OutputWritten) {
@@ -66,7 +66,7 @@ func (o *taskOutput) Write(e record.OutputWritten) {
 	}
 }
 
-// end completes the output of a task.
+// end terminates the last line of a task's output.
 func (s *taskStream) end() {
 	switch {
 	case s == nil:
@@ -86,13 +86,13 @@ func (o *taskOutput) Close() {
 	clear(o.streams)
 }
 
-// maxFailures is how many failed tasks are told one by one.
+// maxFailures is the number of failed tasks that are reported individually.
 const maxFailures = 20
 
-// sweepPrinter has the lines about a sweep.
+// sweepPrinter formats the messages about a sweep.
 type sweepPrinter struct {
-	started  *record.SweepStarted // nil: the run is none
-	failures int                  // that happened
+	started  *record.SweepStarted // nil if the run is not a sweep
+	failures int                  // number of failed tasks so far
 }
 
 // lines returns the permanent lines for an event.
@@ -104,14 +104,14 @@ func (s *sweepPrinter) lines(e record.Event, verbose bool) []string {
 		return []string{changed(d)}
 	case record.TasksAgain:
 		if d.Done+d.Failed == 0 && !verbose {
-			return nil // nobody knows that they had ended
+			return nil // none of these tasks was reported as ended
 		}
 		return []string{fmt.Sprintf("%d %s of %s run again%s", d.Tasks, format.Plural(d.Tasks, "task"), cmp.Or(d.Host, d.Site), format.Because(d.Reason))}
 	}
 	return nil
 }
 
-// changed says which files a sweep goes on with that it had otherwise before.
+// changed returns the line that lists the input files that changed since the run that a sweep continues.
 func changed(d record.FilesChanged) string {
 	if d.Count == 0 {
 		return "no file has changed since run " + d.Since
@@ -124,7 +124,7 @@ func changed(d record.FilesChanged) string {
 	return text
 }
 
-// begin returns the line about the tasks.
+// begin returns the first line about a sweep.
 func (s *sweepPrinter) begin(d *record.SweepStarted) string {
 	if d.Resumed {
 		return fmt.Sprintf("taking over from a launcher that is gone; %d of %d results are here", d.Done, d.Tasks)
@@ -135,7 +135,7 @@ func (s *sweepPrinter) begin(d *record.SweepStarted) string {
 	return fmt.Sprintf("%d %s, the first: %s", d.Tasks, format.Plural(d.Tasks, "task"), d.First)
 }
 
-// ended tells of each task that failed.
+// ended returns a line for each failed task. If verbose is set, it includes successful tasks.
 func (s *sweepPrinter) ended(d record.TasksEnded, verbose bool) (lines []string) {
 	for _, t := range d.Tasks {
 		if t.Exit == 0 {
@@ -185,7 +185,7 @@ func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string
 	return lines
 }
 
-// tasksLine shows how a sweep does, in the live view.
+// tasksLine returns the line of the live view that shows a sweep's progress.
 func tasksLine(st record.Status, now time.Time) string {
 	t := st.Sweep
 	text := fmt.Sprintf("%s tasks %d: %d done", clock(now.Sub(st.Started)), t.Tasks, t.Done)

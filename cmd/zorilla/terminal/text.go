@@ -9,20 +9,19 @@ import (
 	"unicode/utf8"
 )
 
-// shown returns what is shown for a character: itself, or a question mark for one that a
-// terminal would obey, or that changes the order in which others are read.
+// shown returns r, or a question mark if r is a control character or changes the direction of text.
 func shown(r rune) rune {
 	switch {
-	case r < ' ', r >= 0x7f && r < 0xa0, r == utf8.RuneError, // control characters, and what is not UTF-8
+	case r < ' ', r >= 0x7f && r < 0xa0, r == utf8.RuneError, // control characters and invalid UTF-8
 		r == 0x061c, r == 0x200e, r == 0x200f, r >= 0x2028 && r <= 0x202e, r >= 0x2066 && r <= 0x2069:
 		return '?'
 	}
 	return r
 }
 
-// Plain makes a text fit for people, whoever wrote parts of it: the names of files, remote
-// programs and servers speak in our messages. Nothing in it moves the cursor, and its
-// further lines are indented, so that none looks like a message of ours.
+// Plain makes a message safe to print. Messages can contain untrusted text from file names, remote
+// programs and servers. Plain replaces control characters and shortens very long lines. It indents all
+// lines but the first, so that they cannot be mistaken for separate zorilla messages.
 func Plain(s string) string {
 	lines := strings.Split(strings.TrimRight(s, "\n"), "\n")
 	for i, l := range lines {
@@ -46,8 +45,8 @@ func shorten(s string) string {
 	return fmt.Sprintf("%s ... (%d characters) ... %s", string(r[:maxLine/2]), len(r)-maxLine, string(r[len(r)-maxLine/2:]))
 }
 
-// PlainFile is a file, mostly a terminal, for documents of many lines in which others had a
-// word: it shows characters, and obeys nobody but us.
+// PlainFile is a file, usually a terminal, for multi-line documents that contain untrusted text. Writes
+// replace all control characters except newline and tab.
 type PlainFile struct{ *os.File }
 
 func (f PlainFile) Write(p []byte) (int, error) {
@@ -66,7 +65,7 @@ func (f PlainFile) Write(p []byte) (int, error) {
 // WriteString implements [io.StringWriter].
 func (f PlainFile) WriteString(s string) (int, error) { return f.Write([]byte(s)) }
 
-// Seconds writes a number of seconds for people.
+// Seconds formats a duration in seconds for display.
 func Seconds(s float64) string {
 	if s < 60 {
 		return fmt.Sprintf("%.1f s", s)
@@ -74,7 +73,8 @@ func Seconds(s float64) string {
 	return time.Duration(s * float64(time.Second)).Round(time.Second).String()
 }
 
-// ShortPath writes a path relative to the working directory if it is below it.
+// ShortPath returns path relative to the working directory if it is below that directory, and otherwise
+// unchanged.
 func ShortPath(path string) string {
 	wd, err := os.Getwd()
 	if err != nil {
@@ -87,7 +87,7 @@ func ShortPath(path string) string {
 	return "." + string(filepath.Separator) + rel
 }
 
-// Since writes how long ago something was, in two units at most.
+// Since formats the time from t to now in one unit, such as "5 min". It returns "?" if t is zero.
 func Since(t, now time.Time) string {
 	d := now.Sub(t)
 	switch {

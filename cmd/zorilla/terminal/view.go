@@ -12,9 +12,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// view renders how a run does in at most height lines of at most width
-// columns: a line about the workers, then one for each site. Sites that do not
-// fit are counted.
+// view renders the status of a run in at most height lines of at most width columns. The first line is
+// about the workers or tasks, and one line for each site follows. Sites that do not fit are summarised as
+// a count.
 func view(st record.Status, now time.Time, width, height int, colour bool) []string {
 	width = max(width, 1)
 	first := workersLine(st, now)
@@ -89,7 +89,7 @@ func siteLine(s record.SiteStatus, name int) string {
 	return b.String()
 }
 
-// queued counts the pilots of a site that wait in its queue.
+// queued describes the pilots that wait in a site's queue.
 func queued(s record.SiteChanged) string {
 	text := fmt.Sprintf("%d queued", s.Queued)
 	if s.Held > 0 {
@@ -104,7 +104,7 @@ func queued(s record.SiteChanged) string {
 	return text
 }
 
-// hour writes a time of today as a clock shows it, any other one with its day.
+// hour formats t as a local time of day. It includes the date unless t is today.
 func hour(t time.Time) string {
 	t = t.Local()
 	if now := time.Now(); t.YearDay() == now.YearDay() && t.Year() == now.Year() {
@@ -113,8 +113,8 @@ func hour(t time.Time) string {
 	return t.Format("Mon 2 Jan 15:04")
 }
 
-// Waiting says for whom a site waits, in the scheduler's own words; nothing when no pilot
-// is in a queue and nobody has said why.
+// Waiting describes the pilots that a site is waiting for, with the scheduler's reason. It returns "" if
+// no pilot is queued and there is no reason.
 func Waiting(s record.SiteChanged) string {
 	text := fmt.Sprintf("site %s: %d of %d %s up", s.Site, s.Up, s.Wanted, format.Plural(s.Wanted, "pilot"))
 	if s.Queued > 0 {
@@ -125,7 +125,7 @@ func Waiting(s record.SiteChanged) string {
 	return text + format.Because(FirstLine(s.Reason))
 }
 
-// stateColour returns the terminal's code for a site's state.
+// stateColour returns the ANSI colour code for a site's state, or "" for no colour.
 func stateColour(state record.SiteState) string {
 	switch state {
 	case record.SiteUp, record.SiteClean:
@@ -143,7 +143,7 @@ func FirstLine(s string) string {
 	return s
 }
 
-// clock writes a time as minutes and seconds, or hours and minutes.
+// clock formats d as minutes and seconds, or as hours and minutes.
 func clock(d time.Duration) string {
 	s := int(max(0, d).Seconds())
 	if s >= 3600 {
@@ -152,8 +152,7 @@ func clock(d time.Duration) string {
 	return fmt.Sprintf("%d:%02d", s/60, s%60)
 }
 
-// CutTo cuts a line to a number of characters, and takes out what would move
-// the cursor.
+// CutTo truncates s to width characters and replaces its control characters.
 func CutTo(s string, width int) string {
 	s = strings.Map(shown, s)
 	if utf8.RuneCountInString(s) <= width {

@@ -8,24 +8,24 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Attack is what attackers do. All know each other and every node.
+// An Attack is the strategy of the attackers. Attackers know each other and every node.
 type Attack uint8
 
 // The attacks.
 const (
-	// Flood sends exchanges full of the attackers' own cards, freshly signed,
-	// to as many nodes as it can, and answers with such too.
+	// Flood fills exchanges with the attackers' own, freshly signed cards. It sends them to as many nodes
+	// as it can, and fills its replies the same way.
 	Flood Attack = iota
-	// Forge does so with cards of nodes that do not exist.
+	// Forge is like Flood, but with cards of nodes that do not exist.
 	Forge
 )
 
 const (
 	raidEvery  = gossip.Period / 4
-	raidPushes = 10 // exchanges that an attacker begins each time
+	raidPushes = 10 // exchanges that an attacker starts in each raid
 )
 
-// raider is an attacker's mind.
+// A raider is the state of one attacker.
 type raider struct {
 	node *node
 	kind Attack
@@ -33,7 +33,7 @@ type raider struct {
 	card *wire.Card
 }
 
-// enlist makes attackers of some nodes that are no hubs.
+// enlist turns the configured fraction of nodes into attackers. It skips hubs.
 func (w *World) enlist() {
 	want := int(w.cfg.Attackers * float64(len(w.nodes)))
 	for i := len(w.nodes) - 1; i >= 0 && len(w.bad) < want; i-- {
@@ -44,7 +44,7 @@ func (w *World) enlist() {
 	}
 }
 
-// attack is one raid.
+// attack performs one raid and schedules the next.
 func (w *World) attack(n *node) {
 	if !n.alive {
 		return
@@ -59,16 +59,16 @@ func (w *World) attack(n *node) {
 	w.k.After(raidEvery, func() { w.attack(n) })
 }
 
-// renew signs the attacker's card again, as new.
+// renew signs a new version of the attacker's card.
 func (r *raider) renew() {
 	c := r.node.card
 	r.seq++
-	c.Seq = uint64(time.Hour) + r.seq // above all that its Sampler signs
+	c.Seq = uint64(time.Hour) + r.seq // higher than any number that the node's Sampler uses
 	c.Signature = r.node.sign(c.AppendSigned(nil))
 	r.card = &c
 }
 
-// taint fills a message with what attackers want others to know.
+// taint replaces the entries of a message with the attackers' cards.
 func (r *raider) taint(w *World, m wire.Message) {
 	var entries *[]wire.Entry
 	switch m := m.(type) {

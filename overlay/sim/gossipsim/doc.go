@@ -1,11 +1,10 @@
-// Package gossipsim runs the gossip of whole sessions on a simulation kernel:
-// a [World] is some thousand [gossip.Sampler] with the sites, hubs, losses,
-// deaths and attackers around them, and what can be measured of their views.
+// Package gossipsim simulates the gossip of whole sessions. A [World] has up to thousands of
+// [gossip.Sampler] instances, with sites, hubs, message loss, deaths and attackers, and methods that
+// measure their views.
 //
-// Hubs know each other, every other node has links to two hubs, and a share of the
-// nodes can be reached through those hubs only. A message is lost with the
-// same probability on any way.
+// All hubs have links to each other, and every other node has links to two hubs. A fraction of the nodes
+// can be reached only through those hubs. Messages are lost with the same probability on every route.
 //
-// The same [Config] always gives the same [Result]. Signatures are simulated by keyed hashes of the
-// same size.
+// The same [Config] always gives the same [Result]. Signatures are simulated by keyed hashes of the same
+// size.
 package gossipsim

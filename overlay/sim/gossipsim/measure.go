@@ -7,7 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/gossip"
 )
 
-// Degrees say in how many views of others the live nodes are.
+// Degrees summarises the in-degree of the live nodes: the number of views that contain a node.
 type Degrees struct {
 	Mean   float64 `json:"in_degree_mean"`
 	Stddev float64 `json:"in_degree_stddev"`
@@ -15,7 +15,7 @@ type Degrees struct {
 	Max    int     `json:"in_degree_max"`
 }
 
-// InDegree returns in how many views of live nodes each node is, by number.
+// InDegree returns, for each node by number, how many live nodes have it in their view.
 func (w *World) InDegree() []int {
 	in := make([]int, len(w.nodes))
 	w.edges(func(_, to *node) { in[to.index]++ })
@@ -56,7 +56,7 @@ func (w *World) edges(f func(from, to *node)) {
 	}
 }
 
-// Dead returns how many entries of live nodes' views are of dead ones.
+// Dead returns the number of entries in live nodes' views that refer to dead nodes.
 func (w *World) Dead() (count int) {
 	w.edges(func(_, to *node) {
 		if !to.alive {
@@ -66,14 +66,14 @@ func (w *World) Dead() (count int) {
 	return count
 }
 
-// Capture says which share of the entries in honest nodes' views attackers have.
+// Capture holds the fraction of the entries in honest nodes' views that refer to attackers.
 type Capture struct {
-	Mean   float64 // of all views together
-	Worst  float64 // of the view that has the most
-	Steady float64 // of the steady halves together
+	Mean   float64 // over all views
+	Worst  float64 // in the most affected view
+	Steady float64 // over all steady halves
 }
 
-// Captured measures what attackers have.
+// Captured measures how much of the honest nodes' views the attackers occupy.
 func (w *World) Captured() (c Capture) {
 	var bad, all, steadyBad, steadyAll float64
 	for _, n := range w.nodes {
@@ -102,9 +102,8 @@ func (w *World) Captured() (c Capture) {
 // steady is the size of a view's steady half.
 func (w *World) steady() int { return cmp.Or(w.cfg.View, gossip.DefaultView) / 2 }
 
-// Components returns into how many parts the graph of the live nodes' views
-// falls when an entry joins both ways, and how many nodes the largest set
-// has in which everybody can be found from everybody. Attackers do not count.
+// Components returns the number of weakly connected components in the graph of the live nodes' views, and
+// the size of its largest strongly connected component. Attackers are excluded.
 func (w *World) Components() (weak, strong int) {
 	out := make([][]int32, len(w.nodes))
 	root := make([]int32, len(w.nodes))
@@ -160,7 +159,7 @@ func largest(members []int32, out [][]int32) int {
 	return most
 }
 
-// walk searches depth first and calls done for each node when all after it are done.
+// walk does a depth-first search and calls done for each node in post-order.
 func walk(from int32, edges [][]int32, seen []bool, done func(int32)) {
 	if seen[from] {
 		return
@@ -186,8 +185,8 @@ func walk(from int32, edges [][]int32, seen []bool, done func(int32)) {
 	}
 }
 
-// Messages returns how many messages were sent, and their bytes on the wire
-// as far as one of sixty-four message is like the others.
+// Messages returns the number of messages sent, and their size on the wire in bytes. The size is estimated
+// from a sample of one message in 64.
 func (w *World) Messages() (count, bytes uint64) {
 	if w.sampled == 0 {
 		return 0, 0

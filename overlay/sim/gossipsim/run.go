@@ -2,25 +2,25 @@ package gossipsim
 
 import "fmt"
 
-// Plan is a whole simulation: a world that runs for some rounds, of which a share
-// dies halfway.
+// A Plan describes a whole simulation: a world that runs for some rounds, and in which a fraction of the
+// nodes dies halfway.
 type Plan struct {
 	Config
 	Rounds int     // from 1 to 100,000
 	Kill   float64 // share of the nodes that die at once after half of the rounds
 }
 
-// Result is how a simulation ended.
+// A Result holds the measurements at the end of a simulation.
 type Result struct {
 	Seed  uint64 `json:"seed"`
-	Nodes int    `json:"nodes"` // alive at the end
+	Nodes int    `json:"nodes"` // nodes alive at the end
 	Degrees
-	Components    int    `json:"components"`      // parts of the graph of views; an entry joins both ways
-	Strong        int    `json:"strong"`          // nodes that can find each other along entries
-	DeadEntries   int    `json:"dead_entries"`    // at the end
-	RoundsToClean int    `json:"rounds_to_clean"` // from the deaths until no view had a dead entry; 0 without deaths, -1 if that did not happen
+	Components    int    `json:"components"`      // weakly connected components of the graph of views
+	Strong        int    `json:"strong"`          // size of the largest strongly connected component
+	DeadEntries   int    `json:"dead_entries"`    // entries for dead nodes at the end
+	RoundsToClean int    `json:"rounds_to_clean"` // rounds from the deaths until no view had a dead entry; 0 without deaths, -1 if never
 	Messages      uint64 `json:"messages"`
-	Bytes         uint64 `json:"bytes"` // of the messages on the wire
+	Bytes         uint64 `json:"bytes"` // size of the messages on the wire
 	Digest        string `json:"digest"`
 }
 
@@ -51,8 +51,8 @@ func Run(p Plan) (Result, error) {
 	return r, nil
 }
 
-// Clean runs some rounds and returns after how many there was no dead entry
-// in any view, or -1.
+// Clean runs the given number of rounds. It returns the first round after which no view had a dead entry,
+// or -1.
 func (w *World) Clean(rounds int) int {
 	clean := -1
 	for i := range rounds {

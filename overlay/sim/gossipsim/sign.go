@@ -13,7 +13,7 @@ func (n *node) sign(signed []byte) []byte {
 	return b
 }
 
-// verifier knows all keys.
+// verifier checks simulated signatures, using the keys of all nodes.
 type verifier struct{ w *World }
 
 func (v verifier) Verify(c *wire.Card, signed []byte) bool {

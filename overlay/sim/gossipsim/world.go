@@ -11,9 +11,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Config says what is simulated.
+// Config describes the simulated session.
 type Config struct {
-	Nodes     int     // at the start, attackers included; from 4 to 100,000
+	Nodes     int     // initial number of nodes, including attackers; from 4 to 100,000
 	Loss      float64 // probability that a message is lost
 	Hidden    float64 // share of the nodes that are reached through their hubs only
 	Attackers float64 // share of the nodes that attack
@@ -35,12 +35,12 @@ func (c Config) validate() error {
 	return nil
 }
 
-// Times of the world.
+// Parameters of the simulated world.
 const (
-	startup  = gossip.Period    // within which the first nodes start
-	rehome   = 10 * time.Second // until a node whose hub is gone has a link to another one
-	perHub   = 50               // nodes of a hub
-	wireEach = 64               // every so many messages one goes through the wire's encoding
+	startup  = gossip.Period    // period within which the initial nodes start
+	rehome   = 10 * time.Second // time until a node whose hub has died has a link to another
+	perHub   = 50               // nodes per hub
+	wireEach = 64               // one in this many messages is encoded and decoded
 )
 
 // World is a session of gossiping nodes.
@@ -54,7 +54,7 @@ type World struct {
 	messages uint64
 	sampled  uint64 // messages whose bytes were counted
 	bytes    uint64
-	// apart, while the session is in two, says on which side a node is.
+	// apart returns the side that a node is on while the session is partitioned. It is nil otherwise.
 	apart func(i int) bool
 }
 
@@ -68,9 +68,9 @@ type node struct {
 	hub    bool
 	hidden bool
 	alive  bool
-	homes  []*node // its hubs
+	homes  []*node // the node's hubs
 	tickAt time.Duration
-	raid   *raider // of an attacker
+	raid   *raider // nil unless the node is an attacker
 }
 
 // New returns a world whose nodes start within the first round.
@@ -109,7 +109,7 @@ func (w *World) add(hub bool) *node {
 	return n
 }
 
-// start lets a node begin.
+// start starts a node and opens its links.
 func (w *World) start(n *node) {
 	n.alive = true
 	if !n.hub {
@@ -150,8 +150,7 @@ func (w *World) link(n, h *node) {
 	w.plan(h)
 }
 
-// house gives a node two hubs, as far as there are so many: those it has, and
-// others by chance.
+// house assigns random hubs to a node until it has two, if there are that many.
 func (w *World) house(n *node) {
 	var live []*node
 	for _, h := range w.hubs {
@@ -170,7 +169,7 @@ func (w *World) house(n *node) {
 	}
 }
 
-// reach says what a node knows of the way to a card's subject.
+// reach returns how n can reach a card's subject.
 func (w *World) reach(n *node, c *wire.Card) gossip.Path {
 	to := w.byID[c.ID]
 	switch {
@@ -184,7 +183,7 @@ func (w *World) reach(n *node, c *wire.Card) gossip.Path {
 	return gossip.Nowhere
 }
 
-// plan makes sure that a node is ticked when it wants to be.
+// plan schedules the node's next Tick.
 func (w *World) plan(n *node) {
 	at := n.Next()
 	if !n.alive || n.tickAt > w.k.Now() && n.tickAt <= at {
@@ -201,7 +200,7 @@ func (w *World) plan(n *node) {
 	})
 }
 
-// send brings messages on their way.
+// send simulates the delivery of messages, with loss and delay.
 func (w *World) send(from *node, sends []gossip.Send) {
 	for _, s := range sends {
 		if from.raid != nil {
@@ -226,8 +225,8 @@ func (w *World) send(from *node, sends []gossip.Send) {
 	}
 }
 
-// passes reports whether there is a way: to a hidden node it leads over a hub
-// of the card that the sender has, or over one of its own for an answer.
+// passes reports whether a message can reach a node. A message to a hidden node needs one of the hubs in
+// via, which come from the sender's copy of its card. A reply may use any hub of that node.
 func (w *World) passes(from, to *node, via []wire.NodeID) bool {
 	if !to.alive || w.apart != nil && w.apart(from.index) != w.apart(to.index) {
 		return false
@@ -253,16 +252,16 @@ func (w *World) count(m wire.Message) wire.Message {
 	w.bytes += uint64(len(b)) + 4
 	back, err := wire.Decode(b)
 	if err != nil {
-		panic(err) // our own message
+		panic(err) // the simulation encoded this message itself
 	}
 	return back
 }
 
-// Run lets rounds pass.
+// Run simulates the given number of rounds.
 func (w *World) Run(rounds int) { w.k.Run(w.k.Now() + time.Duration(rounds)*gossip.Period) }
 
-// Kill ends a share of the nodes at once, hubs among them, without a word. Those
-// that lose a hub have links to another one 10 s later.
+// Kill stops a fraction of the nodes at once and without notice, including hubs. Nodes that lose a hub
+// have links to another one 10 s later.
 func (w *World) Kill(share float64) {
 	var live []*node
 	for _, n := range w.nodes {
@@ -278,8 +277,8 @@ func (w *World) Kill(share float64) {
 	w.k.After(rehome, w.rehome)
 }
 
-// rehome gives those that have lost hubs new ones; without any hub left, some
-// of the nodes that can be reached become hubs.
+// rehome assigns new hubs to the nodes that have lost one. If fewer than two hubs remain, some directly
+// reachable nodes become hubs.
 func (w *World) rehome() {
 	w.hubs = slices.DeleteFunc(w.hubs, func(h *node) bool { return !h.alive })
 	for _, n := range w.nodes {
@@ -315,8 +314,8 @@ func (w *World) Join(count int) int {
 	return first
 }
 
-// Split parts the session in two by the numbers of the nodes, or makes it
-// whole again; then hubs find each other anew.
+// Split partitions the session in two, according to the value of apart for each node number. A nil apart
+// ends the partition, and the hubs then reconnect.
 func (w *World) Split(apart func(i int) bool) {
 	was := w.apart
 	w.apart = apart

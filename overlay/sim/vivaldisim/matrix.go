@@ -17,13 +17,13 @@ import (
 // MaxNodes is the largest matrix, in nodes.
 const MaxNodes = 4096
 
-// Matrix holds the round-trip times between all pairs of nodes; 0 is a pair
-// without one. It is symmetric.
+// A Matrix holds the round-trip times between all pairs of nodes. It is symmetric. 0 means that a pair has
+// no measurement.
 type Matrix [][]time.Duration
 
-// Read reads a square matrix of numbers in text, a line for each node, in the
-// given unit. The two directions are averaged; a pair without a time, or with
-// a time that is no time, in either direction has none.
+// Read parses a square matrix of numbers in the given unit, with one line of text for each node. The two
+// directions of a pair are averaged. A pair has no measurement if the value in either direction is not a
+// valid positive time.
 func Read(r io.Reader, unit time.Duration) (Matrix, error) {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, 1<<20)
@@ -77,9 +77,8 @@ func empty(nodes int) Matrix {
 	return m
 }
 
-// Synthetic makes a world of sites that looks like measured ones: two nodes
-// in a site on average, regions far apart, nodes behind slow access links, and
-// paths that are longer than they ought to be.
+// Synthetic generates a matrix that resembles measured ones. It has two nodes per site on average, distant
+// regions, nodes behind slow access links, and paths with detours.
 func Synthetic(nodes int, seed uint64) Matrix {
 	r := rand.New(rand.NewPCG(seed, 0x6d6174726978))
 	type point struct{ x, y, z, access float64 }
@@ -97,7 +96,7 @@ func Synthetic(nodes int, seed uint64) Matrix {
 		at[i] = i % len(sites)
 	}
 	m := empty(nodes)
-	detour := make(map[[2]int]float64) // of a pair of sites
+	detour := make(map[[2]int]float64) // path length factor for each pair of sites
 	for i := range m {
 		for j := range i {
 			a, b := sites[at[i]], sites[at[j]]

@@ -1,12 +1,11 @@
-// Package vivaldisim tries network coordinates on a matrix of round-trip times: as
-// many [vivaldi.Node] as the matrix has rows probe each other in rounds, and
-// are judged by the matrix.
+// Package vivaldisim evaluates network coordinates on a matrix of round-trip times. One [vivaldi.Node] for
+// each row probes the others in rounds, and the resulting coordinates are compared with the matrix.
 //
-// In one round, each node makes one probe. Nodes also exchange hints in the probe's messages, and
-// send coordinates to the peers that remember them. Scores count both probes and these messages.
+// In one round, each node makes one probe. Nodes also exchange hints in the probe's messages, and send
+// coordinates to the peers that remember them. Scores count both probes and these messages.
 //
-// It is pure, and a trial is repeatable from its seed. It models neither time
-// within a round nor loss, and is no part of a pilot.
+// The package is pure, and a trial is repeatable from its seed. It models neither time within a round nor
+// loss, and is not part of the pilot.
 package vivaldisim
 
 import (
@@ -19,33 +18,33 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// maxTold is how many peers a node tells its new coordinate in a round.
+// maxTold limits the number of peers to which a node sends its new coordinate in a round.
 const maxTold = 16
 
-// Options of a trial. The zero value is a trial of all nodes of the matrix,
-// honest and without sites.
+// Options configure a trial. With the zero value, all nodes of the matrix take part, are honest and have
+// no site.
 type Options struct {
 	Seed uint64
 	// Sites are the site labels of the nodes, or nil.
 	Sites []string
-	// Absent nodes are not there until [Trial.Join].
+	// Absent lists the nodes that take part only after [Trial.Join].
 	Absent []int
-	// Lie returns the coordinate that a node claims in place of its own, and
-	// tells about others. Such nodes are left out of the scores. Nil is honest.
+	// Lie returns the coordinate that a node reports for a peer, which may be the node itself, and whether
+	// the node is a liar. Liars are left out of the scores. If Lie is nil, all nodes are honest.
 	Lie func(node int, about vivaldi.Peer) (claimed wire.Coordinate, liar bool)
 	// AskerOnly makes only the asker learn from a probe, as if the asked node
 	// did not time the way from its answer to the acknowledgement.
 	AskerOnly bool
 }
 
-// Score judges the nodes after a round.
+// A Score measures the accuracy of the coordinates after a round.
 type Score struct {
 	Round  int     `json:"round"`
-	Median float64 `json:"median_relative_error"` // of the distance by coordinates, over all pairs
+	Median float64 `json:"median_relative_error"` // relative error of the estimated distance, over all pairs
 	P90    float64 `json:"p90_relative_error"`
-	Near   float64 `json:"near_fraction"` // nodes whose best measured neighbour is within 2 x + 1 ms of the nearest
-	Probes float64 `json:"probes"`        // of a node and round, so far
-	Told   float64 `json:"told"`          // coordinates told beside probes, of a node and round, so far
+	Near   float64 `json:"near_fraction"` // fraction of nodes whose best measured neighbour is within 2 x + 1 ms of the nearest
+	Probes float64 `json:"probes"`        // probes per node and round so far
+	Told   float64 `json:"told"`          // coordinates sent outside probes, per node and round so far
 }
 
 // Trial is a set of nodes and the matrix they measure.
@@ -54,10 +53,10 @@ type Trial struct {
 	matrix Matrix
 	rand   *rand.Rand
 	now    time.Time
-	nodes  []*vivaldi.Node // nil is absent
+	nodes  []*vivaldi.Node // nil for an absent node
 	ids    []wire.NodeID
 	index  map[wire.NodeID]int
-	view   []wire.NodeID // of all present
+	view   []wire.NodeID // IDs of all present nodes
 	round  int
 	probes int
 	told   int
@@ -89,7 +88,7 @@ func (t *Trial) Join(i int, start wire.Coordinate) {
 	}
 	n, err := vivaldi.New(o)
 	if err != nil {
-		panic(err) // a start that no node has given
+		panic(err) // the caller passed an invalid starting coordinate
 	}
 	t.nodes[i] = n
 	t.view = append(t.view, t.ids[i])
@@ -101,7 +100,7 @@ func (t *Trial) Change(m Matrix) { t.matrix = m }
 // Node returns a node, nil while it is absent.
 func (t *Trial) Node(i int) *vivaldi.Node { return t.nodes[i] }
 
-// Peer returns a node as it speaks of itself.
+// Peer returns a node's description of itself, which may be a lie.
 func (t *Trial) Peer(i int) vivaldi.Peer {
 	p := vivaldi.Peer{ID: t.ids[i], Coordinate: t.nodes[i].Coordinate()}
 	if t.opt.Sites != nil {
@@ -111,7 +110,7 @@ func (t *Trial) Peer(i int) vivaldi.Peer {
 	return p
 }
 
-// claim is what a node says about a peer, itself included.
+// claim returns the coordinate that node i reports for a peer, which may be i itself.
 func (t *Trial) claim(i int, about vivaldi.Peer) wire.Coordinate {
 	if t.opt.Lie != nil {
 		if c, liar := t.opt.Lie(i, about); liar {
@@ -163,7 +162,7 @@ func (t *Trial) probe(i, j int) {
 	}
 	a, b := t.Peer(i), t.Peer(j)
 	toAsked, toAsker := t.hints(i, b), t.hints(j, a)
-	// What is refused is refused; the trial's business is what comes of it.
+	// Rejected measurements are ignored: the trial scores only the outcome.
 	_ = asker.Observe(t.now, b, rtt)
 	if !t.opt.AskerOnly {
 		_ = asked.Observe(t.now, a, rtt)
@@ -196,7 +195,7 @@ func (t *Trial) Score() Score {
 			continue
 		}
 		judged++
-		// The measured peers may include liars, whom the scores do not know.
+		// The measured peers may include liars, which are excluded from the scores.
 		for _, b := range t.nodes[i].Best(vivaldi.Remembered) {
 			if j := t.index[b.ID]; t.judged(j) {
 				if t.matrix[i][j] <= 2*nearest+time.Millisecond {

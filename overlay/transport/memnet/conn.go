@@ -18,7 +18,7 @@ const (
 	gone
 )
 
-// maxUnread is how many bytes a connection holds that nobody has read.
+// maxUnread limits the unread bytes that a connection buffers.
 const maxUnread = 256 << 10
 
 // Conn is one end of a connection. It implements [net.Conn].
@@ -29,24 +29,24 @@ type Conn struct {
 	// Guarded by the world's mutex.
 	state    state
 	peer     *Conn
-	listener *Listener // that it waits to be accepted by
+	listener *Listener // the listener that is to accept the connection; nil if it was dialled
 	opened   chan struct{}
 	refusal  error
 
 	mu     sync.Mutex
 	change *sync.Cond
 	delay  time.Duration
-	queue  []piece // what comes in
+	queue  []piece // incoming data
 	unread int
-	err    error // why nothing more is read or written
+	err    error // error for further reads and writes
 	closed bool
-	ended  bool // this end has said that no more comes
-	poked  bool // the other end has read something
+	ended  bool // this end has closed its sending direction
+	poked  bool // the peer has freed buffer space
 	read   time.Time
 	write  time.Time
 }
 
-// piece is bytes that arrive at a time; without any it is the end.
+// A piece is data with its arrival time. A piece with nil bytes marks the end of the data.
 type piece struct {
 	bytes []byte
 	at    time.Time
@@ -58,7 +58,7 @@ func newConn(h *Host, ends flow) *Conn {
 	return c
 }
 
-// open ends the handshake.
+// open completes the handshake.
 func (c *Conn) open(p packet) {
 	c.state, c.peer = established, p.from
 	c.mu.Lock()
@@ -67,7 +67,7 @@ func (c *Conn) open(p packet) {
 	close(c.opened)
 }
 
-// forget frees the connection's two ends for others.
+// forget removes the connection from its host, so that its pair of endpoints can be reused.
 func (c *Conn) forget() {
 	if c.host.sockets[c.ends] == c {
 		delete(c.host.sockets, c.ends)
@@ -75,7 +75,7 @@ func (c *Conn) forget() {
 	c.state = gone
 }
 
-// fail breaks the connection off at this end.
+// fail aborts the connection at this end.
 func (c *Conn) fail(err error) {
 	c.forget()
 	c.mu.Lock()
@@ -133,7 +133,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 	}
 }
 
-// writeSome writes what there is room for at the other end; it waits for some.
+// writeSome writes as much as fits in the peer's buffer. It blocks while that buffer is full.
 func (c *Conn) writeSome(b []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -150,7 +150,7 @@ func (c *Conn) writeSome(b []byte) (int, error) {
 		}
 		delay := c.delay
 		c.poked = false
-		// Never two connections' locks at a time.
+		// Never hold the locks of two connections at once.
 		c.mu.Unlock()
 		n, err := c.peer.put(b, delay, c)
 		c.mu.Lock()
@@ -166,8 +166,8 @@ func (c *Conn) writeSome(b []byte) (int, error) {
 	}
 }
 
-// put adds bytes to what this end will read. Without room it tells the writer
-// when there is some.
+// put appends bytes to this end's incoming data. If the buffer is full, it returns 0 and wakes the writer
+// once there is room.
 func (c *Conn) put(b []byte, delay time.Duration, from *Conn) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -198,7 +198,7 @@ func (c *Conn) tell(writer *Conn) {
 	writer.mu.Unlock()
 }
 
-// CloseWrite tells the other end that no more comes.
+// CloseWrite closes the sending direction, so that the peer reads io.EOF.
 func (c *Conn) CloseWrite() error {
 	c.mu.Lock()
 	if c.closed || c.ended {
@@ -212,7 +212,7 @@ func (c *Conn) CloseWrite() error {
 	return nil
 }
 
-// end queues the end of what this end will read.
+// end queues an end of file for this end's reader.
 func (c *Conn) end(delay time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -241,7 +241,7 @@ func (c *Conn) Close() error {
 	return nil
 }
 
-// wakeAt looks at the connection again at a time.
+// wakeAt wakes the connection's blocked calls at time t.
 func (c *Conn) wakeAt(t time.Time) {
 	time.AfterFunc(time.Until(t), func() {
 		c.mu.Lock()

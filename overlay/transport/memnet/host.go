@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// Rules say what a host itself lets pass, wherever it stands.
+// Rules are a host's own firewall rules, which apply on any network.
 type Rules struct {
 	Inbound    Dependence // as a router's Filtering; None lets everything in
-	NoOutbound bool       // it may answer, but not begin
+	NoOutbound bool       // the host may accept connections, but not open them
 }
 
 // Host is one machine with one address.
@@ -22,21 +22,20 @@ type Host struct {
 	rules   Rules
 	wall    *router
 
-	sockets   map[flow]*Conn // by local and remote end
+	sockets   map[flow]*Conn // keyed by local and remote endpoint
 	listeners map[uint16]*Listener
 	next      uint16
 }
 
 const (
-	firstTry = time.Second // then twice as long each time
+	firstTry = time.Second // first SYN timeout; doubles after each retry
 	backlog  = 128         // connections that wait to be accepted
 )
 
 // Addr returns the host's address.
 func (h *Host) Addr() netip.Addr { return h.addr }
 
-// Addresses returns the host's address with its network's prefix, as
-// the kernel would tell it.
+// Addresses returns the host's address with its network's prefix, as the kernel would report it.
 func (h *Host) Addresses() ([]netip.Prefix, error) {
 	bits := h.network.prefix.Bits()
 	if h.network.above == nil {
@@ -135,8 +134,8 @@ func (h *Host) Listen(port uint16) (net.Listener, error) {
 	return l, nil
 }
 
-// Break resets the host's open connections with another address, as it is seen
-// from here, at both ends. It returns how many there were.
+// Break resets, at both ends, the host's open connections with the given remote address, as this host sees
+// that address. It returns their number.
 func (h *Host) Break(remote netip.Addr) int {
 	h.network.mu.Lock()
 	defer h.network.mu.Unlock()
@@ -161,7 +160,7 @@ func (h *Host) send(k kind, c *Conn) {
 	h.network.later(p)
 }
 
-// receive takes a packet that has come to the host.
+// receive handles a packet that has arrived at the host.
 func (h *Host) receive(p packet) {
 	if !h.wall.in(&p) {
 		return
@@ -228,7 +227,8 @@ type Listener struct {
 	done  chan struct{}
 }
 
-// take queues a connection to be accepted; false when there are too many.
+// take queues a connection to be accepted. It returns false if the backlog is full or the listener is
+// closed.
 func (l *Listener) take(c *Conn) bool {
 	select {
 	case <-l.done:

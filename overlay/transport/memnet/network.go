@@ -7,22 +7,21 @@ import (
 	"time"
 )
 
-// Network is a network of hosts and routers that hear each other. The methods
-// of all networks, hosts and connections of one world are safe for concurrent
-// use.
+// A Network is a set of hosts and routers that can reach each other directly. The methods of all networks,
+// hosts and connections of one world are safe for concurrent use.
 type Network struct {
-	mu     *sync.Mutex // of the whole world
+	mu     *sync.Mutex // shared by the whole world
 	prefix netip.Prefix
 	delay  time.Duration
 	hosts  map[netip.Addr]*Host
 	below  []*Network
 
 	above  *Network // nil for the internet
-	router *router  // to it
+	router *router  // the router to the network above
 }
 
-// New makes a world: its internet, on which a packet takes delay from any
-// router or host to any other.
+// New creates a world and returns its internet. Delay is the time that a packet takes between any two
+// routers or hosts on it.
 func New(delay time.Duration) *Network {
 	return &Network{mu: new(sync.Mutex), prefix: netip.MustParsePrefix("0.0.0.0/0"), delay: delay, hosts: make(map[netip.Addr]*Host)}
 }
@@ -54,7 +53,7 @@ func (n *Network) Host(addr netip.Addr, r Rules) *Host {
 	return h
 }
 
-// kind is what a packet of the opening handshake says.
+// A kind is the type of a packet in the opening handshake.
 type kind uint8
 
 const (
@@ -72,8 +71,8 @@ type packet struct {
 	delay    time.Duration
 }
 
-// later delivers a packet that enters a network to whoever has its destination
-// address, or else to the router upwards.
+// later delivers a packet after the network's delay. The packet goes to the host or router with its
+// destination address, or else to the router that leads upwards.
 func (n *Network) later(p packet) {
 	p.delay += n.delay
 	time.AfterFunc(n.delay, func() {
@@ -96,7 +95,7 @@ func (n *Network) deliver(p packet) {
 		}
 	}
 	if n.above == nil || n.prefix.Contains(p.dst.Addr()) {
-		return // nobody there
+		return // no host has this address
 	}
 	if p.dst.Addr() == n.router.Addr && n.router.Mapping != None {
 		if n.router.Hairpin && n.router.out(&p) {
@@ -109,7 +108,7 @@ func (n *Network) deliver(p packet) {
 	}
 }
 
-// enter takes in a packet that the router of n gets from outside.
+// enter handles a packet that the router of n receives from outside.
 func (n *Network) enter(p packet) {
 	if n.router.in(&p) {
 		n.later(p)

@@ -2,15 +2,14 @@ package memnet
 
 import "net/netip"
 
-// Dependence says on what a mapping or a filter depends (RFC 4787, sections
-// 4.1 and 5).
+// A Dependence specifies what a NAT mapping or a filter depends on (RFC 4787, sections 4.1 and 5).
 type Dependence uint8
 
 const (
 	None                    Dependence = iota // no translation; no filter
-	EndpointIndependent                       // on the inner endpoint only
-	AddressDependent                          // and on the other end's address
-	AddressAndPortDependent                   // and on its port
+	EndpointIndependent                       // depends only on the inner endpoint
+	AddressDependent                          // also depends on the remote address
+	AddressAndPortDependent                   // also depends on the remote address and port
 )
 
 func (d Dependence) String() string {
@@ -27,32 +26,35 @@ func (d Dependence) String() string {
 	return "invalid"
 }
 
-// Router is what stands between two networks. The zero value lets everything
-// through.
+// A Router describes the NAT or firewall between two networks. The zero value lets everything through.
+//
+// A filter admits packets only to an inner endpoint that has sent something. Depending on Filtering, the
+// sender may be any host, or must have the address, or the address and port, that the inner endpoint sent
+// to.
 type Router struct {
-	Addr      netip.Addr // its address outside, if it translates
-	Mapping   Dependence // of the outer endpoint; None: a router or firewall, which translates nothing
-	Filtering Dependence // who may send to an inner endpoint: everybody that may, to one that has sent
-	// something (endpoint-independent), to that address, or to that very endpoint
-	PreservePort bool // the outer port is the inner one where that is free
+	Addr      netip.Addr // the external address, if the router translates
+	Mapping   Dependence // how outer endpoints are assigned; None means no translation
+	Filtering Dependence // which senders may reach an inner endpoint
+	// PreservePort makes the outer port equal to the inner one, if that port is free.
+	PreservePort bool
 	Hairpin      bool // inner hosts reach each other by their outer endpoints
-	Reject       bool // answers what it does not let in with a reset, not with silence
+	Reject       bool // answer blocked SYNs with a reset instead of dropping them
 }
 
-// flow is two ends of a connection; the second may be less than an endpoint.
+// A flow is the two ends of a connection. The outer end may be reduced to the part that a Dependence uses.
 type flow struct{ inner, outer netip.AddrPort }
 
 // mapping is an outer endpoint that stands for an inner one, or, in a
 // firewall, an inner endpoint that has sent something.
 type mapping struct {
 	inner, outer netip.AddrPort
-	sent         map[netip.AddrPort]bool // whom it may hear from, as far as the filter looks
+	sent         map[netip.AddrPort]bool // allowed senders, reduced to the part that the filter uses
 }
 
 type router struct {
 	Router
-	made  map[flow]*mapping // by what a mapping depends on
-	flows map[flow]*mapping // by what has passed: answers go back the same way
+	made  map[flow]*mapping // keyed by the parts that a mapping depends on
+	flows map[flow]*mapping // keyed by the flows seen, so that replies use the same mapping
 	outer map[netip.AddrPort]*mapping
 	next  uint16
 }
@@ -65,7 +67,7 @@ func newRouter(r Router) *router {
 		outer: make(map[netip.AddrPort]*mapping), next: firstPort + 7000}
 }
 
-// part returns as much of an endpoint as a dependence looks at.
+// part returns the part of an endpoint that the dependence uses.
 func (d Dependence) part(end netip.AddrPort) netip.AddrPort {
 	switch d {
 	case AddressDependent:
@@ -76,7 +78,7 @@ func (d Dependence) part(end netip.AddrPort) netip.AddrPort {
 	return netip.AddrPort{}
 }
 
-// out takes a packet to the outside.
+// out translates an outgoing packet and opens the filter for replies.
 func (r *router) out(p *packet) bool {
 	through := flow{p.src, p.dst}
 	m := r.flows[through]
@@ -111,7 +113,7 @@ func (r *router) endpoint(inner netip.AddrPort) netip.AddrPort {
 	return outer
 }
 
-// in takes a packet to the inside, or refuses it.
+// in translates an incoming packet, and reports whether the filter admits it.
 func (r *router) in(p *packet) bool {
 	m := r.outer[p.dst]
 	if m == nil {

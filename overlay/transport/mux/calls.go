@@ -5,10 +5,11 @@ import (
 	"time"
 )
 
-// calls knows the streams in which a read or a write is under way, to end these with the connection.
+// calls tracks the streams with a read or write in progress, to unblock them when the connection ends.
 //
-// When a session of yamux 0.1.2 ends, each blocked call spins until the session has closed its stream. Thousands of them
-// keep the session from doing that, for hours. A call whose deadline has passed does not spin.
+// When a session of yamux 0.1.2 ends, each blocked call spins until the session has closed its stream.
+// Thousands of spinning calls can keep the session from doing that for hours. A call whose deadline has
+// passed does not spin.
 type calls struct {
 	mu      sync.Mutex
 	streams map[*Stream]int
@@ -27,7 +28,7 @@ func (c *calls) enter(s *Stream) {
 	}
 }
 
-// leave reports whether the connection has ended.
+// leave records the end of a call, and reports whether the connection has ended.
 func (c *calls) leave(s *Stream) (ended bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -38,7 +39,8 @@ func (c *calls) leave(s *Stream) (ended bool) {
 	return c.ended
 }
 
-// end says that the session ends, or is about to.
+// end records that the session has ended or is about to, and expires the deadlines of all calls in
+// progress.
 func (c *calls) end() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

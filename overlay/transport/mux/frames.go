@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A frame's header, as yamux's specification has it.
+// The layout of a frame header, from the yamux specification.
 const (
 	typeAt, flagsAt, streamAt, lengthAt = 1, 3, 4, 8 // flagsAt is the low byte
 
@@ -16,24 +16,26 @@ const (
 	flagFIN                    = 4
 )
 
-// resetMemory is for how long at least a stream is known to be reset: far longer than yamux needs to forget it.
+// resetMemory is the minimum time for which a reset stream is remembered. It is far longer than yamux
+// needs to forget the stream.
 const resetMemory = time.Minute
 
-// frames reads a connection for yamux, and hides from it the FIN of a stream that this end has reset.
+// frames reads a connection on behalf of yamux, and hides the FIN of any stream that this end has reset.
 //
-// A reset lets yamux's timer close the stream. To yamux 0.1.2 a FIN that comes at that moment is an error
-// of the protocol, for which it ends the connection with all its streams.
+// A reset makes yamux's timer close the stream. Yamux 0.1.2 treats a FIN that arrives at that moment as a
+// protocol error, and closes the connection with all its streams.
 type frames struct {
 	r    *bufio.Reader
-	body uint32 // bytes that are left of the frame; the reader's own
+	body uint32 // unread bytes of the current frame; used only by the reader
 
 	mu           sync.Mutex
-	ending       uint32 // the stream of the last FIN that yamux was given
+	ending       uint32 // stream of the last FIN that was passed to yamux
 	reset, older map[uint32]bool
-	since        time.Time // the first of reset was entered
+	since        time.Time // when the first entry was added to reset
 }
 
-// Read gives one header, or bytes of one body. So yamux has handled a frame before it gets the next.
+// Read returns either one header or bytes of one body. Yamux has therefore handled a frame before it gets
+// the next.
 func (f *frames) Read(b []byte) (int, error) {
 	if f.body > 0 {
 		n, err := f.r.Read(b[:min(uint64(len(b)), uint64(f.body))])
@@ -66,7 +68,8 @@ func (f *frames) mayEnd(stream uint32) bool {
 	return true
 }
 
-// mayReset reports whether a stream may be left to the timer. It may not while yamux handles its FIN.
+// mayReset reports whether a stream may be reset by yamux's timer, and if so records it as reset. That is
+// not allowed while yamux may be handling the stream's FIN.
 func (f *frames) mayReset(stream uint32) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -12,20 +12,20 @@ import (
 	"github.com/hashicorp/yamux"
 )
 
-// Windows and frames of the multiplexer, in bytes. A window is what one stream
-// may have buffered at a receiver that does not read: together with
-// Config.MaxStreams it bounds the memory of an endpoint.
+// Window and frame sizes of the multiplexer, in bytes. A window limits the data that one stream buffers at
+// a receiver that does not read. Together with the transport's Config.MaxStreams, it bounds the memory of
+// an endpoint.
 const (
 	SmallWindow = 1 << 20  // paths up to 5 ms
-	LocalWindow = 2 << 20  // what an SSH channel has itself
+	LocalWindow = 2 << 20  // the same as the window of an SSH channel
 	largeWindow = 16 << 20 // paths of 100 ms
-	windowRate  = 160e6    // bytes per second that a window is made for
+	windowRate  = 160e6    // throughput that windows are sized for, in bytes per second
 
 	muxHeader  = 12
 	SmallFrame = 16<<10 - muxHeader // fills one TLS record, one write of 16 KiB
-	fastFrame  = 64<<10 - muxHeader // fills four
+	fastFrame  = 64<<10 - muxHeader // fills four TLS records
 	acceptLog  = 256                // streams that wait to be accepted
-	sendWait   = 75 * time.Second   // a frame that is still unsent then fails its stream
+	sendWait   = 75 * time.Second   // a frame that is unsent for this long fails its stream
 	closeWait  = 5 * time.Minute    // how long a closed stream waits for the other end to close too
 )
 
@@ -48,13 +48,13 @@ type Mux struct {
 // New starts multiplexing on a pipe. Close ends it and the pipe.
 func New(conn io.ReadWriteCloser, client bool, window uint32) (*Mux, error) {
 	config := yamux.DefaultConfig()
-	config.EnableKeepAlive = false // carriers look for any byte instead
+	config.EnableKeepAlive = false // carriers check for any received byte instead
 	config.AcceptBacklog = acceptLog
 	config.MaxStreamWindowSize = window
 	config.ConnectionWriteTimeout = sendWait
 	config.StreamOpenTimeout = sendWait
 	config.StreamCloseTimeout = closeWait
-	config.LogOutput = io.Discard // it logs what it also returns
+	config.LogOutput = io.Discard // yamux also returns the errors that it logs
 	m := &Mux{config: config, Pipe: &framePipe{pipe: conn, start: time.Now()}}
 	m.Pipe.frames.r = bufio.NewReader(readerFunc(m.Pipe.read))
 	start := yamux.Server
@@ -69,7 +69,7 @@ func New(conn io.ReadWriteCloser, client bool, window uint32) (*Mux, error) {
 	return m, nil
 }
 
-// Ping returns how long a ping took, queues of this end included.
+// Ping returns the round-trip time of a ping, including this end's queues.
 func (m *Mux) Ping() (time.Duration, error) {
 	start := time.Now()
 	_, err := m.Session.Ping()
@@ -102,18 +102,18 @@ func (m *Mux) Close() error {
 	return err
 }
 
-// Stream is one stream on a mux. Close says that this end neither sends nor
-// wants anything more; what was sent before still arrives. A stream's user
-// says where its data ends in the data itself, so that half-closing and closing
-// are two things on all hops.
+// A Stream is one stream on a [Mux]. Close means that this end will neither send nor read any more, but
+// data sent earlier is still delivered. Users of a stream mark the end of their data within the data
+// itself, so that a half-close and a close remain distinct on every hop.
 type Stream struct {
 	*yamux.Stream
 	mux    *Mux
-	Bulk   bool // takes credit before it sends
-	closed bool // the mux's closing guards it
+	Bulk   bool // writes wait for credit from the pacer
+	closed bool // guarded by mux.closing
 }
 
-// Read implements [io.Reader]. When the connection has ended it gives what has come, and then [io.EOF].
+// Read implements [io.Reader]. After the connection has ended, it returns the data already received and
+// then [io.EOF].
 func (s *Stream) Read(p []byte) (int, error) {
 	s.mux.Pipe.calls.enter(s)
 	n, err := s.Stream.Read(p)
@@ -155,7 +155,7 @@ func (s *Stream) Write(p []byte) (int, error) {
 	return done, nil
 }
 
-// Close ends the stream in good order.
+// Close closes the stream gracefully.
 func (s *Stream) Close() error {
 	s.mux.closing.Lock()
 	defer s.mux.closing.Unlock()
@@ -163,9 +163,9 @@ func (s *Stream) Close() error {
 	return s.Stream.Close()
 }
 
-// Reset ends the stream so that the other end's reads and writes fail. yamux
-// has no call for that; its timer for closed streams is the one thing that
-// sends a reset, so it is set to (almost) nothing for this one stream.
+// Reset aborts the stream, so that the peer's reads and writes fail. Yamux has no method for that, and
+// sends a reset only when its timer for closed streams fires. Reset therefore sets that timeout to almost
+// zero for this one stream.
 func (s *Stream) Reset() {
 	s.mux.closing.Lock()
 	defer s.mux.closing.Unlock()
@@ -177,14 +177,14 @@ func (s *Stream) Reset() {
 	s.mux.config.StreamCloseTimeout = closeWait
 }
 
-// EndWrite ends this end's direction.
+// EndWrite closes the sending direction.
 func (s *Stream) EndWrite() error { return s.Close() }
 
 // resetGrace is how long an end of file may turn out to be the first half of a reset.
 const resetGrace = 200 * time.Millisecond
 
-// Whole reports whether an end of file is one: neither the death of the carrier
-// nor the first half of a reset.
+// Whole reports whether an end of file was a clean close, and neither the end of the carrier nor the first
+// half of a reset.
 func (s *Stream) Whole() bool {
 	if s.mux.Session.IsClosed() {
 		return false
@@ -205,11 +205,11 @@ func (s *Stream) Whole() bool {
 type framePipe struct {
 	pipe   io.ReadWriteCloser
 	start  time.Time
-	last   atomic.Int64 // of the last byte read, since start
+	last   atomic.Int64 // time of the last byte read, relative to start
 	calls  calls
 	frames frames
 
-	// Of the mux's only writing goroutine.
+	// Used only by the mux's single writing goroutine.
 	header  [muxHeader]byte
 	pending bool
 	buf     []byte
@@ -221,7 +221,7 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
 
-// read reads the connection itself.
+// read reads from the underlying connection.
 func (p *framePipe) read(b []byte) (int, error) {
 	n, err := p.pipe.Read(b)
 	if n > 0 {
@@ -230,7 +230,7 @@ func (p *framePipe) read(b []byte) (int, error) {
 	return n, p.note(err)
 }
 
-// note takes an error of the pipe, which will end the session.
+// note returns err. If it is not nil, the session is about to end, so note unblocks the calls in progress.
 func (p *framePipe) note(err error) error {
 	if err != nil {
 		p.calls.end()
@@ -238,7 +238,7 @@ func (p *framePipe) note(err error) error {
 	return err
 }
 
-// Silence returns how long nothing has come.
+// Silence returns the time since the last byte was received.
 func (p *framePipe) Silence() time.Duration {
 	return time.Since(p.start) - time.Duration(p.last.Load())
 }
@@ -270,8 +270,8 @@ func (p *framePipe) Close() error {
 func (p *framePipe) LocalAddr() net.Addr  { return Conn(p.pipe).LocalAddr() }
 func (p *framePipe) RemoteAddr() net.Addr { return Conn(p.pipe).RemoteAddr() }
 
-// Conn makes a net.Conn of any byte pipe. Deadlines of a pipe that has none
-// are ignored: whoever bounds an operation closes the pipe instead.
+// Conn adapts any byte pipe to a net.Conn. If the pipe has no deadlines, setting one does nothing, and the
+// caller must close the pipe to time out an operation.
 func Conn(rwc io.ReadWriteCloser) net.Conn {
 	if c, ok := rwc.(net.Conn); ok {
 		return c

@@ -11,25 +11,24 @@ const (
 	startCredit = 128 << 10
 	minCredit   = 16 << 10
 	maxCredit   = 32 << 20
-	fastCredit  = 1 << 20 // with more than this a path is fast: longer frames
+	fastCredit  = 1 << 20 // with this much credit a path counts as fast, and frames are longer
 
-	lowDelay   = 40 * time.Millisecond  // less queueing than this: more credit
-	highDelay  = 120 * time.Millisecond // more: less credit
-	baseAge    = 30 * time.Second       // the base is the least delay of the last one to two of these
-	ratePeriod = 10 * time.Second       // the best rate of the last one to two of these floors the credit
-	rateFloor  = 20 * time.Millisecond  // that many milliseconds of it
-	floorMost  = 8 << 20                // at most this much
-	rateSample = 20 * time.Millisecond  // rates are taken over at least this
+	lowDelay   = 40 * time.Millisecond  // queueing delay below which the credit grows quickly
+	highDelay  = 120 * time.Millisecond // queueing delay above which the credit shrinks
+	baseAge    = 30 * time.Second       // the base delay is the minimum over the last one to two such periods
+	ratePeriod = 10 * time.Second       // the best rate is the maximum over the last one to two such periods
+	rateFloor  = 20 * time.Millisecond  // the credit covers at least this much time at the best rate
+	floorMost  = 8 << 20                // upper limit of that minimum credit, in bytes
+	rateSample = 20 * time.Millisecond  // minimum interval over which a rate is measured
 
-	maxPings = 8         // under way at once: acknowledgements spread over a round trip
-	pingStep = 512 << 10 // bytes from one ping to the next, less while there is less credit
+	maxPings = 8         // pings in flight, which spread acknowledgements over a round trip
+	pingStep = 512 << 10 // bytes between pings; fewer while the credit is small
 )
 
-// pacer keeps bulk data from filling the queues of a slow path, so that
-// control on the same carrier is not late. Bulk bytes need credit. Pings between
-// them tell when they have arrived and how long that took; more than about a
-// tenth of a second over the path's own delay shrinks the credit, less lets it
-// grow. It is safe for concurrent use.
+// A pacer keeps bulk data from filling the queues of a slow path, so that control messages on the same
+// carrier are not delayed. Sending bulk bytes requires credit. Pings sent between them show when the bytes
+// have arrived and how long that took. A delay of more than about a tenth of a second above the path's
+// base delay shrinks the credit, and a smaller delay lets it grow. A pacer is safe for concurrent use.
 type pacer struct {
 	ping func() (time.Duration, error)
 	done <-chan struct{}
@@ -39,11 +38,11 @@ type pacer struct {
 	mu      sync.Mutex
 	room    *sync.Cond
 	closed  bool
-	credit  int64 // bytes that may be under way
+	credit  int64 // bytes that may be in flight
 	sent    int64
 	arrived int64
-	marked  int64 // what was sent when the last ping started
-	waited  bool  // somebody wanted more credit than there was
+	marked  int64 // value of sent when the last ping started
+	waited  bool  // a sender had to wait for credit
 	shrunk  time.Time
 	base    least
 	rate    best
@@ -91,11 +90,11 @@ func newPacer(ping func() (time.Duration, error), done <-chan struct{}) *pacer {
 	return p
 }
 
-// ErrCarrierClosed says that the connection has ended.
+// ErrCarrierClosed means that the connection has ended.
 var ErrCarrierClosed = errors.New("carrier closed")
 
-// take waits until n bytes may be sent. The pings answer or the carrier ends,
-// so it does not wait for ever.
+// take waits until n bytes may be sent. It cannot block for ever, because either the pings are answered or
+// the carrier ends.
 func (p *pacer) take(n int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -114,7 +113,7 @@ func (p *pacer) take(n int) error {
 	return nil
 }
 
-// fast reports whether long frames do no harm.
+// fast reports whether the path is fast enough for long frames.
 func (p *pacer) fast() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -157,7 +156,7 @@ func (p *pacer) run() {
 		news := mark > p.marked
 		p.marked = mark
 		p.mu.Unlock()
-		if !news { // a ping behind all of it is under way
+		if !news { // a ping that follows all sent data is already in flight
 			<-semaphore
 			continue
 		}
@@ -167,24 +166,24 @@ func (p *pacer) run() {
 			if err == nil {
 				p.adjust(time.Now(), mark, rtt)
 			} else {
-				p.marked = min(p.marked, p.arrived) // slow beyond measure: ask again
+				p.marked = min(p.marked, p.arrived) // the ping failed or timed out, so send another
 			}
-			p.room.Broadcast() // who still has to wait asks for the next ping
+			p.room.Broadcast() // a sender that must still wait requests the next ping
 			p.mu.Unlock()
 			<-semaphore
 		})
 	}
 }
 
-// adjust takes in that all of the first mark bytes have arrived and that the
-// last of them took rtt there and back.
+// adjust updates the credit after a ping has shown that the first mark bytes have arrived. The ping's
+// round-trip time was rtt.
 func (p *pacer) adjust(at time.Time, mark int64, rtt time.Duration) {
 	moved := max(mark-p.arrived, 0)
 	p.arrived += moved
 	base := p.base.add(at, rtt)
 	switch delay := rtt - base; {
 	case delay > highDelay:
-		if at.Sub(p.shrunk) > rtt { // the pings of one round trip say it once
+		if at.Sub(p.shrunk) > rtt { // shrink at most once per round trip
 			p.credit = int64(float64(p.credit) * max(0.5, highDelay.Seconds()/delay.Seconds()))
 			p.shrunk = at
 		}
@@ -198,7 +197,7 @@ func (p *pacer) adjust(at time.Time, mark int64, rtt time.Duration) {
 	p.waited = p.waited && p.sent-p.arrived >= p.credit/2
 }
 
-// measure returns the best rate of late, in bytes per second.
+// measure returns the best recent rate, in bytes per second.
 func (p *pacer) measure(at time.Time) float64 {
 	s := &p.sampled
 	if s.at.IsZero() || at.Sub(s.at) > ratePeriod {

@@ -8,50 +8,48 @@ import (
 	"time"
 )
 
-// Limits bound the bulk that a node sends, receives and passes on, both ways
-// and all streams together. Control is counted, and never waits: when there is
-// too much of it the bulk pays, down to a trickle. The zero value bounds
-// nothing and costs nothing.
+// Limits bound the bulk data that a node sends, receives and relays, summed over both directions and all
+// streams. Control traffic counts towards the limits but is never delayed. If there is much of it, bulk
+// data slows down instead, to a minimum rate. The zero value sets no limits and has no overhead.
 type Limits struct {
-	Bandwidth int64 // bytes per second; 0: no bound
-	CPU       int   // of this process, in thousandths of a core; 0: no bound
+	Bandwidth int64 // bytes per second; 0 means no limit
+	CPU       int   // processor use of this process, in thousandths of a core; 0 means no limit
 
-	// CPUTime returns how much processor time this process has taken. It is
-	// needed to bound that.
+	// CPUTime returns the processor time that this process has used. The CPU limit has no effect without
+	// it.
 	CPUTime func() time.Duration
 }
 
 // Constants of throttling.
 const (
-	throttleBurst = 50 * time.Millisecond  // what was not used for longer is lost
-	throttleDebt  = time.Second            // control puts bulk off by at most so much
-	throttleStep  = 20 * time.Millisecond  // of a rate is what a stream moves at a time
-	throttleNap   = 100 * time.Millisecond // the longest sleep without another look
+	throttleBurst = 50 * time.Millisecond  // unused allowance accumulates for at most this long
+	throttleDebt  = time.Second            // control traffic delays bulk data by at most this long
+	throttleStep  = 20 * time.Millisecond  // a stream transfers this much time's worth of the rate in one step
+	throttleNap   = 100 * time.Millisecond // longest sleep before the allowance is checked again
 	leastStep     = 4 << 10
 	mostStep      = 256 << 10
 	copyBuffer    = 64 << 10
 
-	cpuPeriod  = 100 * time.Millisecond // between two looks at the processor time
-	cpuMemory  = time.Second            // what was taken too much is paid back at most so long
-	cpuGuess   = 50e-9                  // seconds that a byte costs, before it is known
-	cpuTrickle = 32 << 10               // bytes per second that are moved whatever the cost
-	cpuSample  = 16 << 10               // bytes that a period must have moved to tell their cost
+	cpuPeriod  = 100 * time.Millisecond // interval between samples of the processor time
+	cpuMemory  = time.Second            // excess processor use is repaid for at most this long
+	cpuGuess   = 50e-9                  // initial estimate of the processor seconds per byte
+	cpuTrickle = 32 << 10               // minimum rate in bytes per second, whatever it costs
+	cpuSample  = 16 << 10               // bytes that a period must transfer to estimate their cost
 )
 
-// Throttle keeps to Limits: it is asked before bytes are moved. Streams take
-// turns, in the order in which they came, so that none of many is starved. It is
-// safe for concurrent use; nil bounds nothing.
+// A Throttle enforces Limits. Callers ask it before they transfer bytes. Streams are served in order of
+// arrival, so that none is starved. It is safe for concurrent use. A nil Throttle imposes no limits.
 type Throttle struct {
 	done <-chan struct{}
-	turn chan struct{} // holds one while somebody waits for the rate
+	turn chan struct{} // semaphore held by the caller whose turn it is
 
 	mu   sync.Mutex
 	net  purse
-	cpu  purse // its rate follows from what bytes cost
+	cpu  purse // its rate is derived from the processor cost per byte
 	look governor
 }
 
-// New returns nil when nothing is bounded. Waiting ends with done.
+// New returns a Throttle for l, or nil if l sets no limit. Closing done ends all waiting.
 func New(l Limits, done <-chan struct{}) *Throttle {
 	if l.Bandwidth <= 0 && (l.CPU <= 0 || l.CPUTime == nil) {
 		return nil
@@ -65,8 +63,8 @@ func New(l Limits, done <-chan struct{}) *Throttle {
 	return t
 }
 
-// Take waits until n bytes of bulk may be moved. It fails when the endpoint is
-// closed.
+// Take waits until n bytes of bulk data may be transferred. It returns [net.ErrClosed] if the done channel
+// is closed first.
 func (t *Throttle) Take(n int) error {
 	if t == nil {
 		return nil
@@ -105,7 +103,7 @@ func (t *Throttle) try(n int) time.Duration {
 	return 0
 }
 
-// spend counts n bytes of control, which do not wait.
+// spend accounts for n bytes of control traffic, without waiting.
 func (t *Throttle) spend(n int) {
 	if t == nil {
 		return
@@ -118,7 +116,7 @@ func (t *Throttle) spend(n int) {
 	t.cpu.forgive()
 }
 
-// refund gives back n bytes that were taken and not moved.
+// refund returns n bytes that were taken but not transferred.
 func (t *Throttle) refund(n int) {
 	if t == nil || n == 0 {
 		return
@@ -128,7 +126,7 @@ func (t *Throttle) refund(n int) {
 	t.pay(-n)
 }
 
-// Step is how many bytes a stream moves at a time.
+// Step returns the number of bytes that a stream should transfer at a time.
 func (t *Throttle) Step() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -139,7 +137,7 @@ func (t *Throttle) Step() int {
 	return int(min(max(rate*throttleStep.Seconds(), leastStep), mostStep))
 }
 
-// settle brings both purses up to now. The lock is held.
+// settle refills both purses up to now. The caller holds the lock.
 func (t *Throttle) settle(now time.Time) {
 	t.net.earn(now)
 	t.cpu.earn(now)
@@ -152,9 +150,9 @@ func (t *Throttle) pay(n int) {
 	t.look.moved += int64(n)
 }
 
-// purse holds bytes that may be moved, earned at a rate; less than none is debt.
+// A purse is a token bucket of bytes. A negative level is a debt.
 type purse struct {
-	rate  float64 // bytes per second; 0: no bound
+	rate  float64 // bytes per second; 0 means no limit
 	level float64
 	at    time.Time
 }
@@ -164,7 +162,7 @@ func (p *purse) earn(now time.Time) {
 	p.at = now
 }
 
-// wait returns how long the purse is in debt.
+// wait returns the time until the purse is out of debt.
 func (p *purse) wait() time.Duration {
 	if p.rate == 0 || p.level >= 0 {
 		return 0
@@ -174,18 +172,17 @@ func (p *purse) wait() time.Duration {
 
 func (p *purse) forgive() { p.level = max(p.level, -p.rate*throttleDebt.Seconds()) }
 
-// governor finds the rate at which this process takes its share of a
-// core. What a byte costs is told by the bytes and the processor time of one
-// period, all else that the process does included: where that is much, fewer
-// bytes are moved.
+// A governor finds the transfer rate at which this process uses its allowed share of a core. It estimates
+// the cost per byte from the bytes and the processor time of one period. That time includes all other work
+// of the process, so a busy process transfers fewer bytes.
 type governor struct {
-	fraction float64 // of a core
+	fraction float64 // allowed share of a core
 	time     func() time.Duration
 	at       time.Time
-	used     time.Duration // at that time
-	moved    int64         // bytes since
-	credit   float64       // seconds of a core that were left, or taken too much
-	cost     float64       // seconds that a byte costs
+	used     time.Duration // processor time at the last sample
+	moved    int64         // bytes transferred since the last sample
+	credit   float64       // unused processor seconds; negative after excess use
+	cost     float64       // processor seconds per byte
 }
 
 // govern returns the rate from now on.
@@ -199,7 +196,7 @@ func (g *governor) govern(now time.Time, rate float64) float64 {
 	g.at, g.used, g.moved = now, used, 0
 	g.credit = min(max(g.credit+g.fraction*passed.Seconds()-took, -g.fraction*cpuMemory.Seconds()), g.fraction*throttleBurst.Seconds())
 	if moved < cpuSample && took <= g.fraction*passed.Seconds() {
-		// Next to nothing was moved, which tells nothing of what more would cost.
+		// Too few bytes were transferred to estimate their cost.
 		return max(rate, min(rate*2, g.fraction/cpuGuess))
 	}
 	cost := took / float64(max(moved, 1))
@@ -207,13 +204,13 @@ func (g *governor) govern(now time.Time, rate float64) float64 {
 		cost = (cost + g.cost) / 2
 	}
 	g.cost = cost
-	// What was taken too much is given back over the next half second.
+	// Repay excess use over the next half second.
 	want := min(max(g.fraction+2*g.credit, g.fraction/8), g.fraction*5/4)
 	return max(min(max(want/max(cost, 1e-12), rate/4), rate*2), cpuTrickle)
 }
 
-// Copy moves all bytes of bulk from one pipe to another, as fast as may be. The
-// kernel does it where it can.
+// Copy copies bulk data until the end of from, as fast as the limits allow. The kernel does the copying
+// where possible.
 func (t *Throttle) Copy(to io.Writer, from io.Reader) error {
 	_, tcp := to.(*net.TCPConn)
 	if tcp && kernelMoves(from) {
@@ -246,7 +243,7 @@ func (t *Throttle) Copy(to io.Writer, from io.Reader) error {
 	}
 }
 
-// kernelMoves reports whether bytes from there to a connection of TCP can stay in the kernel.
+// kernelMoves reports whether the kernel can copy from this reader to a TCP connection directly.
 func kernelMoves(from io.Reader) bool {
 	switch from.(type) {
 	case *net.TCPConn, *net.UnixConn, *os.File:
@@ -262,10 +259,10 @@ func notEOF(err error) error {
 	return err
 }
 
-// Control returns a writer that counts what is written as control.
+// Control returns a writer that counts its writes as control traffic.
 func (t *Throttle) Control(w io.Writer) io.Writer { return countedWriter{w, t} }
 
-// countedWriter counts what is written as control.
+// A countedWriter counts its writes as control traffic.
 type countedWriter struct {
 	io.Writer
 	t *Throttle

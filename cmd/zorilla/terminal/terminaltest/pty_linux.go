@@ -12,8 +12,7 @@ import (
 	"golang.org/x/term"
 )
 
-// OpenPTY returns the two ends of a new terminal: the user's, and the name of
-// the program's.
+// OpenPTY opens a new pseudo terminal. It returns the user's end, and the path of the program's end.
 func OpenPTY(t *testing.T) (user *os.File, program string) {
 	t.Helper()
 	user, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
@@ -30,7 +29,7 @@ func OpenPTY(t *testing.T) (user *os.File, program string) {
 		t.Skipf("needs a pseudo terminal: %v", err)
 	}
 	program = fmt.Sprintf("/dev/pts/%d", n)
-	// Between two questions nobody else has it open, which would end it.
+	// Hold the program's end open. Otherwise the terminal would hang up between two prompts.
 	keep, err := os.OpenFile(program, os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Skipf("needs a pseudo terminal: %v", err)
@@ -39,7 +38,7 @@ func OpenPTY(t *testing.T) (user *os.File, program string) {
 	return user, program
 }
 
-// ReadUntil reads what the program wrote until it ends with the given text.
+// ReadUntil reads the program's output until it ends with end, and returns that output.
 func ReadUntil(t *testing.T, r *bufio.Reader, end string) string {
 	t.Helper()
 	var b strings.Builder
@@ -53,7 +52,7 @@ func ReadUntil(t *testing.T, r *bufio.Reader, end string) string {
 	return b.String()
 }
 
-// WaitEcho waits until the terminal echoes what is typed, or does not.
+// WaitEcho waits until the terminal's echo setting equals want. It fails the test after 10 seconds.
 func WaitEcho(t *testing.T, tty *os.File, want bool) {
 	t.Helper()
 	if !term.IsTerminal(int(tty.Fd())) {
