@@ -51,7 +51,12 @@ func TestWaitPath(t *testing.T) {
 		if _, err := filelock.WaitPath(ctx, path, filelock.Shared); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v, want a timeout", err)
 		}
-		time.AfterFunc(time.Second, func() { filelock.Release(holder) })
+		released := make(chan struct{})
+		defer func() { <-released }()
+		time.AfterFunc(time.Second, func() {
+			filelock.Release(holder)
+			close(released)
+		})
 		f, err := filelock.WaitPath(t.Context(), path, filelock.Exclusive)
 		if err != nil {
 			t.Fatal(err)
