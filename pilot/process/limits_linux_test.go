@@ -20,14 +20,15 @@ func TestRoomForProcesses(t *testing.T) {
 	if err != nil {
 		t.Skip(err)
 	}
-	cmd := exec.Command(bash, "-c", `ulimit -u 100 && exec "$0" room`, self())
+	// The helper asks for 1,000. The limit also counts the threads of the user's other tests.
+	cmd := exec.Command(bash, "-c", `ulimit -u 990 && exec "$0" room`, self())
 	if os.Getuid() == 0 { // whom the limit does not bind
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65500, Gid: 65500}}
 		cmd.Args[3] = copyOf(t, self())
 	}
 	out, err := cmd.CombinedOutput()
 	if e, ok := errors.AsType[*exec.ExitError](err); !ok || e.ExitCode() != 7 || !strings.Contains(string(out), "limit of processes and threads (ulimit -u)") {
-		t.Errorf("with 100 processes at most: %v, %s", err, out)
+		t.Errorf("with 990 processes at most: %v, %s", err, out)
 	}
 }
 

@@ -73,7 +73,7 @@ func TestMemory(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			sup := open(t, 1)
 			sup.OnlyWatch()
-			hold := "250ms" // enough for several measurements
+			hold := "1500ms" // longer than the longest interval between measurements
 			if tt.over {
 				hold = "20s" // the supervisor kills it much sooner
 			}
