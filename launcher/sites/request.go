@@ -100,7 +100,7 @@ func (r *PilotRequest) Located(err error) error {
 	if err == nil {
 		return nil
 	}
-	if joined, ok := err.(interface{ Unwrap() []error }); ok && len(joined.Unwrap()) == 1 { //nolint:errorlint // only the outermost error
+	if joined, ok := err.(interface{ Unwrap() []error }); ok && len(joined.Unwrap()) == 1 { // only the outermost error
 		err = joined.Unwrap()[0] // errors.Join wraps even a single error
 	}
 	key := gat.KeyOf(err)

@@ -1,0 +1,66 @@
+// Typecheck checks the types of this module's packages without compiling anything. Its arguments
+// are those of go list. Of other modules it reads only the declarations. With GOOS set, it
+// checks the files of another system in seconds, where compiling them takes minutes.
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"log"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+)
+
+var (
+	positions = token.NewFileSet()
+	checked   = map[string]*types.Package{"unsafe": types.Unsafe}
+)
+
+// listed is a package as go list describes it.
+type listed struct {
+	ImportPath, Dir string
+	GoFiles         []string
+	ImportMap       map[string]string
+	Module          struct{ Main bool }
+}
+
+func main() {
+	log.SetFlags(0)
+	list := exec.Command("go", append([]string{"list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Module"}, os.Args[1:]...)...)
+	list.Env, list.Stderr = append(os.Environ(), "CGO_ENABLED=0"), os.Stderr
+	text, err := list.Output()
+	for d := json.NewDecoder(bytes.NewReader(text)); err == nil && d.More(); {
+		var p listed
+		if err = d.Decode(&p); err == nil && checked[p.ImportPath] == nil && !strings.HasSuffix(p.ImportPath, ".test") {
+			checked[p.ImportPath], err = p.check()
+		}
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+// Import returns a package that p imports: go list names those first.
+func (p listed) Import(path string) (*types.Package, error) {
+	return checked[cmp.Or(p.ImportMap[path], path)], nil
+}
+
+func (p listed) check() (*types.Package, error) {
+	var files []*ast.File
+	for _, name := range p.GoFiles {
+		f, err := parser.ParseFile(positions, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, f)
+	}
+	config := types.Config{Importer: p, IgnoreFuncBodies: !p.Module.Main}
+	return config.Check(p.ImportPath, positions, files, nil)
+}
