@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 )
 
-// A job that nobody reads stays within its limits. A late reader learns what it has missed.
+// If a job's events are not read, the buffer drops the oldest and reports their number to the next reader.
 func TestEventBufferDropsTheOldest(t *testing.T) {
 	for name, tt := range map[string]struct{ events, size, wantKept int }{
 		"many events": {maxBufferedEvents + 7, 1, maxBufferedEvents},

@@ -168,7 +168,7 @@ type Refusal struct {
 	Text  string `json:"text"`
 }
 
-// Cause classifies a refusal by what the caller can try next.
+// A Cause is the reason why a cloud provider refused a request. The caller uses it to choose its next request.
 type Cause string
 
 // The causes.

@@ -36,7 +36,7 @@ func (silentLogin) Run(ctx context.Context, _ gat.Command) (gat.Process, error) 
 
 var silentSite = sites.Site{Name: "silent", URLs: []*url.URL{{Scheme: "silent", Host: "h"}}, Pilots: 1, Slots: 1, Lease: 7 * time.Minute}
 
-// TestSilentSiteChecked tells of a site that works before it has given up one that is silent.
+// A check of sites reports a working site without waiting for an unresponsive site's login to time out.
 func TestSilentSiteChecked(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())

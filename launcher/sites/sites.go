@@ -53,8 +53,8 @@ type Site struct {
 	GPUs   int   // requested from a queueing system; elsewhere a limit on the GPUs that are found
 
 	// UseAll lets pilots also use the cores, memory and GPUs that other users of a host are using. It does
-	// not apply to a queueing system, which grants resources exclusively, or to this machine, which
-	// provides what is requested.
+	// not apply to a queueing system, which grants resources exclusively, or to the launcher's own
+	// machine, where the load of other users is ignored.
 	UseAll bool
 
 	// Walltime is the maximum age of a pilot, and the wall time requested from a queueing system. Zero

@@ -23,7 +23,7 @@ import (
 // taskVariables are the names of the variables that identify a task.
 var taskVariables = []string{"ZORILLA_TASK", "SLURM_ARRAY_TASK_ID", "SGE_TASK_ID", "PBS_ARRAY_INDEX", "ZORILLA_RANK", "ZORILLA_SIZE", "ZORILLA_ATTEMPT"}
 
-// A taskSlot holds what the successive tasks of one sweep worker reuse.
+// A taskSlot holds the state that a sweep's worker reuses for each task, such as the working directory.
 type taskSlot struct {
 	table   *sweep.Table
 	space   *staging.Workspace

@@ -63,8 +63,8 @@ func newGrower(ctx context.Context, cfg Config, caches *caches) *grower {
 	return g
 }
 
-// serveOrder accepts a launcher's grow order, if it is new, and reports what the hub has done so far.
-// It first waits for a scheduler command that is running.
+// serveOrder stores a launcher's instructions for submitting pilots while the launcher is away, if they
+// are new. It returns the hub's submissions so far, after any running scheduler command has finished.
 func (g *grower) serveOrder(ctx context.Context, _ transport.Peer, o *wire.GrowOrder) *wire.Grown {
 	g.mu.Lock()
 	defer g.mu.Unlock()
