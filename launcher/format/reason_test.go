@@ -1,7 +1,6 @@
 package format_test
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"regexp"
@@ -11,11 +10,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
-
-var rewrite = flag.Bool("rewrite", false, "rewrite testdata/reasons.txt")
 
 // TestReasons checks that every code of package wire is valid and has a sentence. It compares
 // the sentences with a golden file.
@@ -44,18 +42,18 @@ func TestReasons(t *testing.T) {
 		}
 		fmt.Fprintf(&got, "%-20s%s\n", r.Code, format.Reason(r))
 	}
-	const golden = "testdata/reasons.txt"
-	if *rewrite {
-		if err := os.WriteFile(golden, []byte(got.String()), 0o644); err != nil {
+	const goldenFile = "testdata/reasons.txt"
+	if golden.Rewrite() {
+		if err := os.WriteFile(goldenFile, []byte(got.String()), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	want, err := os.ReadFile(golden)
+	want, err := os.ReadFile(goldenFile)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(string(want), got.String()); diff != "" {
-		t.Errorf("the sentences differ from %s (-want +got); -rewrite updates it:\n%s", golden, diff)
+		t.Errorf("the sentences differ from %s (-want +got); ZORILLA_REWRITE=1 updates it:\n%s", goldenFile, diff)
 	}
 	if text := format.Reason(wire.Reason{}); text != "" {
 		t.Errorf("the zero Reason has the sentence %q", text)

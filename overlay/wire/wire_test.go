@@ -6,7 +6,6 @@ import (
 	cmporder "cmp"
 	"encoding/hex"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net/netip"
@@ -19,12 +18,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-var rewrite = flag.Bool("rewrite", false, "rewrite testdata/golden.txt")
-
-const golden = "testdata/golden.txt"
+const goldenFile = "testdata/golden.txt"
 
 // addresses are compared as they are.
 var addresses = cmpopts.EquateComparable(netip.Prefix{}, netip.AddrPort{})
@@ -205,16 +203,16 @@ func encodings() (names []string, all map[string][]byte) {
 
 func TestGolden(t *testing.T) {
 	names, all := encodings()
-	if *rewrite {
+	if golden.Rewrite() {
 		var out strings.Builder
 		for _, name := range names {
 			fmt.Fprintf(&out, "%s %x\n", name, all[name])
 		}
-		if err := os.WriteFile(golden, []byte(out.String()), 0o644); err != nil {
+		if err := os.WriteFile(goldenFile, []byte(out.String()), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	f, err := os.Open(golden)
+	f, err := os.Open(goldenFile)
 	if err != nil {
 		t.Fatal(err)
 	}

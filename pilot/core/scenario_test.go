@@ -2,7 +2,6 @@ package core_test
 
 import (
 	"cmp"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,14 +11,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
-
-var rewrite = flag.Bool("rewrite", false, "rewrite the scenarios' outputs")
 
 // TestScenarios plays testdata/*.txt: lines that begin with "> " are commands,
 // what follows is what the nodes say and do because of them. Messages arrive
@@ -36,12 +34,12 @@ func TestScenarios(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := play(t, string(text))
-			if *rewrite {
+			if golden.Rewrite() {
 				if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
 					t.Fatal(err)
 				}
 			} else if got != string(text) {
-				t.Errorf("%s says otherwise; run with -rewrite and read the difference. Got:\n%s", file, got)
+				t.Errorf("%s says otherwise; run with ZORILLA_REWRITE=1 and read the difference. Got:\n%s", file, got)
 			}
 		})
 	}
