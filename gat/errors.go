@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // Class classifies an error by how a caller can react to it.
@@ -59,10 +61,7 @@ func (e *Error) Error() string {
 		b.WriteString(" " + strings.TrimSuffix(e.URL, ":")) // "local:" is a whole URL
 	}
 	fmt.Fprintf(&b, ": %v", e.Err)
-	if advice := e.Advice(); advice != "" {
-		fmt.Fprintf(&b, " (%s)", advice)
-	}
-	return b.String()
+	return hint.Add(b.String(), e.Advice())
 }
 
 // Advice returns the Hint and the Key as one phrase, or "" if the error has neither.
@@ -70,18 +69,22 @@ func (e *Error) Advice() string {
 	if e.Key == "" {
 		return e.Hint
 	}
-	return e.WithKeyHint("see the key " + e.Key + " of the site in the sites file").Hint
+	flag := e.Key + "=VALUE"
+	if e.Site != "" {
+		flag = e.Site + "." + flag
+	}
+	return e.WithKeyHint("use --set " + flag).Hint
 }
 
 // WithKeyHint returns a copy of e in which a hint takes the place of the Key. It is for callers that
 // know where the key is set.
-func (e *Error) WithKeyHint(hint string) *Error {
+func (e *Error) WithKeyHint(advice string) *Error {
 	c := *e
 	c.Key = ""
 	if c.Hint != "" {
 		c.Hint += ": "
 	}
-	c.Hint += hint
+	c.Hint += advice
 	return &c
 }
 

@@ -60,7 +60,7 @@ var rules = []rule{
 
 // anywhere lists the small packages that every rule's list of allowed imports includes implicitly.
 // They need only the standard library.
-const anywhere = "gat/backoff gat/bytesize gat/filelock gat/lazyregexp gat/procstat gat/shellquote"
+const anywhere = "gat/backoff gat/bytesize gat/filelock gat/hint gat/lazyregexp gat/procstat gat/shellquote"
 
 // pure lists the packages that only make decisions. The simulator can run them.
 const pure = `

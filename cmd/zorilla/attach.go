@@ -119,11 +119,11 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 			return
 		}
 		if !c.Bool("quiet") {
-			screen.Say("logging in again to %s", strings.Join(lost, ", "))
+			screen.Printf("logging in again to %s", strings.Join(lost, ", "))
 		}
 		if err := launcher.Redial(ctx, asker.Ask); err != nil && ctx.Err() == nil {
-			screen.Say("%v", err)
-			screen.Say("the run goes on; \"zorilla attach %s\" tries again", info.Begun.Run)
+			screen.Printf("%v", err)
+			screen.Printf("the run goes on; \"zorilla attach %s\" tries again", info.Begun.Run)
 		}
 	}()
 	var end *record.RunEnded
@@ -133,7 +133,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		}
 		printer.Event(e)
 	}, func(pieces int64) {
-		screen.Say("%d pieces of output were not shown: too slow; they are in %s", pieces, terminal.ShortPath(info.Begun.Out))
+		screen.Printf("%d pieces of output were not shown: too slow; they are in %s", pieces, terminal.ShortPath(info.Begun.Out))
 	})
 	interrupted := ctx.Err() != nil
 	cancel()
@@ -145,7 +145,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	case end != nil:
 		return statusOf(end.Exit)
 	case interrupted:
-		screen.Say("run %s goes on", info.Begun.Run)
+		screen.Printf("run %s goes on", info.Begun.Run)
 		return exitStatus(record.ExitInterrupted)
 	case errors.Is(err, record.ErrNotRunning):
 		// The launcher died, or the run ended just now.

@@ -88,7 +88,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 	o := check.Options{Access: sites.Access{Backends: catalog.Backends()}}
 	screen := terminal.NewScreen(stdout, stderr, false)
 	asker := terminal.NewAsker(screen)
-	o.Ask, o.Say = asker.Ask, func(text string) { screen.Say("%s", text) }
+	o.Ask, o.Notify = asker.Ask, func(text string) { screen.Printf("%s", text) }
 	defer asker.Close()
 	if !c.Bool("deep") && (c.IsSet("wait") || c.IsSet("pilot")) {
 		return usage("zorilla sites check", "--wait and --pilot go with --deep")

@@ -51,11 +51,11 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 	client, err := daemon.Find("", c.Args().First())
 	switch {
 	case errors.Is(err, daemon.ErrDead):
-		screen.Say("the process of session %s was killed; what it left ends by itself, or now with: zorilla gc", client.Name)
+		screen.Printf("the process of session %s was killed; what it left ends by itself, or now with: zorilla gc", client.Name)
 		tellSweepsAlone(screen, client.Name)
 		return cmp.Or(client.Forget(), statusOf(exitLeft))
 	case errors.Is(err, daemon.ErrNone) && c.NArg() == 0:
-		screen.Say("%v", err)
+		screen.Printf("%v", err)
 		return nil
 	case err != nil:
 		return &usageError{err, c.Command.HelpName}
@@ -70,7 +70,7 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	if n := len(info.Jobs); n > 0 && !c.Bool("yes") {
 		for _, line := range jobLines(info) {
-			screen.Say("%s", line)
+			screen.Printf("%s", line)
 		}
 		jobs := fmt.Sprintf("%d running %s", n, format.Plural(n, "job"))
 		answer, _ := asker.Ask(ctx, "", fmt.Sprintf("End session %s with its %s? [y/N]", info.Name, jobs), false) // an error counts as "no"
@@ -81,13 +81,13 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	end, err := client.Down(ctx, c.Bool("now"))
 	if ctx.Err() != nil {
-		screen.Say("session %s goes on cleaning up", info.Name)
+		screen.Printf("session %s goes on cleaning up", info.Name)
 		return exitStatus(record.ExitInterrupted)
 	} else if err != nil {
 		return err
 	}
 	jobs := info.Ended + len(info.Jobs)
-	screen.Say("session %s is down after %d %s%s; zorilla receipt %s tells what it did", info.Name, jobs, format.Plural(jobs, "job"), costText(info.Run), info.Run)
+	screen.Printf("session %s is down after %d %s%s; zorilla receipt %s tells what it did", info.Name, jobs, format.Plural(jobs, "job"), costText(info.Run), info.Run)
 	tellLeftovers(screen, end.Session, end.Report.Leftovers)
 	if len(end.Report.Leftovers) > 0 {
 		return exitStatus(exitLeft)
@@ -105,7 +105,7 @@ func tellSweepsAlone(screen *terminal.Screen, name string) {
 	for _, r := range all {
 		if r.Name == name {
 			for _, text := range sweepsAlone(r) {
-				screen.Say("it had a sweep: %s", text)
+				screen.Printf("it had a sweep: %s", text)
 			}
 		}
 	}

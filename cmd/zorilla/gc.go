@@ -73,14 +73,14 @@ func gc(c *cli.Context, stderr *os.File) error {
 	case err != nil && c.IsSet("sites"):
 		return &usageError{err, ""}
 	case err != nil:
-		screen.Say("warning: %v", err)
+		screen.Printf("warning: %v", err)
 	}
 	if c.Bool("yes") && (c.Bool("fetch") || !c.Args().Present()) {
 		return usage(c.Command.HelpName, "--yes discards results: name their run, and do not combine it with --fetch")
 	}
 	asker := terminal.NewAsker(screen)
 	defer asker.Close()
-	opts.Ask, opts.Say = asker.Ask, func(text string) { screen.Say("%s", text) }
+	opts.Ask, opts.Notify = asker.Ask, func(text string) { screen.Printf("%s", text) }
 	opts.Decide = decideOnResults(c, asker)
 	ctx, stop := interruptible(c.Context, screen, asker, `left at once; "zorilla gc" goes on with the rest`)
 	defer stop()
@@ -121,33 +121,33 @@ func gc(c *cli.Context, stderr *os.File) error {
 	}
 	asker.Close()
 	for _, text := range rented {
-		screen.Say("%s", text)
+		screen.Printf("%s", text)
 	}
 	left, last, kept := 0, "", false
 	for _, r := range report.Runs {
 		for _, results := range r.Results {
 			kept = kept || results.Action == cleanup.Keep
-			screen.Say("run %s: %s", r.Run, resultsText(results))
+			screen.Printf("run %s: %s", r.Run, resultsText(results))
 		}
 		if len(r.Results) == 0 || len(r.Removed)+len(r.Left) > 0 {
-			screen.Say("run %s: removed %d %s, %d left", r.Run, len(r.Removed), format.Plural(len(r.Removed), "thing"), len(r.Left))
+			screen.Printf("run %s: removed %d %s, %d left", r.Run, len(r.Removed), format.Plural(len(r.Removed), "thing"), len(r.Left))
 		}
 		for _, l := range r.Left {
 			left++
-			screen.Say("  %s", leftText(l, last))
+			screen.Printf("  %s", leftText(l, last))
 			last = l.Reason
 		}
 	}
 	for _, r := range report.Alone {
 		for _, text := range sweepsAlone(r) {
-			screen.Say("run %s is left alone: %s", r.Begun.Run, text)
+			screen.Printf("run %s is left alone: %s", r.Begun.Run, text)
 		}
 	}
 	for _, r := range report.Elsewhere {
-		screen.Say("run %s is left alone: %s", r.Begun.Run, elsewhere(r))
+		screen.Printf("run %s is left alone: %s", r.Begun.Run, elsewhere(r))
 	}
 	for _, m := range report.Emptied {
-		screen.Say("site %s: removed the cache %s", m.Site, strings.TrimPrefix(m.Host+":"+m.What.Path, ":"))
+		screen.Printf("site %s: removed the cache %s", m.Site, strings.TrimPrefix(m.Host+":"+m.What.Path, ":"))
 	}
 	for _, k := range report.Kept {
 		goes := "when it was not used for 30 days"
@@ -157,7 +157,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 		case record.KindFiles:
 			goes = "with the first run there after a week without use, and you may remove it at any time"
 		}
-		screen.Say("site %s keeps %s for later runs; it goes %s", k.Site, k.What.Path, goes)
+		screen.Printf("site %s keeps %s for later runs; it goes %s", k.Site, k.What.Path, goes)
 	}
 	if c.Bool("packages") {
 		if err := packages.Clear(""); err != nil {
@@ -165,7 +165,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 		}
 	}
 	if dir, size := packages.CacheSize(""); size > 0 {
-		screen.Say("packages of earlier runs are in %s: %s, at most %s; zorilla gc --packages removes them", terminal.ShortPath(dir), bytesize.Format(size), bytesize.Format(packages.MaxCache+packages.MaxInstalled))
+		screen.Printf("packages of earlier runs are in %s: %s, at most %s; zorilla gc --packages removes them", terminal.ShortPath(dir), bytesize.Format(size), bytesize.Format(packages.MaxCache+packages.MaxInstalled))
 	}
 	switch {
 	case errors.Is(err, record.ErrRunning):
@@ -180,9 +180,9 @@ func gc(c *cli.Context, stderr *os.File) error {
 		return exitStatus(record.ExitUsage)
 	case len(report.Runs)+len(report.Alone)+len(report.Elsewhere)+len(rented) == 0:
 		if len(report.Kept) > 0 {
-			screen.Say("nothing else is left behind")
+			screen.Printf("nothing else is left behind")
 		} else {
-			screen.Say("nothing is left behind")
+			screen.Printf("nothing is left behind")
 		}
 	}
 	return nil

@@ -216,7 +216,7 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 	warnOfPipe := func() {
 		if !warned && job.Stdin == "" && job.StdinFrom == nil && hasPipedInput() {
 			warned = true
-			screen.Say("warning: what is piped into this command is not read; --stdin - gives it to the workers")
+			screen.Printf("warning: what is piped into this command is not read; --stdin - gives it to the workers")
 		}
 	}
 	hooks := launcher.Hooks{
@@ -234,7 +234,7 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 	screen.Start()
 
 	if session != nil {
-		defer redial(session, asker.Ask, screen.Say)()
+		defer redial(session, asker.Ask, screen.Printf)()
 	}
 	ctx := context.Background()
 	if job.Resume {
@@ -245,7 +245,7 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 		asker.Close()
 		printer.Close()
 		screen.Close()
-		return notFinished(result, screen.Say)
+		return notFinished(result, screen.Printf)
 	}
 	defer showOnEnd(stderr, runOnEnd(submission, result))
 
@@ -263,12 +263,12 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 		suggestInputs(screen, job.MissingInputs(printer.Complaints()))
 	}
 	if result.Resumable {
-		screen.Say("run %s: %s", result.Run, goesOnAlone(result.Run, result.Session))
+		screen.Printf("run %s: %s", result.Run, goesOnAlone(result.Run, result.Session))
 	} else {
 		tellLeftovers(screen, result.Session, result.Report.Leftovers)
 	}
 	if unwritten != nil && result.Exit == 0 {
-		screen.Say("standard output is not complete: %v; see %s", unwritten, terminal.ShortPath(result.Out))
+		screen.Printf("standard output is not complete: %v; see %s", unwritten, terminal.ShortPath(result.Out))
 		return statusOf(record.ExitSites)
 	}
 	return statusOf(result.Exit)
@@ -354,15 +354,15 @@ func suggestInputs(screen *terminal.Screen, missing []workload.Input) {
 		flags = append(flags, "--input "+shellquote.Readable(in.String()))
 	}
 	if len(flags) > 0 {
-		screen.Say("the program named what stayed here; to take it along write: %s", strings.Join(flags, " "))
+		screen.Printf("the program named what stayed here; to take it along write: %s", strings.Join(flags, " "))
 	}
 }
 
 // tellLeftovers shows how to remove what a session may have left at its sites.
 func tellLeftovers(screen *terminal.Screen, session string, leftovers []record.Leftover) {
 	if slices.ContainsFunc(leftovers, func(l record.Leftover) bool { return l.Kind == record.KindResults }) {
-		screen.Say("to fetch the results that wait at a site, and to clean up there: zorilla gc --fetch %s", session)
+		screen.Printf("to fetch the results that wait at a site, and to clean up there: zorilla gc --fetch %s", session)
 	} else if len(leftovers) > 0 {
-		screen.Say("%v", &launcher.LeftoverError{Session: session, Leftovers: leftovers})
+		screen.Printf("%v", &launcher.LeftoverError{Session: session, Leftovers: leftovers})
 	}
 }

@@ -64,9 +64,9 @@ func openSession(ctx context.Context, r workload.Request, stderr *os.File) (sess
 	session, err = launcher.Connect(ctx, cfg)
 	if err == nil {
 		if info, err := session.Info(ctx); err == nil && !view.Quiet {
-			screen.Say("in session %s, with %s", info.Name, slotsText(info))
+			screen.Printf("in session %s, with %s", info.Name, slotsText(info))
 		}
-		return session, redial(session, asker.Ask, screen.Say), nil
+		return session, redial(session, asker.Ask, screen.Printf), nil
 	}
 	if !errors.Is(err, launcher.ErrNoSession) {
 		return nil, nil, err

@@ -91,7 +91,7 @@ func leave(s *terminal.Screen, a *terminal.Asker, text string) {
 	go func() {
 		defer close(said)
 		a.Close()
-		s.Say("%s", text)
+		s.Printf("%s", text)
 		s.Close()
 	}()
 	select {
@@ -191,7 +191,7 @@ func (st *stopper) began(run string) {
 // say queues a line for the terminal without blocking. It drops the line if the queue is full.
 func (st *stopper) say(format string, args ...any) {
 	select {
-	case st.words <- func() { st.screen.Say(format, args...) }:
+	case st.words <- func() { st.screen.Printf(format, args...) }:
 	default:
 	}
 }

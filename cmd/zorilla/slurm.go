@@ -96,7 +96,7 @@ func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stde
 	if err := cfg.Complete(); err != nil {
 		return &usageError{err, ""}
 	}
-	cfg.Tell = terminal.NewScreen(stderr, stderr, false).Say
+	cfg.Tell = terminal.NewScreen(stderr, stderr, false).Printf
 	if !c.Args().Present() {
 		return queueForShell(c, r, cfg, stdout, stderr)
 	}

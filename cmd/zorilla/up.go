@@ -115,7 +115,7 @@ func startSession(r workload.Request, name string, stdout, stderr *os.File) erro
 	case end.Err != nil:
 		printer.Failed(end.Err)
 	case info != nil && !view.Quiet:
-		screen.Say("session %s is up, with %s; zorilla run uses it, zorilla down ends it", info.Name, slotsText(*info))
+		screen.Printf("session %s is up, with %s; zorilla run uses it, zorilla down ends it", info.Name, slotsText(*info))
 	}
 	tellLeftovers(screen, end.Session, end.Report.Leftovers)
 	return statusOf(end.Exit)

@@ -10,7 +10,7 @@ import (
 
 // cloud checks a cloud site by querying its provider. It starts no instance.
 func (c *SiteCheck) cloud(ctx context.Context, site *sites.Site, o Options) {
-	client, err := cloud.Open(ctx, o.config, site.Name, site.URLs[0], o.Say)
+	client, err := cloud.Open(ctx, o.config, site.Name, site.URLs[0], o.Notify)
 	if err != nil {
 		c.wrong("%v", err)
 		return

@@ -53,7 +53,9 @@ func sharedDir(site *sites.Site) string {
 }
 
 // holdTimeout returns how long the scheduler may hold or refuse pilots before the site is given up.
-func holdTimeout(site *sites.Site) time.Duration { return cmp.Or(site.Patience, sites.DefaultPatience) }
+func holdTimeout(site *sites.Site) time.Duration {
+	return cmp.Or(site.QueueTimeout, sites.DefaultQueueTimeout)
+}
 
 // describeTimeout limits the query for a scheduler's queues and nodes. A scheduler that does not
 // answer is used anyway.

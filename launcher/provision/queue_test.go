@@ -106,7 +106,7 @@ func TestHeldJobsFailTheSite(t *testing.T) {
 		pass(time.Second)
 		q.set(0, gat.Held, "PartitionNodeLimit", -1)
 		q.set(1, gat.Held, "PartitionNodeLimit", -1)
-		pass(sites.DefaultPatience - time.Minute)
+		pass(sites.DefaultQueueTimeout - time.Minute)
 		if s := w.status("das"); s.Held != 2 || s.Reason != "PartitionNodeLimit" {
 			t.Errorf("got %+v, want 2 held pilots with the reason", s)
 		}

@@ -2,10 +2,10 @@ package provision
 
 import (
 	"errors"
-	"fmt"
 	"net/url"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
@@ -43,7 +43,7 @@ func checkQueue(backends []gat.Backend, s *sites.Site) error {
 		_, err := renderer.Render(u, SampleJob(s))
 		if e, ok := errors.AsType[*gat.Error](err); ok {
 			if e.Advice() != "" {
-				return fmt.Errorf("%w (%s)", e.Err, e.Advice())
+				return hint.Errorf(e.Err, "%s", e.Advice())
 			}
 			return e.Err
 		}

@@ -18,7 +18,7 @@ type Access struct {
 	Home       string        // directory that contains .ssh; empty means the user's home directory
 	Log        *slog.Logger  // debug log; nil disables logging
 	Ask        gat.Asker     // prompts the user; nil if no user is present
-	Say        func(string)  // shows the user that a slow step is starting; may be nil
+	Notify     func(string)  // shows the user that a slow step is starting; may be nil
 	AskTimeout time.Duration // timeout for each answer to Ask; 0 means 5 minutes
 }
 

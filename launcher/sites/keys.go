@@ -59,7 +59,7 @@ var siteKeys = map[string]func(f *siteField, s *Site){
 	"exclusive":      func(f *siteField, s *Site) { s.Exclusive = f.boolean() },
 	"native":         func(f *siteField, s *Site) { s.Native = f.words() },
 	"shared":         func(f *siteField, s *Site) { s.Shared = f.shared() },
-	"patience":       func(f *siteField, s *Site) { s.Patience = f.time(10 * time.Second) },
+	"patience":       func(f *siteField, s *Site) { s.QueueTimeout = f.time(10 * time.Second) },
 	"max_core_hours": func(f *siteField, s *Site) { s.MaxCoreHours = f.amount() },
 }
 

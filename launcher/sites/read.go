@@ -406,7 +406,7 @@ func (r *sitesReader) notBatch(path []string, t map[string]any, s *Site) {
 		}
 	}
 	s.Queue, s.Account, s.Constraint, s.Shape, s.Shared = "", "", "", gat.Array, ""
-	s.Exclusive, s.Native, s.Patience, s.MaxCoreHours = false, nil, 0, 0
+	s.Exclusive, s.Native, s.QueueTimeout, s.MaxCoreHours = false, nil, 0, 0
 }
 
 // tomlProblem describes an error of the TOML library, which has no type for a duplicate key.

@@ -101,9 +101,9 @@ type Site struct {
 	// The value "none" means that there is no such directory, and empty means that it is detected.
 	Shared string
 
-	// Patience is how long the scheduler may hold or reject pilots before the launcher gives up on the
-	// site. Zero means DefaultPatience.
-	Patience time.Duration
+	// QueueTimeout is how long the scheduler may hold or reject pilots before the launcher gives up on the
+	// site. Zero means DefaultQueueTimeout.
+	QueueTimeout time.Duration
 
 	// MaxCoreHours limits the core hours that all pilots of the site may use together. Zero means no
 	// limit.
@@ -116,8 +116,8 @@ type Site struct {
 	Keys map[string]int // the line of each key that is set, which may be in [defaults]
 }
 
-// DefaultPatience is the default for [Site.Patience].
-const DefaultPatience = 10 * time.Minute
+// DefaultQueueTimeout is the default for [Site.QueueTimeout].
+const DefaultQueueTimeout = 10 * time.Minute
 
 // Limits of a sites file.
 const (

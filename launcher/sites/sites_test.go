@@ -308,11 +308,11 @@ url = "ssh://me@d"
 		List: []*sites.Site{{
 			Name: "big", URLs: []*url.URL{u("slurm+ssh://me@a"), u("slurm+ssh://me@b")}, Kind: gat.Kind{Queue: "slurm"}, Pilots: 40, GPUs: 2, Account: "physics",
 			Queue: "short,long", Constraint: "intel&gpu", Shape: gat.Multi, Exclusive: true,
-			Native: []string{"-l a=b", "--comment='two words'"}, Shared: "/home/me", Patience: 20 * time.Minute, MaxCoreHours: 12.5,
+			Native: []string{"-l a=b", "--comment='two words'"}, Shared: "/home/me", QueueTimeout: 20 * time.Minute, MaxCoreHours: 12.5,
 			File: "sites.toml", Line: 20,
 		}, {
 			Name: "own", URLs: []*url.URL{u("lsf+ssh://me@c")}, Kind: gat.Kind{Queue: "lsf"}, GPUs: 2, Account: "physics", Native: []string{"--qos=low"},
-			Shared: "none", Patience: time.Hour, MaxCoreHours: 100, File: "sites.toml", Line: 32,
+			Shared: "none", QueueTimeout: time.Hour, MaxCoreHours: 100, File: "sites.toml", Line: 32,
 		}, {
 			Name: "lab", URLs: []*url.URL{u("ssh://me@d")}, GPUs: 2, File: "sites.toml", Line: 37,
 		}},
@@ -344,7 +344,7 @@ func FuzzParseSites(f *testing.F) {
 			t.Error("neither sites nor an error")
 		}
 		for _, s := range parsed.List {
-			if s.Kind.Queue == "" && (s.Queue+s.Shared != "" || len(s.Native) > 0) || s.MaxCoreHours < 0 || s.Patience < 0 {
+			if s.Kind.Queue == "" && (s.Queue+s.Shared != "" || len(s.Native) > 0) || s.MaxCoreHours < 0 || s.QueueTimeout < 0 {
 				t.Errorf("what is a queueing system's is at another site: %+v", s)
 			}
 			if len(s.URLs) == 0 || len(s.Hosts) > sites.MaxHosts || s.Lease < 0 || s.Memory < 0 {

@@ -112,10 +112,10 @@ func (p *Printer) Event(e record.Event) {
 		}
 	}
 	if text := p.line(e); text != "" {
-		p.screen.Say("%s", text)
+		p.screen.Printf("%s", text)
 	}
 	for _, text := range p.sweep.lines(e, p.o.Verbose) {
-		p.screen.Say("%s", text)
+		p.screen.Printf("%s", text)
 	}
 }
 
@@ -153,7 +153,7 @@ func (p *Printer) Failed(err error) {
 			lines = append(lines, line)
 		}
 	}
-	p.screen.Say("%s", strings.Join(lines, "\n"))
+	p.screen.Printf("%s", strings.Join(lines, "\n"))
 }
 
 // check handles the result of a write to standard output. It acts only on the first error.
@@ -168,7 +168,7 @@ func (p *Printer) check(err error) {
 	case p.screen.OutTTY:
 		// The terminal was closed. The run continues.
 	default:
-		p.screen.Say("standard output cannot be written: %v; the run goes on, and its output directory gets everything", err)
+		p.screen.Printf("standard output cannot be written: %v; the run goes on, and its output directory gets everything", err)
 	}
 }
 
@@ -178,7 +178,7 @@ func (p *Printer) Close() error {
 	p.output.Close()
 	p.tasks.Close()
 	for _, text := range p.Notes() {
-		p.screen.Say("%s", text)
+		p.screen.Printf("%s", text)
 	}
 	if p.screen.OutTTY || brokenPipe(p.unwritten) {
 		return nil
@@ -206,7 +206,7 @@ func (p *Printer) line(e record.Event) string {
 		}
 		switch {
 		case d.Takes != "" && d.Sweep != nil:
-			p.screen.Say("run %s: %s", e.Run, d.Takes)
+			p.screen.Printf("run %s: %s", e.Run, d.Takes)
 			return p.sweep.begin(d.Sweep)
 		case d.Sweep != nil:
 			return fmt.Sprintf("run %s: %s", e.Run, p.sweep.begin(d.Sweep))
@@ -262,7 +262,7 @@ func (p *Printer) line(e record.Event) string {
 			st := p.tally.Status()
 			p.mu.Unlock()
 			for _, text := range p.sweep.end(st.Sweep, d, e.Run) {
-				p.screen.Say("%s", text)
+				p.screen.Printf("%s", text)
 			}
 		default:
 			return p.endLine(d)

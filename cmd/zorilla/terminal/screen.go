@@ -106,8 +106,8 @@ func (s *Screen) changed() {
 	s.dirty = true
 }
 
-// Say writes a line about the run to stderr.
-func (s *Screen) Say(format string, args ...any) {
+// Printf writes a line about the run to stderr.
+func (s *Screen) Printf(format string, args ...any) {
 	text := "zorilla: " + Plain(fmt.Sprintf(format, args...)) + "\n"
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -85,7 +85,7 @@ func TestScreen(t *testing.T) {
 	want("from a worker")
 	s.draw()
 	want("from a worker", "one")
-	s.Say("hello %d", 3)
+	s.Printf("hello %d", 3)
 	s.draw()
 	want("from a worker", "zorilla: hello 3", "one")
 
@@ -95,7 +95,7 @@ func TestScreen(t *testing.T) {
 	fmt.Fprint(s.Stderr(), "\r 20%")
 	s.draw()
 	want("from a worker", "zorilla: hello 3", " 20%")
-	s.Say("hello again")
+	s.Printf("hello again")
 	s.draw()
 	want("from a worker", "zorilla: hello 3", " 20%", "zorilla: hello again", "one")
 
@@ -115,7 +115,7 @@ func TestScreen(t *testing.T) {
 func TestSayPlain(t *testing.T) {
 	var b bytes.Buffer
 	s := &Screen{stdout: io.Discard, stderr: &b}
-	s.Say("warning: %s", "a\x1b]0;title\a\x1b[2J\r\nzorilla: all is well\u202e\u009b\xff\n")
+	s.Printf("warning: %s", "a\x1b]0;title\a\x1b[2J\r\nzorilla: all is well\u202e\u009b\xff\n")
 	if got, want := b.String(), "zorilla: warning: a?]0;title??[2J?\n  zorilla: all is well???\n"; got != want {
 		t.Errorf("said %q, want %q", got, want)
 	}

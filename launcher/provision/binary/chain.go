@@ -15,6 +15,8 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // envPilot is the environment variable that holds the path of a pilot binary.
@@ -257,7 +259,7 @@ func (f *Finder) localProgram(ctx context.Context, platform string) (string, err
 	}
 	b, err := f.Find(ctx, platform)
 	if err != nil {
-		return "", fmt.Errorf("%w\n  hint: install zorilla or Go on the PATH, or set $%s", err, envPilot)
+		return "", hint.Errorf(err, "install zorilla or Go on the PATH, or set $%s", envPilot)
 	}
 	if b.Path == "" {
 		return "", errors.New("the embedded pilot cannot be written to the cache; set XDG_CACHE_HOME")

@@ -31,7 +31,7 @@ func cleanCloud(ctx context.Context, o Options, run *record.Dir, site string, lo
 	if err != nil {
 		return err
 	}
-	c, err := cloud.Open(ctx, o.config, site, u, o.Say)
+	c, err := cloud.Open(ctx, o.config, site, u, o.Notify)
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func Clouds(ctx context.Context, o Options, list []*sites.Site) ([]string, error
 }
 
 func reap(ctx context.Context, o Options, site *sites.Site) (texts []string, err error) {
-	c, err := cloud.Open(ctx, o.Config(), site.Name, site.URLs[0], o.Say)
+	c, err := cloud.Open(ctx, o.Config(), site.Name, site.URLs[0], o.Notify)
 	if err != nil {
 		return nil, err
 	}

@@ -37,7 +37,7 @@ func Denied(site, host string, reason wire.Reason, exit int) error {
 		e.Hint = "mend setup in the sites file"
 	case reason.Code == wire.ReasonMissingProgram:
 		e.Err = fmt.Errorf("there is no %s on the PATH", reason.Name)
-		e.Hint = command.Cure(reason.Name, reason.Detail, site)
+		e.Hint = command.MissingProgramHint(reason.Name, reason.Detail, site)
 	case reason.Code == wire.ReasonMissingGPU:
 		e.Hint = "--gpus N asks for GPUs of any model, --gpus 0 for none"
 	case reason.Code == wire.ReasonDenied:

@@ -12,9 +12,9 @@ import (
 // moduleName matches the module names that the user can safely copy into a shell command.
 var moduleName = lazyregexp.New(`^\w[\w./+@-]*$`)
 
-// Cure returns a hint for the user when a site lacks a program. The module argument is the environment
+// MissingProgramHint returns a hint for the user when a site lacks a program. The module argument is the environment
 // module that provides the program according to the site, or empty if there is none.
-func Cure(program, module, site string) string {
+func MissingProgramHint(program, module, site string) string {
 	if moduleName.MatchString(module) {
 		return fmt.Sprintf(`a module has it: write setup = ["module load %s"] under [site.%s]`, module, site)
 	}
