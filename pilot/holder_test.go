@@ -43,12 +43,12 @@ func TestKeepsForItsSite(t *testing.T) {
 		if a, ok := m.(*wire.Accepted); !ok || !strings.Contains(a.Error, "pilots of this site") {
 			t.Errorf("the hub answers %+v", m)
 		}
-		s, m, err = ask(t.Context(), ep, hub, wire.StreamStay, &wire.Stay{Job: h.Job, Primary: h.Primary, Lease: h.Lease, Tasks: []wire.TaskNumber{{}}})
+		s, m, err = ask(t.Context(), ep, hub, wire.StreamRetain, &wire.Retain{Job: h.Job, Primary: h.Primary, Lease: h.Lease, Tasks: []wire.TaskNumber{{}}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		s.Close()
-		if a, ok := m.(*wire.Stayed); !ok || !strings.Contains(a.Error, "pilots of this site") && !strings.Contains(a.Error, "another node's") {
+		if a, ok := m.(*wire.Retained); !ok || !strings.Contains(a.Error, "pilots of this site") && !strings.Contains(a.Error, "another node's") {
 			t.Errorf("the hub answers %+v", m)
 		}
 	}

@@ -366,7 +366,7 @@ type fetchStream struct {
 // want sends requests for blobs.
 func (s *fetchStream) want(job wire.JobID, items []*item, most uint32) error {
 	for part := range slices.Chunk(items, wire.MaxWanted) {
-		m := &wire.Want{Job: job, Most: most}
+		m := &wire.Want{Job: job, MaxSize: most}
 		_, m.Compress = s.r.(*compress.Reader)
 		for _, it := range part {
 			m.Digests = append(m.Digests, it.Digest)

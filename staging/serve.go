@@ -74,7 +74,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				return fmt.Errorf("read wants: %w: %d at once", wire.ErrInvalid, n)
 			}
 			for _, d := range m.Digests {
-				wants <- want{m.Job, d, m.Compress, m.Most} // never blocks: outstanding is within the capacity
+				wants <- want{m.Job, d, m.Compress, m.MaxSize} // never blocks: outstanding is within the capacity
 			}
 		}
 	})

@@ -147,9 +147,9 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 // if no order can express the current state.
 func (l *queueLoop) orderNow() *wire.GrowOrder {
 	d := l.d
-	o := &wire.GrowOrder{Every: growEvery, Away: growAway, TTL: growLife}
+	o := &wire.GrowOrder{Interval: growEvery, Away: growAway, TTL: growLife}
 	if d.cfg.Poll > 0 {
-		o.Every, o.Away = d.cfg.Poll, growAway/2
+		o.Interval, o.Away = d.cfg.Poll, growAway/2
 	}
 	for _, id := range l.queue.Useful() {
 		if !wire.IsGrowJob(string(id)) || len(o.Jobs) == wire.MaxGrowJobs {
@@ -161,13 +161,13 @@ func (l *queueLoop) orderNow() *wire.GrowOrder {
 	if d.config.MaxCoreHours > 0 || d.config.Shape == gat.Multi {
 		most = 0 // a hub counts neither core hours nor the pilots of a job
 	}
-	o.Pilots, o.Most = uint32(pilots), uint32(most)
+	o.Pilots, o.MaxSubmits = uint32(pilots), uint32(most)
 	return o
 }
 
 // same reports whether two orders are equivalent.
 func same(a, b *wire.GrowOrder) bool {
-	return a.Pilots == b.Pilots && a.Most == b.Most && slices.Equal(a.Jobs, b.Jobs)
+	return a.Pilots == b.Pilots && a.MaxSubmits == b.MaxSubmits && slices.Equal(a.Jobs, b.Jobs)
 }
 
 // orderSent handles the result of sendOrder.

@@ -55,7 +55,7 @@ type Holders interface {
 	Locate(ctx context.Context, node wire.NodeID) (Location, error)
 
 	// AskToStay asks a node to park a result set, and returns the place.
-	AskToStay(ctx context.Context, node wire.NodeID, m *wire.Stay) (wire.Stayed, error)
+	AskToStay(ctx context.Context, node wire.NodeID, m *wire.Retain) (wire.Retained, error)
 }
 
 // A Location describes where a pilot or hub runs.

@@ -141,14 +141,14 @@ func (w *world) Locate(_ context.Context, node wire.NodeID) (Location, error) {
 	return Location{Role: wire.RolePilot, Site: site, Behind: "node1", Lease: time.Hour}, nil
 }
 
-func (w *world) AskToStay(_ context.Context, node wire.NodeID, _ *wire.Stay) (wire.Stayed, error) {
+func (w *world) AskToStay(_ context.Context, node wire.NodeID, _ *wire.Retain) (wire.Retained, error) {
 	if len(w.ledger.Open()) == 0 {
 		w.t.Error("a node was asked to park results before the ledger had an entry")
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.parkedAt = append(w.parkedAt, node)
-	return wire.Stayed{Place: w.place, Host: "node1"}, nil
+	return wire.Retained{Dir: w.place, Host: "node1"}, nil
 }
 
 // finish grants an attempt of a rank to a pilot, where it leaves a file "result" with some text.

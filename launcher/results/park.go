@@ -67,7 +67,7 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	if set.Incomplete && where.Role == wire.RoleHub {
 		return none, errors.New("its pilot has ended")
 	}
-	m := &wire.Stay{
+	m := &wire.Retain{
 		Job:     cfg.Job,
 		Primary: cfg.Self,
 		Lease:   job.Stay(where.Lease),
@@ -90,7 +90,7 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	if err != nil {
 		return none, err
 	}
-	if !sessiondir.IsPlace(answer.Place, cfg.Session) { // gc would remove it
+	if !sessiondir.IsPlace(answer.Dir, cfg.Session) { // gc would remove it
 		return none, errors.New("its node names a directory that is not for results")
 	}
 	if answer.AtHub {
@@ -98,7 +98,7 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	at := place{where.Site.Name, answer.Host, answer.Place}
+	at := place{where.Site.Name, answer.Host, answer.Dir}
 	if _, ok := p.places[at]; !ok {
 		p.places[at] = until
 		what := record.What{Path: path.Dir(filepath.ToSlash(at.path)), Out: cfg.Out.Path, Until: until}

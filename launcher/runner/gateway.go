@@ -68,7 +68,7 @@ func (g *gateway) reversePorts(home wire.NodeID) *wire.ReversePorts {
 	if len(g.reverse) == 0 {
 		return nil
 	}
-	return &wire.ReversePorts{Ports: g.reverse, Home: home, Localhost: access.Localhost()}
+	return &wire.ReversePorts{Ports: g.reverse, Launcher: home, Localhost: access.Localhost()}
 }
 
 // changed handles a change of a worker's state.

@@ -43,9 +43,9 @@ type jobRun struct {
 
 	// Set by check.
 	app     runtimes.App
-	words   wire.Words // the arguments and environment, if they are sent with the inputs
-	leftOut string     // describes the files that are not sent, unless a warning does
-	sweep   *sweepRun  // nil if every worker runs the program once
+	words   wire.Arguments // the arguments and environment, if they are sent with the inputs
+	leftOut string         // describes the files that are not sent, unless a warning does
+	sweep   *sweepRun      // nil if every worker runs the program once
 
 	jobFiles   // set by open
 	attachment // set by [Runner.enter]

@@ -108,12 +108,12 @@ func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sess
 // streams returns the handlers of the streams that pilots and hubs open for jobs.
 func (r *Runner) streams() session.Streams {
 	streams := session.Streams{
-		wire.StreamChannel:  transport.HandleStream(r.serveChannel),
-		wire.StreamInputs:   transport.HandleStream(r.serveInputs),
-		wire.StreamOutput:   transport.HandleStream(r.serveOutput),
-		wire.StreamPackages: transport.HandleStream(r.servePackages),
-		wire.StreamAccess:   r.serveReversePort,
-		wire.StreamStock:    transport.Handle(r.serveStock),
+		wire.StreamChannel:      transport.HandleStream(r.serveChannel),
+		wire.StreamInputs:       transport.HandleStream(r.serveInputs),
+		wire.StreamOutput:       transport.HandleStream(r.serveOutput),
+		wire.StreamPackages:     transport.HandleStream(r.servePackages),
+		wire.StreamAccess:       r.serveReversePort,
+		wire.StreamManagerFiles: transport.Handle(r.serveStock),
 	}
 	r.replicas.Handle(streams, r.answerVersions)
 	return streams

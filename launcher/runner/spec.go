@@ -41,23 +41,23 @@ func (j *jobRun) inputs() []staging.Input {
 
 // largeWords returns the arguments and the environment if they are too large for a message. They
 // are then sent with the input files.
-func largeWords(job *workload.Job) (w wire.Words, err error) {
-	all := wire.Words{Args: job.Args, Env: job.Env}
+func largeWords(job *workload.Job) (w wire.Arguments, err error) {
+	all := wire.Arguments{Args: job.Args, Env: job.Env}
 	for i, list := range [][]string{all.Args, all.Env} {
 		for _, text := range list {
-			if len(text) > wire.MaxWord {
+			if len(text) > wire.MaxExecString {
 				what := "an argument"
 				if i == 1 {
 					name, _, _ := strings.Cut(text, "=")
 					what = "the variable " + name
 				}
-				return w, fmt.Errorf("%s has %d bytes, no system takes more than %d: put it into a file, and name that with --input", what, len(text), wire.MaxWord)
+				return w, fmt.Errorf("%s has %d bytes, no system takes more than %d: put it into a file, and name that with --input", what, len(text), wire.MaxExecString)
 			}
 		}
 	}
 	switch size := all.Size(); {
-	case size > wire.MaxWords:
-		return w, fmt.Errorf("arguments and environment have %d bytes, no system takes more than %d: put them into a file, and name that with --input", size, wire.MaxWords)
+	case size > wire.MaxExecTotal:
+		return w, fmt.Errorf("arguments and environment have %d bytes, no system takes more than %d: put them into a file, and name that with --input", size, wire.MaxExecTotal)
 	case size > wire.MaxProgram/2 || len(all.Args) > wire.MaxArgs/2 || len(all.Env) > wire.MaxArgs/2:
 		return all, nil
 	}
@@ -127,7 +127,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		p.Packages = want.Packages.Name()
 	}
 	if j.words.Size() > 0 {
-		p.Argv, p.Env, p.Words = p.Argv[:1], nil, wordsName
+		p.Argv, p.Env, p.ArgumentsFile = p.Argv[:1], nil, wordsName
 	}
 	if want.Project != nil {
 		p.Dir = want.Project.Dir

@@ -179,7 +179,7 @@ func (d *Detector) report(to wire.NodeID, seq uint64) {
 		case silent:
 			f.Silent = append(f.Silent, p.subject.ID)
 		case noWay:
-			f.NoWay = append(f.NoWay, p.subject.ID)
+			f.NoRoute = append(f.NoRoute, p.subject.ID)
 		}
 	}
 	d.send(to, f)

@@ -226,7 +226,7 @@ func (co *coordinates) receiveProbe(now time.Duration, l *Link, from wire.Addres
 	}
 	co.start(now, nil)
 	p := vivaldi.Peer{ID: from.ID, Coordinate: m.Coordinate, At: m.At}
-	co.routing.sendDatagram(from, &wire.ProbeReply{Seq: m.Seq, Again: co.expect(now, from.ID, false), At: co.routing.locality,
+	co.routing.sendDatagram(from, &wire.ProbeReply{Seq: m.Seq, PlacedSeq: co.expect(now, from.ID, false), At: co.routing.locality,
 		Coordinate: co.own.Coordinate(), Hints: co.hints(now, p)})
 	co.learn(now, p, m.Hints)
 }
@@ -242,8 +242,8 @@ func (co *coordinates) receiveReply(now time.Duration, from wire.Address, m *wir
 		return // implausible measurement
 	}
 	co.learn(now, p, m.Hints)
-	if m.Again != 0 {
-		co.routing.sendDatagram(from, &wire.Placed{Seq: m.Again, At: co.routing.locality, Coordinate: co.own.Coordinate()})
+	if m.PlacedSeq != 0 {
+		co.routing.sendDatagram(from, &wire.Placed{Seq: m.PlacedSeq, At: co.routing.locality, Coordinate: co.own.Coordinate()})
 	}
 }
 

@@ -72,7 +72,7 @@ func (r *router) distance(l *Link) time.Duration {
 }
 
 // sendDatagram sends a message that may get lost: over a link if there is one, else as a
-// datagram through hubs, if [wire.Carried] allows it for the kind of message.
+// datagram through hubs, if [wire.AllowedInDatagram] allows it for the kind of message.
 func (r *router) sendDatagram(to wire.Address, m wire.Message) {
 	if to.ID == r.Config.ID || r.Link(to.ID) != nil {
 		r.Send(to.ID, m)
@@ -158,7 +158,7 @@ func (r *router) nextHop(d *wire.Datagram, from wire.NodeID) (next wire.NodeID, 
 // returns false for all others.
 func (n *Node) receiveDatagram(now time.Duration, l *Link, m wire.Message) bool {
 	d, wrapped := m.(*wire.Datagram)
-	if !wrapped && !wire.Carried(m.Kind()) {
+	if !wrapped && !wire.AllowedInDatagram(m.Kind()) {
 		return false
 	}
 	pilot := !n.routing.isRelay(l)

@@ -42,7 +42,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		n.welcome(now, l)
 	case *wire.Welcome:
 		l.Met = true
-		n.coordinates.start(now, m.Place)
+		n.coordinates.start(now, m.Coordinate)
 		n.hubAlive(now, l, m.Quiet)
 		if above {
 			n.peers.receive(now, id, m.Peers, m.Down, nil)
@@ -83,7 +83,7 @@ func (n *Node) hubAlive(now time.Duration, l *Link, quiet time.Duration) {
 
 // welcome answers a Hello.
 func (n *Node) welcome(now time.Duration, l *Link) {
-	m := &wire.Welcome{Adverts: n.Board.Open(wire.MaxAdverts), Quiet: n.Quiet(now), Place: n.coordinates.current()}
+	m := &wire.Welcome{Adverts: n.Board.Open(wire.MaxAdverts), Quiet: n.Quiet(now), Coordinate: n.coordinates.current()}
 	list := n.peers.reached(l)
 	if list != nil {
 		m.Down = n.peers.departed.latest(maxDown)

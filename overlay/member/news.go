@@ -44,7 +44,7 @@ func (n *Node) sendChanges() {
 			switch {
 			case x.from == l.Peer.ID || x.peer.ID == l.Peer.ID:
 			case x.down && (x.spread || l.Peer.Role == wire.RolePilot):
-				m.Down, m.Why = append(m.Down, x.peer.ID), append(m.Why, x.why.Clip(wire.MaxWhy))
+				m.Down, m.Why = append(m.Down, x.peer.ID), append(m.Why, x.why.Clip(wire.MaxListedReason))
 			case up && !x.down && n.peers.own(x.peer.ID):
 				m.Up = append(m.Up, n.peers.withRTT(x.peer))
 			}

@@ -260,7 +260,7 @@ func (ps *peers) remains(l *Link, m *wire.Remains) {
 		return
 	}
 	p.remains = true
-	ps.events = append(ps.events, Remains{Peer: *p.Peer, Dir: m.Dir, What: m.What})
+	ps.events = append(ps.events, Remains{Peer: *p.Peer, Dir: m.Dir, What: m.Detail})
 	for _, to := range ps.list {
 		if ps.Config.Role == wire.RoleHub && to.Peer.Role == wire.RoleLauncher {
 			ps.Send(to.Peer.ID, m)

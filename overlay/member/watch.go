@@ -140,7 +140,7 @@ func (r *router) sendDetector(s liveness.Send) {
 	switch l := r.Link(s.To); {
 	case s.Relay.IsZero() && l != nil && !l.Routed:
 		r.Send(s.To, s.Msg)
-	case !wire.Carried(s.Msg.Kind()):
+	case !wire.AllowedInDatagram(s.Msg.Kind()):
 	case s.Relay.IsZero():
 		r.forward(r.wrap(wire.Address{ID: s.To}, s.Msg), r.Config.ID)
 	case r.Link(s.Relay) != nil:

@@ -273,7 +273,7 @@ func (r *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 	if err != nil {
 		return err
 	}
-	if err := wire.WriteFrame(s, &wire.Punch{Go: true, Bound: callBound}); err != nil {
+	if err := wire.WriteFrame(s, &wire.Punch{Go: true, Timeout: callBound}); err != nil {
 		return err
 	}
 	if !backoff.Sleep(ctx, rtt/2) {
@@ -357,7 +357,7 @@ func (r *puncher) answer(ctx context.Context, s *Stream) error {
 			return err
 		}
 		if p.Go {
-			bound = min(p.Bound, callBound)
+			bound = min(p.Timeout, callBound)
 			break
 		}
 		if n == maxPunches {

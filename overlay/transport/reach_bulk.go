@@ -39,7 +39,7 @@ func (r *puncher) dialAgain(ctx context.Context, id wire.NodeID) (net.Conn, erro
 	if len(asks) == 0 && len(answers) == 0 {
 		return nil, errors.New("neither end can call the other")
 	}
-	if err := wire.WriteFrame(s, &wire.Punch{Go: true, Bound: againBound}); err != nil {
+	if err := wire.WriteFrame(s, &wire.Punch{Go: true, Timeout: againBound}); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, againBound)

@@ -69,7 +69,7 @@ func TestHostileCandidates(t *testing.T) {
 			s := talk(t, hostile, victim)
 			say(t, s, reach(port))
 			hear(t, s)
-			say(t, s, &wire.Punch{Go: true, Bound: 10 * time.Second})
+			say(t, s, &wire.Punch{Go: true, Timeout: 10 * time.Second})
 			pass(12 * time.Second)
 			s.Close()
 		}
@@ -246,7 +246,7 @@ func TestStrangerCalls(t *testing.T) {
 		r := hear(t, s)
 		at := netip.AddrPortFrom(spied.Addr(), r.Port)
 		dial := func() (net.Conn, error) { return stranger.Dial(t.Context(), 0, at) }
-		say(t, s, &wire.Punch{Go: true, Bound: 10 * time.Second})
+		say(t, s, &wire.Punch{Go: true, Timeout: 10 * time.Second})
 		pass(100 * time.Millisecond)
 		for name, first := range map[string][]byte{
 			"garbage":        bytes.Repeat([]byte("x"), 100),

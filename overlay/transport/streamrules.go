@@ -66,7 +66,7 @@ var streamRules = map[wire.StreamKind]streamRule{
 		replyTimeout:   10 * time.Second,
 	},
 	// The hub must be appointed to manage the job.
-	wire.StreamStock: {
+	wire.StreamManagerFiles: {
 		callers:        hubs,
 		maxRequest:     8 << 10,
 		requestTimeout: 10 * time.Second,
@@ -78,7 +78,7 @@ var streamRules = map[wire.StreamKind]streamRule{
 		requestTimeout: 10 * time.Second,
 	},
 	// The caller must be the job's primary, or a pilot of the hub's site.
-	wire.StreamStay: {
+	wire.StreamRetain: {
 		callers:        members,
 		requestTimeout: 5 * time.Minute,
 		replyTimeout:   5 * time.Minute, // a hub may have to fetch the results first

@@ -12,7 +12,7 @@ const MaxReversePorts = 64
 // ReversePorts lists ports of the launcher's machine that workers can reach on their own localhost.
 type ReversePorts struct {
 	Ports     []uint16 `cbor:"1,keyasint"`
-	Home      NodeID   `cbor:"2,keyasint"`
+	Launcher  NodeID   `cbor:"2,keyasint"`
 	Localhost string   `cbor:"3,keyasint"` // lets a pilot detect that it runs on the launcher's machine
 }
 

@@ -136,7 +136,7 @@ func (m *Probe) Validate() error { return checkPlace(m.At, &m.Coordinate, m.Hint
 // ProbeReply answers a Probe.
 type ProbeReply struct {
 	Seq        uint64     `cbor:"1,keyasint"` // Seq of the Probe
-	Again      uint64     `cbor:"2,keyasint"` // number for [Placed] to echo; 0 if the sender wants no measurement
+	PlacedSeq  uint64     `cbor:"2,keyasint"` // number for [Placed] to echo; 0 if the sender wants no measurement
 	At         *Locality  `cbor:"3,keyasint,omitempty"`
 	Coordinate Coordinate `cbor:"4,keyasint"`
 	Hints      []Hint     `cbor:"5,keyasint,omitempty"`

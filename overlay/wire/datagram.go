@@ -10,7 +10,7 @@ const maxBody = 32 << 10
 // link. It may be lost without notice.
 //
 // The sender is not authenticated: a link proves only which node forwarded the datagram. Therefore a
-// datagram may carry only messages that are signed or harmless; see [Carried]. Hubs forward the body
+// datagram may carry only messages that are signed or harmless; see [AllowedInDatagram]. Hubs forward the body
 // without decoding it.
 type Datagram struct {
 	Src     NodeID   `cbor:"1,keyasint"`
@@ -54,9 +54,9 @@ func checkHubRoute(route []NodeID) error {
 	return nil
 }
 
-// Carried reports whether messages of kind k may be sent in a datagram. Such messages are either signed by
+// AllowedInDatagram reports whether messages of kind k may be sent in a datagram. Such messages are either signed by
 // the node that they describe, or not trusted by the receiver.
-func Carried(k Kind) bool {
+func AllowedInDatagram(k Kind) bool {
 	switch k {
 	case KindExchange, KindExchangeReply, KindProbe, KindProbeReply, KindPlaced, KindBeat:
 		return true
@@ -71,16 +71,16 @@ type Body struct {
 	raw []byte  // encoded message; set on relays and the receiver
 }
 
-// BodyOf returns a body that holds m. The kind of m must be [Carried].
+// BodyOf returns a body that holds m. The kind of m must be [AllowedInDatagram].
 func BodyOf(m Message) Body { return Body{msg: m} }
 
 // Message returns the message in the body. The error matches [ErrInvalid] if the body is not a valid
-// message or its kind is not [Carried].
+// message or its kind is not [AllowedInDatagram].
 func (b Body) Message() (Message, error) {
 	if b.msg != nil {
 		return b.msg, nil
 	}
-	if len(b.raw) == 0 || !Carried(Kind(b.raw[0])) {
+	if len(b.raw) == 0 || !AllowedInDatagram(Kind(b.raw[0])) {
 		return nil, invalidf("body that is no message for a datagram")
 	}
 	return Decode(b.raw)
@@ -109,7 +109,7 @@ func (b Body) validate() error {
 	switch {
 	case b.msg == nil && (len(b.raw) == 0 || len(b.raw) > maxBody):
 		return invalidf("body of %d bytes", len(b.raw))
-	case b.msg != nil && !Carried(b.msg.Kind()):
+	case b.msg != nil && !AllowedInDatagram(b.msg.Kind()):
 		return invalidf("body that is a %v", b.msg.Kind())
 	}
 	return nil

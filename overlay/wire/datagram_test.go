@@ -129,7 +129,7 @@ func FuzzBody(f *testing.F) {
 			}
 			return
 		}
-		if !wire.Carried(in.Kind()) {
+		if !wire.AllowedInDatagram(in.Kind()) {
 			t.Fatalf("a %T came in a datagram", in)
 		}
 	})

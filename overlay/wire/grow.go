@@ -32,11 +32,11 @@ type GrowOrder struct {
 	Status string `cbor:"3,keyasint,omitempty"` // prints "NAME STATE" for each known job among its arguments; see [GrowState]
 	Cancel string `cbor:"4,keyasint,omitempty"` // cancels the jobs named by its arguments
 
-	Pilots uint32        `cbor:"5,keyasint,omitempty"` // target number of pilots, queued and running together
-	Most   uint32        `cbor:"6,keyasint,omitempty"` // maximum number of pilots to submit under this order
-	Every  time.Duration `cbor:"7,keyasint,omitempty"` // minimum interval between two commands of one kind
-	Away   time.Duration `cbor:"8,keyasint,omitempty"` // how long the launcher must be silent before the hub acts
-	TTL    time.Duration `cbor:"9,keyasint,omitempty"` // how long after receiving the order the hub may submit
+	Pilots     uint32        `cbor:"5,keyasint,omitempty"` // target number of pilots, queued and running together
+	MaxSubmits uint32        `cbor:"6,keyasint,omitempty"` // maximum number of pilots to submit under this order
+	Interval   time.Duration `cbor:"7,keyasint,omitempty"` // minimum interval between two commands of one kind
+	Away       time.Duration `cbor:"8,keyasint,omitempty"` // how long the launcher must be silent before the hub acts
+	TTL        time.Duration `cbor:"9,keyasint,omitempty"` // how long after receiving the order the hub may submit
 
 	Jobs []string `cbor:"10,keyasint,omitempty"` // unfinished jobs that the launcher submitted
 }
@@ -54,8 +54,8 @@ func (m *GrowOrder) Validate() error {
 			return err
 		}
 	}
-	if m.Seq > 0 && m.Every <= 0 || m.Pilots > MaxCounted || m.Most > MaxCounted {
-		return invalidf("grow order for %d pilots, %d more, every %v", m.Pilots, m.Most, m.Every)
+	if m.Seq > 0 && m.Interval <= 0 || m.Pilots > MaxCounted || m.MaxSubmits > MaxCounted {
+		return invalidf("grow order for %d pilots, %d more, every %v", m.Pilots, m.MaxSubmits, m.Interval)
 	}
 	for _, id := range m.Jobs {
 		if err := checkGrowJob(id); err != nil {
@@ -65,7 +65,7 @@ func (m *GrowOrder) Validate() error {
 	if len(m.Jobs) > MaxGrowJobs {
 		return invalidf("grow order with %d jobs", len(m.Jobs))
 	}
-	return firstError(checkTime("grow order's pause", m.Every), checkTime("absence", m.Away), checkTime("grow order's time", m.TTL))
+	return firstError(checkTime("grow order's pause", m.Interval), checkTime("absence", m.Away), checkTime("grow order's time", m.TTL))
 }
 
 // GrowState is the state of a scheduler job as known to a hub.

@@ -16,7 +16,7 @@ type Handover struct {
 	Lease   time.Duration `cbor:"4,keyasint"` // the job's lease
 	Worker  Attempt       `cbor:"5,keyasint"`
 	Result  Result        `cbor:"6,keyasint"`
-	Room    int64         `cbor:"7,keyasint,omitempty"` // size of the files and their lists, in bytes
+	Size    int64         `cbor:"7,keyasint,omitempty"` // size of the files and their lists, in bytes
 	Bundle  *Bundle       `cbor:"8,keyasint,omitempty"` // task results; if set, Worker and Result are unused
 }
 
@@ -25,8 +25,8 @@ func (*Handover) Kind() Kind { return KindHandover }
 
 // Validate implements [Message].
 func (m *Handover) Validate() error {
-	if m.Primary.IsZero() || m.Lease <= 0 || m.Room < 0 {
-		return invalidf("handover for nobody, without a lease, or of %d bytes", m.Room)
+	if m.Primary.IsZero() || m.Lease <= 0 || m.Size < 0 {
+		return invalidf("handover for nobody, without a lease, or of %d bytes", m.Size)
 	}
 	if m.Bundle != nil {
 		return firstError(checkTime("lease", m.Lease), m.Bundle.Validate())
@@ -34,24 +34,24 @@ func (m *Handover) Validate() error {
 	return firstError(checkAttempts([]Attempt{m.Worker}), checkTime("lease", m.Lease), m.Result.Validate())
 }
 
-// Kinds of the messages on a [StreamStay].
+// Kinds of the messages on a [StreamRetain].
 const (
-	KindStay   Kind = 0x1d
-	KindStayed Kind = 0x1e
+	KindRetain   Kind = 0x1d
+	KindRetained Kind = 0x1e
 )
 
-// Stay asks the node that holds a result set to park it: to move it to a directory that
+// Retain asks the node that holds a result set to park it: to move it to a directory that
 // outlives the node until a lease ends. The launcher sends it when it cannot store the set, or
 // when some files cannot be sent. A pilot in a queue forwards it to its hub, which fetches the set.
 //
 // The set is either that of one worker, or a [Bundle] of tasks.
-type Stay struct {
+type Retain struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Primary NodeID        `cbor:"2,keyasint"`
 	Lease   time.Duration `cbor:"3,keyasint"`
 	Root    Digest        `cbor:"5,keyasint,omitzero"`  // digest of the set's manifest
 	Times   Digest        `cbor:"6,keyasint,omitzero"`  // digest of the set's modification times
-	Room    int64         `cbor:"8,keyasint,omitempty"` // size of the set in bytes; set by a pilot for its hub
+	Size    int64         `cbor:"8,keyasint,omitempty"` // size of the set in bytes; set by a pilot for its hub
 
 	Worker *Attempt     `cbor:"9,keyasint,omitempty"` // nil for a bundle
 	Bundle uint64       `cbor:"4,keyasint,omitempty"`
@@ -65,28 +65,28 @@ type TaskNumber struct {
 }
 
 // Kind implements [Message].
-func (*Stay) Kind() Kind { return KindStay }
+func (*Retain) Kind() Kind { return KindRetain }
 
 // Validate implements [Message].
-func (m *Stay) Validate() error {
-	if m.Primary.IsZero() || m.Lease <= 0 || m.Room < 0 || (len(m.Tasks) == 0) == (m.Worker == nil) || len(m.Tasks) > MaxEnded {
-		return invalidf("%d tasks of %d bytes are to stay for %v", len(m.Tasks), m.Room, m.Lease)
+func (m *Retain) Validate() error {
+	if m.Primary.IsZero() || m.Lease <= 0 || m.Size < 0 || (len(m.Tasks) == 0) == (m.Worker == nil) || len(m.Tasks) > MaxEnded {
+		return invalidf("%d tasks of %d bytes are to stay for %v", len(m.Tasks), m.Size, m.Lease)
 	}
 	return checkTime("lease", m.Lease)
 }
 
-// Stayed answers a [Stay].
-type Stayed struct {
-	Place string `cbor:"1,keyasint,omitempty"` // directory with a subdirectory for each worker or task
+// Retained answers a [Retain].
+type Retained struct {
+	Dir   string `cbor:"1,keyasint,omitempty"` // directory with a subdirectory for each worker or task
 	AtHub bool   `cbor:"2,keyasint,omitempty"` // Place is on the host of the site's hub
 	Host  string `cbor:"3,keyasint,omitempty"` // name of the host that has Place
 	Error string `cbor:"4,keyasint,omitempty"` // why the results could not be parked
 }
 
 // Kind implements [Message].
-func (*Stayed) Kind() Kind { return KindStayed }
+func (*Retained) Kind() Kind { return KindRetained }
 
 // Validate implements [Message].
-func (m *Stayed) Validate() error {
-	return firstError(checkText("place", m.Place, MaxReason), checkText("host", m.Host, MaxReason), checkText("error", m.Error, MaxReason))
+func (m *Retained) Validate() error {
+	return firstError(checkText("place", m.Dir, MaxReason), checkText("host", m.Host, MaxReason), checkText("error", m.Error, MaxReason))
 }

@@ -23,17 +23,17 @@ const (
 
 // Limits of the job protocol.
 const (
-	MaxRanks    = 1 << 20   // workers of a job
-	MaxWorkers  = 64        // workers in one message
-	MaxArgs     = 4096      // arguments, and environment variables, of a program
-	MaxText     = 128 << 10 // bytes in one argument or variable
-	MaxProgram  = 160 << 10 // total bytes in all strings of a program
-	MaxHolders  = 64        // holders in a grant
-	MaxOutputs  = 64        // output globs
-	MaxWarnings = 16        // warnings about one attempt
-	MaxWarned   = 2 << 10   // total bytes in those warnings
-	MaxPlatform = 8         // platforms in requirements
-	MaxAsks     = 128       // hubs or pilots that one advert is addressed to
+	MaxRanks        = 1 << 20   // workers of a job
+	MaxWorkers      = 64        // workers in one message
+	MaxArgs         = 4096      // arguments, and environment variables, of a program
+	MaxText         = 128 << 10 // bytes in one argument or variable
+	MaxProgram      = 160 << 10 // total bytes in all strings of a program
+	MaxHolders      = 64        // holders in a grant
+	MaxOutputs      = 64        // output globs
+	MaxWarnings     = 16        // warnings about one attempt
+	MaxWarningBytes = 2 << 10   // total bytes in those warnings
+	MaxPlatform     = 8         // platforms in requirements
+	MaxAsks         = 128       // hubs or pilots that one advert is addressed to
 )
 
 // Requirements lists the resources that each worker of a job needs.
@@ -229,17 +229,17 @@ func (m *Grant) Validate() error {
 // Refuse rejects an offered or held claim that the primary does not need. The pilot frees the claim's
 // slots.
 type Refuse struct {
-	Job   JobID         `cbor:"1,keyasint"`
-	Epoch uint32        `cbor:"2,keyasint"`
-	Seq   uint64        `cbor:"3,keyasint"`           // Seq of the claim
-	Shun  time.Duration `cbor:"4,keyasint,omitempty"` // make no other claim for this job before this time has passed
+	Job     JobID         `cbor:"1,keyasint"`
+	Epoch   uint32        `cbor:"2,keyasint"`
+	Seq     uint64        `cbor:"3,keyasint"`           // Seq of the claim
+	Backoff time.Duration `cbor:"4,keyasint,omitempty"` // make no other claim for this job before this time has passed
 }
 
 // Kind implements [Message].
 func (*Refuse) Kind() Kind { return KindRefuse }
 
 // Validate implements [Message].
-func (m *Refuse) Validate() error { return checkTime("shun", m.Shun) }
+func (m *Refuse) Validate() error { return checkTime("shun", m.Backoff) }
 
 // Release withdraws a claim because an older job needs its slots (see Ask), the claim has expired, or the
 // pilot is leaving. It also answers a Hold or Grant for a claim that no longer exists.

@@ -93,10 +93,10 @@ func newMessage(k Kind) Message {
 		return new(GrowOrder)
 	case KindGrown:
 		return new(Grown)
-	case KindStay:
-		return new(Stay)
-	case KindStayed:
-		return new(Stayed)
+	case KindRetain:
+		return new(Retain)
+	case KindRetained:
+		return new(Retained)
 	case KindNewVersion:
 		return new(NewVersion)
 	case KindDepotsWanted:

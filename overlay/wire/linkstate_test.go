@@ -105,7 +105,7 @@ func TestRefusedDetection(t *testing.T) {
 		"an inquiry about no identity": &wire.Inquiry{Subjects: make([]wire.Subject, 1)},
 		"a long inquiry":               &wire.Inquiry{Subjects: subjects(wire.MaxInquired + 1)},
 		"a long finding":               &wire.Finding{Silent: numbered(wire.MaxInquired + 1)},
-		"a finding about no identity":  &wire.Finding{NoWay: make([]wire.NodeID, 1)},
+		"a finding about no identity":  &wire.Finding{NoRoute: make([]wire.NodeID, 1)},
 		"an unhealthy finding":         &wire.Finding{Health: wire.MaxHealth + 1},
 		"no notice":                    &wire.Notices{},
 		"an empty notice":              &wire.Notices{List: []*wire.Notice{nil}},
@@ -155,7 +155,7 @@ func TestLargestOverlay(t *testing.T) {
 		&wire.LinksHeld{Held: held, More: true},
 		&wire.Advice{Hubs: slices.Repeat([]wire.HubHint{hint}, wire.MaxAdvised), Deputies: numbered(wire.MaxDeputies)},
 		&wire.Inquiry{Seq: 1 << 63, Subjects: subjects(wire.MaxInquired)},
-		&wire.Finding{Seq: 1 << 63, Alive: subjects(wire.MaxInquired), Silent: numbered(wire.MaxInquired), NoWay: numbered(wire.MaxInquired), Health: wire.MaxHealth},
+		&wire.Finding{Seq: 1 << 63, Alive: subjects(wire.MaxInquired), Silent: numbered(wire.MaxInquired), NoRoute: numbered(wire.MaxInquired), Health: wire.MaxHealth},
 		&wire.Notices{List: notices, Held: held},
 	} {
 		if err := m.Validate(); err != nil {

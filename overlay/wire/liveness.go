@@ -64,11 +64,11 @@ func (m *Inquiry) Validate() error {
 
 // Finding answers an Inquiry.
 type Finding struct {
-	Seq    uint64    `cbor:"1,keyasint"`           // Seq of the Inquiry
-	Alive  []Subject `cbor:"2,keyasint,omitempty"` // nodes that have just answered the sender
-	Silent []NodeID  `cbor:"3,keyasint,omitempty"` // nodes that did not answer, or whose links to the sender have closed
-	NoWay  []NodeID  `cbor:"4,keyasint,omitempty"` // nodes to which the sender has no route
-	Health uint8     `cbor:"5,keyasint,omitempty"` // the sender's local health
+	Seq     uint64    `cbor:"1,keyasint"`           // Seq of the Inquiry
+	Alive   []Subject `cbor:"2,keyasint,omitempty"` // nodes that have just answered the sender
+	Silent  []NodeID  `cbor:"3,keyasint,omitempty"` // nodes that did not answer, or whose links to the sender have closed
+	NoRoute []NodeID  `cbor:"4,keyasint,omitempty"` // nodes to which the sender has no route
+	Health  uint8     `cbor:"5,keyasint,omitempty"` // the sender's local health
 }
 
 // Kind implements [Message].
@@ -80,7 +80,7 @@ func (m *Finding) Validate() error {
 		return invalidf("health %d", m.Health)
 	}
 	return firstError(checkSubjects(m.Alive, MaxInquired),
-		checkNodes(m.Silent, MaxInquired), checkNodes(m.NoWay, MaxInquired))
+		checkNodes(m.Silent, MaxInquired), checkNodes(m.NoRoute, MaxInquired))
 }
 
 // Notice is a liveness announcement from one node to all hubs and launchers. Each origin numbers its

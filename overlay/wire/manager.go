@@ -13,8 +13,8 @@ const (
 	KindRejoined    Kind = 0x6a
 )
 
-// StreamStock asks a launcher for the files that a manager will need; see package pilot/hub.
-const StreamStock StreamKind = 45
+// StreamManagerFiles asks a launcher for the files that a manager will need; see package pilot/hub.
+const StreamManagerFiles StreamKind = 45
 
 // Limits of these messages.
 const (
@@ -26,18 +26,18 @@ const (
 // Appointment gives a node its mandate and everything that it needs to manage its site's partition of a
 // sweep. The launcher repeats it, each time with the current partition.
 type Appointment struct {
-	Mandate   Mandate       `cbor:"1,keyasint"`
-	Program   Program       `cbor:"2,keyasint"`
-	Needs     Requirements  `cbor:"3,keyasint"`
-	Lease     time.Duration `cbor:"4,keyasint"` // as in [Advert]
-	Alone     time.Duration `cbor:"5,keyasint"` // the lease of the site's workers
-	Beat      time.Duration `cbor:"6,keyasint"` // as in [Advert]
-	Tasks     uint32        `cbor:"7,keyasint"` // number of tasks in the whole table
-	Partition TaskSet       `cbor:"8,keyasint,omitempty"`
-	Inputs    bool          `cbor:"9,keyasint,omitempty"` // tasks have their own input files
-	Retries   uint32        `cbor:"10,keyasint,omitempty"`
-	MaxFails  uint32        `cbor:"11,keyasint,omitempty"`
-	Queue     bool          `cbor:"12,keyasint,omitempty"` // pilots may join the job later, and need the job's files
+	Mandate     Mandate       `cbor:"1,keyasint"`
+	Program     Program       `cbor:"2,keyasint"`
+	Needs       Requirements  `cbor:"3,keyasint"`
+	Lease       time.Duration `cbor:"4,keyasint"` // as in [Advert]
+	WorkerLease time.Duration `cbor:"5,keyasint"` // the lease of the site's workers
+	Beat        time.Duration `cbor:"6,keyasint"` // as in [Advert]
+	Tasks       uint32        `cbor:"7,keyasint"` // number of tasks in the whole table
+	Partition   TaskSet       `cbor:"8,keyasint,omitempty"`
+	Inputs      bool          `cbor:"9,keyasint,omitempty"` // tasks have their own input files
+	Retries     uint32        `cbor:"10,keyasint,omitempty"`
+	MaxFails    uint32        `cbor:"11,keyasint,omitempty"`
+	Queue       bool          `cbor:"12,keyasint,omitempty"` // pilots may join the job later, and need the job's files
 }
 
 // Kind implements [Message].
@@ -49,20 +49,20 @@ func (m *Appointment) Validate() error {
 		return invalidf("appointment for %d tasks, with a beat of %v", m.Tasks, m.Beat)
 	}
 	return firstError(m.Mandate.validate(), m.Program.Validate(), m.Needs.Validate(), m.Partition.validate(),
-		checkTime("lease", m.Lease), checkTime("lease", m.Alone), checkTime("beat", m.Beat))
+		checkTime("lease", m.Lease), checkTime("lease", m.WorkerLease), checkTime("beat", m.Beat))
 }
 
 // Rejoin reports a node's state in a sweep to the sweep's new primary. The node repeats it until
 // [Rejoined] arrives, and then reports again all bundles that have not reached the launcher.
 type Rejoin struct {
-	Job     JobID       `cbor:"1,keyasint"`
-	Life    uint64      `cbor:"2,keyasint"`           // a new life number, see [TaskReport]; bundles keep their numbers
-	Claim   uint64      `cbor:"3,keyasint,omitempty"` // lowest number of a granted claim
-	Workers uint32      `cbor:"4,keyasint,omitempty"`
-	Home    uint64      `cbor:"5,keyasint,omitempty"` // bundles up to this number have reached the launcher
-	Last    uint64      `cbor:"6,keyasint,omitempty"` // number of the newest bundle
-	Held    []HeldTasks `cbor:"7,keyasint,omitempty"` // running tasks, then waiting tasks
-	Done    TaskSet     `cbor:"8,keyasint,omitempty"` // the latest tasks whose results reached the launcher
+	Job       JobID       `cbor:"1,keyasint"`
+	Life      uint64      `cbor:"2,keyasint"`           // a new life number, see [TaskReport]; bundles keep their numbers
+	Claim     uint64      `cbor:"3,keyasint,omitempty"` // lowest number of a granted claim
+	Workers   uint32      `cbor:"4,keyasint,omitempty"`
+	Delivered uint64      `cbor:"5,keyasint,omitempty"` // bundles up to this number have reached the launcher
+	Last      uint64      `cbor:"6,keyasint,omitempty"` // number of the newest bundle
+	Held      []HeldTasks `cbor:"7,keyasint,omitempty"` // running tasks, then waiting tasks
+	Done      TaskSet     `cbor:"8,keyasint,omitempty"` // the latest tasks whose results reached the launcher
 }
 
 // HeldTasks is a range of tasks for which a pilot has not yet reported results.
@@ -76,8 +76,8 @@ func (*Rejoin) Kind() Kind { return KindRejoin }
 
 // Validate implements [Message].
 func (m *Rejoin) Validate() error {
-	if m.Life == 0 || m.Workers > MaxSlots || m.Home > m.Last || len(m.Held) > MaxTaskRanges {
-		return invalidf("life %d, %d workers, %d of %d bundles at home, %d ranges", m.Life, m.Workers, m.Home, m.Last, len(m.Held))
+	if m.Life == 0 || m.Workers > MaxSlots || m.Delivered > m.Last || len(m.Held) > MaxTaskRanges {
+		return invalidf("life %d, %d workers, %d of %d bundles at home, %d ranges", m.Life, m.Workers, m.Delivered, m.Last, len(m.Held))
 	}
 	tasks := 0
 	for _, h := range m.Held {

@@ -24,17 +24,17 @@ const ProtocolVersion = 2
 
 // Limits of the overlay protocol.
 const (
-	MaxPeers   = 128            // peers in one message
-	MaxAdverts = 32             // adverts in one Welcome
-	MaxTokens  = 256            // tokens of one site
-	MaxSlots   = 4096           // slots of one node
-	MaxCores   = 1 << 16        // cores of one node
-	MaxBytes   = int64(1) << 50 // memory or disk of one node, in bytes
-	MaxName    = 255            // bytes in the name of a host, a site or a platform
-	MaxReason  = 1024           // bytes in a human-readable reason
-	MaxWhy     = 128            // bytes in each reason of a list of reasons
-	MaxPart    = 1 << 20        // hosts of one job of a scheduler
-	MaxTime    = 400 * 24 * time.Hour
+	MaxPeers        = 128            // peers in one message
+	MaxAdverts      = 32             // adverts in one Welcome
+	MaxTokens       = 256            // tokens of one site
+	MaxSlots        = 4096           // slots of one node
+	MaxCores        = 1 << 16        // cores of one node
+	MaxBytes        = int64(1) << 50 // memory or disk of one node, in bytes
+	MaxName         = 255            // bytes in the name of a host, a site or a platform
+	MaxReason       = 1024           // bytes in a human-readable reason
+	MaxListedReason = 128            // bytes in each reason of a list of reasons
+	MaxPart         = 1 << 20        // hosts of one job of a scheduler
+	MaxTime         = 400 * 24 * time.Hour
 )
 
 // Offer lists the resources that a node offers to jobs. A node without slots runs no workers.
@@ -135,11 +135,11 @@ func (m *Hello) Validate() error {
 // Welcome answers a Hello with the state that a new node has missed. Peers that do not fit follow in
 // [PeersChanged].
 type Welcome struct {
-	Peers   []Peer        `cbor:"1,keyasint,omitempty"` // nodes reached through the sender
-	Down    []NodeID      `cbor:"2,keyasint,omitempty"` // the nodes that left or died most recently
-	Adverts []*Advert     `cbor:"3,keyasint,omitempty"` // jobs that still need workers, oldest first; To is always empty
-	Quiet   time.Duration `cbor:"4,keyasint,omitempty"` // as in [Ping]
-	Place   *Coordinate   `cbor:"5,keyasint,omitempty"` // the sender's coordinate, as a starting point for a new node
+	Peers      []Peer        `cbor:"1,keyasint,omitempty"` // nodes reached through the sender
+	Down       []NodeID      `cbor:"2,keyasint,omitempty"` // the nodes that left or died most recently
+	Adverts    []*Advert     `cbor:"3,keyasint,omitempty"` // jobs that still need workers, oldest first; To is always empty
+	Quiet      time.Duration `cbor:"4,keyasint,omitempty"` // as in [Ping]
+	Coordinate *Coordinate   `cbor:"5,keyasint,omitempty"` // the sender's coordinate, as a starting point for a new node
 }
 
 // Kind implements [Message].
@@ -158,8 +158,8 @@ func (m *Welcome) Validate() error {
 			return err
 		}
 	}
-	if m.Place != nil {
-		if err := m.Place.Validate(); err != nil {
+	if m.Coordinate != nil {
+		if err := m.Coordinate.Validate(); err != nil {
 			return err
 		}
 	}
@@ -183,7 +183,7 @@ func (m *PeersChanged) Validate() error {
 		return invalidf("%d peers down for %d reasons", len(m.Down), len(m.Why))
 	}
 	for _, why := range m.Why {
-		if err := why.validate(MaxWhy); err != nil {
+		if err := why.validate(MaxListedReason); err != nil {
 			return err
 		}
 	}
@@ -229,9 +229,9 @@ func (m *Leave) Validate() error { return m.Reason.Validate() }
 // Remains reports to the launchers the files that a leaving node created on its host and could not remove.
 // The node sends it before [Leave], and its hubs forward it.
 type Remains struct {
-	Node NodeID `cbor:"1,keyasint"`
-	Dir  string `cbor:"2,keyasint"` // directory that contains the files
-	What string `cbor:"3,keyasint"` // human-readable file names and errors
+	Node   NodeID `cbor:"1,keyasint"`
+	Dir    string `cbor:"2,keyasint"` // directory that contains the files
+	Detail string `cbor:"3,keyasint"` // human-readable file names and errors
 }
 
 // Kind implements [Message].
@@ -239,10 +239,10 @@ func (*Remains) Kind() Kind { return KindRemains }
 
 // Validate implements [Message].
 func (m *Remains) Validate() error {
-	if m.Node.IsZero() || m.Dir == "" || m.What == "" {
+	if m.Node.IsZero() || m.Dir == "" || m.Detail == "" {
 		return invalidf("remains of nothing")
 	}
-	return firstError(checkText("directory", m.Dir, MaxReason), checkText("remains", m.What, MaxReason))
+	return firstError(checkText("directory", m.Dir, MaxReason), checkText("remains", m.Detail, MaxReason))
 }
 
 // Token admits nodes to a session; see [Join]. The secret is too long to guess.

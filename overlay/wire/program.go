@@ -21,9 +21,9 @@ type Program struct {
 	GPUs      uint32        `cbor:"12,keyasint,omitempty"` // GPUs reserved for each worker
 	Times     Digest        `cbor:"13,keyasint,omitzero"`  // digest of the files' modification times; zero means unknown
 
-	// Words is the manifest path of a file with the arguments and environment variables that do not fit in
-	// a message; see [Words]. Empty means none.
-	Words string `cbor:"14,keyasint,omitempty"`
+	// ArgumentsFile is the manifest path of a file with the arguments and environment variables that do not fit in
+	// a message; see [Arguments]. Empty means none.
+	ArgumentsFile string `cbor:"14,keyasint,omitempty"`
 
 	// Table is the manifest path of the file with the tasks' arguments. If it is set, the job is a sweep:
 	// workers run the program once for each task assigned to their pilot.
@@ -82,8 +82,8 @@ const (
 // unambiguous because real arguments cannot contain NUL.
 const DirMark = "\x00"
 
-// WordsIn returns a copy of args with each [DirMark] replaced by dir.
-func WordsIn(dir string, args []string) []string {
+// ExpandDirMarks returns a copy of args with each [DirMark] replaced by dir.
+func ExpandDirMarks(dir string, args []string) []string {
 	out := make([]string, len(args))
 	for i, a := range args {
 		out[i] = strings.ReplaceAll(a, DirMark, dir)
@@ -99,8 +99,8 @@ func (p *Program) Validate() error {
 	if total := textSize(p.Argv) + p.textSize(); total > MaxProgram {
 		return invalidf("program of %d bytes", total)
 	}
-	if p.Words != "" && (!fs.ValidPath(p.Words) || len(p.Words) > MaxPath) {
-		return invalidf("file of arguments %.64q", p.Words)
+	if p.ArgumentsFile != "" && (!fs.ValidPath(p.ArgumentsFile) || len(p.ArgumentsFile) > MaxPath) {
+		return invalidf("file of arguments %.64q", p.ArgumentsFile)
 	}
 	if p.Table != "" && (!fs.ValidPath(p.Table) || len(p.Table) > MaxPath) {
 		return invalidf("table of tasks %.64q", p.Table)
@@ -134,29 +134,29 @@ func (p *Program) Validate() error {
 		p.ReversePorts.validate(),
 		p.Once.validate(),
 		checkSiteInputs(p.SiteInputs),
-		checkList("arguments", WordsIn("", p.Argv), MaxArgs, MaxText),
+		checkList("arguments", ExpandDirMarks("", p.Argv), MaxArgs, MaxText),
 		checkList("shared inputs", p.ReadOnly, MaxOutputs, MaxPath),
 		checkText("standard input", p.Stdin, MaxPath),
 		checkText("runtime", p.Runtime, 64),
 		checkTime("grace", p.KillGrace))
 }
 
-// Linux's limits on a program's arguments and environment, in bytes. MaxWord limits one argument or
-// variable. MaxWords limits the total, and leaves room for the host's own variables.
+// Linux's limits on a program's arguments and environment, in bytes. MaxExecString limits one argument or
+// variable. MaxExecTotal limits the total, and leaves room for the host's own variables.
 const (
-	MaxWord  = 128<<10 - 1
-	MaxWords = 2<<20 - 256<<10
+	MaxExecString = 128<<10 - 1
+	MaxExecTotal  = 2<<20 - 256<<10
 )
 
-// Words holds arguments and environment variables that are sent in a file.
-type Words struct {
+// Arguments holds arguments and environment variables that are sent in a file.
+type Arguments struct {
 	Args []string `cbor:"1,keyasint,omitempty"`
 	Env  []string `cbor:"2,keyasint,omitempty"`
 }
 
-// Size returns the bytes that w counts against [MaxWords], including a terminator and a pointer for each
+// Size returns the bytes that w counts against [MaxExecTotal], including a terminator and a pointer for each
 // string.
-func (w Words) Size() (n int) {
+func (w Arguments) Size() (n int) {
 	for _, list := range [][]string{w.Args, w.Env} {
 		for _, s := range list {
 			n += len(s) + 9
@@ -166,10 +166,10 @@ func (w Words) Size() (n int) {
 }
 
 // Encode returns the encoding of w. The strings may contain any bytes.
-func (w Words) Encode() []byte { return encodeList(w) }
+func (w Arguments) Encode() []byte { return encodeList(w) }
 
-// DecodeWords reads what Encode writes.
-func DecodeWords(b []byte) (w Words, err error) { return w, decodeList(b, &w) }
+// DecodeArguments reads what Encode writes.
+func DecodeArguments(b []byte) (w Arguments, err error) { return w, decodeList(b, &w) }
 
 // Kinds of the packages stream.
 const (

@@ -76,8 +76,8 @@ func checkEndpoint(o netip.AddrPort) error {
 // the peer echoes immediately. The initiator then sends a Punch with Go and starts half a round trip
 // later. The peer starts when that message arrives.
 type Punch struct {
-	Go    bool          `cbor:"1,keyasint,omitempty"`
-	Bound time.Duration `cbor:"2,keyasint,omitempty"` // how long both ends keep trying; set with Go
+	Go      bool          `cbor:"1,keyasint,omitempty"`
+	Timeout time.Duration `cbor:"2,keyasint,omitempty"` // how long both ends keep trying; set with Go
 }
 
 // Kind implements [Message].
@@ -88,8 +88,8 @@ const MaxPunch = 10 * time.Second
 
 // Validate implements [Message].
 func (m *Punch) Validate() error {
-	if m.Bound < 0 || m.Bound > MaxPunch {
-		return invalidf("attempt for %v", m.Bound)
+	if m.Timeout < 0 || m.Timeout > MaxPunch {
+		return invalidf("attempt for %v", m.Timeout)
 	}
 	return nil
 }

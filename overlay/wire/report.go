@@ -110,9 +110,9 @@ type Result struct {
 	// limit was monitored.
 	Memory int64 `cbor:"8,keyasint,omitempty"`
 
-	// Whole reports that a stopped attempt ran for nearly the longest time that a pilot at its site can
+	// FullWalltime reports that a stopped attempt ran for nearly the longest time that a pilot at its site can
 	// provide.
-	Whole bool `cbor:"9,keyasint,omitempty"`
+	FullWalltime bool `cbor:"9,keyasint,omitempty"`
 
 	// Requeued reports that a job script asked to be restarted. The next attempt gets the full wall time.
 	Requeued bool `cbor:"10,keyasint,omitempty"`
@@ -133,7 +133,7 @@ func (r *Result) Validate() error {
 	for _, w := range r.Warnings {
 		warned += len(w)
 	}
-	if warned > MaxWarned {
+	if warned > MaxWarningBytes {
 		return invalidf("warnings of %d bytes", warned)
 	}
 	return firstError(checkList("warnings", r.Warnings, MaxWarnings, MaxReason), r.Exit.Validate())

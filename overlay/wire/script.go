@@ -128,7 +128,7 @@ func (s *Script) Validate() error {
 	return firstError(
 		s.Submitted.validate(),
 		checkList("names of a job script", []string{s.Name, s.SubmitHost, s.Warning.Signal}, 3, MaxName),
-		checkList("paths of a job script", WordsIn("", []string{s.Path, s.Stdout, s.Stderr, s.Dir}), 4, MaxPath),
+		checkList("paths of a job script", ExpandDirMarks("", []string{s.Path, s.Stdout, s.Stderr, s.Dir}), 4, MaxPath),
 		checkList("variables of a job script", slices.Concat(s.Defaults, s.Withheld), MaxArgs, MaxText),
 		checkTime("warning", s.Warning.Before))
 }

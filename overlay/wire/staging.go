@@ -26,7 +26,7 @@ type Want struct {
 	Digests []Digest `cbor:"2,keyasint"`
 	// Compress, in the first Want of a stream, requests all answers in blocks that may be compressed.
 	Compress bool   `cbor:"3,keyasint,omitempty"`
-	Most     uint32 `cbor:"4,keyasint,omitempty"` // larger blobs are answered with [Missing]; 0 means no limit
+	MaxSize  uint32 `cbor:"4,keyasint,omitempty"` // larger blobs are answered with [Missing]; 0 means no limit
 }
 
 // Kind implements [Message].

@@ -28,7 +28,7 @@ const (
 
 	StreamHandover StreamKind = 13 // transfers a worker's results to a hub; only from pilots of its site
 	StreamPackages StreamKind = 14 // asks the launcher for a job's packages for one platform
-	StreamStay     StreamKind = 15 // parks a result set on a host; from the primary, or from a pilot to its hub
+	StreamRetain   StreamKind = 15 // parks a result set on a host; from the primary, or from a pilot to its hub
 	StreamSwarm    StreamKind = 16 // pieces of a file set, or their holders; launchers do not relay it
 	StreamExport   StreamKind = 17 // asks a hub to serve files of its host
 

@@ -44,11 +44,11 @@ type Tasks struct {
 	Life uint64 `cbor:"7,keyasint,omitempty"` // the pilot's life number, see [TaskReport]; 0 if not yet known
 	// Term increases when the primary starts again with a pilot that it had considered lost. The pilot
 	// discards unstarted tasks from older terms.
-	Term    uint32  `cbor:"2,keyasint"`
-	After   uint64  `cbor:"3,keyasint,omitempty"` // Seq of the batch that precedes Batches, which the pilot has seen
-	Batches []Batch `cbor:"4,keyasint,omitempty"` // in order
-	Known   uint64  `cbor:"5,keyasint,omitempty"` // bundles up to this number need not be reported again
-	Home    uint64  `cbor:"6,keyasint,omitempty"` // the files of bundles up to this number have reached the launcher
+	Term      uint32  `cbor:"2,keyasint"`
+	After     uint64  `cbor:"3,keyasint,omitempty"` // Seq of the batch that precedes Batches, which the pilot has seen
+	Batches   []Batch `cbor:"4,keyasint,omitempty"` // in order
+	Known     uint64  `cbor:"5,keyasint,omitempty"` // bundles up to this number need not be reported again
+	Delivered uint64  `cbor:"6,keyasint,omitempty"` // the files of bundles up to this number have reached the launcher
 }
 
 // Kind implements [Message].
@@ -56,8 +56,8 @@ func (*Tasks) Kind() Kind { return KindTasks }
 
 // Validate implements [Message].
 func (m *Tasks) Validate() error {
-	if m.Term == 0 || m.Home > m.Known || len(m.Batches) > MaxBatches {
-		return invalidf("term %d, %d of %d bundles at home, %d batches", m.Term, m.Home, m.Known, len(m.Batches))
+	if m.Term == 0 || m.Delivered > m.Known || len(m.Batches) > MaxBatches {
+		return invalidf("term %d, %d of %d bundles at home, %d batches", m.Term, m.Delivered, m.Known, len(m.Batches))
 	}
 	last, ranges := m.After, 0
 	for i := range m.Batches {

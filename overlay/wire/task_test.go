@@ -26,7 +26,7 @@ func TestLargestTasks(t *testing.T) {
 	for i := range uint32(wire.MaxTaskRanges / wire.MaxBatches) {
 		batch.Ranges = append(batch.Ranges, wire.Range{First: wire.MaxTasks/2 + 1000*i, Count: 999})
 	}
-	tasks := &wire.Tasks{Job: jobID, Life: 1 << 63, Term: 1 << 31, After: 1 << 62, Batches: repeat(batch, wire.MaxBatches), Known: 1 << 63, Home: 1 << 63}
+	tasks := &wire.Tasks{Job: jobID, Life: 1 << 63, Term: 1 << 31, After: 1 << 62, Batches: repeat(batch, wire.MaxBatches), Known: 1 << 63, Delivered: 1 << 63}
 	for i := range tasks.Batches {
 		tasks.Batches[i].Seq = 1<<63 + uint64(i)
 	}
@@ -51,7 +51,7 @@ func TestRefusedTasks(t *testing.T) {
 	}
 	for name, m := range map[string]wire.Message{
 		"no term":                    &wire.Tasks{},
-		"at home and not known":      &wire.Tasks{Term: 1, Home: 1},
+		"at home and not known":      &wire.Tasks{Term: 1, Delivered: 1},
 		"batch that was seen":        batches(wire.Batch{Seq: 4, Attempt: 1, Ranges: []wire.Range{{Count: 1}}}),
 		"batch without attempt":      batches(wire.Batch{Seq: 5, Ranges: []wire.Range{{Count: 1}}}),
 		"recall of an attempt":       batches(wire.Batch{Seq: 5, Attempt: 1, Recall: true, Ranges: []wire.Range{{Count: 1}}}),

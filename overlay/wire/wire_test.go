@@ -43,11 +43,11 @@ var (
 		Needs: wire.Requirements{Cores: 2, Memory: 4 << 30, Disk: 1 << 30, GPUs: 1, Platforms: []string{"linux/amd64", "linux/arm64"}, Runtime: "jvm", Walltime: 2 * time.Hour, Exclusive: true},
 		Lease: 10 * time.Minute, Hubs: []wire.NodeID{id(2)}, To: []wire.Ask{{Node: id(4), Workers: 12}, {Node: id(5)}}, Hops: 3, Author: &author, Mandate: &mandate}
 	program = wire.Program{Argv: []string{"app.jar", "-x", "é"}, WorkerOptions: wire.WorkerOptions{Env: []string{"A=b", "C="}, JVM: []string{"-Xss1m"}, Outputs: []string{"*.csv"}, Memory: 1 << 30, Walltime: 3 * time.Hour}, Runtime: "jvm", Java: 17,
-		Root: digest, Holders: []wire.NodeID{id(2), id(1)}, Stdin: "in/data", KillGrace: 5 * time.Second, GPUs: 2, Times: wire.Digest{4, 5}, Words: "words", Table: "tasks", Packages: digest, Script: &script}
+		Root: digest, Holders: []wire.NodeID{id(2), id(1)}, Stdin: "in/data", KillGrace: 5 * time.Second, GPUs: 2, Times: wire.Digest{4, 5}, ArgumentsFile: "words", Table: "tasks", Packages: digest, Script: &script}
 	script = wire.Script{Scheduler: wire.Slurm, Name: "sim", Path: "sim.sh", SubmitHost: "laptop", Cores: 8, Processes: 4, PerHost: true, ProcessCores: 2, ProcessGPUs: 1, MemoryPerCore: 1 << 30,
 		Exclusive: true, Stdout: "%j.out", Stderr: "%j.err", Join: true, Append: true, Dir: "run", Warning: wire.Warning{Signal: "USR1", Before: time.Minute, Shell: true},
 		Array: wire.Array{First: 2, Last: 10, Step: 2, Count: 5}, Defaults: []string{"LR=1"}, Withheld: []string{"TOKEN"}}
-	exited = wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram, Code: 3, Why: wire.Reason{Code: wire.ReasonOverMemory, Name: "n", Detail: "d", Number: 2, Total: 1, Time: time.Second}}, Root: digest, Stdout: 10, Stderr: 1 << 40, Warnings: []string{"*.csv matches nothing"}, Missing: 3, Memory: 1 << 31, Whole: true, Requeued: true, Times: wire.Digest{4, 5}}
+	exited = wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram, Code: 3, Why: wire.Reason{Code: wire.ReasonOverMemory, Name: "n", Detail: "d", Number: 2, Total: 1, Time: time.Second}}, Root: digest, Stdout: 10, Stderr: 1 << 40, Warnings: []string{"*.csv matches nothing"}, Missing: 3, Memory: 1 << 31, FullWalltime: true, Requeued: true, Times: wire.Digest{4, 5}}
 )
 
 var (
@@ -71,19 +71,19 @@ var flooded = func() wire.Advert {
 // samples holds every message with every field set.
 var samples = []wire.Message{
 	&wire.Hello{Version: 1, Offer: peer.Offer, Platform: "linux/amd64", Name: "node001", Hubs: []wire.NodeID{id(2), id(3)}, Job: "4711_3", Part: 5, Start: 9},
-	&wire.Welcome{Peers: []wire.Peer{peer}, Down: []wire.NodeID{id(9)}, Adverts: []*wire.Advert{&flooded}, Quiet: time.Second, Place: &coordinate},
+	&wire.Welcome{Peers: []wire.Peer{peer}, Down: []wire.NodeID{id(9)}, Adverts: []*wire.Advert{&flooded}, Quiet: time.Second, Coordinate: &coordinate},
 	&wire.PeersChanged{Up: []wire.Peer{peer}, Down: []wire.NodeID{id(9)}, Why: []wire.Reason{{Code: wire.ReasonWalltime}}},
 	&wire.Ping{Seq: 5, Quiet: 2 * time.Second},
 	&wire.Pong{Seq: 5},
 	&wire.Leave{Reason: wire.Reason{Code: wire.ReasonWalltime}},
 	&wire.Tokens{Tokens: []wire.Token{{Name: "t1", Secret: bytes.Repeat([]byte{5}, 32), Role: wire.RolePilot, Joins: 3, TTL: time.Hour}}},
 	&wire.Retire{Reason: wire.Reason{Code: wire.ReasonRunOver}},
-	&wire.Remains{Node: id(7), Dir: "/tmp/zorilla-1000/s-abcdefgh", What: "remove archive: something is mounted there"},
+	&wire.Remains{Node: id(7), Dir: "/tmp/zorilla-1000/s-abcdefgh", Detail: "remove archive: something is mounted there"},
 	&advert,
 	&wire.Claim{Job: jobID, Epoch: 1, Seq: 4, Workers: 8, TTL: 5 * time.Second, Hubs: []wire.NodeID{id(4), id(5)}},
 	&wire.Hold{Job: jobID, Epoch: 1, Seq: 4, Workers: 8, TTL: time.Minute},
 	&wire.Grant{Job: jobID, Epoch: 1, Seq: 4, Lease: time.Minute, Size: 40, Workers: []wire.Attempt{{Rank: 0, Attempt: 1}, {Rank: 7, Attempt: 2}}, Program: program, From: []wire.From{{}, {Root: digest, Times: wire.Digest{4, 5}, Used: time.Hour}}},
-	&wire.Refuse{Job: jobID, Epoch: 1, Seq: 4, Shun: time.Minute},
+	&wire.Refuse{Job: jobID, Epoch: 1, Seq: 4, Backoff: time.Minute},
 	&wire.Release{Job: jobID, Epoch: 1, Seq: 4, Reason: wire.Reason{Code: wire.ReasonOlderJob}, All: true, Ask: true},
 	&wire.Report{Job: jobID, Epoch: 1, Seq: 6, Workers: []wire.Status{
 		{Attempt: wire.Attempt{Rank: 0, Attempt: 1}, State: wire.WorkerRunning, PID: 4711},
@@ -95,13 +95,13 @@ var samples = []wire.Message{
 	&wire.Renew{Job: jobID, Epoch: 1, Seq: 2, Lease: time.Minute},
 	&wire.Tasks{Job: jobID, Term: 2, After: 6, Batches: []wire.Batch{
 		{Seq: 7, Attempt: 1, Ranges: []wire.Range{{Count: 16}, {First: 40, Count: 1}}, Root: digest, Times: wire.Digest{4, 5}},
-		{Seq: 9, Ranges: []wire.Range{{First: 8, Count: 8}}, Recall: true}}, Known: 5, Home: 4, Life: 3},
+		{Seq: 9, Ranges: []wire.Range{{First: 8, Count: 8}}, Recall: true}}, Known: 5, Delivered: 4, Life: 3},
 	&wire.TaskReport{Job: jobID, Term: 2, Life: 3, Seen: 9, Delay: time.Second, Bundles: []wire.Bundle{
 		{Seq: 6, Ended: []wire.TaskEnd{{Index: 3, Attempt: 1, Exit: exited.Exit, Took: time.Minute, Missing: 1, Warnings: []string{"unreadable"}}}, Root: digest, Times: wire.Digest{4, 5}},
 		{Seq: 7, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitDrained}}}}}},
 	&wire.Appointment{Mandate: wire.Mandate{Node: id(3), Job: jobID, Size: 4, Until: 99, By: id(4), Site: "das", Place: 2, Pilots: 8}, Program: wire.Program{Argv: []string{"app"}},
-		Lease: time.Minute, Alone: time.Hour, Beat: time.Second, Tasks: 50, Partition: wire.TaskSet{8, 40}, Inputs: true, Retries: 1, MaxFails: 2, Queue: true},
-	&wire.Rejoin{Job: jobID, Life: 3, Claim: 1, Workers: 2, Home: 4, Last: 7, Held: []wire.HeldTasks{{Tasks: wire.Range{First: 8, Count: 8}, Attempt: 1}}, Done: wire.TaskSet{0, 3}},
+		Lease: time.Minute, WorkerLease: time.Hour, Beat: time.Second, Tasks: 50, Partition: wire.TaskSet{8, 40}, Inputs: true, Retries: 1, MaxFails: 2, Queue: true},
+	&wire.Rejoin{Job: jobID, Life: 3, Claim: 1, Workers: 2, Delivered: 4, Last: 7, Held: []wire.HeldTasks{{Tasks: wire.Range{First: 8, Count: 8}, Attempt: 1}}, Done: wire.TaskSet{0, 3}},
 	&wire.Rejoined{Job: jobID, Life: 3, Term: 2, Workers: []wire.Attempt{{Rank: 1, Attempt: 2}}},
 	&wire.Open{Dst: id(3), Src: id(4), Stream: wire.StreamFetch, Hops: 8, Hubs: []wire.NodeID{id(5), id(6)}, Route: []wire.NodeID{id(7), id(5)},
 		Flow: bytes.Repeat([]byte{7}, wire.FlowSize), Ticket: bytes.Repeat([]byte{8}, wire.TicketSize), Call: true},
@@ -110,17 +110,17 @@ var samples = []wire.Message{
 	&wire.Stripe{Flow: bytes.Repeat([]byte{7}, wire.FlowSize), Number: 2},
 	&wire.Reach{Secret: bytes.Repeat([]byte{6}, wire.ReachSecret), Port: 5000, Listens: true, Local: []netip.Prefix{netip.MustParsePrefix("10.141.0.7/16"), netip.MustParsePrefix("2001:db8::7/64")},
 		Observed: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:6000"), netip.MustParseAddrPort("[2001:db8::7]:5000")}},
-	&wire.Punch{Go: true, Bound: 5 * time.Second},
+	&wire.Punch{Go: true, Timeout: 5 * time.Second},
 	&wire.Observed{Endpoint: netip.MustParseAddrPort("192.0.2.1:6000")},
 	&wire.Listen{Toward: "node001"},
 	&wire.Listening{Address: "10.141.0.1:40000", Error: "forbidden"},
 	&wire.Dial{Address: "inner3:22"},
-	&wire.GrowOrder{Seq: 3, Submit: "qsub -t 1-$1 x", Status: "qstat", Cancel: `qdel "$@"`, Pilots: 16, Most: 48, Every: time.Minute, Away: 30 * time.Second, TTL: time.Hour, Jobs: []string{"17.2", "4711_[3];das5"}},
+	&wire.GrowOrder{Seq: 3, Submit: "qsub -t 1-$1 x", Status: "qstat", Cancel: `qdel "$@"`, Pilots: 16, MaxSubmits: 48, Interval: time.Minute, Away: 30 * time.Second, TTL: time.Hour, Jobs: []string{"17.2", "4711_[3];das5"}},
 	&wire.Grown{Seq: 3, Jobs: []wire.GrowJob{{ID: "17.2", State: wire.GrowDone}, {ID: "18.1", State: wire.GrowQueued, Ours: true, Cancelled: true}}, Submitted: 1, Cancelled: 1, Commands: 7, Error: "exit status 1"},
-	&wire.Handover{Job: jobID, Epoch: 1, Primary: id(1), Lease: time.Minute, Worker: wire.Attempt{Rank: 7, Attempt: 2}, Result: exited, Room: 1 << 40,
+	&wire.Handover{Job: jobID, Epoch: 1, Primary: id(1), Lease: time.Minute, Worker: wire.Attempt{Rank: 7, Attempt: 2}, Result: exited, Size: 1 << 40,
 		Bundle: &wire.Bundle{Seq: 6, Ended: []wire.TaskEnd{{Index: 3, Attempt: 1, Exit: exited.Exit}}, Root: digest, Of: id(4)}},
-	&wire.Stay{Job: jobID, Primary: id(1), Lease: time.Hour, Bundle: 6, Root: digest, Times: digest, Tasks: []wire.TaskNumber{{Index: 3, Number: 17}}, Room: 1 << 20},
-	&wire.Stayed{Place: "/tmp/tasks", AtHub: true, Host: "head", Error: "no room"},
+	&wire.Retain{Job: jobID, Primary: id(1), Lease: time.Hour, Bundle: 6, Root: digest, Times: digest, Tasks: []wire.TaskNumber{{Index: 3, Number: 17}}, Size: 1 << 20},
+	&wire.Retained{Dir: "/tmp/tasks", AtHub: true, Host: "head", Error: "no room"},
 	&wire.Export{Key: jobID, Src: "/data/x", Dst: "x", Sites: []wire.SiteRate{{Site: "das", Rate: 50e6}}, Rate: 50e6},
 	&wire.Exported{Root: digest, Size: 4096, Links: []wire.SiteLink{{To: "lab", From: wire.Traffic{Content: 4096, Bytes: 1000}}}},
 	&wire.SwarmJoin{Job: jobID, Root: digest, Tracker: true, Hub: id(2), Compress: true},
@@ -149,7 +149,7 @@ var samples = []wire.Message{
 	&wire.Datagram{Src: id(7), SrcHubs: []wire.NodeID{id(2), id(3)}, Dst: id(8), Hubs: []wire.NodeID{id(4)}, Route: []wire.NodeID{id(3), id(4)}, Hops: 8,
 		Body: wire.BodyOf(&wire.Placed{Seq: 9, At: place, Coordinate: coordinate})},
 	&wire.Probe{Seq: 1 << 60, At: place, Coordinate: coordinate, Hints: []wire.Hint{hint}},
-	&wire.ProbeReply{Seq: 1 << 60, Again: 3, At: place, Coordinate: coordinate, Hints: []wire.Hint{hint}},
+	&wire.ProbeReply{Seq: 1 << 60, PlacedSeq: 3, At: place, Coordinate: coordinate, Hints: []wire.Hint{hint}},
 	&wire.Placed{Seq: 3, At: place, Coordinate: coordinate},
 	&wire.Free{Seq: 4, Slots: 7, Left: time.Hour},
 	&wire.Tables{Rows: []wire.Row{{Table: &table, Age: time.Second}}},
@@ -166,7 +166,7 @@ var samples = []wire.Message{
 		{Kind: wire.MemberSignal, Member: wire.Attempt{Rank: 7, Attempt: 2}, Name: "stop", To: []wire.Attempt{{Attempt: 1}}}}},
 	&wire.Beat{Incarnation: 4, Ask: 7, Answer: 6, Suspected: 4, Dead: true, Health: 2},
 	&wire.Inquiry{Seq: 9, Subjects: []wire.Subject{{ID: id(7), Incarnation: 3}}},
-	&wire.Finding{Seq: 9, Alive: []wire.Subject{{ID: id(7), Incarnation: 4}}, Silent: []wire.NodeID{id(8)}, NoWay: []wire.NodeID{id(9)}, Health: 1},
+	&wire.Finding{Seq: 9, Alive: []wire.Subject{{ID: id(7), Incarnation: 4}}, Silent: []wire.NodeID{id(8)}, NoRoute: []wire.NodeID{id(9)}, Health: 1},
 	&wire.Notices{List: []*wire.Notice{&notice},
 		Held: []wire.Held{{Origin: id(3), Seq: 6}}},
 }
@@ -305,7 +305,7 @@ func TestLargest(t *testing.T) {
 	for _, a := range attempts[:wire.MaxWorkers] {
 		status = append(status, wire.Status{Attempt: a, State: wire.WorkerExited, Result: &wire.Result{
 			Exit: wire.Exit{Reason: wire.ExitLost, Code: -1 << 31, Signal: 64, Why: largestReason(wire.MaxReason)}, Root: digest, Stdout: 1 << 62, Stderr: 1 << 62,
-			Warnings: repeat(strings.Repeat("w", wire.MaxWarned/wire.MaxWarnings), wire.MaxWarnings)}})
+			Warnings: repeat(strings.Repeat("w", wire.MaxWarningBytes/wire.MaxWarnings), wire.MaxWarnings)}})
 	}
 	args := repeat("", wire.MaxArgs)
 	args[0] = strings.Repeat("a", wire.MaxProgram-wire.MaxArgs*3)
@@ -319,7 +319,7 @@ func TestLargest(t *testing.T) {
 		Classes: repeat(wire.Class{Offer: p.Offer, Platform: long, Pilots: wire.MaxCounted, Slots: wire.MaxCounted * wire.MaxSlots, Left: wire.MaxTime}, wire.MaxClasses)}}, wire.MaxRows)
 	for _, m := range []wire.Message{
 		&wire.Welcome{Peers: repeat(p, wire.MaxPeers), Down: repeat(id(255), wire.MaxPeers), Adverts: repeat(ad, wire.MaxAdverts), Quiet: wire.MaxTime},
-		&wire.PeersChanged{Up: repeat(p, wire.MaxPeers), Down: repeat(id(255), wire.MaxPeers), Why: repeat(largestReason(wire.MaxWhy), wire.MaxPeers)},
+		&wire.PeersChanged{Up: repeat(p, wire.MaxPeers), Down: repeat(id(255), wire.MaxPeers), Why: repeat(largestReason(wire.MaxListedReason), wire.MaxPeers)},
 		&wire.Tokens{Tokens: repeat(wire.Token{Name: strings.Repeat("t", 64), Secret: make([]byte, 64), Role: wire.RoleHub, Joins: 1 << 31, TTL: wire.MaxTime}, wire.MaxTokens)},
 		&wire.Grant{Job: jobID, Epoch: 1 << 31, Seq: 1 << 63, Lease: wire.MaxTime, Size: wire.MaxRanks, Workers: attempts, Program: wire.Program{
 			Argv: args, WorkerOptions: wire.WorkerOptions{Env: repeat("A=", wire.MaxArgs), JVM: repeat("", wire.MaxArgs), Outputs: repeat("", wire.MaxOutputs)}, Holders: repeat(id(255), wire.MaxHolders),
@@ -329,7 +329,7 @@ func TestLargest(t *testing.T) {
 		&wire.Want{Job: jobID, Digests: repeat(digest, 1024)},
 		&asking,
 		&wire.GrowOrder{Seq: 1 << 63, Submit: strings.Repeat("x", wire.MaxGrowText), Status: strings.Repeat("x", wire.MaxGrowText), Cancel: strings.Repeat("x", wire.MaxGrowText),
-			Pilots: wire.MaxCounted, Most: wire.MaxCounted, Every: wire.MaxTime, Away: wire.MaxTime, TTL: wire.MaxTime, Jobs: repeat(long, wire.MaxGrowJobs)},
+			Pilots: wire.MaxCounted, MaxSubmits: wire.MaxCounted, Interval: wire.MaxTime, Away: wire.MaxTime, TTL: wire.MaxTime, Jobs: repeat(long, wire.MaxGrowJobs)},
 		&wire.Grown{Seq: 1 << 63, Jobs: repeat(wire.GrowJob{ID: long, State: wire.GrowDone, Ours: true, Cancelled: true}, wire.MaxGrowJobs), Error: strings.Repeat("x", wire.MaxReason)},
 		&wire.Found{Seq: 1 << 63, More: true, Rows: rows},
 	} {
@@ -435,7 +435,7 @@ func TestRefused(t *testing.T) {
 		"candidate in disguise":     reach(func(m *wire.Reach) { m.Observed[0] = netip.MustParseAddrPort("[::ffff:127.0.0.1]:6000") }),
 		"candidate without port":    reach(func(m *wire.Reach) { m.Observed[0] = netip.MustParseAddrPort("192.0.2.1:0") }),
 		"no network":                reach(func(m *wire.Reach) { m.Local = make([]netip.Prefix, 1) }),
-		"endless attempt":           &wire.Punch{Bound: wire.MaxPunch + 1},
+		"endless attempt":           &wire.Punch{Timeout: wire.MaxPunch + 1},
 		"observed as nothing":       &wire.Observed{},
 		"listening nowhere":         &wire.Listen{},
 		"listening for all and one": &wire.Listen{Host: "10.141.0.1", Public: 7420},
@@ -446,11 +446,11 @@ func TestRefused(t *testing.T) {
 		"peer's part too high":      &wire.PeersChanged{Up: []wire.Peer{{ID: id(1), Role: wire.RolePilot, Part: wire.MaxPart + 1}}},
 		"negative time left":        &wire.Free{Left: -1},
 		"too few reasons":           &wire.PeersChanged{Down: []wire.NodeID{id(1), id(2)}, Why: []wire.Reason{{Code: wire.ReasonKilled}}},
-		"long reason of many":       &wire.PeersChanged{Down: []wire.NodeID{id(1)}, Why: []wire.Reason{largestReason(wire.MaxWhy + 1)}},
+		"long reason of many":       &wire.PeersChanged{Down: []wire.NodeID{id(1)}, Why: []wire.Reason{largestReason(wire.MaxListedReason + 1)}},
 		"class that was":            &wire.Found{Rows: []wire.Row{{Table: &wire.Table{Hub: id(1), Seq: 1, Pilots: 1, Classes: []wire.Class{{Offer: wire.Offer{Slots: 1}, Pilots: 1, Slots: 1, Left: -1}}}}}},
 		"too many GPUs":             grant(func(g *wire.Grant) { g.Program.GPUs = wire.MaxCores + 1 }),
 		"negative wall time":        &wire.Advert{Primary: id(1), Needs: wire.Requirements{Walltime: -1}},
-		"grow order without text":   &wire.GrowOrder{Seq: 1, Every: time.Minute, Submit: "x", Status: "x"},
+		"grow order without text":   &wire.GrowOrder{Seq: 1, Interval: time.Minute, Submit: "x", Status: "x"},
 		"grow order in a hurry":     &wire.GrowOrder{Seq: 1, Submit: "x", Status: "x", Cancel: "x"},
 		"NUL in a grow order":       &wire.GrowOrder{Submit: "x\x00"},
 		"long text to grow by":      &wire.GrowOrder{Submit: strings.Repeat("x", wire.MaxGrowText+1)},
@@ -610,14 +610,14 @@ func FuzzReadFrame(f *testing.F) {
 
 // Words come back as they were, whatever is in them.
 func TestWords(t *testing.T) {
-	for _, w := range []wire.Words{{}, {Args: []string{"", "a\nb", "\xff", "--x=" + wire.DirMark + "/y"}, Env: []string{"A=", "B=c"}}, {Env: []string{"X=1"}}, {Args: []string{""}}} {
-		got, err := wire.DecodeWords(w.Encode())
+	for _, w := range []wire.Arguments{{}, {Args: []string{"", "a\nb", "\xff", "--x=" + wire.DirMark + "/y"}, Env: []string{"A=", "B=c"}}, {Env: []string{"X=1"}}, {Args: []string{""}}} {
+		got, err := wire.DecodeArguments(w.Encode())
 		if err != nil || !slices.Equal(got.Args, w.Args) || !slices.Equal(got.Env, w.Env) {
 			t.Errorf("%q came back as %q, %v", w, got, err)
 		}
 	}
 	for _, text := range []string{"", "1", "x\x00", "2\x00a\x00", "-1\x00a\x00", "1\x00a"} {
-		if w, err := wire.DecodeWords([]byte(text)); err == nil {
+		if w, err := wire.DecodeArguments([]byte(text)); err == nil {
 			t.Errorf("%q is read as %q", text, w)
 		}
 	}

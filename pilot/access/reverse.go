@@ -61,7 +61,7 @@ func (ps *ReversePorts) Add(ctx context.Context, job wire.JobID, s *wire.Reverse
 		return nil
 	}
 	for _, number := range s.Ports {
-		p := ps.port(ctx, job, s.Home, number)
+		p := ps.port(ctx, job, s.Launcher, number)
 		<-p.ready
 		if p.err != nil {
 			return fmt.Errorf("--share %d: %w", number, p.err)

@@ -31,7 +31,7 @@ func newHome(t *testing.T) (*home, net.Listener) {
 		if l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port)); err == nil {
 			t.Cleanup(func() { l.Close() })
 			h := &home{share: wire.ReversePorts{Ports: []uint16{uint16(port)}}, address: l.Addr().String()}
-			rand.Read(h.share.Home[:])
+			rand.Read(h.share.Launcher[:])
 			return h, l
 		}
 	}

@@ -81,7 +81,7 @@ type child struct {
 }
 
 func (s *server) start(l *link, first *start) (*child, error) {
-	words, err := wire.DecodeWords(first.Words)
+	words, err := wire.DecodeArguments(first.Words)
 	if err != nil {
 		return nil, err
 	}

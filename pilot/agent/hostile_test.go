@@ -10,9 +10,9 @@ import (
 func TestHostileReplyToStay(t *testing.T) {
 	peer, a := hostile.NewPeer(t), New(nil, nil)
 	a.ep = peer.Victim
-	request := hostile.Message[*wire.Stay](t)
+	request := hostile.Message[*wire.Retain](t)
 	peer.Refuses(t, func() error {
 		_, err := a.AskToStay(t.Context(), peer.ID, request)
 		return err
-	}, wire.KindStayed)
+	}, wire.KindRetained)
 }

@@ -19,17 +19,17 @@ const stayTimeout = 5 * time.Minute
 const stayRedial = 10 * time.Second
 
 // A ParkFunc moves a result set to a directory that outlives the node, and returns its location.
-type ParkFunc func(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error)
+type ParkFunc func(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error)
 
-// StayHandler returns the handler for streams of kind [wire.StreamStay], which calls park.
+// StayHandler returns the handler for streams of kind [wire.StreamRetain], which calls park.
 func (a *Agent) StayHandler(park ParkFunc) transport.Handler {
-	return transport.Handle(func(ctx context.Context, from transport.Peer, request *wire.Stay) *wire.Stayed {
+	return transport.Handle(func(ctx context.Context, from transport.Peer, request *wire.Retain) *wire.Retained {
 		ctx, cancel := context.WithTimeout(ctx, stayTimeout)
 		defer cancel()
 		answer, err := park(ctx, from.ID, request)
 		if err != nil {
 			a.log.Warn("results not parked", "job", request.Job.Short(), "error", err)
-			return &wire.Stayed{Error: wire.Text(err.Error())}
+			return &wire.Retained{Error: wire.Text(err.Error())}
 		}
 		if answer.Host == "" {
 			answer.Host, _ = os.Hostname()
@@ -39,14 +39,14 @@ func (a *Agent) StayHandler(park ParkFunc) transport.Handler {
 }
 
 // AskToStay asks a node to park a result set, and returns where it is.
-func (a *Agent) AskToStay(ctx context.Context, node wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
-	var none wire.Stayed
+func (a *Agent) AskToStay(ctx context.Context, node wire.NodeID, m *wire.Retain) (wire.Retained, error) {
+	var none wire.Retained
 	s, err := a.openStay(ctx, node)
 	if err != nil {
 		return none, err
 	}
 	defer s.Close()
-	answer, err := transport.Exchange[wire.Stayed](ctx, s, wire.StreamStay, m)
+	answer, err := transport.Exchange[wire.Retained](ctx, s, wire.StreamRetain, m)
 	if err != nil {
 		return none, err
 	}
@@ -60,7 +60,7 @@ func (a *Agent) AskToStay(ctx context.Context, node wire.NodeID, m *wire.Stay) (
 // because it moves files.
 func (a *Agent) openStay(ctx context.Context, node wire.NodeID) (*transport.Stream, error) {
 	for began := time.Now(); ; {
-		s, err := a.OpenStream(ctx, node, wire.StreamStay)
+		s, err := a.OpenStream(ctx, node, wire.StreamRetain)
 		if err == nil || time.Since(began) >= stayRedial {
 			return s, err
 		}

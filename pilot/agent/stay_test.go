@@ -33,8 +33,8 @@ func TestStayWaitsForLink(t *testing.T) {
 			}
 			a := New(nil, nil)
 			handlers := a.Handlers()
-			handlers[wire.StreamStay] = a.StayHandler(func(context.Context, wire.NodeID, *wire.Stay) (wire.Stayed, error) {
-				return wire.Stayed{Place: "/tmp/results"}, nil
+			handlers[wire.StreamRetain] = a.StayHandler(func(context.Context, wire.NodeID, *wire.Retain) (wire.Retained, error) {
+				return wire.Retained{Dir: "/tmp/results"}, nil
 			})
 			if a.ep, err = transport.New(transport.Config{Identity: id, Handlers: handlers}); err != nil {
 				t.Fatal(err)
@@ -43,7 +43,7 @@ func TestStayWaitsForLink(t *testing.T) {
 			return a
 		}
 		home, hub := node(wire.RoleLauncher), node(wire.RoleHub)
-		request := &wire.Stay{Job: wire.JobID{1}, Primary: home.ep.ID(), Lease: time.Hour, Bundle: 1, Tasks: []wire.TaskNumber{{Number: 7}}}
+		request := &wire.Retain{Job: wire.JobID{1}, Primary: home.ep.ID(), Lease: time.Hour, Bundle: 1, Tasks: []wire.TaskNumber{{Number: 7}}}
 
 		began := time.Now()
 		if _, err := home.AskToStay(t.Context(), hub.ep.ID(), request); !errors.Is(err, transport.ErrNoRoute) || time.Since(began) != stayRedial {
@@ -65,7 +65,7 @@ func TestStayWaitsForLink(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		if answer, err := home.AskToStay(t.Context(), hub.ep.ID(), request); err != nil || answer.Place != "/tmp/results" {
+		if answer, err := home.AskToStay(t.Context(), hub.ep.ID(), request); err != nil || answer.Dir != "/tmp/results" {
 			t.Errorf("with a link that comes late: %+v, %v", answer, err)
 		}
 	})

@@ -88,7 +88,7 @@ func (js *jobs) appoint(now time.Duration, p *primary) {
 		for place, id := range a.managers[a.sites[i].Name] {
 			one := appointment
 			m := &one.Mandate
-			m.Node, m.Place, m.Until = id, uint8(place+1), js.overlay.Date(now+appointment.Alone)
+			m.Node, m.Place, m.Until = id, uint8(place+1), js.overlay.Date(now+appointment.WorkerLease)
 			js.overlay.Sign(m, &m.Author)
 			js.overlay.Send(id, &one)
 		}

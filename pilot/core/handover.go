@@ -43,7 +43,7 @@ func (n *Node) MayHold(pilot wire.NodeID, m *wire.Handover) error {
 
 // MayStay returns an error if a node may not park a result set here. On a pilot in a queue it
 // returns the hub that is to park the set, and permits that hub to fetch it.
-func (n *Node) MayStay(from wire.NodeID, m *wire.Stay) (hub wire.NodeID, err error) {
+func (n *Node) MayStay(from wire.NodeID, m *wire.Retain) (hub wire.NodeID, err error) {
 	if from != m.Primary {
 		return hub, n.MayHold(from, &wire.Handover{Job: m.Job, Primary: m.Primary})
 	}

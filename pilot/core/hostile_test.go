@@ -266,7 +266,7 @@ func TestRemains(t *testing.T) {
 		of   wire.NodeID
 		want int
 	}{{pilotA.ID, 0}, {other.ID, 1}, {other.ID, 0}} {
-		l.Receive(2*time.Second, other.ID, &wire.Remains{Node: m.of, Dir: "/tmp/s", What: "archive"})
+		l.Receive(2*time.Second, other.ID, &wire.Remains{Node: m.of, Dir: "/tmp/s", Detail: "archive"})
 		if got := len(l.Ready().Events); got != m.want {
 			t.Errorf("message %d: %d events, want %d", i, got, m.want)
 		}

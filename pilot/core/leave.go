@@ -219,7 +219,7 @@ func (n *Node) Cleaned(now time.Duration, dir, remains string) {
 	n.exit.begin()
 	n.exit.cleaned = true
 	if remains != "" {
-		n.exit.remains = &wire.Remains{Node: n.overlay.Config.ID, Dir: clip(dir), What: clip(remains)}
+		n.exit.remains = &wire.Remains{Node: n.overlay.Config.ID, Dir: clip(dir), Detail: clip(remains)}
 	}
 	n.settle(now)
 }

@@ -86,7 +86,7 @@ func TestPowersOfAManager(t *testing.T) {
 	for _, m := range []wire.Message{
 		&wire.Rejoined{Job: id, Life: r.Life, Term: 1, Workers: []wire.Attempt{{Rank: 1, Attempt: 1}}},
 		end, &wire.Closed{Job: id, Epoch: 1, Primary: hubH.ID},
-		&wire.Tasks{Job: id, Life: r.Life, Term: 1, Known: 1, Home: 1, Batches: []wire.Batch{{Seq: 1, Attempt: 1, Ranges: []wire.Range{{First: 9, Count: 1}}}}},
+		&wire.Tasks{Job: id, Life: r.Life, Term: 1, Known: 1, Delivered: 1, Batches: []wire.Batch{{Seq: 1, Attempt: 1, Ranges: []wire.Range{{First: 9, Count: 1}}}}},
 	} {
 		a.Receive(now, hubH.ID, m)
 	}

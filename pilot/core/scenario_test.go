@@ -186,7 +186,7 @@ func (s *stage) command(line string) {
 			}
 		}
 		for _, a := range args[2:] {
-			n.Exited(s.now, key(arg(1), a), wire.Result{Exit: exit, Root: wire.Digest{byte(number(opt["root"]))}, Whole: opt["whole"] != ""})
+			n.Exited(s.now, key(arg(1), a), wire.Result{Exit: exit, Root: wire.Digest{byte(number(opt["root"]))}, FullWalltime: opt["whole"] != ""})
 		}
 	case "collected": // NAME JOB RANK.ATTEMPT... [error=]
 		for _, a := range args[2:] {
@@ -465,7 +465,7 @@ func describe(m wire.Message) string {
 	case *wire.Retire:
 		return m.Reason.String()
 	case *wire.Remains:
-		return m.What
+		return m.Detail
 	}
 	return ""
 }

@@ -153,7 +153,7 @@ func (ss *slots) refuse(now time.Duration, from wire.NodeID, m *wire.Refuse) {
 	ss.answered(m.Job, 0)
 	s := ss.interest(m.Job)
 	s.backoff = claimEvery
-	s.refusedUntil = now + max(m.Shun, claimEvery)
+	s.refusedUntil = now + max(m.Backoff, claimEvery)
 	ss.retry(m.Job)
 }
 

@@ -260,7 +260,7 @@ func clip(s string) string { return wire.Clip(s, wire.MaxReason) }
 // most.
 func clipAll(list []string) []string {
 	var out []string
-	left := wire.MaxWarned
+	left := wire.MaxWarningBytes
 	for _, s := range list {
 		s = strings.ReplaceAll(clip(s), "\x00", "?")
 		left -= len(s)

@@ -100,7 +100,7 @@ func (l *launch) resolve(ctx context.Context, argv []string) (runtimes.Kind, run
 	if err != nil {
 		return kind, runtimes.Launch{}, err
 	}
-	argv = wire.WordsIn(l.dir.Path(), argv)
+	argv = wire.ExpandDirMarks(l.dir.Path(), argv)
 	if kind == runtimes.Native && filepath.IsAbs(argv[0]) {
 		return kind, runtimes.Launch{Argv: argv}, nil
 	}

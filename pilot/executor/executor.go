@@ -151,7 +151,7 @@ func New(cfg Config) (*Executor, error) {
 func (x *Executor) Handlers() map[wire.StreamKind]transport.Handler {
 	return map[wire.StreamKind]transport.Handler{
 		wire.StreamAccess: func(ctx context.Context, s *transport.Stream) { x.serveAccess(ctx, s, s.Peer()) },
-		wire.StreamStay:   x.Agent.StayHandler(x.park),
+		wire.StreamRetain: x.Agent.StayHandler(x.park),
 	}
 }
 

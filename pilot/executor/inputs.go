@@ -58,18 +58,18 @@ func writeInputs(ctx context.Context, l *launch) (func(), error) {
 
 // readLongArguments adds the arguments and variables that were too long for a message, and so came as a file.
 func readLongArguments(_ context.Context, l *launch) (func(), error) {
-	if l.program.Words == "" {
+	if l.program.ArgumentsFile == "" {
 		return nil, nil
 	}
 	p, root := *l.program, l.dir.Root()
-	data, err := root.ReadFile(p.Words)
+	data, err := root.ReadFile(p.ArgumentsFile)
 	if err == nil {
-		err = root.Remove(p.Words)
+		err = root.Remove(p.ArgumentsFile)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("arguments: %w", err)
 	}
-	words, err := wire.DecodeWords(data)
+	words, err := wire.DecodeArguments(data)
 	if err != nil {
 		return nil, err
 	}

@@ -111,7 +111,7 @@ func openReversePorts(_ context.Context, l *launch) (func(), error) {
 	t, x := l.attempt, l.x
 	job, ports := t.start.Key.Job, *l.program.ReversePorts
 	if t.tasks != nil { // another launcher may have taken the sweep over
-		ports.Home = t.primary().Launcher
+		ports.Launcher = t.primary().Launcher
 	}
 	if l.network == nil {
 		if err := x.reversePorts.Add(x.Agent.Context(), job, &ports); err != nil {
@@ -122,7 +122,7 @@ func openReversePorts(_ context.Context, l *launch) (func(), error) {
 	var errs []error
 	for _, port := range ports.Ports {
 		errs = append(errs, l.network.Serve("localhost", port, func(ctx context.Context) (net.Conn, error) {
-			return x.reversePorts.Ask(ctx, ports.Home, access.DialLauncher, job, port)
+			return x.reversePorts.Ask(ctx, ports.Launcher, access.DialLauncher, job, port)
 		}))
 	}
 	return nil, errors.Join(errs...)

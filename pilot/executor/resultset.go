@@ -84,7 +84,7 @@ func (r *resultSet) handOver(h core.Handover, m *wire.Handover, outputs []*outpu
 	m.Epoch = h.Epoch
 	m.Primary = h.Primary
 	m.Lease = h.Lease
-	m.Room = r.room()
+	m.Size = r.room()
 	for wait := handoverBackoff.First; r.ctx.Err() == nil; wait = handoverBackoff.Next(wait) {
 		err := r.tryHandOver(h.Hub, m, outputs)
 		if err == nil {
@@ -121,7 +121,7 @@ func (r *resultSet) tryHandOver(hub wire.NodeID, m *wire.Handover, outputs []*ou
 // park parks a result set that the launcher cannot store. A pilot in a queue gives the set to its
 // hub, because the user cannot log in to a compute node after the job has ended. The set is parked
 // on this host if the hub refuses it, or if it has files that cannot be sent.
-func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
+func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error) {
 	var (
 		set     *resultSet
 		hub     wire.NodeID
@@ -133,14 +133,14 @@ func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Stay) (wi
 	})
 	switch {
 	case err != nil:
-		return wire.Stayed{}, err
+		return wire.Retained{}, err
 	case refused != nil:
-		return wire.Stayed{}, refused
+		return wire.Retained{}, refused
 	case set == nil || set.dir == nil:
-		return wire.Stayed{}, errors.New("result files not found on this host")
+		return wire.Retained{}, errors.New("result files not found on this host")
 	}
 	if !hub.IsZero() && set.files != nil && set.files.Lost == 0 {
-		m.Room = set.room()
+		m.Size = set.room()
 		answer, err := x.Agent.AskToStay(ctx, hub, m)
 		if err == nil {
 			return answer, nil
@@ -148,11 +148,11 @@ func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Stay) (wi
 		set.log.Warn("the hub does not park the results", "error", err)
 	}
 	place, err := x.parked.Park(set.dir, m)
-	return wire.Stayed{Place: place}, err
+	return wire.Retained{Dir: place}, err
 }
 
 // findResultSet returns the set that a request names, or nil. It is called on the agent's loop.
-func (x *Executor) findResultSet(m *wire.Stay) *resultSet {
+func (x *Executor) findResultSet(m *wire.Retain) *resultSet {
 	if m.Worker == nil {
 		if s := x.tasks[m.Job]; s != nil {
 			return s.results.find(m.Bundle)

@@ -252,7 +252,7 @@ func buildTaskCommand(ctx context.Context, l *launch) (func(), error) {
 	if err != nil {
 		return nil, err
 	}
-	argv := wire.WordsIn(l.dir.Path(), row.Argv(p.Argv))
+	argv := wire.ExpandDirMarks(l.dir.Path(), row.Argv(p.Argv))
 	if argv[0] == p.Argv[0] {
 		prefix := len(spec.Argv) - len(p.Argv) + 1 // the program, and what its runtime puts before it
 		spec.Argv = append(slices.Clip(spec.Argv[:prefix]), argv[1:]...)

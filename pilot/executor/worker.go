@@ -31,7 +31,7 @@ func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error)
 	l.runExitHooks(&o)
 
 	save := o.Exit.Reason == wire.ExitDrained || o.Exit.Reason == wire.ExitKilled && t.killer.mustSave()
-	o.Whole = save && t.x.MaxRunTime > 0 && o.ran >= t.x.MaxRunTime/5*4
+	o.FullWalltime = save && t.x.MaxRunTime > 0 && o.ran >= t.x.MaxRunTime/5*4
 	l.follower.End(save, o.Exit)
 	if !save {
 		l.follower.Finish(t.ctx, !o.Exit.OK() && !t.killer.wasKilled())

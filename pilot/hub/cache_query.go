@@ -47,7 +47,7 @@ type Packages struct {
 // ask sends a query about the job to its launcher.
 func (s *sweepCache) ask(ctx context.Context, q Query) (Answer, error) {
 	q.Job = s.job
-	a, err := transport.Call[Answer](ctx, s.hub.agent, s.launcher(), wire.StreamStock, &q)
+	a, err := transport.Call[Answer](ctx, s.hub.agent, s.launcher(), wire.StreamManagerFiles, &q)
 	if err != nil {
 		return Answer{}, err
 	}

@@ -74,7 +74,7 @@ func (g *grower) serveOrder(ctx context.Context, _ transport.Peer, o *wire.GrowO
 		}
 		g.growth = grow.New(clock.Now(), *o)
 		g.save()
-		g.log.Info("grow order", "seq", o.Seq, "pilots", o.Pilots, "most", o.Most, "jobs", len(o.Jobs))
+		g.log.Info("grow order", "seq", o.Seq, "pilots", o.Pilots, "most", o.MaxSubmits, "jobs", len(o.Jobs))
 	}
 	if v, err := g.view(ctx); err == nil && g.growth != nil {
 		g.growth.See(*v)
@@ -120,11 +120,11 @@ func (g *grower) step(ctx context.Context) time.Duration {
 	defer g.mu.Unlock()
 	order := &g.growth.Order
 	if err != nil {
-		return order.Every
+		return order.Interval
 	}
 	if v.Quiet >= g.lease && !v.Manages {
 		if !g.managed {
-			return order.Every // more pilots would find no work
+			return order.Interval // more pilots would find no work
 		}
 		v.Work = false // the mandate has ended
 	}
@@ -140,14 +140,14 @@ func (g *grower) step(ctx context.Context) time.Duration {
 	case len(step.Status) > 0:
 		out, err = runScript(ctx, order.Status, step.Status)
 	default:
-		return order.Every
+		return order.Interval
 	}
 	g.growth.Ran(step, out, err)
 	g.save()
 	if step.Submit > 0 || len(step.Cancel) > 0 || err != nil {
 		g.log.Info("grow command", "submit", step.Submit, "cancel", step.Cancel, "status", len(step.Status), "error", err)
 	}
-	return order.Every
+	return order.Interval
 }
 
 // cancelAll cancels the session's remaining batch jobs. The grower's context must have ended.

@@ -105,7 +105,7 @@ func (k *holder) take(ctx context.Context, s *transport.Stream, h *wire.Handover
 	}
 	defer done()
 	defer context.AfterFunc(ctx, func() { s.Close() })()
-	j, release, err := k.reserve(h.Job, h.Room)
+	j, release, err := k.reserve(h.Job, h.Size)
 	if err != nil {
 		return err
 	}

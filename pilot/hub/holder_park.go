@@ -15,8 +15,8 @@ import (
 
 // park parks a result set in a directory that outlives this hub. The launcher asks this for a set
 // that was handed over, and a pilot of the site for a set of its own.
-func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire.Stayed, error) {
-	var none wire.Stayed
+func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error) {
+	var none wire.Retained
 	var refused error
 	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { _, refused = n.MayStay(from, m) }); err != nil {
 		return none, err
@@ -32,7 +32,7 @@ func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire
 		return none, err
 	}
 	defer done()
-	j, release, err := k.reserve(m.Job, m.Room)
+	j, release, err := k.reserve(m.Job, m.Size)
 	if err != nil {
 		return none, err
 	}
@@ -50,12 +50,12 @@ func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Stay) (wire
 	if from == m.Primary {
 		err = staging.Materialize(ctx, set, j.store, root)
 	} else {
-		request := staging.ResultRequest{Request: k.request(m.Job, set, from), Room: max(m.Room, 1)}
+		request := staging.ResultRequest{Request: k.request(m.Job, set, from), Room: max(m.Size, 1)}
 		_, err = new(staging.Gathered).Fetch(ctx, request, root)
 	}
 	if err := errors.Join(err, root.Close()); err != nil {
 		return none, err
 	}
 	place, err := k.parked.Park(sessiondir.Folder(dir), m)
-	return wire.Stayed{Place: place, AtHub: true}, err
+	return wire.Retained{Dir: place, AtHub: true}, err
 }

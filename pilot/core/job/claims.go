@@ -230,7 +230,7 @@ func (p *Primary) sendHold(m *member, h *heldClaim, fx *Effects) {
 
 // refuse refuses a claim. The pilot must not claim again during pause.
 func (p *Primary) refuse(m *member, seq uint64, pause time.Duration, fx *Effects) {
-	fx.send(m.id, &wire.Refuse{Job: p.spec.ID, Epoch: p.epoch, Seq: seq, Shun: pause})
+	fx.send(m.id, &wire.Refuse{Job: p.spec.ID, Epoch: p.epoch, Seq: seq, Backoff: pause})
 }
 
 // refuseHeld refuses and drops all held claims of a pilot.

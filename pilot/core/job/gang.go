@@ -134,7 +134,7 @@ func (g *Gang) Collected(now time.Duration, key wire.Key, err string, fx *Effect
 }
 
 // Stay answers a [Collect] whose results the launcher could not store completely. The shell has
-// already asked the holder to park them, see [wire.Stay]. The program does not run again.
+// already asked the holder to park them, see [wire.Retain]. The program does not run again.
 func (g *Gang) Stay(now time.Duration, key wire.Key, why wire.Reason, fx *Effects) {
 	if g.collecting(key) == nil {
 		return

@@ -69,7 +69,7 @@ func (o *once) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
 	p.ranks.finish(i, rankStopped)
 	first := p.ranks.all[0].state
 	switch {
-	case r.result.Whole:
+	case r.result.FullWalltime:
 		why := wire.Reason{Code: wire.ReasonPilotsExpired}
 		p.halt(now, End{Outcome: Limit, Exit: ExitLimit, Reason: why}, fx)
 	case i == 0 || first < rankRunning:

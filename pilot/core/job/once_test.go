@@ -17,7 +17,7 @@ func TestOnce(t *testing.T) {
 		"ok":    {Exit: wire.Exit{Reason: wire.ExitProgram}},
 		"fail":  {Exit: wire.Exit{Reason: wire.ExitProgram, Code: 7}},
 		"limit": {Exit: wire.Exit{Reason: wire.ExitLimit}},
-		"drain": {Exit: wire.Exit{Reason: wire.ExitDrained}, Root: wire.Digest{1}, Whole: true},
+		"drain": {Exit: wire.Exit{Reason: wire.ExitDrained}, Root: wire.Digest{1}, FullWalltime: true},
 		"unfit": {Exit: wire.Exit{Reason: wire.ExitStartFailed}, Unfit: wire.UnfitSite},
 	}
 	for _, c := range []struct {

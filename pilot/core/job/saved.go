@@ -52,7 +52,7 @@ func (s *savedFiles) record(res *wire.Result, ran time.Duration, collected bool)
 // if the attempt used a whole wall time, was not the first to do so, and has changed nothing. It is also
 // so after two consecutive such attempts whose changes did not arrive. Call it before record.
 func (s *savedFiles) futile(res *wire.Result, collected bool) bool {
-	if !res.Whole {
+	if !res.FullWalltime {
 		return false
 	}
 	s.timeouts++

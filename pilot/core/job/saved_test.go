@@ -17,14 +17,14 @@ func TestEndlessWalltimes(t *testing.T) {
 		lost   func(attempt uint32) string // why what it changed did not get here
 		starts int                         // most: there is no end
 	}{
-		"always something new": {result: func(n uint32) wire.Result { return wire.Result{Root: wire.Digest{byte(n)}, Whole: true} }, starts: most},
-		"nothing at all":       {result: func(uint32) wire.Result { return wire.Result{Whole: true} }, starts: 2},
-		"the same every time":  {result: func(uint32) wire.Result { return wire.Result{Root: wire.Digest{7}, Whole: true} }, starts: 2},
+		"always something new": {result: func(n uint32) wire.Result { return wire.Result{Root: wire.Digest{byte(n)}, FullWalltime: true} }, starts: most},
+		"nothing at all":       {result: func(uint32) wire.Result { return wire.Result{FullWalltime: true} }, starts: 2},
+		"the same every time":  {result: func(uint32) wire.Result { return wire.Result{Root: wire.Digest{7}, FullWalltime: true} }, starts: 2},
 		"taken back early":     {result: func(uint32) wire.Result { return wire.Result{} }, starts: most},
-		"cannot be sent":       {result: func(uint32) wire.Result { return wire.Result{Missing: 1, Whole: true} }, starts: 2},
-		"never gets here": {result: func(n uint32) wire.Result { return wire.Result{Root: wire.Digest{byte(n)}, Whole: true} },
+		"cannot be sent":       {result: func(uint32) wire.Result { return wire.Result{Missing: 1, FullWalltime: true} }, starts: 2},
+		"never gets here": {result: func(n uint32) wire.Result { return wire.Result{Root: wire.Digest{byte(n)}, FullWalltime: true} },
 			lost: func(uint32) string { return "its node is gone" }, starts: 2},
-		"does not get here once": {result: func(n uint32) wire.Result { return wire.Result{Root: wire.Digest{byte(n)}, Whole: true} },
+		"does not get here once": {result: func(n uint32) wire.Result { return wire.Result{Root: wire.Digest{byte(n)}, FullWalltime: true} },
 			lost: func(n uint32) string {
 				if n == 3 {
 					return "its node is gone"
@@ -89,7 +89,7 @@ func TestSavedFilesStayAtTheirSite(t *testing.T) {
 			p, fx := start(t, s)
 			stop := func(attempt uint32) {
 				now := time.Duration(attempt) * time.Second
-				r := wire.Result{Root: wire.Digest{byte(attempt)}, Whole: true, Exit: wire.Exit{Reason: wire.ExitDrained}}
+				r := wire.Result{Root: wire.Digest{byte(attempt)}, FullWalltime: true, Exit: wire.Exit{Reason: wire.ExitDrained}}
 				status := wire.Status{Attempt: wire.Attempt{Attempt: attempt}, State: wire.WorkerExited, Result: &r}
 				p.Report(now, lastGranted(t, fx), &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{status}}, fx)
 				p.Gang().Collected(now, wire.Key{Job: id, Attempt: attempt}, "", fx)

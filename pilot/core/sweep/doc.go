@@ -40,7 +40,7 @@
 // because another attempt may have become the one that counts in the meantime. A finished task can run
 // again if its host turns out to be broken. The TasksAgain event reports that, and the later attempt's
 // output files replace the earlier ones. Results that the launcher cannot store count as gathered once it
-// has arranged for them to remain on their host (see [wire.Stay]). The launcher answers each TasksDone
+// has arranged for them to remain on their host (see [wire.Retain]). The launcher answers each TasksDone
 // with Recorded when the results and their rows in the table are on its disk. Only then is the bundle
 // delivered, so neither a killed launcher nor a power cut loses a result.
 package sweep

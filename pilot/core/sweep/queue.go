@@ -92,8 +92,8 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	if m.Known >= q.flying {
 		q.flying = 0
 	}
-	if m.Home > q.home && !q.managed {
-		for ; q.home < m.Home; q.home++ {
+	if m.Delivered > q.home && !q.managed {
+		for ; q.home < m.Delivered; q.home++ {
 			q.wentHome(&q.bundles[0])
 			delete(q.handed, q.home+1)
 			q.bundles[0], q.bundles = wire.Bundle{}, q.bundles[1:]

@@ -69,7 +69,7 @@ func (q *Queue) Rejoin() *wire.Rejoin {
 	for _, i := range slices.Compact(slices.Sorted(slices.Values(q.recent))) {
 		done = appendIndex(done, i)
 	}
-	return &wire.Rejoin{Job: q.job, Life: q.life, Home: q.home, Last: q.last,
+	return &wire.Rejoin{Job: q.job, Life: q.life, Delivered: q.home, Last: q.last,
 		Held: slices.Clone(q.held[:min(len(q.held), wire.MaxTaskRanges)]), Done: wire.TaskSetOf(done)}
 }
 

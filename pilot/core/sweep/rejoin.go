@@ -76,7 +76,7 @@ func (d *Dispatcher) Rejoin(now time.Duration, id wire.NodeID, host string, m *w
 		return 0, false
 	}
 	d.Lost(id)
-	p.life, p.known, p.home, p.told, p.replay = m.Life, m.Home, m.Home, m.Home, m.Last
+	p.life, p.known, p.home, p.told, p.replay = m.Life, m.Delivered, m.Delivered, m.Delivered, m.Last
 	p.rejoined, p.void = true, nil
 	if d.spec.Manager {
 		for _, r := range m.Done.Ranges() {

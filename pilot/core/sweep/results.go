@@ -24,7 +24,7 @@ func (p *pilot) unsent() bool {
 
 // send sends a pilot its unacknowledged batches and the current acknowledgements of its bundles.
 func (d *Dispatcher) send(now time.Duration, p *pilot, fx *Effects) {
-	m := &wire.Tasks{Job: d.job, Life: p.life, Term: p.term, After: p.seen, Known: p.known, Home: p.home}
+	m := &wire.Tasks{Job: d.job, Life: p.life, Term: p.term, After: p.seen, Known: p.known, Delivered: p.home}
 	news := false
 	for i := range p.batches[:p.sendable()] {
 		b := &p.batches[i]

@@ -20,7 +20,7 @@ import (
 const (
 	tableHead = "zorilla tasks 1\n"
 	maxTable  = 1<<32 - 1 // limit on the bytes before the index
-	maxTask   = wire.MaxWords
+	maxTask   = wire.MaxExecTotal
 )
 
 // Task holds the settings that are specific to one task of a sweep.

@@ -66,7 +66,7 @@ func TestTableRefuses(t *testing.T) {
 		"argument before the first": {Words: []sweep.Word{{At: -1}}},
 		"variable without a name":   {Env: []string{"=x"}},
 		"input outside":             {Inputs: []string{"../x"}},
-		"arguments without end":     {Words: []sweep.Word{{Text: strings.Repeat("x", wire.MaxWords)}}},
+		"arguments without end":     {Words: []sweep.Word{{Text: strings.Repeat("x", wire.MaxExecTotal)}}},
 	} {
 		if err := sweep.NewTable(new(bytes.Buffer)).Add(task); err == nil {
 			t.Errorf("%s: taken", name)

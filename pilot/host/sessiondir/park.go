@@ -30,7 +30,7 @@ func WorkerName(a wire.Attempt) string { return fmt.Sprintf("worker-%d-%d", a.Ra
 // Park moves a result set from the directory of a worker or a bundle to the job's directory for parked
 // results, and returns the path of that directory. In it, a worker has the subdirectory [WorkerName], and
 // a task has "task-NUMBER". All sets of a job share the directory and the lease of the first set.
-func (s *Results) Park(from Movable, m *wire.Stay) (place string, err error) {
+func (s *Results) Park(from Movable, m *wire.Retain) (place string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if place, err = s.place(m); err != nil {
@@ -61,7 +61,7 @@ func indexName(index uint32) string { return strconv.FormatUint(uint64(index), 1
 // place returns the job's directory for parked results, and creates it on the first call. It is a
 // subdirectory of the one that carries the lease, because that directory's modification time must not
 // change when results are added.
-func (s *Results) place(m *wire.Stay) (string, error) {
+func (s *Results) place(m *wire.Retain) (string, error) {
 	if place, ok := s.places[m.Job]; ok {
 		return place, disk.CheckDir(place)
 	}

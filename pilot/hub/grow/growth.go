@@ -114,21 +114,21 @@ func (g *Growth) Next(v View) growStep {
 	have := v.Pilots + waiting
 	switch {
 	case have > wanted && len(queued) > 0 && v.Now >= g.cancelAt && (wanted == 0 || g.polled()):
-		g.cancelAt = v.Now + g.Order.Every
+		g.cancelAt = v.Now + g.Order.Interval
 		// Cancel the newest jobs, which are furthest from starting.
 		n := min(have-wanted, len(queued), MaxBatch)
 		return growStep{Cancel: slices.Clone(queued[len(queued)-n:])}
 	case len(open) > 0 && v.Now >= g.pollAt:
-		g.pollAt = v.Now + g.Order.Every
+		g.pollAt = v.Now + g.Order.Interval
 		return growStep{Status: open}
 	case have < wanted && v.Now >= g.submitAt && v.Now < g.given+g.Order.TTL && g.failed < growTries && g.polled():
-		most := int(g.Order.Most)
+		most := int(g.Order.MaxSubmits)
 		if v.Manages {
 			most = v.Mandated
 		}
 		n := min(wanted-have, most-int(g.Done.Submitted), MaxBatch, wire.MaxGrowJobs-len(g.jobs))
 		if n > 0 {
-			g.submitAt = v.Now + g.Order.Every
+			g.submitAt = v.Now + g.Order.Interval
 			return growStep{Submit: n}
 		}
 	}

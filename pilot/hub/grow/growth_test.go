@@ -15,8 +15,8 @@ import (
 
 // order is a grow order for some pilots, of which these jobs are known.
 func order(pilots, most uint32, jobs ...string) wire.GrowOrder {
-	return wire.GrowOrder{Seq: 1, Submit: "s", Status: "q", Cancel: "c", Pilots: pilots, Most: most,
-		Every: time.Minute, Away: 30 * time.Second, TTL: time.Hour, Jobs: jobs}
+	return wire.GrowOrder{Seq: 1, Submit: "s", Status: "q", Cancel: "c", Pilots: pilots, MaxSubmits: most,
+		Interval: time.Minute, Away: 30 * time.Second, TTL: time.Hour, Jobs: jobs}
 }
 
 func view(minutes int, joined ...string) View {
