@@ -17,12 +17,12 @@ jobs:
       - uses: actions/setup-go@v5
         with: {go-version: "1.26.x"}
       - run: go test ./...
-      - run: go run ./cmd/zorilla-release --out "$RUNNER_TEMP/dist"
+      - run: go run ./cmd/zorilla-release dist --out "$RUNNER_TEMP/dist"
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes "$RUNNER_TEMP"/dist/*
         env: {GH_TOKEN: "${{ github.token }}"}
       - uses: actions/upload-artifact@v4
         with: {name: wheels, path: "${{ runner.temp }}/dist/*.whl"}
-  # Only where the repository says that the package of this name is its own.
+  # This job runs only if the repository's variable confirms that it owns the Python package's name.
   wheels:
     if: vars.PYTHON_PACKAGE == 'zorilla-grid'
     needs: build

@@ -10,12 +10,12 @@ import (
 	"strings"
 )
 
-// writeArchive packs a program with its licence and README: a zip for Windows, else a
-// tar.gz. Its name has no version, so that a link to the newest release stays the same.
-func writeArchive(dir, platform, program string, backends ...string) (name string, err error) {
-	name = "zorilla-" + strings.ReplaceAll(platform, "/", "-")
-	files := append([]string{program, "LICENSE", "README.md"}, backends...)
-	if strings.HasPrefix(platform, "windows/") {
+// writeArchive packs the programs with the licence and README into dir: as a zip file for Windows, and
+// otherwise as a tar.gz. The name has no version, so that a link to the newest release never changes.
+func writeArchive(dir string, p programs) (name string, err error) {
+	name = "zorilla-" + strings.ReplaceAll(p.platform, "/", "-")
+	files := append([]string{"LICENSE", "README.md"}, p.paths...)
+	if strings.HasPrefix(p.platform, "windows/") {
 		name += ".zip"
 		return name, create(filepath.Join(dir, name), func(w io.Writer) error { return writeZip(w, files) })
 	}

@@ -1,164 +1,132 @@
-// Command zorilla-release builds the release files: the zorilla program for Linux, macOS and Windows, with
-// the pilots for all site platforms embedded.
+// Command zorilla-release builds a complete Zorilla: the zorilla program with the pilots for all site
+// platforms embedded, and the EC2 backend. Run it in the root of a clone:
 //
-//	go run ./cmd/zorilla-release --out dist
+//	go run ./cmd/zorilla-release install   # install the programs on this machine
+//	go run ./cmd/zorilla-release wheel     # build the Python package for this machine
+//	go run ./cmd/zorilla-release dist      # build archives and wheels for all platforms
 //
-// It writes an archive and a Python wheel for each platform, and SHA256SUMS. The go command takes the
-// version from the repository, so build a release from a clean checkout of its tag.
+// The programs do not need the clone or Go afterwards. Their version is taken from the repository, so build
+// a release from a clean checkout of its tag.
 package main
 
 import (
-	"compress/gzip"
 	"context"
 	"crypto/sha256"
-	"debug/buildinfo"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
-
-	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
-	"github.com/zorilla-grid/zorilla/staging/disk"
+	"syscall"
 )
 
-// pilots are the platforms that pilots run on.
-var pilots = []string{"linux/amd64", "linux/arm64"}
+const usage = `Usage: go run ./cmd/zorilla-release COMMAND [flags]
+
+Commands:
+  install   install zorilla on this machine
+  wheel     build the Python package for this machine
+  dist      build archives, wheels and SHA256SUMS for all platforms
+
+Each command lists its flags with --help.
+`
+
+// thisPlatform is the platform of this machine.
+const thisPlatform = runtime.GOOS + "/" + runtime.GOARCH
 
 func main() {
-	out := flag.String("out", "dist", "`directory` for what is built; it is made")
-	platforms := flag.String("platforms", "linux/amd64,linux/arm64,darwin/amd64,darwin/arm64,windows/amd64", "`list` of platforms of the program")
-	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	if err := release(ctx, *out, strings.Split(*platforms, ",")); err != nil {
-		fmt.Fprintln(os.Stderr, "release:", err)
-		os.Exit(1)
-	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	status := run(ctx, os.Args[1:])
+	stop()
+	os.Exit(status)
 }
 
-// release builds the release files for platforms into out. The working directory must be the root of the
-// module.
-func release(ctx context.Context, out string, platforms []string) error {
+// run executes a command and returns the exit status.
+func run(ctx context.Context, args []string) int {
+	if len(args) == 0 {
+		args = []string{"help"}
+	}
+	flags := flag.NewFlagSet(args[0], flag.ExitOnError)
+	noEC2 := flags.Bool("no-ec2", false, "omit the EC2 backend, which takes minutes to compile")
+	var command func(*builder) error
+	switch args[0] {
+	case "install":
+		dir := flags.String("dir", defaultInstallDir(), "install the programs in this `directory`")
+		command = func(b *builder) error { return install(ctx, b, *dir) }
+	case "wheel":
+		out := flags.String("out", "dist", "write the wheel to this `directory`")
+		command = func(b *builder) error { return wheel(ctx, b, *out) }
+	case "dist":
+		out := flags.String("out", "dist", "write the files to this `directory`")
+		platforms := flags.String("platforms", "linux/amd64,linux/arm64,darwin/amd64,darwin/arm64,windows/amd64", "build for this `list` of platforms")
+		command = func(b *builder) error { return dist(ctx, b, *out, strings.Split(*platforms, ",")) }
+	default:
+		fmt.Fprint(os.Stderr, usage)
+		return 2
+	}
+	if err := flags.Parse(args[1:]); err != nil || flags.NArg() > 0 {
+		flags.Usage()
+		return 2
+	}
+	b, err := newBuilder(!*noEC2)
+	if err == nil {
+		defer b.close()
+		err = command(b)
+	}
+	if err != nil {
+		logf("%v", err)
+		return 1
+	}
+	return 0
+}
+
+// logf prints a message for the user.
+func logf(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	fmt.Fprintln(os.Stderr, "zorilla-release:", strings.ReplaceAll(text, "\n", "\n  "))
+}
+
+// wheel builds the Python package for this machine into out, and prints the file's path.
+func wheel(ctx context.Context, b *builder, out string) error {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err
 	}
-	tmp, err := os.MkdirTemp("", "release-")
+	p, err := b.build(ctx, thisPlatform)
 	if err != nil {
 		return err
 	}
-	defer disk.Remove(tmp) //nolint:errcheck // a leftover temporary directory does not spoil the release
-	overlay, err := embedPilots(ctx, tmp)
+	name, err := writeWheel(out, p)
 	if err != nil {
 		return err
 	}
-	var made []string
-	for _, platform := range platforms {
-		program := filepath.Join(tmp, strings.ReplaceAll(platform, "/", "-"), programName(platform))
-		if err := build(ctx, overlay, platform, program); err != nil {
-			return err
-		}
-		info, err := buildinfo.ReadFile(program)
-		if err != nil {
-			return err
-		}
-		backend := filepath.Join(filepath.Dir(program), binary.BackendName("ec2", platform))
-		if err := binary.New(binary.Options{Dir: "."}).BuildBackend(ctx, "ec2", platform, backend); err != nil {
-			return err
-		}
-		files, err := pack(out, platform, info.Main.Version, program, backend)
-		if err != nil {
-			return err
-		}
-		for _, name := range files {
-			fmt.Println(filepath.Join(out, name))
-		}
-		made = append(made, files...)
-	}
-	return writeSums(out, made)
-}
-
-// pack writes the archive and the wheel of a program and its backends, and returns their names.
-func pack(out, platform, version, program string, backends ...string) ([]string, error) {
-	archive, err := writeArchive(out, platform, program, backends...)
-	if err != nil {
-		return nil, err
-	}
-	wheel, err := writeWheel(out, platform, version, program, backends...)
-	return []string{archive, wheel}, err
-}
-
-func programName(platform string) string {
-	if strings.HasPrefix(platform, "windows/") {
-		return "zorilla.exe"
-	}
-	return "zorilla"
-}
-
-// embedPilots builds the pilots and returns a file for the -overlay flag of the go command. The overlay
-// adds the pilots to the program's sources without modifying the checkout.
-func embedPilots(ctx context.Context, tmp string) (overlay string, err error) {
-	dir, err := os.Getwd()
-	if err != nil {
-		return "", err
-	}
-	finder := binary.New(binary.Options{Cache: filepath.Join(tmp, "pilots"), Dir: dir, Log: func(text string) { fmt.Fprintln(os.Stderr, text) }})
-	replace := make(map[string]string)
-	for _, platform := range pilots {
-		pilot, err := finder.Find(ctx, platform)
-		if err != nil {
-			return "", err
-		}
-		name := strings.ReplaceAll(platform, "/", "-") + ".gz"
-		zipped := filepath.Join(tmp, name)
-		if err := compress(zipped, pilot.Path); err != nil {
-			return "", err
-		}
-		replace[filepath.Join(dir, "launcher", "provision", "binary", "embedded", name)] = zipped
-	}
-	text, err := json.Marshal(map[string]any{"Replace": replace})
-	if err != nil {
-		return "", err
-	}
-	overlay = filepath.Join(tmp, "overlay.json")
-	return overlay, os.WriteFile(overlay, text, 0o600)
-}
-
-func compress(to, from string) error {
-	r, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer r.Close()
-	w, err := os.Create(to)
-	if err != nil {
-		return err
-	}
-	defer w.Close()
-	z, _ := gzip.NewWriterLevel(w, gzip.BestCompression)
-	if _, err := io.Copy(z, r); err != nil {
-		return err
-	}
-	if err := z.Close(); err != nil {
-		return err
-	}
-	return w.Close()
-}
-
-func build(ctx context.Context, overlay, platform, program string) error {
-	goos, goarch, _ := strings.Cut(platform, "/")
-	// The tag leaves out a Markdown parser that we do not use, and that slows each start.
-	cmd := exec.CommandContext(ctx, "go", "build", "-buildvcs=true", "-trimpath", "-tags=urfave_cli_no_docs", "-ldflags=-s -w", "-overlay", overlay, "-o", program, "./cmd/zorilla")
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+goos, "GOARCH="+goarch)
-	if said, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("building zorilla for %s: %w\n%s", platform, err, said)
-	}
+	fmt.Println(filepath.Join(out, name))
 	return nil
+}
+
+// dist builds an archive and a wheel for each platform into out, and prints their paths.
+func dist(ctx context.Context, b *builder, out string, platforms []string) error {
+	if err := os.MkdirAll(out, 0o755); err != nil {
+		return err
+	}
+	var names []string
+	for _, platform := range platforms {
+		p, err := b.build(ctx, platform)
+		if err != nil {
+			return err
+		}
+		for _, write := range []func(string, programs) (string, error){writeArchive, writeWheel} {
+			name, err := write(out, p)
+			if err != nil {
+				return err
+			}
+			fmt.Println(filepath.Join(out, name))
+			names = append(names, name)
+		}
+	}
+	return writeSums(out, names)
 }
 
 // writeSums writes the file that sha256sum --check reads.

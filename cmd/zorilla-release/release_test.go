@@ -2,6 +2,7 @@ package main
 
 import (
 	"archive/zip"
+	"bytes"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -27,12 +28,11 @@ func TestPythonVersion(t *testing.T) {
 	}
 }
 
-// TestWheel installs a wheel from its file, as a user does, and starts the program by both of
-// its names.
-func TestWheel(t *testing.T) {
-	platform := runtime.GOOS + "/" + runtime.GOARCH
-	if runtime.GOOS == "windows" || wheelTags[platform] == "" {
-		t.Skip("the program in it is a shell script here")
+// TestPipInstallFromClone installs the Python package as the README says, and starts the program by both of
+// its names. A script replaces the go command, so nothing is compiled.
+func TestPipInstallFromClone(t *testing.T) {
+	if runtime.GOOS == "windows" || wheelTags[thisPlatform] == "" {
+		t.Skip("uses shell scripts as programs")
 	}
 	t.Chdir("../..")
 	dir := t.TempDir()
@@ -40,19 +40,31 @@ func TestWheel(t *testing.T) {
 	if err := os.WriteFile(program, []byte("#!/bin/sh\necho \"$0\" \"$@\"\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	name, err := writeWheel(dir, platform, "v1.2.3", program)
+	name, err := writeWheel(dir, programs{platform: thisPlatform, version: "v1.2.3", paths: []string{program}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	wheel := filepath.Join(dir, name)
 	checkRecord(t, wheel)
 
+	fakeGo := `#!/bin/sh
+[ -f go.mod ] && [ "$1 $2 $3 $4" = "run ./cmd/zorilla-release wheel --out" ] && cp "$WHEEL" "$5" && echo "$5/${WHEEL##*/}"
+`
+	if err := os.WriteFile(filepath.Join(dir, "go"), []byte(fakeGo), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("WHEEL", wheel)
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	t.Setenv("PYTHONDONTWRITEBYTECODE", "1")
+
+	// Using the pip outside the environment saves several seconds.
 	env := filepath.Join(dir, "env")
-	if out, err := exec.Command("python3", "-m", "venv", env).CombinedOutput(); err != nil {
-		t.Skipf("no Python that makes virtual environments: %v: %s", err, out)
+	if out, err := exec.Command("sh", "-c", `python3 -m venv --without-pip "$0" && python3 -m pip --python "$0" --version`, env).CombinedOutput(); err != nil {
+		t.Skipf("needs Python with venv and pip 22.3: %v: %s", err, out)
 	}
 	bin := filepath.Join(env, "bin")
-	if out, err := exec.Command(filepath.Join(bin, "python3"), "-m", "pip", "install", "--no-index", "--no-deps", "--no-cache-dir", "--disable-pip-version-check", wheel).CombinedOutput(); err != nil {
+	pip := exec.Command("python3", "-m", "pip", "--python", env, "install", "--no-index", "--no-deps", "--no-cache-dir", "--disable-pip-version-check", "./launcher/python")
+	if out, err := pip.CombinedOutput(); err != nil {
 		t.Fatalf("pip install: %v\n%s", err, out)
 	}
 	for _, name := range []string{"zorilla", "zorilla-grid"} {
@@ -63,7 +75,61 @@ func TestWheel(t *testing.T) {
 	}
 }
 
-// checkRecord wants each file of a wheel in its list.
+// TestInstall installs Zorilla from a copy of the source, removes the copy, and checks that the programs are
+// complete. It compiles for two architectures, and therefore runs only by name.
+func TestInstall(t *testing.T) {
+	if os.Getenv("ZORILLA_LONG") == "" || runtime.GOOS != "linux" {
+		t.Skip("takes minutes; set ZORILLA_LONG=1 on Linux")
+	}
+	clone, bin := filepath.Join(t.TempDir(), "clone"), t.TempDir()
+	if out, err := exec.Command("cp", "-R", "../..", clone).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	t.Chdir(clone)
+	if status := run(t.Context(), []string{"install", "--dir", bin}); status != 0 {
+		t.Fatalf("install exited with status %d", status)
+	}
+	t.Chdir(t.TempDir())
+	if err := os.RemoveAll(clone); err != nil {
+		t.Fatal(err)
+	}
+
+	cache := t.TempDir()
+	zorilla := exec.Command(filepath.Join(bin, "zorilla"), "run", "echo", "worked")
+	zorilla.Env = []string{"PATH=/bin", "HOME=" + t.TempDir(), "XDG_CACHE_HOME=" + cache}
+	if out, err := zorilla.Output(); err != nil || string(out) != "worked\n" {
+		t.Errorf("zorilla run: %v, output %q", err, out)
+	}
+	// The local site unpacks the embedded pilot into the cache.
+	if pilots, _ := filepath.Glob(filepath.Join(cache, "zorilla", "pilots", "*-linux-*")); len(pilots) != 1 {
+		t.Errorf("the cache has the pilots %q, want one", pilots)
+	}
+	program, err := os.ReadFile(filepath.Join(bin, "zorilla"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"embedded/linux-amd64.gz", "embedded/linux-arm64.gz"} {
+		if !bytes.Contains(program, []byte(name)) {
+			t.Errorf("the program lacks %s", name)
+		}
+	}
+	if _, err := exec.LookPath(filepath.Join(bin, "zorilla-backend-ec2")); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestInstallChecksDirectoryBeforeBuilding(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	// A build would panic, since there is no builder.
+	if err := install(t.Context(), nil, filepath.Join(file, "bin")); err == nil {
+		t.Error("installed below a regular file")
+	}
+}
+
+// checkRecord checks that the RECORD of a wheel lists all its files.
 func checkRecord(t *testing.T, wheel string) {
 	z, err := zip.OpenReader(wheel)
 	if err != nil {

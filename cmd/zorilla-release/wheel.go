@@ -25,23 +25,19 @@ var wheelTags = map[string]string{
 	"windows/amd64": "win_amd64",
 }
 
-// writeWheel packs a program as a Python package, in the binary distribution format of the Python
+// writeWheel packs the programs into dir as a Python package, in the binary distribution format of the Python
 // packaging specifications. The package installs the zorilla command, the zorilla-grid command (the name
 // that uvx searches for), and the Python module that provides the pool.
-func writeWheel(dir, platform, version, program string, backends ...string) (name string, err error) {
-	tag, ok := wheelTags[platform]
+func writeWheel(dir string, p programs) (name string, err error) {
+	tag, ok := wheelTags[p.platform]
 	if !ok {
-		return "", fmt.Errorf("no wheel for %s", platform)
-	}
-	data, err := os.ReadFile(program)
-	if err != nil {
-		return "", err
+		return "", fmt.Errorf("wheels for %s are not supported", p.platform)
 	}
 	readme, err := os.ReadFile("README.md")
 	if err != nil {
 		return "", err
 	}
-	version = pythonVersion(version)
+	version := pythonVersion(p.version)
 	var tags strings.Builder
 	for t := range strings.SplitSeq(tag, ".") {
 		fmt.Fprintf(&tags, "Tag: py3-none-%s\n", t)
@@ -54,7 +50,6 @@ func writeWheel(dir, platform, version, program string, backends ...string) (nam
 		data []byte
 	}
 	files := []file{
-		{base + ".data/scripts/" + programName(platform), 0o755, data},
 		{info + "METADATA", 0o644, fmt.Appendf(nil, `Metadata-Version: 2.4
 Name: zorilla-grid
 Version: %s
@@ -62,7 +57,6 @@ Summary: The command that works in your directory runs on every machine you can 
 License-Expression: Apache-2.0
 Requires-Python: >=3.8
 Requires-Dist: cloudpickle>=2
-Project-URL: Source, https://github.com/zorilla-grid/zorilla
 Description-Content-Type: text/markdown
 
 %s`, version, readme)},
@@ -77,7 +71,7 @@ Description-Content-Type: text/markdown
 		}
 		files = append(files, file{distribution + "/" + filepath.Base(path), 0o644, data})
 	}
-	for _, path := range backends {
+	for _, path := range p.paths {
 		data, err := os.ReadFile(path)
 		if err != nil {
 			return "", err

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/filelock"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // BackendName returns the file name of the program that serves a URL scheme.
@@ -42,7 +43,7 @@ func (f *Finder) Backend(ctx context.Context, scheme string) (string, error) {
 		out := filepath.Join(filepath.Dir(path), "."+name)
 		defer os.Remove(out)
 		if err := f.BuildBackend(ctx, scheme, platform, out); err != nil {
-			return fmt.Errorf("%s, which releases have, is neither on PATH nor beside this program, and cannot be built: %w", name, err)
+			return hint.Errorf(fmt.Errorf("%s is not installed, and cannot be built: %w", name, err), installHint)
 		}
 		data, err := os.ReadFile(out)
 		if err == nil {
@@ -64,7 +65,7 @@ func (f *Finder) BuildBackend(ctx context.Context, scheme, platform, out string)
 		return err
 	}
 	if f.opts.Log != nil {
-		f.opts.Log("building " + BackendName(scheme, platform) + "; the first time that takes minutes")
+		f.opts.Log("building " + BackendName(scheme, platform) + ", which takes a few minutes the first time")
 	}
 	goos, goarch, _ := strings.Cut(platform, "/")
 	// The client library compiles faster without inlining and debugging information.

@@ -6,8 +6,7 @@
 // program ignores the PATH, and its last resorts are a zorilla-pilot beside it and itself.
 //
 // Each candidate is inspected: it must be an executable for the wanted platform, of a sane size, and
-// static, because the C library of a site is unknown. If all sources fail, the error lists each with its
-// reason.
+// static, because the C library of a site is unknown.
 //
 // A binary in the cache or in a release belongs to exactly one build of this program, so that pilots and
 // launchers of different builds are not mixed.
@@ -24,7 +23,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"sync"
 	"time"
 )
@@ -65,9 +63,9 @@ type Binary struct {
 
 	data []byte // the content, if Path is empty
 
-	pack   sync.Once
-	packed []byte
-	bad    error // error from compressing the content
+	gzipOnce sync.Once
+	gzipped  []byte
+	gzipErr  error
 }
 
 // Open returns the content. The caller closes it.
@@ -86,8 +84,8 @@ func (b *Binary) Open() (io.ReadCloser, error) {
 // once and the result is cached. Gzip returns an error if the content has changed since the binary was
 // found. It is safe for concurrent use.
 func (b *Binary) Gzip() ([]byte, error) {
-	b.pack.Do(func() { b.packed, b.bad = b.gzip() })
-	return b.packed, b.bad
+	b.gzipOnce.Do(func() { b.gzipped, b.gzipErr = b.gzip() })
+	return b.gzipped, b.gzipErr
 }
 
 func (b *Binary) gzip() ([]byte, error) {
@@ -121,32 +119,15 @@ func (b *Binary) gzip() ([]byte, error) {
 // NotFoundError reports that no source provided a pilot binary.
 type NotFoundError struct {
 	Platform string
-	Tries    []Try
-}
-
-// Try records the failure of one source of pilot binaries.
-type Try struct {
-	Way string
-	Err error
+	Err      error // the reason, with a hint for the user
 }
 
 func (e *NotFoundError) Error() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "no pilot binary for %s; tried:", e.Platform)
-	for _, t := range e.Tries {
-		fmt.Fprintf(&b, "\n  %s: %v", t.Way, t.Err)
-	}
-	return b.String()
+	return fmt.Sprintf("no pilot binary for %s: %v", e.Platform, e.Err)
 }
 
-// Unwrap returns the errors of all tries.
-func (e *NotFoundError) Unwrap() []error {
-	errs := make([]error, len(e.Tries))
-	for i, t := range e.Tries {
-		errs[i] = t.Err
-	}
-	return errs
-}
+// Unwrap returns the reason.
+func (e *NotFoundError) Unwrap() error { return e.Err }
 
 // Finder finds pilot binaries and caches the result for each platform. It is safe for concurrent use.
 type Finder struct {

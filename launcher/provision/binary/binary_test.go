@@ -17,12 +17,13 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 )
 
 var here = runtime.GOOS + "/" + runtime.GOARCH
 
-// hermetic keeps the user's own settings and cache out, and returns an empty cache.
+// hermetic hides the user's $ZORILLA_PILOT, and returns the path of an empty cache.
 func hermetic(t *testing.T) string {
 	t.Helper()
 	t.Setenv("ZORILLA_PILOT", "")
@@ -46,11 +47,11 @@ func program(t *testing.T, platform string) string {
 	}
 	out := filepath.Join(dir, "program")
 	goos, goarch, _ := strings.Cut(platform, "/")
-	// With the pilot's flags, so that the runtime is compiled once for both.
+	// Use the pilot's flags, so that both builds share the compiled runtime.
 	cmd := exec.Command(gocmd, slices.Concat([]string{"build"}, binary.Flags(), []string{"-o", out, src})...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+goos, "GOARCH="+goarch, "GOFLAGS=")
-	if said, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, said)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, output)
 	}
 	return out
 }
@@ -91,7 +92,7 @@ func TestExplicit(t *testing.T) {
 	}
 
 	if again, err := b.Gzip(); err != nil || &again[0] != &packed[0] {
-		t.Errorf("packed twice for two hosts: %v", err)
+		t.Errorf("the second call of Gzip compressed the binary again: %v", err)
 	}
 
 	t.Setenv("ZORILLA_PILOT", path)
@@ -99,19 +100,19 @@ func TestExplicit(t *testing.T) {
 		t.Errorf("named by the environment: %+v, %v", b, err)
 	}
 
-	// What changes on the way to a site is not shipped.
+	// A file that changes after it was inspected is not uploaded.
 	if b, err = find(t, binary.Options{Pilot: path, Cache: cache}, "linux/arm64"); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(path, append(content, 0), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.Gzip(); err == nil || !strings.Contains(err.Error(), "changed while it was in use") {
+	if _, err := b.Gzip(); err == nil || !strings.Contains(err.Error(), path) {
 		t.Errorf("a changed file was packed: %v", err)
 	}
 }
 
-// What the user names is taken or refused, never replaced.
+// An unusable --pilot is an error. No other binary is used in its place.
 func TestExplicitRefused(t *testing.T) {
 	cache := hermetic(t)
 	dir := t.TempDir()
@@ -123,29 +124,29 @@ func TestExplicitRefused(t *testing.T) {
 		return path
 	}
 	arm := program(t, "linux/arm64")
-	whole, err := os.ReadFile(arm)
+	content, err := os.ReadFile(arm)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, tt := range []struct{ name, path, want string }{
-		{"missing", filepath.Join(dir, "none"), "no such file"},
-		{"directory", dir, "is not a regular file"},
-		{"empty", write("empty", nil), "is empty"},
-		{"script", write("script", []byte("#!/bin/sh\n")), "is not an executable that we know"},
-		{"head only", write("head", whole[:40]), "is not an executable that we know"},
-		{"another platform", arm, "is for linux/arm64, not for linux/amd64"},
+	for _, tt := range []struct{ name, path string }{
+		{"missing", filepath.Join(dir, "none")},
+		{"directory", dir},
+		{"empty", write("empty", nil)},
+		{"script", write("script", []byte("#!/bin/sh\n"))},
+		{"truncated", write("head", content[:40])},
+		{"another platform", arm},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			b, err := find(t, binary.Options{Pilot: tt.path, Cache: cache, Go: "none"}, "linux/amd64")
-			e, ok := errors.AsType[*binary.NotFoundError](err)
-			if !ok || len(e.Tries) != 1 || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), "given by --pilot") {
-				t.Errorf("found %+v, %v; want a NotFoundError with %q", b, err, tt.want)
+			if _, ok := errors.AsType[*binary.NotFoundError](err); !ok {
+				t.Fatalf("found %+v, %v; want a NotFoundError", b, err)
 			}
+			golden.Check(t, "", err)
 		})
 	}
 }
 
-// A dynamic program would run on machines like this one only.
+// A dynamically linked pilot would run only on hosts with the same C library.
 func TestDynamicRefused(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("looks for a dynamic ELF file")
@@ -153,38 +154,23 @@ func TestDynamicRefused(t *testing.T) {
 	cache := hermetic(t)
 	for _, path := range []string{"/bin/ls", "/usr/bin/env"} {
 		_, err := find(t, binary.Options{Pilot: path, Cache: cache}, here)
-		if err == nil || !strings.Contains(err.Error(), "is not static") {
+		if !errors.Is(err, binary.ErrNotStatic) {
 			t.Errorf("%s: %v, want a refusal because it is not static", path, err)
 		}
 	}
 }
 
-// The error tells of each way why it did not lead to a binary.
+// The error omits the sources that have no binary at all.
 func TestNotFound(t *testing.T) {
 	cache := hermetic(t)
 	_, err := find(t, binary.Options{Cache: cache, Go: "none", Self: true}, "plan9/mips")
-	e, ok := errors.AsType[*binary.NotFoundError](err)
-	if !ok || len(e.Tries) != 6 {
-		t.Fatalf("got %v, want six tries", err)
+	if _, ok := errors.AsType[*binary.NotFoundError](err); !ok {
+		t.Fatalf("got %v, want a NotFoundError", err)
 	}
-	want := []string{
-		"no pilot binary for plan9/mips; tried:",
-		"given by --pilot or $ZORILLA_PILOT: not given",
-		"embedded in this program: none",
-		"cache: no " + cache,
-		"build from source: builds are turned off",
-		"beside this program: no ",
-		"this program itself: is for " + here,
-	}
-	for i, line := range strings.Split(err.Error(), "\n") {
-		if !strings.HasPrefix(strings.TrimSpace(line), want[i]) {
-			t.Errorf("line %d is %q, want %q", i, line, want[i])
-		}
-	}
+	golden.Check(t, "", err)
 	for _, p := range []string{"", "linux", "linux/", "../x", "linux/amd64/v2"} {
-		if _, err := find(t, binary.Options{Cache: cache, Go: "none"}, p); err == nil || !strings.Contains(err.Error(), "want OS/ARCH") {
-			t.Errorf("platform %q: %v", p, err)
-		}
+		_, err := find(t, binary.Options{Cache: cache, Go: "none"}, p)
+		golden.Check(t, "platform="+p, err)
 	}
 }
 
@@ -197,12 +183,12 @@ func TestHostileCache(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := find(t, binary.Options{Cache: cache, Go: "none"}, "linux/s390x")
-	if err == nil || !strings.Contains(err.Error(), "others may write to it (mode 0777); chmod 700 it") {
-		t.Errorf("a cache open to all: %v", err)
+	if err == nil || !strings.Contains(err.Error(), "0777") {
+		t.Errorf("got %v, want an error with the mode of the cache", err)
 	}
 }
 
-// A build from source is static, small, cached, and done once however many want it.
+// A pilot that is built from source is static, small and cached. Concurrent searches share one build.
 func TestBuild(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds the pilot")
@@ -247,13 +233,13 @@ func TestBuild(t *testing.T) {
 	if b := found[0]; !b.Static || b.Size > 12<<20 || filepath.Dir(b.Path) != cache {
 		t.Errorf("built %+v; want a static one of at most 12 MiB, in %s", b, cache)
 	}
-	// Later ones need no toolchain.
+	// Later searches need no toolchain.
 	b, err := find(t, binary.Options{Cache: cache, Go: "none"}, platform)
-	if err != nil || b.Source != "cache" || b.Digest != found[0].Digest {
+	if err != nil || filepath.Dir(b.Path) != cache || b.Digest != found[0].Digest {
 		t.Errorf("afterwards: %+v, %v; want it from the cache", b, err)
 	}
 
-	// Damage in the cache is seen and mended.
+	// A damaged file in the cache is built again.
 	if err := os.Truncate(b.Path, 100); err != nil {
 		t.Fatal(err)
 	}
@@ -263,7 +249,7 @@ func TestBuild(t *testing.T) {
 	}
 }
 
-func TestFindGivesUp(t *testing.T) {
+func TestFindStopsWithContext(t *testing.T) {
 	cache := hermetic(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -299,11 +285,11 @@ func TestLocal(t *testing.T) {
 	explicit := binary.New(binary.Options{Pilot: filepath.Join(dir, "none"), Cache: cache})
 	defer explicit.Close()
 	if path, err := explicit.Local(t.Context(), dir); err == nil {
-		t.Errorf("a pilot that is not there was replaced by %q", path)
+		t.Errorf("Local returned %q in place of a missing --pilot", path)
 	}
 }
 
-// Source that others may have put where a command is typed is not built.
+// Source code in the working directory is not built if other users can change it.
 func TestSourceHere(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the mode of a file does not say who may write it")
@@ -322,12 +308,12 @@ func TestSourceHere(t *testing.T) {
 		t.Skip("needs the go command")
 	}
 	if got, err := binary.SourceHere(t.Context(), gocmd); err != nil || got != dir {
-		t.Errorf("our own: got %q, %v; want %q", got, err, dir)
+		t.Errorf("private go.mod: got %q, %v; want %q", got, err, dir)
 	}
 	if err := os.Chmod(mod, 0o666); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := binary.SourceHere(t.Context(), gocmd); err == nil || !strings.Contains(err.Error(), "--pilot") {
-		t.Errorf("one that all may write: got %q, %v; want it refused", got, err)
+	if got, err := binary.SourceHere(t.Context(), gocmd); err == nil || !strings.Contains(err.Error(), mod) {
+		t.Errorf("world-writable go.mod: got %q, %v; want an error that names it", got, err)
 	}
 }

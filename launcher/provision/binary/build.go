@@ -44,9 +44,6 @@ func (f *Finder) built(ctx context.Context, platform string) (*Binary, error) {
 	if b, err := accept(inspectFile(path, platform)); err == nil {
 		return b, nil
 	}
-	if f.opts.Log != nil {
-		f.opts.Log("building the pilot for " + platform)
-	}
 	tmp, err := os.MkdirTemp("", "zorilla-build-")
 	if err != nil {
 		return nil, err
@@ -54,7 +51,7 @@ func (f *Finder) built(ctx context.Context, platform string) (*Binary, error) {
 	defer os.Remove(tmp)
 	out := filepath.Join(tmp, LocalName)
 	defer os.Remove(out)
-	if err := build(ctx, gocmd, dir, platform, out); err != nil {
+	if err := f.build(ctx, gocmd, dir, platform, out); err != nil {
 		return nil, err
 	}
 	if _, err := accept(inspectFile(out, platform)); err != nil {
@@ -75,7 +72,24 @@ func (f *Finder) built(ctx context.Context, platform string) (*Binary, error) {
 	return inspectFile(path, platform)
 }
 
-func build(ctx context.Context, gocmd, dir, platform, out string) error {
+// BuildPilot builds the pilot for a platform and writes it to the file out. Unlike [Finder.Find], it never
+// uses an existing binary, and has no timeout of its own.
+func (f *Finder) BuildPilot(ctx context.Context, platform, out string) error {
+	gocmd, err := f.goCommand()
+	if err != nil {
+		return err
+	}
+	dir, err := f.source(ctx, gocmd)
+	if err != nil {
+		return err
+	}
+	return f.build(ctx, gocmd, dir, platform, out)
+}
+
+func (f *Finder) build(ctx context.Context, gocmd, dir, platform, out string) error {
+	if f.opts.Log != nil {
+		f.opts.Log("building the pilot for " + platform)
+	}
 	goos, goarch, _ := strings.Cut(platform, "/")
 	// Ignore the user's flags: -race or a C linker would make the binary unusable. Set GOAMD64=v1 and
 	// GOARM64=v8.0 because pilots may run on machines older than this one.
@@ -110,12 +124,12 @@ func run(ctx context.Context, dir string, env []string, name string, args ...str
 		if ctx.Err() != nil {
 			err = ctx.Err()
 		}
-		said := strings.TrimSpace(stderr.String())
-		if len(said) > 2000 {
-			said = "..." + said[len(said)-2000:]
+		output := strings.TrimSpace(stderr.String())
+		if len(output) > 2000 {
+			output = "..." + output[len(output)-2000:]
 		}
-		if said != "" {
-			return nil, fmt.Errorf("go %s: %w: %s", args[0], err, strings.ReplaceAll(said, "\n", "\n    "))
+		if output != "" {
+			return nil, fmt.Errorf("go %s: %w: %s", args[0], err, strings.ReplaceAll(output, "\n", "\n    "))
 		}
 		return nil, fmt.Errorf("go %s: %w", args[0], err)
 	}
@@ -143,14 +157,14 @@ func (f *Finder) goCommand() (string, error) {
 			return c, nil
 		}
 	}
-	return "", errors.New("no go command in PATH")
+	return "", errors.New("the go command is not installed")
 }
 
 // source returns the directory of this program's module.
 func (f *Finder) source(ctx context.Context, gocmd string) (string, error) {
 	if f.opts.Dir != "" {
 		if !isModule(f.opts.Dir) {
-			return "", fmt.Errorf("%s does not hold the source of %s", f.opts.Dir, modulePath)
+			return "", fmt.Errorf("%s does not contain the source code of %s", f.opts.Dir, modulePath)
 		}
 		return f.opts.Dir, nil
 	}
@@ -173,7 +187,7 @@ func (f *Finder) source(ctx context.Context, gocmd string) (string, error) {
 	info, _ := debug.ReadBuildInfo()
 	version := moduleVersion(info)
 	if version == "" {
-		return "", errors.New("the source of this program is not at hand")
+		return "", errors.New("the source code of Zorilla was not found")
 	}
 	out, err := run(ctx, os.TempDir(), nil, gocmd, "mod", "download", "-json", modulePath+"@"+version)
 	if err != nil {
@@ -181,7 +195,7 @@ func (f *Finder) source(ctx context.Context, gocmd string) (string, error) {
 	}
 	var m struct{ Dir string }
 	if err := json.Unmarshal(out, &m); err != nil || !isModule(m.Dir) {
-		return "", fmt.Errorf("go mod download gave no source of %s %s", modulePath, version)
+		return "", fmt.Errorf("go mod download did not provide the source code of %s %s", modulePath, version)
 	}
 	return m.Dir, nil
 }
@@ -208,7 +222,7 @@ func sourceHere(ctx context.Context, gocmd string) (string, error) {
 }
 
 func notTrusted(err error) error {
-	return fmt.Errorf("source that was found was not built, because it would run as you: %w; build the pilot yourself and name it with --pilot", err)
+	return fmt.Errorf("the source code is not trusted, because other users can change it: %w", err)
 }
 
 // moduleHere returns the path of the go.mod that applies to the working directory, or "" if there is none.

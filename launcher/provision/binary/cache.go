@@ -12,13 +12,16 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
-// keepCached is the maximum number of pilot binaries in the cache. The least recently used is evicted
+// maxCached is the maximum number of pilot binaries in the cache. The least recently used is evicted
 // first.
-const keepCached = 8
+const maxCached = 8
 
 // cachePath returns the path in the cache of this build's binary for a platform. It creates the cache
 // directory if necessary.
@@ -27,7 +30,7 @@ func (f *Finder) cachePath(platform string) (string, error) {
 	if dir == "" {
 		base, err := os.UserCacheDir()
 		if err != nil {
-			return "", fmt.Errorf("%w; set XDG_CACHE_HOME", err)
+			return "", hint.Errorf(err, "set XDG_CACHE_HOME to a writable directory")
 		}
 		dir = filepath.Join(base, "zorilla", "pilots")
 	}
@@ -43,7 +46,7 @@ func (f *Finder) cachePath(platform string) (string, error) {
 		return "", err
 	}
 	if !info.IsDir() || info.Mode().Perm()&0o022 != 0 {
-		return "", fmt.Errorf("%s: others may write to it (mode %04o); chmod 700 it", dir, info.Mode().Perm())
+		return "", hint.Errorf(fmt.Errorf("other users can write to %s (mode %04o)", dir, info.Mode().Perm()), "run chmod 700 %s", dir)
 	}
 	return filepath.Join(dir, id+"-"+fileName(platform)), nil
 }
@@ -135,6 +138,7 @@ func prune(dir string) {
 		case err != nil || !info.Mode().IsRegular():
 		case d.Name()[0] != '.':
 			files = append(files, info)
+		case strings.HasPrefix(d.Name(), ".lock"): // another process may hold it
 		case time.Since(info.ModTime()) > 24*time.Hour:
 			os.Remove(filepath.Join(dir, d.Name())) // left over from a killed build
 		}
@@ -142,7 +146,7 @@ func prune(dir string) {
 	slices.SortFunc(files, func(a, b os.FileInfo) int {
 		return cmp.Or(b.ModTime().Compare(a.ModTime()), cmp.Compare(a.Name(), b.Name()))
 	})
-	for _, info := range files[min(keepCached, len(files)):] {
+	for _, info := range files[min(maxCached, len(files)):] {
 		os.Remove(filepath.Join(dir, info.Name()))
 	}
 }

@@ -1,4 +1,8 @@
 package binary
 
-// SourceHere is for tests: a test binary finds its source by itself.
-var SourceHere = sourceHere
+// These are exported for the tests. A test binary always finds its source code by its compile-time path,
+// so Find never reaches sourceHere.
+var (
+	SourceHere   = sourceHere
+	ErrNotStatic = errNotStatic
+)

@@ -48,22 +48,26 @@ func inspectBytes(data []byte, platform string) (*Binary, error) {
 func inspect(r io.ReaderAt, size int64, platform string) (*Binary, error) {
 	switch {
 	case size == 0:
-		return nil, errors.New("is empty")
+		return nil, errors.New("the file is empty")
 	case size > maxSize:
-		return nil, fmt.Errorf("is %d bytes, more than %d", size, maxSize)
+		return nil, fmt.Errorf("the file has %d bytes, and the limit is %d", size, maxSize)
 	}
 	is, static, err := platformOf(r)
 	if err != nil {
 		return nil, err
 	}
 	if is != platform {
-		return nil, fmt.Errorf("is for %s, not for %s", is, platform)
+		return nil, wrongPlatform(is, platform)
 	}
 	sum := sha256.New()
 	if n, err := io.Copy(sum, io.NewSectionReader(r, 0, size)); err != nil || n != size {
 		return nil, fmt.Errorf("read %d of %d bytes: %w", n, size, err)
 	}
 	return &Binary{Platform: platform, Digest: hex.EncodeToString(sum.Sum(nil)), Size: size, Static: static}, nil
+}
+
+func wrongPlatform(got, want string) error {
+	return fmt.Errorf("the binary is for %s, not for %s", got, want)
 }
 
 // elfArch maps ELF machine types to GOARCH values, for little-endian 64-bit files.
@@ -83,11 +87,11 @@ func platformOf(r io.ReaderAt) (platform string, static bool, err error) {
 		arch := elfArch[f.Machine]
 		switch {
 		case f.Type != elf.ET_EXEC && f.Type != elf.ET_DYN:
-			return "", false, fmt.Errorf("is not a program but an ELF file of type %v", f.Type)
+			return "", false, fmt.Errorf("the ELF file has type %v and is not a program", f.Type)
 		case f.OSABI != elf.ELFOSABI_NONE && f.OSABI != elf.ELFOSABI_LINUX:
-			return "", false, fmt.Errorf("is an ELF file for %v, not for Linux", f.OSABI)
+			return "", false, fmt.Errorf("the ELF file is for %v, not for Linux", f.OSABI)
 		case arch == "" || f.Class != elf.ELFCLASS64 || f.Data != elf.ELFDATA2LSB:
-			return "", false, fmt.Errorf("is for an unknown processor (%v, %v, %v)", f.Machine, f.Class, f.Data)
+			return "", false, fmt.Errorf("the binary is for an unsupported processor (%v, %v, %v)", f.Machine, f.Class, f.Data)
 		}
 		static = true
 		for _, p := range f.Progs {
@@ -115,5 +119,5 @@ func platformOf(r io.ReaderAt) (platform string, static bool, err error) {
 			return "windows/arm64", false, nil
 		}
 	}
-	return "", false, errors.New("is not an executable that we know (ELF, Mach-O, PE)")
+	return "", false, errors.New("the file is not an ELF, Mach-O or PE executable")
 }

@@ -53,7 +53,7 @@ func firstInstalled[T any](inspect func(path string) (T, error)) (result T, err 
 		errs = append(errs, fmt.Errorf("%s: %w", path, err))
 	}
 	if len(errs) == 0 {
-		return result, errors.New("neither zorilla-pilot nor zorilla is there")
+		return result, errAbsent
 	}
 	return result, errors.Join(errs...)
 }
@@ -66,11 +66,11 @@ func checkCompatible(path string) error {
 		return err
 	}
 	if info.Path != pilotPackage && info.Path != commandPackage {
-		return fmt.Errorf("is the program %s", info.Path)
+		return fmt.Errorf("the file is a different program, %s", info.Path)
 	}
 	own, _ := debug.ReadBuildInfo()
 	if ours, theirs := moduleVersion(own), moduleVersion(info); ours != "" && theirs != "" && ours != theirs {
-		return fmt.Errorf("is of version %s, and this program uses %s", theirs, ours)
+		return fmt.Errorf("the file has version %s of Zorilla, but this program uses %s", theirs, ours)
 	}
 	return nil
 }

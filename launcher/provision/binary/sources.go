@@ -22,6 +22,12 @@ import (
 // envPilot is the environment variable that holds the path of a pilot binary.
 const envPilot = "ZORILLA_PILOT"
 
+// installHint is the advice for a user whose program lacks a pilot or a backend.
+const installHint = "install a complete Zorilla: in a clone of its repository, run go run ./cmd/zorilla-release install"
+
+// errAbsent means that a source has no pilot binary at all, as opposed to one that cannot be used.
+var errAbsent = errors.New("no pilot binary in this source")
+
 // LocalName is the program name under which this program acts as the pilot.
 const LocalName = "zorilla-pilot"
 
@@ -37,44 +43,48 @@ func (f *Finder) search(ctx context.Context, platform string) (*Binary, error) {
 		b, err := accept(inspectFile(path, platform))
 		if err != nil {
 			// Do not silently replace the binary that the user asked for.
-			return nil, &NotFoundError{platform, []Try{{from, err}}}
+			return nil, &NotFoundError{platform, fmt.Errorf("the file %s cannot be used: %w", from, err)}
 		}
 		b.Source = from
 		return b, nil
 	}
-	tries := []Try{{"given by --pilot or $" + envPilot, errors.New("not given")}}
-	for _, way := range f.ways() {
-		b, err := accept(way.find(ctx, platform))
+	errs := []error{errors.New("this program was built without one")}
+	for _, source := range f.sources() {
+		b, err := accept(source.find(ctx, platform))
 		if err == nil {
-			b.Source = way.name
+			b.Source = source.name
 			return b, nil
 		}
-		tries = append(tries, Try{way.name, err})
+		if !errors.Is(err, errAbsent) {
+			errs = append(errs, fmt.Errorf("%s: %w", source.name, err))
+		}
 		if ctx.Err() != nil {
 			break
 		}
 	}
-	return nil, &NotFoundError{platform, tries}
+	return nil, &NotFoundError{platform, hint.Errorf(errors.Join(errs...), installHint)}
 }
 
-// A way is one source of pilot binaries.
-type way struct {
+// A source is one place where a pilot binary may be found.
+type source struct {
 	name string
 	find func(ctx context.Context, platform string) (*Binary, error)
 }
 
-// ways returns the sources to try after an explicit path, in order.
-func (f *Finder) ways() []way {
-	ways := []way{
+// sources returns the sources to try after an explicit path, in order.
+func (f *Finder) sources() []source {
+	sources := []source{
 		{"embedded in this program", f.embedded},
 		{"cache", f.cached},
 		{"build from source", f.built},
 	}
 	if f.opts.Self {
-		return append(ways, way{"beside this program", f.beside}, way{"this program itself", f.self})
+		return append(sources, source{"beside this program", f.beside}, source{"this program itself", f.self})
 	}
-	return append(ways, way{"beside this program or on the PATH", f.installed})
+	return append(sources, source{"beside this program or on the PATH", f.installed})
 }
+
+var errNotStatic = errors.New("the binary is not statically linked (CGO_ENABLED=0)")
 
 // accept rejects a Linux binary that is not static, because it might not run at the site. It passes a
 // non-nil err through.
@@ -83,7 +93,7 @@ func accept(b *Binary, err error) (*Binary, error) {
 		return nil, err
 	}
 	if strings.HasPrefix(b.Platform, "linux/") && !b.Static {
-		return nil, errors.New("is not static: it would need the C library it was built with; build it with CGO_ENABLED=0")
+		return nil, errNotStatic
 	}
 	return b, nil
 }
@@ -96,7 +106,7 @@ func checkPlatform(platform string) error {
 		}
 	}
 	if !ok {
-		return fmt.Errorf(`platform %q: want OS/ARCH such as "linux/amd64"`, platform)
+		return fmt.Errorf(`invalid platform %q: want OS/ARCH, such as "linux/amd64"`, platform)
 	}
 	return nil
 }
@@ -117,7 +127,7 @@ func (f *Finder) explicit() (path, from string) {
 func (f *Finder) embedded(_ context.Context, platform string) (*Binary, error) {
 	z, err := embedded.Open("embedded/" + fileName(platform) + ".gz")
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, errors.New("none: this program was not built as a release for that platform")
+		return nil, errAbsent
 	}
 	if err != nil {
 		return nil, err
@@ -142,7 +152,7 @@ func (f *Finder) cached(_ context.Context, platform string) (*Binary, error) {
 	}
 	b, err := inspectFile(path, platform)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("no %s", path)
+		return nil, errAbsent
 	}
 	if err != nil {
 		return nil, err
@@ -163,21 +173,21 @@ func (f *Finder) beside(_ context.Context, platform string) (*Binary, error) {
 	}
 	path := filepath.Join(filepath.Dir(self), LocalName)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("no %s", path)
+		return nil, errAbsent
 	}
 	theirs, err := buildinfo.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
 	ours, ok := debug.ReadBuildInfo()
-	if !ok || theirs.Path != pilotPackage || sources(theirs) != sources(ours) {
-		return nil, fmt.Errorf("%s is of other sources than this program", path)
+	if !ok || theirs.Path != pilotPackage || revision(theirs) != revision(ours) {
+		return nil, fmt.Errorf("%s was built from a different revision than this program", path)
 	}
 	return inspectFile(path, platform)
 }
 
-// sources describes the sources that a program was built from, as far as the build recorded them.
-func sources(info *debug.BuildInfo) string {
+// revision identifies the source code that a program was built from, as far as the build recorded it.
+func revision(info *debug.BuildInfo) string {
 	text := info.Main.Path + " " + info.Main.Version
 	for _, s := range info.Settings {
 		if strings.HasPrefix(s.Key, "vcs.") {
@@ -189,14 +199,18 @@ func sources(info *debug.BuildInfo) string {
 
 // self returns this program, which acts as the pilot under the name [LocalName].
 func (f *Finder) self(_ context.Context, platform string) (*Binary, error) {
-	if here := runtime.GOOS + "/" + runtime.GOARCH; here != platform {
-		return nil, fmt.Errorf("is for %s", here)
+	if platform != runtime.GOOS+"/"+runtime.GOARCH {
+		return nil, errAbsent
 	}
 	path, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	return inspectFile(path, platform)
+	b, err := accept(inspectFile(path, platform))
+	if errors.Is(err, errNotStatic) {
+		return nil, errAbsent // go build links dynamically wherever a C compiler is installed
+	}
+	return b, err
 }
 
 // Local returns the path of a pilot for this machine. The pilot need not be static. Unlike
@@ -212,7 +226,7 @@ func (f *Finder) Local(ctx context.Context, dir string) (string, error) {
 			err = runnable(path, platform)
 		}
 		if err != nil {
-			return "", &NotFoundError{platform, []Try{{from, err}}}
+			return "", &NotFoundError{platform, fmt.Errorf("the file %s cannot be used: %w", from, err)}
 		}
 		return path, nil
 	}
@@ -243,7 +257,7 @@ func (f *Finder) Local(ctx context.Context, dir string) (string, error) {
 		err = os.Symlink(program, link)
 	}
 	if err != nil && !errors.Is(err, fs.ErrExist) {
-		return "", &NotFoundError{platform, []Try{{"link to " + program, err}}}
+		return "", &NotFoundError{platform, err}
 	}
 	return link, nil
 }
@@ -259,10 +273,10 @@ func (f *Finder) localProgram(ctx context.Context, platform string) (string, err
 	}
 	b, err := f.Find(ctx, platform)
 	if err != nil {
-		return "", hint.Errorf(err, "install zorilla or Go on the PATH, or set $%s", envPilot)
+		return "", err
 	}
 	if b.Path == "" {
-		return "", errors.New("the embedded pilot cannot be written to the cache; set XDG_CACHE_HOME")
+		return "", hint.Errorf(errors.New("the embedded pilot cannot be written to the cache"), "set XDG_CACHE_HOME to a writable directory")
 	}
 	return b.Path, nil
 }
@@ -282,11 +296,11 @@ func runnable(path, platform string) error {
 	case !info.Mode().IsRegular():
 		return fmt.Errorf("%s is not a regular file", path)
 	case runtime.GOOS != "windows" && info.Mode().Perm()&0o100 == 0:
-		return fmt.Errorf("%s is not executable; chmod +x it", path)
+		return hint.Errorf(fmt.Errorf("%s is not executable", path), "run chmod +x %s", path)
 	}
 	is, _, err := platformOf(f)
 	if err == nil && is != platform {
-		err = fmt.Errorf("is for %s, not for %s", is, platform)
+		err = wrongPlatform(is, platform)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)

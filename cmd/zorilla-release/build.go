@@ -1,0 +1,152 @@
+package main
+
+import (
+	"compress/gzip"
+	"context"
+	"debug/buildinfo"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// pilotPlatforms are the platforms that pilots run on.
+var pilotPlatforms = []string{"linux/amd64", "linux/arm64"}
+
+// programs is a complete Zorilla for one platform.
+type programs struct {
+	platform string
+	version  string   // version of the Go module
+	paths    []string // the zorilla program and its backends
+}
+
+// A builder builds programs from the module in the working directory.
+type builder struct {
+	ec2     bool // build the EC2 backend too
+	tmp     string
+	finder  *binary.Finder
+	overlay string // result of embedPilots; empty until the first build
+}
+
+// newBuilder returns a builder, which the caller must close.
+func newBuilder(ec2 bool) (*builder, error) {
+	if _, err := os.Stat(filepath.Join("cmd", "zorilla-pilot")); err != nil {
+		return nil, hint.Errorf(errors.New("the working directory is not the root of a clone"), "cd to the directory that has go.mod")
+	}
+	tmp, err := os.MkdirTemp("", "release-")
+	if err != nil {
+		return nil, err
+	}
+	finder := binary.New(binary.Options{Dir: ".", Log: func(text string) { logf("%s", text) }})
+	return &builder{ec2: ec2, tmp: tmp, finder: finder}, nil
+}
+
+// close removes the programs that were built.
+func (b *builder) close() {
+	if err := disk.Remove(b.tmp); err != nil {
+		logf("%v", err)
+	}
+}
+
+// build builds the programs for a platform.
+func (b *builder) build(ctx context.Context, platform string) (programs, error) {
+	if b.overlay == "" {
+		overlay, err := b.embedPilots(ctx)
+		if err != nil {
+			return programs{}, err
+		}
+		b.overlay = overlay
+	}
+	dir := filepath.Join(b.tmp, strings.ReplaceAll(platform, "/", "-"))
+	program := filepath.Join(dir, "zorilla")
+	if strings.HasPrefix(platform, "windows/") {
+		program += ".exe"
+	}
+	if err := b.buildZorilla(ctx, platform, program); err != nil {
+		return programs{}, err
+	}
+	info, err := buildinfo.ReadFile(program)
+	if err != nil {
+		return programs{}, err
+	}
+	p := programs{platform: platform, version: info.Main.Version, paths: []string{program}}
+	if !b.ec2 {
+		return p, nil
+	}
+	backend := filepath.Join(dir, binary.BackendName("ec2", platform))
+	p.paths = append(p.paths, backend)
+	return p, b.finder.BuildBackend(ctx, "ec2", platform, backend)
+}
+
+// embedPilots builds the pilots and returns a file for the -overlay flag of the go command. The overlay
+// adds the pilots to the program's sources without modifying the checkout.
+func (b *builder) embedPilots(ctx context.Context) (overlay string, err error) {
+	embedded, err := filepath.Abs(filepath.Join("launcher", "provision", "binary", "embedded"))
+	if err != nil {
+		return "", err
+	}
+	replace := make(map[string]string)
+	for _, platform := range pilotPlatforms {
+		name := strings.ReplaceAll(platform, "/", "-")
+		pilot := filepath.Join(b.tmp, "pilot-"+name)
+		if err := b.finder.BuildPilot(ctx, platform, pilot); err != nil {
+			return "", err
+		}
+		if err := compress(pilot+".gz", pilot); err != nil {
+			return "", err
+		}
+		replace[filepath.Join(embedded, name+".gz")] = pilot + ".gz"
+	}
+	text, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
+		return "", err
+	}
+	overlay = filepath.Join(b.tmp, "overlay.json")
+	return overlay, os.WriteFile(overlay, text, 0o600)
+}
+
+// compress writes a gzipped copy of a file.
+func compress(to, from string) error {
+	r, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	w, err := os.Create(to)
+	if err != nil {
+		return err
+	}
+	defer w.Close()
+	z, _ := gzip.NewWriterLevel(w, gzip.BestCompression)
+	if _, err := io.Copy(z, r); err != nil {
+		return err
+	}
+	if err := z.Close(); err != nil {
+		return err
+	}
+	return w.Close()
+}
+
+// buildZorilla builds the zorilla program, with the pilots embedded.
+func (b *builder) buildZorilla(ctx context.Context, platform, out string) error {
+	logf("building zorilla for %s", platform)
+	// The build would fail if it asked for the version while git is missing or distrusts the clone.
+	haveGit := exec.CommandContext(ctx, "git", "status", "--porcelain").Run() == nil
+	// The tag omits a Markdown parser that we do not use, and that slows each start.
+	cmd := exec.CommandContext(ctx, "go", "build", fmt.Sprint("-buildvcs=", haveGit), "-trimpath",
+		"-tags=urfave_cli_no_docs", "-ldflags=-s -w", "-overlay", b.overlay, "-o", out, "./cmd/zorilla")
+	goos, goarch, _ := strings.Cut(platform, "/")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+goos, "GOARCH="+goarch)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("build zorilla for %s: %w\n%s", platform, err, output)
+	}
+	return nil
+}
