@@ -290,6 +290,7 @@ func (s *subject) run(state string, omit []string, argv ...string) (*result, err
 	if last := after["zorilla-last"]; last != nil {
 		delete(after, "zorilla-last")
 		r.out = after.cut(last.text)
+		after.cut("zorilla-runs")
 	}
 	return r, nil
 }

@@ -36,7 +36,7 @@ func jobFlags(r *workload.Request) boundFlags {
 		bindList(&s.Outputs, &cli.StringSliceFlag{Name: "output", Usage: "bring files that match `GLOB` home, and no others; may be repeated"}),
 		bindList(&s.Live, &cli.StringSliceFlag{Name: "live", Usage: "bring files that match `GLOB` home while they are written; may be repeated"}),
 		bindList(&s.Checkpoint, &cli.StringSliceFlag{Name: "checkpoint", Usage: "keep files that match `GLOB` safe at another site and here, and start again with them; may be repeated"}),
-		bindName(&s.Out, &cli.StringFlag{Name: "out", Usage: "output `DIR`, new or empty; with . files go where the program would have put them here", DefaultText: "./zorilla-RUN, to which zorilla-last leads"}),
+		bindName(&s.Out, &cli.StringFlag{Name: "out", Usage: "output `DIR`, new or empty; with . files go where the program would have put them here", DefaultText: "./zorilla-runs/RUN, to which zorilla-last leads"}),
 		bindOnEnd(&s.OnEnd, &cli.StringFlag{Name: onEndFlag, Usage: "run `COMMAND`, a line for the shell, on this machine when the run has ended"}),
 		bindList(&s.Env, &cli.StringSliceFlag{Name: "env", Usage: "set `K=V` for the workers, or K to its value here; may be repeated"}),
 		bindName(&s.Stdin, &cli.StringFlag{Name: "stdin", Usage: "give `FILE`, or with - what is piped in, to each worker as standard input"}),

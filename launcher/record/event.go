@@ -181,6 +181,13 @@ type RunEnded struct {
 	Wall    float64 `json:"wall_s"`
 	Idle    float64 `json:"held_idle_core_s,omitempty"` // see [Report]
 
+	// NotStarted reports that the run failed before its program started anywhere. Out is then empty,
+	// unless the output directory is one that the user chose or that has earlier results.
+	NotStarted bool `json:"not_started,omitempty"`
+
+	// Reported is set if Error only counts the workers or tasks whose failures earlier events reported.
+	Reported bool `json:"reported,omitempty"`
+
 	// Stopped explains why a sweep did not start all its tasks. Error contains it too.
 	Stopped string `json:"stopped,omitempty"`
 }

@@ -10,8 +10,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
+	"syscall"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -29,30 +30,33 @@ type Out struct {
 	Umask  disk.Umask // umask of the command that requested the results; applies to all files here
 	made   bool       // CreateOut created the directory
 	held   *os.File   // lock that excludes other runs; may be nil
+	named  bool       // the user chose the path
 	before string     // previous target of the LastOut link; empty if none
 }
 
-// LastOut is the name of the link to the newest output directory that is named after its run.
-const LastOut = "zorilla-last"
-
-// CreateOut creates the output directory at path, or dir/zorilla-RUN if path is empty. Files in it
-// get the given umask. An existing directory must be empty, or hold only the report of a run in
+// CreateOut creates the output directory at path, or dir/zorilla-runs/RUN if path is empty. Files in
+// it get the given umask. An existing directory must be empty, or hold only the report of a run in
 // which no worker ran, so that the results of two runs are never mixed.
 func CreateOut(dir, path, run string, umask disk.Umask) (*Out, error) {
 	named := path != ""
 	if !named {
-		path = filepath.Join(dir, "zorilla-"+run)
+		path = filepath.Join(dir, RunsDir, run)
 	}
 	path, err := filepath.Abs(path)
 	if err != nil {
 		return nil, fmt.Errorf("output directory: %w", err)
 	}
-	o := &Out{Path: path, Umask: umask}
+	o := &Out{Path: path, Umask: umask, named: named}
 	info, err := os.Stat(path)
 	switch {
-	case errors.Is(err, os.ErrNotExist):
-		if err := umask.MkdirAll(disk.Paths{}, path, 0o777); err != nil {
-			return nil, fmt.Errorf("output directory: %w; give another with --out DIR", err)
+	case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+		if named {
+			err = umask.MkdirAll(disk.Paths{}, path, 0o777)
+		} else {
+			err = makeDefaultOut(path, umask)
+		}
+		if err != nil {
+			return nil, hint.Errorf(fmt.Errorf("output directory: %w", err), "choose another with --out DIR")
 		}
 		o.made = true
 	case err != nil:
@@ -77,10 +81,7 @@ func CreateOut(dir, path, run string, umask disk.Umask) (*Out, error) {
 		o.Close()
 		return nil, fmt.Errorf("output directory: %w", err)
 	}
-	if !named {
-		o.before, _ = os.Readlink(o.last())
-		o.pointLast(filepath.Base(path))
-	}
+	o.becomeLast()
 	return o, nil
 }
 
@@ -89,7 +90,8 @@ func OpenOut(path string, umask disk.Umask) (*Out, error) {
 	if _, err := os.Stat(filepath.Join(path, tasks.TableName)); err != nil {
 		return nil, fmt.Errorf("the results of the sweep are not there any more: %w", err)
 	}
-	o := &Out{Path: path, Umask: umask}
+	_, run := SplitOut(path)
+	o := &Out{Path: path, Umask: umask, named: run == ""}
 	var err error
 	if o.held, err = holdDir(path); err != nil {
 		return nil, fmt.Errorf("output directory %s: %w", path, err)
@@ -98,24 +100,18 @@ func OpenOut(path string, umask disk.Umask) (*Out, error) {
 		o.held.Close()
 		return nil, fmt.Errorf("output directory: %w", err)
 	}
-	if strings.HasPrefix(filepath.Base(path), "zorilla-") {
-		o.pointLast(filepath.Base(path))
-	}
+	o.becomeLast()
 	return o, nil
 }
 
-func (o *Out) last() string { return filepath.Join(filepath.Dir(o.Path), LastOut) }
-
-// pointLast atomically points the LastOut link at a sibling directory. It does nothing if that name exists
-// and is not a link, or if links cannot be created.
-func (o *Out) pointLast(to string) {
-	if info, err := os.Lstat(o.last()); err == nil && info.Mode()&os.ModeSymlink == 0 {
+// becomeLast points the LastOut link at a default output directory.
+func (o *Out) becomeLast() {
+	if o.named {
 		return
 	}
-	part := o.Path + ".last"
-	if os.Symlink(to, part) == nil && os.Rename(part, o.last()) != nil {
-		os.Remove(part)
-	}
+	dir, _ := SplitOut(o.Path)
+	o.before = lastTarget(dir)
+	pointLast(dir, o.Path)
 }
 
 // A .gitignore excludes the output directory from the surrounding project, so that neither git nor the
@@ -125,11 +121,16 @@ const (
 	ignoreAll  = "*\n"
 )
 
-// removeIgnore removes the .gitignore of a directory if it has exactly the content that CreateOut writes.
+// hasOurIgnore reports whether the .gitignore of a directory has exactly the content that CreateOut writes.
+func hasOurIgnore(dir string) bool {
+	text, err := os.ReadFile(filepath.Join(dir, ignoreName))
+	return err == nil && string(text) == ignoreAll
+}
+
+// removeIgnore removes the .gitignore of a directory if CreateOut wrote it.
 func removeIgnore(dir string) {
-	name := filepath.Join(dir, ignoreName)
-	if text, err := os.ReadFile(name); err == nil && string(text) == ignoreAll {
-		os.Remove(name)
+	if hasOurIgnore(dir) {
+		os.Remove(filepath.Join(dir, ignoreName))
 	}
 }
 
@@ -232,20 +233,36 @@ func (o *Out) Removed() bool {
 	return errors.Is(err, os.ErrNotExist)
 }
 
-// Discard removes the directory if CreateOut created it and it is still unused. It is for runs that failed
-// before anything ran.
+// Disposable reports whether a run that never started can remove the directory without a loss. That is
+// true of a new default directory that holds only empty files and a table of tasks.
+func (o *Out) Disposable() bool {
+	if o.named || !o.made {
+		return false
+	}
+	err := fs.WalkDir(o.Root.FS(), ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() || name == ignoreName || name == tasks.TableName {
+			return err
+		}
+		info, err := d.Info()
+		if err == nil && info.Size() > 0 {
+			return fs.ErrExist
+		}
+		return err
+	})
+	return err == nil
+}
+
+// Discard is for runs that failed before anything ran. It removes the directory if CreateOut created it
+// and it is unused or [Out.Disposable], and restores the LastOut link.
 func (o *Out) Discard() {
-	if o.Unused() {
+	switch {
+	case o.Disposable():
+		_ = disk.RemoveExceptMounts(o.Path) // "zorilla clean" removes what remains
+		forgetOut(o.Path, o.before, o.Umask)
+	case o.Unused():
 		removeIgnore(o.Path)
-	}
-	if !o.made || os.Remove(o.Path) != nil {
-		return
-	}
-	if to, err := os.Readlink(o.last()); err == nil && to == filepath.Base(o.Path) {
-		if o.before == "" {
-			os.Remove(o.last())
-		} else {
-			o.pointLast(o.before)
+		if o.made {
+			os.Remove(o.Path)
 		}
 	}
 }

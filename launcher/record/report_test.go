@@ -161,7 +161,7 @@ func TestCreateOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if filepath.Base(o.Path) != "zorilla-abcdefgh" || !filepath.IsAbs(o.Path) {
+	if !strings.HasSuffix(o.Path, filepath.Join(record.RunsDir, "abcdefgh")) || !filepath.IsAbs(o.Path) {
 		t.Errorf("default path %q", o.Path)
 	}
 	o.Discard()

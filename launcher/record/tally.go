@@ -33,7 +33,12 @@ type Status struct {
 	Outcome Outcome `json:"outcome,omitempty"` // empty while the run is active
 	Exit    int     `json:"exit"`
 	Error   string  `json:"error,omitempty"`
+
+	NotStarted bool `json:"not_started,omitempty"` // see [RunEnded]
 }
+
+// Discarded reports whether the run never started and therefore left no output directory.
+func (s Status) Discarded() bool { return s.NotStarted && s.Out == "" }
 
 // SiteStatus summarizes the progress of a run at one site.
 type SiteStatus struct {
@@ -171,7 +176,10 @@ func (t *Tally) Status() Status {
 	s := Status{Run: t.name, App: t.run.App, Out: t.run.Out, Started: t.started, Ended: t.ended, Workers: t.run.Workers}
 	if t.end != nil {
 		s.Outcome, s.Exit, s.Error = t.end.Outcome, t.end.Exit, t.end.Error
-		s.Out = cmp.Or(t.end.Out, s.Out)
+		s.NotStarted = t.end.NotStarted
+		if t.end.Out != "" || s.NotStarted {
+			s.Out = t.end.Out
+		}
 	}
 	if t.tasks != nil {
 		s.Sweep = t.tasks.status()

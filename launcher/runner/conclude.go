@@ -25,10 +25,13 @@ func (e *usageError) Unwrap() error { return e.err }
 // if the job's session continues.
 func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Leftover) Result {
 	r := j.judge(end, err)
-	if err := j.putInPlace(); err != nil && r.Exit == 0 {
-		r.fail(err)
-	} else if err != nil {
-		j.events.Emit(record.Warned{Text: err.Error()})
+	if r.Out != "" {
+		placeErr := j.putInPlace()
+		if placeErr != nil && r.Exit == 0 {
+			r.fail(placeErr)
+		} else if placeErr != nil {
+			j.events.Emit(record.Warned{Text: placeErr.Error()})
+		}
 	}
 
 	last := record.RunEnded{
@@ -37,6 +40,8 @@ func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Lefto
 		Out:     r.Out,
 		Wall:    time.Since(j.began).Seconds(),
 		Idle:    end.Idle.Seconds(),
+
+		NotStarted: j.neverStarted(r),
 	}
 	if r.Err != nil {
 		last.Error = r.Err.Error()
@@ -61,6 +66,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Lefto
 	r.Report = j.report(away, leftovers)
 	if r.Out == "" {
 		j.out.Discard()
+		j.writeSummariesToState(r.Report)
 	} else if err := j.writeSummaries(r.Report); err != nil {
 		r.fail(err)
 	}
@@ -87,8 +93,9 @@ func (j *jobRun) judge(end core.JobEnded, err error) Result {
 	if r.Err == nil && !end.Reason.IsZero() && r.Outcome != record.OutcomeOK {
 		r.Err = errors.New(format.Reason(end.Reason))
 	}
-	if r.Outcome == record.OutcomeUsage && j.out.Unused() {
+	if r.Outcome == record.OutcomeUsage && j.out.Unused() || j.neverStarted(r) && j.out.Disposable() {
 		r.Out = "" // so that the user has nothing to remove before the next try
+		return r
 	}
 	removed := j.out.Removed()
 	if r.Exit == 0 && removed {
@@ -107,6 +114,11 @@ func (j *jobRun) judge(end core.JobEnded, err error) Result {
 			filepath.Join(j.out.Path, tasks.TableName), results.DiskReason(s.tableErr), j.name))
 	}
 	return r
+}
+
+// neverStarted reports whether a job with result r failed before its program started anywhere.
+func (j *jobRun) neverStarted(r Result) bool {
+	return r.Exit != 0 && !j.started.Load() && !j.job.Resume && !j.resumable
 }
 
 // fail records that a file is missing from the output directory, and turns a successful result into a
@@ -152,6 +164,21 @@ func (j *jobRun) writeSummaries(report record.Report) error {
 		return nil
 	}
 	return receipt.Write(j.out, j.record)
+}
+
+// writeSummariesToState writes the report and the receipt of a job without an output directory to its
+// state directory. Errors are ignored, because both can be derived from the events there.
+func (j *jobRun) writeSummariesToState(report record.Report) {
+	root, err := os.OpenRoot(j.dir)
+	if err != nil {
+		return
+	}
+	defer root.Close()
+	state := &record.Out{Root: root}
+	_ = state.WriteReport(report)
+	if j.sharesRecord() {
+		_ = receipt.Write(state, j.record)
+	}
 }
 
 // writeReport writes report.json. If that fails, it writes the report to the run's state directory,

@@ -36,7 +36,14 @@ func (j *jobRun) prepareEnd() (err error) {
 		j.inPlace, err = inplace.Resume(j.dir)
 		return err
 	}
-	r := inplace.Run{Out: j.out.Path, Umask: j.job.Umask, Watched: j.job.Submitted(), Layout: project.Layout{Root: project.Real(filepath.Dir(j.out.Path))}}
+	dir, _ := record.SplitOut(j.out.Path)
+	r := inplace.Run{
+		Out:     j.out.Path,
+		Dir:     project.Real(dir),
+		Umask:   j.job.Umask,
+		Watched: j.job.Submitted(),
+		Layout:  project.Layout{Root: project.Real(dir)},
+	}
 	if j.job.Project != nil {
 		r.Layout = j.job.Project.Layout()
 	}
@@ -138,6 +145,9 @@ func (j *jobRun) putInPlace() error {
 // PutRest moves into place the results that a run could not move, because it was killed or the disk was
 // full. It reports false, and does nothing, if no such results remain or some tasks still have to run.
 func PutRest(run record.RunInfo, tell func(inplace.Line)) (bool, error) {
+	if run.Status.Discarded() {
+		return false, nil
+	}
 	r, err := inplace.Open(run.Path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil

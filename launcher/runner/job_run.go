@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
@@ -59,6 +60,7 @@ type jobRun struct {
 
 	requests  stopRequests
 	ended     chan core.JobEnded // receives one value
+	started   atomic.Bool        // the program of some worker has started
 	isOver    atomic.Bool        // the job has ended
 	resumable bool               // another launcher can take the job over
 }
@@ -203,11 +205,7 @@ func (j *jobRun) check() (err error) {
 
 // open creates the job's output directory. Then it calls writeRecord, which must set j.record and j.events.
 func (j *jobRun) open(writeRecord func() error) (err error) {
-	if j.job.Again != "" {
-		j.out, err = record.OpenOut(j.job.Out, j.job.Umask)
-	} else {
-		j.out, err = record.CreateOut(j.job.Dir, j.job.Path(j.job.Out), j.name, j.job.Umask)
-	}
+	j.out, err = j.openOut()
 	if err != nil {
 		return err
 	}
@@ -234,6 +232,28 @@ func (j *jobRun) open(writeRecord func() error) (err error) {
 		j.events.Emit(record.Warned{Text: fmt.Sprintf("zorilla rerun will not know this sweep: %v", err)})
 	}
 	return nil
+}
+
+// openOut creates the job's output directory. A rerun opens the directory of its sweep instead, or creates
+// that again if the sweep never started.
+func (j *jobRun) openOut() (*record.Out, error) {
+	if j.job.Again == "" {
+		return record.CreateOut(j.job.Dir, j.job.Path(j.job.Out), j.name, j.job.Umask)
+	}
+	out, err := record.OpenOut(j.job.Out, j.job.Umask)
+	dir, run := record.SplitOut(j.job.Out)
+	if !errors.Is(err, os.ErrNotExist) || run == "" {
+		return out, err
+	}
+	state, stateErr := record.OpenState(j.cfg.State)
+	if stateErr != nil {
+		return nil, stateErr
+	}
+	earlier, stateErr := state.Run(j.job.Again)
+	if stateErr != nil || !earlier.Status.Discarded() {
+		return nil, hint.Errorf(err, "start the sweep again with zorilla run")
+	}
+	return record.CreateOut(dir, "", run, j.job.Umask)
 }
 
 // release closes the resources that open opened. The results and the record of a listed job remain on

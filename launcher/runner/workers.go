@@ -143,6 +143,9 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		reason = e.Result.Exit.Why
 	}
 	w.Reason, w.Code = format.Reason(reason), reason.Code
+	if w.State == record.WorkerRunning || w.Exit != nil {
+		j.started.Store(true)
+	}
 	j.events.Emit(w)
 }
 

@@ -90,7 +90,7 @@ type Job struct {
 
 	// Umask applies to the workers and to all results. Zero means the umask of this process.
 	Umask disk.Umask
-	// Out is the output directory. Empty means zorilla-RUN in Dir.
+	// Out is the output directory. Empty means zorilla-runs/RUN in Dir.
 	Out string
 	// InPlace moves the result files, at the end, to where a local run would have put them.
 	InPlace bool

@@ -82,7 +82,7 @@ type Spec struct {
 	// Build allows packages to be built from source and to run their install scripts.
 	Build bool `json:"build,omitempty"`
 
-	// Out is the output directory, which must be new or empty. Empty means zorilla-RUN in Dir. If
+	// Out is the output directory, which must be new or empty. Empty means zorilla-runs/RUN in Dir. If
 	// Out is Dir itself, result files go where a local run would have put them.
 	Out string `json:"out,omitempty"`
 	// Umask applies to the workers and to all results. Zero means the umask of this process.

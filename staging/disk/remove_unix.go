@@ -40,6 +40,20 @@ func Remove(path string) error {
 	return RemoveIn(dir, filepath.Base(path))
 }
 
+// RemoveExceptMounts is like [Remove], but never unmounts a file system. It is for directories of the
+// user. The error matches [ErrMounted] if a file system is mounted at or below path.
+func RemoveExceptMounts(path string) error {
+	path = filepath.Clean(path)
+	dir, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	r := remover{view: newView(), keepMounts: true}
+	r.remove(int(dir.Fd()), filepath.Base(path), path, 0)
+	return r.left.err()
+}
+
 // RemoveIn removes name in an open directory as [Remove] does.
 func RemoveIn(dir *os.File, name string) error { return removeIn(dir, name, newView()) }
 
@@ -59,6 +73,8 @@ type remover struct {
 	left Leftover
 	top  int      // descriptor of the tree's top directory
 	deep []string // directories moved from below maxDepth into the top directory
+
+	keepMounts bool // do not try to unmount
 }
 
 // remove removes name from dir, and reports whether it is gone. The path is used in errors.
@@ -71,7 +87,7 @@ func (r *remover) remove(dir int, name, path string, depth int) bool {
 		case err == nil:
 			return r.removeDir(dir, fd, name, path, depth)
 		case errors.Is(err, errCrossing):
-			if mounts < maxMounts && unmount(dir, name, path) == nil {
+			if !r.keepMounts && mounts < maxMounts && unmount(dir, name, path) == nil {
 				continue
 			}
 			err = ErrMounted

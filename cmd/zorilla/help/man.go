@@ -64,7 +64,7 @@ var environment = [...][2]string{
 // manFiles lists the files that the manual page describes.
 var manFiles = [...][2]string{
 	{"./sites.toml", "The sites, when --sites does not name another file."},
-	{"./zorilla-RUN/", "What a run brings home: worker-RANK/stdout, worker-RANK/stderr, what it made or changed, and report.json."},
+	{"./zorilla-runs/RUN/", "What a run brings home: worker-RANK/stdout, worker-RANK/stderr, what it made or changed, and report.json."},
 	{"~/.local/state/zorilla/runs/RUN/", "What is known of a run: ledger.jsonl is the record of everything that was made anywhere, written before it is made."},
 }
 

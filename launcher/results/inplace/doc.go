@@ -1,13 +1,13 @@
 // Package inplace applies the results of a run to the user's directory, as if the program had run there.
 // It implements "--out ." and the end of each job of "zorilla slurm".
 //
-// Results arrive in zorilla-RUN/task-N or worker-N as in any run. [Begin] records when the run started,
+// Results arrive in zorilla-runs/RUN/task-N or worker-N as in any run. [Begin] records when the run started,
 // and [Run.NoteInputs] which files were sent. [Run.Put] moves the results to their places when the run has
 // ended. Until then a [Preview] shows the files of --live.
 //
 // # No data is lost
 //
-// A file that is replaced or removed is moved to zorilla-RUN/replaced. A file is left unchanged if it was
+// A file that is replaced or removed is moved to zorilla-runs/RUN/replaced. A file is left unchanged if it was
 // edited since the start, or if the worker did not receive it. The worker's version is then stored beside
 // it. A path about which tasks disagree is not changed. Tasks disagree if they wrote different content, or
 // if one removed a file that another wrote. A task that did not touch a file does not disagree with any

@@ -25,7 +25,7 @@ var (
 	historyName  = lazyregexp.New(`^(\.(git|hg|svn|jj|bzr)|(git|hg|svn|jj|bzr)~\d+)$`)
 	settingsName = lazyregexp.New(`^(\.ssh|ssh~\d+|[._]netrc|\.env|\.envrc|\.direnv|\.venv|pyvenv\.cfg|sites\.toml|sites~\d+\.tom|\.zorillaignore)$`)
 	homeName     = lazyregexp.New(`^(\..*|bin|library|appdata)$`)
-	ourName      = lazyregexp.New(`^(\.zorilla-.*|zorilla-last)$`)
+	ourName      = lazyregexp.New(`^(\.zorilla-.*|zorilla-last|zorilla-runs)$`)
 )
 
 // gitHead matches the content of a HEAD file that makes git treat any directory as a repository and obey
@@ -52,7 +52,7 @@ func newGuard(r *Run) *guard {
 	}
 	// Allow the directory in which the user ran the command, since the results belong there.
 	g.closed[whySettings] = slices.DeleteFunc(g.closed[whySettings], func(dir string) bool {
-		return !filepath.IsAbs(dir) || within(project.Real(dir), project.Real(filepath.Dir(r.Out)))
+		return !filepath.IsAbs(dir) || within(project.Real(dir), project.Real(r.startDir()))
 	})
 	return g
 }

@@ -56,7 +56,7 @@ func (r *Run) Put(failed map[string]bool, tell func(Line)) error {
 	p := &putter{
 		Run:   r,
 		guard: newGuard(r),
-		told:  &summary{out: r.Out, from: filepath.Dir(r.Out), tell: tell},
+		told:  &summary{out: r.Out, from: r.startDir(), tell: tell},
 		mask:  out.Mode().Perm(),
 	}
 	if r.Watched {
@@ -425,7 +425,7 @@ func (p *putter) put(f *result) error {
 
 // partOf returns the temporary name, in the same directory, that a path's new and old versions pass through.
 func (r *Run) partOf(path string) string {
-	return filepath.Join(filepath.Dir(path), fmt.Sprintf(".%s.%016x.part", filepath.Base(r.Out), hashPath(path)))
+	return filepath.Join(filepath.Dir(path), fmt.Sprintf(".%s.%016x.part", labelOf(r.Out), hashPath(path)))
 }
 
 // write puts a file in place, or beside its destination if there is a conflict. The name part must be an
@@ -492,7 +492,7 @@ func (p *putter) noteDoubts(f *result) {
 
 func (p *putter) writeBeside(f *result, part string) error {
 	from := f.copies[0].path
-	beside, there := nameFor(from, f.path+"."+filepath.Base(p.Out))
+	beside, there := nameFor(from, f.path+"."+labelOf(p.Out))
 	if !there {
 		if err := create(from, beside, part); err != nil {
 			return err

@@ -2,6 +2,7 @@ package inplace
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/gob"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -20,6 +22,7 @@ import (
 // run's state directory for as long as results may remain to be applied.
 type Run struct {
 	Out    string     // the output directory
+	Dir    string     // the directory in which the run was started; empty means the parent of Out
 	Umask  disk.Umask // umask of the command that requested the results
 	Layout project.Layout
 	Own    map[string]project.Place // the file of --each from outside the project, by the directory of its task
@@ -50,6 +53,15 @@ type Run struct {
 
 	state string
 	mu    *sync.Mutex // held by NoteInputs and by a Preview
+}
+
+// startDir returns the directory in which the run was started.
+func (r *Run) startDir() string { return cmp.Or(r.Dir, filepath.Dir(r.Out)) }
+
+// labelOf returns "zorilla-RUN" for the output directory of a run. It is a part of the names of the files
+// that the run creates next to the user's files.
+func labelOf(out string) string {
+	return "zorilla-" + strings.TrimPrefix(filepath.Base(out), "zorilla-")
 }
 
 // Placed is a file that was put in place while some tasks had failed.

@@ -157,7 +157,7 @@ func (s *summary) fail(path string, err error) {
 func (s *summary) end() error {
 	sources := s.name(filepath.Join(s.out, s.kind+"-N"))
 	replaced := s.name(filepath.Join(s.out, replacedName))
-	s.warnOf("each of these stays as it is too, as it was changed here or not sent along (see --input); the run's is NAME."+filepath.Base(s.out), s.moreBesides)
+	s.warnOf("each of these stays as it is too, as it was changed here or not sent along (see --input); the run's is NAME."+labelOf(s.out), s.moreBesides)
 	s.warnAll("not put in place, as scripts, programs and settings from another machine must be named with --output", s.withheld)
 	for _, why := range slices.Sorted(maps.Keys(s.refused)) {
 		s.warnOf("not put in place, as "+why, *s.refused[why])

@@ -88,17 +88,20 @@ func has(list []fs.DirEntry, name string) bool {
 	return slices.ContainsFunc(list, func(d fs.DirEntry) bool { return d.Name() == name })
 }
 
-// lastResults is the name of the link to the results of the newest run.
-const lastResults = "zorilla-last"
+const (
+	allResults  = "zorilla-runs" // holds the default output directories
+	lastResults = "zorilla-last" // links to the results of the newest run
+)
 
 // IsResults reports whether dir holds the results of a run, or is zorilla's link to them. Results are
 // written to the directory that runs start from, and are sent only when they are named explicitly.
 func IsResults(dir string) bool {
 	name := filepath.Base(dir)
-	if name == lastResults {
+	if name == lastResults || name == allResults {
 		return true
 	}
 	run, ours := strings.CutPrefix(name, "zorilla-")
+	ours = ours || filepath.Base(filepath.Dir(dir)) == allResults
 	if ours && wire.SessionID(run).Validate() == nil { // the run may still be in progress
 		rules, err := os.ReadFile(filepath.Join(dir, gitRules))
 		return err == nil && strings.TrimSpace(string(rules)) == "*" || exists(filepath.Join(dir, "report.json"))

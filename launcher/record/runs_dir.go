@@ -1,0 +1,203 @@
+package record
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Names in the directory in which a run is started.
+const (
+	// RunsDir holds the default output directories. Each is named after its run.
+	RunsDir = "zorilla-runs"
+	// LastOut is the symbolic link to the newest default output directory.
+	LastOut = "zorilla-last"
+
+	// legacyPrefix precedes the run's name in the default output directories of older versions, which
+	// are not below RunsDir.
+	legacyPrefix = "zorilla-"
+)
+
+// ErrNotOutput is returned by [RemoveOutput] for a path that is not a default output directory.
+var ErrNotOutput = errors.New("it is not an output directory that zorilla created")
+
+// SplitOut splits the path of a default output directory into the directory in which the run was started
+// and the name of the run. For any other path it returns the parent directory and "".
+func SplitOut(path string) (dir, run string) {
+	dir, name := filepath.Dir(path), filepath.Base(path)
+	if filepath.Base(dir) == RunsDir && isRunName(name) {
+		return filepath.Dir(dir), name
+	}
+	run, ok := strings.CutPrefix(name, legacyPrefix)
+	if ok && isRunName(run) {
+		return dir, run
+	}
+	return dir, ""
+}
+
+func isRunName(name string) bool { return wire.SessionID(name).Validate() == nil }
+
+// makeDefaultOut creates an output directory below RunsDir, and makes git ignore RunsDir.
+func makeDefaultOut(path string, umask disk.Umask) error {
+	err := umask.MkdirAll(disk.Paths{}, path, 0o777)
+	if errors.Is(err, fs.ErrNotExist) { // another process has just removed the empty RunsDir
+		err = umask.MkdirAll(disk.Paths{}, path, 0o777)
+	}
+	if err == nil {
+		addIgnore(filepath.Dir(path), umask)
+	}
+	return err
+}
+
+// addIgnore creates our .gitignore in a directory that has none. Errors are ignored, because no result
+// depends on the file.
+func addIgnore(dir string, umask disk.Umask) {
+	f, err := umask.OpenFile(disk.Paths{}, filepath.Join(dir, ignoreName), disk.CreateFlags, 0o666)
+	if err == nil {
+		_, _ = f.WriteString(ignoreAll)
+		_ = f.Close()
+	}
+}
+
+// pointLast atomically points the LastOut link in dir at an output directory. It does nothing if that
+// name exists and is not a link, or if links cannot be created.
+func pointLast(dir, out string) {
+	last := filepath.Join(dir, LastOut)
+	info, err := os.Lstat(last)
+	if err == nil && info.Mode()&os.ModeSymlink == 0 {
+		return
+	}
+	target, err := filepath.Rel(dir, out)
+	if err != nil {
+		return
+	}
+	temp := filepath.Join(dir, ".zorilla-last-"+filepath.Base(out))
+	if os.Symlink(target, temp) == nil && os.Rename(temp, last) != nil {
+		os.Remove(temp)
+	}
+}
+
+// lastTarget returns the path that the LastOut link in dir points at, or "" if there is no such link.
+func lastTarget(dir string) string {
+	target, err := os.Readlink(filepath.Join(dir, LastOut))
+	if err != nil {
+		return ""
+	}
+	if filepath.IsAbs(target) {
+		return target
+	}
+	return filepath.Join(dir, target)
+}
+
+// forgetOut updates the surroundings of a default output directory that was removed. If the LastOut link
+// points at it, the link is moved to previous if that exists, or else to the newest remaining output
+// directory, or else removed. RunsDir is removed if it is empty.
+func forgetOut(path, previous string, umask disk.Umask) {
+	dir, _ := SplitOut(path)
+	if lastTarget(dir) == path {
+		_, err := os.Stat(previous)
+		if err == nil {
+			pointLast(dir, previous)
+		} else if rest := ListOutputs(dir); len(rest) > 0 {
+			pointLast(dir, rest[len(rest)-1].Path)
+		} else {
+			os.Remove(filepath.Join(dir, LastOut))
+		}
+	}
+	runs := filepath.Join(dir, RunsDir)
+	list, _ := os.ReadDir(runs)
+	if !isPlainDir(runs) || len(list) != 1 || !hasOurIgnore(runs) {
+		return
+	}
+	removeIgnore(runs)
+	if os.Remove(runs) != nil { // another run has just started
+		addIgnore(runs, umask)
+	}
+}
+
+// isPlainDir reports whether path is a directory, and not a symbolic link to one.
+func isPlainDir(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.IsDir()
+}
+
+// An Output is a default output directory on disk.
+type Output struct {
+	Path     string
+	Run      string    // the run that created the directory
+	Modified time.Time // when the directory last changed, which is normally the end of its last run
+	Report   *Report   // nil if it has no readable report
+}
+
+// ReadOutput describes the default output directory at path. It returns [ErrNotOutput] unless the
+// directory has the name of one, and contains the report of that run or of a rerun, or else our
+// .gitignore. Neither the directory nor RunsDir may be a symbolic link.
+func ReadOutput(path string) (Output, error) {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return Output{}, err
+	}
+	dir, run := SplitOut(path)
+	parent := filepath.Dir(path)
+	if run == "" || !info.IsDir() || parent != dir && !isPlainDir(parent) {
+		return Output{}, ErrNotOutput
+	}
+	out := Output{Path: path, Run: run, Modified: info.ModTime()}
+	report, err := ReadReport(filepath.Join(path, reports[0]))
+	switch {
+	case err != nil && hasOurIgnore(path): // the run is still active, or was killed
+		return out, nil
+	case err == nil && (report.Run == run || report.Sweep != nil && report.Sweep.Again != ""):
+		out.Report = &report
+		return out, nil
+	}
+	return Output{}, ErrNotOutput
+}
+
+// ListOutputs returns the default output directories of the runs that were started in dir, oldest first.
+// It omits everything that [ReadOutput] rejects.
+func ListOutputs(dir string) []Output {
+	var list []Output
+	for _, parent := range []string{dir, filepath.Join(dir, RunsDir)} {
+		entries, _ := os.ReadDir(parent) // a directory that cannot be read has no usable outputs
+		for _, entry := range entries {
+			out, err := ReadOutput(filepath.Join(parent, entry.Name()))
+			if err == nil {
+				list = append(list, out)
+			}
+		}
+	}
+	slices.SortStableFunc(list, func(a, b Output) int { return a.Modified.Compare(b.Modified) })
+	return list
+}
+
+// RemoveOutput removes a default output directory and updates the LastOut link. It follows no symbolic
+// link and leaves mounted file systems alone. The error matches [ErrOutInUse] if a run is writing to the
+// directory, and [ErrNotOutput] if [ReadOutput] rejects it.
+func RemoveOutput(path string) error {
+	_, err := ReadOutput(path)
+	if err != nil {
+		return err
+	}
+	lock, err := holdDir(path)
+	if err != nil {
+		return err
+	}
+	defer lock.Close() // nil is fine
+	err = disk.RemoveExceptMounts(path)
+	if err != nil {
+		// Mark the remainder as ours again, so that a later call can remove it.
+		addIgnore(path, disk.ProcessUmask())
+		return fmt.Errorf("some files remain: %w", err)
+	}
+	forgetOut(path, "", disk.ProcessUmask())
+	return nil
+}
