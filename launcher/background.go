@@ -7,6 +7,7 @@ import (
 	"io"
 	"os/exec"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 )
 
@@ -30,6 +31,10 @@ func Connect(ctx context.Context, cfg Config) (*Session, error) {
 	}
 	if err != nil {
 		return nil, &UsageError{fmt.Errorf("%w; --in NAME chooses a session, --new takes other machines", err)}
+	}
+	if len(cfg.Set) > 0 {
+		err := fmt.Errorf("--set cannot change the sites of session %s, which is already running", client.Name)
+		return nil, &UsageError{hint.Errorf(err, "add --new to run outside the session, or run zorilla down and then zorilla up with --set")}
 	}
 	if flag := sessionSetting(&cfg.Machines); flag != "" {
 		return nil, &UsageError{fmt.Errorf("session %s has its own %s; leave that out, or take other machines with --new", client.Name, flag)}

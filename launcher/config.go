@@ -78,7 +78,7 @@ func (cfg *Config) forRunner() (runner.Config, error) {
 		return runner.Config{}, err
 	}
 	catalog := cfg.newCatalog()
-	list, err := sites.Choose(provision.RulesOf(catalog), m.Dir, m.SitesFile, m.Sites)
+	list, err := sites.Choose(provision.RulesOf(catalog), m.Dir, m.SitesFile, m.Sites, m.Set...)
 	if err != nil {
 		return runner.Config{}, err
 	}

@@ -138,8 +138,9 @@ func (s *Session) target() workload.Target {
 
 // AddSite adds a site to a session from [Open], and logs in there in the background. Jobs that are
 // already running can use it. The site is given as in Config.Sites: by its name in the sites file, by
-// a URL, or by a host name.
-func (s *Session) AddSite(site string) error {
+// a URL, or by a host name. The settings have the form of Config.Set, which itself applies only to the
+// sites that the session was opened with.
+func (s *Session) AddSite(site string, settings ...string) error {
 	if s.client != nil {
 		return fmt.Errorf("add a site to session %s in the background: %w", s.Name(), errors.ErrUnsupported)
 	}
@@ -149,7 +150,7 @@ func (s *Session) AddSite(site string) error {
 	if closed {
 		return ErrClosed
 	}
-	list, err := sites.Choose(provision.RulesOf(s.cfg.newCatalog()), s.cfg.Dir, s.cfg.SitesFile, []string{site})
+	list, err := sites.Choose(provision.RulesOf(s.cfg.newCatalog()), s.cfg.Dir, s.cfg.SitesFile, []string{site}, settings...)
 	if err != nil {
 		return &UsageError{err}
 	}

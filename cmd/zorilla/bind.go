@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
@@ -88,6 +89,14 @@ func notEmpty(f boundFlag) boundFlag {
 func bindList(field *[]string, f *cli.StringSliceFlag) boundFlag {
 	return boundFlag{f, func(c *cli.Context) error {
 		*field = slices.Concat(*field, c.StringSlice(f.Name))
+		return nil
+	}}
+}
+
+// bindSettings binds a list of settings for sites. In a rerun they replace the saved settings of the same keys.
+func bindSettings(field *[]string, f *cli.StringSliceFlag) boundFlag {
+	return boundFlag{f, func(c *cli.Context) error {
+		*field = sites.Override(*field, c.StringSlice(f.Name))
 		return nil
 	}}
 }

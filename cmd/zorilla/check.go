@@ -60,6 +60,7 @@ func sitesCommand(stdout, stderr *os.File) *cli.Command {
 			Flags: []cli.Flag{
 				&cli.StringFlag{Name: "sites", Usage: "the sites are in `FILE`", DefaultText: "as for run"},
 				&cli.StringSliceFlag{Name: "site", Usage: "look only at `SITE`: one of the file by its name, or a URL such as ssh://me@host; may be repeated"},
+				setFlag(),
 				&cli.BoolFlag{Name: "deep", DisableDefaultText: true, Usage: "also run a small job at each site"},
 				&cli.StringFlag{Name: "wait", Usage: "with --deep: wait for a queue at most `TIME`", DefaultText: "5m"},
 				&cli.StringFlag{Name: "pilot", Usage: "with --deep: use `FILE` as the pilot binary", DefaultText: "$ZORILLA_PILOT, else found or built"},
@@ -81,7 +82,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 		return err
 	}
 	catalog := newCatalog()
-	chosen, err := sites.Choose(provision.RulesOf(catalog), "", c.String("sites"), c.StringSlice("site"))
+	chosen, err := sites.Choose(provision.RulesOf(catalog), "", c.String("sites"), c.StringSlice("site"), c.StringSlice("set")...)
 	if err != nil {
 		return &usageError{err, ""}
 	}

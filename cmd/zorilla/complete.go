@@ -88,7 +88,7 @@ func complete(commands []*cli.Command, words []string) candidates {
 	}
 	switch {
 	case wants != nil:
-		return valuesOf(wants, values).begin(typed)
+		return valuesOf(wants, values, typed).begin(typed)
 	case at != nil && arguments == 0 && strings.HasPrefix(typed, "-"):
 		return flagsOf(at).begin(typed)
 	case arguments == 0 && (at == nil || len(commands) > 0):
@@ -187,8 +187,8 @@ func flagTells(f cli.Flag) string {
 }
 
 // valuesOf returns the possible values of flag f. The map given holds the values of earlier flags on the
-// line.
-func valuesOf(f cli.Flag, given map[string]string) (found candidates) {
+// line, and typed is the incomplete value.
+func valuesOf(f cli.Flag, given map[string]string, typed string) (found candidates) {
 	switch f.Names()[0] {
 	case "sites", "input", "out", "stdin", "pilot", "dir", "packages":
 		found.files = true
@@ -201,12 +201,35 @@ func valuesOf(f cli.Flag, given map[string]string) (found candidates) {
 			found.add(s.URLs[0].Redacted(), s.Name)
 		}
 		found.add("a host of ~/.ssh/config", all.Hosts()...)
+	case "set":
+		return settingsLike(typed)
 	case "network":
 		found.add("", "host", "job")
 	case "on-failure":
 		found.add("", string(job.Replace), string(job.Ignore), string(job.Cancel))
 	case "runtime":
 		found.add("", "auto", "command", "native", "jvm")
+	}
+	return found
+}
+
+// settingsLike returns the possible arguments of --set that have the same site as typed.
+func settingsLike(typed string) (found candidates) {
+	name, _, hasValue := strings.Cut(typed, "=")
+	site := name[:strings.LastIndexByte(name, '.')+1]
+	for _, key := range sites.Keys() {
+		prefix := site + key.Name + "="
+		if !hasValue {
+			summary, _, _ := strings.Cut(key.Doc, ". ")
+			found.add(strings.TrimSuffix(summary, "."), prefix)
+			continue
+		}
+		if key.Type == sites.Boolean {
+			key.Choices = []string{"true", "false"}
+		}
+		for _, choice := range key.Choices {
+			found.add("", prefix+choice)
+		}
 	}
 	return found
 }

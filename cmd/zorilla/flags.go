@@ -25,6 +25,7 @@ func jobFlags(r *workload.Request) boundFlags {
 		bindInt(&s.MaxFails, sweepLimit(s, "--max-fails %d: want 1 or more"), &cli.IntFlag{Name: "max-fails", Usage: "start no more tasks once `N` have failed", DefaultText: "go on"}),
 		bindName(&m.SitesFile, &cli.StringFlag{Name: "sites", Usage: "the sites are in `FILE`", DefaultText: "see below"}),
 		bindList(&m.Sites, &cli.StringSliceFlag{Name: "site", Usage: "use only `SITE`: one of the file by its name, or a URL such as ssh://me@host; may be repeated"}),
+		bindSettings(&m.Set, setFlag()),
 		bindName(&m.Session, &cli.StringFlag{Name: "in", Usage: "use the session `NAME`, see zorilla up", DefaultText: "the one that is up"}),
 		bindBool(&m.New, &cli.BoolFlag{Name: "new", Usage: "take machines of its own, though a session is up"}),
 		bindInt(&s.Workers, workload.CheckWorkers, &cli.IntFlag{Name: "workers", Aliases: []string{"n"}, Value: 1, Usage: "start `N` workers"}),
@@ -60,6 +61,11 @@ func jobFlags(r *workload.Request) boundFlags {
 	}
 }
 
+// setFlag returns the definition of --set.
+func setFlag() *cli.StringSliceFlag {
+	return &cli.StringSliceFlag{Name: "set", Usage: "override a key of the sites file with `[SITE.]KEY=VALUE`, such as queue=long; may be repeated"}
+}
+
 // viewFlags are the flags that say how a run is displayed.
 func viewFlags(r *workload.Request) boundFlags {
 	v := &r.Spec.View
@@ -84,7 +90,7 @@ func machineFlags(r *workload.Request) boundFlags {
 		bindInt(&size.Cores, workload.CheckCores, &cli.IntFlag{Name: "cores", Usage: "`CORES` for each worker", DefaultText: "those of a slot"}),
 		bindInt(&size.GPUs, workload.CheckGPUs, &cli.IntFlag{Name: "gpus", Usage: "`N` GPUs for each worker", DefaultText: "none"}),
 		bindParsed(&size.Disk, parseSize, &cli.StringFlag{Name: "disk", Usage: "`SIZE` of scratch space for each worker"}),
-	}, ofJobs.only("site", "max-cost", "upload-limit", "lease", "pilot"))
+	}, ofJobs.only("site", "set", "max-cost", "upload-limit", "lease", "pilot"))
 }
 
 // sweepLimit returns the check of a limit of a sweep. In a rerun, 0 removes the earlier limit.

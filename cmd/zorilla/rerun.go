@@ -11,8 +11,10 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
@@ -85,10 +87,26 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 	if err := rerunFlags(&r).apply(c); err != nil {
 		return refuse(err, r.Spec.View.JSON || c.Bool("json"), stdout)
 	}
+	if c.IsSet("site") || c.IsSet("sites") {
+		dropUnusedSettings(&r.Machines, c.StringSlice("set"), stderr)
+	}
 	if r.Machines.New { // --new overrides a saved --in
 		r.Machines.Session = ""
 	}
 	return run(c, r, r.Spec.View, stdout, stderr)
+}
+
+// dropUnusedSettings removes, with a warning, the saved settings that apply to none of the sites of a rerun.
+// The settings that were given to the rerun itself remain, so that they are reported as errors.
+func dropUnusedSettings(m *workload.Machines, given []string, stderr *os.File) {
+	m.Set = slices.DeleteFunc(m.Set, func(setting string) bool {
+		_, err := sites.Choose(provision.RulesOf(newCatalog()), m.Dir, m.SitesFile, m.Sites, setting)
+		if slices.Contains(given, setting) || !errors.Is(err, sites.ErrNotApplicable) {
+			return false
+		}
+		fmt.Fprintf(stderr, "zorilla: warning: the earlier --set %s applies to none of the sites of this run\n", setting)
+		return true
+	})
 }
 
 // readSweep returns the saved request of a sweep.
@@ -117,6 +135,7 @@ func useSitesOfKilledSession(m *workload.Machines, state *record.State, sweep re
 	killed := saved.Machines
 	m.New = true
 	m.Sites = killed.Sites
+	m.Set = killed.Set
 	m.SitesFile = format.PathIn(killed.Dir, killed.SitesFile)
 	m.Pilot = format.PathIn(killed.Dir, killed.Pilot)
 	m.Lease = killed.Lease

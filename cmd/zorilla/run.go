@@ -319,6 +319,9 @@ func addHints(c *cli.Context, r workload.Request, err error) error {
 		for _, site := range r.Machines.Sites {
 			before = append(before, "--site", site)
 		}
+		for _, setting := range r.Machines.Set {
+			before = append(before, "--set", setting)
+		}
 	}
 	return &usageError{err: &workload.RewriteError{Problem: rewrite.Problem, Words: append(before, rewrite.Words...)}}
 }

@@ -91,7 +91,7 @@ func sizeForManyJobs(m *workload.Machines) {
 	if m.Size.Workers != 0 {
 		return
 	}
-	list, err := sites.Choose(provision.RulesOf(newCatalog()), m.Dir, m.SitesFile, m.Sites)
+	list, err := sites.Choose(provision.RulesOf(newCatalog()), m.Dir, m.SitesFile, m.Sites, m.Set...)
 	if err == nil && !list[0].Unnamed {
 		m.Size.Workers = max(1, provision.MaxElasticCores/max(1, m.Size.Cores))
 	}

@@ -188,6 +188,9 @@ func (s *pendingSite) detect(ctx context.Context, needs sites.Needs) error {
 	if scheduler := TraitsOf(site).Scheduler; scheduler != "" {
 		status.note(fmt.Sprintf("it has %s, so pilots go through its queue; --site ssh://... means the host itself", scheduler))
 	}
+	for _, text := range site.Skipped {
+		status.warn(text)
+	}
 	s.request = Requests([]*sites.Site{site}, needs)[0]
 	status.note(s.request.Note)
 	status.setWanted(s.request.Count())

@@ -29,6 +29,11 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 	if r.Pilots == 0 && !r.Exclusive {
 		choosePilots(r, job.Needs)
 	}
+	if r.Site.File == "" && job.Script == nil && !r.Exclusive { // without a file, the job supplies the defaults
+		workers := max(1, max(r.Cores, r.Slots)/max(1, job.Cores)) // per pilot
+		r.GPUs = cmp.Or(r.GPUs, job.GPUs)
+		r.Memory = cmp.Or(r.Memory, job.Memory*int64(workers))
+	}
 }
 
 // choosePilots divides the cores that a job needs among pilots.
@@ -56,10 +61,6 @@ func choosePilots(r *sites.PilotRequest, n sites.Needs) {
 		workers := (cores + worker - 1) / worker
 		each = min(each, (workers+r.Pilots-1)/r.Pilots*worker)
 		r.Cores = each
-	}
-	if site.File == "" && n.Script == nil { // without a file the user cannot have set these keys
-		r.GPUs = n.GPUs
-		r.Memory = n.Memory * int64(each/worker)
 	}
 	if r.Pilots == 1 && !r.AutoSized {
 		return

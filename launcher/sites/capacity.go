@@ -80,7 +80,7 @@ func siteCapacity(job Wanted, r PilotRequest) SiteCapacity {
 	case r.GPUs > 0 && job.GPUs > r.GPUs:
 		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d; --gpus %[3]d asks for that", job.GPUs, format.Plural(job.GPUs, "GPU"), r.GPUs)
 	case job.GPUs > 0 && r.GPUs == 0 && r.Scheduled && !r.Exclusive && len(r.Native) == 0:
-		c.Known, c.Why = true, fmt.Sprintf("no GPUs are asked of the queueing system; write gpus = %d under [site.%s]", job.GPUs, s.Name)
+		c.Known, c.Why = true, fmt.Sprintf("no GPUs are requested from the scheduler; --set %s.gpus=%d requests them", s.Name, job.GPUs)
 	}
 	if c.Known || c.Slots == 0 {
 		return c

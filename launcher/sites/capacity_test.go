@@ -49,7 +49,7 @@ func TestCapacity(t *testing.T) {
 		{"two GPUs each", sites.Wanted{Workers: 4, GPUs: 2}, []*sites.Site{gpus}, 4, true, ""},
 		{"too many GPUs", sites.Wanted{Workers: 1, GPUs: 5}, []*sites.Site{gpus}, 0, true, "a worker needs 5 GPUs, a pilot has 4"},
 		{"more cores than GPUs", sites.Wanted{Workers: 9, GPUs: 1, Cores: 6}, []*sites.Site{gpus}, 4, true, "a worker takes 6 slots"},
-		{"no GPUs asked for", sites.Wanted{Workers: 1, GPUs: 1}, []*sites.Site{queue}, 0, true, "no GPUs are asked of the queueing system; write gpus = 1 under [site.big]"},
+		{"no GPUs asked for", sites.Wanted{Workers: 1, GPUs: 1}, []*sites.Site{queue}, 0, true, "--set big.gpus=1"},
 		{"pilots times cores", sites.Wanted{Workers: 640}, []*sites.Site{queue}, 640, true, ""},
 		{"what the queue gives", sites.Wanted{Workers: 640}, []*sites.Site{granted}, 0, false, ""},
 	} {

@@ -11,31 +11,46 @@ import (
 // Each element of words is the name of a site in the sites file, a URL, or an ssh host name. If words is
 // empty, the result is all sites in the file, or this machine if there is no file. [Find] locates the
 // file.
-func Choose(rules Rules, dir, file string, words []string) ([]*Site, error) {
+//
+// Each setting has the form KEY=VALUE or SITE.KEY=VALUE, and replaces a key of the sites file; see [Keys].
+// A setting without a site applies to every chosen site that accepts the key. If a setting applies to no
+// site, the error matches [ErrNotApplicable].
+func Choose(rules Rules, dir, file string, words []string, settings ...string) ([]*Site, error) {
+	parsed, err := parseSettings(settings)
+	if err != nil {
+		return nil, err
+	}
 	// The file may have a site of that name, or describe the queueing system of a URL.
 	needsFile := func(word string) bool {
 		scheme, _, _ := strings.Cut(word, ":")
 		return !IsURL(word) || !rules.Serves(scheme)
 	}
-	listed := []*Site{LocalSite()}
+	f := &File{List: []*Site{LocalSite()}}
 	var path string
-	var err error
 	if file != "" || len(words) == 0 || slices.ContainsFunc(words, needsFile) {
 		if path, err = Find(dir, file); err != nil {
 			return nil, err
 		}
 	}
 	if path != "" {
-		f, err := Read(path, rules)
+		f, err = Read(path, rules)
 		if err != nil {
 			return nil, err
 		}
-		listed = f.List
 	}
+	chosen, err := resolve(rules, path, f.List, words)
+	if err != nil {
+		return nil, err
+	}
+	return applySettings(chosen, parsed, f.defined, rules)
+}
+
+// resolve returns the sites that words select. The listed sites are those of the file at path.
+func resolve(rules Rules, path string, listed []*Site, words []string) ([]*Site, error) {
 	if len(words) == 0 {
 		return listed, nil
 	}
-
+	var err error
 	var names []string
 	var typed []*Site
 	for i, word := range words {

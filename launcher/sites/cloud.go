@@ -33,24 +33,6 @@ type Cloud struct {
 
 const maxLifetime = 30 * 24 * time.Hour
 
-// cloudKeys maps the keys that are valid only for clouds to the functions that parse them.
-var cloudKeys = map[string]func(f *siteField, c *Cloud){
-	"max_cost": func(f *siteField, c *Cloud) { c.MaxCost = f.money() },
-	"price":    func(f *siteField, c *Cloud) { c.Price = f.money() },
-	"type":     func(f *siteField, c *Cloud) { c.Types = f.texts("c7i.large", true) },
-	"image":    func(f *siteField, c *Cloud) { c.Image = f.word("ami-0123456789abcdef0") },
-	"subnet":   func(f *siteField, c *Cloud) { c.Subnets = f.texts("subnet-0123456789abcdef0", true) },
-	"allow":    func(f *siteField, c *Cloud) { c.Allow = f.networks() },
-	"spot":     func(f *siteField, c *Cloud) { c.Spot = f.boolean() },
-	"lifetime": func(f *siteField, c *Cloud) { c.Lifetime = f.time(time.Minute) },
-	"idle":     func(f *siteField, c *Cloud) { c.Idle = f.time(MinLease) },
-	"traffic":  func(f *siteField, c *Cloud) { c.Traffic = f.size() },
-	"endpoint": func(f *siteField, c *Cloud) { c.Endpoint = f.word("https://cloud.example.org") },
-	"profile":  func(f *siteField, c *Cloud) { c.Profile = f.word("lab") },
-
-	"public_hub": func(f *siteField, c *Cloud) { c.PublicHub = f.boolean() },
-}
-
 // notForClouds maps the keys that are invalid for clouds to the reason.
 var notForClouds = map[string]string{
 	"urls":     "make a site of each region",
@@ -95,10 +77,11 @@ func (f *siteField) networks() (list []netip.Prefix) {
 // are valid.
 func (r *sitesReader) cloud(path []string, t map[string]any, s *Site) {
 	for _, key := range slices.Sorted(maps.Keys(t)) {
+		known, _ := LookupKey(key)
 		if s.Kind.MakesHosts && notForClouds[key] != "" {
-			r.errorf(append(path, key), s.Name, "%q is not for a cloud: %s", key, notForClouds[key])
-		} else if !s.Kind.MakesHosts && cloudKeys[key] != nil {
-			r.errorf(append(path, key), s.Name, "%q is for sites that cost money, such as ec2://eu-west-1", key)
+			r.misplacedf(append(path, key), s.Name, "%q is not for a cloud: %s", key, notForClouds[key])
+		} else if !s.Kind.MakesHosts && known.For == ForCloud {
+			r.misplacedf(append(path, key), s.Name, "%q is for sites that cost money, such as ec2://eu-west-1", key)
 		}
 	}
 	c := s.Cloud

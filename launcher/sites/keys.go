@@ -18,56 +18,10 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
-	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
-
-// siteKeys maps the keys of a site to the functions that parse them.
-var siteKeys = map[string]func(f *siteField, s *Site){
-	"url":      func(f *siteField, s *Site) { s.URLs = f.urls(false) },
-	"urls":     func(f *siteField, s *Site) { s.URLs = f.urls(true) },
-	"hosts":    func(f *siteField, s *Site) { s.Hosts = f.hosts() },
-	"pilots":   func(f *siteField, s *Site) { s.Pilots = f.count(MaxPilots) },
-	"slots":    func(f *siteField, s *Site) { s.Slots = f.count(maxSlots) },
-	"cores":    func(f *siteField, s *Site) { s.Cores = f.count(1 << 16) },
-	"memory":   func(f *siteField, s *Site) { s.Memory = f.size() },
-	"disk":     func(f *siteField, s *Site) { s.Disk = f.size() },
-	"walltime": func(f *siteField, s *Site) { s.Walltime = f.time(time.Minute) },
-	"lease":    func(f *siteField, s *Site) { s.Lease = f.time(MinLease) },
-	"after":    func(f *siteField, s *Site) { s.After = f.time(0) },
-	"scratch":  func(f *siteField, s *Site) { s.Scratch = f.absolute() },
-	"cache":    func(f *siteField, s *Site) { s.Cache = f.size() },
-	"keep":     func(f *siteField, s *Site) { s.Keep = f.boolean() },
-	"hub":      func(f *siteField, s *Site) { s.NoHub = f.hub() },
-	"hub_cpu":  func(f *siteField, s *Site) { s.HubCPU = bounded(f, "10%", policy.ParseCPU) },
-	"setup":    func(f *siteField, s *Site) { s.Setup, s.SetupAt = f.lines(), f.at() },
-	"use":      func(f *siteField, s *Site) { s.UseAll = f.use() },
-	"gpus":     func(f *siteField, s *Site) { s.GPUs = f.count(MaxGPUs) },
-
-	"keep_data": func(f *siteField, s *Site) { s.DataStaysAtSite = f.dataStaysAtSite() },
-
-	"stop_before": func(f *siteField, s *Site) { s.StopBefore = f.time(10 * time.Second) },
-
-	"bandwidth":     func(f *siteField, s *Site) { s.Bandwidth = bounded(f, "50MB/s", policy.ParseRate) },
-	"hub_bandwidth": func(f *siteField, s *Site) { s.HubBandwidth = bounded(f, "10MB/s", policy.ParseRate) },
-
-	"public": func(f *siteField, s *Site) { s.Public = f.address() },
-
-	"queue":          func(f *siteField, s *Site) { s.Queue = f.word("short") },
-	"account":        func(f *siteField, s *Site) { s.Account = f.word("physics") },
-	"constraint":     func(f *siteField, s *Site) { s.Constraint = f.word("haswell") },
-	"shape":          func(f *siteField, s *Site) { s.Shape = f.shape() },
-	"exclusive":      func(f *siteField, s *Site) { s.Exclusive = f.boolean() },
-	"native":         func(f *siteField, s *Site) { s.Native = f.words() },
-	"shared":         func(f *siteField, s *Site) { s.Shared = f.shared() },
-	"patience":       func(f *siteField, s *Site) { s.QueueTimeout = f.time(10 * time.Second) },
-	"max_core_hours": func(f *siteField, s *Site) { s.MaxCoreHours = f.amount() },
-}
 
 // hubKeys are the keys that configure a hub. They are valid only for sites that may have one.
 var hubKeys = []string{"hub_cpu", "hub_bandwidth", "public"}
-
-// ownKeys are the keys that belong to a single site, and so are invalid in [defaults].
-var ownKeys = []string{"url", "urls", "hosts", "public"}
 
 // queueKeys maps the keys that are valid only for sites with a queueing system to the reason why they are
 // invalid elsewhere.
@@ -79,7 +33,7 @@ var queueKeys = map[string]string{
 	"exclusive":      "nobody can keep others away there",
 	"native":         "there is no scheduler to pass it to",
 	"shared":         "a pilot runs where its files are put; name another place with scratch",
-	"patience":       "nobody holds pilots back there",
+	"queue_timeout":  "nobody holds pilots back there",
 	"max_core_hours": "nobody counts core hours there; walltime bounds how long pilots stay",
 }
 
@@ -99,35 +53,53 @@ func (f *siteField) wrong(format string, args ...any) {
 	f.r.errorf(f.path, f.site, "%s: "+format, append([]any{f.key}, args...)...)
 }
 
-// at returns the position of the key as "file:line", for messages.
+// at returns the position of the key as "file:line", or the flag that set it, for messages.
 func (f *siteField) at() string {
+	if f.r.settingAt(f.path) != nil {
+		return "--set " + f.key
+	}
 	return fmt.Sprintf("%s:%d", filepath.Base(f.r.file), f.r.lines[keyPath(f.path...)])
 }
 
 // table reads the keys of one table into s.
 func (r *sitesReader) table(at []string, site string, t map[string]any, s *Site, defaults bool) {
-	known := append(slices.Sorted(maps.Keys(siteKeys)), slices.Sorted(maps.Keys(cloudKeys))...)
+	r.renameKeys(at, site, t)
 	lines := make(map[string]int)
 	maps.Copy(lines, s.Keys)
 	s.Keys = lines
-	for _, key := range slices.Sorted(maps.Keys(t)) {
-		f := &siteField{r: r, path: append(slices.Clone(at), key), site: site, key: key, value: t[key]}
-		switch read, ok := siteKeys[key]; {
-		case defaults && slices.Contains(ownKeys, key):
-			r.errorf(f.path, site, "%q belongs to a site; write it under [site.NAME]", key)
-		case ok:
-			read(f, s)
-			lines[key] = r.lines[keyPath(f.path...)]
-		case cloudKeys[key] != nil:
-			cloudKeys[key](f, &s.Cloud)
-			lines[key] = r.lines[keyPath(f.path...)]
+	for _, name := range slices.Sorted(maps.Keys(t)) {
+		f := &siteField{r: r, path: append(slices.Clone(at), name), site: site, key: name, value: t[name]}
+		key, known := LookupKey(name)
+		switch {
+		case defaults && key.PerSite:
+			r.errorf(f.path, site, "%q belongs to a site; write it under [site.NAME]", name)
+		case known:
+			key.read(f, s)
+			lines[name] = r.lineOf(f.path)
 		default:
-			hint := format.DidYouMean(key, known)
+			hint := format.DidYouMean(name, keyNames())
 			if hint == "" {
-				hint = "; known are " + strings.Join(known, ", ")
+				hint = "; known are " + strings.Join(keyNames(), ", ")
 			}
-			r.errorf(f.path, site, "unknown key %q%s", key, hint)
+			r.errorf(f.path, site, "unknown key %q%s", name, hint)
 		}
+	}
+}
+
+// renameKeys replaces the former names of keys in a table with their current names.
+func (r *sitesReader) renameKeys(at []string, site string, t map[string]any) {
+	for _, old := range slices.Sorted(maps.Keys(renamedKeys)) {
+		if t[old] == nil {
+			continue
+		}
+		name, path := renamedKeys[old], append(slices.Clone(at), old)
+		if t[name] != nil {
+			r.errorf(path, site, "%q is the former name of %q, and both are set", old, name)
+		} else {
+			t[name] = t[old]
+			r.lines[keyPath(append(slices.Clone(at), name)...)] = r.lineOf(path)
+		}
+		delete(t, old)
 	}
 }
 

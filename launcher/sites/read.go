@@ -53,33 +53,10 @@ func (e *FileError) Error() string {
 //	[site.das]
 //	url = "ssh://me@head.example.org"   # or urls = [...], tried in order
 //	hosts = ["node[01-16]"]             # reached through head, one pilot on each
-//	pilots = 16                         # number of pilots
-//	slots = 4                           # per pilot, as are cores, memory and disk
-//	cores = 8
-//	memory = "16GB"
-//	disk = "100GB"
-//	walltime = "1h30m"                  # a pilot exits before it reaches this age
-//	after = "2m"                        # use the site only if the job lacks slots this long
-//	scratch = "/scratch/me"             # directory for all of Zorilla's files at the site
-//	keep = true                         # keep the pilot binary and cached files for later runs
-//	hub = "none"                        # start no hub on head; or limit the hub:
-//	hub_cpu = "10%"                     # of one core
-//	hub_bandwidth = "10MB/s"
-//	public = "head.example.org:7420"    # where pilots of other sites can reach the hub
-//	setup = ["module load java"]        # bash lines; workers inherit their environment
-//	gpus = 1                            # per pilot
-//	use = "all"                         # also use cores and GPUs that others are using
 //
 //	[site.cluster]
 //	url = "slurm+ssh://me@cluster.example.org"
-//	pilots = 40                         # number of batch jobs
-//	cores = 16                          # requested from the scheduler
-//	queue = "short"                     # also account, constraint, exclusive
-//	shape = "array"                     # or "single", "multi"
-//	native = ["--qos=low"]              # flags for the submit command
-//	shared = "/home/me/zorilla"         # a directory that all nodes see, or "none"
-//	patience = "10m"                    # give up if pilots are held or refused this long
-//	max_core_hours = 500
+//	queue = "short"                     # see [Keys] for all keys
 //
 //	[dialect.lsf]                       # a custom queueing system (see [gat.CustomDialect])
 //	submit = "bsub < {script}"
@@ -88,6 +65,15 @@ func (e *FileError) Error() string {
 // silently ignored. A key in [defaults] applies only to the sites for which it is valid. Read reports all
 // errors in the file, in line order, as joined [FileError] values.
 func Read(path string, rules Rules) (*File, error) {
+	data, err := readFile(path)
+	if err != nil {
+		return nil, err
+	}
+	return Parse(path, data, rules)
+}
+
+// readFile returns the content of a sites file, or a [*FileError].
+func readFile(path string) ([]byte, error) {
 	whole := func(text string) error { return &FileError{File: path, Text: text} }
 	f, err := os.Open(path)
 	if err != nil {
@@ -107,7 +93,7 @@ func Read(path string, rules Rules) (*File, error) {
 	if len(data) > MaxSitesFile {
 		return nil, whole(fmt.Sprintf("is larger than %d bytes", MaxSitesFile))
 	}
-	return Parse(path, data, rules)
+	return data, nil
 }
 
 // Rules are additional checks for a sites file, which depend on the available backends. A nil function
@@ -156,6 +142,9 @@ type sitesReader struct {
 	lines map[string]int // line of each key, by its path
 	rules Rules
 	errs  []*FileError
+
+	settings  map[string]*setting // the keys of the current site whose values come from --set
+	misplaced []string            // the keys in errs that do not apply to their site
 }
 
 // keyPath joins the parts of a dotted key to a key of sitesReader.lines.
@@ -211,12 +200,48 @@ func noteValue(p *unstable.Parser, lines map[string]int, at []string, e *unstabl
 	}
 }
 
-func (r *sitesReader) errorf(path []string, site, format string, args ...any) {
-	line := 0
+// settingAt returns the setting that gave a value to the key at path, or nil.
+func (r *sitesReader) settingAt(path []string) *setting {
+	if len(path) < 3 { // "site", the site's name, the key
+		return nil
+	}
+	return r.settings[path[2]]
+}
+
+// lineOf returns the line of the key at path, or else of the nearest table that contains it. It returns 0
+// for a key whose value comes from --set.
+func (r *sitesReader) lineOf(path []string) (line int) {
+	if r.settingAt(path) != nil {
+		return 0
+	}
 	for n := len(path); n > 0 && line == 0; n-- {
 		line = r.lines[keyPath(path[:n]...)]
 	}
-	r.errs = append(r.errs, &FileError{File: r.file, Line: line, Site: site, Text: fmt.Sprintf(format, args...)})
+	return line
+}
+
+func (r *sitesReader) errorf(path []string, site, format string, args ...any) {
+	source := cmp.Or(r.file, "--set")
+	if s := r.settingAt(path); s != nil {
+		source = s.String()
+	}
+	r.errs = append(r.errs, &FileError{File: source, Line: r.lineOf(path), Site: site, Text: fmt.Sprintf(format, args...)})
+}
+
+// misplacedf is like errorf, for a key that does not apply to its site.
+func (r *sitesReader) misplacedf(path []string, site, format string, args ...any) {
+	r.misplaced = append(r.misplaced, path[len(path)-1])
+	r.errorf(path, site, format, args...)
+}
+
+// err returns all errors in line order, or nil.
+func (r *sitesReader) err() error {
+	slices.SortStableFunc(r.errs, func(a, b *FileError) int { return cmp.Compare(a.Line, b.Line) })
+	errs := make([]error, len(r.errs))
+	for i, e := range r.errs {
+		errs[i] = e
+	}
+	return errors.Join(errs...)
 }
 
 func (r *sitesReader) read(tree map[string]any) (*File, error) {
@@ -247,6 +272,7 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 		}
 	}
 	var sites []*Site
+	defined := make(map[*Site]*definition)
 	tables, ok := tree["site"].(map[string]any)
 	switch {
 	case tree["site"] != nil && !ok:
@@ -271,29 +297,32 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 			r.errorf(path, "", "%q is not a table; write [site.NAME] above the keys of a site", name)
 			continue
 		}
-		s := defaults
-		s.Name, s.File, s.Line = name, r.file, r.lines[keyPath(path...)]
-		s.Setup, s.Native = slices.Clone(defaults.Setup), slices.Clone(defaults.Native)
-		before := len(r.errs)
-		r.table(path, name, t, &s, false)
-		r.whole(path, t, &s)
-		if r.rules.Site != nil && len(r.errs) == before {
-			if err := r.rules.Site(&s); err != nil {
-				r.errorf(path, name, "%v", err)
-			}
-		}
-		sites = append(sites, &s)
+		base := defaults
+		base.Name, base.File, base.Line = name, r.file, r.lines[keyPath(path...)]
+		s := r.site(base, t)
+		sites = append(sites, s)
+		defined[s] = &definition{reader: *r, base: base, table: t}
 	}
 	if len(r.errs) > 0 {
-		slices.SortStableFunc(r.errs, func(a, b *FileError) int { return cmp.Compare(a.Line, b.Line) })
-		errs := make([]error, len(r.errs))
-		for i, e := range r.errs {
-			errs[i] = e
-		}
-		return nil, errors.Join(errs...)
+		return nil, r.err()
 	}
 	slices.SortStableFunc(sites, func(a, b *Site) int { return cmp.Compare(a.Line, b.Line) })
-	return &File{List: sites, Dialects: dialects}, nil
+	return &File{List: sites, Dialects: dialects, defined: defined}, nil
+}
+
+// site reads the table of one site. The argument s has the site's name and the values of [defaults].
+func (r *sitesReader) site(s Site, t map[string]any) *Site {
+	path := []string{"site", s.Name}
+	s.Setup, s.Native = slices.Clone(s.Setup), slices.Clone(s.Native)
+	before := len(r.errs)
+	r.table(path, s.Name, t, &s, false)
+	r.whole(path, t, &s)
+	if r.rules.Site != nil && len(r.errs) == before {
+		if err := r.rules.Site(&s); err != nil {
+			r.errorf(path, s.Name, "%v", err)
+		}
+	}
+	return &s
 }
 
 // whole runs the checks that involve several keys of a site.
@@ -341,13 +370,13 @@ func (r *sitesReader) whole(path []string, t map[string]any, s *Site) {
 		r.notBatch(path, t, s)
 	}
 	if _, here := t["use"]; here && (s.isLocal() || s.hasQueue()) {
-		r.errorf(append(path, "use"), s.Name, `"use" is for hosts that others use too: a queueing system gives what nobody else has, and this machine what is asked`)
+		r.misplacedf(append(path, "use"), s.Name, `"use" is for hosts that others use too: a queueing system gives what nobody else has, and this machine what is asked`)
 	}
 	if _, here := t["cache"]; here && (s.isLocal() || s.hasQueue()) && !s.KeepsFiles() {
-		r.errorf(append(path, "cache"), s.Name, `"cache" is for hosts that you log in to, and for a queue whose "scratch" and "shared" name the same directory; remove it, or set these`)
+		r.misplacedf(append(path, "cache"), s.Name, `"cache" is for hosts that you log in to, and for a queue whose "scratch" and "shared" name the same directory; remove it, or set these`)
 	}
 	if s.isLocal() && len(s.Hosts) > 0 {
-		r.errorf(append(path, "hosts"), s.Name, `"hosts" are reached through a site's host; a "local:" site has none, give those hosts sites of their own`)
+		r.misplacedf(append(path, "hosts"), s.Name, `"hosts" are reached through a site's host; a "local:" site has none, give those hosts sites of their own`)
 	}
 	if len(s.Hosts) > 0 && s.Pilots > 0 && s.Pilots < len(s.Hosts) {
 		r.errorf(append(path, "pilots"), s.Name, "%d %s for %d hosts; leave out \"pilots\" for one on each host", s.Pilots, format.Plural(s.Pilots, "pilot"), len(s.Hosts))
@@ -369,11 +398,11 @@ func (r *sitesReader) hub(path []string, t map[string]any, s *Site) {
 		switch at := append(path, key); {
 		case !here:
 		case s.isLocal():
-			r.errorf(at, s.Name, `%q is about a hub, and a "local:" site has none`, key)
+			r.misplacedf(at, s.Name, `%q is about a hub, and a "local:" site has none`, key)
 		case none:
-			r.errorf(at, s.Name, `%q is about a hub, and hub = "none" says that there is none; keep one of them`, key)
+			r.misplacedf(at, s.Name, `%q is about a hub, and hub = "none" says that there is none; keep one of them`, key)
 		default:
-			r.errorf(at, s.Name, `%q is about a hub, and [defaults] say hub = "none"; write hub = "auto" here to have one`, key)
+			r.misplacedf(at, s.Name, `%q is about a hub, and [defaults] say hub = "none"; write hub = "auto" here to have one`, key)
 		}
 	}
 	s.HubCPU, s.HubBandwidth, s.Public = 0, 0, ""
@@ -384,7 +413,7 @@ func (r *sitesReader) hub(path []string, t map[string]any, s *Site) {
 func (r *sitesReader) noShell(path []string, t map[string]any, s *Site) {
 	for _, key := range append([]string{"hub", "keep", "shared"}, hubKeys...) {
 		if _, ok := t[key]; ok {
-			r.errorf(append(path, key), s.Name, "%q needs a head node, and %s: sites have none; remove it", key, s.URLs[0].Scheme)
+			r.misplacedf(append(path, key), s.Name, "%q needs a head node, and %s: sites have none; remove it", key, s.URLs[0].Scheme)
 		}
 	}
 	s.NoHub, s.Keep, s.Shared, s.HubCPU, s.HubBandwidth, s.Public = false, false, "", 0, 0, ""
@@ -393,7 +422,7 @@ func (r *sitesReader) noShell(path []string, t map[string]any, s *Site) {
 // batch checks a site that has a queueing system.
 func (r *sitesReader) batch(path []string, s *Site) {
 	if len(s.Hosts) > 0 {
-		r.errorf(append(path, "hosts"), s.Name, `"hosts" cannot be chosen where a queueing system does; write pilots = %d, and "constraint" for what they must have`, len(s.Hosts))
+		r.misplacedf(append(path, "hosts"), s.Name, `"hosts" cannot be chosen where a queueing system does; write pilots = %d, and "constraint" for what they must have`, len(s.Hosts))
 	}
 }
 
@@ -402,7 +431,7 @@ func (r *sitesReader) batch(path []string, s *Site) {
 func (r *sitesReader) notBatch(path []string, t map[string]any, s *Site) {
 	for _, key := range slices.Sorted(maps.Keys(queueKeys)) {
 		if _, ok := t[key]; ok {
-			r.errorf(append(path, key), s.Name, "%q is for sites with a queueing system, such as slurm+%s://: %s", key, s.URLs[0].Scheme, queueKeys[key])
+			r.misplacedf(append(path, key), s.Name, "%q is for sites with a queueing system, such as slurm+%s://: %s", key, s.URLs[0].Scheme, queueKeys[key])
 		}
 	}
 	s.Queue, s.Account, s.Constraint, s.Shape, s.Shared = "", "", "", gat.Array, ""

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
@@ -94,8 +95,8 @@ func (r *PilotRequest) Count() int {
 	return max(1, len(r.Site.Hosts))
 }
 
-// Located adds to an error the place where the user can fix it: the line of the key that
-// [gat.KeyOf] names, or else the site's table in the sites file. It returns nil for nil.
+// Located adds a hint to an error that says how the user can change the key that [gat.KeyOf] names. For an
+// error without a key, the hint names the site's table in the sites file. Located returns nil for nil.
 func (r *PilotRequest) Located(err error) error {
 	if err == nil {
 		return nil
@@ -104,34 +105,38 @@ func (r *PilotRequest) Located(err error) error {
 		err = joined.Unwrap()[0] // errors.Join wraps even a single error
 	}
 	key := gat.KeyOf(err)
-	place := r.placeOf(key)
-	if place == "" {
+	advice := r.adviceFor(key)
+	if e, ok := err.(*gat.Error); ok && e.Key != "" { //nolint:errorlint // a wrapped error cannot be replaced
+		return e.WithKeyHint(advice)
+	}
+	if advice == "" || advice == setAdvice(r.Site.Name, key) { // the wrapped error already suggests --set
 		return err
 	}
-	if e, ok := err.(*gat.Error); ok && e.Key != "" { //nolint:errorlint // a wrapped error cannot be replaced
-		return e.WithKeyHint(place)
-	}
-	return fmt.Errorf("%w (%s)", err, place)
+	return hint.Errorf(err, "%s", advice)
 }
 
 // scriptKeys are the keys that a job script can set for a site. Each has a flag of the same name.
 var scriptKeys = []string{"cores", "memory", "gpus", "walltime"}
 
-// placeOf returns a hint that says where to change a key, or where the site is defined if the key
-// is empty. It returns "" if there is no such place.
-func (r *PilotRequest) placeOf(key string) string {
+// adviceFor returns a hint that says how to change a key, or where the site is defined if the key is empty.
+// It returns "" for an empty key of a site that is not from a file.
+func (r *PilotRequest) adviceFor(key string) string {
 	s := r.Site
-	file, line := filepath.Base(s.File), s.Keys[key]
-	table := fmt.Sprintf("[site.%s], %s:%d", s.Name, file, s.Line)
+	file := filepath.Base(s.File)
+	line, isSet := s.Keys[key]
 	switch {
-	case r.FromScript && line == 0 && slices.Contains(scriptKeys, key):
-		return "--" + key + " asks for less than the script does"
-	case s.File == "":
+	case key == "" && s.File == "":
 		return ""
+	case key == "":
+		return fmt.Sprintf("check [site.%s] in %s:%d", s.Name, file, s.Line)
+	case r.FromScript && !isSet && slices.Contains(scriptKeys, key):
+		return "use --" + key + " to request less than the script does"
 	case line > 0:
-		return fmt.Sprintf("change %s in %s:%d", key, file, line)
-	case key != "":
-		return fmt.Sprintf("write %s = ... under %s", key, table)
+		return fmt.Sprintf("%s, or change %s in %s:%d", setAdvice(s.Name, key), key, file, line)
+	case s.File != "" && !isSet:
+		return fmt.Sprintf("%s, or add %s to [site.%s] in %s:%d", setAdvice(s.Name, key), key, s.Name, file, s.Line)
 	}
-	return table
+	return setAdvice(s.Name, key)
 }
+
+func setAdvice(site, key string) string { return "use --set " + site + "." + key + "=VALUE" }

@@ -18,10 +18,12 @@ import (
 type File struct {
 	List     []*Site                      // in the order of the file
 	Dialects map[string]gat.CustomDialect // the queueing systems that the file itself defines, by name
+
+	defined map[*Site]*definition
 }
 
-// A Site is one table of the sites file. It does not change after it is read: the number and size
-// of pilots for a particular job are in a [PilotRequest].
+// A Site is one table of the sites file, with the values of --set. It does not change after it is read:
+// the number and size of pilots for a particular job are in a [PilotRequest].
 type Site struct {
 	Name string // [a-z0-9-], at most 32 bytes, usable as a host label
 
@@ -113,7 +115,12 @@ type Site struct {
 
 	File string // path of the sites file; empty if the site is not from a file
 	Line int
-	Keys map[string]int // the line of each key that is set, which may be in [defaults]
+	Keys map[string]int // the line of each key that is set, which may be in [defaults]; 0 for a key from --set
+
+	// Skipped has a message for each setting that [Site.Looked] found not to apply to this site.
+	Skipped []string
+
+	deferred *deferredSettings // nil unless Look is set and the site has settings
 }
 
 // DefaultQueueTimeout is the default for [Site.QueueTimeout].

@@ -109,7 +109,7 @@ url = "local:"
 			File: "sites.toml", Line: 22,
 		},
 	}}
-	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b *url.URL) bool { return a.String() == b.String() }), cmpopts.IgnoreFields(sites.Site{}, "Keys")); d != "" {
+	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b *url.URL) bool { return a.String() == b.String() }), cmpopts.IgnoreFields(sites.Site{}, "Keys"), cmpopts.IgnoreUnexported(sites.Site{}, sites.File{})); d != "" {
 		t.Errorf("sites (-want +got):\n%s", d)
 	}
 	request := got.List[0].Request()
@@ -203,7 +203,7 @@ func TestParseSitesErrors(t *testing.T) {
 		{"no core hours", queue + "max_core_hours = 0\n", `max_core_hours: 0 is out of range; want more than 0`},
 		{"odd core hours", queue + "max_core_hours = nan\n", `max_core_hours: NaN is out of range`},
 		{"core hours as text", queue + "max_core_hours = \"5h\"\n", `max_core_hours: is text, want a number without quotes; write max_core_hours = 100`},
-		{"no patience", queue + "patience = \"1s\"\n", `patience: "1s" is too short; want at least 10s`},
+		{"short queue timeout", queue + "queue_timeout = \"1s\"\n", `queue_timeout: "1s" is too short; want at least 10s`},
 		{"exclusive", queue + "exclusive = 1\n", `exclusive: is a number; write exclusive = true or exclusive = false`},
 
 		{"dialects not tables", "dialect = 1\n" + ok, `sites.toml:1: "dialect" is a table of dialects; write [dialect.NAME]`},
@@ -283,7 +283,7 @@ shape = "multi"
 exclusive = true
 native = ["-l a=b", "--comment='two words'"]
 shared = "/home/me/"
-patience = "20m"
+queue_timeout = "20m"
 max_core_hours = 12.5
 
 [site.own]
@@ -322,7 +322,7 @@ url = "ssh://me@d"
 			Array: true, Directives: []string{"#BSUB -q {queue}"}, Env: map[string]string{"GAT_JOB": "$LSB_JOBID"},
 		}},
 	}
-	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b *url.URL) bool { return a.String() == b.String() }), cmpopts.IgnoreFields(sites.Site{}, "Keys")); d != "" {
+	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b *url.URL) bool { return a.String() == b.String() }), cmpopts.IgnoreFields(sites.Site{}, "Keys"), cmpopts.IgnoreUnexported(sites.Site{}, sites.File{})); d != "" {
 		t.Errorf("sites (-want +got):\n%s", d)
 	}
 	if got.List[1].Kind.Queue == "" || got.List[2].Kind.Queue != "" || sites.LocalSite().Kind.Queue != "" {
@@ -461,7 +461,7 @@ func TestByteOrderMark(t *testing.T) {
 	wide := strings.Join(strings.Split(text, ""), "\x00")
 	for _, data := range []string{"\uFEFF" + text, "\xff\xfe" + wide + "\x00", "\xfe\xff\x00" + wide} {
 		got, err := sites.Parse("sites.toml", []byte(data), sites.Rules{})
-		if err != nil || !reflect.DeepEqual(got, want) {
+		if err != nil || !reflect.DeepEqual(got.List, want.List) {
 			t.Errorf("Parse(%q) = %+v, %v; want %+v", data, got, err, want)
 		}
 	}

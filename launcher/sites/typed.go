@@ -62,7 +62,8 @@ func FromHost(text string, rules Rules) (*Site, error) {
 
 // Looked probes the host of a site for a queueing system (see [Site.Look]), and returns a copy of the site
 // with the URLs and kind that it found. The argument g must be logged in to the host. If there is a
-// queueing system, g uses it from then on.
+// queueing system, g uses it from then on. The error matches [ErrNotApplicable] if a setting turns out to
+// apply to no site.
 func (s *Site) Looked(ctx context.Context, g *gat.Site) (*Site, error) {
 	found := *s
 	found.Look = false
@@ -70,7 +71,10 @@ func (s *Site) Looked(ctx context.Context, g *gat.Site) (*Site, error) {
 	if err == nil && name != "" {
 		found.URLs, found.Kind, err = g.UseQueue(name)
 	}
-	return &found, err
+	if err != nil || s.deferred == nil {
+		return &found, err
+	}
+	return s.deferred.apply(found.URLs[0])
 }
 
 // NameTyped gives unique names to the sites that were typed on the command line. A name is the first label

@@ -5,6 +5,7 @@ import collections
 import concurrent.futures
 import contextlib
 import itertools
+import json
 import os
 import sys
 import threading
@@ -16,7 +17,7 @@ from ._scheduler import FIRST_WORKERS, Scheduler
 
 # Flags of "zorilla run" and "zorilla up" that are keywords here.
 OPTIONS = frozenset(
-    "site sites session new cores gpus memory disk walltime idle max_cost upload_limit lease pilot "
+    "site sites set session new cores gpus memory disk walltime idle max_cost upload_limit lease pilot "
     "dir input env packages build quiet verbose".split()
 )
 
@@ -42,10 +43,19 @@ def _flags(options):
         if name not in OPTIONS:
             raise TypeError(f"Executor() got an unexpected keyword argument {name!r}")
         flag = "--in" if name == "session" else "--" + name.replace("_", "-")
+        if name == "set" and isinstance(value, dict):
+            value = [_setting(key, one) for key, one in value.items()]
         if value is True:
             yield flag
         elif value is not None and value is not False:
             yield from (f"{flag}={one}" for one in (value if isinstance(value, (list, tuple)) else [value]))
+
+
+def _setting(key, value):
+    """Returns the argument of --set for one item of a dictionary."""
+    if isinstance(value, (str, bool, list, tuple)):
+        value = json.dumps(value, ensure_ascii=False, default=str)  # this is also valid TOML
+    return f"{key}={value}"
 
 
 def _first_environment():
@@ -84,6 +94,7 @@ class Executor(concurrent.futures.Executor):
     max_workers bounds the processes; by default there are as many as slots, and a queue is asked for 64
     cores. initializer(*initargs) runs once in each. Other keywords are flags of "zorilla run", such as
     site=["lab", "das"], gpus=1, memory="4GB", env=["TOKEN"] or max_cost=5; session="NAME" is --in.
+    set={"queue": "long"} or set=["das.cores=16"] overrides keys of the sites file.
 
     A call whose host dies runs again. One that ends its process raises WorkerDied. When a module of the
     project was edited, the next call runs in new processes with the new files.

@@ -1,0 +1,524 @@
+package sites
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/pilot/host/policy"
+)
+
+// A Key describes one key of a site. The parser, --set, shell completion and the reference page all use
+// the table that [Keys] returns, so a key cannot exist without its description.
+type Key struct {
+	Name    string
+	Type    Type
+	Example string   // a valid value as --set takes it; [Key.ExampleTOML] is the form for a sites file
+	Choices []string // all valid values, if there are only a few
+	Default string   // a phrase that describes the behavior without the key
+	For     Kinds    // the kinds of site that accept the key
+	PerSite bool     // the key belongs to a single site, so it is invalid in [defaults]
+	Doc     string   // one or two sentences
+
+	read func(f *siteField, s *Site)
+}
+
+// ExampleTOML returns the key and its example as a line of a sites file, without a newline.
+func (k Key) ExampleTOML() string {
+	value, _ := k.Type.parse(k.Example) // a test checks that every example is valid
+	return k.Name + " = " + tomlValue(value)
+}
+
+// Type is the type of a key's value.
+type Type string
+
+// The types of values. A sites file has durations and sizes in quotes.
+const (
+	Text     Type = "text"
+	Duration Type = "duration"
+	Size     Type = "size"
+	Integer  Type = "integer"
+	Number   Type = "number"
+	Boolean  Type = "boolean"
+	List     Type = "list"          // --set separates the items with commas
+	Lines    Type = "list of lines" // the items may contain commas, so --set takes one at a time
+)
+
+// Kinds is a set of kinds of site.
+type Kinds uint8
+
+// The kinds of site.
+const (
+	ForLocal   Kinds = 1 << iota // this machine
+	ForHost                      // a host that runs workers without a scheduler
+	ForCluster                   // a scheduler behind a login
+	ForGrid                      // a scheduler without a login, such as Globus GRAM
+	ForCloud                     // rented instances
+
+	forQueues = ForCluster | ForGrid
+	forAll    = ForLocal | ForHost | forQueues | ForCloud
+)
+
+// String returns the names of the kinds, separated by commas, or "all".
+func (k Kinds) String() string {
+	if k == forAll {
+		return "all"
+	}
+	var names []string
+	for i, name := range []string{"local", "ssh host", "cluster", "grid", "cloud"} {
+		if k&(1<<i) != 0 {
+			names = append(names, name)
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
+// Keys returns all keys of a site, with related keys next to each other.
+func Keys() []Key { return slices.Clone(keys) }
+
+// renamedKeys maps the former names of keys to their current names. The former names are still accepted.
+var renamedKeys = map[string]string{"patience": "queue_timeout"}
+
+// LookupKey returns the key that has, or formerly had, the given name.
+func LookupKey(name string) (Key, bool) {
+	i := slices.IndexFunc(keys, func(k Key) bool { return k.Name == name || k.Name == renamedKeys[name] })
+	if i < 0 {
+		return Key{}, false
+	}
+	return keys[i], true
+}
+
+// keyNames returns the names of all keys in alphabetical order.
+func keyNames() []string {
+	var names []string
+	for _, k := range keys {
+		names = append(names, k.Name)
+	}
+	slices.Sort(names)
+	return names
+}
+
+var keys = []Key{
+	{
+		Name:    "url",
+		Type:    Text,
+		Example: "ssh://me@head.example.org",
+		Default: "none: url or urls is required",
+		For:     forAll,
+		PerSite: true,
+		Doc:     "How to reach the site. The scheme selects the backend, such as local:, ssh://, slurm+ssh:// or ec2://.",
+		read:    func(f *siteField, s *Site) { s.URLs = f.urls(false) },
+	},
+	{
+		Name:    "urls",
+		Type:    List,
+		Example: "ssh://me@a.example.org,ssh://me@b.example.org",
+		Default: "none: url or urls is required",
+		For:     forAll &^ ForCloud,
+		PerSite: true,
+		Doc:     "Several ways to reach the same site, such as its login nodes. They are tried in order.",
+		read:    func(f *siteField, s *Site) { s.URLs = f.urls(true) },
+	},
+	{
+		Name:    "hosts",
+		Type:    List,
+		Example: "node[01-16]",
+		Default: "the host of the URL",
+		For:     ForHost,
+		PerSite: true,
+		Doc:     "The hosts on which workers run, each as [USER@]NAME[:PORT]. Zorilla reaches them through the host of the URL.",
+		read:    func(f *siteField, s *Site) { s.Hosts = f.hosts() },
+	},
+	{
+		Name:    "pilots",
+		Type:    Integer,
+		Example: "4",
+		Default: "one per host; at a scheduler or cloud, as many as the job needs",
+		For:     forAll,
+		Doc:     "The number of pilots. At a scheduler each pilot occupies one node or a part of one, and at a cloud one instance.",
+		read:    func(f *siteField, s *Site) { s.Pilots = f.count(MaxPilots) },
+	},
+	{
+		Name:    "slots",
+		Type:    Integer,
+		Example: "4",
+		Default: "one per core",
+		For:     forAll,
+		Doc:     "The number of workers that each pilot runs at a time.",
+		read:    func(f *siteField, s *Site) { s.Slots = f.count(maxSlots) },
+	},
+	{
+		Name:    "cores",
+		Type:    Integer,
+		Example: "16",
+		Default: "all usable cores; at a scheduler or cloud, chosen for the job",
+		For:     forAll,
+		Doc:     "The number of cores of each pilot. At a scheduler, Zorilla requests this number.",
+		read:    func(f *siteField, s *Site) { s.Cores = f.count(1 << 16) },
+	},
+	{
+		Name:    "memory",
+		Type:    Size,
+		Example: "32GB",
+		Default: "90% of the host's memory, or the queue's default",
+		For:     forAll,
+		Doc:     "The memory of each pilot. At a scheduler, Zorilla requests this amount.",
+		read:    func(f *siteField, s *Site) { s.Memory = f.size() },
+	},
+	{
+		Name:    "disk",
+		Type:    Size,
+		Example: "10GB",
+		Default: "the free space",
+		For:     forAll,
+		Doc:     "The scratch space of each pilot.",
+		read:    func(f *siteField, s *Site) { s.Disk = f.size() },
+	},
+	{
+		Name:    "gpus",
+		Type:    Integer,
+		Example: "2",
+		Default: "all GPUs of a host; none at a scheduler",
+		For:     forAll,
+		Doc:     "The number of GPUs of each pilot. At a scheduler, Zorilla requests this number, and on a host it is an upper limit.",
+		read:    func(f *siteField, s *Site) { s.GPUs = f.count(MaxGPUs) },
+	},
+	{
+		Name:    "use",
+		Type:    Text,
+		Example: "all",
+		Choices: []string{"free", "all"},
+		Default: "free",
+		For:     ForHost,
+		Doc:     `With "free", workers use only the cores, memory and GPUs that other users leave idle. With "all", they use the whole host.`,
+		read:    func(f *siteField, s *Site) { s.UseAll = f.use() },
+	},
+	{
+		Name:    "walltime",
+		Type:    Duration,
+		Example: "8h",
+		Default: "no limit, or the queue's default",
+		For:     forAll &^ ForCloud,
+		Doc:     "The longest time that a pilot runs. At a scheduler, Zorilla requests this time limit.",
+		read:    func(f *siteField, s *Site) { s.Walltime = f.time(time.Minute) },
+	},
+	{
+		Name:    "stop_before",
+		Type:    Duration,
+		Example: "5m",
+		Default: "30s, or the scheduler's warning time",
+		For:     forAll,
+		Doc:     "Workers get SIGTERM this long before their pilot's time ends. They have half of this time to save their state.",
+		read:    func(f *siteField, s *Site) { s.StopBefore = f.time(10 * time.Second) },
+	},
+	{
+		Name:    "lease",
+		Type:    Duration,
+		Example: "2d",
+		Default: "the value of --lease, or 16h",
+		For:     forAll,
+		Doc:     "How long workers continue without contact to your machine. The minimum is 10s.",
+		read:    func(f *siteField, s *Site) { s.Lease = f.time(MinLease) },
+	},
+	{
+		Name:    "after",
+		Type:    Duration,
+		Example: "2m",
+		Default: "no delay; a cloud waits for the other sites first",
+		For:     forAll,
+		Doc:     "The site is used only after the job has lacked slots for this long.",
+		read:    func(f *siteField, s *Site) { s.After = f.time(0) },
+	},
+	{
+		Name:    "setup",
+		Type:    Lines,
+		Example: "module load java",
+		Default: "none",
+		For:     forAll,
+		Doc:     "Bash commands that each pilot runs when it starts. Workers inherit the resulting environment.",
+		read:    func(f *siteField, s *Site) { s.Setup, s.SetupAt = f.lines(), f.at() },
+	},
+	{
+		Name:    "scratch",
+		Type:    Text,
+		Example: "/scratch/me",
+		Default: "the first usable of $TMPDIR, /tmp, /var/tmp and /dev/shm",
+		For:     forAll &^ ForCloud,
+		Doc:     "The directory for all of Zorilla's files at the site. It must be an absolute path, and variables are not expanded.",
+		read:    func(f *siteField, s *Site) { s.Scratch = f.absolute() },
+	},
+	{
+		Name:    "keep",
+		Type:    Boolean,
+		Example: "true",
+		Default: "false",
+		For:     ForLocal | ForHost | ForCluster,
+		Doc:     "Leave the pilot program at the site for the next run. An ssh host also caches your files and packages.",
+		read:    func(f *siteField, s *Site) { s.Keep = f.boolean() },
+	},
+	{
+		Name:    "cache",
+		Type:    Size,
+		Example: "20GB",
+		Default: "no cache, or 10GB with keep",
+		For:     ForHost | ForCluster,
+		Doc:     "The size of each host's caches of your files and of packages, which zorilla gc removes. At a cluster, scratch and shared must name the same directory.",
+		read:    func(f *siteField, s *Site) { s.Cache = f.size() },
+	},
+	{
+		Name:    "keep_data",
+		Type:    Text,
+		Example: "here",
+		Choices: []string{"anywhere", "here"},
+		Default: "anywhere",
+		For:     forAll,
+		Doc:     `With "here", the results and checkpoints of this site are sent only to your machine, never to another site.`,
+		read:    func(f *siteField, s *Site) { s.DataStaysAtSite = f.dataStaysAtSite() },
+	},
+	{
+		Name:    "bandwidth",
+		Type:    Text,
+		Example: "50MB/s",
+		Default: "no limit",
+		For:     forAll,
+		Doc:     "The highest rate at which your files and packages are sent to the site, and from it to other sites.",
+		read:    func(f *siteField, s *Site) { s.Bandwidth = bounded(f, "50MB/s", policy.ParseRate) },
+	},
+	{
+		Name:    "hub",
+		Type:    Text,
+		Example: "none",
+		Choices: []string{"auto", "none"},
+		Default: "auto",
+		For:     ForLocal | ForHost | ForCluster,
+		Doc:     `With "none", no hub runs on the login host. Results are then lost if a pilot ends before your machine has downloaded them.`,
+		read:    func(f *siteField, s *Site) { s.NoHub = f.hub() },
+	},
+	{
+		Name:    "hub_cpu",
+		Type:    Text,
+		Example: "10%",
+		Default: "no limit, at the lowest priority",
+		For:     ForHost | ForCluster | ForCloud,
+		Doc:     "The share of one core that the hub may use.",
+		read:    func(f *siteField, s *Site) { s.HubCPU = bounded(f, "10%", policy.ParseCPU) },
+	},
+	{
+		Name:    "hub_bandwidth",
+		Type:    Text,
+		Example: "10MB/s",
+		Default: "no limit",
+		For:     ForHost | ForCluster | ForCloud,
+		Doc:     "The highest rate at which the hub relays data, in both directions together.",
+		read:    func(f *siteField, s *Site) { s.HubBandwidth = bounded(f, "10MB/s", policy.ParseRate) },
+	},
+	{
+		Name:    "public",
+		Type:    Text,
+		Example: "head.example.org:7420",
+		Default: "none",
+		For:     ForHost | ForCluster,
+		PerSite: true,
+		Doc:     "A HOST:PORT at which pilots of other sites can reach this site's hub. The hub listens on that port on all addresses of its host.",
+		read:    func(f *siteField, s *Site) { s.Public = f.address() },
+	},
+	{
+		Name:    "queue",
+		Type:    Text,
+		Example: "short",
+		Default: "the scheduler's default queue",
+		For:     forQueues,
+		Doc:     "The queue (in Slurm, the partition) to which pilots are submitted.",
+		read:    func(f *siteField, s *Site) { s.Queue = f.word("short") },
+	},
+	{
+		Name:    "account",
+		Type:    Text,
+		Example: "physics",
+		Default: "your default account",
+		For:     forQueues,
+		Doc:     "The account or project that the scheduler charges.",
+		read:    func(f *siteField, s *Site) { s.Account = f.word("physics") },
+	},
+	{
+		Name:    "constraint",
+		Type:    Text,
+		Example: "haswell",
+		Default: "any node",
+		For:     forQueues,
+		Doc:     "The features that nodes must have, in the scheduler's syntax.",
+		read:    func(f *siteField, s *Site) { s.Constraint = f.word("haswell") },
+	},
+	{
+		Name:    "shape",
+		Type:    Text,
+		Example: "single",
+		Choices: []string{"array", "single", "multi"},
+		Default: "array",
+		For:     forQueues,
+		Doc:     `How pilots are submitted: as one job array ("array"), as one job each ("single"), or as one job of many nodes ("multi").`,
+		read:    func(f *siteField, s *Site) { s.Shape = f.shape() },
+	},
+	{
+		Name:    "exclusive",
+		Type:    Boolean,
+		Example: "true",
+		Default: "false",
+		For:     forQueues,
+		Doc:     "Request whole nodes, which no other job shares.",
+		read:    func(f *siteField, s *Site) { s.Exclusive = f.boolean() },
+	},
+	{
+		Name:    "native",
+		Type:    Lines,
+		Example: "--qos=low",
+		Default: "none",
+		For:     forQueues,
+		Doc:     "Extra flags for the scheduler's submit command, which follow Zorilla's own. For Globus GRAM these are RSL attributes.",
+		read:    func(f *siteField, s *Site) { s.Native = f.words() },
+	},
+	{
+		Name:    "shared",
+		Type:    Text,
+		Example: "/home/me/zorilla",
+		Default: "detected",
+		For:     ForCluster,
+		Doc:     `A directory that the login node and the compute nodes share, from which pilots start. The value "none" means that there is no such directory.`,
+		read:    func(f *siteField, s *Site) { s.Shared = f.shared() },
+	},
+	{
+		Name:    "queue_timeout",
+		Type:    Duration,
+		Example: "30m",
+		Default: "10m",
+		For:     forQueues,
+		Doc:     "Zorilla stops using the site when the scheduler has held or rejected its jobs for this long. Ordinary waiting in the queue does not count.",
+		read:    func(f *siteField, s *Site) { s.QueueTimeout = f.time(10 * time.Second) },
+	},
+	{
+		Name:    "max_core_hours",
+		Type:    Number,
+		Example: "500",
+		Default: "no limit",
+		For:     forQueues,
+		Doc:     "The most core hours that all pilots of a run or session may use together.",
+		read:    func(f *siteField, s *Site) { s.MaxCoreHours = f.amount() },
+	},
+	{
+		Name:    "max_cost",
+		Type:    Number,
+		Example: "20",
+		Default: "the value of --max-cost, or Zorilla asks",
+		For:     ForCloud,
+		Doc:     "The most US dollars that a run may spend at this site. Zorilla asks before it spends any, unless --max-cost is given.",
+		read:    func(f *siteField, s *Site) { s.Cloud.MaxCost = f.money() },
+	},
+	{
+		Name:    "type",
+		Type:    List,
+		Example: "c7i.large,c7g.large",
+		Default: "the cheapest x86-64 types that fit the job",
+		For:     ForCloud,
+		Doc:     "The instance types that may be rented.",
+		read:    func(f *siteField, s *Site) { s.Cloud.Types = f.texts("c7i.large", true) },
+	},
+	{
+		Name:    "price",
+		Type:    Number,
+		Example: "0.1",
+		Default: "Amazon's price list, or a built-in table",
+		For:     ForCloud,
+		Doc:     "The price of one instance in US dollars per hour. It requires type.",
+		read:    func(f *siteField, s *Site) { s.Cloud.Price = f.money() },
+	},
+	{
+		Name:    "spot",
+		Type:    Boolean,
+		Example: "true",
+		Default: "false",
+		For:     ForCloud,
+		Doc:     "Rent spot instances, except for the first instance. If none is available, Zorilla rents on-demand instances.",
+		read:    func(f *siteField, s *Site) { s.Cloud.Spot = f.boolean() },
+	},
+	{
+		Name:    "lifetime",
+		Type:    Duration,
+		Example: "4h",
+		Default: "--walltime plus 15m, or 4h",
+		For:     ForCloud,
+		Doc:     "The longest time that an instance runs, at most 30 days. It is shortened if the spending limit requires that.",
+		read:    func(f *siteField, s *Site) { s.Cloud.Lifetime = f.time(time.Minute) },
+	},
+	{
+		Name:    "idle",
+		Type:    Duration,
+		Example: "3m",
+		Default: "3m",
+		For:     ForCloud,
+		Doc:     "An instance is terminated after this long without work.",
+		read:    func(f *siteField, s *Site) { s.Cloud.Idle = f.time(MinLease) },
+	},
+	{
+		Name:    "traffic",
+		Type:    Size,
+		Example: "2GB",
+		Default: "what a fifth of the spending limit buys",
+		For:     ForCloud,
+		Doc:     "The amount of data that each instance may send to the internet.",
+		read:    func(f *siteField, s *Site) { s.Cloud.Traffic = f.size() },
+	},
+	{
+		Name:    "image",
+		Type:    Text,
+		Example: "ami-0123456789abcdef0",
+		Default: "the newest Debian image",
+		For:     ForCloud,
+		Doc:     "The machine image. It must be Linux with cloud-init, and free of charge.",
+		read:    func(f *siteField, s *Site) { s.Cloud.Image = f.word("ami-0123456789abcdef0") },
+	},
+	{
+		Name:    "subnet",
+		Type:    List,
+		Example: "subnet-0123456789abcdef0",
+		Default: "the subnets of the default network",
+		For:     ForCloud,
+		Doc:     "The subnets in which instances start. They must have a route to the internet.",
+		read:    func(f *siteField, s *Site) { s.Cloud.Subnets = f.texts("subnet-0123456789abcdef0", true) },
+	},
+	{
+		Name:    "allow",
+		Type:    List,
+		Example: "203.0.113.0/24",
+		Default: "your machine's public address",
+		For:     ForCloud,
+		Doc:     "The IPv4 addresses or networks from which instances accept logins.",
+		read:    func(f *siteField, s *Site) { s.Cloud.Allow = f.networks() },
+	},
+	{
+		Name:    "public_hub",
+		Type:    Boolean,
+		Example: "true",
+		Default: "false",
+		For:     ForCloud,
+		Doc:     "Let pilots of other sites connect to the hub on the first instance, at port 7420.",
+		read:    func(f *siteField, s *Site) { s.Cloud.PublicHub = f.boolean() },
+	},
+	{
+		Name:    "profile",
+		Type:    Text,
+		Example: "lab",
+		Default: "the default profile",
+		For:     ForCloud,
+		Doc:     "The profile in ~/.aws whose credentials are used.",
+		read:    func(f *siteField, s *Site) { s.Cloud.Profile = f.word("lab") },
+	},
+	{
+		Name:    "endpoint",
+		Type:    Text,
+		Example: "https://cloud.example.org:8773",
+		Default: "Amazon's endpoint for the region",
+		For:     ForCloud,
+		Doc:     "The address of another provider's EC2 API. It requires allow, type, price and image.",
+		read:    func(f *siteField, s *Site) { s.Cloud.Endpoint = f.word("https://cloud.example.org") },
+	},
+}

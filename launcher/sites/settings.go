@@ -1,0 +1,380 @@
+package sites
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pelletier/go-toml/v2"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+)
+
+// ErrNotApplicable matches the error for a setting that applies to none of the chosen sites.
+var ErrNotApplicable = errors.New("does not apply")
+
+// A setting is one argument of --set: KEY=VALUE or SITE.KEY=VALUE.
+type setting struct {
+	text  string // the whole argument
+	site  string // empty means every site that accepts the key
+	key   Key
+	value any // of the type that the TOML library returns for the key
+}
+
+func (s *setting) String() string { return "--set " + shellquote.JoinReadable([]string{s.text}) }
+
+// splitSetting returns the parts of [SITE.]KEY=VALUE. The site may contain dots, and a key never does.
+func splitSetting(text string) (site, key, value string) {
+	key, value, _ = strings.Cut(text, "=")
+	key = strings.TrimSpace(key)
+	if i := strings.LastIndexByte(key, '.'); i > 0 {
+		site, key = key[:i], key[i+1:]
+	}
+	return site, cmp.Or(renamedKeys[key], key), value
+}
+
+// parseSettings checks the keys of settings and the types of their values.
+func parseSettings(texts []string) ([]*setting, error) {
+	var list []*setting
+	for _, text := range texts {
+		s, err := parseSetting(text)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, s)
+	}
+	return list, nil
+}
+
+func parseSetting(text string) (*setting, error) {
+	site, name, value := splitSetting(text)
+	key, known := LookupKey(name)
+	s := &setting{text: text, site: site, key: key}
+	if !known {
+		err := fmt.Errorf("%s: unknown key %q", s, name)
+		if near := format.Nearest(name, keyNames()); near != "" {
+			return nil, hint.Errorf(err, "did you mean %q?", near)
+		}
+		return nil, hint.Errorf(err, "write --set KEY=VALUE with one of the keys %s", strings.Join(keyNames(), ", "))
+	}
+	var ok bool
+	s.value, ok = key.Type.parse(value)
+	if ok && value != "" {
+		return s, nil
+	}
+	err := fmt.Errorf("%s: %q is not a valid %s", s, value, key.Type)
+	if value == "" {
+		err = fmt.Errorf("%s: the value is missing", s)
+	}
+	return nil, hint.Errorf(err, "write, for example, %s", &setting{text: key.Name + "=" + key.Example})
+}
+
+// parse converts a value from the command line to the value that a sites file would have. TOML's quotes
+// and brackets are accepted but not required.
+func (t Type) parse(text string) (value any, ok bool) {
+	var doc map[string]any
+	if toml.Unmarshal([]byte("v = "+text), &doc) == nil && len(doc) == 1 && !strings.Contains(text, " #") {
+		value = doc["v"]
+	}
+	if unquoted, ok := value.(string); ok {
+		text = unquoted
+	}
+	switch t {
+	case Integer:
+		n, err := strconv.ParseInt(text, 10, 64)
+		return n, err == nil
+	case Number:
+		n, err := strconv.ParseFloat(text, 64)
+		return n, err == nil
+	case Boolean:
+		return text == "true", text == "true" || text == "false"
+	case List, Lines:
+		if list, ok := value.([]any); ok {
+			return list, true
+		}
+		var list []any
+		for _, item := range t.items(text) {
+			list = append(list, item)
+		}
+		return list, true
+	default:
+		return text, true
+	}
+}
+
+// items splits a list that is not valid TOML. It accepts [a,b], which is what a shell makes of ["a","b"].
+func (t Type) items(text string) []string {
+	inner, opens := strings.CutPrefix(text, "[")
+	inner, closes := strings.CutSuffix(inner, "]")
+	isShellTest := strings.HasPrefix(inner, " ") || strings.HasPrefix(inner, "[ ")
+	switch {
+	case opens && closes && !isShellTest && len(splitAtCommas(text)) == 1:
+		return splitAtCommas(inner)
+	case t == List:
+		return splitAtCommas(text)
+	}
+	return []string{text}
+}
+
+// splitAtCommas splits text at the commas that are not in square brackets, and trims the parts.
+func splitAtCommas(text string) []string {
+	var parts []string
+	depth, start := 0, 0
+	for i, c := range text {
+		switch {
+		case c == '[':
+			depth++
+		case c == ']':
+			depth--
+		case c == ',' && depth == 0:
+			parts = append(parts, strings.TrimSpace(text[start:i]))
+			start = i + 1
+		}
+	}
+	return append(parts, strings.TrimSpace(text[start:]))
+}
+
+// Override returns the settings of an earlier command followed by those of a later one. It omits the
+// earlier settings that a later one replaces.
+func Override(earlier, later []string) []string {
+	isReplaced := func(old string) bool {
+		oldSite, oldKey, _ := splitSetting(old)
+		return slices.ContainsFunc(later, func(text string) bool {
+			site, key, _ := splitSetting(text)
+			return key == oldKey && (site == "" || site == oldSite)
+		})
+	}
+	return append(slices.DeleteFunc(slices.Clone(earlier), isReplaced), later...)
+}
+
+// A definition holds the input from which a site was read, so that it can be read again with settings.
+type definition struct {
+	reader sitesReader    // has no errors and no settings
+	base   Site           // the site's name and position, and the values of [defaults]
+	table  map[string]any // the site's own keys
+}
+
+// definitionOf returns the definition of a site that is not from a file.
+func definitionOf(s *Site, rules Rules) *definition {
+	return &definition{
+		reader: sitesReader{rules: rules},
+		base:   Site{Name: s.Name},
+		table:  map[string]any{"url": s.URLs[0].String()},
+	}
+}
+
+// withURL returns a copy of the definition of a site that is not from a file, with another URL.
+func (d *definition) withURL(u *url.URL) *definition {
+	other := *d
+	other.table = map[string]any{"url": u.String()}
+	return &other
+}
+
+// read returns the site with the settings that it accepts, and the other settings separately.
+func (d *definition) read(settings []*setting) (site *Site, skipped []*setting, err error) {
+	r := d.reader
+	table := maps.Clone(d.table)
+	r.settings = merge(table, settings)
+	site = r.site(d.base, table)
+	if len(r.errs) == 0 {
+		return site, nil, nil
+	}
+	var accepted []*setting
+	for _, s := range settings {
+		if slices.Contains(r.misplaced, s.key.Name) {
+			skipped = append(skipped, s)
+		} else {
+			accepted = append(accepted, s)
+		}
+	}
+	if len(skipped) == 0 {
+		return nil, nil, r.err()
+	}
+	site, more, err := d.read(accepted)
+	return site, append(skipped, more...), err
+}
+
+// merge writes settings into the table of a site, and returns the last effective setting of each key.
+//
+// A setting that names the site takes precedence over one that does not. Among equals, the items of a list
+// add up, and for other types the last value wins.
+func merge(table map[string]any, settings []*setting) map[string]*setting {
+	effective := make(map[string]*setting)
+	for _, s := range settings {
+		name, value := s.key.Name, s.value
+		previous := effective[name]
+		if previous != nil && previous.site != "" && s.site == "" {
+			continue
+		}
+		if items, ok := value.([]any); ok && previous != nil && (previous.site == "") == (s.site == "") {
+			before, _ := table[name].([]any)
+			value = slices.Concat(before, items)
+		}
+		if s.isURL() {
+			delete(table, "url")
+			delete(table, "urls")
+		}
+		table[name], effective[name] = value, s
+	}
+	return effective
+}
+
+func (s *setting) isURL() bool { return s.key.Name == "url" || s.key.Name == "urls" }
+
+// sitesOf returns the chosen sites that a setting addresses. A site can be addressed by its name or its host.
+func (s *setting) sitesOf(chosen []*Site) ([]*Site, error) {
+	if s.site == "" {
+		return chosen, nil
+	}
+	names := Names(chosen)
+	if i := slices.Index(names, s.site); i >= 0 {
+		return chosen[i : i+1], nil
+	}
+	var found []*Site
+	for _, site := range chosen {
+		if slices.ContainsFunc(site.URLs, s.namesHostOf) {
+			found = append(found, site)
+		}
+	}
+	if len(found) > 0 {
+		return found, nil
+	}
+	err := fmt.Errorf("%s %w: this command uses no site %q", s, ErrNotApplicable, s.site)
+	if near := format.Nearest(s.site, names); near != "" {
+		return nil, hint.Errorf(err, "did you mean %q?", near)
+	}
+	return nil, hint.Errorf(err, "add --site %s, or name one of these sites: %s", s.site, strings.Join(names, ", "))
+}
+
+// namesHostOf reports whether the setting's site is the host of u, as [USER@]HOST[:PORT].
+func (s *setting) namesHostOf(u *url.URL) bool {
+	host := strings.TrimPrefix(s.site, u.User.Username()+"@")
+	return strings.EqualFold(host, u.Host) || strings.EqualFold(host, u.Hostname())
+}
+
+// notApplicable returns the error for a setting that the named sites do not accept.
+func (s *setting) notApplicable(names ...string) error {
+	kinds := s.key.For.String()
+	switch {
+	case slices.Contains(hubKeys, s.key.Name):
+		kinds += " (with a hub)"
+	case s.key.Name == "cache":
+		kinds += " (if scratch and shared are the same directory)"
+	}
+	return fmt.Errorf("%s %w to %s %s: %s is only for these kinds of site: %s",
+		s, ErrNotApplicable, format.Plural(len(names), "site"), strings.Join(names, ", "), s.key.Name, kinds)
+}
+
+// ambiguous returns the error for a key of a single site that would apply to several sites.
+func (s *setting) ambiguous() error {
+	err := fmt.Errorf("%s applies to several sites, but each site needs its own %s", s, s.key.Name)
+	return hint.Errorf(err, "name one site: --set SITE.%s=VALUE", s.key.Name)
+}
+
+// applySettings returns the chosen sites with the settings applied. Every setting must apply to at least
+// one site. The map has the definitions of the sites that are from a file.
+func applySettings(chosen []*Site, settings []*setting, defined map[*Site]*definition, rules Rules) ([]*Site, error) {
+	own := make(map[*Site][]*setting)
+	for _, s := range settings {
+		addressed, err := s.sitesOf(chosen)
+		if err != nil {
+			return nil, err
+		}
+		if s.isURL() && len(addressed) > 1 {
+			return nil, s.ambiguous()
+		}
+		for _, site := range addressed {
+			own[site] = append(own[site], s)
+		}
+	}
+	result := slices.Clone(chosen)
+	accepting := make(map[*setting]int)
+	refusing := make(map[*setting][]string)
+	for i, site := range chosen {
+		if len(own[site]) == 0 {
+			continue
+		}
+		changed, skipped, err := applyToSite(site, own[site], cmp.Or(defined[site], definitionOf(site, rules)))
+		if err != nil {
+			return nil, err
+		}
+		result[i] = changed
+		for _, s := range own[site] {
+			if slices.Contains(skipped, s) {
+				refusing[s] = append(refusing[s], site.Name)
+			} else {
+				accepting[s]++
+			}
+		}
+	}
+	for _, s := range settings {
+		if accepting[s] == 0 {
+			return nil, s.notApplicable(refusing[s]...)
+		}
+		if accepting[s] > 1 && s.key.PerSite {
+			return nil, s.ambiguous()
+		}
+	}
+	for _, site := range result {
+		if site.deferred != nil {
+			site.deferred.accepting = accepting
+		}
+	}
+	return result, nil
+}
+
+// applyToSite returns a copy of site with its settings applied, and the settings that cannot apply to it.
+func applyToSite(site *Site, settings []*setting, d *definition) (*Site, []*setting, error) {
+	changed, skipped, err := d.read(settings)
+	if err != nil {
+		return nil, nil, err
+	}
+	if slices.ContainsFunc(settings, (*setting).isURL) {
+		return changed, skipped, nil
+	}
+	if site.Unnamed && changed.Slots == 0 && changed.Cores == 0 {
+		changed.Unnamed, changed.Slots, changed.Cores = true, site.Slots, site.Cores
+	}
+	if site.Look {
+		changed.Look = true
+		changed.deferred = &deferredSettings{definition: d, settings: settings}
+		skipped = slices.DeleteFunc(skipped, func(s *setting) bool { return s.key.For&ForCluster != 0 })
+	}
+	return changed, skipped, nil
+}
+
+// deferredSettings are the settings of a host that may have a scheduler. Which of them apply is known
+// only after the login; see [Site.Looked].
+type deferredSettings struct {
+	definition *definition
+	settings   []*setting
+	accepting  map[*setting]int // the number of chosen sites that may accept each setting
+}
+
+// apply returns the site that has the given URL. It returns an error if the site does not accept a setting
+// that no other site can accept either.
+func (d *deferredSettings) apply(u *url.URL) (*Site, error) {
+	site, skipped, err := d.definition.withURL(u).read(d.settings)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range skipped {
+		reason := "the host has no scheduler"
+		if site.hasQueue() {
+			reason = "the host has " + site.Kind.Queue
+		}
+		err := fmt.Errorf("%s, so %w", reason, s.notApplicable(site.Name))
+		if d.accepting[s] == 1 {
+			return nil, err
+		}
+		site.Skipped = append(site.Skipped, err.Error())
+	}
+	return site, nil
+}
