@@ -133,8 +133,8 @@
 // A launcher that takes over from a dead one does not know these tasks, and accepts any site's
 // result for an open task.
 //
-//	pilot/core TestWhoAppoints
-//	pilot/core TestWhomPilotsFollow
+//	pilot/core TestOnlyLaunchersAppoint
+//	pilot/core TestPilotFollowsOnlyValidManager
 //	pilot/core TestPowersOfAManager
 //	pilot/core/sweep TestResultsOutsideTheShare
 //	pilot/hub/grow TestMandatedPilots
@@ -145,14 +145,14 @@
 //
 //	pilot/core TestOnlyThePrimaryEnds
 //	pilot/core TestEndBeforeTheJob
-//	pilot/core TestWhoTellsOfDeaths
+//	pilot/core TestDeathReportsNeedAuthority
 //	overlay/liveness TestForeignDeaths
 //
 // The number of workers at a site is limited, whatever its pilots offer. The limit is the number of
 // slots that the launcher requested there. Without a request it is the number of cores found by the
 // first survey of the host, or that the scheduler reports for its largest node.
 //
-//	pilot/core TestAllotted
+//	pilot/core TestSiteAllotmentLimitsWorkers
 //	pilot/core TestLyingPilot
 //	launcher/runner TestQueueClaims
 //
@@ -160,7 +160,7 @@
 // the primary of a job for which it has workers.
 //
 //	pilot/core/sweep TestClaimedResults
-//	pilot/core TestTasksOfStrangers
+//	pilot/core TestTasksOnlyFromPrimary
 //
 // The inputs of a job go only to pilots that were granted workers of it. The workers' results go
 // only to the job's primary. The launcher accepts a worker's output only from the node that runs
@@ -202,7 +202,7 @@
 // accepts such results only from a hub of that pilot's site.
 //
 //	pilot TestKeepsForItsSite
-//	pilot/core/job TestKept
+//	pilot/core/job TestHubHoldsResultsOnlyForItsSite
 //
 // Each kind of stream has a list of the roles that may open it, in package transport. Only a
 // launcher can make a hub listen, connect to other hosts, submit jobs to the site's scheduler, send

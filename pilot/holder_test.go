@@ -40,7 +40,7 @@ func TestKeepsForItsSite(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Close()
-		if a, ok := m.(*wire.Accepted); !ok || !strings.Contains(a.Error, "pilots of this site") {
+		if a, ok := m.(*wire.Accepted); !ok || !strings.Contains(a.Error, core.ErrNotSitePilot.Error()) {
 			t.Errorf("the hub answers %+v", m)
 		}
 		s, m, err = ask(t.Context(), ep, hub, wire.StreamRetain, &wire.Retain{Job: h.Job, Primary: h.Primary, Lease: h.Lease, Tasks: []wire.TaskNumber{{}}})
@@ -48,7 +48,7 @@ func TestKeepsForItsSite(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Close()
-		if a, ok := m.(*wire.Retained); !ok || !strings.Contains(a.Error, "pilots of this site") && !strings.Contains(a.Error, "another node's") {
+		if a, ok := m.(*wire.Retained); !ok || !strings.Contains(a.Error, core.ErrNotSitePilot.Error()) && !strings.Contains(a.Error, job.ErrNotPrimary.Error()) {
 			t.Errorf("the hub answers %+v", m)
 		}
 	}

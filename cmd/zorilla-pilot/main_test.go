@@ -12,11 +12,12 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 )
 
-// maxSize is the budget of the pilot's program in bytes: it is sent to every
-// site of a run.
+// maxSize is the size limit of the pilot binary in bytes. The binary must be small because every run
+// uploads it to each site.
 const maxSize = 12 << 20
 
-// TestBudget builds the pilot as it is shipped: static and small.
+// TestBudget builds the pilot with the release flags, and checks that the binary is statically linked and
+// small.
 func TestBudget(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds the pilot for two platforms")
@@ -34,9 +35,9 @@ func TestBudget(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			t.Logf("%d KiB of %d", info.Size()>>10, maxSize>>10)
+			t.Logf("binary size: %d KiB, limit: %d KiB", info.Size()>>10, maxSize>>10)
 			if info.Size() > maxSize {
-				t.Errorf("the pilot has %d bytes, at most %d are allowed", info.Size(), maxSize)
+				t.Errorf("the pilot binary has %d bytes, want at most %d", info.Size(), maxSize)
 			}
 			f, err := elf.Open(path)
 			if err != nil {
@@ -49,7 +50,7 @@ func TestBudget(t *testing.T) {
 				}
 			}
 			if libs, err := f.ImportedLibraries(); err == nil && len(libs) > 0 {
-				t.Errorf("the pilot needs %s", strings.Join(libs, ", "))
+				t.Errorf("the pilot needs the shared libraries %s", strings.Join(libs, ", "))
 			}
 		})
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget/budgetsim"
 )
 
@@ -16,13 +17,13 @@ import (
 func burstCommand(stdout io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:  "burst",
-		Usage: "rent instances while laptop, guests and provider fail, and compare each bill with its cap",
-		Description: "`over_cap` counts runs whose bill is above their cap, `understated` those whose bill is above their receipt,\n" +
-			"`leaked` instances that outlive the time that was reserved for them. `seconds` are those of this computer.",
+		Usage: "rent cloud instances under faults, and compare each bill with its spending cap",
+		Description: "The faults affect the launcher, the instances and the provider. Fields of the JSON output:\n\n" + "  over_cap     runs whose bill exceeds their cap\n" + "  understated  runs whose bill exceeds the amount in their receipt\n" +
+			"  leaked       instances that ran longer than their reserved lifetime\n" + "  seconds      real time that the simulation took",
 		Flags: []cli.Flag{
-			&cli.Uint64Flag{Name: "faults", Value: 10_000, Usage: "how many runs, each with faults of its own"},
-			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "of the first run"},
-			&cli.BoolFlag{Name: "json", Usage: "one line of JSON"},
+			&cli.Uint64Flag{Name: "faults", Value: 10_000, Usage: "number of runs, each with different random faults"},
+			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random seed of the first run"},
+			&cli.BoolFlag{Name: "json", Usage: "print the result as one line of JSON"},
 		},
 		Action: func(c *cli.Context) error { return runBurst(c, stdout) },
 	}
@@ -43,7 +44,7 @@ type burstTotal struct {
 func runBurst(c *cli.Context, stdout io.Writer) (err error) {
 	t, began := burstTotal{Runs: c.Uint64("faults")}, time.Now()
 	if c.Args().Present() || t.Runs == 0 {
-		return errors.New("burst takes no argument, and --faults of 1 or more")
+		return errors.New("burst takes no arguments, and --faults must be at least 1")
 	}
 	count := func(n *int, is bool) {
 		if is {
@@ -59,14 +60,14 @@ func runBurst(c *cli.Context, stdout io.Writer) (err error) {
 		t.Instances, t.Faults, t.Leaked = t.Instances+r.Instances, t.Faults+r.Faults, t.Leaked+r.Leaked
 		t.Closest = max(t.Closest, r.Billed.Dollars()/r.Cap.Dollars())
 		if err == nil && (r.OverCap || r.Understated || r.Leaked > 0) {
-			err = fmt.Errorf("%+v; replay: zorilla-sim burst --faults 1 --seed %d", r, seed)
+			err = hint.Errorf(fmt.Errorf("%w: %+v", errViolated, r), "replay it with zorilla-sim burst --faults 1 --seed %d", seed)
 		}
 	}
 	t.Seconds = time.Since(began).Seconds()
 	if c.Bool("json") {
 		return errors.Join(err, json.NewEncoder(stdout).Encode(t))
 	}
-	fmt.Fprintf(stdout, "%d runs, %d instances, %d faults in %.1f s: %d over the cap (the closest spent %.1f %%), %d above their receipt, %d instances after their lifetime\n",
+	fmt.Fprintf(stdout, "%d runs, %d instances, %d faults in %.1f s: %d bills over the cap (the highest was %.1f %% of its cap), %d bills above their receipt, %d instances outlived their lifetime\n",
 		t.Runs, t.Instances, t.Faults, t.Seconds, t.OverCap, 100*t.Closest, t.Understated, t.Leaked)
 	return err
 }

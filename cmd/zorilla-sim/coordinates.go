@@ -15,18 +15,18 @@ import (
 func coordinatesCommand(stdout io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:  "coordinates",
-		Usage: "let nodes find their network coordinates and nearest neighbours on a matrix of round-trip times",
-		Description: "Prints the errors after rounds 30, 100 and the last. In a round each node probes one other;\n" +
-			"an exchange is timed at both of its ends. Pairs without a time in either direction are left out,\n" +
-			"the two directions averaged.",
+		Usage: "compute network coordinates and nearest neighbours from a matrix of round-trip times",
+		Description: "Prints the prediction errors after rounds 30 and 100, and after the last round. In a round, each node probes\n" +
+			"one other node, and both measure the round-trip time. The two directions of a pair are averaged.\n" +
+			"Pairs that have no time in either direction are left out.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "rtt", Usage: "read the square matrix from `FILE`; without it one is made up"},
-			&cli.StringFlag{Name: "unit", Value: "ms", Usage: "of the matrix, ms or s"},
-			&cli.IntFlag{Name: "nodes", Value: 490, Usage: "of the made-up matrix"},
-			&cli.IntFlag{Name: "rounds", Value: 300, Usage: "probes of each node"},
-			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "of everything that is left to chance"},
-			&cli.BoolFlag{Name: "asker-only", Usage: "only the node that asks learns from a probe, for comparison"},
-			&cli.BoolFlag{Name: "json", Usage: "one line of JSON for each score"},
+			&cli.StringFlag{Name: "rtt", Usage: "read the square matrix of round-trip times from `FILE` (default: a synthetic matrix)"},
+			&cli.StringFlag{Name: "unit", Value: "ms", Usage: "unit of the times in the matrix: ms or s"},
+			&cli.IntFlag{Name: "nodes", Value: 490, Usage: "number of nodes in the synthetic matrix"},
+			&cli.IntFlag{Name: "rounds", Value: 300, Usage: "number of probes that each node sends"},
+			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random seed"},
+			&cli.BoolFlag{Name: "asker-only", Usage: "update only the coordinate of the node that sends a probe, for comparison"},
+			&cli.BoolFlag{Name: "json", Usage: "print each score as one line of JSON"},
 		},
 		Action: func(c *cli.Context) error { return coordinates(c, stdout) },
 	}
@@ -34,11 +34,11 @@ func coordinatesCommand(stdout io.Writer) *cli.Command {
 
 func coordinates(c *cli.Context, stdout io.Writer) error {
 	if c.Args().Present() {
-		return fmt.Errorf("coordinates takes no argument, not %q", c.Args().First())
+		return fmt.Errorf("coordinates: unexpected argument %q", c.Args().First())
 	}
 	rounds := c.Int("rounds")
 	if rounds < 1 || rounds > 100_000 {
-		return fmt.Errorf("%d rounds: want 1 to 100000", rounds)
+		return fmt.Errorf("invalid --rounds %d: want 1 to 100000", rounds)
 	}
 	m, err := matrix(c)
 	if err != nil {
@@ -54,7 +54,7 @@ func coordinates(c *cli.Context, stdout io.Writer) error {
 		if c.Bool("json") {
 			err = json.NewEncoder(stdout).Encode(s)
 		} else {
-			_, err = fmt.Fprintf(stdout, "round %d: relative error %.3f in the median, %.3f at 90 %%; a truly near neighbour found by %.1f %%; %.2f probes and %.2f coordinates told per node and round\n",
+			_, err = fmt.Fprintf(stdout, "round %d: relative error %.3f (median), %.3f (90th percentile); %.1f %% of the nodes found a truly near neighbour; %.2f probes and %.2f coordinates sent per node and round\n",
 				s.Round, s.Median, s.P90, 100*s.Near, s.Probes, s.Told)
 		}
 		if err != nil {
@@ -71,12 +71,12 @@ func matrix(c *cli.Context) (vivaldisim.Matrix, error) {
 	case "s":
 		unit = time.Second
 	default:
-		return nil, fmt.Errorf("unit %q: want ms or s", c.String("unit"))
+		return nil, fmt.Errorf("invalid --unit %q: want ms or s", c.String("unit"))
 	}
 	if c.String("rtt") == "" {
 		n := c.Int("nodes")
 		if n < 2 || n > vivaldisim.MaxNodes {
-			return nil, fmt.Errorf("%d nodes: want 2 to %d", n, vivaldisim.MaxNodes)
+			return nil, fmt.Errorf("invalid --nodes %d: want 2 to %d", n, vivaldisim.MaxNodes)
 		}
 		return vivaldisim.Synthetic(n, c.Uint64("seed")), nil
 	}

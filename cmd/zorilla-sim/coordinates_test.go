@@ -19,7 +19,7 @@ func TestCoordinatesJSON(t *testing.T) {
 	}
 	first := lines()
 	if again := lines(); again != first {
-		t.Errorf("the same seed prints\n%sand\n%s", first, again)
+		t.Errorf("two runs with the same seed printed\n%sand\n%s", first, again)
 	}
 	var rounds []int
 	for line := range strings.Lines(first) {
@@ -42,7 +42,7 @@ func TestCoordinatesJSON(t *testing.T) {
 	}
 }
 
-// A matrix is the same in either unit.
+// A matrix gives the same result in milliseconds and in seconds.
 func TestCoordinatesUnit(t *testing.T) {
 	score := func(unit, text string) string {
 		file := filepath.Join(t.TempDir(), "rtt.txt")
@@ -57,15 +57,15 @@ func TestCoordinatesUnit(t *testing.T) {
 	}
 	ms, s := score("ms", "0 8 16\n8 0 32\n16 32 0\n"), score("s", "0 0.008 0.016\n0.008 0 0.032\n0.016 0.032 0\n")
 	if ms != s {
-		t.Errorf("in ms %s, in s %s", ms, s)
+		t.Errorf("the result depends on the unit: %s in ms, %s in s", ms, s)
 	}
 }
 
-func TestCoordinatesRefuses(t *testing.T) {
+func TestCoordinatesRejectsBadArguments(t *testing.T) {
 	for _, args := range [][]string{{"--nodes", "1"}, {"--rounds", "0"}, {"--unit", "h"}, {"--rtt", "no/such/file"}, {"something"}} {
 		var out bytes.Buffer
 		if err := app(&out, &out).Run(append([]string{"zorilla-sim", "coordinates"}, args...)); err == nil {
-			t.Errorf("coordinates %v is taken", args)
+			t.Errorf("coordinates %v succeeded, want an error", args)
 		}
 	}
 }

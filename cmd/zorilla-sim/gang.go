@@ -21,27 +21,27 @@ import (
 func gangCommand(stdout, stderr io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:  "gang",
-		Usage: "let one gang look for slots where few are free, and say how near each other the found ones are",
-		Description: "Runs whole nodes: pilots of one slot each, spread evenly over sites, a hub for each site, and a launcher,\n" +
-			"which submits the gang. The owners of the busy pilots keep their slots. Hubs and launcher are up for ten\n" +
-			"virtual minutes before the pilots come.\n\n" +
-			"`messages` are adverts, claims, holds, grants, refusals, releases, and a primary's questions for free slots with\n" +
-			"their answers, as their authors send them, until 5 s after the last grant: what hubs pass on counts once. The\n" +
-			"copies of adverts that hubs make and pass on are `fanout`. What hubs tell each other of free slots, and a pilot\n" +
-			"its hub, is not the job's and not counted. `seconds` is from submission to the last grant. `mean_rtt_ratio`\n" +
-			"is the gang's mean round-trip time over all pairs on the true matrix beside the best set of free slots that\n" +
-			"simulated annealing finds there.",
+		Usage: "measure how well one parallel job (a gang) finds nearby slots when few are free",
+		Description: "Simulates complete nodes: one-slot pilots spread evenly over sites, a hub at each site, and a launcher\n" +
+			"that submits the gang. Other users occupy the slots that are not free. The hubs and the launcher run for ten\n" +
+			"virtual minutes before the pilots start. Fields of the JSON output:\n\n" +
+			"  messages        adverts, claims, holds, grants, refusals, releases, and the primary's queries for free slots\n" +
+			"                  with their answers, until 5 s after the last grant. A forwarded message counts once.\n" +
+			"                  Routine reports of free slots do not belong to the job and are not counted.\n" + "  fanout          copies of adverts that hubs forward\n" +
+			"  seconds         virtual time from the submission to the last grant\n" +
+			"  mean_rtt_ratio  true mean round-trip time over all pairs of workers, divided by that of the best set\n" +
+			"                  of free slots that simulated annealing finds",
 		Flags: []cli.Flag{
-			&cli.IntFlag{Name: "nodes", Value: 10_000, Usage: "pilots; hubs and launcher come on top"},
-			&cli.StringFlag{Name: "free", Value: "0.02", Usage: "of them with a free slot: a share (0.02 or 2%) or, from 1 on, a number"},
-			&cli.IntFlag{Name: "want", Value: 64, Usage: "workers of the gang"},
-			&cli.IntFlag{Name: "sites", Usage: "over which the pilots are spread; without it one for 100 pilots, at most 100"},
-			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "of everything that is left to chance"},
-			&cli.BoolFlag{Name: "tables", Value: true, Usage: "ask where slots are known to be free; without it search in rings"},
-			&cli.StringFlag{Name: "rtt", Usage: "put the sites on places of the square matrix of round-trip times in `FILE`; without it one is made up"},
-			&cli.StringFlag{Name: "unit", Value: "ms", Usage: "of the matrix, ms or s"},
-			&cli.BoolFlag{Name: "json", Usage: "one line of JSON"},
-			&cli.BoolFlag{Name: "log", Usage: "tell what happens, on standard error"},
+			&cli.IntFlag{Name: "nodes", Value: 10_000, Usage: "number of pilots, not counting the hubs and the launcher"},
+			&cli.StringFlag{Name: "free", Value: "0.02", Usage: "pilots with a free slot: a fraction (0.02 or 2%) or a count (1 or more)"},
+			&cli.IntFlag{Name: "want", Value: 64, Usage: "number of workers in the gang"},
+			&cli.IntFlag{Name: "sites", Usage: "number of sites; 0 means one per 100 pilots, at most 100"},
+			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random seed"},
+			&cli.BoolFlag{Name: "tables", Value: true, Usage: "use the tables of free slots; if false, search in expanding rings"},
+			&cli.StringFlag{Name: "rtt", Usage: "place the sites on the square matrix of round-trip times in `FILE` (default: a synthetic matrix)"},
+			&cli.StringFlag{Name: "unit", Value: "ms", Usage: "unit of the times in the matrix: ms or s"},
+			&cli.BoolFlag{Name: "json", Usage: "print the result as one line of JSON"},
+			&cli.BoolFlag{Name: "log", Usage: "log events to standard error"},
 			traceFlag(),
 		},
 		Action: func(c *cli.Context) error { return runGang(c, stdout, stderr) },
@@ -50,7 +50,7 @@ func gangCommand(stdout, stderr io.Writer) *cli.Command {
 
 func runGang(c *cli.Context, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
-		return fmt.Errorf("gang takes no argument, not %q", c.Args().First())
+		return fmt.Errorf("gang: unexpected argument %q", c.Args().First())
 	}
 	free, err := parseFree(c.String("free"), c.Int("nodes"))
 	if err != nil {
@@ -77,7 +77,7 @@ func runGang(c *cli.Context, stdout, stderr io.Writer) error {
 	if c.Bool("json") {
 		err = json.NewEncoder(stdout).Encode(g)
 	} else {
-		fmt.Fprintf(stdout, "seed %d: %d of %d granted in %.2f s with %d messages (%v), %d more passed on by hubs; mean round-trip time %.2f ms, %.3f times the best\n",
+		fmt.Fprintf(stdout, "seed %d: %d of %d workers granted in %.2f s with %d messages (%v), %d more forwarded by hubs; mean round-trip time %.2f ms, %.3f times the best\n",
 			g.Seed, g.Granted, g.Want, g.Seconds, g.Messages, counted(g.Kinds), g.Fanout, g.MeanRTT, g.Ratio)
 	}
 	if err == nil && len(g.Violations) > 0 {
@@ -103,16 +103,16 @@ func parseFree(s string, nodes int) (int, error) {
 	f, err := strconv.ParseFloat(digits, 64)
 	switch {
 	case err != nil || !(f >= 0):
-		return 0, fmt.Errorf("free %q: want a share such as 0.02 or 2%%, or a number of nodes", s)
+		return 0, fmt.Errorf("invalid --free %q: want a fraction such as 0.02 or 2%%, or a number of nodes", s)
 	case percent:
 		f *= float64(nodes) / 100
 	case f < 1:
 		f *= float64(nodes)
 	case f != float64(int(f)):
-		return 0, fmt.Errorf("free %q: no whole number", s)
+		return 0, fmt.Errorf("invalid --free %q: a number of nodes must be an integer", s)
 	}
 	if f > float64(nodes) {
-		return 0, fmt.Errorf("free %q: there are %d nodes", s, nodes)
+		return 0, fmt.Errorf("invalid --free %q: there are only %d nodes", s, nodes)
 	}
 	return int(f + 0.5), nil
 }
@@ -128,7 +128,7 @@ func realMatrix(c *cli.Context) ([][]time.Duration, error) {
 	case "s":
 		unit = time.Second
 	default:
-		return nil, fmt.Errorf("unit %q: want ms or s", c.String("unit"))
+		return nil, fmt.Errorf("invalid --unit %q: want ms or s", c.String("unit"))
 	}
 	f, err := os.Open(c.String("rtt"))
 	if err != nil {

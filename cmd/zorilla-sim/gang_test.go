@@ -42,16 +42,16 @@ func TestParseFree(t *testing.T) {
 			got = -1
 		}
 		if got != want {
-			t.Errorf("%q of 10,000: %d (%v), want %d", s, got, err, want)
+			t.Errorf("parseFree(%q, 10000) = %d, %v; want %d", s, got, err, want)
 		}
 	}
 }
 
-func TestGangRefuses(t *testing.T) {
+func TestGangRejectsBadArguments(t *testing.T) {
 	for _, args := range [][]string{{"gang", "--free", "x"}, {"gang", "something"}, {"gang", "--rtt", "/does/not/exist"}, {"gang", "--want", "0"}, {"gangs", "--jobs", "0"}, {"gangs", "x"}} {
 		var out bytes.Buffer
 		if err := app(&out, &out).Run(append([]string{"zorilla-sim"}, args...)); err == nil {
-			t.Errorf("%v is taken", args)
+			t.Errorf("%v succeeded, want an error", args)
 		}
 	}
 }

@@ -16,24 +16,24 @@ import (
 func gangsCommand(stdout, stderr io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:  "gangs",
-		Usage: "let many gangs with primaries of their own look for slots at once, and say when all have run",
-		Description: "Runs whole nodes as `gang` does. One gang is the launcher's, the others are those of pilots; all are\n" +
-			"submitted within a second.\n\n" +
-			"`stuck` counts the gangs that have not run to their end after four times the ideal. `makespan` is the time in\n" +
-			"virtual seconds from the first submission to the last end, everything that a job takes included. `ideal` is the\n" +
-			"makespan of a scheduler that knows everything and takes no time: slots/want gangs at once, rounded down, in\n" +
-			"rounds, each as long as a worker runs. `idle_share` is the core time for which slots were held or offered\n" +
-			"while their gang was not complete, beside the core time that the workers ran.",
+		Usage: "measure how long many parallel jobs (gangs) take when they compete for slots",
+		Description: "Simulates complete nodes, like the command gang. The launcher submits one gang, and different pilots submit\n" +
+			"the others, all within one second. Fields of the JSON output:\n\n" +
+			"  stuck       gangs that have not ended successfully after four times the ideal makespan\n" +
+			"  makespan    virtual seconds from the first submission to the last end, including all overhead\n" +
+			"  ideal       makespan of a scheduler with full knowledge and no overhead. It runs slots/want gangs\n" +
+			"              at once (rounded down), in rounds that each last as long as a worker runs.\n" +
+			"  idle_share  core time held or offered for incomplete gangs, divided by the core time that workers ran",
 		Flags: []cli.Flag{
-			&cli.IntFlag{Name: "nodes", Value: 1000, Usage: "pilots with a slot each; hubs and launcher come on top"},
-			&cli.IntFlag{Name: "jobs", Value: 40, Usage: "gangs"},
-			&cli.IntFlag{Name: "want", Value: 100, Usage: "workers of each gang"},
-			&cli.IntFlag{Name: "sites", Usage: "over which the pilots are spread; without it one for 100 pilots, at most 100"},
-			&cli.DurationFlag{Name: "runs", Usage: "how long each worker runs; without it a minute"},
-			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "of everything that is left to chance"},
-			&cli.Uint64Flag{Name: "seeds", Value: 1, Usage: "run this many seeds, from `seed` on"},
-			&cli.BoolFlag{Name: "json", Usage: "one line of JSON for each run"},
-			&cli.BoolFlag{Name: "log", Usage: "tell what happens, on standard error"},
+			&cli.IntFlag{Name: "nodes", Value: 1000, Usage: "number of one-slot pilots, not counting the hubs and the launcher"},
+			&cli.IntFlag{Name: "jobs", Value: 40, Usage: "number of gangs"},
+			&cli.IntFlag{Name: "want", Value: 100, Usage: "number of workers in each gang"},
+			&cli.IntFlag{Name: "sites", Usage: "number of sites; 0 means one per 100 pilots, at most 100"},
+			&cli.DurationFlag{Name: "runs", Usage: "how long each worker runs; 0 means one minute"},
+			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random seed of the first run"},
+			&cli.Uint64Flag{Name: "seeds", Value: 1, Usage: "number of runs, with consecutive seeds"},
+			&cli.BoolFlag{Name: "json", Usage: "print each result as one line of JSON"},
+			&cli.BoolFlag{Name: "log", Usage: "log events to standard error"},
 			traceFlag(),
 		},
 		Action: func(c *cli.Context) error { return runGangs(c, stdout, stderr) },
@@ -42,7 +42,7 @@ func gangsCommand(stdout, stderr io.Writer) *cli.Command {
 
 func runGangs(c *cli.Context, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
-		return fmt.Errorf("gangs takes no argument, not %q", c.Args().First())
+		return fmt.Errorf("gangs: unexpected argument %q", c.Args().First())
 	}
 	trace, err := openTrace(c)
 	if err != nil {

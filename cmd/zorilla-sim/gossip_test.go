@@ -30,11 +30,11 @@ func TestGossipJSON(t *testing.T) {
 	}
 }
 
-func TestGossipRefuses(t *testing.T) {
+func TestGossipRejectsBadArguments(t *testing.T) {
 	for _, args := range [][]string{{"--nodes", "1"}, {"--rounds", "0"}, {"--loss", "1.5"}, {"--hidden", "-1"}, {"--kill", "NaN"}, {"something"}} {
 		var out bytes.Buffer
 		if err := app(&out, &out).Run(append([]string{"zorilla-sim", "gossip"}, args...)); err == nil {
-			t.Errorf("gossip %v is taken", args)
+			t.Errorf("gossip %v succeeded, want an error", args)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func main() {
 func app(stdout, stderr io.Writer) *cli.App {
 	return &cli.App{
 		Name:            "zorilla-sim",
-		Usage:           "run the whole system in simulation",
+		Usage:           "simulate Zorilla in memory, in virtual time and with injected faults",
 		Writer:          stdout,
 		ErrWriter:       stderr,
 		Commands:        []*cli.Command{runCommand(stdout, stderr), gossipCommand(stdout), coordinatesCommand(stdout), gangCommand(stdout, stderr), gangsCommand(stdout, stderr), sweepCommand(stdout, stderr), nightCommand(stdout, stderr), swarmCommand(stdout), burstCommand(stdout), paperCommand(stdout, stderr)},

@@ -32,11 +32,11 @@ func TestRunJSON(t *testing.T) {
 	}
 }
 
-func TestRunRefuses(t *testing.T) {
+func TestRunRejectsBadArguments(t *testing.T) {
 	for _, args := range [][]string{{"--nodes", "1"}, {"--seconds", "0"}, {"something"}, {"--unknown"}} {
 		var out bytes.Buffer
 		if err := app(&out, &out).Run(append([]string{"zorilla-sim", "run"}, args...)); err == nil {
-			t.Errorf("run %v is taken", args)
+			t.Errorf("run %v succeeded, want an error", args)
 		}
 	}
 }

@@ -13,13 +13,13 @@ import (
 func nightCommand(stdout, stderr io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:  "night",
-		Usage: "run sweeps whose launchers and managers come and go",
-		Description: "Runs whole nodes. Launchers sleep and are killed, managers and pilots die, wall times end, sites split\n" +
-			"and heal, and messages are lost. When the faults have ended every task must come home exactly once.",
+		Usage: "run sweeps whose launchers and managers fail and are replaced",
+		Description: "Simulates complete nodes. Launchers sleep and are killed, managers and pilots die, wall times end, sites split\n" +
+			"and reconnect, and messages are lost. After the faults end, the launcher must get each task's result exactly once.",
 		Flags: []cli.Flag{
-			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "of everything that is left to chance"},
-			&cli.Uint64Flag{Name: "seeds", Value: 10_000, Usage: "run this many seeds, from `seed` on"},
-			&cli.BoolFlag{Name: "log", Usage: "tell what happens, on standard error"},
+			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random seed of the first run"},
+			&cli.Uint64Flag{Name: "seeds", Value: 10_000, Usage: "number of runs, with consecutive seeds"},
+			&cli.BoolFlag{Name: "log", Usage: "log events to standard error"},
 		},
 		Action: func(c *cli.Context) error { return runNights(c, stdout, stderr) },
 	}
@@ -27,7 +27,7 @@ func nightCommand(stdout, stderr io.Writer) *cli.Command {
 
 func runNights(c *cli.Context, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
-		return fmt.Errorf("night takes no argument, not %q", c.Args().First())
+		return fmt.Errorf("night: unexpected argument %q", c.Args().First())
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // these simulations need little memory
 	var sum sim.Night
@@ -45,8 +45,8 @@ func runNights(c *cli.Context, stdout, stderr io.Writer) error {
 			fmt.Fprintf(stderr, "seed %d: %s\n", seed, r.Violations[0])
 		}
 	}
-	_, err := fmt.Fprintf(stdout, "%d runs with %d faults: %d launchers killed, %d managers, %d of them pilots, two at once in %d runs\n"+
-		"%d tasks were started %d times; %d runs lost a task, counted one twice or broke another rule\n",
+	_, err := fmt.Fprintf(stdout, "%d runs with %d faults: %d launchers killed, %d managers (%d of them pilots), %d runs with two managers at one site\n"+
+		"%d tasks were started %d times; %d runs lost a task, counted one twice or violated another invariant\n",
 		c.Uint64("seeds"), sum.Faults, sum.Launchers, sum.Managers, sum.Successors, rivals, sum.Tasks, sum.Runs, failed)
 	if failed > 0 {
 		return errViolated

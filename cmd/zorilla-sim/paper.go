@@ -15,19 +15,19 @@ import (
 func paperCommand(stdout, stderr io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:  "paper",
-		Usage: "repeat an experiment of the Zorilla paper, and put its figures beside ours",
-		Description: "First Capture Go runs on the sites of the paper's Table III. Experiment 1 uses all 83 nodes.\n" +
-			"Experiment 2 uses 40; the 11 of the nearest cluster are killed, and the run grows back.\n\n" +
-			"A task takes the time that it took in a trace of the real solver, stretched by one factor. Efficiency is\n" +
-			"the time of the tasks that count, divided by cores x time from each worker's joining to its own end.",
+		Usage: "repeat an experiment of the Zorilla paper, and compare the results",
+		Description: "Simulates the First Capture Go solver on the sites of the paper's Table III. Experiment 1 uses all 83 nodes.\n" +
+			"Experiment 2 uses 40 nodes. The 11 nodes of the nearest cluster are killed, and others replace them.\n\n" +
+			"Task durations come from a trace of the real solver, multiplied by --stretch. Efficiency is the total duration\n" +
+			"of the tasks whose results count, divided by the workers' core time from joining to exiting.",
 		Flags: []cli.Flag{
-			&cli.IntFlag{Name: "experiment", Value: 1, Usage: "1 or 2"},
-			&cli.IntFlag{Name: "scale", Value: 1, Usage: "so many times the nodes and the tasks, up to 100"},
-			&cli.IntFlag{Name: "stretch", Value: paper.DefaultStretch, Usage: "the factor for the times of the trace"},
-			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "of everything that is left to chance"},
-			&cli.StringFlag{Name: "svg", Value: ".", Usage: "draw the overlay and the nodes over time into `DIR`; with --json only if given"},
-			&cli.BoolFlag{Name: "json", Usage: "one line of JSON"},
-			&cli.BoolFlag{Name: "log", Usage: "tell what happens, on standard error"},
+			&cli.IntFlag{Name: "experiment", Value: 1, Usage: "number of the experiment: 1 or 2"},
+			&cli.IntFlag{Name: "scale", Value: 1, Usage: "multiply the numbers of nodes and tasks by this factor, at most 100"},
+			&cli.IntFlag{Name: "stretch", Value: paper.DefaultStretch, Usage: "multiply the task durations of the trace by this factor"},
+			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random seed"},
+			&cli.StringFlag{Name: "svg", Value: ".", Usage: "write pictures of the overlay and of the nodes over time to `DIR`; --json disables the default"},
+			&cli.BoolFlag{Name: "json", Usage: "print the result as one line of JSON"},
+			&cli.BoolFlag{Name: "log", Usage: "log events to standard error"},
 		},
 		Action: func(c *cli.Context) error { return runPaper(c, stdout, stderr) },
 	}
@@ -35,13 +35,13 @@ func paperCommand(stdout, stderr io.Writer) *cli.Command {
 
 func runPaper(c *cli.Context, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
-		return fmt.Errorf("paper takes no argument, not %q", c.Args().First())
+		return fmt.Errorf("paper: unexpected argument %q", c.Args().First())
 	}
 	x, err := paper.New(c.Int("experiment"), c.Int("stretch"))
 	if err != nil {
 		return err
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(300)) // see run
+	defer debug.SetGCPercent(debug.SetGCPercent(300)) // see the comment in run
 	f, err := x.Simulate(c.Int("scale"), c.Uint64("seed"), logTo(c, stderr))
 	if err != nil {
 		return err
@@ -59,7 +59,7 @@ func runPaper(c *cli.Context, stdout, stderr io.Writer) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(stderr, "drawn: %s, %s\n", overlay, nodes)
+		fmt.Fprintf(stderr, "wrote %s and %s\n", overlay, nodes)
 	}
 	if f.Lost+f.Duplicated > 0 {
 		return errViolated

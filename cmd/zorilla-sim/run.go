@@ -14,11 +14,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
 // errViolated is returned when a simulation violated an invariant.
-var errViolated = errors.New("something did not hold")
+var errViolated = errors.New("the simulation violated an invariant or expectation")
 
 // measured holds the measurements that are printed with the result of a simulation.
 type measured struct {
@@ -29,22 +30,22 @@ type measured struct {
 func runCommand(stdout, stderr io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:  "run",
-		Usage: "run one simulation; exit status 1 when something did not hold",
-		Description: "Without a scenario: jobs and faults by chance, on sites by chance, until all jobs have come to\n" +
-			"an end and the session has. A scenario is a file, or one of those built in: " + strings.Join(sim.Scenarios(), ", ") + ".",
+		Usage: "run one simulation; exit with status 1 if it violates an invariant",
+		Description: "Without --scenario, the sites, jobs and faults are random. The simulation runs until all jobs and the session\n" +
+			"have ended. A scenario is a file or one of these built-in names: " + strings.Join(sim.Scenarios(), ", ") + ".",
 		Flags: append([]cli.Flag{
-			&cli.IntFlag{Name: "nodes", Value: 200, Usage: "launcher, hubs and pilots together"},
-			&cli.IntFlag{Name: "seconds", Value: 120, Usage: "virtual seconds of jobs and faults"},
-			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "of everything that is left to chance"},
-			&cli.Uint64Flag{Name: "seeds", Value: 1, Usage: "run this many seeds, from `seed` on"},
-			&cli.BoolFlag{Name: "calm", Usage: "no faults"},
-			&cli.StringFlag{Name: "rtt", Usage: "round trips between sites: a square matrix in `FILE`; without it they are made up"},
-			&cli.StringFlag{Name: "unit", Value: "ms", Usage: "of the matrix, ms or s"},
-			&cli.StringFlag{Name: "scenario", Usage: "what is written in `FILE`, in place of nodes, seconds, calm and rtt"},
-			&cli.BoolFlag{Name: "json", Usage: "one line of JSON for each run"},
-			&cli.BoolFlag{Name: "log", Usage: "tell what happens, on standard error"},
-			&cli.StringFlag{Name: "dot", Usage: "write the overlay, as it is when the last job has ended, to `FILE` for Graphviz"},
-			&cli.StringFlag{Name: "svg", Usage: "the same as a picture"},
+			&cli.IntFlag{Name: "nodes", Value: 200, Usage: "number of nodes, including the launcher and the hubs"},
+			&cli.IntFlag{Name: "seconds", Value: 120, Usage: "virtual seconds during which jobs are submitted and faults happen"},
+			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random seed of the first run"},
+			&cli.Uint64Flag{Name: "seeds", Value: 1, Usage: "number of runs, with consecutive seeds"},
+			&cli.BoolFlag{Name: "calm", Usage: "inject no faults"},
+			&cli.StringFlag{Name: "rtt", Usage: "read the square matrix of round-trip times between sites from `FILE` (default: a synthetic matrix)"},
+			&cli.StringFlag{Name: "unit", Value: "ms", Usage: "unit of the times in the matrix: ms or s"},
+			&cli.StringFlag{Name: "scenario", Usage: "run the scenario in `FILE`; excludes --nodes, --seconds, --seeds, --calm and --rtt"},
+			&cli.BoolFlag{Name: "json", Usage: "print each result as one line of JSON"},
+			&cli.BoolFlag{Name: "log", Usage: "log events to standard error"},
+			&cli.StringFlag{Name: "dot", Usage: "write the overlay at the end of the last job to `FILE`, in Graphviz format"},
+			&cli.StringFlag{Name: "svg", Usage: "write the overlay at the end of the last job to `FILE`, as an SVG picture"},
 		}, traceFlag()),
 		Action: func(c *cli.Context) error { return run(c, stdout, stderr) },
 	}
@@ -52,7 +53,7 @@ func runCommand(stdout, stderr io.Writer) *cli.Command {
 
 func run(c *cli.Context, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
-		return fmt.Errorf("run takes no argument, not %q", c.Args().First())
+		return fmt.Errorf("run: unexpected argument %q", c.Args().First())
 	}
 	// A simulation allocates many short-lived objects in one goroutine. Use more memory so that the
 	// garbage collector runs less often.
@@ -107,7 +108,7 @@ func runSeeds(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, 
 			return err
 		}
 		if len(r.Violations) > 0 {
-			fmt.Fprintln(stderr, "again with:", cfg.Command())
+			fmt.Fprintln(stderr, "hint: replay it with", cfg.Command())
 			failed = errViolated
 		}
 	}
@@ -118,7 +119,7 @@ func runSeeds(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, 
 func play(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, string), trace *trace) error {
 	for _, name := range []string{"nodes", "seconds", "calm", "rtt", "seeds"} {
 		if c.IsSet(name) {
-			return fmt.Errorf("a scenario says itself what --%s is", name)
+			return fmt.Errorf("--%s cannot be combined with --scenario", name)
 		}
 	}
 	file := c.String("scenario")
@@ -126,7 +127,7 @@ func play(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, stri
 	if !ok {
 		b, err := os.ReadFile(file)
 		if err != nil {
-			return fmt.Errorf("scenario: %w (there are %s)", err, strings.Join(sim.Scenarios(), ", "))
+			return hint.Errorf(fmt.Errorf("read scenario: %w", err), "pass a file or a built-in name to --scenario: %s", strings.Join(sim.Scenarios(), ", "))
 		}
 		text = string(b)
 	}
@@ -148,7 +149,7 @@ func play(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, stri
 	} else {
 		show(stdout, out.Result, m)
 		for _, r := range out.Recoveries {
-			fmt.Fprintf(stdout, "  %d nodes with %d workers killed at %.1f s: losses seen after %.2f to %.2f s, half running again after %.2f s and all after %.2f s, %d adverts\n",
+			fmt.Fprintf(stdout, "  %d nodes with %d workers killed at %.1f s: losses detected after %.2f to %.2f s, half of the workers running again after %.2f s and all after %.2f s, %d adverts\n",
 				r.Nodes, r.Workers, r.At, r.FirstSeen, r.Seen, r.Half, r.Replaced, r.Adverts)
 		}
 		for _, line := range out.Report {
@@ -159,7 +160,7 @@ func play(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, stri
 		return err
 	}
 	if len(out.Violations) > 0 {
-		fmt.Fprintf(stderr, "again with: go run ./cmd/zorilla-sim run --scenario %s --seed %d\n", file, s.Seed())
+		fmt.Fprintf(stderr, "hint: replay it with go run ./cmd/zorilla-sim run --scenario %s --seed %d\n", file, s.Seed())
 		return errViolated
 	}
 	return nil

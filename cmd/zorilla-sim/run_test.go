@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// command runs the command with arguments and returns what it prints.
+// command runs zorilla-sim with args and returns its output.
 func command(t *testing.T, args ...string) (stdout, stderr string, err error) {
 	t.Helper()
 	var out, errs bytes.Buffer
@@ -41,27 +41,29 @@ func TestScenario(t *testing.T) {
 		t.Errorf("%s", out)
 	}
 	if r := line.Recoveries[0]; r.Seen <= 0 || r.Half <= 0 || r.Replaced < r.Half || r.Replaced <= r.Seen {
-		t.Errorf("%+v: a loss is seen, and then made good", r)
+		t.Errorf("recovery %+v, want the losses to be detected before all workers are replaced", r)
 	}
 }
 
-// TestBroken holds that a scenario whose expectation is wrong says so, and how to see it again.
-func TestBroken(t *testing.T) {
+// A scenario with a false expectation fails. The output names the expectation and the command that replays
+// it.
+func TestFalseExpectationFails(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "broken.txt")
 	text := "grid 10\njob a workers 2 at 10s runs 5s\nend 20s\nexpect job a app\n"
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	out, errs, err := command(t, "run", "--scenario", file, "--seed", "9")
-	if !errors.Is(err, errViolated) || !strings.Contains(out, "line 4: expect job a app: ok after") {
+	if !errors.Is(err, errViolated) || !strings.Contains(out, "expect job a app: ok") {
 		t.Errorf("%v\n%s", err, out)
 	}
-	if want := "again with: go run ./cmd/zorilla-sim run --scenario " + file + " --seed 9"; !strings.Contains(errs, want) {
+	if want := "go run ./cmd/zorilla-sim run --scenario " + file + " --seed 9"; !strings.Contains(errs, want) {
 		t.Errorf("want %q in\n%s", want, errs)
 	}
 }
 
-// TestTrace recounts a run's messages from its trace.
+// TestTrace checks that the trace contains all messages that a run reports, and that the pictures show all
+// nodes.
 func TestTrace(t *testing.T) {
 	dir := t.TempDir()
 	file, dot, svg := filepath.Join(dir, "trace"), filepath.Join(dir, "dot"), filepath.Join(dir, "svg")
@@ -93,14 +95,14 @@ func TestTrace(t *testing.T) {
 			t.Fatal(err)
 		}
 		if m.Time < last || m.From == "" || m.To == "" || m.From == m.To || m.Bytes < 2 {
-			t.Fatalf("%+v after %g", m, last)
+			t.Fatalf("invalid trace entry %+v after time %g", m, last)
 		}
 		last = m.Time
 		kinds[m.Kind]++
 		total++
 	}
 	if total != line.Messages || kinds["hello"] != line.Kinds["hello"] || kinds["hello"] == 0 {
-		t.Errorf("%d messages in the trace, %d of them hello; the run says %d and %d", total, kinds["hello"], line.Messages, line.Kinds["hello"])
+		t.Errorf("the trace has %d messages and %d hellos, but the result reports %d and %d", total, kinds["hello"], line.Messages, line.Kinds["hello"])
 	}
 
 	b, err := os.ReadFile(svg)
@@ -113,17 +115,17 @@ func TestTrace(t *testing.T) {
 		if errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
-			t.Fatalf("the picture is no XML: %v", err)
+			t.Fatalf("the picture is not valid XML: %v", err)
 		}
 		if e, ok := tok.(xml.StartElement); ok && (e.Name.Local == "circle" || e.Name.Local == "path" || e.Name.Local == "rect") {
 			elements++
 		}
 	}
-	if elements != line.Nodes+1 { // and the background
+	if elements != line.Nodes+1 { // one more shape for the background
 		t.Errorf("%d shapes for %d nodes", elements, line.Nodes)
 	}
 	if b, err := os.ReadFile(dot); err != nil || !strings.HasPrefix(string(b), "graph overlay {") || strings.Count(string(b), "pos=") != line.Nodes {
-		t.Errorf("the overlay for Graphviz: %v\n%s", err, b)
+		t.Errorf("invalid Graphviz file: %v\n%s", err, b)
 	}
 }
 
@@ -137,26 +139,26 @@ func TestRTT(t *testing.T) {
 		t.Errorf("%v\n%s%s", err, out, errs)
 	}
 	if _, _, err := command(t, "run", "--rtt", file, "--unit", "days"); err == nil {
-		t.Error("a unit of days is taken")
+		t.Error("--unit days succeeded, want an error")
 	}
 }
 
-func TestScenarioRefuses(t *testing.T) {
+func TestRunRejectsBadScenario(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "bad.txt")
 	if err := os.WriteFile(file, []byte("grid 10\nend 10s\nevery 5s\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, err := command(t, "run", "--scenario", file); err == nil || !strings.Contains(err.Error(), file+":3:") {
-		t.Errorf("%v: want the file and the line", err)
+		t.Errorf("got %v, want an error with the file and the line", err)
 	}
 	for _, args := range [][]string{{"--scenario", "no-such-file"}, {"--scenario", "calibration", "--nodes", "5"}} {
 		if _, _, err := command(t, append([]string{"run"}, args...)...); err == nil {
-			t.Errorf("run %v is taken", args)
+			t.Errorf("run %v succeeded, want an error", args)
 		}
 	}
 }
 
-// TestGangTrace recounts the messages of a gang from its trace.
+// TestGangTrace checks that the trace contains all grants that a gang experiment reports.
 func TestGangTrace(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "trace")
 	out, errs, err := command(t, "gang", "--nodes", "60", "--sites", "3", "--free", "30", "--want", "8", "--json", "--trace", file)
@@ -188,6 +190,6 @@ func TestGangTrace(t *testing.T) {
 		}
 	}
 	if grants != line.Kinds["grant"] || grants == 0 {
-		t.Errorf("%d grants in the trace; the run says %v", grants, line.Kinds)
+		t.Errorf("the trace has %d grants, but the result reports %v", grants, line.Kinds)
 	}
 }

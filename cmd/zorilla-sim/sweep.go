@@ -18,24 +18,24 @@ import (
 func sweepCommand(stdout, stderr io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:  "sweep",
-		Usage: "run a sweep of many tasks, and say how busy its slots were and what it took",
-		Description: "Runs whole nodes: a launcher, a hub at each site, and pilots with nothing else to do.\n\n" +
-			"`busy` is the part of the time from the submission to the end, in virtual seconds, in which slots ran tasks.\n" +
-			"Messages are all those of the job, from the submission on. Tasks a second are those of this computer, on one\n" +
-			"core, everything included that the simulation does.",
+		Usage: "run a sweep of many tasks, and report slot utilization and message counts",
+		Description: "Simulates complete nodes: a launcher, a hub at each site, and otherwise idle pilots.\n\n" +
+			"In the JSON output, busy is the fraction of the virtual time from submission to end in which the slots ran tasks.\n" +
+			"The message count covers all messages of the job. Tasks per second is the real speed of the simulation\n" +
+			"on one core of this machine, including all its overhead.",
 		Flags: []cli.Flag{
-			&cli.IntFlag{Name: "tasks", Value: 100_000, Usage: "how many"},
-			&cli.IntFlag{Name: "slots", Value: 1000, Usage: "of all pilots together"},
-			&cli.IntFlag{Name: "cores", Value: 16, Usage: "slots of each pilot"},
-			&cli.IntFlag{Name: "sites", Usage: "over which the pilots are spread; without it 4 at most"},
-			&cli.DurationFlag{Name: "took", Value: time.Second, Usage: "how long a task runs, on average"},
-			&cli.DurationFlag{Name: "rtt", Value: 100 * time.Millisecond, Usage: "round trip from home to the sites"},
-			&cli.Float64Flag{Name: "fails", Usage: "part of the tasks that fail"},
-			&cli.BoolFlag{Name: "faults", Usage: "pilots die, links break, messages are lost"},
-			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "of everything that is left to chance"},
-			&cli.Uint64Flag{Name: "seeds", Value: 1, Usage: "run this many seeds, from `seed` on"},
-			&cli.BoolFlag{Name: "json", Usage: "one line of JSON for each run"},
-			&cli.BoolFlag{Name: "log", Usage: "tell what happens, on standard error"},
+			&cli.IntFlag{Name: "tasks", Value: 100_000, Usage: "number of tasks"},
+			&cli.IntFlag{Name: "slots", Value: 1000, Usage: "total number of slots"},
+			&cli.IntFlag{Name: "cores", Value: 16, Usage: "number of slots per pilot"},
+			&cli.IntFlag{Name: "sites", Usage: "number of sites; 0 means 4, or one per pilot if there are fewer"},
+			&cli.DurationFlag{Name: "took", Value: time.Second, Usage: "mean duration of a task"},
+			&cli.DurationFlag{Name: "rtt", Value: 100 * time.Millisecond, Usage: "round-trip time from the launcher to each site"},
+			&cli.Float64Flag{Name: "fails", Usage: "fraction of the tasks that fail"},
+			&cli.BoolFlag{Name: "faults", Usage: "kill pilots, break links and drop messages"},
+			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random seed of the first run"},
+			&cli.Uint64Flag{Name: "seeds", Value: 1, Usage: "number of runs, with consecutive seeds"},
+			&cli.BoolFlag{Name: "json", Usage: "print each result as one line of JSON"},
+			&cli.BoolFlag{Name: "log", Usage: "log events to standard error"},
 			traceFlag(),
 		},
 		Action: func(c *cli.Context) error { return runSweep(c, stdout, stderr) },
@@ -44,9 +44,9 @@ func sweepCommand(stdout, stderr io.Writer) *cli.Command {
 
 func runSweep(c *cli.Context, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
-		return fmt.Errorf("sweep takes no argument, not %q", c.Args().First())
+		return fmt.Errorf("sweep: unexpected argument %q", c.Args().First())
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(300)) // see run
+	defer debug.SetGCPercent(debug.SetGCPercent(300)) // see the comment in run
 	trace, err := openTrace(c)
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func runSweep(c *cli.Context, stdout, stderr io.Writer) error {
 		if c.Bool("json") {
 			err = json.NewEncoder(stdout).Encode(s)
 		} else {
-			_, err = fmt.Fprintf(stdout, "seed %d: %d of %d tasks done, %d ran, %s after %.1f s; slots busy %.1f %% of it; %.3f messages a task; %.0f tasks a second\n",
+			_, err = fmt.Fprintf(stdout, "seed %d: %d of %d tasks done, %d started, outcome %s after %.1f s; slots busy %.1f %% of the time; %.3f messages per task; %.0f tasks per second\n",
 				s.Seed, s.Done, s.Tasks, s.Runs, s.Outcome, s.Seconds, 100*s.Busy, s.Each, s.Rate)
 		}
 		if err != nil {

@@ -21,7 +21,7 @@ func TestSweepJSON(t *testing.T) {
 	}
 	for _, args := range [][]string{{"--tasks", "0"}, {"--slots", "0"}, {"--took", "1us"}, {"--sites", "100"}, {"x"}} {
 		if err := app(&out, &errs).Run(append([]string{"zorilla-sim", "sweep"}, args...)); err == nil {
-			t.Errorf("%v is taken", args)
+			t.Errorf("sweep %v succeeded, want an error", args)
 		}
 	}
 }

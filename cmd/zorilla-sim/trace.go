@@ -14,7 +14,7 @@ import (
 
 // traceFlag returns the --trace flag, which [openTrace] reads.
 func traceFlag() cli.Flag {
-	return &cli.StringFlag{Name: "trace", Usage: "write every message to `FILE`, as lines of JSON with time, from, to, kind and bytes"}
+	return &cli.StringFlag{Name: "trace", Usage: "write every message to `FILE` as a line of JSON with time, from, to, kind and bytes"}
 }
 
 // trace writes the messages of a simulation to a file. A nil *trace writes nothing.
@@ -32,7 +32,7 @@ func openTrace(c *cli.Context) (*trace, error) {
 	}
 	f, err := os.Create(c.String("trace"))
 	if err != nil {
-		return nil, fmt.Errorf("trace: %w", err)
+		return nil, fmt.Errorf("create trace file: %w", err)
 	}
 	t := &trace{file: f, buf: bufio.NewWriterSize(f, 1<<20)}
 	t.enc = json.NewEncoder(t.buf)
@@ -57,7 +57,7 @@ func (t *trace) close() error {
 		return nil
 	}
 	if err := errors.Join(t.err, t.buf.Flush(), t.file.Close()); err != nil {
-		return fmt.Errorf("trace: %w", err)
+		return fmt.Errorf("write trace file: %w", err)
 	}
 	return nil
 }

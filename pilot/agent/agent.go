@@ -16,9 +16,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
-// maxNap is the longest time that the agent's loop sleeps. Timers stop while a machine is suspended, but
+// maxSleep is the longest time that the agent's loop sleeps. Timers stop while a machine is suspended, but
 // the core's clock does not.
-const maxNap = 5 * time.Second
+const maxSleep = 5 * time.Second
 
 // followEvery is how often an agent checks whether the path of a link has changed.
 const followEvery = time.Second
@@ -36,7 +36,8 @@ type Receiver interface {
 	Event(e core.Event)
 }
 
-// A StayError reports why some of a worker's results cannot be transferred to the launcher.
+// A RetainError reports why some of a worker's results cannot be transferred to the launcher, and are
+// retained at their site instead.
 type StayError struct{ Reason string }
 
 func (e *StayError) Error() string { return e.Reason }
@@ -53,17 +54,17 @@ type Agent struct {
 	ctx      context.Context // see Context
 	stopped  context.CancelFunc
 
-	ep       *transport.Endpoint
-	node     *core.Node // used only by the loop
-	calls    chan func(now time.Duration, n *core.Node)
-	left     wire.Reason               // why the node left; read only after the loop has ended
-	paths    map[wire.NodeID]wire.Path // current path of each link; used only by the loop
-	followAt time.Duration
-	early    []transport.Event // events received before Run
+	ep          *transport.Endpoint
+	node        *core.Node // used only by the loop
+	calls       chan func(now time.Duration, n *core.Node)
+	leaveReason wire.Reason               // why the node left; read only after the loop has ended
+	paths       map[wire.NodeID]wire.Path // current path of each link; used only by the loop
+	followAt    time.Duration
+	early       []transport.Event // events received before Run
 
-	tasks  sync.WaitGroup // goroutines that carry out effects
-	sent   tally          // messages that the core has sent; used only by the loop
-	blamed []string       // misbehaving peers and reasons already logged; used only by the loop
+	tasks            sync.WaitGroup // goroutines that carry out effects
+	sent             messageCounts  // messages that the core has sent; used only by the loop
+	loggedViolations []string       // misbehaving peers and reasons already logged; used only by the loop
 }
 
 // New returns an agent that does not run yet. The receiver may be nil if the node manages no job.
@@ -118,7 +119,7 @@ func (a *Agent) Run(ctx context.Context, ep *transport.Endpoint, cfg core.Config
 	ctx, cancel := context.WithCancel(ctx)
 	defer a.tasks.Wait()
 	defer a.rosters.Wait()
-	defer a.stopped() // runs before the waits, so that goroutines do not block in Do
+	defer a.stopped() // runs before the deferred Wait calls, so that no goroutine blocks in Do
 	defer cancel()
 
 	a.ep, a.rosters.Host = ep, cfg.Name
@@ -149,7 +150,7 @@ func (a *Agent) Run(ctx context.Context, ep *transport.Endpoint, cfg core.Config
 		if a.apply(ctx, a.node.Ready()) {
 			return nil
 		}
-		timer.Reset(min(max(a.node.Next()-clock.Now(), 0), maxNap))
+		timer.Reset(min(max(a.node.Next()-clock.Now(), 0), maxSleep))
 	}
 }
 
@@ -180,13 +181,13 @@ func (a *Agent) Call(ctx context.Context, f func(now time.Duration, n *core.Node
 // Done returns a channel that is closed when the agent's loop has ended.
 func (a *Agent) Done() <-chan struct{} { return a.ctx.Done() }
 
-// Context returns a context that ends when the agent's loop has stopped. It is for work that
-// outlives the effect or request that has started it.
+// Context returns a context that ends when the agent's loop has stopped. Use it for work that outlives the
+// effect or request that started it.
 func (a *Agent) Context() context.Context { return a.ctx }
 
 // Left returns the reason why the node left the session, or the zero Reason if it did not. Call it after
 // Run has returned.
-func (a *Agent) Left() wire.Reason { return a.left }
+func (a *Agent) Left() wire.Reason { return a.leaveReason }
 
 // event passes a transport event to the core.
 func (a *Agent) event(now time.Duration, e transport.Event) {
@@ -257,14 +258,14 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 		f(ctx, fx)
 	}
 	for _, id := range fx.Takeovers {
-		a.log.Info("this node manages a sweep in the place of its launcher", "job", id.Short())
+		a.log.Info("this node now manages a sweep in place of its launcher", "job", id.Short())
 	}
 	for _, c := range fx.Collects {
 		a.tasks.Go(func() { a.collect(ctx, c) })
 	}
 	for _, e := range fx.Events {
 		if m, ok := e.(core.Misbehaved); ok {
-			a.misbehaved(m)
+			a.logViolation(m)
 		}
 		if a.receiver != nil {
 			a.receiver.Event(e)
@@ -272,7 +273,7 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 	}
 	if fx.Leave != nil {
 		a.log.Info("leaving", "reason", fx.Leave.Reason)
-		a.left = fx.Leave.Reason
+		a.leaveReason = fx.Leave.Reason
 		return true
 	}
 	return false
@@ -281,11 +282,11 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 func (a *Agent) collect(ctx context.Context, c core.Collect) {
 	text := ""
 	if a.receiver == nil {
-		text = "this node collects nothing"
+		text = "this node does not collect results"
 	} else if err := a.receiver.Collect(ctx, c); err != nil {
 		text = err.Error()
-		if stay, ok := errors.AsType[*StayError](err); ok {
-			a.Do(func(now time.Duration, n *core.Node) { n.Stay(now, c.Key, wire.Text(stay.Reason)) })
+		if retained, ok := errors.AsType[*StayError](err); ok {
+			a.Do(func(now time.Duration, n *core.Node) { n.Stay(now, c.Key, wire.Text(retained.Reason)) })
 			return
 		}
 	}
@@ -303,7 +304,7 @@ func (a *Agent) serveFetch(ctx context.Context, s *transport.Stream) {
 		return a.library.Lookup(id)
 	}
 	if err := a.swarms.ServeFetch(ctx, s, swarm.Peer{ID: peer, Site: s.Peer().Site}, lookup); err != nil && ctx.Err() == nil {
-		a.log.Debug("serving files", "peer", s.Peer().ID.Short(), "error", err)
+		a.log.Debug("cannot serve files", "peer", s.Peer().ID.Short(), "error", err)
 		s.Reset()
 	}
 }

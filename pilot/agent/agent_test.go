@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// TestAgentStops ends an agent whose tasks all answer at the end, many more than
-// its loop has room for.
+// TestAgentStops stops an agent whose goroutines all call Do at that moment. There are many more of them
+// than the call queue can hold.
 func TestAgentStops(t *testing.T) {
 	t.Parallel()
 	authority, err := ca.NewAuthority("abcdefgh", 0)
@@ -49,14 +49,14 @@ func TestAgentStops(t *testing.T) {
 	select {
 	case err := <-ended:
 		if !errors.Is(err, context.Canceled) {
-			t.Errorf("the agent ended with %v", err)
+			t.Errorf("Run returned %v, want context.Canceled", err)
 		}
 	case <-time.After(30 * time.Second):
-		t.Fatal("the agent waits for tasks that wait for it")
+		t.Fatal("deadlock: Run waits for goroutines that are blocked in Do")
 	}
 	<-a.Done()
-	// Room that is left takes a call that is never made; Call must not wait for it.
+	// The queue may still accept a call that never runs. Call must not wait for it.
 	if err := a.Call(t.Context(), nothing); !errors.Is(err, ErrStopped) {
-		t.Errorf("a call to an agent that has stopped: %v", err)
+		t.Errorf("Call on a stopped agent returned %v, want ErrStopped", err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-func TestHostileReplyToStay(t *testing.T) {
+func TestHostileReplyToRetentionRequest(t *testing.T) {
 	peer, a := hostile.NewPeer(t), New(nil, nil)
 	a.ep = peer.Victim
 	request := hostile.Message[*wire.Retain](t)

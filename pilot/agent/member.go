@@ -40,10 +40,10 @@ func (a *Agent) Await(ctx context.Context, ep *transport.Endpoint) (*ca.Identity
 			if j, ok := e.(transport.Joined); ok {
 				return j.Identity, j.Signer, nil
 			}
-			// The link may be reported before the admission that it needs.
+			// The transport may report the link before the admission.
 			a.early = append(a.early, e)
 		case <-ctx.Done():
-			return nil, nil, fmt.Errorf("no launcher came to admit us: %w", context.Cause(ctx))
+			return nil, nil, fmt.Errorf("no launcher came to admit this node: %w", context.Cause(ctx))
 		}
 	}
 }
@@ -57,13 +57,13 @@ func (a *Agent) Renew(ep *transport.Endpoint, id *ca.Identity) error {
 	return nil
 }
 
-// tally counts messages by their kinds.
-type tally [256]uint64
+// messageCounts counts messages by kind.
+type messageCounts [256]uint64
 
-func (t *tally) count(m wire.Message) { t[m.Kind()]++ }
+func (t *messageCounts) count(m wire.Message) { t[m.Kind()]++ }
 
-// String returns the counts by the names of the kinds, as JSON.
-func (t *tally) String() string {
+// String returns the counts as a JSON object whose keys are the names of the kinds.
+func (t *messageCounts) String() string {
 	counts := make(map[string]uint64)
 	for kind, n := range t {
 		if n > 0 {
@@ -77,19 +77,19 @@ func (t *tally) String() string {
 	return string(b)
 }
 
-// misbehaved logs a peer's protocol violation. It logs once per peer and reason, even if the peer
+// logViolation logs a peer's protocol violation. It logs once per peer and reason, even if the peer
 // reconnects.
-func (a *Agent) misbehaved(e core.Misbehaved) {
+func (a *Agent) logViolation(e core.Misbehaved) {
 	key := e.Peer.ID.String() + e.Reason
-	if slices.Contains(a.blamed, key) {
+	if slices.Contains(a.loggedViolations, key) {
 		return
 	}
-	if len(a.blamed) >= maxBlamed {
-		a.blamed = slices.Delete(a.blamed, 0, 1)
+	if len(a.loggedViolations) >= maxLoggedViolations {
+		a.loggedViolations = slices.Delete(a.loggedViolations, 0, 1)
 	}
-	a.blamed = append(a.blamed, key)
-	a.log.Warn("a peer misbehaves", "peer", e.Peer.ID.Short(), "role", e.Peer.Role, "site", e.Peer.Site, "reason", e.Reason)
+	a.loggedViolations = append(a.loggedViolations, key)
+	a.log.Warn("a peer violated the protocol", "peer", e.Peer.ID.Short(), "role", e.Peer.Role, "site", e.Peer.Site, "reason", e.Reason)
 }
 
-// maxBlamed bounds how many of these log entries are remembered.
-const maxBlamed = 256
+// maxLoggedViolations is how many pairs of peer and reason the agent remembers as logged.
+const maxLoggedViolations = 256

@@ -13,9 +13,9 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-func TestTally(t *testing.T) {
+func TestMessageCounts(t *testing.T) {
 	t.Parallel()
-	var sent tally
+	var sent messageCounts
 	for range 3 {
 		sent.count(&wire.Ping{})
 	}
@@ -29,23 +29,23 @@ func TestTally(t *testing.T) {
 	}
 }
 
-// A peer is named once for a reason, however often it links and lies.
-func TestMisbehaved(t *testing.T) {
+// A peer is logged once per reason, however often it repeats the violation.
+func TestViolationIsLoggedOnce(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
 	a := New(nil, slog.New(slog.NewTextHandler(&log, nil)))
 	peer := func(b byte) wire.Peer { return wire.Peer{ID: wire.NodeID{b}} }
 	for range 3 {
-		a.misbehaved(core.Misbehaved{Peer: peer(1), Reason: "it floods"})
+		a.logViolation(core.Misbehaved{Peer: peer(1), Reason: "flooding"})
 	}
-	a.misbehaved(core.Misbehaved{Peer: peer(1), Reason: "it lies"})
+	a.logViolation(core.Misbehaved{Peer: peer(1), Reason: "forgery"})
 	for i := range 255 {
-		a.misbehaved(core.Misbehaved{Peer: peer(byte(i)), Reason: "it floods"})
+		a.logViolation(core.Misbehaved{Peer: peer(byte(i)), Reason: "flooding"})
 	}
 	if n := strings.Count(log.String(), "peer=01000000"); n != 2 {
-		t.Errorf("one peer is named %d times for two reasons:\n%s", n, &log)
+		t.Errorf("a peer with two reasons was logged %d times, want 2:\n%s", n, &log)
 	}
-	if len(a.blamed) > maxBlamed {
-		t.Errorf("%d are remembered", len(a.blamed))
+	if len(a.loggedViolations) > maxLoggedViolations {
+		t.Errorf("the agent remembers %d violations, want at most maxBlamed", len(a.loggedViolations))
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"runtime"
 )
 
-// maxSocketPath is the longest path a unix socket can be bound to on every
-// system (sun_path of 104 bytes with its final NUL on some).
+// maxSocketPath is the length of the longest Unix socket path that works on every system. On some systems
+// sun_path has only 104 bytes, including the final NUL.
 const maxSocketPath = 103
 
 // ListenUnix listens on a Unix socket of mode 0600. Unlike [net.Listen], it accepts a directory path of
@@ -36,7 +36,7 @@ func ListenUnix(path string) (*net.UnixListener, error) {
 	return l, nil
 }
 
-// DialUnix connects to a unix socket whatever the length of its path.
+// DialUnix connects to a Unix socket. Unlike [net.Dial], it accepts a directory path of any length.
 func DialUnix(ctx context.Context, path string) (*net.UnixConn, error) {
 	short, done, err := shortSocket(path)
 	if err != nil {

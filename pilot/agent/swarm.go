@@ -58,7 +58,7 @@ func (a *Agent) serveSwarm(ctx context.Context, s *transport.Stream) {
 		return a.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.MayRead(job, from.ID) }) == nil && shared
 	}
 	if err := a.swarms.Serve(ctx, s, swarm.Peer{ID: from.ID, Site: from.Site}, granted); err != nil && ctx.Err() == nil {
-		a.log.Debug("serving a swarm", "peer", from.ID.Short(), "error", err)
+		a.log.Debug("cannot serve a swarm", "peer", from.ID.Short(), "error", err)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 // EX_UNAVAILABLE of sysexits(3), which shells do not use themselves.
 const ExitNoAgent = 69
 
-// failure is an error that keeps an agent from starting and that the launcher acts on.
+// failure is an error that prevents an agent from starting, with a reason that the launcher can act on.
 type failure struct{ reason wire.Reason }
 
 func (f *failure) Error() string { return f.reason.String() }
@@ -22,8 +22,8 @@ func (f *failure) Error() string { return f.reason.String() }
 // Reason implements [wire.ReasonedError].
 func (f *failure) Reason() wire.Reason { return f.reason }
 
-// SetupFailed returns the error of a host on which a setup line of the site failed. At is the
-// position of the lines in the sites file, or empty.
+// SetupFailed returns the error for a host on which one of the site's setup lines failed. The argument at
+// is the position of the lines in the sites file, or empty.
 func SetupFailed(at string, err error) error {
 	detail := err.Error()
 	if at != "" {
@@ -32,13 +32,14 @@ func SetupFailed(at string, err error) error {
 	return &failure{wire.Reason{Code: wire.ReasonSetupFailed, Detail: detail}}
 }
 
-// MissingProgram returns the error of a host that lacks a program that workers need. Module is an
-// environment module that provides the program, or empty.
+// MissingProgram returns the error for a host that lacks a program that workers need. The argument module
+// names an environment module that provides the program, or is empty.
 func MissingProgram(program, module string) error {
 	return &failure{wire.Reason{Code: wire.ReasonMissingProgram, Name: program, Detail: module}}
 }
 
-// MissingGPU returns the error of a host that has no GPU of a model. Others are the models that it has.
+// MissingGPU returns the error for a host that has no GPU of the given model. The argument others lists
+// the models that the host has.
 func MissingGPU(model string, others []string) error {
 	return &failure{wire.Reason{Code: wire.ReasonMissingGPU, Name: model, Detail: strings.Join(others, ", ")}}
 }

@@ -110,7 +110,7 @@ type Record struct {
 
 	Lease    Duration `json:"lease"`              // how long the agent runs without a heartbeat
 	Alone    Duration `json:"alone,omitempty"`    // how long workers run without a heartbeat; 0 means the job's lease
-	Idle     Duration `json:"idle,omitempty"`     // how long a pilot waits for more work; unless it is 0, jobs take turns and files are cached
+	Idle     Duration `json:"idle,omitempty"`     // how long a pilot waits for more work; if not 0, jobs take turns and files are cached
 	Walltime Duration `json:"walltime,omitempty"` // the agent leaves before this much time has passed; 0 means never
 	// StopBefore is how long before the end of the agent's wall time its workers are asked to stop. 0
 	// means the default.
@@ -118,7 +118,7 @@ type Record struct {
 
 	Free    bool `json:"free,omitempty"`    // use only the resources that other users leave idle
 	Nice    int  `json:"nice,omitempty"`    // nice value for the agent and its workers
-	Verbose bool `json:"verbose,omitempty"` // log more
+	Verbose bool `json:"verbose,omitempty"` // log debug messages too
 
 	// Setup holds the site's shell setup lines. Workers inherit the environment that they produce. SetupAt
 	// is their position in the sites file, for error messages.
@@ -152,35 +152,36 @@ func (d *Duration) UnmarshalText(b []byte) error {
 	return err
 }
 
-// Read reads and checks a boot record.
+// Read reads a boot record of at most [MaxSize] bytes and validates it. Its errors never contain the
+// secret.
 func Read(r io.Reader) (*Record, error) {
 	data, err := io.ReadAll(io.LimitReader(r, MaxSize+1))
 	if err != nil {
 		return nil, fmt.Errorf("read boot record: %w", err)
 	}
 	if len(data) > MaxSize {
-		return nil, fmt.Errorf("boot record over %d bytes", MaxSize)
+		return nil, fmt.Errorf("boot record is larger than %d bytes", MaxSize)
 	}
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
 	b := new(Record)
 	if err := dec.Decode(b); err != nil {
-		return nil, fmt.Errorf("boot record: %w", err)
+		return nil, fmt.Errorf("invalid boot record: %w", err)
 	}
 	if _, err := dec.Token(); err != io.EOF {
-		return nil, errors.New("boot record: more follows it")
+		return nil, errors.New("invalid boot record: unexpected data after the JSON object")
 	}
 	if err := b.validate(); err != nil {
-		return nil, fmt.Errorf("boot record: %w", err)
+		return nil, fmt.Errorf("invalid boot record: %w", err)
 	}
 	return b, nil
 }
 
-// Encode returns the boot record as Read reads it.
+// Encode sets b.Version, validates b, and returns the JSON encoding that [Read] accepts.
 func (b *Record) Encode() ([]byte, error) {
 	b.Version = 1
 	if err := b.validate(); err != nil {
-		return nil, fmt.Errorf("boot record: %w", err)
+		return nil, fmt.Errorf("invalid boot record: %w", err)
 	}
 	return json.Marshal(b)
 }
@@ -196,47 +197,47 @@ func (b *Record) validate() error {
 	}
 	switch {
 	case b.Version != 1:
-		return fmt.Errorf("version %d", b.Version)
+		return fmt.Errorf("unsupported version %d", b.Version)
 	case b.Role == wire.RoleLauncher:
 		return errors.New("a launcher needs no boot record")
 	case b.Role != wire.RolePilot && b.Role != wire.RoleHub:
 		return errors.New("invalid role")
 	case b.Role == wire.RolePilot && len(b.Hubs) == 0 && b.HubsFile == "" && b.Socket == "":
-		return errors.New("a pilot needs a hub or a socket")
+		return errors.New("a pilot needs hub addresses, a hubs file or a socket")
 	case b.Role == wire.RolePilot && len(b.Publish) > 0:
-		return errors.New("a pilot has nothing to publish")
+		return errors.New("a pilot cannot publish hub addresses")
 	case b.Role == wire.RoleHub && (b.Socket == "" || len(b.Hubs) > 0 || b.HubsFile != ""):
-		return errors.New("a hub needs a socket, on which it is called, and no hub")
+		return errors.New("a hub needs a socket, and must not have hub addresses or a hubs file")
 	case len(b.Hubs) > 64:
-		return fmt.Errorf("%d hubs", len(b.Hubs))
+		return fmt.Errorf("too many hub addresses (%d)", len(b.Hubs))
 	case len(b.Publish) > maxPublish:
-		return fmt.Errorf("%d files to publish", len(b.Publish))
+		return fmt.Errorf("too many files to publish (%d)", len(b.Publish))
 	case b.Program != "" && (b.Role != wire.RoleHub || !isProgramName(b.Program)):
-		return fmt.Errorf("a %v gives its program by the name %.64q", b.Role, b.Program)
+		return fmt.Errorf("a %v cannot serve the pilot binary under the name %.64q", b.Role, b.Program)
 	case b.Role == wire.RolePilot && (b.HubCPU != 0 || b.HubBandwidth != 0):
-		return errors.New("bounds of a hub for a pilot")
+		return errors.New("hub_cpu and hub_bandwidth do not apply to a pilot")
 	case b.HubCPU != 0 && (b.HubCPU < policy.MinCPU || b.HubCPU > policy.MaxCPU):
-		return fmt.Errorf("a hub with %d thousandths of a core", b.HubCPU)
+		return fmt.Errorf("hub_cpu is out of range: %d thousandths of a core", b.HubCPU)
 	case b.HubBandwidth != 0 && (b.HubBandwidth < policy.MinRate || b.HubBandwidth > policy.MaxRate):
-		return fmt.Errorf("a hub with %d bytes per second", b.HubBandwidth)
+		return fmt.Errorf("hub_bandwidth is out of range: %d bytes per second", b.HubBandwidth)
 	case b.Base == "" && b.Role == wire.RoleHub:
-		return errors.New("a hub needs a base")
+		return errors.New("a hub needs a base directory")
 	case b.Base != "" && b.Scratch != "":
-		return errors.New("both base and scratch")
+		return errors.New("base and scratch must not both be set")
 	case strings.ContainsAny(b.Socket, "/\x00") || b.Socket == "." || b.Socket == "..":
 		return fmt.Errorf("socket %q is not a file name", b.Socket)
 	case b.Alone < 0:
-		return errors.New("negative time alone")
+		return errors.New("the duration alone is negative")
 	case b.Lease <= 0:
-		return errors.New("no lease")
+		return errors.New("lease must be positive")
 	case b.StopBefore < 0:
-		return errors.New("negative time before the end")
+		return errors.New("stop_before is negative")
 	case b.Walltime < 0:
-		return errors.New("negative wall time")
+		return errors.New("walltime is negative")
 	case b.Slots < 0 || b.Slots > process.MaxSlots || b.Cores < 0 || b.Cores > maxCores || b.Memory < 0 || b.Disk < 0 || b.GPUs < 0 || b.GPUs > MaxGPUs:
-		return errors.New("negative or too large resources")
+		return errors.New("slots, cores, memory, disk or gpus is out of range")
 	case len(b.Name) > wire.MaxName:
-		return fmt.Errorf("host name of %d bytes", len(b.Name))
+		return fmt.Errorf("host name is too long (%d bytes)", len(b.Name))
 	}
 	for _, path := range append([]string{b.Base, b.Scratch, b.HubsFile, b.StopFile, b.FinishFile, b.Packages}, b.Publish...) {
 		if path != "" && !filepath.IsAbs(path) || strings.ContainsRune(path, 0) {
@@ -244,7 +245,7 @@ func (b *Record) validate() error {
 		}
 	}
 	if slices.Contains(b.Publish, "") {
-		return errors.New("a file to publish without a name")
+		return errors.New("publish contains an empty path")
 	}
 	for _, h := range b.Hubs {
 		if _, _, err := SplitAddress(h); err != nil {
@@ -261,7 +262,7 @@ const Public = "public"
 func SplitAddress(s string) (network, address string, err error) {
 	network, address, ok := strings.Cut(s, ":")
 	if !ok || address == "" || (network != "unix" && network != "tcp" && network != Public) {
-		return "", "", fmt.Errorf("address %q is none of unix:PATH, tcp:HOST:PORT and public:HOST:PORT", s)
+		return "", "", fmt.Errorf("invalid address %q: want unix:PATH, tcp:HOST:PORT or public:HOST:PORT", s)
 	}
 	return network, address, nil
 }

@@ -3,12 +3,14 @@ package boot_test
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"maps"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
@@ -39,7 +41,7 @@ func validRecord() *boot.Record {
 	}
 }
 
-// queued is the boot record of pilots that a queueing system starts.
+// queued returns the boot record of pilots that a batch scheduler starts.
 func queued() *boot.Record {
 	b := validRecord()
 	b.Hubs, b.Base, b.HangUp, b.Socket = nil, "", false, ""
@@ -47,7 +49,7 @@ func queued() *boot.Record {
 	return b
 }
 
-// hubBoot is the boot record of a hub.
+// hubBoot returns the boot record of a hub.
 func hubBoot() *boot.Record {
 	b := validRecord()
 	b.Role, b.Hubs, b.HangUp, b.Publish = wire.RoleHub, nil, false, []string{"/shared/boot-1.hubs", "/shared/boot-2.hubs"}
@@ -66,12 +68,12 @@ func TestBootRoundTrip(t *testing.T) {
 			t.Fatalf("%v in %s", err, data)
 		}
 		if d := cmp.Diff(want, got); d != "" {
-			t.Errorf("a boot record changed on its way (-sent +read):\n%s", d)
+			t.Errorf("the record changed between Encode and Read (-encoded +read):\n%s", d)
 		}
 	}
 }
 
-// TestBootBytes holds what a hub is told to the letter.
+// TestBootBytes checks the exact encoding of a hub's boot record.
 func TestBootBytes(t *testing.T) {
 	const want = `{"v":1,"session":"abcdefgh","site":"das5","role":"hub","pin":"PIN","token":"token","secret":"SECRET",` +
 		`"publish":["/shared/boot-1.hubs","/shared/boot-2.hubs"],"base":"/tmp/zorilla-0","socket":"pilot-0.sock","name":"node001",` +
@@ -87,7 +89,7 @@ func TestBootBytes(t *testing.T) {
 	}
 }
 
-func TestBootRefused(t *testing.T) {
+func TestReadRejectsInvalidRecord(t *testing.T) {
 	good, err := validRecord().Encode()
 	if err != nil {
 		t.Fatal(err)
@@ -96,7 +98,7 @@ func TestBootRefused(t *testing.T) {
 	if err := json.Unmarshal(good, &fields); err != nil {
 		t.Fatal(err)
 	}
-	// with returns the good record with some fields set, or with nil removed.
+	// with returns the valid record with the given fields set. A nil value removes the field.
 	with := func(kv ...any) string {
 		m := maps.Clone(fields)
 		for i := 0; i < len(kv); i += 2 {
@@ -112,64 +114,70 @@ func TestBootRefused(t *testing.T) {
 		}
 		return string(b)
 	}
-	for name, c := range map[string]struct{ record, text string }{
-		"empty":                    {"", "EOF"},
-		"not json":                 {"boot!", "invalid character"},
-		"unknown field":            {with("gift", "horse"), "unknown field"},
-		"more behind it":           {string(good) + "{}", "more follows"},
-		"too long":                 {string(good) + strings.Repeat(" ", boot.MaxSize), "over"},
-		"other version":            {with("v", 2), "version 2"},
-		"launcher":                 {with("role", "launcher"), "a launcher needs no boot record"},
-		"unknown role":             {with("role", "king"), "role"},
-		"short pin":                {with("pin", "abcd"), "pin"},
-		"odd pin":                  {with("pin", strings.Repeat("xy", 32)), "pin"},
-		"short secret":             {with("secret", strings.Repeat("ab", 15)), "secret"},
-		"long secret":              {with("secret", strings.Repeat("ab", 65)), "secret"},
-		"nobody to call":           {with("hubs", nil, "socket", nil), "needs a hub or a socket"},
-		"hub without socket":       {with("role", "hub", "hubs", nil, "socket", nil), "a hub needs a socket"},
-		"hub that calls":           {with("role", "hub"), "no hub"},
-		"relative base":            {with("base", "tmp"), "absolute"},
-		"hub without base":         {with("base", nil, "role", "hub", "hubs", nil), "base"},
-		"base and scratch":         {with("scratch", "/tmp"), "both base and scratch"},
-		"relative scratch":         {with("base", nil, "scratch", "tmp"), "absolute"},
-		"relative hubs file":       {with("hubs_file", "x"), "absolute"},
-		"NUL in a path":            {with("hubs_file", "/x\x00y"), "absolute"},
-		"pilot that tells":         {with("publish", []string{"/x"}), "nothing to publish"},
-		"relative publish":         {with("publish", []string{"x"}, "role", "hub", "hubs", nil), "absolute"},
-		"nameless publish":         {with("publish", []string{""}, "role", "hub", "hubs", nil), "without a name"},
-		"too many publish":         {with("publish", make([]string, 17), "role", "hub", "hubs", nil), "17 files"},
-		"pilot with hub's CPU":     {with("hub_cpu", 100), "bounds of a hub for a pilot"},
-		"pilot with hub's rate":    {with("hub_bandwidth", 1000000), "bounds of a hub for a pilot"},
-		"hub with next to no CPU":  {with("hub_cpu", 1, "role", "hub", "hubs", nil), "1 thousandths of a core"},
-		"hub with absurd CPU":      {with("hub_cpu", 1<<31, "role", "hub", "hubs", nil), "thousandths of a core"},
-		"hub with negative CPU":    {with("hub_cpu", -5, "role", "hub", "hubs", nil), "hub_cpu"},
-		"hub with next to no rate": {with("hub_bandwidth", 1, "role", "hub", "hubs", nil), "1 bytes per second"},
-		"hub with absurd rate":     {with("hub_bandwidth", 1<<60, "role", "hub", "hubs", nil), "bytes per second"},
-		"hub that looks":           {with("role", "hub", "hubs", nil, "hubs_file", "/x"), "no hub"},
-		"too many GPUs":            {with("gpus", 1000), "resources"},
-		"negative GPUs":            {with("gpus", -1), "resources"},
-		"socket in other dir":      {with("socket", "../x"), "not a file name"},
-		"socket is a dir":          {with("socket", ".."), "not a file name"},
-		"no lease":                 {with("lease", nil), "no lease"},
-		"negative lease":           {with("lease", "-1s"), "no lease"},
-		"lease without unit":       {with("lease", "600"), "unit"},
-		"negative wall time":       {with("walltime", "-1s"), "wall time"},
-		"too many slots":           {with("slots", 1<<20), "resources"},
-		"too many cores":           {with("cores", 1<<33), "resources"},
-		"negative memory":          {with("memory", -1), "resources"},
-		"long name":                {with("name", strings.Repeat("n", 300)), "host name"},
-		"unknown network":          {with("hubs", []string{"udp:1.2.3.4:5"}), "none of unix:PATH, tcp:HOST:PORT and public:HOST:PORT"},
-		"no address":               {with("hubs", []string{"unix:"}), "none of unix:PATH, tcp:HOST:PORT and public:HOST:PORT"},
-		"too many hubs":            {with("hubs", make([]string, 65)), "65 hubs"},
-		"bad session":              {with("session", "../../etc"), "session"},
+	for name, record := range map[string]string{
+		"empty":                    "",
+		"not json":                 "boot!",
+		"unknown field":            with("gift", "horse"),
+		"trailing data":            string(good) + "{}",
+		"too long":                 string(good) + strings.Repeat(" ", boot.MaxSize),
+		"other version":            with("v", 2),
+		"launcher":                 with("role", "launcher"),
+		"unknown role":             with("role", "king"),
+		"short pin":                with("pin", "abcd"),
+		"pin not hexadecimal":      with("pin", strings.Repeat("xy", 32)),
+		"short secret":             with("secret", strings.Repeat("ab", 15)),
+		"long secret":              with("secret", strings.Repeat("ab", 65)),
+		"pilot without hub":        with("hubs", nil, "socket", nil),
+		"hub without socket":       with("role", "hub", "hubs", nil, "socket", nil),
+		"hub with hub addresses":   with("role", "hub"),
+		"relative base":            with("base", "tmp"),
+		"hub without base":         with("base", nil, "role", "hub", "hubs", nil),
+		"base and scratch":         with("scratch", "/tmp"),
+		"relative scratch":         with("base", nil, "scratch", "tmp"),
+		"relative hubs file":       with("hubs_file", "x"),
+		"NUL in a path":            with("hubs_file", "/x\x00y"),
+		"pilot that publishes":     with("publish", []string{"/x"}),
+		"relative publish":         with("publish", []string{"x"}, "role", "hub", "hubs", nil),
+		"empty publish path":       with("publish", []string{""}, "role", "hub", "hubs", nil),
+		"too many publish":         with("publish", make([]string, 17), "role", "hub", "hubs", nil),
+		"pilot with hub's CPU":     with("hub_cpu", 100),
+		"pilot with hub's rate":    with("hub_bandwidth", 1000000),
+		"hub with too little CPU":  with("hub_cpu", 1, "role", "hub", "hubs", nil),
+		"hub with too much CPU":    with("hub_cpu", 1<<31, "role", "hub", "hubs", nil),
+		"hub with negative CPU":    with("hub_cpu", -5, "role", "hub", "hubs", nil),
+		"hub with too little rate": with("hub_bandwidth", 1, "role", "hub", "hubs", nil),
+		"hub with too much rate":   with("hub_bandwidth", 1<<60, "role", "hub", "hubs", nil),
+		"hub with hubs file":       with("role", "hub", "hubs", nil, "hubs_file", "/x"),
+		"too many GPUs":            with("gpus", 1000),
+		"negative GPUs":            with("gpus", -1),
+		"socket in other dir":      with("socket", "../x"),
+		"socket is a dir":          with("socket", ".."),
+		"no lease":                 with("lease", nil),
+		"negative lease":           with("lease", "-1s"),
+		"lease without unit":       with("lease", "600"),
+		"negative wall time":       with("walltime", "-1s"),
+		"too many slots":           with("slots", 1<<20),
+		"too many cores":           with("cores", 1<<33),
+		"negative memory":          with("memory", -1),
+		"long name":                with("name", strings.Repeat("n", 300)),
+		"unknown network":          with("hubs", []string{"udp:1.2.3.4:5"}),
+		"no address":               with("hubs", []string{"unix:"}),
+		"too many hubs":            with("hubs", make([]string, 65)),
+		"bad session":              with("session", "../../etc"),
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, err := boot.Read(strings.NewReader(c.record))
-			if err == nil || !strings.Contains(err.Error(), c.text) {
-				t.Errorf("got %+v and error %v, want one that says %q, for %s", got, err, c.text, c.record)
+			got, err := boot.Read(strings.NewReader(record))
+			if err == nil {
+				t.Fatalf("Read(%s) = %+v, want an error", record, got)
 			}
-			if err != nil && strings.Contains(err.Error(), validRecord().Secret) {
-				t.Errorf("the error tells the secret: %v", err)
+			if cause := errors.Unwrap(err); name == "not json" || name == "unknown field" || name == "hub with negative CPU" {
+				// The text comes from encoding/json, and depends on the version of Go.
+				golden.Check(t, "", err, cause.Error(), "$JSON_ERROR")
+			} else {
+				golden.Check(t, "", err)
+			}
+			if strings.Contains(err.Error(), validRecord().Secret) {
+				t.Errorf("the error contains the secret: %v", err)
 			}
 		})
 	}
@@ -191,14 +199,14 @@ func FuzzReadBoot(f *testing.F) {
 		}
 		again, err := b.Encode()
 		if err != nil {
-			t.Fatalf("%q was read and cannot be written: %v", data, err)
+			t.Fatalf("%q was read but cannot be encoded: %v", data, err)
 		}
 		c, err := boot.Read(bytes.NewReader(again))
 		if err != nil {
-			t.Fatalf("%q was written and cannot be read: %v", again, err)
+			t.Fatalf("%q was encoded but cannot be read: %v", again, err)
 		}
 		if d := cmp.Diff(b, c); d != "" {
-			t.Fatalf("%q changed on its way:\n%s", data, d)
+			t.Fatalf("%q changed in a round trip:\n%s", data, d)
 		}
 	})
 }

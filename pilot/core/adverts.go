@@ -12,10 +12,10 @@ import (
 
 // Limits on the adverts of other nodes.
 const (
-	advertRate = 256 // adverts handled per primary and second
-	advertRoom = 1024
-	maxAuthors = 1024
-	maxFound   = 512 // tables in one answer, in several messages
+	advertRate  = 256 // adverts handled per primary and second
+	advertBurst = 1024
+	maxAuthors  = 1024
+	maxFound    = 512 // tables in one answer, in several messages
 )
 
 // receiveAdvert handles an advert of another node.
@@ -24,7 +24,7 @@ func (ss *slots) receiveAdvert(now time.Duration, from wire.NodeID, ad *wire.Adv
 	switch {
 	case l == nil:
 	case !ss.overlay.IsRelay(l) && ad.Primary != from:
-		ss.overlay.Blame(l, member.ReasonForged, "it advertises in another node's name")
+		ss.overlay.Blame(l, member.ReasonForged, "the peer sent an advert in another node's name")
 	default:
 		ss.handleAdvert(now, l, ad)
 	}
@@ -39,14 +39,14 @@ func (ss *slots) handleAdvert(now time.Duration, l *member.Link, ad *wire.Advert
 		ss.jobs.receiveManagerAdvert(now, l, ad)
 	case flooded && !ss.overlay.Board.News(ad):
 	case !ss.underLimit(now, ad.Primary):
-		ss.overlay.Blame(l, member.ReasonAdverts, "too many adverts of "+ad.Primary.Short()+" come over it")
+		ss.overlay.Blame(l, member.ReasonAdverts, "the peer forwarded too many adverts of node "+ad.Primary.Short())
 	case !ss.mayManage(now, l, ad.Primary, ad.Job, ad.Author, ad.Mandate, ad) || !ss.countAdvert(now, ad.Primary):
 	case flooded:
-		ss.jobs.heed(now, ad)
+		ss.jobs.applyAdvert(now, ad)
 		ss.overlay.AddLocation(wire.Address{ID: ad.Primary, Hubs: ad.Hubs})
 		ss.postAdvert(now, l.Peer.ID, ad)
 	default:
-		ss.jobs.heed(now, ad)
+		ss.jobs.applyAdvert(now, ad)
 		ss.overlay.AddLocation(wire.Address{ID: ad.Primary, Hubs: ad.Hubs})
 		ss.forwardAdvert(now, l.Peer.ID, ad)
 	}
@@ -55,7 +55,7 @@ func (ss *slots) handleAdvert(now time.Duration, l *member.Link, ad *wire.Advert
 // underLimit reports whether another advert of a primary would be handled.
 func (ss *slots) underLimit(now time.Duration, id wire.NodeID) bool {
 	b := ss.tables.authors[id]
-	return b == nil || b.Full(now, advertRate, advertRoom) >= 1
+	return b == nil || b.Full(now, advertRate, advertBurst) >= 1
 }
 
 // countAdvert counts an advert against its primary's rate limit, and reports whether it may be handled.
@@ -68,7 +68,7 @@ func (ss *slots) countAdvert(now time.Duration, id wire.NodeID) bool {
 		}
 		if len(t.authors) >= maxAuthors {
 			for id, b := range t.authors {
-				if b.Full(now, advertRate, advertRoom) >= advertRoom {
+				if b.Full(now, advertRate, advertBurst) >= advertBurst {
 					delete(t.authors, id)
 				}
 			}
@@ -76,11 +76,11 @@ func (ss *slots) countAdvert(now time.Duration, id wire.NodeID) bool {
 		if len(t.authors) >= maxAuthors {
 			return false
 		}
-		full := member.NewBucket(advertRoom, now)
+		full := member.NewBucket(advertBurst, now)
 		b = &full
 		t.authors[id] = b
 	}
-	return b.Take(now, advertRate, advertRoom)
+	return b.Take(now, advertRate, advertBurst)
 }
 
 // forwardAdvert handles an advert that lists its recipients. It handles the entry for this node, and sends
@@ -239,7 +239,7 @@ func (ss *slots) mayManage(now time.Duration, l *member.Link, primary wire.NodeI
 	case by.Role == wire.RoleLauncher || ss.hasMandate(now, primary, id, m):
 		return true
 	}
-	ss.overlay.Blame(l, member.ReasonMandate, primary.Short()+" manages a job without a launcher's mandate")
+	ss.overlay.Blame(l, member.ReasonMandate, "node "+primary.Short()+" manages a job without a launcher's mandate")
 	return false
 }
 

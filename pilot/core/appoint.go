@@ -50,7 +50,7 @@ func (a *appointer) choose(peers []wire.Peer, works, reached func(wire.NodeID) b
 		if _, known := a.managers[p.Site]; known {
 			continue
 		}
-		if t := a.terms(p.Site); t.Lease > 0 && (t.Later() || works(p.ID)) {
+		if t := a.terms(p.Site); t.Lease > 0 && (t.MayGetWorkers() || works(p.ID)) {
 			a.sites, a.managers[p.Site] = append(a.sites, job.ManagedSite{Name: p.Site}), nil
 		}
 	}
@@ -78,12 +78,12 @@ func (js *jobs) appoint(now time.Duration, p *primary) {
 	if a == nil || now < a.next && (now < a.last+a.sweep.Beat()/10 || !a.sweep.PartitionsStale()) {
 		return
 	}
-	if p.Ended() != nil || a.sweep.Calling() || js.overlay.Away(now) {
+	if p.Ended() != nil || a.sweep.InRollCall() || js.overlay.Away(now) {
 		a.postpone(now)
 		return
 	}
 	a.last, a.next = now, now+a.sweep.Beat()/2
-	a.choose(js.overlay.Peers(), a.sweep.Works, func(id wire.NodeID) bool { return js.overlay.Link(id) != nil })
+	a.choose(js.overlay.Peers(), a.sweep.RunsOn, func(id wire.NodeID) bool { return js.overlay.Link(id) != nil })
 	for i, appointment := range a.sweep.Appointments(a.sites, js.overlay.Config.Near) {
 		for place, id := range a.managers[a.sites[i].Name] {
 			one := appointment

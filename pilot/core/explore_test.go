@@ -9,15 +9,15 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-type believer struct{}
+type acceptAllVerifier struct{}
 
-func (believer) Verify(*wire.Card, []byte) bool { return true }
+func (acceptAllVerifier) Verify(*wire.Card, []byte) bool { return true }
 
-// TestExplore: a hub asks for direct links to others, one at a time, the one that
-// should be nearest among the first; in a large session for none.
-func TestExplore(t *testing.T) {
+// A hub requests direct links to other hubs one at a time, and the hub with the nearest coordinate is
+// among the first. In a large session it requests none.
+func TestHubDialsNearHubs(t *testing.T) {
 	for hubs, some := range map[int]bool{30: true, 300: false} {
-		h := met(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s", Seed: 7, Verify: believer{}, Sign: func([]byte) []byte { return make([]byte, wire.SignatureSize) }}}, hubI)
+		h := linkedNode(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s", Seed: 7, Verify: acceptAllVerifier{}, Sign: func([]byte) []byte { return make([]byte, wire.SignatureSize) }}}, hubI)
 		now := 2 * time.Second
 		for i := range hubs {
 			at := &wire.Coordinate{Position: wire.Position{float32(10 + i)}, Error: 0.1}
@@ -29,14 +29,14 @@ func TestExplore(t *testing.T) {
 			h.Tick(now)
 			dials := h.Ready().Dials
 			if len(dials) > 1 {
-				t.Errorf("%d links are asked for at once", len(dials))
+				t.Errorf("%d links were requested at once, want at most 1", len(dials))
 			}
 			for _, a := range dials {
 				asked[a.ID] = true
 			}
 		}
 		if nearest := asked[wire.NodeID{5}]; nearest != some || (len(asked) > 5) != some || len(asked) > 14 {
-			t.Errorf("%d hubs: %d are asked for a link, the nearest one %v", hubs, len(asked), nearest)
+			t.Errorf("with %d hubs: %d links were requested; the nearest hub is among them: %v", hubs, len(asked), nearest)
 		}
 	}
 }

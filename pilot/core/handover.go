@@ -10,17 +10,20 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
+// ErrNotSitePilot is returned by a hub for results from a node that is not a pilot of the hub's site.
+var ErrNotSitePilot = errors.New("the hub accepts results only from pilots of this site")
+
 // handOver hands undelivered results to the hub while this pilot is leaving.
 func (x *leaving) handOver(now time.Duration) {
-	x.handAt = 0
+	x.handOverAt = 0
 	hub := x.jobs.resultsHub()
 	if x.pause == 0 || hub.IsZero() || now >= x.until {
 		return
 	}
 	for _, c := range slices.Clone(x.jobs.hosted) {
 		if !c.Closing() {
-			if at := c.HandOver(now, x.pause, hub, x.jobs.jobEffects()); at != 0 && (x.handAt == 0 || at < x.handAt) {
-				x.handAt = at
+			if at := c.HandOver(now, x.pause, hub, x.jobs.jobEffects()); at != 0 && (x.handOverAt == 0 || at < x.handOverAt) {
+				x.handOverAt = at
 			}
 			x.jobs.absorb(now)
 		}
@@ -32,24 +35,24 @@ func (n *Node) MayHold(pilot wire.NodeID, m *wire.Handover) error {
 	l, leader := n.overlay.Link(pilot), n.jobs.primaryOf(m.Job)
 	switch {
 	case n.overlay.Config.Role != wire.RoleHub || !n.exit.reason.IsZero():
-		return errors.New("this node keeps nothing")
+		return errors.New("this node is not a hub, or is leaving, and cannot store results")
 	case l == nil || l.Peer.Role != wire.RolePilot || l.Peer.Site != n.overlay.Config.Site:
-		return errors.New("it is for pilots of this site")
+		return ErrNotSitePilot
 	case n.overlay.Board.Closed(m.Job, m.Primary) || !leader.IsZero() && leader != m.Primary && m.Bundle == nil: // a sweep may have a different launcher by now
-		return errors.New("the job has ended, or is another node's")
+		return job.ErrNotPrimary
 	}
 	return nil
 }
 
-// MayStay returns an error if a node may not park a result set here. On a pilot in a queue it
-// returns the hub that is to park the set, and permits that hub to fetch it.
+// MayRetain returns an error if the node from may not have a result set retained here. On a pilot in a
+// batch job, it returns the hub that must retain the set, and permits that hub to fetch it.
 func (n *Node) MayStay(from wire.NodeID, m *wire.Retain) (hub wire.NodeID, err error) {
 	if from != m.Primary {
 		return hub, n.MayHold(from, &wire.Handover{Job: m.Job, Primary: m.Primary})
 	}
 	c := n.jobs.hostedJob(m.Job)
 	if c == nil || c.Launcher() != from || c.Closing() {
-		return hub, errors.New("the job has ended, or is another node's")
+		return hub, job.ErrNotPrimary
 	}
 	if n.overlay.Config.Job != "" {
 		hub = n.jobs.resultsHub()
@@ -75,7 +78,7 @@ func (n *Node) HoldTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover)
 		m.Bundle.Host = n.overlay.Describe(pilot).Name
 		seq, err = c.HoldTasks(now, pilot, m, n.jobs.jobEffects())
 		if ad := n.overlay.Board.Advert(m.Job); ad != nil && ad.Primary == n.overlay.Config.ID {
-			n.jobs.heed(now, ad) // this hub is the primary: report to it before the pilot leaves
+			n.jobs.applyAdvert(now, ad) // this hub is the primary: report to it before the pilot leaves
 		}
 		return err
 	})

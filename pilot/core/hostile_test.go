@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// met makes a node with links to peers that have said hello.
-func met(t *testing.T, cfg core.Config, peers ...wire.Peer) *core.Node {
+// linkedNode returns a node that has links to peers and has completed the handshake with each.
+func linkedNode(t *testing.T, cfg core.Config, peers ...wire.Peer) *core.Node {
 	t.Helper()
 	n := core.New(cfg, time.Second)
 	for _, p := range peers {
@@ -54,23 +54,23 @@ var (
 	pilotB = wire.Peer{ID: nodeID("B"), Role: wire.RolePilot, Site: "s", Offer: wire.Offer{Slots: 2, Cores: 2}}
 )
 
-// TestAdvertFlood: a pilot that floods adverts is bounded and told of once; the
-// adverts of others still pass, and none is passed on twice.
+// A hub limits the adverts of a pilot that floods it, and reports the pilot once. It still forwards the
+// adverts of other nodes, each only once.
 func TestAdvertFlood(t *testing.T) {
-	h := met(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s"}}, hubI, pilotA, pilotB)
+	h := linkedNode(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s"}}, hubI, pilotA, pilotB)
 	now := 2 * time.Second
 	for i := range 20_000 {
 		h.Receive(now, pilotA.ID, &wire.Advert{Job: jobNumber(i), Epoch: 1, Seq: 1, Primary: pilotA.ID, Open: 1, Lease: time.Minute})
 	}
 	fx := h.Ready()
 	if n := adverts(fx, "I"); n == 0 || n > 1000 {
-		t.Errorf("%d adverts of 20,000 are passed on", n)
+		t.Errorf("the hub forwarded %d of 20,000 adverts, want 1 to 1000", n)
 	}
 	if n := blames(fx); n != 1 {
-		t.Errorf("it is told of %d times, want once", n)
+		t.Errorf("the pilot was reported %d times, want once", n)
 	}
 	if st := h.Stats(now); st.Jobs > 256 {
-		t.Errorf("%d jobs of one primary are kept", st.Jobs)
+		t.Errorf("the hub stores %d jobs of one primary, want at most 256", st.Jobs)
 	}
 	good := &wire.Advert{Job: jobNumber(50_000), Epoch: 1, Seq: 1, Primary: pilotB.ID, Open: 1, Lease: time.Minute}
 	for range 5 {
@@ -79,39 +79,39 @@ func TestAdvertFlood(t *testing.T) {
 	}
 	fx = h.Ready()
 	if i, a := adverts(fx, "I"), adverts(fx, "A"); i != 1 || a != 1 {
-		t.Errorf("another pilot's advert goes to the other hub %d times, to the other pilot %d times; want once each", i, a)
+		t.Errorf("another pilot's advert was forwarded %d times to the other hub and %d times to the other pilot, want once each", i, a)
 	}
 }
 
-// TestForgedAdvert: a pilot cannot advertise in another node's name.
+// A pilot cannot advertise in another node's name.
 func TestForgedAdvert(t *testing.T) {
-	h := met(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s"}}, hubI, pilotA, pilotB)
+	h := linkedNode(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s"}}, hubI, pilotA, pilotB)
 	for i := range 10 {
 		h.Receive(2*time.Second, pilotA.ID, &wire.Advert{Job: jobNumber(i), Epoch: 9, Seq: 9, Primary: pilotB.ID, Open: 1, Lease: time.Minute})
 	}
 	fx := h.Ready()
 	if adverts(fx, "I") != 0 || blames(fx) != 1 || h.Stats(2*time.Second).Jobs != 0 {
-		t.Errorf("%d passed on, told of %d times, %d kept; want none, once, none", adverts(fx, "I"), blames(fx), h.Stats(2*time.Second).Jobs)
+		t.Errorf("%d adverts forwarded, %d violations reported, %d jobs stored; want 0, 1, 0", adverts(fx, "I"), blames(fx), h.Stats(2*time.Second).Jobs)
 	}
 }
 
-// TestLyingHub: a hub that says to have slots which are not to be had costs a
-// round, is told of once, and the job then finds others.
+// A hub that reports free slots that do not exist delays the search by one round, and is reported once.
+// The job then searches at other hubs.
 func TestLyingHub(t *testing.T) {
-	l := met(t, core.Config{Config: member.Config{ID: nodeID("L"), Role: wire.RoleLauncher}}, hubH, hubI)
-	say := func(now time.Duration, hub wire.Peer, seq uint64, free uint32) {
+	l := linkedNode(t, core.Config{Config: member.Config{ID: nodeID("L"), Role: wire.RoleLauncher}}, hubH, hubI)
+	sendTable := func(now time.Duration, hub wire.Peer, seq uint64, free uint32) {
 		l.Receive(now, hub.ID, &wire.Tables{Rows: []wire.Row{{Table: &wire.Table{Hub: hub.ID, Site: hub.Site, Seq: seq, Pilots: free,
 			Classes: []wire.Class{{Offer: wire.Offer{Slots: 1, Cores: 1}, Platform: "linux/amd64", Pilots: free, Slots: free}}}}}})
 	}
 	now := 2 * time.Second
-	say(now, hubH, 1, 60_000)
-	say(now, hubI, 1, 2)
+	sendTable(now, hubH, 1, 60_000)
+	sendTable(now, hubI, 1, 2)
 	if err := l.Submit(now, job.Spec{ID: jobID("J"), Want: 4, Program: wire.Program{Argv: []string{"app"}}}); err != nil {
 		t.Fatal(err)
 	}
 	fx := l.Ready()
 	if adverts(fx, "H") != 1 || adverts(fx, "I") != 0 {
-		t.Fatalf("asked: H %d times, I %d times; want H, which says to have it all", adverts(fx, "H"), adverts(fx, "I"))
+		t.Fatalf("H got %d adverts and I got %d, want one for H only, which reports enough slots", adverts(fx, "H"), adverts(fx, "I"))
 	}
 	blamed, open := 0, 0
 	for now < 20*time.Second {
@@ -126,60 +126,59 @@ func TestLyingHub(t *testing.T) {
 		}
 	}
 	if blamed != 1 || open == 0 {
-		t.Errorf("told of the liar %d times, opened to the other hub %d times; want once, and at least once", blamed, open)
+		t.Errorf("the lying hub was reported %d times, and the other hub got %d open adverts; want 1, and at least 1", blamed, open)
 	}
-	for i := range 3000 { // and it cannot fill the table either
-		say(now, wire.Peer{ID: wire.NodeID{0xee, byte(i >> 8), byte(i)}, Site: "x"}, uint64(i+1), 1)
+	for i := range 3000 { // invented hubs must not fill the table
+		sendTable(now, wire.Peer{ID: wire.NodeID{0xee, byte(i >> 8), byte(i)}, Site: "x"}, uint64(i+1), 1)
 	}
 	if l.Submit(now, job.Spec{ID: jobID("K"), Want: 1, Program: wire.Program{Argv: []string{"app"}}}) != nil {
-		t.Error("the session does not go on")
+		t.Error("Submit failed after the tables of invented hubs")
 	}
 }
 
-// TestFreeLies: what a pilot says to have free counts only as far as its offer goes.
-func TestFreeLies(t *testing.T) {
-	h := met(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s"}}, hubI, pilotA)
+// The free slots that a pilot reports count only up to its offer.
+func TestFreeSlotsAreLimitedByOffer(t *testing.T) {
+	h := linkedNode(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s"}}, hubI, pilotA)
 	h.Receive(2*time.Second, pilotA.ID, &wire.Free{Seq: 1, Slots: wire.MaxSlots})
 	h.Receive(2*time.Second, pilotA.ID, &wire.Tables{Rows: []wire.Row{{Table: &wire.Table{Hub: hubI.ID, Seq: 99, Pilots: 9}}}})
-	var told uint32
+	var reported uint32
 	for now := 2 * time.Second; now < 6*time.Second; now = max(h.Next(), now+1) {
 		h.Tick(now)
 		for _, s := range h.Ready().Sends {
 			if m, ok := s.Msg.(*wire.Tables); ok {
 				for _, r := range m.Rows {
 					if r.Table.Hub != hubH.ID {
-						t.Error("it passes on a table that a pilot made up")
+						t.Error("the hub forwarded a table that a pilot invented")
 					}
 					for _, c := range r.Table.Classes {
-						told = max(told, c.Slots)
+						reported = max(reported, c.Slots)
 					}
 				}
 			}
 		}
 	}
-	if told != 2 {
-		t.Errorf("%d slots are told to be free, want the 2 that are offered", told)
+	if reported != 2 {
+		t.Errorf("the hub reports %d free slots, want the 2 that the pilot offers", reported)
 	}
 }
 
-// TestStrayAdvert: an advert for others that cannot be brought there ends here.
+// A hub drops an advert whose recipients it cannot reach.
 func TestStrayAdvert(t *testing.T) {
-	h := met(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s"}}, hubI, pilotA)
+	h := linkedNode(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s"}}, hubI, pilotA)
 	ad := &wire.Advert{Job: jobNumber(1), Epoch: 1, Seq: 1, Primary: nodeID("X"), Open: 1, Lease: time.Minute,
 		To: []wire.Ask{{Node: nodeID("Z"), Workers: 1}, {Node: hubI.ID, Workers: 1}}, Hops: 3}
-	h.Receive(2*time.Second, hubI.ID, ad) // back to where it came from, too
+	h.Receive(2*time.Second, hubI.ID, ad) // the advert must not be returned to its sender either
 	ad = &wire.Advert{Job: jobNumber(2), Epoch: 1, Seq: 1, Primary: nodeID("X"), Open: 1, Lease: time.Minute, To: []wire.Ask{{Node: hubI.ID, Workers: 1}}}
 	h.Receive(2*time.Second, pilotA.ID, ad)
 	if n := len(h.Ready().Sends); n != 0 {
-		t.Errorf("%d messages", n)
+		t.Errorf("the hub sent %d messages, want none", n)
 	}
 }
 
-// TestLyingPilot: a pilot that claims slots which it does not offer gets as many
-// as it offers, and as many again at most, however often it claims, and is told
-// of once; the rest of the job goes to others.
+// A pilot that claims more slots than it offers gets at most twice its offer, however often it claims, and
+// is reported once. Other pilots get the remaining workers.
 func TestLyingPilot(t *testing.T) {
-	l := met(t, core.Config{Config: member.Config{ID: nodeID("L"), Role: wire.RoleLauncher}}, pilotA, pilotB)
+	l := linkedNode(t, core.Config{Config: member.Config{ID: nodeID("L"), Role: wire.RoleLauncher}}, pilotA, pilotB)
 	now := 2 * time.Second
 	if err := l.Submit(now, job.Spec{ID: jobID("J"), Want: 8, Min: 1, Program: wire.Program{Argv: []string{"app"}}}); err != nil {
 		t.Fatal(err)
@@ -208,23 +207,22 @@ func TestLyingPilot(t *testing.T) {
 	claim(pilotB, 1, 1)
 	claim(pilotB, 2, 1)
 	if a, b := len(granted[pilotA.ID]), len(granted[pilotB.ID]); a > 4 || b != 2 {
-		t.Errorf("granted %d to the liar and %d to the other one, want 4 at most, and 2", a, b)
+		t.Errorf("granted %d workers to the lying pilot and %d to the other pilot, want at most 4, and 2", a, b)
 	}
 	if blamed != 1 {
-		t.Errorf("told of %d times, want once", blamed)
+		t.Errorf("the pilot was reported %d times, want once", blamed)
 	}
 	if c, ok := l.Job(jobID("J")); !ok || c.Live < 4 || c.Live > 6 {
-		t.Errorf("the job goes on with %+v, want no more than 6 workers", c)
+		t.Errorf("job counts %+v, want 4 to 6 live workers", c)
 	}
 }
 
-// TestAllotted: pilots of a site get no more workers than the launcher has asked
-// for there, whatever they offer and however many they are; when one ends the next
-// can have its place.
-func TestAllotted(t *testing.T) {
+// The pilots of a site together get no more workers than the launcher requested there, regardless of their
+// number and their offers. When a worker ends, another can take its place.
+func TestSiteAllotmentLimitsWorkers(t *testing.T) {
 	offer := wire.Offer{Slots: 1000, Cores: 1000}
 	greedy := []wire.Peer{{ID: nodeID("E"), Role: wire.RolePilot, Site: "bad", Offer: offer}, {ID: nodeID("F"), Role: wire.RolePilot, Site: "bad", Offer: offer}}
-	l := met(t, core.Config{Config: member.Config{ID: nodeID("L"), Role: wire.RoleLauncher}}, append(greedy, pilotA)...)
+	l := linkedNode(t, core.Config{Config: member.Config{ID: nodeID("L"), Role: wire.RoleLauncher}}, append(greedy, pilotA)...)
 	l.Allot("bad", 1)
 	now := 2 * time.Second
 	if err := l.Submit(now, job.Spec{ID: jobID("J"), Want: 8, Min: 1, Program: wire.Program{Argv: []string{"app"}}}); err != nil {
@@ -246,22 +244,22 @@ func TestAllotted(t *testing.T) {
 		return n
 	}
 	if n := claim(greedy[0], 1000) + claim(greedy[0], 1) + claim(greedy[1], 1000); n != 1 {
-		t.Fatalf("a site that was asked for 1 worker has got %d", n)
+		t.Fatalf("a site with an allotment of 1 worker got %d", n)
 	}
 	ended := wire.Status{Attempt: got[0], State: wire.WorkerExited, Result: &wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}}}
 	if n := claim(pilotA, 2); n != 2 {
-		t.Errorf("another site has got %d workers, want 2", n)
+		t.Errorf("another site got %d workers, want 2", n)
 	}
 	l.Receive(now, greedy[0].ID, &wire.Report{Job: jobID("J"), Epoch: 1, Seq: 1, Workers: []wire.Status{ended}})
 	if n := claim(greedy[1], 1000); n != 1 {
-		t.Errorf("after its worker has ended the site gets %d, want 1", n)
+		t.Errorf("after its worker ended, the site got %d workers, want 1", n)
 	}
 }
 
-// TestRemains: a pilot tells of its own host, once.
-func TestRemains(t *testing.T) {
+// A pilot can report leftover files only for its own host, and only once.
+func TestPilotReportsOnlyItsOwnLeftovers(t *testing.T) {
 	other := wire.Peer{ID: nodeID("E"), Role: wire.RolePilot, Site: "bad", Offer: wire.Offer{Slots: 1}}
-	l := met(t, core.Config{Config: member.Config{ID: nodeID("L"), Role: wire.RoleLauncher}}, other, pilotA)
+	l := linkedNode(t, core.Config{Config: member.Config{ID: nodeID("L"), Role: wire.RoleLauncher}}, other, pilotA)
 	for i, m := range []struct {
 		of   wire.NodeID
 		want int

@@ -15,26 +15,26 @@ import (
 // MaxJobs is how many jobs one node can be the primary of at a time.
 const MaxJobs = 256
 
-// pokePause is the maximum delay between a change and the next check of the primaries' timers. It avoids
+// tickDelay is the maximum delay between a change and the next check of the primaries' timers. It avoids
 // checking them for every message.
-const pokePause = 50 * time.Millisecond
+const tickDelay = 50 * time.Millisecond
 
 // jobs holds the jobs that this node manages, and the jobs of other nodes for which it runs workers.
 type jobs struct {
 	overlay *member.Node
 	slots   *slots
 
-	fx        *Effects     // see effects
-	jobFx     *job.Effects // see jobEffects
-	primaries []*primary   // in the order of their submission
-	next      time.Duration
-	hosted    []*hostedJob  // in order of arrival
-	turnAt    time.Duration // when takeTurns is due; 0 means never
-	offices   []*office
-	inTurn    bool // see Config.TakeTurns
-	hadJob    bool
-	blind     bool           // see Config.Blind
-	allotted  map[string]int // maximum workers of one job, by site; see [Node.Allot]
+	fx           *Effects     // see effects
+	jobFx        *job.Effects // see jobEffects
+	primaries    []*primary   // in the order of their submission
+	next         time.Duration
+	hosted       []*hostedJob  // in order of arrival
+	turnAt       time.Duration // when takeTurns is due; 0 means never
+	managerRoles []*managerRole
+	takesTurns   bool // see Config.TakeTurns
+	hadJob       bool
+	blind        bool           // see Config.Blind
+	allotted     map[string]int // maximum workers of one job, by site; see [Node.Allot]
 }
 
 type primary struct {
@@ -43,7 +43,7 @@ type primary struct {
 	search   flood.Search
 	searchAt time.Duration // when the search continues; 0 means when the job changes
 	floodAt  time.Duration // when to flood the next advert, to show that the job still exists
-	question uint64        // Seq of the unanswered Find
+	findSeq  uint64        // Seq of the unanswered Find
 	mandate  *wire.Mandate // nil on a launcher
 	closed   *wire.Closed  // the signed Closed message; nil until the job has ended
 
@@ -167,18 +167,18 @@ func (n *Node) Allot(site string, workers int) {
 func (js *jobs) limitClaim(from wire.NodeID, site string, p *primary, m *wire.Claim) *wire.Claim {
 	pilot := js.overlay.Describe(from)
 	all, more := p.Fits(from, &pilot.Offer)
-	why := "offers room for"
+	why := "it offers slots for only"
 	if most, ok := js.allotted[site]; ok {
 		if most < all {
-			all, why = most, "its site was asked for"
+			all, why = most, "its site is limited to"
 		}
-		more = min(more, max(0, most-p.At(site)))
+		more = min(more, max(0, most-p.WorkersAt(site)))
 	}
 	if int(m.Workers) <= more {
 		return m
 	}
 	if l := js.overlay.Link(from); l != nil && int(m.Workers) > all {
-		js.overlay.Blame(l, member.ReasonClaim, fmt.Sprintf("it claims slots for %d workers and %s %d", m.Workers, why, all))
+		js.overlay.Blame(l, member.ReasonClaim, fmt.Sprintf("the pilot claimed slots for %d workers, but %s %d", m.Workers, why, all))
 	}
 	less := *m
 	less.Workers = uint32(more)
@@ -203,7 +203,7 @@ func (js *jobs) coresOf(pilot wire.NodeID, needs *wire.Requirements) int {
 // sends the pilot a Closed message and returns nil.
 func (js *jobs) openPrimary(from wire.NodeID, id wire.JobID, epoch uint32) *primary {
 	p := js.primary(id)
-	if js.office(id) != nil && (p == nil || !js.ofSite(from)) {
+	if js.managerRole(id) != nil && (p == nil || !js.isOfOwnSite(from)) {
 		return nil
 	}
 	if p == nil || p.Ended() != nil {
@@ -245,10 +245,10 @@ func (js *jobs) mayClose(now time.Duration, l *member.Link, m *wire.Closed) bool
 	case m.Author == nil && l.Peer.ID == m.Primary:
 		return known == m.Primary || js.overlay.Config.Sign == nil
 	case !known.IsZero() && known != m.Primary:
-		js.overlay.Blame(l, member.ReasonForged, "it ends another node's job")
+		js.overlay.Blame(l, member.ReasonForged, "the peer tried to end another node's job")
 		return false
 	case !js.slots.underLimit(now, m.Primary):
-		js.overlay.Blame(l, member.ReasonAdverts, "too many ends of jobs come over it")
+		js.overlay.Blame(l, member.ReasonAdverts, "the peer forwarded too many messages that end jobs")
 		return false
 	}
 	return js.slots.mayManage(now, l, m.Primary, m.Job, m.Author, m.Mandate, m) && js.slots.countAdvert(now, m.Primary)
@@ -282,7 +282,7 @@ func (js *jobs) signedEnd(p *primary) *wire.Closed {
 	return p.closed
 }
 
-func (js *jobs) tickSoon(now time.Duration) { js.next = min(js.next, now+pokePause) }
+func (js *jobs) tickSoon(now time.Duration) { js.next = min(js.next, now+tickDelay) }
 
 // absorbJob converts a primary's pending effects into the node's effects and events.
 func (js *jobs) absorbJob(now time.Duration, p *primary) {
@@ -290,21 +290,21 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	jx := js.jobEffects()
 	adverts := jx.Adverts
 	for _, u := range jx.Updates {
-		js.tell(WorkerChanged{Key: u.Key, Change: u.Change,
+		js.emit(WorkerChanged{Key: u.Key, Change: u.Change,
 			Peer: js.overlay.Describe(u.Node), PID: u.PID, Result: u.Result, From: u.From, Reason: u.Reason, Placement: u.Placement})
 	}
 	p.updateMembership(jx.Updates)
 	for _, s := range jx.Shunned {
-		js.tell(PilotShunned{p.id, js.overlay.Describe(s.Node), s.Reason})
+		js.emit(PilotShunned{p.id, js.overlay.Describe(s.Node), s.Reason})
 	}
 	if d := jx.Dispersed; d != nil {
-		js.tell(GangDispersed{Job: p.id, Held: d.Held, Missing: d.Missing, Waited: d.Waited, Pause: d.Pause, Idle: p.Counts().Idle})
+		js.emit(GangDispersed{Job: p.id, Held: d.Held, Missing: d.Missing, Waited: d.Waited, Pause: d.Pause, Idle: p.Counts().Idle})
 	}
 	for _, a := range jx.TasksAgain {
-		js.tell(TasksAgain{p.id, js.overlay.Describe(a.Node), a.Ended, a.Reason})
+		js.emit(TasksAgain{p.id, js.overlay.Describe(a.Node), a.Ended, a.Reason})
 	}
 	for _, d := range jx.TasksDone {
-		js.tell(TasksDone{p.id, js.overlay.Describe(d.Node), d.Bundle})
+		js.emit(TasksDone{p.id, js.overlay.Describe(d.Node), d.Bundle})
 	}
 	end := jx.Ended
 	jx.Adverts, jx.Updates, jx.Shunned, jx.Ended, jx.Dispersed, jx.TasksAgain, jx.TasksDone = nil, nil, nil, nil, nil, nil, nil
@@ -313,7 +313,7 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	}
 	js.absorb(now)
 	if end != nil {
-		js.tell(JobEnded{p.id, end.Outcome, end.Exit, end.Reason, p.Counts().Idle})
+		js.emit(JobEnded{p.id, end.Outcome, end.Exit, end.Reason, p.Counts().Idle})
 		if js.overlay.Board.Close(p.id, js.overlay.Config.ID) {
 			js.overlay.Flood(js.overlay.Config.ID, js.signedEnd(p))
 		}
@@ -370,8 +370,8 @@ func (js *jobs) effects() *Effects {
 	return js.fx
 }
 
-// tell emits an event for the user of the node.
-func (js *jobs) tell(e Event) {
+// emit emits an event for the user of the node.
+func (js *jobs) emit(e Event) {
 	fx := js.effects()
 	fx.Events = append(fx.Events, e)
 }
@@ -406,11 +406,11 @@ func (n *Node) Collected(now time.Duration, key wire.Key, err string) {
 	n.settle(now)
 }
 
-// Stay answers a [Collect] after the launcher failed to store all results and asked their holder to park
-// them. The worker does not run again.
+// Retained answers a [Collect] after the launcher failed to store all results and asked their holder to
+// retain them. The worker does not run again.
 func (n *Node) Stay(now time.Duration, key wire.Key, why string) {
 	if p := n.jobs.primary(key.Job); p != nil && p.Gang() != nil {
-		p.Gang().Stay(now, key, wire.ErrorReason(why), n.jobs.jobEffects())
+		p.Gang().Retained(now, key, wire.ErrorReason(why), n.jobs.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)
@@ -429,14 +429,14 @@ func (js *jobs) tickJobs(now time.Duration) {
 	if now < js.next {
 		return
 	}
-	next := js.tickOffices(now)
+	next := js.tickManagerRoles(now)
 	for _, p := range slices.Clone(js.primaries) {
 		if p.searchAt != 0 && now >= p.searchAt {
 			p.searchAt = 0
 			p.Advertise(now, js.jobEffects())
 		}
 		if js.overlay.Away(now) {
-			p.Excuse(now)
+			p.NoteCutOff(now)
 		}
 		p.Tick(now, js.jobEffects())
 		js.absorbJob(now, p)

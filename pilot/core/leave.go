@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	collectPatience = 30 * time.Second // timeout for collecting the results of ended workers
-	killPatience    = 10 * time.Second // timeout for killed processes to exit
-	retirePatience  = 10 * time.Second // how long a retiring hub waits for the nodes of its site
-	cleanPatience   = time.Minute      // timeout for the shell to remove the jobs' files
+	collectTimeout = 30 * time.Second // timeout for collecting the results of ended workers
+	killTimeout    = 10 * time.Second // timeout for killed processes to exit
+	retireTimeout  = 10 * time.Second // how long a retiring hub waits for the nodes of its site
+	cleanTimeout   = time.Minute      // timeout for the shell to remove the jobs' files
 )
 
 // leaving decides when a node leaves, and tracks its progress.
@@ -34,25 +34,25 @@ type leaving struct {
 
 // departure is the state that only a leaving node needs.
 type departure struct {
-	killAt time.Duration // when to stop the workers; 0 once that is done
-	until  time.Duration // when uncollected results are abandoned
-	grace  time.Duration // time from the stop signal to the kill; 0 means the job's own grace
-	waitTo time.Duration // until when a hub waits for the nodes of its site to leave first
-	by     wire.NodeID   // the node that requested the departure, which is not waited for
+	killAt    time.Duration // when to stop the workers; 0 once that is done
+	until     time.Duration // when uncollected results are abandoned
+	grace     time.Duration // time from the stop signal to the kill; 0 means the job's own grace
+	waitUntil time.Duration // until when a hub waits for the nodes of its site to leave first
+	by        wire.NodeID   // the node that requested the departure, which is not waited for
 
 	cleanBy time.Duration // deadline of the shell's cleanup; 0 until it is requested
 	cleaned bool
 	remains *wire.Remains // files that the shell could not remove; nil if none
 
-	pause  time.Duration // delay from a worker's end to the handover of its results; 0 means no handover
-	handAt time.Duration // time of the next handover; 0 if none is pending
+	pause      time.Duration // delay from a worker's end to the handover of its results; 0 means no handover
+	handOverAt time.Duration // time of the next handover; 0 if none is pending
 }
 
 // Drain makes this node refuse new work and leave. Its workers have the duration grace to finish before
 // they are killed. Their results can be collected for a while after that. Jobs of which this node is the
 // primary are interrupted.
 func (n *Node) Drain(now time.Duration, reason wire.Reason, grace time.Duration) {
-	n.exit.drain(now, reason, max(grace, 0), collectPatience)
+	n.exit.drain(now, reason, max(grace, 0), collectTimeout)
 	n.settle(now)
 }
 
@@ -73,7 +73,7 @@ func (x *leaving) begin() {
 
 func (x *leaving) drainBy(now time.Duration, reason wire.Reason, grace, until time.Duration) {
 	x.begin()
-	if x.reason.IsZero() || x.killAt > now+until { // or an earlier drain waits for the workers beyond the deadline
+	if x.reason.IsZero() || x.killAt > now+until { // the first drain, or an earlier one would wait for the workers beyond the deadline
 		x.grace = grace
 		x.pause = max((until-grace)/4, 1)
 	}
@@ -87,7 +87,7 @@ func (n *Node) Abandon(now time.Duration, reason wire.Reason) {
 	n.settle(now)
 }
 
-func (x *leaving) drain(now time.Duration, reason wire.Reason, grace, patience time.Duration) {
+func (x *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTime time.Duration) {
 	if x.done {
 		return
 	}
@@ -95,14 +95,14 @@ func (x *leaving) drain(now time.Duration, reason wire.Reason, grace, patience t
 		x.begin()
 		x.reason = cmp.Or(reason.Clip(wire.MaxReason), wire.Reason{Code: wire.ReasonDrained})
 		x.jobs.slots.leaving = true
-		x.killAt, x.until = now+grace+1, now+grace+patience
+		x.killAt, x.until = now+grace+1, now+grace+collectTime
 		if x.jobs.slots.own != nil {
 			for _, c := range slices.Clone(x.jobs.slots.own.Claims()) {
 				x.jobs.slots.release(c, x.reason)
 			}
 		}
-		for _, o := range slices.Clone(x.jobs.offices) {
-			x.jobs.endOffice(o.Mandate.Job)
+		for _, o := range slices.Clone(x.jobs.managerRoles) {
+			x.jobs.endManagerRole(o.Mandate.Job)
 		}
 		for _, p := range slices.Clone(x.jobs.primaries) {
 			p.Cancel(now, job.Interrupted, false, x.jobs.jobEffects())
@@ -112,7 +112,7 @@ func (x *leaving) drain(now time.Duration, reason wire.Reason, grace, patience t
 		if x.killAt != 0 {
 			x.killAt = min(x.killAt, now+grace+1)
 		}
-		x.until = min(x.until, now+grace+patience)
+		x.until = min(x.until, now+grace+collectTime)
 	}
 }
 
@@ -121,7 +121,7 @@ func (x *leaving) drain(now time.Duration, reason wire.Reason, grace, patience t
 //   - it is a hub that still serves pilots (the pilots without such work have left);
 //   - a manager needs workers.
 func (x *leaving) needed() bool {
-	_, managed := x.jobs.work()
+	_, managed := x.jobs.countOpenJobs()
 	return managed || slices.ContainsFunc(x.jobs.hosted, func(c *hostedJob) bool { return c.Needed() }) ||
 		x.overlay.Config.Role == wire.RoleHub && slices.ContainsFunc(x.overlay.Links(), x.overlay.Serves)
 }
@@ -141,10 +141,10 @@ func (x *leaving) checkLease(now time.Duration) {
 	idle := x.overlay.Config.Role == wire.RolePilot && x.idle >= 0 && x.jobs.hadJob &&
 		len(x.jobs.hosted) == 0 && len(x.jobs.primaries) == 0
 	if idle {
-		jobs, _ := x.jobs.work()
+		jobs, _ := x.jobs.countOpenJobs()
 		idle = jobs == 0
 	}
-	if x.jobs.inTurn {
+	if x.jobs.takesTurns {
 		idle = x.idle >= 0 && x.jobs.unused()
 	}
 	switch {
@@ -184,10 +184,10 @@ func (x *leaving) tick(now time.Duration) {
 		x.killAt = 0
 	}
 	x.handOver(now)
-	if len(x.jobs.hosted) > 0 && now < x.until+killPatience {
+	if len(x.jobs.hosted) > 0 && now < x.until+killTimeout {
 		return
 	}
-	if now < x.waitTo && slices.ContainsFunc(x.overlay.Links(), x.waitsFor) {
+	if now < x.waitUntil && slices.ContainsFunc(x.overlay.Links(), x.waitsFor) {
 		return
 	}
 	if x.jobs.slots.own != nil && !x.clean(now) {
@@ -207,7 +207,7 @@ func (x *leaving) tick(now time.Duration) {
 // out.
 func (x *leaving) clean(now time.Duration) bool {
 	if x.cleanBy == 0 {
-		x.cleanBy = now + cleanPatience
+		x.cleanBy = now + cleanTimeout
 		x.jobs.effects().Clean = true
 	}
 	return x.cleaned || now >= x.cleanBy
@@ -236,7 +236,7 @@ func (x *leaving) next(now time.Duration) time.Duration {
 		return now + x.overlay.Config.Lease // the node is still needed; only an input can change that
 	}
 	next := now + time.Hour
-	for _, t := range []time.Duration{x.killAt, x.until, x.waitTo, x.until + killPatience, x.handAt, x.cleanBy} {
+	for _, t := range []time.Duration{x.killAt, x.until, x.waitUntil, x.until + killTimeout, x.handOverAt, x.cleanBy} {
 		if t > now {
 			next = min(next, t)
 		}
@@ -257,8 +257,8 @@ func (x *leaving) retire(now time.Duration, from wire.NodeID, reason wire.Reason
 			}
 		}
 		x.begin()
-		if x.waitTo == 0 {
-			x.waitTo, x.by = now+retirePatience, from
+		if x.waitUntil == 0 {
+			x.waitUntil, x.by = now+retireTimeout, from
 		}
 	}
 	reason = cmp.Or(reason, wire.Reason{Code: wire.ReasonRetired})

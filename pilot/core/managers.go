@@ -25,22 +25,22 @@ const (
 	managerHops = 2  // relays that a manager's advert may cross, such as pilots that replace a dead hub
 )
 
-// office is this node's role as a manager of one sweep.
-type office struct {
+// managerRole is this node's role as a manager of one sweep.
+type managerRole struct {
 	*wire.Appointment
-	latest job.Latest
-	heard  time.Duration // when a leader that precedes this node was last heard
-	age    time.Duration // how long the launcher has been heard since the appointment
+	latest       job.Latest
+	leaderSeenAt time.Duration // when a leader that precedes this node was last heard
+	age          time.Duration // how long the launcher has been heard since the appointment
 }
 
 // takeOverAt returns when this node takes over the sweep. Each manager waits two beats longer than its
 // predecessor.
-func (o *office) takeOverAt() time.Duration {
-	return o.heard + time.Duration(1+2*o.Mandate.Place)*o.Beat
+func (o *managerRole) takeOverAt() time.Duration {
+	return o.leaderSeenAt + time.Duration(1+2*o.Mandate.Place)*o.Beat
 }
 
-func (js *jobs) office(id wire.JobID) *office {
-	for _, o := range js.offices {
+func (js *jobs) managerRole(id wire.JobID) *managerRole {
+	for _, o := range js.managerRoles {
 		if o.Mandate.Job == id {
 			return o
 		}
@@ -67,15 +67,15 @@ func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.
 		js.slots.leaving || js.overlay.Board.Closed(m.Job, from) {
 		return
 	}
-	o := js.office(m.Job)
+	o := js.managerRole(m.Job)
 	if o == nil {
-		if len(js.offices) >= MaxJobs {
+		if len(js.managerRoles) >= MaxJobs {
 			return
 		}
-		o = new(office)
-		js.offices = append(js.offices, o)
+		o = new(managerRole)
+		js.managerRoles = append(js.managerRoles, o)
 	}
-	o.Appointment, o.heard, o.age = a, now, 0
+	o.Appointment, o.leaderSeenAt, o.age = a, now, 0
 	js.resign(m.Job)
 	fx := js.effects()
 	fx.Appointments = append(fx.Appointments, Appointment{m.Job, a})
@@ -88,30 +88,30 @@ func (js *jobs) resign(id wire.JobID) {
 	js.overlay.Board.Withdraw(id, js.overlay.Config.ID)
 }
 
-func (js *jobs) endOffice(id wire.JobID) {
-	if js.office(id) == nil {
+func (js *jobs) endManagerRole(id wire.JobID) {
+	if js.managerRole(id) == nil {
 		return
 	}
 	js.resign(id)
-	js.offices = slices.DeleteFunc(js.offices, func(o *office) bool { return o.Mandate.Job == id })
+	js.managerRoles = slices.DeleteFunc(js.managerRoles, func(o *managerRole) bool { return o.Mandate.Job == id })
 	fx := js.effects()
 	fx.Appointments = append(fx.Appointments, Appointment{Job: id})
 }
 
-// tickOffices takes over the sweeps whose leaders are silent, and returns the time of the next check.
-func (js *jobs) tickOffices(now time.Duration) time.Duration {
+// tickManagerRoles takes over the sweeps whose leaders are silent, and returns the time of the next check.
+func (js *jobs) tickManagerRoles(now time.Duration) time.Duration {
 	next := now + time.Hour
-	for _, o := range slices.Clone(js.offices) {
+	for _, o := range slices.Clone(js.managerRoles) {
 		id, end := o.Mandate.Job, js.endOf(&o.Mandate)
 		switch {
 		case now >= end:
-			js.endOffice(id)
+			js.endManagerRole(id)
 			continue
 		case js.primary(id) != nil:
 		case now < o.takeOverAt():
 			next = min(next, o.takeOverAt())
 		case js.lead(now, job.ManagerSpec(o.Appointment)) != nil:
-			js.endOffice(id)
+			js.endManagerRole(id)
 		default:
 			fx := js.effects()
 			fx.Takeovers = append(fx.Takeovers, id)
@@ -121,9 +121,9 @@ func (js *jobs) tickOffices(now time.Duration) time.Duration {
 	return next
 }
 
-// heed applies a verified advert to this node's jobs. In a sweep with managers, the advert is also the
+// applyAdvert applies a verified advert to this node's jobs. In a sweep with managers, the advert is also the
 // primary's heartbeat.
-func (js *jobs) heed(now time.Duration, ad *wire.Advert) {
+func (js *jobs) applyAdvert(now time.Duration, ad *wire.Advert) {
 	if c := js.hostedJob(ad.Job); c != nil {
 		c.Remind(now, ad, js.jobEffects())
 		js.absorb(now)
@@ -132,15 +132,15 @@ func (js *jobs) heed(now time.Duration, ad *wire.Advert) {
 		return
 	}
 	l := js.leader(ad.Primary, ad.Order, ad.Mandate)
-	if o := js.office(ad.Job); o != nil && l.Before(js.leader(o.Mandate.Node, 0, &o.Mandate)) && (l.Place > 0 || o.latest.News(ad)) {
+	if o := js.managerRole(ad.Job); o != nil && l.Before(js.leader(o.Mandate.Node, 0, &o.Mandate)) && (l.Place > 0 || o.latest.Advance(ad)) {
 		if l.Place == 0 {
-			o.age += min(now-o.heard, o.Beat)
+			o.age += min(now-o.leaderSeenAt, o.Beat)
 		}
-		o.heard = now
+		o.leaderSeenAt = now
 		js.resign(ad.Job)
 		js.tickSoon(now)
 		if o.age > staleBeats*o.Beat {
-			js.endOffice(ad.Job)
+			js.endManagerRole(ad.Job)
 		}
 	}
 	if c := js.hostedJob(ad.Job); c != nil {
@@ -176,7 +176,7 @@ func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire
 
 // postAtSite applies a manager's advert, and forwards it within the site and to the launcher.
 func (js *jobs) postAtSite(now time.Duration, from wire.NodeID, ad *wire.Advert) {
-	js.heed(now, ad)
+	js.applyAdvert(now, ad)
 	js.hadJob = true
 	if c := js.hostedJob(ad.Job); c == nil || c.Primary() == ad.Primary || from == js.overlay.Config.ID {
 		js.overlay.Board.Post(now, ad)
@@ -205,15 +205,15 @@ func (js *jobs) receiveRejoin(now time.Duration, from wire.NodeID, site string, 
 	}
 }
 
-// ofSite reports whether a node is this one, or linked to it and of the same site.
-func (js *jobs) ofSite(id wire.NodeID) bool {
+// isOfOwnSite reports whether a node is this one, or linked to it and of the same site.
+func (js *jobs) isOfOwnSite(id wire.NodeID) bool {
 	l := js.overlay.Link(id)
 	return id == js.overlay.Config.ID || l != nil && l.Peer.Site == js.overlay.Config.Site
 }
 
-// work counts the jobs that may need this node's site: all open jobs, except those whose manager has
+// countOpenJobs counts the jobs that may need this node's site: all open jobs, except those whose manager has
 // enough workers. managed reports whether a manager needs more workers.
-func (js *jobs) work() (jobs int, managed bool) {
+func (js *jobs) countOpenJobs() (jobs int, managed bool) {
 	for _, ad := range js.overlay.Board.All() {
 		if !ad.Mandate.ForSite() || ad.Open > 0 {
 			jobs++

@@ -24,8 +24,8 @@ func beatOf(p wire.Peer, m *wire.Mandate) *wire.Advert {
 	return ad
 }
 
-// sweeping returns a pilot that has a worker of the launcher's sweep, and one result.
-func sweeping(t *testing.T) *core.Node {
+// sweepPilot returns a pilot that has one worker and one result of the launcher's sweep.
+func sweepPilot(t *testing.T) *core.Node {
 	a := session.join(t, pilotA, hubH, launcher, evilHub)
 	now, id := 2*time.Second, jobID("J")
 	a.Receive(now, hubH.ID, beatOf(launcher, nil))
@@ -33,7 +33,7 @@ func sweeping(t *testing.T) *core.Node {
 	a.Receive(now, launcher.ID, &wire.Tasks{Job: id, Term: 1, Batches: []wire.Batch{{Seq: 1, Attempt: 1, Ranges: []wire.Range{{Count: 3}}}}})
 	a.TasksEnded(now, id, wire.Bundle{Seq: 1, Ended: []wire.TaskEnd{{Index: 1, Attempt: 1, Exit: wire.Exit{Reason: wire.ExitProgram}}}})
 	if len(a.Ready().Starts) != 1 {
-		t.Fatal("it does not work")
+		t.Fatal("the pilot did not start its worker")
 	}
 	return a
 }
@@ -47,8 +47,9 @@ func rejoinIn(fx core.Effects) *wire.Rejoin {
 	return nil
 }
 
-// TestWhomPilotsFollow: a manager of their own site with a launcher's mandate, once the launcher is silent.
-func TestWhomPilotsFollow(t *testing.T) {
+// A pilot follows a manager only if the launcher is silent, and the manager is at the pilot's site and has
+// a launcher's mandate.
+func TestPilotFollowsOnlyValidManager(t *testing.T) {
 	moved := mandateFor(evilHub, launcher, 60)
 	moved.Site = pilotA.Site
 	for name, tt := range map[string]struct {
@@ -56,30 +57,30 @@ func TestWhomPilotsFollow(t *testing.T) {
 		ad   *wire.Advert
 		want bool
 	}{
-		"its site's manager":          {5 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, 60)), true},
-		"while the launcher is heard": {3 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, 60)), false},
-		"after the mandate's end":     {5 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, 4)), false},
-		"without a mandate":           {5 * time.Second, beatOf(hubH, nil), false},
-		"with a mandate of its own":   {5 * time.Second, beatOf(hubH, mandateFor(hubH, hubH, 60)), false},
-		"another site's manager":      {5 * time.Second, beatOf(evilHub, mandateFor(evilHub, launcher, 60)), false},
-		"with the site changed":       {5 * time.Second, beatOf(evilHub, moved), false},
+		"manager of the same site": {5 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, 60)), true},
+		"launcher is not silent":   {3 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, 60)), false},
+		"expired mandate":          {5 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, 4)), false},
+		"no mandate":               {5 * time.Second, beatOf(hubH, nil), false},
+		"self-signed mandate":      {5 * time.Second, beatOf(hubH, mandateFor(hubH, hubH, 60)), false},
+		"manager of another site":  {5 * time.Second, beatOf(evilHub, mandateFor(evilHub, launcher, 60)), false},
+		"mandate with forged site": {5 * time.Second, beatOf(evilHub, moved), false},
 	} {
-		a := sweeping(t)
+		a := sweepPilot(t)
 		a.Receive(tt.at, tt.ad.Primary, tt.ad)
 		if got := rejoinIn(a.Ready()) != nil; got != tt.want {
-			t.Errorf("%s: it follows: %v, want %v", name, got, tt.want)
+			t.Errorf("%s: the pilot follows the manager: %v, want %v", name, got, tt.want)
 		}
 	}
 }
 
-// TestPowersOfAManager: it cannot end the job, have results removed, or extend the lease.
+// A manager cannot end the job, have results removed, or extend the lease.
 func TestPowersOfAManager(t *testing.T) {
-	a, now, id := sweeping(t), 5*time.Second, jobID("J")
+	a, now, id := sweepPilot(t), 5*time.Second, jobID("J")
 	mandate := mandateFor(hubH, launcher, 60)
 	a.Receive(now, hubH.ID, beatOf(hubH, mandate))
 	r := rejoinIn(a.Ready())
 	if want := []wire.HeldTasks{{Tasks: wire.Range{Count: 1}, Attempt: 1}, {Tasks: wire.Range{First: 2, Count: 1}, Attempt: 1}}; !slices.Equal(r.Held, want) {
-		t.Errorf("it holds %v, want %v", r.Held, want)
+		t.Errorf("the pilot holds tasks %v, want %v", r.Held, want)
 	}
 	end := &wire.Closed{Job: id, Epoch: 1, Primary: hubH.ID, Mandate: mandate}
 	sign(hubH, end, &end.Author)
@@ -91,16 +92,16 @@ func TestPowersOfAManager(t *testing.T) {
 		a.Receive(now, hubH.ID, m)
 	}
 	if fx := a.Ready(); len(fx.TaskBatches) != 1 || len(fx.Kills)+len(fx.BundleAcks)+len(fx.DroppedJobs) > 0 {
-		t.Errorf("it takes %v, kills %v, forgets %v, drops %v", fx.TaskBatches, fx.Kills, fx.BundleAcks, fx.DroppedJobs)
+		t.Errorf("batches %v, kills %v, bundle acks %v, dropped jobs %v; want one batch and nothing else", fx.TaskBatches, fx.Kills, fx.BundleAcks, fx.DroppedJobs)
 	}
 	a.Receive(time.Minute, hubH.ID, &wire.Renew{Job: id, Epoch: 1, Seq: 1, Lease: time.Hour})
 	if a.Tick(63 * time.Second); len(a.Ready().Kills) != 1 {
-		t.Error("its worker outlives the mandate")
+		t.Error("the worker was not killed when the mandate expired")
 	}
 }
 
-// TestWhoAppoints: only a launcher does, and a manager gives work to no other site.
-func TestWhoAppoints(t *testing.T) {
+// Only a launcher can appoint a manager, and a manager grants work only at its own site.
+func TestOnlyLaunchersAppoint(t *testing.T) {
 	for _, from := range []wire.Peer{launcher, evilHub, pilotA} {
 		h := session.join(t, hubH, launcher, evilHub, pilotA, evil)
 		h.Receive(2*time.Second, from.ID, &wire.Appointment{Mandate: *mandateFor(hubH, from, 60), Program: sweepProgram,
@@ -110,7 +111,7 @@ func TestWhoAppoints(t *testing.T) {
 		for _, pilot := range []wire.Peer{evil, pilotA} {
 			h.Receive(5*time.Second, pilot.ID, &wire.Claim{Job: jobID("J"), Epoch: 1, Seq: 1, Workers: 1, TTL: time.Second})
 			if got, want := h.MayRead(jobID("J"), pilot.ID), from == launcher && pilot == pilotA; got != want {
-				t.Errorf("appointed by a %v, it grants work to a pilot of site %s: %v, want %v", from.Role, pilot.Site, got, want)
+				t.Errorf("a hub appointed by a %v grants work to a pilot of site %s: %v, want %v", from.Role, pilot.Site, got, want)
 			}
 		}
 	}

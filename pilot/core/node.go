@@ -1,6 +1,7 @@
 package core
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -156,7 +157,7 @@ type Effects struct {
 	Takeovers []wire.JobID
 
 	// Collects are the results of workers to download. Each is answered with [Node.Collected] or
-	// [Node.Stay]. Only the primary of a job gets them.
+	// [Node.Retained]. Only the primary of a job gets them.
 	// Roles: all.
 	Collects []Collect
 
@@ -188,7 +189,7 @@ func New(cfg Config, now time.Duration) *Node {
 	n.slots.jobs = &n.jobs
 	n.slots.until, n.slots.runtimes, n.jobs.blind, n.exit.idle = cfg.Until, cfg.Runtimes, cfg.Blind, cfg.Idle
 	n.slots.noNetwork = clip(cfg.NoNetwork)
-	n.jobs.next, n.jobs.inTurn = now+time.Hour, cfg.TakeTurns
+	n.jobs.next, n.jobs.takesTurns = now+time.Hour, cfg.TakeTurns
 	if cfg.Offer.Slots > 0 {
 		n.slots.own = flood.NewSlots(cfg.Offer)
 		n.slots.own.Withhold(int(cfg.Offer.Busy))
@@ -245,7 +246,7 @@ func (n *Node) settle(now time.Duration) {
 			break
 		}
 		for _, j := range n.jobs.primaries {
-			j.Heard(now, n.overlay.Config.ID)
+			j.NoteContact(now, n.overlay.Config.ID)
 		}
 		n.jobs.receiveJob(now, n.overlay.Config.ID, n.overlay.Config.Site, m)
 	}
@@ -267,12 +268,12 @@ func (n *Node) settle(now time.Duration) {
 	if n.exit.idleAt != 0 {
 		next = min(next, n.exit.idleAt)
 	}
-	n.next = (max(next, now+1) + grain - 1) / grain * grain
+	n.next = (max(next, now+1) + timerResolution - 1) / timerResolution * timerResolution
 }
 
-// grain is the resolution of the node's timers. Timers that expire within one grain are handled in one
-// Tick.
-const grain = 10 * time.Millisecond
+// timerResolution is the resolution of the node's timers. Timers that expire within the same interval
+// are handled in one Tick.
+const timerResolution = 10 * time.Millisecond
 
 // Receive handles a message that arrived on the link to from.
 func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
@@ -283,9 +284,9 @@ func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
 	away := n.overlay.Away(now) // the state before this message
 	for _, j := range n.jobs.primaries {
 		if away {
-			j.Excuse(now)
+			j.NoteCutOff(now)
 		}
-		j.Heard(now, from)
+		j.NoteContact(now, from)
 	}
 	if n.jobs.leads() {
 		n.overlay.ExtendLease(now)
@@ -300,6 +301,9 @@ func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
 	n.settle(now)
 }
 
+// ErrNoMandate is returned by [Node.Submit] on a pilot or hub that has no valid mandate for the job.
+var ErrNoMandate = errors.New("this node has no mandate from a launcher")
+
 // Submit makes this node the primary of a new job. A node that is not a launcher needs a launcher's
 // mandate in spec.Mandate.
 func (n *Node) Submit(now time.Duration, spec job.Spec) error {
@@ -308,13 +312,13 @@ func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 	}
 	old := n.overlay.Board.Advert(spec.ID)
 	if n.jobs.primary(spec.ID) != nil || n.overlay.Board.Closed(spec.ID, n.overlay.Config.ID) || old != nil && old.Epoch >= spec.Epoch {
-		return fmt.Errorf("submit job %s: there is a job of that name", spec.ID.Short())
+		return fmt.Errorf("submit job %s: a job with this ID already exists", spec.ID.Short())
 	}
 	if len(n.jobs.primaries) >= MaxJobs {
-		return fmt.Errorf("submit job %s: %d jobs already", spec.ID.Short(), len(n.jobs.primaries))
+		return fmt.Errorf("submit job %s: the node already manages the maximum of %d jobs", spec.ID.Short(), len(n.jobs.primaries))
 	}
 	if n.overlay.Config.Role != wire.RoleLauncher && !n.slots.hasMandate(now, n.overlay.Config.ID, spec.ID, spec.Mandate) {
-		return fmt.Errorf("submit job %s: no launcher has given this node a mandate for it", spec.ID.Short())
+		return fmt.Errorf("submit job %s: %w", spec.ID.Short(), ErrNoMandate)
 	}
 	if err := n.jobs.lead(now, spec); err != nil {
 		return err

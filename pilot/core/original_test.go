@@ -13,56 +13,55 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// original is what went wrong in the first Zorilla (Drost et al., "Zorilla: a
-// peer-to-peer middleware for real-world distributed systems", 2011, and its
-// code of that time), each with the tests that show that it does not here, as
-// folder and name.
+// original lists the defects of the first Zorilla (Drost et al., "Zorilla: a peer-to-peer middleware for
+// real-world distributed systems", 2011, and its code of that time). Each defect comes with the tests that
+// show that it is absent here, as folder and test name.
 var original = []struct {
 	wrong string
 	tests []string
 }{
 	// Flood scheduling.
-	{"the search stays among the neighbours, however often it is repeated", []string{"overlay/flood TestRings", "overlay/flood TestBounded"}},
-	{"the search is not for the nearest, but for whoever answers first", []string{"overlay/flood TestRings", "overlay/flood TestChoose", "pilot/sim TestGang"}},
-	{"an advert does not say what the job needs, so that everybody answers", []string{"overlay/flood TestFit", "pilot/core TestScenarios"}},
-	{"an advert is handled, and passed on, each time that it comes", []string{"overlay/flood TestSeen", "pilot/core TestAdvertFlood"}},
-	{"the messages of a search are a power of its radius", []string{"pilot/sim TestGang", "pilot/sim TestGangNumbers"}},
-	{"adverts wait for one another, and for nodes that are gone", []string{"overlay/transport TestQueueOverflow", "overlay/transport TestStalledReader"}},
-	{"any number of nodes may register for a job", []string{"pilot/core/job TestSurplus", "overlay/flood TestBoardBounds"}},
-	{"a node that has done its part ignores the job's later adverts", []string{"pilot/core TestWorksAgain"}},
-	{"a job that has ended is remembered for ever", []string{"pilot/core TestWorksAgain", "overlay/flood TestBoardBounds"}},
-	{"workers go to whoever comes first, whatever else waits", []string{"overlay/flood TestWounded", "pilot/sim TestGangs"}},
-	{"a gang is taken in the order of a hash, not by distance", []string{"pilot/core/job TestSurplus", "overlay/flood TestChoose"}},
-	{"slots are reserved without end", []string{"overlay/flood TestClaim", "pilot/core/job TestGangWait"}},
-	{"slots that were reserved in vain stay taken", []string{"overlay/flood TestSlotsAddUp", "pilot/core/job TestGangWait"}},
-	{"gangs that want the same slots keep each other from all of them", []string{"pilot/sim TestGangs", "pilot/core/job TestWound"}},
-	{"anybody can end the whole network", []string{"pilot/core TestNobodyEndsIt", "overlay/liveness TestForeignDeaths"}},
-	{"anybody can cancel a job", []string{"pilot/core TestNobodyEndsIt"}},
+	{"a search never gets beyond the neighbours, however often it is repeated", []string{"overlay/flood TestRings", "overlay/flood TestBounded"}},
+	{"a search takes the nodes that answer first instead of the nearest ones", []string{"overlay/flood TestRings", "overlay/flood TestChoose", "pilot/sim TestGang"}},
+	{"an advert lacks the job's requirements, so every node answers", []string{"overlay/flood TestFit", "pilot/core TestScenarios"}},
+	{"an advert is handled and forwarded again each time that it arrives", []string{"overlay/flood TestSeen", "pilot/core TestAdvertFlood"}},
+	{"the number of messages of a search grows exponentially with its radius", []string{"pilot/sim TestGang", "pilot/sim TestGangNumbers"}},
+	{"adverts are blocked by other adverts and by dead nodes", []string{"overlay/transport TestQueueOverflow", "overlay/transport TestStalledReader"}},
+	{"any number of nodes may register for a job", []string{"pilot/core/job TestSurplusClaimsAreRefused", "overlay/flood TestBoardBounds"}},
+	{"a node that has finished its workers ignores the job's later adverts", []string{"pilot/core TestConsecutiveJobsLeaveNoState"}},
+	{"a job that has ended is remembered for ever", []string{"pilot/core TestConsecutiveJobsLeaveNoState", "overlay/flood TestBoardBounds"}},
+	{"slots go to the first job that asks, regardless of other waiting jobs", []string{"overlay/flood TestWounded", "pilot/sim TestGangs"}},
+	{"the workers of a gang are chosen in hash order instead of by distance", []string{"pilot/core/job TestSurplusClaimsAreRefused", "overlay/flood TestChoose"}},
+	{"slot reservations never expire", []string{"overlay/flood TestClaim", "pilot/core/job TestGangWait"}},
+	{"unused slot reservations are not released", []string{"overlay/flood TestSlotsAddUp", "pilot/core/job TestGangWait"}},
+	{"gangs that want the same slots block each other", []string{"pilot/sim TestGangs", "pilot/core/job TestOlderJobTakesHeldSlots"}},
+	{"any node can shut down the whole network", []string{"pilot/core TestPilotCannotEndSessionOrJob", "overlay/liveness TestForeignDeaths"}},
+	{"any node can cancel a job", []string{"pilot/core TestPilotCannotEndSessionOrJob"}},
 	{"a dead peer stops the gossip for half a minute", []string{"overlay/gossip TestFallback", "overlay/gossip TestHalfDies"}},
 
-	// The rest.
-	{"nobody is asked who he is", []string{"overlay/transport TestHostileConnections", "overlay/transport TestForgedCertificates", "overlay/ca TestJoinRefused", "launcher/e2e/hosts TestStrangers"}},
-	{"host keys are not looked at", []string{"backends/ssh TestKnownHosts"}},
-	{"whatever a peer sends becomes an object", []string{"overlay/wire FuzzDecode", "overlay/wire TestRefused"}},
-	{"when the node that submitted is gone, so is everything, at once", []string{"pilot TestLauncherGone", "launcher/e2e/faults TestCutWithinLease"}},
-	{"jobs never leave the list of the node that submitted them", []string{"pilot/core TestWorksAgain"}},
+	// Other defects.
+	{"peers are not authenticated", []string{"overlay/transport TestHostileConnections", "overlay/transport TestForgedCertificates", "overlay/ca TestJoinRefused", "launcher/e2e/hosts TestStrangers"}},
+	{"SSH host keys are not checked", []string{"backends/ssh TestKnownHosts"}},
+	{"any data from a peer is deserialized into objects", []string{"overlay/wire FuzzDecode", "overlay/wire TestRefused"}},
+	{"the whole job is lost as soon as the submitting node is gone", []string{"pilot TestLauncherGone", "launcher/e2e/faults TestCutWithinLease"}},
+	{"the submitting node never removes jobs from its list", []string{"pilot/core TestConsecutiveJobsLeaveNoState"}},
 	{"inputs are fetched before there is a slot", []string{"pilot/core TestFetchesWhenGranted"}},
-	{"a transfer that broke begins anew", []string{"staging TestFetchResumes"}},
-	{"the exit status of a job is always 0", []string{"pilot/core/job TestVerdict", "pilot TestExitStatus"}},
-	{"a node that was given up and calls again breaks its own workers, or the job", []string{"pilot/core/job TestDeadCalls", "pilot/core/job TestOldAttempt"}},
-	{"a killed worker counts as the program's failure, and ends the job", []string{"pilot/core/job TestVerdict", "pilot/core/job TestEndless", "launcher/e2e/faults TestWorkerKilled"}},
-	{"one worker per machine, and what workers take is not added up", []string{"overlay/flood TestPerWorker", "overlay/flood TestSlotsAddUp"}},
-	{"the dead are noticed after minutes, and replaced after minutes more", []string{"overlay/liveness TestOneDies", "pilot/core/job TestManyDeaths", "launcher/e2e/faults TestPilotKilledSpareSlots"}},
+	{"an interrupted transfer restarts from the beginning", []string{"staging TestFetchResumes"}},
+	{"the exit status of a job is always 0", []string{"pilot/core/job TestExitStatus", "pilot TestExitStatus"}},
+	{"a node that was declared dead and returns breaks its own workers or the job", []string{"pilot/core/job TestPilotDeclaredDeadReturns", "pilot/core/job TestOldAttempt"}},
+	{"a killed worker counts as the program's failure, and ends the job", []string{"pilot/core/job TestExitStatus", "pilot/core/job TestRepeatedLossesEndJob", "launcher/e2e/faults TestWorkerKilled"}},
+	{"a machine runs only one worker, and resource use is not added up", []string{"overlay/flood TestPerWorker", "overlay/flood TestSlotsAddUp"}},
+	{"detecting a dead node takes minutes, and replacing it takes minutes more", []string{"overlay/liveness TestOneDies", "pilot/core/job TestManyDeaths", "launcher/e2e/faults TestPilotKilledSpareSlots"}},
 	{"all workers write to one file", []string{"launcher/record TestOut", "staging/spool TestOutput"}},
 	{"there is no standard input", []string{"pilot/process TestStdin"}},
-	{"the name of the network is not looked at", []string{"overlay/transport TestHostileConnections"}},
-	{"a limit of the run time is not held", []string{"pilot TestWalltime"}},
-	{"nodes are started by hand, and stay when the job has ended", []string{"launcher/e2e/hosts TestOneSSHHost", "pilot TestToldToEnd", "pilot TestLease"}},
-	{"nodes of another build must not be there at all", []string{"pilot/core TestOtherVersion"}},
-	{"Java is where it is on the head node", []string{"launcher/e2e/hosts TestJar"}},
+	{"the name of the network is not checked", []string{"overlay/transport TestHostileConnections"}},
+	{"the run time limit is not enforced", []string{"pilot TestWalltime"}},
+	{"nodes are started by hand, and keep running after the job has ended", []string{"launcher/e2e/hosts TestOneSSHHost", "pilot TestToldToEnd", "pilot TestLease"}},
+	{"nodes of a different build are not tolerated", []string{"pilot/core TestOtherVersion"}},
+	{"Java must have the same path as on the head node", []string{"launcher/e2e/hosts TestJar"}},
 }
 
-// TestOriginal holds that every test which original names is there.
+// TestOriginal checks that every test named in original exists.
 func TestOriginal(t *testing.T) {
 	root := filepath.Join("..", "..")
 	source := make(map[string]string)
@@ -91,8 +90,8 @@ func TestOriginal(t *testing.T) {
 	}
 }
 
-// pump lets time pass and brings messages to where they go, and has workers run
-// for a moment, until a time. What the nodes want done comes back.
+// pump advances time up to until and delivers the nodes' messages. Workers exit successfully as soon as
+// they start. It returns the accumulated effects of each node.
 func pump(now *time.Duration, until time.Duration, nodes map[wire.NodeID]*core.Node) (all map[wire.NodeID]core.Effects) {
 	all = make(map[wire.NodeID]core.Effects)
 	for {
@@ -149,8 +148,8 @@ func pump(now *time.Duration, until time.Duration, nodes map[wire.NodeID]*core.N
 	}
 }
 
-// together makes nodes with links to each other.
-func together(now time.Duration, peers ...wire.Peer) map[wire.NodeID]*core.Node {
+// fullMesh returns nodes that all have links to each other.
+func fullMesh(now time.Duration, peers ...wire.Peer) map[wire.NodeID]*core.Node {
 	nodes := make(map[wire.NodeID]*core.Node)
 	for _, p := range peers {
 		nodes[p.ID] = core.New(core.Config{Config: member.Config{ID: p.ID, Role: p.Role, Site: p.Site, Offer: p.Offer, Platform: "linux/amd64"}, Idle: core.Forever}, now)
@@ -167,15 +166,14 @@ func together(now time.Duration, peers ...wire.Peer) map[wire.NodeID]*core.Node 
 
 var launcherL = wire.Peer{ID: nodeID("L"), Role: wire.RoleLauncher}
 
-// TestWorksAgain: one job after the other, more than a node may have at a time,
-// run on the same pilot, and nothing of them stays.
-func TestWorksAgain(t *testing.T) {
+// More than MaxJobs jobs run one after another on the same pilot, and leave no state behind.
+func TestConsecutiveJobsLeaveNoState(t *testing.T) {
 	now := time.Second
-	nodes := together(now, launcherL, hubH, pilotA)
+	nodes := fullMesh(now, launcherL, hubH, pilotA)
 	l, a := nodes[launcherL.ID], nodes[pilotA.ID]
 	pump(&now, now+time.Second, nodes)
 	for i := range core.MaxJobs + 10 {
-		spec := job.Spec{ID: jobNumber(i), Want: 3, Program: wire.Program{Argv: []string{"app"}}, Min: 1} // on two slots: the third worker comes later
+		spec := job.Spec{ID: jobNumber(i), Want: 3, Program: wire.Program{Argv: []string{"app"}}, Min: 1} // the pilot has two slots, so the third worker starts later
 		if err := l.Submit(now, spec); err != nil {
 			t.Fatalf("job %d: %v", i, err)
 		}
@@ -201,21 +199,21 @@ func TestWorksAgain(t *testing.T) {
 	}
 }
 
-// TestNobodyEndsIt: a pilot that tells nodes to leave, declares them dead and
-// closes others' jobs is told of once by each, and no node and no worker ends.
-func TestNobodyEndsIt(t *testing.T) {
+// A hostile pilot orders nodes to leave, declares them dead and closes their jobs. The hub and the other
+// pilot each report it once, and no node or worker ends.
+func TestPilotCannotEndSessionOrJob(t *testing.T) {
 	now := time.Second
-	nodes := together(now, launcherL, hubH, pilotA, pilotB)
+	nodes := fullMesh(now, launcherL, hubH, pilotA, pilotB)
 	pump(&now, now+time.Second, nodes)
 	id := jobID("J")
 	l, h, a := nodes[launcherL.ID], nodes[hubH.ID], nodes[pilotA.ID]
-	delete(nodes, pilotB.ID) // from now on it is ours
+	delete(nodes, pilotB.ID) // from now on the test sends this pilot's messages
 	program := wire.Program{Argv: []string{"app"}, Root: wire.Digest{1}}
 	if err := l.Submit(now, job.Spec{ID: id, Want: 2, Program: program}); err != nil {
 		t.Fatal(err)
 	}
 	if all := pump(&now, now+2*time.Second, nodes); len(all[pilotA.ID].Fetches) == 0 {
-		t.Fatal("the job does not begin")
+		t.Fatal("the job did not start")
 	}
 	blamed := make(map[*core.Node]int)
 	for range 3 {
@@ -237,12 +235,12 @@ func TestNobodyEndsIt(t *testing.T) {
 		for p, n := range map[wire.NodeID]*core.Node{launcherL.ID: l, hubH.ID: h, pilotA.ID: a} {
 			blamed[n] += blames(all[p])
 			if all[p].Leave != nil || len(all[p].Kills) > 0 {
-				t.Fatalf("%s: leaves %v, kills %v", p.Short(), all[p].Leave, all[p].Kills)
+				t.Fatalf("node %s: leave %v, kills %v; want neither", p.Short(), all[p].Leave, all[p].Kills)
 			}
 		}
 	}
 	if blamed[h] != 1 || blamed[a] != 1 {
-		t.Errorf("told of %d times by the hub and %d times by the pilot, want once each", blamed[h], blamed[a])
+		t.Errorf("the hostile pilot was reported %d times by the hub and %d times by the other pilot, want once each", blamed[h], blamed[a])
 	}
 	a.Fetched(now, id, wire.Digest{1}, "")
 	ended := false
@@ -255,13 +253,13 @@ func TestNobodyEndsIt(t *testing.T) {
 	}
 	if !ended {
 		c, ok := l.Job(id)
-		t.Errorf("the job does not end well: %+v, %t", c, ok)
+		t.Errorf("the job did not succeed: counts %+v, still known: %t", c, ok)
 	}
 }
 
-// TestFetchesWhenGranted: a pilot fetches nothing before it was granted a worker.
+// A pilot fetches no files before it is granted a worker.
 func TestFetchesWhenGranted(t *testing.T) {
-	a := met(t, core.Config{Config: member.Config{ID: pilotA.ID, Role: wire.RolePilot, Site: "s", Offer: pilotA.Offer, Platform: "linux/amd64"}, Idle: core.Forever}, hubH, launcherL)
+	a := linkedNode(t, core.Config{Config: member.Config{ID: pilotA.ID, Role: wire.RolePilot, Site: "s", Offer: pilotA.Offer, Platform: "linux/amd64"}, Idle: core.Forever}, hubH, launcherL)
 	now := 2 * time.Second
 	id := jobID("J")
 	a.Receive(now, hubH.ID, &wire.Advert{Job: id, Epoch: 1, Seq: 1, Primary: launcherL.ID, Open: 1, Lease: time.Minute})
@@ -273,21 +271,20 @@ func TestFetchesWhenGranted(t *testing.T) {
 		}
 	}
 	if claim == nil {
-		t.Fatal("no claim")
+		t.Fatal("the pilot sent no claim")
 	}
 	a.Receive(now, launcherL.ID, &wire.Hold{Job: id, Epoch: 1, Seq: claim.Seq, Workers: 1, TTL: time.Minute})
 	if held := a.Ready(); len(fx.Fetches)+len(held.Fetches) > 0 {
-		t.Error("it fetches before it is granted anything")
+		t.Error("the pilot fetched files before it had a grant")
 	}
 	a.Receive(now, launcherL.ID, &wire.Grant{Job: id, Epoch: 1, Seq: claim.Seq, Lease: time.Minute, Size: 1,
 		Program: wire.Program{Argv: []string{"app"}, Root: wire.Digest{1}}, Workers: []wire.Attempt{{Rank: 0, Attempt: 1}}})
 	if fx := a.Ready(); len(fx.Fetches) != 1 || len(fx.Starts) != 0 {
-		t.Errorf("%d fetches, %d starts; want the files, then the start", len(fx.Fetches), len(fx.Starts))
+		t.Errorf("%d fetches and %d starts, want one fetch and no start yet", len(fx.Fetches), len(fx.Starts))
 	}
 }
 
-// TestOtherVersion: a node that speaks another version is known, is given no
-// part in anything, and does no harm.
+// A node with another protocol version is not welcomed, and does not affect the other nodes.
 func TestOtherVersion(t *testing.T) {
 	l := core.New(core.Config{Config: member.Config{ID: launcherL.ID, Role: wire.RoleLauncher}}, time.Second)
 	now := time.Second
@@ -307,6 +304,6 @@ func TestOtherVersion(t *testing.T) {
 		}
 	}
 	if !welcome[pilotA.ID] || welcome[pilotB.ID] {
-		t.Errorf("welcome: %v; want the one of this version alone", welcome)
+		t.Errorf("welcomed %v, want only the pilot with the same version", welcome)
 	}
 }

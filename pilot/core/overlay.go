@@ -21,7 +21,7 @@ func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 	}
 	n.overlay.LinkUp(now, p, routed)
 	for _, j := range n.jobs.primaries {
-		j.Heard(now, p.ID)
+		j.NoteContact(now, p.ID)
 		j.PilotUp(now, p.ID, n.jobs.jobEffects())
 		if j.appointer != nil && p.Role == wire.RoleHub { // a manager may be active at that site
 			j.appointer.postpone(now)
@@ -53,7 +53,7 @@ func (js *jobs) absorbEvents(now time.Duration) {
 		for _, e := range list {
 			down, ok := e.(PeersDown)
 			if !ok || len(down.Peers) > 0 {
-				js.tell(e)
+				js.emit(e)
 			}
 			if !ok {
 				continue

@@ -19,9 +19,9 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// TestScenarios plays testdata/*.txt: lines that begin with "> " are commands,
-// what follows is what the nodes say and do because of them. Messages arrive
-// at once and in order; a node that sends to one without a link gets one.
+// TestScenarios runs testdata/*.txt. Lines that begin with "> " are commands. The lines after a command
+// are the messages and effects that it causes. Messages arrive immediately and in order. A message to a
+// node without a link creates the link.
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -39,7 +39,7 @@ func TestScenarios(t *testing.T) {
 					t.Fatal(err)
 				}
 			} else if got != string(text) {
-				t.Errorf("%s says otherwise; run with ZORILLA_REWRITE=1 and read the difference. Got:\n%s", file, got)
+				t.Errorf("the output differs from %s; run with ZORILLA_REWRITE=1 and review the difference. Got:\n%s", file, got)
 			}
 		})
 	}
@@ -54,13 +54,13 @@ type stage struct {
 	links map[[2]string]bool
 	cut   map[[2]string]bool
 	lose  map[string]bool
-	queue []letter
+	queue []queuedMessage
 
-	remains map[string]string // what nodes cannot remove
+	remains map[string]string // by node, the files that its cleanup fails to remove
 	out     strings.Builder
 }
 
-type letter struct {
+type queuedMessage struct {
 	from, to string
 	msg      wire.Message
 }
@@ -84,14 +84,14 @@ func play(t *testing.T, text string) string {
 
 func (s *stage) printf(format string, args ...any) { fmt.Fprintf(&s.out, "  "+format+"\n", args...) }
 
-// pair names a link.
+// pair returns the key of the link between two nodes.
 func pair(a, b string) [2]string { return [2]string{min(a, b), max(a, b)} }
 
 func (s *stage) command(line string) {
-	words := strings.Fields(line)
+	fields := strings.Fields(line)
 	opt := map[string]string{}
 	var args []string
-	for _, w := range words[1:] {
+	for _, w := range fields[1:] {
 		if k, v, ok := strings.Cut(w, "="); ok {
 			opt[k] = v
 		} else {
@@ -105,10 +105,10 @@ func (s *stage) command(line string) {
 		return args[i]
 	}
 	n := s.nodes[arg(0)]
-	if n == nil && !slices.Contains([]string{"node", "wait", "lose"}, words[0]) {
+	if n == nil && !slices.Contains([]string{"node", "wait", "lose"}, fields[0]) {
 		s.t.Fatalf("%q: no node %q", line, arg(0))
 	}
-	switch words[0] {
+	switch fields[0] {
 	case "node": // NAME ROLE SITE [slots=] [idle=] [lease=] [alone=] [near=SITE] [job=] [part=] [left=]
 		role, err := wire.ParseRole(arg(1))
 		if err != nil {
@@ -137,7 +137,7 @@ func (s *stage) command(line string) {
 		}
 	case "gone": // NAME OTHER
 		n.Gone(s.now, s.peers[arg(1)].ID, wire.Reason{Code: wire.ReasonKilled})
-	case "lose": // KIND...: such messages are lost from now on
+	case "lose": // KIND...: drop messages of these kinds from now on
 		clear(s.lose)
 		for _, k := range args {
 			s.lose[k] = true
@@ -194,7 +194,7 @@ func (s *stage) command(line string) {
 		}
 	case "stay": // NAME JOB RANK.ATTEMPT REASON
 		n.Stay(s.now, key(arg(1), arg(2)), arg(3))
-	case "keep": // HUB PILOT JOB RANK.ATTEMPT [root=NUMBER] [saved=yes]: the hub has what the pilot hands over
+	case "keep": // HUB PILOT JOB RANK.ATTEMPT [root=NUMBER] [saved=yes]: the hub has stored the results that the pilot handed over
 		k := key(arg(2), arg(3))
 		m := &wire.Handover{Job: k.Job, Epoch: 1, Primary: nodeID("L"), Lease: time.Minute, Worker: wire.Attempt{Rank: k.Rank, Attempt: k.Attempt},
 			Result: wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}, Root: wire.Digest{byte(number(opt["root"]))}}}
@@ -206,7 +206,7 @@ func (s *stage) command(line string) {
 		}
 	case "ended": // NAME JOB BUNDLE TASK...
 		n.TasksEnded(s.now, jobID(arg(1)), bundle(args[2:]))
-	case "keeptasks": // HUB PILOT JOB BUNDLE TASK...: the hub has the bundle
+	case "keeptasks": // HUB PILOT JOB BUNDLE TASK...: the hub has stored the bundle
 		b := bundle(args[3:])
 		m := &wire.Handover{Job: jobID(arg(2)), Epoch: 1, Primary: nodeID("L"), Lease: 16 * time.Hour, Bundle: &b}
 		if _, err := n.HoldTasks(s.now, s.peers[arg(1)].ID, m); err != nil {
@@ -220,7 +220,7 @@ func (s *stage) command(line string) {
 		n.DrainBy(s.now, wire.Reason{Code: wire.ReasonWalltime}, span(arg(1)), span(arg(2)))
 	case "expect": // NAME SITE WITHIN
 		n.Expect(s.now, arg(1), span(arg(2)))
-	case "remains": // NAME TEXT: it will not be able to remove this
+	case "remains": // NAME TEXT: the node's cleanup will fail to remove TEXT
 		s.remains[arg(0)] = arg(1)
 	case "abandon": // NAME
 		n.Abandon(s.now, wire.Reason{Code: wire.ReasonLauncherGone})
@@ -261,26 +261,26 @@ func (s *stage) link(a, b string) {
 	s.nodes[b].LinkUp(s.now, s.peers[a])
 }
 
-// wait lets time pass, node by node.
+// wait advances time by d, and ticks each node when it is due.
 func (s *stage) wait(d time.Duration) {
 	end := s.now + d
 	for {
-		next, who := end, ""
+		next, due := end, ""
 		for _, name := range s.names {
 			if n := s.nodes[name]; n != nil && n.Next() < next {
-				next, who = n.Next(), name
+				next, due = n.Next(), name
 			}
 		}
 		s.now = next
-		if who == "" {
+		if due == "" {
 			return
 		}
-		s.nodes[who].Tick(s.now)
+		s.nodes[due].Tick(s.now)
 		s.settle()
 	}
 }
 
-// settle takes effects and delivers messages until nothing happens.
+// settle applies effects and delivers messages until there are none left.
 func (s *stage) settle() {
 	for {
 		for _, name := range s.names {
@@ -322,7 +322,7 @@ func (s *stage) apply(name string, fx core.Effects) {
 			if err != nil {
 				s.t.Fatal(err)
 			}
-			s.queue = append(s.queue, letter{name, to, b})
+			s.queue = append(s.queue, queuedMessage{name, to, b})
 		}
 	}
 	for _, f := range fx.Fetches {
@@ -331,7 +331,7 @@ func (s *stage) apply(name string, fx core.Effects) {
 	for _, x := range fx.Starts {
 		from := ""
 		if !x.From.Root.IsZero() {
-			from = fmt.Sprintf(", going on from %d", x.From.Root[0])
+			from = fmt.Sprintf(", resuming from %d", x.From.Root[0])
 		}
 		s.printf("%s: start %s on slots %v%s", name, keyName(x.Key), x.Slots, from)
 	}
@@ -359,11 +359,11 @@ func (s *stage) apply(name string, fx core.Effects) {
 		s.printf("%s: gather bundle %d of %s from %s: tasks %v", name, x.Bundle.Seq, jobName(x.Job), nodeName(x.Node), indices(x.Bundle.Ended))
 	}
 	for _, x := range fx.BundleAcks {
-		s.printf("%s: forget bundles of %s up to %d", name, jobName(x.Job), x.Bundle)
+		s.printf("%s: remove bundles of %s up to %d", name, jobName(x.Job), x.Bundle)
 	}
 	for _, x := range fx.Handovers {
 		if x.Tasks {
-			s.printf("%s: hand what tasks of %s left over to %s", name, jobName(x.Key.Job), nodeName(x.Hub))
+			s.printf("%s: hand task results of %s over to %s", name, jobName(x.Key.Job), nodeName(x.Hub))
 			continue
 		}
 		s.printf("%s: hand %s over to %s", name, keyName(x.Key), nodeName(x.Hub))
@@ -390,7 +390,7 @@ func (s *stage) apply(name string, fx core.Effects) {
 		case core.PilotShunned:
 			s.printf("%s! pilot %s shunned", name, nodeName(e.Peer.ID))
 		case core.Remains:
-			s.printf("%s! %s leaves in %s: %s", name, nodeName(e.Peer.ID), e.Dir, e.What)
+			s.printf("%s! %s left files in %s: %s", name, nodeName(e.Peer.ID), e.Dir, e.What)
 		case core.PeersDown:
 			for _, p := range e.Peers {
 				s.printf("%s! peer %s down: %s", name, nodeName(p.ID), e.Reason)
@@ -423,8 +423,8 @@ func (s *stage) apply(name string, fx core.Effects) {
 
 func keyName(k wire.Key) string { return fmt.Sprintf("%s/%d.%d", jobName(k.Job), k.Rank, k.Attempt) }
 
-// describe returns what a scenario shows of a message; nothing of those that flow
-// all the time.
+// describe returns the text that a scenario shows for a message. It returns "" for routine messages, which
+// are not shown.
 func describe(m wire.Message) string {
 	attempts := func(list []wire.Attempt) string {
 		var s []string

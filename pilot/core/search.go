@@ -26,10 +26,10 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 		js.postAtSite(now, js.overlay.Config.ID, ad)
 		return
 	}
-	step := p.search.Next(now, int(ad.Open), flood.View{Tables: &js.slots.tables.known, Blind: js.blind, Stale: js.inTurn, Needs: &ad.Needs,
+	step := p.search.Next(now, int(ad.Open), flood.View{Tables: &js.slots.tables.known, Blind: js.blind, Stale: js.takesTurns, Needs: &ad.Needs,
 		Links: js.overlay.HubLinks, There: p.Places(), From: js.slots.ownPlace(hub), Asks: !js.overlay.Relaying() && hub != nil})
 	for _, id := range step.Liars {
-		js.tell(Misbehaved{Peer: js.overlay.Describe(id), Reason: "it says to have free slots that are not to be had"})
+		js.emit(Misbehaved{Peer: js.overlay.Describe(id), Reason: "the hub reported free slots that its pilots did not claim"})
 	}
 	p.searchAt = step.Until
 	if p.search.Open() {
@@ -41,9 +41,9 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 	}
 	switch {
 	case step.Find:
-		js.slots.tables.question++
-		p.question = js.slots.tables.question
-		js.overlay.Send(hub.Peer.ID, &wire.Find{Seq: p.question, Needs: ad.Needs, Workers: ad.Open})
+		js.slots.tables.findSeq++
+		p.findSeq = js.slots.tables.findSeq
+		js.overlay.Send(hub.Peer.ID, &wire.Find{Seq: p.findSeq, Needs: ad.Needs, Workers: ad.Open})
 	case len(step.To) > 0:
 		p.Open()
 		if !p.search.Open() {
@@ -71,17 +71,17 @@ func (js *jobs) receiveFound(now time.Duration, from wire.NodeID, m *wire.Found)
 		return
 	}
 	for _, p := range js.primaries {
-		if p.question != m.Seq || m.Seq == 0 {
+		if p.findSeq != m.Seq || m.Seq == 0 {
 			continue
 		}
 		js.slots.tables.known.Expire(now)
 		for _, r := range m.Rows {
-			if js.slots.isNews(now, l, r.Table) {
+			if js.slots.isNewTable(now, l, r.Table) {
 				js.slots.tables.known.Hear(now, r.Table, r.Age)
 			}
 		}
 		if !m.More {
-			p.question = 0
+			p.findSeq = 0
 			p.search.Found()
 			p.Advertise(now, js.jobEffects())
 			js.absorbJob(now, p)

@@ -123,7 +123,7 @@ func (ss *slots) closeOffer(id wire.JobID, seq uint64) {
 	}
 }
 
-// retry makes all jobs except but eligible for a new claim, after slots have become free.
+// retry makes all jobs but the given one eligible for a new claim, after slots have become free.
 func (ss *slots) retry(but wire.JobID) {
 	for _, s := range ss.interests {
 		if s.job != but {

@@ -27,7 +27,7 @@ type Stats struct {
 // Stats returns a summary of the node's state.
 func (n *Node) Stats(now time.Duration) Stats {
 	s := Stats{Leads: len(n.jobs.primaries), Leaving: !n.exit.reason.IsZero(), Stats: n.overlay.Stats()}
-	s.Jobs, _ = n.jobs.work()
+	s.Jobs, _ = n.jobs.countOpenJobs()
 	for _, p := range n.jobs.primaries {
 		if p.isManager() {
 			s.Manages++

@@ -9,20 +9,20 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// TestTasksOfStrangers: a pilot takes tasks from the primary whose workers it has, and from nobody else.
-func TestTasksOfStrangers(t *testing.T) {
-	home := wire.Peer{ID: nodeID("L"), Role: wire.RoleLauncher}
-	n := met(t, core.Config{Config: member.Config{ID: pilotA.ID, Role: wire.RolePilot, Site: "s", Offer: pilotA.Offer}}, home, pilotB)
+// A pilot accepts tasks only from the primary that granted its workers.
+func TestTasksOnlyFromPrimary(t *testing.T) {
+	primary := wire.Peer{ID: nodeID("L"), Role: wire.RoleLauncher}
+	n := linkedNode(t, core.Config{Config: member.Config{ID: pilotA.ID, Role: wire.RolePilot, Site: "s", Offer: pilotA.Offer}}, primary, pilotB)
 	now, id := 2*time.Second, jobNumber(1)
 	tasks := &wire.Tasks{Job: id, Term: 1, Batches: []wire.Batch{{Seq: 1, Attempt: 1, Ranges: []wire.Range{{Count: 5}}}}}
-	hands := func(from wire.Peer) int {
+	accepted := func(from wire.Peer) int {
 		n.Receive(now, from.ID, tasks)
 		return len(n.Ready().TaskBatches)
 	}
-	if got := hands(home); got != 0 {
-		t.Errorf("%d batches are taken without a worker", got)
+	if got := accepted(primary); got != 0 {
+		t.Errorf("the pilot accepted %d batches without a worker, want 0", got)
 	}
-	n.Receive(now, home.ID, &wire.Advert{Job: id, Epoch: 1, Seq: 1, Primary: home.ID, Open: 2, Lease: time.Minute})
+	n.Receive(now, primary.ID, &wire.Advert{Job: id, Epoch: 1, Seq: 1, Primary: primary.ID, Open: 2, Lease: time.Minute})
 	var claim *wire.Claim
 	for _, s := range n.Ready().Sends {
 		if c, ok := s.Msg.(*wire.Claim); ok {
@@ -30,23 +30,24 @@ func TestTasksOfStrangers(t *testing.T) {
 		}
 	}
 	if claim == nil {
-		t.Fatal("no claim")
+		t.Fatal("the pilot sent no claim")
 	}
-	n.Receive(now, home.ID, &wire.Grant{Job: id, Epoch: 1, Seq: claim.Seq, Lease: time.Minute, Size: 2, Workers: []wire.Attempt{{Rank: 0, Attempt: 1}},
+	n.Receive(now, primary.ID, &wire.Grant{Job: id, Epoch: 1, Seq: claim.Seq, Lease: time.Minute, Size: 2, Workers: []wire.Attempt{{Rank: 0, Attempt: 1}},
 		Program: wire.Program{Argv: []string{"app"}, Table: "tasks"}})
 	n.Ready()
-	if got := hands(pilotB); got != 0 {
-		t.Errorf("%d batches of another pilot are taken", got)
+	if got := accepted(pilotB); got != 0 {
+		t.Errorf("the pilot accepted %d batches from another pilot, want 0", got)
 	}
-	if got := hands(home); got != 1 {
-		t.Errorf("%d batches of the primary are taken, want 1", got)
+	if got := accepted(primary); got != 1 {
+		t.Errorf("the pilot accepted %d batches from the primary, want 1", got)
 	}
-	if got := hands(home); got != 0 {
-		t.Errorf("a batch is taken %d times more", got)
+	if got := accepted(primary); got != 0 {
+		t.Errorf("the pilot accepted %d repeated batches, want 0", got)
 	}
 }
 
-// bundle returns one of the first attempts of some tasks.
+// bundle returns a bundle of successful first attempts. args has the bundle's number and then the task
+// indices.
 func bundle(args []string) wire.Bundle {
 	b := wire.Bundle{Seq: uint64(number(args[0])), Root: wire.Digest{1}}
 	for _, a := range args[1:] {
@@ -55,7 +56,7 @@ func bundle(args []string) wire.Bundle {
 	return b
 }
 
-// indices names tasks.
+// indices returns the indices of the tasks in list.
 func indices(list []wire.TaskEnd) (s []uint32) {
 	for _, e := range list {
 		s = append(s, e.Index)

@@ -13,14 +13,14 @@ import (
 
 // Intervals and limits of the tables of free slots.
 const (
-	freePause  = 250 * time.Millisecond // delay to batch changes of a pilot's free slots
-	freeEvery  = time.Minute            // interval at which a pilot repeats its count, in case a message was lost
-	tablePause = 500 * time.Millisecond // delay to batch changes of a hub's table
-	tableLook  = 2 * time.Second        // interval at which a hub checks for changes that no message reports
+	freePause         = 250 * time.Millisecond // delay to batch changes of a pilot's free slots
+	freeEvery         = time.Minute            // interval at which a pilot repeats its count, in case a message was lost
+	tablePause        = 500 * time.Millisecond // delay to batch changes of a hub's table
+	tablePollInterval = 2 * time.Second        // interval at which a hub checks for changes that no message reports
 
-	maxKinds  = 64   // classes of pilots that one hub distinguishes
-	tableRate = 2000 // tables accepted per link and second
-	tableRoom = 8192
+	maxKinds   = 64   // classes of pilots that one hub distinguishes
+	tableRate  = 2000 // tables accepted per link and second
+	tableBurst = 8192
 )
 
 // tables holds a node's information about free slots. A pilot reports its free slots to its hub. A hub
@@ -36,7 +36,7 @@ type tables struct {
 	freeSeq  uint64
 	freeSent int
 	freeAt   time.Duration // when to send the next Free; 0 if none is pending
-	question uint64
+	findSeq  uint64
 }
 
 // slotTable is the part of tables that only relays have.
@@ -243,13 +243,13 @@ func (ss *slots) tickTables(now time.Duration) {
 	if now < t.checkAt {
 		return
 	}
-	t.checkedAt, t.checkAt = now, now+tableLook
+	t.checkedAt, t.checkAt = now, now+tablePollInterval
 	if ss.overlay.Config.Role == wire.RoleHub || len(t.pilots) > 0 || ss.own != nil || t.own != nil {
 		sum := ss.summarize(now)
 		moved := !sameCoordinate(t.own, sum) && now >= t.moveAt
 		if moved || !sameSlots(t.own, sum) || now >= t.sentAt+flood.TableEvery {
 			if moved {
-				t.moved = backoff.Policy{First: tableLook, Max: flood.TableEvery}.Next(t.moved)
+				t.moved = backoff.Policy{First: tablePollInterval, Max: flood.TableEvery}.Next(t.moved)
 				t.moveAt = now + t.moved
 			}
 			sum.Seq = 1
@@ -314,7 +314,7 @@ func (ss *slots) linked(a, b wire.NodeID) bool {
 func (t *tables) neighbour(now time.Duration, l *member.Link) *neighbour {
 	s := t.neighbours[l.Peer.ID]
 	if s == nil {
-		s = &neighbour{spent: member.NewBucket(tableRoom, now)}
+		s = &neighbour{spent: member.NewBucket(tableBurst, now)}
 		if t.neighbours == nil {
 			t.neighbours = make(map[wire.NodeID]*neighbour)
 		}
@@ -332,14 +332,14 @@ func (ss *slots) receiveTables(now time.Duration, from wire.NodeID, m *wire.Tabl
 	t := &ss.tables
 	s := t.neighbour(now, l)
 	for _, r := range m.Rows {
-		if !s.spent.Take(now, tableRate, tableRoom) {
-			ss.overlay.Blame(l, member.ReasonTables, "too many tables come over it")
+		if !s.spent.Take(now, tableRate, tableBurst) {
+			ss.overlay.Blame(l, member.ReasonTables, "the peer sent too many tables of free slots")
 			return
 		}
 		switch {
-		case !ss.isNews(now, l, r.Table):
+		case !ss.isNewTable(now, l, r.Table):
 		case r.Table.Hub == ss.overlay.Config.ID:
-			if t.own == nil || r.Table.Seq > t.own.Seq { // from before a restart, or false
+			if t.own == nil || r.Table.Seq > t.own.Seq { // the table dates from before a restart, or is forged
 				t.known.Hear(now, r.Table, r.Age)
 				t.own = nil
 				ss.checkSoon(now)
@@ -351,8 +351,8 @@ func (ss *slots) receiveTables(now time.Duration, from wire.NodeID, m *wire.Tabl
 	}
 }
 
-// isNews reports whether a table is newer than the known one, and signed by its hub.
-func (ss *slots) isNews(now time.Duration, l *member.Link, t *wire.Table) bool {
+// isNewTable reports whether a table is newer than the known one, and signed by its hub.
+func (ss *slots) isNewTable(now time.Duration, l *member.Link, t *wire.Table) bool {
 	if old := ss.tables.known.Get(t.Hub); old != nil && t.Seq <= old.Seq {
 		return false
 	}

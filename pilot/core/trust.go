@@ -17,13 +17,13 @@ func (js *jobs) mayGrant(now time.Duration, from wire.NodeID, g *wire.Grant, m *
 	case js.overlay.RoleOf(from) == wire.RoleLauncher:
 		return ""
 	case m == nil || m.Node != from || m.Job != g.Job:
-		return "it grants work without a launcher's mandate"
+		return "the primary granted work without a launcher's mandate"
 	case m.Until < js.overlay.Date(now):
-		return "its mandate has expired"
+		return "the primary's mandate has expired"
 	case g.Size > m.Size || g.Workers[len(g.Workers)-1].Rank >= m.Size:
-		return fmt.Sprintf("it grants work to more than the %d workers of its mandate", m.Size)
+		return fmt.Sprintf("the primary granted more than the %d workers that its mandate allows", m.Size)
 	case g.Program.Sum() != m.Program:
-		return "it grants another program than its mandate names"
+		return "the primary granted a program that its mandate does not allow"
 	}
 	return ""
 }
@@ -38,7 +38,7 @@ func (n *Node) MayRead(id wire.JobID, with wire.NodeID) bool {
 		return true
 	}
 	c := n.jobs.hostedJob(id)
-	return c != nil && (c.MayRead(with) || c.Sweeps() && with == n.jobs.resultsHub())
+	return c != nil && (c.MayRead(with) || c.IsSweep() && with == n.jobs.resultsHub())
 }
 
 // Runs reports whether this node is the job's primary, and node runs the current attempt a.
@@ -60,7 +60,7 @@ func (n *Node) LocalKey(key wire.Key) wire.Key {
 // Spec.
 func (n *Node) Mandate(now time.Duration, to wire.NodeID, spec job.Spec, last time.Duration) (*wire.Mandate, error) {
 	if n.overlay.Config.Role != wire.RoleLauncher {
-		return nil, errors.New("only a launcher can let another node manage a job")
+		return nil, errors.New("only a launcher can issue a mandate")
 	}
 	spec, err := spec.Complete()
 	if err != nil {

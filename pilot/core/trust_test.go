@@ -3,9 +3,9 @@ package core_test
 import (
 	"crypto/hmac"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,38 +15,37 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// seal signs in tests: whoever knows the session's key can verify.
-type seal struct{}
+// fakeSigner signs and verifies with an HMAC whose key is the node's ID.
+type fakeSigner struct{}
 
-func (seal) of(id wire.NodeID, signed []byte) []byte {
+func (fakeSigner) of(id wire.NodeID, signed []byte) []byte {
 	mac := hmac.New(sha256.New, id[:])
 	mac.Write(signed)
 	return append(mac.Sum(nil), make([]byte, wire.SignatureSize-sha256.Size)...)
 }
 
-func (s seal) Verify(c *wire.Card, signed []byte) bool {
+func (s fakeSigner) Verify(c *wire.Card, signed []byte) bool {
 	return hmac.Equal(c.Signature, s.of(c.ID, signed))
 }
 
-// members are those of a session as its CA knows them: each signs with a key of
-// its own, and is of one role and site.
+// members lists the nodes of a session as its CA knows them. Each has its own key, one role and one site.
 type members []wire.Peer
 
 func (s members) Verify(c *wire.Card, signed []byte) bool {
 	i := slices.IndexFunc(s, func(p wire.Peer) bool { return p.ID == c.ID })
-	return i >= 0 && s[i].Role == c.Role && s[i].Site == c.Site && seal{}.Verify(c, signed)
+	return i >= 0 && s[i].Role == c.Role && s[i].Site == c.Site && fakeSigner{}.Verify(c, signed)
 }
 
-// join makes a node that signs and verifies, with links to others.
+// join returns a node that signs and verifies messages, and has links to peers.
 func (s members) join(t *testing.T, p wire.Peer, peers ...wire.Peer) *core.Node {
 	t.Helper()
-	return met(t, core.Config{Config: member.Config{ID: p.ID, Role: p.Role, Site: p.Site, Offer: p.Offer, Platform: "linux/amd64", Sign: func(b []byte) []byte { return seal{}.of(p.ID, b) }, Verify: s, Seed: 7}, Idle: core.Forever}, peers...)
+	return linkedNode(t, core.Config{Config: member.Config{ID: p.ID, Role: p.Role, Site: p.Site, Offer: p.Offer, Platform: "linux/amd64", Sign: func(b []byte) []byte { return fakeSigner{}.of(p.ID, b) }, Verify: s, Seed: 7}, Idle: core.Forever}, peers...)
 }
 
-// sign makes a member the author of what it has written.
+// sign signs w as node p, and stores the signature in by.
 func sign(p wire.Peer, w interface{ AppendSigned([]byte) []byte }, by **wire.Author) {
 	*by = &wire.Author{Role: p.Role, Site: p.Site}
-	(*by).Signature = seal{}.of(p.ID, w.AppendSigned(nil))
+	(*by).Signature = fakeSigner{}.of(p.ID, w.AppendSigned(nil))
 }
 
 var (
@@ -57,14 +56,14 @@ var (
 	program  = wire.Program{Argv: []string{"app"}, WorkerOptions: wire.WorkerOptions{Env: []string{"A=b"}}, Root: wire.Digest{1}}
 )
 
-// advertOf is a signed advert.
+// advertOf returns an advert signed by p.
 func advertOf(p wire.Peer, id string, m *wire.Mandate) *wire.Advert {
 	ad := &wire.Advert{Job: jobID(id), Epoch: 1, Seq: 1, Primary: p.ID, Open: 1, Lease: time.Minute, Mandate: m}
 	sign(p, ad, &ad.Author)
 	return ad
 }
 
-// claims returns whom a node claims slots of its own for.
+// claims returns the recipients of the claims in fx.
 func claims(fx core.Effects) (to []wire.NodeID) {
 	for _, s := range fx.Sends {
 		if _, ok := s.Msg.(*wire.Claim); ok {
@@ -74,9 +73,8 @@ func claims(fx core.Effects) (to []wire.NodeID) {
 	return to
 }
 
-// TestOnlyLaunchersLead: a pilot works for a launcher, and for the node that a
-// launcher has given a mandate for this very job; not for any other member,
-// whatever it says of itself.
+// A pilot works only for a launcher, or for a node that has a launcher's mandate for that job. What any
+// other node claims about itself has no effect.
 func TestOnlyLaunchersLead(t *testing.T) {
 	now := 2 * time.Second
 	l := session.join(t, launcher)
@@ -90,44 +88,44 @@ func TestOnlyLaunchersLead(t *testing.T) {
 	sign(evil, own, &own.Author)
 	posing := advertOf(evil, "J", nil)
 	posing.Author = &wire.Author{Role: wire.RoleLauncher, Site: "home"}
-	posing.Author.Signature = seal{}.of(evil.ID, posing.AppendSigned(nil))
+	posing.Author.Signature = fakeSigner{}.of(evil.ID, posing.AppendSigned(nil))
 	other := advertOf(evil, "J", nil)
 	other.Primary = launcher.ID
 	for name, tt := range map[string]struct {
 		ad   *wire.Advert
 		want bool
 	}{
-		"a launcher's":                     {advertOf(launcher, "J", nil), true},
-		"a pilot's":                        {advertOf(evil, "J", nil), false},
-		"a hub's":                          {advertOf(evilHub, "J", nil), false},
-		"a pilot's with a mandate":         {advertOf(evil, "J", good), true},
-		"with one for another job":         {advertOf(evil, "K", good), false},
-		"with one for another node":        {advertOf(evilHub, "J", good), false},
-		"with one that was prolonged":      {advertOf(evil, "J", altered(func(m *wire.Mandate) { m.Until++ })), false},
-		"with one that is over":            {advertOf(evil, "J", altered(func(m *wire.Mandate) { m.Until = 1 })), false},
-		"with one that it wrote":           {advertOf(evil, "J", own), false},
-		"with one that nobody signed":      {advertOf(evil, "J", altered(func(m *wire.Mandate) { m.Author = nil })), false},
-		"of one that poses as a launcher":  {posing, false},
-		"with another node's name written": {other, false},
+		"launcher":                       {advertOf(launcher, "J", nil), true},
+		"pilot":                          {advertOf(evil, "J", nil), false},
+		"hub":                            {advertOf(evilHub, "J", nil), false},
+		"pilot with a mandate":           {advertOf(evil, "J", good), true},
+		"mandate for another job":        {advertOf(evil, "K", good), false},
+		"mandate for another node":       {advertOf(evilHub, "J", good), false},
+		"mandate with a forged end":      {advertOf(evil, "J", altered(func(m *wire.Mandate) { m.Until++ })), false},
+		"expired mandate":                {advertOf(evil, "J", altered(func(m *wire.Mandate) { m.Until = 1 })), false},
+		"self-signed mandate":            {advertOf(evil, "J", own), false},
+		"unsigned mandate":               {advertOf(evil, "J", altered(func(m *wire.Mandate) { m.Author = nil })), false},
+		"pilot that poses as a launcher": {posing, false},
+		"advert in another node's name":  {other, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := session.join(t, pilotA, hubH)
 			a.Receive(now, hubH.ID, tt.ad)
 			fx := a.Ready()
 			if got := len(claims(fx)) > 0; got != tt.want || blames(fx) > 0 == tt.want {
-				t.Errorf("it claims: %v, and blames %d times; want claims: %v", got, blames(fx), tt.want)
+				t.Errorf("the pilot claimed: %v, and reported %d violations; want claimed: %v", got, blames(fx), tt.want)
 			}
 		})
 	}
-	if err := session.join(t, pilotA, hubH).Submit(now, spec); err == nil || !strings.Contains(err.Error(), "mandate") {
-		t.Errorf("a pilot submits a job without a mandate: %v", err)
+	if err := session.join(t, pilotA, hubH).Submit(now, spec); !errors.Is(err, core.ErrNoMandate) {
+		t.Errorf("Submit without a mandate returned %v, want ErrNoMandate", err)
 	}
 	if _, err := session.join(t, evil).Mandate(now, evil.ID, spec, time.Minute); err == nil {
-		t.Error("a pilot gives itself a mandate")
+		t.Error("a pilot could issue a mandate to itself")
 	}
 }
 
-// TestGrantsAreBound: what a mandate names is all that its holder can have run.
+// The holder of a mandate can grant only the program and the number of workers that the mandate names.
 func TestGrantsAreBound(t *testing.T) {
 	now := 2 * time.Second
 	mandate, err := session.join(t, launcher).Mandate(now, evil.ID, job.Spec{ID: jobID("J"), Want: 2, Program: program}, time.Minute)
@@ -143,18 +141,18 @@ func TestGrantsAreBound(t *testing.T) {
 		grant wire.Grant
 		want  bool
 	}{
-		"as it says":          {evil, wire.Grant{Size: 2, Program: program}, true},
+		"as in the mandate":   {evil, wire.Grant{Size: 2, Program: program}, true},
 		"another command":     {evil, wire.Grant{Size: 2, Program: shell}, false},
 		"another environment": {evil, wire.Grant{Size: 2, Program: infected}, false},
-		"a greater job":       {evil, wire.Grant{Size: 3, Program: program}, false},
-		"a rank too many":     {evil, wire.Grant{Size: 2, Program: program, Workers: []wire.Attempt{{Rank: 2, Attempt: 1}}}, false},
+		"larger job":          {evil, wire.Grant{Size: 3, Program: program}, false},
+		"rank out of range":   {evil, wire.Grant{Size: 2, Program: program, Workers: []wire.Attempt{{Rank: 2, Attempt: 1}}}, false},
 		"another member":      {pilotB, wire.Grant{Size: 2, Program: program}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := session.join(t, pilotA, hubH, evil, pilotB)
 			a.Receive(now, hubH.ID, advertOf(evil, "J", mandate))
 			if fx := a.Ready(); len(claims(fx)) != 1 {
-				t.Fatalf("it claims of %v", claims(fx))
+				t.Fatalf("the pilot sent claims to %v, want one claim", claims(fx))
 			}
 			g := tt.grant
 			g.Job, g.Epoch, g.Seq, g.Lease = jobID("J"), 1, 1, time.Minute
@@ -163,14 +161,14 @@ func TestGrantsAreBound(t *testing.T) {
 			}
 			a.Receive(now, tt.from.ID, &g)
 			if got := len(a.Ready().Fetches) > 0; got != tt.want {
-				t.Errorf("it works: %v, want %v", got, tt.want)
+				t.Errorf("the pilot accepted the grant: %v, want %v", got, tt.want)
 			}
 		})
 	}
 }
 
-// TestOnlyThePrimaryEnds: nobody but the primary of a job can end its workers, at
-// once or by and by; its own word does, over whatever way it comes.
+// Only a job's primary can end its workers, whether immediately or later. The primary's signed message is
+// valid on any route.
 func TestOnlyThePrimaryEnds(t *testing.T) {
 	now := 2 * time.Second
 	end := func(by, primary wire.Peer) *wire.Closed {
@@ -184,16 +182,16 @@ func TestOnlyThePrimaryEnds(t *testing.T) {
 		m    wire.Message
 		want bool
 	}{
-		"another pilot's end":      {evil, end(evil, evil), false},
-		"another hub's end":        {evilHub, end(evilHub, evilHub), false},
-		"a forged end":             {evilHub, end(evilHub, launcher), false},
-		"an end that nobody wrote": {evilHub, &wire.Closed{Job: jobID("J"), Epoch: 1, Primary: launcher.ID}, false},
-		"a stop":                   {evil, &wire.Stop{Job: jobID("J"), Epoch: 1, Workers: []wire.Attempt{attempt}, Now: true}, false},
-		"a newer grant":            {evil, &wire.Grant{Job: jobID("J"), Epoch: 2, Seq: 1, Size: 1, Workers: []wire.Attempt{{Rank: 0, Attempt: 2}}, Program: program}, false},
-		"another site's retire":    {evilHub, &wire.Retire{Reason: wire.Reason{Code: wire.ReasonRunOver}}, false},
-		"its primary's end":        {launcher, end(launcher, launcher), true},
-		"the same, passed on":      {evilHub, end(launcher, launcher), true},
-		"its primary's stop":       {launcher, &wire.Stop{Job: jobID("J"), Epoch: 1, Workers: []wire.Attempt{attempt}, Now: true}, true},
+		"another pilot's end":          {evil, end(evil, evil), false},
+		"another hub's end":            {evilHub, end(evilHub, evilHub), false},
+		"a forged end":                 {evilHub, end(evilHub, launcher), false},
+		"an unsigned end":              {evilHub, &wire.Closed{Job: jobID("J"), Epoch: 1, Primary: launcher.ID}, false},
+		"a stop":                       {evil, &wire.Stop{Job: jobID("J"), Epoch: 1, Workers: []wire.Attempt{attempt}, Now: true}, false},
+		"a newer grant":                {evil, &wire.Grant{Job: jobID("J"), Epoch: 2, Seq: 1, Size: 1, Workers: []wire.Attempt{{Rank: 0, Attempt: 2}}, Program: program}, false},
+		"another site's retire":        {evilHub, &wire.Retire{Reason: wire.Reason{Code: wire.ReasonRunOver}}, false},
+		"its primary's end":            {launcher, end(launcher, launcher), true},
+		"its primary's end, forwarded": {evilHub, end(launcher, launcher), true},
+		"its primary's stop":           {launcher, &wire.Stop{Job: jobID("J"), Epoch: 1, Workers: []wire.Attempt{attempt}, Now: true}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := session.join(t, pilotA, hubH, launcher, evil, evilHub)
@@ -202,7 +200,7 @@ func TestOnlyThePrimaryEnds(t *testing.T) {
 			a.Receive(now, launcher.ID, &wire.Grant{Job: jobID("J"), Epoch: 1, Seq: 1, Lease: time.Minute, Size: 1,
 				Workers: []wire.Attempt{attempt}, Program: wire.Program{Argv: []string{"app"}}})
 			if fx := a.Ready(); len(fx.Starts) != 1 {
-				t.Fatal("it does not work")
+				t.Fatal("the pilot did not start its worker")
 			}
 			a.Started(now, wire.Key{Job: jobID("J"), Attempt: 1}, 100)
 			a.Ready()
@@ -213,17 +211,17 @@ func TestOnlyThePrimaryEnds(t *testing.T) {
 			if tt.want {
 				return
 			}
-			// And what it has left behind does no harm later.
+			// The rejected message has no later effect either.
 			a.Receive(now, launcher.ID, &wire.Renew{Job: jobID("J"), Epoch: 1, Seq: 1, Lease: time.Minute})
 			if !slices.ContainsFunc(a.Ready().Sends, func(s core.Send) bool { m, ok := s.Msg.(*wire.Ack); return ok && m.Of == wire.KindRenew }) {
-				t.Error("the job is not there any more")
+				t.Error("the pilot no longer acknowledges renewals of the job")
 			}
 		})
 	}
 }
 
-// TestEndBeforeTheJob: an end that comes before a job's advert keeps nobody from
-// the job unless the job's own primary has said it.
+// A Closed message that arrives before a job's advert prevents claims only if the job's own primary signed
+// it.
 func TestEndBeforeTheJob(t *testing.T) {
 	now := 2 * time.Second
 	for _, by := range []wire.Peer{evil, evilHub, launcher} {
@@ -233,27 +231,27 @@ func TestEndBeforeTheJob(t *testing.T) {
 		a.Receive(now, by.ID, m)
 		a.Receive(now, hubH.ID, advertOf(launcher, "J", nil))
 		if got, want := len(claims(a.Ready())) > 0, by.ID != launcher.ID; got != want {
-			t.Errorf("after an end by a %s it claims: %v, want %v", by.Role, got, want)
+			t.Errorf("after a Closed from a %s, the pilot claimed: %v, want %v", by.Role, got, want)
 		}
 	}
 }
 
-// counting counts what is verified.
-type counting struct {
+// countingVerifier counts the signatures that it verifies.
+type countingVerifier struct {
 	members
 	n *int
 }
 
-func (c counting) Verify(card *wire.Card, signed []byte) bool {
+func (c countingVerifier) Verify(card *wire.Card, signed []byte) bool {
 	*c.n++
 	return c.members.Verify(card, signed)
 }
 
-// TestForgeriesCostLittle: a peer that floods signatures which it made up has a
-// node verify a few of them, and takes nothing from the author whose name it uses.
+// A node verifies only a few of the forged signatures with which a peer floods it. The forgeries do not
+// use up the rate limit of the node that they name.
 func TestForgeriesCostLittle(t *testing.T) {
 	verified := 0
-	a := met(t, core.Config{Config: member.Config{ID: pilotA.ID, Role: wire.RolePilot, Site: "s", Offer: pilotA.Offer, Platform: "linux/amd64", Sign: func(b []byte) []byte { return seal{}.of(pilotA.ID, b) }, Verify: counting{session, &verified}}, Idle: core.Forever}, hubH, evilHub)
+	a := linkedNode(t, core.Config{Config: member.Config{ID: pilotA.ID, Role: wire.RolePilot, Site: "s", Offer: pilotA.Offer, Platform: "linux/amd64", Sign: func(b []byte) []byte { return fakeSigner{}.of(pilotA.ID, b) }, Verify: countingVerifier{session, &verified}}, Idle: core.Forever}, hubH, evilHub)
 	verified = 0
 	now := 2 * time.Second
 	for i := range 10_000 {
@@ -262,15 +260,15 @@ func TestForgeriesCostLittle(t *testing.T) {
 		a.Receive(now+time.Duration(i)*100*time.Microsecond, evilHub.ID, ad)
 	}
 	if fx := a.Ready(); verified > 3 || blames(fx) != 1 || len(claims(fx)) > 0 {
-		t.Errorf("%d of 10,000 forgeries in a second were verified, told of %d times, %d claims", verified, blames(fx), len(claims(fx)))
+		t.Errorf("%d of 10,000 forgeries were verified, with %d reports and %d claims; want at most 3, 1 and 0", verified, blames(fx), len(claims(fx)))
 	}
 	a.Receive(now+time.Second, hubH.ID, advertOf(launcher, "J", nil))
 	if fx := a.Ready(); len(claims(fx)) != 1 {
-		t.Error("the launcher's own advert is not taken any more")
+		t.Error("the launcher's genuine advert was ignored after the forgeries")
 	}
 }
 
-// down returns the nodes that a node tells its user to be gone.
+// down returns the names of the nodes that fx reports as dead.
 func down(fx core.Effects) (gone []string) {
 	for _, e := range fx.Events {
 		if e, ok := e.(core.PeersDown); ok {
@@ -282,31 +280,30 @@ func down(fx core.Effects) (gone []string) {
 	return gone
 }
 
-// TestWhoTellsOfDeaths: that a pilot is gone is its own word, its hub's, one of
-// its site's, or a launcher's. No other hub ends its work by burying it, in its own name or
-// in another's.
-func TestWhoTellsOfDeaths(t *testing.T) {
+// Only the pilot itself, its hub, a node of its site or a launcher can declare a pilot dead. No other hub
+// can, either in its own name or in another node's.
+func TestDeathReportsNeedAuthority(t *testing.T) {
 	now := 2 * time.Second
 	notice := func(by, origin wire.Peer, dead wire.Peer) *wire.Notices {
 		m := &wire.Notice{Origin: origin.ID, Seq: 1, Dead: []wire.NodeID{dead.ID}, Reason: wire.Reason{Code: wire.ReasonKilled}}
 		sign(by, m, &m.Author)
 		return &wire.Notices{List: []*wire.Notice{m}}
 	}
-	told := &wire.PeersChanged{Down: []wire.NodeID{pilotA.ID}, Why: []wire.Reason{{Code: wire.ReasonKilled}}}
+	changed := &wire.PeersChanged{Down: []wire.NodeID{pilotA.ID}, Why: []wire.Reason{{Code: wire.ReasonKilled}}}
 	for name, tt := range map[string]struct {
 		from wire.Peer
 		m    wire.Message
 		want bool
 	}{
-		"its hub":                       {hubH, told, true},
-		"another site's hub":            {evilHub, told, false},
-		"another pilot":                 {evil, told, false},
-		"its hub's notice":              {hubH, notice(hubH, hubH, pilotA), true},
-		"the same, passed on":           {evilHub, notice(hubH, hubH, pilotA), true},
-		"another hub's notice":          {evilHub, notice(evilHub, evilHub, pilotA), false},
-		"a notice in its hub's name":    {evilHub, notice(evilHub, hubH, pilotA), false},
-		"another pilot's notice":        {evil, notice(evil, evil, pilotA), false},
-		"its hub of another site's hub": {evilHub, notice(evilHub, evilHub, hubH), false},
+		"its hub":                            {hubH, changed, true},
+		"another site's hub":                 {evilHub, changed, false},
+		"another pilot":                      {evil, changed, false},
+		"its hub's notice":                   {hubH, notice(hubH, hubH, pilotA), true},
+		"its hub's notice, forwarded":        {evilHub, notice(hubH, hubH, pilotA), true},
+		"another hub's notice":               {evilHub, notice(evilHub, evilHub, pilotA), false},
+		"a notice in its hub's name":         {evilHub, notice(evilHub, hubH, pilotA), false},
+		"another pilot's notice":             {evil, notice(evil, evil, pilotA), false},
+		"another hub's notice about its hub": {evilHub, notice(evilHub, evilHub, hubH), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := session.join(t, launcher, hubH, evilHub, evil)
@@ -316,19 +313,19 @@ func TestWhoTellsOfDeaths(t *testing.T) {
 			l.Ready()
 			l.Receive(now, tt.from.ID, tt.m)
 			gone := down(l.Ready())
-			for range 20 { // deaths wait for others
+			for range 20 { // deaths are reported in batches, after a delay
 				now := l.Next()
 				l.Tick(now)
 				gone = append(gone, down(l.Ready())...)
 			}
 			if got := slices.Contains(gone, "A"); got != tt.want || len(gone) > 1 {
-				t.Errorf("gone are %q, want A: %v", gone, tt.want)
+				t.Errorf("reported dead: %q, want A among them: %v", gone, tt.want)
 			}
 		})
 	}
 }
 
-// TestForgedTables: what a hub has free is its own word.
+// A table of free slots counts only if its own hub signed it.
 func TestForgedTables(t *testing.T) {
 	table := func(by, hub wire.Peer) *wire.Tables {
 		row := &wire.Table{Hub: hub.ID, Site: hub.Site, Seq: 9, Pilots: 1000,
@@ -341,9 +338,9 @@ func TestForgedTables(t *testing.T) {
 		m    *wire.Tables
 		want bool
 	}{
-		"its own":           {hubI, table(hubI, hubI), true},
-		"passed on":         {evilHub, table(hubI, hubI), true},
-		"in another's name": {evilHub, table(evilHub, hubI), false},
+		"from its hub": {hubI, table(hubI, hubI), true},
+		"forwarded":    {evilHub, table(hubI, hubI), true},
+		"forged":       {evilHub, table(evilHub, hubI), false},
 	} {
 		l := session.join(t, launcher, hubI, evilHub)
 		l.Receive(2*time.Second, tt.from.ID, tt.m)
@@ -355,7 +352,7 @@ func TestForgedTables(t *testing.T) {
 			return ok && len(ad.To) == 1 && ad.To[0].Node == hubI.ID
 		})
 		if asked != tt.want {
-			t.Errorf("a table %s: the hub is asked for slots: %v, want %v", name, asked, tt.want)
+			t.Errorf("table %s: the hub was asked for slots: %v, want %v", name, asked, tt.want)
 		}
 	}
 }

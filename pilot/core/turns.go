@@ -36,7 +36,7 @@ func (js *jobs) claimants(now time.Duration) []*wire.Advert {
 	switch ss := js.slots; {
 	case ss.own == nil || ss.leaving || ss.overlay.Board.Len() == 0:
 		return nil
-	case js.inTurn:
+	case js.takesTurns:
 		return js.takeTurns(now)
 	}
 	return js.overlay.Board.All() // the oldest job first

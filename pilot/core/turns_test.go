@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// A sharedPilot is a pilot of a session with many jobs, whose launcher the test plays.
+// A sharedPilot is a pilot in a session with many jobs. The test acts as its launcher.
 type sharedPilot struct {
 	*core.Node
 	t        *testing.T
@@ -25,7 +25,7 @@ type sharedPilot struct {
 func newSharedPilot(t *testing.T, slots uint32, until time.Duration) *sharedPilot {
 	t.Parallel()
 	p := &sharedPilot{t: t, now: time.Second, launcher: wire.Peer{ID: nodeID("l"), Role: wire.RoleLauncher, Site: "home"}, ranks: map[wire.JobID]uint32{}}
-	p.Node = met(t, core.Config{TakeTurns: true, Idle: time.Minute, Until: until,
+	p.Node = linkedNode(t, core.Config{TakeTurns: true, Idle: time.Minute, Until: until,
 		Config: member.Config{ID: nodeID("p"), Role: wire.RolePilot, Site: "a", Offer: wire.Offer{Slots: slots}}}, p.launcher)
 	return p
 }
@@ -44,7 +44,8 @@ func (p *sharedPilot) pass(d time.Duration) {
 	p.Tick(p.now)
 }
 
-// want grants all claims, and compares them and the new shares. Jobs whose names begin with s are sweeps.
+// want grants all claims, and compares the claims and the new quotas with want. Jobs whose names begin
+// with s are sweeps.
 func (p *sharedPilot) want(want string) {
 	p.t.Helper()
 	var got []string
@@ -113,13 +114,13 @@ func TestTurnEndsBeforeTheWalltime(t *testing.T) {
 	p.want("")
 }
 
-func TestIdlePilotLeavesBesideOthersWork(t *testing.T) {
+func TestIdlePilotLeavesWhileOtherJobsAreOpen(t *testing.T) {
 	p := newSharedPilot(t, 1, 0)
 	p.advertise("gpu", 1, wire.Requirements{GPUs: 1})
 	for _, leaves := range []bool{false, true} {
 		p.pass(31 * time.Second)
 		if p.want(""); p.fx.Clean != leaves {
-			t.Fatalf("at %v it leaves: %v", p.now, p.fx.Clean)
+			t.Fatalf("at %v: the pilot is leaving: %v, want the opposite", p.now, p.fx.Clean)
 		}
 	}
 }

@@ -48,8 +48,8 @@ func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message)
 	case *wire.Refuse:
 		js.slots.refuse(now, from, m)
 	case *wire.Stop:
-		if c := js.hostedJob(m.Job); c != nil && c.Listens(from) {
-			c.Heard(now)
+		if c := js.hostedJob(m.Job); c != nil && c.Obeys(from) {
+			c.NoteContact(now)
 			c.Stop(now, m, js.jobEffects())
 			js.absorb(now)
 			break
@@ -67,8 +67,8 @@ func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message)
 	case *wire.Renew:
 		js.renew(now, from, m)
 	case *wire.Tasks:
-		if c := js.hostedJob(m.Job); c != nil && c.Listens(from) {
-			c.Heard(now)
+		if c := js.hostedJob(m.Job); c != nil && c.Obeys(from) {
+			c.NoteContact(now)
 			c.Tasks(now, m, js.jobEffects())
 			js.absorb(now)
 		}
@@ -82,7 +82,7 @@ func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message)
 			return false
 		}
 		if c := js.hostedJob(m.Job); c != nil && c.Primary() == from {
-			c.Heard(now)
+			c.NoteContact(now)
 			c.Ack(now, m.Seq, js.jobEffects())
 			js.absorb(now)
 		}
@@ -96,7 +96,7 @@ func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message)
 // not report to node that it has nothing of the job, because node would then run the tasks again.
 func (js *jobs) ignores(id wire.JobID, node wire.NodeID) bool {
 	c := js.hostedJob(id)
-	return c != nil && c.Sweeps() && !c.Listens(node)
+	return c != nil && c.IsSweep() && !c.Obeys(node)
 }
 
 func (js *jobs) hold(now time.Duration, from wire.NodeID, m *wire.Hold) {
@@ -115,7 +115,7 @@ func (js *jobs) hold(now time.Duration, from wire.NodeID, m *wire.Hold) {
 
 func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 	w := js.hostedJob(m.Job)
-	if w != nil && w.Listens(from) && w.Granted(now, m, js.jobEffects()) {
+	if w != nil && w.Obeys(from) && w.Granted(now, m, js.jobEffects()) {
 		js.absorb(now)
 		return
 	}
@@ -129,7 +129,7 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 			return
 		}
 	}
-	if c == nil || js.overlay.Board.Closed(m.Job, from) || c.Workers() < len(m.Workers) || w != nil && !w.Listens(from) {
+	if c == nil || js.overlay.Board.Closed(m.Job, from) || c.Workers() < len(m.Workers) || w != nil && !w.Obeys(from) {
 		if c != nil {
 			js.slots.own.Drop(c)
 			js.slots.closeOffer(m.Job, m.Seq)
@@ -143,9 +143,9 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 	slots := js.slots.own.Commit(c, len(m.Workers))
 	if w == nil {
 		w = &hostedJob{Pilot: job.NewPilot(now, from, m), id: m.Job}
-		w.GoOn(js.alone(m.Lease))
+		w.SetLease(js.workerLease(m.Lease))
 		if c.Mandate.ForSite() {
-			w.Under(js.leader(from, c.Order, c.Mandate), js.jobEffects())
+			w.SetManager(js.leader(from, c.Order, c.Mandate), js.jobEffects())
 		}
 		js.hosted = append(js.hosted, w)
 	}
@@ -158,9 +158,9 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 	js.slots.retry(m.Job)
 }
 
-// alone returns how long workers on this pilot continue without their primary. The site's setting takes
+// workerLease returns how long workers on this pilot continue without their primary. The site's setting takes
 // precedence over the job's lease.
-func (js *jobs) alone(lease time.Duration) time.Duration {
+func (js *jobs) workerLease(lease time.Duration) time.Duration {
 	return cmp.Or(js.overlay.Config.Alone, lease)
 }
 
@@ -187,7 +187,7 @@ func (js *jobs) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
 		}
 	}
 	if c := js.hostedJob(m.Job); c != nil && !c.Closing() && c.Primary() == from {
-		c.Renew(now, js.alone(m.Lease), js.jobEffects())
+		c.Renew(now, js.workerLease(m.Lease), js.jobEffects())
 		js.absorb(now)
 		first(c.First())
 	}
@@ -203,7 +203,7 @@ func (js *jobs) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
 
 // closeJob ends the workers of a job that is over, and gives up the claims for it.
 func (js *jobs) closeJob(now time.Duration, id wire.JobID, primary wire.NodeID) {
-	js.endOffice(id)
+	js.endManagerRole(id)
 	if ad := js.overlay.Board.Advert(id); ad != nil && ad.Mandate.ForSite() {
 		js.overlay.Board.Withdraw(id, ad.Primary)
 	}
@@ -299,7 +299,7 @@ func (js *jobs) tickHosted(now time.Duration) {
 	for _, c := range slices.Clone(js.hosted) {
 		c.Tick(now, js.jobEffects())
 		if js.overlay.Config.Job != "" {
-			c.Rest(now, js.resultsHub(), js.jobEffects())
+			c.ReleaseIfIdle(now, js.resultsHub(), js.jobEffects())
 		}
 		js.absorb(now)
 	}

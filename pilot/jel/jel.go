@@ -50,7 +50,7 @@ type Event struct {
 
 // Errors that callers can test for with [errors.Is].
 var (
-	ErrNoPool     = errors.New("there is no pool: start this program with zorilla run -n 2, or more")
+	ErrNoPool     = errors.New("this process has no pool: ZORILLA_POOL is not set\nhint: start the program with zorilla run -n N, where N is at least 2")
 	ErrTerminated = errors.New("the pool has terminated")
 )
 
@@ -86,7 +86,7 @@ func Open() (*Pool, error) {
 func OpenAt(url, tokenFile string) (*Pool, error) {
 	token, err := os.ReadFile(tokenFile)
 	if err != nil {
-		return nil, fmt.Errorf("pool: %w", err)
+		return nil, fmt.Errorf("read pool token: %w", err)
 	}
 	return &Pool{url: url, token: string(token)}, nil
 }

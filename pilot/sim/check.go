@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	maxSends  = 512  // messages that a node may send at once, plus 8 per link
-	maxQueued = 1024 // messages in flight between two nodes
-	maxBad    = 20   // violations that are recorded
-	viewsEach = 1000 // approximate number of views checked per second, in rotation
+	maxSends      = 512  // messages that a node may send at once, plus 8 per link
+	maxQueued     = 1024 // messages in flight between two nodes
+	maxViolations = 20   // violations that are recorded
+	viewsEach     = 1000 // approximate number of views checked per second, in rotation
 
 	// margin is the time allowed for the messages, kills and reports that follow the expiry of a lease.
 	margin = 15 * time.Second
@@ -27,7 +27,7 @@ const (
 func (w *world) violate(format string, args ...any) {
 	text := fmt.Sprintf("%8.3fs ", w.k.Now().Seconds()) + fmt.Sprintf(format, args...)
 	w.logf("VIOLATION: %s", text)
-	if len(w.violations) < maxBad {
+	if len(w.violations) < maxViolations {
 		w.violations = append(w.violations, text)
 	}
 }
@@ -36,24 +36,24 @@ func (w *world) violate(format string, args ...any) {
 func (w *world) checkStart(n *node, s core.Start) {
 	key := s.Key
 	if len(s.Slots) == 0 {
-		w.violate("worker %v on no slot", key)
+		w.violate("worker %v was started without a slot", key)
 	}
 	for _, i := range s.Slots {
 		if i < 0 || i >= len(n.slots) {
-			w.violate("worker %d.%d on slot %d of %d", key.Rank, key.Attempt, i, len(n.slots))
+			w.violate("worker %d.%d was started on slot %d, but the node has %d slots", key.Rank, key.Attempt, i, len(n.slots))
 		} else if p := n.slots[i]; p != nil {
-			w.violate("slot %d of %s holds worker %d.%d and gets %d.%d", i, n.id.Short(), p.key.Rank, p.key.Attempt, key.Rank, key.Attempt)
+			w.violate("slot %d of %s still holds worker %d.%d when worker %d.%d starts", i, n.id.Short(), p.key.Rank, p.key.Attempt, key.Rank, key.Attempt)
 		}
 	}
 	j := w.jobOf[key.Job]
 	if j == nil {
-		w.violate("start for an unknown job")
+		w.violate("a worker of an unknown job was started")
 		return
 	}
 	if n.workDirs[key] {
 		w.violate("%s has two workers %d.%d", n.spot.name(), key.Rank, key.Attempt)
 	}
-	if j.spec.Managers != nil { // each primary has ranks of its own
+	if j.spec.Managers != nil { // each primary assigns its own ranks
 		return
 	}
 	a := wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}
@@ -61,7 +61,7 @@ func (w *world) checkStart(n *node, s core.Start) {
 		w.violate("job %s: worker %d.%d is started on %s and on %s", key.Job.Short(), a.Rank, a.Attempt, at.Short(), n.id.Short())
 	}
 	if key.Attempt == j.newest[key.Rank] && s.From.Root != j.saved[key.Rank] {
-		w.violate("job %s: worker %d.%d goes on from %s, but %s is what was saved last", key.Job.Short(), a.Rank, a.Attempt, s.From.Root, j.saved[key.Rank])
+		w.violate("job %s: worker %d.%d resumes from %s, but the last saved state is %s", key.Job.Short(), a.Rank, a.Attempt, s.From.Root, j.saved[key.Rank])
 	}
 	j.started[a] = n.id
 }
@@ -69,10 +69,10 @@ func (w *world) checkStart(n *node, s core.Start) {
 // checkGranted checks that the attempt numbers of a rank only increase.
 func (w *world) checkGranted(j *jobState, key wire.Key) {
 	if key.Attempt != j.newest[key.Rank]+1 && j.spec.Managers == nil {
-		w.violate("job %s: rank %d goes from attempt %d to %d", key.Job.Short(), key.Rank, j.newest[key.Rank], key.Attempt)
+		w.violate("job %s: rank %d jumps from attempt %d to attempt %d", key.Job.Short(), key.Rank, j.newest[key.Rank], key.Attempt)
 	}
 	if j.done[key.Rank] {
-		w.violate("job %s: rank %d is done and granted again", key.Job.Short(), key.Rank)
+		w.violate("job %s: rank %d is granted again after it was done", key.Job.Short(), key.Rank)
 	}
 	j.newest[key.Rank] = key.Attempt
 }
@@ -84,7 +84,7 @@ func (w *world) checkDone(j *jobState, key wire.Key) {
 		w.violate("job %s: rank %d is done twice", key.Job.Short(), key.Rank)
 	}
 	if j.newest[key.Rank] != key.Attempt {
-		w.violate("job %s: attempt %d of rank %d counts, not %d", key.Job.Short(), key.Attempt, key.Rank, j.newest[key.Rank])
+		w.violate("job %s: attempt %d of rank %d counts, but the newest is %d", key.Job.Short(), key.Attempt, key.Rank, j.newest[key.Rank])
 	}
 	if _, ok := j.started[wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}]; !ok {
 		w.violate("job %s: worker %d.%d is done and was never started", key.Job.Short(), key.Rank, key.Attempt)
@@ -103,7 +103,7 @@ func (w *world) checkEverySecond() {
 		}
 		st := n.core.Stats(w.local(n))
 		if st.Overdue > time.Second && !s.slow && s.paused+time.Second < w.k.Now() {
-			w.violate("a claim of %s is open %v after its time", n.id.Short(), st.Overdue)
+			w.violate("a claim of %s is still open %v after its expiry", n.id.Short(), st.Overdue)
 		}
 		if st.Stray > 0 {
 			w.violate("%d claims of %s are for jobs that have ended", st.Stray, n.spot.name())
@@ -124,18 +124,18 @@ func (w *world) checkEverySecond() {
 		for _, p := range n.processes {
 			w.checkOutlives(n, p.key)
 		}
-		if len(w.spots) <= viewsEach || (s.index+w.looks)%(len(w.spots)/viewsEach+1) == 0 {
+		if len(w.spots) <= viewsEach || (s.index+w.checks)%(len(w.spots)/viewsEach+1) == 0 {
 			w.checkView(n)
 		}
 	}
 	if w.net.queued > maxQueued {
-		w.violate("%d messages under way between two nodes", w.net.queued)
+		w.violate("%d messages are in flight between two nodes", w.net.queued)
 	}
 	if w.net.bytes > maxQueue {
-		w.violate("%d bytes have waited for a link", w.net.bytes)
+		w.violate("%d bytes were queued for one link", w.net.bytes)
 	}
-	w.looks++
-	if len(w.violations) < maxBad {
+	w.checks++
+	if len(w.violations) < maxViolations {
 		w.watch()
 	}
 }
@@ -150,7 +150,7 @@ func (w *world) checkView(n *node) {
 		case e.Card.ID == n.id:
 			w.violate("%s is in its own view", n.spot.name())
 		case o == nil || e.Card.Role != o.spot.role || e.Card.Site != o.spot.site.name:
-			w.violate("%s has a card of nobody in its view: %s", n.spot.name(), e.Card.ID.Short())
+			w.violate("the view of %s has a card that matches no node: %s", n.spot.name(), e.Card.ID.Short())
 		case slices.ContainsFunc(view[:i], func(x wire.Entry) bool { return x.Card.ID == e.Card.ID }):
 			w.violate("%s has %s in its view twice", n.spot.name(), o.spot.name())
 		}
@@ -192,7 +192,7 @@ func (w *world) checkEnded() {
 	for _, j := range w.jobs {
 		if !j.ended && j.orphaned == 0 {
 			c, _ := j.primary.core.Job(j.spec.ID)
-			w.violate("job %s has not ended %v after the faults did: %+v", j.spec.ID.Short(), endBound, c)
+			w.violate("job %s has not ended %v after the last fault: %+v", j.spec.ID.Short(), endBound, c)
 		}
 		if s := j.sweep; s != nil {
 			if j.ended && (j.end.Exit == 0 || j.end.Outcome == job.App) && s.done != len(s.tasks) {
@@ -201,7 +201,7 @@ func (w *world) checkEnded() {
 			continue
 		}
 		if j.ended && j.end.Exit == 0 && len(j.done) != j.spec.Want && (j.spec.OnFailure == "" || j.spec.OnFailure == job.Replace) {
-			w.violate("job %s ended well with %d of %d ranks done", j.spec.ID.Short(), len(j.done), j.spec.Want)
+			w.violate("job %s succeeded with only %d of %d ranks done", j.spec.ID.Short(), len(j.done), j.spec.Want)
 		}
 	}
 }
@@ -210,7 +210,7 @@ func (w *world) checkEnded() {
 func (w *world) checkGone(nodes []*node) {
 	for _, n := range nodes {
 		if n != nil && n.alive {
-			w.violate("node %s (%s) is left: %+v, %d processes", n.id.Short(), n.spot.name(), n.core.Stats(w.local(n)), len(n.processes))
+			w.violate("node %s (%s) is still running: %+v, %d processes", n.id.Short(), n.spot.name(), n.core.Stats(w.local(n)), len(n.processes))
 		}
 	}
 }

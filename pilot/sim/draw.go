@@ -15,24 +15,24 @@ func (o *Overlay) Dot() string {
 	at, _, _ := o.arrange()
 	b.WriteString("graph overlay {\n  node [style=filled fontsize=8 fontname=sans label=\"\" width=0.12 fixedsize=true];\n")
 	for i, n := range o.Nodes {
-		look := "shape=circle"
+		style := "shape=circle"
 		switch n.Role {
 		case wire.RoleHub:
-			look = fmt.Sprintf("shape=square width=0.2 xlabel=%q", n.Name)
+			style = fmt.Sprintf("shape=square width=0.2 xlabel=%q", n.Name)
 		case wire.RoleLauncher:
-			look = fmt.Sprintf("shape=diamond width=0.3 xlabel=%q", n.Name)
+			style = fmt.Sprintf("shape=diamond width=0.3 xlabel=%q", n.Name)
 		}
-		fmt.Fprintf(&b, "  n%d [%s tooltip=%q fillcolor=%q pos=\"%.1f,%.1f!\"];\n", i, look, n.Name, colour(n.Site), at[i][0], -at[i][1])
+		fmt.Fprintf(&b, "  n%d [%s tooltip=%q fillcolor=%q pos=\"%.1f,%.1f!\"];\n", i, style, n.Name, colour(n.Site), at[i][0], -at[i][1])
 	}
 	for _, l := range o.Links {
-		look := "color=grey"
+		style := "color=grey"
 		switch {
 		case l.Routed:
-			look = "style=dotted color=lightgrey"
+			style = "style=dotted color=lightgrey"
 		case o.backbone(l):
-			look = fmt.Sprintf("penwidth=2 fontsize=8 label=%q", milliseconds(l.RTT))
+			style = fmt.Sprintf("penwidth=2 fontsize=8 label=%q", milliseconds(l.RTT))
 		}
-		fmt.Fprintf(&b, "  n%d -- n%d [%s];\n", l.A, l.B, look)
+		fmt.Fprintf(&b, "  n%d -- n%d [%s];\n", l.A, l.B, style)
 	}
 	b.WriteString("}\n")
 	return b.String()
@@ -50,19 +50,19 @@ func (o *Overlay) SVG() string {
 	fmt.Fprintf(&b, `<rect x="%.0f" y="%.0f" width="%.0f" height="%.0f" fill="white"/>`+"\n", lo[0]-margin, lo[1]-margin, width, height)
 	for layer := range 3 { // routed links at the bottom, links between hubs on top
 		for _, l := range o.Links {
-			look, is := `stroke="#999" stroke-width="0.6"`, 1
+			style, is := `stroke="#999" stroke-width="0.6"`, 1
 			switch {
 			case l.Routed:
-				look, is = `stroke="#bbb" stroke-width="0.4" stroke-dasharray="2 3"`, 0
+				style, is = `stroke="#bbb" stroke-width="0.4" stroke-dasharray="2 3"`, 0
 			case o.backbone(l):
-				look, is = `stroke="#333" stroke-width="1.6"`, 2
+				style, is = `stroke="#333" stroke-width="1.6"`, 2
 			}
 			if is != layer {
 				continue
 			}
 			p, q := at[l.A], at[l.B]
 			fmt.Fprintf(&b, `<line x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f" %s><title>%s - %s, %s</title></line>`+"\n",
-				p[0], p[1], q[0], q[1], look, text(o.Nodes[l.A].Name), text(o.Nodes[l.B].Name), milliseconds(l.RTT))
+				p[0], p[1], q[0], q[1], style, text(o.Nodes[l.A].Name), text(o.Nodes[l.B].Name), milliseconds(l.RTT))
 			if is == 2 {
 				fmt.Fprintf(&b, `<text x="%.1f" y="%.1f" text-anchor="middle" fill="#333" stroke="white" stroke-width="3" paint-order="stroke">%s</text>`+"\n",
 					(p[0]+q[0])/2, (p[1]+q[1])/2, milliseconds(l.RTT))
@@ -94,7 +94,7 @@ func (o *Overlay) SVG() string {
 	b.WriteString(labels.String())
 	for i, line := range []string{
 		fmt.Sprintf("%d nodes, %d links. Diamond: launcher; square: hub; dot: pilot.", len(o.Nodes), len(o.Links)),
-		"Lines: connections, with the round trip between hubs; dotted: links through hubs.",
+		"Solid line: connection, with the round-trip time between hubs; dotted: relayed link.",
 	} {
 		fmt.Fprintf(&b, `<text x="%.0f" y="%.0f" fill="#333">%s</text>`+"\n", lo[0]-margin+10, hi[1]+margin+18+15*float64(i), line)
 	}

@@ -31,7 +31,7 @@ func (w *world) fault() {
 			old := s.node
 			w.crash(old, k.Chance(0.5))
 			if k.Chance(0.5) {
-				k.After(k.Between(0, time.Second), func() { w.told(old) })
+				k.After(k.Between(0, time.Second), func() { w.notifyHubExit(old) })
 			}
 			k.After(k.Between(time.Second, 20*time.Second), func() { w.boot(s) })
 		}
@@ -45,7 +45,7 @@ func (w *world) fault() {
 		if s := w.anyPilot(); s != nil {
 			w.slow(s, k.Between(5*time.Second, 60*time.Second))
 		}
-	case 6: // a pilot's wall time is over
+	case 6: // a pilot's wall time ends
 		if s := w.anyPilot(); s != nil && w.leads(s.node) == nil {
 			w.logf("%s drains", s.name())
 			w.input(s.node, func(n *node) {
@@ -76,9 +76,9 @@ func (w *world) fault() {
 	}
 }
 
-// told notifies the launcher that a hub's process has ended, as the end of the login session would.
-func (w *world) told(hub *node) {
-	w.input(w.home(), func(n *node) { n.core.Gone(w.local(n), hub.id, wire.Reason{Code: wire.ReasonKilled}) })
+// notifyHubExit notifies the launcher that a hub's process has ended, as the end of the login session would.
+func (w *world) notifyHubExit(hub *node) {
+	w.input(w.launcher(), func(n *node) { n.core.Gone(w.local(n), hub.id, wire.Reason{Code: wire.ReasonKilled}) })
 }
 
 // cutSite blocks all traffic into and out of a site for the duration d.
@@ -110,7 +110,7 @@ func (w *world) cutSpot(s *spot, d time.Duration) {
 // partition splits the network for the duration d, so that a site reaches only the sites in the same
 // group.
 func (w *world) partition(groups []int, d time.Duration) {
-	w.logf("the sites are apart for %v: %v", d, groups)
+	w.logf("the network is partitioned for %v; groups of the sites: %v", d, groups)
 	set := func(group func(i int) int) {
 		for i, s := range w.sites {
 			if g := group(i); g != s.group {
@@ -185,7 +185,7 @@ func (w *world) crash(n *node, machine bool) {
 		return
 	}
 	if !n.leaves {
-		w.logf("%s dies (machine: %v)", n.spot.name(), machine)
+		w.logf("%s dies (whole machine: %v)", n.spot.name(), machine)
 	}
 	for _, j := range w.jobs {
 		if j.primary == n && !j.ended {
@@ -206,8 +206,8 @@ func (w *world) crash(n *node, machine bool) {
 	n.order = nil
 }
 
-// calmDown ends all faults.
-func (w *world) calmDown() {
+// endFaults ends all faults.
+func (w *world) endFaults() {
 	w.noise = 0
 	w.logf("faults end")
 	for _, s := range w.sites {
@@ -222,12 +222,12 @@ func (w *world) calmDown() {
 		}
 		s.cut, s.slow = false, false
 	}
-	w.mend()
+	w.restartDeadNodes()
 }
 
-// mend periodically restarts dead nodes until the session ends, as a launcher does when its jobs need
+// restartDeadNodes periodically restarts dead nodes until the session ends, as a launcher does when its jobs need
 // them.
-func (w *world) mend() {
+func (w *world) restartDeadNodes() {
 	if w.over {
 		return
 	}
@@ -236,7 +236,7 @@ func (w *world) mend() {
 			w.k.After(w.k.Between(0, 4*time.Second), func() { w.boot(s) })
 		}
 	}
-	w.k.After(5*time.Second, w.mend)
+	w.k.After(5*time.Second, w.restartDeadNodes)
 }
 
 // troubled reports whether peers have, or recently had, a valid reason to declare n dead although it is
@@ -275,5 +275,5 @@ func (w *world) checkDeath(n *node, p wire.Peer, reason wire.Reason) {
 	if o == nil || !o.alive || o.leaves || o.core.Stats(w.local(o)).Leaving || w.troubled(n) || w.troubled(o) {
 		return
 	}
-	w.violate("%s takes %s for dead, which lives: %s", n.spot.name(), o.spot.name(), reason)
+	w.violate("%s declared %s dead although it is alive: %s", n.spot.name(), o.spot.name(), reason)
 }

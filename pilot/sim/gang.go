@@ -68,15 +68,15 @@ func (c *GangConfig) validate() error {
 	}
 	switch {
 	case c.Nodes < 1 || c.Nodes > MaxNodes/2:
-		return fmt.Errorf("%d nodes: want 1 to %d", c.Nodes, MaxNodes/2)
+		return fmt.Errorf("invalid number of nodes %d: want 1 to %d", c.Nodes, MaxNodes/2)
 	case c.Sites < 1 || c.Sites > c.Nodes || c.Sites > maxGangSites:
-		return fmt.Errorf("%d sites for %d nodes: want at least one node each, at most %d sites", c.Sites, c.Nodes, maxGangSites)
+		return fmt.Errorf("invalid number of sites %d for %d nodes: want at least one node per site, and at most %d sites", c.Sites, c.Nodes, maxGangSites)
 	case c.RTT != nil && c.Sites > len(c.RTT):
-		return fmt.Errorf("%d sites on a matrix of %d", c.Sites, len(c.RTT))
+		return fmt.Errorf("cannot place %d sites on a matrix of %d locations", c.Sites, len(c.RTT))
 	case c.Free < 0 || c.Free > c.Nodes:
-		return fmt.Errorf("%d of %d nodes free", c.Free, c.Nodes)
+		return fmt.Errorf("invalid number of free nodes %d: want 0 to %d", c.Free, c.Nodes)
 	case c.Want < 1 || c.Want > c.Nodes:
-		return fmt.Errorf("a gang of %d among %d nodes", c.Want, c.Nodes)
+		return fmt.Errorf("invalid gang size %d: want 1 to %d", c.Want, c.Nodes)
 	}
 	return nil
 }
@@ -103,7 +103,7 @@ func RunGang(cfg GangConfig) (Gang, error) {
 	spec := gangSpec(w.world, cfg.Want)
 	w.onSend = func(n, _ *node, m wire.Message) { g.count(n.id, m, spec.ID) }
 	w.cfg.Trace = cfg.Trace
-	j := w.submit(w.home(), spec, time.Hour)
+	j := w.submit(w.launcher(), spec, time.Hour)
 	for end := w.k.Now() + gangLimit; w.k.Now() < end && len(j.granted) < cfg.Want; {
 		w.k.Run(w.k.Now() + time.Second)
 	}
@@ -164,7 +164,7 @@ func gangWorld(cfg worldConfig, nodes, sites int, rtt [][]time.Duration) *gangs 
 		l.Sites = append(l.Sites, site{Name: fmt.Sprintf("site%d", i), Hubs: 1, Behind: -1,
 			LAN:    time.Duration(100+r.IntN(400)) * time.Microsecond,
 			Groups: []group{{Count: count, Offer: offer(1)}}})
-		l.Home = append(l.Home, time.Duration(4+r.IntN(120))*time.Millisecond)
+		l.LauncherRTT = append(l.LauncherRTT, time.Duration(4+r.IntN(120))*time.Millisecond)
 	}
 	cfg.Layout, cfg.Calm = l, true
 	return &gangs{newWorld(cfg)}
@@ -209,8 +209,8 @@ func (g *Gang) judge(w *gangs, j *jobState, idle map[*spot]bool) {
 	}
 }
 
-// far returns the true round-trip time between two sites, or inside one, in milliseconds.
-func (w *gangs) far(i, j int) float64 {
+// rttMillis returns the true round-trip time between two sites, or inside one, in milliseconds.
+func (w *gangs) rttMillis(i, j int) float64 {
 	d := w.sites[i].lan
 	if i != j {
 		d = w.sites[i].rtt[j]
@@ -223,9 +223,9 @@ func (w *gangs) mean(at []int) float64 {
 	sum, n := 0.0, 0
 	for i, a := range at {
 		n += a
-		sum += w.far(i, i) * float64(a*(a-1)/2)
+		sum += w.rttMillis(i, i) * float64(a*(a-1)/2)
 		for j, b := range at[:i] {
-			sum += w.far(i, j) * float64(a*b)
+			sum += w.rttMillis(i, j) * float64(a*b)
 		}
 	}
 	if n < 2 {
@@ -276,7 +276,7 @@ func (w *gangs) near(i, j int) float64 {
 	if i == j {
 		return 0
 	}
-	return w.far(i, j)
+	return w.rttMillis(i, j)
 }
 
 // anneal is the state of a simulated annealing search for a set of nodes with a lower mean round-trip
@@ -292,7 +292,7 @@ func newAnneal(w *gangs, used, room, at []int) *anneal {
 	a := &anneal{w: w, used: used, room: room, at: slices.Clone(at), sums: make([]float64, len(at))}
 	for i := range a.sums {
 		for _, j := range used {
-			a.sums[i] += w.far(i, j) * float64(at[j])
+			a.sums[i] += w.rttMillis(i, j) * float64(at[j])
 		}
 	}
 	return a
@@ -300,14 +300,14 @@ func newAnneal(w *gangs, used, room, at []int) *anneal {
 
 // gain returns how much the sum of round-trip times falls if one node moves between the two sites.
 func (a *anneal) gain(from, to int) float64 {
-	return a.sums[from] - a.w.far(from, from) - a.sums[to] + a.w.far(from, to)
+	return a.sums[from] - a.w.rttMillis(from, from) - a.sums[to] + a.w.rttMillis(from, to)
 }
 
 func (a *anneal) move(from, to int) {
 	a.at[from]--
 	a.at[to]++
 	for _, i := range a.used {
-		a.sums[i] += a.w.far(i, to) - a.w.far(i, from)
+		a.sums[i] += a.w.rttMillis(i, to) - a.w.rttMillis(i, from)
 	}
 }
 

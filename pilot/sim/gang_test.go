@@ -22,21 +22,20 @@ func gang(t *testing.T, cfg sim.GangConfig) sim.Gang {
 	return g
 }
 
-// TestGang: a gang finds the set of slots that is close together with little
-// more than a claim and a grant for each worker.
+// A gang finds slots that are near each other. It needs little more than one claim and one grant per
+// worker.
 func TestGang(t *testing.T) {
 	g := gang(t, sim.GangConfig{Nodes: 360, Sites: 12, Free: 60, Want: 16, Seed: 1})
 	if limit := 16*2 + 16 + 2; g.Granted != 16 || g.Messages > limit || g.Ratio > 1.25 || g.Seconds > 3 {
-		t.Errorf("want 16 granted with at most %d messages within 3 s, at most 1.25 times as far from each other as the best", limit)
+		t.Errorf("want 16 workers granted within 3 s with at most %d messages, and a mean round-trip time of at most 1.25 times the best", limit)
 	}
 	blind := gang(t, sim.GangConfig{Nodes: 360, Sites: 12, Free: 60, Want: 16, Seed: 1, Blind: true})
 	if blind.Granted != 16 || blind.Fanout < 3*g.Fanout {
-		t.Errorf("in rings: %d granted, adverts passed on to %d pilots, beside %d with tables; that compares nothing", blind.Granted, blind.Fanout, g.Fanout)
+		t.Errorf("ring search: %d granted with a fanout of %d, against %d with tables; want 16, and at least three times the fanout", blind.Granted, blind.Fanout, g.Fanout)
 	}
 }
 
-// TestGangs: gangs that together want four times what there is all run, one
-// after the other, and waste little.
+// Gangs that together need four times the available slots all run, in turn and with little idle time.
 func TestGangs(t *testing.T) {
 	g, err := sim.RunGangs(sim.GangsConfig{Nodes: 50, Sites: 5, Jobs: 10, Want: 20, Seed: 1})
 	if err != nil {
@@ -47,8 +46,8 @@ func TestGangs(t *testing.T) {
 	}
 }
 
-// TestGangNumbers holds the numbers that are promised, for ZORILLA_GANG_SEEDS
-// seeds; a run takes a minute or more.
+// TestGangNumbers checks the performance targets, with as many seeds as ZORILLA_GANG_SEEDS specifies. Each
+// seed takes a minute or more.
 func TestGangNumbers(t *testing.T) {
 	seeds, _ := strconv.ParseUint(os.Getenv("ZORILLA_GANG_SEEDS"), 10, 32)
 	if seeds == 0 {
@@ -72,12 +71,12 @@ func TestGangConfig(t *testing.T) {
 	for _, cfg := range []sim.GangConfig{{}, {Nodes: 10, Want: 11}, {Nodes: 10, Free: 11, Want: 1}, {Nodes: 10, Sites: 11, Want: 1},
 		{Nodes: 10, Sites: 3, Want: 1, RTT: make([][]time.Duration, 2)}} {
 		if _, err := sim.RunGang(cfg); err == nil {
-			t.Errorf("%+v is taken", cfg)
+			t.Errorf("RunGang(%+v) succeeded, want an error", cfg)
 		}
 	}
 	for _, cfg := range []sim.GangsConfig{{Nodes: 10, Want: 1}, {Nodes: 10, Want: 1, Jobs: 11}, {Nodes: 10, Want: 1, Jobs: 1, Runs: 1}} {
 		if _, err := sim.RunGangs(cfg); err == nil {
-			t.Errorf("%+v is taken", cfg)
+			t.Errorf("RunGangs(%+v) succeeded, want an error", cfg)
 		}
 	}
 }

@@ -51,9 +51,9 @@ func RunGangs(cfg GangsConfig) (Gangs, error) {
 	}
 	switch {
 	case cfg.Jobs < 1 || cfg.Jobs > min(core.MaxJobs, cfg.Nodes):
-		return Gangs{}, fmt.Errorf("%d gangs: want 1 to %d", cfg.Jobs, min(core.MaxJobs, cfg.Nodes))
+		return Gangs{}, fmt.Errorf("invalid number of gangs %d: want 1 to %d", cfg.Jobs, min(core.MaxJobs, cfg.Nodes))
 	case cfg.Runs < time.Second || cfg.Runs > 24*time.Hour:
-		return Gangs{}, fmt.Errorf("workers that run for %v: want a second to a day", cfg.Runs)
+		return Gangs{}, fmt.Errorf("invalid worker run time %v: want 1s to 24h", cfg.Runs)
 	}
 	w := gangWorld(worldConfig{Seed: cfg.Seed, Log: cfg.Log}, cfg.Nodes, one.Sites, nil)
 	w.bootHubs()
@@ -64,7 +64,7 @@ func RunGangs(cfg GangsConfig) (Gangs, error) {
 
 	first := w.k.Now()
 	w.cfg.Trace = cfg.Trace
-	nodes := []*node{w.home()}
+	nodes := []*node{w.launcher()}
 	for _, i := range w.k.Rand().Perm(cfg.Nodes)[:cfg.Jobs-1] {
 		nodes = append(nodes, w.spots[1+w.hubs+i].node)
 	}

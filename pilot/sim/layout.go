@@ -42,9 +42,9 @@ func (r reach) direct(o reach) bool {
 
 // layout describes where the nodes of a world are.
 type layout struct {
-	Sites []site
-	WAN   [][]time.Duration // round-trip times between sites, by index; 0 means unknown, to be estimated
-	Home  []time.Duration   // round-trip time from the launcher to each site
+	Sites       []site
+	WAN         [][]time.Duration // round-trip times between sites, by index; 0 means unknown, to be estimated
+	LauncherRTT []time.Duration   // round-trip time from the launcher to each site
 }
 
 // site is a local network with hubs and pilots.
@@ -122,12 +122,12 @@ func (l *layout) complete() {
 			l.WAN[i][j], l.WAN[j][i] = best, best
 		}
 	}
-	for len(l.Home) < n {
-		l.Home = append(l.Home, 0)
+	for len(l.LauncherRTT) < n {
+		l.LauncherRTT = append(l.LauncherRTT, 0)
 	}
-	for i := range l.Home {
-		if l.Home[i] == 0 {
-			l.Home[i] = mean
+	for i := range l.LauncherRTT {
+		if l.LauncherRTT[i] == 0 {
+			l.LauncherRTT[i] = mean
 		}
 	}
 }
@@ -135,20 +135,20 @@ func (l *layout) complete() {
 // validate returns an error if the layout cannot be built.
 func (l *layout) validate() error {
 	if len(l.Sites) == 0 {
-		return fmt.Errorf("no site")
+		return fmt.Errorf("the layout has no site")
 	}
 	for i, s := range l.Sites {
 		switch {
 		case s.Hubs < 1 || s.Hubs > 8:
 			return fmt.Errorf("site %s has %d hubs: want 1 to 8", s.Name, s.Hubs)
 		case s.Behind >= i:
-			return fmt.Errorf("site %s is behind one that comes later", s.Name)
+			return fmt.Errorf("site %s is behind a site that is defined later", s.Name)
 		case slices.ContainsFunc(l.Sites[:i], func(o site) bool { return o.Name == s.Name }):
 			return fmt.Errorf("two sites have the name %s", s.Name)
 		}
 	}
 	if n := l.nodes(); n < minNodes || n > MaxNodes {
-		return fmt.Errorf("%d nodes: want %d to %d", n, minNodes, MaxNodes)
+		return fmt.Errorf("invalid number of nodes %d: want %d to %d", n, minNodes, MaxNodes)
 	}
 	return nil
 }
@@ -195,7 +195,7 @@ func spread(r *rand.Rand, nodes, sites int, wan [][]time.Duration) layout {
 	for i := range sites {
 		l.Sites = append(l.Sites, site{Name: fmt.Sprintf("site%d", i), Hubs: 1, Behind: -1,
 			LAN: time.Duration(100+r.IntN(400)) * time.Microsecond})
-		l.Home = append(l.Home, time.Duration(4+r.IntN(120))*time.Millisecond)
+		l.LauncherRTT = append(l.LauncherRTT, time.Duration(4+r.IntN(120))*time.Millisecond)
 	}
 	for i := range nodes - 1 - sites {
 		slots := uint32(1 + r.IntN(8))

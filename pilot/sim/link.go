@@ -32,9 +32,9 @@ type link struct {
 	queued [2]int // messages in flight in each direction
 
 	// These fields are set only for a direct connection.
-	riders []*link // links relayed over this connection, including ended ones
-	rate   int64   // bytes per second
-	queue  [2]sim.Queue
+	relayed []*link // links relayed over this connection, including ended ones
+	rate    int64   // bytes per second
+	queue   [2]sim.Queue
 }
 
 // hop is one connection on the path of a relayed link. It is crossed starting from the end with index dir.
@@ -141,7 +141,7 @@ func (w *world) call(a, b *node, s core.Send) {
 		}
 		return
 	}
-	_, delay := w.way(a, b)
+	_, delay := w.findRoute(a, b)
 	if delay == 0 {
 		return
 	}
@@ -154,7 +154,7 @@ func (w *world) call(a, b *node, s core.Send) {
 		if !a.alive || !b.alive || a.links[b.id] != nil {
 			return
 		}
-		if hops, _ := w.way(a, b); hops != nil {
+		if hops, _ := w.findRoute(a, b); hops != nil {
 			w.connect(a, b, hops)
 		}
 	})
@@ -176,7 +176,7 @@ func (w *world) connect(a, b *node, hops []hop) {
 	}
 	for _, h := range hops {
 		l.delay += h.link.delay
-		h.link.ride(l)
+		h.link.addRelayed(l)
 	}
 	w.k.Trace(1, uint64(a.spot.index), uint64(b.spot.index))
 	a.hold(l, b.id)
@@ -235,19 +235,19 @@ func (n *node) drop(l *link) {
 	}
 }
 
-// ride records that the link r is relayed over the connection l.
-func (l *link) ride(r *link) {
-	if len(l.riders) == cap(l.riders) { // remove ended links to make room
-		kept := l.riders[:0]
-		for _, o := range l.riders {
+// addRelayed records that the link r is relayed over the connection l.
+func (l *link) addRelayed(r *link) {
+	if len(l.relayed) == cap(l.relayed) { // remove ended links to make room
+		kept := l.relayed[:0]
+		for _, o := range l.relayed {
 			if !o.dead {
 				kept = append(kept, o)
 			}
 		}
-		clear(l.riders[len(kept):])
-		l.riders = kept
+		clear(l.relayed[len(kept):])
+		l.relayed = kept
 	}
-	l.riders = append(l.riders, r)
+	l.relayed = append(l.relayed, r)
 }
 
 // sever makes both ends of a blocked link detect its failure within the duration seen, if the link is
@@ -265,7 +265,7 @@ func (w *world) sever(l *link, seen time.Duration) {
 			}
 		})
 	}
-	for _, r := range l.riders {
+	for _, r := range l.relayed {
 		if r.blocked() {
 			w.sever(r, seen)
 		}
@@ -390,7 +390,7 @@ func (w *world) push(c *link, dir int, now time.Duration, kind wire.Kind, size i
 	if waiting := q.Len(now, c.rate) + int64(size); waiting > maxQueue {
 		if !gossips(kind) {
 			w.net.overflow++
-			w.logf("the link of %s to %s is full: %d bytes wait, and a message of %d", c.end[dir].spot.name(), c.end[1-dir].spot.name(), q.Len(now, c.rate), size)
+			w.logf("the queue from %s to %s is full: %d bytes are queued, and the next message has %d", c.end[dir].spot.name(), c.end[1-dir].spot.name(), q.Len(now, c.rate), size)
 			c.dead = true
 			w.sever(c, resetTime)
 		}

@@ -43,7 +43,7 @@ func RunMembership(seed uint64, pilots int) (times MembershipTimes, err error) {
 						count--
 					}
 				}
-				if count > 0 || p.heard < last {
+				if count > 0 || p.received < last {
 					return
 				}
 				p.Hear = nil

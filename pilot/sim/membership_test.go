@@ -16,6 +16,6 @@ func TestPoolOfTenThousand(t *testing.T) {
 	got, err := sim.RunMembership(1, pilots)
 	t.Logf("%+v", got)
 	if err != nil || got.Joined > 5*time.Second || got.WorkerDied > time.Second || got.NodeDied > 10*time.Second {
-		t.Errorf("want 5 s, 1 s and 10 s at most (%v)", err)
+		t.Errorf("want at most 5 s to join, 1 s to report a dead worker and 10 s to report a dead node (error: %v)", err)
 	}
 }

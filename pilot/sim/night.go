@@ -23,15 +23,16 @@ type Night struct {
 	Violations []string
 }
 
-// The times of a night are short, so that many nights can be simulated. The heartbeat interval is a fifth
-// of the real one.
+// The durations in a night simulation are short, so that many can be run. The heartbeat interval is a
+// fifth of the real one.
 const (
 	nightBeat  = 2 * time.Second
 	nightTask  = 3 * time.Second
 	nightLease = time.Hour
 )
 
-// night is one sweep with managers, at sites whose pilots come from queues.
+// night simulates one sweep with managers while its launcher is absent, as if a laptop were closed
+// overnight. The pilots come from batch queues.
 type night struct {
 	*world
 	job      *jobState
@@ -47,12 +48,12 @@ func RunNight(seed uint64, log func(now time.Duration, text string)) Night {
 	x.noise = 0.01
 	end := x.k.Now() + time.Minute
 	at := x.k.Now() + x.k.Between(time.Second, 8*time.Second)
-	for x.k.At(at, x.launcherGoes); at < end; at += x.k.Between(time.Second, 10*time.Second) {
+	for x.k.At(at, x.interruptLauncher); at < end; at += x.k.Between(time.Second, 10*time.Second) {
 		x.k.At(at, x.fault)
 	}
 	x.until(end)
 	x.resume()
-	x.calmDown()
+	x.endFaults()
 	return x.finish()
 }
 
@@ -70,7 +71,7 @@ func newNight(seed uint64, sites, pilotsEach, tasks int, lease time.Duration, lo
 	spec := job.Spec{ID: x.jobID(), Want: tasks, Lease: nodeLease, Alone: lease, Beat: nightBeat, Epoch: 1, Sweep: &sweep.Spec{Tasks: tasks, AwaitRecord: true},
 		Program:  wire.Program{Argv: []string{"app"}, Table: "tasks", KillGrace: time.Second},
 		Managers: func(string) job.Terms { return job.Terms{Lease: lease, Queue: true} }}
-	x.job = x.submit(x.home(), spec, nightTask)
+	x.job = x.submit(x.launcher(), spec, nightTask)
 	x.job.steady = false
 	return x
 }
@@ -82,7 +83,7 @@ func (x *night) until(end time.Duration) {
 		var managed []*siteState
 		for _, n := range x.managing() {
 			if !x.managers[n] {
-				x.logf("%s manages", n.spot.name())
+				x.logf("%s becomes a manager", n.spot.name())
 			}
 			x.managers[n] = true
 			x.result.Rivals = x.result.Rivals || slices.Contains(managed, n.spot.site)
@@ -101,7 +102,7 @@ func (x *night) fault() {
 	pilot := x.anyPilot()
 	switch managers := x.managing(); k.Rand().IntN(8) {
 	case 0:
-		x.launcherGoes()
+		x.interruptLauncher()
 	case 1, 2:
 		if len(managers) > 0 {
 			x.replace(managers[k.Rand().IntN(len(managers))])
@@ -141,14 +142,14 @@ func (x *night) wallTime(s *spot) {
 	x.k.After(8*time.Second, func() { x.boot(s) })
 }
 
-// launcherGoes suspends or kills the launcher for a random time.
-func (x *night) launcherGoes() {
+// interruptLauncher suspends or kills the launcher for a random time.
+func (x *night) interruptLauncher() {
 	switch d := x.k.Between(3*time.Second, 45*time.Second); {
-	case !x.home().alive || x.spots[0].cut:
+	case !x.launcher().alive || x.spots[0].cut:
 	case x.k.Chance(0.5):
 		x.sleep(d)
 	default:
-		x.crash(x.home(), x.k.Chance(0.5))
+		x.crash(x.launcher(), x.k.Chance(0.5))
 		x.k.After(d, x.resume)
 	}
 }
@@ -162,7 +163,7 @@ func (x *night) sleep(d time.Duration) {
 // been collected.
 func (x *night) resume() {
 	j := x.job
-	if x.home().alive || j.ended {
+	if x.launcher().alive || j.ended {
 		return
 	}
 	x.result.Launchers++
@@ -178,7 +179,7 @@ func (x *night) resume() {
 	}
 	j.spec.Sweep, j.orphaned = &rest, 0
 	j.spec.Epoch++
-	x.lead(x.home(), j)
+	x.lead(x.launcher(), j)
 }
 
 // finish waits for the end of the job, and checks it.
@@ -214,7 +215,7 @@ func (w *world) handOver(n *node, h core.Handover) {
 	if !n.alive || !hub.alive || t == nil {
 		return
 	}
-	for t.handed = max(t.handed, t.forgot); n.alive && t.handed < t.seq && !blocked(n.spot, hub.spot); t.handed++ {
+	for t.handed = max(t.handed, t.removed); n.alive && t.handed < t.seq && !blocked(n.spot, hub.spot); t.handed++ {
 		b := t.bundles[t.handed]
 		seq, err := hub.core.HoldTasks(w.local(hub), n.id, &wire.Handover{Job: id, Primary: h.Primary, Lease: h.Lease, Bundle: &b})
 		if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// TestNights is the start of what "zorilla-sim night" runs.
+// TestNights runs the first seeds of "zorilla-sim night".
 func TestNights(t *testing.T) {
 	t.Parallel()
 	var sum Night
@@ -24,19 +24,20 @@ func TestNights(t *testing.T) {
 	}
 }
 
-const eveningTasks = 300
+const nightTestTasks = 300
 
-// evening is a sweep at two sites with 12 slots in all. No task has ended, so pilots have none ahead.
-func evening(t *testing.T, lease time.Duration) *night {
+// startNight starts a sweep at two sites with 12 slots in total. No task has ended yet, so the pilots have
+// not prefetched any.
+func startNight(t *testing.T, lease time.Duration) *night {
 	t.Parallel()
-	x := newNight(1, 2, 3, eveningTasks, lease, func(now time.Duration, text string) { t.Logf("%v %s", now, text) })
+	x := newNight(1, 2, 3, nightTestTasks, lease, func(now time.Duration, text string) { t.Logf("%v %s", now, text) })
 	x.pass(1500 * time.Millisecond)
 	return x
 }
 
 func (x *night) pass(d time.Duration) { x.until(x.k.Now() + d) }
 
-// notRun counts the tasks that have not begun anywhere.
+// notRun counts the tasks that have not started anywhere.
 func (x *night) notRun() (n int) {
 	for _, t := range x.job.sweep.tasks {
 		if len(t.ran) == 0 {
@@ -46,8 +47,9 @@ func (x *night) notRun() (n int) {
 	return n
 }
 
-// morning checks that all results come home, and that no more than so many tasks ran twice.
-func (x *night) morning(t *testing.T, twice int) Night {
+// finishNight restarts the launcher if necessary and runs the sweep to its end. It checks that all results
+// reach the launcher, and that at most the given number of tasks ran twice.
+func (x *night) finishNight(t *testing.T, twice int) Night {
 	t.Helper()
 	x.resume()
 	r := x.finish()
@@ -55,80 +57,82 @@ func (x *night) morning(t *testing.T, twice int) Night {
 		t.Error(v)
 	}
 	if r.Runs > r.Tasks+twice {
-		t.Errorf("%d runs of %d tasks, want %d more at most", r.Runs, r.Tasks, twice)
+		t.Errorf("%d runs of %d tasks, want at most %d extra runs", r.Runs, r.Tasks, twice)
 	}
 	x.k.Run(x.k.Now() + 10*nightBeat)
 	if n := len(x.managing()); n > 0 {
-		t.Errorf("%d nodes manage after the job's end", n)
+		t.Errorf("%d nodes are still managers after the job's end", n)
 	}
 	return r
 }
 
-// TestNightOfNewPilots: all pilots of the evening reach their wall time. Others finish the sweep, and
-// give their results to the hubs so that they can leave.
-func TestNightOfNewPilots(t *testing.T) {
+// All initial pilots reach their wall time while the launcher is absent. New pilots finish the sweep, and
+// hand their results to the hubs so that they can leave.
+func TestNewPilotsFinishSweepWithoutLauncher(t *testing.T) {
 	for _, how := range []string{"sleeps", "killed"} {
 		t.Run(how, func(t *testing.T) {
-			x := evening(t, nightLease)
+			x := startNight(t, nightLease)
 			if how == "sleeps" {
 				x.sleep(4 * time.Minute)
 			} else {
-				x.crash(x.home(), true)
+				x.crash(x.launcher(), true)
 			}
 			x.pass(30 * time.Second)
 			for _, n := range x.pilots() {
 				x.wallTime(n.spot)
 			}
 			x.pass(3 * time.Minute)
-			if n, stay := x.notRun(), len(x.pilots()); n > 0 || stay > 0 {
-				t.Errorf("%d tasks have not run, %d pilots hold their nodes", n, stay)
+			if n, alive := x.notRun(), len(x.pilots()); n > 0 || alive > 0 {
+				t.Errorf("%d tasks have not run, and %d pilots still occupy their nodes; want none", n, alive)
 			}
-			x.morning(t, 12)
+			x.finishNight(t, 12)
 		})
 	}
 }
 
-// TestWakingAtAnyTime: also while the managers hand out their last tasks, no task runs twice.
-func TestWakingAtAnyTime(t *testing.T) {
+// No task runs twice, whenever the launcher wakes up. That includes the time when the managers assign
+// their last tasks.
+func TestLauncherWakesAtAnyTime(t *testing.T) {
 	for _, d := range []time.Duration{5, 8, 30, 74, 78, 82, 86, 95} {
 		t.Run((d * time.Second).String(), func(t *testing.T) {
-			x := evening(t, nightLease)
+			x := startNight(t, nightLease)
 			x.sleep(d * time.Second)
-			x.morning(t, 0)
+			x.finishNight(t, 0)
 		})
 	}
 }
 
-// TestKilledAtAnyTime: results that the launcher has fetched and not yet recorded are still at the sites.
-// The next launcher waits for a site that it reaches later than the other, so nothing runs in the morning.
-func TestKilledAtAnyTime(t *testing.T) {
+// Results that a killed launcher fetched but did not record are still at the sites. The next launcher
+// waits for a site that it reaches late, so no task runs twice.
+func TestLauncherKilledAtAnyTime(t *testing.T) {
 	for _, d := range []time.Duration{10, 21, 45} {
 		t.Run((d * time.Second).String(), func(t *testing.T) {
-			x := evening(t, nightLease)
+			x := startNight(t, nightLease)
 			x.pass(d * time.Second)
-			x.crash(x.home(), true)
+			x.crash(x.launcher(), true)
 			x.pass(2 * time.Minute)
 			x.cutSite(x.sites[0], 20*time.Second)
-			x.mend()
-			x.morning(t, 0)
+			x.restartDeadNodes()
+			x.finishNight(t, 0)
 		})
 	}
 }
 
-// TestPilotsTakenForDead: the launcher drops all pilots, which live. They work for it again.
-func TestPilotsTakenForDead(t *testing.T) {
-	x := evening(t, nightLease)
+// The launcher declares all pilots dead although they are alive. They then work for it again.
+func TestPilotsDeclaredDeadRejoin(t *testing.T) {
+	x := startNight(t, nightLease)
 	for _, p := range x.pilots() {
 		p.spot.trouble = x.k.Now()
-		x.input(x.home(), func(n *node) { n.core.Gone(x.local(n), p.id, wire.Reason{Code: wire.ReasonSilent}) })
+		x.input(x.launcher(), func(n *node) { n.core.Gone(x.local(n), p.id, wire.Reason{Code: wire.ReasonSilent}) })
 	}
-	x.morning(t, eveningTasks)
+	x.finishNight(t, nightTestTasks)
 }
 
-// TestManagersHostKilled: a pilot takes over, and also runs the tasks of a pilot that dies later.
+// When the managing hub's host dies, a pilot takes over. It also reruns the tasks of a pilot that dies
+// later.
 func TestManagersHostKilled(t *testing.T) {
-	x := evening(t, nightLease)
-	x.crash(x.home(), true)
+	x := startNight(t, nightLease)
+	x.crash(x.launcher(), true)
 	x.pass(20 * time.Second)
 	hub := x.spots[1]
 	x.crash(hub.node, true)
@@ -142,37 +146,37 @@ func TestManagersHostKilled(t *testing.T) {
 	x.pass(4 * time.Minute)
 	runs := x.job.sweep.runs
 	x.boot(hub)
-	if r := x.morning(t, eveningTasks/6); r.Successors == 0 || r.Runs > runs {
-		t.Errorf("%d pilots have managed, %d tasks ran in the morning", r.Successors, r.Runs-runs)
+	if r := x.finishNight(t, nightTestTasks/6); r.Successors == 0 || r.Runs > runs {
+		t.Errorf("%d pilots were managers, and %d tasks ran after the launcher returned; want at least 1, and 0", r.Successors, r.Runs-runs)
 	}
 }
 
-// TestMandateRunsOut: work ends, and the results stay.
-func TestMandateRunsOut(t *testing.T) {
-	x := evening(t, job.DefaultLease)
+// When the mandate expires, no more tasks run, but the results are retained.
+func TestMandateExpires(t *testing.T) {
+	x := startNight(t, job.DefaultLease)
 	x.job.sweep.took = time.Minute
 	x.sleep(job.DefaultLease + 3*time.Minute)
 	x.pass(job.DefaultLease + 5*time.Second)
 	left := x.notRun()
 	x.pass(2 * time.Minute)
-	if s := x.job.sweep; s.running > 0 || left == 0 || left > eveningTasks-100 || x.notRun() != left || len(x.managing()) > 0 {
-		t.Errorf("%d tasks run; %d were left at the mandate's end, %d are now", s.running, left, x.notRun())
+	if s := x.job.sweep; s.running > 0 || left == 0 || left > nightTestTasks-100 || x.notRun() != left || len(x.managing()) > 0 {
+		t.Errorf("%d tasks are running; %d had not run when the mandate expired, and %d have not run now", s.running, left, x.notRun())
 	}
 	x.job.sweep.took = time.Second
 	x.pass(time.Minute)
-	x.mend()
-	x.morning(t, 12)
+	x.restartDeadNodes()
+	x.finishNight(t, 12)
 }
 
-// TestJobEndsWhileSiteIsCutOff: its manager stops when it meets the launcher again.
+// If a job ends while a site is disconnected, the site's manager stops when it reaches the launcher again.
 func TestJobEndsWhileSiteIsCutOff(t *testing.T) {
-	x := evening(t, nightLease)
+	x := startNight(t, nightLease)
 	x.job.sweep.took = time.Minute
 	x.cutSite(x.sites[0], 2*time.Minute)
 	x.pass(20 * time.Second)
-	x.input(x.home(), func(n *node) { n.core.Cancel(x.local(n), x.job.spec.ID, job.Interrupted, false) })
+	x.input(x.launcher(), func(n *node) { n.core.Cancel(x.local(n), x.job.spec.ID, job.Interrupted, false) })
 	x.k.Run(x.k.Now() + 2*time.Minute)
 	if len(x.managers) != 1 || len(x.managing()) > 0 || x.job.sweep.running > 0 {
-		t.Errorf("%d nodes have managed, %d still do, %d tasks run", len(x.managers), len(x.managing()), x.job.sweep.running)
+		t.Errorf("%d nodes were managers, %d still are, and %d tasks are running; want 1, 0, 0", len(x.managers), len(x.managing()), x.job.sweep.running)
 	}
 }

@@ -14,11 +14,11 @@ import (
 
 // parser reads the lines of a scenario.
 type parser struct {
-	file  string
-	line  int
-	words []string // remaining words of the current line
-	s     *Scenario
-	wans  []wan
+	file   string
+	line   int
+	tokens []string // remaining words of the current line
+	s      *Scenario
+	wans   []wan
 }
 
 type wan struct {
@@ -27,11 +27,11 @@ type wan struct {
 	rtt  time.Duration
 }
 
-const maxLast = 24 * time.Hour
+const maxDuration = 24 * time.Hour
 
 func (p *parser) statement(text string) error {
 	var err error
-	switch word := p.word(); word {
+	switch word := p.token(); word {
 	case "site":
 		err = p.site()
 	case "pilots":
@@ -39,13 +39,13 @@ func (p *parser) statement(text string) error {
 	case "grid":
 		p.s.grid, err = p.number("nodes", minNodes, MaxNodes)
 	case "wan":
-		x := wan{line: p.line, a: p.word(), b: p.word()}
-		x.rtt, err = p.time("round trip", time.Microsecond, time.Minute)
+		x := wan{line: p.line, a: p.token(), b: p.token()}
+		x.rtt, err = p.time("round-trip time", time.Microsecond, time.Minute)
 		p.wans = append(p.wans, x)
 	case "seed":
-		word := p.word()
+		word := p.token()
 		if p.s.world.Seed, err = strconv.ParseUint(word, 10, 64); err != nil {
-			err = fmt.Errorf("seed %q is no number", word)
+			err = fmt.Errorf("seed %q is not a number", word)
 		}
 	case "clocks":
 		p.s.world.Skew, err = p.choice("exact", "skewed")
@@ -57,69 +57,69 @@ func (p *parser) statement(text string) error {
 	case "at":
 		err = p.event()
 	case "end":
-		p.s.end, err = p.time("end", time.Second, maxLast)
+		p.s.end, err = p.time("end", time.Second, maxDuration)
 	case "expect":
 		err = p.expectation(text)
 	default:
-		return fmt.Errorf("%q: want site, pilots, grid, wan, seed, clocks, noise, job, at, end or expect", word)
+		return fmt.Errorf("unknown statement %q: want site, pilots, grid, wan, seed, clocks, noise, job, at, end or expect", word)
 	}
-	if err == nil && len(p.words) > 0 {
-		err = fmt.Errorf("%q is too much", p.words[0])
+	if err == nil && len(p.tokens) > 0 {
+		err = fmt.Errorf("unexpected %q at the end of the line", p.tokens[0])
 	}
 	return err
 }
 
-// word consumes and returns the next word, or "" at the end of the line.
-func (p *parser) word() string {
-	if len(p.words) == 0 {
+// token consumes and returns the next word, or "" at the end of the line.
+func (p *parser) token() string {
+	if len(p.tokens) == 0 {
 		return ""
 	}
-	w := p.words[0]
-	p.words = p.words[1:]
+	w := p.tokens[0]
+	p.tokens = p.tokens[1:]
 	return w
 }
 
 func (p *parser) number(what string, lo, hi int) (int, error) {
-	w := p.word()
+	w := p.token()
 	n, err := strconv.Atoi(w)
 	if err != nil || n < lo || n > hi {
-		return 0, fmt.Errorf("%s %q: want %d to %d", what, w, lo, hi)
+		return 0, fmt.Errorf("invalid value for %s: got %q, want %d to %d", what, w, lo, hi)
 	}
 	return n, nil
 }
 
 func (p *parser) time(what string, lo, hi time.Duration) (time.Duration, error) {
-	w := p.word()
+	w := p.token()
 	d, err := time.ParseDuration(w)
 	if err != nil || d < lo || d > hi {
-		return 0, fmt.Errorf("%s %q: want a time from %v to %v", what, w, lo, hi)
+		return 0, fmt.Errorf("invalid value for %s: got %q, want a duration from %v to %v", what, w, lo, hi)
 	}
 	return d, nil
 }
 
 func (p *parser) percent() (float64, error) {
-	w := p.word()
+	w := p.token()
 	f, err := strconv.ParseFloat(strings.TrimSuffix(w, "%"), 64)
 	if err != nil || !strings.HasSuffix(w, "%") || !(f >= 0 && f <= 90) {
-		return 0, fmt.Errorf("%q: want 0%% to 90%%", w)
+		return 0, fmt.Errorf("invalid percentage %q: want 0%% to 90%%", w)
 	}
 	return f / 100, nil
 }
 
 // choice consumes a word that must equal no or yes, and reports whether it equals yes.
 func (p *parser) choice(no, yes string) (bool, error) {
-	w := p.word()
+	w := p.token()
 	if w != no && w != yes {
-		return false, fmt.Errorf("%q: want %s or %s", w, no, yes)
+		return false, fmt.Errorf("unexpected %q: want %s or %s", w, no, yes)
 	}
 	return w == yes, nil
 }
 
 func (p *parser) reach() (reach, error) {
-	w := p.word()
+	w := p.token()
 	i := slices.Index(reachNames, w)
 	if i < 0 {
-		return 0, fmt.Errorf("reach %q: want %s", w, strings.Join(reachNames, ", "))
+		return 0, fmt.Errorf("unknown reach %q: want one of %s", w, strings.Join(reachNames, ", "))
 	}
 	return reach(i), nil
 }
@@ -128,11 +128,11 @@ func (p *parser) reach() (reach, error) {
 // for each keyword. A keyword may appear only once.
 func (p *parser) options(take map[string]func() error) error {
 	var seen []string
-	for len(p.words) > 0 {
-		key := p.word()
+	for len(p.tokens) > 0 {
+		key := p.token()
 		f := take[key]
 		if f == nil || slices.Contains(seen, key) {
-			return fmt.Errorf("%q is unknown here, or there twice", key)
+			return fmt.Errorf("unknown or repeated option %q", key)
 		}
 		seen = append(seen, key)
 		if err := f(); err != nil {
@@ -145,34 +145,34 @@ func (p *parser) options(take map[string]func() error) error {
 func (p *parser) siteNamed(name string) (int, error) {
 	i := slices.IndexFunc(p.s.world.Layout.Sites, func(s site) bool { return s.Name == name })
 	if i < 0 {
-		return 0, fmt.Errorf("no site %q above", name)
+		return 0, fmt.Errorf("site %q is not defined above", name)
 	}
 	return i, nil
 }
 
 func (p *parser) site() error {
 	l := &p.s.world.Layout
-	s := site{Name: p.word(), Hubs: 1, Behind: -1, LAN: 200 * time.Microsecond}
+	s := site{Name: p.token(), Hubs: 1, Behind: -1, LAN: 200 * time.Microsecond}
 	if s.Name == "" || strings.ContainsAny(s.Name, ".,*") || s.Name == "home" || s.Name == "launcher" {
-		return fmt.Errorf("%q is no name for a site", s.Name)
+		return fmt.Errorf("invalid site name %q", s.Name)
 	}
 	if _, err := p.siteNamed(s.Name); err == nil {
-		return fmt.Errorf("site %s is there twice", s.Name)
+		return fmt.Errorf("site %s is defined twice", s.Name)
 	}
-	home := 20 * time.Millisecond
+	launcherRTT := 20 * time.Millisecond
 	err := p.options(map[string]func() error{
 		"hubs":   func() (err error) { s.Hubs, err = p.number("hubs", 1, 8); return },
 		"reach":  func() (err error) { s.Reach, err = p.reach(); return },
-		"behind": func() (err error) { s.Behind, err = p.siteNamed(p.word()); return },
+		"behind": func() (err error) { s.Behind, err = p.siteNamed(p.token()); return },
 		"lan":    func() (err error) { s.LAN, err = p.time("lan", time.Microsecond, time.Second); return },
-		"home":   func() (err error) { home, err = p.time("home", time.Microsecond, time.Minute); return },
+		"home":   func() (err error) { launcherRTT, err = p.time("home", time.Microsecond, time.Minute); return },
 	})
-	l.Sites, l.Home = append(l.Sites, s), append(l.Home, home)
+	l.Sites, l.LauncherRTT = append(l.Sites, s), append(l.LauncherRTT, launcherRTT)
 	return err
 }
 
 func (p *parser) pilots() error {
-	at, err := p.siteNamed(p.word())
+	at, err := p.siteNamed(p.token())
 	if err != nil {
 		return err
 	}
@@ -192,26 +192,26 @@ func (p *parser) pilots() error {
 }
 
 func (p *parser) job() error {
-	j := plannedJob{name: p.word(), line: p.line, runs: 30 * time.Second, at: 10 * time.Second, by: "launcher"}
+	j := plannedJob{name: p.token(), line: p.line, runs: 30 * time.Second, at: 10 * time.Second, by: "launcher"}
 	if j.name == "" || p.s.job(j.name) >= 0 {
-		return fmt.Errorf("job %q has no name, or that of another", j.name)
+		return fmt.Errorf("job name %q is empty or already in use", j.name)
 	}
 	j.spec = job.Spec{Want: 1, Lease: 30 * time.Second, GangWait: time.Minute,
 		Program: wire.Program{Argv: []string{"app"}, KillGrace: time.Second, Root: wire.Digest{1, byte(len(p.s.jobs))}}}
 	err := p.options(map[string]func() error{
 		"workers":    func() (err error) { j.spec.Want, err = p.number("workers", 1, wire.MaxRanks); return },
 		"min":        func() (err error) { j.spec.Min, err = p.number("min", 1, wire.MaxRanks); return },
-		"runs":       func() (err error) { j.runs, err = p.time("runs", time.Millisecond, maxLast); return },
-		"at":         func() (err error) { j.at, err = p.time("at", 0, maxLast); return },
-		"by":         func() error { j.by = p.word(); return nil },
-		"lease":      func() (err error) { j.spec.Lease, err = p.time("lease", time.Second, maxLast); return },
-		"gang-wait":  func() (err error) { j.spec.GangWait, err = p.time("gang-wait", 0, maxLast); return },
+		"runs":       func() (err error) { j.runs, err = p.time("runs", time.Millisecond, maxDuration); return },
+		"at":         func() (err error) { j.at, err = p.time("at", 0, maxDuration); return },
+		"by":         func() error { j.by = p.token(); return nil },
+		"lease":      func() (err error) { j.spec.Lease, err = p.time("lease", time.Second, maxDuration); return },
+		"gang-wait":  func() (err error) { j.spec.GangWait, err = p.time("gang-wait", 0, maxDuration); return },
 		"retries":    func() (err error) { j.spec.Retries, err = p.number("retries", 0, job.MaxRetries); return },
-		"on-failure": func() (err error) { j.spec.OnFailure, err = job.ParseFailurePolicy(p.word()); return },
+		"on-failure": func() (err error) { j.spec.OnFailure, err = job.ParseFailurePolicy(p.token()); return },
 		"bare":       func() error { j.spec.Program.Root = wire.Digest{}; return nil },
 	})
 	if err == nil && j.spec.Min > j.spec.Want {
-		err = fmt.Errorf("at least %d of %d workers", j.spec.Min, j.spec.Want)
+		err = fmt.Errorf("min %d exceeds workers %d", j.spec.Min, j.spec.Want)
 	}
 	p.s.jobs = append(p.s.jobs, j)
 	return err
@@ -220,34 +220,35 @@ func (p *parser) job() error {
 func (p *parser) event() error {
 	e := plannedEvent{line: p.line}
 	var err error
-	if e.at, err = p.time("at", 0, maxLast); err != nil {
+	if e.at, err = p.time("at", 0, maxDuration); err != nil {
 		return err
 	}
-	e.what = p.word()
+	e.what = p.token()
 	if e.what != "noise" {
-		e.place = p.word()
+		e.place = p.token()
 		if e.place == "" {
-			return fmt.Errorf("%s whom?", e.what)
+			return fmt.Errorf("event %q needs a target", e.what)
 		}
 	}
 	p.s.calm = p.s.calm && e.what == "cancel"
 	last := func() error {
-		if w := p.word(); w != "for" {
-			return fmt.Errorf("%q: want for, and a time", w)
+		if w := p.token(); w != "for" {
+			return fmt.Errorf(`unexpected %q: want "for" and a duration`, w)
 		}
-		e.last, err = p.time("time", time.Millisecond, maxLast)
+		e.duration, err = p.time("time", time.Millisecond, maxDuration)
 		return err
 	}
 	switch e.what {
 	case "kill":
-		e.machine = len(p.words) > 0
-		if e.machine {
-			_, err = p.choice("machine", "machine")
+		e.machine = len(p.tokens) > 0
+		if e.machine && p.tokens[0] != "machine" {
+			err = fmt.Errorf(`unexpected %q: want "machine" or the end of the line`, p.tokens[0])
 		}
+		p.token()
 	case "boot", "break":
 	case "cancel":
 		if p.s.job(e.place) < 0 {
-			err = fmt.Errorf("no job %q above", e.place)
+			err = fmt.Errorf("job %q is not defined above", e.place)
 		}
 	case "cut", "apart", "slow":
 		err = last()
@@ -258,38 +259,38 @@ func (p *parser) event() error {
 	case "noise":
 		e.noise, err = p.percent()
 	default:
-		err = fmt.Errorf("%q: want kill, boot, cut, apart, slow, starve, break, noise or cancel", e.what)
+		err = fmt.Errorf("unknown event %q: want kill, boot, cut, apart, slow, starve, break, noise or cancel", e.what)
 	}
 	p.s.events = append(p.s.events, e)
 	return err
 }
 
 func (p *parser) expectation(text string) error {
-	e := expectation{line: p.line, text: text, what: p.word()}
+	e := expectation{line: p.line, text: text, what: p.token()}
 	var err error
 	within := func(must bool) error {
-		if len(p.words) == 0 && !must {
+		if len(p.tokens) == 0 && !must {
 			return nil
 		}
-		if w := p.word(); w != "within" {
-			return fmt.Errorf("%q: want within, and a time", w)
+		if w := p.token(); w != "within" {
+			return fmt.Errorf(`unexpected %q: want "within" and a duration`, w)
 		}
-		e.within, err = p.time("time", time.Millisecond, maxLast)
+		e.within, err = p.time("time", time.Millisecond, maxDuration)
 		return err
 	}
 	switch e.what {
 	case "job", "lost":
-		e.job = p.word()
+		e.job = p.token()
 		if p.s.job(e.job) < 0 {
-			return fmt.Errorf("no job %q above", e.job)
+			return fmt.Errorf("job %q is not defined above", e.job)
 		}
 		if e.what == "lost" {
 			e.count, err = p.number("attempts", 0, wire.MaxRanks)
 			break
 		}
-		e.word = p.word()
+		e.word = p.token()
 		if !slices.Contains([]string{"ok", "app", "sites", "limit", "interrupted", "orphaned"}, e.word) {
-			return fmt.Errorf("outcome %q: want ok, app, sites, limit, interrupted or orphaned", e.word)
+			return fmt.Errorf("unknown outcome %q: want ok, app, sites, limit, interrupted or orphaned", e.word)
 		}
 		err = within(false)
 	case "seen", "replaced":
@@ -297,7 +298,7 @@ func (p *parser) expectation(text string) error {
 	case "deaths":
 		e.count, err = p.number("deaths", 0, MaxNodes)
 	default:
-		err = fmt.Errorf("%q: want job, lost, seen, replaced or deaths", e.what)
+		err = fmt.Errorf("unknown expectation %q: want job, lost, seen, replaced or deaths", e.what)
 	}
 	p.s.expect = append(p.s.expect, e)
 	return err
@@ -308,11 +309,11 @@ func (p *parser) finish() error {
 	s, l := p.s, &p.s.world.Layout
 	s.world.Calm = s.calm
 	if s.end == 0 {
-		return errors.New("no end")
+		return errors.New(`the scenario has no "end" line`)
 	}
 	if s.grid != 0 {
 		if len(l.Sites) > 0 || len(p.wans) > 0 {
-			return errors.New("a grid has sites of its own")
+			return errors.New(`"grid" cannot be combined with "site" or "wan"`)
 		}
 		*l = gridLayout(newRand(1), s.grid, nil)
 	}
@@ -324,7 +325,7 @@ func (p *parser) finish() error {
 		a, err := p.siteNamed(x.a)
 		b, err2 := p.siteNamed(x.b)
 		if err = errors.Join(err, err2); err != nil || a == b {
-			return fmt.Errorf("line %d: no way between %q and %q", x.line, x.a, x.b)
+			return fmt.Errorf("line %d: wan needs two different sites that are defined, but got %q and %q", x.line, x.a, x.b)
 		}
 		l.WAN[a][b], l.WAN[b][a] = x.rtt, x.rtt
 	}
@@ -334,7 +335,7 @@ func (p *parser) finish() error {
 	w := newWorld(s.world) // only used to resolve place names
 	for _, j := range s.jobs {
 		if list, err := w.places(j.by); err != nil || len(list) != 1 {
-			return fmt.Errorf("line %d: job by %q: want one place", j.line, j.by)
+			return fmt.Errorf("line %d: the job's primary %q must match exactly one place", j.line, j.by)
 		}
 	}
 	for _, e := range s.events {
@@ -342,7 +343,7 @@ func (p *parser) finish() error {
 			return fmt.Errorf("line %d: %w", e.line, err)
 		}
 		if e.at > s.end {
-			return fmt.Errorf("line %d: at %v, after the end", e.line, e.at)
+			return fmt.Errorf("line %d: the event at %v is after the end of the scenario", e.line, e.at)
 		}
 	}
 	return nil

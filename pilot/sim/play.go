@@ -100,11 +100,11 @@ func (s *Scenario) happen(w *world, e plannedEvent, r *recoveries, jobs []*jobSt
 		for _, name := range strings.Split(e.place, ",") {
 			groups[w.siteNamed(name).index] = 1
 		}
-		w.partition(groups, e.last)
+		w.partition(groups, e.duration)
 		return
 	case "cut":
 		if at := w.siteNamed(e.place); at != nil {
-			w.cutSite(at, e.last)
+			w.cutSite(at, e.duration)
 			return
 		}
 	}
@@ -124,11 +124,11 @@ func (s *Scenario) happen(w *world, e plannedEvent, r *recoveries, jobs []*jobSt
 		case "kill":
 			w.crash(p.node, e.machine)
 		case "cut":
-			w.cutSpot(p, e.last)
+			w.cutSpot(p, e.duration)
 		case "slow":
-			w.slow(p, e.last)
+			w.slow(p, e.duration)
 		case "starve":
-			w.starve(p, e.most, w.k.Now()+e.last)
+			w.starve(p, e.most, w.k.Now()+e.duration)
 		case "break":
 			if len(p.node.order) > 0 {
 				w.breakLink(p.node.order[0])
@@ -166,7 +166,7 @@ func (s *Scenario) judge(w *world, out *Outcome, jobs []*jobState) {
 					took = r.Replaced
 				}
 				if took < 0 || took > e.within.Seconds() {
-					wrong = fmt.Sprintf("after %.2f s, of what was killed at %v", took, r.at)
+					wrong = fmt.Sprintf("took %.2f s for the nodes killed at %v", took, r.at)
 				}
 			}
 		case "deaths":
@@ -230,7 +230,7 @@ func (w *world) places(name string) ([]*spot, error) {
 		}
 	}
 	if at == nil || !ok || len(list) == 0 || hi < MaxNodes && !slices.ContainsFunc(list, func(s *spot) bool { return s.number == hi }) {
-		return nil, fmt.Errorf("no place %q", name)
+		return nil, fmt.Errorf("no machine matches the place %q", name)
 	}
 	return list, nil
 }
@@ -254,7 +254,7 @@ func (w *world) checkPlaces(e plannedEvent) error {
 	case "apart":
 		for _, name := range strings.Split(e.place, ",") {
 			if w.siteNamed(name) == nil {
-				return fmt.Errorf("no site %q", name)
+				return fmt.Errorf("unknown site %q", name)
 			}
 		}
 		return nil

@@ -43,7 +43,7 @@ type Process struct {
 	s         *Session
 	node      *node
 	process   *process
-	heard     int
+	received  int
 	connected map[*Process]bool
 }
 
@@ -66,7 +66,7 @@ func NewSession(seed uint64, sites []Site, log func(time.Duration, string)) (*Se
 		for _, other := range sites {
 			row = append(row, s.Home+other.Home)
 		}
-		l.Home, l.WAN = append(l.Home, s.Home), append(l.WAN, row)
+		l.LauncherRTT, l.WAN = append(l.LauncherRTT, s.Home), append(l.WAN, row)
 	}
 	if err := l.validate(); err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func NewSession(seed uint64, sites []Site, log func(time.Duration, string)) (*Se
 func (s *Session) Run(workers int, limit time.Duration, start func(*Process)) Result {
 	w := s.w
 	s.start = start
-	j := w.submit(w.home(), job.Spec{ID: w.jobID(), Want: workers, Lease: nodeLease,
+	j := w.submit(w.launcher(), job.Spec{ID: w.jobID(), Want: workers, Lease: nodeLease,
 		Program: wire.Program{Argv: []string{"app"}, KillGrace: time.Second, Root: wire.Digest{1}}}, 0)
 	for end := w.k.Now() + limit; w.k.Now() < end && !j.ended && len(w.violations) == 0; {
 		w.k.Run(w.k.Now() + time.Second)
@@ -125,15 +125,15 @@ func (s *Session) begin(n *node, p *process) {
 	s.start(x)
 }
 
-// tell checks that a pilot received the same events as all other pilots, and delivers them to its workers.
-func (s *Session) tell(n *node, news membership.News) {
+// deliver checks that a pilot received the same events as all other pilots, and delivers them to its workers.
+func (s *Session) deliver(n *node, news membership.News) {
 	at := s.pilots[n]
 	known := min(len(news.Events), len(s.events)-at.have)
 	same := func(a, b wire.MembershipEvent) bool {
 		return a.Kind == b.Kind && a.Member == b.Member && a.Name == b.Name
 	}
 	if !slices.EqualFunc(news.Events[:known], s.events[at.have:at.have+known], same) {
-		s.w.violate("%s gets other events after %d than the rest of the pool", n.spot.name(), at.have)
+		s.w.violate("after event %d, %s received different events than the rest of the pool", at.have, n.spot.name())
 	}
 	s.events = append(s.events, news.Events[known:]...)
 	at.have += len(news.Events)
@@ -142,8 +142,8 @@ func (s *Session) tell(n *node, news membership.News) {
 			s.answers[a.Ticket](a.MembershipAnswer)
 		}
 		for _, p := range at.processes {
-			if from := p.heard; p.Alive() && p.Hear != nil && from < at.have {
-				p.heard = at.have
+			if from := p.received; p.Alive() && p.Hear != nil && from < at.have {
+				p.received = at.have
 				p.Hear(from+1, s.events[from:at.have])
 			}
 		}
@@ -180,7 +180,7 @@ func (p *Process) Ask(e wire.MembershipEvent, answered func(wire.MembershipAnswe
 func (p *Process) Send(to *Process, arrive func()) {
 	delay := sessionLAN
 	if a, b := p.node.spot.site, to.node.spot.site; a != b {
-		_, between := p.s.w.way(a.hubs[0].node, b.hubs[0].node)
+		_, between := p.s.w.findRoute(a.hubs[0].node, b.hubs[0].node)
 		if between == 0 {
 			return
 		}

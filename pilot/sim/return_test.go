@@ -8,21 +8,21 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// TestPilotComesBack has a pilot taken for dead while its worker runs. No other slot is free, so the
-// next attempt needs the slot that the old one holds.
+// A pilot is declared dead while its worker runs, and then returns. No other slot is free, so the next
+// attempt needs the slot that the old attempt holds.
 func TestPilotComesBack(t *testing.T) {
 	t.Parallel()
 	for _, away := range []time.Duration{20 * time.Second, 45 * time.Second} {
 		a := site{Name: "a", Hubs: 1, Reach: closed, Behind: -1, LAN: sessionLAN, Groups: []group{{Count: 3, Offer: offer(1), Reach: closed}}}
-		w := newWorld(worldConfig{Seed: 1, Alone: time.Hour, Layout: layout{Sites: []site{a}, Home: []time.Duration{time.Millisecond}, WAN: [][]time.Duration{{0}}}})
+		w := newWorld(worldConfig{Seed: 1, Alone: time.Hour, Layout: layout{Sites: []site{a}, LauncherRTT: []time.Duration{time.Millisecond}, WAN: [][]time.Duration{{0}}}})
 		w.build(time.Second)
 		w.k.Run(sessionStart)
-		j := w.submit(w.home(), job.Spec{ID: w.jobID(), Want: 3, Lease: nodeLease, Alone: time.Hour, Program: wire.Program{Argv: []string{"app"}}}, time.Hour)
+		j := w.submit(w.launcher(), job.Spec{ID: w.jobID(), Want: 3, Lease: nodeLease, Alone: time.Hour, Program: wire.Program{Argv: []string{"app"}}}, time.Hour)
 		w.k.Run(w.k.Now() + 40*time.Second)
 		w.cutSpot(w.pilots()[0].spot, away)
 		w.k.Run(w.k.Now() + 2*time.Minute)
 		if starts := len(j.started); starts != 4 || len(w.violations) > 0 {
-			t.Errorf("away for %v: %d starts, want 4; %q", away, starts, w.violations)
+			t.Errorf("disconnected for %v: %d starts, want 4; violations: %q", away, starts, w.violations)
 		}
 	}
 }

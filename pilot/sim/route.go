@@ -36,23 +36,23 @@ func (r *routes) learn(fx *core.Effects) {
 
 // search is the routing state of a stream that is being opened.
 type search struct {
-	dst   wire.NodeID
-	hubs  []wire.NodeID // known hubs of the destination
-	route []wire.NodeID // hubs still to cross, next first
-	been  []*node
+	dst     wire.NodeID
+	hubs    []wire.NodeID // known hubs of the destination
+	route   []wire.NodeID // hubs still to cross, next first
+	visited []*node
 }
 
-// way returns the connections that a relayed link from a to b would cross, and their one-way delay. The
+// findRoute returns the connections that a relayed link from a to b would cross, and their one-way delay. The
 // delay is 0 if there is no route. Each node on the path chooses the next hop from its own routes, in the
 // same order as the transport.
-func (w *world) way(a, b *node) (hops []hop, delay time.Duration) {
+func (w *world) findRoute(a, b *node) (hops []hop, delay time.Duration) {
 	s := search{dst: b.id, hubs: a.routes.locations[b.id]}
 	for x := a; len(hops) <= wire.MaxHops; {
 		l := s.nextHop(x)
 		if l == nil {
 			return nil, 0
 		}
-		s.been = append(s.been, x)
+		s.visited = append(s.visited, x)
 		hops = append(hops, hop{l, l.side(x)})
 		delay += l.delay
 		x = l.end[1-l.side(x)]
@@ -126,7 +126,7 @@ func (s *search) toward(x *node, dst wire.NodeID, hubs []wire.NodeID) *link {
 // or the stream has already visited that node.
 func (s *search) neighbour(x *node, id wire.NodeID) *link {
 	l := x.links[id]
-	if l == nil || l.hops != nil || l.blocked() || slices.Contains(s.been, l.end[1-l.side(x)]) {
+	if l == nil || l.hops != nil || l.blocked() || slices.Contains(s.visited, l.end[1-l.side(x)]) {
 		return nil
 	}
 	return l
@@ -139,7 +139,7 @@ func (w *world) dial(a, b *node) {
 	if a == b || l != nil && l.hops == nil || a.spot.site != b.spot.site && !a.spot.reach.direct(b.spot.reach) {
 		return
 	}
-	_, talk := w.way(a, b)
+	_, talk := w.findRoute(a, b)
 	if talk == 0 {
 		return
 	}

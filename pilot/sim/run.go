@@ -85,10 +85,10 @@ func (c Config) Command() string {
 
 func (c Config) validate() error {
 	if c.Nodes < minNodes || c.Nodes > MaxNodes {
-		return fmt.Errorf("%d nodes: want %d to %d", c.Nodes, minNodes, MaxNodes)
+		return fmt.Errorf("invalid number of nodes %d: want %d to %d", c.Nodes, minNodes, MaxNodes)
 	}
 	if c.Seconds < 1 || c.Seconds > 24*3600 {
-		return fmt.Errorf("%d seconds: want 1 to 86400", c.Seconds)
+		return fmt.Errorf("invalid number of seconds %d: want 1 to 86400", c.Seconds)
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func Run(cfg Config) (Result, error) {
 	w.watch()
 
 	w.k.Run(calm)
-	w.calmDown()
+	w.endFaults()
 	w.k.Run(calm + bootTime)
 	for end := calm + endBound; w.k.Now() < end && w.openJobs() > 0 && len(w.violations) == 0; {
 		w.k.Run(w.k.Now() + time.Second)
@@ -135,27 +135,27 @@ func (w *world) finish() {
 		return
 	}
 	w.over = true
-	home := w.home()
+	launcher := w.launcher()
 	if len(w.spots) > manyNodes || w.k.Chance(0.5) {
-		w.logf("the launcher retires everybody")
-		var told []*node
+		w.logf("the launcher retires all nodes")
+		var notified []*node
 		for _, s := range w.spots[1:] {
 			if n := s.node; n != nil && n.alive {
 				// If another pilot relays for this pilot, the relay may leave before it forwards the
 				// message. This pilot then leaves only when its lease expires.
-				if hops, _ := w.way(n, home); hops != nil {
+				if hops, _ := w.findRoute(n, launcher); hops != nil {
 					next := hops[0].link.end[1-hops[0].dir].spot
 					if s.role == wire.RoleHub || next.role != wire.RolePilot {
-						told = append(told, n)
+						notified = append(notified, n)
 					}
 				}
 			}
 		}
-		w.input(home, func(n *node) { n.core.Retire(w.local(n), "", wire.Reason{Code: wire.ReasonRunOver}) })
-		w.await(told, leaveTime)
+		w.input(launcher, func(n *node) { n.core.Retire(w.local(n), "", wire.Reason{Code: wire.ReasonRunOver}) })
+		w.await(notified, leaveTime)
 	}
-	if home.alive {
-		w.crash(home, false)
+	if launcher.alive {
+		w.crash(launcher, false)
 	}
 	var all []*node
 	for _, s := range w.spots[1:] {
@@ -237,7 +237,7 @@ func (w *world) planJobs(calm time.Duration) {
 		w.jobs = append(w.jobs, j)
 		w.jobOf[spec.ID] = j
 		at := k.Between(0, calm/3)
-		j.primary = w.home()
+		j.primary = w.launcher()
 		k.At(at, func() {
 			by := w.spots[0]
 			if second {
@@ -250,9 +250,9 @@ func (w *world) planJobs(calm time.Duration) {
 		})
 		switch {
 		case second && k.Chance(0.3): // the job's primary dies while the workers run
-			j.last = time.Hour
+			j.runTime = time.Hour
 			k.At(at+k.Between(20*time.Second, 60*time.Second), func() {
-				if j.primary == w.home() {
+				if j.primary == w.launcher() {
 					w.input(j.primary, func(n *node) { n.core.Cancel(w.local(n), spec.ID, job.Limit, false) })
 				} else if j.primary.alive {
 					s := j.primary.spot
@@ -261,7 +261,7 @@ func (w *world) planJobs(calm time.Duration) {
 				}
 			})
 		case i == n-1 && k.Chance(0.5): // the job is cancelled
-			j.last = 10 * time.Minute
+			j.runTime = 10 * time.Minute
 			k.At(at+k.Between(10*time.Second, 60*time.Second), func() {
 				w.input(j.primary, func(n *node) { n.core.Cancel(w.local(n), spec.ID, job.Interrupted, k.Chance(0.5)) })
 			})

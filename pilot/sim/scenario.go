@@ -63,14 +63,14 @@ type plannedJob struct {
 
 // plannedEvent is a scripted event that affects some places or the whole simulation.
 type plannedEvent struct {
-	line    int
-	at      time.Duration
-	what    string
-	place   string // name of a place, site or job
-	machine bool
-	most    time.Duration // longest pause of a starve event
-	last    time.Duration
-	noise   float64
+	line     int
+	at       time.Duration
+	what     string
+	place    string // name of a place, site or job
+	machine  bool
+	most     time.Duration // longest pause of a starve event
+	duration time.Duration
+	noise    float64
 }
 
 // expectation is one expect line of a scenario.
@@ -84,12 +84,12 @@ type expectation struct {
 	within time.Duration // 0 means no time limit
 }
 
-//go:embed testdata/*.txt
+//go:embed scenarios/*.txt
 var scenarios embed.FS
 
 // Scenarios returns the names of the scenarios that are built in.
 func Scenarios() []string {
-	list, err := scenarios.ReadDir("testdata")
+	list, err := scenarios.ReadDir("scenarios")
 	if err != nil {
 		return nil // unreachable: the directory is embedded
 	}
@@ -105,7 +105,7 @@ func BuiltIn(name string) (text string, ok bool) {
 	if !slices.Contains(Scenarios(), name) {
 		return "", false
 	}
-	b, err := scenarios.ReadFile("testdata/" + name + ".txt")
+	b, err := scenarios.ReadFile("scenarios/" + name + ".txt")
 	return string(b), err == nil
 }
 
@@ -116,9 +116,9 @@ func ParseScenario(file, text string) (*Scenario, error) {
 	for i, line := range strings.Split(text, "\n") {
 		p.line = i + 1
 		line, _, _ = strings.Cut(line, "#")
-		p.words = strings.Fields(line)
-		if len(p.words) > 0 {
-			if err := p.statement(strings.Join(p.words, " ")); err != nil {
+		p.tokens = strings.Fields(line)
+		if len(p.tokens) > 0 {
+			if err := p.statement(strings.Join(p.tokens, " ")); err != nil {
 				return nil, fmt.Errorf("%s:%d: %w", file, p.line, err)
 			}
 		}

@@ -11,19 +11,19 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
-var update = flag.Bool("update", false, "write the expected output of the scenarios anew")
+var update = flag.Bool("update", false, "rewrite the expected output of the scenarios")
 
-// TestScenarios plays the scenarios that are built in: what they expect must
-// hold, and be all that they expect.
+// TestScenarios runs the built-in scenarios. All their expectations must hold, and the list of
+// expectations must match the golden file.
 func TestScenarios(t *testing.T) {
 	for _, name := range sim.Scenarios() {
 		if name == "starved" && os.Getenv("ZORILLA_SIM_LONG") == "" {
-			continue // ten virtual hours
+			continue // it simulates ten hours
 		}
 		t.Run(name, func(t *testing.T) {
 			text, ok := sim.BuiltIn(name)
 			if !ok {
-				t.Fatal("it is not there")
+				t.Fatal("the built-in scenario does not exist")
 			}
 			s, err := sim.ParseScenario(name+".txt", text)
 			if err != nil {
@@ -31,7 +31,7 @@ func TestScenarios(t *testing.T) {
 			}
 			out := s.Play(nil, nil)
 			for _, v := range out.Violations {
-				t.Errorf("%s\nagain with: go run ./cmd/zorilla-sim run --scenario %s --log", v, name)
+				t.Errorf("%s\nreplay with: go run ./cmd/zorilla-sim run --scenario %s --log", v, name)
 			}
 			golden := "testdata/" + name + ".golden"
 			got := strings.Join(out.Report, "\n") + "\n"
@@ -48,7 +48,7 @@ func TestScenarios(t *testing.T) {
 				t.Errorf("%s (-want +got):\n%s", golden, d)
 			}
 			if again := s.Play(nil, nil); again.Digest != out.Digest {
-				t.Errorf("twice: digests %s and %s", out.Digest, again.Digest)
+				t.Errorf("two runs have the different digests %s and %s", out.Digest, again.Digest)
 			}
 		})
 	}

@@ -8,7 +8,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// TestShortJobsInASession: each gets its slot at once, though the hub's table lags behind the jobs before it.
+// Each short job in a session gets its slot immediately, although the hub's table does not yet show that
+// the previous job has ended.
 func TestShortJobsInASession(t *testing.T) {
 	t.Parallel()
 	cfg := SweepConfig{Sites: 1, Slots: 1, Cores: 1, RTT: 2 * time.Millisecond}
@@ -17,7 +18,7 @@ func TestShortJobsInASession(t *testing.T) {
 	w.k.Run(10 * time.Second)
 	for i := range 50 {
 		began := w.k.Now()
-		j := w.submit(w.home(), job.Spec{ID: w.jobID(), Want: 1, Lease: nodeLease, Program: wire.Program{Argv: []string{"app"}}}, 20*time.Millisecond)
+		j := w.submit(w.launcher(), job.Spec{ID: w.jobID(), Want: 1, Lease: nodeLease, Program: wire.Program{Argv: []string{"app"}}}, 20*time.Millisecond)
 		for !j.ended && w.k.Now() < began+time.Minute {
 			w.k.Run(w.k.Now() + 10*time.Millisecond)
 		}

@@ -53,10 +53,10 @@ func (w *world) apply(n *node, fx core.Effects) {
 		}
 	}
 	for _, f := range fx.Fetches {
-		w.k.After(w.late(n, 50*time.Millisecond, 2*time.Second), func() {
+		w.k.After(w.opDelay(n, 50*time.Millisecond, 2*time.Second), func() {
 			err := ""
 			if w.noise > 0 && w.k.Chance(0.01) {
-				err = "the holder hung up"
+				err = "simulated disconnect of the file holder"
 			}
 			w.input(n, func(n *node) { n.core.Fetched(w.local(n), f.Job, f.Root, err) })
 		})
@@ -73,13 +73,13 @@ func (w *world) apply(n *node, fx core.Effects) {
 	}
 	for _, d := range fx.Discards {
 		if n.processes[d.Key] != nil {
-			w.violate("node %s discards a worker that runs", n.id.Short())
+			w.violate("node %s discards a worker that is still running", n.id.Short())
 		}
 		delete(n.workDirs, d.Key)
 	}
 	w.applyTasks(n, fx)
 	for _, news := range fx.Membership {
-		w.session.tell(n, news)
+		w.session.deliver(n, news)
 	}
 	for _, id := range fx.DroppedJobs {
 		delete(n.tasks, id)
@@ -88,7 +88,7 @@ func (w *world) apply(n *node, fx core.Effects) {
 		w.event(n, e)
 	}
 	if fx.Clean {
-		w.k.After(w.late(n, time.Millisecond, 100*time.Millisecond), func() {
+		w.k.After(w.opDelay(n, time.Millisecond, 100*time.Millisecond), func() {
 			w.input(n, func(n *node) { n.core.Cleaned(w.local(n), "", "") })
 		})
 	}
@@ -102,9 +102,9 @@ func (w *world) apply(n *node, fx core.Effects) {
 	}
 }
 
-// late returns a random duration between lo and hi for an operation on n, or five times that if the
+// opDelay returns a random duration between lo and hi for an operation on n, or five times that if the
 // machine is slow.
-func (w *world) late(n *node, lo, hi time.Duration) time.Duration {
+func (w *world) opDelay(n *node, lo, hi time.Duration) time.Duration {
 	d := w.k.Between(lo, hi)
 	if n.spot.slow {
 		d *= 5
@@ -122,12 +122,12 @@ func (w *world) startWorker(n *node, s core.Start) {
 	n.workDirs[s.Key] = true
 	w.k.Trace(3, uint64(n.spot.index), uint64(s.Key.Rank), uint64(s.Key.Attempt))
 	j := w.jobOf[s.Key.Job]
-	w.k.After(w.late(n, 5*time.Millisecond, 50*time.Millisecond), func() {
+	w.k.After(w.opDelay(n, 5*time.Millisecond, 50*time.Millisecond), func() {
 		if p.ended {
 			return
 		}
 		if n.spot.bad {
-			w.end(n, p, wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ErrorReason("no java here")})
+			w.end(n, p, wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ErrorReason("simulated start failure")})
 			return
 		}
 		p.running = true
@@ -140,9 +140,9 @@ func (w *world) startWorker(n *node, s core.Start) {
 			w.session.begin(n, p)
 			return
 		}
-		last := j.last
+		last := j.runTime
 		if !j.steady {
-			last = w.k.Between(j.last/2, j.last*3/2)
+			last = w.k.Between(j.runTime/2, j.runTime*3/2)
 		}
 		w.k.After(last, func() {
 			exit := wire.Exit{Reason: wire.ExitProgram}
@@ -184,7 +184,7 @@ func (w *world) kill(n *node, x core.Kill) {
 		return
 	}
 	p.save = x.Save
-	w.k.After(w.k.Between(0, x.Grace)+w.late(n, time.Millisecond, 20*time.Millisecond), func() {
+	w.k.After(w.k.Between(0, x.Grace)+w.opDelay(n, time.Millisecond, 20*time.Millisecond), func() {
 		w.end(n, p, wire.Exit{Reason: wire.ExitKilled, Signal: 9, Why: x.Reason})
 	})
 }
@@ -192,23 +192,23 @@ func (w *world) kill(n *node, x core.Kill) {
 // collect fetches a worker's outputs for the primary. It retries until it reaches the worker's node or the
 // outputs are no longer wanted.
 func (w *world) collect(n *node, c core.Collect) {
-	w.k.After(w.late(n, 10*time.Millisecond, 500*time.Millisecond), func() {
+	w.k.After(w.opDelay(n, 10*time.Millisecond, 500*time.Millisecond), func() {
 		if !n.alive || !n.collects[c.Key] {
 			return
 		}
 		o := w.byID[c.Node]
-		if _, d := w.way(n, o); n != o && d == 0 {
+		if _, d := w.findRoute(n, o); n != o && d == 0 {
 			w.collect(n, c)
 			return
 		}
 		delete(n.collects, c.Key)
 		err := ""
 		if !o.workDirs[c.Key] {
-			err = "it is not there"
+			err = "the worker's directory does not exist"
 		}
 		w.input(n, func(n *node) {
 			if w.noise > 0 && err == "" && w.k.Chance(0.002) {
-				n.core.Stay(w.local(n), c.Key, "the disk is full")
+				n.core.Stay(w.local(n), c.Key, "simulated full disk")
 				return
 			}
 			j := w.jobOf[c.Key.Job]

@@ -21,35 +21,36 @@ func run(t *testing.T, cfg sim.Config) sim.Result {
 		t.Fatal(err)
 	}
 	if len(r.Violations) > 0 {
-		t.Errorf("%d violations:\n%s\nagain with: %s --log", len(r.Violations), strings.Join(r.Violations, "\n"), cfg.Command())
+		t.Errorf("%d violations:\n%s\nreplay with: %s --log", len(r.Violations), strings.Join(r.Violations, "\n"), cfg.Command())
 	}
 	return r
 }
 
-// long skips a sweep where tests are to be short: it takes minutes with the race
-// detector, which has nothing to look for in the one goroutine of a simulation.
-func long(t *testing.T) {
+// skipIfShort skips a long simulation in short mode. Such a test takes minutes under the race detector,
+// which can find nothing in the single goroutine of a simulation.
+func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("simulates for long")
+		t.Skip("long simulation")
 	}
 }
 
-// TestSeeds runs whole sessions under faults. Seeds that once found something stay.
+// TestSeeds runs complete sessions under faults. Add every seed that finds a bug to its list.
 func TestSeeds(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	seeds := []uint64{1, 2, 3, 36, 60}
 	for _, seed := range seeds {
 		r := run(t, sim.Config{Nodes: 120, Seconds: 120, Seed: seed})
 		if r.Faults < 10 || len(r.Jobs) < 3 {
-			t.Errorf("seed %d: %d faults, %d jobs: that tries nothing", seed, r.Faults, len(r.Jobs))
+			t.Errorf("seed %d: only %d faults and %d jobs, too few for a useful test", seed, r.Faults, len(r.Jobs))
 		}
 	}
 }
 
-// TestNoBootAfterTheEnd has a fault whose new pilot is due a minute after the session's end.
+// With this seed, a fault schedules a new pilot for a minute after the session's end. That pilot must not
+// start.
 func TestNoBootAfterTheEnd(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	run(t, sim.Config{Nodes: 200, Seconds: 60, Seed: 267164423})
 }
 
@@ -57,7 +58,7 @@ func TestSameDigestTwice(t *testing.T) {
 	cfg := sim.Config{Nodes: 100, Seconds: 60, Seed: 7}
 	a, b := run(t, cfg), run(t, cfg)
 	if d := cmp.Diff(a, b); d != "" {
-		t.Errorf("the same seed twice (-first +second):\n%s", d)
+		t.Errorf("two runs with the same seed differ (-first +second):\n%s", d)
 	}
 	cfg.Seed++
 	if c := run(t, cfg); c.Digest == a.Digest {
@@ -65,8 +66,8 @@ func TestSameDigestTwice(t *testing.T) {
 	}
 }
 
-// TestCalm holds that without faults nothing is lost, and nothing outlives its job.
-func TestCalm(t *testing.T) {
+// Without faults, no worker is lost and none outlives its job.
+func TestNothingLostWithoutFaults(t *testing.T) {
 	for seed := range uint64(4) {
 		r := run(t, sim.Config{Nodes: 60, Seconds: 60, Seed: seed, Calm: true})
 		for _, j := range r.Jobs {
@@ -77,56 +78,53 @@ func TestCalm(t *testing.T) {
 	}
 }
 
-// TestSmall runs many small sessions, in which single nodes matter more.
-func TestSmall(t *testing.T) {
-	long(t)
+// TestSmallSessions runs many small sessions, in which single nodes matter more.
+func TestSmallSessions(t *testing.T) {
+	skipIfShort(t)
 	for seed := range uint64(30) {
 		run(t, sim.Config{Nodes: 6 + int(seed), Seconds: 120, Seed: seed})
 	}
 }
 
-// TestFreshSeed runs a seed that nobody has run before. When it fails, the
-// command that is printed runs it again.
+// TestFreshSeed runs a new seed each time. On failure it prints the command that replays the run.
 func TestFreshSeed(t *testing.T) {
 	run(t, sim.Config{Nodes: 60, Seconds: 90, Seed: uint64(time.Now().UnixNano())})
 }
 
-// TestSweep runs as many seeds as ZORILLA_SIM_SWEEP says.
+// TestSweep runs as many seeds as ZORILLA_SIM_SWEEP specifies.
 func TestSweep(t *testing.T) {
 	n, err := strconv.ParseUint(os.Getenv("ZORILLA_SIM_SWEEP"), 10, 32)
 	if err != nil {
-		t.Skip("ZORILLA_SIM_SWEEP is no number of seeds")
+		t.Skip("ZORILLA_SIM_SWEEP is not set to a number of seeds")
 	}
 	for seed := range n {
 		run(t, sim.Config{Nodes: 40 + int(seed%5)*20, Seconds: 120, Seed: 1000 + seed})
 	}
 }
 
-// TestSameDigestElsewhere holds that a digest is the same in another process,
-// with other addresses and another hash of maps.
-func TestSameDigestElsewhere(t *testing.T) {
+// A simulation has the same digest in another process, where memory addresses and map order differ.
+func TestSameDigestInAnotherProcess(t *testing.T) {
 	const child = "ZORILLA_SIM_DIGEST"
 	cfg := sim.Config{Nodes: 60, Seconds: 30, Seed: 11}
 	if os.Getenv(child) != "" {
 		fmt.Printf("digest %s\n", run(t, cfg).Digest)
 		return
 	}
-	cmd := exec.Command(os.Args[0], "-test.run=^TestSameDigestElsewhere$")
+	cmd := exec.Command(os.Args[0], "-test.run=^TestSameDigestInAnotherProcess$")
 	cmd.Env = append(os.Environ(), child+"=1")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	if want := "digest " + run(t, cfg).Digest + "\n"; !strings.Contains(string(out), want) {
-		t.Errorf("want %q of the other process, which says\n%s", want, out)
+		t.Errorf("want %q in the output of the other process:\n%s", want, out)
 	}
 }
 
-// TestIdleNode holds that the whole state of an idle node, with all that it
-// remembers of others, takes at most 16 KiB. Where it is more, a heap profile of
-// [sim.IdleBytes] with -memprofilerate 1 says what has grown.
+// The state of an idle node, including its information about other nodes, takes at most 16 KiB. If the
+// test fails, take a heap profile of [sim.IdleBytes] with -memprofilerate 1 to see what has grown.
 func TestIdleNode(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	const limit = 16 << 10
 	b := sim.IdleBytes(150)
 	t.Logf("%d bytes", b)
@@ -138,7 +136,7 @@ func TestIdleNode(t *testing.T) {
 func TestConfig(t *testing.T) {
 	for _, cfg := range []sim.Config{{Nodes: 3, Seconds: 1}, {Nodes: sim.MaxNodes + 1, Seconds: 1}, {Nodes: 10}, {Nodes: 10, Seconds: -1}} {
 		if _, err := sim.Run(cfg); err == nil {
-			t.Errorf("%+v is taken", cfg)
+			t.Errorf("Run(%+v) succeeded, want an error", cfg)
 		}
 	}
 }

@@ -62,13 +62,13 @@ func (c *SweepConfig) complete() error {
 	}
 	switch {
 	case c.Tasks < 1 || c.Tasks > wire.MaxTasks:
-		return fmt.Errorf("%d tasks: want 1 to %d", c.Tasks, wire.MaxTasks)
+		return fmt.Errorf("invalid number of tasks %d: want 1 to %d", c.Tasks, wire.MaxTasks)
 	case c.Cores < 1 || c.Cores > wire.MaxSlots || c.Slots < 1 || c.Slots > MaxNodes:
-		return fmt.Errorf("%d slots, %d on each pilot: want 1 to %d", c.Slots, c.Cores, MaxNodes)
+		return fmt.Errorf("invalid number of slots (%d in total, %d per pilot): want 1 to %d in total", c.Slots, c.Cores, MaxNodes)
 	case c.Sites < 1 || c.Sites > c.pilots():
-		return fmt.Errorf("%d sites for %d pilots", c.Sites, c.pilots())
+		return fmt.Errorf("invalid number of sites %d: want 1 to %d, the number of pilots", c.Sites, c.pilots())
 	case c.Took < time.Millisecond || c.Took > 24*time.Hour || c.RTT < time.Millisecond || c.RTT > 10*time.Second:
-		return fmt.Errorf("tasks of %v, sites %v away", c.Took, c.RTT)
+		return fmt.Errorf("invalid task duration %v or round-trip time %v: want 1ms to 24h, and 1ms to 10s", c.Took, c.RTT)
 	}
 	return nil
 }
@@ -91,14 +91,14 @@ func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 	if cfg.Away > 0 {
 		spec.Lease = 2 * cfg.Away
 		w.k.After(10*time.Second, func() {
-			home := w.spots[0]
-			w.cutSpot(home, cfg.Away)
-			home.paused = w.k.Now() + cfg.Away
+			launcher := w.spots[0]
+			w.cutSpot(launcher, cfg.Away)
+			launcher.paused = w.k.Now() + cfg.Away
 		})
 	}
 	w.onSend = func(_, _ *node, m wire.Message) { r.count(m) }
 	w.cfg.Trace = cfg.Trace
-	j := w.submit(w.home(), spec, cfg.Took)
+	j := w.submit(w.launcher(), spec, cfg.Took)
 	j.steady, j.fails = false, cfg.Fails
 	ideal := time.Duration(cfg.Tasks/cfg.Slots+1) * cfg.Took
 	until := func(end time.Duration) {
@@ -110,7 +110,7 @@ func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 		w.noise = 0.01
 		w.planFaults(first, first+ideal)
 		until(first + ideal)
-		w.calmDown()
+		w.endFaults()
 	}
 	until(first + 4*ideal + endBound)
 	r.Wall = (clock() - began).Seconds()
@@ -153,7 +153,7 @@ func (c *SweepConfig) layout() layout {
 			left -= min(c.Cores, left)
 		}
 		l.Sites = append(l.Sites, s)
-		l.Home = append(l.Home, c.RTT)
+		l.LauncherRTT = append(l.LauncherRTT, c.RTT)
 	}
 	return l
 }

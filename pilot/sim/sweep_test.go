@@ -23,20 +23,20 @@ func runSweep(t *testing.T, cfg sim.SweepConfig) sim.Sweep {
 	return s
 }
 
-// TestTasks holds that the slots of a sweep are busy 100 ms away, with tasks of a second, and that it takes
-// few messages.
-func TestTasks(t *testing.T) {
+// With one-second tasks and a round-trip time of 100 ms, a sweep keeps its slots busy and needs few
+// messages.
+func TestSweepKeepsSlotsBusy(t *testing.T) {
 	s := runSweep(t, sim.SweepConfig{Tasks: 30_000, Slots: 600, Seed: 1})
 	if s.Runs != s.Tasks || s.Outcome != "ok" || s.Most > s.Slots {
 		t.Errorf("%d tasks ran, %d at once: %s", s.Runs, s.Most, s.Outcome)
 	}
 	if s.Busy < 0.95 || s.Each > 0.2 {
-		t.Errorf("slots were busy %.1f %% of the time, want 95 %%; %.3f messages a task, want 0.2 at most", 100*s.Busy, s.Each)
+		t.Errorf("slots were busy %.1f %% of the time, want at least 95 %%; %.3f messages per task, want at most 0.2", 100*s.Busy, s.Each)
 	}
 }
 
-// TestTasksFaults holds that every task of a sweep is done once when nothing else is sure.
-func TestTasksFaults(t *testing.T) {
+// Every task of a sweep is done exactly once, despite faults.
+func TestSweepUnderFaults(t *testing.T) {
 	for seed := range uint64(6) {
 		s := runSweep(t, sim.SweepConfig{Tasks: 2000, Slots: 100, Cores: 8, Took: 3 * time.Second, Fails: 0.01 * float64(seed%2), Seed: seed, Faults: true})
 		if want := []string{"ok", "app"}[seed%2]; s.Outcome != want {
@@ -45,8 +45,8 @@ func TestTasksFaults(t *testing.T) {
 	}
 }
 
-// TestTasksAway holds that the pilots of a sweep go on while home sleeps, and that what they did then counts.
-func TestTasksAway(t *testing.T) {
+// The pilots of a sweep continue while the launcher sleeps, and their results count.
+func TestSweepWhileLauncherSleeps(t *testing.T) {
 	s := runSweep(t, sim.SweepConfig{Tasks: 6000, Slots: 50, Cores: 8, Took: 10 * time.Second, Away: 15 * time.Minute, Seed: 1})
 	if s.Runs > s.Tasks || s.Busy < 0.9 {
 		t.Errorf("%d tasks ran, slots were busy %.1f %% of %.0f s", s.Runs, 100*s.Busy, s.Seconds)

@@ -15,7 +15,7 @@ type pilotTasks struct {
 	idle    []*process     // workers without a task
 	ended   []wire.TaskEnd // ended tasks for the next bundle
 	seq     uint64         // sequence number of the latest bundle
-	forgot  uint64         // bundles up to this number have been deleted
+	removed uint64         // bundles up to this number have been deleted
 	bundles []wire.Bundle  // all bundles; stored only in a world with batch schedulers
 	handed  uint64         // bundles up to this number have been passed to the hub
 	first   time.Duration  // when the first task ended here
@@ -46,7 +46,7 @@ type taskRun struct {
 // applyTasks carries out a node's effects that concern sweeps.
 func (w *world) applyTasks(n *node, fx core.Effects) {
 	for _, h := range fx.TaskBatches {
-		w.hand(n, h)
+		w.queueTasks(n, h)
 	}
 	for _, h := range fx.Handovers {
 		if h.Tasks && w.cfg.Alone > 0 {
@@ -56,12 +56,12 @@ func (w *world) applyTasks(n *node, fx core.Effects) {
 	for _, f := range fx.BundleAcks {
 		t := n.tasksOf(f.Job)
 		if f.Bundle > t.seq {
-			w.violate("%s is to forget bundle %d of %d", n.spot.name(), f.Bundle, t.seq)
+			w.violate("%s must remove bundle %d, but has only %d", n.spot.name(), f.Bundle, t.seq)
 		}
-		t.forgot = f.Bundle
+		t.removed = f.Bundle
 	}
 	for _, p := range fx.InputRequests {
-		w.k.After(w.late(n, time.Millisecond, 50*time.Millisecond), func() {
+		w.k.After(w.opDelay(n, time.Millisecond, 50*time.Millisecond), func() {
 			w.input(n, func(n *node) {
 				n.core.Prepared(w.local(n), p.Job, p.Batch.Seq, wire.Digest{2}, wire.Digest{}, "")
 			})
@@ -84,9 +84,9 @@ func (s *shell) tasksOf(id wire.JobID) *pilotTasks {
 	return t
 }
 
-// hand queues a batch of tasks for a job's workers. If the batch is a recall, it instead gives back those
+// queueTasks queues a batch of tasks for a job's workers. If the batch is a recall, it instead gives back those
 // of its tasks that have not started.
-func (w *world) hand(n *node, h core.TaskBatch) {
+func (w *world) queueTasks(n *node, h core.TaskBatch) {
 	t := n.tasksOf(h.Job)
 	for _, r := range h.Batch.Ranges {
 		if !h.Batch.Recall {
@@ -95,16 +95,16 @@ func (w *world) hand(n *node, h core.TaskBatch) {
 			}
 			continue
 		}
-		stay := t.waiting[:0]
+		remaining := t.waiting[:0]
 		for _, e := range t.waiting {
 			if e.Index < r.First || e.Index-r.First >= r.Count {
-				stay = append(stay, e)
+				remaining = append(remaining, e)
 				continue
 			}
 			e.Exit.Reason = wire.ExitDrained
 			t.ended = append(t.ended, e)
 		}
-		t.waiting = stay
+		t.waiting = remaining
 	}
 	if h.Batch.Recall {
 		w.k.After(0, func() { w.closeBundle(n, h.Job, t) })
@@ -198,27 +198,27 @@ func (w *world) closeBundle(n *node, id wire.JobID, t *pilotTasks) {
 // gather fetches a bundle for the primary. While there is no route, it retries up to the time until.
 func (w *world) gather(n *node, g core.BundleCollect, until time.Duration) {
 	o := w.byID[g.Node]
-	_, far := w.way(n, o)
-	w.k.After(far+w.late(n, 5*time.Millisecond, 50*time.Millisecond), func() {
+	_, far := w.findRoute(n, o)
+	w.k.After(far+w.opDelay(n, 5*time.Millisecond, 50*time.Millisecond), func() {
 		if !n.alive {
 			return
 		}
 		err := ""
 		switch t := o.tasks[g.Job]; {
 		case !o.alive:
-			err = "its node is gone"
+			err = "the node with the bundle is dead"
 		case far == 0 && n != o && w.k.Now() < until:
 			w.gather(n, g, until)
 			return
 		case far == 0 && n != o:
-			err = "there is no way to it"
+			err = "no route to the node with the bundle"
 		case t == nil || t.seq < g.Bundle.Seq:
-			err = "it is not there"
-		case t.forgot >= g.Bundle.Seq && !w.jobOf[g.Job].ended:
-			w.violate("bundle %d of %s was forgotten before it was home", g.Bundle.Seq, o.spot.name())
+			err = "the bundle does not exist"
+		case t.removed >= g.Bundle.Seq && !w.jobOf[g.Job].ended:
+			w.violate("bundle %d of %s was removed before the launcher fetched it", g.Bundle.Seq, o.spot.name())
 		}
 		if w.noise > 0 && w.k.Chance(0.002) {
-			err = "the disk is full"
+			err = "simulated full disk"
 		}
 		w.input(n, func(n *node) { n.core.Gathered(w.local(n), g.Job, g.Node, g.Bundle.Seq, err) })
 	})
@@ -266,7 +266,7 @@ func (w *world) tasksDone(e core.TasksDone) {
 			return r.attempt == x.Attempt && (r.at == holder.id || kept)
 		}
 		if !slices.ContainsFunc(t.ran, ranThere) {
-			w.violate("task %d is done by attempt %d on %s, which has not run there", x.Index, x.Attempt, e.Peer.ID.Short())
+			w.violate("task %d is reported done by attempt %d on %s, but that attempt did not run there", x.Index, x.Attempt, e.Peer.ID.Short())
 		}
 		t.done = x.Attempt
 		s.done++

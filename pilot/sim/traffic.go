@@ -94,7 +94,7 @@ func (w *world) recode(n *node, m wire.Message) (wire.Message, int) {
 	w.traffic.bytes[k] += float64(len(b))
 	m2, err := wire.Decode(b)
 	if err != nil {
-		w.violate("message %T of %s does not survive its encoding: %v", m, n.id.Short(), err)
+		w.violate("message %T of %s cannot be decoded after encoding: %v", m, n.id.Short(), err)
 		return nil, 0
 	}
 	return m2, len(b)

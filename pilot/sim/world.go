@@ -45,7 +45,7 @@ type world struct {
 
 	jobs       []*jobState
 	jobOf      map[wire.JobID]*jobState
-	looks      int // number of periodic checks so far
+	checks     int // number of periodic checks so far
 	faults     int
 	deaths     int // reports of the death of a node that had not left
 	traffic    traffic
@@ -113,7 +113,7 @@ type machine struct {
 type jobState struct {
 	spec      job.Spec
 	primary   *node
-	last      time.Duration // how long a worker runs
+	runTime   time.Duration // how long a worker runs
 	steady    bool          // all workers run for exactly that time
 	fails     float64       // probability that the program fails
 	submitted time.Duration
@@ -137,7 +137,7 @@ func newJobState(spec job.Spec, runs time.Duration) *jobState {
 	if spec.Sweep != nil {
 		s = &sweepState{tasks: make([]taskState, spec.Sweep.Tasks), took: runs}
 	}
-	return &jobState{spec: spec, last: runs, sweep: s, started: make(map[wire.Attempt]wire.NodeID),
+	return &jobState{spec: spec, runTime: runs, sweep: s, started: make(map[wire.Attempt]wire.NodeID),
 		newest: make(map[uint32]uint32), granted: make(map[uint32]wire.NodeID), done: make(map[uint32]bool), saved: make(map[uint32]wire.Digest), sites: make(map[uint32]string)}
 }
 
@@ -147,12 +147,12 @@ func newWorld(cfg worldConfig) *world {
 	l := cfg.Layout
 	l.complete()
 	for i, s := range l.Sites {
-		rtt := append(append([]time.Duration(nil), l.WAN[i]...), l.Home[i])
+		rtt := append(append([]time.Duration(nil), l.WAN[i]...), l.LauncherRTT[i])
 		w.sites = append(w.sites, &siteState{index: i, name: s.Name, lan: s.LAN, rtt: rtt})
 	}
-	home := &siteState{index: len(l.Sites), name: "home", rtt: append([]time.Duration(nil), l.Home...)}
-	w.sites = append(w.sites, home)
-	launcher := w.addSpot(wire.RoleLauncher, home, closed)
+	launcherSite := &siteState{index: len(l.Sites), name: "home", rtt: append([]time.Duration(nil), l.LauncherRTT...)}
+	w.sites = append(w.sites, launcherSite)
+	launcher := w.addSpot(wire.RoleLauncher, launcherSite, closed)
 	for i, s := range l.Sites {
 		for range s.Hubs {
 			h := w.addSpot(wire.RoleHub, w.sites[i], s.Reach)
@@ -231,8 +231,8 @@ func (n *node) peer() wire.Peer {
 	return wire.Peer{ID: n.id, Role: n.spot.role, Site: n.spot.site.name}
 }
 
-// home returns the launcher's node.
-func (w *world) home() *node { return w.spots[0].node }
+// launcher returns the launcher's node.
+func (w *world) launcher() *node { return w.spots[0].node }
 
 // pilots returns the live pilots, in the order of their spots.
 func (w *world) pilots() []*node { return live(w.spots[1+w.hubs:]) }
@@ -265,10 +265,10 @@ func (w *world) lead(n *node, j *jobState) {
 	j.primary, j.submitted = n, w.k.Now()
 	w.logf("job %s: %d workers (at least %d), lease %v, primary %s", j.spec.ID.Short(), j.spec.Want, j.spec.Min, j.spec.Lease, n.id.Short())
 	spec := j.spec
-	if l := w.home(); n != l {
+	if l := w.launcher(); n != l {
 		m, err := l.core.Mandate(w.local(l), n.id, spec, mandateLife)
 		if err != nil {
-			w.violate("mandate: %v", err)
+			w.violate("cannot issue a mandate: %v", err)
 		}
 		spec.Mandate = m
 	}
@@ -318,7 +318,7 @@ func (w *world) settle(n *node) {
 		// If a Tick is already overdue, an input that the node ignored leaves it overdue. That is no
 		// violation.
 		if n.tickAt == 0 {
-			w.violate("node %s wants to tick in the past", n.id.Short())
+			w.violate("node %s schedules its next Tick in the past", n.id.Short())
 		}
 		return
 	}

@@ -1,4 +1,4 @@
-// Package roster tells each pilot of a job where all workers of the job are.
+// Package roster distributes the locations of a job's workers to all pilots of the job.
 //
 // The job's primary builds the [Table] from the events of its core. A pilot follows the table from
 // its first grant until the job is dropped, on a stream that it reopens after a failure:

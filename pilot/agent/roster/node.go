@@ -53,7 +53,7 @@ func (n *Node) Apply(ctx context.Context, ep *transport.Endpoint, fx *core.Effec
 			j.unfollow()
 		}
 		j.change(func() { j.primary = f.Primary })
-		ctx, cancel := context.WithCancel(j.life)
+		ctx, cancel := context.WithCancel(j.ctx)
 		j.unfollow = cancel
 		n.following.Go(func() { j.follow(ctx, f.Primary, n.Host) })
 	}
@@ -75,8 +75,8 @@ func (n *Node) add(ctx context.Context, ep *transport.Endpoint, id wire.JobID) *
 	}
 	j := n.jobs[id]
 	if j == nil {
-		j = &Roster{id: id, ep: ep, primary: ep.ID(), pilots: make(map[wire.NodeID]*Pilot), approached: make(map[wire.NodeID]time.Time)}
-		j.life, j.cancel = context.WithCancel(ctx)
+		j = &Roster{id: id, ep: ep, primary: ep.ID(), pilots: make(map[wire.NodeID]*Pilot), firstOpenedAt: make(map[wire.NodeID]time.Time)}
+		j.ctx, j.cancel = context.WithCancel(ctx)
 		n.jobs[id] = j
 	}
 	return j

@@ -51,25 +51,25 @@ type entry struct {
 func (n *Node) Serve(ctx context.Context, s *transport.Stream, h *hello) {
 	defer s.Reset()
 	j := n.Job(h.Job)
-	if j == nil || j.Primary() != j.Self() || !j.greet(s.Peer().ID, *h) {
+	if j == nil || j.Primary() != j.Self() || !j.recordHello(s.Peer().ID, *h) {
 		return
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	defer context.AfterFunc(j.life, s.Reset)()
+	defer context.AfterFunc(j.ctx, s.Reset)()
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
 		j.send(ctx, s)
 	}()
-	_, _ = s.Read(make([]byte, 1)) // until the stream ends
+	_, _ = s.Read(make([]byte, 1)) // blocks until the stream ends
 	cancel()
 	s.Reset()
 	<-sent
 }
 
-// greet records the address, port and host name that a pilot reports. It returns false if the address is
+// recordHello records the address, port and host name that a pilot reports. It returns false if the address is
 // invalid or the pilot was never granted a worker.
-func (j *Roster) greet(node wire.NodeID, h hello) (known bool) {
+func (j *Roster) recordHello(node wire.NodeID, h hello) (known bool) {
 	if a, err := netip.ParseAddr(h.Address); err != nil || a.Zone() != "" {
 		return false
 	}
@@ -92,17 +92,17 @@ func (j *Roster) greet(node wire.NodeID, h hello) (known bool) {
 }
 
 func (j *Roster) send(ctx context.Context, w io.Writer) {
-	told := new(Table)
+	sentTable := new(Table)
 	for {
 		t, changed := j.Table()
-		for list := difference(told, t); len(list) > 0; {
+		for list := difference(sentTable, t); len(list) > 0; {
 			n := min(len(list), maxEntries)
 			if wire.WriteValue(w, update{t.Network, uint32(len(t.Members)), list[:n], n < len(list)}) != nil {
 				return
 			}
 			list = list[n:]
 		}
-		told = t
+		sentTable = t
 		backoff.Sleep(ctx, j.betweenUpdates())
 		select {
 		case <-changed:
@@ -118,7 +118,7 @@ func (j *Roster) betweenUpdates() time.Duration {
 	return min(time.Duration(len(j.pilots))*(pausePerPilot+time.Duration(len(j.members))*pausePerRank), maxPause)
 }
 
-// difference returns the entries that turn the table from into the table to.
+// difference returns the entries that have changed between two tables.
 func difference(from, to *Table) (list []entry) {
 	var last *Pilot
 	for rank, m := range to.Members {
@@ -138,7 +138,7 @@ func difference(from, to *Table) (list []entry) {
 func (j *Roster) follow(ctx context.Context, primary wire.NodeID, host string) {
 	h := hello{j.id, ownAddress(j.ep).String(), freePort(), wire.Clip(host, wire.MaxName)}
 	if primary == j.Self() {
-		j.greet(primary, h)
+		j.recordHello(primary, h)
 		return
 	}
 	for wait := followBackoff.First; ctx.Err() == nil; wait = followBackoff.Next(wait) {

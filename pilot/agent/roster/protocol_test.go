@@ -8,18 +8,19 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// Two pilots of one host must be known as that, or MPI starts daemons there that take each other's memory.
+// Two pilots on one host must have the same host name in the table. Otherwise MPI starts two daemons
+// there, which take each other's memory.
 func TestPilotWithoutNameAtItsGrant(t *testing.T) {
 	j := &Roster{pilots: make(map[wire.NodeID]*Pilot)}
 	for rank, name := range []string{"node1", ""} {
 		pilot := wire.Peer{ID: wire.NodeID{byte(rank + 1)}, Site: "das", Name: name}
 		j.granted(core.WorkerChanged{Key: wire.Key{Rank: uint32(rank), Attempt: 1}, Peer: pilot, Placement: job.Placement{Network: wire.NetworkHost, Size: 2}})
-		j.greet(pilot.ID, hello{Address: "10.0.0.1", Host: "node1"})
+		j.recordHello(pilot.ID, hello{Address: "10.0.0.1", Host: "node1"})
 	}
 	table, _ := j.Table()
 	for rank, m := range table.Members {
 		if m.Host != "node1" {
-			t.Errorf("worker %d is on %q", rank, m.Host)
+			t.Errorf("worker %d is on host %q, want node1", rank, m.Host)
 		}
 	}
 }

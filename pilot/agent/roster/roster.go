@@ -21,19 +21,19 @@ const (
 type Roster struct {
 	id     wire.JobID
 	ep     *transport.Endpoint
-	life   context.Context
+	ctx    context.Context
 	cancel context.CancelFunc
 
 	unfollow context.CancelFunc // stops following the primary; nil if not following; used only by the agent's loop
 
-	mu         sync.Mutex
-	primary    wire.NodeID
-	network    wire.Network
-	members    []Member
-	pilots     map[wire.NodeID]*Pilot
-	table      *Table // snapshot of the fields above; nil if none was made since the last change
-	changed    chan struct{}
-	approached map[wire.NodeID]time.Time // when the first stream to a node was opened
+	mu            sync.Mutex
+	primary       wire.NodeID
+	network       wire.Network
+	members       []Member
+	pilots        map[wire.NodeID]*Pilot
+	table         *Table // snapshot of the fields above; nil if none was made since the last change
+	changed       chan struct{}
+	firstOpenedAt map[wire.NodeID]time.Time // when the first stream to a node was opened
 }
 
 // ID returns the job's identity.
@@ -43,7 +43,7 @@ func (j *Roster) ID() wire.JobID { return j.id }
 func (j *Roster) Self() wire.NodeID { return j.ep.ID() }
 
 // Context returns a context that ends when the job ends on this node.
-func (j *Roster) Context() context.Context { return j.life }
+func (j *Roster) Context() context.Context { return j.ctx }
 
 // Primary returns the node that manages the job.
 func (j *Roster) Primary() wire.NodeID {
@@ -93,8 +93,8 @@ func (j *Roster) Wait(ctx context.Context, ok func(*Table) bool) (*Table, error)
 		case <-changed:
 		case <-ctx.Done():
 			return t, context.Cause(ctx)
-		case <-j.life.Done():
-			return t, j.life.Err()
+		case <-j.ctx.Done():
+			return t, j.ctx.Err()
 		}
 	}
 }
@@ -113,10 +113,10 @@ func (j *Roster) Open(ctx context.Context, node wire.NodeID, kind wire.StreamKin
 	self := j.Self()
 	j.mu.Lock()
 	from, to := j.pilots[self], j.pilots[node]
-	if j.approached[node].IsZero() {
-		j.approached[node] = time.Now()
+	if j.firstOpenedAt[node].IsZero() {
+		j.firstOpenedAt[node] = time.Now()
 	}
-	wait := directWait - time.Since(j.approached[node])
+	wait := directWait - time.Since(j.firstOpenedAt[node])
 	j.mu.Unlock()
 	if from != nil && to != nil {
 		if !to.Hub.IsZero() {

@@ -33,9 +33,9 @@ type State uint8
 // The states.
 const (
 	Waiting State = iota // the rank has had no slots yet
-	Live                 // it has slots, and has not ended
-	Ended                // its process has ended
-	Lost                 // its node was lost, or it could not start
+	Live                 // the attempt has slots and has not ended
+	Ended                // the attempt's process has ended
+	Lost                 // the attempt's node was lost, or its process could not start
 )
 
 // A Pilot is a node on which members run. Host, Address and Port are reported by the pilot and are not
@@ -71,8 +71,8 @@ func (t *Table) Address(rank int) string {
 	return cmp.Or(m.Address, m.Host)
 }
 
-// Hosts returns a line with rank and address for each worker that has an address. The slice is shared by
-// all callers.
+// Hosts returns one line, "RANK ADDRESS", for each worker that has an address. The caller must not modify
+// the slice.
 func (t *Table) Hosts() []byte {
 	t.listed.Do(func() {
 		for rank := range t.Members {
@@ -91,7 +91,7 @@ const (
 	MaxRanks = 512 * perBlock
 )
 
-// Name returns the name of a worker in a job's own network.
+// Name returns the host name of a worker in a job's private network.
 func Name(rank int) string { return "worker-" + strconv.Itoa(rank) }
 
 // RankNamed is the inverse of [Name].
@@ -100,13 +100,13 @@ func RankNamed(name string) (rank int, ok bool) {
 	return rank, err == nil && rank >= 0 && Name(rank) == name
 }
 
-// Addr returns the address of a worker in a job's own network.
+// Addr returns the address of a worker in a job's private network.
 func Addr(rank int) netip.Addr {
 	block := rank / perBlock
 	return netip.AddrFrom4([4]byte{198, 18 + byte(block>>8), byte(block), byte(rank%perBlock + 1)})
 }
 
-// Private reports whether an address belongs to the networks of jobs.
+// Private reports whether a is in 198.18.0.0/15, the range of the private networks of jobs.
 func Private(a netip.Addr) bool { return a.Is4() && a.As4()[0] == 198 && a.As4()[1]&^1 == 18 }
 
 // RankAt is the inverse of [Addr].

@@ -22,7 +22,8 @@ type advertiser struct {
 	repeats int // adverts since the number of wanted workers last grew
 }
 
-// replan brings the next advert forward if the job wants more workers than it has advertised, or none at all.
+// replan schedules the next advert earlier if the job wants more workers than it last advertised, or no
+// longer wants any.
 func (p *Primary) replan(now time.Duration) {
 	a := &p.advert
 	wanted := p.Wanted(now)

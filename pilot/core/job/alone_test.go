@@ -8,13 +8,13 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// TestAlone leaves a pilot without its primary: workers go on for the job's lease, and what others
-// have left waits for three days, unless all was to be gone soon.
-func TestAlone(t *testing.T) {
+// When a pilot loses its primary, its workers continue for the job's lease. The results of finished
+// workers are retained for three days, unless the lease is short.
+func TestPilotWithoutPrimary(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		lease    time.Duration
-		finished bool // one of two workers, before
+		finished bool // one of the two workers has already finished
 		want     time.Duration
 	}{
 		{16 * time.Hour, true, 72 * time.Hour},
@@ -43,11 +43,11 @@ func TestAlone(t *testing.T) {
 			if p.Closing() {
 				closed = now
 			} else if !p.Needed() {
-				t.Errorf("%+v: the pilot is not needed after %v", c, now)
+				t.Errorf("%+v: Needed() = false after %v, want true", c, now)
 			}
 		}
 		if killed != c.lease || closed != c.want {
-			t.Errorf("%+v: the worker was ended after %v, the job given up after %v", c, killed, closed)
+			t.Errorf("%+v: the worker was killed after %v, and the job was closed after %v", c, killed, closed)
 		}
 	}
 }

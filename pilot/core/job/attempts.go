@@ -141,7 +141,7 @@ func (p *Primary) lose(now time.Duration, i uint32, exit wire.Exit, fx *Effects)
 // whyEnded returns the most exact reason of an exit.
 func whyEnded(exit wire.Exit) wire.Reason { return cmp.Or(exit.Why, exit.Reason.Why()) }
 
-// loseWhere loses those attempts of a pilot for which match returns true.
+// loseWhere marks as lost those attempts of a pilot for which match returns true.
 func (p *Primary) loseWhere(now time.Duration, m *member, why wire.Reason, fx *Effects, match func(*rank) bool) {
 	for _, i := range slices.Clone(m.live) {
 		if match(&p.ranks.all[i]) {

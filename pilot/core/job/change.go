@@ -6,15 +6,15 @@ type Change uint8
 // The changes, in the order in which an attempt goes through them. Exited is
 // followed by Done once everything is collected; Lost, Failed and Stopped are final.
 const (
-	Granted   Change = iota + 1 // it has slots
-	Staging                     // its input files are being fetched
-	Running                     // its process runs
-	Exited                      // its process has ended; its outputs are being collected
-	HeldByHub                   // a hub holds its results because its pilot had to leave; before or after Exited
-	Done                        // final: its outputs are collected, and it is the attempt that counts
+	Granted   Change = iota + 1 // the attempt has slots
+	Staging                     // the input files are being fetched
+	Running                     // the process is running
+	Exited                      // the process has ended, and the outputs are being collected
+	HeldByHub                   // a hub holds the results because the pilot had to leave; before or after Exited
+	Done                        // final: the outputs are collected, and this is the attempt that counts
 	Failed                      // final: the program failed and is retried
-	Lost                        // final: its node or pilot was lost, or it did not start; the policy decides what follows
-	Stopped                     // final: the job no longer needs it
+	Lost                        // final: the node or pilot was lost, or the process did not start; the policy decides what follows
+	Stopped                     // final: the job no longer needs the attempt
 )
 
 func (c Change) String() string {

@@ -101,8 +101,8 @@ func (p *Primary) Fits(pilot wire.NodeID, o *wire.Offer) (all, more int) {
 	return all, max(0, min(all, left))
 }
 
-// At returns for how many workers of the job the pilots of a site reserve slots.
-func (p *Primary) At(site string) int {
+// WorkersAt returns the number of the job's workers for which the pilots of a site reserve slots.
+func (p *Primary) WorkersAt(site string) int {
 	n := 0
 	for _, m := range p.pilots.sorted {
 		if m.site == site {
@@ -273,7 +273,7 @@ func (p *Primary) Release(now time.Duration, from wire.NodeID, rel *wire.Release
 			p.refuse(m, rel.Seq, 0, fx)
 		}
 	case rel.All:
-		p.forgotten(now, m, rel.Seq, why, fx)
+		p.dropClaimsUpTo(now, m, rel.Seq, why, fx)
 		m.claim = max(m.claim, rel.Seq)
 		m.stops = nil
 		if len(m.live) == 0 && p.end == nil {
@@ -286,8 +286,8 @@ func (p *Primary) Release(now time.Duration, from wire.NodeID, rel *wire.Release
 	p.advance(now, fx)
 }
 
-// forgotten drops a pilot's claims up to number seq, and loses their attempts.
-func (p *Primary) forgotten(now time.Duration, m *member, seq uint64, why wire.Reason, fx *Effects) {
+// dropClaimsUpTo drops a pilot's claims up to number seq, and marks their attempts as lost.
+func (p *Primary) dropClaimsUpTo(now time.Duration, m *member, seq uint64, why wire.Reason, fx *Effects) {
 	p.gathering.drop(now, m, 0, seq)
 	p.loseWhere(now, m, why, fx, func(r *rank) bool { return r.claim <= seq })
 }

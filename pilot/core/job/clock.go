@@ -7,12 +7,13 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Excuse records that this node is cut off. The silence of pilots up to now does not count against them.
-func (p *Primary) Excuse(now time.Duration) { p.cutOffUntil = now }
+// NoteCutOff records that this node is disconnected. The silence of pilots before now does not count
+// towards their timeouts.
+func (p *Primary) NoteCutOff(now time.Duration) { p.cutOffUntil = now }
 
 // lostAt returns when a pilot is considered dead if nothing more arrives from it.
 func (p *Primary) lostAt(m *member) time.Duration {
-	return max(m.heardAt, p.cutOffUntil) + p.spec.Lease
+	return max(m.lastContact, p.cutOffUntil) + p.spec.Lease
 }
 
 // Tick handles timeouts and repeats unanswered messages. Call it at [Primary.Next].
@@ -52,7 +53,7 @@ func (p *Primary) tickPilot(now time.Duration, m *member, fx *Effects) {
 		m.involved = false
 	case p.busy(m) && now >= p.lostAt(m):
 		p.PilotsDown(now, []wire.NodeID{m.id}, wire.Reason{Code: wire.ReasonPilotSilent, Time: p.spec.Lease}, fx)
-	case p.active() && now >= m.grantedAt+grantTimeout && m.heardAt >= m.grantedAt+grantTimeout/2 && p.ranks.unconfirmed(m):
+	case p.active() && now >= m.grantedAt+grantTimeout && m.lastContact >= m.grantedAt+grantTimeout/2 && p.ranks.unconfirmed(m):
 		// The pilot sends messages but ignores its grants, so it has claimed slots that it lacks.
 		why := wire.Reason{Code: wire.ReasonGrantIgnored}
 		p.shun(now, m, why, fx)

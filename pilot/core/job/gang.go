@@ -9,7 +9,7 @@ import (
 
 // A Gang is the policy of a job whose workers each run the program once. A rank is done when its
 // outputs have been collected, and the job ends when every rank has a final state. Lost workers are
-// handled as [Spec].OnFailure says.
+// handled according to [Spec].OnFailure.
 type Gang struct {
 	p       *Primary
 	history []history // by rank
@@ -22,7 +22,7 @@ type history struct {
 	losses  int         // lost attempts that count towards [MaxFails]
 	saving  bool        // the attempt was stopped, and its changed files are being collected
 	missing wire.Reason // why its outputs are missing or incomplete
-	limit   wire.Reason // why a limit keeps it from starting again
+	limit   wire.Reason // the limit that prevents another attempt
 }
 
 func newGang(p *Primary) *Gang {
@@ -133,9 +133,9 @@ func (g *Gang) Collected(now time.Duration, key wire.Key, err string, fx *Effect
 	p.advance(now, fx)
 }
 
-// Stay answers a [Collect] whose results the launcher could not store completely. The shell has
-// already asked the holder to park them, see [wire.Retain]. The program does not run again.
-func (g *Gang) Stay(now time.Duration, key wire.Key, why wire.Reason, fx *Effects) {
+// Retained answers a [Collect] whose results the launcher could not store completely. The shell has
+// already asked the holder to retain them; see [wire.Retain]. The program does not run again.
+func (g *Gang) Retained(now time.Duration, key wire.Key, why wire.Reason, fx *Effects) {
 	if g.collecting(key) == nil {
 		return
 	}

@@ -9,14 +9,14 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// These tests hold, among others, that what went wrong in the original's
-// co-allocation does not here: reservations without end, slots that leak when a
-// gang fails, surplus registrants that are kept, a set in hash order, calls of
-// nodes taken for dead, recovery after minutes.
+// These tests check, among other things, that the co-allocation defects of the original Zorilla are
+// absent: unlimited reservations, slots that leak when a gang fails, surplus claims that are not released,
+// workers chosen in hash order, failures when a node that was declared dead returns, and recovery that
+// takes minutes.
 
 func node(i int) wire.NodeID { return wire.NodeID{7, byte(i >> 8), byte(i)} }
 
-// gather makes a gang's primary, which has said that it looks for workers.
+// gather returns the primary of a gang that has sent its first advert.
 func gather(t *testing.T, s job.Spec) (*job.Primary, *job.Effects) {
 	t.Helper()
 	return gatherWith(t, s, job.View{})
@@ -38,7 +38,7 @@ func claim(p *job.Primary, now time.Duration, from int, workers uint32, fx *job.
 	p.Claim(now, node(from), "site", &wire.Claim{Job: id, Epoch: 1, Seq: 1, Workers: workers, Hubs: []wire.NodeID{hub(from)}}, fx)
 }
 
-// hub is where a node is: ten of them at each.
+// hub returns the hub of a node. Each hub has ten nodes.
 func hub(node int) wire.NodeID { return wire.NodeID{8, byte(node / 10)} }
 
 // sent counts messages by kind.
@@ -50,7 +50,7 @@ func sent(fx *job.Effects) map[wire.Kind]int {
 	return n
 }
 
-// TestGangWait: a gang that does not become complete lets go of everything, in time.
+// A gang that is still incomplete after GangWait releases all its slots.
 func TestGangWait(t *testing.T) {
 	s := spec(8)
 	s.GangWait = time.Minute
@@ -66,21 +66,20 @@ func TestGangWait(t *testing.T) {
 		p.Tick(now, fx)
 	}
 	if n := sent(fx); n[wire.KindRefuse] != 5 || p.Counts().Held != 0 {
-		t.Errorf("after the longest wait %d are held, messages %v; want all five refused", p.Counts().Held, n)
+		t.Errorf("after GangWait: %d workers held, messages %v; want five refusals", p.Counts().Held, n)
 	}
 	if d := fx.Dispersed; d == nil || *d != (job.Dispersed{Held: 5, Missing: 3, Waited: time.Minute, Pause: 15 * time.Second}) {
-		t.Errorf("it is told that the gang dispersed: %+v", d)
+		t.Errorf("Dispersed = %+v, want 5 held and 3 missing after a minute, and a pause of 15s", d)
 	}
 	if w := p.Wanted(61 * time.Second); w != 0 {
-		t.Errorf("it looks for %d again at once; others should have a chance", w)
+		t.Errorf("Wanted = %d during the pause, want 0 so that other jobs can use the slots", w)
 	}
 	if idle := p.Counts().Idle.Round(time.Second); idle != (60+59+58+57+56)*time.Second {
-		t.Errorf("slots were idle for %v in all, want 4m50s", idle)
+		t.Errorf("total idle time = %v, want 4m50s", idle)
 	}
 }
 
-// TestIdleCores: what is held idle is counted in cores, as many as a worker
-// takes on the pilot that holds them.
+// Idle time is counted in cores. Each held worker counts with the cores that it would occupy on its pilot.
 func TestIdleCores(t *testing.T) {
 	p, fx := gatherWith(t, spec(8), job.View{Cores: func(n wire.NodeID) int {
 		if n == node(1) {
@@ -94,18 +93,18 @@ func TestIdleCores(t *testing.T) {
 	p.Release(25*time.Second, node(2), &wire.Release{Job: id, Epoch: 1, Seq: 1}, fx)
 	p.PilotsDown(99*time.Second, []wire.NodeID{node(2)}, wire.Reason{Code: wire.ReasonKilled}, fx)
 	if got, want := p.Counts().Idle, (20*32+15*2)*time.Second; got != want {
-		t.Errorf("cores were idle for %v in all, want %v", got, want)
+		t.Errorf("total idle core time = %v, want %v", got, want)
 	}
 }
 
-// TestSurplus: of the claims that were invited beyond its size a gang takes those
-// that are close together, whoever came first, and refuses the others.
-func TestSurplus(t *testing.T) {
+// A gang with surplus claims takes those that are near each other, regardless of their order of arrival,
+// and refuses the others.
+func TestSurplusClaimsAreRefused(t *testing.T) {
 	p, fx := gatherWith(t, spec(20), job.View{Place: func(h wire.NodeID, site string) flood.Place {
 		return flood.Place{Hub: h, Coordinate: &wire.Coordinate{Position: wire.Position{float32(h[1]) * 50}, Error: 0.1}}
 	}})
 	p.Invite(2)
-	claim(p, 0, 90, 1, fx) // from far away
+	claim(p, 0, 90, 1, fx) // a distant pilot
 	claim(p, 0, 91, 1, fx)
 	for i := range 20 {
 		claim(p, time.Millisecond, i, 1, fx)
@@ -116,18 +115,18 @@ func TestSurplus(t *testing.T) {
 	}
 	for _, s := range fx.Sends {
 		if far := s.To == node(90) || s.To == node(91); far != (s.Msg.Kind() == wire.KindRefuse) {
-			t.Errorf("%T to %s", s.Msg, s.To.Short())
+			t.Errorf("unexpected %T to %s", s.Msg, s.To.Short())
 		}
 	}
 	*fx = job.Effects{}
 	claim(p, time.Second, 50, 1, fx)
 	if n := sent(fx); n[wire.KindRefuse] != 1 {
-		t.Errorf("a claim too many is answered with %v, want a refusal", n)
+		t.Errorf("a claim after the start was answered with %v, want a refusal", n)
 	}
 }
 
-// TestInvitedWait: an invited gang that lacks some of what was asked for starts
-// with what it needs, and tells those who wait.
+// A gang whose spare claims do not arrive starts with the claims that it needs. Until then it sends a Hold
+// for each waiting claim.
 func TestInvitedWait(t *testing.T) {
 	p, fx := gather(t, spec(10))
 	p.Invite(1)
@@ -135,27 +134,27 @@ func TestInvitedWait(t *testing.T) {
 		claim(p, 0, i, 1, fx)
 	}
 	if n := sent(fx); len(n) != 0 {
-		t.Errorf("a gang that is gathering fast sends %v", n)
+		t.Errorf("the primary sent %v while claims were arriving quickly, want nothing", n)
 	}
 	p.Tick(p.Next(), fx)
 	if n := sent(fx); n[wire.KindHold] != 9 {
-		t.Errorf("after a while it sends %v, want a hold to each", n)
+		t.Errorf("after the hold delay the primary sent %v, want a hold for each claim", n)
 	}
 	*fx = job.Effects{}
 	now := 600 * time.Millisecond
 	claim(p, now, 9, 1, fx)
 	if n := sent(fx); n[wire.KindGrant] != 0 {
-		t.Errorf("the last one needed comes: %v; want a moment's wait for one that is nearer", n)
+		t.Errorf("after the last needed claim the primary sent %v, want it to wait briefly for a nearer one", n)
 	}
 	p.Tick(now+time.Second, fx)
 	if n := sent(fx); n[wire.KindGrant] != 10 {
-		t.Errorf("nobody else comes: %v, want grants", n)
+		t.Errorf("without further claims the primary sent %v, want 10 grants", n)
 	}
 }
 
-// TestWound: a held slot that an older job wants is given up when the primary
-// says so; a gang that is complete is not torn apart.
-func TestWound(t *testing.T) {
+// A primary gives up a held slot that an older job needs. It does not give up the slots of a complete
+// gang.
+func TestOlderJobTakesHeldSlots(t *testing.T) {
 	p, fx := gather(t, spec(3))
 	claim(p, 0, 1, 1, fx)
 	claim(p, 0, 2, 1, fx)
@@ -163,25 +162,25 @@ func TestWound(t *testing.T) {
 	ask := &wire.Release{Job: id, Epoch: 1, Seq: 1, Ask: true}
 	p.Release(time.Second, node(1), ask, fx)
 	if n := sent(fx); n[wire.KindRefuse] != 1 || p.Counts().Held != 1 {
-		t.Errorf("a wounded claim: %v, %d held; want it refused", n, p.Counts().Held)
+		t.Errorf("after a request to release a claim: messages %v, %d held; want a refusal and 1 held", n, p.Counts().Held)
 	}
 	if p.Next() < time.Second+900*time.Millisecond && p.Wanted(time.Second) > 0 {
 		p.Tick(p.Next(), fx)
 		if len(fx.Adverts) > 0 {
-			t.Error("a wounded gang looks for other slots at once")
+			t.Error("the gang advertised immediately after it gave up a claim, want a delay")
 		}
 	}
 	claim(p, 2*time.Second, 3, 2, fx)
 	*fx = job.Effects{}
 	p.Release(2*time.Second, node(2), ask, fx)
 	if n := sent(fx); len(n) != 0 || p.Counts().Live != 3 {
-		t.Errorf("a claim that was granted meanwhile: %v, %d live; want the grant to hold", n, p.Counts().Live)
+		t.Errorf("after a request to release a granted claim: messages %v, %d live; want no message and 3 live", n, p.Counts().Live)
 	}
-	p.Release(3*time.Second, node(9), ask, fx) // of nobody we know
+	p.Release(3*time.Second, node(9), ask, fx) // from an unknown pilot
 }
 
-// TestManyDeaths: many deaths are one change, and one advert, at once, asks for
-// all of them.
+// The deaths of many pilots are handled as one change. A single advert requests all replacements
+// immediately.
 func TestManyDeaths(t *testing.T) {
 	p, fx := gather(t, spec(40))
 	for i := range 40 {
@@ -198,7 +197,7 @@ func TestManyDeaths(t *testing.T) {
 		t.Errorf("%+v, %d updates", c, len(fx.Updates))
 	}
 	if p.Next() > time.Minute+time.Second {
-		t.Errorf("the next advert comes at %v", p.Next())
+		t.Errorf("the next advert is due at %v, want it within a second", p.Next())
 	}
 	p.Tick(time.Minute+time.Second, fx)
 	if len(fx.Adverts) != 1 || fx.Adverts[0].Open != 11 {
@@ -206,8 +205,8 @@ func TestManyDeaths(t *testing.T) {
 	}
 }
 
-// TestDeadCalls: a node that was taken for dead may call again.
-func TestDeadCalls(t *testing.T) {
+// A pilot that was declared dead may return and claim again.
+func TestPilotDeclaredDeadReturns(t *testing.T) {
 	p, fx := gather(t, spec(2))
 	claim(p, 0, 1, 2, fx)
 	p.PilotsDown(time.Second, []wire.NodeID{node(1)}, wire.Reason{Code: wire.ReasonPilotSilent}, fx)
@@ -217,17 +216,17 @@ func TestDeadCalls(t *testing.T) {
 	p.Release(2*time.Second, node(1), &wire.Release{Job: id, Seq: 9, All: true}, fx)
 	p.Report(2*time.Second, node(1), &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{status(0, 1, wire.Exit{})}}, fx)
 	if n := sent(fx); n[wire.KindStop] != 1 {
-		t.Errorf("its old worker: %v, want a stop", n)
+		t.Errorf("the report of the old worker was answered with %v, want a stop", n)
 	}
 	p.Claim(3*time.Second, node(1), "site", &wire.Claim{Job: id, Epoch: 1, Seq: 2, Workers: 2}, fx)
 	if n := sent(fx); n[wire.KindGrant] != 1 || p.Counts().Live != 2 {
-		t.Errorf("its new claim: %v, want a grant", n)
+		t.Errorf("the new claim was answered with %v, want a grant", n)
 	}
 }
 
-// TestDeaf: a pilot that claims slots it lacks, and talks without telling of what
-// it was granted, is shunned; the job goes on with others.
-func TestDeaf(t *testing.T) {
+// A pilot that claims slots and stays responsive, but never confirms its grants, is shunned. The job
+// continues on other pilots.
+func TestPilotThatIgnoresGrantsIsShunned(t *testing.T) {
 	p, fx := gather(t, spec(3))
 	claim(p, 0, 1, wire.MaxSlots, fx)
 	if c := p.Counts(); c.Live != 3 {
@@ -235,7 +234,7 @@ func TestDeaf(t *testing.T) {
 	}
 	now := time.Second
 	for ; now < 3*time.Minute && len(fx.Shunned) == 0; now += time.Second {
-		p.Heard(now, node(1))
+		p.NoteContact(now, node(1))
 		p.Tick(now, fx)
 	}
 	if len(fx.Shunned) != 1 || p.Counts().Open != 3 {
@@ -245,25 +244,25 @@ func TestDeaf(t *testing.T) {
 	p.Claim(now, node(1), "site", &wire.Claim{Job: id, Epoch: 1, Seq: 2, Workers: 3}, fx)
 	claim(p, now, 2, 3, fx)
 	if n := sent(fx); n[wire.KindRefuse] != 1 || p.Counts().Live != 3 {
-		t.Errorf("%v, %+v; want it refused and another one granted", n, p.Counts())
+		t.Errorf("messages %v, counts %+v; want a refusal for the shunned pilot and a grant for the other", n, p.Counts())
 	}
 }
 
-// TestMalleable: a job starts with its minimum and grows.
+// A job starts with its minimum number of workers and then grows.
 func TestMalleable(t *testing.T) {
 	s := spec(10)
 	s.Min = 4
 	p, fx := gather(t, s)
 	claim(p, 0, 1, 3, fx)
 	if n := sent(fx); n[wire.KindGrant] != 0 || n[wire.KindHold] != 1 {
-		t.Errorf("below the minimum: %v", n)
+		t.Errorf("below the minimum: messages %v, want one hold and no grant", n)
 	}
 	claim(p, 0, 2, 2, fx)
 	if c := p.Counts(); c.Live != 5 || c.Held != 0 {
-		t.Errorf("at the minimum: %+v, want five to start", c)
+		t.Errorf("at the minimum: %+v, want 5 live workers", c)
 	}
 	claim(p, time.Second, 3, 9, fx)
 	if c := p.Counts(); c.Live != 10 || c.Open != 0 {
-		t.Errorf("later: %+v, want all", c)
+		t.Errorf("after more claims: %+v, want 10 live workers", c)
 	}
 }

@@ -17,7 +17,8 @@ const (
 	maxPlaces  = 1024                   // bounds the work of choosing among claims
 )
 
-// woundBackoff is how long a job that has lost slots to an older one waits before it looks for others.
+// woundBackoff is how long a job that has lost slots to an older job waits before it advertises again. The
+// name comes from wound-wait deadlock prevention, in which an older transaction "wounds" a younger one.
 var woundBackoff = backoff.Policy{First: time.Second, Max: 16 * time.Second}
 
 // A gathering counts the claims that are held until there are enough for the job to start.
@@ -25,8 +26,8 @@ var woundBackoff = backoff.Policy{First: time.Second, Max: 16 * time.Second}
 type gathering struct {
 	started bool
 
-	workers   int           // in held claims
-	cores     int           // of those workers
+	workers   int           // number of workers in held claims
+	cores     int           // total cores of those workers
 	changedAt time.Duration // when workers last changed
 	idle      time.Duration // core time for which slots have been held
 

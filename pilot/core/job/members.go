@@ -11,31 +11,31 @@ import (
 type member struct {
 	id        wire.NodeID
 	site      string
-	hub       wire.NodeID // the hub that relays to it; zero if unknown
+	hub       wire.NodeID // the hub that relays to the pilot; zero if unknown
 	noNetwork string      // as in [wire.Claim]
 
 	claim   uint64         // the highest claim number seen
-	claims  []heldClaim    // not granted yet
-	live    []uint32       // its ranks, ascending
-	stops   []stop         // not acknowledged yet, sorted by attempt
-	adopted []wire.Attempt // the ranks that it got when it rejoined a sweep
+	claims  []heldClaim    // claims that are not granted yet
+	live    []uint32       // the pilot's ranks, ascending
+	stops   []stop         // unacknowledged stops, sorted by attempt
+	adopted []wire.Attempt // the ranks that the pilot got when it rejoined a sweep
 
 	early      *wire.Claim // see [Primary.Postpone]
 	earlyUntil time.Duration
 
-	involved     bool // it must be notified of the job's end
+	involved     bool // the pilot must be notified of the job's end
 	failedStarts int  // number of consecutive failed starts
-	shunned      bool // it gets no more workers
-	silent       bool // it has stopped answering renewals
-	gone         bool // no Stop must be sent to it
+	shunned      bool // the pilot gets no more workers
+	silent       bool // the pilot has stopped answering renewals
+	gone         bool // no Stop must be sent to the pilot
 
-	heardAt    time.Duration
-	grantedAt  time.Duration // time of its oldest unconfirmed grant, or of its latest report
-	repeatAt   time.Duration // when unanswered messages are repeated
-	backoff    time.Duration
-	renewAt    time.Duration
-	renewals   uint64
-	unanswered int // renewals since its last message
+	lastContact time.Duration
+	grantedAt   time.Duration // time of its oldest unconfirmed grant, or of its latest report
+	repeatAt    time.Duration // when unanswered messages are repeated
+	backoff     time.Duration
+	renewAt     time.Duration
+	renewals    uint64
+	unanswered  int // renewals since its last message
 }
 
 // A heldClaim is a claim for which the pilot reserves slots until the primary answers.
@@ -88,7 +88,7 @@ func (s *pilotSet) add(now time.Duration, id wire.NodeID) *member {
 	if len(s.byID) >= maxPilots {
 		return nil
 	}
-	m := &member{id: id, heardAt: now, backoff: repeatBackoff.First}
+	m := &member{id: id, lastContact: now, backoff: repeatBackoff.First}
 	s.byID[id] = m
 	i, _ := slices.BinarySearchFunc(s.sorted, id, func(m *member, id wire.NodeID) int { return m.id.Compare(id) })
 	s.sorted = slices.Insert(s.sorted, i, m)
@@ -106,10 +106,10 @@ func (s *pilotSet) allShunned() bool {
 	return len(s.sorted) > 0 && !slices.ContainsFunc(s.sorted, usable)
 }
 
-// Heard records that a message has arrived from a node.
-func (p *Primary) Heard(now time.Duration, from wire.NodeID) {
+// NoteContact records that a message has arrived from a node.
+func (p *Primary) NoteContact(now time.Duration, from wire.NodeID) {
 	if m := p.pilots.byID[from]; m != nil {
-		m.heardAt = now
+		m.lastContact = now
 		m.unanswered = 0
 	}
 }
@@ -129,7 +129,8 @@ func (p *Primary) PilotUp(now time.Duration, id wire.NodeID, fx *Effects) {
 	}
 }
 
-// PilotsDown records that pilots have died, which loses their attempts. One advert asks for all replacements.
+// PilotsDown records that pilots have died, and marks their attempts as lost. One advert requests all
+// replacements.
 func (p *Primary) PilotsDown(now time.Duration, ids []wire.NodeID, reason wire.Reason, fx *Effects) {
 	known := false
 	for _, id := range ids {
@@ -164,12 +165,12 @@ func (p *Primary) Ack(now time.Duration, from wire.NodeID, a *wire.Ack, fx *Effe
 	case a.Of == wire.KindClosed && p.end != nil:
 		m.involved = false
 	case a.Of == wire.KindRenew && p.end == nil && a.Before > 1:
-		p.forgotten(now, m, a.Before-1, wire.Reason{Code: wire.ReasonClaimForgotten}, fx)
+		p.dropClaimsUpTo(now, m, a.Before-1, wire.Reason{Code: wire.ReasonClaimForgotten}, fx)
 		p.advance(now, fx)
 	}
 }
 
-// shun refuses a pilot's held claims, and all later ones.
+// shun excludes a pilot from the job. It refuses the pilot's held claims and all later ones.
 func (p *Primary) shun(now time.Duration, m *member, why wire.Reason, fx *Effects) {
 	if m.shunned {
 		return

@@ -18,7 +18,7 @@ type RosterWatch struct {
 
 // Placement describes where an attempt was granted, and how it reaches the other workers.
 type Placement struct {
-	Network wire.Network // NetworkHost or NetworkJob; empty if the workers are not told about each other
+	Network wire.Network // NetworkHost or NetworkJob; empty if the workers do not get each other's addresses
 	Size    int          // number of workers in the job
 	Hub     wire.NodeID  // the hub that relays to its pilot
 	Bound   bool         // replacements come from the same site while any worker runs

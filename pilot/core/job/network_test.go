@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// A step is a claim for one worker by a pilot, such as a1 at site a, or its death, -a1. The
-// host of a pilot with a ! allows no network of a job.
+// Each step is either a pilot's claim for one worker (a1 is pilot 1 of site a) or the pilot's death (-a1).
+// A trailing ! marks a pilot whose host cannot provide a private network.
 func TestNetworkChoice(t *testing.T) {
 	for _, c := range []struct {
 		name        string
@@ -19,14 +19,14 @@ func TestNetworkChoice(t *testing.T) {
 	}{
 		{"one site", wire.NetworkAuto, "a1 a2!", "a1:host a2:host"},
 		{"two sites", wire.NetworkAuto, "a1 b1", "a1:job b1:job"},
-		{"job is wanted", wire.NetworkJob, "a1 a2! a3", "a2:shunned a1:job a3:job"},
-		{"host is wanted", wire.NetworkHost, "a1 b1! -a1 c1", "a1:host b1:host c1:host"},
-		{"a host cannot", wire.NetworkAuto, "a1 b1! c1", "b1:shunned a1:job c1:job"},
-		{"one site without it", wire.NetworkAuto, "a1 b1! a2", "b1:shunned a1:host a2:host"},
+		{"job network requested", wire.NetworkJob, "a1 a2! a3", "a2:shunned a1:job a3:job"},
+		{"host network requested", wire.NetworkHost, "a1 b1! -a1 c1", "a1:host b1:host c1:host"},
+		{"one host without private network", wire.NetworkAuto, "a1 b1! c1", "b1:shunned a1:job c1:job"},
+		{"one site without private network", wire.NetworkAuto, "a1 b1! a2", "b1:shunned a1:host a2:host"},
 		{"replaced at the site", wire.NetworkAuto, "a1 a2 -a1 b1 a3", "a1:host a2:host a3:host"},
 		{"replaced anywhere", wire.NetworkAuto, "a1 b1 -a1 c1! c2", "a1:job b1:job c1:shunned c2:job"},
 		{"the site dies", wire.NetworkAuto, "a1 a2 -a1 -a2 b1 c1", "a1:host a2:host b1:job c1:job"},
-		{"the site is back", wire.NetworkAuto, "a1 a2 -a1 -a2 a3 b1 a4", "a1:host a2:host a3:host a4:host"},
+		{"the site returns", wire.NetworkAuto, "a1 a2 -a1 -a2 a3 b1 a4", "a1:host a2:host a3:host a4:host"},
 	} {
 		s := spec(2)
 		s.Program.Network = c.wanted

@@ -10,9 +10,9 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// A step is a claim for two workers by a pilot, such as a1 at site a; its death, -a1; what is reported of
-// a rank, 0:ok; or wait. Workers that are told to stop do so, and files come home at once.
-func TestOnce(t *testing.T) {
+// Each step is one of: a pilot's claim for two workers (a1 is pilot 1 of site a), the pilot's death (-a1),
+// a report about a rank (0:ok), or wait. Workers obey a Stop, and their outputs are collected immediately.
+func TestProgramRunsOnlyInWorkerZero(t *testing.T) {
 	results := map[string]wire.Result{
 		"ok":    {Exit: wire.Exit{Reason: wire.ExitProgram}},
 		"fail":  {Exit: wire.Exit{Reason: wire.ExitProgram, Code: 7}},
@@ -22,7 +22,7 @@ func TestOnce(t *testing.T) {
 	}
 	for _, c := range []struct {
 		retries     int
-		steps, want string // the outcome, the last attempt, and the pilot of the last rank
+		steps, want string // want has the outcome, the exit status, and the attempt and pilot of the last rank
 	}{
 		{0, "a1 b1 0:run 0:ok", "ok 0 1 b1"},
 		{0, "a1 b1 0:run 3:ok 0:ok", "ok 0 1 b1"},

@@ -12,40 +12,40 @@ import (
 // Pilot is the state of one job on a pilot. It tracks the job's workers on that pilot and reports them to
 // the primary.
 type Pilot struct {
-	job     wire.JobID
-	epoch   uint32
-	primary wire.NodeID
-	lease   time.Duration
-	heard   time.Duration // time of the last message from the primary, from which the lease counts
-	renewed time.Duration // when the primary last renewed this pilot
-	ended   bool          // the lease has expired and the workers were stopped
-	first   uint64        // lowest number of a granted claim
-	size    int
-	program *wire.Program // from the latest grant; never modified
-	files   fileState
-	workers []*worker     // sorted by rank and attempt
-	hub     wire.NodeID   // the hub that may fetch the workers' results; zero if none
-	queue   *sweep.Queue  // the tasks of a sweep; nil for other jobs
-	tasksAt time.Duration // when a leaving pilot hands over task results; 0 if it is not leaving
-	handed  bool          // task results are being handed to the hub
-	quota   int           // 1 + the limit on a sweep's workers; 0 means no limit
-	closing bool          // nothing more is reported; the Pilot is dropped when its processes have exited
+	job         wire.JobID
+	epoch       uint32
+	primary     wire.NodeID
+	lease       time.Duration
+	lastContact time.Duration // time of the last message from the primary, from which the lease counts
+	renewed     time.Duration // when the primary last renewed this pilot
+	ended       bool          // the lease has expired and the workers were stopped
+	first       uint64        // lowest number of a granted claim
+	size        int
+	program     *wire.Program // from the latest grant; never modified
+	files       fileState
+	workers     []*worker     // sorted by rank and attempt
+	hub         wire.NodeID   // the hub that may fetch the workers' results; zero if none
+	queue       *sweep.Queue  // the tasks of a sweep; nil for other jobs
+	tasksAt     time.Duration // when a leaving pilot hands over task results; 0 if it is not leaving
+	handed      bool          // task results are being handed to the hub
+	quota       int           // 1 + the limit on a sweep's workers; 0 means no limit
+	closing     bool          // nothing more is reported; the Pilot is dropped when its processes have exited
 
 	following
 
-	seq     uint64 // number of the latest change
-	acked   uint64 // the primary has acknowledged changes up to this number
-	flying  uint64 // Seq of the unacknowledged report; 0 means none
-	due     time.Duration
-	backoff time.Duration
+	seq      uint64 // number of the latest change
+	acked    uint64 // the primary has acknowledged changes up to this number
+	inFlight uint64 // Seq of the unacknowledged report; 0 means none
+	due      time.Duration
+	backoff  time.Duration
 }
 
 type fileState uint8
 
 const (
 	filesNone fileState = iota
-	filesComing
-	filesHere
+	filesFetching
+	filesPresent
 )
 
 type worker struct {
@@ -73,9 +73,9 @@ type worker struct {
 
 // NewPilot returns the Pilot for a job's first grant.
 func NewPilot(now time.Duration, primary wire.NodeID, g *wire.Grant) *Pilot {
-	c := &Pilot{job: g.Job, epoch: g.Epoch, primary: primary, lease: g.Lease, heard: now, renewed: now, first: g.Seq, backoff: repeatBackoff.First, program: &g.Program}
+	c := &Pilot{job: g.Job, epoch: g.Epoch, primary: primary, lease: g.Lease, lastContact: now, renewed: now, first: g.Seq, backoff: repeatBackoff.First, program: &g.Program}
 	c.leader, c.launcher = Leader{Node: primary, By: primary}, primary
-	c.ledAt = now
+	c.primarySeenAt = now
 	if c.program.Table != "" {
 		c.queue = sweep.NewQueue(c.job, uint64(max(now, 1)))
 	}
@@ -91,12 +91,12 @@ func (c *Pilot) First() uint64 { return c.first }
 // Closing reports whether the pilot accepts no more workers for the job.
 func (c *Pilot) Closing() bool { return c.closing }
 
-// Heard records that a message has arrived from the primary. A message from a manager does not extend the
+// NoteContact records that a message has arrived from the primary. A message from a manager does not extend the
 // lease.
-func (c *Pilot) Heard(now time.Duration) {
-	c.ledAt = now
+func (c *Pilot) NoteContact(now time.Duration) {
+	c.primarySeenAt = now
 	if !c.Managed() {
-		c.heard, c.ended = now, false
+		c.lastContact, c.ended = now, false
 	}
 }
 
@@ -105,22 +105,22 @@ func (c *Pilot) Heard(now time.Duration) {
 // results are stored.
 func (c *Pilot) expires() time.Duration {
 	if c.ended {
-		return c.heard + Stay(c.lease)
+		return c.lastContact + Stay(c.lease)
 	}
-	return c.heard + c.lease
+	return c.lastContact + c.lease
 }
 
-// alone stops the workers after the job's lease has expired. The results of finished workers and tasks are
-// stored for longer; see [Stay].
-func (c *Pilot) alone(now time.Duration, fx *Effects) {
-	waits := c.queue != nil && c.queue.Waits() ||
+// leaseExpired stops the workers after the job's lease has expired. The results of finished workers and tasks are
+// stored for longer; see [Retention].
+func (c *Pilot) leaseExpired(now time.Duration, fx *Effects) {
+	waits := c.queue != nil && c.queue.HasUndelivered() ||
 		slices.ContainsFunc(c.workers, func(w *worker) bool { return w.state == wire.WorkerExited && collected(w.result) })
 	if c.ended || !waits || Stay(c.lease) <= c.lease {
 		c.Close(now, wire.ExitLease, fx)
 		return
 	}
 	c.ended = true
-	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Recall(sx) })
+	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Recall(sx) })
 	for _, w := range slices.Clone(c.workers) {
 		if w.state < wire.WorkerExited {
 			c.end(now, w, true, wire.ExitLease, 0, wire.ExitLease.Why(), fx)
@@ -133,9 +133,9 @@ func (c *Pilot) Renew(now time.Duration, lease time.Duration, fx *Effects) {
 	if !c.Managed() {
 		c.lease = lease
 	}
-	c.Heard(now)
+	c.NoteContact(now)
 	c.renewed = now
-	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Renewed(now, sx) })
+	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Renewed(now, sx) })
 }
 
 // Granted reports whether g repeats an earlier grant. If so, it reports the grant's workers to the primary
@@ -184,10 +184,10 @@ func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effec
 		c.touch(w)
 	}
 	switch {
-	case c.files == filesHere || c.program.Root.IsZero():
+	case c.files == filesPresent || c.program.Root.IsZero():
 		c.startAll(fx)
 	case c.files == filesNone:
-		c.files = filesComing
+		c.files = filesFetching
 		fx.Fetches = append(fx.Fetches, Fetch{c.job, c.program.Root, slices.Clone(c.program.Holders), c.program.Times, c.program.Swarm, c.program.Size})
 		if c.Managed() { // only a launcher can track a swarm
 			fx.Fetches[len(fx.Fetches)-1].Swarm = 0
@@ -240,11 +240,11 @@ func (c *Pilot) worker(key wire.Key) *worker {
 
 // Fetched records that the job's files have arrived or, if err is not empty, that the download failed.
 func (c *Pilot) Fetched(now time.Duration, root wire.Digest, err string, fx *Effects) {
-	if c.files != filesComing || root != c.program.Root {
+	if c.files != filesFetching || root != c.program.Root {
 		return
 	}
 	if err == "" {
-		c.files = filesHere
+		c.files = filesPresent
 		if !c.closing {
 			c.startAll(fx)
 		}
@@ -297,8 +297,8 @@ func (c *Pilot) exited(w *worker, r wire.Result, fx *Effects) {
 	c.touch(w)
 }
 
-// GoOn sets how long workers continue without a heartbeat from the primary.
-func (c *Pilot) GoOn(lease time.Duration) { c.lease = lease }
+// SetLease sets how long workers continue without a heartbeat from the primary.
+func (c *Pilot) SetLease(lease time.Duration) { c.lease = lease }
 
 // Needed reports whether the job has work or undelivered results on this pilot.
 func (c *Pilot) Needed() bool {
@@ -320,7 +320,7 @@ func (c *Pilot) Tick(now time.Duration, fx *Effects) {
 		return
 	}
 	if now >= c.expires() {
-		c.alone(now, fx)
+		c.leaseExpired(now, fx)
 		if c.closing {
 			return
 		}
@@ -331,12 +331,12 @@ func (c *Pilot) Tick(now time.Duration, fx *Effects) {
 			c.end(now, w, false, wire.ExitLimit, c.grace(), wire.Reason{Code: wire.ReasonOverTime}, fx)
 		}
 	}
-	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Tick(now, sx) })
+	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Tick(now, sx) })
 	if c.joining() && now >= c.due {
 		c.backoff = repeatBackoff.Next(c.backoff)
 		c.rejoin(now, fx)
 	}
-	if c.flying != 0 && now >= c.due {
+	if c.inFlight != 0 && now >= c.due {
 		c.backoff = repeatWithin(c.lease).Next(c.backoff)
 		c.send(now, fx)
 	}
@@ -348,7 +348,7 @@ func (c *Pilot) Next() (time.Duration, bool) {
 		return 0, false
 	}
 	next := c.expires()
-	if c.flying != 0 || c.joining() {
+	if c.inFlight != 0 || c.joining() {
 		next = min(next, c.due)
 	}
 	for _, w := range c.workers {

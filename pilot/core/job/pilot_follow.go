@@ -30,8 +30,8 @@ type Latest struct {
 	seq   uint64
 }
 
-// News reports whether a launcher's advert is newer than all earlier ones, and records it if so.
-func (l *Latest) News(ad *wire.Advert) bool {
+// Advance reports whether a launcher's advert is newer than all earlier ones, and records it if so.
+func (l *Latest) Advance(ad *wire.Advert) bool {
 	if cmp.Or(cmp.Compare(ad.Epoch, l.epoch), cmp.Compare(ad.Seq, l.seq)) <= 0 {
 		return false
 	}
@@ -48,12 +48,12 @@ type PrimaryChange struct {
 
 // following is a pilot's state for changes of a sweep's primary.
 type following struct {
-	leader   Leader
-	launcher wire.NodeID
-	latest   Latest
-	ledAt    time.Duration // when the primary was last heard
-	changes  uint32        // number of times that the primary has changed
-	offered  []*worker     // workers offered in the pending Rejoin
+	leader        Leader
+	launcher      wire.NodeID
+	latest        Latest
+	primarySeenAt time.Duration // when the primary was last heard
+	changes       uint32        // number of times that the primary has changed
+	offered       []*worker     // workers offered in the pending Rejoin
 }
 
 // noRank is the rank of workers that the primary does not know.
@@ -69,18 +69,18 @@ func (c *Pilot) Launcher() wire.NodeID { return c.launcher }
 // Managed reports whether the primary is a manager.
 func (c *Pilot) Managed() bool { return c.leader.Place > 0 }
 
-// Listens reports whether the pilot currently accepts orders from the node to.
-func (c *Pilot) Listens(to wire.NodeID) bool { return to == c.primary && !c.closing && !c.joining() }
+// Obeys reports whether the pilot currently accepts orders from the given node.
+func (c *Pilot) Obeys(to wire.NodeID) bool { return to == c.primary && !c.closing && !c.joining() }
 
-// Sweeps reports whether the job is a sweep that is still active on this pilot.
-func (c *Pilot) Sweeps() bool { return c.queue != nil }
+// IsSweep reports whether the job is a sweep that is still active on this pilot.
+func (c *Pilot) IsSweep() bool { return c.queue != nil }
 
 func (c *Pilot) joining() bool { return c.queue != nil && c.queue.Joining() }
 
-// Under records that the first primary of a new Pilot is the manager l.
-func (c *Pilot) Under(l Leader, fx *Effects) {
+// SetManager records that the first primary of a new Pilot is the manager l.
+func (c *Pilot) SetManager(l Leader, fx *Effects) {
 	if c.queue != nil {
-		c.leader, c.launcher, c.heard = l, l.By, l.Until-c.lease
+		c.leader, c.launcher, c.lastContact = l, l.By, l.Until-c.lease
 		c.queue.UnderManager()
 		fx.PrimaryChanges = append(fx.PrimaryChanges, PrimaryChange{c.job, c.primary, c.launcher})
 	}
@@ -89,26 +89,26 @@ func (c *Pilot) Under(l Leader, fx *Effects) {
 // Follow handles an advert of a sweep that has managers. The pilot switches to the advert's leader if that
 // has precedence over the current primary, or if the current primary is silent.
 func (c *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects) {
-	if c.queue == nil || l.Place == 0 && !c.latest.News(ad) {
+	if c.queue == nil || l.Place == 0 && !c.latest.Advance(ad) {
 		return
 	}
 	same := l.Node == c.primary
-	if same && l.Order < c.leader.Order || !same && l.Place > 0 && !l.Before(c.leader) && now < c.ledAt+silentBeats*ad.Beat {
+	if same && l.Order < c.leader.Order || !same && l.Place > 0 && !l.Before(c.leader) && now < c.primarySeenAt+silentBeats*ad.Beat {
 		return
 	}
 	change := !same || l.Place > 0 && l.Order > c.leader.Order
 	c.leader, c.primary = l, l.Node
-	c.Heard(now)
+	c.NoteContact(now)
 	if l.Place == 0 {
 		c.launcher = l.Node
 	} else {
-		c.heard = max(c.heard, l.Until-c.lease)
+		c.lastContact = max(c.lastContact, l.Until-c.lease)
 	}
 	if !change {
 		return
 	}
 	c.changes++
-	c.offered, c.flying = nil, 0
+	c.offered, c.inFlight = nil, 0
 	c.queue.Follow(now, c.Managed())
 	for _, w := range slices.Clone(c.workers) {
 		w.Rank = noRank
@@ -134,7 +134,7 @@ func (c *Pilot) rejoin(now time.Duration, fx *Effects) {
 // assigns.
 func (c *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) {
 	awaited := false
-	c.queueing(fx, func(sx *sweep.Effects) { awaited = c.queue.Rejoined(now, m, sx) })
+	c.withQueue(fx, func(sx *sweep.Effects) { awaited = c.queue.Rejoined(now, m, sx) })
 	if !awaited {
 		return
 	}
@@ -154,9 +154,10 @@ func (c *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) {
 	c.report(now, fx)
 }
 
-// Rest releases a pilot in a batch job for which a manager has no more work. The pilot hands its results
-// to the hub and then drops the job. Otherwise it would occupy its node until the launcher returns.
-func (c *Pilot) Rest(now time.Duration, hub wire.NodeID, fx *Effects) {
+// ReleaseIfIdle releases a pilot in a batch job for which a manager has no more work. The pilot hands its
+// results to the hub and then drops the job. Otherwise it would occupy its node until the launcher
+// returns.
+func (c *Pilot) ReleaseIfIdle(now time.Duration, hub wire.NodeID, fx *Effects) {
 	if c.queue == nil || !c.Managed() || len(c.workers) > 0 || !c.queue.Idle() {
 		return
 	}

@@ -9,6 +9,10 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
+// ErrNotPrimary is returned for a request about results that names a job that has ended, or a node that is
+// not the job's primary.
+var ErrNotPrimary = errors.New("the job has ended or has a different primary")
+
 // A worker's results remain on its pilot until the launcher has collected them. A pilot that must leave at
 // a known time hands them over to its site's hub, which outlives it. The hub holds a [Pilot] for such
 // workers and takes the pilot's place towards the primary. It reports the workers and serves their
@@ -49,7 +53,7 @@ func (c *Pilot) HandOver(now, pause time.Duration, hub wire.NodeID, fx *Effects)
 		if next == 0 || c.tasksAt < next {
 			next = c.tasksAt
 		}
-	case c.queue.Waits():
+	case c.queue.HasUndelivered():
 		c.handOverTasks(hub, fx)
 	}
 	return next
@@ -85,7 +89,7 @@ func (c *Pilot) AllowReader(hub wire.NodeID) { c.hub = hub }
 // NewHolder returns the Pilot in which a hub tracks the handed-over results of a job.
 func NewHolder(now time.Duration, m *wire.Handover) *Pilot {
 	c := NewPilot(now, m.Primary, &wire.Grant{Job: m.Job, Epoch: m.Epoch, Lease: m.Lease})
-	c.ledAt -= wire.MaxTime // the hub has not heard from the launcher yet
+	c.primarySeenAt -= wire.MaxTime // the hub has not heard from the launcher yet
 	return c
 }
 
@@ -94,9 +98,9 @@ func (c *Pilot) HoldWorker(now time.Duration, pilot wire.NodeID, m *wire.Handove
 	i, found := c.find(m.Worker)
 	switch {
 	case c.closing || c.primary != m.Primary:
-		return errors.New("the job has ended, or is another node's")
+		return ErrNotPrimary
 	case found && c.workers[i].of != pilot:
-		return errors.New("another pilot has handed it over")
+		return errors.New("another pilot has already handed over the results of this worker")
 	case found:
 		return nil
 	}
@@ -111,11 +115,11 @@ func (c *Pilot) HoldWorker(now time.Duration, pilot wire.NodeID, m *wire.Handove
 // which the bundle will be acknowledged.
 func (c *Pilot) HoldTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) (seq uint64, err error) {
 	if c.closing {
-		return 0, errors.New("the job has ended, or is another node's")
+		return 0, ErrNotPrimary
 	}
 	if c.queue == nil {
 		c.queue = sweep.NewQueue(c.job, uint64(max(now, 1)))
 	}
-	c.queueing(fx, func(sx *sweep.Effects) { seq = c.queue.Hold(now, pilot, *m.Bundle, sx) })
+	c.withQueue(fx, func(sx *sweep.Effects) { seq = c.queue.Hold(now, pilot, *m.Bundle, sx) })
 	return seq, nil
 }

@@ -17,33 +17,33 @@ func (c *Pilot) touch(w *worker) {
 
 // report sends the unacknowledged changes to the primary. Only one report is in flight at a time.
 func (c *Pilot) report(now time.Duration, fx *Effects) {
-	if c.flying == 0 && !c.closing && !c.joining() && c.acked < c.seq {
+	if c.inFlight == 0 && !c.closing && !c.joining() && c.acked < c.seq {
 		c.backoff = repeatBackoff.First
 		c.send(now, fx)
 	}
 }
 
 func (c *Pilot) send(now time.Duration, fx *Effects) {
-	var news []*worker
+	var unacked []*worker
 	for _, w := range c.workers {
 		if w.changed > c.acked && w.Rank != noRank {
-			news = append(news, w)
+			unacked = append(unacked, w)
 		}
 	}
-	if len(news) == 0 { // the changed workers were removed, which was reported separately
-		c.acked, c.flying = c.seq, 0
+	if len(unacked) == 0 { // the changed workers were removed, which was reported separately
+		c.acked, c.inFlight = c.seq, 0
 		return
 	}
-	slices.SortFunc(news, func(a, b *worker) int { return cmp.Compare(a.changed, b.changed) })
-	news = news[:min(len(news), wire.MaxWorkers)]
-	m := &wire.Report{Job: c.job, Epoch: c.epoch, Seq: news[len(news)-1].changed, Workers: make([]wire.Status, len(news))}
-	for i, w := range news {
+	slices.SortFunc(unacked, func(a, b *worker) int { return cmp.Compare(a.changed, b.changed) })
+	unacked = unacked[:min(len(unacked), wire.MaxWorkers)]
+	m := &wire.Report{Job: c.job, Epoch: c.epoch, Seq: unacked[len(unacked)-1].changed, Workers: make([]wire.Status, len(unacked))}
+	for i, w := range unacked {
 		m.Workers[i] = wire.Status{Attempt: w.Attempt, State: w.state, Result: w.result, Of: w.of}
 		if w.state == wire.WorkerRunning {
 			m.Workers[i].PID = int32(w.pid)
 		}
 	}
-	c.flying, c.due = m.Seq, now+c.backoff
+	c.inFlight, c.due = m.Seq, now+c.backoff
 	fx.send(c.primary, m)
 }
 
@@ -57,8 +57,8 @@ func (c *Pilot) Ack(now time.Duration, seq uint64, fx *Effects) {
 		return
 	}
 	c.acked = seq
-	if seq >= c.flying {
-		c.flying = 0
+	if seq >= c.inFlight {
+		c.inFlight = 0
 	}
 	c.report(now, fx)
 }
@@ -68,9 +68,9 @@ func (c *Pilot) Up(now time.Duration, fx *Effects) {
 	if c.joining() {
 		c.rejoin(now, fx)
 	}
-	c.flying = 0
+	c.inFlight = 0
 	c.report(now, fx)
-	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Up(now, sx) })
+	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Up(now, sx) })
 }
 
 // remindAfter is longer than two renewal intervals of any primary.
@@ -80,7 +80,7 @@ const remindAfter = 70 * time.Second
 // pilot dead. The workers would then hold their slots for the whole lease. So Remind reports them again,
 // the primary stops them, and the slots can be claimed again.
 func (c *Pilot) Remind(now time.Duration, ad *wire.Advert, fx *Effects) {
-	if !c.Listens(ad.Primary) || now < c.renewed+remindAfter {
+	if !c.Obeys(ad.Primary) || now < c.renewed+remindAfter {
 		return
 	}
 	c.renewed = now

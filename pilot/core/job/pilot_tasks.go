@@ -9,12 +9,12 @@ import (
 
 // Tasks handles a primary's message about the tasks of a sweep.
 func (c *Pilot) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
-	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Tasks(now, m, sx) })
+	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Tasks(now, m, sx) })
 }
 
-// queueing calls do, which operates on the task queue, and adds its effects to fx. It does nothing if the
+// withQueue calls do, which operates on the task queue, and adds its effects to fx. It does nothing if the
 // job is not a sweep.
-func (c *Pilot) queueing(fx *Effects, do func(sx *sweep.Effects)) {
+func (c *Pilot) withQueue(fx *Effects, do func(sx *sweep.Effects)) {
 	if c.queue == nil {
 		return
 	}
@@ -29,12 +29,12 @@ func (c *Pilot) queueing(fx *Effects, do func(sx *sweep.Effects)) {
 
 // TasksEnded records the executor's next bundle of task results.
 func (c *Pilot) TasksEnded(now time.Duration, b wire.Bundle, fx *Effects) {
-	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Ended(now, b, sx) })
+	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Ended(now, b, sx) })
 }
 
 // Recall withdraws the tasks that have not started, because the pilot is leaving. It reports whether the
 // job is a sweep whose workers are now idle.
 func (c *Pilot) Recall(fx *Effects) bool {
-	c.queueing(fx, func(sx *sweep.Effects) { c.queue.Drain(sx) })
+	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Drain(sx) })
 	return c.queue != nil && c.queue.Idle()
 }

@@ -50,7 +50,7 @@ type Primary struct {
 	network   networkChoice
 	advert    advertiser
 
-	cutOffUntil time.Duration // see [Primary.Excuse]
+	cutOffUntil time.Duration // see [Primary.NoteCutOff]
 	lastTick    time.Duration
 	wokeAt      time.Duration // the first Tick after this machine slept; 0 if it never did
 	stuckAt     time.Duration // when the job ends for lack of usable pilots; 0 if it has some
@@ -114,7 +114,7 @@ func (p *Primary) Epoch() uint32 { return p.epoch }
 // active reports whether the job is neither being stopped nor has ended.
 func (p *Primary) active() bool { return p.stopping == nil && p.end == nil }
 
-// Wanted returns for how many more workers the job wants claims now.
+// Wanted returns the number of additional workers for which the job accepts claims now.
 func (p *Primary) Wanted(now time.Duration) int {
 	if !p.active() || now < p.gathering.pausedUntil {
 		return 0
@@ -122,7 +122,7 @@ func (p *Primary) Wanted(now time.Duration) int {
 	return max(0, p.policy.wanted()-p.gathering.workers)
 }
 
-// Remaining returns for how many workers the job has work, including those that run.
+// Remaining returns the number of workers that the job has work for, including running ones.
 func (p *Primary) Remaining() int {
 	if !p.active() {
 		return 0

@@ -34,8 +34,8 @@ func status(rank, attempt uint32, exit wire.Exit) wire.Status {
 	return wire.Status{Attempt: wire.Attempt{Rank: rank, Attempt: attempt}, State: wire.WorkerExited, Result: &wire.Result{Exit: exit}}
 }
 
-// TestVerdict holds the exit statuses that scripts rely on.
-func TestVerdict(t *testing.T) {
+// TestExitStatus checks the exit statuses that scripts rely on.
+func TestExitStatus(t *testing.T) {
 	code := func(c int32) wire.Exit { return wire.Exit{Reason: wire.ExitProgram, Code: c} }
 	signal := func(s uint8) wire.Exit { return wire.Exit{Reason: wire.ExitProgram, Signal: s} }
 	lost := wire.Exit{Reason: wire.ExitLost}
@@ -44,16 +44,16 @@ func TestVerdict(t *testing.T) {
 		outcome job.Outcome
 		status  int
 	}{
-		"all well":                {[]wire.Exit{code(0), code(0)}, job.OK, 0},
-		"one fails":               {[]wire.Exit{code(0), code(3)}, job.App, 3},
-		"all fail the same":       {[]wire.Exit{code(7), code(7), code(7)}, job.App, 7},
-		"failures that differ":    {[]wire.Exit{code(7), code(3), code(7)}, job.App, 1},
-		"a signal":                {[]wire.Exit{signal(9), code(0)}, job.App, 137},
-		"the same said otherwise": {[]wire.Exit{signal(9), code(137)}, job.App, 137},
-		"a status like ours":      {[]wire.Exit{code(130)}, job.App, 130},
-		"one is lost":             {[]wire.Exit{code(0), lost}, job.OK, 0},
-		"one is lost, one fails":  {[]wire.Exit{code(5), lost}, job.App, 5},
-		"all are lost":            {[]wire.Exit{lost, lost}, job.Sites, 3},
+		"all succeed":              {[]wire.Exit{code(0), code(0)}, job.OK, 0},
+		"one fails":                {[]wire.Exit{code(0), code(3)}, job.App, 3},
+		"all fail the same":        {[]wire.Exit{code(7), code(7), code(7)}, job.App, 7},
+		"failures that differ":     {[]wire.Exit{code(7), code(3), code(7)}, job.App, 1},
+		"a signal":                 {[]wire.Exit{signal(9), code(0)}, job.App, 137},
+		"signal and equal code":    {[]wire.Exit{signal(9), code(137)}, job.App, 137},
+		"status that zorilla uses": {[]wire.Exit{code(130)}, job.App, 130},
+		"one is lost":              {[]wire.Exit{code(0), lost}, job.OK, 0},
+		"one is lost, one fails":   {[]wire.Exit{code(5), lost}, job.App, 5},
+		"all are lost":             {[]wire.Exit{lost, lost}, job.Sites, 3},
 	} {
 		s := spec(len(tt.exits))
 		s.OnFailure = job.Ignore
@@ -78,29 +78,28 @@ func TestCancel(t *testing.T) {
 			t.Errorf("%v: ended %+v, want exit status %d", outcome, end, want)
 		}
 		if p.Finished() {
-			t.Errorf("%v: finished before the pilot knows", outcome)
+			t.Errorf("%v: Finished() = true before the pilot acknowledged the end", outcome)
 		}
 		p.Ack(time.Second, pilot, &wire.Ack{Job: id, Of: wire.KindClosed}, fx)
 		if !p.Finished() {
-			t.Errorf("%v: not finished, though the pilot knows", outcome)
+			t.Errorf("%v: Finished() = false after the pilot acknowledged the end", outcome)
 		}
 	}
 }
 
-// TestCancelBound: a job that is stopped gracefully ends even when nobody answers.
-func TestCancelBound(t *testing.T) {
+// A job that is stopped gracefully ends even if no pilot answers.
+func TestGracefulCancelTimesOut(t *testing.T) {
 	p, fx := start(t, spec(2))
 	p.Cancel(time.Second, job.Interrupted, true, fx)
 	for now := time.Second; p.Ended() == nil; now = max(now+1, p.Next()) {
 		if now > 2*time.Minute {
-			t.Fatal("not ended after two minutes")
+			t.Fatal("the job has not ended after two minutes")
 		}
 		p.Tick(now, fx)
 	}
 }
 
-// TestOldAttempt: what an attempt that was replaced reports is answered with a
-// Stop and counts for nothing.
+// A report about a superseded attempt is answered with a Stop and has no other effect.
 func TestOldAttempt(t *testing.T) {
 	p, fx := start(t, spec(1))
 	p.PilotsDown(time.Second, []wire.NodeID{pilot}, wire.Reason{Code: wire.ReasonKilled}, fx)
@@ -109,7 +108,7 @@ func TestOldAttempt(t *testing.T) {
 	*fx = job.Effects{}
 	p.Report(3*time.Second, pilot, &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{status(0, 1, wire.Exit{Reason: wire.ExitProgram})}}, fx)
 	if len(fx.Collects) != 0 || len(fx.Updates) != 0 {
-		t.Errorf("the old attempt counts: %+v", fx)
+		t.Errorf("the report of the old attempt had effects: %+v", fx)
 	}
 	stopped := false
 	for _, s := range fx.Sends {
@@ -122,13 +121,13 @@ func TestOldAttempt(t *testing.T) {
 	}
 }
 
-// TestEndless: a rank that keeps failing through us ends the job.
-func TestEndless(t *testing.T) {
+// A rank whose attempts are repeatedly lost ends the job.
+func TestRepeatedLossesEndJob(t *testing.T) {
 	p, fx := start(t, spec(1))
 	now := time.Second
 	for attempt := uint32(1); p.Ended() == nil; attempt++ {
 		if attempt > job.MaxFails {
-			t.Fatalf("%d attempts", attempt)
+			t.Fatalf("attempt %d was started, want at most MaxFails", attempt)
 		}
 		n := wire.NodeID{2, byte(attempt)}
 		p.Report(now, lastGranted(t, fx), &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{status(0, attempt, wire.Exit{Reason: wire.ExitKilled, Why: wire.Reason{Code: wire.ReasonOverMemory}})}}, fx)
@@ -136,7 +135,7 @@ func TestEndless(t *testing.T) {
 		p.Claim(now, n, "site", &wire.Claim{Job: id, Seq: 1, Workers: 1}, fx)
 	}
 	if end := p.Ended(); end.Outcome != job.Sites || end.Exit != job.ExitSites || end.Reason.Code != wire.ReasonAttemptLost {
-		t.Errorf("ended %+v", end)
+		t.Errorf("the job ended with %+v, want outcome sites because of a lost attempt", end)
 	}
 }
 
@@ -151,7 +150,7 @@ func lastGranted(t *testing.T, fx *job.Effects) wire.NodeID {
 	return wire.NodeID{}
 }
 
-func TestSpec(t *testing.T) {
+func TestInvalidSpecIsRejected(t *testing.T) {
 	for name, change := range map[string]func(*job.Spec){
 		"no identity":         func(s *job.Spec) { s.ID = wire.JobID{} },
 		"no workers":          func(s *job.Spec) { s.Want = 0 },
@@ -167,7 +166,7 @@ func TestSpec(t *testing.T) {
 		s := spec(2)
 		change(&s)
 		if _, err := job.NewPrimary(0, s, job.View{Self: self, Order: 1}); err == nil {
-			t.Errorf("%s is taken", name)
+			t.Errorf("%s: NewPrimary succeeded, want an error", name)
 		}
 	}
 }

@@ -11,14 +11,14 @@ import (
 type rankState uint8
 
 const (
-	rankOpen    rankState = 0 // it needs an attempt
+	rankOpen    rankState = 0 // the rank needs an attempt
 	rankGranted           = rankState(wire.WorkerGranted)
 	rankStaging           = rankState(wire.WorkerStaging)
 	rankRunning           = rankState(wire.WorkerRunning)
 	rankExited            = rankState(wire.WorkerExited)
-	rankDone    rankState = 10 // final: its outputs were collected
-	rankIgnored rankState = 11 // final: it was lost, and the job goes on without it
-	rankStopped rankState = 12 // final: it has no result
+	rankDone    rankState = 10 // final: the outputs were collected
+	rankIgnored rankState = 11 // final: the worker was lost, and the job continues without it
+	rankStopped rankState = 12 // final: the rank has no result
 )
 
 // between reports whether s is one of the states from first to last.

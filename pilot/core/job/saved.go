@@ -6,8 +6,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// maxMoves is how often a rank may lose its saved files by a move to another site
-// before the end of a pilot's wall time ends the rank too.
+// maxMoves is how often a rank may lose its saved files by moving to another site. After that, the rank is
+// not restarted when a pilot's wall time ends.
 const maxMoves = 3
 
 // savedFiles are the files that a rank's next attempt starts with. When a pilot has to leave, it stops
@@ -48,9 +48,13 @@ func (s *savedFiles) record(res *wire.Result, ran time.Duration, collected bool)
 	}
 }
 
-// futile counts a stopped attempt, and reports whether another one would only repeat it. That is so
-// if the attempt used a whole wall time, was not the first to do so, and has changed nothing. It is also
-// so after two consecutive such attempts whose changes did not arrive. Call it before record.
+// futile counts a stopped attempt, and reports whether another attempt would make no progress. That is the
+// case for an attempt that used a pilot's whole wall time if:
+//   - an earlier attempt did so too, and this one changed no file;
+//   - it is the second in a row that left no new files for the next attempt; or
+//   - the rank has already moved to another site maxMoves times.
+//
+// Call futile before record.
 func (s *savedFiles) futile(res *wire.Result, collected bool) bool {
 	if !res.FullWalltime {
 		return false

@@ -8,26 +8,26 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// TestEndlessWalltimes has the wall time of its pilots end a worker again and again. It is
-// started as long as that leads somewhere.
-func TestEndlessWalltimes(t *testing.T) {
-	const most = 6 // attempts that the test looks at
+// A worker is repeatedly stopped at the end of its pilot's wall time. It is restarted as long as it makes
+// progress.
+func TestRestartsWhileWorkerMakesProgress(t *testing.T) {
+	const most = 6 // number of attempts that the test runs
 	for name, tt := range map[string]struct {
 		result func(attempt uint32) wire.Result
-		lost   func(attempt uint32) string // why what it changed did not get here
-		starts int                         // most: there is no end
+		lost   func(attempt uint32) string // why the changed files did not reach the launcher; empty if they did
+		starts int                         // expected number of starts; most means no limit
 	}{
-		"always something new": {result: func(n uint32) wire.Result { return wire.Result{Root: wire.Digest{byte(n)}, FullWalltime: true} }, starts: most},
-		"nothing at all":       {result: func(uint32) wire.Result { return wire.Result{FullWalltime: true} }, starts: 2},
-		"the same every time":  {result: func(uint32) wire.Result { return wire.Result{Root: wire.Digest{7}, FullWalltime: true} }, starts: 2},
-		"taken back early":     {result: func(uint32) wire.Result { return wire.Result{} }, starts: most},
-		"cannot be sent":       {result: func(uint32) wire.Result { return wire.Result{Missing: 1, FullWalltime: true} }, starts: 2},
-		"never gets here": {result: func(n uint32) wire.Result { return wire.Result{Root: wire.Digest{byte(n)}, FullWalltime: true} },
-			lost: func(uint32) string { return "its node is gone" }, starts: 2},
-		"does not get here once": {result: func(n uint32) wire.Result { return wire.Result{Root: wire.Digest{byte(n)}, FullWalltime: true} },
+		"new files every time":  {result: func(n uint32) wire.Result { return wire.Result{Root: wire.Digest{byte(n)}, FullWalltime: true} }, starts: most},
+		"no files":              {result: func(uint32) wire.Result { return wire.Result{FullWalltime: true} }, starts: 2},
+		"same files every time": {result: func(uint32) wire.Result { return wire.Result{Root: wire.Digest{7}, FullWalltime: true} }, starts: 2},
+		"stopped early":         {result: func(uint32) wire.Result { return wire.Result{} }, starts: most},
+		"files missing":         {result: func(uint32) wire.Result { return wire.Result{Missing: 1, FullWalltime: true} }, starts: 2},
+		"collection always fails": {result: func(n uint32) wire.Result { return wire.Result{Root: wire.Digest{byte(n)}, FullWalltime: true} },
+			lost: func(uint32) string { return "fake collection error" }, starts: 2},
+		"collection fails once": {result: func(n uint32) wire.Result { return wire.Result{Root: wire.Digest{byte(n)}, FullWalltime: true} },
 			lost: func(n uint32) string {
 				if n == 3 {
-					return "its node is gone"
+					return "fake collection error"
 				}
 				return ""
 			}, starts: most},
@@ -59,7 +59,7 @@ func TestEndlessWalltimes(t *testing.T) {
 			end := p.Ended()
 			if tt.starts == most {
 				if end != nil {
-					t.Errorf("given up after %d starts: %+v", attempt, end)
+					t.Errorf("the job ended after %d starts with %+v, want it to continue", attempt, end)
 				}
 				return
 			}
@@ -70,11 +70,11 @@ func TestEndlessWalltimes(t *testing.T) {
 	}
 }
 
-// TestSavedFilesStayAtTheirSite stops a worker again and again. Only an attempt at the site of
-// the one before gets its saved files.
+// A worker is stopped repeatedly. An attempt gets the saved files only if it runs at the same site as the
+// previous attempt.
 func TestSavedFilesStayAtTheirSite(t *testing.T) {
 	for name, tt := range map[string]struct {
-		sites      []string // of the attempts after the first, which is at "site"
+		sites      []string // sites of the later attempts; the first runs at "site"
 		checkpoint []string
 		ends       bool
 	}{
@@ -110,7 +110,7 @@ func TestSavedFilesStayAtTheirSite(t *testing.T) {
 				stop(attempt)
 			}
 			if end := p.Ended(); (end != nil) != tt.ends {
-				t.Errorf("the job's end is %+v; want an end: %v", end, tt.ends)
+				t.Errorf("Ended() = %+v, want ended: %v", end, tt.ends)
 			}
 		})
 	}

@@ -68,7 +68,7 @@ type Spec struct {
 	// means [DefaultLease].
 	Lease time.Duration
 	// Alone is how long the job's workers continue without a heartbeat from the primary. Their results are
-	// stored for longer; see [Stay]. 0 means Lease.
+	// stored for longer; see [Retention]. 0 means Lease.
 	Alone time.Duration
 	// Shortest is the shortest lease that any pilot uses in place of Alone. The primary sends heartbeats
 	// often enough for that lease. 0 means that no pilot overrides Alone.
@@ -81,8 +81,8 @@ type Spec struct {
 // maxBeat is the usual time between two adverts of a sweep that has managers.
 const maxBeat = 10 * time.Second
 
-// stay is how long undelivered results are stored by default.
-const stay = 3 * 24 * time.Hour
+// defaultRetention is how long undelivered results are stored by default.
+const defaultRetention = 3 * 24 * time.Hour
 
 // Stay returns how long a node stores undelivered results, given how long its workers continue without the
 // primary. That is three days, or alone if that is longer. If alone is shorter than [DefaultLease], the
@@ -91,7 +91,7 @@ func Stay(alone time.Duration) time.Duration {
 	if alone < DefaultLease {
 		return alone
 	}
-	return max(alone, stay)
+	return max(alone, defaultRetention)
 }
 
 // Complete returns s with defaults for the unset fields, or an error if s is invalid.
@@ -101,7 +101,7 @@ func (s Spec) Complete() (Spec, error) {
 			return s, err
 		}
 		if s.Program.Table == "" {
-			return s, errors.New("sweep without a table of tasks")
+			return s, errors.New("the sweep has no task table")
 		}
 		s.Want, s.Min, s.OnFailure = min(s.Want, s.Sweep.Tasks), 1, Replace
 	}
@@ -132,23 +132,23 @@ func (s Spec) Complete() (Spec, error) {
 	_, unknown := ParseFailurePolicy(string(s.OnFailure))
 	switch {
 	case s.ID == wire.JobID{}:
-		return s, errors.New("job without identity")
+		return s, errors.New("the job has no ID")
 	case s.Want < 1 || s.Want > wire.MaxRanks:
-		return s, fmt.Errorf("job of %d workers", s.Want)
+		return s, fmt.Errorf("invalid number of workers %d: want 1 to %d", s.Want, wire.MaxRanks)
 	case s.Min < 1 || s.Min > s.Want:
-		return s, fmt.Errorf("at least %d of %d workers", s.Min, s.Want)
+		return s, fmt.Errorf("invalid minimum of %d workers: want 1 to %d", s.Min, s.Want)
 	case s.Program.Once != nil && (s.Min < s.Want || s.Sweep != nil):
-		return s, errors.New("a program that runs once needs all its workers")
+		return s, errors.New("a program that runs only in worker 0 cannot be a sweep or start with fewer workers")
 	case unknown != nil:
-		return s, fmt.Errorf("policy %w", unknown)
+		return s, fmt.Errorf("invalid failure policy %w", unknown)
 	case s.Retries < 0 || s.Retries > MaxRetries:
-		return s, fmt.Errorf("%d retries", s.Retries)
+		return s, fmt.Errorf("invalid number of retries %d: want 0 to %d", s.Retries, MaxRetries)
 	case s.Lease < time.Second || s.Lease > wire.MaxTime:
-		return s, fmt.Errorf("lease of %v", s.Lease)
+		return s, fmt.Errorf("invalid lease %v: want 1s to %v", s.Lease, wire.MaxTime)
 	case s.Alone < time.Second || s.Alone > wire.MaxTime:
-		return s, fmt.Errorf("workers that go on alone for %v", s.Alone)
+		return s, fmt.Errorf("invalid time %v for workers to continue without the launcher: want 1s to %v", s.Alone, wire.MaxTime)
 	case s.GangWait < 0 || s.GangWait > wire.MaxTime:
-		return s, fmt.Errorf("gang wait of %v", s.GangWait)
+		return s, fmt.Errorf("invalid time %v to wait for all workers: want at most %v", s.GangWait, wire.MaxTime)
 	}
 	if err := s.Needs.Validate(); err != nil {
 		return s, err
@@ -167,7 +167,7 @@ const (
 	Usage       Outcome = "usage"       // the user's input was invalid, and no job started
 	Sites       Outcome = "sites"       // there were no resources, or they failed
 	Limit       Outcome = "limit"       // the job reached a limit that the user set
-	Interrupted Outcome = "interrupted" // the user ended it
+	Interrupted Outcome = "interrupted" // the user interrupted the job
 )
 
 // Exit statuses that the program itself does not decide.

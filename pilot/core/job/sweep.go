@@ -34,7 +34,7 @@ func newSweep(now time.Duration, p *Primary) (*Sweep, error) {
 // Summary returns the number of tasks in each state.
 func (s *Sweep) Summary() sweep.Summary { return s.tasks.Summary() }
 
-// Spare gives a pilot no more tasks.
+// Spare stops assigning tasks to a pilot.
 func (s *Sweep) Spare(now time.Duration, id wire.NodeID) {
 	s.tasks.Spare(id)
 	s.p.replan(now)
@@ -128,7 +128,7 @@ func (s *Sweep) hostOf(pilot wire.NodeID) string {
 func (s *Sweep) wanted() int { return s.tasks.Wanted(len(s.p.ranks.open)) }
 
 // acceptsClaims returns false during a roll call, so that running workers get their ranks first.
-func (s *Sweep) acceptsClaims() bool { return !s.tasks.Calling() }
+func (s *Sweep) acceptsClaims() bool { return !s.tasks.InRollCall() }
 
 func (s *Sweep) remaining() int {
 	if !s.tasks.Stopped().IsZero() {
@@ -197,7 +197,7 @@ func (s *Sweep) tick(now time.Duration, fx *Effects) {
 }
 
 // waitsForPilots returns true once a task has succeeded, because the program then works on some host.
-func (s *Sweep) waitsForPilots() bool { return s.IsManager() || s.tasks.Well() }
+func (s *Sweep) waitsForPilots() bool { return s.IsManager() || s.tasks.AnySucceeded() }
 
 // postponeFailure returns true while hubs may still deliver results: some are in transit, or the
 // launcher has only just woken up.

@@ -9,17 +9,17 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// Terms say what the managers of a site may do. A manager is a node that continues its site's
-// partition of a sweep while the launcher is away. With the zero Terms a site gets no managers.
+// Terms define what the managers of a site may do. A manager is a node that continues its site's partition
+// of a sweep while the launcher is offline. A site with the zero Terms gets no managers.
 type Terms struct {
-	Lease  time.Duration // how long they continue without the launcher
+	Lease  time.Duration // how long the managers continue without the launcher
 	Queue  bool          // the site's pilots come from a batch queue
-	Pilots int           // how many pilots its hub may submit meanwhile
+	Pilots int           // how many pilots the site's hub may submit during that time
 	Shared bool          // its pilots could run the sweep, but may be busy with other jobs of the session
 }
 
-// Later reports whether a site without workers of the sweep may get some while the launcher is away.
-func (t Terms) Later() bool { return t.Queue || t.Shared }
+// MayGetWorkers reports whether a site without workers of the sweep may get some while the launcher is away.
+func (t Terms) MayGetWorkers() bool { return t.Queue || t.Shared }
 
 // A ManagedSite is a site that has managers.
 type ManagedSite struct {
@@ -34,14 +34,14 @@ func (s *Sweep) Beat() time.Duration { return s.p.spec.Beat }
 // IsManager reports whether this primary stands in for a launcher. A manager never ends the job.
 func (s *Sweep) IsManager() bool { return s.p.spec.Sweep.Manager }
 
-// Calling reports whether a roll call is in progress, in which nodes report their work for another primary.
-func (s *Sweep) Calling() bool { return s.tasks.Calling() }
+// InRollCall reports whether a roll call is in progress, in which nodes report their work for another primary.
+func (s *Sweep) InRollCall() bool { return s.tasks.InRollCall() }
 
 // PartitionsStale reports whether the sites should get new partitions soon.
 func (s *Sweep) PartitionsStale() bool { return s.tasks.Stale() }
 
-// Works reports whether a worker runs on a pilot, which therefore has the job's files and packages.
-func (s *Sweep) Works(pilot wire.NodeID) bool {
+// RunsOn reports whether a worker runs on a pilot, which therefore has the job's files and packages.
+func (s *Sweep) RunsOn(pilot wire.NodeID) bool {
 	m := s.p.pilots.byID[pilot]
 	return m != nil && slices.ContainsFunc(m.live, func(i uint32) bool { return s.p.ranks.all[i].state == rankRunning })
 }
@@ -100,7 +100,8 @@ func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointm
 	return list
 }
 
-// weigh weighs sites by their workers. A site whose pilots are all queued or busy counts as an average one.
+// weigh returns the weight of each site, which is its number of workers. A site whose pilots are all
+// queued or busy gets the average weight.
 func weigh(sites []ManagedSite, workers []int) []int {
 	sum, working := 0, 0
 	for i, n := range workers {
@@ -111,7 +112,7 @@ func weigh(sites []ManagedSite, workers []int) []int {
 	}
 	weights := make([]int, len(sites))
 	for i, s := range sites {
-		if s.Reached && (workers[i] > 0 || s.Later()) {
+		if s.Reached && (workers[i] > 0 || s.MayGetWorkers()) {
 			weights[i] = cmp.Or(workers[i], sum/max(1, working), 1)
 		}
 	}

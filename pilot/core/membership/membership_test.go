@@ -12,14 +12,14 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/membership"
 )
 
-// world has a pilot for each rank of a job, and one more without a grant.
+// world simulates a pool. It has a pilot for each rank of a job, and one more pilot without a grant.
 type world struct {
 	now       time.Duration
 	rand      *rand.Rand
-	noise     float64 // the part of the messages that is lost, that is doubled, and that is late
+	noise     float64 // probability that a message is lost, and also that it is duplicated or delayed
 	sequencer *membership.Sequencer
 	pilots    [ranks + 1]pilot
-	underWay  []func()
+	inFlight  []func()
 }
 
 const ranks = 4
@@ -36,7 +36,8 @@ func (*world) Runs(p wire.NodeID, a wire.Attempt) bool { return a == member(int(
 
 func member(rank int) wire.Attempt { return wire.Attempt{Rank: uint32(rank), Attempt: 1} }
 
-// newWorld returns a world in which all ranks have joined and are candidates, in their order.
+// newWorld returns a world in which all ranks have joined and are candidates in election "a", in order of
+// rank.
 func newWorld(seed uint64) *world {
 	w := &world{rand: rand.New(rand.NewPCG(seed, 0))}
 	w.sequencer = membership.NewSequencer(0, wire.JobID{}, ranks, w)
@@ -61,10 +62,10 @@ func (w *world) request(i int, e wire.MembershipEvent) {
 }
 
 func (w *world) carry(i int, m wire.Message, arrive func()) {
-	wire.Encode(m) // panics over the limits
+	wire.Encode(m) // panics if the message exceeds a limit
 	for _, p := range []float64{1 - w.noise, w.noise} {
 		if !w.pilots[i].cut && w.rand.Float64() < p {
-			w.underWay = append(w.underWay, arrive)
+			w.inFlight = append(w.inFlight, arrive)
 		}
 	}
 }
@@ -92,11 +93,11 @@ func (w *world) down(i int, m *wire.MembershipEvents) {
 
 func (w *world) run(d time.Duration) {
 	for end := w.now + d; w.now < end; w.now += 50 * time.Millisecond {
-		list := w.underWay
-		w.underWay = nil
+		list := w.inFlight
+		w.inFlight = nil
 		for _, arrive := range list {
 			if w.rand.Float64() < w.noise {
-				w.underWay = append(w.underWay, arrive)
+				w.inFlight = append(w.inFlight, arrive)
 			} else {
 				arrive()
 			}
@@ -128,7 +129,7 @@ func TestFaults(t *testing.T) {
 		{"two die in the same instant", "died 0, died 1, elected 2a", func(w *world) { w.kill(0, 1) }},
 		{"the winner dies during an election", "elected 1b, died 1, elected 2b", func(w *world) {
 			w.ask(1, wire.MemberElected, "b")
-			w.run(time.Millisecond) // it has won, and nobody knows
+			w.run(time.Millisecond) // rank 1 has won, but no pilot has received the event
 			w.ask(2, wire.MemberElected, "b")
 			w.ask(3, wire.MemberElected, "b")
 			w.kill(1)
@@ -144,14 +145,14 @@ func TestFaults(t *testing.T) {
 			w.run(20 * time.Second)
 			w.pilots[0].cut = false
 		}},
-		{"a suspect is passed over", "maybe-dead 1, died 0, elected 2a, alive 1", func(w *world) {
+		{"a suspected member is not elected", "maybe-dead 1, died 0, elected 2a, alive 1", func(w *world) {
 			w.pilots[1].cut = true
 			w.run(7 * time.Second)
 			w.kill(0)
 			w.pilots[1].cut = false
 		}},
 		{"the primary has slept", "", func(w *world) { w.now += time.Hour }},
-		{"a pilot speaks for others", "", func(w *world) {
+		{"a pilot forges requests of other members", "", func(w *world) {
 			w.request(1, wire.MembershipEvent{Kind: wire.MemberDied, Member: member(0)})
 			w.request(1, wire.MembershipEvent{Kind: wire.MemberJoined, Member: member(9)})
 			w.ask(1, wire.MembershipClosed, "")
@@ -164,11 +165,11 @@ func TestFaults(t *testing.T) {
 		w.run(5 * time.Second)
 		for i := range ranks {
 			if got := strings.Join(w.pilots[i].events, ", "); got != c.want {
-				t.Errorf("%s: pilot %d hears %q, want %q", c.name, i, got, c.want)
+				t.Errorf("%s: pilot %d received %q, want %q", c.name, i, got, c.want)
 			}
 		}
 		if p := w.pilots[ranks]; len(p.events)+len(p.answers) > 0 {
-			t.Errorf("%s: the pilot without a grant hears %v %v", c.name, p.events, p.answers)
+			t.Errorf("%s: the pilot without a grant received %v and %v, want nothing", c.name, p.events, p.answers)
 		}
 	}
 }
@@ -196,17 +197,17 @@ func TestOneOrderUnderNoise(t *testing.T) {
 	}
 }
 
-func TestPilotBeginsAgain(t *testing.T) {
+func TestNewReplicaGetsAllEvents(t *testing.T) {
 	w := newWorld(1)
 	w.pilots[0].Replica = membership.NewReplica(wire.JobID{}, 2)
 	w.ask(0, wire.MemberSignal, "s")
 	w.run(time.Second)
 	if got, want := strings.Join(w.pilots[0].events, ", "), "joined 0, joined 1, joined 2, joined 3, elected 0a, signal 0s"; got != want {
-		t.Errorf("it hears %q, want %q", got, want)
+		t.Errorf("the new replica received %q, want %q", got, want)
 	}
 }
 
-func TestFullPoolTellsOfDeaths(t *testing.T) {
+func TestFullPoolStillReportsDeaths(t *testing.T) {
 	w := newWorld(1)
 	data := strings.Repeat("x", wire.MaxMembershipData)
 	for range 8200 {
@@ -222,15 +223,16 @@ func TestFullPoolTellsOfDeaths(t *testing.T) {
 	}
 }
 
-type everybody struct{}
+type grantsAll struct{}
 
-func (everybody) Granted(wire.NodeID) bool            { return true }
-func (everybody) Runs(wire.NodeID, wire.Attempt) bool { return true }
+func (grantsAll) Granted(wire.NodeID) bool            { return true }
+func (grantsAll) Runs(wire.NodeID, wire.Attempt) bool { return true }
 
-// TestAnswersGoFirst has more events for a site than its window takes, and one pilot whose worker waits.
+// A site has more pending events than its window allows. The pilot whose worker waits for an answer is
+// served first.
 func TestAnswersGoFirst(t *testing.T) {
 	const pilots = 100
-	s := membership.NewSequencer(0, wire.JobID{}, 1000, everybody{})
+	s := membership.NewSequencer(0, wire.JobID{}, 1000, grantsAll{})
 	for i := range byte(pilots) {
 		s.Receive(wire.NodeID{i}, "a", &wire.MembershipRequests{Life: 1})
 	}
@@ -240,6 +242,6 @@ func TestAnswersGoFirst(t *testing.T) {
 		s.Receive(last, "a", &wire.MembershipRequests{Life: 1, Batch: uint64(rank + 1), Requests: []wire.MembershipEvent{join}})
 	}
 	if sends := s.Tick(0); len(sends) == pilots || sends[0].To != last {
-		t.Errorf("%d pilots get events, pilot %d first", len(sends), sends[0].To[0])
+		t.Errorf("%d pilots got events, starting with pilot %d; want only some, starting with the last", len(sends), sends[0].To[0])
 	}
 }

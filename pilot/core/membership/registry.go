@@ -82,7 +82,7 @@ func (r *registry) request(node wire.NodeID, q *wire.MembershipEvent) (event uin
 	case wire.MemberSignal:
 		return r.signal(q)
 	case wire.MemberMaybeDead:
-		return r.doubt(q)
+		return r.handleSuspicion(q)
 	case wire.MembershipTerminated:
 		event = r.add(wire.MembershipEvent{Kind: q.Kind, Member: m.id, Data: q.Data})
 		r.terminated = true
@@ -179,8 +179,8 @@ func (r *registry) signal(q *wire.MembershipEvent) (event uint64, refusal wire.M
 	return r.add(wire.MembershipEvent{Kind: q.Kind, Member: q.Member, Name: q.Name, Data: q.Data, To: q.To}), 0
 }
 
-// doubt handles one member's suspicion of another.
-func (r *registry) doubt(q *wire.MembershipEvent) (event uint64, refusal wire.MembershipRefusal) {
+// handleSuspicion handles one member's suspicion of another.
+func (r *registry) handleSuspicion(q *wire.MembershipEvent) (event uint64, refusal wire.MembershipRefusal) {
 	if len(q.To) != 1 || r.members[q.To[0]] == nil {
 		return 0, wire.RefusedNoSuchMember
 	}

@@ -32,9 +32,9 @@ type News struct {
 // A Replica is a pilot's copy of the pool. It forwards each request exactly once and delivers each event
 // exactly once. Its methods return the message to send to the primary, or nil.
 type Replica struct {
-	id   wire.JobID
-	life uint64
-	have uint64
+	id          wire.JobID
+	incarnation uint64
+	have        uint64
 
 	queue  []Request // unanswered requests
 	sent   int       // number of queued requests in the current batch
@@ -43,9 +43,11 @@ type Replica struct {
 	beatAt time.Duration
 }
 
-// NewReplica returns a replica without events. life is its incarnation number: a pilot that creates
-// another replica for the same job must pass a greater one.
-func NewReplica(id wire.JobID, life uint64) *Replica { return &Replica{id: id, life: life} }
+// NewReplica returns a replica without events. A pilot that creates
+// another replica for the same job must pass a greater incarnation number.
+func NewReplica(id wire.JobID, incarnation uint64) *Replica {
+	return &Replica{id: id, incarnation: incarnation}
+}
 
 // Ask queues a valid request. The caller must limit the number of unanswered requests.
 func (r *Replica) Ask(now time.Duration, q Request) *wire.MembershipRequests {
@@ -71,13 +73,13 @@ func (r *Replica) send(now time.Duration) *wire.MembershipRequests {
 }
 
 func (r *Replica) acknowledgement() *wire.MembershipRequests {
-	return &wire.MembershipRequests{Job: r.id, Life: r.life, Have: r.have}
+	return &wire.MembershipRequests{Job: r.id, Life: r.incarnation, Have: r.have}
 }
 
 // Receive handles a message from the primary.
 func (r *Replica) Receive(now time.Duration, m *wire.MembershipEvents) (News, *wire.MembershipRequests) {
 	news := News{Job: r.id}
-	if m.Life != r.life {
+	if m.Life != r.incarnation {
 		return news, nil
 	}
 	if m.After <= r.have && r.have-m.After < uint64(len(m.Events)) {

@@ -42,10 +42,10 @@ type Sequencer struct {
 	job Job
 	reg registry
 
-	pilots map[wire.NodeID]*follower
-	queue  []*follower    // all pilots, least recently served first
-	asking []*follower    // pilots whose answers wait for events, in order of request
-	flying map[string]int // bytes in flight, by site
+	pilots         map[wire.NodeID]*follower
+	queue          []*follower    // all pilots, least recently served first
+	awaitingEvents []*follower    // pilots whose answers wait for events, in order of request
+	inFlight       map[string]int // bytes in flight, by site
 
 	flushed uint64 // the newest event at the last flush
 	ready   bool   // a pilot has become ready for more events since the last flush
@@ -55,42 +55,42 @@ type Sequencer struct {
 
 // follower is the state of a pilot that receives the events.
 type follower struct {
-	node    wire.NodeID
-	site    string
-	members []*member
-	life    uint64
-	have    uint64
-	batch   uint64                  // number of the last batch handled
-	answers []wire.MembershipAnswer // answers to that batch
-	awaits  uint64                  // newest event that the answers name; 0 if not in Sequencer.asking
-	silence int                     // rounds since the pilot's last message
+	node        wire.NodeID
+	site        string
+	members     []*member
+	incarnation uint64
+	have        uint64
+	batch       uint64                  // number of the last batch handled
+	answers     []wire.MembershipAnswer // answers to that batch
+	awaits      uint64                  // newest event that the answers name; 0 if not in Sequencer.awaitingEvents
+	silence     int                     // rounds since the pilot's last message
 
-	flying   int // size in bytes of the single unacknowledged message with events
+	inFlight int // size in bytes of the single unacknowledged message with events
 	age      int // age of that message in rounds
-	patience int // age at which that message is considered lost
+	timeout  int // age at which that message is considered lost
 }
 
 // NewSequencer returns an empty pool for a job with size ranks.
 func NewSequencer(now time.Duration, id wire.JobID, size int, job Job) *Sequencer {
 	return &Sequencer{id: id, job: job, roundAt: now + round,
 		reg:    registry{size: size, members: make(map[wire.Attempt]*member), elections: make(map[string]*election)},
-		pilots: make(map[wire.NodeID]*follower), flying: make(map[string]int)}
+		pilots: make(map[wire.NodeID]*follower), inFlight: make(map[string]int)}
 }
 
 // Receive handles a message from a pilot at site, and returns the reply or nil. It ignores pilots without
 // a grant.
 func (s *Sequencer) Receive(from wire.NodeID, site string, m *wire.MembershipRequests) *wire.MembershipEvents {
 	f := s.pilots[from]
-	if !s.job.Granted(from) || m.Have > s.reg.last() || f != nil && m.Life < f.life {
+	if !s.job.Granted(from) || m.Have > s.reg.last() || f != nil && m.Life < f.incarnation {
 		return nil
 	}
 	if f == nil {
-		f = &follower{node: from, site: site, life: m.Life}
+		f = &follower{node: from, site: site, incarnation: m.Life}
 		s.pilots[from], s.queue = f, append(s.queue, f)
 		s.resume(f)
 	}
-	if m.Life > f.life {
-		f.life, f.have, f.batch, f.answers = m.Life, 0, 0, nil
+	if m.Life > f.incarnation {
+		f.incarnation, f.have, f.batch, f.answers = m.Life, 0, 0, nil
 		s.resume(f)
 	}
 	if m.Have > f.have || f.silence >= suspectRounds {
@@ -110,7 +110,7 @@ func (s *Sequencer) Receive(from wire.NodeID, site string, m *wire.MembershipReq
 	if len(m.Requests) == 0 {
 		return nil
 	}
-	return &wire.MembershipEvents{Job: s.id, Life: f.life, Batch: f.batch, Answers: f.answers}
+	return &wire.MembershipEvents{Job: s.id, Life: f.incarnation, Batch: f.batch, Answers: f.answers}
 }
 
 func (s *Sequencer) answer(f *follower, q wire.MembershipEvent) (a wire.MembershipAnswer) {
@@ -125,7 +125,7 @@ func (s *Sequencer) answer(f *follower, q wire.MembershipEvent) (a wire.Membersh
 	}
 	if a.Event > max(f.have, f.awaits) {
 		if f.awaits == 0 {
-			s.asking = append(s.asking, f)
+			s.awaitingEvents = append(s.awaitingEvents, f)
 		}
 		f.awaits = a.Event
 	}
@@ -135,14 +135,14 @@ func (s *Sequencer) answer(f *follower, q wire.MembershipEvent) (a wire.Membersh
 // resume resets the retransmission timeout of a responsive pilot and makes the pilot ready for the next
 // events.
 func (s *Sequencer) resume(f *follower) {
-	f.patience = firstRepeat
+	f.timeout = firstRepeat
 	s.release(f)
 }
 
 // release stops waiting for an acknowledgement from f.
 func (s *Sequencer) release(f *follower) {
-	s.flying[f.site] -= f.flying
-	f.flying, f.age, s.ready = 0, 0, true
+	s.inFlight[f.site] -= f.inFlight
+	f.inFlight, f.age, s.ready = 0, 0, true
 }
 
 // End removes workers that the job saw end at the same time. The events come from [Exit].
@@ -190,12 +190,12 @@ func (s *Sequencer) countRound() {
 				s.reg.suspect(m)
 			}
 		}
-		if f.flying == 0 {
+		if f.inFlight == 0 {
 			continue
 		}
 		f.age++
-		if f.age >= f.patience {
-			f.patience = min(2*f.patience, lastRepeat)
+		if f.age >= f.timeout {
+			f.timeout = min(2*f.timeout, lastRepeat)
 			s.release(f)
 		}
 	}
@@ -205,21 +205,21 @@ func (s *Sequencer) countRound() {
 // workers wait for an answer go first.
 func (s *Sequencer) flush() (sends []Send) {
 	s.flushed, s.ready = s.reg.last(), false
-	s.asking = slices.DeleteFunc(s.asking, func(f *follower) bool {
+	s.awaitingEvents = slices.DeleteFunc(s.awaitingEvents, func(f *follower) bool {
 		if f.have >= f.awaits {
 			f.awaits = 0
 		}
 		return f.awaits == 0
 	})
-	for _, f := range s.asking {
-		if s.takesMore(f) {
+	for _, f := range s.awaitingEvents {
+		if s.canSend(f) {
 			sends = append(sends, s.nextBatch(f))
 		}
 	}
 	var served []*follower
 	waiting := s.queue[:0]
 	for _, f := range s.queue {
-		if s.takesMore(f) {
+		if s.canSend(f) {
 			sends, served = append(sends, s.nextBatch(f)), append(served, f)
 		} else {
 			waiting = append(waiting, f)
@@ -229,16 +229,16 @@ func (s *Sequencer) flush() (sends []Send) {
 	return sends
 }
 
-func (s *Sequencer) takesMore(f *follower) bool {
-	return f.have < s.flushed && f.flying == 0 && f.silence < suspectRounds && s.flying[f.site] < siteWindow && s.job.Granted(f.node)
+func (s *Sequencer) canSend(f *follower) bool {
+	return f.have < s.flushed && f.inFlight == 0 && f.silence < suspectRounds && s.inFlight[f.site] < siteWindow && s.job.Granted(f.node)
 }
 
 // nextBatch returns the next events for f and counts them as in flight.
 func (s *Sequencer) nextBatch(f *follower) Send {
 	end := f.have
-	for f.flying = messageBytes; end < s.flushed && f.flying < batchBytes; end++ {
-		f.flying += sizeOf(&s.reg.log[end])
+	for f.inFlight = messageBytes; end < s.flushed && f.inFlight < batchBytes; end++ {
+		f.inFlight += sizeOf(&s.reg.log[end])
 	}
-	s.flying[f.site] += f.flying
-	return Send{f.node, &wire.MembershipEvents{Job: s.id, Life: f.life, After: f.have, Events: s.reg.log[f.have:end:end]}}
+	s.inFlight[f.site] += f.inFlight
+	return Send{f.node, &wire.MembershipEvents{Job: s.id, Life: f.incarnation, After: f.have, Events: s.reg.log[f.have:end:end]}}
 }

@@ -23,12 +23,12 @@ type Dispatcher struct {
 	left  int // number of tasks that are not done
 	fails int // number of tasks that currently count as failed
 
-	pilots []*pilot // indexed by pilot.index
-	index  map[wire.NodeID]*pilot
-	hosts  map[string]*host
-	doubts bool          // some hosts may be suspect
-	slots  int           // total slots of all pilots
-	lease  time.Duration // how long pilots continue without the primary
+	pilots      []*pilot // indexed by pilot.index
+	index       map[wire.NodeID]*pilot
+	hosts       map[string]*host
+	hasSuspects bool          // some hosts may be suspect
+	slots       int           // total slots of all pilots
+	lease       time.Duration // how long pilots continue without the primary
 
 	// Estimates from the latest Tick.
 	idle    int           // slots without a task
@@ -37,8 +37,8 @@ type Dispatcher struct {
 	took    time.Duration // average duration of a task; 0 until one has ended
 	seq     uint64        // sequence number of the newest batch
 
-	asks   []BundleCollect // collect requests that wait until earlier ones are answered
-	coming int             // number of unanswered collect requests
+	collectQueue []BundleCollect // collect requests that wait until earlier ones are answered
+	collecting   int             // number of unanswered collect requests
 
 	unrecorded int // number of bundles, of all pilots, that wait for Recorded
 
@@ -54,12 +54,12 @@ type Dispatcher struct {
 type taskState uint8
 
 const (
-	taskOut     taskState = iota // not to be run
-	taskWaits                    // waiting for a pilot
-	taskGiven                    // assigned to a pilot
-	taskComing                   // ended, and the result is being collected
-	taskDone                     // the result has been delivered
-	taskGivenUp                  // given up without a result
+	taskExcluded   taskState = iota // not to be run
+	taskWaiting                     // waiting for a pilot
+	taskAssigned                    // assigned to a pilot
+	taskCollecting                  // ended, and the result is being collected
+	taskDone                        // the result has been delivered
+	taskGivenUp                     // given up without a result
 )
 
 type task struct {
@@ -97,19 +97,19 @@ type pilot struct {
 	replay   uint64 // last bundle that was closed before the pilot rejoined
 	holds    bool   // on a manager: the pilot stores results
 
-	life    uint64 // incarnation of the pilot's Queue; 0 until it has reported
-	term    uint32
-	seen    uint64 // newest batch that the pilot has acknowledged
-	batches []batch
-	given   int // number of assigned tasks that are unanswered
-	back    int // number of those that are recalled and expected back
-	backBy  time.Duration
-	void    []uint32 // tasks that another pilot has finished in the meantime
-	order   []uint32 // tasks in order of assignment, including some that have ended
+	incarnation    uint64 // incarnation of the pilot's Queue; 0 until it has reported
+	term           uint32
+	seen           uint64 // newest batch that the pilot has acknowledged
+	batches        []batch
+	assigned       int // number of assigned tasks that are unanswered
+	recalled       int // number of those that are recalled and expected back
+	recallDeadline time.Duration
+	obsolete       []uint32 // tasks that another pilot has finished in the meantime
+	order          []uint32 // tasks in order of assignment, including some that have ended
 
-	known, home, told uint64 // newest bundle reported, delivered, and announced to the pilot as delivered
-	gathers           []gather
-	unrecorded        []uint64 // gathered bundles that wait for [Dispatcher.Recorded]
+	known, delivered, announced uint64 // newest bundle reported, delivered, and announced to the pilot as delivered
+	gathers                     []gather
+	unrecorded                  []uint64 // gathered bundles that wait for [Dispatcher.Recorded]
 
 	rtt     time.Duration
 	took    time.Duration // average duration of a task on this pilot; 0 until one has ended
@@ -117,7 +117,7 @@ type pilot struct {
 	since   time.Duration // when the pilot was first able to run tasks
 	due     time.Duration // when unacknowledged batches are retransmitted
 	backoff time.Duration
-	tellAt  time.Duration // when to acknowledge delivered bundles; 0 if the pilot is up to date
+	ackAt   time.Duration // when to acknowledge delivered bundles; 0 if the pilot is up to date
 	idleAt  time.Duration // when the idle workers are released; 0 if they are needed
 }
 
@@ -156,7 +156,7 @@ func New(job wire.JobID, spec Spec, lease time.Duration) (*Dispatcher, error) {
 
 // queue marks task i as waiting for a pilot.
 func (d *Dispatcher) queue(i uint32) {
-	d.tasks[i].state, d.tasks[i].recalled, d.tasks[i].lost = taskWaits, false, false
+	d.tasks[i].state, d.tasks[i].recalled, d.tasks[i].lost = taskWaiting, false, false
 	d.wait.add(i)
 }
 
@@ -195,13 +195,13 @@ func (d *Dispatcher) add(id wire.NodeID, h *host) *pilot {
 // Busy reports whether a pilot has tasks or undelivered results.
 func (d *Dispatcher) Busy(id wire.NodeID) bool {
 	p := d.index[id]
-	return p != nil && (p.given > 0 || len(p.gathers) > 0 || len(p.unrecorded) > 0 || p.holds)
+	return p != nil && (p.assigned > 0 || len(p.gathers) > 0 || len(p.unrecorded) > 0 || p.holds)
 }
 
-// Well reports whether a task has succeeded on any host.
-func (d *Dispatcher) Well() bool {
+// AnySucceeded reports whether a task has succeeded on any host.
+func (d *Dispatcher) AnySucceeded() bool {
 	for _, h := range d.hosts {
-		if h.well {
+		if h.succeeded {
 			return true
 		}
 	}
@@ -225,12 +225,12 @@ func (d *Dispatcher) lose(p *pilot) {
 		}
 	}
 	p.term++
-	p.seen, p.batches, p.order, p.given, p.back = 0, nil, nil, 0, 0
+	p.seen, p.batches, p.order, p.assigned, p.recalled = 0, nil, nil, 0, 0
 }
 
 // has reports whether task i is assigned to p and unanswered.
 func (d *Dispatcher) has(p *pilot, i uint32) bool {
-	return d.tasks[i].state == taskGiven && d.tasks[i].pilot == p.index
+	return d.tasks[i].state == taskAssigned && d.tasks[i].pilot == p.index
 }
 
 // Runs reports whether the given attempt of a task is the one that counts, is assigned to node, and has
@@ -243,25 +243,25 @@ func (d *Dispatcher) Runs(node wire.NodeID, index, attempt uint32) bool {
 // Tick assigns tasks to pilots that have room and retransmits unacknowledged batches. It should be called
 // at the time that [Dispatcher.Next] returns, and soon after every change.
 func (d *Dispatcher) Tick(now time.Duration, fx *Effects) {
-	if d.Calling() && now >= d.roll.end() {
+	if d.InRollCall() && now >= d.roll.end() {
 		d.roll.until, d.roll.absent = 0, nil
 	}
-	d.judge(fx)
-	d.look(now)
+	d.checkHosts(fx)
+	d.estimate(now)
 	for _, p := range d.pilots {
 		d.feed(now, p, fx)
 	}
-	d.look(now)
+	d.estimate(now)
 	if d.idle > 0 && d.wait.n == 0 {
 		for _, p := range d.pilots {
-			if p.silent && p.given > 0 {
+			if p.silent && p.assigned > 0 {
 				d.lose(p)
 			}
 		}
 	}
 	d.recall(now)
 	for _, p := range d.pilots {
-		if p.unsent() || len(p.batches) > 0 && now >= p.due || p.tellAt != 0 && now >= p.tellAt {
+		if p.unsent() || len(p.batches) > 0 && now >= p.due || p.ackAt != 0 && now >= p.ackAt {
 			d.send(now, p, fx)
 		}
 	}
@@ -274,15 +274,15 @@ func (d *Dispatcher) Next() (next time.Duration, some bool) {
 			next, some = t, true
 		}
 	}
-	if d.Calling() {
+	if d.InRollCall() {
 		at(d.roll.end())
 	}
 	for _, p := range d.pilots {
 		if p.sendable() > 0 {
 			at(p.due)
 		}
-		if p.tellAt != 0 {
-			at(p.tellAt)
+		if p.ackAt != 0 {
+			at(p.ackAt)
 		}
 		if p.idleAt != 0 {
 			at(p.idleAt)
@@ -320,7 +320,7 @@ func (d *Dispatcher) Wanted(most int) int {
 	}
 	n := d.wait.n
 	for i := 0; i < len(d.pilots) && n < most; i++ {
-		n += max(0, d.pilots[i].given-d.pilots[i].slots)
+		n += max(0, d.pilots[i].assigned-d.pilots[i].slots)
 	}
 	return min(n, most)
 }
@@ -330,7 +330,7 @@ func (d *Dispatcher) Wanted(most int) int {
 func (d *Dispatcher) Unused(now time.Duration) (list []wire.NodeID) {
 	for _, p := range d.pilots {
 		switch {
-		case p.slots == 0 || p.given > 0 || d.stopped.IsZero() && (d.wait.n > 0 || p.host.suspect()):
+		case p.slots == 0 || p.assigned > 0 || d.stopped.IsZero() && (d.wait.n > 0 || p.host.suspect()):
 			p.idleAt = 0
 		case p.idleAt == 0:
 			p.idleAt = now + unusedPause
@@ -359,9 +359,9 @@ func (d *Dispatcher) Ended() bool {
 		return d.left == 0
 	}
 	for _, p := range d.pilots {
-		if p.given > 0 || len(p.gathers) > 0 {
+		if p.assigned > 0 || len(p.gathers) > 0 {
 			return false
 		}
 	}
-	return !d.Calling()
+	return !d.InRollCall()
 }

@@ -14,8 +14,8 @@ import (
 
 var fails = wire.Exit{Reason: wire.ExitProgram, Code: 3}
 
-// TestBusy holds that a link's delay is not waited for, and that messages are few.
-func TestBusy(t *testing.T) {
+// Workers do not wait for network round trips, and the sweep needs few messages.
+func TestWorkersStayBusy(t *testing.T) {
 	for _, c := range []struct {
 		took  time.Duration
 		rtt   time.Duration
@@ -38,16 +38,16 @@ func TestBusy(t *testing.T) {
 			if got := w.busy(a, b); got < c.busy {
 				t.Errorf("workers were busy for %.1f %% of %v, want %.0f %%", 100*got, w.now, 100*c.busy)
 			}
-			if n := float64(w.orders+w.tells) / float64(c.tasks); n > 1 {
-				t.Errorf("%.2f messages a task", n)
+			if n := float64(w.orders+w.reports) / float64(c.tasks); n > 1 {
+				t.Errorf("%.2f messages per task, want at most 1", n)
 			}
-			t.Logf("busy %.3f, %.3f messages a task", w.busy(a, b), float64(w.orders+w.tells)/float64(c.tasks))
+			t.Logf("busy %.3f, %.3f messages per task", w.busy(a, b), float64(w.orders+w.reports)/float64(c.tasks))
 		})
 	}
 }
 
-// TestTail holds that tasks which wait at a slow pilot go to one that has nothing to do.
-func TestTail(t *testing.T) {
+// Tasks that wait at a slow pilot are moved to an idle pilot.
+func TestLastTasksMoveToIdlePilot(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 400})
 	w.took = func(m *machine, _ uint32) time.Duration {
 		if m.host == "slow" {
@@ -59,13 +59,14 @@ func TestTail(t *testing.T) {
 	w.add("fast", 8)
 	w.run(time.Hour)
 	w.complete(400)
-	// The slow one does not begin another task when the fast one would be done before.
+	// The slow pilot does not start another task if the fast pilot would finish it sooner.
 	if w.now > 85*time.Second || w.runs != 400 {
-		t.Errorf("%d tasks ran in %v", w.runs, w.now)
+		t.Errorf("%d tasks ran in %v, want 400 within 85s", w.runs, w.now)
 	}
 }
 
-// TestLatePilot holds that a pilot that comes late gets its share, also of what others have.
+// A pilot that arrives late gets its share of the tasks, including tasks that other pilots have
+// prefetched.
 func TestLatePilot(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 64})
 	w.took = func(*machine, uint32) time.Duration { return time.Minute }
@@ -74,13 +75,13 @@ func TestLatePilot(t *testing.T) {
 	w.run(time.Hour)
 	w.complete(64)
 	if w.now > 62*time.Second || w.runs != 64 {
-		t.Errorf("%d tasks ran in %v", w.runs, w.now)
+		t.Errorf("%d tasks ran in %v, want 64 within 62s", w.runs, w.now)
 	}
 }
 
-// TestSilent holds that the last tasks do not wait for a pilot that is cut off, and that what it has done
-// counts as long as nobody else has begun.
-func TestSilent(t *testing.T) {
+// The last tasks do not wait for a disconnected pilot. That pilot's results count as long as the tasks
+// have not started elsewhere.
+func TestSilentPilotDoesNotDelayLastTasks(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 40})
 	w.took = func(*machine, uint32) time.Duration { return 10 * time.Second }
 	w.add("a", 8)
@@ -90,12 +91,12 @@ func TestSilent(t *testing.T) {
 	w.run(time.Hour)
 	w.complete(40)
 	if w.now > 60*time.Second {
-		t.Errorf("all is done after %v", w.now)
+		t.Errorf("the sweep took %v, want at most 1m", w.now)
 	}
 }
 
-// TestAway holds that pilots go on while home is away.
-func TestAway(t *testing.T) {
+// Pilots continue while the launcher is offline.
+func TestPilotsContinueWithoutLauncher(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 1600})
 	w.took = func(*machine, uint32) time.Duration { return 30 * time.Second }
 	nodes := []*machine{w.add("a", 8), w.add("b", 8)}
@@ -111,7 +112,7 @@ func TestAway(t *testing.T) {
 	w.run(2 * time.Hour)
 	w.complete(1600)
 	if w.now > 52*time.Minute || w.runs != 1600 {
-		t.Errorf("%d tasks ran, all were done after %v", w.runs, w.now)
+		t.Errorf("%d tasks ran in %v, want 1600 within 52m", w.runs, w.now)
 	}
 }
 
@@ -121,11 +122,11 @@ func TestSubset(t *testing.T) {
 	w.run(time.Hour)
 	w.complete(101)
 	if _, ok := w.done[3]; !ok || w.runs != 101 {
-		t.Errorf("%d tasks ran", w.runs)
+		t.Errorf("%d tasks ran, want 101 including task 3", w.runs)
 	}
 	for _, bad := range []sweep.Spec{{}, {Tasks: 2, Run: []wire.Range{{First: 2, Count: 1}}}, {Tasks: 1, Retries: -1}} {
 		if _, err := sweep.New(job, bad, time.Hour); err == nil {
-			t.Errorf("%+v: taken", bad)
+			t.Errorf("New(%+v) succeeded, want an error", bad)
 		}
 	}
 }
@@ -161,7 +162,7 @@ func TestMaxFails(t *testing.T) {
 	}
 }
 
-// TestStatus holds that failures which differ are told apart from those that agree.
+// The sweep's exit status is that of the failed tasks if they agree, and 1 if they differ.
 func TestStatus(t *testing.T) {
 	for name, c := range map[string]struct {
 		exits []wire.Exit
@@ -190,7 +191,7 @@ func TestStatus(t *testing.T) {
 	}
 }
 
-// TestBrokenHost holds the rule for hosts on which everything fails.
+// TestBrokenHost checks the handling of hosts on which every task fails.
 func TestBrokenHost(t *testing.T) {
 	at := func(hosts ...string) func(*machine, uint32, uint32) wire.Exit {
 		return func(m *machine, _, _ uint32) wire.Exit {
@@ -208,7 +209,7 @@ func TestBrokenHost(t *testing.T) {
 			return 10 * time.Second
 		}
 	}
-	t.Run("one of two", func(t *testing.T) {
+	t.Run("one of two hosts", func(t *testing.T) {
 		w := newWorld(t, sweep.Spec{Tasks: 300})
 		w.exit, w.took = at("bad"), quick("bad")
 		w.add("bad", 2)
@@ -228,7 +229,7 @@ func TestBrokenHost(t *testing.T) {
 			t.Errorf("%+v, stopped: %q", s, w.d.Stopped())
 		}
 	})
-	t.Run("alone, and better later", func(t *testing.T) {
+	t.Run("alone, and later tasks succeed", func(t *testing.T) {
 		w := newWorld(t, sweep.Spec{Tasks: 300})
 		w.exit = func(_ *machine, task, _ uint32) wire.Exit {
 			if task < 19 {
@@ -243,7 +244,7 @@ func TestBrokenHost(t *testing.T) {
 			t.Errorf("%+v", s)
 		}
 	})
-	t.Run("every one", func(t *testing.T) {
+	t.Run("all hosts", func(t *testing.T) {
 		w := newWorld(t, sweep.Spec{Tasks: 300})
 		w.exit, w.took = at("a", "b", "c"), quick("a", "b")
 		w.add("a", 2)
@@ -254,7 +255,7 @@ func TestBrokenHost(t *testing.T) {
 			t.Errorf("%+v, stopped: %q", s, w.d.Stopped())
 		}
 	})
-	t.Run("the other leaves", func(t *testing.T) {
+	t.Run("the other host leaves", func(t *testing.T) {
 		w := newWorld(t, sweep.Spec{Tasks: 30})
 		w.exit = func(m *machine, task, _ uint32) wire.Exit {
 			if task < 10 {
@@ -269,7 +270,7 @@ func TestBrokenHost(t *testing.T) {
 		w.run(time.Hour)
 		w.complete(30)
 	})
-	t.Run("few failures at most", func(t *testing.T) {
+	t.Run("with MaxFails", func(t *testing.T) {
 		w := newWorld(t, sweep.Spec{Tasks: 300, MaxFails: 3})
 		w.exit, w.took = at("bad"), quick("bad")
 		w.add("bad", 2)
@@ -279,30 +280,30 @@ func TestBrokenHost(t *testing.T) {
 	})
 }
 
-// TestClaimedResults holds that a pilot can end only what it was given.
+// A pilot can report results only for tasks that were assigned to it.
 func TestClaimedResults(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 100})
 	w.took = func(*machine, uint32) time.Duration { return 10 * time.Second }
 	honest, liar := w.add("a", 2), w.add("b", 2)
 	w.after(5*time.Second, func() {
-		var lies []wire.TaskEnd
-		for i := range uint32(2000) { // more than there are
-			if !slices.ContainsFunc(liar.waiting, func(e wire.TaskEnd) bool { return e.Index == i }) && len(lies) < wire.MaxEnded {
-				lies = append(lies, wire.TaskEnd{Index: i + 2, Attempt: 1, Exit: fails})
+		var forged []wire.TaskEnd
+		for i := range uint32(2000) { // more than the sweep has
+			if !slices.ContainsFunc(liar.waiting, func(e wire.TaskEnd) bool { return e.Index == i }) && len(forged) < wire.MaxEnded {
+				forged = append(forged, wire.TaskEnd{Index: i + 2, Attempt: 1, Exit: fails})
 			}
 		}
 		var fx sweep.Effects
 		stranger := wire.NodeID{77}
-		rep := &wire.TaskReport{Job: job, Term: 1, Life: 1, Bundles: []wire.Bundle{{Seq: 1, Ended: lies}}}
+		rep := &wire.TaskReport{Job: job, Term: 1, Life: 1, Bundles: []wire.Bundle{{Seq: 1, Ended: forged}}}
 		w.d.Report(w.now, stranger, rep, &fx)
 		if len(fx.BundleCollects)+len(fx.Done)+len(fx.Orders) > 0 {
-			t.Errorf("a stranger is heard: %+v", fx)
+			t.Errorf("the report of an unknown node had effects: %+v", fx)
 		}
 		w.d.Report(w.now, liar.id, rep, &fx)
 		for _, d := range fx.Done {
 			for _, e := range d.Bundle.Ended {
 				if slices.ContainsFunc(honest.waiting, func(x wire.TaskEnd) bool { return x.Index == e.Index }) {
-					t.Errorf("task %d is another pilot's, and done", e.Index)
+					t.Errorf("task %d of another pilot was accepted as done", e.Index)
 				}
 			}
 			w.done[d.Bundle.Ended[0].Index] = d.Bundle.Ended[0]
@@ -315,8 +316,8 @@ func TestClaimedResults(t *testing.T) {
 	}
 }
 
-// TestFaults runs sweeps in a bad world: messages are lost, doubled and reordered, pilots die, forget the job, are
-// cut off for a while and come back, and results cannot be had.
+// TestFaults runs sweeps under random faults. Messages are lost, duplicated and reordered. Pilots die,
+// forget the job, or are disconnected for a while. Fetching results sometimes fails.
 func TestFaults(t *testing.T) {
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 7))
@@ -326,7 +327,7 @@ func TestFaults(t *testing.T) {
 		w.took = func(*machine, uint32) time.Duration { return time.Duration(r.ExpFloat64() * float64(time.Second)) }
 		w.fetch = func(*machine) string {
 			if r.IntN(30) == 0 {
-				return "the disk is full"
+				return "fake fetch error"
 			}
 			return ""
 		}
@@ -337,15 +338,15 @@ func TestFaults(t *testing.T) {
 			m := w.nodes[r.IntN(len(w.nodes))]
 			w.after(time.Duration(r.IntN(60))*time.Second, func() {
 				switch r.IntN(4) {
-				case 0: // it dies, and another pilot comes
+				case 0: // the pilot dies, and another one starts
 					w.end(m, time.Duration(r.IntN(20))*time.Second)
 					w.after(time.Duration(r.IntN(30))*time.Second, func() { w.add(m.host, m.slots) })
-				case 1: // it forgets the job, and has workers of it again before the primary knows
+				case 1: // the pilot forgets the job, and gets new workers before the primary notices
 					w.begin(m)
-				case 3: // its time is over, and the hub gets what is not at home
+				case 3: // the pilot's wall time ends, and the hub gets the undelivered results
 					w.leave(m, time.Duration(r.IntN(20))*time.Second)
 					w.after(time.Duration(r.IntN(30))*time.Second, func() { w.add(m.host, m.slots) })
-				case 2: // it is cut off, for the primary it may be lost
+				case 2: // the pilot is disconnected, and the primary may consider it lost
 					m.cut = true
 					if r.IntN(2) == 0 {
 						w.after(5*time.Second, func() { w.d.Lost(m.id) })
@@ -362,13 +363,13 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// TestGivenUp holds that a task whose results can never be had does not keep the sweep from its end.
-func TestGivenUp(t *testing.T) {
+// A task whose results can never be fetched does not prevent the sweep from ending.
+func TestUnfetchableTaskIsGivenUp(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 10})
-	w.fetch = func(*machine) string { return "no room" }
+	w.fetch = func(*machine) string { return "fake fetch error" }
 	w.add("a", 2)
 	w.run(time.Hour)
-	if s := w.d.Summary(); s.GivenUp != 10 || s.Failed != 10 || !strings.Contains(w.done[1].Exit.Why.Detail, "no room") {
+	if s := w.d.Summary(); s.GivenUp != 10 || s.Failed != 10 || !strings.Contains(w.done[1].Exit.Why.Detail, "fake fetch error") {
 		t.Errorf("%+v, %+v", s, w.done[1])
 	}
 }

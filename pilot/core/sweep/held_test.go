@@ -10,7 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// leave has a pilot hand over what is not at home, and end.
+// leave makes a pilot hand its undelivered results to the hub and exit. The primary learns of the exit
+// after the delay until.
 func (w *world) leave(m *machine, until time.Duration) {
 	if m.q == nil {
 		return
@@ -27,44 +28,44 @@ func (w *world) leave(m *machine, until time.Duration) {
 	w.end(m, until)
 }
 
-// TestHandedOver holds that nothing runs again when a pilot has to leave while home is away, whether home
-// hears first that the pilot is gone or what it left.
-func TestHandedOver(t *testing.T) {
-	for _, heard := range []time.Duration{0, time.Hour} {
+// No task runs again if a pilot must leave while the launcher is offline. It does not matter whether the
+// launcher first learns of the pilot's exit or of its results.
+func TestHandoverAvoidsReruns(t *testing.T) {
+	for _, noticeDelay := range []time.Duration{0, time.Hour} {
 		w := newWorld(t, sweep.Spec{Tasks: 100})
 		w.took = func(*machine, uint32) time.Duration { return time.Minute }
 		m := w.add("a", 4)
 		w.after(5*time.Minute, func() { m.cut = true })
 		w.after(time.Hour, func() {
-			w.leave(m, heard)
+			w.leave(m, noticeDelay)
 			w.hub.cut = true
 			w.after(30*time.Minute, func() { w.hub.cut = false })
 		})
 		w.run(3 * time.Hour)
 		w.complete(100)
 		if w.runs != 100 || len(w.again) > 0 {
-			t.Errorf("%d tasks ran, again %q", w.runs, w.again)
+			t.Errorf("%d tasks ran, repeated: %q; want 100 and no repeats", w.runs, w.again)
 		}
 	}
 }
 
-// TestHandedOverMeanwhile holds the same for results that are on their way home when their pilot leaves.
-func TestHandedOverMeanwhile(t *testing.T) {
+// No task runs again if its results are being collected when its pilot leaves.
+func TestHandoverDuringCollection(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 4})
 	w.rtt = 20 * time.Second
 	m := w.add("a", 4)
-	var look func()
-	look = func() {
+	var poll func()
+	poll = func() {
 		if w.coming > 0 {
 			w.leave(m, time.Minute)
 		} else {
-			w.after(time.Second, look)
+			w.after(time.Second, poll)
 		}
 	}
-	w.after(0, look)
+	w.after(0, poll)
 	w.run(time.Hour)
 	w.complete(4)
 	if w.runs != 4 || len(w.again) > 0 {
-		t.Errorf("%d tasks ran, again %q", w.runs, w.again)
+		t.Errorf("%d tasks ran, repeated: %q; want 4 and no repeats", w.runs, w.again)
 	}
 }

@@ -12,15 +12,15 @@ import (
 // considered broken: it gets no more tasks, and its failed tasks run again elsewhere. If all hosts fail in
 // this way, the program is at fault and the sweep stops.
 const (
-	suspectAfter = 5
-	loneAfter    = 20 // failures allowed if there is no other host
+	suspectAfter     = 5
+	onlyHostFailures = 20 // failures allowed if there is no other host
 )
 
 type host struct {
-	slots  int
-	well   bool     // a task has succeeded on the host
-	failed []uint32 // failed tasks, recorded until the first success
-	broken bool
+	slots     int
+	succeeded bool     // a task has succeeded on the host
+	failed    []uint32 // failed tasks, recorded until the first success
+	broken    bool
 }
 
 func (d *Dispatcher) hostOf(name string) *host {
@@ -32,35 +32,35 @@ func (d *Dispatcher) hostOf(name string) *host {
 	return h
 }
 
-func (h *host) suspect() bool { return !h.well && !h.broken && len(h.failed) >= suspectAfter }
+func (h *host) suspect() bool { return !h.succeeded && !h.broken && len(h.failed) >= suspectAfter }
 
-// lone reports whether no other host has workers.
-func (d *Dispatcher) lone(h *host) bool { return h.slots == d.slots }
+// isOnlyHost reports whether no other host has workers.
+func (d *Dispatcher) isOnlyHost(h *host) bool { return h.slots == d.slots }
 
 // mayRun reports whether h may receive tasks.
-func (d *Dispatcher) mayRun(h *host) bool { return !h.broken && (!h.suspect() || d.lone(h)) }
+func (d *Dispatcher) mayRun(h *host) bool { return !h.broken && (!h.suspect() || d.isOnlyHost(h)) }
 
 // failedAt counts the failure of task i against h.
 func (d *Dispatcher) failedAt(h *host, i uint32) {
-	if h.well {
+	if h.succeeded {
 		return
 	}
 	h.failed = append(h.failed, i)
-	d.doubts = d.doubts || len(h.failed) >= suspectAfter
+	d.hasSuspects = d.hasSuspects || len(h.failed) >= suspectAfter
 }
 
-// wellAt records that a task has succeeded on h, which clears any suspicion.
-func (h *host) wellAt() { h.well, h.failed = true, nil }
+// markSucceeded records that a task has succeeded on h, which clears any suspicion.
+func (h *host) markSucceeded() { h.succeeded, h.failed = true, nil }
 
-// judge marks suspect hosts as broken if a task has succeeded elsewhere. It stops the sweep if all hosts
+// checkHosts marks suspect hosts as broken if a task has succeeded elsewhere. It stops the sweep if all hosts
 // are failing.
-func (d *Dispatcher) judge(fx *Effects) {
-	if !d.doubts || d.Calling() || !d.stopped.IsZero() {
+func (d *Dispatcher) checkHosts(fx *Effects) {
+	if !d.hasSuspects || d.InRollCall() || !d.stopped.IsZero() {
 		return
 	}
-	well, suspects, slots := false, 0, 0
+	anySucceeded, suspects, slots := false, 0, 0
 	for _, h := range d.hosts {
-		well = well || h.well
+		anySucceeded = anySucceeded || h.succeeded
 		if h.suspect() {
 			suspects++
 			slots += h.slots
@@ -68,8 +68,8 @@ func (d *Dispatcher) judge(fx *Effects) {
 	}
 	switch {
 	case suspects == 0:
-		d.doubts = false
-	case well:
+		d.hasSuspects = false
+	case anySucceeded:
 		for _, p := range d.pilots { // iterate over pilots for a deterministic order
 			if p.host.suspect() {
 				d.breakHost(p, fx)
@@ -80,10 +80,10 @@ func (d *Dispatcher) judge(fx *Effects) {
 	}
 }
 
-// failedAlone reports whether a suspect host has reached loneAfter failures.
+// failedAlone reports whether a suspect host has reached onlyHostFailures failures.
 func (d *Dispatcher) failedAlone() bool {
 	for _, h := range d.hosts {
-		if h.suspect() && len(h.failed) >= loneAfter {
+		if h.suspect() && len(h.failed) >= onlyHostFailures {
 			return true
 		}
 	}
@@ -97,14 +97,14 @@ func (d *Dispatcher) breakHost(p *pilot, fx *Effects) {
 	var again []wire.TaskEnd
 	for _, i := range h.failed {
 		t := &d.tasks[i]
-		if d.pilots[t.pilot].host != h || t.state != taskComing && t.state != taskDone && t.state != taskGivenUp {
+		if d.pilots[t.pilot].host != h || t.state != taskCollecting && t.state != taskDone && t.state != taskGivenUp {
 			continue
 		}
 		again = append(again, wire.TaskEnd{Index: i, Attempt: t.attempt, Exit: wire.Exit{Reason: t.reason, Code: t.status}})
-		if t.state != taskComing {
+		if t.state != taskCollecting {
 			d.left++
 		}
-		d.forgive(i)
+		d.uncountFailure(i)
 		d.queue(i)
 	}
 	h.failed = nil
@@ -128,7 +128,7 @@ func (d *Dispatcher) checkFails() {
 	}
 	n := d.fails
 	for _, h := range d.hosts {
-		if !h.well && !d.lone(h) {
+		if !h.succeeded && !d.isOnlyHost(h) {
 			for _, i := range h.failed {
 				if d.tasks[i].failed() {
 					n--

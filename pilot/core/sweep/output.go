@@ -36,7 +36,7 @@ type Output struct {
 }
 
 // ErrOutputs is wrapped by the errors for a malformed file of packed outputs.
-var ErrOutputs = errors.New("no outputs of tasks")
+var ErrOutputs = errors.New("malformed file of task outputs")
 
 // Append appends the encoding of o to b and returns the extended slice.
 func (o *Output) Append(b []byte) []byte {
@@ -87,7 +87,7 @@ func parseOutput(head [outputHead]byte) (o *Output, out, all uint32, err error) 
 	at := func(i int) uint32 { return binary.LittleEndian.Uint32(head[4*i:]) }
 	o, out, all = &Output{Index: at(0), Attempt: at(1)}, at(2), at(2)+at(3)
 	if o.Index >= wire.MaxTasks || o.Attempt == 0 || at(2) > MaxPacked || at(3) > MaxPacked {
-		err = fmt.Errorf("%w: %d and %d bytes of task %d", ErrOutputs, at(2), at(3), o.Index)
+		err = fmt.Errorf("%w: invalid record with %d bytes of stdout and %d of stderr for task index %d", ErrOutputs, at(2), at(3), o.Index)
 	}
 	return o, out, all, err
 }

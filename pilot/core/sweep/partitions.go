@@ -34,13 +34,13 @@ func (d *Dispatcher) Partitions(names []string, weights []int, near []string) []
 	if !d.stopped.IsZero() {
 		return shares
 	}
-	const sleeps = -2
+	const stopsWithLauncher = -2
 	sites, free := make([]int, len(d.pilots)), d.wait.n
 	for i, p := range d.pilots {
 		sites[i] = slices.Index(names, d.sites[p.id])
 		if slices.Contains(near, d.sites[p.id]) {
-			sites[i] = sleeps
-			free += p.given
+			sites[i] = stopsWithLauncher
+			free += p.assigned
 		}
 	}
 	// A task stays in its partition if there is room, because its input files may already be at that site.
@@ -48,9 +48,9 @@ func (d *Dispatcher) Partitions(names []string, weights []int, near []string) []
 	var rest []*task
 	for i := len(d.tasks) - 1; i >= 0; i-- {
 		switch t := &d.tasks[i]; {
-		case t.state == taskGiven && sites[t.pilot] != sleeps:
+		case t.state == taskAssigned && sites[t.pilot] != stopsWithLauncher:
 			t.partition = uint16(sites[t.pilot] + 1)
-		case t.state != taskGiven && t.state != taskWaits:
+		case t.state != taskAssigned && t.state != taskWaiting:
 			t.partition = 0
 		case t.partition > 0 && room[t.partition-1] > 0:
 			room[t.partition-1]--

@@ -22,34 +22,36 @@ var everything = []wire.Range{{Count: wire.MaxTasks}}
 // Queue is a pilot's state of one sweep. It sits between the sweep's primary and the executor, which holds
 // the waiting and running tasks.
 type Queue struct {
-	job     wire.JobID
-	life    uint64
-	greeted bool // the primary knows the current value of life
-	term    uint32
-	seen    uint64        // sequence number of the newest batch
-	seenAt  time.Duration // when that batch arrived
-	tellAt  time.Duration // when to acknowledge that batch; 0 if no acknowledgement is pending
-	running int           // number of tasks that the executor has not answered
-	leaving bool
+	job         wire.JobID
+	incarnation uint64
+	greeted     bool // the primary knows the current incarnation
+	term        uint32
+	seen        uint64        // sequence number of the newest batch
+	seenAt      time.Duration // when that batch arrived
+	ackAt       time.Duration // when to acknowledge that batch; 0 if no acknowledgement is pending
+	running     int           // number of tasks that the executor has not answered
+	leaving     bool
 
 	record
 	joining  bool // see [Queue.Joining]
 	followed bool // the queue has had another primary
 	managed  bool // the primary is a manager, which may not have results removed
 
-	bundles []wire.Bundle   // undelivered bundles
-	handed  map[uint64]bool // undelivered bundles that the hub has a copy of
-	known   uint64          // newest bundle that the primary knows of
-	last    uint64          // newest bundle
-	home    uint64
-	flying  uint64 // newest bundle in the unacknowledged report; 0 means none
-	due     time.Duration
-	backoff time.Duration
+	bundles   []wire.Bundle   // undelivered bundles
+	handed    map[uint64]bool // undelivered bundles that the hub has a copy of
+	known     uint64          // newest bundle that the primary knows of
+	last      uint64          // newest bundle
+	delivered uint64
+	inFlight  uint64 // newest bundle in the unacknowledged report; 0 means none
+	due       time.Duration
+	backoff   time.Duration
 }
 
-// NewQueue returns the queue for a job that has granted workers to this pilot. life is the incarnation
-// number, and must be greater than that of any earlier queue of the pilot for the same job.
-func NewQueue(job wire.JobID, life uint64) *Queue { return &Queue{job: job, life: life} }
+// NewQueue returns the queue for a job that has granted workers to this pilot. The incarnation number
+// must be greater than that of any earlier queue of the pilot for the same job.
+func NewQueue(job wire.JobID, incarnation uint64) *Queue {
+	return &Queue{job: job, incarnation: incarnation}
+}
 
 // Tasks handles a message from the primary.
 func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
@@ -60,16 +62,16 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	switch {
 	case q.joining, m.Term < q.term:
 		return
-	case (m.Life != 0 || q.followed) && m.Life != q.life, m.After > seen, m.Known > q.last:
+	case (m.Life != 0 || q.followed) && m.Life != q.incarnation, m.After > seen, m.Known > q.last:
 		// The message is for an earlier incarnation of this queue. Report the current one so that the
 		// primary notices.
-		fx.Reports = append(fx.Reports, &wire.TaskReport{Job: q.job, Term: m.Term, Life: q.life})
+		fx.Reports = append(fx.Reports, &wire.TaskReport{Job: q.job, Term: m.Term, Life: q.incarnation})
 		return
 	case m.Term > q.term && q.term != 0:
 		q.Recall(fx)
-		q.flying = 0
+		q.inFlight = 0
 	}
-	q.greeted = q.greeted || m.Life == q.life
+	q.greeted = q.greeted || m.Life == q.incarnation
 	first := m.Term > q.term
 	q.term, q.seen = m.Term, seen
 	for _, b := range m.Batches {
@@ -84,21 +86,21 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	switch {
 	case len(m.Batches) == 0:
 	case first || q.seen == seen: // the primary is measuring the round trip, or has not seen the acknowledgement
-		q.tellAt = max(now, 1)
-	case q.tellAt == 0:
-		q.tellAt = now + quietPause
+		q.ackAt = max(now, 1)
+	case q.ackAt == 0:
+		q.ackAt = now + quietPause
 	}
 	q.known = max(q.known, m.Known)
-	if m.Known >= q.flying {
-		q.flying = 0
+	if m.Known >= q.inFlight {
+		q.inFlight = 0
 	}
-	if m.Delivered > q.home && !q.managed {
-		for ; q.home < m.Delivered; q.home++ {
-			q.wentHome(&q.bundles[0])
-			delete(q.handed, q.home+1)
+	if m.Delivered > q.delivered && !q.managed {
+		for ; q.delivered < m.Delivered; q.delivered++ {
+			q.noteDelivered(&q.bundles[0])
+			delete(q.handed, q.delivered+1)
 			q.bundles[0], q.bundles = wire.Bundle{}, q.bundles[1:]
 		}
-		fx.BundleAcks = append(fx.BundleAcks, BundleAck{q.job, q.home})
+		fx.BundleAcks = append(fx.BundleAcks, BundleAck{q.job, q.delivered})
 	}
 	q.Tick(now, fx)
 }
@@ -155,23 +157,23 @@ func (q *Queue) Recall(fx *Effects) { q.take(wire.Batch{Ranges: everything, Reca
 // Idle reports whether every task has ended.
 func (q *Queue) Idle() bool { return q.running <= 0 }
 
-// Waits reports whether any results are not yet known to be delivered.
-func (q *Queue) Waits() bool { return q.home != q.last }
+// HasUndelivered reports whether any results are not yet known to be delivered.
+func (q *Queue) HasUndelivered() bool { return q.delivered != q.last }
 
 // Empty reports whether every task has ended and all results are delivered.
-func (q *Queue) Empty() bool { return q.Idle() && !q.Waits() }
+func (q *Queue) Empty() bool { return q.Idle() && !q.HasUndelivered() }
 
 // Renewed handles a sign of life from the primary. If the primary does not know this queue yet, Renewed
 // sends it a report.
 func (q *Queue) Renewed(now time.Duration, fx *Effects) {
 	if !q.greeted {
-		fx.Reports = append(fx.Reports, &wire.TaskReport{Job: q.job, Term: max(q.term, 1), Life: q.life})
+		fx.Reports = append(fx.Reports, &wire.TaskReport{Job: q.job, Term: max(q.term, 1), Life: q.incarnation})
 	}
 }
 
 // Up records that the primary has become reachable, and retransmits unacknowledged bundles.
 func (q *Queue) Up(now time.Duration, fx *Effects) {
-	q.flying = 0
+	q.inFlight = 0
 	q.Tick(now, fx)
 }
 
@@ -180,35 +182,35 @@ func (q *Queue) Tick(now time.Duration, fx *Effects) {
 	switch {
 	case q.term == 0, q.joining:
 		return
-	case q.flying == 0 && q.known < q.last:
+	case q.inFlight == 0 && q.known < q.last:
 		q.backoff = repeatBackoff.First
-	case q.flying != 0 && now >= q.due:
+	case q.inFlight != 0 && now >= q.due:
 		q.backoff = repeatBackoff.Next(q.backoff)
-	case q.tellAt == 0 || now < q.tellAt:
+	case q.ackAt == 0 || now < q.ackAt:
 		return
 	}
-	rep := &wire.TaskReport{Job: q.job, Term: q.term, Life: q.life, Seen: q.seen}
+	rep := &wire.TaskReport{Job: q.job, Term: q.term, Life: q.incarnation, Seen: q.seen}
 	if q.seen > 0 {
 		rep.Delay = min(now-q.seenAt, wire.MaxTime)
 	}
-	if q.flying == 0 || now >= q.due {
-		news := q.bundles[q.known-q.home:]
-		rep.Bundles = slices.Clone(news[:rep.Fits(news)])
+	if q.inFlight == 0 || now >= q.due {
+		unreported := q.bundles[q.known-q.delivered:]
+		rep.Bundles = slices.Clone(unreported[:rep.Fits(unreported)])
 	}
 	if n := len(rep.Bundles); n > 0 {
-		q.flying, q.due = rep.Bundles[n-1].Seq, now+q.backoff
+		q.inFlight, q.due = rep.Bundles[n-1].Seq, now+q.backoff
 	}
-	q.tellAt = 0
+	q.ackAt = 0
 	fx.Reports = append(fx.Reports, rep)
 }
 
 // Next returns the time at which Tick should be called, or false if no call is needed.
 func (q *Queue) Next() (time.Duration, bool) {
 	switch {
-	case q.flying != 0 && q.tellAt != 0:
-		return min(q.due, q.tellAt), true
-	case q.flying != 0:
+	case q.inFlight != 0 && q.ackAt != 0:
+		return min(q.due, q.ackAt), true
+	case q.inFlight != 0:
 		return q.due, true
 	}
-	return q.tellAt, q.tellAt != 0
+	return q.ackAt, q.ackAt != 0
 }

@@ -38,7 +38,7 @@ func (r *record) answered(e wire.TaskEnd) {
 	}
 }
 
-func (r *record) wentHome(b *wire.Bundle) {
+func (r *record) noteDelivered(b *wire.Bundle) {
 	for _, e := range b.Ended {
 		if e.Exit.OK() {
 			r.recent = append(r.recent, e.Index)
@@ -52,9 +52,9 @@ func (r *record) wentHome(b *wire.Bundle) {
 // Follow starts a new incarnation of the queue under another primary. The tasks continue. The queue sends
 // no reports of bundles until [Queue.Rejoined] is called.
 func (q *Queue) Follow(now time.Duration, manager bool) {
-	q.life = max(q.life+1, uint64(now))
+	q.incarnation = max(q.incarnation+1, uint64(now))
 	q.joining, q.followed, q.managed = true, true, manager
-	q.seen, q.tellAt, q.flying, q.known = 0, 0, 0, q.home
+	q.seen, q.ackAt, q.inFlight, q.known = 0, 0, 0, q.delivered
 }
 
 // UnderManager records that the first primary of a new queue is a manager.
@@ -69,13 +69,13 @@ func (q *Queue) Rejoin() *wire.Rejoin {
 	for _, i := range slices.Compact(slices.Sorted(slices.Values(q.recent))) {
 		done = appendIndex(done, i)
 	}
-	return &wire.Rejoin{Job: q.job, Life: q.life, Delivered: q.home, Last: q.last,
+	return &wire.Rejoin{Job: q.job, Life: q.incarnation, Delivered: q.delivered, Last: q.last,
 		Held: slices.Clone(q.held[:min(len(q.held), wire.MaxTaskRanges)]), Done: wire.TaskSetOf(done)}
 }
 
 // Rejoined handles the new primary's answer, and reports whether the queue was waiting for it.
 func (q *Queue) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) bool {
-	if !q.joining || m.Life != q.life {
+	if !q.joining || m.Life != q.incarnation {
 		return false
 	}
 	q.joining, q.greeted, q.term = false, true, m.Term
@@ -85,7 +85,7 @@ func (q *Queue) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) bool 
 
 // Handed notes that the hub has a copy of a bundle.
 func (q *Queue) Handed(seq uint64) {
-	if seq <= q.home || seq > q.last {
+	if seq <= q.delivered || seq > q.last {
 		return
 	}
 	if q.handed == nil {

@@ -11,8 +11,8 @@ import (
 // assigns no tasks during the roll call, because it might start tasks that are already done.
 const (
 	rollQuiet = 2 * time.Second // a roll call ends after this long without reports
-	rollMost  = time.Minute     // maximum duration of a roll call
-	rollRest  = 5 * time.Minute // minimum pause before nodes can trigger another roll call
+	rollMax   = time.Minute     // maximum duration of a roll call
+	rollPause = 5 * time.Minute // minimum pause before nodes can trigger another roll call
 )
 
 // maxAttempt limits the attempt numbers that nodes report, so that the next number does not overflow.
@@ -35,52 +35,52 @@ func (r *rollCall) end() time.Duration {
 // called on a new dispatcher.
 func (d *Dispatcher) TakeOver(now time.Duration) {
 	d.successor = true
-	d.answering(now)
+	d.extendRollCall(now)
 	d.roll.absent = slices.Clone(d.spec.Earlier)
 }
 
 // AwaitNoSites lets the roll call end without the sites that have not answered.
 func (d *Dispatcher) AwaitNoSites() { d.roll.absent = nil }
 
-// Calling reports whether a roll call is under way.
-func (d *Dispatcher) Calling() bool { return d.roll.until != 0 }
+// InRollCall reports whether a roll call is under way.
+func (d *Dispatcher) InRollCall() bool { return d.roll.until != 0 }
 
 // Gathering reports whether results are being collected, or are being reported in a roll call.
-func (d *Dispatcher) Gathering() bool { return d.coming > 0 || d.unrecorded > 0 || d.Calling() }
+func (d *Dispatcher) Gathering() bool { return d.collecting > 0 || d.unrecorded > 0 || d.InRollCall() }
 
-// answering extends the roll call, or begins one.
-func (d *Dispatcher) answering(now time.Duration) {
+// extendRollCall extends the roll call, or begins one.
+func (d *Dispatcher) extendRollCall(now time.Duration) {
 	if now < d.roll.limit {
 		d.roll.until = min(now+rollQuiet, d.roll.limit)
-	} else if d.roll.limit == 0 || now >= d.roll.limit+rollRest {
-		d.roll = rollCall{until: now + rollQuiet, limit: now + rollMost}
+	} else if d.roll.limit == 0 || now >= d.roll.limit+rollPause {
+		d.roll = rollCall{until: now + rollQuiet, limit: now + rollMax}
 	}
 }
 
 // Rejoin takes over the tasks of a node that has worked for another primary. It returns the node's term
 // and whether the message was new. A term of 0 means that the node gets no answer now.
-func (d *Dispatcher) Rejoin(now time.Duration, id wire.NodeID, host string, m *wire.Rejoin) (term uint32, news bool) {
+func (d *Dispatcher) Rejoin(now time.Duration, id wire.NodeID, host string, m *wire.Rejoin) (term uint32, isNew bool) {
 	p := d.index[id]
 	if p == nil {
 		p = d.add(id, d.hostOf(host))
 	}
-	if m.Life == p.life {
+	if m.Life == p.incarnation {
 		return p.term, false
 	}
-	if m.Life < p.life {
+	if m.Life < p.incarnation {
 		return 0, false
 	}
-	d.answering(now)
+	d.extendRollCall(now)
 	d.roll.absent = slices.DeleteFunc(d.roll.absent, func(site string) bool { return site == d.sites[id] })
 	if len(p.gathers) > 0 { // wait until those bundles are collected or have failed
 		return 0, false
 	}
 	d.Lost(id)
-	p.life, p.known, p.home, p.told, p.replay = m.Life, m.Delivered, m.Delivered, m.Delivered, m.Last
-	p.rejoined, p.void = true, nil
+	p.incarnation, p.known, p.delivered, p.announced, p.replay = m.Life, m.Delivered, m.Delivered, m.Delivered, m.Last
+	p.rejoined, p.obsolete = true, nil
 	if d.spec.Manager {
 		for _, r := range m.Done.Ranges() {
-			d.each(r, d.atHome)
+			d.each(r, d.markDelivered)
 		}
 	}
 	for _, h := range m.Held {
@@ -96,9 +96,9 @@ func (d *Dispatcher) each(r wire.Range, f func(i uint32)) {
 	}
 }
 
-// atHome records on a manager that the launcher has the result of task i.
-func (d *Dispatcher) atHome(i uint32) {
-	if t := &d.tasks[i]; t.state == taskWaits || t.state == taskGiven {
+// markDelivered records on a manager that the launcher has the result of task i.
+func (d *Dispatcher) markDelivered(i uint32) {
+	if t := &d.tasks[i]; t.state == taskWaiting || t.state == taskAssigned {
 		d.release(i, nil)
 		t.state, t.reason, t.status, t.holder = taskDone, wire.ExitProgram, 0, 0
 		d.left--
@@ -109,36 +109,36 @@ func (d *Dispatcher) atHome(i uint32) {
 // belong to p, it is recalled instead.
 func (d *Dispatcher) hold(p *pilot, i, attempt uint32) {
 	t := &d.tasks[i]
-	if t.state == taskOut && d.spec.Manager { // the launcher assigned the task after it computed the partition
+	if t.state == taskExcluded && d.spec.Manager { // the launcher assigned the task after it computed the partition
 		d.queue(i)
 		d.left++
 	}
-	if t.state != taskWaits && t.state != taskGiven || !d.mayHave(p, t) {
-		p.void = append(p.void, i)
+	if t.state != taskWaiting && t.state != taskAssigned || !d.mayHave(p, t) {
+		p.obsolete = append(p.obsolete, i)
 		return
 	}
 	d.release(i, p)
-	t.state, t.pilot, t.attempt, t.newest = taskGiven, p.index, attempt, max(t.newest, min(attempt, maxAttempt))
+	t.state, t.pilot, t.attempt, t.newest = taskAssigned, p.index, attempt, max(t.newest, min(attempt, maxAttempt))
 	p.order = append(p.order, i)
-	p.given++
+	p.assigned++
 }
 
 // release unassigns the unfinished task i. The caller sets its next state. The task's pilot gets a recall,
-// unless that pilot is keeps.
-func (d *Dispatcher) release(i uint32, keeps *pilot) {
+// unless that pilot is newOwner.
+func (d *Dispatcher) release(i uint32, newOwner *pilot) {
 	t := &d.tasks[i]
-	if t.state == taskGiven {
+	if t.state == taskAssigned {
 		p := d.pilots[t.pilot]
-		p.given--
-		if t.recalled && p.back > 0 {
-			p.back--
+		p.assigned--
+		if t.recalled && p.recalled > 0 {
+			p.recalled--
 		}
-		if p != keeps {
-			p.void = append(p.void, i)
+		if p != newOwner {
+			p.obsolete = append(p.obsolete, i)
 		}
 	}
 	d.wait.remove(i)
-	t.state, t.earlier, t.recalled, t.lost, t.heldByHub = taskWaits, 0, false, false, false
+	t.state, t.earlier, t.recalled, t.lost, t.heldByHub = taskWaiting, 0, false, false, false
 }
 
 // adopt handles the end of an attempt that another primary started. It reports whether the attempt is the
@@ -164,8 +164,8 @@ func (d *Dispatcher) adopt(p *pilot, e wire.TaskEnd) bool {
 
 func attemptBit(attempt uint32) uint16 { return 1 << (attempt % 16) }
 
-// liesAt records on a manager that p stores the result of t.
-func (t *task) liesAt(p *pilot) { t.holder, p.holds = p.index+1, true }
+// setHolder records on a manager that p stores the result of t.
+func (t *task) setHolder(p *pilot) { t.holder, p.holds = p.index+1, true }
 
 // loseResults requeues, on a manager, the tasks whose results were stored on p.
 func (d *Dispatcher) loseResults(p *pilot) {
@@ -175,7 +175,7 @@ func (d *Dispatcher) loseResults(p *pilot) {
 	p.holds = false
 	for i := range uint32(len(d.tasks)) {
 		if t := &d.tasks[i]; t.state == taskDone && t.holder == p.index+1 {
-			d.forgive(i)
+			d.uncountFailure(i)
 			d.queue(i)
 			d.left++
 		}

@@ -9,21 +9,21 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// shared returns a sweep of ten tasks, of which site a has the last seven and b the first three.
-func shared(t *testing.T, retries int) *sweep.Dispatcher {
+// partitioned returns a sweep of ten tasks. Site a has the last seven, and site b the first three.
+func partitioned(t *testing.T, retries int) *sweep.Dispatcher {
 	d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 10, Retries: retries}, time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
 	got := d.Partitions([]string{"a", "b"}, []int{7, 3}, nil)
 	if want := []wire.Range{{First: 3, Count: 7}, {Count: 3}}; !slices.Equal(slices.Concat(got...), want) {
-		t.Fatalf("shares %v, want %v", got, want)
+		t.Fatalf("partitions %v, want %v", got, want)
 	}
 	return d
 }
 
-// tell lets a new pilot of site b rejoin.
-func tell(d *sweep.Dispatcher, pilot byte, held []wire.HeldTasks, ended ...wire.TaskEnd) {
+// rejoinAndReport makes a new pilot of site b rejoin with the held tasks, and report the ended ones.
+func rejoinAndReport(d *sweep.Dispatcher, pilot byte, held []wire.HeldTasks, ended ...wire.TaskEnd) {
 	id := wire.NodeID{pilot}
 	d.Locate(id, "b")
 	term, _ := d.Rejoin(time.Second, id, "host", &wire.Rejoin{Life: 1, Last: 1, Held: held})
@@ -34,34 +34,35 @@ func exited(task, attempt uint32, code int32) wire.TaskEnd {
 	return wire.TaskEnd{Index: task, Attempt: attempt, Exit: wire.Exit{Reason: wire.ExitProgram, Code: code}}
 }
 
-// TestResultsOutsideTheShare: a site can neither end nor hold the tasks of another one.
+// A site can neither finish nor hold the tasks in another site's partition.
 func TestResultsOutsideTheShare(t *testing.T) {
-	d := shared(t, 0)
-	tell(d, 1, []wire.HeldTasks{{Tasks: wire.Range{First: 1, Count: 1000}, Attempt: 1}}, exited(0, 1, 0), exited(5, 1, 0))
+	d := partitioned(t, 0)
+	rejoinAndReport(d, 1, []wire.HeldTasks{{Tasks: wire.Range{First: 1, Count: 1000}, Attempt: 1}}, exited(0, 1, 0), exited(5, 1, 0))
 	if got, want := d.Summary(), (sweep.Summary{Tasks: 10, Done: 1, Given: 2, Waiting: 7}); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }
 
-// TestFailuresUnderAManager: each counts once against the retries, however often and in whatever order it is told.
+// Each failed attempt uses one retry, regardless of how often and in which order it is reported.
 func TestFailuresUnderAManager(t *testing.T) {
-	d := shared(t, 1)
-	tell(d, 1, nil, exited(0, 1, 3), exited(1, 2, 3))
-	tell(d, 2, nil, exited(0, 1, 3), exited(0, 2, 0), exited(1, 1, 3))
+	d := partitioned(t, 1)
+	rejoinAndReport(d, 1, nil, exited(0, 1, 3), exited(1, 2, 3))
+	rejoinAndReport(d, 2, nil, exited(0, 1, 3), exited(0, 2, 0), exited(1, 1, 3))
 	if got, want := d.Summary(), (sweep.Summary{Tasks: 10, Done: 2, Failed: 1, Waiting: 8}); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }
 
-// TestSharesOfHeldTasks: they stay with their site, but those of the launcher's own machine are shared out.
-func TestSharesOfHeldTasks(t *testing.T) {
-	d := shared(t, 0)
+// Tasks that a pilot holds remain in its site's partition. Tasks on the launcher's own machine are
+// redistributed.
+func TestPartitionsOfHeldTasks(t *testing.T) {
+	d := partitioned(t, 0)
 	for i, site := range []string{"a", "here", "cloud"} {
 		d.Locate(wire.NodeID{byte(i + 1)}, site)
 		d.Slots(time.Second, wire.NodeID{byte(i + 1)}, site, 2, new(sweep.Effects))
 	}
 	got := d.Partitions([]string{"a", "b"}, []int{0, 1}, []string{"here"})
 	if !slices.Equal(got[0], []wire.Range{{Count: 2}}) || !slices.Equal(got[1], []wire.Range{{First: 2, Count: 2}, {First: 6, Count: 4}}) {
-		t.Errorf("shares %v", got)
+		t.Errorf("unexpected partitions %v", got)
 	}
 }

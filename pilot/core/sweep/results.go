@@ -24,40 +24,40 @@ func (p *pilot) unsent() bool {
 
 // send sends a pilot its unacknowledged batches and the current acknowledgements of its bundles.
 func (d *Dispatcher) send(now time.Duration, p *pilot, fx *Effects) {
-	m := &wire.Tasks{Job: d.job, Life: p.life, Term: p.term, After: p.seen, Known: p.known, Delivered: p.home}
-	news := false
+	m := &wire.Tasks{Job: d.job, Life: p.incarnation, Term: p.term, After: p.seen, Known: p.known, Delivered: p.delivered}
+	hasNew := false
 	for i := range p.batches[:p.sendable()] {
 		b := &p.batches[i]
 		b.again = b.sent != 0
 		if !b.again {
-			b.sent, news = max(now, 1), true
+			b.sent, hasNew = max(now, 1), true
 		}
 		m.Batches = append(m.Batches, b.Batch)
 	}
-	if news {
+	if hasNew {
 		p.backoff = repeatBackoff.First
 	} else {
 		p.backoff = repeatBackoff.Next(p.backoff)
 	}
 	p.due = now + p.backoff
-	p.told, p.tellAt = p.home, 0
+	p.announced, p.ackAt = p.delivered, 0
 	fx.Orders = append(fx.Orders, Order{p.id, m})
 }
 
 // Report handles a pilot's report and answers it.
 func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskReport, fx *Effects) {
 	p := d.index[from]
-	if p == nil || rep.Life < p.life || rep.Term > p.term {
+	if p == nil || rep.Life < p.incarnation || rep.Term > p.term {
 		return
 	}
-	if rep.Life > p.life {
+	if rep.Life > p.incarnation {
 		if len(p.gathers) > 0 {
 			return // wait until the fetches from the previous incarnation have failed
 		}
-		if p.life != 0 {
+		if p.incarnation != 0 {
 			d.Lost(from)
 		}
-		p.life, p.known, p.home, p.told, p.replay = rep.Life, 0, 0, 0, 0
+		p.incarnation, p.known, p.delivered, p.announced, p.replay = rep.Life, 0, 0, 0, 0
 	}
 	if rep.Term < p.term {
 		d.send(now, p, fx)
@@ -76,17 +76,17 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 			p.known = b.Seq
 			d.take(p, b, fx)
 			if b.Seq <= p.replay {
-				d.answering(now)
+				d.extendRollCall(now)
 			}
 		}
 	}
 	p.settle(now)
-	if len(p.order) > 2*p.given+64 {
+	if len(p.order) > 2*p.assigned+64 {
 		p.order = slices.DeleteFunc(p.order, func(i uint32) bool { return !d.has(p, i) })
 	}
-	d.judge(fx)
+	d.checkHosts(fx)
 	if p.pace == 0 && p.took > 0 { // first result: compute the pilot's share without waiting for a Tick
-		d.look(now)
+		d.estimate(now)
 	}
 	d.feed(now, p, fx)
 	d.checkFails()
@@ -116,15 +116,15 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 			continue
 		}
 		t := &d.tasks[e.Index]
-		if t.state == taskComing && at != p && t.pilot == p.index && t.attempt == e.Attempt {
+		if t.state == taskCollecting && at != p && t.pilot == p.index && t.attempt == e.Attempt {
 			t.heldByHub = true // the pilot may exit before the fetch from it completes
 			want = append(want, e)
 			continue
 		}
 		if d.spec.Manager && t.state == taskDone && t.holder != 0 && at != p && t.pilot == p.index && t.attempt == e.Attempt {
-			t.liesAt(at) // the hub outlives the pilot
+			t.setHolder(at) // the hub outlives the pilot
 		}
-		if t.state != taskGiven && t.state != taskWaits {
+		if t.state != taskAssigned && t.state != taskWaiting {
 			continue
 		}
 		switch old := b.Seq <= at.replay; {
@@ -135,10 +135,10 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 		case !at.rejoined || !d.mayHave(at, t) || !d.adopt(p, e):
 			continue // the pilot was not given this task, or another attempt counts
 		}
-		if t.state == taskGiven {
-			p.given--
-			if t.recalled && p.back > 0 {
-				p.back--
+		if t.state == taskAssigned {
+			p.assigned--
+			if t.recalled && p.recalled > 0 {
+				p.recalled--
 			}
 		}
 		if e.Exit.Reason == wire.ExitDrained {
@@ -147,7 +147,7 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 		}
 		p.took, d.took = max(mean(p.took, e.Took), 1), max(mean(d.took, e.Took), 1)
 		if e.Exit.OK() {
-			p.host.wellAt()
+			p.host.markSucceeded()
 		} else {
 			d.failedAt(p.host, e.Index)
 			if d.retry(t, e.Exit.Reason) {
@@ -159,9 +159,9 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 			d.fails++
 		}
 		d.wait.remove(e.Index)
-		t.state, t.reason, t.status = taskComing, e.Exit.Reason, statusOf(e.Exit)
+		t.state, t.reason, t.status = taskCollecting, e.Exit.Reason, statusOf(e.Exit)
 		if d.spec.Manager {
-			t.liesAt(at)
+			t.setHolder(at)
 		}
 		want = append(want, e)
 	}
@@ -178,17 +178,17 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 		return
 	}
 	at.gathers = append(at.gathers, g)
-	d.asks = append(d.asks, BundleCollect{d.job, at.id, g.bundle})
-	d.ask(fx)
+	d.collectQueue = append(d.collectQueue, BundleCollect{d.job, at.id, g.bundle})
+	d.requestCollects(fx)
 }
 
-// ask emits waiting collect requests, with at most maxComing outstanding. Thousands of bundles may wait
+// requestCollects emits waiting collect requests, with at most maxCollecting outstanding. Thousands of bundles may wait
 // after the launcher was offline overnight.
-func (d *Dispatcher) ask(fx *Effects) {
-	for len(d.asks) > 0 && d.coming < maxComing {
-		fx.BundleCollects = append(fx.BundleCollects, d.asks[0])
-		d.asks = d.asks[1:]
-		d.coming++
+func (d *Dispatcher) requestCollects(fx *Effects) {
+	for len(d.collectQueue) > 0 && d.collecting < maxCollecting {
+		fx.BundleCollects = append(fx.BundleCollects, d.collectQueue[0])
+		d.collectQueue = d.collectQueue[1:]
+		d.collecting++
 	}
 }
 
@@ -217,19 +217,19 @@ func statusOf(e wire.Exit) int32 {
 // acknowledgement.
 func (p *pilot) settle(now time.Duration) {
 	p.gathers = slices.DeleteFunc(p.gathers, func(g gather) bool { return g.ended })
-	p.home = p.known
+	p.delivered = p.known
 	if len(p.gathers) > 0 {
-		p.home = p.gathers[0].bundle.Seq - 1
+		p.delivered = p.gathers[0].bundle.Seq - 1
 	}
 	if len(p.unrecorded) > 0 {
-		p.home = min(p.home, slices.Min(p.unrecorded)-1)
+		p.delivered = min(p.delivered, slices.Min(p.unrecorded)-1)
 	}
 	switch {
-	case p.home <= p.told:
+	case p.delivered <= p.announced:
 	case p.slots == 0: // the pilot may be waiting to exit
-		p.tellAt = max(now, 1)
-	case p.tellAt == 0:
-		p.tellAt = now + quietPause
+		p.ackAt = max(now, 1)
+	case p.ackAt == 0:
+		p.ackAt = now + quietPause
 	}
 }
 
@@ -258,7 +258,7 @@ func (d *Dispatcher) giveUp(p *pilot, b wire.Batch, why wire.Reason, fx *Effects
 		for i := r.First; i < r.First+r.Count; i++ {
 			if t := &d.tasks[i]; d.has(p, i) {
 				t.state, t.reason = taskGivenUp, wire.ExitStagingFailed
-				p.given--
+				p.assigned--
 				d.left--
 				if !d.spec.Manager { // under a manager, the launcher runs the task later
 					d.fails++
@@ -280,8 +280,8 @@ func (d *Dispatcher) Gathered(now time.Duration, node wire.NodeID, seq uint64, e
 		return
 	}
 	if i := slices.IndexFunc(p.gathers, func(g gather) bool { return g.bundle.Seq == seq }); i >= 0 {
-		d.coming--
-		d.ask(fx)
+		d.collecting--
+		d.requestCollects(fx)
 		d.gathered(p, &p.gathers[i], err, fx)
 		p.settle(now)
 	}
@@ -294,7 +294,7 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 	var done, again []wire.TaskEnd
 	for _, e := range g.bundle.Ended {
 		t := &d.tasks[e.Index]
-		if t.pilot != ran.index || t.attempt != e.Attempt || t.state != taskComing {
+		if t.pilot != ran.index || t.attempt != e.Attempt || t.state != taskCollecting {
 			continue // the task is running again
 		}
 		if err != "" && t.heldByHub && ran == p {
@@ -302,7 +302,7 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 		}
 		t.state = taskDone
 		if err != "" {
-			d.forgive(e.Index)
+			d.uncountFailure(e.Index)
 			if d.retry(t, wire.ExitLost) {
 				d.queue(e.Index)
 				again = append(again, e)

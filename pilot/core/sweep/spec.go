@@ -40,10 +40,10 @@ const maxRetries = 1000
 // Validate returns an error for the first field that is out of range.
 func (s *Spec) Validate() error {
 	if s.Tasks < 1 || s.Tasks > wire.MaxTasks {
-		return fmt.Errorf("sweep of %d tasks: want 1 to %d", s.Tasks, wire.MaxTasks)
+		return fmt.Errorf("invalid number of tasks %d: want 1 to %d", s.Tasks, wire.MaxTasks)
 	}
 	if s.Retries < 0 || s.Retries > maxRetries || s.MaxFails < 0 {
-		return fmt.Errorf("sweep with %d retries, at most %d failures", s.Retries, s.MaxFails)
+		return fmt.Errorf("the sweep's retries (%d) or failure limit (%d) is out of range", s.Retries, s.MaxFails)
 	}
 	if len(s.Run) == 0 {
 		return nil
@@ -52,7 +52,7 @@ func (s *Spec) Validate() error {
 		return err
 	}
 	if last := s.Run[len(s.Run)-1]; int(last.First+last.Count) > s.Tasks {
-		return fmt.Errorf("sweep of %d tasks that runs task %d", s.Tasks, last.First+last.Count-1)
+		return fmt.Errorf("a sweep of %d tasks has no task with index %d", s.Tasks, last.First+last.Count-1)
 	}
 	return nil
 }

@@ -4,11 +4,11 @@ import "github.com/zorilla-grid/zorilla/overlay/wire"
 
 // failed reports whether t has ended unsuccessfully.
 func (t *task) failed() bool {
-	return t.state >= taskComing && (t.status != 0 || t.reason != wire.ExitProgram)
+	return t.state >= taskCollecting && (t.status != 0 || t.reason != wire.ExitProgram)
 }
 
-// forgive removes task i from the count of failures, if the task has failed.
-func (d *Dispatcher) forgive(i uint32) {
+// uncountFailure removes task i from the count of failures, if the task has failed.
+func (d *Dispatcher) uncountFailure(i uint32) {
 	if d.tasks[i].failed() {
 		d.fails--
 	}
@@ -30,11 +30,11 @@ func (d *Dispatcher) Summary() Summary {
 	s := Summary{Waiting: d.wait.n, Failed: d.fails}
 	for i := range d.tasks {
 		switch d.tasks[i].state {
-		case taskOut:
+		case taskExcluded:
 			continue
-		case taskGiven:
+		case taskAssigned:
 			s.Given++
-		case taskComing:
+		case taskCollecting:
 			s.Coming++
 		case taskDone:
 			s.Done++

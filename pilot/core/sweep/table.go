@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -51,7 +52,7 @@ func (t *Task) Argv(program []string) []string {
 }
 
 // ErrTable is wrapped by every error for a malformed table of tasks.
-var ErrTable = errors.New("no table of tasks")
+var ErrTable = errors.New("malformed task table")
 
 // TableWriter writes a [Table].
 type TableWriter struct {
@@ -89,11 +90,12 @@ func (t *TableWriter) Add(task *Task) error {
 	t.buf = b
 	switch {
 	case len(b)-head > maxTask:
-		return fmt.Errorf("task %d: its own arguments and variables have %d bytes, of %d that there may be; have it read them from a file", task.Number, len(b)-head, maxTask)
+		err := fmt.Errorf("task %d: its arguments and variables have %d bytes, but the limit is %d", task.Number, len(b)-head, maxTask)
+		return hint.Errorf(err, "write the values to a file, and pass the file's name to the task")
 	case len(t.starts) == 4*wire.MaxTasks:
-		return fmt.Errorf("more than %d tasks", wire.MaxTasks)
+		return fmt.Errorf("the sweep has more than the maximum of %d tasks", wire.MaxTasks)
 	case t.at+int64(len(b)) > maxTable:
-		return fmt.Errorf("task %d: the arguments of all tasks until here have over %d bytes", task.Number, maxTable)
+		return fmt.Errorf("task %d: the total size of the tasks' arguments exceeds %d bytes", task.Number, maxTable)
 	}
 	t.starts = binary.LittleEndian.AppendUint32(t.starts, uint32(t.at+int64(head)))
 	return t.write(b)
@@ -108,7 +110,7 @@ func (t *TableWriter) write(b []byte) error {
 // Close writes the index. It does not close the underlying writer.
 func (t *TableWriter) Close() error {
 	if len(t.starts) == 0 {
-		return errors.New("a table without tasks")
+		return errors.New("the sweep has no tasks")
 	}
 	n := len(t.starts) / 4
 	end := binary.LittleEndian.AppendUint32(t.starts, uint32(t.at))
@@ -123,17 +125,17 @@ func appendText(b []byte, s string) []byte {
 func (t *Task) check() error {
 	for _, w := range t.Words {
 		if w.At < 0 || w.At >= wire.MaxArgs { // NUL bytes are allowed: they are wire.DirMark
-			return fmt.Errorf("task %d: argument %d, %.64q", t.Number, w.At, w.Text)
+			return fmt.Errorf("task %d: invalid position %d of argument %.64q", t.Number, w.At, w.Text)
 		}
 	}
 	for _, s := range t.Env {
 		if strings.IndexByte(s, '=') < 1 || strings.IndexByte(s, 0) >= 0 {
-			return fmt.Errorf("task %d: environment variable %.64q", t.Number, s)
+			return fmt.Errorf("task %d: invalid environment variable %.64q", t.Number, s)
 		}
 	}
 	for _, s := range t.Inputs {
 		if !wire.ValidPath(s) {
-			return fmt.Errorf("task %d: input %.64q", t.Number, s)
+			return fmt.Errorf("task %d: invalid input path %.64q", t.Number, s)
 		}
 	}
 	return nil
@@ -152,7 +154,7 @@ func OpenTable(r io.ReaderAt, size int64) (*Table, error) {
 	var head [len(tableHead)]byte
 	var last [4]byte
 	if size < int64(len(head)+2*len(last)) {
-		return nil, fmt.Errorf("%w: %d bytes", ErrTable, size)
+		return nil, fmt.Errorf("%w: the file has only %d bytes", ErrTable, size)
 	}
 	if err := errors.Join(readFull(r, head[:], 0), readFull(r, last[:], size-4)); err != nil {
 		return nil, err
@@ -160,14 +162,14 @@ func OpenTable(r io.ReaderAt, size int64) (*Table, error) {
 	n := binary.LittleEndian.Uint32(last[:])
 	t := &Table{r, int(n), size - 4*int64(n) - 8}
 	if string(head[:]) != tableHead || n == 0 || n > wire.MaxTasks || t.from < int64(len(head)) {
-		return nil, fmt.Errorf("%w: it begins with %q and has %d tasks in %d bytes", ErrTable, head[:], n, size)
+		return nil, fmt.Errorf("%w: header %q, %d tasks in %d bytes", ErrTable, head[:], n, size)
 	}
 	return t, nil
 }
 
 func readFull(r io.ReaderAt, b []byte, at int64) error {
 	if n, err := r.ReadAt(b, at); n < len(b) {
-		return fmt.Errorf("read what tasks have: %w", err)
+		return fmt.Errorf("read task data: %w", err)
 	}
 	return nil
 }
@@ -178,7 +180,7 @@ func (t *Table) Len() int { return t.n }
 // Task returns the task at index.
 func (t *Table) Task(index int) (*Task, error) {
 	if index < 0 || index >= t.n {
-		return nil, fmt.Errorf("task %d of %d", index, t.n)
+		return nil, fmt.Errorf("task index %d is out of range: the table has %d tasks", index, t.n)
 	}
 	var at [8]byte
 	if err := readFull(t.r, at[:], t.from+4*int64(index)); err != nil {
@@ -186,7 +188,7 @@ func (t *Table) Task(index int) (*Task, error) {
 	}
 	from, to := int64(binary.LittleEndian.Uint32(at[:])), int64(binary.LittleEndian.Uint32(at[4:]))
 	if from < int64(len(tableHead)) || to <= from || to > t.from || to-from > maxTask {
-		return nil, fmt.Errorf("%w: task %d is at %d to %d", ErrTable, index, from, to)
+		return nil, fmt.Errorf("%w: task index %d has the invalid offsets %d to %d", ErrTable, index, from, to)
 	}
 	b := make([]byte, to-from)
 	if err := readFull(t.r, b, from); err != nil {
@@ -194,7 +196,7 @@ func (t *Table) Task(index int) (*Task, error) {
 	}
 	task, ok := parseTask(b)
 	if !ok || task.check() != nil {
-		return nil, fmt.Errorf("%w: task %d", ErrTable, index)
+		return nil, fmt.Errorf("%w: cannot decode task index %d", ErrTable, index)
 	}
 	return task, nil
 }

@@ -41,7 +41,7 @@ func TestTable(t *testing.T) {
 	const golden = "7a6f72696c6c61207461736b7320310a01020203612062" + "09046c6173740000" + "ac02000107" + "4c523d31652d33" + "0109" + "646174612fff2e6671" + "00000000" +
 		"10000000" + "1f000000" + "36000000" + "3a000000" + "03000000"
 	if got := hex.EncodeToString(b); got != golden {
-		t.Errorf("the file's bytes have changed:\n%s, want\n%s", got, golden)
+		t.Errorf("the encoding has changed:\n%s, want\n%s", got, golden)
 	}
 	table, err := sweep.OpenTable(bytes.NewReader(b), int64(len(b)))
 	if err != nil || table.Len() != len(tasks) {
@@ -53,27 +53,27 @@ func TestTable(t *testing.T) {
 		}
 	}
 	if _, err := table.Task(len(tasks)); err == nil {
-		t.Error("a task behind the last one")
+		t.Error("Task succeeded for an index past the end, want an error")
 	}
 	program := []string{"python3", "sim.py", "{}", "-v"}
 	if got := tasks[0].Argv(program); !slices.Equal(got, []string{"python3", "sim.py", "a b", "-v", "last"}) || program[2] != "{}" {
-		t.Errorf("command %q, of %q", got, program)
+		t.Errorf("Argv returned %q, and the program is now %q", got, program)
 	}
 }
 
-func TestTableRefuses(t *testing.T) {
+func TestTableRejectsInvalidTasks(t *testing.T) {
 	for name, task := range map[string]*sweep.Task{
-		"argument before the first": {Words: []sweep.Word{{At: -1}}},
-		"variable without a name":   {Env: []string{"=x"}},
-		"input outside":             {Inputs: []string{"../x"}},
-		"arguments without end":     {Words: []sweep.Word{{Text: strings.Repeat("x", wire.MaxExecTotal)}}},
+		"negative argument position": {Words: []sweep.Word{{At: -1}}},
+		"variable without a name":    {Env: []string{"=x"}},
+		"input outside the project":  {Inputs: []string{"../x"}},
+		"arguments too long":         {Words: []sweep.Word{{Text: strings.Repeat("x", wire.MaxExecTotal)}}},
 	} {
 		if err := sweep.NewTable(new(bytes.Buffer)).Add(task); err == nil {
-			t.Errorf("%s: taken", name)
+			t.Errorf("%s: Add succeeded, want an error", name)
 		}
 	}
 	if err := sweep.NewTable(new(bytes.Buffer)).Close(); err == nil {
-		t.Error("a table without tasks: taken")
+		t.Error("Close succeeded for a table without tasks, want an error")
 	}
 }
 
@@ -110,7 +110,7 @@ func TestOutputs(t *testing.T) {
 	first, last := sweep.Output{Index: 7, Attempt: 1, Stdout: []byte("0.4\n")}, sweep.Output{Index: 8, Attempt: 2, Stdout: []byte{}, Stderr: bytes.Repeat([]byte("e"), sweep.MaxPacked)}
 	b := last.Append(first.Append(nil))
 	if head := hex.EncodeToString(b[:20]); head != "07000000010000000400000000000000"+"302e340a" {
-		t.Errorf("the file's bytes have changed: %s", head)
+		t.Errorf("the encoding has changed: %s", head)
 	}
 	if got := listOutputs(t, b); !slices.Equal(got, []string{`7 1 "0.4\n" 0`, `8 2 "" 65536`}) {
 		t.Errorf("got %q", got)
@@ -118,7 +118,7 @@ func TestOutputs(t *testing.T) {
 	for _, bad := range [][]byte{b[:3], b[:18], (&sweep.Output{Index: wire.MaxTasks, Attempt: 1}).Append(nil), (&sweep.Output{Attempt: 1, Stdout: make([]byte, sweep.MaxPacked+1)}).Append(nil)} {
 		for _, err := range sweep.Outputs(bytes.NewReader(bad)) {
 			if !errors.Is(err, sweep.ErrOutputs) {
-				t.Errorf("%d bytes: %v", len(bad), err)
+				t.Errorf("%d malformed bytes: got %v, want ErrOutputs", len(bad), err)
 			}
 		}
 	}

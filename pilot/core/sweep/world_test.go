@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// world plays a dispatcher, the queues of its pilots, and what is around them: a network, executors
-// that run tasks, and a launcher that brings results home.
+// world simulates a dispatcher, the queues of its pilots, and their environment: a network, executors that
+// run tasks, and a launcher that collects results.
 type world struct {
 	t    *testing.T
 	d    *sweep.Dispatcher
@@ -22,23 +22,23 @@ type world struct {
 	n    int
 	rand *rand.Rand
 
-	rtt    time.Duration
-	noise  bool                                                    // messages are lost, doubled and late
-	took   func(h *machine, task uint32) time.Duration             // of a task
-	exit   func(h *machine, task uint32, attempt uint32) wire.Exit // nil: well
-	fetch  func(h *machine) string                                 // why results cannot be had; nil: they can
-	nodes  []*machine
-	hub    *machine // keeps what pilots have left that had to leave; nil until there is some
-	orders int      // messages from the primary
-	tells  int      // and to it
+	rtt     time.Duration
+	noise   bool                                                    // messages are lost, duplicated and delayed
+	took    func(h *machine, task uint32) time.Duration             // duration of a task
+	exit    func(h *machine, task uint32, attempt uint32) wire.Exit // exit of a task; nil means success
+	fetch   func(h *machine) string                                 // error of a fetch; nil means success
+	nodes   []*machine
+	hub     *machine // stores the results of pilots that had to leave; nil until one has
+	orders  int      // messages from the primary
+	reports int      // messages to the primary
 
-	done  map[uint32]wire.TaskEnd // the results that are at home
+	done  map[uint32]wire.TaskEnd // results that have reached the launcher
 	again []string
 	bad   []string // hosts that are broken
-	most  int      // tasks that ran at once
+	most  int      // most tasks that ran at once
 	runs  int
 
-	coming int // bundles
+	coming int // bundles that are being fetched
 }
 
 // machine is a pilot with its executor.
@@ -47,15 +47,15 @@ type machine struct {
 	host    string
 	slots   int
 	q       *sweep.Queue
-	life    int // so that nothing of an earlier life happens
+	life    int // incarnation number; events of an earlier incarnation are ignored
 	waiting []wire.TaskEnd
 	running int
 	bundle  []wire.TaskEnd
 	first   time.Duration
 	seq     uint64
-	kept    map[uint64]wire.Bundle // that are not forgotten
+	kept    map[uint64]wire.Bundle // bundles that are not acknowledged yet
 	ticking time.Duration
-	busy    time.Duration // of its workers, all together
+	busy    time.Duration // total time that the workers spent on tasks
 	cut     bool
 }
 
@@ -109,7 +109,7 @@ func (w *world) begin(m *machine) {
 	w.primary(func(fx *sweep.Effects) { w.d.Slots(w.now, m.id, m.host, m.slots, fx) })
 }
 
-// end lets a pilot die; the primary is told after a while.
+// end kills a pilot. The primary learns of that after the delay until.
 func (w *world) end(m *machine, until time.Duration) {
 	m.life++
 	m.q = nil
@@ -119,7 +119,7 @@ func (w *world) end(m *machine, until time.Duration) {
 	})
 }
 
-// carry brings a message to the other side, or not.
+// carry delivers a message by calling do. With noise, the message may be lost, duplicated or delayed.
 func (w *world) carry(m *machine, do func()) {
 	times, late := 1, time.Duration(0)
 	if w.noise {
@@ -190,9 +190,9 @@ func (w *world) gather(g sweep.BundleCollect) {
 		err := ""
 		switch {
 		case m.life != int(g.Bundle.Root[1]) || m.cut:
-			err = "no route"
+			err = "fake network error"
 		case m.kept[g.Bundle.Seq].Seq == 0:
-			w.t.Errorf("%v: bundle %d of %s was forgotten before it was home", w.now, g.Bundle.Seq, m.host)
+			w.t.Errorf("%v: bundle %d of %s was removed before the launcher fetched it", w.now, g.Bundle.Seq, m.host)
 		case w.fetch != nil:
 			err = w.fetch(m)
 		}
@@ -204,7 +204,7 @@ func (w *world) pilot(m *machine, f func(fx *sweep.Effects)) {
 	var fx sweep.Effects
 	f(&fx)
 	for _, r := range fx.Reports {
-		w.tells++
+		w.reports++
 		b := wire.Encode(r)
 		w.carry(m, func() {
 			msg, err := wire.Decode(b)
@@ -286,7 +286,7 @@ func (w *world) work(m *machine) {
 	w.most = max(w.most, all)
 }
 
-// ended puts a task into the bundle, and closes that when it is time.
+// ended adds a task to the current bundle, and closes the bundle when that is due.
 func (w *world) ended(m *machine, e wire.TaskEnd) {
 	m.bundle = append(m.bundle, e)
 	if m.first == 0 {
@@ -316,7 +316,7 @@ func (w *world) flush(m *machine) {
 	w.flush(m)
 }
 
-// run lets time pass until the sweep has ended, or for as long as it may take.
+// run advances time until the sweep has ended. It fails the test if that takes longer than most.
 func (w *world) run(most time.Duration) {
 	w.t.Helper()
 	var tick func()
@@ -340,7 +340,7 @@ func (w *world) run(most time.Duration) {
 	for !w.d.Ended() {
 		e := heap.Pop(&w.todo).(event)
 		if w.now = e.at; w.now > most {
-			w.t.Fatalf("not ended after %v: %+v", most, w.d.Summary())
+			w.t.Fatalf("the sweep has not ended after %v: %+v", most, w.d.Summary())
 		}
 		e.do()
 	}
@@ -354,7 +354,7 @@ func (w *world) complete(tasks int) {
 	}
 }
 
-// busy returns for which part of a time some workers had something to do.
+// busy returns the fraction of the elapsed time in which the workers of the given pilots ran tasks.
 func (w *world) busy(m ...*machine) float64 {
 	var all, busy time.Duration
 	for _, x := range m {

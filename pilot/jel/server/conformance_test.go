@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/jel"
 )
 
-// A client does one line of testdata/conformance.txt.
+// A client executes one line of testdata/conformance.txt and returns the response.
 type client func(w worker, request, rest string) string
 
 func TestConformanceGo(t *testing.T) {
@@ -71,7 +71,7 @@ func command(t *testing.T, name string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// driver is a client in another process.
+// driver returns a client that runs in the process cmd.
 func driver(t *testing.T, cmd *exec.Cmd) client {
 	in, err := cmd.StdinPipe()
 	check(t, err)
@@ -83,7 +83,7 @@ func driver(t *testing.T, cmd *exec.Cmd) client {
 	return func(w worker, request, rest string) string {
 		fmt.Fprintf(in, "%s\t%s\t%s\t%s\n", w.url, w.tokenFile, request, rest)
 		if !lines.Scan() {
-			t.Fatal("the client has ended")
+			t.Fatal("the client process exited unexpectedly")
 		}
 		return lines.Text()
 	}

@@ -15,15 +15,16 @@ import (
 )
 
 const (
-	ioTime    = 30 * time.Second // timeout for reading a request, and for writing its response
+	ioTimeout = 30 * time.Second // timeout for reading a request, and for writing its response
 	maxLinger = 16 << 20         // limit on the bytes discarded after a refused request
 )
 
-// serve answers the one request of a connection. Errors of the connection concern only the client.
+// serve answers the single request of a connection. It ignores connection errors, which affect only the
+// client.
 //
 //nolint:errcheck // see above
 func (w *Worker) serve(c net.Conn) {
-	c.SetDeadline(time.Now().Add(ioTime))
+	c.SetDeadline(time.Now().Add(ioTimeout))
 	r, refused := readRequest(c)
 	if refused != nil {
 		// Closing with unread bytes would reset the connection before the client has read the response.
@@ -35,20 +36,20 @@ func (w *Worker) serve(c net.Conn) {
 		return
 	}
 	if subtle.ConstantTimeCompare([]byte(r.token), []byte(w.token)) != 1 {
-		refusal(statusUnauthorized, `send "Authorization: Bearer TOKEN", with the token in the file $ZORILLA_POOL_TOKEN_FILE`).write(c)
+		refusal(statusUnauthorized, `missing or wrong token: send "Authorization: Bearer TOKEN" with the token from the file $ZORILLA_POOL_TOKEN_FILE`).write(c)
 		return
 	}
 	select {
 	case w.requests <- struct{}{}:
 		defer func() { <-w.requests }()
 	default:
-		refusal(statusTooMany, "this worker has %d open requests already", maxRequests).write(c)
+		refusal(statusTooMany, "this worker already has the maximum of %d open requests", maxRequests).write(c)
 		return
 	}
 	w.removeIdle(c)
 	c.SetDeadline(time.Time{})
 	if answer := w.route(c, r); answer != nil {
-		c.SetDeadline(time.Now().Add(ioTime))
+		c.SetDeadline(time.Now().Add(ioTimeout))
 		answer.write(c)
 	}
 }
@@ -71,7 +72,7 @@ func (w *Worker) route(c net.Conn, r *request) *response {
 	case "GET events":
 		after, err := strconv.Atoi(cmp.Or(r.url.Query().Get("after"), "0"))
 		if err != nil || after < 0 {
-			return refusal(statusBad, "after wants the number of an event")
+			return refusal(statusBad, `the parameter "after" must be an event number`)
 		}
 		if !w.joined.Load() {
 			return refused(wire.RefusedNotJoined)
@@ -79,7 +80,7 @@ func (w *Worker) route(c net.Conn, r *request) *response {
 		w.stream(c, after)
 		return nil
 	}
-	return refusal(statusNotFound, "the pool has GET /events, and POST /join, /leave, /elect, /signal, /maybe-dead and /terminate")
+	return refusal(statusNotFound, "unknown endpoint: use GET /events, or POST /join, /leave, /elect, /signal, /maybe-dead or /terminate")
 }
 
 func (w *Worker) member() wire.Attempt { return wire.Attempt{Rank: w.key.Rank, Attempt: w.key.Attempt} }
@@ -142,16 +143,16 @@ func (w *Worker) stream(c net.Conn, after int) {
 	}
 }
 
-// refusalTexts are the sentences that a worker gets for the primary's refusals.
+// refusalTexts has the error message that a worker gets for each of the primary's refusals.
 var refusalTexts = map[wire.MembershipRefusal]string{
 	wire.RefusedNotJoined:    "this worker has not joined the pool",
 	wire.RefusedEnded:        "this worker has left the pool, or was declared dead",
-	wire.RefusedClosed:       "the pool is closed",
-	wire.RefusedOtherWorld:   "all members must ask for a closed world, or none",
+	wire.RefusedClosed:       "the pool is closed to new members",
+	wire.RefusedOtherWorld:   "either all members or none must request a closed world",
 	wire.RefusedTerminated:   "the pool has terminated",
 	wire.RefusedNoSuchMember: "there is no such member",
-	wire.RefusedFull:         "the pool has had as many signals, candidates and suspicions as it keeps",
-	wire.RefusedNotRequest:   "no member can ask for that event",
+	wire.RefusedFull:         "the pool has reached its size limit for signals, candidacies and suspicions",
+	wire.RefusedNotRequest:   "members cannot request this kind of event",
 }
 
 // refused returns the response to a request that the primary has refused.

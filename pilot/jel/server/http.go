@@ -64,13 +64,13 @@ func readRequest(c io.ReadWriter) (*request, *response) {
 	limited := &io.LimitedReader{R: c, N: maxHead}
 	in := bufio.NewReader(limited)
 	line, _ := in.ReadString('\n') // a read error is reported below
-	words := strings.Fields(line)
-	if len(words) != 3 || !strings.HasPrefix(words[2], "HTTP/1.") {
-		return nil, refusal(statusBad, "the pool speaks HTTP/1.1")
+	parts := strings.Fields(line)
+	if len(parts) != 3 || !strings.HasPrefix(parts[2], "HTTP/1.") {
+		return nil, refusal(statusBad, "invalid request line: the pool requires HTTP/1.1")
 	}
-	target, err := url.ParseRequestURI(words[1])
+	target, err := url.ParseRequestURI(parts[1])
 	if err != nil {
-		return nil, refusal(statusBad, "the path is not valid")
+		return nil, refusal(statusBad, "invalid request path")
 	}
 	fields := map[string]string{"content-length": "0"}
 	for {
@@ -87,13 +87,13 @@ func readRequest(c io.ReadWriter) (*request, *response) {
 	length, err := strconv.ParseUint(fields["content-length"], 10, 64)
 	switch {
 	case err != nil || fields["transfer-encoding"] != "":
-		return nil, refusal(statusNoLength, "send the body with a Content-Length")
+		return nil, refusal(statusNoLength, "the request needs a valid Content-Length and no Transfer-Encoding")
 	case length > maxBody:
 		return nil, refusal(statusTooLarge, "the body has %d bytes; the limit is %d", length, maxBody)
 	case fields["expect"] != "":
 		fmt.Fprint(c, "HTTP/1.1 100 Continue\r\n\r\n")
 	}
-	r := &request{method: words[0], url: target, body: make([]byte, length)}
+	r := &request{method: parts[0], url: target, body: make([]byte, length)}
 	if scheme, token, _ := strings.Cut(fields["authorization"], " "); strings.EqualFold(scheme, "Bearer") {
 		r.token = token
 	}

@@ -51,24 +51,24 @@ func parseRequest(kind wire.MembershipKind, body []byte) (wire.MembershipEvent, 
 	e := wire.MembershipEvent{Kind: kind, Name: in.Name, Data: in.Data, Closed: in.Closed}
 	switch {
 	case err != nil && !errors.Is(err, io.EOF):
-		return e, fmt.Errorf("the body is not valid: %w", err)
+		return e, fmt.Errorf("invalid request body: %w", err)
 	case len(in.Name) > wire.MaxMembershipName || in.Name == "" && (kind == wire.MemberElected || kind == wire.MemberSignal):
-		return e, fmt.Errorf("name has %d bytes: want 1 to %d", len(in.Name), wire.MaxMembershipName)
+		return e, fmt.Errorf(`the field "name" has %d bytes: want 1 to %d`, len(in.Name), wire.MaxMembershipName)
 	case len(in.Data) > wire.MaxMembershipData:
-		return e, fmt.Errorf("data has %d bytes; the limit is %d", len(in.Data), wire.MaxMembershipData)
+		return e, fmt.Errorf(`the field "data" has %d bytes, but the limit is %d`, len(in.Data), wire.MaxMembershipData)
 	case len(in.To) > wire.MaxMembershipRecipients:
-		return e, fmt.Errorf("to has %d members; the limit is %d, and none means all", len(in.To), wire.MaxMembershipRecipients)
+		return e, fmt.Errorf(`the field "to" has %d members, but the limit is %d; an empty list means all members`, len(in.To), wire.MaxMembershipRecipients)
 	case kind == wire.MemberMaybeDead:
 		in.To = []string{in.Member}
 	case in.Member != "":
-		return e, errors.New("only maybe-dead takes a member; a signal takes a list, to")
+		return e, errors.New(`only maybe-dead takes the field "member"; a signal takes the list "to"`)
 	}
 	for _, name := range in.To {
 		before, after, _ := strings.Cut(name, ".")
 		rank, err1 := strconv.ParseUint(before, 10, 32)
 		attempt, err2 := strconv.ParseUint(after, 10, 32)
 		if err1 != nil || err2 != nil {
-			return e, fmt.Errorf("%.40q is no member: want RANK.ATTEMPT, as in events", name)
+			return e, fmt.Errorf("invalid member %.40q: want RANK.ATTEMPT, as in events", name)
 		}
 		e.To = append(e.To, wire.Attempt{Rank: uint32(rank), Attempt: uint32(attempt)})
 	}

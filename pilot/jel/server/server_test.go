@@ -44,7 +44,7 @@ func newJob(t *testing.T) *job {
 	var now time.Duration
 	var up func(*wire.MembershipRequests)
 	down := func(m *wire.MembershipEvents) {
-		wire.Encode(m) // panics over the limits
+		wire.Encode(m) // panics if the message exceeds a limit
 		news, reply := replica.Receive(now, m)
 		j.server.Tell(news)
 		if reply != nil {
@@ -74,7 +74,7 @@ type worker struct {
 	url, tokenFile string
 }
 
-// worker returns the worker RANK.ATTEMPT, which is added the first time.
+// worker returns the worker named RANK.ATTEMPT, and adds it on first use.
 func (j *job) worker(name string) worker {
 	if _, ok := j.workers[name]; !ok {
 		j.workers[name] = j.add(wire.Key{Rank: uint32(name[0] - '0'), Attempt: uint32(name[2] - '0')})
@@ -105,8 +105,8 @@ func (w worker) join(t *testing.T) *jel.Pool {
 	return p
 }
 
-// send writes bytes in which TOKEN stands for the header with the worker's. It returns the status
-// and the rest of the response.
+// send writes a raw request, in which TOKEN stands for the worker's Authorization header. It returns the
+// status code and the rest of the response.
 func (w worker) send(t *testing.T, text string) (string, io.Reader) {
 	token, err := os.ReadFile(w.tokenFile)
 	check(t, err)
@@ -140,7 +140,7 @@ func TestGarbage(t *testing.T) {
 		{"411", "POST /join HTTP/1.1\r\nTOKENTransfer-Encoding: chunked\r\n\r\n"},
 		{"400", post("elect", `{"name":`)},
 		{"400", post("elect", strings.Repeat("[", 16000))},
-		{"400", post("elect", `{"name":"`+strings.Repeat("\xff", 100)+`"}`)}, // three bytes each when decoded
+		{"400", post("elect", `{"name":"`+strings.Repeat("\xff", 100)+`"}`)}, // each byte decodes to a replacement character of three bytes
 		{"400", post("signal", `{"name":"a","data":"`+strings.Repeat("x", 1025)+`"}`)},
 		{"400", post("signal", `{"name":"a","to":[`+strings.Repeat(`"0.1",`, 64)+`"0.1"]}`)},
 		{"400", post("leave", `{"member":"1.1"}`)},
@@ -165,11 +165,11 @@ func TestTokens(t *testing.T) {
 	}
 	info, err := os.Stat(w.tokenFile)
 	if check(t, err); info.Mode() != 0o600 && runtime.GOOS != "windows" {
-		t.Errorf("the token's file has mode %v", info.Mode())
+		t.Errorf("the token file has mode %v, want 0600", info.Mode())
 	}
 	w.Close(wire.Exit{})
 	if _, err := os.Stat(w.tokenFile); err == nil {
-		t.Error("the token outlives its worker")
+		t.Error("the token file still exists after Close")
 	}
 }
 
@@ -178,8 +178,8 @@ func TestMemberThatDoesNotRead(t *testing.T) {
 	j := newJob(t)
 	deaf, other := j.worker("0.1"), j.worker("1.1").join(t)
 	_, joined := deaf.send(t, "POST /join HTTP/1.1\r\nTOKEN\r\n")
-	io.Copy(io.Discard, joined)          // until then that request counts as open
-	_, unread := deaf.send(t, getEvents) // a pipe buffers nothing
+	io.Copy(io.Discard, joined)          // the request counts as open until its response is read
+	_, unread := deaf.send(t, getEvents) // the pipe has no buffer, so the server's write blocks
 	for range 63 {
 		deaf.send(t, getEvents)
 	}
@@ -204,7 +204,7 @@ func TestWorkerOutlivesItsJob(t *testing.T) {
 	j.server.Drop(wire.JobID{})
 	j.worker("1.1").join(t)
 	if e, err := old.Join(t.Context(), ""); err == nil {
-		t.Errorf("it joins: %+v", e)
+		t.Errorf("a worker of a dropped job could join: %+v", e)
 	}
 }
 
@@ -218,6 +218,6 @@ func TestSilentConnections(t *testing.T) {
 	}
 	w.join(t)
 	if _, err := held[len(held)-200].Write([]byte("G")); err == nil {
-		t.Error("more than 200 silent connections stay open")
+		t.Error("more than 200 silent connections are still open")
 	}
 }

@@ -53,12 +53,12 @@ func (s *Server) Add(key wire.Key, host, tokenFile string) (*Worker, error) {
 		requests: make(chan struct{}, maxRequests)}
 	f, err := os.OpenFile(tokenFile, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("token for the pool: %w", err)
+		return nil, fmt.Errorf("create pool token file: %w", err)
 	}
 	_, err = f.WriteString(w.token)
 	if err = errors.Join(err, f.Close()); err != nil {
 		os.Remove(tokenFile)
-		return nil, fmt.Errorf("token for the pool: %w", err)
+		return nil, fmt.Errorf("write pool token file: %w", err)
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	return w, nil
@@ -68,7 +68,7 @@ func (s *Server) Add(key wire.Key, host, tokenFile string) (*Worker, error) {
 func (w *Worker) Listen() (url string, err error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		return "", fmt.Errorf("port for the pool: %w", err)
+		return "", fmt.Errorf("listen for pool requests: %w", err)
 	}
 	context.AfterFunc(w.ctx, func() { l.Close() })
 	w.running.Go(func() {

@@ -15,9 +15,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A request that results stay waits for a link that is down at that moment, but not for ever.
-func TestStayWaitsForLink(t *testing.T) {
-	// The multiplexer's pool must hold no timers from outside the bubble, nor keep those from inside.
+// A request to retain results waits for a link that is down, but only for a limited time.
+func TestRetentionRequestWaitsForLink(t *testing.T) {
+	// The multiplexer pools its timers. Empty the pool so that no timer crosses the boundary of the
+	// synctest bubble.
 	emptyPools := func() { runtime.GC(); runtime.GC() }
 	emptyPools()
 	defer emptyPools()
@@ -42,12 +43,12 @@ func TestStayWaitsForLink(t *testing.T) {
 			t.Cleanup(func() { a.ep.Close() })
 			return a
 		}
-		home, hub := node(wire.RoleLauncher), node(wire.RoleHub)
-		request := &wire.Retain{Job: wire.JobID{1}, Primary: home.ep.ID(), Lease: time.Hour, Bundle: 1, Tasks: []wire.TaskNumber{{Number: 7}}}
+		launcher, hub := node(wire.RoleLauncher), node(wire.RoleHub)
+		request := &wire.Retain{Job: wire.JobID{1}, Primary: launcher.ep.ID(), Lease: time.Hour, Bundle: 1, Tasks: []wire.TaskNumber{{Number: 7}}}
 
 		began := time.Now()
-		if _, err := home.AskToStay(t.Context(), hub.ep.ID(), request); !errors.Is(err, transport.ErrNoRoute) || time.Since(began) != stayRedial {
-			t.Errorf("without a link: %v after %v", err, time.Since(began))
+		if _, err := launcher.AskToStay(t.Context(), hub.ep.ID(), request); !errors.Is(err, transport.ErrNoRoute) || time.Since(began) != retainRedial {
+			t.Errorf("without a link: got %v after %v, want ErrNoRoute after the redial timeout", err, time.Since(began))
 		}
 
 		lan, at := memnet.New(time.Millisecond), netip.MustParseAddrPort("198.51.100.1:4000")
@@ -56,17 +57,17 @@ func TestStayWaitsForLink(t *testing.T) {
 			t.Fatal(err)
 		}
 		go hub.ep.Serve(t.Context(), l, transport.TCP)
-		time.AfterFunc(stayRedial/2, func() {
+		time.AfterFunc(retainRedial/2, func() {
 			conn, err := lan.Host(at.Addr().Next(), memnet.Rules{}).Dial(t.Context(), 0, at)
 			if err == nil {
-				_, err = home.ep.Connect(t.Context(), conn, transport.TCP, transport.Options{})
+				_, err = launcher.ep.Connect(t.Context(), conn, transport.TCP, transport.Options{})
 			}
 			if err != nil {
 				t.Error(err)
 			}
 		})
-		if answer, err := home.AskToStay(t.Context(), hub.ep.ID(), request); err != nil || answer.Dir != "/tmp/results" {
-			t.Errorf("with a link that comes late: %+v, %v", answer, err)
+		if answer, err := launcher.AskToStay(t.Context(), hub.ep.ID(), request); err != nil || answer.Dir != "/tmp/results" {
+			t.Errorf("with a link that comes up late: got %+v, %v; want the location of the results", answer, err)
 		}
 	})
 }

@@ -11,12 +11,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// stayTimeout bounds the work of parking one result set. A hub may have to fetch the set first.
-const stayTimeout = 5 * time.Minute
+// retainTimeout limits the time to retain one result set. A hub may have to fetch the set first.
+const retainTimeout = 5 * time.Minute
 
-// stayRedial is how long AskToStay waits for a route to the node. A broken login is restored within
-// seconds.
-const stayRedial = 10 * time.Second
+// retainRedial is how long RequestRetention waits for a route to the node. A broken login is restored
+// within seconds.
+const retainRedial = 10 * time.Second
 
 // A ParkFunc moves a result set to a directory that outlives the node, and returns its location.
 type ParkFunc func(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error)
@@ -24,11 +24,11 @@ type ParkFunc func(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.
 // StayHandler returns the handler for streams of kind [wire.StreamRetain], which calls park.
 func (a *Agent) StayHandler(park ParkFunc) transport.Handler {
 	return transport.Handle(func(ctx context.Context, from transport.Peer, request *wire.Retain) *wire.Retained {
-		ctx, cancel := context.WithTimeout(ctx, stayTimeout)
+		ctx, cancel := context.WithTimeout(ctx, retainTimeout)
 		defer cancel()
 		answer, err := park(ctx, from.ID, request)
 		if err != nil {
-			a.log.Warn("results not parked", "job", request.Job.Short(), "error", err)
+			a.log.Warn("cannot retain results", "job", request.Job.Short(), "error", err)
 			return &wire.Retained{Error: wire.Text(err.Error())}
 		}
 		if answer.Host == "" {
@@ -38,10 +38,10 @@ func (a *Agent) StayHandler(park ParkFunc) transport.Handler {
 	})
 }
 
-// AskToStay asks a node to park a result set, and returns where it is.
+// RequestRetention asks a node to retain a result set at its site, and returns the location.
 func (a *Agent) AskToStay(ctx context.Context, node wire.NodeID, m *wire.Retain) (wire.Retained, error) {
 	var none wire.Retained
-	s, err := a.openStay(ctx, node)
+	s, err := a.openRetainStream(ctx, node)
 	if err != nil {
 		return none, err
 	}
@@ -51,17 +51,17 @@ func (a *Agent) AskToStay(ctx context.Context, node wire.NodeID, m *wire.Retain)
 		return none, err
 	}
 	if answer.Error != "" {
-		return none, fmt.Errorf("node %s does not keep them: %s", node.Short(), answer.Error)
+		return none, fmt.Errorf("node %s cannot retain the results: %s", node.Short(), answer.Error)
 	}
 	return *answer, nil
 }
 
-// openStay opens a stay stream, retrying for up to stayRedial. The request itself is never repeated,
-// because it moves files.
-func (a *Agent) openStay(ctx context.Context, node wire.NodeID) (*transport.Stream, error) {
+// openRetainStream opens a stream of kind [wire.StreamRetain], retrying for up to retainRedial. The request
+// itself is never repeated, because it moves files.
+func (a *Agent) openRetainStream(ctx context.Context, node wire.NodeID) (*transport.Stream, error) {
 	for began := time.Now(); ; {
 		s, err := a.OpenStream(ctx, node, wire.StreamRetain)
-		if err == nil || time.Since(began) >= stayRedial {
+		if err == nil || time.Since(began) >= retainRedial {
 			return s, err
 		}
 		if !backoff.Sleep(ctx, time.Second/2) {

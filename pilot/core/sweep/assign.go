@@ -14,33 +14,33 @@ import (
 // first worker that becomes free. Surplus tasks are recalled for pilots that would run out of tasks.
 
 const (
-	firstRTT   = 200 * time.Millisecond // round-trip time assumed until it is measured
-	tickPause  = 50 * time.Millisecond  // longest delay between a change and the next Tick
-	trialTime  = time.Minute            // a host without failures for this long may prefetch tasks
-	maxComing  = 64                     // limit on bundles fetched concurrently
-	maxGathers = 64                     // a pilot with this many undelivered bundles gets no more tasks
+	firstRTT      = 200 * time.Millisecond // round-trip time assumed until it is measured
+	tickPause     = 50 * time.Millisecond  // longest delay between a change and the next Tick
+	trialTime     = time.Minute            // a host without failures for this long may prefetch tasks
+	maxCollecting = 64                     // limit on bundles fetched concurrently
+	maxGathers    = 64                     // a pilot with this many undelivered bundles gets no more tasks
 
 	batchRanges  = 256
 	recallRanges = 32
 )
 
-// turn returns the time from the end of a task until a replacement task arrives at the pilot.
-func (p *pilot) turn() time.Duration { return cmp.Or(p.rtt, firstRTT) + tickPause }
+// refillTime returns the time from the end of a task until a replacement task arrives at the pilot.
+func (p *pilot) refillTime() time.Duration { return cmp.Or(p.rtt, firstRTT) + tickPause }
 
-// open reports whether a pilot can run tasks.
-func (d *Dispatcher) open(p *pilot) bool {
+// canRun reports whether a pilot can run tasks.
+func (d *Dispatcher) canRun(p *pilot) bool {
 	return p.slots > 0 && !p.silent && !p.spared && d.mayRun(p.host)
 }
 
 // waits estimates how many of the pilot's tasks have not started.
-func (p *pilot) waits() int { return max(0, p.given-p.back-p.slots) }
+func (p *pilot) waits() int { return max(0, p.assigned-p.recalled-p.slots) }
 
-// look estimates the time until no task waits, and counts the idle workers.
-func (d *Dispatcher) look(now time.Duration) {
+// estimate estimates the time until no task waits, and counts the idle workers.
+func (d *Dispatcher) estimate(now time.Duration) {
 	d.idle, d.ahead = 0, d.wait.n
 	rate := 0.0 // tasks per second
 	for _, p := range d.pilots {
-		if !d.open(p) {
+		if !d.canRun(p) {
 			continue
 		}
 		if p.since == 0 {
@@ -53,7 +53,7 @@ func (d *Dispatcher) look(now time.Duration) {
 		if p.pace > 0 {
 			rate += float64(p.slots) / p.pace.Seconds()
 		}
-		d.idle += max(0, p.slots-p.given)
+		d.idle += max(0, p.slots-p.assigned)
 		d.ahead += p.waits()
 	}
 	d.horizon = d.lease
@@ -65,16 +65,16 @@ func (d *Dispatcher) look(now time.Duration) {
 // prefetch returns how many tasks p should have in addition to one per worker. most is the target. With
 // fewer than least, p would run out of tasks before more arrive.
 func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
-	long := p.pace > 50*p.turn()
-	if p.pace == 0 || !p.host.well && (len(p.host.failed) > 0 || now-p.since < trialTime) || long && d.ahead < d.slots {
+	long := p.pace > 50*p.refillTime()
+	if p.pace == 0 || !p.host.succeeded && (len(p.host.failed) > 0 || now-p.since < trialTime) || long && d.ahead < d.slots {
 		return 0, 0
 	}
 	n := func(t time.Duration) int { return int(float64(p.slots) * float64(t) / float64(p.pace)) }
 	most = n(d.horizon)
 	if d.spec.Inputs {
-		most = min(most, 4*p.slots+n(p.turn()+maxBundleWait)) // prefetch less, as input files must be transferred
+		most = min(most, 4*p.slots+n(p.refillTime()+maxBundleWait)) // prefetch less, as input files must be transferred
 	}
-	least = n(p.turn() + maxBundleWait)
+	least = n(p.refillTime() + maxBundleWait)
 	if !long {
 		least = max(least+1, p.slots)
 	}
@@ -83,12 +83,12 @@ func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
 
 // feed assigns tasks to p until it has its target number.
 func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
-	if d.wait.n == 0 || d.Calling() || !d.stopped.IsZero() || len(p.gathers) >= maxGathers || !d.open(p) {
+	if d.wait.n == 0 || d.InRollCall() || !d.stopped.IsZero() || len(p.gathers) >= maxGathers || !d.canRun(p) {
 		return
 	}
 	most, least := d.prefetch(now, p)
-	n := p.slots + most - p.given
-	if n <= 0 || p.given >= p.slots+least && n < most/2 {
+	n := p.slots + most - p.assigned
+	if n <= 0 || p.assigned >= p.slots+least && n < most/2 {
 		return
 	}
 	for n > 0 && d.wait.n > 0 && len(p.batches) < wire.MaxBatches/2 && p.ranges()+batchRanges <= wire.MaxTaskRanges/2 {
@@ -140,9 +140,9 @@ func (d *Dispatcher) next(p *pilot, n int) wire.Batch {
 		if t.lost {
 			t.earlier, t.owner = t.attempt, t.pilot
 		}
-		t.state, t.pilot, t.attempt, t.newest, t.recalled, t.lost, t.heldByHub = taskGiven, p.index, b.Attempt, b.Attempt, false, false, false
+		t.state, t.pilot, t.attempt, t.newest, t.recalled, t.lost, t.heldByHub = taskAssigned, p.index, b.Attempt, b.Attempt, false, false, false
 		p.order = append(p.order, i)
-		p.given++
+		p.assigned++
 		d.moved++
 		t.sites |= p.site
 		n--
@@ -160,31 +160,31 @@ func (d *Dispatcher) recall(now time.Duration) {
 	}
 	var list []victim
 	for _, p := range d.pilots {
-		if now >= p.backBy {
-			p.back = 0 // the recalled tasks had already started
+		if now >= p.recallDeadline {
+			p.recalled = 0 // the recalled tasks had already started
 		}
-		need -= p.back
+		need -= p.recalled
 		if p.silent {
 			continue
 		}
-		if len(p.void) > 0 {
-			slices.Sort(p.void)
-			p.void = slices.DeleteFunc(slices.Compact(p.void), func(i uint32) bool { return d.has(p, i) })
-			p.void = p.void[:len(p.void)-len(d.callBack(p, p.void))]
+		if len(p.obsolete) > 0 {
+			slices.Sort(p.obsolete)
+			p.obsolete = slices.DeleteFunc(slices.Compact(p.obsolete), func(i uint32) bool { return d.has(p, i) })
+			p.obsolete = p.obsolete[:len(p.obsolete)-len(d.queueRecall(p, p.obsolete))]
 		}
-		if !d.stopped.IsZero() || !d.open(p) {
-			d.takeBack(now, p, p.given-p.back)
+		if !d.stopped.IsZero() || !d.canRun(p) {
+			d.recallNewest(now, p, p.assigned-p.recalled)
 			continue
 		}
-		if d.Calling() {
+		if d.InRollCall() {
 			continue
 		}
 		most, least := d.prefetch(now, p)
-		if has := p.given - p.slots; has < least || has < 0 {
+		if has := p.assigned - p.slots; has < least || has < 0 {
 			need += most - has
 		}
 		// Waiting tasks are not worth recalling if they would start before the recall completes.
-		if over := p.waits() - most; over > most/4 && time.Duration(p.waits())*cmp.Or(p.pace, time.Hour)/time.Duration(p.slots) > 2*p.turn() {
+		if over := p.waits() - most; over > most/4 && time.Duration(p.waits())*cmp.Or(p.pace, time.Hour)/time.Duration(p.slots) > 2*p.refillTime() {
 			list = append(list, victim{p, over})
 		}
 	}
@@ -193,12 +193,12 @@ func (d *Dispatcher) recall(now time.Duration) {
 		if need <= 0 {
 			break
 		}
-		need -= d.takeBack(now, v.p, min(need, v.over))
+		need -= d.recallNewest(now, v.p, min(need, v.over))
 	}
 }
 
-// takeBack recalls up to n of the tasks most recently assigned to p, and returns how many it recalled.
-func (d *Dispatcher) takeBack(now time.Duration, p *pilot, n int) int {
+// recallNewest recalls up to n of the tasks most recently assigned to p, and returns how many it recalled.
+func (d *Dispatcher) recallNewest(now time.Duration, p *pilot, n int) int {
 	if n <= 0 {
 		return 0
 	}
@@ -208,20 +208,20 @@ func (d *Dispatcher) takeBack(now time.Duration, p *pilot, n int) int {
 			list = append(list, i)
 		}
 	}
-	taken := d.callBack(p, list)
+	taken := d.queueRecall(p, list)
 	for _, i := range taken {
 		d.tasks[i].recalled = true
 	}
 	if len(taken) > 0 {
-		p.back += len(taken)
-		p.backBy = now + 2*p.turn() + maxBundleWait
+		p.recalled += len(taken)
+		p.recallDeadline = now + 2*p.refillTime() + maxBundleWait
 	}
 	return len(taken)
 }
 
-// callBack queues a recall of the tasks in list, which it sorts. If they do not fit in one message, it
+// queueRecall queues a recall of the tasks in list, which it sorts. If they do not fit in one message, it
 // recalls only the last ones. It returns the recalled tasks.
-func (d *Dispatcher) callBack(p *pilot, list []uint32) []uint32 {
+func (d *Dispatcher) queueRecall(p *pilot, list []uint32) []uint32 {
 	if len(list) == 0 || len(p.batches) == wire.MaxBatches || p.ranges()+recallRanges > wire.MaxTaskRanges {
 		return nil
 	}
