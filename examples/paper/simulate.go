@@ -62,7 +62,7 @@ func (x *Experiment) newSimulation(scale int, seed uint64, log func(time.Duratio
 				name = fmt.Sprint(name, "-", i)
 			}
 			s.rows[name] = row
-			s.sites = append(s.sites, sim.Site{Name: name, Pilots: row.Nodes * ((scale + i) / copies), Slots: 1, Home: row.Home})
+			s.sites = append(s.sites, sim.Site{Name: name, Pilots: row.Nodes * ((scale + i) / copies), Slots: 1, RTT: row.Home})
 		}
 	}
 	s.session, err = sim.NewSession(seed, s.sites, log)
@@ -90,7 +90,7 @@ func (s *simulation) start(p *sim.Process) {
 			return
 		}
 		id := steal.ID(a.Event)
-		w.Worker, p.Hear = steal.New(id, s.scale*len(s.Tasks), row.Cores, s.seed), w.hear
+		w.Worker, p.OnEvents = steal.New(id, s.scale*len(s.Tasks), row.Cores, s.seed), w.hear
 		s.workers[id], s.lives[id] = w, &w.Life
 		p.Ask(wire.MembershipEvent{Kind: wire.MemberElected, Name: steal.Election}, nil)
 		if s.KillAt > 0 && len(s.workers) == s.scale*s.Workers {

@@ -247,7 +247,7 @@ func (p *sitePlanner) hub(ports int) {
 func (p *sitePlanner) leases() {
 	workers := p.cfg.leaseAt(p.site)
 	p.step("without this machine workers go on for %s, what they leave waits for %s, and all else ends after %s",
-		format.FormatDuration(workers), format.FormatDuration(runjob.Stay(workers)), format.FormatDuration(p.cfg.agentLeaseAt(p.site)))
+		format.FormatDuration(workers), format.FormatDuration(runjob.Retention(workers)), format.FormatDuration(p.cfg.agentLeaseAt(p.site)))
 }
 
 func (p *sitePlanner) logins() string { return strings.Join(p.URLs, ", else ") }

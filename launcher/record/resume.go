@@ -98,7 +98,7 @@ func WaitingSites(run RunInfo) []string {
 	}
 	k, err := ReadKeys(filepath.Join(filepath.Dir(run.Path), run.Owner()))
 	lease := time.Duration(run.Lease * float64(time.Second))
-	if err != nil || time.Since(run.lastAlive()) >= lease+job.Stay(lease) {
+	if err != nil || time.Since(run.lastAlive()) >= lease+job.Retention(lease) {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(k.Sweeps)), func(name string) bool { return run.Session != "" && name != run.Begun.Run })

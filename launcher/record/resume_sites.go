@@ -66,7 +66,7 @@ func (s *SavedSite) Wanted(ctx context.Context) bool {
 		open := 0
 		err := s.agent.Call(ctx, func(_ time.Duration, n *core.Node) {
 			tasks, _ := n.Sweep(s.job)
-			open = tasks.Waiting + tasks.Given
+			open = tasks.Waiting + tasks.Assigned
 		})
 		if err != nil || open > 0 {
 			return err == nil

@@ -54,8 +54,8 @@ type Holders interface {
 	// Locate returns where a node runs. It returns [ErrNodeGone] if that is no longer known.
 	Locate(ctx context.Context, node wire.NodeID) (Location, error)
 
-	// AskToStay asks a node to park a result set, and returns the place.
-	AskToStay(ctx context.Context, node wire.NodeID, m *wire.Retain) (wire.Retained, error)
+	// RequestRetention asks a node to park a result set, and returns the place.
+	RequestRetention(ctx context.Context, node wire.NodeID, m *wire.Retain) (wire.Retained, error)
 }
 
 // A Location describes where a pilot or hub runs.
@@ -220,7 +220,7 @@ func (o *Outputs) Serve(ctx context.Context, st *transport.Stream, out wire.Outp
 }
 
 // Collect waits for a worker's stdout and stderr, fetches its files, and syncs everything to disk. If some
-// results remain on a host, the error is an [*agent.StayError]; see [Outputs.Away].
+// results remain on a host, the error is an [*agent.RetainError]; see [Outputs.Away].
 func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 	set := &ResultSet{
 		Holder: c.Node,
@@ -252,7 +252,7 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.away[c.Key] = &away
-	return &agent.StayError{Reason: away.Why}
+	return &agent.RetainError{Reason: away.Why}
 }
 
 // Away returns the location of an attempt's undelivered results, or nil if all were delivered.

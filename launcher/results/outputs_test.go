@@ -46,7 +46,7 @@ type world struct {
 	sets     map[wire.NodeID]*staging.Set  // the files that each node serves
 	stalled  map[wire.NodeID]chan struct{} // a node with an entry answers only after it is closed
 	gone     map[wire.NodeID]bool
-	place    string        // the answer to AskToStay
+	place    string        // the answer to RequestRetention
 	parkedAt []wire.NodeID // the nodes that were asked to park
 	warnings int
 }
@@ -141,7 +141,7 @@ func (w *world) Locate(_ context.Context, node wire.NodeID) (Location, error) {
 	return Location{Role: wire.RolePilot, Site: site, Behind: "node1", Lease: time.Hour}, nil
 }
 
-func (w *world) AskToStay(_ context.Context, node wire.NodeID, _ *wire.Retain) (wire.Retained, error) {
+func (w *world) RequestRetention(_ context.Context, node wire.NodeID, _ *wire.Retain) (wire.Retained, error) {
 	if len(w.ledger.Open()) == 0 {
 		w.t.Error("a node was asked to park results before the ledger had an entry")
 	}
@@ -343,8 +343,8 @@ func TestStayParksTransfers(t *testing.T) {
 		later := w.finish(pilotB, 1, 1, "late")
 		for key, err := range map[wire.Key]error{running.Key: wait(), later.Key: w.collect(later)()} {
 			away := w.outputs.Away(key)
-			if _, ok := errors.AsType[*agent.StayError](err); !ok || away == nil || away.Path == "" {
-				t.Errorf("worker %d: error %v, away %+v; want a StayError and a place", key.Rank, err, away)
+			if _, ok := errors.AsType[*agent.RetainError](err); !ok || away == nil || away.Path == "" {
+				t.Errorf("worker %d: error %v, away %+v; want a RetainError and a place", key.Rank, err, away)
 			}
 		}
 		if !w.outputs.Parking() || w.outputs.Parking() {

@@ -70,7 +70,7 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	m := &wire.Retain{
 		Job:     cfg.Job,
 		Primary: cfg.Self,
-		Lease:   job.Stay(where.Lease),
+		Lease:   job.Retention(where.Lease),
 		Root:    set.Files.Root,
 		Times:   set.Files.Times,
 		Worker:  set.Worker,
@@ -86,7 +86,7 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 		o.logLedger(err)
 	}
 	p.mu.Unlock()
-	answer, err := cfg.Holders.AskToStay(ctx, holder, m)
+	answer, err := cfg.Holders.RequestRetention(ctx, holder, m)
 	if err != nil {
 		return none, err
 	}

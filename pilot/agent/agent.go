@@ -29,7 +29,7 @@ var ErrStopped = errors.New("the agent has stopped")
 // A Receiver gets the events and results of the jobs that an agent manages. The launcher implements it.
 type Receiver interface {
 	// Collect downloads the results of a worker. It is called on its own goroutine, and returns
-	// when all results are stored. After a [StayError] the worker does not run again. After any
+	// when all results are stored. After a [RetainError] the worker does not run again. After any
 	// other error the worker counts as lost.
 	Collect(ctx context.Context, c core.Collect) error
 	// Event is called on the agent's loop, in order. It must not block.
@@ -38,9 +38,9 @@ type Receiver interface {
 
 // A RetainError reports why some of a worker's results cannot be transferred to the launcher, and are
 // retained at their site instead.
-type StayError struct{ Reason string }
+type RetainError struct{ Reason string }
 
-func (e *StayError) Error() string { return e.Reason }
+func (e *RetainError) Error() string { return e.Reason }
 
 // An Agent runs one node. It drives a core with real time, links and processes. Its methods may be called
 // from any goroutine.
@@ -285,8 +285,8 @@ func (a *Agent) collect(ctx context.Context, c core.Collect) {
 		text = "this node does not collect results"
 	} else if err := a.receiver.Collect(ctx, c); err != nil {
 		text = err.Error()
-		if retained, ok := errors.AsType[*StayError](err); ok {
-			a.Do(func(now time.Duration, n *core.Node) { n.Stay(now, c.Key, wire.Text(retained.Reason)) })
+		if retained, ok := errors.AsType[*RetainError](err); ok {
+			a.Do(func(now time.Duration, n *core.Node) { n.Retained(now, c.Key, wire.Text(retained.Reason)) })
 			return
 		}
 	}

@@ -12,7 +12,7 @@ func TestHostileReplyToRetentionRequest(t *testing.T) {
 	a.ep = peer.Victim
 	request := hostile.Message[*wire.Retain](t)
 	peer.Refuses(t, func() error {
-		_, err := a.AskToStay(t.Context(), peer.ID, request)
+		_, err := a.RequestRetention(t.Context(), peer.ID, request)
 		return err
 	}, wire.KindRetained)
 }

@@ -18,15 +18,15 @@ const retainTimeout = 5 * time.Minute
 // within seconds.
 const retainRedial = 10 * time.Second
 
-// A ParkFunc moves a result set to a directory that outlives the node, and returns its location.
-type ParkFunc func(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error)
+// A RetainFunc moves a result set to a directory that outlives the node, and returns its location.
+type RetainFunc func(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error)
 
-// StayHandler returns the handler for streams of kind [wire.StreamRetain], which calls park.
-func (a *Agent) StayHandler(park ParkFunc) transport.Handler {
+// RetainHandler returns the handler for streams of kind [wire.StreamRetain], which calls retain.
+func (a *Agent) RetainHandler(retain RetainFunc) transport.Handler {
 	return transport.Handle(func(ctx context.Context, from transport.Peer, request *wire.Retain) *wire.Retained {
 		ctx, cancel := context.WithTimeout(ctx, retainTimeout)
 		defer cancel()
-		answer, err := park(ctx, from.ID, request)
+		answer, err := retain(ctx, from.ID, request)
 		if err != nil {
 			a.log.Warn("cannot retain results", "job", request.Job.Short(), "error", err)
 			return &wire.Retained{Error: wire.Text(err.Error())}
@@ -39,7 +39,7 @@ func (a *Agent) StayHandler(park ParkFunc) transport.Handler {
 }
 
 // RequestRetention asks a node to retain a result set at its site, and returns the location.
-func (a *Agent) AskToStay(ctx context.Context, node wire.NodeID, m *wire.Retain) (wire.Retained, error) {
+func (a *Agent) RequestRetention(ctx context.Context, node wire.NodeID, m *wire.Retain) (wire.Retained, error) {
 	var none wire.Retained
 	s, err := a.openRetainStream(ctx, node)
 	if err != nil {

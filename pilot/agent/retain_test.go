@@ -34,7 +34,7 @@ func TestRetentionRequestWaitsForLink(t *testing.T) {
 			}
 			a := New(nil, nil)
 			handlers := a.Handlers()
-			handlers[wire.StreamRetain] = a.StayHandler(func(context.Context, wire.NodeID, *wire.Retain) (wire.Retained, error) {
+			handlers[wire.StreamRetain] = a.RetainHandler(func(context.Context, wire.NodeID, *wire.Retain) (wire.Retained, error) {
 				return wire.Retained{Dir: "/tmp/results"}, nil
 			})
 			if a.ep, err = transport.New(transport.Config{Identity: id, Handlers: handlers}); err != nil {
@@ -47,7 +47,7 @@ func TestRetentionRequestWaitsForLink(t *testing.T) {
 		request := &wire.Retain{Job: wire.JobID{1}, Primary: launcher.ep.ID(), Lease: time.Hour, Bundle: 1, Tasks: []wire.TaskNumber{{Number: 7}}}
 
 		began := time.Now()
-		if _, err := launcher.AskToStay(t.Context(), hub.ep.ID(), request); !errors.Is(err, transport.ErrNoRoute) || time.Since(began) != retainRedial {
+		if _, err := launcher.RequestRetention(t.Context(), hub.ep.ID(), request); !errors.Is(err, transport.ErrNoRoute) || time.Since(began) != retainRedial {
 			t.Errorf("without a link: got %v after %v, want ErrNoRoute after the redial timeout", err, time.Since(began))
 		}
 
@@ -66,7 +66,7 @@ func TestRetentionRequestWaitsForLink(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		if answer, err := launcher.AskToStay(t.Context(), hub.ep.ID(), request); err != nil || answer.Dir != "/tmp/results" {
+		if answer, err := launcher.RequestRetention(t.Context(), hub.ep.ID(), request); err != nil || answer.Dir != "/tmp/results" {
 			t.Errorf("with a link that comes up late: got %+v, %v; want the location of the results", answer, err)
 		}
 	})

@@ -46,7 +46,7 @@ func (n *Node) MayHold(pilot wire.NodeID, m *wire.Handover) error {
 
 // MayRetain returns an error if the node from may not have a result set retained here. On a pilot in a
 // batch job, it returns the hub that must retain the set, and permits that hub to fetch it.
-func (n *Node) MayStay(from wire.NodeID, m *wire.Retain) (hub wire.NodeID, err error) {
+func (n *Node) MayRetain(from wire.NodeID, m *wire.Retain) (hub wire.NodeID, err error) {
 	if from != m.Primary {
 		return hub, n.MayHold(from, &wire.Handover{Job: m.Job, Primary: m.Primary})
 	}

@@ -408,7 +408,7 @@ func (n *Node) Collected(now time.Duration, key wire.Key, err string) {
 
 // Retained answers a [Collect] after the launcher failed to store all results and asked their holder to
 // retain them. The worker does not run again.
-func (n *Node) Stay(now time.Duration, key wire.Key, why string) {
+func (n *Node) Retained(now time.Duration, key wire.Key, why string) {
 	if p := n.jobs.primary(key.Job); p != nil && p.Gang() != nil {
 		p.Gang().Retained(now, key, wire.ErrorReason(why), n.jobs.jobEffects())
 		n.jobs.absorbJob(now, p)

@@ -193,7 +193,7 @@ func (s *stage) command(line string) {
 			n.Collected(s.now, key(arg(1), a), opt["error"])
 		}
 	case "stay": // NAME JOB RANK.ATTEMPT REASON
-		n.Stay(s.now, key(arg(1), arg(2)), arg(3))
+		n.Retained(s.now, key(arg(1), arg(2)), arg(3))
 	case "keep": // HUB PILOT JOB RANK.ATTEMPT [root=NUMBER] [saved=yes]: the hub has stored the results that the pilot handed over
 		k := key(arg(2), arg(3))
 		m := &wire.Handover{Job: k.Job, Epoch: 1, Primary: nodeID("L"), Lease: time.Minute, Worker: wire.Attempt{Rank: k.Rank, Attempt: k.Attempt},

@@ -151,7 +151,7 @@ func New(cfg Config) (*Executor, error) {
 func (x *Executor) Handlers() map[wire.StreamKind]transport.Handler {
 	return map[wire.StreamKind]transport.Handler{
 		wire.StreamAccess: func(ctx context.Context, s *transport.Stream) { x.serveAccess(ctx, s, s.Peer()) },
-		wire.StreamRetain: x.Agent.StayHandler(x.park),
+		wire.StreamRetain: x.Agent.RetainHandler(x.park),
 	}
 }
 
@@ -224,7 +224,7 @@ func (x *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 		}
 	}
 	for _, news := range fx.Membership {
-		x.membership.Tell(news)
+		x.membership.Deliver(news)
 	}
 	for _, id := range fx.DroppedJobs {
 		x.membership.Drop(id)

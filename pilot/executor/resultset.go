@@ -128,7 +128,7 @@ func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (
 		refused error
 	)
 	err := x.Agent.Call(ctx, func(_ time.Duration, n *core.Node) {
-		hub, refused = n.MayStay(from, m)
+		hub, refused = n.MayRetain(from, m)
 		set = x.findResultSet(m)
 	})
 	switch {
@@ -141,7 +141,7 @@ func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (
 	}
 	if !hub.IsZero() && set.files != nil && set.files.Lost == 0 {
 		m.Size = set.room()
-		answer, err := x.Agent.AskToStay(ctx, hub, m)
+		answer, err := x.Agent.RequestRetention(ctx, hub, m)
 		if err == nil {
 			return answer, nil
 		}

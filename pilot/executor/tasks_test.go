@@ -251,7 +251,7 @@ func readTree(t testing.TB, dir string) map[string]string {
 func words(list ...string) *sweep.Task {
 	k := &sweep.Task{Number: 10}
 	for i, w := range list {
-		k.Words = append(k.Words, sweep.Word{At: i + 2, Text: w})
+		k.Args = append(k.Args, sweep.Arg{At: i + 2, Text: w})
 	}
 	return k
 }
@@ -325,7 +325,7 @@ func TestTasksForgotten(t *testing.T) {
 
 // A command that is not there fails its tasks, not the worker.
 func TestTasksWithoutProgram(t *testing.T) {
-	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/true"}}, &sweep.Task{Words: []sweep.Word{{At: 0, Text: "/no/such/program"}}}, &sweep.Task{})
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/true"}}, &sweep.Task{Args: []sweep.Arg{{At: 0, Text: "/no/such/program"}}}, &sweep.Task{})
 	s.give(false, 0, 2)
 	ends, places := s.ends(2)
 	if got, want := exits(ends), "0:start-failed:0 1:exited:0"; got != want || !strings.Contains(ends[0].Exit.Why.Detail, "/no/such/program") {

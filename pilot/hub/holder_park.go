@@ -18,7 +18,7 @@ import (
 func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error) {
 	var none wire.Retained
 	var refused error
-	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { _, refused = n.MayStay(from, m) }); err != nil {
+	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { _, refused = n.MayRetain(from, m) }); err != nil {
 		return none, err
 	}
 	if refused != nil {

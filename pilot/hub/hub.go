@@ -80,7 +80,7 @@ func (h *Hub) Handlers() map[wire.StreamKind]transport.Handler {
 		wire.StreamListen:   transport.Handle(h.listeners.serveListen),
 		wire.StreamGrow:     transport.Handle(h.grower.serveOrder),
 		wire.StreamHandover: transport.HandleStream(h.holder.serveHandover),
-		wire.StreamRetain:   h.agent.StayHandler(h.holder.park),
+		wire.StreamRetain:   h.agent.RetainHandler(h.holder.park),
 		wire.StreamPackages: transport.Handle(h.caches.servePackages),
 		wire.StreamExport:   transport.Handle(h.exports.serveExport),
 	}

@@ -37,7 +37,7 @@ func RunMembership(seed uint64, pilots int) (times MembershipTimes, err error) {
 				continue
 			}
 			missing++
-			p.Hear = func(int, []wire.MembershipEvent) {
+			p.OnEvents = func(int, []wire.MembershipEvent) {
 				for ; count > 0 && last < len(s.events); last++ {
 					if s.events[last].Kind == kind {
 						count--
@@ -46,7 +46,7 @@ func RunMembership(seed uint64, pilots int) (times MembershipTimes, err error) {
 				if count > 0 || p.received < last {
 					return
 				}
-				p.Hear = nil
+				p.OnEvents = nil
 				missing--
 				if missing == 0 {
 					*took = s.Now() - began

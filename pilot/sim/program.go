@@ -13,7 +13,7 @@ import (
 type Site struct {
 	Name          string
 	Pilots, Slots int           // number of pilots, and slots per pilot
-	Home          time.Duration // round-trip time from the launcher
+	RTT           time.Duration // round-trip time from the launcher
 }
 
 // A Session runs one job whose workers execute a program supplied by the caller. The program can use the
@@ -36,9 +36,9 @@ type membershipPilot struct {
 type Process struct {
 	Member wire.Attempt
 	Site   string
-	// Hear, once it is set, receives all events of the pool in order. The argument first is the sequence
+	// OnEvents, once it is set, receives all events of the pool in order. The argument first is the sequence
 	// number of events[0].
-	Hear func(first int, events []wire.MembershipEvent)
+	OnEvents func(first int, events []wire.MembershipEvent)
 
 	s         *Session
 	node      *node
@@ -64,9 +64,9 @@ func NewSession(seed uint64, sites []Site, log func(time.Duration, string)) (*Se
 			Groups: []group{{Count: s.Pilots, Offer: offer(uint32(s.Slots)), Reach: closed}}})
 		var row []time.Duration
 		for _, other := range sites {
-			row = append(row, s.Home+other.Home)
+			row = append(row, s.RTT+other.RTT)
 		}
-		l.LauncherRTT, l.WAN = append(l.LauncherRTT, s.Home), append(l.WAN, row)
+		l.LauncherRTT, l.WAN = append(l.LauncherRTT, s.RTT), append(l.WAN, row)
 	}
 	if err := l.validate(); err != nil {
 		return nil, err
@@ -142,9 +142,9 @@ func (s *Session) deliver(n *node, news membership.News) {
 			s.answers[a.Ticket](a.MembershipAnswer)
 		}
 		for _, p := range at.processes {
-			if from := p.received; p.Alive() && p.Hear != nil && from < at.have {
+			if from := p.received; p.Alive() && p.OnEvents != nil && from < at.have {
 				p.received = at.have
-				p.Hear(from+1, s.events[from:at.have])
+				p.OnEvents(from+1, s.events[from:at.have])
 			}
 		}
 	})

@@ -208,7 +208,7 @@ func (w *world) collect(n *node, c core.Collect) {
 		}
 		w.input(n, func(n *node) {
 			if w.noise > 0 && err == "" && w.k.Chance(0.002) {
-				n.core.Stay(w.local(n), c.Key, "simulated full disk")
+				n.core.Retained(w.local(n), c.Key, "simulated full disk")
 				return
 			}
 			j := w.jobOf[c.Key.Job]

@@ -226,7 +226,7 @@ func (c *Command) Task(index int) *sweep.Task {
 		default:
 			text = c.Existing(text)
 		}
-		t.Words = append(t.Words, sweep.Word{At: i, Text: text})
+		t.Args = append(t.Args, sweep.Arg{At: i, Text: text})
 	}
 	return t
 }

@@ -105,7 +105,7 @@ func (c *Pilot) NoteContact(now time.Duration) {
 // results are stored.
 func (c *Pilot) expires() time.Duration {
 	if c.ended {
-		return c.lastContact + Stay(c.lease)
+		return c.lastContact + Retention(c.lease)
 	}
 	return c.lastContact + c.lease
 }
@@ -115,7 +115,7 @@ func (c *Pilot) expires() time.Duration {
 func (c *Pilot) leaseExpired(now time.Duration, fx *Effects) {
 	waits := c.queue != nil && c.queue.HasUndelivered() ||
 		slices.ContainsFunc(c.workers, func(w *worker) bool { return w.state == wire.WorkerExited && collected(w.result) })
-	if c.ended || !waits || Stay(c.lease) <= c.lease {
+	if c.ended || !waits || Retention(c.lease) <= c.lease {
 		c.Close(now, wire.ExitLease, fx)
 		return
 	}

@@ -84,10 +84,10 @@ const maxBeat = 10 * time.Second
 // defaultRetention is how long undelivered results are stored by default.
 const defaultRetention = 3 * 24 * time.Hour
 
-// Stay returns how long a node stores undelivered results, given how long its workers continue without the
+// Retention returns how long a node stores undelivered results, given how long its workers continue without the
 // primary. That is three days, or alone if that is longer. If alone is shorter than [DefaultLease], the
 // results expire together with the workers.
-func Stay(alone time.Duration) time.Duration {
+func Retention(alone time.Duration) time.Duration {
 	if alone < DefaultLease {
 		return alone
 	}

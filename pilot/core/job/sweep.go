@@ -135,7 +135,7 @@ func (s *Sweep) remaining() int {
 		return 0
 	}
 	sum := s.tasks.Summary()
-	return min(s.p.spec.Want, sum.Waiting+sum.Given)
+	return min(s.p.spec.Want, sum.Waiting+sum.Assigned)
 }
 
 func (s *Sweep) uses(node wire.NodeID) bool { return s.tasks.Busy(node) }

@@ -38,7 +38,7 @@ func exited(task, attempt uint32, code int32) wire.TaskEnd {
 func TestResultsOutsideTheShare(t *testing.T) {
 	d := partitioned(t, 0)
 	rejoinAndReport(d, 1, []wire.HeldTasks{{Tasks: wire.Range{First: 1, Count: 1000}, Attempt: 1}}, exited(0, 1, 0), exited(5, 1, 0))
-	if got, want := d.Summary(), (sweep.Summary{Tasks: 10, Done: 1, Given: 2, Waiting: 7}); got != want {
+	if got, want := d.Summary(), (sweep.Summary{Tasks: 10, Done: 1, Assigned: 2, Waiting: 7}); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }

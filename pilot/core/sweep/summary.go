@@ -16,13 +16,13 @@ func (d *Dispatcher) uncountFailure(i uint32) {
 
 // Summary counts the tasks of a sweep by state.
 type Summary struct {
-	Tasks   int // total number of tasks to run
-	Waiting int // waiting for a pilot
-	Given   int // assigned to pilots
-	Coming  int // ended, with results being collected
-	Done    int // delivered, including failed tasks
-	GivenUp int // given up without a result
-	Failed  int // ended unsuccessfully
+	Tasks      int // total number of tasks to run
+	Waiting    int // waiting for a pilot
+	Assigned   int // assigned to pilots
+	Collecting int // ended, with results being collected
+	Done       int // delivered, including failed tasks
+	GivenUp    int // given up without a result
+	Failed     int // ended unsuccessfully
 }
 
 // Summary returns the progress of the sweep.
@@ -33,9 +33,9 @@ func (d *Dispatcher) Summary() Summary {
 		case taskExcluded:
 			continue
 		case taskAssigned:
-			s.Given++
+			s.Assigned++
 		case taskCollecting:
-			s.Coming++
+			s.Collecting++
 		case taskDone:
 			s.Done++
 		case taskGivenUp:

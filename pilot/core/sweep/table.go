@@ -27,13 +27,13 @@ const (
 // Task holds the settings that are specific to one task of a sweep.
 type Task struct {
 	Number uint64   // task number as the user sees it
-	Words  []Word   // arguments that differ from the program's
+	Args   []Arg    // arguments that differ from the program's
 	Env    []string // environment variables, as K=V
 	Inputs []string // paths of input files that only this task receives
 }
 
-// Word is an argument of a task's command. It replaces one of the program's arguments.
-type Word struct {
+// Arg is an argument of a task's command. It replaces one of the program's arguments.
+type Arg struct {
 	At   int // index in Argv; the argument is appended if At is past the end
 	Text string
 }
@@ -41,7 +41,7 @@ type Word struct {
 // Argv returns a copy of the command line program with the task's arguments applied.
 func (t *Task) Argv(program []string) []string {
 	argv := append(make([]string, 0, len(program)+1), program...)
-	for _, w := range t.Words {
+	for _, w := range t.Args {
 		if w.At < len(argv) {
 			argv[w.At] = w.Text
 		} else {
@@ -77,8 +77,8 @@ func (t *TableWriter) Add(task *Task) error {
 		return err
 	}
 	b = binary.AppendUvarint(b, task.Number)
-	b = binary.AppendUvarint(b, uint64(len(task.Words)))
-	for _, w := range task.Words {
+	b = binary.AppendUvarint(b, uint64(len(task.Args)))
+	for _, w := range task.Args {
 		b = appendText(binary.AppendUvarint(b, uint64(w.At)), w.Text)
 	}
 	for _, list := range [][]string{task.Env, task.Inputs} {
@@ -123,7 +123,7 @@ func appendText(b []byte, s string) []byte {
 
 // check returns an error if an argument, variable or input path of t is invalid.
 func (t *Task) check() error {
-	for _, w := range t.Words {
+	for _, w := range t.Args {
 		if w.At < 0 || w.At >= wire.MaxArgs { // NUL bytes are allowed: they are wire.DirMark
 			return fmt.Errorf("task %d: invalid position %d of argument %.64q", t.Number, w.At, w.Text)
 		}
@@ -206,7 +206,7 @@ func parseTask(b []byte) (*Task, bool) {
 	p := parser{b, true}
 	t := &Task{Number: p.number()}
 	for range p.count() {
-		t.Words = append(t.Words, Word{int(min(p.number(), wire.MaxArgs)), p.text()})
+		t.Args = append(t.Args, Arg{int(min(p.number(), wire.MaxArgs)), p.text()})
 	}
 	for range p.count() {
 		t.Env = append(t.Env, p.text())

@@ -16,7 +16,7 @@ import (
 )
 
 var tasks = []*sweep.Task{
-	{Number: 1, Words: []sweep.Word{{At: 2, Text: "a b"}, {At: 9, Text: "last"}}},
+	{Number: 1, Args: []sweep.Arg{{At: 2, Text: "a b"}, {At: 9, Text: "last"}}},
 	{Number: 300, Env: []string{"LR=1e-3"}, Inputs: []string{"data/\xff.fq"}},
 	{},
 }
@@ -63,10 +63,10 @@ func TestTable(t *testing.T) {
 
 func TestTableRejectsInvalidTasks(t *testing.T) {
 	for name, task := range map[string]*sweep.Task{
-		"negative argument position": {Words: []sweep.Word{{At: -1}}},
+		"negative argument position": {Args: []sweep.Arg{{At: -1}}},
 		"variable without a name":    {Env: []string{"=x"}},
 		"input outside the project":  {Inputs: []string{"../x"}},
-		"arguments too long":         {Words: []sweep.Word{{Text: strings.Repeat("x", wire.MaxExecTotal)}}},
+		"arguments too long":         {Args: []sweep.Arg{{Text: strings.Repeat("x", wire.MaxExecTotal)}}},
 	} {
 		if err := sweep.NewTable(new(bytes.Buffer)).Add(task); err == nil {
 			t.Errorf("%s: Add succeeded, want an error", name)

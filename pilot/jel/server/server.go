@@ -41,13 +41,13 @@ type entry struct {
 	to     []wire.Attempt
 }
 
-// New returns a server that passes requests to ask. The caller delivers the answers with [Server.Tell].
+// New returns a server that passes requests to ask. The caller delivers the answers with [Server.Deliver].
 func New(ask func(wire.JobID, membership.Request)) *Server {
 	return &Server{ask: ask, jobs: make(map[wire.JobID]*history), waiting: make(map[uint64]chan wire.MembershipAnswer)}
 }
 
-// Tell delivers events and answers to the workers. It does not block.
-func (s *Server) Tell(news membership.News) {
+// Deliver delivers events and answers to the workers. It does not block.
+func (s *Server) Deliver(news membership.News) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := s.jobs[news.Job]

@@ -46,7 +46,7 @@ func newJob(t *testing.T) *job {
 	down := func(m *wire.MembershipEvents) {
 		wire.Encode(m) // panics if the message exceeds a limit
 		news, reply := replica.Receive(now, m)
-		j.server.Tell(news)
+		j.server.Deliver(news)
 		if reply != nil {
 			up(reply)
 		}
