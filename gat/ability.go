@@ -171,6 +171,9 @@ func (c *counter) Write(b []byte) (int, error) {
 	return n, err
 }
 
+// opLogInVia is the operation in the errors of a login to an inner host. The URL after it is the outer host's.
+const opLogInVia Op = "log in via"
+
 // Inner logs in to a host that is reachable only from this site's host, and returns it as a site named
 // "SITE/HOST". If dial is nil, this site's host opens the connection. If that host forbids forwarding, the
 // error matches [ErrForwarding].
@@ -179,11 +182,11 @@ func (c *counter) Write(b []byte) (int, error) {
 func (s *Site) Inner(ctx context.Context, host string, dial DialFunc) (*Site, error) {
 	u, err := url.Parse(s.routes[0].url.Scheme + "://" + host)
 	if err == nil && (u.Host == "" || u.Path != "" || u.RawQuery != "" || u.Fragment != "") {
-		err = errors.New("not a host")
+		err = errors.New("not a valid host name")
 	}
 	if err != nil {
-		return nil, &Error{Class: Invalid, Op: "log in further", Site: s.cfg.Name,
-			Err: fmt.Errorf("host %q: %w", host, err), Hint: "write name or user@name:port"}
+		return nil, &Error{Class: Invalid, Op: opLogInVia, Site: s.cfg.Name,
+			Err: fmt.Errorf("host %q: %w", host, err), Hint: "write the host as NAME or USER@NAME:PORT"}
 	}
 	cfg := s.cfg
 	cfg.Name += "/" + u.Hostname()
@@ -212,8 +215,8 @@ func (b inward) Open(ctx context.Context, _ Target) (Login, error) {
 	var tried []*Error
 	for _, r := range b.outer.routes {
 		var login Login
-		err := b.outer.once(ctx, "log in further", r, func(ctx context.Context, _ *route, l Login) error {
-			a, err := able[Inward](l, "log in further")
+		err := b.outer.once(ctx, opLogInVia, r, func(ctx context.Context, _ *route, l Login) error {
+			a, err := able[Inward](l, "log in to other hosts")
 			if err != nil {
 				return err
 			}
@@ -227,7 +230,7 @@ func (b inward) Open(ctx context.Context, _ Target) (Login, error) {
 		if err == nil {
 			return login, nil
 		}
-		tried = append(tried, b.outer.fill(err, "log in further", r))
+		tried = append(tried, b.outer.fill(err, opLogInVia, r))
 	}
-	return nil, b.outer.join("log in further", tried)
+	return nil, b.outer.join(opLogInVia, tried)
 }

@@ -54,7 +54,7 @@ type Target struct {
 	// user's home directory.
 	Home string
 
-	// PollEvery is the minimum interval between two commands that list the jobs of a queueing system. 0
+	// PollEvery is the minimum interval between two commands that list the jobs of a scheduler. 0
 	// means the backend's default; see [Paced].
 	PollEvery time.Duration
 
@@ -78,7 +78,7 @@ type Asker func(ctx context.Context, site, question string, secret bool) (string
 // Login is one open login to a site. All methods are safe for concurrent use.
 //
 // A Login may implement the optional abilities [Runner], [Files], [Forwarder], [Inward] and [Described]. A
-// login to a queueing system may also implement [Headed], [Describer], [Finder], [Insider] and [Paced].
+// login to a scheduler may also implement [Headed], [Describer], [Finder], [Insider] and [Paced].
 type Login interface {
 	Jobs
 
@@ -113,7 +113,7 @@ type JobID string
 
 // JobSpec describes a job. The fields are data: a backend never lets a shell interpret them.
 //
-// A job in a queueing system gets these environment variables. A variable is unset if the scheduler does
+// A job in a scheduler gets these environment variables. A variable is unset if the scheduler does
 // not provide its value.
 //   - GAT_JOB: exactly the job's JobID.
 //   - GAT_CORES: the number of cores granted on this node.
@@ -147,7 +147,7 @@ type JobSpec struct {
 	// cannot send files reject them with class Invalid.
 	Files []JobFile
 
-	// Resources is the request to a queueing system. Other middleware ignores it.
+	// Resources is the request to a scheduler. Other middleware ignores it.
 	Resources Resources
 }
 

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// Describe returns a description of the site's queueing system. If the site has none, the error matches
+// Describe returns a description of the site's scheduler. If the site has none, the error matches
 // [ErrCannot]. See [Describer].
 func (s *Site) Describe(ctx context.Context) (QueueInfo, error) {
 	var info QueueInfo
 	err := s.each(ctx, OpDescribe, s.routes, func(ctx context.Context, r *route, l Login) error {
-		a, err := able[Describer](l, "describe a queueing system")
+		a, err := able[Describer](l, "describe a scheduler")
 		if err != nil {
 			return err
 		}
@@ -24,7 +24,7 @@ func (s *Site) Describe(ctx context.Context) (QueueInfo, error) {
 
 // Find returns the user's unfinished jobs that have the given name, using the first URL that supports it.
 // The result comes from a listing that is not older than since, so Find may wait for up to one poll
-// interval. If the site has no queueing system, the error matches [ErrCannot]. See [Finder].
+// interval. If the site has no scheduler, the error matches [ErrCannot]. See [Finder].
 func (s *Site) Find(ctx context.Context, name string, since time.Time) ([]JobStatus, error) {
 	var all []JobStatus
 	err := s.each(ctx, OpFindJobs, s.routes, func(ctx context.Context, r *route, l Login) error {
@@ -84,9 +84,9 @@ func (s *Site) Inside(ctx context.Context, id JobID, node int, c Command) (Proce
 	return p, nil
 }
 
-// Head returns a site for the host that runs the queueing system's commands. The jobs of that site are
+// Head returns a site for the host that runs the scheduler's commands. The jobs of that site are
 // plain processes on the host and bypass the queue. It has no logins of its own: for each URL it uses,
-// renews and waits for the login of s. If s has no queueing system, the errors of its operations match
+// renews and waits for the login of s. If s has no scheduler, the errors of its operations match
 // [ErrCannot].
 //
 // Close the returned site before s. Closing it leaves the logins open.
@@ -112,7 +112,7 @@ func (b head) Check(*url.URL) error { return nil }
 func (b head) Open(ctx context.Context, _ Target) (Login, error) {
 	var login Login
 	err := b.outer.once(ctx, OpLogIn, b.via, func(_ context.Context, _ *route, l Login) error {
-		a, err := able[Headed](l, "be used without its queueing system: it has none")
+		a, err := able[Headed](l, "bypass the scheduler, because the site has none")
 		if err == nil {
 			login = a.Head()
 		}

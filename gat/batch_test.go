@@ -3,10 +3,8 @@ package gat_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/url"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 )
 
 func cluster() *gatmem.Machine {
@@ -25,8 +24,8 @@ func cluster() *gatmem.Machine {
 	return m
 }
 
-// The head is the same login, past the queue: one login for both, renewed through the
-// first, open after the head was closed.
+// Site.Head bypasses the queue. It shares and renews the site's login, which remains open when the head is
+// closed.
 func TestHead(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := cluster()
@@ -66,7 +65,7 @@ func TestHead(t *testing.T) {
 	})
 }
 
-// A site without a queueing system says so.
+// At a site without a scheduler, the scheduler operations return ErrCannot.
 func TestNoQueue(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"": gatmem.New()}, "mem:")
@@ -96,10 +95,10 @@ func TestQueueAbilities(t *testing.T) {
 			t.Fatal(err)
 		}
 		if found, err := s.Find(t.Context(), "mine", time.Now()); err != nil || len(found) != 2 || found[0].ID != ids[0] {
-			t.Errorf("found are %v, %v", found, err)
+			t.Errorf("Find = %v, %v; want both jobs", found, err)
 		}
 		if found, err := s.Find(t.Context(), "others", time.Time{}); err != nil || len(found) != 0 {
-			t.Errorf("found of others are %v, %v", found, err)
+			t.Errorf("Find with another name = %v, %v; want none", found, err)
 		}
 		inside := func(id gat.JobID) error {
 			p, err := s.Inside(t.Context(), id, 0, gat.Command{Argv: tool("args")})
@@ -109,27 +108,27 @@ func TestQueueAbilities(t *testing.T) {
 			return err
 		}
 		if err := inside(ids[0]); gat.ClassOf(err) != gat.NotFound {
-			t.Errorf("inside a job that waits: %v", err)
+			t.Errorf("inside a queued job: got %v, want class not found", err)
 		}
 		m.Start(ids[0])
 		if err := inside(ids[0]); err != nil {
-			t.Errorf("inside a job that runs: %v", err)
+			t.Errorf("inside a running job: %v", err)
 		}
 		if err := inside("no job"); gat.ClassOf(err) != gat.Invalid {
-			t.Errorf("inside what is no identifier: %v", err)
+			t.Errorf("inside a job with an invalid ID: got %v, want class invalid", err)
 		}
 	})
 }
 
-// A login says how often it is to be polled, unless the site does.
+// The login's poll interval applies unless the site's configuration sets one.
 func TestPace(t *testing.T) {
 	for name, test := range map[string]struct {
 		login, site time.Duration
 		want        int
 	}{
-		"nobody says": {0, 0, 24},
-		"the login":   {time.Minute, 0, 2},
-		"the site":    {time.Minute, 10 * time.Second, 12},
+		"default":          {0, 0, 24},
+		"set by the login": {time.Minute, 0, 2},
+		"set by the site":  {time.Minute, 10 * time.Second, 12},
 	} {
 		bubbleCase(t, name, func(t *testing.T) {
 			m := cluster()
@@ -150,7 +149,7 @@ func TestPace(t *testing.T) {
 	}
 }
 
-// What the site is configured with reaches the backend that logs in.
+// The site's poll settings are passed to the backend.
 func TestTargetPolls(t *testing.T) {
 	t.Parallel()
 	seen := make(chan gat.Target, 1)
@@ -182,7 +181,7 @@ func (b seer) Open(_ context.Context, t gat.Target) (gat.Login, error) {
 	return nil, &gat.Error{Class: gat.Denied, Err: errors.New("seen enough")}
 }
 
-// Watchers are told that a held job was released; nothing else moves back.
+// The release of a held job is the only backward state change that watchers see.
 func TestHeldAndReleased(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
@@ -198,32 +197,35 @@ func TestHeldAndReleased(t *testing.T) {
 func TestJobSpecOfQueues(t *testing.T) {
 	t.Parallel()
 	file := gat.JobFile{Name: "pilot", Mode: 0o700, Data: []byte("x")}
-	for want, spec := range map[string]gat.JobSpec{
-		"":                         {Argv: []string{"./pilot", "boot"}, Files: []gat.JobFile{file, {Name: "boot"}}},
-		"neither an absolute path": {Argv: []string{"pilot"}, Files: []gat.JobFile{file}},
-		"a name of its own":        {Argv: []string{"./pilot"}, Files: []gat.JobFile{file, file}},
-		"job file \"../x\"":        {Argv: []string{"./pilot"}, Files: []gat.JobFile{{Name: "../x"}}},
-		"job file \".x\"":          {Argv: []string{"./pilot"}, Files: []gat.JobFile{{Name: ".x"}}},
-		"working directory":        {Argv: []string{"./pilot"}, Files: []gat.JobFile{file}, Dir: "/x"},
-		"more than permission":     {Argv: []string{"./pilot"}, Files: []gat.JobFile{{Name: "x", Mode: 0o4755}}},
-		"at most 8":                {Argv: []string{"./pilot"}, Files: make([]gat.JobFile, 9)},
-		"at most 16777216":         {Argv: []string{"./pilot"}, Files: []gat.JobFile{{Name: "x", Data: make([]byte, gat.MaxJobFileSize+1)}}},
-		"only the shape multi":     {Argv: []string{"/x"}, Resources: gat.Resources{Nodes: 2}},
-		"shape 7":                  {Argv: []string{"/x"}, Resources: gat.Resources{Shape: 7}},
-		"cannot be negative":       {Argv: []string{"/x"}, Resources: gat.Resources{Memory: -1}},
-		"control characters":       {Argv: []string{"/x"}, Resources: gat.Resources{Queue: "a\nb"}},
+	for name, spec := range map[string]gat.JobSpec{
+		"valid":                 {Argv: []string{"./pilot", "boot"}, Files: []gat.JobFile{file, {Name: "boot"}}},
+		"bare program name":     {Argv: []string{"pilot"}, Files: []gat.JobFile{file}},
+		"duplicate file":        {Argv: []string{"./pilot"}, Files: []gat.JobFile{file, file}},
+		"file in parent":        {Argv: []string{"./pilot"}, Files: []gat.JobFile{{Name: "../x"}}},
+		"hidden file":           {Argv: []string{"./pilot"}, Files: []gat.JobFile{{Name: ".x"}}},
+		"files and Dir":         {Argv: []string{"./pilot"}, Files: []gat.JobFile{file}, Dir: "/x"},
+		"setuid file":           {Argv: []string{"./pilot"}, Files: []gat.JobFile{{Name: "x", Mode: 0o4755}}},
+		"nine files":            {Argv: []string{"./pilot"}, Files: make([]gat.JobFile, 9)},
+		"oversized file":        {Argv: []string{"./pilot"}, Files: []gat.JobFile{{Name: "x", Data: make([]byte, gat.MaxJobFileSize+1)}}},
+		"two nodes in an array": {Argv: []string{"/x"}, Resources: gat.Resources{Nodes: 2}},
+		"bad shape":             {Argv: []string{"/x"}, Resources: gat.Resources{Shape: 7}},
+		"negative memory":       {Argv: []string{"/x"}, Resources: gat.Resources{Memory: -1}},
+		"newline in queue":      {Argv: []string{"/x"}, Resources: gat.Resources{Queue: "a\nb"}},
 	} {
 		err := spec.Validate()
-		if (want == "") != (err == nil) || !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("got %v, want %q", err, want)
+		if (name == "valid") != (err == nil) {
+			t.Errorf("%s: Validate returned %v", name, err)
+		}
+		if err != nil {
+			golden.Check(t, name, err)
 		}
 	}
 	for _, s := range []gat.Shape{gat.Array, gat.Single, gat.Multi} {
 		if got, ok := gat.ParseShape(s.String()); !ok || got != s {
-			t.Errorf("%v is read as %v, %v", s, got, ok)
+			t.Errorf("ParseShape(%q) = %v, %v", s, got, ok)
 		}
 	}
 	if _, ok := gat.ParseShape("round"); ok {
-		t.Error("round is a shape")
+		t.Error("ParseShape accepted an unknown shape")
 	}
 }

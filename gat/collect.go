@@ -45,7 +45,7 @@ func Collect(ctx context.Context, p Process, stdin io.Reader, stdout, stderr int
 		r.Stdout, r.err = io.ReadAll(io.LimitReader(p.Stdout(), stdout+1))
 		if int64(len(r.Stdout)) > stdout {
 			p.Close()
-			r.err = &Error{Class: Transient, Err: fmt.Errorf("more than %d bytes of output", stdout)}
+			r.err = &Error{Class: Transient, Err: fmt.Errorf("the command printed more than %d bytes", stdout)}
 		}
 		r.Stderr = <-said
 		var err error

@@ -1,6 +1,6 @@
 package gat
 
-// CustomDialect describes a queueing system that has no built-in dialect. Submit, Status and Cancel are sh
+// CustomDialect describes a scheduler that has no built-in dialect. Submit, Status and Cancel are sh
 // command lines with placeholders in braces:
 //
 //	{script}    a file with the job's script, removed after Submit; without this

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Detector is the ability of a queueing system's [Backend] to detect that system on a host, and to use an
+// Detector is the ability of a scheduler's [Backend] to detect that system on a host, and to use an
 // existing login to that host.
 type Detector interface {
 	// Detect returns a sh script that succeeds on a host where jobs can be submitted to the system, even
@@ -21,19 +21,19 @@ type Detector interface {
 	Over(t Target, host Login) (Login, error)
 }
 
-// detectTime is the timeout for detecting the queueing systems of a host.
+// detectTime is the timeout for detecting the schedulers of a host.
 const detectTime = 30 * time.Second
 
-// strange is a script that prints the submit commands of queueing systems that need a [CustomDialect]. See
+// strange is a script that prints the submit commands of schedulers that need a [CustomDialect]. See
 // [Site.FindQueue].
 const strange = "for c in bsub oarsub; do command -v $c; done\n" +
 	`case $(qstat --version 2>&1) in Version:*|*"ersion: "[0-9]*) command -v qsub;; esac` + "\n"
 
-// FindQueue detects the queueing system of the login host. It returns the system's name as used in URL
+// FindQueue detects the scheduler of the login host. It returns the system's name as used in URL
 // schemes, or "" if there is none. If the host has a system that no backend supports, the error has class
 // [Permanent].
 func (s *Site) FindQueue(ctx context.Context) (string, error) {
-	const op = "look for a queueing system"
+	const op = "detect the scheduler of"
 	var script strings.Builder
 	var names []string
 	for _, b := range s.cfg.Backends {
@@ -45,7 +45,7 @@ func (s *Site) FindQueue(ctx context.Context) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, detectTime)
 	defer cancel()
-	p, err := s.Run(ctx, Command{Argv: []string{"/bin/sh", "-c", "# Looks which queueing system the host has; leaves nothing.\n" + script.String() + "wait\n" + strange + "exit 0", "sh"}})
+	p, err := s.Run(ctx, Command{Argv: []string{"/bin/sh", "-c", "# Detects the host's scheduler. Creates no files.\n" + script.String() + "wait\n" + strange + "exit 0", "sh"}})
 	if err != nil {
 		return "", err
 	}
@@ -58,8 +58,8 @@ func (s *Site) FindQueue(ctx context.Context) (string, error) {
 	if i := slices.IndexFunc(names, func(n string) bool { return slices.Contains(all, n) }); i >= 0 {
 		name = names[i]
 	} else if err == nil && len(all) > 0 {
-		err = &Error{Class: Permanent, Err: fmt.Errorf("it has %s, of a queueing system that is not known here", all[0]),
-			Hint: "describe that in the sites file as examples/dialects do, or write ssh:// before the name for the host itself"}
+		err = &Error{Class: Permanent, Err: fmt.Errorf("the host has %s, which belongs to a scheduler without built-in support", all[0]),
+			Hint: "copy a dialect from examples/dialects to your sites file, or write ssh://HOST to run on the host itself"}
 	}
 	if err != nil {
 		return "", s.fill(err, op, s.routes[0])
@@ -67,26 +67,26 @@ func (s *Site) FindQueue(ctx context.Context) (string, error) {
 	return name, nil
 }
 
-// UseQueue makes the site submit its jobs to the named queueing system of its host, over the same login.
+// UseQueue makes the site submit its jobs to the named scheduler of its host, over the same login.
 // It returns the site's new URLs and kind. It must be called before any job is submitted.
 func (s *Site) UseQueue(name string) (urls []*url.URL, k Kind, err error) {
 	for _, r := range s.routes {
 		if err := s.layer(r, name); err != nil {
-			return nil, k, s.fill(err, "use a queueing system", r)
+			return nil, k, s.fill(err, "use the scheduler of", r)
 		}
 		urls = append(urls, r.url)
 	}
 	return urls, s.Kind(), nil
 }
 
-// layer switches a route to the backend for a queueing system on its host.
+// layer switches a route to the backend for a scheduler on its host.
 func (s *Site) layer(r *route, queue string) error {
 	u := *r.url
 	u.Scheme = queue + "+" + u.Scheme
 	b := Serving(s.cfg.Backends, u.Scheme)
 	d, ok := b.(Detector)
 	if !ok {
-		return errors.New("no backend serves " + u.Scheme)
+		return errors.New("no backend supports the scheme " + u.Scheme)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

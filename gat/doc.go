@@ -2,7 +2,7 @@
 // in to.
 //
 // A [Backend] is a thin adapter for one kind of middleware, such as a local shell, an SSH server or a
-// queueing system. It implements logging in, submitting, listing and cancelling jobs, running commands and
+// scheduler. It implements logging in, submitting, listing and cancelling jobs, running commands and
 // copying files. It never retries, polls, logs or caches.
 //
 // A [Site] uses one or more backends and provides the logic that they all need:

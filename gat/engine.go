@@ -35,7 +35,7 @@ func (s *Site) each(ctx context.Context, op Op, routes []*route, do step) error 
 		if final || e.Class == Invalid || ctx.Err() != nil || errors.Is(err, ErrClosed) {
 			break
 		}
-		s.log.Debug("URL did not do", "op", op, "url", r.text, "err", err)
+		s.log.Debug("operation failed for this URL", "op", op, "url", r.text, "err", err)
 	}
 	return s.join(op, tries)
 }
@@ -60,7 +60,7 @@ func (s *Site) try(ctx context.Context, op Op, r *route, do step) error {
 			s.passOver(ctx, r, err)
 			return err
 		}
-		s.log.Debug("trying again", "op", op, "url", r.text, "wait", wait, "err", err)
+		s.log.Debug("retrying", "op", op, "url", r.text, "wait", wait, "err", err)
 		if !backoff.Sleep(ctx, wait) {
 			return s.fill(ctx.Err(), op, r)
 		}
@@ -76,7 +76,7 @@ func (s *Site) once(ctx context.Context, op Op, r *route, do step) error {
 	if err := do(ctx, r, login); err != nil {
 		_, classified := errors.AsType[*Error](err)
 		if !classified && ended(login) && ctx.Err() == nil {
-			err = &Error{Class: Transient, Err: err, Hint: "the connection broke"}
+			err = &Error{Class: Transient, Err: fmt.Errorf("the connection broke: %w", err)}
 		}
 		return s.mark(err, op, r)
 	}
@@ -148,7 +148,7 @@ type tries []*Error
 // Error lists the error of each URL on its own line.
 func (t tries) Error() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "none of %d ways worked", len(t))
+	fmt.Fprintf(&b, "all %d URLs failed", len(t))
 	for _, e := range t {
 		local := *e
 		local.Site = "" // the enclosing error names the site

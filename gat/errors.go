@@ -43,7 +43,7 @@ var ErrForwarding = errors.New("the host forbids forwarding")
 // Error is an error of one operation at one site.
 type Error struct {
 	Class Class
-	Op    Op     // one of the constants, or a verb phrase of the caller's own
+	Op    Op     // one of the Op constants, or another verb phrase
 	Site  string // filled in by [Site] when a backend leaves it empty
 	URL   string // without secrets
 	Hint  string // a phrase that suggests a fix to the user; may be empty

@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
 )
 
-// Submit two jobs and follow them to their end. A real program lists real
-// backends instead of the machine in memory.
+// This example submits a job and watches it until it ends. A real program would use real backends instead
+// of the in-memory machine.
 func ExampleSite() {
 	machine := gatmem.New()
 	defer machine.Close()
@@ -38,12 +38,12 @@ func ExampleSite() {
 	for job, err := range site.Watch(ctx, ids...) {
 		switch {
 		case err != nil:
-			fmt.Println(err) // this poll; the next one may do
+			fmt.Println(err) // one poll failed; the next may succeed
 		case job.State.Final():
 			fmt.Println("job", job.State, "with status", job.Exit)
 		}
 	}
-	// A login is made when it is needed, and shared.
+	// The site logged in on first use, and all operations shared that login.
 	fmt.Println("via", site.Via())
 	// Output:
 	// job done with status 0

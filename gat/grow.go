@@ -3,7 +3,7 @@ package gat
 import "context"
 
 // Grower is the ability to generate scripts that submit, list and cancel jobs. Another program on the
-// queueing system's host uses them to submit more jobs while this program is disconnected.
+// scheduler's host uses them to submit more jobs while this program is disconnected.
 type Grower interface {
 	// Grow returns the scripts for submitting individual jobs like spec. It ignores spec.Count and submits
 	// nothing. The argument script is the absolute path on the login host where the caller will store
@@ -22,11 +22,11 @@ type SubmitScripts struct {
 }
 
 // Grow returns scripts that submit, list and cancel jobs, using the first URL that supports it. If the
-// site has no queueing system, or one without such scripts, the error matches [ErrCannot]. See [Grower].
+// site has no scheduler, or one without such scripts, the error matches [ErrCannot]. See [Grower].
 func (s *Site) Grow(ctx context.Context, spec JobSpec, script string) (SubmitScripts, error) {
 	var g SubmitScripts
 	err := s.each(ctx, OpRender, s.routes, func(ctx context.Context, r *route, l Login) error {
-		a, err := able[Grower](l, "render submissions for others")
+		a, err := able[Grower](l, "generate submit scripts")
 		if err != nil {
 			return err
 		}

@@ -24,8 +24,8 @@ import (
 // A rule restricts the imports of some packages. Lists are separated by spaces, and a name that
 // ends in "/..." includes the packages below it. Test files may import anything.
 type rule struct {
-	packages string // the rule applies to these
-	except   string // but not to these
+	packages string // packages that the rule applies to
+	except   string // packages that are exempt
 	only     string // if set, the only packages of this module that they may import
 	never    string // packages of any module that they must not import; "." is every other module
 	reason   string
@@ -72,10 +72,10 @@ const pure = `
 // program has mounted in its directory.
 const removers = "staging/disk backends/testbed/... backends/batch/batchtest"
 
-// clocks are what pure packages may not use of package time.
+// clocks lists the functions of package time that pure packages must not use.
 var clocks = []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker"}
 
-// ownRand is what they may use of package math/rand: generators of their own.
+// ownRand lists the names in math/rand that pure packages may use, to create their own generators.
 var ownRand = []string{"New", "NewPCG", "NewChaCha8", "NewSource", "NewZipf", "Rand", "Source", "PCG", "ChaCha8", "Zipf"}
 
 func TestImports(t *testing.T) {
@@ -85,7 +85,7 @@ func TestImports(t *testing.T) {
 	}
 }
 
-// Scripts remove directories in one way, too.
+// Shell code must use gat_remove for every recursive removal.
 func TestScriptsRemove(t *testing.T) {
 	t.Parallel()
 	root := os.DirFS("..")
@@ -106,7 +106,7 @@ func TestScriptsRemove(t *testing.T) {
 	}
 }
 
-// The inspection itself must see what is wrong.
+// The inspection reports each kind of violation.
 func TestImportsSeesMistakes(t *testing.T) {
 	t.Parallel()
 	tree := fstest.MapFS{
@@ -134,7 +134,7 @@ func TestImportsSeesMistakes(t *testing.T) {
 		"gat must not import golang.org/x/sys/unix: it needs only the standard library",
 		"internal is outside the fixed top-level folders",
 		"launcher/runner must not import backends/all: the launcher gets its backends and its arguments from the caller",
-		"launcher/types: a package named types says nothing",
+		"launcher/types: the package name types is too generic",
 		"overlay/flood is pure and has a channel",
 		"overlay/flood must not import github.com/fxamacker/cbor/v2: only overlay/wire knows the encoding",
 		"pilot must not import github.com/pkg/sftp: the pilot is copied to every host and must stay small",
@@ -148,7 +148,7 @@ func TestImportsSeesMistakes(t *testing.T) {
 	}
 }
 
-// inspect returns what is wrong with the packages of a module, sorted.
+// inspect returns the sorted rule violations in a module.
 func inspect(t *testing.T, root fs.FS) []string {
 	t.Helper()
 	mod, err := fs.ReadFile(root, "go.mod")
@@ -202,17 +202,17 @@ func eachFile(t *testing.T, root fs.FS, visit func(pkg string, src []byte, f *as
 
 func inspectFile(pkg, module string, f *ast.File, say func(string, ...any)) {
 	if slices.Contains([]string{"util", "utils", "common", "helper", "helpers", "types", "manager", "base", "misc"}, path.Base(pkg)) {
-		say("%s: a package named %s says nothing", pkg, path.Base(pkg))
+		say("%s: the package name %s is too generic", pkg, path.Base(pkg))
 	}
 	top, _, _ := strings.Cut(pkg, "/")
 	if !matches(top, "gat backends overlay staging pilot launcher cmd examples") {
 		say("%s is outside the fixed top-level folders", pkg)
 	}
-	imported := make(map[string]string) // by the name used in the file
+	imported := make(map[string]string) // import paths by local name
 	for _, spec := range f.Imports {
 		name, err := strconv.Unquote(spec.Path.Value)
 		if err != nil {
-			continue // the compiler's business
+			continue // the compiler reports this
 		}
 		local := path.Base(name)
 		if local == "v2" {
@@ -242,8 +242,7 @@ func inspectFile(pkg, module string, f *ast.File, say func(string, ...any)) {
 	}
 }
 
-// inspectPure looks for what pure packages must not do though they need no
-// special import for it.
+// inspectPure reports the constructs that are forbidden in pure packages but need no forbidden import.
 func inspectPure(pkg string, f *ast.File, imported map[string]string, say func(string, ...any)) {
 	ast.Inspect(f, func(n ast.Node) bool {
 		switch n := n.(type) {

@@ -33,7 +33,7 @@ func (s *Site) Submit(ctx context.Context, spec JobSpec) ([]JobID, error) {
 		case errors.Is(err, ErrUnsure):
 			return &finalError{err}
 		case ended(l):
-			return &finalError{&Error{Class: Transient, Err: fmt.Errorf("%w: %w", ErrUnsure, err), Hint: "the connection broke"}}
+			return &finalError{&Error{Class: Transient, Err: fmt.Errorf("%w: the connection broke: %w", ErrUnsure, err)}}
 		case ctx.Err() != nil:
 			return &finalError{fmt.Errorf("%w: %w", ErrUnsure, err)}
 		}
@@ -303,7 +303,7 @@ func (rec *record) merge(st JobStatus, grace int) bool {
 			return first
 		}
 		rec.status.State, rec.status.Exit = Failed, -1
-		rec.status.Reason = "the site has no record of the job any more"
+		rec.status.Reason = "the site no longer has a record of the job"
 		return true
 	}
 	rec.missing = 0

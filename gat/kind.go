@@ -7,7 +7,7 @@ type Kind struct {
 	// Here is set if the login host is this machine.
 	Here bool
 
-	// Queue is the name of the site's queueing system, such as "slurm". It is empty if jobs run directly
+	// Queue is the name of the site's scheduler, such as "slurm". It is empty if jobs run directly
 	// on the login host.
 	Queue string
 

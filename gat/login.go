@@ -42,7 +42,7 @@ type dial struct {
 	err   error
 }
 
-var errAbandoned = errors.New("nobody waits for the login any more")
+var errAbandoned = errors.New("the login was cancelled because no operation needs it")
 
 // acquire returns the login of a route, and logs in first if necessary.
 func (s *Site) acquire(ctx context.Context, r *route) (Login, error) {
@@ -164,7 +164,7 @@ func (s *Site) monitorLocked(r *route, login Login) {
 func (s *Site) open(ctx context.Context, r *route, d *dial) (Login, error) {
 	limit := s.cfg.LoginTimeout
 	timeout := &Error{Class: Transient, Op: OpLogIn,
-		Err: fmt.Errorf("no answer within %v", limit), Hint: "is the host up and reachable from here?"}
+		Err: fmt.Errorf("no response within %v", limit), Hint: "check that the host is up and reachable from this machine"}
 	timer := time.AfterFunc(limit, func() { d.cancel(timeout) })
 	defer timer.Stop()
 
@@ -258,7 +258,7 @@ func (s *Site) dropLocked(r *route, l Login) {
 		return
 	}
 	r.login, r.lost = nil, true
-	s.log.Warn("login broke", "url", r.text, "err", l.Err())
+	s.log.Warn("connection lost", "url", r.text, "err", l.Err())
 	if s.via == r && !s.isBroken {
 		s.isBroken = true
 		close(s.broken)

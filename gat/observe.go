@@ -34,7 +34,7 @@ const (
 	OpForward   Op = "forward"
 
 	// OpCommand is a command that a backend ran as part of another operation, such as a query to a
-	// queueing system.
+	// scheduler.
 	OpCommand Op = "command"
 )
 

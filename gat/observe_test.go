@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
 )
 
-// notes takes down operations.
+// notes records operations.
 type notes struct {
 	mu  sync.Mutex
 	all []gat.Operation

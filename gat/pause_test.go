@@ -10,8 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
 )
 
-// TestPause: a login that waits for the answer to another one's question takes no
-// time of its own, also when its server gives up meanwhile and it is tried again.
+// The time that a login waits for another login's prompt does not count towards its timeout. This also
+// holds if the server disconnects during the wait and the login is retried.
 func TestPause(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := over(t, waiting{gatmem.Backend{"": gatmem.New()}, time.Now().Add(5 * time.Minute)}, gat.SiteConfig{})
@@ -20,13 +20,12 @@ func TestPause(t *testing.T) {
 			t.Error(err)
 		}
 		if d := time.Since(began); d < 5*time.Minute || d > 6*time.Minute {
-			t.Errorf("it took %v", d)
+			t.Errorf("the login took %v, want 5 to 6 minutes", d)
 		}
 	})
 }
 
-// waiting waits for an answer that comes at a time, at servers that wait for two
-// minutes.
+// waiting is a backend whose logins pause until a fixed time. Its server disconnects after two minutes.
 type waiting struct {
 	gatmem.Backend
 	answer time.Time

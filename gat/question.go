@@ -7,10 +7,10 @@ import (
 )
 
 // ErrUnanswered matches the error of a login whose prompt timed out.
-var ErrUnanswered = errors.New("nobody answered")
+var ErrUnanswered = errors.New("the prompt was not answered")
 
 // errUnseen matches the error of a login whose prompt was cancelled before it was shown.
-var errUnseen = errors.New("the question was withdrawn while others were answered")
+var errUnseen = errors.New("the login ended while it waited for the prompts of other logins")
 
 // unseenError wraps the error of a login that waited for another login's prompt. It matches errUnseen.
 type unseenError struct{ error }
@@ -37,7 +37,7 @@ func (s *Site) put(ctx context.Context, site, question string, secret bool) (str
 	refusal := &Error{Class: Denied, Err: err}
 	if context.Cause(asking) == ErrUnanswered { //nolint:errorlint // the parent's cause may wrap the timeout of another question
 		refusal.Err = fmt.Errorf("%w within %v", ErrUnanswered, limit)
-		refusal.Hint = "start again when somebody is there to answer"
+		refusal.Hint = "run the command again and answer the prompt"
 	}
 	return "", refusal
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/url"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
 )
 
-// never answers no question.
+// never is an Asker that blocks until ctx ends.
 func never(ctx context.Context, _, _ string, _ bool) (string, error) {
 	<-ctx.Done()
 	return "", context.Cause(ctx)
@@ -26,8 +25,8 @@ func TestNobodyAnswers(t *testing.T) {
 		s := site(t, gat.SiteConfig{Ask: never}, gatmem.Backend{"": m}, "mem:")
 		began := time.Now()
 		err := s.Login(t.Context())
-		if gat.ClassOf(err) != gat.Denied || !strings.Contains(err.Error(), "nobody answered within 5m0s") {
-			t.Errorf("got %v (%v), want denied: nobody answered", err, gat.ClassOf(err))
+		if gat.ClassOf(err) != gat.Denied || !errors.Is(err, gat.ErrUnanswered) {
+			t.Errorf("got %v (%v), want ErrUnanswered of class denied", err, gat.ClassOf(err))
 		}
 		if d := time.Since(began); d != gat.DefaultAskTimeout || m.Calls(gat.OpLogIn) != 1 {
 			t.Errorf("gave up after %v and %d logins, want %v and one", d, m.Calls(gat.OpLogIn), gat.DefaultAskTimeout)
@@ -35,8 +34,8 @@ func TestNobodyAnswers(t *testing.T) {
 	})
 }
 
-// TestQuestionsTakeTurns: while one site's question is not answered another one's waits
-// without its time running; a site without a question goes on meanwhile.
+// While one site's prompt is unanswered, a second site's prompt waits with its timeout stopped. A site
+// that needs no prompt logs in meanwhile.
 func TestQuestionsTakeTurns(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		turn := make(chan struct{}, 1)
@@ -65,18 +64,18 @@ func TestQuestionsTakeTurns(t *testing.T) {
 			t.Errorf("a site without a question: %v after %v", err, time.Since(began))
 		}
 		if err := <-silent; gat.ClassOf(err) != gat.Denied {
-			t.Errorf("the silent one: %v", err)
+			t.Errorf("unanswered site: got %v, want class denied", err)
 		}
 		if err := <-patient; err != nil || time.Since(began) != gat.DefaultAskTimeout+time.Minute {
-			t.Errorf("the patient one: %v after %v, want it after %v", err, time.Since(began), gat.DefaultAskTimeout+time.Minute)
+			t.Errorf("waiting site: %v after %v, want success after %v", err, time.Since(began), gat.DefaultAskTimeout+time.Minute)
 		}
 		if most != 1 {
-			t.Errorf("%d questions at once", most)
+			t.Errorf("%d prompts were shown at once, want 1", most)
 		}
 	})
 }
 
-// over is a site over one backend.
+// over returns a site that uses one backend.
 func over(t *testing.T, b gat.Backend, cfg gat.SiteConfig) *gat.Site {
 	t.Helper()
 	cfg.Name, cfg.URLs, cfg.Backends = "das", []*url.URL{parse(t, "mem:")}, []gat.Backend{b}
@@ -88,7 +87,7 @@ func over(t *testing.T, b gat.Backend, cfg gat.SiteConfig) *gat.Site {
 	return s
 }
 
-// forgetful asks for what a backend keeps, such as the passphrase of a key.
+// forgetful is a backend that caches the answer to its prompt, as for the passphrase of a key.
 type forgetful struct{ gatmem.Backend }
 
 func (b forgetful) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
@@ -113,8 +112,7 @@ func TestAnswersThatAreKept(t *testing.T) {
 	})
 }
 
-// TestDetachedStaysDetached: an explicit login that fails, for whatever reason, does
-// not open the way for silent ones.
+// After an explicit login fails, a detached site still does not log in automatically.
 func TestDetachedStaysDetached(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
@@ -133,13 +131,13 @@ func TestDetachedStaysDetached(t *testing.T) {
 			return &gat.Error{Class: gat.Transient, Err: errors.New("no route to the host")}
 		})
 		if err := s.Login(t.Context()); gat.ClassOf(err) != gat.Transient || asked != 1 {
-			t.Errorf("while the cable is cut: %v, asked %d times", err, asked)
+			t.Errorf("while the network is down: %v, prompted %d times", err, asked)
 		}
 		if _, err := s.Status(t.Context(), "j"); !errors.Is(err, gat.ErrDetached) || asked != 1 {
-			t.Errorf("after it: %v, asked %d times; want detached", err, asked)
+			t.Errorf("after the failed login: %v, prompted %d times; want detached", err, asked)
 		}
 		if err := s.Login(t.Context()); err != nil || asked != 2 {
-			t.Errorf("with a new cable: %v, asked %d times", err, asked)
+			t.Errorf("after the network is back: %v, prompted %d times", err, asked)
 		}
 		if _, err := s.Status(t.Context(), "j"); err != nil || asked != 2 {
 			t.Errorf("attached again: %v, asked %d times", err, asked)
@@ -147,8 +145,8 @@ func TestDetachedStaysDetached(t *testing.T) {
 	})
 }
 
-// TestExplicitLoginIsItsCallers: nobody else waits for a login that was asked for, and
-// its question goes with who asked.
+// Other operations do not wait for an explicit login, and its prompt is cancelled with its caller's
+// context.
 func TestExplicitLoginIsItsCallers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
@@ -172,7 +170,7 @@ func TestExplicitLoginIsItsCallers(t *testing.T) {
 		go func() { over <- s.Login(ctx) }()
 		synctest.Wait()
 		if _, err := s.Status(t.Context(), "j"); !errors.Is(err, gat.ErrDetached) || asked != 2 {
-			t.Errorf("while somebody logs in: %v, asked %d times; want detached", err, asked)
+			t.Errorf("during the explicit login: %v, prompted %d times; want detached", err, asked)
 		}
 		cancel()
 		synctest.Wait()
@@ -185,7 +183,7 @@ func TestExplicitLoginIsItsCallers(t *testing.T) {
 	})
 }
 
-// TestDetachedBehind: what goes through a detached site comes back with it.
+// An inner site works again once its detached outer site has logged in.
 func TestDetachedBehind(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		head, node := gatmem.New(), gatmem.New()
@@ -206,7 +204,7 @@ func TestDetachedBehind(t *testing.T) {
 			t.Errorf("behind a detached site: %v, want detached", err)
 		}
 		if !s.Detached() || in.Detached() {
-			t.Errorf("detached: the site %v, want true; what is behind it %v, want false", s.Detached(), in.Detached())
+			t.Errorf("Detached: outer site %v, want true; inner site %v, want false", s.Detached(), in.Detached())
 		}
 		if err := s.Login(t.Context()); err != nil {
 			t.Fatal(err)
@@ -217,13 +215,13 @@ func TestDetachedBehind(t *testing.T) {
 	})
 }
 
-// TestServerWaitsLess: a server does not wait as long for an answer as the questions of
-// other sites take. Its own is put later, over another connection.
+// If a server disconnects while other sites' prompts are open, the login prompts later over a new
+// connection.
 func TestServerWaitsLess(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		turn := make(chan struct{}, 1)
 		asked := 0
-		turn <- struct{}{} // others are asked
+		turn <- struct{}{} // another site is prompting
 		s := over(t, hasty{gatmem.Backend{"": gatmem.New()}}, gat.SiteConfig{Questions: turn, Ask: func(context.Context, string, string, bool) (string, error) {
 			asked++
 			return "123456", nil
@@ -248,7 +246,7 @@ func (b hasty) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	return b.Backend.Open(ctx, t)
 }
 
-// TestAskedOnce: a login that fails after the answer is not tried again by itself.
+// A login that fails after the user has answered is not retried automatically.
 func TestAskedOnce(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		asked := 0
@@ -268,7 +266,7 @@ func TestAskedOnce(t *testing.T) {
 	})
 }
 
-// failing asks for a code, and then finds that the host behind is down.
+// failing is a backend that prompts for a code and then fails with a network error.
 type failing struct{ gatmem.Backend }
 
 func (b failing) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
@@ -279,7 +277,7 @@ func (b failing) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	return nil, &gat.Error{Class: gat.Transient, Err: errors.New("no route to the host behind")}
 }
 
-// TestConfirmation: a login with a code may take longer, for a telephone.
+// A login that needs the user has a longer timeout, to allow confirmation on a phone.
 func TestConfirmation(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
@@ -289,12 +287,12 @@ func TestConfirmation(t *testing.T) {
 		}
 		other := over(t, gatmem.Backend{"": gatmem.New()}, gat.SiteConfig{})
 		if err := other.Login(t.Context()); err != nil || other.Attended() {
-			t.Errorf("a login that nobody was asked for: %v, attended %v", err, other.Attended())
+			t.Errorf("login without a prompt: %v, attended %v", err, other.Attended())
 		}
 	})
 }
 
-// confirmed has the user confirm the login, which takes a minute.
+// confirmed is a backend whose logins wait one minute for the user's confirmation.
 type confirmed struct{ gatmem.Backend }
 
 func (b confirmed) Open(ctx context.Context, t gat.Target) (gat.Login, error) {

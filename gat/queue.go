@@ -20,7 +20,7 @@ type JobFile struct {
 	Data []byte
 }
 
-// Shape specifies how several jobs or nodes are requested from a queueing system.
+// Shape specifies how several jobs or nodes are requested from a scheduler.
 type Shape int
 
 // The shapes of a submission.
@@ -60,7 +60,7 @@ func ParseShape(text string) (Shape, bool) {
 	return Array, text == ""
 }
 
-// Resources is the request to a queueing system for each job. A zero field selects the queue's default.
+// Resources is the request to a scheduler for each job. A zero field selects the queue's default.
 // Other middleware ignores Resources.
 type Resources struct {
 	Shape    Shape
@@ -85,19 +85,19 @@ type Resources struct {
 	Warning time.Duration
 }
 
-// Headed is the ability of a login to a queueing system to return the underlying login to its host.
+// Headed is the ability of a login to a scheduler to return the underlying login to its host.
 type Headed interface {
-	// Head returns the login over which the queueing system's commands run. Its jobs run on the login host
+	// Head returns the login over which the scheduler's commands run. Its jobs run on the login host
 	// and bypass the queue. It ends with the login that returned it, and must not be closed separately.
 	Head() Login
 }
 
-// Describer is the ability to describe a queueing system.
+// Describer is the ability to describe a scheduler.
 type Describer interface {
 	Describe(ctx context.Context) (QueueInfo, error)
 }
 
-// QueueInfo describes a queueing system as the user of the login sees it.
+// QueueInfo describes a scheduler as the user of the login sees it.
 type QueueInfo struct {
 	Scheduler string // such as "Slurm"
 	Version   string // version as the scheduler reports it; may be empty

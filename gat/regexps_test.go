@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// A wrong expression would panic at its first use, perhaps only at a user's site.
+// An invalid expression would panic only on first use, perhaps at a user's site.
 func TestLazyRegexpsCompile(t *testing.T) {
 	t.Parallel()
 	seen := 0

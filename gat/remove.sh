@@ -1,13 +1,13 @@
-# gat_remove PATH: removes what an absolute path names with all that is in it, but nothing
-# of what is mounted there: that is unmounted, or else stays as it is. It follows no
-# links. It prints what it could not remove and why, a line each, three at most. With gat_tell
-# set it writes an end of line to standard error for each thousand files, where rm lets it.
+# gat_remove PATH: removes an absolute path recursively, without following links. File
+# systems that are mounted below it are unmounted or skipped, never emptied. It prints one
+# line for each path that it cannot remove, at most three. If gat_tell is set and rm has
+# -v, it writes a newline to standard error for every 1000 files.
 gat_remove() (
 	gat_d=$(cd "${1%/*}/" && pwd -P) 2>/dev/null || return 0
 	gat_d=${gat_d%/}/${1##*/}
 	gat_t='
 '
-	# Of these options the systems' own rm has the one or the other, or none.
+	# The system's rm supports at most one of these options.
 	gat_o=
 	for gat_l in --one-file-system -x; do
 		if [ -z "$gat_o" ] && rm -f $gat_l >/dev/null 2>&1; then gat_o=$gat_l; fi
@@ -16,7 +16,7 @@ gat_remove() (
 		gat_list
 		[ -z "$gat_m" ] || gat_unmount
 	elif [ -z "$gat_o" ]; then
-		echo "$gat_d: it is not known whether something is mounted there"
+		echo "$gat_d: cannot check whether a file system is mounted there"
 		return 0
 	fi
 	gat_prune "$gat_d" | sed -n 1,3p
@@ -35,12 +35,12 @@ gat_list() {
 	done)
 }
 
-# gat_unmount: ends the mounts in gat_m. A bind mount shares what happens below it with
-# what it shows: from then on it does not, or unmounting something in it would unmount
-# that there, too. So those that lie in others go with them.
+# gat_unmount: unmounts the outermost mounts in gat_m, which detaches the nested ones too.
+# Each is made private first. Otherwise unmounting below a bind mount would propagate to
+# the bind mount's source.
 gat_unmount() {
 	gat_n=
-	while [ -n "$gat_m" ] && [ "$gat_m" != "$gat_n" ]; do # they may lie on one another
+	while [ -n "$gat_m" ] && [ "$gat_m" != "$gat_n" ]; do # mounts may be stacked
 		gat_n=$gat_m
 		printf '%s\n' "$gat_m" | while read -r gat_l; do
 			gat_outer "$gat_l" || continue
@@ -50,7 +50,7 @@ gat_unmount() {
 	done
 }
 
-# gat_outer PATH: is it gat_d or below, and in no mount of gat_m?
+# gat_outer PATH: succeeds if PATH is gat_d or below it, and not inside a mount of gat_m.
 gat_outer() {
 	gat_p=$1
 	while [ "$gat_p" != "$gat_d" ]; do
@@ -59,11 +59,11 @@ gat_outer() {
 	done
 }
 
-# gat_prune PATH: removes it, but the mounts in gat_m and the directories that lead there.
+# gat_prune PATH: removes PATH, except for the mounts in gat_m and their parents.
 gat_prune() {
 	case $gat_t$gat_m$gat_t in
 	*"$gat_t$1$gat_t"*)
-		echo "$1: something is mounted there, and we may not unmount it"
+		echo "$1: a file system is mounted there and cannot be unmounted"
 		return
 		;;
 	*"$gat_t$1/"*)
@@ -73,11 +73,11 @@ gat_prune() {
 		return
 		;;
 	esac
-	if [ -n "$gat_tell" ]; then # not every rm can name what it removes: the next one does the rest
+	if [ -n "$gat_tell" ]; then # if rm lacks -v, the next rm does the work
 		rm -rf -v $gat_o "$1" 2>/dev/null | awk 'NR % 1000 == 0 { system("echo >&2") }'
 	fi
 	rm -rf $gat_o "$1" 2>/dev/null && return
-	# A program may have closed its directories to itself.
+	# A program may have removed the permissions from its own directories.
 	find "$1" -xdev -type d ! -perm -700 -exec chmod u+rwx {} \; 2>/dev/null
 	LC_ALL=C rm -rf $gat_o "$1" 2>&1 | sed 's/^rm: //'
 }

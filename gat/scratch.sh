@@ -23,7 +23,7 @@ gat_open() (
 	printf '%s\n' "$gat_l" | while read -r gat_l gat_n gat_u gat_g gat_n gat_n gat_n gat_n gat_d; do
 		case ${gat_us:=" 0 $gat_u $(id -u) "} in
 		*" $gat_u "*) ;;
-		*) echo "${gat_d%% -> *}: belongs to another user (uid $gat_u), who may replace what is in it"; break ;;
+		*) echo "${gat_d%% -> *}: belongs to another user (uid $gat_u), who can replace its contents"; break ;;
 		esac
 		case $gat_l in
 		l*) continue ;;
@@ -31,7 +31,7 @@ gat_open() (
 		?????w???[!tT]*) case " $(id -G) " in *" $gat_g "*) continue ;; esac ;;
 		*) continue ;;
 		esac
-		echo "$gat_d: others may rename what is in it, for it has no sticky bit ($gat_l)"
+		echo "$gat_d: other users can rename its contents, because it has no sticky bit ($gat_l)"
 		break
 	done
 ) 2>/dev/null

@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
 )
 
-// slow is machines whose logins take a second, and counts how many are made at once.
+// slow is a backend whose logins take one second. It records the largest number of concurrent logins.
 type slow struct {
 	gatmem.Backend
 
@@ -31,7 +31,7 @@ func (b *slow) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	return slowLogin{l, l.(gat.Inward), b}, nil
 }
 
-// during counts a login that takes some time.
+// during counts a login and waits for d. The caller calls the returned function when the login ends.
 func (b *slow) during(d time.Duration) func() {
 	b.mu.Lock()
 	b.now++
@@ -56,7 +56,7 @@ func (l slowLogin) Inner(ctx context.Context, host string, dial gat.DialFunc) (g
 	return l.Inward.Inner(ctx, host, dial)
 }
 
-// crowd returns n sites of machines of their own over one backend.
+// crowd returns n sites that use the backend b, each with its own machine.
 func crowd(t *testing.T, b *slow, n int, change func(*gatmem.Machine), cfg gat.SiteConfig) []*gat.Site {
 	t.Helper()
 	b.Backend = make(gatmem.Backend)
@@ -82,7 +82,7 @@ func crowd(t *testing.T, b *slow, n int, change func(*gatmem.Machine), cfg gat.S
 func TestGateBoundsLogins(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := new(slow)
-		// The wait at the logins is longer than a login may take, and does not count.
+		// The wait for the semaphore exceeds the login timeout, but does not count towards it.
 		sites := crowd(t, b, 40, nil, gat.SiteConfig{Logins: gat.NewSemaphore(10), LoginTimeout: 2 * time.Second, Retries: -1})
 		began := time.Now()
 		var wg sync.WaitGroup
@@ -100,8 +100,7 @@ func TestGateBoundsLogins(t *testing.T) {
 	})
 }
 
-// A login further waits for the login it goes through without taking its room, and
-// takes room of its own for itself.
+// A login to an inner host holds no slot while it waits for the outer login, and then acquires its own.
 func TestGateAndLoginsFurther(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := new(slow)
@@ -142,15 +141,15 @@ func TestGateIsFreeWhileTheUserIsAsked(t *testing.T) {
 		asked := make(chan error, 1)
 		go func() { asked <- sites[0].Login(t.Context()) }()
 		synctest.Wait()
-		advance(time.Minute) // longer than a login may take
+		advance(time.Minute) // longer than the login timeout
 		if err := sites[1].Login(t.Context()); err != nil {
-			t.Errorf("while another one is asked: %v", err)
+			t.Errorf("login during another site's prompt: %v", err)
 		}
 		answers <- "open sesame"
 		if err := <-asked; err != nil {
 			t.Error(err)
 		}
-		// The room was given up once only.
+		// Logins that share a semaphore still succeed one after another.
 		for _, s := range crowd(t, b, 2, nil, gat.SiteConfig{Logins: gat.NewSemaphore(1)}) {
 			if err := s.Login(t.Context()); err != nil {
 				t.Error(err)
@@ -175,17 +174,16 @@ func TestGateIsLeftWhenLoginsFail(t *testing.T) {
 		defer cancel()
 		leave, err := logins.Acquire(ctx)
 		if err != nil {
-			t.Fatalf("the logins is taken for good: %v", err)
+			t.Fatalf("the failed logins did not release the semaphore: %v", err)
 		}
 		if _, err := logins.Acquire(ctx); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("two inside: %v", err)
+			t.Errorf("second Acquire: got %v, want a timeout", err)
 		}
 		leave()
 	})
 }
 
-// A login that waits for others takes no room meanwhile, and waits for room again
-// when it goes on.
+// A paused login releases its slot, and acquires a slot again before it continues.
 func TestGateAndWaitingForOthers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := &queueing{slow: new(slow), turn: make(chan struct{}, 3)}
@@ -219,7 +217,7 @@ func TestGateAndWaitingForOthers(t *testing.T) {
 	})
 }
 
-// queueing is machines whose logins take turns by themselves, too.
+// queueing is a backend that has its own limit on concurrent logins, and pauses while it waits.
 type queueing struct {
 	*slow
 	turn chan struct{}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // The defaults of [SiteConfig].
@@ -54,7 +56,7 @@ type SiteConfig struct {
 	// and watchers. The default is the interval of the current login (see [Paced]), or else 5 s.
 	PollEvery time.Duration
 
-	// Polls lets logins share the answers of a queueing system; see [Polls]. By default each login has its
+	// Polls lets logins share the answers of a scheduler; see [Polls]. By default each login has its
 	// own cache in memory.
 	Polls Polls
 
@@ -93,14 +95,14 @@ var (
 
 	// ErrDetached matches errors of operations on a [Site] whose login broke and is not renewed
 	// automatically. Call [Site.Login] to reconnect.
-	ErrDetached = errors.New("detached: the login broke and is not renewed without being asked")
+	ErrDetached = errors.New("detached: the connection broke, and the login is not renewed automatically")
 
 	// ErrCannot matches the errors returned when a backend lacks an optional ability.
-	ErrCannot = errors.New("the backend lacks the ability")
+	ErrCannot = errors.New("operation not supported")
 
 	// ErrUnsure matches errors of Submit after which jobs with unknown identifiers may exist or appear
 	// soon. [Site.Find] finds such jobs by name.
-	ErrUnsure = errors.New("jobs may have been submitted nevertheless")
+	ErrUnsure = errors.New("the submission may have succeeded despite this error")
 )
 
 // Site is one site, reachable by one or more URLs. It implements the logic that all backends share. Every
@@ -146,8 +148,8 @@ func NewSite(cfg SiteConfig) (*Site, error) {
 			return e
 		}
 		if r.backend == nil {
-			return nil, wrong(fmt.Errorf("unknown scheme %q: known are %s",
-				u.Scheme, strings.Join(slices.Sorted(maps.Keys(byScheme)), ", ")))
+			return nil, wrong(hint.Errorf(fmt.Errorf("unknown scheme %q", u.Scheme),
+				"use one of %s", strings.Join(slices.Sorted(maps.Keys(byScheme)), ", ")))
 		}
 		if err := r.backend.Check(u); err != nil {
 			return nil, wrong(err)

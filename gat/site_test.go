@@ -13,14 +13,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 )
 
-// site returns a site over machines named by its URLs, and switches all off at
-// the end of the test.
+// site returns a site with the given URLs, and closes it and its machines at the end of the test.
 func site(t *testing.T, cfg gat.SiteConfig, machines gatmem.Backend, urls ...string) *gat.Site {
 	t.Helper()
 	for _, u := range urls {
@@ -54,14 +52,14 @@ func parse(t *testing.T, text string) *url.URL {
 
 func tool(name string, args ...string) []string { return append([]string{"/bin/" + name}, args...) }
 
-// bubble runs a test with a clock of its own.
+// bubble runs a test in parallel, in a synctest bubble with a fake clock.
 func bubble(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, test)
 }
 
-// output runs a command to its end.
+// output runs a command and returns its standard output.
 func output(ctx context.Context, s *gat.Site, argv ...string) (string, error) {
 	p, err := s.Run(ctx, gat.Command{Argv: argv})
 	if err != nil {
@@ -79,25 +77,23 @@ func output(ctx context.Context, s *gat.Site, argv ...string) (string, error) {
 func TestNewSiteRefuses(t *testing.T) {
 	t.Parallel()
 	mem := gatmem.Backend{"": gatmem.New()}
-	for name, c := range map[string]struct {
-		cfg  gat.SiteConfig
-		want string
-	}{
-		"no name":        {gat.SiteConfig{URLs: []*url.URL{parse(t, "mem:")}}, "check: a site needs a name"},
-		"no URL":         {gat.SiteConfig{Name: "das"}, "site das: check: a site needs at least one URL"},
-		"no such scheme": {gat.SiteConfig{Name: "das", URLs: []*url.URL{parse(t, "mem:"), parse(t, "sssh://me:pw@fs0")}}, `site das: check sssh://me@fs0: unknown scheme "sssh": known are mem, other`},
-		"bad URL":        {gat.SiteConfig{Name: "das", URLs: []*url.URL{parse(t, "mem://nowhere")}}, `site das: check mem://nowhere: no machine "nowhere" in memory`},
-		"negative":       {gat.SiteConfig{Name: "das", URLs: []*url.URL{parse(t, "mem:")}, PollEvery: -1}, "site das: check: times and limits cannot be negative"},
+	for name, c := range map[string]gat.SiteConfig{
+		"no name":        {URLs: []*url.URL{parse(t, "mem:")}},
+		"no URL":         {Name: "das"},
+		"no such scheme": {Name: "das", URLs: []*url.URL{parse(t, "mem:"), parse(t, "sssh://me:pw@fs0")}},
+		"bad URL":        {Name: "das", URLs: []*url.URL{parse(t, "mem://nowhere")}},
+		"negative":       {Name: "das", URLs: []*url.URL{parse(t, "mem:")}, PollEvery: -1},
 	} {
-		c.cfg.Backends = []gat.Backend{renamed{"other", mem}, mem}
-		_, err := gat.NewSite(c.cfg)
-		if err == nil || gat.ClassOf(err) != gat.Invalid || err.Error() != c.want {
-			t.Errorf("%s: got %v (%v), want %s", name, err, gat.ClassOf(err), c.want)
+		c.Backends = []gat.Backend{renamed{"other", mem}, mem}
+		_, err := gat.NewSite(c)
+		if gat.ClassOf(err) != gat.Invalid {
+			t.Errorf("%s: got %v (%v), want class invalid", name, err, gat.ClassOf(err))
 		}
+		golden.Check(t, name, err)
 	}
 }
 
-// renamed serves another scheme.
+// renamed serves a backend under another scheme.
 type renamed struct {
 	scheme string
 	gat.Backend
@@ -141,22 +137,12 @@ func TestNestedError(t *testing.T) {
 		c.Fault(gat.OpRun, -1, gatmem.Fail(gat.Transient, "too many processes\n(the limit is 5)"))
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"a": a, "b": b, "c": c}, "mem://a", "mem://me:secret@b", "mem://c")
 		_, err := s.Run(t.Context(), gat.Command{Argv: tool("cat")})
-		want := `site das: run: none of 3 ways worked
-  run mem://a: cannot run commands
-  log in mem://me@b: a password is needed and nobody can be asked
-  run mem://c: too many processes
-  (the limit is 5)`
-		if err == nil {
-			t.Fatal("no error")
-		}
-		if diff := cmp.Diff(want, err.Error()); diff != "" {
-			t.Errorf("error (-want +got):\n%s", diff)
-		}
+		golden.Check(t, "", err)
 		if got := gat.ClassOf(err); got != gat.Transient {
 			t.Errorf("class %v, want transient: one of the URLs may work later", got)
 		}
 		if !errors.Is(err, gat.ErrCannot) {
-			t.Error("the missing ability cannot be recognised")
+			t.Error("the error does not match ErrCannot")
 		}
 		if got, want := c.Calls(gat.OpRun), 1+gat.DefaultRetries; got != want {
 			t.Errorf("%d tries, want %d", got, want)
@@ -169,14 +155,12 @@ func TestInvalidStops(t *testing.T) {
 		a, b := gatmem.New(), gatmem.New()
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"a": a, "b": b}, "mem://a", "mem://b")
 		err := s.Get(t.Context(), "relative", io.Discard, -1)
-		if want := `site das: get mem://a: path "relative" is not absolute`; err == nil || err.Error() != want {
-			t.Errorf("got %v, want %s", err, want)
-		}
+		golden.Check(t, "", err)
 		if n := b.Calls(gat.OpLogIn); n != 0 {
-			t.Errorf("our own mistake was tried over %d other URLs", n)
+			t.Errorf("an invalid request caused %d logins over other URLs", n)
 		}
 		if _, err := s.Submit(t.Context(), gat.JobSpec{}); gat.ClassOf(err) != gat.Invalid || a.Calls(gat.OpSubmit) != 0 {
-			t.Errorf("submit of nothing: %v after %d tries", err, a.Calls(gat.OpSubmit))
+			t.Errorf("empty job: %v after %d attempts", err, a.Calls(gat.OpSubmit))
 		}
 	})
 }
@@ -196,13 +180,13 @@ func TestRetriesWithBackoff(t *testing.T) {
 		if got, want := time.Since(start), (4+8+10+10)*time.Second; got != want {
 			t.Errorf("four retries after %v, want %v", got, want)
 		}
-		// A permanent error is not tried again.
+		// A permanent error is not retried.
 		m.Fault(gat.OpGet, -1, gatmem.Fail(gat.Permanent, "no"))
 		before := m.Calls(gat.OpGet)
 		if err := s.Get(t.Context(), "/home/f", &b, -1); err == nil || m.Calls(gat.OpGet) != before+1 {
 			t.Errorf("%v after %d tries, want an error after one", err, m.Calls(gat.OpGet)-before)
 		}
-		// Nor is anything when the context ends.
+		// Retries stop when the context ends.
 		m.Fault(gat.OpGet, -1, gatmem.Fail(gat.Transient, "busy"))
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
@@ -216,7 +200,7 @@ func TestRetriesWithBackoff(t *testing.T) {
 func TestSubmitAcrossURLs(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := gatmem.New(), gatmem.New()
-		// a starts two jobs and then is full.
+		// Machine a accepts two jobs and rejects the rest.
 		n := 0
 		a.Fault(gat.OpSubmit, -1, func(context.Context) error {
 			if n++; n > 2 {
@@ -224,7 +208,7 @@ func TestSubmitAcrossURLs(t *testing.T) {
 			}
 			return nil
 		})
-		// Job numbers of b differ from those of a.
+		// Make the job numbers of machine b differ from those of a.
 		b.Report("job.1.mem", gat.Unknown)
 		b.Report("job.2.mem", gat.Unknown)
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"a": a, "b": b}, "mem://a", "mem://b")
@@ -262,12 +246,12 @@ func TestSubmitNotRepeatedWhenConnectionBreaks(t *testing.T) {
 		})
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"a": a, "b": b}, "mem://a", "mem://b")
 		_, err := s.Submit(t.Context(), gat.JobSpec{Argv: tool("sleep")})
-		want := "site das: submit mem://a: jobs may have been submitted nevertheless: connection reset\nhint: the connection broke"
-		if err == nil || err.Error() != want || gat.ClassOf(err) != gat.Transient {
-			t.Errorf("got %v, want %s", err, want)
+		if !errors.Is(err, gat.ErrUnsure) || gat.ClassOf(err) != gat.Transient {
+			t.Errorf("got %v, want a transient ErrUnsure", err)
 		}
+		golden.Check(t, "", err)
 		if a.Calls(gat.OpSubmit)+b.Calls(gat.OpSubmit) != 1 {
-			t.Error("submitted again")
+			t.Error("the submission was repeated")
 		}
 	})
 }
@@ -276,7 +260,7 @@ func TestPutRewinds(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := gatmem.New(), gatmem.New()
 		s := site(t, gat.SiteConfig{Retries: -1}, gatmem.Backend{"a": a, "b": b}, "mem://a", "mem://b")
-		// a has no such directory: it reads everything and then cannot write.
+		// Machine a lacks the directory, so its Put fails after reading the whole source.
 		b.Mkdir("/data")
 		if err := s.Put(t.Context(), "/data/f", 0o600, strings.NewReader("all of it")); err != nil {
 			t.Error(err)
@@ -319,7 +303,7 @@ func TestOneLoginForAll(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		cancel() // who leaves does not end it for the others
+		cancel() // one caller's cancellation must not end the shared login
 		synctest.Wait()
 		close(open)
 		wg.Wait()
@@ -351,7 +335,7 @@ func TestLoginTimeout(t *testing.T) {
 		a.Fault(gat.OpLogIn, -1, gatmem.Hang)
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"a": a, "b": b}, "mem://a", "mem://b")
 		start := time.Now()
-		for range 3 { // a dead host costs its time once, not per operation
+		for range 3 { // a dead host causes one timeout, not one per operation
 			if _, err := output(t.Context(), s, tool("args")...); err != nil {
 				t.Fatal(err)
 			}
@@ -359,14 +343,14 @@ func TestLoginTimeout(t *testing.T) {
 		if got := time.Since(start); got != gat.DefaultLoginTimeout {
 			t.Errorf("three operations took %v, want %v", got, gat.DefaultLoginTimeout)
 		}
-		take(t.Context(), time.Minute) // then it gets another chance
+		take(t.Context(), time.Minute) // later the host is tried again
 		if _, err := output(t.Context(), s, tool("args")...); err != nil || a.Calls(gat.OpLogIn) != 2 {
 			t.Errorf("%v after %d logins, want the second", err, a.Calls(gat.OpLogIn))
 		}
 	})
 }
 
-// TestSlowLoginsAreFewer gives up sooner where each try of a login takes long.
+// Retries stop early when the failed logins have used up the login timeout.
 func TestSlowLoginsAreFewer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
@@ -400,14 +384,14 @@ func TestUserTakesTime(t *testing.T) {
 		if err := s.Login(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		// A login that needed a question is not renewed silently.
+		// A login that needed a prompt is not renewed automatically.
 		m.Break(errors.New("cable cut"))
 		synctest.Wait()
 		_, err := s.Status(t.Context(), "j")
 		if !errors.Is(err, gat.ErrDetached) || gat.ClassOf(err) != gat.Denied || asked != 1 {
 			t.Errorf("after a break: %v, asked %d times", err, asked)
 		}
-		// A wrong answer is not tried again by itself.
+		// A login with a wrong answer is not retried automatically.
 		answer = "wrong"
 		if err := s.Login(t.Context()); gat.ClassOf(err) != gat.Denied || asked != 2 {
 			t.Errorf("wrong answer: %v, asked %d times", err, asked)
@@ -422,7 +406,7 @@ func TestUserTakesTime(t *testing.T) {
 	})
 }
 
-// take takes its time, in the bubble's clock.
+// take waits for d on the bubble's clock, or until ctx ends.
 func take(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
@@ -434,7 +418,7 @@ func take(ctx context.Context, d time.Duration) error {
 
 func TestRelogin(t *testing.T) {
 	for _, never := range []bool{false, true} {
-		bubbleCase(t, map[bool]string{false: "by itself", true: "never redial"}[never], func(t *testing.T) {
+		bubbleCase(t, map[bool]string{false: "automatic", true: "never redial"}[never], func(t *testing.T) {
 			m := gatmem.New()
 			s := site(t, gat.SiteConfig{NeverRedial: never}, gatmem.Backend{"": m}, "mem:")
 			if s.Via() != "" {
@@ -446,7 +430,7 @@ func TestRelogin(t *testing.T) {
 			}
 			select {
 			case <-broken:
-				t.Fatal("broken at once")
+				t.Fatal("Broken is closed right after the login")
 			default:
 			}
 			m.Break(errors.New("cable cut"))
@@ -516,9 +500,7 @@ func TestInner(t *testing.T) {
 			t.Errorf("%d logins to the head, %d to the node, want 2 each", head.Calls(gat.OpLogIn), node.Calls(gat.OpLogIn))
 		}
 		_, err = s.Inner(t.Context(), "node2", nil)
-		if want := `site das: log in further mem://head: no host "node2"`; err == nil || err.Error() != want {
-			t.Errorf("got %v, want %s", err, want)
-		}
+		golden.Check(t, "unknown host", err)
 		for _, bad := range []string{"", "a/b", "a b", "a?b", "mem://x"} {
 			if _, err := s.Inner(t.Context(), bad, nil); gat.ClassOf(err) != gat.Invalid {
 				t.Errorf("host %q: %v", bad, err)
@@ -535,7 +517,7 @@ func TestInnerForbidden(t *testing.T) {
 		t.Cleanup(node.Close)
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"": head}, "mem:")
 		if _, err := s.Inner(t.Context(), "node1", nil); !errors.Is(err, gat.ErrForwarding) {
-			t.Errorf("got %v, want that forwarding is forbidden", err)
+			t.Errorf("got %v, want ErrForwarding", err)
 		}
 		in, err := s.Inner(t.Context(), "node1", func(_ context.Context, network, address string) (net.Conn, error) {
 			if network != "tcp" || address != "node1" {

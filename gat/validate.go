@@ -49,23 +49,23 @@ func (s JobSpec) validateFiles() error {
 		return nil
 	}
 	if s.Dir != "" {
-		return fmt.Errorf("the job has files, so its working directory is theirs, not %q", s.Dir)
+		return fmt.Errorf("a job with files runs in their directory, so it cannot have the working directory %q", s.Dir)
 	}
 	if len(s.Files) > MaxJobFiles {
 		return fmt.Errorf("the job has %d files: at most %d are allowed", len(s.Files), MaxJobFiles)
 	}
 	if len(s.Argv) > 0 && !absolute(s.Argv[0]) && !strings.HasPrefix(s.Argv[0], "./") {
-		return fmt.Errorf("the job's program %q is neither an absolute path nor one of the job's files: write ./name", s.Argv[0])
+		return fmt.Errorf("the job's program %q must be an absolute path, or ./NAME for one of the job's files", s.Argv[0])
 	}
 	size := 0
 	names := make(map[string]bool)
 	for _, f := range s.Files {
 		if !plainName(f.Name) || names[f.Name] {
-			return fmt.Errorf("job file %q: a name of its own of letters, digits, '.', '_' and '-' that begins with a letter is needed", f.Name)
+			return fmt.Errorf("job file %q: the name must be unique, start with a letter, and contain only letters, digits, '.', '_' and '-'", f.Name)
 		}
 		names[f.Name] = true
 		if f.Mode&^fs.ModePerm != 0 {
-			return fmt.Errorf("job file %q: mode %v has more than permission bits", f.Name, f.Mode)
+			return fmt.Errorf("job file %q: mode %v may contain only permission bits", f.Name, f.Mode)
 		}
 		size += len(f.Data)
 	}
@@ -93,15 +93,15 @@ func plainName(name string) bool {
 func (r Resources) validate() error {
 	switch {
 	case r.Shape < Array || r.Shape > Multi:
-		return fmt.Errorf("shape %d is none: write array, single or multi", r.Shape)
+		return fmt.Errorf("invalid shape %d: must be array, single or multi", r.Shape)
 	case r.Nodes < 0 || r.Cores < 0 || r.GPUs < 0 || r.Memory < 0 || r.Walltime < 0 || r.Warning < 0:
 		return errors.New("resources cannot be negative")
 	case r.Nodes > 1 && r.Shape != Multi:
-		return fmt.Errorf("%d nodes for one job: only the shape multi has jobs of several nodes", r.Nodes)
+		return fmt.Errorf("a job with %d nodes requires the shape multi", r.Nodes)
 	}
 	for _, text := range append([]string{r.Queue, r.Account, r.Constraint}, r.Native...) {
 		if i := strings.IndexFunc(text, func(c rune) bool { return c < ' ' || c == 0x7f }); i >= 0 {
-			return fmt.Errorf("%q: control characters are not allowed in what is asked of a queueing system", text)
+			return fmt.Errorf("the scheduler setting %q contains a control character", text)
 		}
 	}
 	return nil
@@ -111,7 +111,7 @@ func (r Resources) validate() error {
 // backends may call it too.
 func (c Command) Validate() error {
 	if c.Input != "" {
-		return errors.New("a file as input is for commands inside jobs only")
+		return errors.New("only commands inside jobs can have an input file")
 	}
 	return validate(c.Argv, c.Env, c.Dir, "")
 }
@@ -156,11 +156,11 @@ func absolute(path string) bool {
 // Validate returns an error unless id consists of 1 to 256 printable ASCII characters without white space.
 func (id JobID) Validate() error {
 	if id == "" || len(id) > maxJobID {
-		return fmt.Errorf("job identifier of %d bytes: 1 to %d are allowed", len(id), maxJobID)
+		return fmt.Errorf("the job ID is %d bytes long: 1 to %d are allowed", len(id), maxJobID)
 	}
 	for i := range len(id) {
 		if id[i] <= ' ' || id[i] > '~' {
-			return fmt.Errorf("job identifier %q: only printable ASCII without white space is allowed", string(id))
+			return fmt.Errorf("job ID %q: only printable ASCII without white space is allowed", string(id))
 		}
 	}
 	return nil

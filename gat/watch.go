@@ -187,7 +187,7 @@ func (s *Site) pollOnce() {
 	if len(ids) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeoutCause(s.life, pollLimit, fmt.Errorf("no answer within %v", pollLimit))
+	ctx, cancel := context.WithTimeoutCause(s.life, pollLimit, fmt.Errorf("no response within %v", pollLimit))
 	defer cancel()
 	answers, err := s.ask(ctx, ids)
 

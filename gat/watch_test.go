@@ -12,9 +12,10 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 )
 
-// follow returns the states that watching a job gives.
+// follow watches a job and returns the sequence of its states.
 func follow(t *testing.T, s *gat.Site, id gat.JobID) []gat.State {
 	t.Helper()
 	var states []gat.State
@@ -34,21 +35,21 @@ func TestStatesMoveForward(t *testing.T) {
 		d, f, c    = gat.Done, gat.Failed, gat.Cancelled
 	)
 	for name, test := range map[string]struct{ told, want []gat.State }{
-		"as it should be": {[]gat.State{q, r, d}, []gat.State{q, r, d}},
-		"same again":      {[]gat.State{q, q, r, r, f}, []gat.State{q, r, f}},
-		"confused queue":  {[]gat.State{r, q, u, h, u, u, r, d}, []gat.State{r, d}},
-		"not there yet":   {[]gat.State{u, u, q, r, c}, []gat.State{u, q, r, c}},
-		"lost":            {[]gat.State{r, u, u, u}, []gat.State{r, f}},
-		"never there":     {[]gat.State{u}, []gat.State{u, f}},
+		"normal":              {[]gat.State{q, r, d}, []gat.State{q, r, d}},
+		"repeated states":     {[]gat.State{q, q, r, r, f}, []gat.State{q, r, f}},
+		"states out of order": {[]gat.State{r, q, u, h, u, u, r, d}, []gat.State{r, d}},
+		"unknown at first":    {[]gat.State{u, u, q, r, c}, []gat.State{u, q, r, c}},
+		"lost":                {[]gat.State{r, u, u, u}, []gat.State{r, f}},
+		"always unknown":      {[]gat.State{u}, []gat.State{u, f}},
 	} {
 		bubbleCase(t, name, func(t *testing.T) {
 			m := gatmem.New()
 			s := site(t, gat.SiteConfig{}, gatmem.Backend{"": m}, "mem:")
 			m.Report("j", test.told...)
 			if diff := cmp.Diff(test.want, follow(t, s, "j")); diff != "" {
-				t.Errorf("told %v (-want +got):\n%s", test.told, diff)
+				t.Errorf("reported %v (-want +got):\n%s", test.told, diff)
 			}
-			// The end stays the end, also for who comes later.
+			// A final state does not change, even for a later watcher.
 			m.Report("j", r)
 			last := test.want[len(test.want)-1:]
 			if diff := cmp.Diff(last, follow(t, s, "j")); diff != "" {
@@ -71,7 +72,8 @@ func TestLostJobHasReason(t *testing.T) {
 		for st := range s.Watch(t.Context(), ids...) {
 			last = st
 		}
-		want := gat.JobStatus{ID: ids[0], State: gat.Failed, Exit: -1, Reason: "the site has no record of the job any more"}
+		want := gat.JobStatus{ID: ids[0], State: gat.Failed, Exit: -1, Reason: last.Reason}
+		golden.Check(t, "", last.Reason)
 		if last != want {
 			t.Errorf("got %v, want %v", last, want)
 		}
@@ -89,7 +91,7 @@ func TestOnePollForAll(t *testing.T) {
 		}
 		var wg sync.WaitGroup
 		for i, id := range ids {
-			wg.Go(func() { // each job alone, and with its neighbours
+			wg.Go(func() { // each watcher also covers the previous job
 				ended := make(map[gat.JobID]int)
 				for st, err := range s.Watch(t.Context(), ids[max(i-1, 0):i+1]...) {
 					if err != nil {
@@ -104,7 +106,7 @@ func TestOnePollForAll(t *testing.T) {
 				}
 			})
 		}
-		take(t.Context(), 65*time.Second) // in the bubble: polls at 0, 10, ... 60
+		take(t.Context(), 65*time.Second) // the polls are at 0, 10, ... 60 s
 		if n := m.Calls(gat.OpStatus); n != 7 {
 			t.Errorf("%d polls in 65 s, want 7", n)
 		}
@@ -130,10 +132,10 @@ func TestWatchEnds(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		for range s.Watch(ctx, "j") {
-			cancel() // the only thing told; then it must end
+			cancel() // the loop must end after this first status
 		}
 		for range s.Watch(t.Context()) {
-			t.Error("watching nothing gives something")
+			t.Error("Watch without IDs yielded a value")
 		}
 		for _, err := range s.Watch(t.Context(), "a b") {
 			if gat.ClassOf(err) != gat.Invalid {
@@ -170,19 +172,19 @@ func TestWatchGoesOnAfterErrors(t *testing.T) {
 		var got []string
 		for st, err := range s.Watch(t.Context(), "j") {
 			if err != nil {
-				got = append(got, err.Error())
+				golden.Check(t, "", err)
+				got = append(got, "error")
 				continue
 			}
 			got = append(got, st.State.String())
 		}
-		away := "site das: status mem: queue server away"
-		if diff := cmp.Diff([]string{away, away, "running", "done"}, got); diff != "" {
+		if diff := cmp.Diff([]string{"error", "error", "running", "done"}, got); diff != "" {
 			t.Errorf("(-want +got):\n%s", diff)
 		}
 	})
 }
 
-// A job's home is asked first; that another URL does not know it proves nothing.
+// Status first queries the URL through which a job was submitted. An Unknown from another URL is ignored.
 func TestStatusAtHome(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := gatmem.New(), gatmem.New()
@@ -193,12 +195,12 @@ func TestStatusAtHome(t *testing.T) {
 		}
 		a.Fault(gat.OpStatus, 1, gatmem.Fail(gat.Permanent, "away"))
 		if all, err := s.Status(t.Context(), ids...); err == nil {
-			t.Errorf("the home did not answer, and status is %v", all)
+			t.Errorf("Status = %v although the job's own URL failed, want an error", all)
 		}
 		if all, err := s.Status(t.Context(), ids...); err != nil || all[0].State != gat.Running {
 			t.Errorf("status is %v, %v", all, err)
 		}
-		// Who does not know the home finds the job nevertheless.
+		// A site that did not submit the job finds it by trying each URL.
 		other := site(t, gat.SiteConfig{}, gatmem.Backend{"a": a, "b": b}, "mem://b", "mem://a")
 		if err := other.Cancel(t.Context(), ids[0], "never-seen"); err != nil {
 			t.Fatal(err)
@@ -210,7 +212,7 @@ func TestStatusAtHome(t *testing.T) {
 	})
 }
 
-// One URL that cannot cancel does not save the jobs of the others.
+// If cancelling fails over one URL, the jobs of the other URLs are still cancelled.
 func TestCancelGoesOn(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := gatmem.New(), gatmem.New()
@@ -228,15 +230,13 @@ func TestCancelGoesOn(t *testing.T) {
 		}
 		a.Fault(gat.OpCancel, 1, gatmem.Fail(gat.Denied, "not today"))
 		err = s.Cancel(t.Context(), append(onA, onB...)...)
-		if want := "site das: cancel mem://a: not today"; err == nil || err.Error() != want {
-			t.Errorf("got %v, want %s", err, want)
-		}
+		golden.Check(t, "", err)
 		synctest.Wait()
 		if left := b.Find("sleep"); len(left) > 0 {
 			t.Errorf("left on b: %q", left)
 		}
 		if len(a.Find("sleep")) != 1 {
-			t.Error("the job on a was cancelled after all")
+			t.Error("the job on machine a was cancelled despite the fault")
 		}
 	})
 }

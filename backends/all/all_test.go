@@ -22,9 +22,9 @@ func TestSchemes(t *testing.T) {
 				t.Errorf("two backends serve %s", s)
 			}
 			schemes = append(schemes, s)
-			if s == "gram" { // a queue without a shell below it
+			if s == "gram" { // gram is a scheduler without a shell
 				if !gat.KindOf(b).NoShell {
-					t.Error("gram claims a shell")
+					t.Error("gram: NoShell = false, want true")
 				}
 				continue
 			}
@@ -32,7 +32,7 @@ func TestSchemes(t *testing.T) {
 			if strings.HasSuffix(s, "ssh") {
 				u = &url.URL{Scheme: s, User: url.User("me"), Host: "head:2222"}
 				if err := b.Check(&url.URL{Scheme: s}); err == nil {
-					t.Errorf("%s takes a URL without a host", s)
+					t.Errorf("%s accepted a URL without a host", s)
 				}
 			}
 			if s == "ec2" {
@@ -46,11 +46,11 @@ func TestSchemes(t *testing.T) {
 				queue = ""
 			}
 			if got, want := gat.KindOf(b), (gat.Kind{Here: strings.HasSuffix(s, "local"), Queue: queue, MakesHosts: s == "ec2"}); got != want {
-				t.Errorf("%s is %+v, want %+v", s, got, want)
+				t.Errorf("KindOf(%s) = %+v, want %+v", s, got, want)
 			}
 			_, renders := b.(gat.Renderer)
 			if queued != renders {
-				t.Errorf("%s renders submissions: %v", s, renders)
+				t.Errorf("%s implements Renderer: %v; want true only for schedulers", s, renders)
 			}
 		}
 	}
@@ -65,7 +65,7 @@ func TestSchemes(t *testing.T) {
 	}
 }
 
-// A sites file's own dialect is served over the same shells.
+// A custom dialect is available over the same shells as the built-in ones.
 func TestCustom(t *testing.T) {
 	t.Parallel()
 	cfg := gat.CustomDialect{Name: "lsf", Submit: "bsub < {script}", Status: "bjobs -u {user}", Cancel: "bkill {ids}", ID: "<([0-9]+)>",
@@ -84,14 +84,14 @@ func TestCustom(t *testing.T) {
 	cfg.Job = "("
 	_, err = all.Custom(all.Registry(), cfg)
 	if e, ok := errors.AsType[*gat.DialectError](err); !ok || e.Key != "job" {
-		t.Errorf("a bad pattern: %v", err)
+		t.Errorf("invalid pattern: got %v, want a DialectError for the key job", err)
 	}
 }
 
-// What a program serves can have a queueing system, as other shells have.
+// A plugin can serve as the shell of a scheduler.
 func TestProgram(t *testing.T) {
 	if runtime.GOOS == "windows" {
-		t.Skip("the example is a script")
+		t.Skip("the example plugin is a script")
 	}
 	dir, err := filepath.Abs(filepath.Join("..", "..", "examples", "backend"))
 	if err != nil {
@@ -101,7 +101,7 @@ func TestProgram(t *testing.T) {
 	for scheme, want := range map[string]bool{"here": true, "slurm+here": true, "sulrm+here": false, "there": false, "slurm+there": false} {
 		b, ok := all.Program(all.Registry(), scheme)
 		if ok != want || ok && !slices.Equal(b.Schemes(), []string{scheme}) {
-			t.Errorf("%s: %v, %v, want %v", scheme, b, ok, want)
+			t.Errorf("Program(%q) = %v, %v; want found = %v", scheme, b, ok, want)
 		}
 	}
 }

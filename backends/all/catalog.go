@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/plugin"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // A Catalog is a list of backends that can be extended with the custom dialects of a sites file and with
@@ -28,7 +29,7 @@ func (c *Catalog) Backends() []gat.Backend { return slices.Clip(c.backends) }
 // AddDialect adds the backends for the batch scheduler that d describes. See [Custom].
 func (c *Catalog) AddDialect(d gat.CustomDialect) error {
 	if gat.Serving(c.backends, d.Name+"+ssh") != nil {
-		return errors.New("there is a dialect of that name already; write another")
+		return hint.Errorf(errors.New("a dialect with this name already exists"), "choose another name")
 	}
 	more, err := Custom(c.backends, d)
 	c.backends = append(c.backends, more...)
@@ -51,8 +52,8 @@ func (c *Catalog) CheckURL(u *url.URL) error {
 	}
 	slices.Sort(known)
 	name := u.Scheme[strings.LastIndex(u.Scheme, "+")+1:]
-	return fmt.Errorf("%q has the unknown scheme %q; known are %s; another one needs a program %s%s on PATH",
-		u.Redacted(), u.Scheme, strings.Join(known, ", "), plugin.Prefix, name)
+	err := fmt.Errorf("%q has the unknown scheme %q", u.Redacted(), u.Scheme)
+	return hint.Errorf(err, "use one of %s, or put a plugin named %s%s on the PATH", strings.Join(known, ", "), plugin.Prefix, name)
 }
 
 // IsHost reports whether the user's ssh configuration has a host of that name.

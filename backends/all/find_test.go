@@ -3,6 +3,7 @@
 package all_test
 
 import (
+	"errors"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -15,9 +16,10 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
-// TestFindQueue has hosts with the commands of queueing systems, set up and not.
+// TestFindQueue detects the scheduler on hosts where its commands are installed, with and without a
+// configured cluster.
 func TestFindQueue(t *testing.T) {
-	tools := map[string]string{ // as they are where nothing is set up
+	tools := map[string]string{ // the commands' behaviour without a configured cluster
 		"sbatch": "exit 1", "sinfo": "echo 'sinfo: fatal: Could not establish a configuration source' >&2; exit 1",
 		"qsub": "exit 1", "qconf": "echo 'error: unable to read qmaster name: no such file' >&2; exit 1", "qstat": "exit 1", "squeue": "exit 1",
 	}
@@ -27,11 +29,11 @@ func TestFindQueue(t *testing.T) {
 	}{
 		{name: "only tools"},
 		{name: "slurm", want: "slurm", tools: map[string]string{"sinfo": "echo debug"}},
-		{name: "controller away", want: "slurm", tools: map[string]string{"sinfo": "echo 'Unable to contact slurm controller (connect failure)' >&2; exit 1"}},
+		{name: "controller down", want: "slurm", tools: map[string]string{"sinfo": "echo 'Unable to contact slurm controller (connect failure)' >&2; exit 1"}},
 		{name: "both", want: "slurm", tools: map[string]string{"sinfo": "echo debug", "qconf": "echo host"}},
 		{name: "grid engine", want: "sge", tools: map[string]string{"qconf": "echo host"}},
-		{name: "torque", wrong: "qsub, of a queueing system that is not known here", tools: map[string]string{"qstat": "echo 'Version: 6.1.3'"}},
-		{name: "lsf", wrong: "bsub, of a queueing system that is not known here", tools: map[string]string{"bsub": "exit 0"}},
+		{name: "torque", wrong: "qsub", tools: map[string]string{"qstat": "echo 'Version: 6.1.3'"}},
+		{name: "lsf", wrong: "bsub", tools: map[string]string{"bsub": "exit 0"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -51,7 +53,7 @@ func TestFindQueue(t *testing.T) {
 			got, err := s.FindQueue(t.Context())
 			if c.wrong != "" {
 				if err == nil || !strings.Contains(err.Error(), c.wrong) || gat.ClassOf(err) != gat.Permanent {
-					t.Errorf("the error is %v, want %q", err, c.wrong)
+					t.Errorf("got %v, want a permanent error that names %q", err, c.wrong)
 				}
 				return
 			}
@@ -63,10 +65,10 @@ func TestFindQueue(t *testing.T) {
 			}
 			urls, kind, err := s.UseQueue(got)
 			if want := (gat.Kind{Here: true, Queue: got}); err != nil || kind != want || kind != s.Kind() || urls[0].Scheme != got+"+local" {
-				t.Errorf("it is %+v at %v, %v, want %+v", kind, urls, err, want)
+				t.Errorf("UseQueue returned %+v at %v, %v; want %+v", kind, urls, err, want)
 			}
-			if _, err := s.Find(t.Context(), "none", time.Time{}); err != nil && strings.Contains(err.Error(), "cannot find jobs by name") {
-				t.Errorf("the login is still the host's: %v", err)
+			if _, err := s.Find(t.Context(), "none", time.Time{}); errors.Is(err, gat.ErrCannot) {
+				t.Errorf("the site still uses the plain host login: %v", err)
 			}
 		})
 	}

@@ -87,7 +87,7 @@ func (b backend) Over(t gat.Target, head gat.Login) (gat.Login, error) {
 		shown.User = url.User(shown.User.Username())
 	}
 	if _, ok := head.(gat.Runner); !ok {
-		return nil, &gat.Error{Class: gat.Permanent, Op: gat.OpLogIn, Err: fmt.Errorf("%s is spoken through commands, and %w: to run them", b.d.Title, gat.ErrCannot)}
+		return nil, &gat.Error{Class: gat.Permanent, Op: gat.OpLogIn, Err: fmt.Errorf("%s needs a login that can run commands: %w", b.d.Title, gat.ErrCannot)}
 	}
 	l := &login{Login: head, d: b.d, key: shown.String(), polls: t.Polls, every: pollEvery, observe: t.Observe, files: b.files}
 	if t.PollEvery > 0 {
@@ -140,10 +140,10 @@ func (d *Dialect) valid(spec gat.JobSpec) error {
 		return invalid(gat.OpSubmit, err)
 	}
 	if spec.Resources.Shape == gat.Multi && d.Spread == nil && !d.Everywhere {
-		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("%s jobs of several nodes cannot be asked for", d.Title), Hint: `write shape = "array" in the sites file`}
+		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("multi-node jobs are not supported for %s", d.Title), Hint: "use --set shape=array"}
 	}
 	if spec.Resources.Inside && d.Inside == nil {
-		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("%s has no means to run a command inside a job, by which pilots would be called without a hub: %w", d.Title, gat.ErrCannot), Hint: `leave out hub = "none" in the sites file`}
+		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("pilots need a hub here, because %s cannot run a command inside a job: %w", d.Title, gat.ErrCannot), Hint: "use --set hub=auto"}
 	}
 	if _, err := Native(spec.Resources.Native); err != nil {
 		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: err, Key: "native"}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
@@ -79,28 +80,28 @@ func Custom(cfg gat.CustomDialect) (*Dialect, error) {
 func readCustom(cfg gat.CustomDialect) (*custom, error) {
 	c := &custom{CustomDialect: cfg, states: make(map[string]gat.State)}
 	if !customName.MatchString(cfg.Name) {
-		return nil, keyErrorf("name", "%q is not one: 1 to 32 of a-z, 0-9 and -, a letter first", cfg.Name)
+		return nil, keyErrorf("name", "%q must be 1 to 32 characters from a-z, 0-9 and -, and start with a letter", cfg.Name)
 	}
 	for _, t := range []struct{ key, text string }{{"submit", cfg.Submit}, {"status", cfg.Status}, {"cancel", cfg.Cancel}} {
 		if strings.TrimSpace(t.text) == "" {
-			return nil, keyErrorf(t.key, "is empty")
+			return nil, keyErrorf(t.key, "must not be empty")
 		}
 		if err := checkPlaceholders(t.text); err != nil {
 			return nil, keyErrorf(t.key, "%w", err)
 		}
 	}
 	if !strings.Contains(cfg.Cancel, "{ids") {
-		return nil, keyErrorf("cancel", "has no {ids}")
+		return nil, keyErrorf("cancel", "must contain {ids} or {ids_comma}")
 	}
 	if len(cfg.Directives) > maxDirectives {
-		return nil, keyErrorf("directives", "%d lines, at most %d", len(cfg.Directives), maxDirectives)
+		return nil, keyErrorf("directives", "has %d lines, but the limit is %d", len(cfg.Directives), maxDirectives)
 	}
 	for _, line := range cfg.Directives {
 		if err := checkPlaceholders(line); err != nil {
 			return nil, keyErrorf("directives", "%w", err)
 		}
 		if !strings.HasPrefix(line, "#") || strings.ContainsAny(line, "\r\n") {
-			return nil, keyErrorf("directives", "%.80q is not one line that begins with #", line)
+			return nil, keyErrorf("directives", "%.80q must be a single line that starts with #", line)
 		}
 	}
 	var err error
@@ -112,16 +113,16 @@ func readCustom(cfg gat.CustomDialect) (*custom, error) {
 	}
 	for _, group := range []string{"id", "state"} {
 		if c.job.SubexpIndex(group) < 0 {
-			return nil, keyErrorf("job", "has no group (?P<%s>...)", group)
+			return nil, keyErrorf("job", "must contain the group (?P<%s>...)", group)
 		}
 	}
 	if len(cfg.States) == 0 {
-		return nil, keyErrorf("states", "is empty")
+		return nil, keyErrorf("states", "must not be empty")
 	}
 	for _, word := range slices.Sorted(maps.Keys(cfg.States)) {
 		i := slices.IndexFunc(stateNames, func(s gat.State) bool { return s.String() == cfg.States[word] })
 		if i < 0 {
-			return nil, keyErrorf("states", "%s is %q, want one of unknown, queued, held, running, done, failed, cancelled", word, cfg.States[word])
+			return nil, keyErrorf("states", "%s is mapped to %q, which is not one of unknown, queued, held, running, done, failed, cancelled", word, cfg.States[word])
 		}
 		c.states[word] = stateNames[i]
 	}
@@ -129,17 +130,17 @@ func readCustom(cfg gat.CustomDialect) (*custom, error) {
 		c.Task = defaultTask
 	}
 	if c.Array && (!strings.Contains(c.Task, "{id}") || !strings.Contains(c.Task, "{index")) {
-		return nil, keyErrorf("task", "%q wants {id} and {index} or {index0}", c.Task)
+		return nil, keyErrorf("task", "%q must contain {id}, and either {index} or {index0}", c.Task)
 	}
 	if c.Array && !strings.Contains(cfg.Submit+strings.Join(cfg.Directives, ""), "{count") {
-		return nil, keyErrorf("array", "neither submit nor directives have {count}")
+		return nil, keyErrorf("array", "requires {count} in submit or in directives")
 	}
 	for _, name := range slices.Sorted(maps.Keys(cfg.Env)) {
 		if !slices.Contains(variables, name) {
-			return nil, keyErrorf("env", "%q is none of %s", name, strings.Join(variables, ", "))
+			return nil, keyErrorf("env", "%q is not one of the supported variables %s", name, strings.Join(variables, ", "))
 		}
 		if strings.ContainsAny(cfg.Env[name], "\"\r\n") {
-			return nil, keyErrorf("env", "%s holds a double quote or is more than one line", name)
+			return nil, keyErrorf("env", "the value of %s must be a single line without double quotes", name)
 		}
 	}
 	return c, nil
@@ -153,7 +154,7 @@ func keyErrorf(key, format string, args ...any) error {
 func pattern(text string) (*regexp.Regexp, error) {
 	switch {
 	case text == "":
-		return nil, errors.New("is empty")
+		return nil, errors.New("must not be empty")
 	case len(text) > maxPattern:
 		return nil, fmt.Errorf("is longer than %d bytes", maxPattern)
 	}
@@ -165,14 +166,14 @@ func checkPlaceholders(text string) error {
 		return fmt.Errorf("is longer than %d bytes", maxPattern)
 	}
 	if strings.IndexByte(text, 0) >= 0 {
-		return errors.New("holds a NUL")
+		return errors.New("contains a NUL byte")
 	}
 	for _, m := range placeholder.FindAllStringSubmatch(text, -1) {
 		if !slices.Contains(placeholders, m[1]) {
-			return fmt.Errorf("there is no placeholder {%s}; known are %s", m[1], strings.Join(placeholders, ", "))
+			return hint.Errorf(fmt.Errorf("unknown placeholder {%s}", m[1]), "use one of %s", strings.Join(placeholders, ", "))
 		}
 		if strings.Contains(m[0], ":") && !strings.Contains(m[2], "%s") {
-			return fmt.Errorf("%s has no %%s for the value", m[0])
+			return fmt.Errorf("the placeholder %s must contain %%s, which stands for the value", m[0])
 		}
 	}
 	return nil
@@ -238,12 +239,12 @@ func (c *custom) refuse(spec gat.JobSpec) error {
 	r := spec.Resources
 	for _, t := range []struct{ key, value string }{{"queue", r.Queue}, {"account", r.Account}, {"constraint", r.Constraint}} {
 		if !safe.MatchString(t.value) {
-			return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("%s %q: the dialect %s takes letters, digits and _.,:/@=+*- only", t.key, t.value, c.Name),
+			return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("invalid %s %q: the dialect %s accepts only letters, digits and _.,:/@=+*-", t.key, t.value, c.Name),
 				Key: t.key}
 		}
 	}
 	if r.Exclusive && len(r.Native) == 0 {
-		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("the dialect %s does not know how to ask for whole nodes", c.Name), Hint: "put the flag into native"}
+		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("the dialect %s cannot request whole nodes", c.Name), Hint: "pass the scheduler's own flag with --set native=FLAG"}
 	}
 	return nil
 }
@@ -333,12 +334,12 @@ func (c *custom) list(out string) (*Listing, error) {
 		}
 		id := gat.JobID(group("id"))
 		if !customID.MatchString(string(id)) {
-			return nil, fmt.Errorf("%.80q is no identifier", id)
+			return nil, fmt.Errorf("invalid job ID %.80q", id)
 		}
 		state, ok := c.states[group("state")]
 		if !ok {
 			return nil, &gat.Error{Class: gat.Permanent, Op: gat.OpStatus, Err: fmt.Errorf("the dialect %s does not know the state %.40q", c.Name, group("state")),
-				Hint: "add it to the table states of the dialect in the sites file"}
+				Hint: "add the state to the dialect's states table in the sites file"}
 		}
 		st := gat.JobStatus{ID: id, State: state, Exit: -1, Reason: group("reason")}
 		if state == gat.Done {
@@ -350,7 +351,7 @@ func (c *custom) list(out string) (*Listing, error) {
 		l.AddNamed(st, group("name"))
 	}
 	if !some && unread != "" {
-		return nil, fmt.Errorf("no line is a job's: %.80q", unread)
+		return nil, fmt.Errorf("no line matches the dialect's job pattern; the last line is %.80q", unread)
 	}
 	return &l, nil
 }

@@ -19,9 +19,10 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 )
 
-// homemade describes the small Slurm as a site would describe a system of its own.
+// homemade returns a custom dialect for the fake Slurm.
 func homemade() gat.CustomDialect {
 	return gat.CustomDialect{
 		Name:   "homemade",
@@ -50,27 +51,27 @@ func TestCustomConformance(t *testing.T) {
 	batchtest.Slurm(t, custom(t, homemade()), local.Backend{}).Conformance(t)
 }
 
-// What is wrong is said by the key in the sites file.
+// The error for an invalid description names the key. Each case's label starts with that key.
 func TestCustomMistakes(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*gat.CustomDialect){
-		"name: ":                          func(c *gat.CustomDialect) { c.Name = "No" },
-		"submit: is empty":                func(c *gat.CustomDialect) { c.Submit = " " },
-		"submit: there is no placeholder": func(c *gat.CustomDialect) { c.Submit = "x {memory}" },
-		"submit: {queue:-q} has no":       func(c *gat.CustomDialect) { c.Submit = "x {queue:-q}" },
-		"status: holds a NUL":             func(c *gat.CustomDialect) { c.Status = "x\x00" },
-		"cancel: has no {ids}":            func(c *gat.CustomDialect) { c.Cancel = "x" },
-		"id: is empty":                    func(c *gat.CustomDialect) { c.ID = "" },
-		"id: error parsing regexp":        func(c *gat.CustomDialect) { c.ID = "(" },
-		"job: has no group":               func(c *gat.CustomDialect) { c.Job = "(?P<id>x)" },
-		"states: is empty":                func(c *gat.CustomDialect) { c.States = nil },
-		"states: R is \"run\"":            func(c *gat.CustomDialect) { c.States = map[string]string{"R": "run"} },
-		"task: ":                          func(c *gat.CustomDialect) { c.Task = "x" },
-		"array: ":                         func(c *gat.CustomDialect) { c.Submit = "x" },
-		"directives: \"x\" is not":        func(c *gat.CustomDialect) { c.Directives = []string{"x"} },
-		"directives: there is no pla":     func(c *gat.CustomDialect) { c.Directives = []string{"#x {y}"} },
-		"env: \"HOME\" is none":           func(c *gat.CustomDialect) { c.Env = map[string]string{"HOME": "x"} },
-		"env: GAT_JOB holds":              func(c *gat.CustomDialect) { c.Env = map[string]string{"GAT_JOB": `"; rm`} },
+		"name: upper case":             func(c *gat.CustomDialect) { c.Name = "No" },
+		"submit: blank":                func(c *gat.CustomDialect) { c.Submit = " " },
+		"submit: bad placeholder":      func(c *gat.CustomDialect) { c.Submit = "x {memory}" },
+		"submit: format without value": func(c *gat.CustomDialect) { c.Submit = "x {queue:-q}" },
+		"status: NUL":                  func(c *gat.CustomDialect) { c.Status = "x\x00" },
+		"cancel: without IDs":          func(c *gat.CustomDialect) { c.Cancel = "x" },
+		"id: blank":                    func(c *gat.CustomDialect) { c.ID = "" },
+		"id: bad syntax":               func(c *gat.CustomDialect) { c.ID = "(" },
+		"job: without state":           func(c *gat.CustomDialect) { c.Job = "(?P<id>x)" },
+		"states: nil":                  func(c *gat.CustomDialect) { c.States = nil },
+		"states: bad target":           func(c *gat.CustomDialect) { c.States = map[string]string{"R": "run"} },
+		"task: without index":          func(c *gat.CustomDialect) { c.Task = "x" },
+		"array: without count":         func(c *gat.CustomDialect) { c.Submit = "x" },
+		"directives: not a comment":    func(c *gat.CustomDialect) { c.Directives = []string{"x"} },
+		"directives: bad placeholder":  func(c *gat.CustomDialect) { c.Directives = []string{"#x {y}"} },
+		"env: bad name":                func(c *gat.CustomDialect) { c.Env = map[string]string{"HOME": "x"} },
+		"env: bad value":               func(c *gat.CustomDialect) { c.Env = map[string]string{"GAT_JOB": `"; rm`} },
 	} {
 		cfg := homemade()
 		change(&cfg)
@@ -79,10 +80,11 @@ func TestCustomMistakes(t *testing.T) {
 		if e, ok := errors.AsType[*gat.DialectError](err); !ok || e.Key != key {
 			t.Errorf("%s: error %v, want one about the key %q", want, err, key)
 		}
+		golden.Check(t, want, err)
 	}
 }
 
-// Values that could mean something to sh are refused, wherever they would stand.
+// Values with characters that are special to sh are rejected for every key.
 func TestCustomHostileValues(t *testing.T) {
 	t.Parallel()
 	d := custom(t, homemade())
@@ -114,12 +116,12 @@ func TestCustomTexts(t *testing.T) {
 	}
 }
 
-// The examples are read, and what they render is sh.
+// The example dialects are valid, and render syntactically correct shell code.
 func TestCustomExamples(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("../../examples/dialects/*.toml")
 	if err != nil || len(files) != 4 {
-		t.Fatalf("examples are %q, %v", files, err)
+		t.Fatalf("found the examples %q, %v; want 4", files, err)
 	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
@@ -127,7 +129,7 @@ func TestCustomExamples(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !strings.Contains(string(text), "Untested") {
-			t.Errorf("%s does not say that it is untested", file)
+			t.Errorf("%s is not marked as untested", file)
 		}
 		var sites struct {
 			Dialect map[string]gat.CustomDialect
@@ -165,16 +167,16 @@ func TestCustomExamples(t *testing.T) {
 	cfg.Name = "lsf"
 	d := custom(t, cfg)
 	if got := d.IDs(lsf, &batch.Job{Count: 2}); !slices.Equal(got, []gat.JobID{"811[1]", "811[2]"}) {
-		t.Errorf("LSF's answer gives %q", got)
+		t.Errorf("IDs of LSF's output = %q, want two array tasks", got)
 	}
 	l, err := d.States("811[1]|EXIT|7|pilot|-\n811[2]|PEND||pilot|Job dependency\n")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if st, _ := l.Find("811[1]"); st.State != gat.Failed || st.Exit != 7 {
-		t.Errorf("LSF's exit is %v", st)
+		t.Errorf("status of the exited LSF job = %v, want failed with status 7", st)
 	}
 	if _, err := d.States("LSF is down. Please wait ...|||\n"); err == nil {
-		t.Error("LSF's complaint is a listing")
+		t.Error("an LSF error message was accepted as a listing")
 	}
 }

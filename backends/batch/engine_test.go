@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 )
 
 // queue is a fake Slurm with a login.
@@ -23,7 +24,7 @@ type queue struct {
 	*testing.T
 	*batchtest.Fake
 	gat.Login
-	dir string // of the test
+	dir string // the test's temporary directory
 }
 
 func open(t *testing.T, every time.Duration) *queue {
@@ -51,7 +52,7 @@ func (q *queue) submit(spec gat.JobSpec) []gat.JobID {
 	return ids
 }
 
-// until polls until a job's state is one of those wanted.
+// until polls until a job has one of the wanted states, and returns its status.
 func (q *queue) until(id gat.JobID, want ...gat.State) gat.JobStatus {
 	q.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
@@ -71,7 +72,7 @@ func (q *queue) until(id gat.JobID, want ...gat.State) gat.JobStatus {
 	return gat.JobStatus{}
 }
 
-// sh runs a script as a job and returns what it prints.
+// sh runs a script as a job and returns its output.
 func (q *queue) sh(spec gat.JobSpec, script string, args ...string) string {
 	q.Helper()
 	spec.Argv = append([]string{"/bin/sh", "-c", script, "sh"}, args...)
@@ -94,8 +95,7 @@ func (q *queue) ran(command string) int {
 	return n
 }
 
-// However many ask, and over however many logins, the queue is listed once an
-// interval.
+// Concurrent Status calls share one listing per interval.
 func TestOneListing(t *testing.T) {
 	t.Parallel()
 	q := open(t, time.Hour)
@@ -104,7 +104,7 @@ func TestOneListing(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range 20 {
 		wg.Go(func() {
-			all, err := q.Status(t.Context(), ids[i%len(ids)], "77") // which is not young
+			all, err := q.Status(t.Context(), ids[i%len(ids)], "77") // job 77 was not just submitted, so it forces a listing
 			if err != nil || all[0].State != gat.Queued {
 				t.Errorf("status is %v, %v", all, err)
 			}
@@ -120,7 +120,7 @@ func TestOneListing(t *testing.T) {
 	}
 }
 
-// The first listing after a submission is one that can tell that the jobs started.
+// The first listing after a submission is delayed until the jobs may have started.
 func TestFirstListing(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
@@ -132,7 +132,7 @@ func TestFirstListing(t *testing.T) {
 	pace := func(least, most time.Duration) {
 		t.Helper()
 		if got := l.(gat.Paced).PollEvery(); got < least || got > most {
-			t.Errorf("it asks to be polled every %v, want %v to %v", got, least, most)
+			t.Errorf("PollEvery = %v, want %v to %v", got, least, most)
 		}
 	}
 	spec := gat.JobSpec{Argv: []string{"/bin/true"}, Resources: gat.Resources{Walltime: time.Minute}}
@@ -164,7 +164,7 @@ func TestFirstListing(t *testing.T) {
 	}
 }
 
-// shared is the memory that logins of several programs share.
+// shared is a gat.Polls that several logins share.
 type shared struct {
 	mu     sync.Mutex
 	answer []byte
@@ -211,8 +211,7 @@ func TestSharedListing(t *testing.T) {
 	}
 }
 
-// Listings that cannot be believed are errors of class Transient; no job ends by
-// them.
+// A failed or malformed listing gives an error of class Transient, and does not end any job.
 func TestBadListings(t *testing.T) {
 	t.Parallel()
 	q := open(t, time.Nanosecond)
@@ -231,12 +230,11 @@ func TestBadListings(t *testing.T) {
 	}
 	q.Remove(t, "fault-squeue")
 	if all, err := q.Status(t.Context(), ids...); err != nil || all[0].State != gat.Running {
-		t.Errorf("afterwards: %v, %v", all, err)
+		t.Errorf("status after the fault was removed = %v, %v; want running", all, err)
 	}
 }
 
-// A job that is not listed any more is looked up; only when nobody knows it is it
-// unknown.
+// A job that is no longer listed is looked up in the accounting. It is Unknown only if that fails too.
 func TestVanished(t *testing.T) {
 	t.Parallel()
 	q := open(t, time.Nanosecond)
@@ -249,14 +247,14 @@ func TestVanished(t *testing.T) {
 		q.until(id, gat.Failed)
 	}
 	if n := q.ran("scontrol"); n != lookUps {
-		t.Errorf("what is known is looked up %d times more", n-lookUps)
+		t.Errorf("a cached final status was looked up %d more times", n-lookUps)
 	}
 	q.Remove(t, filepath.Join("jobs", string(id)))
 	if st := q.until(id, gat.Failed); st.Exit != 9 {
-		t.Errorf("the job is %v after the queue forgot it", st)
+		t.Errorf("status after the scheduler forgot the job = %v, want exit status 9", st)
 	}
 	if all, err := q.Status(t.Context(), "77", "78_1"); err != nil || all[0].State != gat.Unknown || all[1].State != gat.Unknown {
-		t.Errorf("jobs of nobody are %v, %v", all, err)
+		t.Errorf("status of nonexistent jobs = %v, %v; want unknown", all, err)
 	}
 	held := q.submit(gat.JobSpec{Argv: []string{"/bin/sleep", "1000"}})[0]
 	if err := q.Cancel(t.Context(), held); err != nil {
@@ -268,7 +266,7 @@ func TestVanished(t *testing.T) {
 	}
 }
 
-// Sites wrap the submit command.
+// Text that a site's wrapper prints around the job ID is ignored.
 func TestBanner(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
@@ -281,44 +279,45 @@ func TestBanner(t *testing.T) {
 	}
 }
 
-// What a site refuses, or would keep waiting for ever, is said in the same words,
-// with the key of the sites file.
+// A rejected job gives the same error and key, whether the probe or the scheduler detects the problem.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
-	for want, r := range map[string]gat.Resources{
-		`the queue "nope" is not there`:             {Queue: "nope"},
-		"the wall time 3d is over the queue's":      {Walltime: 72 * time.Hour},
-		"the wall time 2h is over the queue's":      {Walltime: 2 * time.Hour, Queue: "debug"},
-		"there are no 8 nodes for one job (debug":   {Shape: gat.Multi, Nodes: 8},
-		"no node gives 5 cores (the largest of de":  {Cores: 5},
-		"no node gives 2001 MiB of memory (the lar": {Memory: 2001 << 20},
-		`no node fulfils the constraint "gold"`:     {Queue: "short", Constraint: "gold"},
-		"a flag or resource is not known":           {Native: []string{"--nonsense"}},
+	for name, r := range map[string]gat.Resources{
+		"queue":             {Queue: "nope"},
+		"walltime":          {Walltime: 72 * time.Hour},
+		"walltime in debug": {Walltime: 2 * time.Hour, Queue: "debug"},
+		"nodes":             {Shape: gat.Multi, Nodes: 8},
+		"cores":             {Cores: 5},
+		"memory":            {Memory: 2001 << 20},
+		"constraint":        {Queue: "short", Constraint: "gold"},
+		"native":            {Native: []string{"--nonsense"}},
 	} {
 		ids, err := q.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Resources: r})
-		if gat.ClassOf(err) != gat.Invalid || len(ids) > 0 || !strings.Contains(fmt.Sprint(err), want) || gat.KeyOf(err) == "" {
-			t.Errorf("%+v: %q, %v, want class invalid and %q", r, ids, err, want)
+		if gat.ClassOf(err) != gat.Invalid || len(ids) > 0 || gat.KeyOf(err) == "" {
+			t.Errorf("%+v: %q, %v, want an error of class invalid with a key", r, ids, err)
 		}
+		golden.Check(t, name, err)
 	}
-	// The same from the scheduler itself, where the description did not tell.
+	// The scheduler itself rejects jobs for limits that the probe did not find.
 	for said, want := range map[string]string{
-		"sbatch: error: Batch job submission failed: Requested time limit is invalid (missing or exceeds some limit)":                                         "the wall time 30m is over the queue's limit",
-		"sbatch: error: Batch job submission failed: Node count specification invalid":                                                                        "there are no 2 nodes for one job",
-		"sbatch: error: Batch job submission failed: Invalid account or account/partition combination specified":                                              `the account "a" is not one`,
-		"sbatch: error: Batch job submission failed: Invalid feature specification":                                                                           `no node fulfils the constraint "fast"`,
-		"sbatch: error: invalid partition specified: short\nsbatch: error: Batch job submission failed: Invalid partition name specified":                     `the queue "debug" is not there`,
-		"sbatch: error: Batch job submission failed: Requested node configuration is not available":                                                           "there are no 2 nodes for one job",
-		"sbatch: error: Memory specification can not be satisfied\nsbatch: error: Batch job submission failed: Requested node configuration is not available": "MiB of memory",
+		"sbatch: error: Batch job submission failed: Requested time limit is invalid (missing or exceeds some limit)":                                         "walltime",
+		"sbatch: error: Batch job submission failed: Node count specification invalid":                                                                        "pilots",
+		"sbatch: error: Batch job submission failed: Invalid account or account/partition combination specified":                                              "account",
+		"sbatch: error: Batch job submission failed: Invalid feature specification":                                                                           "constraint",
+		"sbatch: error: invalid partition specified: short\nsbatch: error: Batch job submission failed: Invalid partition name specified":                     "queue",
+		"sbatch: error: Batch job submission failed: Requested node configuration is not available":                                                           "pilots",
+		"sbatch: error: Memory specification can not be satisfied\nsbatch: error: Batch job submission failed: Requested node configuration is not available": "memory",
 	} {
 		q.Write(t, "fault-sbatch", "1\n"+said+"\n")
 		_, err := q.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Resources: gat.Resources{Shape: gat.Multi, Nodes: 2, Walltime: 30 * time.Minute, Queue: "debug", Account: "a", Memory: 1 << 29}})
-		if want == `no node fulfils the constraint "fast"` {
+		if want == "constraint" {
 			_, err = q.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Resources: gat.Resources{Queue: "short", Constraint: "fast"}})
 		}
-		if gat.ClassOf(err) != gat.Invalid || !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("%q becomes %v, want class invalid and %q", said, err, want)
+		if gat.ClassOf(err) != gat.Invalid || gat.KeyOf(err) != want {
+			t.Errorf("%q becomes %v, want class invalid and the key %q", said, err, want)
 		}
+		golden.Check(t, said, err)
 	}
 	for said, want := range map[string]gat.Class{
 		"sbatch: error: Batch job submission failed: Unable to contact slurm controller (connect failure)":                                                                              gat.Transient,
@@ -334,8 +333,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// A site that does not describe itself takes jobs all the same; one whose scheduler is
-// down does not.
+// Jobs are submitted even if the site refuses the probe, but not if its scheduler is down.
 func TestNoDescription(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
@@ -347,7 +345,7 @@ func TestNoDescription(t *testing.T) {
 	q.until(q.submit(gat.JobSpec{Argv: []string{"/bin/true"}, Resources: gat.Resources{Queue: "anything"}})[0], gat.Done)
 }
 
-// So does one that is asked and never answers.
+// Jobs are submitted even if the probe hangs.
 func TestSlowDescription(t *testing.T) {
 	t.Parallel()
 	d := slurm.Dialect()
@@ -360,12 +358,12 @@ func TestSlowDescription(t *testing.T) {
 	}
 }
 
-// A cancellation that is refused is an error, unless the jobs were gone.
+// A failed cancellation is an error, unless the jobs no longer exist.
 func TestRefusedCancel(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
 	if err := q.Cancel(t.Context(), "77", "78_3", "no job"); err != nil {
-		t.Errorf("cancelling nobody's jobs: %v", err)
+		t.Errorf("cancelling nonexistent jobs: %v", err)
 	}
 	q.Write(t, "fault-scancel", "1\nscancel: error: Kill job error on job id 77: Access/permission denied\n")
 	if err := q.Cancel(t.Context(), "77"); gat.ClassOf(err) != gat.Denied || !strings.Contains(err.Error(), "Access/permission denied") {
@@ -373,21 +371,20 @@ func TestRefusedCancel(t *testing.T) {
 	}
 }
 
-// Without its commands a host is no head node, and says so.
+// A host without the scheduler's commands gives a permanent error, but can still run other commands.
 func TestNoScheduler(t *testing.T) {
 	t.Parallel()
-	q := open(t, 0)
 	d := slurm.Dialect()
 	d.Tool = "no-such-sbatch"
 	f := batchtest.Slurm(t, d, local.Backend{})
 	l := f.Open(t)
 	defer l.Close()
 	_, err := l.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}})
-	if gat.ClassOf(err) != gat.Permanent || !strings.Contains(fmt.Sprint(err), "is this a host from which Slurm jobs are submitted?") {
-		t.Errorf("without commands: %v", err)
+	if gat.ClassOf(err) != gat.Permanent || !strings.Contains(fmt.Sprint(err), d.Tool) {
+		t.Errorf("got %v, want a permanent error that names the missing command", err)
 	}
 	if _, err := l.(gat.Headed).Head().(gat.Runner).Run(t.Context(), gat.Command{Argv: []string{"/bin/true"}}); err != nil {
-		t.Errorf("the host itself: %v", err)
+		t.Errorf("running a command on the host: %v", err)
 	}
-	_ = q
+
 }

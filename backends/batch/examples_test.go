@@ -25,7 +25,7 @@ func TestExampleAnswers(t *testing.T) {
 		name, submit, status string
 		count                int
 		publicStdin          bool   // other users can list what the submit command reads
-		needs                string // the argument without which it prints something else
+		needs                string // an argument that is needed for this output format
 		submitted, listed    string
 		want                 []gat.JobID
 	}{
@@ -91,11 +91,11 @@ func TestExampleAnswers(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			// However the script is encoded, it would make the public text long.
+			// If the script leaked in any encoding, the public text would be at least as long.
 			script := strings.Repeat("# secret\n", 500)
 			ids := d.IDs(run(r.Submit, script), &batch.Job{Count: c.count})
 			if !slices.Equal(ids, c.want) {
-				t.Errorf("the answer %q gives the ids %q, want %q", c.submitted, ids, c.want)
+				t.Errorf("IDs(%q) = %q, want %q", c.submitted, ids, c.want)
 			}
 			shown, err := os.ReadFile(filepath.Join(dir, "public"))
 			if err != nil || len(shown) >= len(script) || !strings.Contains(string(shown), c.needs) {

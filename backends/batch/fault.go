@@ -55,32 +55,32 @@ func refusal(about Subject, spec gat.JobSpec, limit string) error {
 	var what, key string
 	switch about {
 	case Queue:
-		what, key = fmt.Sprintf("the queue %q is not there or does not take the job", r.Queue), "queue"
+		what, key = fmt.Sprintf("the queue %q does not exist or does not accept the job", r.Queue), "queue"
 		if r.Queue == "" {
-			what = "there is no queue for the job"
+			what = "no queue accepts the job"
 		}
 	case Account:
-		what, key = fmt.Sprintf("the account %q is not one this user can charge", r.Account), "account"
+		what, key = fmt.Sprintf("the account %q does not exist or you may not use it", r.Account), "account"
 		if r.Account == "" {
-			what = "jobs need an account here"
+			what = "the scheduler requires an account"
 		}
 	case Constraint:
-		what, key = fmt.Sprintf("no node fulfils the constraint %q", r.Constraint), "constraint"
+		what, key = fmt.Sprintf("no node satisfies the constraint %q", r.Constraint), "constraint"
 	case Walltime:
 		what, key = fmt.Sprintf("the wall time %s is over the queue's limit", Span(r.Walltime)), "walltime"
 		if r.Walltime == 0 {
-			what = "the queue needs a wall time, or its default is over its limit"
+			what = "the queue requires a wall time, or its default wall time is over its limit"
 		}
 	case Nodes:
-		what, key = fmt.Sprintf("there are no %d nodes for one job", max(r.Nodes, 1)), "pilots"
+		what, key = fmt.Sprintf("the scheduler cannot provide %d nodes for one job", max(r.Nodes, 1)), "pilots"
 	case Cores:
-		what, key = fmt.Sprintf("no node gives %d cores", max(r.Cores, 1)), "cores"
+		what, key = fmt.Sprintf("no node has %d cores", max(r.Cores, 1)), "cores"
 	case Memory:
-		what, key = fmt.Sprintf("no node gives %d MiB of memory", r.Memory>>20), "memory"
+		what, key = fmt.Sprintf("no node has %d MiB of memory", r.Memory>>20), "memory"
 	case GPUs:
-		what, key = fmt.Sprintf("no node gives %d GPUs", r.GPUs), "gpus"
+		what, key = fmt.Sprintf("no node has %d GPUs", r.GPUs), "gpus"
 	case NativeFlags:
-		what, key = "a flag or resource is not known to the scheduler", "native"
+		what, key = "the scheduler does not recognize a flag or resource of the job", "native"
 	}
 	if limit != "" {
 		what += " (" + limit + ")"
@@ -96,7 +96,7 @@ func (d *Dialect) fault(op gat.Op, spec gat.JobSpec, out, complaint string, stat
 	}
 	if status == 127 && strings.Contains(complaint, "not found") {
 		return &gat.Error{Class: gat.Permanent, Op: op, Err: errors.New(said),
-			Hint: fmt.Sprintf("%s is not there, or not in the PATH of a login without a terminal: is this a host from which %s jobs are submitted?", d.Tool, d.Title)}
+			Hint: fmt.Sprintf("check that this host submits %[2]s jobs, and that %[1]s is on the PATH of a non-interactive login", d.Tool, d.Title)}
 	}
 	text := complaint + "\n" + out
 	for _, f := range append(d.Faults, anySystem...) {
@@ -104,23 +104,32 @@ func (d *Dialect) fault(op gat.Op, spec gat.JobSpec, out, complaint string, stat
 			continue
 		}
 		if f.About != Nothing && op == gat.OpSubmit {
-			return refusal(f.About, spec, d.Title+" says: "+said)
+			return refusal(f.About, spec, d.Title+" reports: "+said)
 		}
-		return &gat.Error{Class: f.Class, Op: op, Err: fmt.Errorf("%s says: %s", d.Title, said), Hint: f.Hint, Key: f.Key}
+		return &gat.Error{Class: f.Class, Op: op, Err: fmt.Errorf("%s reports: %s", d.Title, said), Hint: f.Hint, Key: f.Key}
 	}
 	if said == "" {
-		said = fmt.Sprintf("nothing, with status %d", status)
+		said = fmt.Sprintf("exit status %d without a message", status)
 	}
 	class := gat.Permanent
 	if op == gat.OpStatus { // a failed listing is always worth a retry
 		class = gat.Transient
 	}
-	return &gat.Error{Class: class, Op: op, Err: fmt.Errorf("%s says: %s", d.Title, said)}
+	return &gat.Error{Class: class, Op: op, Err: fmt.Errorf("%s reports: %s", d.Title, said)}
 }
+
+// HintUnavailable is the hint of a [Fault] for a scheduler that does not respond.
+const HintUnavailable = "try again when the scheduler responds"
+
+// HintJobLimit is the hint of a [Fault] for a user who has reached the maximum number of jobs.
+const HintJobLimit = "wait for your other jobs to end, or request fewer pilots with --set pilots=N"
+
+// HintArraySize is the hint of a [Fault] for a job array that is too large.
+const HintArraySize = "request fewer pilots with --set pilots=N, or avoid job arrays with --set shape=single"
 
 // anySystem holds the faults that are common to all schedulers.
 var anySystem = []Fault{
-	{Match: lazyregexp.New(`(?i)timed out|time-?out|temporarily unavailable|try again|connection (refused|reset|closed)|cannot connect|can't connect|unable to (connect|contact)|could not connect|communication (failure|error)|no route to host|server (is )?(down|not running|busy)`), Class: gat.Transient, Hint: "the scheduler does not answer at the moment"},
+	{Match: lazyregexp.New(`(?i)timed out|time-?out|temporarily unavailable|try again|connection (refused|reset|closed)|cannot connect|can't connect|unable to (connect|contact)|could not connect|communication (failure|error)|no route to host|server (is )?(down|not running|busy)`), Class: gat.Transient, Hint: HintUnavailable},
 	{Match: lazyregexp.New(`(?i)permission denied|not authori[sz]ed|access denied|not allowed|unauthori[sz]ed`), Class: gat.Denied},
 }
 

@@ -11,8 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Whatever a system of a site's own prints, it gives identifiers that no command line
-// minds, or an error.
+// For any output, a custom dialect returns an error or job IDs that are safe on a command line.
 func FuzzCustomAnswers(f *testing.F) {
 	f.Add("1|PENDING|Priority|n\n2_3|RUNNING||n\n")
 	f.Add("7\nhello\n")
@@ -29,13 +28,13 @@ func FuzzCustomAnswers(f *testing.F) {
 		}
 		for _, id := range ids {
 			if strings.ContainsAny(string(id), " \t\n;&|<>$`'\"\\*?(){}~!") || strings.HasPrefix(string(id), "-") {
-				t.Errorf("%q gives the identifier %q", text, id)
+				t.Errorf("parsing %q returned the unsafe job ID %q", text, id)
 			}
 		}
 	})
 }
 
-// A description is refused or renders.
+// Every description that Custom accepts can be rendered.
 func FuzzCustomConfig(f *testing.F) {
 	f.Add("qsub {queue:-q %s} {script}", "qstat {user}", "qdel {ids}", "([0-9]+)", "(?P<id>x)(?P<state>y)", "{id}.{index}")
 	f.Fuzz(func(t *testing.T, submit, status, cancel, id, job, task string) {
@@ -45,7 +44,7 @@ func FuzzCustomConfig(f *testing.F) {
 		}
 		_, err = batch.New(d, local.Backend{}).(gat.Renderer).Render(&url.URL{Scheme: "x+local"}, gat.JobSpec{Argv: []string{"/x"}, Count: 3, Resources: gat.Resources{Queue: "q", Walltime: time.Hour}})
 		if err != nil {
-			t.Errorf("the description is taken and does not render: %v", err)
+			t.Errorf("cannot render an accepted description: %v", err)
 		}
 		d.IDs(submit, &batch.Job{Count: 2})
 		d.States(job)
@@ -58,7 +57,7 @@ func FuzzParseWalltime(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		if d, ok := batch.ParseWalltime(text, time.Minute); d < 0 || !ok && d != 0 {
-			t.Errorf("%q is %v, %v", text, d, ok)
+			t.Errorf("ParseWalltime(%q) = %v, %v", text, d, ok)
 		}
 	})
 }
@@ -69,7 +68,7 @@ func FuzzSections(f *testing.F) {
 		for name, lines := range batch.Sections(text) {
 			for _, line := range append(lines, name) {
 				if strings.Contains(line, "\n") {
-					t.Errorf("%q gives the line %q", text, line)
+					t.Errorf("Sections(%q) returned a line with a newline: %q", text, line)
 				}
 			}
 		}

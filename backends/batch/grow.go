@@ -32,10 +32,10 @@ func (l *login) Grow(ctx context.Context, spec gat.JobSpec, script string) (gat.
 	const op = "render submissions"
 	d := l.d
 	if spec.Resources.Shape == gat.Multi {
-		return gat.SubmitScripts{}, &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("jobs of several nodes are not submitted by others: %w", gat.ErrCannot)}
+		return gat.SubmitScripts{}, &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("a hub cannot submit multi-node jobs: %w", gat.ErrCannot)}
 	}
 	if d.Growing == nil {
-		return gat.SubmitScripts{}, &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("%s has no texts by which others submit jobs: %w", d.Title, gat.ErrCannot)}
+		return gat.SubmitScripts{}, &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("a hub cannot submit %s jobs: %w", d.Title, gat.ErrCannot)}
 	}
 	if !path.IsAbs(script) {
 		return gat.SubmitScripts{}, invalid(op, fmt.Errorf("script %q is not an absolute path", script))

@@ -21,8 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// TestGrow has somebody else submit, follow and cancel jobs by the texts that a
-// login leaves.
+// TestGrow submits, lists and cancels jobs with the scripts that Grow returns, as a hub does.
 func TestGrow(t *testing.T) {
 	for name, fake := range map[string]func(testing.TB, *batch.Dialect, gat.Backend) *batchtest.Fake{"slurm": batchtest.Slurm, "sge": batchtest.SGE, "pbs": batchtest.PBS} {
 		t.Run(name, func(t *testing.T) {
@@ -44,7 +43,7 @@ func TestGrow(t *testing.T) {
 			if err := os.WriteFile(script, g.Script, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			// What a hub has in its environment, which is not that of the login.
+			// A hub's environment differs from that of the login.
 			env := append(os.Environ(), "GAT_QUEUE="+f.Dir, "PATH="+filepath.Join(filepath.Dir(f.Dir), "bin")+":"+os.Getenv("PATH"))
 			run := func(text string, args ...string) (string, error) {
 				cmd := exec.Command("/bin/sh", append([]string{"-s", "--"}, args...)...)
@@ -63,9 +62,9 @@ func TestGrow(t *testing.T) {
 			f.Write(t, "banner", "Welcome to the cluster, 12 nodes are down.\n")
 			ids := strings.Fields(must(g.Submit, "2"))
 			if len(ids) != 2 || !dialect.ID(gat.JobID(ids[0])) || ids[0] == ids[1] {
-				t.Fatalf("two jobs were submitted as %q", ids)
+				t.Fatalf("submitting two jobs returned the IDs %q", ids)
 			}
-			until(t, "both run, by their names", func() bool {
+			until(t, "both jobs run and print their IDs", func() bool {
 				b, _ := os.ReadFile(mark)
 				got := strings.Fields(string(b))
 				slices.Sort(got)
@@ -82,7 +81,7 @@ func TestGrow(t *testing.T) {
 				for line := range strings.Lines(must(g.Status, append(ids, waits)...)) {
 					f := strings.Fields(line)
 					if len(f) != 2 {
-						t.Fatalf("a line of states: %q", line)
+						t.Fatalf("malformed status line %q", line)
 					}
 					all[f[0]] = f[1]
 				}
@@ -99,45 +98,45 @@ func TestGrow(t *testing.T) {
 				}
 			}
 			must(g.Cancel, ids[0], waits, string(array[1]))
-			until(t, "those cancelled are over, the others not", func() bool {
+			until(t, "only the cancelled jobs have ended", func() bool {
 				got := states()
 				over := func(id string) bool { return got[id] == "" || got[id] == "done" }
 				return over(ids[0]) && over(waits) && over(string(array[1])) && got[ids[1]] == "running" && got[string(array[0])] == "queued"
 			})
-			must(g.Cancel, ids[0], ids[1], string(array[0]), string(array[2])) // one is over
+			must(g.Cancel, ids[0], ids[1], string(array[0]), string(array[2])) // ids[0] has already ended
 			for _, tool := range []string{"squeue", "qstat", "scancel", "qdel", "sbatch", "qsub", "qselect"} {
 				f.Write(t, "fault-"+tool, "1\nthe controller does not answer\n")
 			}
 			for what, text := range map[string]string{"submit": g.Submit, "status": g.Status, "cancel": g.Cancel} {
 				if out, err := run(text, "1"); err == nil {
-					t.Errorf("%s says %q while nothing answers", what, out)
+					t.Errorf("%s succeeded with the output %q although the scheduler is down", what, out)
 				}
 			}
 		})
 	}
 }
 
-// What others cannot submit is said in words.
+// Grow returns ErrCannot for multi-node jobs and for dialects without such scripts.
 func TestNoGrowth(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
 	_, err := q.Login.(gat.Grower).Grow(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Resources: gat.Resources{Shape: gat.Multi, Nodes: 2}}, "/tmp/script")
-	if !errors.Is(err, gat.ErrCannot) || !strings.Contains(err.Error(), "several nodes") {
-		t.Errorf("a job of several nodes: %v", err)
+	if !errors.Is(err, gat.ErrCannot) {
+		t.Errorf("multi-node job: got %v, want ErrCannot", err)
 	}
 	l := batchtest.PRun(t, prun.Dialect(), local.Backend{}).Open(t)
 	defer l.Close()
 	if _, err := l.(gat.Grower).Grow(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}}, "/tmp/script"); !errors.Is(err, gat.ErrCannot) {
-		t.Errorf("over prun: %v", err)
+		t.Errorf("prun: got %v, want ErrCannot", err)
 	}
 }
 
-// until waits for something to be so.
+// until waits up to 30 seconds for a condition.
 func until(t *testing.T, what string, so func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(30 * time.Second); !so(); {
 		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within 30 s", what)
+			t.Fatalf("timed out waiting until %s", what)
 		}
 		<-time.After(20 * time.Millisecond)
 	}

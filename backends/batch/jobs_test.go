@@ -13,9 +13,10 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 )
 
-// Nothing of a job is interpreted on the way, through login, script and shell.
+// A job's arguments, environment and directory arrive unchanged, whatever characters they contain.
 func TestHostileJob(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
@@ -52,16 +53,16 @@ printf '\0%s' "$PWD"`, hostile...)
 	}
 }
 
-// What the scheduler granted is told in the project's own variables.
+// The job's GAT_ variables describe the resources that the scheduler granted.
 func TestVariables(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
 	const show = `echo "$GAT_JOB $GAT_CORES $GAT_MEMORY $GAT_LEFT ${GAT_NODE-none}"`
 	if got, want := q.sh(gat.JobSpec{}, show), "1 2 104857600 87000 none\n"; got != want {
-		t.Errorf("a job finds %q, want %q", got, want)
+		t.Errorf("the job's variables are %q, want %q", got, want)
 	}
 	if got, want := q.sh(gat.JobSpec{Resources: gat.Resources{Walltime: 10 * time.Minute}}, show), "2 2 104857600 600 none\n"; got != want {
-		t.Errorf("a job with a wall time finds %q, want %q", got, want)
+		t.Errorf("with a wall time, the job's variables are %q, want %q", got, want)
 	}
 	out := filepath.Join(q.dir, "out")
 	ids := q.submit(gat.JobSpec{Argv: []string{"/bin/sh", "-c", "echo $GAT_JOB"}, Count: 3, Stderr: out})
@@ -75,11 +76,11 @@ func TestVariables(t *testing.T) {
 	got := strings.Fields(string(text))
 	slices.Sort(got)
 	if want := []string{string(ids[0]), string(ids[1]), string(ids[2])}; !slices.Equal(got, want) {
-		t.Errorf("tasks find the identifiers %q, want %q", got, want)
+		t.Errorf("the tasks' values of GAT_JOB are %q, want %q", got, want)
 	}
 }
 
-// Files travel in the script, into a private directory that goes with the job.
+// Files are sent in the script and unpacked into a private directory, which is removed when the job ends.
 func TestFiles(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
@@ -113,21 +114,19 @@ func TestFiles(t *testing.T) {
 	}
 	lines := strings.Split(string(text), "\n")
 	if len(lines) < 5 || lines[0] != "-rw-------" || lines[1] != "-rwx------" || lines[2] != "drwx------" || !strings.HasPrefix(lines[4], "secret2") {
-		t.Fatalf("the job sees %q", lines)
+		t.Fatalf("unexpected job output %q", lines)
 	}
 	if _, err := os.Lstat(lines[3]); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the job's directory %s is left: %v", lines[3], err)
+		t.Errorf("the job's directory %s was not removed: %v", lines[3], err)
 	}
 }
 
-// A job that could not begin says why.
+// The status of a job whose working directory is missing includes the reason.
 func TestNoDirectory(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
 	st := q.until(q.submit(gat.JobSpec{Argv: []string{"/bin/true"}, Dir: "/no/such"})[0], gat.Failed)
-	if !strings.Contains(st.Reason, "working directory") {
-		t.Errorf("the reason is %q", st.Reason)
-	}
+	golden.Check(t, "", st.Reason)
 }
 
 // Two hundred jobs are one submission and one cancellation.
@@ -141,7 +140,7 @@ func TestManyJobs(t *testing.T) {
 	}
 	found, err := q.Login.(gat.Finder).Find(t.Context(), "many", time.Time{})
 	if err != nil || len(found) != 200 || found[1].ID != "1_2" {
-		t.Fatalf("found by name are %d: %v", len(found), err)
+		t.Fatalf("Find returned %d jobs, %v; want 200", len(found), err)
 	}
 	if err := q.Cancel(t.Context(), ids...); err != nil {
 		t.Fatal(err)
@@ -157,12 +156,12 @@ func TestManyJobs(t *testing.T) {
 			t.Errorf("a cancelled job is %v", st)
 		}
 	}
-	if s, c := q.ran("sbatch"), q.ran("scancel"); s != 2 || c != 1 { // one sbatch tells the version
+	if s, c := q.ran("sbatch"), q.ran("scancel"); s != 2 || c != 1 { // one sbatch call queries the version
 		t.Errorf("%d sbatch and %d scancel, want 2 and 1", s, c)
 	}
 }
 
-// Jobs that are no array are submitted by one remote command all the same.
+// Jobs of the shape Single are submitted individually, but with one remote command.
 func TestSingles(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
@@ -175,11 +174,11 @@ func TestSingles(t *testing.T) {
 		q.until(id, gat.Done)
 	}
 	if got, err := os.ReadFile(out); err != nil || string(got) != "x\nx\nx\n" {
-		t.Errorf("they write %q, %v", got, err)
+		t.Errorf("the jobs' output is %q, %v; want three lines", got, err)
 	}
 }
 
-// A job of several nodes runs its command, with files, once on each.
+// A multi-node job runs its command once on each node, with its files.
 func TestMulti(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
@@ -196,11 +195,11 @@ func TestMulti(t *testing.T) {
 	got := strings.Split(strings.TrimSpace(string(text)), "\n")
 	slices.Sort(got)
 	if want := []string{"1 0", "1 1", "1 2"}; !slices.Equal(got, want) {
-		t.Errorf("the nodes say %q, want %q", got, want)
+		t.Errorf("the nodes printed %q, want %q", got, want)
 	}
 }
 
-// A script that is longer than the scheduler takes is not sent.
+// A script that exceeds the scheduler's size limit is not submitted.
 func TestLongScript(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
@@ -212,7 +211,7 @@ func TestLongScript(t *testing.T) {
 	}
 }
 
-// A site's own limit of scripts counts, whether it is lower or higher than usual.
+// The site's own script size limit applies, whether it is below or above the default.
 func TestSiteScriptLimit(t *testing.T) {
 	t.Parallel()
 	for limit, taken := range map[string]bool{"200000": false, "300000": true, "8388608": true} {
@@ -226,13 +225,13 @@ func TestSiteScriptLimit(t *testing.T) {
 		rand.Read(data)
 		ids, err := q.Submit(t.Context(), gat.JobSpec{Argv: []string{"./f"}, Files: []gat.JobFile{{Name: "f", Mode: 0o700, Data: data}}})
 		if taken && (err != nil || len(ids) != 1) || !taken && (gat.ClassOf(err) != gat.Invalid || gat.KeyOf(err) != "shared") {
-			t.Errorf("%d bytes, and a script may have %s: %v", len(data), limit, err)
+			t.Errorf("file of %d bytes, script limit %s: unexpected result %v", len(data), limit, err)
 		}
 		q.Cancel(t.Context(), ids...)
 	}
 }
 
-// A file that nearly fills a script arrives as it was.
+// A file that nearly fills a script arrives unchanged.
 func TestLargeFile(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)

@@ -18,7 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
-// A job that is ended while it still unpacks its files leaves nothing of them.
+// A job that is terminated while it unpacks its files removes them.
 func TestEndedWhileUnpacking(t *testing.T) {
 	t.Parallel()
 	f := batchtest.Slurm(t, slurm.Dialect(), local.Backend{})
@@ -35,7 +35,7 @@ func TestEndedWhileUnpacking(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		// The directory is made at once and filled for a while.
+		// The script creates the directory at once, and then takes some time to fill it.
 		tick := time.NewTicker(time.Millisecond)
 		for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); <-tick.C {
 			if list, _ := os.ReadDir(scratch); len(list) > 0 {
@@ -47,7 +47,7 @@ func TestEndedWhileUnpacking(t *testing.T) {
 		time.AfterFunc(time.Duration(n*4)*time.Millisecond, func() { cmd.Process.Signal(syscall.SIGTERM) })
 		cmd.Wait()
 		if left, _ := filepath.Glob(filepath.Join(scratch, "*")); len(left) > 0 {
-			t.Errorf("ended after %d ms it left %q", n*4, left)
+			t.Errorf("the script was terminated after %d ms and left %q", n*4, left)
 		}
 	}
 	if begun == 0 {
@@ -55,8 +55,8 @@ func TestEndedWhileUnpacking(t *testing.T) {
 	}
 }
 
-// A scheduler signals all processes of a job. Whichever tool of the script runs at that
-// moment, also one that cleans up, nothing is left.
+// A scheduler signals all processes of a job. The script must clean up whichever of its tools is running
+// at that moment, even a tool that is itself cleaning up.
 func TestEndedInEachTool(t *testing.T) {
 	t.Parallel()
 	f := batchtest.Slurm(t, slurm.Dialect(), local.Backend{})
@@ -83,12 +83,12 @@ func TestEndedInEachTool(t *testing.T) {
 			t.Errorf("the script did not run %s: %s", tool, out)
 		}
 		if left, _ := os.ReadDir(scratch); len(left) > 0 {
-			t.Errorf("ended in %s it left %v: %s", tool, left, out)
+			t.Errorf("the script was terminated during %s and left %v: %s", tool, left, out)
 		}
 	}
 }
 
-// carrying returns the script of a job with files whose command is text.
+// carrying returns the script of a job that has files and runs text as its command.
 func carrying(t *testing.T, f *batchtest.Fake, l gat.Login, text string) []byte {
 	t.Helper()
 	data := make([]byte, 2<<20)
@@ -109,8 +109,8 @@ func carrying(t *testing.T, f *batchtest.Fake, l gat.Login, text string) []byte 
 	return script
 }
 
-// What a job leaves that is killed, its script with it, the next one takes away; what
-// a job that lives has made, or some process of one works in, it leaves alone.
+// A job removes the directories of earlier jobs that were killed with SIGKILL. It does not remove the
+// directory of a live job, or one that is some process's working directory.
 func TestSweepsAfterKill(t *testing.T) {
 	t.Parallel()
 	f := batchtest.Slurm(t, slurm.Dialect(), local.Backend{})
@@ -140,7 +140,7 @@ func TestSweepsAfterKill(t *testing.T) {
 		defer tick.Stop()
 		for deadline := time.Now().Add(20 * time.Second); !ok(); <-tick.C {
 			if time.Now().After(deadline) {
-				t.Fatalf("%s: there are %q", what, dirs())
+				t.Fatalf("timed out waiting until %s; the directories are %q", what, dirs())
 			}
 		}
 	}
@@ -156,11 +156,11 @@ func TestSweepsAfterKill(t *testing.T) {
 	kept := dirs()[0]
 
 	dead := start("STAY=1")
-	wait("another makes its own", func() bool { return len(dirs()) == 2 })
+	wait("a second job makes its directory", func() bool { return len(dirs()) == 2 })
 	syscall.Kill(-dead.Process.Pid, syscall.SIGKILL)
 	dead.Wait()
 	if len(dirs()) != 2 {
-		t.Fatalf("the killed one left %q", dirs())
+		t.Fatalf("directories after the kill = %q, want 2", dirs())
 	}
 	run := func() {
 		t.Helper()
@@ -174,8 +174,8 @@ func TestSweepsAfterKill(t *testing.T) {
 		t.Fatalf("after the next job there are %q, want %q", got, kept)
 	}
 
-	// The script is killed and its command lives on: the directory is in use.
-	wait("its command works there", func() bool {
+	// If the script is killed but its command survives, the directory is still in use.
+	wait("the command runs in the directory", func() bool {
 		list, _ := filepath.Glob("/proc/[0-9]*/cwd")
 		for _, link := range list {
 			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(link)))
@@ -189,10 +189,10 @@ func TestSweepsAfterKill(t *testing.T) {
 	live.Wait()
 	run()
 	if got := dirs(); len(got) != 1 {
-		t.Fatalf("a directory in use was taken away: there are %q", got)
+		t.Fatalf("a directory in use was removed; the directories are %q", got)
 	}
 	syscall.Kill(-live.Process.Pid, syscall.SIGKILL)
-	wait("it is removed when nobody works there", func() bool {
+	wait("the unused directory is removed", func() bool {
 		run()
 		return len(dirs()) == 0
 	})

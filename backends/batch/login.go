@@ -103,7 +103,7 @@ func (l *login) usable(ctx context.Context, op gat.Op) error {
 
 // lacks returns the error for an operation that the shell does not support.
 func lacks(op gat.Op) error {
-	return &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("%w: to %s", gat.ErrCannot, op)}
+	return &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("cannot %[2]s: %[1]w", gat.ErrCannot, op)}
 }
 
 // Run runs a command on the login host.
@@ -148,7 +148,7 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 	if a, ok := l.Login.(gat.Inward); ok {
 		return a.Inner(ctx, host, dial)
 	}
-	return nil, lacks("log in further")
+	return nil, lacks("log in to other hosts")
 }
 
 // Inside runs a command on a node of a job.
@@ -158,10 +158,10 @@ func (l *login) Inside(ctx context.Context, id gat.JobID, node int, c gat.Comman
 		return nil, invalid(op, err)
 	}
 	if l.d.Inside == nil {
-		return nil, &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("%s has no means to run a command inside a job: %w", l.d.Title, gat.ErrCannot)}
+		return nil, &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("%s cannot run a command inside a job: %w", l.d.Title, gat.ErrCannot)}
 	}
 	if !l.d.ID(id) || node < 0 || node >= gat.MaxCount {
-		return nil, &gat.Error{Class: gat.NotFound, Op: op, Err: fmt.Errorf("%s has no job %q with a node %d", l.d.Title, id, node)}
+		return nil, &gat.Error{Class: gat.NotFound, Op: op, Err: fmt.Errorf("%s has no job %q with node %d", l.d.Title, id, node)}
 	}
 	argv := c.Argv
 	if len(c.Env) > 0 {
@@ -248,7 +248,7 @@ func (l *login) ask(ctx context.Context, op gat.Op, text string, args ...string)
 	case a.status != 0:
 		return "", l.d.fault(op, gat.JobSpec{}, a.out, a.complaint, a.status)
 	case !ok:
-		return "", &gat.Error{Class: gat.Transient, Op: op, Err: fmt.Errorf("the answer of %s was cut off after %d bytes", l.d.Title, len(a.out))}
+		return "", &gat.Error{Class: gat.Transient, Op: op, Err: fmt.Errorf("the output of %s was truncated after %d bytes", l.d.Title, len(a.out))}
 	case status != 0:
 		return "", l.d.fault(op, gat.JobSpec{}, body, a.complaint, status)
 	}
@@ -276,7 +276,7 @@ func (d *Dialect) transient(op gat.Op, err error) error {
 	if _, ok := errors.AsType[*gat.Error](err); ok {
 		return err
 	}
-	return &gat.Error{Class: gat.Transient, Op: op, Err: fmt.Errorf("the answer of %s is not understood: %w", d.Title, err)}
+	return &gat.Error{Class: gat.Transient, Op: op, Err: fmt.Errorf("cannot parse the output of %s: %w", d.Title, err)}
 }
 
 var (

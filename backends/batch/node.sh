@@ -1,13 +1,13 @@
-# gat_start PID: when the process began, in ticks since the boot.
+# gat_start PID: prints the start time of a process, in clock ticks since boot.
 gat_start() {
 	read -r gat_l <"/proc/$1/stat" || return 1
 	set -- ${gat_l##*)}
 	echo "${20}"
 } 2>/dev/null
 
-# gat_sweep PARENT: removes private directories below PARENT that a killed job of
-# the user's left. Their names tell the host, the process namespace, the script's
-# process and its start. One in which a process still works is left alone.
+# gat_sweep PARENT: removes the private directories of the user's killed jobs from
+# PARENT. A name contains the host, the PID namespace, and the script's PID and start
+# time. A directory that is still some process's working directory is skipped.
 gat_sweep() {
 	for gat_d in "$1/gat-$gat_me-"*; do
 		[ -d "$gat_d" ] && [ ! -h "$gat_d" ] && [ -O "$gat_d" ] || continue
@@ -26,8 +26,8 @@ gat_sweep() {
 	done
 } 2>/dev/null
 
-# gat_try PARENT KIB: takes a new private directory below PARENT as gat_dir, if
-# there is room in it and programs can run there.
+# gat_try PARENT KIB: creates the private directory gat_dir in PARENT. Fails unless
+# it has KIB of free space and allows programs to run.
 gat_try() {
 	[ -d "$1" ] && [ -w "$1" ] && [ -z "$(gat_open "$1")" ] || return 1
 	gat_n=$$-$(date +%s)
@@ -50,7 +50,7 @@ gat_try() {
 	return 1
 } 2>/dev/null
 
-# gat_base64: base64 to bytes.
+# gat_base64: decodes its input.
 gat_base64() {
 	if command -v base64 >/dev/null 2>&1; then
 		base64 -d
@@ -63,13 +63,13 @@ gat_base64() {
 	fi
 }
 
-# gat_put NAME MODE SIZE: makes a file of its input, which gzip compressed.
+# gat_put NAME MODE SIZE: decodes and decompresses its input into a file.
 gat_put() {
 	(umask 077 && gat_base64 | gzip -dc >"$gat_dir/$1") 2>/dev/null && [ "$(($(wc -c <"$gat_dir/$1") + 0))" -eq "$3" ] && chmod "$2" "$gat_dir/$1"
 }
 
-# gat_fail STATUS: removes the files' directory and ends. Schedulers signal every process
-# of a job, and more than once: those that remove the directory ignore that.
+# gat_fail STATUS: removes gat_dir and exits. It ignores signals, because schedulers
+# signal every process of a job repeatedly.
 gat_fail() {
 	trap '' TERM HUP INT USR1 USR2 PIPE
 	trap - 0
@@ -78,9 +78,9 @@ gat_fail() {
 	exit "$1"
 }
 
-# gat_run COMMAND...: runs it in the files' directory and removes that afterwards.
-# A shell that was just forked loses signals until it has reset its traps, so it looks
-# for the mark of gat_pass.
+# gat_run COMMAND...: runs the command in gat_dir, then removes gat_dir.
+# A forked shell loses signals until it has reset its traps, so it checks for the
+# marker file of gat_pass.
 gat_run() {
 	gat_catch
 	exec 4<&0
@@ -89,7 +89,6 @@ gat_run() {
 	gat_fail "$gat_s"
 }
 
-# Until the command has its own say, a signal ends the job and leaves nothing. An
-# error that ends the shell leaves nothing either.
+# Until the command starts, a signal or a fatal shell error cleans up and ends the job.
 trap 'gat_fail $?' 0
 trap 'gat_fail 143' TERM HUP INT USR1 USR2

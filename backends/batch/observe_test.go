@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Each command that a queueing system is given is told of, and its script's size only.
+// Each scheduler command is reported to the observer. Of the script, only the size is reported.
 func TestCommandsAreTold(t *testing.T) {
 	t.Parallel()
 	f := batchtest.Slurm(t, slurm.Dialect(), local.Backend{})
@@ -27,14 +27,14 @@ func TestCommandsAreTold(t *testing.T) {
 			return
 		}
 		if op.Site != "das" || op.URL == "" || op.At.IsZero() || op.Err != nil {
-			t.Errorf("told: %+v", op)
+			t.Errorf("incomplete or failed operation: %+v", op)
 		}
 		all = append(all, op.Detail)
 		for _, tool := range []string{"sbatch", "scancel"} {
 			if strings.Contains(op.Detail, tool) {
 				told[tool]++
 				if tool == "sbatch" && op.Up == 0 && !strings.HasPrefix(op.Detail, "sh -c") {
-					t.Errorf("a script of no size: %+v", op)
+					t.Errorf("the submission has no script size: %+v", op)
 				}
 			}
 		}
@@ -55,9 +55,9 @@ func TestCommandsAreTold(t *testing.T) {
 	mu.Lock()
 	defer mu.Unlock()
 	if told["sbatch"] != 1 || told["scancel"] != 1 {
-		t.Errorf("told of %v:\n%s", told, strings.Join(all, "\n"))
+		t.Errorf("reported %v, want sbatch and scancel once each:\n%s", told, strings.Join(all, "\n"))
 	}
 	if text := strings.Join(all, "\n"); strings.Contains(text, "secret") || strings.Contains(text, "end-") {
-		t.Errorf("told too much:\n%s", text)
+		t.Errorf("the reports contain a secret or the end marker:\n%s", text)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A large file is packed once, however often it comes.
+// A large file is compressed only once, even if it is submitted repeatedly.
 func TestSqueezer(t *testing.T) {
 	t.Parallel()
 	var s squeezer
@@ -13,6 +13,6 @@ func TestSqueezer(t *testing.T) {
 	first := s.squeeze(a)
 	s.squeeze(b)
 	if again := s.squeeze(bytes.Clone(a)); &again[0] != &first[0] {
-		t.Error("a file was packed twice")
+		t.Error("the same file was compressed twice")
 	}
 }

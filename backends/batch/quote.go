@@ -1,7 +1,6 @@
 package batch
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 
@@ -43,7 +42,7 @@ func Words(text string) ([]string, error) {
 			inside = true
 			for i++; ; i++ {
 				if i >= len(text) {
-					return nil, fmt.Errorf("%q: a quote is not closed", text)
+					return nil, fmt.Errorf("%q has an unclosed quote", text)
 				}
 				if text[i] == c {
 					break
@@ -56,7 +55,7 @@ func Words(text string) ([]string, error) {
 		case '\\':
 			i++
 			if i >= len(text) {
-				return nil, errors.New("a backslash at the end of " + text)
+				return nil, fmt.Errorf("%q ends with a backslash", text)
 			}
 			inside = true
 			w.WriteByte(text[i])

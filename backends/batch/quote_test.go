@@ -12,14 +12,14 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
-// hostile are texts that a shell, a scheduler or a terminal would make something of.
+// hostile lists strings that are special to a shell, a scheduler or a terminal.
 var hostile = []string{
 	"", " ", "'", "''", `"`, `\`, `\\`, `\'`, "$", "$x", "${x", "$(x)", "`x`", "$((1+1))", "!", "!!", "*", "?", "[a]", "~", "#", "#$ -o x", "\n#$ -q x\n", "\n#SBATCH -p x\n", "#PBS -q x",
 	"a\nb", "\n", "\n\n", "a\n", "\r", "a\r\nb", "\t", ";", "&", "|", "<", ">", "(", ")", "{", "}", "a=b", "-n", "--", "-", "%s", "%n", "\x01", "\x7f", "\x1b[31m", "\xff", "\x81\x88", "é", "日本", "GAT_END", "\nGAT_END\n", "\nGAT_NODE\n",
 	"$gat_nl", `'"$gat_nl"'`, strings.Repeat("'", 50), strings.Repeat("x", 4096),
 }
 
-// Words of scripts mean what they were made of, to every sh there is.
+// Every installed sh reads a quoted word back as the original string.
 func TestQuote(t *testing.T) {
 	t.Parallel()
 	shells := []string{"/bin/sh"}
@@ -34,7 +34,7 @@ func TestQuote(t *testing.T) {
 	for _, s := range hostile {
 		word := batch.Quote(s)
 		if strings.ContainsAny(word, "\r\n") {
-			t.Errorf("the word %q of %q is more than one line", word, s)
+			t.Errorf("the quoted form %q of %q contains a line break", word, s)
 		}
 		script.WriteString(" " + word)
 		want.WriteString(s + "\x00")

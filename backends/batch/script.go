@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
@@ -28,10 +29,11 @@ const (
 
 // exitReasons maps those exit statuses to messages for the user.
 var exitReasons = map[int]string{
-	exitNodes: "the job's nodes do not let each other in by ssh without a password, and its files have no other way: name a directory that all nodes see, by the key shared of the site in the sites file, or write shape = \"array\"",
-	exitDir:   "the job's working directory is not there on the node",
-	exitFile:  "the job's files could not be unpacked on the node: a tool for that (gzip, and one of base64, openssl, perl and python3) may be missing there, or the disk is full",
-	exitPlace: "the node has no directory for the job's files: none of $TMPDIR, /local, /scratch, /var/tmp, /tmp and /dev/shm is writable, has room and lets programs run",
+	exitNodes: hint.Add("the job's files cannot be sent to its other nodes, because ssh between the nodes needs a password",
+		"name a directory that all nodes share with --set shared=DIR, or use --set shape=array"),
+	exitDir:   "the job's working directory does not exist on the node",
+	exitFile:  "the node cannot unpack the job's files: its disk is full, or it lacks gzip or a base64 decoder (base64, openssl, perl or python3)",
+	exitPlace: "the node has no directory for the job's files: none of $TMPDIR, /local, /scratch, /var/tmp, /tmp and /dev/shm is writable, has free space and allows programs to run",
 }
 
 // roomKiB is the free space that a directory must have in addition to the size of the job's files.

@@ -6,18 +6,18 @@ import (
 	"testing"
 )
 
-// An answer that was cut off anywhere is none, and what it holds cannot end it.
+// Truncated output is rejected, and another end marker inside the output does not end it.
 func TestUnseal(t *testing.T) {
 	t.Parallel()
 	seal := newSeal()
 	body := "a\n" + newSeal() + "0\nb\n"
 	whole := body + "\n" + seal + "3\n"
 	if got, status, ok := unseal(whole, seal); got != body || status != 3 || !ok {
-		t.Errorf("an answer is %q, %d, %v", got, status, ok)
+		t.Errorf("unseal of complete output = %q, %d, %v", got, status, ok)
 	}
 	for n := range len(whole) {
 		if got, _, ok := unseal(whole[:n], seal); ok {
-			t.Errorf("the first %d bytes are the answer %q", n, got)
+			t.Errorf("output truncated to %d bytes was accepted as %q", n, got)
 		}
 	}
 }
@@ -33,10 +33,10 @@ func FuzzUnseal(f *testing.F) {
 		}
 		got, code, ok := unseal(body+"\n"+seal+fmt.Sprint(status)+"\n", seal)
 		if !ok || got != body || code != status {
-			t.Errorf("%q sealed with %d opens as %q, %d, %v", body, status, got, code, ok)
+			t.Errorf("output %q with status %d was read back as %q, %d, %v", body, status, got, code, ok)
 		}
 		if _, _, ok := unseal(strings.TrimSuffix(body, "\n")+"\n"+seal, seal); ok {
-			t.Errorf("%q is sealed without a status", body)
+			t.Errorf("output %q was accepted without an exit status", body)
 		}
 	})
 }

@@ -12,8 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// A scheduler's warning reaches the command, whether the script became it or waits
-// for it.
+// A scheduler's warning signal reaches the command, whether the script execs the command or waits for it.
 func TestSignals(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
@@ -46,7 +45,7 @@ func TestSignals(t *testing.T) {
 		leader := strings.TrimSpace(string(text))
 		kids, err := os.ReadFile("/proc/" + leader + "/task/" + leader + "/children")
 		if err != nil {
-			t.Skipf("the system does not tell children: %v", err)
+			t.Skipf("/proc does not list child processes: %v", err)
 		}
 		var pid int
 		if _, err := fmt.Sscan(string(kids), &pid); err != nil {

@@ -12,8 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// A site above a queueing system: what it watches goes on while the scheduler is down,
-// and its head is the host itself.
+// Site.Watch continues while the scheduler is down, and Site.Head runs commands on the login host.
 func TestSite(t *testing.T) {
 	t.Parallel()
 	f := batchtest.Slurm(t, slurm.Dialect(), local.Backend{})
@@ -38,7 +37,7 @@ func TestSite(t *testing.T) {
 	}
 	p.Close()
 	if _, err := head.Describe(t.Context()); gat.ClassOf(err) != gat.Permanent {
-		t.Errorf("the head describes a queue: %v", err)
+		t.Errorf("Describe on the head: got %v, want a permanent error", err)
 	}
 	down, done := 0, 0
 	for st, err := range s.Watch(t.Context(), ids...) {
@@ -56,13 +55,13 @@ func TestSite(t *testing.T) {
 		case st.State == gat.Done:
 			done++
 		case st.State.Final() || st.State == gat.Unknown:
-			t.Fatalf("a job is %v", st)
+			t.Fatalf("unexpected job status %v", st)
 		}
 	}
 	if down < 3 || done != 3 {
 		t.Errorf("%d polls failed and %d jobs are done, want at least 3 and 3", down, done)
 	}
 	if found, err := s.Find(t.Context(), "watched", time.Time{}); err != nil || len(found) != 0 {
-		t.Errorf("found afterwards are %v, %v", found, err)
+		t.Errorf("Find after the jobs ended = %v, %v; want none", found, err)
 	}
 }

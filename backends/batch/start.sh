@@ -7,7 +7,7 @@ PATH=${PATH:-/usr/local/bin:/usr/bin:/bin}
 export PATH
 gat_path=$PATH gat_dir=
 
-# gat_catch: hands the signals that come on to the processes that gat_wait waits for.
+# gat_catch: forwards signals to the processes that gat_wait waits for.
 gat_catch() {
 	gat_pid= gat_early=
 	for gat_s in TERM USR1 USR2 XCPU HUP INT; do
@@ -15,13 +15,14 @@ gat_catch() {
 	done
 }
 
-# gat_pass SIGNAL: hands it on, now or when the processes are known. It leaves a mark for gat_run.
+# gat_pass SIGNAL: forwards the signal, now or once the processes are known.
+# It creates a marker file for gat_run.
 gat_pass() {
 	[ -z "$gat_dir" ] || true >"$gat_dir/.signal"
 	if [ -n "$gat_pid" ]; then kill -"$1" $gat_pid; else gat_early=$1; fi
 } 2>/dev/null
 
-# gat_wait PID...: sets gat_s to the worst status that they end with.
+# gat_wait PID...: waits for the processes and sets gat_s to their highest exit status.
 gat_wait() {
 	gat_pid=$* gat_worst=0
 	[ -z "$gat_early" ] || gat_pass "$gat_early"

@@ -177,7 +177,7 @@ func (l *login) lookUp(ctx context.Context, listing *Listing, when time.Time, id
 			if st, ok := found.Find(id); ok {
 				m.found = st
 			} else if !m.submitted.IsZero() && slices.Contains(found.Gone, id) {
-				m.found = gat.JobStatus{State: gat.Failed, Exit: -1, Reason: "it has left the queue, and " + l.d.Title + " keeps no record of how it ended"}
+				m.found = gat.JobStatus{State: gat.Failed, Exit: -1, Reason: "the job has left the queue, and " + l.d.Title + " has no record of how it ended"}
 			}
 		}
 		l.mu.Unlock()
@@ -210,7 +210,7 @@ func (l *login) judge(id gat.JobID, listing *Listing, when time.Time) gat.JobSta
 		st.State = gat.Cancelled // the cancellation caused the failure
 	}
 	if why := exitReasons[st.Exit]; why != "" && st.State == gat.Failed {
-		st.Reason = strings.TrimPrefix(st.Reason+"; perhaps "+why, "; ")
+		st.Reason = strings.TrimPrefix(st.Reason+"; possible cause: "+why, "; ")
 	}
 	st.ID = id
 	return st

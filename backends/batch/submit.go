@@ -76,7 +76,7 @@ func (l *login) script(j *Job) (string, error) {
 	}
 	script := d.script(j, func(data []byte) []byte { return encoded(l.files.squeeze(data)) })
 	if most > 0 && len(script) > most {
-		return "", &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("the job's script with its files has %d bytes, %s takes %d", len(script), d.Title, most),
+		return "", &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("the job script with its files is %d bytes long, but %s accepts at most %d", len(script), d.Title, most),
 			Hint: "name a directory that this host and the nodes share", Key: "shared"}
 	}
 	return script, nil
@@ -123,9 +123,9 @@ func (l *login) submit(ctx context.Context, j *Job, times int) ([]gat.JobID, err
 		}
 		return ids, err
 	case len(ids) == 0:
-		return nil, unsure(fmt.Errorf("%s gave no job identifier: %q", d.Tool, d.said(a.out+"\n"+a.complaint)))
+		return nil, unsure(fmt.Errorf("%s printed no job ID: %q", d.Tool, d.said(a.out+"\n"+a.complaint)))
 	case len(ids) < times*j.Count:
-		return ids, unsure(fmt.Errorf("%s gave %d identifiers for %d jobs", d.Tool, len(ids), times*j.Count))
+		return ids, unsure(fmt.Errorf("%s printed %d job IDs for %d jobs", d.Tool, len(ids), times*j.Count))
 	}
 	return ids, nil
 }
@@ -183,7 +183,7 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 			for _, q := range f.Info.Queues {
 				names = append(names, q.Name)
 			}
-			return refusal(Queue, spec, "there are "+strings.Join(names, ", "))
+			return refusal(Queue, spec, "the queues are "+strings.Join(names, ", "))
 		}
 	}
 	if f.Info.AccountNeeded && r.Account == "" && len(r.Native) == 0 && len(f.Info.Accounts) != 1 {
@@ -197,14 +197,14 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 		return refusal(Walltime, spec, fmt.Sprintf("%s in %s", Span(q.MaxWalltime), q.Name))
 	}
 	if q.Nodes > 0 && r.Nodes > q.Nodes {
-		return refusal(Nodes, spec, fmt.Sprintf("%s has %d", q.Name, q.Nodes))
+		return refusal(Nodes, spec, fmt.Sprintf("%s has %d nodes", q.Name, q.Nodes))
 	}
 	if n := f.Largest[q.Name]; n.Cores > 0 && r.Cores > n.Cores {
-		return refusal(Cores, spec, fmt.Sprintf("the largest of %s has %d", q.Name, n.Cores))
+		return refusal(Cores, spec, fmt.Sprintf("the largest node in %s has %d", q.Name, n.Cores))
 	} else if n.Memory > 0 && r.Memory > n.Memory {
-		return refusal(Memory, spec, fmt.Sprintf("the largest of %s has %d", q.Name, n.Memory>>20))
+		return refusal(Memory, spec, fmt.Sprintf("the largest node in %s has %d MiB", q.Name, n.Memory>>20))
 	} else if n.GPUs > 0 && r.GPUs > n.GPUs {
-		return refusal(GPUs, spec, fmt.Sprintf("the largest of %s has %d", q.Name, n.GPUs))
+		return refusal(GPUs, spec, fmt.Sprintf("the largest node in %s has %d", q.Name, n.GPUs))
 	}
 	if names := f.Features[q.Name]; f.Features != nil && identifier.MatchString(r.Constraint) {
 		for _, name := range names {
@@ -212,7 +212,7 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 				return nil
 			}
 		}
-		return refusal(Constraint, spec, "the nodes of "+q.Name+" have: "+strings.Join(names, " "))
+		return refusal(Constraint, spec, "the node features in "+q.Name+" are: "+strings.Join(names, " "))
 	}
 	return nil
 }

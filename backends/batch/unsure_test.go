@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// A submission whose answer is lost is not made a second time, whoever would try
-// again; its jobs are found by their name, in a listing that is newer.
+// A submission whose reply is lost is never repeated, despite retries and a second URL. Its jobs can be
+// found by name in a newer listing.
 func TestAnswerLost(t *testing.T) {
 	t.Parallel()
 	f := batchtest.Slurm(t, slurm.Dialect(), local.Backend{})
@@ -23,9 +23,9 @@ func TestAnswerLost(t *testing.T) {
 	}
 	defer s.Close()
 	f.Write(t, "hold", "")
-	// The listing that all share is from before.
+	// Fill the shared cache with a listing from before the submission.
 	if found, err := s.Find(t.Context(), "lost", time.Time{}); err != nil || len(found) != 0 {
-		t.Fatalf("before anything was submitted there are %v, %v", found, err)
+		t.Fatalf("Find before any submission = %v, %v; want none", found, err)
 	}
 	for n, said := range []string{
 		"sbatch: error: Batch job submission failed: Socket timed out on send/recv operation",
@@ -39,11 +39,11 @@ func TestAnswerLost(t *testing.T) {
 		}
 		ids, err := s.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Name: "lost", Count: 2})
 		if len(ids) > 0 || !errors.Is(err, gat.ErrUnsure) || gat.ClassOf(err) != gat.Transient {
-			t.Errorf("%q: %v, %v; want an error that is not sure", said, ids, err)
+			t.Errorf("%q: %v, %v; want a transient ErrUnsure", said, ids, err)
 		}
 		found, err := s.Find(t.Context(), "lost", time.Now())
 		if err != nil || len(found) != 2*(n+1) {
-			t.Errorf("%q: found are %v, %v; want %d", said, found, err, 2*(n+1))
+			t.Errorf("%q: Find = %v, %v; want %d jobs", said, found, err, 2*(n+1))
 		}
 		defer func() {
 			for _, st := range found {
@@ -51,10 +51,10 @@ func TestAnswerLost(t *testing.T) {
 			}
 		}()
 	}
-	// What has certainly not happened may be tried again.
+	// A submission that certainly failed may be retried.
 	f.Remove(t, "mute-sbatch")
 	f.Write(t, "fault-sbatch", "1\nsbatch: error: Batch job submission failed: Unable to contact slurm controller (connect failure)\n")
 	if _, err := s.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Name: "lost"}); errors.Is(err, gat.ErrUnsure) || gat.ClassOf(err) != gat.Transient {
-		t.Errorf("no controller: %v", err)
+		t.Errorf("controller down: got %v, want a transient error without ErrUnsure", err)
 	}
 }

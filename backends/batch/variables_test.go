@@ -20,9 +20,9 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// TestHostileEnvironment runs all commands of every dialect where somebody is who types
-// in a job of that system, was started by mpirun there, and keeps filters in a start file.
-// No command sees any of that, nor does the job; what configures the system reaches both.
+// TestHostileEnvironment runs each dialect's commands in an environment with the variables of an enclosing
+// job, of mpirun, and of the user's output filters. Neither the commands nor the new job may inherit
+// those. Variables that configure the scheduler must reach both.
 func TestHostileEnvironment(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("the fake queues need Linux")
@@ -61,7 +61,7 @@ func TestHostileEnvironment(t *testing.T) {
 			}
 			t.Cleanup(func() { l.Cancel(context.WithoutCancel(t.Context()), ids...) })
 			var job []byte
-			until(t, "the job tells its environment", func() bool {
+			until(t, "the job has written its environment", func() bool {
 				job, err = os.ReadFile(told)
 				return err == nil
 			})
@@ -87,15 +87,15 @@ func TestHostileEnvironment(t *testing.T) {
 			}
 			for _, kv := range slices.Concat(everywhere, test.gone) {
 				if i := strings.Index(string(commands), " "+kv+"\n"); i >= 0 {
-					t.Errorf("%s sees %s", commands[strings.LastIndexByte(string(commands[:i]), '\n')+1:i], kv)
+					t.Errorf("%s inherited %s", commands[strings.LastIndexByte(string(commands[:i]), '\n')+1:i], kv)
 				}
 				if name, _, _ := strings.Cut(kv, "="); strings.Contains("\n"+string(job), "\n"+name+"=") && !strings.HasPrefix(name, "GAT_") {
-					t.Errorf("the job sees %s", name)
+					t.Errorf("the job inherited %s", name)
 				}
 			}
 			for _, kv := range test.kept {
 				if !strings.Contains(string(commands), " "+kv+"\n") || !strings.Contains("\n"+string(job), "\n"+kv+"\n") {
-					t.Errorf("%s is lost", kv)
+					t.Errorf("%s did not reach both the commands and the job", kv)
 				}
 			}
 		})

@@ -21,6 +21,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/plugin"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
@@ -55,7 +56,7 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	if b.Path == "" {
 		b.Path = plugin.Locate(scheme)
 		if b.Path == "" {
-			return nil, fmt.Errorf("%s%s is neither on PATH nor beside this program", plugin.Prefix, scheme)
+			return nil, fmt.Errorf("%s%s was not found on the PATH or in the directory of this program", plugin.Prefix, scheme)
 		}
 	}
 	return plugin.Backend{Scheme: scheme, Path: b.Path}.Open(ctx, t)
@@ -78,18 +79,18 @@ func Parse(u *url.URL) (Address, error) {
 	q, err := url.ParseQuery(u.RawQuery)
 	a := Address{Region: u.Host, Profile: q.Get("profile"), Endpoint: q.Get("endpoint")}
 	if u.User != nil {
-		return a, errors.New(`credentials do not belong in a URL; write profile = "NAME" for those of ~/.aws`)
+		return a, hint.Errorf(errors.New("an ec2 URL must not contain credentials"), "store them in ~/.aws, and select them with --set profile=NAME")
 	}
 	if !anyRegion.MatchString(a.Region) || strings.Trim(u.Path, "/") != "" {
-		return a, fmt.Errorf("%q is no region; write for example ec2://eu-west-1", u.Opaque+u.Host+u.Path)
+		return a, hint.Errorf(fmt.Errorf("invalid region %q", u.Opaque+u.Host+u.Path), "use a URL such as ec2://eu-west-1")
 	}
 	for key, values := range q {
 		if key != "profile" && key != "endpoint" || len(values) != 1 || values[0] == "" {
-			return a, fmt.Errorf("the option %q is unknown, empty or given twice; known are endpoint, profile", key)
+			return a, hint.Errorf(fmt.Errorf("the URL option %q is unknown, empty or repeated", key), "use only profile=NAME and endpoint=URL, once each")
 		}
 	}
 	if e, err := url.Parse(a.Endpoint); a.Endpoint != "" && (err != nil || e.Host == "" || e.User != nil || e.Scheme != "https" && e.Scheme != "http") {
-		return a, errors.New(`the endpoint is no URL of a server; write for example endpoint = "https://cloud.example.org:8773"`)
+		return a, hint.Errorf(errors.New("the endpoint must be an http or https URL without credentials"), "use for example --set endpoint=https://cloud.example.org:8773")
 	}
 	return a, err
 }
@@ -98,7 +99,7 @@ func Parse(u *url.URL) (Address, error) {
 // endpoint, any region is accepted.
 func (a Address) CheckRegion() error {
 	if a.Endpoint == "" && !amazonRegion.MatchString(a.Region) {
-		return fmt.Errorf("%q is no region of Amazon's; write for example ec2://eu-west-1", a.Region)
+		return hint.Errorf(fmt.Errorf("%q is not an Amazon region", a.Region), "use a URL such as ec2://eu-west-1")
 	}
 	return nil
 }
@@ -125,7 +126,7 @@ func OwnAddress(ctx context.Context, service string) (netip.Prefix, error) {
 	text, _ := io.ReadAll(io.LimitReader(r.Body, 64))
 	ip, err := netip.ParseAddr(strings.TrimSpace(string(text)))
 	if err != nil || r.StatusCode != http.StatusOK || !ip.Is4() || !ip.IsGlobalUnicast() {
-		return netip.Prefix{}, fmt.Errorf("%s answers %d %q", service, r.StatusCode, text)
+		return netip.Prefix{}, fmt.Errorf("%s returned no public IPv4 address: status %d, body %q", service, r.StatusCode, text)
 	}
 	return netip.PrefixFrom(ip, 32), nil
 }

@@ -14,25 +14,30 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/ec2"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
 
 func TestURL(t *testing.T) {
-	for text, want := range map[string]string{
-		"ec2://eu-west-1?profile=lab":           "<nil>",
-		"ec2://RegionOne?endpoint=https://x:87": "<nil>",
-		"ec2://eu-wset-1":                       "is no region",
-		"ec2://eu-west-1a":                      "is no region",
-		"ec2:":                                  "is no region",
-		"ec2://key:secret@eu-west-1":            "credentials do not belong",
-		"ec2://eu-west-1?endpoint=":             "empty", // it must not mean Amazon
-		"ec2://eu-west-1?endpoint=x":            "no URL of a server",
-		"ec2://eu-west-1?type=x":                "unknown",
+	for text, valid := range map[string]bool{
+		"ec2://eu-west-1?profile=lab":           true,
+		"ec2://RegionOne?endpoint=https://x:87": true,
+		"ec2://eu-wset-1":                       false,
+		"ec2://eu-west-1a":                      false,
+		"ec2:":                                  false,
+		"ec2://key:secret@eu-west-1":            false,
+		"ec2://eu-west-1?endpoint=":             false, // an empty endpoint must not mean Amazon
+		"ec2://eu-west-1?endpoint=x":            false,
+		"ec2://eu-west-1?type=x":                false,
 	} {
 		u, _ := url.Parse(text)
 		a, err := ec2.Parse(u)
-		if got := fmt.Sprint(cmp.Or(err, a.CheckRegion())); !strings.Contains(got, want) || strings.Contains(got, "secret") {
-			t.Errorf("%s: got %s, want %s", text, got, want)
+		err = cmp.Or(err, a.CheckRegion())
+		if (err == nil) != valid || strings.Contains(fmt.Sprint(err), "secret") {
+			t.Errorf("%s: got %v, want valid = %v and no secret", text, err, valid)
+		}
+		if !valid {
+			golden.Check(t, text, err)
 		}
 	}
 }
@@ -47,7 +52,7 @@ func TestPrices(t *testing.T) {
 	}
 	for _, price := range []string{`"USD":"0.0000000000"`, `"CNY":"7"`} {
 		if got, ok := ec2.ReadProduct(product(price)); ok {
-			t.Errorf("%s is taken for %v", price, got.Price)
+			t.Errorf("the price %s was accepted as %v", price, got.Price)
 		}
 	}
 	a := ec2.Address{Region: "eu-west-1"}
@@ -57,12 +62,12 @@ func TestPrices(t *testing.T) {
 	}
 	want := []iaas.Type{{Name: "g5.xlarge", Arch: "amd64", Cores: 4, Memory: 1 << 40, GPUs: 1, Price: 1_123_000}}
 	if c, fresh := a.Prices(); !fresh || !slices.Equal(c.Types, want) {
-		t.Errorf("kept prices: %+v", c)
+		t.Errorf("cached prices = %+v, want the stored type", c)
 	}
 	dir, _ := os.UserCacheDir()
 	os.Chtimes(filepath.Join(dir, "zorilla", "prices", a.Region), time.Time{}, time.Now().Add(-25*time.Hour))
-	if c, fresh := a.Prices(); fresh || len(c.Types) < 2 || !strings.Contains(c.Source, "table of 20") {
-		t.Errorf("a day later: %+v", c)
+	if c, fresh := a.Prices(); fresh || len(c.Types) < 2 || c.Source == "" || strings.HasPrefix(c.Source, ec2.ListSource) {
+		t.Errorf("prices after 25 hours = %+v, want the built-in table", c)
 	}
 	a.Endpoint = "https://elsewhere"
 	if c, _ := a.Prices(); len(c.Types) > 0 {

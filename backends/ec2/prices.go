@@ -151,7 +151,7 @@ func ReadProduct(text string) (t iaas.Type, ok bool) {
 	a := p.Product.Attributes
 	var gib float64
 	_, err := fmt.Sscan(strings.ReplaceAll(a.InstanceType+" "+a.VCPU+" "+a.Memory, ",", ""), &t.Name, &t.Cores, &gib)
-	fmt.Sscan(a.GPU, &t.GPUs) //nolint:errcheck // most have none
+	fmt.Sscan(a.GPU, &t.GPUs) //nolint:errcheck // most types have no GPU attribute
 	t.Arch, t.Memory = "amd64", int64(gib*(1<<30))
 	if strings.Contains(a.PhysicalProcessor, "Graviton") {
 		t.Arch = "arm64"
@@ -159,7 +159,7 @@ func ReadProduct(text string) (t iaas.Type, ok bool) {
 	return t, err == nil && t.Price > 0
 }
 
-// Dearest sorts types by name, and keeps the highest price of each.
+// Dearest sorts types by name. Of several entries for one type, it keeps the one with the highest price.
 func Dearest(list []iaas.Type) []iaas.Type {
 	slices.SortFunc(list, func(a, b iaas.Type) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(b.Price, a.Price)) })
 	return slices.CompactFunc(list, func(a, b iaas.Type) bool { return a.Name == b.Name })

@@ -84,7 +84,7 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: err}
 	}
 	if len(spec.Files) > 0 {
-		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: errors.New("files do not travel with a job of this machine: put them there first")}
+		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: errors.New("local jobs cannot include files")}
 	}
 	var ids []gat.JobID
 	for range max(spec.Count, 1) {
@@ -222,9 +222,9 @@ func (l *login) status(id gat.JobID) gat.JobStatus {
 
 func exitText(code int) string {
 	if code > 128 {
-		return fmt.Sprintf("ended by signal %d", code-128)
+		return fmt.Sprintf("killed by signal %d", code-128)
 	}
-	return fmt.Sprintf("ended with status %d", code)
+	return fmt.Sprintf("exited with status %d", code)
 }
 
 // Cancel asks the jobs' processes to end, and kills those that have not after
@@ -253,7 +253,7 @@ func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 		return nil
 	}
 	if n := end(context.WithoutCancel(ctx), keys, true, killPatience); n > 0 {
-		return &gat.Error{Class: gat.Transient, Op: gat.OpCancel, Err: fmt.Errorf("%d processes do not end", n)}
+		return &gat.Error{Class: gat.Transient, Op: gat.OpCancel, Err: fmt.Errorf("%d processes are still running after SIGKILL", n)}
 	}
 	return nil
 }

@@ -20,6 +20,7 @@ import (
 	"syscall"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // Backend is the backend for "local:".
@@ -37,7 +38,7 @@ func (Backend) Check(u *url.URL) error {
 	v := *u
 	v.Scheme = ""
 	if rest := v.String(); rest != "" && rest != "/" && rest != "//" && rest != "///" {
-		return fmt.Errorf("local: takes no host, path or option (%q): write local:", rest) //nolint:staticcheck // the colon is part of the URL
+		return hint.Errorf(fmt.Errorf("a local URL cannot have a host, path or option: %q", rest), "write only %q", "local:")
 	}
 	return nil
 }
@@ -45,7 +46,7 @@ func (Backend) Check(u *url.URL) error {
 // Kind reports that the backend's site is this machine.
 func (Backend) Kind() gat.Kind { return gat.Kind{Here: true} }
 
-// Open returns a login, which costs nothing here.
+// Open returns a login. It does no I/O.
 func (b Backend) Open(ctx context.Context, _ gat.Target) (gat.Login, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, &gat.Error{Class: gat.Transient, Op: gat.OpLogIn, Err: err}
@@ -121,7 +122,7 @@ func classify(op gat.Op, err error) error {
 	case errors.Is(err, fs.ErrPermission):
 		e.Class = gat.Denied
 	case errors.Is(err, syscall.ENOEXEC):
-		e.Hint = "is it made for this kind of machine?"
+		e.Hint = "check that the program was built for this operating system and processor"
 	case errors.Is(err, syscall.EAGAIN), errors.Is(err, syscall.ENOMEM), errors.Is(err, syscall.EMFILE),
 		errors.Is(err, syscall.ENFILE), errors.Is(err, syscall.ETXTBSY), errors.Is(err, context.DeadlineExceeded):
 		e.Class = gat.Transient

@@ -51,7 +51,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// A number that another process has by now is not the job.
+// A process that has reused a job's process ID is not mistaken for the job.
 func TestReusedPid(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("needs /bin/sh")
@@ -77,13 +77,13 @@ func TestReusedPid(t *testing.T) {
 		}
 		all, err := later.Status(t.Context(), gat.JobID(id), ids[0])
 		if err != nil || all[0].State != gat.Unknown || all[1].State != gat.Running {
-			t.Errorf("job with another %s: %v, %v; want it unknown and the true one running", name, all, err)
+			t.Errorf("ID with a different %s: %v, %v; want it unknown and the real job running", name, all, err)
 		}
 		later.Close()
 	}
 }
 
-// Start to first output, as the launcher sees it.
+// BenchmarkFirstOutput measures the time from login to a command's first output.
 func BenchmarkFirstOutput(b *testing.B) {
 	for b.Loop() {
 		l := open(b)

@@ -50,7 +50,7 @@ func Find(scheme string) (Backend, bool) {
 	return b, true
 }
 
-// Locate returns the path of the program that [Find] would take; it is empty if there is none.
+// Locate returns the path of the program that [Find] would use, or "" if there is none.
 func Locate(scheme string) string {
 	places := []string{Prefix + scheme}
 	if self, err := os.Executable(); err == nil {
@@ -144,7 +144,7 @@ func (l *login) open(ctx context.Context, t gat.Target) error {
 		}
 		question := shell.Printable(a.Ask)
 		if t.Ask == nil {
-			return &gat.Error{Class: gat.Denied, Op: op, Err: fmt.Errorf("it asks %q and nobody can be asked", question)}
+			return &gat.Error{Class: gat.Denied, Op: op, Err: fmt.Errorf("the plugin asks %q, but there is no terminal to prompt on", question)}
 		}
 		if t.Prompted != nil {
 			t.Prompted(ctx)
@@ -158,7 +158,7 @@ func (l *login) open(ctx context.Context, t gat.Target) error {
 		}
 		q = request{Answer: said}
 	}
-	return &gat.Error{Class: gat.Denied, Op: op, Err: fmt.Errorf("%s asked %d questions and has not logged in", l.name, maxQuestions)}
+	return &gat.Error{Class: gat.Denied, Op: op, Err: fmt.Errorf("%s did not log in after %d prompts", l.name, maxQuestions)}
 }
 
 var _ gat.Backend = Backend{}

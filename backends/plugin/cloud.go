@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"strings"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
@@ -55,7 +57,7 @@ func (c cloud) Explain(ctx context.Context, fleet string) (iaas.Refusal, error) 
 func (c cloud) List(ctx context.Context, f iaas.Filter) (iaas.Listing, error) {
 	l, err := callCloud[iaas.Listing](ctx, c, "list", f)
 	if err == nil && l.Now.IsZero() {
-		err = fmt.Errorf("%s does not tell the provider's time", c.name)
+		err = fmt.Errorf("%s did not report the provider's time", c.name)
 	}
 	l.Account = shell.Printable(l.Account)
 	return l, errors.Join(err, checkThings(l.Things))
@@ -75,7 +77,7 @@ func checkThings(things []iaas.Thing) error {
 	for i := range things {
 		t := &things[i]
 		if !thingID.MatchString(t.ID) {
-			return fmt.Errorf("%q is no identifier", shown(t.ID))
+			return fmt.Errorf("invalid resource ID %q", shown(t.ID))
 		}
 		for _, text := range []*string{&t.Run, &t.Site, &t.Owner, &t.Type} {
 			*text = shell.Printable(*text)
@@ -94,7 +96,7 @@ func ServeCloud(ctx context.Context, in io.Reader, out io.Writer, open func(cont
 	write := func(v any) {
 		writing.Lock()
 		defer writing.Unlock()
-		json.NewEncoder(out).Encode(v) //nolint:errcheck // then in ends too
+		json.NewEncoder(out).Encode(v) //nolint:errcheck // if the client is gone, the input ends too
 	}
 	write(greeting{Version: version, Can: []string{canHosts}})
 	var c iaas.Cloud
@@ -134,7 +136,7 @@ func serveCloud(ctx context.Context, c iaas.Cloud, q request) answer {
 	case "destroy":
 		return serveCall(ctx, q, func(ctx context.Context, things []iaas.Thing) (bool, error) { return true, c.Remove(ctx, things) })
 	}
-	return answer{ID: q.ID, Error: faultOf(fmt.Errorf("a cloud starts instances, it cannot %q", q.Do))}
+	return answer{ID: q.ID, Error: faultOf(fmt.Errorf("a cloud plugin does not support the request %q", q.Do))}
 }
 
 func serveCall[With, Result any](ctx context.Context, q request, call func(context.Context, With) (Result, error)) answer {
@@ -159,7 +161,8 @@ func faultOf(err error) *fault {
 		return &fault{Class: e.Class.String(), Text: e.Err.Error(), Hint: e.Hint}
 	}
 	if err != nil {
-		return &fault{Text: err.Error()}
+		text, hints := hint.Split(err.Error())
+		return &fault{Text: text, Hint: strings.Join(hints, "; ")}
 	}
 	return nil
 }

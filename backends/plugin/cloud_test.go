@@ -12,8 +12,8 @@ import (
 func TestHostileListing(t *testing.T) {
 	const now = `"now": "2030-01-01T00:00:00Z", `
 	for listing, want := range map[string]string{
-		`"things": []`:                     "does not tell the provider's time",
-		now + `"things": [{"id": "../x"}]`: "is no identifier",
+		`"things": []`:                     plugin.Prefix + "test",
+		now + `"things": [{"id": "../x"}]`: `"../x"`,
 		now + `"things": [{"id": "i-1", "public": "-oProxyCommand=x"}]`: "ParseAddr",
 		now + `"things": [{"id": "i-1", "owner": "a\u001bb"}]`:          "a?b",
 	} {

@@ -8,12 +8,12 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Kill kills the program below a login.
+// Kill kills a login's plugin program.
 func Kill(l gat.Login) { l.(interface{ kill() }).kill() }
 
 func (l *login) kill() { l.process.Close() }
 
-// What a program in Go needs, see serve_test.go.
+// The protocol's types, for the plugin in serve_test.go.
 type (
 	Request  = request
 	Answer   = answer
@@ -21,7 +21,7 @@ type (
 	Fault    = fault
 )
 
-// UnmarshalJSON reads what MarshalJSON writes.
+// UnmarshalJSON is the inverse of MarshalJSON.
 func (t *text) UnmarshalJSON(b []byte) error {
 	var all []byte
 	add := func(part []byte) error {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// Whatever a program writes is read or refused, and what is read keeps the contract.
+// Any output of a plugin is either rejected with a short error or yields valid job IDs.
 func FuzzRead(f *testing.F) {
 	for _, seed := range []string{
 		`{"version": 1, "can": ["run", "files"]}`,
@@ -30,7 +30,7 @@ func FuzzRead(f *testing.F) {
 			a, err := readAnswer(line)
 			if err != nil {
 				if len(err.Error()) > 1<<10 {
-					t.Errorf("an error of %d bytes", len(err.Error()))
+					t.Errorf("the error is %d bytes long, want at most 1 KiB", len(err.Error()))
 				}
 				continue
 			}
@@ -46,7 +46,7 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
-// Arguments are any bytes.
+// Arguments with arbitrary bytes survive encoding and decoding.
 func FuzzText(f *testing.F) {
 	for _, seed := range []string{"", "a", "\xff\xfe", `\udcff`, "\\\xff\"", "é\xc3", "\x00\n\u2028", "\xed\xb3\xbf"} {
 		f.Add(seed)
@@ -58,7 +58,7 @@ func FuzzText(f *testing.F) {
 		}
 		var got text
 		if err := json.Unmarshal(b, &got); err != nil || string(got) != s {
-			t.Errorf("%q is %s, which is %q (%v)", s, b, got, err)
+			t.Errorf("%q was encoded as %s and decoded as %q (%v)", s, b, got, err)
 		}
 	})
 }

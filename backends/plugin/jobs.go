@@ -19,7 +19,7 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 	}
 	a, err := l.call(ctx, op, submission(spec), l.limit)
 	if err == nil && len(a.IDs) != max(spec.Count, 1) {
-		err = &gat.Error{Class: gat.Transient, Op: op, Err: fmt.Errorf("%w: %s was asked for %d and told of %d", gat.ErrUnsure, l.name, max(spec.Count, 1), len(a.IDs))}
+		err = &gat.Error{Class: gat.Transient, Op: op, Err: fmt.Errorf("%w: %s was asked to submit %d jobs, but returned %d IDs", gat.ErrUnsure, l.name, max(spec.Count, 1), len(a.IDs))}
 	}
 	return a.IDs, err
 }
@@ -34,7 +34,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 			return err
 		}
 		if len(a.Jobs) != len(ids) {
-			return &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("%s was asked about %d jobs and told of %d", l.name, len(ids), len(a.Jobs))}
+			return &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("%s was asked about %d jobs, but returned %d states", l.name, len(ids), len(a.Jobs))}
 		}
 		for i, j := range a.Jobs {
 			st := gat.JobStatus{ID: ids[i], Exit: -1, Reason: j.Reason}

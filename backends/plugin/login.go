@@ -107,9 +107,9 @@ func (l *login) follow() {
 	ended := wait(l.exited, leave)
 	wait(heard, last)
 	if errors.Is(err, io.EOF) {
-		err = errors.New("it closed its standard output")
+		err = errors.New("the plugin closed its standard output")
 		if ended {
-			err = fmt.Errorf("it ended with status %d", l.status)
+			err = fmt.Errorf("the plugin exited with status %d", l.status)
 		}
 		if greeted {
 			err = shell.Problem(gat.Transient, "", err)
@@ -118,7 +118,7 @@ func (l *login) follow() {
 	l.fail(err)
 }
 
-// wait reports whether the channel what is closed within limit.
+// wait reports whether the channel is closed within limit.
 func wait(what <-chan struct{}, limit time.Duration) bool {
 	select {
 	case <-what:
@@ -135,7 +135,7 @@ func (l *login) write(over <-chan struct{}) {
 		case line := <-l.lines:
 			if _, err := l.process.Stdin().Write(line); err != nil {
 				if !wait(l.exited, last) {
-					l.fail(errors.New("it closed its standard input"))
+					l.fail(errors.New("the plugin closed its standard input"))
 				}
 				return
 			}
@@ -180,7 +180,7 @@ func readLine(in *bufio.Reader) ([]byte, error) {
 		line = append(line, part...)
 		switch {
 		case len(line) > maxLine:
-			return nil, fmt.Errorf("it wrote a line of more than %d bytes, %q", maxLine, shown(string(line)))
+			return nil, fmt.Errorf("the plugin wrote a line of more than %d bytes: %q", maxLine, shown(string(line)))
 		case errors.Is(err, bufio.ErrBufferFull):
 		case err != nil:
 			return nil, io.EOF
@@ -196,7 +196,7 @@ func (l *login) answered(a answer) error {
 	defer l.mu.Unlock()
 	c := l.calls[a.ID]
 	if c == nil {
-		return fmt.Errorf("it answered request %d, which waits for no answer", a.ID)
+		return fmt.Errorf("the plugin answered request %d, which is not pending", a.ID)
 	}
 	if a.Ask == "" {
 		delete(l.calls, a.ID)
@@ -211,7 +211,7 @@ func (l *login) answered(a answer) error {
 	case c.answers <- a:
 		return nil
 	default:
-		return fmt.Errorf("it asked again in request %d before it had an answer", a.ID)
+		return fmt.Errorf("the plugin sent a second prompt for request %d before the first was answered", a.ID)
 	}
 }
 
@@ -220,7 +220,7 @@ func (l *login) fail(err error) {
 	l.mu.Lock()
 	if !l.closed && l.err == nil {
 		if said := l.words.last(); said != "" {
-			err = fmt.Errorf("%w; its last words: %s", err, said)
+			err = fmt.Errorf("%w; its error output ends with: %s", err, said)
 		}
 		l.err = fmt.Errorf("%s: %w", l.name, err)
 	}
@@ -237,7 +237,7 @@ func (l *login) greeting(ctx context.Context, limit time.Duration) (greeting, er
 		case g := <-l.greeted:
 			return g, nil
 		case <-late.C:
-			l.fail(fmt.Errorf("it wrote no greeting within %v", limit))
+			l.fail(fmt.Errorf("the plugin sent no greeting within %v", limit))
 		case <-ctx.Done():
 			return greeting{}, shell.Classified(gat.OpLogIn, "", context.Cause(ctx))
 		case <-l.done:
@@ -257,7 +257,7 @@ func (l *login) begin(ctx context.Context, op gat.Op) (*call, error) {
 		return nil, &gat.Error{Class: gat.Permanent, Op: op, Err: gat.ErrClosed}
 	}
 	if len(l.calls) == maxCalls {
-		return nil, &gat.Error{Class: gat.Transient, Op: op, Err: fmt.Errorf("%s has not answered %d requests", l.name, maxCalls)}
+		return nil, &gat.Error{Class: gat.Transient, Op: op, Err: fmt.Errorf("%s has %d unanswered requests", l.name, maxCalls)}
 	}
 	l.number++
 	c := &call{id: l.number, op: op, answers: make(chan answer, 1)}
@@ -288,7 +288,7 @@ func (l *login) exchange(ctx context.Context, c *call, q request, limit time.Dur
 		case a := <-c.answers:
 			return l.result(c, a)
 		case <-late:
-			l.fail(shell.Problem(gat.Transient, "", fmt.Errorf("it did not answer %q within %v", q.Do, limit)))
+			l.fail(shell.Problem(gat.Transient, "", fmt.Errorf("the plugin did not answer %q within %v", q.Do, limit)))
 		case <-l.done:
 			return answer{}, l.endedError(c.op)
 		case <-ctx.Done():

@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 )
 
 const role = "ZORILLA_TEST_SERVE"
@@ -31,10 +32,10 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// The example in Python keeps the contract.
+// The example plugin in Python passes the conformance suite.
 func TestExample(t *testing.T) { conformance(t, example(t), true) }
 
-// A signal cuts a write to a full pipe short. The example writes the rest.
+// If a signal interrupts a write to a full pipe, the example plugin writes the remaining data.
 func TestExampleInterrupted(t *testing.T) {
 	l, err := plugin.Backend{Scheme: "test", Path: example(t)}.Open(t.Context(), target)
 	if err != nil {
@@ -69,7 +70,7 @@ func example(t *testing.T) string {
 	return path
 }
 
-// So does a program that knows all that there is to know.
+// A plugin with all optional abilities passes the conformance suite.
 func TestConformance(t *testing.T) {
 	self, err := os.Executable()
 	if err != nil {
@@ -103,11 +104,11 @@ func conformance(t *testing.T, path string, noSweep bool) {
 
 var target = gat.Target{Site: "lab", URL: &url.URL{Scheme: "test", Host: "host"}}
 
-// script writes a program for sh.
+// script writes a plugin in sh and returns its path.
 func script(t *testing.T, text string) string {
 	t.Helper()
 	if runtime.GOOS == "windows" {
-		t.Skip("the programs are for sh")
+		t.Skip("the test plugins need sh")
 	}
 	path := filepath.Join(t.TempDir(), plugin.Prefix+"test")
 	if err := gattest.WriteProgram(path, []byte("#!/bin/sh\n"+text+"\n"), 0o700); err != nil {
@@ -121,36 +122,36 @@ const (
 	opens = greet + `echo '{"id": 1}'; read -r q; `
 )
 
-// A program that is broken is told of in its own words, and nothing waits for it.
+// A faulty plugin gives an error that includes its own error output, and never blocks the caller.
 func TestBroken(t *testing.T) {
 	for _, tt := range []struct {
 		name, script string
-		want         []string
+		want         []string // data that the error must contain
 		class        gat.Class
-		limit        time.Duration // for an answer; 0 means the usual one
+		limit        time.Duration // timeout for an answer; 0 means the default
 	}{
-		{"dies at once", `echo 'no module named grid' >&2; exit 3`, []string{"zorilla-backend-test: it ended with status 3; its last words: no module named grid"}, gat.Permanent, 0},
-		{"says nothing", `echo 'asking the licence server' >&2; exec sleep 1000`, []string{"no greeting within", "asking the licence server"}, gat.Permanent, time.Second},
-		{"greets people", `echo 'Welcome to the grid!'; exec cat`, []string{`it wrote "Welcome to the grid!": standard output is for the protocol`}, gat.Permanent, 0},
-		{"writes without end", `exec tr '\0' x </dev/zero`, []string{"a line of more than 4194304 bytes", `"xxxx`}, gat.Permanent, 0},
-		{"other version", `echo '{"version": 7}'; exec cat`, []string{"version 7 of the protocol", "version 1"}, gat.Permanent, 0},
-		{"refuses", greet + `echo '{"id": 1, "error": {"class": "denied", "text": "no such user", "hint": "ask Ann"}}'; exec cat`, []string{"no such user (ask Ann)"}, gat.Denied, 0},
-		{"asks nobody", greet + `echo '{"id": 1, "ask": "password"}'; exec cat`, []string{`asks "password" and nobody can be asked`}, gat.Denied, 0},
-		{"answers another", greet + `echo '{"id": 2}'; exec cat`, []string{"answered request 2, which waits for no answer"}, gat.Permanent, 0},
-		{"forgets to log in", greet + `exec sleep 1000`, []string{"deadline exceeded"}, gat.Transient, time.Second},
+		{"exits at once", `echo 'no module named grid' >&2; exit 3`, []string{"no module named grid"}, gat.Permanent, 0},
+		{"no greeting", `echo 'asking the licence server' >&2; exec sleep 1000`, []string{"1s", "asking the licence server"}, gat.Permanent, time.Second},
+		{"greeting is not JSON", `echo 'Welcome to the grid!'; exec cat`, []string{"Welcome to the grid!"}, gat.Permanent, 0},
+		{"endless line", `exec tr '\0' x </dev/zero`, []string{"4194304", `"xxxx`}, gat.Permanent, 0},
+		{"other version", `echo '{"version": 7}'; exec cat`, nil, gat.Permanent, 0},
+		{"refuses", greet + `echo '{"id": 1, "error": {"class": "denied", "text": "no such user", "hint": "ask Ann"}}'; exec cat`, []string{"no such user", "ask Ann"}, gat.Denied, 0},
+		{"prompt without a terminal", greet + `echo '{"id": 1, "ask": "password"}'; exec cat`, []string{`"password"`}, gat.Denied, 0},
+		{"wrong request ID", greet + `echo '{"id": 2}'; exec cat`, nil, gat.Permanent, 0},
+		{"login hangs", greet + `exec sleep 1000`, []string{context.DeadlineExceeded.Error()}, gat.Transient, time.Second},
 
-		{"dies later", opens + `echo 'lost the grid' >&2; kill -9 $$`, []string{"it ended with status 137; its last words: lost the grid"}, gat.Transient, 0},
-		{"leaves a child", opens + `sleep 1000 & exit 4`, []string{"it ended with status 4"}, gat.Transient, 0},
-		{"hangs later", opens + `exec sleep 1000`, []string{`did not answer "status" within`}, gat.Transient, time.Second},
-		{"reads no more", opens + `exec sleep 1000 <&-`, []string{`did not answer "status" within`}, gat.Transient, time.Second},
-		{"odd state", opens + `echo '{"id": 2, "jobs": [{"state": "asleep"}]}'; exec cat`, []string{`"asleep" is no state of a job`}, gat.Permanent, 0},
-		{"too few states", opens + `echo '{"id": 2, "jobs": []}'; exec cat`, []string{"asked about 1 jobs and told of 0"}, gat.Permanent, 0},
+		{"dies later", opens + `echo 'lost the grid' >&2; kill -9 $$`, []string{"137", "lost the grid"}, gat.Transient, 0},
+		{"leaves a child", opens + `sleep 1000 & exit 4`, nil, gat.Transient, 0},
+		{"hangs later", opens + `exec sleep 1000`, []string{`"status"`}, gat.Transient, time.Second},
+		{"input closed", opens + `exec sleep 1000 <&-`, []string{`"status"`}, gat.Transient, time.Second},
+		{"invalid state", opens + `echo '{"id": 2, "jobs": [{"state": "asleep"}]}'; exec cat`, []string{`"asleep"`}, gat.Permanent, 0},
+		{"too few states", opens + `echo '{"id": 2, "jobs": []}'; exec cat`, nil, gat.Permanent, 0},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			b := plugin.Backend{Scheme: "test", Path: script(t, tt.script), Start: tt.limit, Answer: tt.limit}
 			ctx := t.Context()
-			if tt.name == "forgets to log in" {
+			if tt.name == "login hangs" {
 				short, cancel := context.WithTimeout(ctx, tt.limit)
 				defer cancel()
 				ctx = short
@@ -168,6 +169,9 @@ func TestBroken(t *testing.T) {
 					t.Errorf("error is\n%v, want it to have\n%s", err, want)
 				}
 			}
+			if tt.limit == 0 { // the other errors depend on timing
+				golden.Check(t, "", err)
+			}
 			if got := gat.ClassOf(err); got != tt.class {
 				t.Errorf("class is %v, want %v: %v", got, tt.class, err)
 			}
@@ -175,15 +179,15 @@ func TestBroken(t *testing.T) {
 	}
 }
 
-// What a program leaves running ends with it, but for what has a session of its own, as
-// jobs do.
+// A plugin's background processes are killed when it ends. Only processes with their own session, such as
+// jobs, survive.
 func TestChildren(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("processes are found on Linux only")
 	}
 	t.Parallel()
 	mark := "mark-" + rand.Text()
-	for name, end := range map[string]string{"ends": "exit 4", "ends with its input": "exec cat", "is killed": "kill -9 $$", "talks nonsense": "echo; exec sleep 1000"} {
+	for name, end := range map[string]string{"ends": "exit 4", "ends with its input": "exec cat", "is killed": "kill -9 $$", "violates the protocol": "echo; exec sleep 1000"} {
 		b := plugin.Backend{Scheme: "test", Path: script(t, greet+`
 export MARK=`+mark+`; sleep 1000 & (sleep 1000 >&- 2>&- &); echo '{"id": 1}'; read -r q; `+end)}
 		l, err := b.Open(t.Context(), target)
@@ -193,11 +197,11 @@ export MARK=`+mark+`; sleep 1000 & (sleep 1000 >&- 2>&- &); echo '{"id": 1}'; re
 		until(t, "two children run", func() bool { return len(gattest.Processes(mark)) == 2 })
 		if name != "ends with its input" {
 			if _, err := l.Status(t.Context(), "job"); err == nil {
-				t.Errorf("a program that %s has answered", name)
+				t.Errorf("Status succeeded with a plugin that %s", name)
 			}
 		}
 		l.Close()
-		until(t, "a program that "+name+" leaves nothing", func() bool { return len(gattest.Processes(mark)) == 0 })
+		until(t, "a plugin that "+name+" has no remaining children", func() bool { return len(gattest.Processes(mark)) == 0 })
 	}
 }
 
@@ -205,12 +209,12 @@ func until(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(gattest.Patience); !holds(); {
 		if time.Now().After(deadline) {
-			t.Fatalf("%s: not so after %v", what, gattest.Patience)
+			t.Fatalf("timed out waiting until %s (%v)", what, gattest.Patience)
 		}
 	}
 }
 
-// Questions go to the user, and answers to the program's input.
+// A plugin's prompts are shown to the user, and the answers are sent to its standard input.
 func TestQuestions(t *testing.T) {
 	t.Parallel()
 	b := plugin.Backend{Scheme: "test", Path: script(t, greet+`echo '{"id": 1, "ask": "code?", "secret": true}'
@@ -235,7 +239,7 @@ exec cat`)}
 		t.Errorf("prompted %d times, want once", prompted)
 	}
 	if _, ok := l.(gat.Runner); ok {
-		t.Error("a program that said nothing of it can run commands")
+		t.Error("the login is a Runner although the plugin did not announce that ability")
 	}
 	to.Ask = func(context.Context, string, string, bool) (string, error) { return "", errors.New("nobody there") }
 	if _, err := b.Open(t.Context(), to); gat.ClassOf(err) != gat.Denied || !strings.Contains(err.Error(), "nobody there") {
@@ -243,7 +247,7 @@ exec cat`)}
 	}
 }
 
-// The greeting tells the kind of a program's sites, before any login.
+// Find determines the kind of a plugin's sites from the greeting, without logging in.
 func TestKind(t *testing.T) {
 	for greeting, want := range map[string]gat.Kind{
 		`{"version": 1, "can": ["run"]}`:   {},
@@ -261,7 +265,7 @@ func TestKind(t *testing.T) {
 			t.Errorf("%s: found %v, kind %+v; want %+v", greeting, ok, gat.KindOf(b), want)
 		}
 		if got, err := os.ReadFile(requests); err != nil || len(got) > 0 {
-			t.Errorf("%s: the program was asked %q (%v), want nothing", greeting, got, err)
+			t.Errorf("%s: the plugin received %q (%v), want no request", greeting, got, err)
 		}
 	}
 }

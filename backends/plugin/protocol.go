@@ -145,7 +145,7 @@ func readGreeting(line []byte) (greeting, error) {
 		return g, err
 	}
 	if g.Version != version {
-		return g, fmt.Errorf("it speaks version %d of the protocol, and this zorilla version %d", g.Version, version)
+		return g, fmt.Errorf("the plugin uses protocol version %d, but this zorilla uses version %d", g.Version, version)
 	}
 	return g, nil
 }
@@ -157,7 +157,7 @@ func readAnswer(line []byte) (answer, error) {
 		return a, err
 	}
 	if len(a.Data) > maxPiece {
-		return a, fmt.Errorf("it wrote %d bytes of content at once: at most %d are allowed", len(a.Data), maxPiece)
+		return a, fmt.Errorf("the plugin sent %d bytes of data in one answer, but the limit is %d", len(a.Data), maxPiece)
 	}
 	for _, id := range a.IDs {
 		if err := id.Validate(); err != nil {
@@ -166,17 +166,17 @@ func readAnswer(line []byte) (answer, error) {
 	}
 	for _, j := range a.Jobs {
 		if _, ok := parseState(j.State); !ok {
-			return a, fmt.Errorf("%q is no state of a job: write unknown, queued, held, running, done, failed or cancelled", shown(j.State))
+			return a, fmt.Errorf("the plugin reported the job state %q, which is not one of unknown, queued, held, running, done, failed, cancelled", shown(j.State))
 		}
 	}
 	return a, nil
 }
 
-var errNoJSON = errors.New("standard output is for the protocol: one JSON object a line")
+var errNoJSON = errors.New("a plugin's standard output must be one JSON object per line")
 
 func decode(line []byte, to any) error {
 	if err := json.Unmarshal(line, to); err != nil {
-		return fmt.Errorf("it wrote %q: %w (%w, in a line of %d bytes)", shown(string(bytes.TrimSpace(line))), errNoJSON, err, len(line))
+		return fmt.Errorf("the plugin wrote %q: %w (%w, in a line of %d bytes)", shown(string(bytes.TrimSpace(line))), errNoJSON, err, len(line))
 	}
 	return nil
 }

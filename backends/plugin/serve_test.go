@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// server is a program that serves local: by the protocol, with all that gat knows.
+// server is a plugin with all optional abilities. It forwards requests to the local backend.
 type server struct {
 	gat.Login
 	ctx context.Context
@@ -25,7 +25,7 @@ type server struct {
 	streams map[int64]*served
 }
 
-// served is a command that runs, or a file as one.
+// served is a running command or an open file.
 type served struct {
 	in   io.WriteCloser
 	outs map[string]io.Reader
@@ -106,7 +106,7 @@ func (s *server) do(q plugin.Request) (a plugin.Answer, err error) {
 			r.CloseWithError(err)
 			put <- err
 		}()
-		s.keep(q.ID, &served{in: closer{w, func() error { w.Close(); return <-put }}, end: func() { w.CloseWithError(errors.New("given up")) }})
+		s.keep(q.ID, &served{in: closer{w, func() error { w.Close(); return <-put }}, end: func() { w.CloseWithError(errors.New("the stream was closed")) }})
 	case "remove":
 		err = s.Login.(gat.Files).Remove(s.ctx, texts(q.Paths)...)
 	case "read":
@@ -129,7 +129,7 @@ func (s *server) do(q plugin.Request) (a plugin.Answer, err error) {
 	case "close":
 		s.stream(q.Of).end()
 	default:
-		err = errors.New("what is that?")
+		err = errors.New("unknown request")
 	}
 	return a, err
 }
@@ -146,7 +146,7 @@ func (s *server) stream(id int64) *served {
 	return s.streams[id]
 }
 
-// once is a reader of some bytes that never gives none before its end.
+// once is a reader of a byte slice. It returns 0 bytes only at EOF.
 type once struct{ b []byte }
 
 func (o *once) Read(b []byte) (int, error) {

@@ -102,7 +102,7 @@ func (p *process) Close() error {
 func (s *stream) wait() (int, error) {
 	a, err := s.l.call(s.ctx, s.op, request{Do: "wait", Of: s.id}, 0)
 	if err == nil && a.Exit == nil {
-		err = &gat.Error{Class: gat.Permanent, Op: s.op, Err: fmt.Errorf("%s told of no exit status", s.l.name)}
+		err = &gat.Error{Class: gat.Permanent, Op: s.op, Err: fmt.Errorf("%s reported no exit status", s.l.name)}
 	}
 	if err != nil {
 		return -1, err

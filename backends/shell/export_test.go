@@ -8,5 +8,12 @@ func AwaitFrame(r io.Reader, n string) (string, io.Reader, error) {
 	return word, rest, err
 }
 
-// MaxNoise is what may come before a frame, in bytes.
+// The errors of AwaitFrame.
+var (
+	ErrNoise    = errNoise
+	ErrNoFrame  = errNoFrame
+	ErrBadFrame = errBadFrame
+)
+
+// MaxNoise is the maximum number of bytes before a frame.
 const MaxNoise = maxNoise

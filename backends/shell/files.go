@@ -269,7 +269,7 @@ func (l *Login) putShell(ctx context.Context, name, tmp string, mode fs.FileMode
 	}
 	if n, perr := strconv.ParseInt(strings.TrimSpace(out), 10, 64); perr != nil || n != sent.n {
 		remove()
-		return fmt.Errorf("%d bytes were sent, %q arrived", sent.n, Printable(strings.TrimSpace(out)))
+		return fmt.Errorf("sent %d bytes, but the host reports a file size of %q", sent.n, Printable(strings.TrimSpace(out)))
 	}
 	body = fmt.Sprintf("LC_ALL=C; export LC_ALL; t=%s d=%s\n"+
 		`if [ -d "$d" ]; then echo "Is a directory" >&2; rm -f "$t"; exit 1; fi`+"\n"+
@@ -443,7 +443,7 @@ func fileError(name string, err error) error {
 	case errors.Is(err, fs.ErrPermission), strings.Contains(text, "permission denied"), strings.Contains(text, "read-only file system"):
 		return Problem(gat.Denied, "", wrapped)
 	case strings.Contains(text, "no space left"), strings.Contains(text, "quota"), strings.Contains(text, "file too large"):
-		return Problem(gat.Permanent, "the disk there is full: make room, or use another directory", wrapped)
+		return Problem(gat.Permanent, "make room on the host's disk, or use another directory", wrapped)
 	}
 	return wrapped
 }

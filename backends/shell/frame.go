@@ -13,14 +13,17 @@ const (
 )
 
 // errNoise is the error for a startup file that prints endlessly.
-var errNoise = fmt.Errorf("start files printed more than %d bytes before the command began", maxNoise)
+var errNoise = fmt.Errorf("the shell's startup files printed more than %d bytes before the command started", maxNoise)
+
+// errBadFrame is the error for a nonce that is followed by an overlong line.
+var errBadFrame = errors.New("the marker before the command's output is malformed")
 
 // errNoFrame is the error for a stream that ended before the frame.
-var errNoFrame = errors.New("the session ended before the command began")
+var errNoFrame = errors.New("the session ended before the command started")
 
-// awaitFrame reads r up to and including the line "NONCE[ word]\n" and drops all before
-// it. It returns the word and a reader of exactly the bytes after that line.
-// On failure it returns the last bytes of noise instead, for the message.
+// awaitFrame reads r up to and including the frame, which is the line "NONCE[ word]\n". It discards all
+// earlier output. It returns the word and a reader of exactly the bytes after that line. On failure it
+// returns the last discarded bytes instead, for the error message.
 func awaitFrame(r io.Reader, n nonce) (word string, rest io.Reader, noise []byte, err error) {
 	marker := []byte(n)
 	buf := make([]byte, 0, 4096)
@@ -36,14 +39,15 @@ func awaitFrame(r io.Reader, n nonce) (word string, rest io.Reader, noise []byte
 				}
 				return word, &prefixed{tail, r}, nil, nil
 			} else if j > maxWord || len(tail) > maxWord {
-				return "", nil, buf, errors.New("the frame before the command's output is malformed")
+				return "", nil, buf, errBadFrame
 			}
 			if i > 0 { // keep the frame only, to make room for its end
 				dropped += i
 				buf = buf[:copy(buf, buf[i:])]
 			}
 		} else if keep := 512 + len(marker); len(buf) > keep {
-			// The nonce may be cut in two by the end of the buffer; some noise is kept to show.
+			// The end of the buffer may hold the start of the nonce. Some earlier output is kept for error
+			// messages.
 			dropped += len(buf) - keep
 			buf = buf[:copy(buf, buf[len(buf)-keep:])]
 		}

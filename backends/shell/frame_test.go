@@ -2,6 +2,7 @@ package shell_test
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"strings"
 	"testing"
@@ -15,7 +16,8 @@ const nonce = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 func TestFrame(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		in, word, rest, err string
+		in, word, rest string
+		err            error
 	}{
 		"bare":              {in: nonce + " 12\nout", word: "12", rest: "out"},
 		"no word":           {in: nonce + "\nout", rest: "out"},
@@ -24,19 +26,19 @@ func TestFrame(t *testing.T) {
 		"half before":       {in: nonce[:13] + nonce + " 1\nx", word: "1", rest: "x"},
 		"again after":       {in: nonce + " 1\n" + nonce + " 2\n", word: "1", rest: nonce + " 2\n"},
 		"long noise":        {in: strings.Repeat("noise\n", 100_000) + nonce + " 1\nx", word: "1", rest: "x"},
-		"too much noise":    {in: strings.Repeat("noise\n", 200_000) + nonce + " 1\nx", err: "more than"},
-		"ends":              {in: "noise", err: "ended before"},
-		"ends in the frame": {in: nonce + " 1", err: "ended before"},
-		"empty":             {err: "ended before"},
-		"endless word":      {in: nonce + strings.Repeat("9", 5000), err: "malformed"},
-		"long word":         {in: nonce + strings.Repeat("9", 100) + "\n", err: "malformed"},
+		"too much noise":    {in: strings.Repeat("noise\n", 200_000) + nonce + " 1\nx", err: shell.ErrNoise},
+		"ends":              {in: "noise", err: shell.ErrNoFrame},
+		"ends in the frame": {in: nonce + " 1", err: shell.ErrNoFrame},
+		"empty":             {err: shell.ErrNoFrame},
+		"endless word":      {in: nonce + strings.Repeat("9", 5000), err: shell.ErrBadFrame},
+		"long word":         {in: nonce + strings.Repeat("9", 100) + "\n", err: shell.ErrBadFrame},
 	} {
 		for how, r := range map[string]io.Reader{
 			"whole": strings.NewReader(c.in), "bytes": iotest.OneByteReader(strings.NewReader(c.in)), "eof": iotest.DataErrReader(strings.NewReader(c.in)),
 		} {
 			word, rest, err := shell.AwaitFrame(r, nonce)
-			if c.err != "" {
-				if err == nil || !strings.Contains(err.Error(), c.err) {
+			if c.err != nil {
+				if !errors.Is(err, c.err) {
 					t.Errorf("%s (%s): %v, want %q", name, how, err, c.err)
 				}
 				continue
@@ -60,7 +62,7 @@ func FuzzFrame(f *testing.F) {
 	f.Add([]byte(strings.Repeat("x", 4090)), []byte("\n"), byte(200))
 	f.Fuzz(func(t *testing.T, noise, out []byte, step byte) {
 		if bytes.Contains(noise, []byte(nonce)) {
-			return // nobody can guess a nonce
+			return // the real nonce is random, so noise cannot contain it
 		}
 		in := append(append(bytes.Clone(noise), nonce+" 42\n"...), out...)
 		word, rest, err := shell.AwaitFrame(&stepper{in, int(step) + 1}, nonce)
@@ -73,7 +75,7 @@ func FuzzFrame(f *testing.F) {
 		if got, err := io.ReadAll(rest); err != nil || !bytes.Equal(got, out) {
 			t.Fatalf("rest %q, %v; want %q", got, err, out)
 		}
-		// Whatever comes, it ends and does not panic.
+		// awaitFrame must return without a panic for any input.
 		shell.AwaitFrame(&stepper{out, int(step) + 1}, nonce)
 	})
 }

@@ -29,8 +29,8 @@ var jobScript string
 // of the host's boot ID. A reused process ID therefore gives a different job ID.
 var idForm = lazyregexp.New(`^[1-9][0-9]{0,9}\.[A-Za-z0-9_:]{1,64}\.[a-z0-9-]{1,36}$`)
 
-// Submit starts jobs on the host itself, all in one round trip. They lead
-// sessions of their own. Spec.Name is not used.
+// Submit starts jobs directly on the host, all in one round trip. Each job leads its own session.
+// Spec.Name is not used.
 func (l *Login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, error) {
 	ids, err := l.submit(ctx, spec)
 	if err != nil {
@@ -44,7 +44,7 @@ func (l *Login) submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 		return nil, Problem(gat.Invalid, "", err)
 	}
 	if len(spec.Files) > 0 {
-		return nil, Problem(gat.Invalid, "put them there first", errors.New("files do not travel with a job of the host itself"))
+		return nil, Problem(gat.Invalid, "", errors.New("jobs that run directly on a host cannot include files"))
 	}
 	count := max(spec.Count, 1)
 	dir := spec.Dir
@@ -62,7 +62,7 @@ func (l *Login) submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 		case kind == "J" && idForm.MatchString(text):
 			ids = append(ids, gat.JobID(text))
 		case kind == "N":
-			told = Problem(gat.NotFound, "", fmt.Errorf("%s at the host: %s", text, missing(text, spec)))
+			told = Problem(gat.NotFound, "", fmt.Errorf("%s on the host: %s", text, missing(text, spec)))
 		case kind == "P", kind == "E":
 			told = Problem(gat.Permanent, "", fmt.Errorf("%s: %s", spec.Argv[0], Printable(text)))
 		}
@@ -73,7 +73,7 @@ func (l *Login) submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 	case err != nil:
 		return ids, err
 	case len(ids) != count:
-		return ids, Problem(gat.Transient, "the host may have reached the limit of processes", fmt.Errorf("%d of %d jobs started", len(ids), count))
+		return ids, Problem(gat.Transient, "check the host's process limit with ulimit -u", fmt.Errorf("only %d of %d jobs started", len(ids), count))
 	}
 	return ids, nil
 }
@@ -126,7 +126,7 @@ func (l *Login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 		}
 		lines := strings.Fields(out)
 		if len(lines) != len(part) {
-			return nil, l.Fault(gat.OpStatus, Problem(gat.Transient, "", fmt.Errorf("the host answered %d lines to %d questions", len(lines), len(part))))
+			return nil, l.Fault(gat.OpStatus, Problem(gat.Transient, "", fmt.Errorf("the host returned %d states for %d jobs", len(lines), len(part))))
 		}
 		for j, i := range part {
 			if lines[j] == "R" {
@@ -137,9 +137,8 @@ func (l *Login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 	return all, nil
 }
 
-// Cancel ends jobs with everything in their sessions and all descendants: they
-// are asked to end, and killed two seconds later. A process that moved to another
-// session and lost its parent is not found.
+// Cancel sends SIGTERM to the jobs, all processes in their sessions and all descendants, and SIGKILL two
+// seconds later. It misses a process that has moved to another session and lost its parent.
 func (l *Login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 	var known []string
 	for _, id := range ids {
@@ -189,7 +188,7 @@ func (l *Login) run(ctx context.Context, body string, in io.Reader) (string, err
 	}
 	out, err := io.ReadAll(io.LimitReader(p.Stdout(), maxAnswer))
 	if len(out) == maxAnswer {
-		return "", fmt.Errorf("the host answered more than %d bytes", maxAnswer)
+		return "", fmt.Errorf("the host returned more than %d bytes of output", maxAnswer)
 	}
 	status, werr := p.Wait()
 	<-said
@@ -218,7 +217,7 @@ type exitError struct {
 
 func (e *exitError) Error() string {
 	if e.said == "" {
-		return fmt.Sprintf("the host's shell ended with status %d", e.status)
+		return fmt.Sprintf("the host's shell exited with status %d", e.status)
 	}
 	return e.said
 }

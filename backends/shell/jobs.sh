@@ -1,4 +1,4 @@
-# What is ours alone: jobs get back what the host gave.
+# This script changes LC_ALL and PATH. Jobs get the host's original values.
 their_locale=${LC_ALL+set}$LC_ALL their_path=$PATH
 LC_ALL=C; export LC_ALL
 PATH=$PATH:/usr/local/bin:/usr/bin:/bin
@@ -6,7 +6,7 @@ boot=-
 [ -r /proc/sys/kernel/random/boot_id ] && IFS= read -r boot </proc/sys/kernel/random/boot_id
 boot=${boot%%-*}
 
-# look PID: sets state, parent, group, session and start of a process; fails when there is none.
+# look PID: sets state, parent, group, session and start of a process; fails if it does not exist.
 look() {
 	text= start=
 	if [ -r /proc/self/stat ]; then
@@ -26,18 +26,18 @@ look() {
 	[ -n "$start" ]
 }
 
-# alive ID: whether the process with this identifier is there, not only its number.
+# alive ID: succeeds if a live process matches the ID's PID, start time and boot.
 alive() {
 	id_pid=${1%%.*} id_rest=${1#*.}
 	[ "${id_rest##*.}" = "$boot" ] && look "$id_pid" && [ "$start" = "${id_rest%.*}" ] || return 1
 	case $state in Z | X | x) return 1 ;; esac
 }
 
-# job COMMAND...: in a subshell of its own, reports itself on 3 and becomes the command.
+# job COMMAND...: prints the job ID on descriptor 3 and execs the command. Call it in a subshell.
 job() {
 	self=self
 	[ -r /proc/self/stat ] || self=$(exec sh -c 'echo "$PPID"')
-	look "$self" || { echo 'E this host does not tell when a process started: neither /proc nor ps -o lstart' >&3; exit 1; }
+	look "$self" || { echo 'E cannot read process start times: the host has neither /proc nor ps -o lstart' >&3; exit 1; }
 	printf 'J %s.%s.%s\n' "$pid" "$start" "$boot" >&3
 	exec 3>&-
 	if [ -n "$their_locale" ]; then LC_ALL=${their_locale#set}; else unset LC_ALL; fi
@@ -67,7 +67,7 @@ submit() {
 	if [ -n "$data" ]; then
 		case $(command -v printf) in
 		printf) ;;
-		*) printf 'P the sh of this host has no printf of its own, so standard input cannot be passed in secret\n'; return ;;
+		*) printf 'P cannot pass standard input privately: printf is not a builtin of /bin/sh on the host\n'; return ;;
 		esac
 	fi
 	if command -v setsid >/dev/null 2>&1; then
@@ -81,8 +81,7 @@ submit() {
 	while [ "$count" -gt 0 ]; do
 		count=$((count - 1))
 		if [ -n "$data" ]; then
-			# The group hands its standard input on as 4, for a shell gives what it
-			# puts in the background none.
+			# A background command gets no standard input, so pass it as descriptor 4.
 			printf '%b' "$data" | { job "$@" 3>&1 <&4 4<&- >>"$out" 2>&1 & } 4<&0
 		else
 			job "$@" 3>&1 </dev/null >>"$out" 2>&1 &
@@ -90,22 +89,22 @@ submit() {
 	done
 }
 
-# status ID...: a line for each.
+# status ID...: prints R for each running job, and - for any other.
 status() {
 	for id; do
 		if alive "$id"; then echo R; else echo -; fi
 	done
 }
 
-# members: sets found to PID.START.BOOT of every process that the identifiers in targets
-# started: in their sessions and groups, and their children's and so on.
+# members: sets found to PID.START.BOOT of every process of the jobs in targets:
+# the members of their sessions and groups, and all descendants.
 members() {
 	found=
 	for target in $targets; do
 		t_pid=${target%%.*} t_rest=${target#*.}
 		t_start=${t_rest%.*}
-		# While a session has members its number is not given to a new process, so they
-		# are the job's unless a leader that started at another time is there.
+		# A session's ID is not reused while it has members. They therefore belong to the
+		# job, unless the leader exists and has a different start time.
 		if look "$t_pid" && [ "$start" != "$t_start" ]; then continue; fi
 		leaders="$leaders $t_pid "
 		if [ -n "$start" ]; then found="$found $target"; fi
@@ -126,8 +125,8 @@ members() {
 	done
 }
 
-# strike SIGNAL: sends it to all in found, and to the groups they lead.
-strike() {
+# signal_all SIGNAL: signals the processes in found, and the groups that they lead.
+signal_all() {
 	for victim in $found; do
 		alive "$victim" || continue
 		victim_pid=${victim%%.*}
@@ -136,7 +135,7 @@ strike() {
 	done
 }
 
-# cancel ID...: asks them to end, and ends them two seconds later.
+# cancel ID...: sends SIGTERM to the jobs, and SIGKILL two seconds later.
 cancel() {
 	targets= leaders=
 	for id; do
@@ -144,7 +143,7 @@ cancel() {
 	done
 	[ -n "$targets" ] || return 0
 	members
-	strike TERM
+	signal_all TERM
 	(
 		trap '' HUP
 		sleep 2
@@ -152,7 +151,7 @@ cancel() {
 		first=$found
 		members
 		found="$first $found"
-		strike KILL
+		signal_all KILL
 	) </dev/null >/dev/null 2>&1 &
 	return 0
 }

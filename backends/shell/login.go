@@ -40,7 +40,7 @@ var (
 
 // A Line is an authenticated connection to a host. It is safe for concurrent use.
 type Line interface {
-	// Open asks for a session. Its errors match [ErrRefused], [ErrBroken] or are final.
+	// Open requests a session. An error is permanent unless it matches [ErrRefused] or [ErrBroken].
 	Open(ctx context.Context) (Session, error)
 
 	// Wait returns, with the reason, when the connection is no longer usable.
@@ -98,7 +98,7 @@ type Login struct {
 	cfg  Config
 	line Line
 
-	semaphore chan struct{} // one per session that is open
+	semaphore chan struct{} // holds one token for each open session
 	proven    atomic.Bool   // the server has executed at least one command
 	files     transfers
 
@@ -126,7 +126,7 @@ func New(line Line, cfg Config) *Login {
 		err := line.Wait()
 		l.mu.Lock()
 		if l.err == nil && !l.closed {
-			l.err = l.Fault("keep the login", Problem(gat.Transient, "", fmt.Errorf("the connection to %s broke: %w", cfg.Host, err)))
+			l.err = l.Fault("stay connected to", Problem(gat.Transient, "", fmt.Errorf("the connection to %s broke: %w", cfg.Host, err)))
 		}
 		l.mu.Unlock()
 		l.cancel()
@@ -182,7 +182,7 @@ func (l *Login) Close() error {
 func (l *Login) Fail(err error) {
 	l.mu.Lock()
 	if l.err == nil && !l.closed {
-		l.err = l.Fault("keep the login", err)
+		l.err = l.Fault("stay connected to", err)
 	}
 	l.mu.Unlock()
 	l.line.Cut()
@@ -232,7 +232,7 @@ func within[T any](ctx context.Context, grace time.Duration, do func() (T, error
 		return r.value, r.err
 	case <-timer.C:
 		close(left)
-		return none, Problem(gat.Transient, "does a command begin there when you log in by hand?", fmt.Errorf("the host does not answer: %w", context.Cause(ctx)))
+		return none, Problem(gat.Transient, "log in with ssh, and check that a command starts on the host", fmt.Errorf("the host does not respond: %w", context.Cause(ctx)))
 	}
 }
 
@@ -276,7 +276,7 @@ func (l *Login) take(ctx context.Context) error {
 	case <-l.done:
 		return l.Gone()
 	case <-ctx.Done():
-		return Problem(gat.Transient, "other commands hold them: end one, or allow more",
+		return Problem(gat.Transient, "",
 			fmt.Errorf("all %d sessions of the login are in use: %w", cap(l.semaphore), context.Cause(ctx)))
 	}
 }
@@ -318,7 +318,7 @@ func (l *Login) patiently(ctx context.Context, do func() error) error {
 		timer.Stop()
 		if time.Now().After(end) {
 			open := len(l.semaphore)
-			return Problem(gat.Transient, fmt.Sprintf("the server's MaxSessions may be %d: end one of them first", open),
+			return Problem(gat.Transient, fmt.Sprintf("ask the host's administrator to raise MaxSessions, which may be %d", open),
 				fmt.Errorf("%w while %d are open", err, open))
 		}
 	}

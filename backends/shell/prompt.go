@@ -45,7 +45,7 @@ func shown(r rune) rune {
 }
 
 // HintExpired is the hint for an error when [Expired] is true.
-const HintExpired = "log in with ssh in a terminal and choose a new one there; nothing was answered"
+const HintExpired = "log in with ssh in a terminal and choose a new password"
 
 // renewal matches messages that demand a new password. It covers PAM's modules, directory services, and
 // one-time code systems, whose PIN counts as a password. It does not match "will expire", which is only a

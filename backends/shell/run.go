@@ -75,7 +75,7 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 	sure := l.proven.Load()
 	err := s.Exec(Exec(len(script)), sure)
 	if errors.Is(err, ErrNoExec) {
-		return fail(Problem(gat.Denied, "the account may be limited to file transfers", err))
+		return fail(Problem(gat.Denied, "ask the host's administrator whether the account is limited to file transfers", err))
 	}
 	if err == nil {
 		_, err = io.WriteString(s, script)
@@ -117,7 +117,7 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 		if !bytes.Contains(text, []byte("such file")) && !bytes.Contains(text, []byte("can't cd")) {
 			class = gat.Permanent
 		}
-		return fail(Problem(class, "", fmt.Errorf("no working directory %s: %s", dir, lastLine(text))))
+		return fail(Problem(class, "", fmt.Errorf("cannot change to the working directory %s: %s", dir, lastLine(text))))
 	}
 	pid, _ := strconv.Atoi(out.word)
 	p.pid.Store(int64(pid))
@@ -146,29 +146,29 @@ func (l *Login) unframed(ctx context.Context, cut bool, why, out, errs error, no
 	}
 	said := ""
 	if line := lastLine(noise); line != "" {
-		said = fmt.Sprintf(" (the last it said: %q)", line)
+		said = fmt.Sprintf(" (last output: %q)", line)
 	}
 	switch {
 	case ctx.Err() != nil:
-		return fmt.Errorf("the command has not begun%s: %w", said, context.Cause(ctx))
+		return fmt.Errorf("the command has not started%s: %w", said, context.Cause(ctx))
 	case errors.Is(err, errNoise):
-		return Problem(gat.Permanent, "look at ~/.bashrc, ~/.profile or their like there", err)
+		return Problem(gat.Permanent, "check ~/.bashrc, ~/.profile and the other startup files on the host", err)
 	case errors.Is(err, errNoFrame):
 		if lost := l.Lost(why); lost != nil {
 			return lost
 		}
 		if bytes.Contains(noise, []byte("sftp connections only")) { // OpenSSH's internal-sftp
-			return Problem(gat.Denied, "its administrator limits it: ask for one that may run commands",
-				errors.New("the account may only transfer files, and runs no commands"))
+			return Problem(gat.Denied, "ask the host's administrator for an account that may run commands",
+				errors.New("the account may only transfer files, and cannot run commands"))
 		}
 		if Expired(string(noise)) { // a login by key succeeds even with an expired password
-			return Problem(gat.Denied, "log in with ssh in a terminal and choose a new one",
-				errors.New("the account runs no commands until its password, which has expired, is changed"))
+			return Problem(gat.Denied, HintExpired,
+				errors.New("the account cannot run commands, because its password has expired"))
 		}
 		if cut {
 			return Problem(gat.Transient, "", fmt.Errorf("%w%s", err, said))
 		}
-		return Problem(gat.Denied, "does the account have a login shell, and /bin/sh and dd?", fmt.Errorf("%w%s", err, said))
+		return Problem(gat.Denied, "check that the account has a login shell, and that the host has /bin/sh and dd", fmt.Errorf("%w%s", err, said))
 	}
 	return l.Lost(err)
 }
@@ -249,7 +249,7 @@ func (p *process) Wait() (int, error) {
 	if lost := p.l.Lost(p.s.Why()); lost != nil {
 		return -1, p.l.Fault(gat.OpRun, lost)
 	}
-	return -1, p.l.Fault(gat.OpRun, Problem(gat.Transient, "", errors.New("the server does not say how the command ended")))
+	return -1, p.l.Fault(gat.OpRun, Problem(gat.Transient, "", errors.New("the server did not report the command's exit status")))
 }
 
 // Close asks the server to kill the command and closes the session.
@@ -258,7 +258,8 @@ func (p *process) Close() error {
 	return nil
 }
 
-// end kills the command and closes the session, once, unless it is over.
+// end kills the command, unless it has already exited, and closes the session. Only the first call has an
+// effect.
 func (p *process) end(cause error) {
 	p.once.Do(func() {
 		select {

@@ -14,10 +14,10 @@ import (
 // lists.
 const maxScript = 2 << 20
 
-// Exec returns the text that a server is asked to execute, for a script of n
-// bytes that follows on standard input. Only digits vary, and it means the same to sh,
-// bash, zsh, csh, tcsh and fish. No byte beyond the script is read: what follows it is the
-// command's own input. A dd that lacks fullblock must read byte by byte for that.
+// Exec returns the command that a server must execute to run a script of n bytes, which follows on
+// standard input. Only the number varies, and the command means the same in sh, bash, zsh, csh, tcsh and
+// fish. It reads no byte beyond the script, because the rest is the input of the user's command. A dd
+// without iflag=fullblock must therefore read one byte at a time.
 func Exec(n int) string {
 	return fmt.Sprintf(`exec /bin/sh -c 'eval "$(dd iflag=fullblock bs=%[1]d count=1 2>/dev/null || dd bs=1 count=%[1]d 2>/dev/null)"'`, n)
 }
@@ -60,7 +60,7 @@ func (n nonce) render(dir, body string) (string, error) {
 		return "", Problem(gat.Invalid, "", errors.New("a NUL byte cannot be passed to a command"))
 	}
 	if len(s) > maxScript {
-		return "", Problem(gat.Invalid, "pass large data as a file or on standard input", fmt.Errorf("arguments and environment of %d bytes are too long", len(s)))
+		return "", Problem(gat.Invalid, "pass large data as a file or on standard input", fmt.Errorf("the arguments and environment are too long: %d bytes", len(s)))
 	}
 	return s, nil
 }

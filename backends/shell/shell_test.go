@@ -20,10 +20,10 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
-// here is a line to this machine.
+// here is a shell.Line to this machine.
 type here struct {
-	noise  string // what a start file prints
-	refuse int    // sessions that are refused first
+	noise  string // shell code that imitates a startup file
+	refuse int    // number of sessions to refuse at first
 
 	mu    sync.Mutex
 	tries int
@@ -48,14 +48,14 @@ func (h *here) Open(context.Context) (shell.Session, error) {
 	return &process{line: h, over: make(chan struct{})}, nil
 }
 
-// process is a session.
+// process implements shell.Session.
 type process struct {
 	line          *here
 	over          chan struct{}
 	cmd           *exec.Cmd
 	in, out, errs *os.File
 
-	starting sync.Mutex // Close may come while Exec goes on
+	starting sync.Mutex // Close may be called during Exec
 	closed   bool
 
 	mu    sync.Mutex
@@ -108,7 +108,7 @@ func (p *process) Exec(command string, _ bool) error {
 	return nil
 }
 
-func (p *process) Subsystem(string) error { return errors.New("there is none") }
+func (p *process) Subsystem(string) error { return errors.New("no subsystems") }
 
 func (p *process) Kill() bool { return false }
 
@@ -152,7 +152,7 @@ func (p *process) Close() error {
 	return p.errs.Close()
 }
 
-// pipe has no more once it is closed.
+// pipe is a reader that returns EOF after its file is closed.
 type pipe struct{ f *os.File }
 
 func (p pipe) Read(b []byte) (int, error) {
@@ -171,8 +171,8 @@ func login(t testing.TB, h *here) *shell.Login {
 	return l
 }
 
-// A login is right over a line that tells nothing of signals and has a start file that
-// prints. Package ssh runs the suite over the other kind.
+// The login passes the conformance suite over a line that does not report signals and whose startup file
+// prints output. Package ssh runs the suite over a line that reports signals.
 func TestConformance(t *testing.T) {
 	t.Parallel()
 	gattest.Test(t, gattest.Harness{
@@ -184,7 +184,7 @@ func TestConformance(t *testing.T) {
 	})
 }
 
-// What a shell says of a command that a signal ended is not the command's.
+// The shell's own message about a killed command does not appear in the command's error output.
 func TestSignalSaid(t *testing.T) {
 	t.Parallel()
 	l := login(t, &here{})
@@ -200,7 +200,7 @@ func TestSignalSaid(t *testing.T) {
 	}
 }
 
-// A session that is refused is asked for again for a little while, and no more.
+// A refused session is retried for a limited time.
 func TestRefused(t *testing.T) {
 	t.Parallel()
 	l := login(t, &here{refuse: 2})
@@ -216,7 +216,7 @@ func TestRefused(t *testing.T) {
 	cancel()
 	never := login(t, &here{refuse: 1 << 30})
 	if _, err := never.Status(ctx, "1.1.1"); err == nil {
-		t.Error("an ended context does nothing")
+		t.Error("Status succeeded with a cancelled context")
 	}
 	_, err = never.Run(t.Context(), gat.Command{Argv: []string{"true"}})
 	if gat.ClassOf(err) != gat.Transient || !errors.Is(err, shell.ErrRefused) || !strings.Contains(err.Error(), "MaxSessions") {

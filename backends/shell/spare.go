@@ -62,7 +62,7 @@ func (s *Spares[C]) Use(ctx context.Context, refused error, use func(C) error) e
 	case s.semaphore <- struct{}{}:
 		defer func() { <-s.semaphore }()
 	case <-ctx.Done():
-		return fmt.Errorf("wait for a further connection: %w", context.Cause(ctx))
+		return fmt.Errorf("wait for an additional connection: %w", context.Cause(ctx))
 	}
 	for _, c := range s.all() {
 		err := use(c)
@@ -80,7 +80,7 @@ func (s *Spares[C]) Use(ctx context.Context, refused error, use func(C) error) e
 	}
 	c, err := s.again(ctx)
 	if err != nil {
-		return fmt.Errorf("%w, and a further connection fails: %w", refused, err)
+		return fmt.Errorf("%w, and an additional connection failed: %w", refused, err)
 	}
 	if !s.add(c) {
 		return refused
@@ -88,7 +88,7 @@ func (s *Spares[C]) Use(ctx context.Context, refused error, use func(C) error) e
 	err = use(c)
 	if errors.Is(err, ErrBroken) {
 		s.drop(c)
-		return fmt.Errorf("%w, and a further connection broke: %v", refused, err) //nolint:errorlint // callers must not see ErrBroken: the login itself still works
+		return fmt.Errorf("%w, and an additional connection broke: %v", refused, err) //nolint:errorlint // callers must not see ErrBroken: the login itself still works
 	}
 	return err
 }

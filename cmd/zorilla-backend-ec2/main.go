@@ -36,7 +36,7 @@ func run(ctx context.Context, args []string) error {
 	case len(args) > 1 && args[0] == "prices":
 		return printPrices(ctx, args[1:])
 	case len(args) > 0:
-		return errors.New("zorilla starts this program; by hand there is only: prices REGION [REGION ...]")
+		return errors.New("this program is a plugin that zorilla starts; its only other use is: zorilla-backend-ec2 prices REGION [REGION ...]")
 	}
 	signal.Ignore(os.Interrupt, syscall.SIGHUP) // needed for the clean-up after Ctrl-C
 	return plugin.ServeCloud(ctx, os.Stdin, os.Stdout, func(ctx context.Context, u *url.URL) (iaas.Cloud, error) {

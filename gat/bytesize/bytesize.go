@@ -6,6 +6,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // units maps the units that [Parse] accepts to their numbers of bytes.
@@ -24,14 +26,14 @@ func Parse(s string) (int64, error) {
 	number, unit := t[:cut], strings.TrimSpace(t[cut:])
 	n, err := strconv.ParseFloat(number, 64)
 	if err != nil || strings.ContainsAny(number, "+-eExX_") || math.IsInf(n, 0) {
-		return 0, fmt.Errorf(`%q is not a size; write a number and a unit, such as "512MiB" or "4GB"`, s)
+		return 0, hint.Errorf(fmt.Errorf("%q is not a size", s), "write a number and a unit, such as 512MiB or 4GB")
 	}
 	if unit == "" {
-		return 0, fmt.Errorf(`%q has no unit; write "%sMB", "%sGB" or another of kB, MB, GB, TB, KiB, MiB, GiB, TiB`, s, number, number)
+		return 0, hint.Errorf(fmt.Errorf("%q has no unit", s), "write %sMB or %sGB, or use one of kB, TB, KiB, MiB, GiB, TiB", number, number)
 	}
 	factor, ok := units[unit]
 	if !ok {
-		return 0, fmt.Errorf("%q has the unknown unit %q; known are B, kB, MB, GB, TB, KiB, MiB, GiB, TiB", s, unit)
+		return 0, hint.Errorf(fmt.Errorf("%q has the unknown unit %q", s, unit), "use one of B, kB, MB, GB, TB, KiB, MiB, GiB, TiB")
 	}
 	if n*factor >= 1<<62 {
 		return 0, fmt.Errorf("%q is too large", s)

@@ -19,12 +19,12 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 )
 
-// A Mode says whether a lock admits other locks.
+// A Mode specifies whether other locks may be held at the same time.
 type Mode int
 
 const (
-	Shared    Mode = iota // admits other shared locks
-	Exclusive             // admits no other lock
+	Shared    Mode = iota // allows other shared locks
+	Exclusive             // allows no other lock
 )
 
 // ErrLocked means that another open file holds a conflicting lock.

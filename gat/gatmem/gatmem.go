@@ -48,7 +48,7 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	}
 	if m.Password != "" {
 		if t.Ask == nil {
-			return nil, &gat.Error{Class: gat.Denied, Op: gat.OpLogIn, Err: errors.New("a password is needed and nobody can be asked")}
+			return nil, &gat.Error{Class: gat.Denied, Op: gat.OpLogIn, Err: errors.New("a password is required, but prompts are disabled")}
 		}
 		if t.Prompted != nil {
 			t.Prompted(ctx)
@@ -73,8 +73,8 @@ type Machine struct {
 	Behind          map[string]*Machine // inner hosts, by name
 	HoldJobs        bool                // jobs stay queued until Start
 	ForgetEndedJobs bool                // finished jobs are reported as Unknown
-	Queue           *gat.QueueInfo      // result of Describe; nil means no queueing system
-	PollEvery       time.Duration       // poll interval that the queueing system requests
+	Queue           *gat.QueueInfo      // result of Describe; nil means no scheduler
+	PollEvery       time.Duration       // poll interval that the scheduler requests
 
 	mu       sync.Mutex
 	closed   bool
@@ -151,7 +151,7 @@ type fault struct {
 // the operation proceeds. A negative n means all future operations. The function do may block until its
 // context ends.
 //
-// The kinds are "log in", "submit", "status", "cancel", "run", "put", "get", "remove", "log in further",
+// The kinds are "log in", "submit", "status", "cancel", "run", "put", "get", "remove", "log in via",
 // "describe", "run inside" and "find jobs".
 func (m *Machine) Fault(op gat.Op, n int, do func(ctx context.Context) error) {
 	m.mu.Lock()

@@ -22,7 +22,7 @@ func TestConformance(t *testing.T) {
 	})
 }
 
-// A break hits every login of a machine, so that it is tested on one of its own.
+// Break affects every login of a machine, so this test needs its own machine.
 func TestBreak(t *testing.T) {
 	m := gatmem.New()
 	t.Cleanup(m.Close)
@@ -30,7 +30,7 @@ func TestBreak(t *testing.T) {
 	m.Break(errors.New("cable cut"))
 	<-l.Done()
 	if l.Err() == nil || l.Err().Error() != "cable cut" {
-		t.Errorf("err is %v", l.Err())
+		t.Errorf("Err = %v, want the reason passed to Break", l.Err())
 	}
 }
 

@@ -26,7 +26,7 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: err}
 	}
 	if len(spec.Files) > 0 {
-		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: errors.New("a machine in memory carries no files")}
+		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: errors.New("in-memory jobs cannot include files")}
 	}
 	var ids []gat.JobID
 	for range max(spec.Count, 1) {

@@ -74,7 +74,7 @@ func (l *login) end(reason error) {
 		p.Close()
 	}
 	for _, b := range below {
-		b.end(errors.New("the login it was made through ended"))
+		b.end(errors.New("the outer login ended"))
 	}
 }
 
@@ -100,7 +100,7 @@ func (l *login) usable(op gat.Op) error {
 
 // Inner logs in to a machine behind this one.
 func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.Login, error) {
-	const op = "log in further"
+	const op = "log in via"
 	if err := l.begin(ctx, op); err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 	}
 	in := inner.login()
 	if q, ok := in.(queued); ok {
-		in = q.login // an inner host has no queueing system of its own
+		in = q.login // an inner host has no scheduler of its own
 	}
 	if low, ok := in.(*login); ok {
 		l.mu.Lock()
@@ -130,7 +130,7 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 		l.below = append(l.below, low)
 		l.mu.Unlock()
 		if ended {
-			low.end(errors.New("the login it was made through ended"))
+			low.end(errors.New("the outer login ended"))
 		}
 	}
 	return in, nil

@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// queued is a login to a machine with a queueing system. Its jobs wait if Machine.HoldJobs is set, but the
+// queued is a login to a machine with a scheduler. Its jobs wait if Machine.HoldJobs is set, but the
 // jobs of its Head do not.
 type queued struct{ *login }
 
@@ -51,7 +51,7 @@ func (q queued) Inside(ctx context.Context, id gat.JobID, node int, c gat.Comman
 	runs := j != nil && node == 0 && j.status.State == gat.Running
 	q.m.mu.Unlock()
 	if !runs {
-		return nil, &gat.Error{Class: gat.NotFound, Op: op, Err: fmt.Errorf("job %q does not run on node %d", id, node)}
+		return nil, &gat.Error{Class: gat.NotFound, Op: op, Err: fmt.Errorf("job %q is not running on node %d", id, node)}
 	}
 	return q.Run(ctx, c)
 }

@@ -50,7 +50,7 @@ func TestCloud(t *testing.T, open func() iaas.Cloud, q iaas.Query, f iaas.Firewa
 	endless := o
 	endless.Expires = time.Time{}
 	if a, err := first.Launch(ctx, endless); err == nil && a.Refusal.Cause == "" {
-		t.Error("an order without an expiry is taken")
+		t.Error("an order without an expiry was accepted")
 	}
 	fleets := 0
 	if cat.Fleets {

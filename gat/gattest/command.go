@@ -22,7 +22,7 @@ func Refused(t testing.TB, b gat.Backend, to gat.Target, class gat.Class, says .
 	}
 	for _, s := range says {
 		if !strings.Contains(err.Error(), s) {
-			t.Errorf("the error does not say %q:\n%v", s, err)
+			t.Errorf("the error does not contain %q:\n%v", s, err)
 		}
 	}
 	return err

@@ -24,7 +24,7 @@ var fileTests = map[string]func(*site){
 			name := s.file()
 			s.put(name, 0o644, data)
 			if got, err := s.read(name); err != nil || !bytes.Equal(got, data) {
-				s.Errorf("%d bytes come back as %d others (%v)", len(data), len(got), err)
+				s.Errorf("wrote %d bytes, but read back %d different bytes (%v)", len(data), len(got), err)
 			}
 		}
 	},
@@ -43,7 +43,7 @@ var fileTests = map[string]func(*site){
 				s.Errorf("remove %q: %v", name, err)
 			}
 			if _, err := s.read(name); err == nil {
-				s.Errorf("file %q is still there", name)
+				s.Errorf("file %q still exists after Remove", name)
 			}
 		}
 	},
@@ -57,7 +57,7 @@ var fileTests = map[string]func(*site){
 		}
 	},
 
-	"in one step": func(s *site) {
+	"atomic replacement": func(s *site) {
 		name := s.file()
 		one, two := bytes.Repeat([]byte("1"), 300_000), bytes.Repeat([]byte("2"), 200_000)
 		s.put(name, 0o600, one)
@@ -72,7 +72,7 @@ var fileTests = map[string]func(*site){
 		for ctx.Err() == nil {
 			got, err := s.read(name)
 			if err != nil || !bytes.Equal(got, one) && !bytes.Equal(got, two) {
-				s.Errorf("while it is replaced the file holds %d bytes, neither old nor new (%v)", len(got), err)
+				s.Errorf("during replacement the file had %d bytes, matching neither version (%v)", len(got), err)
 				break
 			}
 		}
@@ -83,12 +83,12 @@ var fileTests = map[string]func(*site){
 		dir := s.dir()
 		name := path.Join(dir, "file")
 		s.put(name, 0o600, []byte("old"))
-		source := io.MultiReader(bytes.NewReader(make([]byte, 100_000)), iotest.ErrReader(errors.New("the disk burns")))
-		if err := s.files().Put(s.ctx, name, 0o600, source); err == nil || !strings.Contains(err.Error(), "the disk burns") {
+		source := io.MultiReader(bytes.NewReader(make([]byte, 100_000)), iotest.ErrReader(errors.New("source read failed")))
+		if err := s.files().Put(s.ctx, name, 0o600, source); err == nil || !strings.Contains(err.Error(), "source read failed") {
 			s.Errorf("put from a broken source: %v, want its error", err)
 		}
 		if got, err := s.read(name); err != nil || string(got) != "old" {
-			s.Errorf("after a put that went wrong the file holds %d bytes (%v), want the old ones", len(got), err)
+			s.Errorf("after a failed Put the file has %d bytes (%v), want the old contents", len(got), err)
 		}
 		s.holds(dir, "file")
 	},
@@ -109,17 +109,17 @@ var fileTests = map[string]func(*site){
 			return len(b), nil
 		})
 		if err := s.files().Put(ctx, name, 0o600, source); err == nil {
-			s.Error("put whose context ended: no error")
+			s.Error("Put succeeded although its context was cancelled")
 		}
 		if _, err := s.read(name); err == nil {
-			s.Error("put whose context ended: the file is there")
+			s.Error("the file exists although Put was cancelled")
 		}
 		s.holds(dir)
 	},
 
 	"modes": func(s *site) {
 		if _, ok := s.Login.(gat.Runner); !ok {
-			s.Skip("the login cannot run commands to look at modes")
+			s.Skip("checking modes needs a login that can run commands")
 		}
 		for mode, want := range map[fs.FileMode]string{0o600: "-rw-------", 0o755: "-rwxr-xr-x", 0o400: "-r--------"} {
 			name := s.file()
@@ -180,7 +180,7 @@ func (s *site) put(name string, mode fs.FileMode, data []byte) {
 func (s *site) dir() string {
 	s.Helper()
 	if _, ok := s.Login.(gat.Runner); !ok {
-		s.Log("half-written files not looked for: the login cannot run commands")
+		s.Log("not checking for partial files: the login cannot run commands")
 		return s.Dir
 	}
 	dir := s.file()
@@ -197,7 +197,7 @@ func (s *site) holds(dir string, want ...string) {
 		return
 	}
 	var names []string
-	s.eventually("no half-written file is left", func() bool {
+	s.eventually("no partial file remains", func() bool {
 		names = strings.Fields(string(s.mustRun(ToolList, dir).out))
 		return slices.Equal(names, want)
 	})

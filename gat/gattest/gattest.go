@@ -90,8 +90,8 @@ func Test(t *testing.T, h Harness) {
 	group("login", true, "", loginTests)
 	group("jobs", true, "", jobTests)
 	group("run", runs, "the login cannot run commands", runTests)
-	group("files", files, "the login cannot move files", fileTests)
-	group("inward", inward && h.Inner != "", "the login cannot log in further, or the harness names no inner host", inwardTests)
+	group("files", files, "the login cannot transfer files", fileTests)
+	group("inward", inward && h.Inner != "", "the login does not implement Inward, or the harness names no inner host", inwardTests)
 }
 
 // site is the login and context of one test.
@@ -132,7 +132,7 @@ func (s *site) eventually(what string, holds func() bool) {
 			return
 		}
 		if time.Now().After(deadline) {
-			s.Fatalf("%s: not so after %v", what, Patience)
+			s.Fatalf("timed out waiting until %s (%v)", what, Patience)
 		}
 		select {
 		case <-tick.C:
@@ -155,7 +155,7 @@ func (s *site) found(text string, n int) {
 func (s *site) awaitGone(text string) {
 	s.Helper()
 	if s.Find == nil {
-		s.Log("leftovers not looked for: the harness cannot find processes")
+		s.Log("not checking for leftover processes: the harness has no Find")
 		return
 	}
 	s.eventually("no process is left", func() bool { return len(s.Find(text)) == 0 })
@@ -219,7 +219,7 @@ func (s *site) read(name string) ([]byte, error) {
 	}
 	f, ok := s.Login.(gat.Files)
 	if !ok {
-		s.Skip("nothing can be read from the site: the login cannot move files")
+		s.Skip("cannot read files at the site: the login cannot transfer files")
 	}
 	var b bytes.Buffer
 	err := f.Get(s.ctx, name, &b, -1)

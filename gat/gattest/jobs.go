@@ -25,7 +25,7 @@ var jobTests = map[string]func(*site){
 		var ids []gat.JobID
 		for _, value := range awkward {
 			if strings.Contains(value, "\x01") || strings.Contains(value, "\xff") {
-				continue // a queueing system may refuse these
+				continue // a scheduler may refuse these
 			}
 			outs[value] = s.file()
 			ids = append(ids, s.submit(gat.JobSpec{Argv: s.Tool(ToolEnv, "GATTEST_V"), Env: []string{"GATTEST_V=" + value}, Stderr: outs[value]})...)
@@ -107,12 +107,12 @@ var jobTests = map[string]func(*site){
 		s.awaitGone(mark)
 	},
 
-	"nothing asked": func(s *site) {
+	"no IDs": func(s *site) {
 		if all, err := s.Status(s.ctx); err != nil || len(all) != 0 {
-			s.Errorf("status of nothing is %v, %v", all, err)
+			s.Errorf("Status without IDs = %v, %v; want an empty result", all, err)
 		}
 		if err := s.Cancel(s.ctx); err != nil {
-			s.Errorf("cancel nothing: %v", err)
+			s.Errorf("Cancel without IDs: %v", err)
 		}
 	},
 
@@ -129,9 +129,9 @@ var jobTests = map[string]func(*site){
 		}
 	},
 
-	"cancel those who left": func(s *site) {
+	"cancel escaped processes": func(s *site) {
 		if s.MissesStrays || s.Find == nil {
-			s.Skip("the middleware does not find processes that left their session, or the harness cannot look")
+			s.Skip("the backend misses processes that left their session, or the harness has no Find")
 		}
 		env, mark := s.mark()
 		ids := s.submit(gat.JobSpec{Argv: s.Tool(ToolEscape), Env: env})
@@ -198,7 +198,7 @@ var jobTests = map[string]func(*site){
 			file := s.file()
 			s.end(s.submit(gat.JobSpec{Argv: s.Tool(ToolSave, file), Stdin: data}))
 			if got, err := s.read(file); err != nil || !bytes.Equal(got, data) {
-				s.Errorf("the job reads %d bytes (%v), not the %d it was given", len(got), err, len(data))
+				s.Errorf("the job read %d bytes (%v), want the %d bytes of its input", len(got), err, len(data))
 			}
 		}
 	},
@@ -213,7 +213,7 @@ var jobTests = map[string]func(*site){
 
 	"secret": func(s *site) {
 		if s.Find == nil {
-			s.Skip("the harness cannot look at processes")
+			s.Skip("the harness has no Find")
 		}
 		secret, file := "secret-"+rand.Text(), s.file()
 		env, mark := s.mark()
@@ -263,7 +263,7 @@ func (s *site) status(ids []gat.JobID) []gat.JobStatus {
 		s.Fatalf("status: %v", err)
 	}
 	if len(all) != len(ids) {
-		s.Fatalf("status of %d jobs has %d answers", len(ids), len(all))
+		s.Fatalf("Status of %d jobs returned %d results", len(ids), len(all))
 	}
 	return all
 }
@@ -320,8 +320,8 @@ func (s *site) exited(st gat.JobStatus, code int) {
 	s.Helper()
 	switch {
 	case st.State == gat.Unknown || st.Exit == -1:
-		s.Logf("the middleware does not tell exit statuses (%v)", st)
+		s.Logf("the backend does not report exit statuses (%v)", st)
 	case st.Exit != code || (code == 0) != (st.State == gat.Done):
-		s.Errorf("a job that ended with status %d is %v", code, st)
+		s.Errorf("a job that exited with status %d is reported as %v", code, st)
 	}
 }

@@ -15,13 +15,13 @@ var loginTests = map[string]func(*site){
 	"close": func(s *site) {
 		select {
 		case <-s.Done():
-			s.Fatalf("a fresh login is done: %v", s.Err())
+			s.Fatalf("a new login has already ended: %v", s.Err())
 		default:
 		}
 		if err := s.Close(); err != nil {
 			s.Fatalf("close: %v", err)
 		}
-		s.eventually("done after close", func() bool {
+		s.eventually("Done is closed", func() bool {
 			select {
 			case <-s.Done():
 				return true
@@ -133,7 +133,7 @@ func (s *site) busy(i int, env []string) error {
 		}
 		var got bytes.Buffer
 		if err := f.Get(s.ctx, name, &got, -1); err != nil || !bytes.Equal(got.Bytes(), data) {
-			return errors.Join(fmt.Errorf("get %d: another file's contents", i), err)
+			return errors.Join(fmt.Errorf("get %d: wrong contents", i), err)
 		}
 		if err := f.Remove(s.ctx, name); err != nil {
 			return fmt.Errorf("remove: %w", err)
@@ -152,7 +152,7 @@ var inwardTests = map[string]func(*site){
 			s.Errorf("close: %v", err)
 		}
 		if _, err := s.Status(s.ctx, s.Foreign); err != nil {
-			s.Errorf("the outer login died with the inner one: %v", err)
+			s.Errorf("closing the inner login ended the outer login: %v", err)
 		}
 	},
 	"run": func(s *site) {

@@ -5,9 +5,9 @@ import (
 	"syscall"
 )
 
-// WriteProgram is [os.WriteFile] for a file that the test will execute. It keeps other
-// tests from starting processes meanwhile: a child would inherit the open file for a
-// moment, and executing it would fail with "text file busy".
+// WriteProgram is [os.WriteFile] for a file that the test will execute. It blocks other tests from
+// starting processes during the write. Otherwise a child could briefly inherit the open file, and
+// executing it would fail with "text file busy".
 func WriteProgram(path string, data []byte, mode os.FileMode) error {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()

@@ -32,11 +32,11 @@ var runTests = map[string]func(*site){
 			s.Errorf("directory is %q (%v), want %q", r.out, err, s.Dir)
 		}
 		if r, err := s.run(gat.Command{Argv: s.Tool(ToolPwd), Dir: s.Dir + "/missing"}, nil); err == nil && r.code == 0 {
-			s.Error("a missing directory goes unnoticed")
+			s.Error("a command succeeded although its working directory does not exist")
 		}
 	},
 
-	"streams apart": func(s *site) {
+	"separate streams": func(s *site) {
 		r := s.mustRun(ToolSplit, "to out", "to err")
 		if string(r.out) != "to out" || string(r.errs) != "to err" {
 			s.Errorf("output %q, error output %q", r.out, r.errs)
@@ -127,7 +127,7 @@ func testBulk(s *site) {
 		s.Fatalf("cat: status %d, %v", r.code, err)
 	}
 	if !bytes.Equal(r.out, data) {
-		s.Errorf("%d bytes come back as %d others", len(data), len(r.out))
+		s.Errorf("sent %d bytes, but received %d different bytes", len(data), len(r.out))
 	}
 }
 
@@ -138,7 +138,7 @@ func testKill(do func(context.CancelFunc, gat.Login, gat.Process)) func(*site) {
 		defer end()
 		tool := ToolTree
 		if s.NoKill {
-			s.Log("the middleware cannot kill: tested with a command that reads")
+			s.Log("the backend cannot kill processes, so the test uses a command that reads its input")
 			tool = ToolCat
 		}
 		env, mark := s.mark()
@@ -169,7 +169,7 @@ func testUnread(s *site) {
 	select {
 	case <-written:
 	case <-time.After(Patience):
-		s.Error("writing to a closed process does not end")
+		s.Error("a write to a closed process did not return")
 	}
 }
 
@@ -199,7 +199,7 @@ func (s *site) over(p gat.Process) {
 	case e := <-ended:
 		s.Logf("wait returns %d, %v", e.code, e.err)
 	case <-time.After(Patience):
-		s.Error("wait does not return")
+		s.Error("Wait did not return")
 	}
 	read := make(chan struct{})
 	go func() {
@@ -210,6 +210,6 @@ func (s *site) over(p gat.Process) {
 	select {
 	case <-read:
 	case <-time.After(Patience):
-		s.Error("the output does not end")
+		s.Error("the output did not reach EOF")
 	}
 }

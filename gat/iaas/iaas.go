@@ -16,6 +16,8 @@ import (
 	"net/netip"
 	"net/url"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // Lag is how long a provider may report a newly created resource as unknown.
@@ -149,9 +151,9 @@ type Order struct {
 func (o Order) Validate() error {
 	switch {
 	case o.Run == "" || o.Order < 1 || o.Expires.IsZero() || o.Count < 1 || len(o.Types) == 0 || len(o.Subnets) == 0 || o.Firewall == "" || len(o.UserData) == 0:
-		return fmt.Errorf("the order %s is not complete", o.Name())
+		return fmt.Errorf("the instance request %s is incomplete", o.Name())
 	case len(o.UserData) > MaxUserData:
-		return fmt.Errorf("the user-data has %d bytes, at most %d are possible; name fewer addresses under allow, or fewer subnets", len(o.UserData), MaxUserData)
+		return hint.Errorf(fmt.Errorf("the instances' user data is %d bytes long, but the limit is %d", len(o.UserData), MaxUserData), "name fewer addresses with --set allow=..., or fewer subnets with --set subnet=...")
 	}
 	return nil
 }

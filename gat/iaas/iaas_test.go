@@ -16,24 +16,24 @@ func TestMoney(t *testing.T) {
 	}
 	for _, text := range []string{"", " ", "0", "-1", "NaN", "inf", "1e3", "0x10", "1_0", "5,50", "$5", "0.0000001", "1000001"} {
 		if m, err := iaas.ParseMoney(text); err == nil {
-			t.Errorf("%q is taken for %v", text, m)
+			t.Errorf("ParseMoney(%q) = %v, want an error", text, m)
 		}
 	}
 	if a, b := iaas.Money(1).For(time.Millisecond), iaas.Money(1).Of(1); a != 1 || b != 1 {
-		t.Errorf("the least time and traffic cost %d and %d, want both rounded up to 1", a, b)
+		t.Errorf("the smallest duration and traffic cost %d and %d, want both rounded up to 1", a, b)
 	}
 }
 
 func TestOrderNeedsAnEndAndRoom(t *testing.T) {
 	o := iaas.Order{Tags: iaas.Tags{Run: "r", Order: 1}, Count: 1, Types: []string{"t"}, Subnets: []string{"s"}, Firewall: "f", UserData: make([]byte, iaas.MaxUserData)}
 	if o.Validate() == nil {
-		t.Error("an order without an expiry is taken")
+		t.Error("an order without an expiry was accepted")
 	}
 	if o.Expires = time.Now(); o.Validate() != nil {
 		t.Error(o.Validate())
 	}
 	o.UserData = append(o.UserData, 0)
-	if err := o.Validate(); err == nil || !strings.Contains(err.Error(), "16385 bytes") {
+	if err := o.Validate(); err == nil || !strings.Contains(err.Error(), "16385") {
 		t.Errorf("user-data too large: got %v", err)
 	}
 }

@@ -6,12 +6,14 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // Money is an amount in millionths of a US dollar.
 type Money int64
 
-// Amounts.
+// Common amounts, and the largest amount that [ParseMoney] accepts.
 const (
 	Cent     Money = 10_000
 	Dollar         = 100 * Cent
@@ -23,7 +25,7 @@ func ParseMoney(text string) (Money, error) {
 	dollars, err := strconv.ParseFloat(text, 64)
 	m := math.Round(dollars * float64(Dollar))
 	if err != nil || strings.Trim(text, "0123456789.") != "" || m < 1 || m > float64(MaxMoney) {
-		return 0, fmt.Errorf("%q is no amount of US dollars above 0 and up to a million; write for example 5 or 0.50", text)
+		return 0, hint.Errorf(fmt.Errorf("%q is not an amount of US dollars above 0 and up to a million", text), "write a plain number, such as 5 or 0.50")
 	}
 	return Money(m), nil
 }

@@ -18,8 +18,8 @@ func Word(s string) string {
 // Join applies [Word] to each argument and joins the results with spaces.
 func Join(args []string) string { return join(args, Word) }
 
-// Readable is like [Word], but omits the quotes if an argument does not need them. It is for text
-// that people read. In scripts use Word, which also disarms keywords and assignments.
+// Readable is like [Word], but omits the quotes if an argument does not need them. It is for text that
+// people read. In scripts use Word, whose result is never taken for a keyword or an assignment.
 func Readable(s string) string {
 	if s == "" || strings.ContainsAny(s, special) {
 		return Word(s)

@@ -78,7 +78,7 @@ func Install(system, bin, queue string) error {
 	}
 	s, ok := systems[system]
 	if !ok {
-		return fmt.Errorf("there is no fake %q", system)
+		return fmt.Errorf("unknown fake scheduler %q", system)
 	}
 	for _, d := range []string{bin, filepath.Join(queue, "jobs")} {
 		if err := os.MkdirAll(d, 0o700); err != nil {
@@ -104,7 +104,7 @@ func stop(t testing.TB, queue string) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Errorf("the queue's processes do not end: %q", left)
+			t.Errorf("the fake scheduler's processes did not exit: %q", left)
 			return
 		}
 		for _, process := range left {
@@ -113,7 +113,7 @@ func stop(t testing.TB, queue string) {
 				t.Fatal(err)
 			}
 			if p, err := os.FindProcess(pid); err == nil {
-				p.Kill() //nolint:errcheck // gone is as good
+				p.Kill() //nolint:errcheck // the process may have exited already
 			}
 		}
 	}
@@ -122,7 +122,7 @@ func stop(t testing.TB, queue string) {
 func fake(t testing.TB, d *batch.Dialect, shell gat.Backend, system string) *Fake {
 	t.Helper()
 	if runtime.GOOS != "linux" {
-		t.Skip("the small queue needs setsid and /proc")
+		t.Skip("the fake scheduler needs setsid and /proc")
 	}
 	dir := t.TempDir()
 	f := &Fake{Dir: filepath.Join(dir, "queue"), Every: 20 * time.Millisecond, dialect: d.Name}
@@ -173,7 +173,7 @@ func Await(t testing.TB, l gat.Login, id gat.JobID, wanted func(gat.JobStatus) b
 			return all[0]
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the job is %v", all[0])
+			t.Fatalf("timed out waiting for the job; its status is %v", all[0])
 		}
 	}
 }

@@ -1,8 +1,10 @@
-# A queue in a directory, $GAT_QUEUE: jobs/ID/TASK holds the job's script, its state
-# (a word and an exit status) and its process. The file hold keeps jobs from starting.
+# The common part of the fake schedulers. The queue is the directory $GAT_QUEUE.
+# jobs/ID holds a job's script, and jobs/ID/TASK a task's state (a word and an exit
+# status) and process ID. No job starts while the file "hold" exists.
 jobs=$GAT_QUEUE/jobs
 
-# fault: fails as the file fault says, if it is there: a status, then what to print.
+# fault NAME: fails if the file fault-NAME exists. The file's first line is the exit
+# status, and the rest is the error output.
 fault() {
 	[ -f "$GAT_QUEUE/fault-$1" ] || return 0
 	read -r code <"$GAT_QUEUE/fault-$1"
@@ -10,8 +12,9 @@ fault() {
 	exit "$code"
 }
 
-# lost: loses the answer of a submission that has succeeded, once for each line of the
-# file lost-NAME, which says how the command fails then. With mute-NAME it says nothing.
+# lost NAME: simulates a lost reply to a successful submission. Each line of the file
+# lost-NAME is the error message for one call. If mute-NAME exists, the command exits
+# with status 0 and no output.
 lost() {
 	[ ! -f "$GAT_QUEUE/mute-$1" ] || exit 0
 	[ -s "$GAT_QUEUE/lost-$1" ] || return 0
@@ -21,7 +24,7 @@ lost() {
 	exit 1
 }
 
-# count NAME: notes that a command was run, and, where the file environment is, in which.
+# count LINE: logs a command line, and its environment if the file "environment" exists.
 count() {
 	[ ! -f "$GAT_QUEUE/environment" ] || env | sed "s/^/${1%% *} /" >>"$GAT_QUEUE/environment"
 	printf '%s\n' "$*" >>"$GAT_QUEUE/commands"
@@ -38,8 +41,8 @@ new() {
 	done
 }
 
-# change FROM TO: gives the task in t a new state, if its state is one of the words of FROM.
-# Readers see the old state or the new one, and of two writers one comes first.
+# change FROM TO: sets the state of the task in $t to TO, if its state is listed in FROM.
+# The change is atomic, and a lock serializes writers.
 change='change() (
 	flock 9 && read -r state code <"$t/state" || exit
 	case " $1 " in *" $state "*) ;; *) exit 1 ;; esac
@@ -48,7 +51,7 @@ change='change() (
 '
 eval "$change"
 
-# enqueue TASK NAME=VALUE...: starts a task with its own variables, when it is its turn.
+# enqueue TASK NAME=VALUE...: starts a task with these variables once the queue is not held.
 enqueue() {
 	t=$jobs/$id/$1
 	mkdir "$t" || exit
@@ -67,22 +70,22 @@ enqueue() {
 	' run "$t" "$GAT_QUEUE/hold" "$jobs/$id/script" </dev/null >/dev/null 2>&1 &
 }
 
-# each FUNCTION: calls it with id, task, state and exit status of every task.
+# each FUNCTION: calls FUNCTION with the job ID, task number, state and exit status of each task.
 each() {
 	for t in "$jobs"/*/*/; do
 		t=${t%/}
-		[ -f "$t/state" ] && read -r state code <"$t/state" || continue # it is being submitted
+		[ -f "$t/state" ] && read -r state code <"$t/state" || continue # the submission is in progress
 		i=${t#"$jobs/"}
 		"$1" "${i%/*}" "${i#*/}" "$state" "$code"
 	done
 }
 
-# known ID TASK
+# known ID TASK: succeeds if the task exists.
 known() {
 	[ -f "$jobs/$1/$2/state" ]
 }
 
-# kill_task ID TASK: 1 if it has ended already.
+# kill_task ID TASK: cancels a task. Returns 1 if the task has already ended.
 kill_task() {
 	t=$jobs/$1/$2
 	change "PENDING RUNNING" "CANCELLED 143" || return 1

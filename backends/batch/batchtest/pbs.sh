@@ -1,9 +1,9 @@
-# PBS, as far as its commands are used.
+# A fake of the PBS commands that the dialect uses.
 name=${0##*/}
 count "$name $*"
 fault "$name"
 
-full() { # ID TASK STATE CODE: as qstat -f, if wanted
+full() { # ID TASK STATE CODE: prints the task like qstat -f, if it is selected
 	read -r jobname <"$jobs/$1/name"
 	label=$1.pbs0
 	if [ "$2" != 0 ]; then
@@ -147,7 +147,7 @@ qdel)
 	done
 	exit $s
 	;;
-pbsdsh) # -n NUMBER -- COMMAND...: with hardly an environment, and no input
+pbsdsh) # -n NUMBER -- COMMAND...: runs it with a minimal environment and no input
 	shift 3
 	exec env -i PBS_JOBID=x "$@" </dev/null
 	;;

@@ -1,5 +1,5 @@
-# prun as the DAS clusters had it: reserves nodes, starts one process on each, blocks,
-# and ends them when it is interrupted.
+# A fake of prun on the DAS clusters. It reserves nodes, starts one process on each and
+# waits for them. An interrupt kills the processes.
 count "prun $*"
 n=1
 while [ $# -gt 0 ]; do

@@ -28,7 +28,7 @@ func Recorded(t testing.TB, archive, name string) string {
 			return string(f.Data)
 		}
 	}
-	t.Fatalf("nothing recorded of %s", name)
+	t.Fatalf("the archive has no recording named %s", name)
 	return ""
 }
 
@@ -40,7 +40,7 @@ func Expect(t testing.TB, l *batch.Listing, want map[gat.JobID]gat.JobStatus) {
 		got, ok := l.Find(id)
 		w.ID = id
 		if ok != (w.State != gat.Unknown) || ok && got != w {
-			t.Errorf("%s is %v (%v), want %v", id, got, ok, w)
+			t.Errorf("status of %s = %v (listed: %v), want %v", id, got, ok, w)
 		}
 	}
 }
@@ -57,7 +57,7 @@ func Parse(t testing.TB, d *batch.Dialect, text string) {
 		for id := range l.Jobs {
 			// A cluster name may follow the semicolon.
 			if own, _, _ := strings.Cut(string(id), ";"); !d.ID(gat.JobID(own)) {
-				t.Errorf("%q gives the job %q", text, id)
+				t.Errorf("parsing %q returned the invalid job ID %q", text, id)
 			}
 		}
 		for _, form := range []gat.JobID{"6", "6_1", "6.1", "6[1]"} {
@@ -65,12 +65,12 @@ func Parse(t testing.TB, d *batch.Dialect, text string) {
 		}
 	}
 	if facts, err := d.Facts(text); err == nil {
-		d.Submit(&batch.Job{Name: "n", Count: 2, Facts: facts, Spec: gat.JobSpec{ //nolint:errcheck // that it returns is enough
+		d.Submit(&batch.Job{Name: "n", Count: 2, Facts: facts, Spec: gat.JobSpec{ //nolint:errcheck // only checks that Submit does not panic
 			Resources: gat.Resources{Cores: 2, Nodes: 2, Shape: gat.Multi, Memory: 1 << 30, GPUs: 1}}})
 	}
 	for _, id := range d.IDs(text, &batch.Job{Count: 2}) {
 		if !d.ID(id) {
-			t.Errorf("%q gives the identifier %q", text, id)
+			t.Errorf("IDs(%q) returned the invalid job ID %q", text, id)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func Parse(t testing.TB, d *batch.Dialect, text string) {
 func GrowStatus(t *testing.T, d *batch.Dialect, command, listing string) {
 	t.Helper()
 	if runtime.GOOS != "linux" {
-		t.Skip("the text is for hosts with Linux")
+		t.Skip("the status script needs Linux")
 	}
 	bin := t.TempDir()
 	answer := filepath.Join(bin, "answer")
@@ -105,7 +105,7 @@ func GrowStatus(t *testing.T, d *batch.Dialect, command, listing string) {
 	for line := range strings.Lines(string(out)) {
 		f := strings.Fields(line)
 		if len(f) != 2 {
-			t.Errorf("a line of states: %q", line)
+			t.Errorf("malformed status line %q", line)
 			continue
 		}
 		told[gat.JobID(f[0])] = f[1]
@@ -117,17 +117,17 @@ func GrowStatus(t *testing.T, d *batch.Dialect, command, listing string) {
 			as = "done"
 		}
 		if !ok || word != as {
-			t.Errorf("job %s is told to be %s, want %q (%v)", id, word, as, st)
+			t.Errorf("the script reports job %s as %s, want %q (%v)", id, word, as, st)
 		}
 	}
 	for id := range want.Jobs {
 		if told[id] == "" {
-			t.Errorf("nothing is told of job %s", id)
+			t.Errorf("the script does not report job %s", id)
 		}
 	}
 	for _, r := range want.Ranges {
 		if id := gat.JobID(r.Prefix + "1" + r.Suffix); r.First == 1 && told[id] == "" {
-			t.Errorf("nothing is told of task %s", id)
+			t.Errorf("the script does not report task %s", id)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-# Grid Engine, as far as its commands are used. What ended is in qacct only.
+# A fake of the Grid Engine commands that the dialect uses. Only qacct shows finished jobs.
 name=${0##*/}
 count "$name $*"
 fault "$name"
@@ -95,7 +95,7 @@ qstat)
 	each row
 	echo '</queue_info><job_info></job_info></job_info>'
 	;;
-qrsh) # -inherit HOST COMMAND...: what it is given is a line for another shell
+qrsh) # -inherit HOST COMMAND...: another shell interprets the arguments
 	shift 2
 	exec env -u PE_HOSTFILE /bin/sh -c "$*"
 	;;

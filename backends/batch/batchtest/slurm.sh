@@ -1,7 +1,7 @@
-# Slurm, as far as its commands are used.
+# A fake of the Slurm commands that the dialect uses.
 name=${0##*/}
 case "$name $*" in
-squeue*' -o %T') echo RUNNING; exit ;; # a job asks about itself, which is no listing
+squeue*' -o %T') echo RUNNING; exit ;; # a job's query about itself does not count as a listing
 esac
 count "$name $*"
 fault "$name"

@@ -22,16 +22,16 @@ var (
 func facts(out string) (*batch.Facts, error) {
 	s := sections(out)
 	if other := s["other"]; len(other) > 0 {
-		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpDescribe, Err: fmt.Errorf("this is Grid Engine, not PBS: qstat says %.100q", other[0]), Hint: "begin the URL with sge+"}
+		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpDescribe, Err: fmt.Errorf("the scheduler is Grid Engine, not PBS: qstat printed %.100q", other[0]), Hint: "replace pbs+ with sge+ in the site's URL"}
 	}
 	for _, line := range s["version"] {
 		if torqueForm.MatchString(line) {
-			return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpDescribe, Err: errors.New("this is Torque, not PBS Professional: " + strings.TrimSpace(line)),
-				Hint: "describe it with a [dialect.NAME] table in the sites file; there is an example for Torque"}
+			return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpDescribe, Err: errors.New("the scheduler is Torque, not PBS Professional: " + strings.TrimSpace(line)),
+				Hint: "copy the dialect in examples/dialects/torque.toml to your sites file"}
 		}
 	}
 	if s["server"] == nil || s["queues"] == nil || s["end"] == nil {
-		return nil, errors.New("parts of the description are missing")
+		return nil, errors.New("the description of the queues is incomplete")
 	}
 	f := &batch.Facts{}
 	if m := versionForm.FindStringSubmatch(strings.Join(s["version"], "\n")); m != nil {
@@ -57,9 +57,9 @@ func facts(out string) (*batch.Facts, error) {
 		q.Usable = enabled && started
 		switch {
 		case !enabled:
-			q.State, q.Why = "disabled", "takes no jobs"
+			q.State, q.Why = "disabled", "does not accept jobs"
 		case !started:
-			q.State, q.Why = "stopped", "starts no jobs"
+			q.State, q.Why = "stopped", "does not start jobs"
 		default:
 			q.State = "started"
 		}

@@ -14,12 +14,11 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
-// TestGrowStatus holds the text that others follow jobs by to the dialect's own
-// reading of what was recorded.
+// TestGrowStatus checks that the status script for hubs and the dialect's parser agree on recorded output.
 func TestGrowStatus(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS != "linux" {
-		t.Skip("the text is for hosts with Linux")
+		t.Skip("the status script needs Linux")
 	}
 	d := pbs.Dialect()
 	for _, name := range []string{"full", "tasks", "history"} {
@@ -55,7 +54,7 @@ func TestGrowStatus(t *testing.T) {
 		for line := range strings.Lines(string(out)) {
 			f := strings.Fields(line)
 			if len(f) != 2 {
-				t.Errorf("%s: a line of states: %q", name, line)
+				t.Errorf("%s: malformed status line %q", name, line)
 				continue
 			}
 			id := gat.JobID(f[0])
@@ -66,12 +65,12 @@ func TestGrowStatus(t *testing.T) {
 				word = "done"
 			}
 			if !ok || f[1] != word {
-				t.Errorf("%s: job %s is told to be %s, want %q (%v)", name, id, f[1], word, st)
+				t.Errorf("%s: the script reports job %s as %s, want %q (%v)", name, id, f[1], word, st)
 			}
 		}
 		for id := range want.Jobs {
 			if !seen[id] {
-				t.Errorf("%s: nothing is told of job %s", name, id)
+				t.Errorf("%s: the script does not report job %s", name, id)
 			}
 		}
 	}

@@ -2,8 +2,8 @@ gat_ids=$(qselect -u "$(id -un)" </dev/null) || exit
 [ -n "$gat_ids" ] || exit 0
 gat_l=$(gat_ask -t -f $gat_ids </dev/null) || exit
 printf '%s\n' "$gat_l" | awk '
-function tell() {
-	# The parent of an array tells nothing of its tasks.
+function report() {
+	# The parent of an array does not show the states of its tasks.
 	if (id == "" || id ~ /\[\]/) return
 	s = ""
 	if (state ~ /^[QWTM]$/) s = comment ~ /Can Never Run|Queue not started/ ? "held" : "queued"
@@ -13,7 +13,7 @@ function tell() {
 	if (s != "") print id, s
 }
 /^== / { exit }
-/^Job Id: / { tell(); id = $3; state = comment = last = ""; next }
+/^Job Id: / { report(); id = $3; state = comment = last = ""; next }
 /^    [A-Za-z_.]+ = / {
 	last = $1
 	if (last == "job_state") state = $3
@@ -21,5 +21,5 @@ function tell() {
 	next
 }
 /^\t/ { if (last == "comment") comment = comment substr($0, 2) }
-END { tell() }
+END { report() }
 '

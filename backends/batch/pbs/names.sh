@@ -1,7 +1,7 @@
 qstat -B >/dev/null || exit
 
-# PBS has no list of accounts, projects and groups. They count where the script is
-# for PBS, and names no queue that is not here.
+# PBS cannot list accounts, projects and groups. They are accepted if the job script
+# was written for PBS and all of its queues exist here.
 gat_own=yes
 
 gat_knows() {

@@ -13,7 +13,7 @@ import (
 func states(out string) (*batch.Listing, error) {
 	s := sections(out)
 	if s["ids"] == nil || s["end"] == nil {
-		return nil, fmt.Errorf("the answer has no end")
+		return nil, fmt.Errorf("the job listing is truncated")
 	}
 	l, listed, err := jobs(s["jobs"])
 	if err != nil {
@@ -26,7 +26,7 @@ func states(out string) (*batch.Listing, error) {
 			continue // wrappers may print arbitrary lines
 		}
 		if !strings.Contains(gone, m[1]) {
-			return nil, fmt.Errorf("qstat did not tell of %s", id)
+			return nil, fmt.Errorf("qstat did not report job %s", id)
 		}
 	}
 	return l, nil
@@ -97,7 +97,7 @@ func jobs(lines []string) (*batch.Listing, map[string]bool, error) {
 			clear(attrs)
 			m := idForm.FindStringSubmatch(id)
 			if m == nil {
-				return nil, nil, fmt.Errorf("qstat wrote the identifier %.80q", id)
+				return nil, nil, fmt.Errorf("qstat printed the invalid job ID %.80q", id)
 			}
 			seen[m[1]] = true
 		} else if m := attribute.FindStringSubmatch(line); m != nil {
@@ -132,7 +132,7 @@ func state(a map[string]string) (gat.JobStatus, error) {
 	case "F", "X":
 		return ended(a), nil
 	default:
-		return st, fmt.Errorf("qstat wrote the state %.40q", a["job_state"])
+		return st, fmt.Errorf("qstat printed the unknown state %.40q", a["job_state"])
 	}
 	return st, nil
 }

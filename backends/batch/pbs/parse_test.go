@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/sge"
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 )
 
 func recorded(t testing.TB, name string) string {
@@ -23,7 +24,7 @@ func recorded(t testing.TB, name string) string {
 	return batchtest.Recorded(t, "testdata/23.06.txtar", name)
 }
 
-// listing is what list.sh prints of a text of qstat -f.
+// listing returns the output of list.sh for the given output of qstat -f.
 func listing(text string) string {
 	var ids strings.Builder
 	for line := range strings.Lines(text) {
@@ -55,16 +56,16 @@ func TestStates(t *testing.T) {
 		whole := strings.TrimSuffix(listing(text), "\n")
 		for n := range len(whole) {
 			if _, err := d.States(whole[:n]); err == nil {
-				t.Errorf("%s: the first %d bytes are a listing", name, n)
+				t.Errorf("%s: a listing truncated to %d bytes was accepted", name, n)
 				break
 			}
 		}
 	}
 	if _, err := d.States("== ids\n7.pbs0\n== jobs\n== gone\n== end\n"); err == nil {
-		t.Error("a job that qselect has and qstat has not is gone")
+		t.Error("a listing was accepted although qstat omitted a job that qselect listed")
 	}
 	if l, err := d.States("== ids\n7.pbs0\n== jobs\n== gone\nqstat: 7.pbs0 Job has finished, use -x or -H to obtain historical job information\n== end\n"); err != nil || len(l.Jobs) > 0 {
-		t.Errorf("a job that ended between the two: %v, %v", l, err)
+		t.Errorf("job that ended between qselect and qstat: got %v, %v; want an empty listing", l, err)
 	}
 }
 
@@ -93,8 +94,8 @@ func TestHistory(t *testing.T) {
 	batchtest.Expect(t, l, map[gat.JobID]gat.JobStatus{"62.pbs0": {State: gat.Held, Exit: -1, Reason: stopped}})
 }
 
-// TestRefusals has qsub say what OpenPBS 23.06.06 says, with its statuses: they lie where
-// those of commands that a signal ended begin, and are answers all the same.
+// TestRefusals uses the messages and exit statuses of qsub in OpenPBS 23.06.06. Many statuses are above
+// 128, like those of a killed command, but they are definite rejections.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	f := fake(t)
@@ -103,36 +104,37 @@ func TestRefusals(t *testing.T) {
 	spec := gat.JobSpec{Argv: []string{"/bin/true"}, Resources: gat.Resources{Queue: "workq", GPUs: 2, Constraint: "nope=1", Native: []string{"--qos=low"}}}
 	for said, want := range map[string]struct {
 		class gat.Class
-		text  string
+		key   string
 	}{
-		"159\nqsub: Unauthorized Request \n":                                                    {gat.Invalid, `the queue "workq" is not there or does not take the job`},
-		"173\nqsub: Queue is not enabled\n":                                                     {gat.Invalid, `the queue "workq" is not there or does not take the job`},
-		"187\nqsub: Unknown resource: nope\n":                                                   {gat.Invalid, `no node fulfils the constraint "nope=1"`},
-		"187\nqsub: Unknown resource: ngpus\n":                                                  {gat.Invalid, "no node gives 2 GPUs"},
-		"187\nqsub: Unknown resource Resource_List.nope\n":                                      {gat.Invalid, "see the key native"},
-		"38\nqsub: would exceed queue generic's per-user limit\n":                               {gat.Transient, "ask for fewer pilots"},
-		"198\nqsub: Maximum number of jobs already in queue\n":                                  {gat.Transient, "ask for fewer pilots"},
-		"194\nqsub: cannot access script file\n":                                                {gat.Permanent, "cannot access script file"},
-		"2\nqsub: invalid option -- '-'\nusage: qsub [-a date_time]\n\t[-C directive_prefix]\n": {gat.Invalid, "PBS says: invalid option -- '-')"},
+		"159\nqsub: Unauthorized Request \n":                                                    {gat.Invalid, "queue"},
+		"173\nqsub: Queue is not enabled\n":                                                     {gat.Invalid, "queue"},
+		"187\nqsub: Unknown resource: nope\n":                                                   {gat.Invalid, "constraint"},
+		"187\nqsub: Unknown resource: ngpus\n":                                                  {gat.Invalid, "gpus"},
+		"187\nqsub: Unknown resource Resource_List.nope\n":                                      {gat.Invalid, "native"},
+		"38\nqsub: would exceed queue generic's per-user limit\n":                               {gat.Transient, ""},
+		"198\nqsub: Maximum number of jobs already in queue\n":                                  {gat.Transient, ""},
+		"194\nqsub: cannot access script file\n":                                                {gat.Permanent, ""},
+		"2\nqsub: invalid option -- '-'\nusage: qsub [-a date_time]\n\t[-C directive_prefix]\n": {gat.Invalid, "native"},
 	} {
 		f.Write(t, "fault-qsub", said)
 		ids, err := l.Submit(t.Context(), spec)
-		if len(ids) > 0 || gat.ClassOf(err) != want.class || errors.Is(err, gat.ErrUnsure) || !strings.Contains(fmt.Sprint(err), want.text) {
-			t.Errorf("%q: %v of class %v; want class %v, no doubt, and %q", said, err, gat.ClassOf(err), want.class, want.text)
+		if len(ids) > 0 || gat.ClassOf(err) != want.class || errors.Is(err, gat.ErrUnsure) || gat.KeyOf(err) != want.key {
+			t.Errorf("%q: %v of class %v; want class %v and the key %q, without ErrUnsure", said, err, gat.ClassOf(err), want.class, want.key)
 		}
+		golden.Check(t, said, err)
 	}
 	f.Write(t, "fault-qsub", "137\n")
 	if _, err := l.Submit(t.Context(), spec); !errors.Is(err, gat.ErrUnsure) {
-		t.Errorf("a qsub that was killed: %v; want doubt", err)
+		t.Errorf("killed qsub: got %v, want ErrUnsure", err)
 	}
 	spec.Resources.Inside = true
-	if _, err := l.Submit(t.Context(), spec); gat.ClassOf(err) != gat.Invalid || !strings.Contains(fmt.Sprint(err), "hub") {
-		t.Errorf("a job that is to be entered: %v; want a refusal", err)
+	if _, err := l.Submit(t.Context(), spec); gat.ClassOf(err) != gat.Invalid || !errors.Is(err, gat.ErrCannot) {
+		t.Errorf("job with Resources.Inside: got %v, want ErrCannot of class invalid", err)
 	}
 }
 
-// TestNoHistory: of a job that has left the queue of a server without history it is known at
-// once that it has ended, not how. Nothing is known of jobs that were never ours.
+// On a server without job history, a job that has left the queue is reported at once as ended, without an
+// exit status. A job that this login did not submit remains unknown.
 func TestNoHistory(t *testing.T) {
 	t.Parallel()
 	f := fake(t)
@@ -151,11 +153,11 @@ func TestNoHistory(t *testing.T) {
 			t.Fatal(err)
 		}
 		if all[1].State != gat.Unknown {
-			t.Fatalf("a job that never was is %v", all[1])
+			t.Fatalf("status of a nonexistent job = %v, want unknown", all[1])
 		}
 		if st := all[0]; st.State.Final() {
-			if st.State != gat.Failed || st.Exit != -1 || !strings.Contains(st.Reason, "no record") {
-				t.Errorf("the job is %v, want that nothing is known of its end", st)
+			if st.State != gat.Failed || st.Exit != -1 || st.Reason == "" {
+				t.Errorf("status = %v, want failed with a reason and no exit status", st)
 			}
 			return
 		} else if st.State == gat.Unknown || time.Now().After(deadline) {
@@ -187,7 +189,7 @@ func TestSubmission(t *testing.T) {
 	}
 }
 
-// Torque has commands of the same names.
+// Torque, whose commands have the same names, is detected and rejected.
 func TestTorque(t *testing.T) {
 	t.Parallel()
 	if _, err := pbs.Dialect().Facts("== version\nVersion: 6.1.2\n== server\n== queues\n== end\n"); gat.ClassOf(err) != gat.Invalid || !strings.Contains(err.Error(), "Torque") {
@@ -195,12 +197,12 @@ func TestTorque(t *testing.T) {
 	}
 }
 
-// So has Grid Engine, and the other way round.
+// The PBS and Grid Engine dialects each detect the other scheduler, and suggest its URL prefix.
 func TestOtherSystem(t *testing.T) {
 	t.Parallel()
 	for want, f := range map[string]*batchtest.Fake{
-		"begin the URL with sge+": batchtest.SGE(t, pbs.Dialect(), local.Backend{}),
-		"begin the URL with pbs+": batchtest.PBS(t, sge.Dialect(), local.Backend{}),
+		"with sge+": batchtest.SGE(t, pbs.Dialect(), local.Backend{}),
+		"with pbs+": batchtest.PBS(t, sge.Dialect(), local.Backend{}),
 	} {
 		l := f.Open(t)
 		defer l.Close()
@@ -218,14 +220,18 @@ func TestFacts(t *testing.T) {
 	got, err := l.(gat.Describer).Describe(t.Context())
 	want := gat.QueueInfo{Scheduler: "PBS", Version: "23.06.06", Nodes: []string{"p1", "p2"}, Queues: []gat.QueueState{
 		{Name: "workq", Default: true, MaxWalltime: 24 * time.Hour, Nodes: 2, FreeSlots: 1, Slots: 4, NodeCores: 2, State: "started", Usable: true},
-		{Name: "closed", Nodes: 2, FreeSlots: 1, Slots: 4, NodeCores: 2, State: "disabled", Why: "takes no jobs"},
+		{Name: "closed", Nodes: 2, FreeSlots: 1, Slots: 4, NodeCores: 2, State: "disabled"},
 	}}
+	if len(got.Queues) == 2 {
+		golden.Check(t, "disabled queue", got.Queues[1].Why)
+		got.Queues[1].Why = ""
+	}
 	if diff := cmp.Diff(want, got); diff != "" || err != nil {
 		t.Error(err, diff)
 	}
 }
 
-// Whatever is printed, the parsers give jobs of this system's form or an error.
+// For any input, the parsers return an error or valid job IDs.
 func FuzzParsers(f *testing.F) {
 	for _, name := range []string{"full", "tasks", "history"} {
 		f.Add(listing(recorded(f, name)))

@@ -212,8 +212,8 @@ var faults = []batch.Fault{
 	{Match: lazyregexp.New(`(?i)illegally formed job identifier`), Class: gat.Invalid},
 	{Match: lazyregexp.New(`(?i)unknown resource|illegal (attribute|option|-)|invalid option|unrecognized option`), About: batch.NativeFlags},
 	{Match: lazyregexp.New(`(?i)exceeds.*resource limits|violates queue and/or server resource limits`), About: batch.Size},
-	{Match: lazyregexp.New(`(?i)would exceed|limit on number of jobs|max_queued|maximum number of jobs`), Class: gat.Transient, Hint: "the limit of jobs is reached: ask for fewer pilots"},
-	{Match: lazyregexp.New(`(?i)array.*(size|range)|max_array_size`), Class: gat.Invalid, Hint: `ask for fewer pilots, or write shape = "single" in the sites file`},
-	{Match: lazyregexp.New(`(?i)cannot connect to|pbs_iff|server shutting down|batch protocol error|end of file|no permission\.`), Class: gat.Transient, Hint: "the server does not answer at the moment"},
+	{Match: lazyregexp.New(`(?i)would exceed|limit on number of jobs|max_queued|maximum number of jobs`), Class: gat.Transient, Hint: batch.HintJobLimit},
+	{Match: lazyregexp.New(`(?i)array.*(size|range)|max_array_size`), Class: gat.Invalid, Hint: batch.HintArraySize},
+	{Match: lazyregexp.New(`(?i)cannot connect to|pbs_iff|server shutting down|batch protocol error|end of file|no permission\.`), Class: gat.Transient, Hint: batch.HintUnavailable},
 	{Match: lazyregexp.New(`(?i)bad uid`), Class: gat.Denied},
 }

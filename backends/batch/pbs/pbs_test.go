@@ -24,8 +24,8 @@ func TestConformance(t *testing.T) {
 	fake(t).Conformance(t)
 }
 
-// A job of several nodes runs its command once on each: by pbsdsh, which has no input, where
-// nothing of it is private, else by ssh, and not at all where ssh lets nobody in.
+// A multi-node job runs its command once on each node. It uses pbsdsh, which has no standard input, if the
+// job has no private data. Otherwise it uses ssh, and does not run at all if ssh is denied.
 func TestMulti(t *testing.T) {
 	t.Parallel()
 	large := make([]byte, 1<<20)
@@ -44,15 +44,15 @@ func TestMulti(t *testing.T) {
 			t.Fatal(err)
 		}
 		st := batchtest.Await(t, l, ids[0], func(st gat.JobStatus) bool { return st.State.Final() })
-		if want := map[string]int{"large": 4, "no keys": 117}[name]; st.Exit != want || want == 117 && !strings.Contains(st.Reason, "the key shared") {
+		if want := map[string]int{"large": 4, "no keys": 117}[name]; st.Exit != want || want == 117 && !strings.Contains(st.Reason, "shared=") {
 			t.Errorf("%s: the job is %v, want exit status %d", name, st, want)
 		}
 		if by := strings.Join(f.Commands(t), "\n"); strings.Contains(by, "pbsdsh") != (files == nil) {
-			t.Errorf("%s: what may be secret is in a list of arguments, or what is not was not: %.300q", name, by)
+			t.Errorf("%s: pbsdsh must be used exactly for jobs without files; the commands were %.300q", name, by)
 		}
 		if name == "no keys" {
 			if _, err := os.Stat(out); err == nil {
-				t.Error("a job that reaches one of its nodes only has run there")
+				t.Error("the job ran although one of its nodes is unreachable")
 			}
 			continue
 		}
@@ -63,7 +63,7 @@ func TestMulti(t *testing.T) {
 		got := strings.Split(strings.TrimSpace(string(text)), "\n")
 		slices.Sort(got)
 		if want := []string{"1.pbs0 0 2 none", "1.pbs0 1 2 none"}; !slices.Equal(got, want) {
-			t.Errorf("%s: the nodes say %q, want %q", name, got, want)
+			t.Errorf("%s: the nodes printed %q, want %q", name, got, want)
 		}
 	}
 }

@@ -5,8 +5,8 @@ gat_here() {
 	echo 'for gat_s in GAT_JOB GAT_CORES GAT_NODE GAT_LEFT GAT_MEMORY; do eval "[ -n \"\$$gat_s\" ] && export $gat_s || unset $gat_s"; done'
 	gat_node
 }
-# pbsdsh starts a command on another node, without an input. What is long, or not for
-# everybody's eyes, cannot be an argument: that goes by ssh, if nodes let each other in.
+# pbsdsh gives its command no input, so the script must be an argument. A long or
+# private script is sent over ssh instead, which needs passwordless logins between nodes.
 if [ -z "$gat_private" ] && command -v pbsdsh >/dev/null 2>&1 && [ "$(gat_here | wc -c)" -lt 100000 ]; then
 	gat_other() { gat_text=$(gat_here); exec pbsdsh -n "$gat_i" -- /bin/sh -c "$gat_text" </dev/null; }
 else

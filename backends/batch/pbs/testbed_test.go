@@ -24,7 +24,7 @@ func real(t *testing.T) queuetest.Harness {
 		Scheme:  "pbs+ssh",
 		Submit:  "qsub", Status: "qstat", Cancel: "qdel",
 		Foreign: "400000.pine", NoInside: true,
-		FilesAlone: true, // its nodes have no keys for each other
+		FilesAlone: true, // the nodes cannot log in to each other
 	}
 }
 
@@ -36,21 +36,21 @@ func TestRealQueue(t *testing.T) {
 	h := real(t)
 	ask := func(r gat.Resources, says string) queuetest.Refusal { return queuetest.Refusal{Ask: r, Says: says} }
 	h.Refused = map[string]queuetest.Refusal{
-		"queue":      ask(gat.Resources{Queue: "nope"}, `the queue "nope" is not there`),
-		"closed":     ask(gat.Resources{Queue: "closed"}, `the queue "closed"`),
-		"group":      ask(gat.Resources{Queue: "members"}, `the queue "members"`),
-		"wall time":  ask(gat.Resources{Queue: "short", Walltime: 10 * time.Minute}, "the wall time 10m is over the queue's limit"),
-		"nodes":      ask(gat.Resources{Shape: gat.Multi, Nodes: 9}, "there are no 9 nodes"),
-		"constraint": ask(gat.Resources{Constraint: "nope=1"}, `no node fulfils the constraint "nope=1"`),
-		"flag":       ask(gat.Resources{Native: []string{"--no-such-flag"}}, "not known to the scheduler"),
-		"resource":   ask(gat.Resources{Native: []string{"-l nope=1"}}, "not known to the scheduler"),
+		"queue":      ask(gat.Resources{Queue: "nope"}, "queue="),
+		"closed":     ask(gat.Resources{Queue: "closed"}, "queue="),
+		"group":      ask(gat.Resources{Queue: "members"}, "queue="),
+		"wall time":  ask(gat.Resources{Queue: "short", Walltime: 10 * time.Minute}, "walltime="),
+		"nodes":      ask(gat.Resources{Shape: gat.Multi, Nodes: 9}, "pilots="),
+		"constraint": ask(gat.Resources{Constraint: "nope=1"}, "constraint="),
+		"flag":       ask(gat.Resources{Native: []string{"--no-such-flag"}}, "native="),
+		"resource":   ask(gat.Resources{Native: []string{"-l nope=1"}}, "native="),
 	}
 	h.Waiting = map[string]queuetest.Refusal{
 		"cores":  ask(gat.Resources{Cores: 64}, "Can Never Run"),
 		"memory": ask(gat.Resources{Memory: 1 << 40}, "Can Never Run"),
 		"GPUs":   ask(gat.Resources{GPUs: 3}, "Can Never Run"),
 		"state":  ask(gat.Resources{Queue: "down"}, "ueue not started"),
-		"held":   ask(gat.Resources{Native: []string{"-h"}}, "held"),
+		"held":   ask(gat.Resources{Native: []string{"-h"}}, "Hold_Types"),
 	}
 	h.SlowDeath = true
 	queuetest.Test(t, h)

@@ -2,7 +2,7 @@ for gat_id; do
 	gat_dir=$HOME/.gat-prun-$gat_id
 	read -r gat_pid 2>/dev/null <"$gat_dir/pid" || continue
 	read -r gat_host <"$gat_dir/host"
-	[ "$gat_host" = "$(uname -n)" ] || { echo "job $gat_id was started at $gat_host: only there it can be cancelled" >&2; gat_s=1; continue; }
+	[ "$gat_host" = "$(uname -n)" ] || { echo "job $gat_id can be cancelled only on $gat_host, where it was started" >&2; gat_s=1; continue; }
 	kill -INT -"$gat_pid" 2>/dev/null || continue
 	setsid /bin/sh -c '
 		sleep 2

@@ -45,7 +45,7 @@ func Dialect() *batch.Dialect {
 		Probe:     "prun -version </dev/null 2>&1 | head -n 1\nexit 0\n",
 		Facts:     facts,
 		Faults: []batch.Fault{
-			{Match: lazyregexp.New(`(?i)quota exceeded|no space left`), Class: gat.Permanent, Hint: "prun's jobs need a little room in the home directory, from which the nodes read their script"},
+			{Match: lazyregexp.New(`(?i)quota exceeded|no space left`), Class: gat.Permanent, Hint: "free some space in the home directory, where prun jobs store their scripts"},
 		},
 		Everywhere: true,
 	}
@@ -56,7 +56,7 @@ func refuse(spec gat.JobSpec) error {
 	r := spec.Resources
 	for key, given := range map[string]bool{"account": r.Account != "", "constraint": r.Constraint != "", "gpus": r.GPUs > 0} {
 		if given {
-			return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("prun has no flag for the key %s", key), Hint: `use native, such as native = ["-native '-l gpu=1'"], in the sites file`}
+			return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("prun does not support the setting %s", key), Hint: "pass prun's own flag with --set native=FLAG"}
 		}
 	}
 	return nil
@@ -119,12 +119,12 @@ func states(out string) (*batch.Listing, error) {
 		case f[1] == "running":
 			st.State = gat.Running
 		case f[1] != "queued":
-			return nil, fmt.Errorf("the state %.40q is none", f[1])
+			return nil, fmt.Errorf("unknown job state %.40q", f[1])
 		}
 		l.AddNamed(st, f[2])
 	}
 	if !ended {
-		return nil, errors.New("the answer has no end")
+		return nil, errors.New("the job listing is truncated")
 	}
 	return &l, nil
 }
@@ -135,6 +135,6 @@ func facts(out string) (*batch.Facts, error) {
 	if line := strings.TrimSpace(out); line != "" && len(line) < 100 && strings.ContainsAny(line, "0123456789") {
 		f.Info.Version = line
 	}
-	f.Info.Notes = []string{"prun tells nothing of its queues.", "The nodes read the job's script from the home directory, which they must share with this host."}
+	f.Info.Notes = []string{"prun does not report its queues.", "The nodes read the job's script from the home directory, which they must share with this host."}
 	return f, nil
 }

@@ -23,8 +23,8 @@ func TestConformance(t *testing.T) {
 	fake(t).Conformance(t)
 }
 
-// A job leaves nothing in the home directory, whether it ends or is cancelled, and
-// waits until prun has nodes for it.
+// A job is queued until prun has nodes for it. Its record in the home directory is removed when it ends or
+// is cancelled.
 func TestRecord(t *testing.T) {
 	t.Parallel()
 	f := fake(t)
@@ -44,7 +44,7 @@ func TestRecord(t *testing.T) {
 		defer tick.Stop()
 		for deadline := time.Now().Add(30 * time.Second); !holds(); <-tick.C {
 			if time.Now().After(deadline) {
-				t.Fatalf("%s: not so; records are %q", what, records())
+				t.Fatalf("timed out waiting until %s; the records are %q", what, records())
 			}
 		}
 	}
@@ -63,7 +63,7 @@ func TestRecord(t *testing.T) {
 	}
 	until("the job is queued", func() bool { return state(ids[0]) == gat.Queued })
 	if found, err := l.(gat.Finder).Find(t.Context(), "mine", time.Time{}); err != nil || len(found) != 1 || found[0].ID != ids[0] {
-		t.Errorf("found by name are %v, %v", found, err)
+		t.Errorf("Find = %v, %v; want the submitted job", found, err)
 	}
 	f.Remove(t, "hold")
 	until("the job runs", func() bool { return state(ids[0]) == gat.Running })
@@ -83,7 +83,7 @@ func TestRecord(t *testing.T) {
 	}
 	until("the job is forgotten", func() bool { return len(records()) == 0 && state(ids[0]) == gat.Unknown })
 
-	// A record whose monitor died is nobody's.
+	// Listing the jobs removes a record whose monitor has died.
 	dead := filepath.Join(home, ".gat-prun-aaaaaaaaaa")
 	if err := os.Mkdir(dead, 0o700); err != nil {
 		t.Fatal(err)
@@ -110,7 +110,7 @@ func FuzzStates(f *testing.F) {
 		}
 		for id := range l.Jobs {
 			if !d.ID(id) {
-				t.Errorf("%q gives the job %q", text, id)
+				t.Errorf("States(%q) returned the invalid job ID %q", text, id)
 			}
 		}
 	})

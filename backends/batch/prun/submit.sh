@@ -17,5 +17,5 @@ while [ ! -s "$gat_dir/pid" ] && [ -d "$gat_dir" ] && [ "$gat_n" -lt 50 ]; do
 	gat_n=$((gat_n + 1))
 	sleep 0.1 2>/dev/null || sleep 1
 done
-[ -s "$gat_dir/pid" ] || [ ! -d "$gat_dir" ] || { echo "the process that keeps prun did not start" >&2; rm -f "${gat_dir:?}"/* && rmdir "$gat_dir"; exit 1; }
+[ -s "$gat_dir/pid" ] || [ ! -d "$gat_dir" ] || { echo "the monitor process for prun did not start" >&2; rm -f "${gat_dir:?}"/* && rmdir "$gat_dir"; exit 1; }
 echo "${gat_dir##*.gat-prun-}"

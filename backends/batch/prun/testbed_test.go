@@ -13,7 +13,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }
 
-// real is a prun that reserves its nodes from a real Slurm.
+// real returns a harness for a prun that reserves its nodes from a real Slurm.
 func real(t *testing.T) queuetest.Harness {
 	t.Helper()
 	t.Parallel() // each test has a cluster to itself

@@ -67,15 +67,15 @@ func (o siteFacts) environment(r gat.Resources) (name string, slots int, err err
 			return e.name, cores, nil
 		}
 	}
-	what := fmt.Sprintf("%d cores on one host: it needs the allocation rule $pe_slots", cores)
+	what := fmt.Sprintf("%d cores on one host, which needs the allocation rule $pe_slots", cores)
 	if r.Inside {
 		what += " and control_slaves TRUE"
 	}
 	if multi {
-		what = fmt.Sprintf("%d slots on each of %d hosts: it needs the allocation rule %d and control_slaves TRUE", cores, nodes, cores)
+		what = fmt.Sprintf("%d slots on each of %d hosts, which needs the allocation rule %d and control_slaves TRUE", cores, nodes, cores)
 	}
-	return "", 0, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("no parallel environment gives %s", what),
-		Hint: `name one yourself: native = ["-pe NAME SLOTS"] in the sites file`}
+	return "", 0, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("no parallel environment provides %s", what),
+		Hint: "choose a parallel environment with --set native='-pe NAME SLOTS'"}
 }
 
 // memory returns the resource through which the site manages memory.
@@ -109,8 +109,8 @@ func (o siteFacts) gpus() (string, error) {
 			return name, nil
 		}
 	}
-	return "", &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("the site has no resource for GPUs that is known by name"),
-		Hint: `ask for it yourself: native = ["-l NAME=1"] in the sites file`}
+	return "", &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("cannot identify the site's resource for GPUs"),
+		Hint: "find the resource with qconf -sc, and request it with --set native='-l NAME=1'"}
 }
 
 func (o siteFacts) exclusive() (string, error) {
@@ -123,7 +123,7 @@ func (o siteFacts) exclusive() (string, error) {
 		}
 	}
 	return "", &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("the site has no resource for whole hosts (relation EXCL)"),
-		Hint: "drop the key exclusive of the site in the sites file"}
+		Hint: "use --set exclusive=false"}
 }
 
 var versionForm = lazyregexp.New(`^(?:[A-Za-z(]+ ?)*([0-9]+(?:\.[0-9]+)*[a-z0-9_.-]*)`)
@@ -132,7 +132,7 @@ var versionForm = lazyregexp.New(`^(?:[A-Za-z(]+ ?)*([0-9]+(?:\.[0-9]+)*[a-z0-9_
 func facts(out string) (*batch.Facts, error) {
 	s := batch.Sections(out)
 	if other := s["other"]; len(other) > 0 {
-		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpDescribe, Err: fmt.Errorf("this is PBS, not Grid Engine: qstat says %.100q", other[0]), Hint: "begin the URL with pbs+"}
+		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpDescribe, Err: fmt.Errorf("the scheduler is PBS, not Grid Engine: qstat printed %.100q", other[0]), Hint: "replace sge+ with pbs+ in the site's URL"}
 	}
 	if s["load"] == nil || s["queues"] == nil || s["end"] == nil {
 		return nil, errParts

@@ -1,4 +1,4 @@
-# gat_find: sets gat_h to the host of the node, to "-" while the job is on its way there.
+# gat_find: sets gat_h to the node's host name, or to "-" while the job is being transferred.
 gat_find() {
 	gat_l=$(qstat -s a -xml -g t -u "$(id -un)" </dev/null) || exit
 	gat_h=$(printf '%s\n' "$gat_l" | tr '<' '\n' | awk -F'>' -v "job=$gat_job" -v "task=$gat_task" -v "node=$gat_node" '
@@ -16,15 +16,15 @@ $1 == "/job_list" && runs && id == job && tasks == task && sub(/.*@/, "", queue)
 }
 END { if (host != "") print coming ? "-" : host }')
 }
-# An execution daemon that is asked for a task before it has told of the job itself may
-# never tell of it: such a job can be neither entered nor ended.
+# An execution daemon that receives a task before it has reported the job's start may
+# never report it. Such a job can neither run tasks nor be deleted.
 for gat_l in 1 2 3 4 5 6 7 8 9 10; do
 	gat_find
 	[ "$gat_h" = - ] || break
 	sleep 1
 done
-[ "$gat_h" != - ] || { echo "job $gat_job${gat_task:+.$gat_task} is still on its way to its nodes" >&2; exit 1; }
-[ -n "$gat_h" ] || { echo "job $gat_job${gat_task:+.$gat_task} does not run on a node $gat_node" >&2; exit 1; }
+[ "$gat_h" != - ] || { echo "job $gat_job${gat_task:+.$gat_task} is still being transferred to its nodes" >&2; exit 1; }
+[ -n "$gat_h" ] || { echo "job $gat_job${gat_task:+.$gat_task} is not running on node $gat_node" >&2; exit 1; }
 JOB_ID=$gat_job SGE_TASK_ID=${gat_task:-undefined}
 export JOB_ID SGE_TASK_ID
 gat_text='exec /bin/sh -c '\''echo gat-begin; exec "$@"'\'' sh'
@@ -35,8 +35,8 @@ done
 gat_tidy() {
 	[ ! -d "$gat_d" ] || { rm -f "$gat_d"/* && rmdir "$gat_d"; }
 }
-# qrsh hangs for ever when much is sent to it before the other side listens, so
-# the other side speaks first, and says when the command begins.
+# qrsh hangs if it gets much input before the remote shell reads. The remote shell
+# therefore reports when it is ready, and again when the command starts.
 gat_enter() {
 	gat_d=$(umask 077; mktemp -d "$(gat_temp)/gat-inside-XXXXXX") || exit
 	mkfifo "$gat_d/go" "$gat_d/in" "$gat_d/out" || exit
@@ -67,8 +67,8 @@ gat_enter() {
 }
 trap gat_tidy 0
 exec 3<&0
-# The job may have come to the node a moment ago, or a task that was cut off may still
-# be there.
+# Retry, because the job may have just arrived on the node, or an interrupted task may
+# still occupy the slot.
 for gat_l in 1 2 3 4; do
 	gat_enter && break
 	gat_tidy

@@ -1,7 +1,7 @@
 gat_queues=$(qconf -sql) || exit
 
-# Grid Engine has no list of accounts. They count where the script is for
-# Grid Engine, and names no queue that is not here.
+# Grid Engine cannot list accounts. They are accepted if the job script was written
+# for Grid Engine and all of its queues exist here.
 gat_own=yes
 
 gat_knows() {

@@ -39,7 +39,7 @@ func states(out string) (*batch.Listing, error) {
 		return nil, fmt.Errorf("qstat -xml: %w", err)
 	}
 	if info.XMLName.Local != "job_info" {
-		return nil, fmt.Errorf("qstat -xml wrote a %q", info.XMLName.Local)
+		return nil, fmt.Errorf("qstat -xml printed the unexpected root element %q", info.XMLName.Local)
 	}
 	all := append(info.Active, info.Waiting...)
 	for _, h := range info.Hosts {
@@ -50,7 +50,7 @@ func states(out string) (*batch.Listing, error) {
 	for _, job := range all {
 		id := strings.TrimSpace(job.Number)
 		if m := idForm.FindStringSubmatch(id); m == nil || m[2] != "" {
-			return nil, fmt.Errorf("qstat -xml wrote the job number %.40q", id)
+			return nil, fmt.Errorf("qstat -xml printed the invalid job number %.40q", id)
 		}
 		st, err := state(strings.TrimSpace(job.State))
 		if err != nil {
@@ -97,7 +97,7 @@ func addTasks(l *batch.Listing, id, tasks, name string, st gat.JobStatus) error 
 			r.Step = n
 		}
 		if !ok1 || !ok2 {
-			return fmt.Errorf("qstat -xml wrote the tasks %.80q", tasks)
+			return fmt.Errorf("qstat -xml printed the invalid task list %.80q", tasks)
 		}
 		l.Ranges = append(l.Ranges, r)
 	}
@@ -113,7 +113,7 @@ func state(letters string) (gat.JobStatus, error) {
 	has := func(set string) bool { return strings.ContainsAny(letters, set) }
 	switch {
 	case !stateForm.MatchString(letters) || !has("dEhrRsSTtqwz"):
-		return st, fmt.Errorf("qstat -xml wrote the state %.40q", letters)
+		return st, fmt.Errorf("qstat -xml printed the unknown state %.40q", letters)
 	case has("E"):
 		st.State, st.Reason = gat.Held, letters
 	case has("sST"):
@@ -240,4 +240,4 @@ func worse(a, b gat.JobStatus) bool {
 	return a.State > b.State || a.State == b.State && a.Exit > b.Exit
 }
 
-var errParts = errors.New("parts of the description are missing")
+var errParts = errors.New("the description of the queues is incomplete")

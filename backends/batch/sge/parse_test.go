@@ -48,15 +48,15 @@ func TestStates(t *testing.T) {
 			continue
 		}
 		batchtest.Expect(t, l, want)
-		for n := 0; n < len(strings.TrimSpace(text)); n += 41 { // cut off anywhere, it is no listing
+		for n := 0; n < len(strings.TrimSpace(text)); n += 41 { // truncated output must be rejected
 			if _, err := d.States(text[:n]); err == nil {
-				t.Errorf("%s: the first %d bytes are a listing", name, n)
+				t.Errorf("%s: a listing truncated to %d bytes was accepted", name, n)
 				break
 			}
 		}
 	}
 	if _, err := d.States("<?xml version='1.0'?>\n<unknown_jobs >\n<ST_name>1</ST_name>\n</unknown_jobs>\n"); err == nil {
-		t.Error("what is about unknown jobs is a listing")
+		t.Error("an unknown_jobs document was accepted as a listing")
 	}
 }
 
@@ -75,7 +75,7 @@ func TestLetters(t *testing.T) {
 	}
 	for _, letters := range []string{"", "x", "q w", "7"} {
 		if _, err := sge.Dialect().States("<job_info><queue_info><job_list><JB_job_number>1</JB_job_number><state>" + letters + "</state></job_list></queue_info></job_info>"); err == nil {
-			t.Errorf("%q is a state", letters)
+			t.Errorf("the invalid state %q was accepted", letters)
 		}
 	}
 }
@@ -97,8 +97,8 @@ func TestAccounts(t *testing.T) {
 	})
 }
 
-// How a task ended that somebody started in a job says nothing of the job, whose own
-// record may come later.
+// The record of a task that was started inside a job does not determine the job's status. The job's own
+// record may appear later.
 func TestTaskRecords(t *testing.T) {
 	t.Parallel()
 	record := func(pe, asked, from, to, failed, exit string) string {
@@ -123,8 +123,8 @@ exit_status  %s
 		own:               killed,
 		task + own:        killed,
 		own + task + task: killed,
-		record("NONE", "11", "11", "12", "0", "0"):                                            {State: gat.Done}, // it started at once
-		record("smp", "01", "11", "12", "0", "0"):                                             {State: gat.Done}, // it waited for long
+		record("NONE", "11", "11", "12", "0", "0"):                                            {State: gat.Done}, // the job started at once
+		record("smp", "01", "11", "12", "0", "0"):                                             {State: gat.Done}, // the job waited in the queue
 		record("smp", "09", "10", "15", "0", "0") + record("smp", "11", "11", "12", "0", "9"): {State: gat.Done},
 		record("smp", "11", "11", "12", "0", "9") + record("smp", "09", "10", "15", "0", "3"): {State: gat.Failed, Exit: 3},
 	} {
@@ -143,7 +143,7 @@ func submitted(t *testing.T, f *batch.Facts, r gat.Resources) (string, error) {
 	return strings.Join(argv, " "), err
 }
 
-// Parallel environments and resources are chosen by what they do, not by their names.
+// Parallel environments and resources are chosen by their properties, not by their names.
 func TestChoices(t *testing.T) {
 	t.Parallel()
 	site := func(resources string) *batch.Facts {
@@ -194,7 +194,7 @@ enforce_project              true
 	}
 	f := site("mem_free mf MEMORY <= YES YES 0 0\nh_vmem h_vmem MEMORY <= YES NO 0 0\ngpu g INT <= YES YES 0 0\nwhole_host w BOOL EXCL YES YES 0 0")
 	if f.Info.Version != "8.6.18" || !f.Info.AccountNeeded || f.Info.Queues[0].FreeSlots != 5 || f.Info.Queues[0].MaxWalltime != 24*time.Hour || f.Info.Queues[0].NodeCores != 16 || f.Info.Queues[1].Usable {
-		t.Errorf("the site is %+v", f.Info)
+		t.Errorf("unexpected queue information %+v", f.Info)
 	}
 	for want, r := range map[string]gat.Resources{
 		"-pe whole 3":                     {Cores: 3},
@@ -263,7 +263,7 @@ func TestNamesAndCancellation(t *testing.T) {
 	}
 }
 
-// Whatever is printed, the parsers give jobs of this system's form or an error.
+// For any input, the parsers return an error or valid job IDs.
 func FuzzParsers(f *testing.F) {
 	for _, name := range []string{"qstat", "tasks", "full", "accounts"} {
 		f.Add(recorded(f, name))

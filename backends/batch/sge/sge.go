@@ -247,8 +247,8 @@ var faults = []batch.Fault{
 	{Match: lazyregexp.New(`(?i)project .* does not exist|no project|project .*(not|has no) (access|permission)|job rejected:.*project|needs? a project|enforce_project`), About: batch.Account},
 	{Match: lazyregexp.New(`(?i)unknown resource|parallel environment .* does not exist|unknown option|invalid option|ERROR! -`), About: batch.NativeFlags},
 	{Match: lazyregexp.New(`(?i)no suitable queues`), About: batch.Size},
-	{Match: lazyregexp.New(`(?i)not allowed to submit|only allows? .* jobs|max_u_jobs|max_jobs|job-array.* more tasks`), Class: gat.Transient, Hint: "the limit of jobs is reached: ask for fewer pilots"},
-	{Match: lazyregexp.New(`(?i)unable to contact qmaster|cannot connect to qmaster|can.t connect|unable to send message to qmaster|got no response|unable to read qmaster name|error reading answer list|failed receiving gdi|commlib|can't (get|resolve)`), Class: gat.Transient, Hint: "the qmaster does not answer at the moment"},
-	{Match: lazyregexp.New(`(?i)no submit host|is no (submit|admin)|neither submit nor admin`), Class: gat.Denied, Hint: "this host may not submit jobs: log in to one that may"},
-	{Match: lazyregexp.New(`(?i)SGE_ROOT`), Class: gat.Permanent, Hint: "the settings of Grid Engine are not in the start files of this login"},
+	{Match: lazyregexp.New(`(?i)not allowed to submit|only allows? .* jobs|max_u_jobs|max_jobs|job-array.* more tasks`), Class: gat.Transient, Hint: batch.HintJobLimit},
+	{Match: lazyregexp.New(`(?i)unable to contact qmaster|cannot connect to qmaster|can.t connect|unable to send message to qmaster|got no response|unable to read qmaster name|error reading answer list|failed receiving gdi|commlib|can't (get|resolve)`), Class: gat.Transient, Hint: batch.HintUnavailable},
+	{Match: lazyregexp.New(`(?i)no submit host|is no (submit|admin)|neither submit nor admin`), Class: gat.Denied, Hint: "use one of the cluster's submit hosts; qconf -ss lists them"},
+	{Match: lazyregexp.New(`(?i)SGE_ROOT`), Class: gat.Permanent, Hint: "source Grid Engine's settings.sh in ~/.profile on the login host"},
 }

@@ -25,7 +25,8 @@ func TestConformance(t *testing.T) {
 	fake(t).Conformance(t)
 }
 
-// A command inside a job is data on the way, and has the job's own streams.
+// A command inside a job receives its arguments unchanged, and its input, output and exit status are
+// forwarded.
 func TestInside(t *testing.T) {
 	t.Parallel()
 	l := fake(t).Open(t)
@@ -67,14 +68,14 @@ func TestInside(t *testing.T) {
 		t.Errorf("inside on a second node: %q, status %d", out, code)
 	}
 	if out, code := inside("77.1", 0); out != "" || code == 0 {
-		t.Errorf("inside a job that is not there: %q, status %d", out, code)
+		t.Errorf("inside a nonexistent job: %q, status %d; want a failure", out, code)
 	}
 	if left, _ := filepath.Glob(filepath.Join(os.TempDir(), "gat-inside-*")); len(left) > 0 {
-		t.Errorf("left are %q", left)
+		t.Errorf("temporary directories were not removed: %q", left)
 	}
 }
 
-// A job of several nodes runs its command, with files, once on each.
+// A multi-node job runs its command once on each node, with its files.
 func TestMulti(t *testing.T) {
 	t.Parallel()
 	f := fake(t)
@@ -95,6 +96,6 @@ func TestMulti(t *testing.T) {
 	got := strings.Split(strings.TrimSpace(string(text)), "\n")
 	slices.Sort(got)
 	if want := []string{"1 0 1 60", "1 1 1 60", "1 2 1 60"}; !slices.Equal(got, want) {
-		t.Errorf("the nodes say %q, want %q", got, want)
+		t.Errorf("the nodes printed %q, want %q", got, want)
 	}
 }

@@ -5,7 +5,7 @@ gat_here() {
 	echo 'export GAT_JOB GAT_CORES GAT_NODE; [ -n "$GAT_LEFT" ] && export GAT_LEFT || unset GAT_LEFT; [ -n "$GAT_MEMORY" ] && export GAT_MEMORY || unset GAT_MEMORY'
 	gat_node
 }
-# qrsh hangs for ever when much is sent to it before the other side listens.
+# qrsh hangs if it gets much input before the remote shell reads.
 gat_pipes=$(umask 077; mktemp -d "${TMPDIR:-/tmp}/gat-pipes-XXXXXX") || exit
 while read -r gat_host gat_slots gat_rest; do
 	case " $gat_seen " in

@@ -33,19 +33,19 @@ func TestRealQueue(t *testing.T) {
 	h := real(t)
 	ask := func(r gat.Resources, says string) queuetest.Refusal { return queuetest.Refusal{Ask: r, Says: says} }
 	h.Refused = map[string]queuetest.Refusal{
-		"queue":      ask(gat.Resources{Queue: "nope.q"}, `the queue "nope.q" is not there`),
-		"account":    ask(gat.Resources{Account: "nope"}, `the account "nope" is not one`),
-		"constraint": ask(gat.Resources{Constraint: "nope=1"}, "not known to the scheduler"),
-		"wall time":  ask(gat.Resources{Queue: "short.q", Walltime: 10 * time.Minute}, "the wall time 10m is over the queue's limit"),
-		"nodes":      ask(gat.Resources{Shape: gat.Multi, Nodes: 9}, "there are no 9 nodes"),
-		"cores":      ask(gat.Resources{Cores: 64}, "no node gives 64 cores"),
-		"flag":       ask(gat.Resources{Native: []string{"-l", "nope=1"}}, "not known to the scheduler"),
+		"queue":      ask(gat.Resources{Queue: "nope.q"}, "queue="),
+		"account":    ask(gat.Resources{Account: "nope"}, "account="),
+		"constraint": ask(gat.Resources{Constraint: "nope=1"}, "native="),
+		"wall time":  ask(gat.Resources{Queue: "short.q", Walltime: 10 * time.Minute}, "walltime="),
+		"nodes":      ask(gat.Resources{Shape: gat.Multi, Nodes: 9}, "pilots="),
+		"cores":      ask(gat.Resources{Cores: 64}, "cores="),
+		"flag":       ask(gat.Resources{Native: []string{"-l", "nope=1"}}, "native="),
 	}
 	h.Waiting = map[string]queuetest.Refusal{
 		"held": ask(gat.Resources{Native: []string{"-h"}}, "hqw"),
 	}
 	h.Warned = &gat.Resources{Walltime: 30 * time.Second, Warning: 25 * time.Second}
-	h.Dead = nil // it waits for the node to come back
+	h.Dead = nil // Grid Engine waits for a dead node to return
 	h.MoreClusters = 2
 	queuetest.Test(t, h)
 }

@@ -18,8 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// TestRealCarry has a file that nearly fills a script of Slurm travel in one, where neither
-// head nor nodes have xz.
+// TestRealCarry sends a file that nearly fills a Slurm script, on a cluster without xz.
 func TestRealCarry(t *testing.T) {
 	c := testbed.SharedCluster(t, testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 4, Shared: "/shared"})
 	for _, h := range c.Hosts() {
@@ -54,14 +53,14 @@ func TestRealCarry(t *testing.T) {
 		var got bytes.Buffer
 		for tick := time.Tick(100 * time.Millisecond); strings.Count(got.String(), "data\n") < nodes; <-tick {
 			if time.Since(began) > time.Minute {
-				t.Fatalf("%v: job %s says %q", shape, ids, got.String())
+				t.Fatalf("%v: timed out; the output of job %s is %q", shape, ids, got.String())
 			}
 			got.Reset()
 			l.(gat.Files).Get(t.Context(), out, &got, 4096)
 		}
 		t.Logf("%v: unpacked %v later", shape, time.Since(began))
 		if strings.Count(got.String(), want) != nodes || strings.Contains(got.String(), "xz") {
-			t.Errorf("%v: the nodes say %q, want %d times %s", shape, got.String(), nodes, want)
+			t.Errorf("%v: the nodes printed %q, want %d times %s", shape, got.String(), nodes, want)
 		}
 		if err := l.(gat.Files).Remove(t.Context(), out); err != nil {
 			t.Error(err)

@@ -23,7 +23,7 @@ var (
 func facts(out string) (*batch.Facts, error) {
 	s := batch.Sections(out)
 	if s["partitions"] == nil || s["accounts"] == nil {
-		return nil, errors.New("parts of the description are missing")
+		return nil, errors.New("the description of the partitions is incomplete")
 	}
 	f := &batch.Facts{Features: make(map[string][]string)}
 	for _, line := range s["version"] {
@@ -67,7 +67,7 @@ func facts(out string) (*batch.Facts, error) {
 	}
 	permit(f, s["limits"], strings.Fields(strings.Join(s["groups"], " ")))
 	if enforce := config["AccountingStorageEnforce"]; strings.Contains(enforce, "associations") && len(f.Info.Accounts) == 0 {
-		f.Info.Notes = append(f.Info.Notes, "The accounting knows no account of this user.")
+		f.Info.Notes = append(f.Info.Notes, "Slurm's accounting has no account for this user.")
 	}
 	return f, nil
 }
@@ -76,7 +76,7 @@ func facts(out string) (*batch.Facts, error) {
 func partition(f *batch.Facts, line string) error {
 	p := strings.Split(line, "|")
 	if len(p) != 5 {
-		return errors.New("sinfo wrote " + line)
+		return errors.New("sinfo printed the malformed line " + line)
 	}
 	name, def := strings.CutSuffix(p[0], "*")
 	q := gat.QueueState{Name: name, Default: def, State: p[1], Usable: p[1] == "up"}

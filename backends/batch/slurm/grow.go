@@ -24,7 +24,7 @@ var growing = &batch.Growing{
 	Cancel: growCancel,
 	Refuse: func(spec gat.JobSpec) error {
 		if slices.ContainsFunc(spec.Resources.Native, namesCluster) {
-			return errors.New("jobs of other clusters are not followed")
+			return errors.New("a hub cannot monitor jobs on other Slurm clusters")
 		}
 		return nil
 	},

@@ -10,7 +10,7 @@ NF < 3 { next }
 	else if ($2 ~ /^(COMPLETED|CANCELLED|FAILED|BOOT_FAIL|NODE_FAIL|OUT_OF_ME|TIMEOUT|DEADLINE|PREEMPTED|REVOKED|LAUNCH_FAILED|RECONFIG_FAIL)/) s = "done"
 	if (s == "") next
 	if ($1 !~ /_\[/) { print $1, s; next }
-	# Tasks that wait in one line: 6_[2-3,7%2].
+	# Queued tasks may share one line: 6_[2-3,7%2].
 	split($1, whole, /_\[/)
 	sub(/[%\]].*/, "", whole[2])
 	n = split(whole[2], parts, ",")

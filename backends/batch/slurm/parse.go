@@ -51,14 +51,14 @@ func states(out string) (*batch.Listing, error) {
 				}
 			}
 		case len(f) != headed:
-			return nil, fmt.Errorf("squeue wrote %.80q", line)
+			return nil, fmt.Errorf("squeue printed the malformed line %.80q", line)
 		default:
 			st := state(f[1], f[2])
 			if at := clock(f[3]); headed == 5 && st.State == gat.Queued && !at.IsZero() {
 				st.Start = at.Add(offset)
 			}
 			if st.State == gat.Unknown {
-				return nil, fmt.Errorf("squeue wrote the state %.80q", f[1])
+				return nil, fmt.Errorf("squeue printed the unknown state %.80q", f[1])
 			}
 			if err := add(&l, f[0], cluster, f[headed-1], st); err != nil {
 				return nil, err
@@ -66,7 +66,7 @@ func states(out string) (*batch.Listing, error) {
 		}
 	}
 	if headed == 0 {
-		return nil, errors.New("squeue wrote no heading")
+		return nil, errors.New("squeue printed no header line")
 	}
 	return &l, nil
 }
@@ -85,7 +85,7 @@ func add(l *batch.Listing, id, cluster, name string, st gat.JobStatus) error {
 		if strings.ContainsAny(id, "+[") {
 			return nil // heterogeneous jobs and truncated lists are never this package's jobs
 		}
-		return fmt.Errorf("squeue wrote the identifier %.80q", id)
+		return fmt.Errorf("squeue printed the invalid job ID %.80q", id)
 	}
 	for part := range strings.SplitSeq(m[2], ",") {
 		part, step, _ := strings.Cut(part, ":")
@@ -101,7 +101,7 @@ func add(l *batch.Listing, id, cluster, name string, st gat.JobStatus) error {
 			r.Step = n
 		}
 		if !ok1 || !ok2 {
-			return fmt.Errorf("squeue wrote the identifier %.80q", id)
+			return fmt.Errorf("squeue printed the invalid job ID %.80q", id)
 		}
 		l.Ranges = append(l.Ranges, r)
 	}
@@ -114,9 +114,9 @@ var (
 	// why explains some of Slurm's reason codes.
 	why = map[string]string{
 		"PartitionTimeLimit": "the wall time is over the partition's limit",
-		"PartitionNodeLimit": "there are not so many nodes in the partition",
-		"BadConstraints":     "no node fulfils the constraint",
-		"PartitionConfig":    "no node of the partition has what the job asks for",
+		"PartitionNodeLimit": "the partition does not have enough nodes",
+		"BadConstraints":     "no node satisfies the constraint",
+		"PartitionConfig":    "no node of the partition has the requested resources",
 	}
 )
 

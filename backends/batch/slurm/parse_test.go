@@ -9,6 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 )
 
 func recorded(t testing.TB, name string) string {
@@ -27,8 +28,8 @@ func TestStates(t *testing.T) {
 		"1":    {State: gat.Done},
 		"6_3":  {State: gat.Done},
 		"9":    {State: gat.Failed, Exit: -1, Reason: "NonZeroExitCode"},
-		"3":    {State: gat.Held, Exit: -1, Reason: "PartitionNodeLimit: there are not so many nodes in the partition"},
-		"4":    {State: gat.Held, Exit: -1, Reason: "PartitionTimeLimit: the wall time is over the partition's limit"},
+		"3":    {State: gat.Held, Exit: -1, Reason: l.Jobs["3"].Reason},
+		"4":    {State: gat.Held, Exit: -1, Reason: l.Jobs["4"].Reason},
 		"7":    {State: gat.Held, Exit: -1, Reason: "JobHeldUser"},
 		"10":   {State: gat.Running, Exit: -1},
 		"18":   {State: gat.Failed, Exit: -1, Reason: "NODE_FAIL: NodeDown"},
@@ -44,6 +45,8 @@ func TestStates(t *testing.T) {
 		"26":   {State: gat.Queued, Exit: -1},
 		"99":   {},
 	})
+	golden.Check(t, "node limit", l.Jobs["3"].Reason)
+	golden.Check(t, "time limit", l.Jobs["4"].Reason)
 	if l.Names["25"] != "pilot 1" || l.Names["26"] != "a|b" {
 		t.Errorf("names are %q", l.Names)
 	}
@@ -71,8 +74,7 @@ func TestClusters(t *testing.T) {
 	}
 }
 
-// TestExpectedStart reads when Slurm expects jobs to start, which it writes as its host's clock
-// shows it: that one is two hours ahead of UTC.
+// Slurm prints expected start times in the host's local time, which here is two hours ahead of UTC.
 func TestExpectedStart(t *testing.T) {
 	t.Parallel()
 	l, err := slurm.Dialect().States("welcome\nNOW 1800000000 2027-01-15T10:00:00\nJOBID|STATE|REASON|START_TIME|NAME\n" +
@@ -121,7 +123,7 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-// Whatever is printed, the parsers give jobs of this system's form or an error.
+// For any input, the parsers return an error or valid job IDs.
 func FuzzParsers(f *testing.F) {
 	for _, name := range []string{"squeue", "scontrol", "sacct"} {
 		f.Add(recorded(f, name))

@@ -230,7 +230,7 @@ func cancel(ids []gat.JobID) []string {
 func inside(id gat.JobID, node int) string {
 	m := idForm.FindStringSubmatch(string(id))
 	return fmt.Sprintf(`gat_j=$(squeue -h -r%[2]s -j '%[1]s' -t running -o %%A </dev/null | head -n 1)
-[ -n "$gat_j" ] || { echo "job %[1]s does not run" >&2; exit 1; }
+[ -n "$gat_j" ] || { echo "job %[1]s is not running" >&2; exit 1; }
 gat_more=
 srun --help 2>&1 </dev/null | grep -e --overlap >/dev/null && gat_more=--overlap
 exec srun%[2]s $gat_more --jobid="$gat_j" --relative=%[3]d --nodes=1 --ntasks=1 --quiet --unbuffered "$@"
@@ -249,8 +249,8 @@ var faults = []batch.Fault{
 	{Match: lazyregexp.New(`(?i)requested node configuration is not available|more processors requested`), About: batch.Size},
 	{Match: lazyregexp.New(`(?i)unrecognized option|invalid option|unknown option|requires an argument|invalid qos|invalid license|invalid reservation|requested reservation`), About: batch.NativeFlags},
 	{Match: lazyregexp.New(`(?i)script.*too (large|long|big)|other parameter too long`), Class: gat.Invalid, Hint: "name a directory that this host and the nodes share", Key: "shared"},
-	{Match: lazyregexp.New(`(?i)invalid job array specification`), Class: gat.Invalid, Hint: `ask for fewer pilots, or write shape = "single" in the sites file`},
-	{Match: lazyregexp.New(`(?i)violates accounting/qos policy|MaxSubmit|submit limit`), Class: gat.Transient, Hint: "the user's limit of jobs is reached: ask for fewer pilots"},
+	{Match: lazyregexp.New(`(?i)invalid job array specification`), Class: gat.Invalid, Hint: batch.HintArraySize},
+	{Match: lazyregexp.New(`(?i)violates accounting/qos policy|MaxSubmit|submit limit`), Class: gat.Transient, Hint: batch.HintJobLimit},
 	{Match: lazyregexp.New(`(?i)invalid user id|access/permission denied|group not permitted`), Class: gat.Denied},
-	{Match: lazyregexp.New(`(?i)socket timed out|unable to contact slurm|slurm controller|backup controller|zero bytes were transmitted|unexpected message received|temporarily unable|configuration|munge|credential|step creation temporarily`), Class: gat.Transient, Hint: "the controller does not answer at the moment"},
+	{Match: lazyregexp.New(`(?i)socket timed out|unable to contact slurm|slurm controller|backup controller|zero bytes were transmitted|unexpected message received|temporarily unable|configuration|munge|credential|step creation temporarily`), Class: gat.Transient, Hint: batch.HintUnavailable},
 }

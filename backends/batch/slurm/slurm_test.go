@@ -37,7 +37,7 @@ func TestDescribe(t *testing.T) {
 	}
 }
 
-// A command inside a job is data on the way, and has the job's own streams.
+// A command inside a job receives its arguments unchanged, and its input and output are forwarded.
 func TestInside(t *testing.T) {
 	t.Parallel()
 	l := fake(t).Open(t)
@@ -71,9 +71,9 @@ func TestInside(t *testing.T) {
 		t.Errorf("inside: %q, status %d", out, code)
 	}
 	if out, code := inside("77_1"); out != "" || code == 0 {
-		t.Errorf("inside a job that is not there: %q, status %d", out, code)
+		t.Errorf("inside a nonexistent job: %q, status %d; want a failure", out, code)
 	}
 	if _, err := l.(gat.Insider).Inside(t.Context(), "no-job", 0, gat.Command{Argv: []string{"/bin/true"}}); gat.ClassOf(err) != gat.NotFound {
-		t.Errorf("inside what is no job of Slurm: %v", err)
+		t.Errorf("inside a job with an invalid ID: got %v, want class not found", err)
 	}
 }

@@ -35,14 +35,14 @@ func TestRealQueue(t *testing.T) {
 	h := real(t)
 	ask := func(r gat.Resources, says string) queuetest.Refusal { return queuetest.Refusal{Ask: r, Says: says} }
 	h.Refused = map[string]queuetest.Refusal{
-		"queue":      ask(gat.Resources{Queue: "nope"}, `the queue "nope" is not there`),
-		"constraint": ask(gat.Resources{Constraint: "nope"}, `no node fulfils the constraint "nope"`),
-		"wall time":  ask(gat.Resources{Queue: "short", Walltime: 10 * time.Minute}, "the wall time 10m is over the queue's limit"),
-		"nodes":      ask(gat.Resources{Shape: gat.Multi, Nodes: 9}, "there are no 9 nodes"),
-		"cores":      ask(gat.Resources{Cores: 64}, "no node gives 64 cores"),
-		"memory":     ask(gat.Resources{Memory: 1 << 40}, "no node gives 1048576 MiB of memory"),
-		"GPUs":       ask(gat.Resources{GPUs: 3}, "no node gives 3 GPUs"),
-		"flag":       ask(gat.Resources{Native: []string{"--no-such-flag"}}, "not known to the scheduler"),
+		"queue":      ask(gat.Resources{Queue: "nope"}, "queue="),
+		"constraint": ask(gat.Resources{Constraint: "nope"}, "constraint="),
+		"wall time":  ask(gat.Resources{Queue: "short", Walltime: 10 * time.Minute}, "walltime="),
+		"nodes":      ask(gat.Resources{Shape: gat.Multi, Nodes: 9}, "pilots="),
+		"cores":      ask(gat.Resources{Cores: 64}, "cores="),
+		"memory":     ask(gat.Resources{Memory: 1 << 40}, "memory="),
+		"GPUs":       ask(gat.Resources{GPUs: 3}, "gpus="),
+		"flag":       ask(gat.Resources{Native: []string{"--no-such-flag"}}, "native="),
 	}
 	h.Waiting = map[string]queuetest.Refusal{
 		"account": ask(gat.Resources{Queue: "members", Account: "bio"}, "account"),
@@ -55,16 +55,16 @@ func TestRealQueue(t *testing.T) {
 	queuetest.Test(t, h)
 }
 
-// TestRealPartLimits asks for more than a partition gives, of a Slurm that refuses
-// such jobs and of one that lets them wait for ever: both answers are the same. They
-// are Slurm's own where its limits are not to be seen before.
+// TestRealPartLimits exceeds a partition's limits, both where Slurm rejects such jobs and where it leaves
+// them queued forever. If sinfo shows the limits, both give the same error. Otherwise Slurm's own
+// rejection or hold reason is reported.
 func TestRealPartLimits(t *testing.T) {
 	h := real(t)
 	for _, enforce := range []string{"ALL", "NO"} {
 		for _, hidden := range []bool{false, true} {
 			name := "EnforcePartLimits=" + enforce
 			if hidden {
-				name += ", limits not seen"
+				name += ", limits hidden"
 			}
 			t.Run(name, func(t *testing.T) {
 				h.Cluster.Configure(t, "EnforcePartLimits="+enforce)
@@ -80,8 +80,8 @@ func TestRealPartLimits(t *testing.T) {
 				defer l.Close()
 				jobs := l.(gat.Jobs)
 				for reason, r := range map[string]queuetest.Refusal{
-					"PartitionTimeLimit: ": {Ask: gat.Resources{Queue: "short", Walltime: 10 * time.Minute}, Says: "the wall time 10m is over the queue's limit"},
-					"PartitionConfig: ":    {Ask: gat.Resources{Shape: gat.Multi, Nodes: 9}, Says: "there are no 9 nodes for one job"},
+					"PartitionTimeLimit: ": {Ask: gat.Resources{Queue: "short", Walltime: 10 * time.Minute}, Says: "walltime="},
+					"PartitionConfig: ":    {Ask: gat.Resources{Shape: gat.Multi, Nodes: 9}, Says: "pilots="},
 				} {
 					ids, err := jobs.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/sleep", "1000"}, Resources: r.Ask})
 					if !hidden || enforce == "ALL" {
@@ -115,8 +115,8 @@ func TestRealPartLimits(t *testing.T) {
 	}
 }
 
-// TestRealCancelledAtTheStart cancels a job when its process is there and its script has
-// not begun. Slurm then sends no SIGTERM to the script, and kills it later.
+// TestRealCancelledAtTheStart cancels a job after its process has started but before its script has. Slurm
+// then sends no SIGTERM to the script, and kills it later.
 func TestRealCancelledAtTheStart(t *testing.T) {
 	h := real(t)
 	const prolog = "/etc/slurm/cancel.sh"

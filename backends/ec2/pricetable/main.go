@@ -49,7 +49,7 @@ func convert(catalog io.Reader) (rows string, err error) {
 		}
 	}
 	if len(regions) == 0 {
-		return "", errors.New("the input has no prices; want vms.csv with its first line")
+		return "", errors.New("the input has no prices: expected vms.csv, including its header line")
 	}
 	for _, region := range slices.Sorted(maps.Keys(regions)) {
 		rows += ec2.Address{Region: region}.TableRows(ec2.Dearest(regions[region]))

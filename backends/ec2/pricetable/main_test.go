@@ -18,6 +18,6 @@ g5.2xlarge,A10G,1.0,8.0,32.0,"{'a': 1, 'b': 2}",1.35,0.6,eu-west-1,a,x86_64
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 	if _, err := convert(strings.NewReader("404: Not Found\n")); err == nil {
-		t.Error("an error page makes a table")
+		t.Error("an error page was accepted as a catalog")
 	}
 }

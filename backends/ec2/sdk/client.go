@@ -34,6 +34,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/ec2"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
 
@@ -61,7 +62,7 @@ func Open(ctx context.Context, u *url.URL) (*Client, error) {
 		_, err = c.cfg.Credentials.Retrieve(ctx)
 	}
 	if err != nil {
-		return nil, &gat.Error{Class: gat.Denied, Hint: `type "aws configure" or "aws sso login"`,
+		return nil, &gat.Error{Class: gat.Denied, Hint: "run aws configure or aws sso login",
 			Err: fmt.Errorf("no credentials in AWS_ACCESS_KEY_ID, in profile %q of %s and %s, or from a role of this machine: %w",
 				cmp.Or(at.Profile, os.Getenv("AWS_PROFILE"), "default"), cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), "~/.aws/credentials"),
 				cmp.Or(os.Getenv("AWS_CONFIG_FILE"), "~/.aws/config"), err)}
@@ -141,13 +142,13 @@ func (c *Client) classify(err error) error {
 	dns, _ := errors.AsType[*net.DNSError](err)
 	switch {
 	case denied(err):
-		e.Class, e.Hint = gat.Denied, fmt.Sprintf(`a policy with {"Effect": "Allow", "Action": "ec2:%s", "Resource": "*"} allows it; examples/cloud/policy.json has all that a run needs`, op.OperationName)
+		e.Class, e.Hint = gat.Denied, fmt.Sprintf(`add {"Effect": "Allow", "Action": "ec2:%s", "Resource": "*"} to your IAM policy; examples/cloud/policy.json lists all permissions that a run needs`, op.OperationName)
 	case has(err, "Expired", "AuthFailure", "InvalidClientTokenId", "Signature", "OptInRequired"), strings.Contains(err.Error(), "get credentials"):
-		e.Class, e.Hint = gat.Denied, `the credentials are expired or wrong, the account has not enabled the region, or this machine's clock is wrong; "aws sso login" renews them`
+		e.Class, e.Hint = gat.Denied, "if the credentials are expired or wrong, run aws sso login; also check this machine's clock, and that the account has enabled the region"
 	case has(err, "NotFound", "Malformed"):
 		e.Class = gat.NotFound
 	case dns != nil && dns.IsNotFound:
-		e.Hint = fmt.Sprintf("is %s a region, and is this machine online?", c.at.Region)
+		e.Hint = fmt.Sprintf("check that %s is a region, and that this machine is online", c.at.Region)
 	case rejected(err) && !throttled(err) && !has(err, "DependencyViolation", "InUse"):
 		e.Class = gat.Permanent
 	}
@@ -158,7 +159,11 @@ func (c *Client) classify(err error) error {
 func (c *Client) refusal(err error) iaas.Refusal {
 	e, ok := errors.AsType[*gat.Error](c.classify(err))
 	if !ok {
-		return iaas.Refusal{Cause: iaas.Final, Text: err.Error()}
+		text, hints := hint.Split(err.Error()) // a refusal has only one line
+		if len(hints) > 0 {
+			text += " (" + hints[0] + ")"
+		}
+		return iaas.Refusal{Cause: iaas.Final, Text: text}
 	}
 	r := refusalOf(e.Err.Error())
 	switch {
@@ -176,7 +181,7 @@ func (c *Client) refusal(err error) iaas.Refusal {
 func refusalOf(text string) iaas.Refusal {
 	switch {
 	case contains(text, "LimitExceeded", "CountExceeded", "vCPU limit"):
-		return iaas.Refusal{Cause: iaas.Quota, Text: "a quota of the account is reached; Service Quotas in the provider's console raises it: " + text}
+		return iaas.Refusal{Cause: iaas.Quota, Text: "an account quota is reached (see Service Quotas in the provider's console): " + text}
 	case contains(text, "Insufficient", "Unfulfillable", "Unsupported:", "launchSpecUnusable", "Blacklisted"):
 		return iaas.Refusal{Cause: iaas.Capacity, Text: text}
 	}
@@ -200,7 +205,7 @@ func pages[Page, Options any](ctx context.Context, p paginator[Page, Options], e
 			return nil
 		}
 	}
-	return fmt.Errorf("the provider's answer has more than %d pages", maxPages)
+	return fmt.Errorf("the provider's response has more than %d pages", maxPages)
 }
 
 var _ iaas.Cloud = (*Client)(nil)

@@ -19,6 +19,7 @@ import (
 	pricingtypes "github.com/aws/aws-sdk-go-v2/service/pricing/types"
 
 	"github.com/zorilla-grid/zorilla/backends/ec2"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
 
@@ -67,7 +68,7 @@ func (c *Client) subnets(ctx context.Context, q iaas.Query, cat *iaas.Catalogue)
 		block, err := netip.ParsePrefix(aws.ToString(s.CidrBlock))
 		if err != nil || zones[zone] || network != cmp.Or(cat.Network, network) || c.at.Endpoint == "" && len(zone) != len(c.at.Region)+1 {
 			if len(q.Subnets) > 0 {
-				return fmt.Errorf("%s in %s cannot be used: name IPv4 subnets of one network, each in another zone, and none in a Local Zone, which has other prices", id, zone)
+				return hint.Errorf(fmt.Errorf("cannot use the subnet %s in %s", id, zone), "choose IPv4 subnets of one network, each in a different zone, and none in a Local Zone, which has other prices")
 			}
 			continue
 		}
@@ -75,11 +76,11 @@ func (c *Client) subnets(ctx context.Context, q iaas.Query, cat *iaas.Catalogue)
 		cat.Subnets, cat.Inner = append(cat.Subnets, id), append(cat.Inner, block)
 	}
 	if len(cat.Subnets) == 0 {
-		return fmt.Errorf(`the account has no default network in %s; write subnet = "subnet-..." for one that leads to the internet`, c.at.Region)
+		return hint.Errorf(fmt.Errorf("the account has no default network in %s", c.at.Region), "choose a subnet with internet access: --set subnet=subnet-ID")
 	}
 	networks, err := c.api.DescribeVpcs(ctx, &api.DescribeVpcsInput{VpcIds: []string{cat.Network}})
 	if err == nil && slices.ContainsFunc(networks.Vpcs, func(v types.Vpc) bool { return cmp.Or(v.InstanceTenancy, types.TenancyDefault) != types.TenancyDefault }) {
-		return fmt.Errorf("the network %s has dedicated hardware, whose fee the cap would not cover; name another subnet", cat.Network)
+		return hint.Errorf(fmt.Errorf("the network %s uses dedicated hardware, whose fee the spending cap would not cover", cat.Network), "choose another subnet: --set subnet=subnet-ID")
 	}
 	return err
 }
@@ -94,7 +95,7 @@ func (c *Client) images(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 	if err != nil {
 		return err
 	}
-	err = fmt.Errorf(`%s has no image %s; write image = "ami-..." for Linux with cloud-init`, c.at.Region, cmp.Or(q.Image, "of Debian"))
+	err = hint.Errorf(fmt.Errorf("%s has no image %s", c.at.Region, cmp.Or(q.Image, "of Debian")), "choose a Linux image with cloud-init: --set image=ami-ID")
 	for _, i := range out.Images {
 		image := iaas.Image{ID: aws.ToString(i.ImageId), Name: aws.ToString(i.Name), Root: aws.ToString(i.RootDeviceName)}
 		for _, m := range i.BlockDeviceMappings {
@@ -108,9 +109,9 @@ func (c *Client) images(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 		}
 		switch arch := ec2.Arch(string(i.Architecture)); {
 		case len(i.ProductCodes) > 0 || strings.EqualFold(string(i.Platform), "windows") || cmp.Or(aws.ToString(i.UsageOperation), "RunInstances") != "RunInstances":
-			err = fmt.Errorf("the image %s may have a fee of its own, which the cap would not cover; name a free Linux that is not from the Marketplace", image.ID)
+			err = hint.Errorf(fmt.Errorf("the image %s may have a fee of its own, which the spending cap would not cover", image.ID), "choose a free Linux image that is not from the Marketplace: --set image=ami-ID")
 		case arch == "":
-			err = fmt.Errorf("the image %s is for %s; pilots run on x86_64 and arm64", image.ID, i.Architecture)
+			err = fmt.Errorf("the image %s is for %s, but pilots run only on x86_64 and arm64", image.ID, i.Architecture)
 		case image.Name >= cat.Images[arch].Name:
 			cat.Images[arch] = image
 		}
@@ -127,7 +128,7 @@ func (c *Client) types(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) e
 	if !fresh && !q.Priced && c.at.Endpoint == "" {
 		if list, err := c.Prices(ctx); err == nil { // on failure the built-in table is used, and cat.Source reports that
 			known.Types, known.Source = list, ec2.ListSource+time.Now().Format(time.DateOnly)
-			c.at.Keep(list) //nolint:errcheck // then the next run asks again
+			c.at.Keep(list) //nolint:errcheck // without the cache, the next run downloads the list again
 		}
 	}
 	cat.Source = known.Source
@@ -141,7 +142,7 @@ func (c *Client) types(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) e
 	}
 	out, err := c.api.DescribeInstanceTypes(ctx, in)
 	if c.lacks(err) {
-		return nil // the sites file has to describe them
+		return nil // the site's settings must describe the types
 	}
 	if err != nil {
 		return err
@@ -184,7 +185,7 @@ func (c *Client) Prices(ctx context.Context) (list []iaas.Type, err error) {
 		}
 	})
 	if err == nil && len(list) == 0 {
-		err = errors.New("the list of prices is empty")
+		err = errors.New("Amazon's price list is empty")
 	}
 	return ec2.Dearest(list), err
 }

@@ -21,9 +21,9 @@ import (
 // Admit implements [iaas.Cloud].
 func (c *Client) Admit(ctx context.Context, f iaas.Firewall) (iaas.Firewall, error) {
 	if len(f.Allow) == 0 {
-		const hint = `write allow = "203.0.113.0/24", with the addresses that you log in from`
+		const hint = "name the addresses that you log in from, for example --set allow=203.0.113.0/24"
 		if c.at.Endpoint != "" {
-			return f, &gat.Error{Class: gat.Invalid, Hint: hint, Err: errors.New("the endpoint has no service that tells this machine's address")}
+			return f, &gat.Error{Class: gat.Invalid, Hint: hint, Err: errors.New("cannot find this machine's public address with a custom endpoint")}
 		}
 		own, err := ec2.OwnAddress(ctx, ec2.AddressService)
 		if err != nil {

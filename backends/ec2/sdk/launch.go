@@ -147,7 +147,7 @@ func (c *Client) Explain(ctx context.Context, fleet string) (iaas.Refusal, error
 	if err != nil {
 		return iaas.Refusal{}, c.classify(err)
 	}
-	why := iaas.Refusal{Cause: iaas.Capacity, Text: "the fleet gives no reason"}
+	why := iaas.Refusal{Cause: iaas.Capacity, Text: "the fleet's history reports no reason"}
 	for _, record := range out.HistoryRecords {
 		if e := record.EventInformation; e != nil {
 			r := refusalOf(aws.ToString(e.EventSubType) + ": " + aws.ToString(e.EventDescription))

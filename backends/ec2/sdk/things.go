@@ -160,7 +160,7 @@ func (c *Client) remove(ctx context.Context, t iaas.Thing) (err error) {
 	case iaas.KindFirewall:
 		_, err = c.api.DeleteSecurityGroup(ctx, &api.DeleteSecurityGroupInput{GroupId: &t.ID})
 	default:
-		err = fmt.Errorf("%q is no kind of thing", t.Kind)
+		err = fmt.Errorf("unknown kind of resource %q", t.Kind)
 	}
 	return err
 }
