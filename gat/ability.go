@@ -18,9 +18,9 @@ type cannot string
 func (c cannot) Error() string        { return "cannot " + string(c) }
 func (c cannot) Is(target error) bool { return target == ErrCannot }
 
-// able returns l as the ability A. If l does not implement A, it returns an error that matches
+// ability returns l as the ability A. If l does not implement A, it returns an error that matches
 // [ErrCannot].
-func able[A any](l Login, what string) (A, error) {
+func ability[A any](l Login, what string) (A, error) {
 	a, ok := l.(A)
 	if !ok {
 		return a, &Error{Class: Permanent, Err: cannot(what)}
@@ -36,7 +36,7 @@ func (s *Site) Run(ctx context.Context, c Command) (Process, error) {
 	}
 	var p Process
 	err := s.each(ctx, OpRun, s.routes, func(ctx context.Context, r *route, l Login) error {
-		a, err := able[Runner](l, "run commands")
+		a, err := ability[Runner](l, "run commands")
 		if err != nil {
 			return err
 		}
@@ -59,7 +59,7 @@ func (s *Site) Run(ctx context.Context, c Command) (Process, error) {
 func (s *Site) Forward(ctx context.Context, network, address string) (net.Conn, error) {
 	var conn net.Conn
 	err := s.each(ctx, OpForward, s.routes, func(ctx context.Context, r *route, l Login) error {
-		a, err := able[Forwarder](l, "forward connections")
+		a, err := ability[Forwarder](l, "forward connections")
 		if err != nil {
 			return &finalError{err}
 		}
@@ -99,7 +99,7 @@ func (s *Site) Put(ctx context.Context, path string, mode fs.FileMode, r io.Read
 		start, canSeek = pos, err == nil
 	}
 	return s.each(ctx, OpPut, s.routes, func(ctx context.Context, r *route, l Login) error {
-		a, err := able[Files](l, "put files")
+		a, err := ability[Files](l, "put files")
 		if err != nil {
 			return err
 		}
@@ -111,7 +111,7 @@ func (s *Site) Put(ctx context.Context, path string, mode fs.FileMode, r io.Read
 		}
 		o := s.observe(r, OpPut, path)
 		err = a.Put(ctx, path, mode, src)
-		o.moved(src.n.Load(), 0)
+		o.addBytes(src.n.Load(), 0)
 		o.finish(err)
 		if err != nil && src.n.Load() > 0 && !canSeek {
 			return &finalError{err}
@@ -125,13 +125,13 @@ func (s *Site) Put(ctx context.Context, path string, mode fs.FileMode, r io.Read
 func (s *Site) Get(ctx context.Context, path string, w io.Writer, limit int64) error {
 	dst := &counter{w: w}
 	return s.each(ctx, OpGet, s.routes, func(ctx context.Context, r *route, l Login) error {
-		a, err := able[Files](l, "get files")
+		a, err := ability[Files](l, "get files")
 		if err != nil {
 			return err
 		}
 		o := s.observe(r, OpGet, path)
 		err = a.Get(ctx, path, dst, limit)
-		o.moved(0, dst.n.Load())
+		o.addBytes(0, dst.n.Load())
 		o.finish(err)
 		if err != nil && dst.n.Load() > 0 {
 			return &finalError{err}
@@ -143,7 +143,7 @@ func (s *Site) Get(ctx context.Context, path string, w io.Writer, limit int64) e
 // Remove removes files at the site. A missing file is not an error. See [Files].
 func (s *Site) Remove(ctx context.Context, paths ...string) error {
 	return s.each(ctx, OpRemove, s.routes, func(ctx context.Context, r *route, l Login) error {
-		a, err := able[Files](l, "remove files")
+		a, err := ability[Files](l, "remove files")
 		if err != nil {
 			return err
 		}
@@ -216,7 +216,7 @@ func (b inward) Open(ctx context.Context, _ Target) (Login, error) {
 	for _, r := range b.outer.routes {
 		var login Login
 		err := b.outer.once(ctx, opLogInVia, r, func(ctx context.Context, _ *route, l Login) error {
-			a, err := able[Inward](l, "log in to other hosts")
+			a, err := ability[Inward](l, "log in to other hosts")
 			if err != nil {
 				return err
 			}

@@ -11,7 +11,7 @@ import (
 func (s *Site) Describe(ctx context.Context) (QueueInfo, error) {
 	var info QueueInfo
 	err := s.each(ctx, OpDescribe, s.routes, func(ctx context.Context, r *route, l Login) error {
-		a, err := able[Describer](l, "describe a scheduler")
+		a, err := ability[Describer](l, "describe a scheduler")
 		if err != nil {
 			return err
 		}
@@ -28,7 +28,7 @@ func (s *Site) Describe(ctx context.Context) (QueueInfo, error) {
 func (s *Site) Find(ctx context.Context, name string, since time.Time) ([]JobStatus, error) {
 	var all []JobStatus
 	err := s.each(ctx, OpFindJobs, s.routes, func(ctx context.Context, r *route, l Login) error {
-		a, err := able[Finder](l, "find jobs by name")
+		a, err := ability[Finder](l, "find jobs by name")
 		if err != nil {
 			return err
 		}
@@ -41,7 +41,7 @@ func (s *Site) Find(ctx context.Context, name string, since time.Time) ([]JobSta
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for _, st := range found {
-			s.poll.record(st.ID).home = r
+			s.poll.record(st.ID).origin = r
 		}
 		return nil
 	})
@@ -59,14 +59,14 @@ func (s *Site) Inside(ctx context.Context, id JobID, node int, c Command) (Proce
 		return nil, err
 	}
 	s.mu.Lock()
-	var home *route
+	var origin *route
 	if rec := s.poll.known[id]; rec != nil {
-		home = rec.home
+		origin = rec.origin
 	}
 	s.mu.Unlock()
 	var p Process
-	err := s.each(ctx, OpRunInside, s.homeFirst(home), func(ctx context.Context, r *route, l Login) error {
-		a, err := able[Insider](l, "run commands inside jobs")
+	err := s.each(ctx, OpRunInside, s.originFirst(origin), func(ctx context.Context, r *route, l Login) error {
+		a, err := ability[Insider](l, "run commands inside jobs")
 		if err != nil {
 			return err
 		}
@@ -112,7 +112,7 @@ func (b head) Check(*url.URL) error { return nil }
 func (b head) Open(ctx context.Context, _ Target) (Login, error) {
 	var login Login
 	err := b.outer.once(ctx, OpLogIn, b.via, func(_ context.Context, _ *route, l Login) error {
-		a, err := able[Headed](l, "bypass the scheduler, because the site has none")
+		a, err := ability[Headed](l, "bypass the scheduler, because the site has none")
 		if err == nil {
 			login = a.Head()
 		}

@@ -121,7 +121,7 @@ func TestQueueAbilities(t *testing.T) {
 }
 
 // The login's poll interval applies unless the site's configuration sets one.
-func TestPace(t *testing.T) {
+func TestPollInterval(t *testing.T) {
 	for name, test := range map[string]struct {
 		login, site time.Duration
 		want        int
@@ -154,7 +154,7 @@ func TestTargetPolls(t *testing.T) {
 	t.Parallel()
 	seen := make(chan gat.Target, 1)
 	polls := &sharedPolls{}
-	s, err := gat.NewSite(gat.SiteConfig{Name: "x", URLs: []*url.URL{parse(t, "seen:")}, Backends: []gat.Backend{seer{seen}}, PollEvery: time.Minute, Polls: polls})
+	s, err := gat.NewSite(gat.SiteConfig{Name: "x", URLs: []*url.URL{parse(t, "seen:")}, Backends: []gat.Backend{targetRecorder{seen}}, PollEvery: time.Minute, Polls: polls})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,11 +172,11 @@ func (*sharedPolls) Poll(ctx context.Context, key string, every time.Duration, a
 	return answer, time.Now(), err
 }
 
-type seer struct{ seen chan gat.Target }
+type targetRecorder struct{ seen chan gat.Target }
 
-func (seer) Schemes() []string    { return []string{"seen"} }
-func (seer) Check(*url.URL) error { return nil }
-func (b seer) Open(_ context.Context, t gat.Target) (gat.Login, error) {
+func (targetRecorder) Schemes() []string    { return []string{"seen"} }
+func (targetRecorder) Check(*url.URL) error { return nil }
+func (b targetRecorder) Open(_ context.Context, t gat.Target) (gat.Login, error) {
 	b.seen <- t
 	return nil, &gat.Error{Class: gat.Denied, Err: errors.New("seen enough")}
 }
@@ -194,7 +194,7 @@ func TestHeldAndReleased(t *testing.T) {
 	})
 }
 
-func TestJobSpecOfQueues(t *testing.T) {
+func TestValidateFilesAndResources(t *testing.T) {
 	t.Parallel()
 	file := gat.JobFile{Name: "pilot", Mode: 0o700, Data: []byte("x")}
 	for name, spec := range map[string]gat.JobSpec{

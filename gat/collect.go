@@ -36,18 +36,18 @@ func Collect(ctx context.Context, p Process, stdin io.Reader, stdout, stderr int
 	}()
 	go func() { // ends with the login at the latest
 		var r result
-		said := make(chan []byte, 1)
+		errOutput := make(chan []byte, 1)
 		go func() {
 			text, _ := io.ReadAll(io.LimitReader(p.Stderr(), stderr))
 			_, _ = io.Copy(io.Discard, p.Stderr())
-			said <- text
+			errOutput <- text
 		}()
 		r.Stdout, r.err = io.ReadAll(io.LimitReader(p.Stdout(), stdout+1))
 		if int64(len(r.Stdout)) > stdout {
 			p.Close()
 			r.err = &Error{Class: Transient, Err: fmt.Errorf("the command printed more than %d bytes", stdout)}
 		}
-		r.Stderr = <-said
+		r.Stderr = <-errOutput
 		var err error
 		if r.Status, err = p.Wait(); r.err == nil {
 			r.err = err

@@ -21,12 +21,12 @@ type Detector interface {
 	Over(t Target, host Login) (Login, error)
 }
 
-// detectTime is the timeout for detecting the schedulers of a host.
-const detectTime = 30 * time.Second
+// detectTimeout is the timeout for detecting the schedulers of a host.
+const detectTimeout = 30 * time.Second
 
-// strange is a script that prints the submit commands of schedulers that need a [CustomDialect]. See
+// detectUnsupported is a script that prints the submit commands of schedulers that need a [CustomDialect]. See
 // [Site.FindQueue].
-const strange = "for c in bsub oarsub; do command -v $c; done\n" +
+const detectUnsupported = "for c in bsub oarsub; do command -v $c; done\n" +
 	`case $(qstat --version 2>&1) in Version:*|*"ersion: "[0-9]*) command -v qsub;; esac` + "\n"
 
 // FindQueue detects the scheduler of the login host. It returns the system's name as used in URL
@@ -43,18 +43,18 @@ func (s *Site) FindQueue(ctx context.Context) (string, error) {
 			fmt.Fprintf(&script, "(\n%s\n) </dev/null >/dev/null 2>&1 && echo %s &\n", d.Detect(), name)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, detectTime)
+	ctx, cancel := context.WithTimeout(ctx, detectTimeout)
 	defer cancel()
-	p, err := s.Run(ctx, Command{Argv: []string{"/bin/sh", "-c", "# Detects the host's scheduler. Creates no files.\n" + script.String() + "wait\n" + strange + "exit 0", "sh"}})
+	p, err := s.Run(ctx, Command{Argv: []string{"/bin/sh", "-c", "# Detects the host's scheduler. Creates no files.\n" + script.String() + "wait\n" + detectUnsupported + "exit 0", "sh"}})
 	if err != nil {
 		return "", err
 	}
 	defer p.Close()
-	said, err := Collect(ctx, p, nil, 4<<10, 4<<10)
-	if err == nil && said.Status != 0 {
-		err = fmt.Errorf("exit status %d: %s", said.Status, strings.TrimSpace(string(said.Stderr)))
+	printed, err := Collect(ctx, p, nil, 4<<10, 4<<10)
+	if err == nil && printed.Status != 0 {
+		err = fmt.Errorf("exit status %d: %s", printed.Status, strings.TrimSpace(string(printed.Stderr)))
 	}
-	all, name := strings.Fields(string(said.Stdout)), ""
+	all, name := strings.Fields(string(printed.Stdout)), ""
 	if i := slices.IndexFunc(names, func(n string) bool { return slices.Contains(all, n) }); i >= 0 {
 		name = names[i]
 	} else if err == nil && len(all) > 0 {

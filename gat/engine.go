@@ -57,7 +57,7 @@ func (s *Site) try(ctx context.Context, op Op, r *route, do step) error {
 		_, held := errors.AsType[*heldError](err)
 		_, final := errors.AsType[*finalError](err)
 		if held || final || ClassOf(err) != Transient || n >= s.cfg.Retries || login >= s.cfg.LoginTimeout || ctx.Err() != nil {
-			s.passOver(ctx, r, err)
+			s.suspend(ctx, r, err)
 			return err
 		}
 		s.log.Debug("retrying", "op", op, "url", r.text, "wait", wait, "err", err)
@@ -86,9 +86,9 @@ func (s *Site) once(ctx context.Context, op Op, r *route, do step) error {
 	return nil
 }
 
-// passOver suspends a route for loginHold after its login has repeatedly failed with transient errors. It
+// suspend suspends a route for loginHold after its login has repeatedly failed with transient errors. It
 // does nothing if the site has no other route.
-func (s *Site) passOver(ctx context.Context, r *route, err error) {
+func (s *Site) suspend(ctx context.Context, r *route, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if ctx.Err() == nil && r.login == nil && r.held == nil && len(s.routes) > 1 && ClassOf(err) == Transient {
@@ -176,10 +176,10 @@ func (s *Site) join(op Op, all []*Error) error {
 	class := all[len(all)-1].Class
 	if class != Invalid && slices.ContainsFunc(all, func(e *Error) bool { return e.Class == Transient }) {
 		class = Transient
-	} else if able := slices.DeleteFunc(slices.Clone(all), func(e *Error) bool {
+	} else if supported := slices.DeleteFunc(slices.Clone(all), func(e *Error) bool {
 		return errors.Is(e, ErrCannot)
-	}); len(able) > 0 {
-		class = able[len(able)-1].Class
+	}); len(supported) > 0 {
+		class = supported[len(supported)-1].Class
 	}
 	return &Error{Class: class, Op: op, Site: s.cfg.Name, Err: tries(all)}
 }

@@ -26,7 +26,7 @@ type SubmitScripts struct {
 func (s *Site) Grow(ctx context.Context, spec JobSpec, script string) (SubmitScripts, error) {
 	var g SubmitScripts
 	err := s.each(ctx, OpRender, s.routes, func(ctx context.Context, r *route, l Login) error {
-		a, err := able[Grower](l, "generate submit scripts")
+		a, err := ability[Grower](l, "generate submit scripts")
 		if err != nil {
 			return err
 		}

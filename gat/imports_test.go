@@ -107,7 +107,7 @@ func TestScriptsRemove(t *testing.T) {
 }
 
 // The inspection reports each kind of violation.
-func TestImportsSeesMistakes(t *testing.T) {
+func TestImportsReportsViolations(t *testing.T) {
 	t.Parallel()
 	tree := fstest.MapFS{
 		"go.mod":                      {Data: []byte("module example.org/m\n")},
@@ -158,9 +158,9 @@ func inspect(t *testing.T, root fs.FS) []string {
 	line, _, _ := bufio.NewReader(bytes.NewReader(mod)).ReadLine()
 	module := strings.TrimPrefix(string(line), "module ")
 	found := make(map[string]bool)
-	say := func(format string, args ...any) { found[fmt.Sprintf(format, args...)] = true }
+	report := func(format string, args ...any) { found[fmt.Sprintf(format, args...)] = true }
 
-	eachFile(t, root, func(pkg string, _ []byte, f *ast.File) { inspectFile(pkg, module, f, say) })
+	eachFile(t, root, func(pkg string, _ []byte, f *ast.File) { inspectFile(pkg, module, f, report) })
 	if len(found) == 0 {
 		return nil
 	}
@@ -200,13 +200,13 @@ func eachFile(t *testing.T, root fs.FS, visit func(pkg string, src []byte, f *as
 	}
 }
 
-func inspectFile(pkg, module string, f *ast.File, say func(string, ...any)) {
+func inspectFile(pkg, module string, f *ast.File, report func(string, ...any)) {
 	if slices.Contains([]string{"util", "utils", "common", "helper", "helpers", "types", "manager", "base", "misc"}, path.Base(pkg)) {
-		say("%s: the package name %s is too generic", pkg, path.Base(pkg))
+		report("%s: the package name %s is too generic", pkg, path.Base(pkg))
 	}
 	top, _, _ := strings.Cut(pkg, "/")
 	if !matches(top, "gat backends overlay staging pilot launcher cmd examples") {
-		say("%s is outside the fixed top-level folders", pkg)
+		report("%s is outside the fixed top-level folders", pkg)
 	}
 	imported := make(map[string]string) // import paths by local name
 	for _, spec := range f.Imports {
@@ -225,31 +225,31 @@ func inspectFile(pkg, module string, f *ast.File, say func(string, ...any)) {
 		name, own := strings.CutPrefix(name, module+"/")
 		for _, r := range rules {
 			if matches(pkg, r.packages) && !matches(pkg, r.except) && r.forbids(name, own) {
-				say("%s must not import %s: %s", pkg, name, r.reason)
+				report("%s must not import %s: %s", pkg, name, r.reason)
 			}
 		}
 	}
 	if !matches(pkg, removers) {
 		ast.Inspect(f, func(n ast.Node) bool {
 			if s, ok := n.(*ast.SelectorExpr); ok && s.Sel.Name == "RemoveAll" {
-				say("%s calls RemoveAll, which empties what is mounted in a directory: use staging/disk", pkg)
+				report("%s calls RemoveAll, which empties what is mounted in a directory: use staging/disk", pkg)
 			}
 			return true
 		})
 	}
 	if matches(pkg, pure) {
-		inspectPure(pkg, f, imported, say)
+		inspectPure(pkg, f, imported, report)
 	}
 }
 
 // inspectPure reports the constructs that are forbidden in pure packages but need no forbidden import.
-func inspectPure(pkg string, f *ast.File, imported map[string]string, say func(string, ...any)) {
+func inspectPure(pkg string, f *ast.File, imported map[string]string, report func(string, ...any)) {
 	ast.Inspect(f, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.GoStmt:
-			say("%s is pure and starts a goroutine", pkg)
+			report("%s is pure and starts a goroutine", pkg)
 		case *ast.ChanType:
-			say("%s is pure and has a channel", pkg)
+			report("%s is pure and has a channel", pkg)
 		case *ast.SelectorExpr:
 			x, ok := n.X.(*ast.Ident)
 			if !ok {
@@ -257,16 +257,16 @@ func inspectPure(pkg string, f *ast.File, imported map[string]string, say func(s
 			}
 			from := imported[x.Name]
 			if strings.HasSuffix(from, "gat/backoff") && n.Sel.Name == "Sleep" {
-				say("%s is pure and uses backoff.Sleep", pkg)
+				report("%s is pure and uses backoff.Sleep", pkg)
 			}
 			switch strings.TrimSuffix(from, "/v2") {
 			case "time":
 				if slices.Contains(clocks, n.Sel.Name) {
-					say("%s is pure and uses time.%s", pkg, n.Sel.Name)
+					report("%s is pure and uses time.%s", pkg, n.Sel.Name)
 				}
 			case "math/rand":
 				if !slices.Contains(ownRand, n.Sel.Name) {
-					say("%s is pure and uses %s.%s", pkg, from, n.Sel.Name)
+					report("%s is pure and uses %s.%s", pkg, from, n.Sel.Name)
 				}
 			}
 		}

@@ -24,7 +24,7 @@ func (s *Site) Submit(ctx context.Context, spec JobSpec) ([]JobID, error) {
 		rest.Count = count - len(got)
 		o := s.observe(r, OpSubmit, spec.text())
 		ids, err := l.Submit(ctx, rest)
-		o.moved(spec.size(), 0)
+		o.addBytes(spec.size(), 0)
 		o.about(ids).finish(err)
 		got = append(got, ids...)
 		s.submitted(r, ids)
@@ -51,7 +51,7 @@ func (s *Site) Status(ctx context.Context, ids ...JobID) ([]JobStatus, error) {
 	if err := s.check(OpStatus, ids); err != nil {
 		return nil, err
 	}
-	answers, err := s.ask(ctx, ids)
+	answers, err := s.queryStatus(ctx, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func (s *Site) Status(ctx context.Context, ids ...JobID) ([]JobStatus, error) {
 	all := make([]JobStatus, len(ids))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.learnLocked(answers)
+	s.mergeLocked(answers)
 	for i, id := range ids {
 		all[i] = s.poll.record(id).status
 	}
@@ -74,16 +74,16 @@ func (s *Site) Cancel(ctx context.Context, ids ...JobID) error {
 		return err
 	}
 	var errs []error
-	for _, g := range s.byHome(ids) {
+	for _, g := range s.byOrigin(ids) {
 		if err := s.cancel(ctx, g); err != nil {
 			errs = append(errs, err)
 		}
 	}
-	return either(errs)
+	return joinErrors(errs)
 }
 
-// either is like [errors.Join], but returns a single error unwrapped.
-func either(errs []error) error {
+// joinErrors is like [errors.Join], but returns a single error unwrapped.
+func joinErrors(errs []error) error {
 	if len(errs) == 1 {
 		return errs[0]
 	}
@@ -102,14 +102,14 @@ func (s *Site) check(op Op, ids []JobID) error {
 // cancel cancels jobs that were submitted over the same route. An identifier may be meaningless on another
 // route, so there a job is cancelled only if Status shows that the middleware knows it.
 func (s *Site) cancel(ctx context.Context, g group) error {
-	left := g.ids
+	remaining := g.ids
 	var tried []*Error
-	for _, r := range s.homeFirst(g.home) {
+	for _, r := range s.originFirst(g.origin) {
 		err := s.try(ctx, OpCancel, r, func(ctx context.Context, r *route, l Login) error {
-			here := left
-			if r != g.home {
+			here := remaining
+			if r != g.origin {
 				o := s.observe(r, OpStatus, "")
-				all, err := l.Status(ctx, left...)
+				all, err := l.Status(ctx, remaining...)
 				if o.end(err) != nil {
 					return err
 				}
@@ -121,13 +121,13 @@ func (s *Site) cancel(ctx context.Context, g group) error {
 			if err := s.observe(r, OpCancel, "").about(here).end(l.Cancel(ctx, here...)); err != nil {
 				return err
 			}
-			left = slices.DeleteFunc(slices.Clone(left), func(id JobID) bool { return slices.Contains(here, id) })
+			remaining = slices.DeleteFunc(slices.Clone(remaining), func(id JobID) bool { return slices.Contains(here, id) })
 			return nil
 		})
 		if err != nil {
 			tried = append(tried, s.fill(err, OpCancel, r))
 		}
-		if len(left) == 0 {
+		if len(remaining) == 0 {
 			return nil
 		}
 		if ctx.Err() != nil {
@@ -151,103 +151,103 @@ func known(all []JobStatus) []JobID {
 	return ids
 }
 
-// ask queries the status of jobs, starting with the route over which each was submitted. An answer from
+// queryStatus queries the status of jobs, starting with the route over which each was submitted. An answer from
 // another route is used only if it is not Unknown.
-func (s *Site) ask(ctx context.Context, ids []JobID) (map[JobID]JobStatus, error) {
+func (s *Site) queryStatus(ctx context.Context, ids []JobID) (map[JobID]JobStatus, error) {
 	answers := make(map[JobID]JobStatus, len(ids))
 	var errs []error
-	for _, g := range s.byHome(ids) {
-		left := g.ids
+	for _, g := range s.byOrigin(ids) {
+		remaining := g.ids
 		var tried []*Error
-		for _, r := range s.homeFirst(g.home) {
+		for _, r := range s.originFirst(g.origin) {
 			var all []JobStatus
 			err := s.try(ctx, OpStatus, r, func(ctx context.Context, r *route, l Login) error {
 				o := s.observe(r, OpStatus, "")
 				var err error
-				all, err = l.Status(ctx, left...)
+				all, err = l.Status(ctx, remaining...)
 				return o.end(err)
 			})
 			if err == nil {
-				left = s.sift(answers, left, all, r, g.home)
+				remaining = s.collectAnswers(answers, remaining, all, r, g.origin)
 			} else {
 				tried = append(tried, s.fill(err, OpStatus, r))
 			}
-			if len(left) == 0 || ctx.Err() != nil {
+			if len(remaining) == 0 || ctx.Err() != nil {
 				break
 			}
 		}
-		if len(left) > 0 && len(tried) > 0 {
+		if len(remaining) > 0 && len(tried) > 0 {
 			errs = append(errs, s.join(OpStatus, tried))
 			continue
 		}
-		for _, id := range left {
+		for _, id := range remaining {
 			answers[id] = JobStatus{ID: id, Exit: -1}
 		}
 	}
-	return answers, either(errs)
+	return answers, joinErrors(errs)
 }
 
-// sift copies the valid answers of route r into answers. It returns the jobs that still have no answer.
-func (s *Site) sift(answers map[JobID]JobStatus, asked []JobID, all []JobStatus, r, home *route) []JobID {
+// collectAnswers copies the valid answers of route r into answers. It returns the jobs that still have no answer.
+func (s *Site) collectAnswers(answers map[JobID]JobStatus, asked []JobID, all []JobStatus, r, origin *route) []JobID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, st := range all {
-		if st.State == Unknown && r != home {
+		if st.State == Unknown && r != origin {
 			continue
 		}
 		answers[st.ID] = st
 		if st.State != Unknown {
-			s.poll.record(st.ID).home = r
+			s.poll.record(st.ID).origin = r
 		}
 	}
-	var left []JobID
+	var remaining []JobID
 	for _, id := range asked {
 		if _, ok := answers[id]; !ok {
-			left = append(left, id)
+			remaining = append(remaining, id)
 		}
 	}
-	return left
+	return remaining
 }
 
-// group is a set of jobs that were submitted over the same route, home. If the route is not known, home is
+// group is a set of jobs that were submitted over the same route. If the route is not known, origin is
 // nil.
 type group struct {
-	home *route
-	ids  []JobID // sorted, without duplicates
+	origin *route
+	ids    []JobID // sorted, without duplicates
 }
 
-// byHome groups jobs by the route over which they were submitted. The group with an unknown route comes
+// byOrigin groups jobs by the route over which they were submitted. The group with an unknown route comes
 // last.
-func (s *Site) byHome(ids []JobID) []group {
+func (s *Site) byOrigin(ids []JobID) []group {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	homes := make(map[*route][]JobID)
+	origins := make(map[*route][]JobID)
 	for _, id := range ids {
-		var home *route
+		var origin *route
 		if len(s.routes) == 1 {
-			home = s.routes[0]
+			origin = s.routes[0]
 		} else if rec := s.poll.known[id]; rec != nil {
-			home = rec.home
+			origin = rec.origin
 		}
-		homes[home] = append(homes[home], id)
+		origins[origin] = append(origins[origin], id)
 	}
 	var groups []group
-	for _, home := range append(slices.Clone(s.routes), nil) {
-		if all := homes[home]; len(all) > 0 {
+	for _, origin := range append(slices.Clone(s.routes), nil) {
+		if all := origins[origin]; len(all) > 0 {
 			slices.Sort(all)
-			groups = append(groups, group{home, slices.Compact(all)})
+			groups = append(groups, group{origin, slices.Compact(all)})
 		}
 	}
 	return groups
 }
 
-func (s *Site) homeFirst(home *route) []*route {
-	if home == nil {
+func (s *Site) originFirst(origin *route) []*route {
+	if origin == nil {
 		return s.routes
 	}
-	order := []*route{home}
+	order := []*route{origin}
 	for _, r := range s.routes {
-		if r != home {
+		if r != origin {
 			order = append(order, r)
 		}
 	}
@@ -259,7 +259,7 @@ func (s *Site) submitted(r *route, ids []JobID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, id := range ids {
-		s.poll.record(id).home = r
+		s.poll.record(id).origin = r
 	}
 }
 
@@ -268,9 +268,9 @@ const maxKnown = 4 * MaxCount
 
 // record is the cached state of one job.
 type record struct {
-	home     *route
+	origin   *route
 	status   JobStatus
-	told     bool // the site has answered at least once
+	reported bool // the site has answered at least once
 	missing  int  // consecutive polls that reported the job as Unknown
 	watchers int
 }
@@ -292,8 +292,8 @@ func (p *poller) record(id JobID) *record {
 // state does not move backwards once the job has started, and a final state never changes. A job that is
 // Unknown grace times in a row becomes Failed.
 func (rec *record) merge(st JobStatus, grace int) bool {
-	first := !rec.told
-	rec.told = true
+	first := !rec.reported
+	rec.reported = true
 	if rec.status.State.Final() {
 		return first
 	}

@@ -113,15 +113,15 @@ func (s *Site) dialLocked(r *route) {
 	s.wg.Go(func() {
 		defer cancel(nil)
 		login, err := s.open(ctx, r, d)
-		if !s.settle(r, d, login, err) && login != nil && !r.borrowed {
+		if !s.finishLogin(r, d, login, err) && login != nil && !r.borrowed {
 			login.Close()
 		}
 	})
 }
 
-// settle publishes the result of a login to the waiting operations. It reports whether the route adopted
+// finishLogin publishes the result of a login to the waiting operations. It reports whether the route adopted
 // the login.
-func (s *Site) settle(r *route, d *dial, login Login, err error) bool {
+func (s *Site) finishLogin(r *route, d *dial, login Login, err error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer close(d.done)
@@ -188,12 +188,12 @@ func (s *Site) open(ctx context.Context, r *route, d *dial) (Login, error) {
 	var waited atomic.Bool
 	t.Pause = func(ctx context.Context, wait func()) {
 		waited.Store(true)
-		loginSlotOf(ctx, slot).aside(ctx, wait)
+		loginSlotOf(ctx, slot).yield(ctx, wait)
 	}
 	if s.cfg.Ask != nil {
 		t.Ask = func(ctx context.Context, site, question string, secret bool) (string, error) {
 			slot := loginSlotOf(ctx, slot)
-			answer, err := slot.pause(func() (string, error) { return s.put(ctx, site, question, secret) })
+			answer, err := slot.pause(func() (string, error) { return s.prompt(ctx, site, question, secret) })
 			if err == nil {
 				slot.note(true)
 			}
@@ -203,7 +203,7 @@ func (s *Site) open(ctx context.Context, r *route, d *dial) (Login, error) {
 	s.log.Debug("logging in", "url", r.text)
 	login, err := s.observeLogin(ctx, r, slot, func() (Login, error) {
 		ctx := context.WithValue(ctx, loginSlotKey{}, slot)
-		if _, further := r.backend.(inward); !further { // inward acquires the slot after its outer login
+		if _, inner := r.backend.(inward); !inner { // inward acquires the slot after its outer login
 			if err := slot.acquire(ctx); err != nil {
 				return nil, err
 			}

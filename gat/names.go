@@ -50,7 +50,7 @@ type Namer interface {
 func (s *Site) AddNames(ctx context.Context, to Resources, names []Name) (with Resources, known []Name, err error) {
 	const op = "look up names"
 	err = s.each(ctx, op, s.routes, func(ctx context.Context, r *route, l Login) error {
-		a, err := able[Namer](l, op)
+		a, err := ability[Namer](l, op)
 		if err != nil {
 			return err
 		}

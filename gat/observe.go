@@ -91,7 +91,7 @@ func how(l Login) string {
 // An observation tracks an operation in progress. It is nil if the site has no observer, and its methods
 // then do nothing.
 type observation struct {
-	tell     func(Operation)
+	report   func(Operation)
 	op       Operation
 	up, down atomic.Int64
 	once     sync.Once
@@ -102,15 +102,15 @@ func (s *Site) observe(r *route, op Op, detail string) *observation {
 	if s.cfg.Observe == nil {
 		return nil
 	}
-	return &observation{tell: s.cfg.Observe, op: Operation{Site: s.cfg.Name, URL: r.text, Op: op, Detail: shorten(detail, MaxDetail), At: time.Now()}}
+	return &observation{report: s.cfg.Observe, op: Operation{Site: s.cfg.Name, URL: r.text, Op: op, Detail: shorten(detail, MaxDetail), At: time.Now()}}
 }
 
-// last reports the start of a long-running operation to the observer.
-func (o *observation) last() {
+// reportStart reports the start of a long-running operation to the observer.
+func (o *observation) reportStart() {
 	if o != nil {
 		begun := o.op
 		begun.Going, o.op.Told = true, true
-		o.tell(begun)
+		o.report(begun)
 	}
 }
 
@@ -126,7 +126,7 @@ func (o *observation) finish(err error) {
 		o.once.Do(func() {
 			o.op.Up, o.op.Down = o.op.Up+o.up.Load(), o.op.Down+o.down.Load()
 			o.op.Took, o.op.Err = time.Since(o.op.At), err
-			o.tell(o.op)
+			o.report(o.op)
 		})
 	}
 }
@@ -139,8 +139,8 @@ func (o *observation) about(ids []JobID) *observation {
 	return o
 }
 
-// moved adds to the counts of bytes sent and received.
-func (o *observation) moved(up, down int64) {
+// addBytes adds to the counts of bytes sent and received.
+func (o *observation) addBytes(up, down int64) {
 	if o != nil {
 		o.up.Add(up)
 		o.down.Add(down)
@@ -150,41 +150,41 @@ func (o *observation) moved(up, down int64) {
 // Text formats the command for Operation.Detail: the names of its environment variables, without their
 // values, followed by its arguments.
 func (c Command) Text() string {
-	var words []string
+	var parts []string
 	for _, kv := range c.Env {
 		name, _, _ := strings.Cut(kv, "=")
-		words = append(words, name+"=...")
+		parts = append(parts, name+"=...")
 	}
 	for _, arg := range c.Argv {
-		words = append(words, word(arg))
+		parts = append(parts, formatArg(arg))
 	}
 	if c.Dir != "" {
-		words = append(words, "(in "+word(c.Dir)+")")
+		parts = append(parts, "(in "+formatArg(c.Dir)+")")
 	}
 	if c.Input != "" {
-		words = append(words, "<"+word(c.Input))
+		parts = append(parts, "<"+formatArg(c.Input))
 	}
-	return shorten(strings.Join(words, " "), MaxDetail)
+	return shorten(strings.Join(parts, " "), MaxDetail)
 }
 
-// maxWord is the longest argument that is shown whole, in bytes.
-const maxWord = 160
+// maxArg is the longest argument that is shown whole, in bytes.
+const maxArg = 160
 
-// word formats an argument for display. It abbreviates a long or multi-line argument to its
+// formatArg formats an argument for display. It abbreviates a long or multi-line argument to its
 // beginning, size and digest.
-func word(arg string) string {
-	if strings.ContainsRune(arg, '\n') || len(arg) > maxWord {
+func formatArg(arg string) string {
+	if strings.ContainsRune(arg, '\n') || len(arg) > maxArg {
 		first, _, _ := strings.Cut(strings.TrimLeft(arg, "\n"), "\n")
-		return fmt.Sprintf("%s [%d bytes, sha256 %.6x]", shellquote.Word(printing(shorten(first, maxWord))), len(arg), sha256.Sum256([]byte(arg)))
+		return fmt.Sprintf("%s [%d bytes, sha256 %.6x]", shellquote.Word(sanitize(shorten(first, maxArg))), len(arg), sha256.Sum256([]byte(arg)))
 	}
-	if shown := printing(arg); shown != arg {
+	if shown := sanitize(arg); shown != arg {
 		return shellquote.Word(shown)
 	}
 	return shellquote.Readable(arg)
 }
 
-// printing replaces control characters and invalid UTF-8 with question marks.
-func printing(s string) string {
+// sanitize replaces control characters and invalid UTF-8 with question marks.
+func sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' || r >= 0x7f && r < 0xa0 {
 			return '?'
@@ -206,7 +206,7 @@ func (o *observation) process(p Process) Process {
 	if o == nil {
 		return p
 	}
-	o.last()
+	o.reportStart()
 	return &observedProcess{p, o,
 		&countedWriter{p.Stdin(), &o.up}, &countedReader{p.Stdout(), &o.down}, &countedReader{p.Stderr(), &o.down}}
 }
@@ -225,11 +225,11 @@ func (p *observedProcess) Stderr() io.Reader     { return p.stderr }
 
 func (p *observedProcess) Wait() (int, error) {
 	code, err := p.Process.Wait()
-	told := err
+	reported := err
 	if err == nil && code != 0 {
-		told = fmt.Errorf("exit status %d", code)
+		reported = fmt.Errorf("exit status %d", code)
 	}
-	p.o.finish(told)
+	p.o.finish(reported)
 	return code, err
 }
 
@@ -244,7 +244,7 @@ func (o *observation) conn(c net.Conn) net.Conn {
 	if o == nil || c == nil {
 		return c
 	}
-	o.last()
+	o.reportStart()
 	return &observedConn{c, o}
 }
 
@@ -255,13 +255,13 @@ type observedConn struct {
 
 func (c *observedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	c.o.moved(0, int64(n))
+	c.o.addBytes(0, int64(n))
 	return n, err
 }
 
 func (c *observedConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
-	c.o.moved(int64(n), 0)
+	c.o.addBytes(int64(n), 0)
 	return n, err
 }
 
@@ -298,7 +298,7 @@ func (s *Site) backendObserver(r *route) func(Operation) {
 		return nil
 	}
 	return func(op Operation) {
-		op.Site, op.URL, op.Detail = s.cfg.Name, r.text, shorten(printing(op.Detail), MaxDetail)
+		op.Site, op.URL, op.Detail = s.cfg.Name, r.text, shorten(sanitize(op.Detail), MaxDetail)
 		s.cfg.Observe(op)
 	}
 }
@@ -315,7 +315,7 @@ func (s *Site) observeLogin(ctx context.Context, r *route, slot *loginSlot, open
 		o.op.At = since
 	}
 	if err == nil {
-		o.op.Detail = shorten(printing(how(login)), MaxDetail)
+		o.op.Detail = shorten(sanitize(how(login)), MaxDetail)
 	} else if context.Cause(ctx) != nil {
 		err = context.Cause(ctx)
 	}

@@ -39,11 +39,11 @@ type loginSlot struct {
 	limit     time.Duration
 	note      func(answered bool) // called with false when the login needs the user, and with true after an answer
 
-	mu      sync.Mutex
-	release func()    // nil while the slot is not held
-	over    bool      // free was called, so the slot must not be held again
-	user    bool      // the login needs the user
-	since   time.Time // time when the slot was acquired; zero before that
+	mu        sync.Mutex
+	release   func()    // nil while the slot is not held
+	freed     bool      // free was called, so the slot must not be held again
+	needsUser bool      // the login needs the user
+	since     time.Time // time when the slot was acquired; zero before that
 }
 
 // acquired returns the time when the slot was acquired, or zero if it never was.
@@ -69,7 +69,7 @@ func (p *loginSlot) acquire(ctx context.Context) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.over {
+	if p.freed {
 		release()
 		return nil
 	}
@@ -81,7 +81,7 @@ func (p *loginSlot) acquire(ctx context.Context) error {
 func (p *loginSlot) free() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.over = true
+	p.freed = true
 	if p.release != nil {
 		p.release()
 		p.release = nil
@@ -94,15 +94,15 @@ func (p *loginSlot) free() {
 func (p *loginSlot) pause(do func() (string, error)) (string, error) {
 	p.free()
 	p.timer.Stop()
-	defer func() { p.timer.Reset(p.patience()) }()
+	defer func() { p.timer.Reset(p.timeout()) }()
 	return do()
 }
 
-// aside runs wait, which blocks on other logins, with the login timer stopped and the slot released. It
+// yield runs wait, which blocks on other logins, with the login timer stopped and the slot released. It
 // acquires the slot again before it returns.
-func (p *loginSlot) aside(ctx context.Context, wait func()) {
+func (p *loginSlot) yield(ctx context.Context, wait func()) {
 	p.timer.Stop()
-	defer func() { p.timer.Reset(p.patience()) }()
+	defer func() { p.timer.Reset(p.timeout()) }()
 	p.mu.Lock()
 	release := p.release
 	p.release = nil
@@ -120,20 +120,20 @@ func (p *loginSlot) aside(ctx context.Context, wait func()) {
 // login on another device.
 func (p *loginSlot) prompted() {
 	p.mu.Lock()
-	p.user = true
+	p.needsUser = true
 	p.mu.Unlock()
 	p.note(false)
 	if p.timer.Stop() {
-		p.timer.Reset(p.patience())
+		p.timer.Reset(p.timeout())
 	}
 }
 
-// patience returns the timeout for the rest of the login.
-func (p *loginSlot) patience() time.Duration {
+// timeout returns the timeout for the rest of the login.
+func (p *loginSlot) timeout() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.user {
-		return max(p.limit, confirmTime)
+	if p.needsUser {
+		return max(p.limit, confirmTimeout)
 	}
 	return p.limit
 }

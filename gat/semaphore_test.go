@@ -56,8 +56,8 @@ func (l slowLogin) Inner(ctx context.Context, host string, dial gat.DialFunc) (g
 	return l.Inward.Inner(ctx, host, dial)
 }
 
-// crowd returns n sites that use the backend b, each with its own machine.
-func crowd(t *testing.T, b *slow, n int, change func(*gatmem.Machine), cfg gat.SiteConfig) []*gat.Site {
+// newSites returns n sites that use the backend b, each with its own machine.
+func newSites(t *testing.T, b *slow, n int, change func(*gatmem.Machine), cfg gat.SiteConfig) []*gat.Site {
 	t.Helper()
 	b.Backend = make(gatmem.Backend)
 	var sites []*gat.Site
@@ -79,11 +79,11 @@ func crowd(t *testing.T, b *slow, n int, change func(*gatmem.Machine), cfg gat.S
 	return sites
 }
 
-func TestGateBoundsLogins(t *testing.T) {
+func TestSemaphoreLimitsLogins(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := new(slow)
 		// The wait for the semaphore exceeds the login timeout, but does not count towards it.
-		sites := crowd(t, b, 40, nil, gat.SiteConfig{Logins: gat.NewSemaphore(10), LoginTimeout: 2 * time.Second, Retries: -1})
+		sites := newSites(t, b, 40, nil, gat.SiteConfig{Logins: gat.NewSemaphore(10), LoginTimeout: 2 * time.Second, Retries: -1})
 		began := time.Now()
 		var wg sync.WaitGroup
 		for _, s := range sites {
@@ -101,12 +101,12 @@ func TestGateBoundsLogins(t *testing.T) {
 }
 
 // A login to an inner host holds no slot while it waits for the outer login, and then acquires its own.
-func TestGateAndLoginsFurther(t *testing.T) {
+func TestSemaphoreWithInnerLogins(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := new(slow)
 		inner := gatmem.New()
 		t.Cleanup(inner.Close)
-		sites := crowd(t, b, 1, func(m *gatmem.Machine) {
+		sites := newSites(t, b, 1, func(m *gatmem.Machine) {
 			m.Behind = make(map[string]*gatmem.Machine)
 			for i := range 50 {
 				m.Behind[fmt.Sprintf("inner%d", i)] = inner
@@ -131,12 +131,12 @@ func TestGateAndLoginsFurther(t *testing.T) {
 	})
 }
 
-func TestGateIsFreeWhileTheUserIsAsked(t *testing.T) {
+func TestSemaphoreReleasedDuringPrompt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := new(slow)
 		answers := make(chan string)
 		ask := func(ctx context.Context, site, question string, secret bool) (string, error) { return <-answers, nil }
-		sites := crowd(t, b, 2, nil, gat.SiteConfig{Logins: gat.NewSemaphore(1), Ask: ask})
+		sites := newSites(t, b, 2, nil, gat.SiteConfig{Logins: gat.NewSemaphore(1), Ask: ask})
 		b.Backend["m0"].Password = "open sesame"
 		asked := make(chan error, 1)
 		go func() { asked <- sites[0].Login(t.Context()) }()
@@ -150,7 +150,7 @@ func TestGateIsFreeWhileTheUserIsAsked(t *testing.T) {
 			t.Error(err)
 		}
 		// Logins that share a semaphore still succeed one after another.
-		for _, s := range crowd(t, b, 2, nil, gat.SiteConfig{Logins: gat.NewSemaphore(1)}) {
+		for _, s := range newSites(t, b, 2, nil, gat.SiteConfig{Logins: gat.NewSemaphore(1)}) {
 			if err := s.Login(t.Context()); err != nil {
 				t.Error(err)
 			}
@@ -158,11 +158,11 @@ func TestGateIsFreeWhileTheUserIsAsked(t *testing.T) {
 	})
 }
 
-func TestGateIsLeftWhenLoginsFail(t *testing.T) {
+func TestSemaphoreReleasedAfterFailure(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := new(slow)
 		logins := gat.NewSemaphore(1)
-		sites := crowd(t, b, 3, func(m *gatmem.Machine) {
+		sites := newSites(t, b, 3, func(m *gatmem.Machine) {
 			m.Fault(gat.OpLogIn, -1, gatmem.Fail(gat.Denied, "no"))
 		}, gat.SiteConfig{Logins: logins})
 		for _, s := range sites {
@@ -184,7 +184,7 @@ func TestGateIsLeftWhenLoginsFail(t *testing.T) {
 }
 
 // A paused login releases its slot, and acquires a slot again before it continues.
-func TestGateAndWaitingForOthers(t *testing.T) {
+func TestSemaphoreReleasedDuringPause(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := &queueing{slow: new(slow), turn: make(chan struct{}, 3)}
 		logins := gat.NewSemaphore(2)

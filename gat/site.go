@@ -27,9 +27,9 @@ const (
 	maxBackoff = 10 * time.Second // longest wait between two tries
 	loginHold  = 30 * time.Second // how long a URL is skipped after a failed login
 
-	// confirmTime is the minimum timeout of a login that needs the user, who may have to confirm it on a
+	// confirmTimeout is the minimum timeout of a login that needs the user, who may have to confirm it on a
 	// phone.
-	confirmTime = 2 * time.Minute
+	confirmTimeout = 2 * time.Minute
 )
 
 // SiteConfig configures a [Site]. Name, URLs and Backends are required. All other fields have defaults.
@@ -142,17 +142,17 @@ func NewSite(cfg SiteConfig) (*Site, error) {
 	s := newSite(cfg)
 	for _, u := range cfg.URLs {
 		r := &route{url: u, text: printable(u), backend: byScheme[u.Scheme]}
-		wrong := func(err error) error {
+		invalid := func(err error) error {
 			e := s.fill(err, "check", r)
 			e.Class = Invalid
 			return e
 		}
 		if r.backend == nil {
-			return nil, wrong(hint.Errorf(fmt.Errorf("unknown scheme %q", u.Scheme),
+			return nil, invalid(hint.Errorf(fmt.Errorf("unknown scheme %q", u.Scheme),
 				"use one of %s", strings.Join(slices.Sorted(maps.Keys(byScheme)), ", ")))
 		}
 		if err := r.backend.Check(u); err != nil {
-			return nil, wrong(err)
+			return nil, invalid(err)
 		}
 		s.routes = append(s.routes, r)
 	}
@@ -168,18 +168,18 @@ func newSite(cfg SiteConfig) *Site {
 }
 
 func (c *SiteConfig) fill() error {
-	wrong := func(text string) error {
+	invalid := func(text string) error {
 		return &Error{Class: Invalid, Op: "check", Site: c.Name, Err: errors.New(text)}
 	}
 	switch {
 	case c.Name == "":
-		return wrong("a site needs a name")
+		return invalid("a site needs a name")
 	case len(c.URLs) == 0:
-		return wrong("a site needs at least one URL")
+		return invalid("a site needs at least one URL")
 	case slices.Contains(c.URLs, nil):
-		return wrong("a URL is missing")
+		return invalid("a URL is missing")
 	case c.PollEvery < 0 || c.Backoff < 0 || c.LoginTimeout < 0 || c.AskTimeout < 0 || c.Grace < 0:
-		return wrong("times and limits cannot be negative")
+		return invalid("times and limits cannot be negative")
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

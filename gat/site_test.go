@@ -150,7 +150,7 @@ func TestNestedError(t *testing.T) {
 	})
 }
 
-func TestInvalidStops(t *testing.T) {
+func TestInvalidErrorSkipsOtherURLs(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := gatmem.New(), gatmem.New()
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"a": a, "b": b}, "mem://a", "mem://b")
@@ -275,7 +275,7 @@ func TestPutRewinds(t *testing.T) {
 	})
 }
 
-func TestOneLoginForAll(t *testing.T) {
+func TestOperationsShareOneLogin(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
 		open := make(chan struct{})
@@ -351,7 +351,7 @@ func TestLoginTimeout(t *testing.T) {
 }
 
 // Retries stop early when the failed logins have used up the login timeout.
-func TestSlowLoginsAreFewer(t *testing.T) {
+func TestSlowLoginsGetFewerRetries(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
 		m.Fault(gat.OpLogIn, -1, func(ctx context.Context) error {
@@ -369,7 +369,7 @@ func TestSlowLoginsAreFewer(t *testing.T) {
 	})
 }
 
-func TestUserTakesTime(t *testing.T) {
+func TestPromptedLoginIsNotRepeated(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
 		m.Password = "sesame"

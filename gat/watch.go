@@ -10,8 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 )
 
-// pollLimit is the timeout of one poll, including any login.
-const pollLimit = 2 * time.Minute
+// pollTimeout is the timeout of one poll, including any login.
+const pollTimeout = 2 * time.Minute
 
 // poller holds the state of the single poll that covers all watched jobs of a site. It is guarded by
 // Site.mu.
@@ -24,10 +24,10 @@ type poller struct {
 
 // watcher is the state of one iteration over a Watch sequence.
 type watcher struct {
-	open  []JobID            // jobs whose final state has not been yielded yet
-	news  map[JobID]struct{} // jobs with a status that has not been yielded yet
-	err   error              // error of the last poll, if not yielded yet
-	ready chan struct{}      // holds a token when there is something to yield
+	open    []JobID            // jobs whose final state has not been yielded yet
+	pending map[JobID]struct{} // jobs with a status that has not been yielded yet
+	err     error              // error of the last poll, if not yielded yet
+	ready   chan struct{}      // holds a token when there is something to yield
 }
 
 func (w *watcher) wake() {
@@ -60,8 +60,8 @@ func (s *Site) Watch(ctx context.Context, ids ...JobID) iter.Seq2[JobStatus, err
 		}
 		defer s.unwatch(w, ids)
 		for {
-			news, left, err := s.take(w)
-			for _, st := range news {
+			updates, left, err := s.take(w)
+			for _, st := range updates {
 				if !yield(st, nil) {
 					return
 				}
@@ -90,15 +90,15 @@ func (s *Site) watch(ids []JobID) (*watcher, error) {
 	if s.closed {
 		return nil, &Error{Class: Permanent, Op: "watch", Site: s.cfg.Name, Err: ErrClosed}
 	}
-	w := &watcher{news: make(map[JobID]struct{}), ready: make(chan struct{}, 1)}
+	w := &watcher{pending: make(map[JobID]struct{}), ready: make(chan struct{}, 1)}
 	for _, id := range ids {
 		rec := s.poll.record(id)
 		rec.watchers++
 		if !slices.Contains(w.open, id) {
 			w.open = append(w.open, id)
 		}
-		if rec.told {
-			w.news[id] = struct{}{}
+		if rec.reported {
+			w.pending[id] = struct{}{}
 		}
 	}
 	s.poll.watchers = append(s.poll.watchers, w)
@@ -120,20 +120,20 @@ func (s *Site) unwatch(w *watcher, ids []JobID) {
 
 // take returns the statuses that w has not seen yet, the number of its unfinished jobs, and
 // its pending error.
-func (s *Site) take(w *watcher) (news []JobStatus, left int, err error) {
+func (s *Site) take(w *watcher) (updates []JobStatus, left int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w.open = slices.DeleteFunc(w.open, func(id JobID) bool {
-		if _, ok := w.news[id]; !ok {
+		if _, ok := w.pending[id]; !ok {
 			return false
 		}
 		st := s.poll.record(id).status
-		news = append(news, st)
+		updates = append(updates, st)
 		return st.State.Final()
 	})
-	clear(w.news)
+	clear(w.pending)
 	err, w.err = w.err, nil
-	return news, len(w.open), err
+	return updates, len(w.open), err
 }
 
 // pollLoop polls while there are watchers.
@@ -187,13 +187,13 @@ func (s *Site) pollOnce() {
 	if len(ids) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeoutCause(s.life, pollLimit, fmt.Errorf("no response within %v", pollLimit))
+	ctx, cancel := context.WithTimeoutCause(s.life, pollTimeout, fmt.Errorf("no response within %v", pollTimeout))
 	defer cancel()
-	answers, err := s.ask(ctx, ids)
+	answers, err := s.queryStatus(ctx, ids)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.learnLocked(answers)
+	s.mergeLocked(answers)
 	for _, w := range s.poll.watchers {
 		w.err = err
 		if err != nil {
@@ -202,9 +202,9 @@ func (s *Site) pollOnce() {
 	}
 }
 
-// learnLocked merges the site's answers into the job records, and wakes the watchers of the jobs that
+// mergeLocked merges the site's answers into the job records, and wakes the watchers of the jobs that
 // changed.
-func (s *Site) learnLocked(answers map[JobID]JobStatus) {
+func (s *Site) mergeLocked(answers map[JobID]JobStatus) {
 	changed := make(map[JobID]bool, len(answers))
 	for id, st := range answers {
 		changed[id] = s.poll.record(id).merge(st, s.cfg.Grace)
@@ -212,10 +212,10 @@ func (s *Site) learnLocked(answers map[JobID]JobStatus) {
 	for _, w := range s.poll.watchers {
 		for _, id := range w.open {
 			if changed[id] {
-				w.news[id] = struct{}{}
+				w.pending[id] = struct{}{}
 			}
 		}
-		if len(w.news) > 0 {
+		if len(w.pending) > 0 {
 			w.wake()
 		}
 	}

@@ -34,7 +34,7 @@ func TestStatesMoveForward(t *testing.T) {
 		u, q, h, r = gat.Unknown, gat.Queued, gat.Held, gat.Running
 		d, f, c    = gat.Done, gat.Failed, gat.Cancelled
 	)
-	for name, test := range map[string]struct{ told, want []gat.State }{
+	for name, test := range map[string]struct{ reported, want []gat.State }{
 		"normal":              {[]gat.State{q, r, d}, []gat.State{q, r, d}},
 		"repeated states":     {[]gat.State{q, q, r, r, f}, []gat.State{q, r, f}},
 		"states out of order": {[]gat.State{r, q, u, h, u, u, r, d}, []gat.State{r, d}},
@@ -45,14 +45,14 @@ func TestStatesMoveForward(t *testing.T) {
 		bubbleCase(t, name, func(t *testing.T) {
 			m := gatmem.New()
 			s := site(t, gat.SiteConfig{}, gatmem.Backend{"": m}, "mem:")
-			m.Report("j", test.told...)
+			m.Report("j", test.reported...)
 			if diff := cmp.Diff(test.want, follow(t, s, "j")); diff != "" {
-				t.Errorf("reported %v (-want +got):\n%s", test.told, diff)
+				t.Errorf("reported %v (-want +got):\n%s", test.reported, diff)
 			}
 			// A final state does not change, even for a later watcher.
 			m.Report("j", r)
-			last := test.want[len(test.want)-1:]
-			if diff := cmp.Diff(last, follow(t, s, "j")); diff != "" {
+			final := test.want[len(test.want)-1:]
+			if diff := cmp.Diff(final, follow(t, s, "j")); diff != "" {
 				t.Errorf("second watcher (-want +got):\n%s", diff)
 			}
 		})
@@ -68,19 +68,19 @@ func TestLostJobHasReason(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var last gat.JobStatus
+		var final gat.JobStatus
 		for st := range s.Watch(t.Context(), ids...) {
-			last = st
+			final = st
 		}
-		want := gat.JobStatus{ID: ids[0], State: gat.Failed, Exit: -1, Reason: last.Reason}
-		golden.Check(t, "", last.Reason)
-		if last != want {
-			t.Errorf("got %v, want %v", last, want)
+		want := gat.JobStatus{ID: ids[0], State: gat.Failed, Exit: -1, Reason: final.Reason}
+		golden.Check(t, "", final.Reason)
+		if final != want {
+			t.Errorf("got %v, want %v", final, want)
 		}
 	})
 }
 
-func TestOnePollForAll(t *testing.T) {
+func TestWatchersShareOnePoll(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
 		m.HoldJobs = true
@@ -144,11 +144,11 @@ func TestWatchEnds(t *testing.T) {
 		}
 		closed := make(chan error, 1)
 		go func() {
-			var last error
+			var final error
 			for _, err := range s.Watch(t.Context(), "j") {
-				last = err
+				final = err
 			}
-			closed <- last
+			closed <- final
 		}()
 		synctest.Wait()
 		s.Close()
@@ -163,7 +163,7 @@ func TestWatchEnds(t *testing.T) {
 	})
 }
 
-func TestWatchGoesOnAfterErrors(t *testing.T) {
+func TestWatchContinuesAfterErrors(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"": m}, "mem:")
@@ -185,7 +185,7 @@ func TestWatchGoesOnAfterErrors(t *testing.T) {
 }
 
 // Status first queries the URL through which a job was submitted. An Unknown from another URL is ignored.
-func TestStatusAtHome(t *testing.T) {
+func TestStatusPrefersSubmittingURL(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := gatmem.New(), gatmem.New()
 		s := site(t, gat.SiteConfig{Retries: -1}, gatmem.Backend{"a": a, "b": b}, "mem://a", "mem://b")
@@ -213,7 +213,7 @@ func TestStatusAtHome(t *testing.T) {
 }
 
 // If cancelling fails over one URL, the jobs of the other URLs are still cancelled.
-func TestCancelGoesOn(t *testing.T) {
+func TestCancelContinuesAfterError(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := gatmem.New(), gatmem.New()
 		b.Report("job.1.mem", gat.Unknown)

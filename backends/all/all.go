@@ -26,7 +26,7 @@ import (
 // Role runs the helper role of this program if it was started as a backend's helper and not by a user, for
 // example by ssh to prompt for a password. It returns the exit status and reports whether it ran such a
 // role. A program that uses the [Registry] must call Role before anything else.
-func Role() (status int, played bool) { return openssh.Role() }
+func Role() (status int, ran bool) { return openssh.Role() }
 
 // Registry returns all backends, each serving its own URL schemes. The backends of one registry
 // share the keys that the user unlocks, so a session should use only one. The ssh program may execute
@@ -56,15 +56,15 @@ func Program(registry []gat.Backend, scheme string) (gat.Backend, bool) {
 	if !queue {
 		name = scheme
 	}
-	own, ok := plugin.Find(name)
+	backend, ok := plugin.Find(name)
 	if !ok || !queue {
-		return own, ok
+		return backend, ok
 	}
-	if !isShell(own) {
+	if !isShell(backend) {
 		return nil, false
 	}
 	for _, b := range registry {
-		if over, ok := batch.Over(b, own); ok && slices.Contains(over.Schemes(), scheme) {
+		if over, ok := batch.Over(b, backend); ok && slices.Contains(over.Schemes(), scheme) {
 			return over, true
 		}
 	}

@@ -18,7 +18,7 @@ const pollEvery = 60 * time.Second
 // New returns the backend that runs the commands of dialect d over shell, a backend whose logins are
 // [gat.Runner]s. Its schemes are the shell's, prefixed with the dialect's name and a plus sign. Otherwise
 // its URLs are the same as the shell's.
-func New(d *Dialect, shell gat.Backend) gat.Backend { return backend{d, shell, new(squeezer)} }
+func New(d *Dialect, shell gat.Backend) gat.Backend { return backend{d, shell, new(compressor)} }
 
 // Over returns a backend with the dialect of b over another shell. It returns false if b was not created
 // by [New].
@@ -33,7 +33,7 @@ func Over(b, shell gat.Backend) (gat.Backend, bool) {
 type backend struct {
 	d     *Dialect
 	shell gat.Backend
-	files *squeezer
+	files *compressor
 }
 
 func (b backend) Schemes() []string {
@@ -44,14 +44,14 @@ func (b backend) Schemes() []string {
 	return all
 }
 
-// below returns u without the dialect's prefix, which is the URL for the shell.
-func (b backend) below(u *url.URL) *url.URL {
+// shellURL returns u without the dialect's prefix, which is the URL for the shell.
+func (b backend) shellURL(u *url.URL) *url.URL {
 	v := *u
 	v.Scheme = strings.TrimPrefix(u.Scheme, b.d.Name+"+")
 	return &v
 }
 
-func (b backend) Check(u *url.URL) error { return b.shell.Check(b.below(u)) }
+func (b backend) Check(u *url.URL) error { return b.shell.Check(b.shellURL(u)) }
 
 // Kind returns the shell's location together with the name of the scheduler.
 func (b backend) Kind() gat.Kind { return gat.Kind{Here: gat.KindOf(b.shell).Here, Queue: b.d.Name} }
@@ -60,7 +60,7 @@ func (b backend) Kind() gat.Kind { return gat.Kind{Here: gat.KindOf(b.shell).Her
 // scheduler is down.
 func (b backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	below := t
-	below.URL = b.below(t.URL)
+	below.URL = b.shellURL(t.URL)
 	head, err := b.shell.Open(ctx, below)
 	if err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func (b backend) Detect() string {
 	if b.d.Present == "" {
 		return ""
 	}
-	return b.d.tools() + plain + b.d.Present
+	return b.d.tools() + cLocale + b.d.Present
 }
 
 // Over returns a login to the scheduler that uses head, an existing login to its host.
@@ -89,13 +89,13 @@ func (b backend) Over(t gat.Target, head gat.Login) (gat.Login, error) {
 	if _, ok := head.(gat.Runner); !ok {
 		return nil, &gat.Error{Class: gat.Permanent, Op: gat.OpLogIn, Err: fmt.Errorf("%s needs a login that can run commands: %w", b.d.Title, gat.ErrCannot)}
 	}
-	l := &login{Login: head, d: b.d, key: shown.String(), polls: t.Polls, every: pollEvery, observe: t.Observe, files: b.files}
+	l := &login{Login: head, d: b.d, key: shown.String(), polls: t.Polls, minInterval: pollEvery, observe: t.Observe, files: b.files}
 	if t.PollEvery > 0 {
 		// Cached listings expire a little before the interval ends, so that each poll gets a new one.
-		l.every, l.paced = t.PollEvery*4/5, t.PollEvery
+		l.minInterval, l.configuredInterval = t.PollEvery*4/5, t.PollEvery
 	}
 	if l.polls == nil {
-		l.polls = &memory{}
+		l.polls = &memoryPolls{}
 	}
 	return l, nil
 }
@@ -119,13 +119,13 @@ func (b backend) Render(u *url.URL, spec gat.JobSpec) (gat.Rendering, error) {
 		return r, invalid(gat.OpSubmit, err)
 	}
 	r.Script = b.d.script(j, shorten)
-	r.Status = shellWords(b.d.Status(nil))
+	r.Status = shellCommand(b.d.Status(nil))
 	r.Cancel = b.d.Cancel([]gat.JobID{"ID"})
 	return r, nil
 }
 
-// shellWords returns the command line that runs text with /bin/sh.
-func shellWords(text string) []string { return []string{"/bin/sh", "-c", strings.TrimSpace(text)} }
+// shellCommand returns the command line that runs text with /bin/sh.
+func shellCommand(text string) []string { return []string{"/bin/sh", "-c", strings.TrimSpace(text)} }
 
 func invalid(op gat.Op, err error) error {
 	if e, ok := errors.AsType[*gat.Error](err); ok {
@@ -139,7 +139,7 @@ func (d *Dialect) valid(spec gat.JobSpec) error {
 	if err := spec.Validate(); err != nil {
 		return invalid(gat.OpSubmit, err)
 	}
-	if spec.Resources.Shape == gat.Multi && d.Spread == nil && !d.Everywhere {
+	if spec.Resources.Shape == gat.Multi && d.Spread == nil && !d.RunsOnEachNode {
 		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("multi-node jobs are not supported for %s", d.Title), Hint: "use --set shape=array"}
 	}
 	if spec.Resources.Inside && d.Inside == nil {

@@ -68,8 +68,8 @@ func Custom(cfg gat.CustomDialect) (*Dialect, error) {
 		Cancel: func(ids []gat.JobID) []string {
 			return []string{"/bin/sh", "-c", "set -f\n" + fill(c.Cancel, idValues(ids)) + "\n"}
 		},
-		Gone:     lazyregexp.New(`(?i)finished|completed|not found|unknown job|no such job|does not exist|not exist|already|is being terminated|invalid job`),
-		Nameless: c.job.SubexpIndex("name") < 0,
+		Gone:       lazyregexp.New(`(?i)finished|completed|not found|unknown job|no such job|does not exist|not exist|already|is being terminated|invalid job`),
+		NoJobNames: c.job.SubexpIndex("name") < 0,
 	}
 	if cfg.Array {
 		d.MaxTasks = 1000
@@ -195,11 +195,11 @@ func fill(text string, values map[string]string) string {
 }
 
 func idValues(ids []gat.JobID) map[string]string {
-	words := make([]string, len(ids))
+	args := make([]string, len(ids))
 	for i, id := range ids {
-		words[i] = string(id)
+		args[i] = string(id)
 	}
-	return map[string]string{"ids": strings.Join(words, " "), "ids_comma": strings.Join(words, ","), "user": "$(id -un)"}
+	return map[string]string{"ids": strings.Join(args, " "), "ids_comma": strings.Join(args, ","), "user": "$(id -un)"}
 }
 
 func customJobName(name string) string {
@@ -230,8 +230,8 @@ func (c *custom) values(j *Job) map[string]string {
 		v["walltime_hm"] = fmt.Sprintf("%d:%02d", m/60, m%60)
 		v["walltime_hms"] = HMS(r.Walltime)
 	}
-	words, _ := Native(r.Native) // already validated
-	v["native"] = shellquote.Join(words)
+	args, _ := Native(r.Native) // already validated
+	v["native"] = shellquote.Join(args)
 	return v
 }
 
@@ -315,17 +315,17 @@ func (c *custom) ids(out string, j *Job) []gat.JobID {
 // list parses the output of the Status command.
 func (c *custom) list(out string) (*Listing, error) {
 	var l Listing
-	some, unread := false, ""
+	matched, unmatched := false, ""
 	for line := range strings.Lines(out) {
 		line = strings.TrimSpace(line)
 		m := c.job.FindStringSubmatch(line)
 		if m == nil {
 			if line != "" {
-				unread = line
+				unmatched = line
 			}
 			continue
 		}
-		some = true
+		matched = true
 		group := func(name string) string {
 			if i := c.job.SubexpIndex(name); i >= 0 {
 				return m[i]
@@ -350,8 +350,8 @@ func (c *custom) list(out string) (*Listing, error) {
 		}
 		l.AddNamed(st, group("name"))
 	}
-	if !some && unread != "" {
-		return nil, fmt.Errorf("no line matches the dialect's job pattern; the last line is %.80q", unread)
+	if !matched && unmatched != "" {
+		return nil, fmt.Errorf("no line matches the dialect's job pattern; the last line is %.80q", unmatched)
 	}
 	return &l, nil
 }

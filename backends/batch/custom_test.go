@@ -22,8 +22,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/golden"
 )
 
-// homemade returns a custom dialect for the fake Slurm.
-func homemade() gat.CustomDialect {
+// customSlurm returns a custom dialect for the fake Slurm.
+func customSlurm() gat.CustomDialect {
 	return gat.CustomDialect{
 		Name:   "homemade",
 		Submit: "sbatch --job-name={name} {count:--array=1-%s} {queue:--partition=%s} {native} < {script}",
@@ -48,11 +48,11 @@ func custom(t *testing.T, cfg gat.CustomDialect) *batch.Dialect {
 }
 
 func TestCustomConformance(t *testing.T) {
-	batchtest.Slurm(t, custom(t, homemade()), local.Backend{}).Conformance(t)
+	batchtest.Slurm(t, custom(t, customSlurm()), local.Backend{}).Conformance(t)
 }
 
 // The error for an invalid description names the key. Each case's label starts with that key.
-func TestCustomMistakes(t *testing.T) {
+func TestCustomRejectsInvalidDescription(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*gat.CustomDialect){
 		"name: upper case":             func(c *gat.CustomDialect) { c.Name = "No" },
@@ -73,7 +73,7 @@ func TestCustomMistakes(t *testing.T) {
 		"env: bad name":                func(c *gat.CustomDialect) { c.Env = map[string]string{"HOME": "x"} },
 		"env: bad value":               func(c *gat.CustomDialect) { c.Env = map[string]string{"GAT_JOB": `"; rm`} },
 	} {
-		cfg := homemade()
+		cfg := customSlurm()
 		change(&cfg)
 		_, err := batch.Custom(cfg)
 		key, _, _ := strings.Cut(want, ":")
@@ -87,7 +87,7 @@ func TestCustomMistakes(t *testing.T) {
 // Values with characters that are special to sh are rejected for every key.
 func TestCustomHostileValues(t *testing.T) {
 	t.Parallel()
-	d := custom(t, homemade())
+	d := custom(t, customSlurm())
 	for _, hostile := range []string{"a b", "a;b", "$(x)", "`x`", "a'b", `a"b`, "a\\b", "a|b", "a>b", "ä"} {
 		for key, r := range map[string]gat.Resources{"queue": {Queue: hostile}, "account": {Account: hostile}, "constraint": {Constraint: hostile}} {
 			if err := d.Refuse(gat.JobSpec{Resources: r}); gat.ClassOf(err) != gat.Invalid || gat.KeyOf(err) != key {
@@ -97,9 +97,9 @@ func TestCustomHostileValues(t *testing.T) {
 	}
 }
 
-func TestCustomTexts(t *testing.T) {
+func TestCustomRendering(t *testing.T) {
 	t.Parallel()
-	cfg := homemade()
+	cfg := customSlurm()
 	cfg.Directives = []string{"#X -q {queue}", "#X -t {walltime_hms}{memory_mb:,mem=%s}", "#X always"}
 	b := batch.New(custom(t, cfg), local.Backend{})
 	r, err := b.(gat.Renderer).Render(&url.URL{Scheme: "homemade+local"}, gat.JobSpec{Argv: []string{"/bin/true"}, Name: "n", Count: 7,
@@ -148,8 +148,8 @@ func TestCustomExamples(t *testing.T) {
 					t.Fatalf("%s: %v", file, err)
 				}
 				for _, sh := range []string{out.Script, out.Submit[2], out.Status[2], out.Cancel[2]} {
-					if said, err := exec.Command("/bin/sh", "-n", "-c", sh).CombinedOutput(); err != nil {
-						t.Errorf("%s: %v: %s\n%s", file, err, said, sh)
+					if output, err := exec.Command("/bin/sh", "-n", "-c", sh).CombinedOutput(); err != nil {
+						t.Errorf("%s: %v: %s\n%s", file, err, output, sh)
 					}
 				}
 			}

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	factsLast   = 15 * time.Minute // how long submissions use a site's cached Facts
-	silenceLast = time.Minute      // how long empty Facts are cached after a probe timeout
-	probeTime   = 15 * time.Second // see Dialect.ProbeTime
+	factsTTL            = 15 * time.Minute // how long submissions use a site's cached Facts
+	emptyFactsTTL       = time.Minute      // how long empty Facts are cached after a probe timeout
+	defaultProbeTimeout = 15 * time.Second // see Dialect.ProbeTimeout
 )
 
 // Describe queries the scheduler for its queues. It does not use the cache.
@@ -23,25 +23,25 @@ func (l *login) Describe(ctx context.Context) (gat.QueueInfo, error) {
 	return facts.Info, nil
 }
 
-// known returns the site's cached facts, and probes the site if they have expired. Concurrent callers
+// cachedFacts returns the site's cached facts, and probes the site if they have expired. Concurrent callers
 // share one probe. If the probe times out, known returns empty facts.
-func (l *login) known(ctx context.Context) (*Facts, error) {
-	short, cancel := context.WithTimeout(ctx, cmp.Or(l.d.ProbeTime, probeTime))
+func (l *login) cachedFacts(ctx context.Context) (*Facts, error) {
+	short, cancel := context.WithTimeout(ctx, cmp.Or(l.d.ProbeTimeout, defaultProbeTimeout))
 	defer cancel()
-	facts, err := l.shared(short)
+	facts, err := l.sharedProbe(short)
 	if err == nil || short.Err() == nil || ctx.Err() != nil {
 		return facts, err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.facts, l.factsAt = &Facts{}, time.Now().Add(silenceLast-factsLast)
+	l.facts, l.factsAt = &Facts{}, time.Now().Add(emptyFactsTTL-factsTTL)
 	return l.facts, nil
 }
 
-func (l *login) shared(ctx context.Context) (*Facts, error) {
+func (l *login) sharedProbe(ctx context.Context) (*Facts, error) {
 	for {
 		l.mu.Lock()
-		if l.facts != nil && time.Since(l.factsAt) < factsLast {
+		if l.facts != nil && time.Since(l.factsAt) < factsTTL {
 			defer l.mu.Unlock()
 			return l.facts, nil
 		}
@@ -71,7 +71,7 @@ func (l *login) probe(ctx context.Context) (*Facts, error) {
 	if l.d.Probe == "" {
 		return &Facts{Info: gat.QueueInfo{Scheduler: l.d.Title}}, nil
 	}
-	out, err := l.ask(ctx, op, l.d.Probe)
+	out, err := l.query(ctx, op, l.d.Probe)
 	if err != nil {
 		return nil, err
 	}

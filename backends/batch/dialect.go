@@ -63,19 +63,19 @@ type Dialect struct {
 	// must exit with status 117 before anything has run. A job's files and input may be secret, so they
 	// must not appear in any argument list.
 	//
-	// Spread is nil if the scheduler has no multi-node jobs or if Everywhere is set.
+	// Spread is nil if the scheduler has no multi-node jobs or if RunsOnEachNode is set.
 	Spread func(j *Job) string
 
-	// Everywhere is true if the scheduler itself runs the script on each node of a job, so that Spread is
+	// RunsOnEachNode is true if the scheduler itself runs the script on each node of a job, so that Spread is
 	// not needed. Env must then set GAT_NODE.
-	Everywhere bool
+	RunsOnEachNode bool
 
 	// Status returns shell code that lists the user's jobs, with a single command if all ids belong to one
 	// cluster. States parses its output.
 	Status func(ids []gat.JobID) string
 	States func(out string) (*Listing, error)
 
-	Nameless bool // listings do not include job names
+	NoJobNames bool // listings do not include job names
 
 	// Account returns shell code that looks up jobs that are no longer listed, or whose exit status is not
 	// in the listing. Accounts parses its output. If the code fails, nothing is known about the jobs.
@@ -83,9 +83,9 @@ type Dialect struct {
 	Account  func(ids []gat.JobID) string
 	Accounts func(out string) (*Listing, error)
 
-	// Unclear reports whether a listed job must also be looked up with Account, because the listing lacks
+	// NeedsLookup reports whether a listed job must also be looked up with Account, because the listing lacks
 	// the reason for its state. Nil means never. Missing exit statuses are always looked up.
-	Unclear func(st gat.JobStatus) bool
+	NeedsLookup func(st gat.JobStatus) bool
 
 	// Cancel returns the command line that cancels jobs. Gone matches the lines of its error output that
 	// mean that a job has already ended or never existed.
@@ -109,9 +109,9 @@ type Dialect struct {
 	Probe string
 	Facts func(out string) (*Facts, error)
 
-	// ProbeTime is how long a submission waits for Probe. It then proceeds without facts, because a
+	// ProbeTimeout is how long a submission waits for Probe. It then proceeds without facts, because a
 	// scheduler that is slow to answer the probe may still accept jobs. 0 means 15 s.
-	ProbeTime time.Duration
+	ProbeTimeout time.Duration
 
 	// Faults classifies the errors of the scheduler's commands. The first match is used.
 	Faults []Fault
@@ -139,7 +139,7 @@ type Facts struct {
 	MaxTasks  int // maximum number of jobs in an array, if the site reports it
 	MaxScript int // maximum script size in bytes, if the site reports it
 
-	Own any // dialect-specific data
+	Extra any // dialect-specific data
 }
 
 // A Node is the size of a node.

@@ -96,7 +96,7 @@ func (q *queue) ran(command string) int {
 }
 
 // Concurrent Status calls share one listing per interval.
-func TestOneListing(t *testing.T) {
+func TestStatusSharesOneListing(t *testing.T) {
 	t.Parallel()
 	q := open(t, time.Hour)
 	q.Write(t, "hold", "")
@@ -235,7 +235,7 @@ func TestBadListings(t *testing.T) {
 }
 
 // A job that is no longer listed is looked up in the accounting. It is Unknown only if that fails too.
-func TestVanished(t *testing.T) {
+func TestUnlistedJobIsLookedUp(t *testing.T) {
 	t.Parallel()
 	q := open(t, time.Nanosecond)
 	id := q.submit(gat.JobSpec{Argv: []string{"/bin/sh", "-c", "exit 9"}})[0]
@@ -267,7 +267,7 @@ func TestVanished(t *testing.T) {
 }
 
 // Text that a site's wrapper prints around the job ID is ignored.
-func TestBanner(t *testing.T) {
+func TestSubmitIgnoresBanner(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
 	q.Write(t, "banner", "*** Welcome to the cluster of 2026 ***\n2026\nYour project has 12345 hours left.\n--- 77 ---\n")
@@ -300,7 +300,7 @@ func TestRefusals(t *testing.T) {
 		golden.Check(t, name, err)
 	}
 	// The scheduler itself rejects jobs for limits that the probe did not find.
-	for said, want := range map[string]string{
+	for stderr, want := range map[string]string{
 		"sbatch: error: Batch job submission failed: Requested time limit is invalid (missing or exceeds some limit)":                                         "walltime",
 		"sbatch: error: Batch job submission failed: Node count specification invalid":                                                                        "pilots",
 		"sbatch: error: Batch job submission failed: Invalid account or account/partition combination specified":                                              "account",
@@ -309,32 +309,32 @@ func TestRefusals(t *testing.T) {
 		"sbatch: error: Batch job submission failed: Requested node configuration is not available":                                                           "pilots",
 		"sbatch: error: Memory specification can not be satisfied\nsbatch: error: Batch job submission failed: Requested node configuration is not available": "memory",
 	} {
-		q.Write(t, "fault-sbatch", "1\n"+said+"\n")
+		q.Write(t, "fault-sbatch", "1\n"+stderr+"\n")
 		_, err := q.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Resources: gat.Resources{Shape: gat.Multi, Nodes: 2, Walltime: 30 * time.Minute, Queue: "debug", Account: "a", Memory: 1 << 29}})
 		if want == "constraint" {
 			_, err = q.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Resources: gat.Resources{Queue: "short", Constraint: "fast"}})
 		}
 		if gat.ClassOf(err) != gat.Invalid || gat.KeyOf(err) != want {
-			t.Errorf("%q becomes %v, want class invalid and the key %q", said, err, want)
+			t.Errorf("%q becomes %v, want class invalid and the key %q", stderr, err, want)
 		}
-		golden.Check(t, said, err)
+		golden.Check(t, stderr, err)
 	}
-	for said, want := range map[string]gat.Class{
+	for stderr, want := range map[string]gat.Class{
 		"sbatch: error: Batch job submission failed: Unable to contact slurm controller (connect failure)":                                                                              gat.Transient,
 		"sbatch: error: Batch job submission failed: Socket timed out on send/recv operation":                                                                                           gat.Transient,
 		"sbatch: error: QOSMaxSubmitJobPerUserLimit\nsbatch: error: Batch job submission failed: Job violates accounting/QOS policy (job submit limit, user's size and/or time limits)": gat.Transient,
 		"sbatch: error: Batch job submission failed: Access/permission denied":                                                                                                          gat.Denied,
 		"sbatch: error: something new": gat.Permanent,
 	} {
-		q.Write(t, "fault-sbatch", "1\n"+said+"\n")
+		q.Write(t, "fault-sbatch", "1\n"+stderr+"\n")
 		if _, err := q.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}}); gat.ClassOf(err) != want || err == nil {
-			t.Errorf("%q becomes %v of class %v, want %v", said, err, gat.ClassOf(err), want)
+			t.Errorf("%q becomes %v of class %v, want %v", stderr, err, gat.ClassOf(err), want)
 		}
 	}
 }
 
 // Jobs are submitted even if the site refuses the probe, but not if its scheduler is down.
-func TestNoDescription(t *testing.T) {
+func TestSubmitWhenProbeFails(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
 	q.Write(t, "fault-sinfo", "1\nslurm_load_partitions error: Unable to contact slurm controller (connect failure)\n")
@@ -346,10 +346,10 @@ func TestNoDescription(t *testing.T) {
 }
 
 // Jobs are submitted even if the probe hangs.
-func TestSlowDescription(t *testing.T) {
+func TestSubmitWhenProbeHangs(t *testing.T) {
 	t.Parallel()
 	d := slurm.Dialect()
-	d.Probe, d.ProbeTime = "exec sleep 1000", time.Second
+	d.Probe, d.ProbeTimeout = "exec sleep 1000", time.Second
 	l := batchtest.Slurm(t, d, local.Backend{}).Open(t)
 	defer l.Close()
 	ids, err := l.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Resources: gat.Resources{Queue: "anything"}})

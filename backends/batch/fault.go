@@ -36,9 +36,9 @@ const (
 	Size // more of an unspecified resource than any node has
 )
 
-// refusal returns the error for a rejected job. The message starts with the same text whether this
+// rejection returns the error for a rejected job. The message starts with the same text whether this
 // package, the submit command or the queue detected the problem.
-func refusal(about Subject, spec gat.JobSpec, limit string) error {
+func rejection(about Subject, spec gat.JobSpec, limit string) error {
 	r := spec.Resources
 	if about == Size {
 		switch {
@@ -52,70 +52,70 @@ func refusal(about Subject, spec gat.JobSpec, limit string) error {
 			about = Cores
 		}
 	}
-	var what, key string
+	var problem, key string
 	switch about {
 	case Queue:
-		what, key = fmt.Sprintf("the queue %q does not exist or does not accept the job", r.Queue), "queue"
+		problem, key = fmt.Sprintf("the queue %q does not exist or does not accept the job", r.Queue), "queue"
 		if r.Queue == "" {
-			what = "no queue accepts the job"
+			problem = "no queue accepts the job"
 		}
 	case Account:
-		what, key = fmt.Sprintf("the account %q does not exist or you may not use it", r.Account), "account"
+		problem, key = fmt.Sprintf("the account %q does not exist or you may not use it", r.Account), "account"
 		if r.Account == "" {
-			what = "the scheduler requires an account"
+			problem = "the scheduler requires an account"
 		}
 	case Constraint:
-		what, key = fmt.Sprintf("no node satisfies the constraint %q", r.Constraint), "constraint"
+		problem, key = fmt.Sprintf("no node satisfies the constraint %q", r.Constraint), "constraint"
 	case Walltime:
-		what, key = fmt.Sprintf("the wall time %s is over the queue's limit", Span(r.Walltime)), "walltime"
+		problem, key = fmt.Sprintf("the wall time %s is over the queue's limit", Span(r.Walltime)), "walltime"
 		if r.Walltime == 0 {
-			what = "the queue requires a wall time, or its default wall time is over its limit"
+			problem = "the queue requires a wall time, or its default wall time is over its limit"
 		}
 	case Nodes:
-		what, key = fmt.Sprintf("the scheduler cannot provide %d nodes for one job", max(r.Nodes, 1)), "pilots"
+		problem, key = fmt.Sprintf("the scheduler cannot provide %d nodes for one job", max(r.Nodes, 1)), "pilots"
 	case Cores:
-		what, key = fmt.Sprintf("no node has %d cores", max(r.Cores, 1)), "cores"
+		problem, key = fmt.Sprintf("no node has %d cores", max(r.Cores, 1)), "cores"
 	case Memory:
-		what, key = fmt.Sprintf("no node has %d MiB of memory", r.Memory>>20), "memory"
+		problem, key = fmt.Sprintf("no node has %d MiB of memory", r.Memory>>20), "memory"
 	case GPUs:
-		what, key = fmt.Sprintf("no node has %d GPUs", r.GPUs), "gpus"
+		problem, key = fmt.Sprintf("no node has %d GPUs", r.GPUs), "gpus"
 	case NativeFlags:
-		what, key = "the scheduler does not recognize a flag or resource of the job", "native"
+		problem, key = "the scheduler does not recognize a flag or resource of the job", "native"
 	}
 	if limit != "" {
-		what += " (" + limit + ")"
+		problem += " (" + limit + ")"
 	}
-	return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: errors.New(what), Key: key}
+	return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: errors.New(problem), Key: key}
 }
 
 // fault converts the output and exit status of a failed command into a classified error.
-func (d *Dialect) fault(op gat.Op, spec gat.JobSpec, out, complaint string, status int) error {
-	said := d.said(complaint)
-	if said == "" {
-		said = d.said(out)
+func (d *Dialect) fault(op gat.Op, spec gat.JobSpec, out, stderr string, status int) error {
+	message := d.summarize(stderr)
+	if message == "" {
+		message = d.summarize(out)
 	}
-	if status == 127 && strings.Contains(complaint, "not found") {
-		return &gat.Error{Class: gat.Permanent, Op: op, Err: errors.New(said),
+	if status == 127 && strings.Contains(stderr, "not found") {
+		return &gat.Error{Class: gat.Permanent, Op: op, Err: errors.New(message),
 			Hint: fmt.Sprintf("check that this host submits %[2]s jobs, and that %[1]s is on the PATH of a non-interactive login", d.Tool, d.Title)}
 	}
-	text := complaint + "\n" + out
-	for _, f := range append(d.Faults, anySystem...) {
+	text := stderr + "\n" + out
+	for _, f := range append(d.Faults, commonFaults...) {
 		if !f.Match.MatchString(text) {
 			continue
 		}
 		if f.About != Nothing && op == gat.OpSubmit {
-			return refusal(f.About, spec, d.Title+" reports: "+said)
+			return rejection(f.About, spec, d.Title+" reports: "+message)
 		}
-		return &gat.Error{Class: f.Class, Op: op, Err: fmt.Errorf("%s reports: %s", d.Title, said), Hint: f.Hint, Key: f.Key}
+		return &gat.Error{Class: f.Class, Op: op, Err: fmt.Errorf("%s reports: %s", d.Title, message), Hint: f.Hint, Key: f.Key}
 	}
-	if said == "" {
-		said = fmt.Sprintf("exit status %d without a message", status)
+	if message == "" {
+		message = fmt.Sprintf("exit status %d without a message", status)
 	}
 	class := gat.Permanent
 	if op == gat.OpStatus { // a failed listing is always worth a retry
 		class = gat.Transient
 	}
-	return &gat.Error{Class: class, Op: op, Err: fmt.Errorf("%s reports: %s", d.Title, said)}
+	return &gat.Error{Class: class, Op: op, Err: fmt.Errorf("%s reports: %s", d.Title, message)}
 }
 
 // HintUnavailable is the hint of a [Fault] for a scheduler that does not respond.
@@ -127,17 +127,17 @@ const HintJobLimit = "wait for your other jobs to end, or request fewer pilots w
 // HintArraySize is the hint of a [Fault] for a job array that is too large.
 const HintArraySize = "request fewer pilots with --set pilots=N, or avoid job arrays with --set shape=single"
 
-// anySystem holds the faults that are common to all schedulers.
-var anySystem = []Fault{
+// commonFaults holds the faults that are common to all schedulers.
+var commonFaults = []Fault{
 	{Match: lazyregexp.New(`(?i)timed out|time-?out|temporarily unavailable|try again|connection (refused|reset|closed)|cannot connect|can't connect|unable to (connect|contact)|could not connect|communication (failure|error)|no route to host|server (is )?(down|not running|busy)`), Class: gat.Transient, Hint: HintUnavailable},
 	{Match: lazyregexp.New(`(?i)permission denied|not authori[sz]ed|access denied|not allowed|unauthori[sz]ed`), Class: gat.Denied},
 }
 
-// maxSaid is the maximum length, in bytes, of scheduler output quoted in an error.
-const maxSaid = 400
+// maxQuotedOutput is the maximum length, in bytes, of scheduler output quoted in an error.
+const maxQuotedOutput = 400
 
-// said joins a command's output into one line, without the command's name and without control characters.
-func (d *Dialect) said(text string) string {
+// summarize joins a command's output into one line, without the command's name and without control characters.
+func (d *Dialect) summarize(text string) string {
 	var lines []string
 	n := 0
 	for line := range strings.Lines(text) {
@@ -152,7 +152,7 @@ func (d *Dialect) said(text string) string {
 			continue
 		}
 		n += len(line)
-		if n > maxSaid {
+		if n > maxQuotedOutput {
 			break
 		}
 		lines = append(lines, line)

@@ -16,7 +16,7 @@ func FuzzCustomAnswers(f *testing.F) {
 	f.Add("1|PENDING|Priority|n\n2_3|RUNNING||n\n")
 	f.Add("7\nhello\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		d, err := batch.Custom(homemade())
+		d, err := batch.Custom(customSlurm())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -17,9 +17,9 @@ type Growing struct {
 	Refuse func(spec gat.JobSpec) error
 }
 
-// more is the format of shell code that submits "$1" jobs. Its operands are the submit command line, the
+// submitLoop is the format of shell code that submits "$1" jobs. Its operands are the submit command line, the
 // script's path and the ID filter.
-const more = `gat_n=$1
+const submitLoop = `gat_n=$1
 while [ "$gat_n" -gt 0 ]; do
 	gat_n=$((gat_n - 1))
 	gat_o=$(%s <%s) || exit
@@ -49,7 +49,7 @@ func (l *login) Grow(ctx context.Context, spec gat.JobSpec, script string) (gat.
 			return gat.SubmitScripts{}, &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("%w: %w", err, gat.ErrCannot)}
 		}
 	}
-	facts, err := l.permitting(ctx, spec)
+	facts, err := l.checkLimits(ctx, spec)
 	if err != nil {
 		return gat.SubmitScripts{}, err
 	}
@@ -62,10 +62,10 @@ func (l *login) Grow(ctx context.Context, spec gat.JobSpec, script string) (gat.
 	if err != nil {
 		return gat.SubmitScripts{}, err
 	}
-	begin := d.tools() + plain
+	begin := d.tools() + cLocale
 	return gat.SubmitScripts{
 		Script: []byte(body),
-		Submit: d.tools() + fmt.Sprintf(more, quoteAll(argv), Quote(script), d.Growing.ID),
+		Submit: d.tools() + fmt.Sprintf(submitLoop, quoteAll(argv), Quote(script), d.Growing.ID),
 		Status: begin + d.Growing.Status,
 		Cancel: begin + d.Growing.Cancel,
 	}, nil

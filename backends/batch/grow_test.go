@@ -117,7 +117,7 @@ func TestGrow(t *testing.T) {
 }
 
 // Grow returns ErrCannot for multi-node jobs and for dialects without such scripts.
-func TestNoGrowth(t *testing.T) {
+func TestGrowUnsupported(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
 	_, err := q.Login.(gat.Grower).Grow(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Resources: gat.Resources{Shape: gat.Multi, Nodes: 2}}, "/tmp/script")
@@ -132,9 +132,9 @@ func TestNoGrowth(t *testing.T) {
 }
 
 // until waits up to 30 seconds for a condition.
-func until(t *testing.T, what string, so func() bool) {
+func until(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); !so(); {
+	for deadline := time.Now().Add(30 * time.Second); !holds(); {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting until %s", what)
 		}

@@ -162,7 +162,7 @@ func TestManyJobs(t *testing.T) {
 }
 
 // Jobs of the shape Single are submitted individually, but with one remote command.
-func TestSingles(t *testing.T) {
+func TestSubmitWithoutArray(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
 	out := filepath.Join(q.dir, "out")
@@ -214,7 +214,7 @@ func TestLongScript(t *testing.T) {
 // The site's own script size limit applies, whether it is below or above the default.
 func TestSiteScriptLimit(t *testing.T) {
 	t.Parallel()
-	for limit, taken := range map[string]bool{"200000": false, "300000": true, "8388608": true} {
+	for limit, accepted := range map[string]bool{"200000": false, "300000": true, "8388608": true} {
 		q := open(t, 0)
 		q.Write(t, "hold", "")
 		q.Write(t, "config", "SchedulerParameters     = bf_continue,max_script_size="+limit+",default_queue_depth=100\n")
@@ -224,7 +224,7 @@ func TestSiteScriptLimit(t *testing.T) {
 		}
 		rand.Read(data)
 		ids, err := q.Submit(t.Context(), gat.JobSpec{Argv: []string{"./f"}, Files: []gat.JobFile{{Name: "f", Mode: 0o700, Data: data}}})
-		if taken && (err != nil || len(ids) != 1) || !taken && (gat.ClassOf(err) != gat.Invalid || gat.KeyOf(err) != "shared") {
+		if accepted && (err != nil || len(ids) != 1) || !accepted && (gat.ClassOf(err) != gat.Invalid || gat.KeyOf(err) != "shared") {
 			t.Errorf("file of %d bytes, script limit %s: unexpected result %v", len(data), limit, err)
 		}
 		q.Cancel(t.Context(), ids...)

@@ -19,14 +19,14 @@ import (
 )
 
 // A job that is terminated while it unpacks its files removes them.
-func TestEndedWhileUnpacking(t *testing.T) {
+func TestCleanupOnSignalWhileUnpacking(t *testing.T) {
 	t.Parallel()
 	f := batchtest.Slurm(t, slurm.Dialect(), local.Backend{})
 	f.Write(t, "hold", "")
 	l := f.Open(t)
 	defer l.Close()
-	script := carrying(t, f, l, "exec sleep 60")
-	begun := 0
+	script := scriptWithFiles(t, f, l, "exec sleep 60")
+	started := 0
 	for n := range 12 {
 		scratch := t.TempDir()
 		cmd := exec.CommandContext(t.Context(), "/bin/sh")
@@ -39,7 +39,7 @@ func TestEndedWhileUnpacking(t *testing.T) {
 		tick := time.NewTicker(time.Millisecond)
 		for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); <-tick.C {
 			if list, _ := os.ReadDir(scratch); len(list) > 0 {
-				begun++
+				started++
 				break
 			}
 		}
@@ -50,20 +50,20 @@ func TestEndedWhileUnpacking(t *testing.T) {
 			t.Errorf("the script was terminated after %d ms and left %q", n*4, left)
 		}
 	}
-	if begun == 0 {
+	if started == 0 {
 		t.Error("no script made its directory")
 	}
 }
 
 // A scheduler signals all processes of a job. The script must clean up whichever of its tools is running
 // at that moment, even a tool that is itself cleaning up.
-func TestEndedInEachTool(t *testing.T) {
+func TestCleanupOnSignalInEachTool(t *testing.T) {
 	t.Parallel()
 	f := batchtest.Slurm(t, slurm.Dialect(), local.Backend{})
 	f.Write(t, "hold", "")
 	l := f.Open(t)
 	defer l.Close()
-	script := carrying(t, f, l, "exit 0")
+	script := scriptWithFiles(t, f, l, "exit 0")
 	for _, tool := range []string{"mkdir", "chmod", "df", "rm", "base64", "gzip", "wc", "cut"} {
 		path, err := exec.LookPath(tool)
 		if err != nil {
@@ -88,8 +88,8 @@ func TestEndedInEachTool(t *testing.T) {
 	}
 }
 
-// carrying returns the script of a job that has files and runs text as its command.
-func carrying(t *testing.T, f *batchtest.Fake, l gat.Login, text string) []byte {
+// scriptWithFiles returns the script of a job that has files and runs text as its command.
+func scriptWithFiles(t *testing.T, f *batchtest.Fake, l gat.Login, text string) []byte {
 	t.Helper()
 	data := make([]byte, 2<<20)
 	rand.Read(data)
@@ -111,13 +111,13 @@ func carrying(t *testing.T, f *batchtest.Fake, l gat.Login, text string) []byte 
 
 // A job removes the directories of earlier jobs that were killed with SIGKILL. It does not remove the
 // directory of a live job, or one that is some process's working directory.
-func TestSweepsAfterKill(t *testing.T) {
+func TestNextJobCleansUpAfterKill(t *testing.T) {
 	t.Parallel()
 	f := batchtest.Slurm(t, slurm.Dialect(), local.Backend{})
 	f.Write(t, "hold", "")
 	l := f.Open(t)
 	defer l.Close()
-	script := carrying(t, f, l, "[ -z \"$STAY\" ] || exec sleep 1000")
+	script := scriptWithFiles(t, f, l, "[ -z \"$STAY\" ] || exec sleep 1000")
 	scratch := t.TempDir()
 	start := func(env ...string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), "/bin/sh")

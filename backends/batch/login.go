@@ -17,13 +17,13 @@ import (
 
 // login is a login to a batch scheduler's host. It lives as long as the shell's login.
 type login struct {
-	gat.Login // the shell's login
-	d         *Dialect
-	key       string // identifies the site in shared queries
-	polls     gat.Polls
-	every     time.Duration // minimum interval between two status commands
-	paced     time.Duration
-	observe   func(gat.Operation) // called for each command; may be nil
+	gat.Login          // the shell's login
+	d                  *Dialect
+	key                string // identifies the site in shared queries
+	polls              gat.Polls
+	minInterval        time.Duration // minimum interval between two status commands
+	configuredInterval time.Duration
+	observe            func(gat.Operation) // called for each command; may be nil
 
 	mu      sync.Mutex
 	facts   *Facts
@@ -31,19 +31,19 @@ type login struct {
 	probing chan struct{} // closed when the running probe ends
 	jobs    map[gat.JobID]*memo
 
-	submittedAt time.Time // time of the last submission
-	listedAt    time.Time // time of the newest listing request, or of a failed one
-	askedAt     time.Time // time of the last call of Status
+	submittedAt  time.Time // time of the last submission
+	listedAt     time.Time // time of the newest listing request, or of a failed one
+	lastStatusAt time.Time // time of the last call of Status
 
-	files *squeezer
+	files *compressor
 }
 
 // memo is a login's cached information about one job.
 type memo struct {
-	submitted time.Time     // time of submission; zero if another login submitted the job
-	cancelled bool          // this login cancelled the job
-	looked    time.Time     // time of the listing that caused the last accounting lookup
-	found     gat.JobStatus // result of the last accounting lookup
+	submitted  time.Time     // time of submission; zero if another login submitted the job
+	cancelled  bool          // this login cancelled the job
+	lookedUpAt time.Time     // time of the listing that caused the last accounting lookup
+	accounted  gat.JobStatus // result of the last accounting lookup
 }
 
 // maxMemos is the maximum number of memos that a login caches.
@@ -65,27 +65,27 @@ func (l *login) memo(id gat.JobID) *memo {
 // Head returns the shell's login.
 func (l *login) Head() gat.Login { return l.Login }
 
-// settle returns the delay between a submission and the first listing of its jobs. By then a free node has
+// startDelay returns the delay between a submission and the first listing of its jobs. By then a free node has
 // started them.
-func (l *login) settle() time.Duration { return min(5*time.Second, l.every/12) }
+func (l *login) startDelay() time.Duration { return min(5*time.Second, l.minInterval/12) }
 
 // PollEvery returns the interval at which to call Status. It is a little longer than listings are cached,
 // so that each call gets a new listing. After a submission it is shorter if a listing is due sooner, so
 // that the start of the jobs is noticed early.
 func (l *login) PollEvery() time.Duration {
-	if l.paced > 0 {
-		return l.paced
+	if l.configuredInterval > 0 {
+		return l.configuredInterval
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.submittedAt.After(l.listedAt) {
-		due := l.submittedAt.Add(l.settle())
-		if next := l.listedAt.Add(l.every); next.After(due) {
+		due := l.submittedAt.Add(l.startDelay())
+		if next := l.listedAt.Add(l.minInterval); next.After(due) {
 			due = next
 		}
-		return min(max(due.Sub(l.askedAt)+time.Millisecond, l.settle()), l.every+time.Second)
+		return min(max(due.Sub(l.lastStatusAt)+time.Millisecond, l.startDelay()), l.minInterval+time.Second)
 	}
-	return l.every + time.Second
+	return l.minInterval + time.Second
 }
 
 // usable returns an error if the login has ended or ctx is done.
@@ -101,8 +101,8 @@ func (l *login) usable(ctx context.Context, op gat.Op) error {
 	}
 }
 
-// lacks returns the error for an operation that the shell does not support.
-func lacks(op gat.Op) error {
+// unsupported returns the error for an operation that the shell does not support.
+func unsupported(op gat.Op) error {
 	return &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("cannot %[2]s: %[1]w", gat.ErrCannot, op)}
 }
 
@@ -116,7 +116,7 @@ func (l *login) Put(ctx context.Context, path string, mode fs.FileMode, r io.Rea
 	if a, ok := l.Login.(gat.Files); ok {
 		return a.Put(ctx, path, mode, r)
 	}
-	return lacks("put files")
+	return unsupported("put files")
 }
 
 // Get reads a file from the login host.
@@ -124,7 +124,7 @@ func (l *login) Get(ctx context.Context, path string, w io.Writer, limit int64) 
 	if a, ok := l.Login.(gat.Files); ok {
 		return a.Get(ctx, path, w, limit)
 	}
-	return lacks("get files")
+	return unsupported("get files")
 }
 
 // Remove removes files on the login host.
@@ -132,7 +132,7 @@ func (l *login) Remove(ctx context.Context, paths ...string) error {
 	if a, ok := l.Login.(gat.Files); ok {
 		return a.Remove(ctx, paths...)
 	}
-	return lacks("remove files")
+	return unsupported("remove files")
 }
 
 // Forward connects to a socket on the login host.
@@ -140,7 +140,7 @@ func (l *login) Forward(ctx context.Context, network, address string) (net.Conn,
 	if a, ok := l.Login.(gat.Forwarder); ok {
 		return a.Forward(ctx, network, address)
 	}
-	return nil, lacks("forward connections")
+	return nil, unsupported("forward connections")
 }
 
 // Inner logs in from the login host to another host, without the scheduler.
@@ -148,7 +148,7 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 	if a, ok := l.Login.(gat.Inward); ok {
 		return a.Inner(ctx, host, dial)
 	}
-	return nil, lacks("log in to other hosts")
+	return nil, unsupported("log in to other hosts")
 }
 
 // Inside runs a command on a node of a job.
@@ -191,13 +191,13 @@ gat_find || { echo "%[1]s: not found" >&2; exit 127; }
 %[3]s`, d.Tool, strings.Join(append([]string{"/usr/local/bin", "/usr/bin"}, d.Paths...), ":"), d.Variables.outside())
 }
 
-// plain is shell code that precedes commands whose output is parsed. It turns off translated messages.
-const plain = "LC_ALL=C; export LC_ALL; unset GREP_OPTIONS\n"
+// cLocale is shell code that precedes commands whose output is parsed. It turns off translated messages.
+const cLocale = "LC_ALL=C; export LC_ALL; unset GREP_OPTIONS\n"
 
 // Limits on a command's standard output and standard error, in bytes.
 const (
-	maxOut       = 32 << 20
-	maxComplaint = 64 << 10
+	maxStdout = 32 << 20
+	maxStderr = 64 << 10
 )
 
 // notRun is the error for a command that did not start.
@@ -205,64 +205,64 @@ type notRun struct{ error }
 
 func (e notRun) Unwrap() error { return e.error }
 
-// answer is the standard output, standard error and exit status of a command.
-type answer struct {
-	out, complaint string
+// commandResult is the standard output, standard error and exit status of a command.
+type commandResult struct {
+	stdout, stderr string
 	status         int
 }
 
 // sh runs shell code on the login host, with the scheduler's commands in PATH.
-func (l *login) sh(ctx context.Context, text, in string, args ...string) (answer, error) {
-	return l.observed(text, in, args, func() (answer, error) { return l.run(ctx, text, in, args...) })
+func (l *login) sh(ctx context.Context, text, in string, args ...string) (commandResult, error) {
+	return l.observed(text, in, args, func() (commandResult, error) { return l.run(ctx, text, in, args...) })
 }
 
-func (l *login) run(ctx context.Context, text, in string, args ...string) (answer, error) {
+func (l *login) run(ctx context.Context, text, in string, args ...string) (commandResult, error) {
 	p, err := l.Run(ctx, gat.Command{Argv: append([]string{"/bin/sh", "-c", l.d.tools() + text, "sh"}, args...)})
 	if err != nil {
-		return answer{}, notRun{err}
+		return commandResult{}, notRun{err}
 	}
 	defer p.Close()
-	said, err := gat.Collect(ctx, p, strings.NewReader(in), maxOut, maxComplaint)
+	printed, err := gat.Collect(ctx, p, strings.NewReader(in), maxStdout, maxStderr)
 	if ctx.Err() != nil { // cancellation killed the command, so a pipe error is not the cause
 		err = context.Cause(ctx)
 	}
-	return answer{string(said.Stdout), string(said.Stderr), said.Status}, err
+	return commandResult{string(printed.Stdout), string(printed.Stderr), printed.Status}, err
 }
 
-// newSeal returns a marker that is printed after a command's output to prove that the output is complete.
+// newEndMarker returns a marker that is printed after a command's output to prove that the output is complete.
 // It is random, so no output can be mistaken for it.
-func newSeal() string { return "end-" + rand.Text() + " " }
+func newEndMarker() string { return "end-" + rand.Text() + " " }
 
-// ask runs shell code and returns its standard output. It returns an error if the code fails or the output
+// query runs shell code and returns its standard output. It returns an error if the code fails or the output
 // is truncated.
-func (l *login) ask(ctx context.Context, op gat.Op, text string, args ...string) (string, error) {
-	seal := newSeal()
-	a, err := l.observed(text, "", args, func() (answer, error) {
-		return l.run(ctx, plain+"(\n"+text+"\n)\nprintf '\\n%s%s\\n' '"+seal+"' \"$?\"\n", "", args...)
+func (l *login) query(ctx context.Context, op gat.Op, text string, args ...string) (string, error) {
+	marker := newEndMarker()
+	a, err := l.observed(text, "", args, func() (commandResult, error) {
+		return l.run(ctx, cLocale+"(\n"+text+"\n)\nprintf '\\n%s%s\\n' '"+marker+"' \"$?\"\n", "", args...)
 	})
 	if err != nil {
 		return "", err
 	}
-	body, status, ok := unseal(a.out, seal)
+	body, status, ok := cutEndMarker(a.stdout, marker)
 	switch {
 	case a.status != 0:
-		return "", l.d.fault(op, gat.JobSpec{}, a.out, a.complaint, a.status)
+		return "", l.d.fault(op, gat.JobSpec{}, a.stdout, a.stderr, a.status)
 	case !ok:
-		return "", &gat.Error{Class: gat.Transient, Op: op, Err: fmt.Errorf("the output of %s was truncated after %d bytes", l.d.Title, len(a.out))}
+		return "", &gat.Error{Class: gat.Transient, Op: op, Err: fmt.Errorf("the output of %s was truncated after %d bytes", l.d.Title, len(a.stdout))}
 	case status != 0:
-		return "", l.d.fault(op, gat.JobSpec{}, body, a.complaint, status)
+		return "", l.d.fault(op, gat.JobSpec{}, body, a.stderr, status)
 	}
 	return body, nil
 }
 
-// unseal splits out into the command's output and the exit status that follows the seal. ok is false if
-// the seal is missing or malformed.
-func unseal(out, seal string) (body string, status int, ok bool) {
-	i := strings.LastIndex(out, "\n"+seal)
+// cutEndMarker splits out into the command's output and the exit status that follows the marker. ok is false if
+// the marker is missing or malformed.
+func cutEndMarker(out, marker string) (body string, status int, ok bool) {
+	i := strings.LastIndex(out, "\n"+marker)
 	if i < 0 {
 		return "", 0, false
 	}
-	text, rest, ended := strings.Cut(out[i+1+len(seal):], "\n")
+	text, rest, ended := strings.Cut(out[i+1+len(marker):], "\n")
 	if !ended || strings.TrimSpace(rest) != "" {
 		return "", 0, false
 	}

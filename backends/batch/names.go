@@ -50,12 +50,12 @@ func (l *login) AddNames(ctx context.Context, r gat.Resources, names []gat.Name)
 	if gat_knows "$2" "$3" "$4" >/dev/null 2>&1 </dev/null; then echo "known $1"; fi
 	shift 4
 done`
-	out, err := l.ask(ctx, "look up names", "set -f\n"+naming.Script+loop, args...)
+	out, err := l.query(ctx, "look up names", "set -f\n"+naming.Script+loop, args...)
 	if err != nil {
 		return r, nil, err
 	}
 	var known []gat.Name
-	own := r.Native // the user's flags stay last
+	userFlags := r.Native // the user's flags stay last
 	r.Native = nil
 	for i, n := range names {
 		if slices.Contains(lines(out), fmt.Sprint("known ", i)) {
@@ -63,12 +63,12 @@ done`
 			known = append(known, n)
 		}
 	}
-	r.Native = append(r.Native, own...)
+	r.Native = append(r.Native, userFlags...)
 	return r, known, nil
 }
 
 // AddFlag adds arguments to the submit command of a job.
-func AddFlag(r *gat.Resources, words ...string) { r.Native = append(r.Native, quoteAll(words)) }
+func AddFlag(r *gat.Resources, args ...string) { r.Native = append(r.Native, quoteAll(args)) }
 
 // Joined appends part to list, with separator between them unless list is empty.
 func Joined(list, separator, part string) string {
@@ -78,8 +78,8 @@ func Joined(list, separator, part string) string {
 	return list + separator + part
 }
 
-// OptionWords splits the value of a [gat.OptionName], --NAME=VALUE or -NAME VALUE, into arguments.
-func OptionWords(option string) []string {
+// OptionArgs splits the value of a [gat.OptionName], --NAME=VALUE or -NAME VALUE, into arguments.
+func OptionArgs(option string) []string {
 	if name, value, ok := strings.Cut(option, " "); ok && !strings.Contains(name, "=") {
 		return []string{name, value}
 	}

@@ -18,18 +18,18 @@ func (l *login) How() string {
 
 // observed calls run and reports the command to l.observe. The report omits the code that wraps text, so
 // that equal commands have equal reports.
-func (l *login) observed(text, in string, args []string, run func() (answer, error)) (answer, error) {
+func (l *login) observed(text, in string, args []string, run func() (commandResult, error)) (commandResult, error) {
 	began := time.Now()
 	a, err := run()
 	if l.observe == nil {
 		return a, err
 	}
 	c := gat.Command{Argv: args}
-	text = strings.TrimPrefix(text, plain)
-	if text != one {
+	text = strings.TrimPrefix(text, cLocale)
+	if text != runOnce {
 		c.Argv = append([]string{"sh", "-c", strings.TrimSpace(text), "sh"}, args...)
 	}
-	op := gat.Operation{Op: gat.OpCommand, Detail: c.Text(), Up: int64(len(in)), Down: int64(len(a.out) + len(a.complaint)), At: began, Took: time.Since(began), Err: err}
+	op := gat.Operation{Op: gat.OpCommand, Detail: c.Text(), Up: int64(len(in)), Down: int64(len(a.stdout) + len(a.stderr)), At: began, Took: time.Since(began), Err: err}
 	if err == nil && a.status != 0 {
 		op.Err = fmt.Errorf("exit status %d", a.status)
 	}

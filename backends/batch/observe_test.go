@@ -14,11 +14,11 @@ import (
 )
 
 // Each scheduler command is reported to the observer. Of the script, only the size is reported.
-func TestCommandsAreTold(t *testing.T) {
+func TestCommandsAreObserved(t *testing.T) {
 	t.Parallel()
 	f := batchtest.Slurm(t, slurm.Dialect(), local.Backend{})
 	var mu sync.Mutex
-	told := make(map[string]int)
+	reported := make(map[string]int)
 	var all []string
 	observe := func(op gat.Operation) {
 		mu.Lock()
@@ -32,7 +32,7 @@ func TestCommandsAreTold(t *testing.T) {
 		all = append(all, op.Detail)
 		for _, tool := range []string{"sbatch", "scancel"} {
 			if strings.Contains(op.Detail, tool) {
-				told[tool]++
+				reported[tool]++
 				if tool == "sbatch" && op.Up == 0 && !strings.HasPrefix(op.Detail, "sh -c") {
 					t.Errorf("the submission has no script size: %+v", op)
 				}
@@ -54,8 +54,8 @@ func TestCommandsAreTold(t *testing.T) {
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	if told["sbatch"] != 1 || told["scancel"] != 1 {
-		t.Errorf("reported %v, want sbatch and scancel once each:\n%s", told, strings.Join(all, "\n"))
+	if reported["sbatch"] != 1 || reported["scancel"] != 1 {
+		t.Errorf("reported %v, want sbatch and scancel once each:\n%s", reported, strings.Join(all, "\n"))
 	}
 	if text := strings.Join(all, "\n"); strings.Contains(text, "secret") || strings.Contains(text, "end-") {
 		t.Errorf("the reports contain a secret or the end marker:\n%s", text)

@@ -23,8 +23,8 @@ func encoded(packed []byte) []byte {
 	return lines.Bytes()
 }
 
-// squeeze compresses data to gzip's format.
-func squeeze(data []byte) []byte {
+// compress compresses data to gzip's format.
+func compress(data []byte) []byte {
 	var out bytes.Buffer
 	z, _ := gzip.NewWriterLevel(&out, gzip.BestCompression)
 	_, _ = z.Write(data) // writing to a bytes.Buffer cannot fail
@@ -32,24 +32,24 @@ func squeeze(data []byte) []byte {
 	return out.Bytes()
 }
 
-// large is the size in bytes from which compression is slow enough to cache its result.
-const large = 64 << 10
+// minCachedSize is the size in bytes from which compression is slow enough to cache its result.
+const minCachedSize = 64 << 10
 
-// A squeezer compresses files. It caches the results for the last two large files, because the same file
+// A compressor compresses files. It caches the results for the last two large files, because the same file
 // is often submitted repeatedly.
-type squeezer struct {
+type compressor struct {
 	mu   sync.Mutex
-	last [2]squeezed // the last large files, the newest first
+	last [2]compressedFile // the last large files, the newest first
 }
 
-type squeezed struct {
+type compressedFile struct {
 	digest [sha256.Size]byte
 	packed []byte
 }
 
-func (s *squeezer) squeeze(data []byte) []byte {
-	if len(data) < large {
-		return squeeze(data)
+func (s *compressor) compress(data []byte) []byte {
+	if len(data) < minCachedSize {
+		return compress(data)
 	}
 	digest := sha256.Sum256(data)
 	s.mu.Lock()
@@ -59,8 +59,8 @@ func (s *squeezer) squeeze(data []byte) []byte {
 			return f.packed
 		}
 	}
-	f := squeezed{digest, squeeze(data)}
-	s.last = [2]squeezed{f, s.last[0]}
+	f := compressedFile{digest, compress(data)}
+	s.last = [2]compressedFile{f, s.last[0]}
 	return f.packed
 }
 

@@ -6,13 +6,13 @@ import (
 )
 
 // A large file is compressed only once, even if it is submitted repeatedly.
-func TestSqueezer(t *testing.T) {
+func TestCompressorCachesLargeFiles(t *testing.T) {
 	t.Parallel()
-	var s squeezer
-	a, b := bytes.Repeat([]byte("a"), large), bytes.Repeat([]byte("b"), large)
-	first := s.squeeze(a)
-	s.squeeze(b)
-	if again := s.squeeze(bytes.Clone(a)); &again[0] != &first[0] {
+	var s compressor
+	a, b := bytes.Repeat([]byte("a"), minCachedSize), bytes.Repeat([]byte("b"), minCachedSize)
+	first := s.compress(a)
+	s.compress(b)
+	if again := s.compress(bytes.Clone(a)); &again[0] != &first[0] {
 		t.Error("the same file was compressed twice")
 	}
 }

@@ -9,14 +9,14 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// memory is an in-memory [gat.Polls] for a single login.
-type memory struct {
-	mu   sync.Mutex
-	asks map[string]*asked
+// memoryPolls is an in-memory [gat.Polls] for a single login.
+type memoryPolls struct {
+	mu      sync.Mutex
+	queries map[string]*cachedQuery
 }
 
-// asked is the cached result of one query.
-type asked struct {
+// cachedQuery is the cached result of one query.
+type cachedQuery struct {
 	semaphore chan struct{} // holds a token while no query is running
 	when      time.Time     // start time of the last completed query
 	answer    []byte
@@ -26,16 +26,16 @@ type asked struct {
 // maxQueries is the maximum number of cached queries. There is one for each cluster.
 const maxQueries = 64
 
-func (m *memory) Poll(ctx context.Context, key string, every time.Duration, ask func(context.Context) ([]byte, error)) ([]byte, time.Time, error) {
+func (m *memoryPolls) Poll(ctx context.Context, key string, every time.Duration, ask func(context.Context) ([]byte, error)) ([]byte, time.Time, error) {
 	m.mu.Lock()
-	a := m.asks[key]
+	a := m.queries[key]
 	if a == nil {
-		if m.asks == nil || len(m.asks) >= maxQueries {
-			m.asks = make(map[string]*asked)
+		if m.queries == nil || len(m.queries) >= maxQueries {
+			m.queries = make(map[string]*cachedQuery)
 		}
-		a = &asked{semaphore: make(chan struct{}, 1)}
+		a = &cachedQuery{semaphore: make(chan struct{}, 1)}
 		a.semaphore <- struct{}{}
-		m.asks[key] = a
+		m.queries[key] = a
 	}
 	m.mu.Unlock()
 	select {

@@ -17,24 +17,24 @@ func Quote(s string) string {
 
 // quoteAll quotes each element of list and joins them with spaces.
 func quoteAll(list []string) string {
-	words := make([]string, len(list))
+	args := make([]string, len(list))
 	for i, s := range list {
-		words[i] = Quote(s)
+		args[i] = Quote(s)
 	}
-	return strings.Join(words, " ")
+	return strings.Join(args, " ")
 }
 
-// Words splits text as sh splits a line into words: at blanks, with single and
+// SplitArgs splits text as sh splits a line into words: at blanks, with single and
 // double quotes and backslashes. Nothing is expanded.
-func Words(text string) ([]string, error) {
-	var words []string
+func SplitArgs(text string) ([]string, error) {
+	var args []string
 	var w strings.Builder
 	inside := false // a word is in progress
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; c {
 		case ' ', '\t':
 			if inside {
-				words = append(words, w.String())
+				args = append(args, w.String())
 				w.Reset()
 				inside = false
 			}
@@ -65,20 +65,20 @@ func Words(text string) ([]string, error) {
 		}
 	}
 	if inside {
-		words = append(words, w.String())
+		args = append(args, w.String())
 	}
-	return words, nil
+	return args, nil
 }
 
 // Native splits the user's native scheduler flags into arguments.
 func Native(flags []string) ([]string, error) {
 	var all []string
 	for _, f := range flags {
-		words, err := Words(f)
+		args, err := SplitArgs(f)
 		if err != nil {
 			return nil, fmt.Errorf("native flag %w", err)
 		}
-		all = append(all, words...)
+		all = append(all, args...)
 	}
 	return all, nil
 }

@@ -56,7 +56,7 @@ func TestQuote(t *testing.T) {
 	}
 }
 
-func TestWords(t *testing.T) {
+func TestSplitArgs(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string][]string{
 		"":                   nil,
@@ -67,22 +67,22 @@ func TestWords(t *testing.T) {
 		`'' ""`:              {"", ""},
 		`$HOME *`:            {"$HOME", "*"},
 	} {
-		got, err := batch.Words(text)
+		got, err := batch.SplitArgs(text)
 		if err != nil || !cmp.Equal(got, want) {
 			t.Errorf("words of %q are %q, %v, want %q", text, got, err, want)
 		}
 	}
 	for _, text := range []string{"'", `"a`, `a\`, `"\`} {
-		if got, err := batch.Words(text); err == nil {
+		if got, err := batch.SplitArgs(text); err == nil {
 			t.Errorf("words of %q are %q, want an error", text, got)
 		}
 	}
 }
 
-func FuzzWords(f *testing.F) {
+func FuzzSplitArgs(f *testing.F) {
 	f.Add(`-l 'a b' "c\"d" \ `)
 	f.Fuzz(func(t *testing.T, text string) {
-		words, err := batch.Words(text)
+		words, err := batch.SplitArgs(text)
 		if err != nil {
 			return
 		}
@@ -90,7 +90,7 @@ func FuzzWords(f *testing.F) {
 		for _, w := range words {
 			again = append(again, shellquote.Word(w))
 		}
-		got, err := batch.Words(strings.Join(again, " "))
+		got, err := batch.SplitArgs(strings.Join(again, " "))
 		if err != nil || !cmp.Equal(got, words) {
 			t.Errorf("words of %q are %q; quoted again they are %q, %v", text, words, got, err)
 		}

@@ -21,28 +21,28 @@ var (
 
 // The exit statuses of a script that failed before its command started.
 const (
-	exitNodes = 117 // the job's other nodes cannot be reached
-	exitDir   = 118 // the working directory does not exist
-	exitFile  = 119 // a file could not be unpacked
-	exitPlace = 120 // no usable directory for the files
+	exitNodes     = 117 // the job's other nodes cannot be reached
+	exitDir       = 118 // the working directory does not exist
+	exitFile      = 119 // a file could not be unpacked
+	exitNoScratch = 120 // no usable directory for the files
 )
 
 // exitReasons maps those exit statuses to messages for the user.
 var exitReasons = map[int]string{
 	exitNodes: hint.Add("the job's files cannot be sent to its other nodes, because ssh between the nodes needs a password",
 		"name a directory that all nodes share with --set shared=DIR, or use --set shape=array"),
-	exitDir:   "the job's working directory does not exist on the node",
-	exitFile:  "the node cannot unpack the job's files: its disk is full, or it lacks gzip or a base64 decoder (base64, openssl, perl or python3)",
-	exitPlace: "the node has no directory for the job's files: none of $TMPDIR, /local, /scratch, /var/tmp, /tmp and /dev/shm is writable, has free space and allows programs to run",
+	exitDir:       "the job's working directory does not exist on the node",
+	exitFile:      "the node cannot unpack the job's files: its disk is full, or it lacks gzip or a base64 decoder (base64, openssl, perl or python3)",
+	exitNoScratch: "the node has no directory for the job's files: none of $TMPDIR, /local, /scratch, /var/tmp, /tmp and /dev/shm is writable, has free space and allows programs to run",
 }
 
-// roomKiB is the free space that a directory must have in addition to the size of the job's files.
-const roomKiB = 32 << 10
+// spareKiB is the free space that a directory must have in addition to the size of the job's files.
+const spareKiB = 32 << 10
 
 // Script returns the script for one job on one node, for middleware that submits it by other
 // means than a command. The dialect needs only Env and Variables.
 func (d *Dialect) Script(spec gat.JobSpec) string {
-	return d.script(oneJob(spec), func(data []byte) []byte { return encoded(squeeze(data)) })
+	return d.script(oneJob(spec), func(data []byte) []byte { return encoded(compress(data)) })
 }
 
 // ShortScript is [Dialect.Script] for people to read: it leaves the files out.
@@ -64,9 +64,9 @@ func (d *Dialect) script(j *Job, pack packer) string {
 	}
 	// The script is one compound command, so the shell reads all of it before it runs anything. This is
 	// needed because some schedulers pass the script on the shell's standard input.
-	b.WriteString("{\n" + startText + d.Env(j) + wanted(j.Spec.Resources))
-	if j.Spec.Resources.Shape == gat.Multi && !d.Everywhere {
-		b.WriteString("gat_node() { cat <<'GAT_NODE'\n{\n" + startText + d.Env(j) + wanted(j.Spec.Resources))
+	b.WriteString("{\n" + startText + d.Env(j) + requestedDefaults(j.Spec.Resources))
+	if j.Spec.Resources.Shape == gat.Multi && !d.RunsOnEachNode {
+		b.WriteString("gat_node() { cat <<'GAT_NODE'\n{\n" + startText + d.Env(j) + requestedDefaults(j.Spec.Resources))
 		d.node(&b, j.Spec, pack)
 		b.WriteString("}\nGAT_NODE\n}\n")
 		b.WriteString(d.Spread(j))
@@ -78,9 +78,9 @@ func (d *Dialect) script(j *Job, pack packer) string {
 	return b.String()
 }
 
-// wanted returns shell code that sets GAT_LEFT, GAT_CORES and GAT_MEMORY to the requested values if the
+// requestedDefaults returns shell code that sets GAT_LEFT, GAT_CORES and GAT_MEMORY to the requested values if the
 // scheduler does not report the granted ones. A scheduler never grants less than was requested.
-func wanted(r gat.Resources) string {
+func requestedDefaults(r gat.Resources) string {
 	var b strings.Builder
 	set := func(name string, value int64) {
 		if value > 0 {
@@ -104,7 +104,7 @@ func (d *Dialect) node(b *strings.Builder, spec gat.JobSpec, pack packer) {
 	fmt.Fprintf(b, "gat_out=%s\n(umask 077; : >>\"$gat_out\") 2>/dev/null || gat_out=/dev/null\n", Quote(out))
 	in := "/dev/null"
 	if len(spec.Files) > 0 || len(spec.Stdin) > 0 {
-		carried(b, spec, pack)
+		writeFiles(b, spec, pack)
 		if len(spec.Stdin) > 0 {
 			in = `"$gat_dir/.stdin"`
 		}
@@ -130,16 +130,16 @@ func (d *Dialect) node(b *strings.Builder, spec gat.JobSpec, pack packer) {
 	fmt.Fprintf(b, "%s %s\n", run, command(spec.Argv, env))
 }
 
-// carried writes the code that creates the private directory and unpacks the job's files and input into
+// writeFiles writes the code that creates the private directory and unpacks the job's files and input into
 // it.
-func carried(b *strings.Builder, spec gat.JobSpec, pack packer) {
+func writeFiles(b *strings.Builder, spec gat.JobSpec, pack packer) {
 	need := len(spec.Stdin)
 	for _, f := range spec.Files {
 		need += len(f.Data)
 	}
 	kib := need>>10 + 64
 	if len(spec.Files) > 0 {
-		kib += roomKiB
+		kib += spareKiB
 	}
 	fmt.Fprintf(b, `for gat_p in ${TMPDIR:+"$TMPDIR"} /local ${USER:+"/scratch/$USER"} /var/tmp /tmp /dev/shm; do
 	gat_dir=
@@ -147,9 +147,9 @@ func carried(b *strings.Builder, spec gat.JobSpec, pack packer) {
 	gat_dir=
 done
 [ -n "$gat_dir" ] || exit %d
-`, kib, exitPlace)
+`, kib, exitNoScratch)
 	if len(spec.Files) > 0 {
-		fmt.Fprintf(b, "cd \"$gat_dir\" || gat_fail %d\n", exitPlace)
+		fmt.Fprintf(b, "cd \"$gat_dir\" || gat_fail %d\n", exitNoScratch)
 	}
 	put := func(name string, mode uint32, data []byte) {
 		fmt.Fprintf(b, "gat_put %s %o %d <<'GAT_END' || gat_fail %d\n%sGAT_END\n", name, mode, len(data), exitFile, pack(data))
@@ -163,8 +163,8 @@ done
 }
 
 var (
-	identifier = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*$`)
-	fixed      = []string{"UID", "EUID", "PPID", "GID", "BASHOPTS", "SHELLOPTS", "BASH_VERSINFO", "IFS", "OPTIND", "_"}
+	identifier        = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*$`)
+	reservedVariables = []string{"UID", "EUID", "PPID", "GID", "BASHOPTS", "SHELLOPTS", "BASH_VERSINFO", "IFS", "OPTIND", "_"}
 )
 
 // exports writes export statements for the variables that sh can export, and returns the other variables.
@@ -172,7 +172,7 @@ func exports(b *strings.Builder, env []string) []string {
 	var rest []string
 	for _, kv := range env {
 		name, value, _ := strings.Cut(kv, "=")
-		if !identifier.MatchString(name) || strings.HasPrefix(name, "gat_") || slices.Contains(fixed, name) {
+		if !identifier.MatchString(name) || strings.HasPrefix(name, "gat_") || slices.Contains(reservedVariables, name) {
 			rest = append(rest, kv)
 			continue
 		}

@@ -16,17 +16,17 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 		return nil, err
 	}
 	all := make([]gat.JobStatus, len(ids))
-	var ours []gat.JobID
+	var valid []gat.JobID
 	for i, id := range ids {
 		all[i] = gat.JobStatus{ID: id, Exit: -1}
 		if l.d.ID(id) {
-			ours = append(ours, id)
+			valid = append(valid, id)
 		}
 	}
-	if len(ours) == 0 {
+	if len(valid) == 0 {
 		return all, nil
 	}
-	if l.young(ours) {
+	if l.justSubmitted(valid) {
 		for i, id := range ids {
 			if l.d.ID(id) {
 				all[i].State = gat.Queued
@@ -34,41 +34,41 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 		}
 		return all, nil
 	}
-	listing, when, err := l.list(ctx, ours)
+	listing, when, err := l.list(ctx, valid)
 	if err != nil {
 		return nil, err
 	}
-	if err := l.lookUp(ctx, listing, when, ours); err != nil {
+	if err := l.lookUp(ctx, listing, when, valid); err != nil {
 		return nil, err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i, id := range ids {
 		if l.d.ID(id) {
-			all[i] = l.judge(id, listing, when)
+			all[i] = l.resolveStatus(id, listing, when)
 		}
 	}
 	return all, nil
 }
 
-// young reports whether all the jobs were submitted so recently that a listing would not yet show them as
+// justSubmitted reports whether all the jobs were submitted so recently that a listing would not yet show them as
 // started. Listings are rate limited, so it is better to wait.
-func (l *login) young(ids []gat.JobID) bool {
+func (l *login) justSubmitted(ids []gat.JobID) bool {
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.askedAt = now
+	l.lastStatusAt = now
 	return !slices.ContainsFunc(ids, func(id gat.JobID) bool {
 		m := l.memo(id)
-		return m.cancelled || now.Sub(m.submitted) >= l.settle()
+		return m.cancelled || now.Sub(m.submitted) >= l.startDelay()
 	})
 }
 
 // list returns the shared listing and the time at which it was requested from the scheduler.
 func (l *login) list(ctx context.Context, ids []gat.JobID) (*Listing, time.Time, error) {
 	text := l.d.Status(ids)
-	out, when, err := l.polls.Poll(ctx, l.key+" "+text, l.every, func(ctx context.Context) ([]byte, error) {
-		out, err := l.ask(ctx, gat.OpStatus, text)
+	out, when, err := l.polls.Poll(ctx, l.key+" "+text, l.minInterval, func(ctx context.Context) ([]byte, error) {
+		out, err := l.query(ctx, gat.OpStatus, text)
 		if err != nil {
 			return nil, err
 		}
@@ -103,8 +103,8 @@ func (l *login) Find(ctx context.Context, name string, since time.Time) ([]gat.J
 	if err := l.usable(ctx, gat.OpFindJobs); err != nil {
 		return nil, err
 	}
-	if l.d.Nameless {
-		return nil, lacks("find jobs by name")
+	if l.d.NoJobNames {
+		return nil, unsupported("find jobs by name")
 	}
 	listing, err := l.listSince(ctx, since)
 	if err != nil {
@@ -123,7 +123,7 @@ func (l *login) listSince(ctx context.Context, since time.Time) (*Listing, error
 			if !when.Before(since) || when.IsZero() {
 				return listing, err
 			}
-			next = time.Until(when.Add(l.every))
+			next = time.Until(when.Add(l.minInterval))
 		}
 		timer := time.NewTimer(max(next, time.Millisecond))
 		select {
@@ -149,18 +149,18 @@ func (l *login) lookUp(ctx context.Context, listing *Listing, when time.Time, id
 	for _, id := range ids {
 		m := l.memo(id)
 		st, listed := listing.Find(id)
-		if listed && !(st.State == gat.Failed && st.Exit < 0) && !l.d.unclear(st) || !listed && m.submitted.After(when) ||
-			m.found.State.Final() || !m.looked.Before(when) || slices.Contains(missing, id) {
+		if listed && !(st.State == gat.Failed && st.Exit < 0) && !l.d.needsLookup(st) || !listed && m.submitted.After(when) ||
+			m.accounted.State.Final() || !m.lookedUpAt.Before(when) || slices.Contains(missing, id) {
 			continue
 		}
-		m.looked = when
+		m.lookedUpAt = when
 		missing = append(missing, id)
 	}
 	l.mu.Unlock()
 	for len(missing) > 0 {
 		part := missing[:min(len(missing), idsAtOnce)]
 		missing = missing[len(part):]
-		out, err := l.ask(ctx, gat.OpStatus, l.d.Account(part))
+		out, err := l.query(ctx, gat.OpStatus, l.d.Account(part))
 		if err != nil {
 			if ctx.Err() != nil {
 				return ctx.Err()
@@ -175,9 +175,9 @@ func (l *login) lookUp(ctx context.Context, listing *Listing, when time.Time, id
 		for _, id := range part {
 			m := l.memo(id)
 			if st, ok := found.Find(id); ok {
-				m.found = st
+				m.accounted = st
 			} else if !m.submitted.IsZero() && slices.Contains(found.Gone, id) {
-				m.found = gat.JobStatus{State: gat.Failed, Exit: -1, Reason: "the job has left the queue, and " + l.d.Title + " has no record of how it ended"}
+				m.accounted = gat.JobStatus{State: gat.Failed, Exit: -1, Reason: "the job has left the queue, and " + l.d.Title + " has no record of how it ended"}
 			}
 		}
 		l.mu.Unlock()
@@ -185,22 +185,24 @@ func (l *login) lookUp(ctx context.Context, listing *Listing, when time.Time, id
 	return nil
 }
 
-func (d *Dialect) unclear(st gat.JobStatus) bool { return d.Unclear != nil && d.Unclear(st) }
+func (d *Dialect) needsLookup(st gat.JobStatus) bool {
+	return d.NeedsLookup != nil && d.NeedsLookup(st)
+}
 
-// judge returns a job's status, combined from the listing and the job's memo. The caller must hold l.mu.
-func (l *login) judge(id gat.JobID, listing *Listing, when time.Time) gat.JobStatus {
+// resolveStatus returns a job's status, combined from the listing and the job's memo. The caller must hold l.mu.
+func (l *login) resolveStatus(id gat.JobID, listing *Listing, when time.Time) gat.JobStatus {
 	m := l.memo(id)
 	st, listed := listing.Find(id)
 	switch {
-	case m.found.State.Final() && (!listed || st.State.Final()):
-		st = m.found
-	case listed && m.found.State == st.State && l.d.unclear(st) && m.found.Reason != "":
-		st.Reason = m.found.Reason
+	case m.accounted.State.Final() && (!listed || st.State.Final()):
+		st = m.accounted
+	case listed && m.accounted.State == st.State && l.d.needsLookup(st) && m.accounted.Reason != "":
+		st.Reason = m.accounted.Reason
 	case listed:
 	case m.submitted.After(when):
 		st = gat.JobStatus{State: gat.Queued, Exit: -1} // the listing predates the submission
-	case m.found.State != gat.Unknown && !m.looked.Before(when):
-		st = m.found
+	case m.accounted.State != gat.Unknown && !m.lookedUpAt.Before(when):
+		st = m.accounted
 	case m.cancelled:
 		st = gat.JobStatus{State: gat.Cancelled, Exit: -1} // cancelled while queued, which no scheduler records
 	default:

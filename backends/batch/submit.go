@@ -11,16 +11,16 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// one is shell code that runs the command in its arguments once, with the job script as standard input.
-const one = `exec "$@"`
+// runOnce is shell code that runs the command in its arguments once, with the job script as standard input.
+const runOnce = `exec "$@"`
 
-// readable is shell code that lets a submit command read its own temporary files, whatever the account's
+// fixUmask is shell code that lets a submit command read its own temporary files, whatever the account's
 // umask is.
-const readable = "umask u+rw 2>/dev/null\n"
+const fixUmask = "umask u+rw 2>/dev/null\n"
 
-// several is shell code that runs a submit command "$1" times with the same script. It stops at the first
+// runRepeatedly is shell code that runs a submit command "$1" times with the same script. It stops at the first
 // failure.
-const several = `gat_n=$1; shift
+const runRepeatedly = `gat_n=$1; shift
 gat_script=$(cat)
 while [ "$gat_n" -gt 0 ]; do
 	gat_n=$((gat_n - 1))
@@ -34,15 +34,15 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 	if err := d.valid(spec); err != nil {
 		return nil, err
 	}
-	facts, err := l.permitting(ctx, spec)
+	facts, err := l.checkLimits(ctx, spec)
 	if err != nil {
 		return nil, err
 	}
 	var all []gat.JobID
-	for left := max(spec.Count, 1); left > 0; {
-		tasks, times := 1, left
-		if most := d.maxTasks(facts); spec.Resources.Shape == gat.Array && most > 0 {
-			tasks, times = min(left, most), 1
+	for remaining := max(spec.Count, 1); remaining > 0; {
+		tasks, times := 1, remaining
+		if limit := d.maxTasks(facts); spec.Resources.Shape == gat.Array && limit > 0 {
+			tasks, times = min(remaining, limit), 1
 		}
 		ids, err := l.submit(ctx, d.job(spec, tasks, facts), times)
 		l.submitted(ids)
@@ -50,14 +50,14 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 		if err != nil {
 			return all, err
 		}
-		left -= len(ids)
+		remaining -= len(ids)
 	}
 	return all, nil
 }
 
-// permitting returns the site's facts, and an error if they show that the job cannot run.
-func (l *login) permitting(ctx context.Context, spec gat.JobSpec) (*Facts, error) {
-	facts, err := l.known(ctx)
+// checkLimits returns the site's facts, and an error if they show that the job cannot run.
+func (l *login) checkLimits(ctx context.Context, spec gat.JobSpec) (*Facts, error) {
+	facts, err := l.cachedFacts(ctx)
 	switch class := gat.ClassOf(err); {
 	case err != nil && (class == gat.Transient || class == gat.Invalid || ctx.Err() != nil):
 		return nil, err
@@ -70,13 +70,13 @@ func (l *login) permitting(ctx context.Context, spec gat.JobSpec) (*Facts, error
 // script renders a job's script with its files.
 func (l *login) script(j *Job) (string, error) {
 	d := l.d
-	most := d.MaxScript
+	limit := d.MaxScript
 	if j.Facts != nil && j.Facts.MaxScript > 0 {
-		most = j.Facts.MaxScript
+		limit = j.Facts.MaxScript
 	}
-	script := d.script(j, func(data []byte) []byte { return encoded(l.files.squeeze(data)) })
-	if most > 0 && len(script) > most {
-		return "", &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("the job script with its files is %d bytes long, but %s accepts at most %d", len(script), d.Title, most),
+	script := d.script(j, func(data []byte) []byte { return encoded(l.files.compress(data)) })
+	if limit > 0 && len(script) > limit {
+		return "", &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("the job script with its files is %d bytes long, but %s accepts at most %d", len(script), d.Title, limit),
 			Hint: "name a directory that this host and the nodes share", Key: "shared"}
 	}
 	return script, nil
@@ -101,12 +101,12 @@ func (l *login) submit(ctx context.Context, j *Job, times int) ([]gat.JobID, err
 	if err != nil {
 		return nil, err
 	}
-	text, args := one, argv
+	text, args := runOnce, argv
 	if times > 1 {
-		text, args = several, append([]string{fmt.Sprint(times)}, argv...)
+		text, args = runRepeatedly, append([]string{fmt.Sprint(times)}, argv...)
 	}
-	a, err := l.sh(ctx, readable+text, script, args...)
-	ids := d.IDs(a.out, j)
+	a, err := l.sh(ctx, fixUmask+text, script, args...)
+	ids := d.IDs(a.stdout, j)
 	if n := times * j.Count; len(ids) > n {
 		ids = ids[len(ids)-n:] // earlier matches are a wrapper's output
 	}
@@ -117,13 +117,13 @@ func (l *login) submit(ctx context.Context, j *Job, times int) ([]gat.JobID, err
 		}
 		return ids, err
 	case a.status != 0:
-		err := d.fault(gat.OpSubmit, j.Spec, a.out, a.complaint, a.status)
+		err := d.fault(gat.OpSubmit, j.Spec, a.stdout, a.stderr, a.status)
 		if d.unsure(a) {
 			err = unsure(err)
 		}
 		return ids, err
 	case len(ids) == 0:
-		return nil, unsure(fmt.Errorf("%s printed no job ID: %q", d.Tool, d.said(a.out+"\n"+a.complaint)))
+		return nil, unsure(fmt.Errorf("%s printed no job ID: %q", d.Tool, d.summarize(a.stdout+"\n"+a.stderr)))
 	case len(ids) < times*j.Count:
 		return ids, unsure(fmt.Errorf("%s printed %d job IDs for %d jobs", d.Tool, len(ids), times*j.Count))
 	}
@@ -145,20 +145,20 @@ func unsure(err error) error {
 	return &gat.Error{Class: gat.Transient, Op: gat.OpSubmit, Err: fmt.Errorf("%w: %w", gat.ErrUnsure, err)}
 }
 
-// late matches the messages of commands that timed out or lost their connection.
-var late = lazyregexp.New(`(?i)timed out|time-?out|connection (was )?(reset|closed)|broken pipe`)
+// timedOut matches the messages of commands that timed out or lost their connection.
+var timedOut = lazyregexp.New(`(?i)timed out|time-?out|connection (was )?(reset|closed)|broken pipe`)
 
-// refused matches the messages of commands that never reached the scheduler.
-var refused = lazyregexp.New(`(?i)connection refused|connect failure|no route to host|unable to (contact|resolve)`)
+// unreachable matches the messages of commands that never reached the scheduler.
+var unreachable = lazyregexp.New(`(?i)connection refused|connect failure|no route to host|unable to (contact|resolve)`)
 
 // unsure reports whether a failed command may have submitted jobs, because it timed out or was killed.
-func (d *Dialect) unsure(a answer) bool {
-	text := a.complaint + "\n" + a.out
-	if refused.MatchString(text) {
+func (d *Dialect) unsure(a commandResult) bool {
+	text := a.stderr + "\n" + a.stdout
+	if unreachable.MatchString(text) {
 		return false
 	}
 	signalled := a.status > 128 && a.status <= 128+15 // statuses from 153 up are PBS rejections
-	return signalled || late.MatchString(text) || d.Unsure != nil && d.Unsure.MatchString(text)
+	return signalled || timedOut.MatchString(text) || d.Unsure != nil && d.Unsure.MatchString(text)
 }
 
 func (l *login) submitted(ids []gat.JobID) {
@@ -183,28 +183,28 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 			for _, q := range f.Info.Queues {
 				names = append(names, q.Name)
 			}
-			return refusal(Queue, spec, "the queues are "+strings.Join(names, ", "))
+			return rejection(Queue, spec, "the queues are "+strings.Join(names, ", "))
 		}
 	}
 	if f.Info.AccountNeeded && r.Account == "" && len(r.Native) == 0 && len(f.Info.Accounts) != 1 {
-		return refusal(Account, spec, strings.Join(f.Info.Accounts, ", "))
+		return rejection(Account, spec, strings.Join(f.Info.Accounts, ", "))
 	}
 	q, ok := f.queue(r.Queue)
 	if !ok {
-		q = f.widest()
+		q = f.combinedLimits()
 	}
 	if q.MaxWalltime > 0 && r.Walltime > q.MaxWalltime {
-		return refusal(Walltime, spec, fmt.Sprintf("%s in %s", Span(q.MaxWalltime), q.Name))
+		return rejection(Walltime, spec, fmt.Sprintf("%s in %s", Span(q.MaxWalltime), q.Name))
 	}
 	if q.Nodes > 0 && r.Nodes > q.Nodes {
-		return refusal(Nodes, spec, fmt.Sprintf("%s has %d nodes", q.Name, q.Nodes))
+		return rejection(Nodes, spec, fmt.Sprintf("%s has %d nodes", q.Name, q.Nodes))
 	}
 	if n := f.Largest[q.Name]; n.Cores > 0 && r.Cores > n.Cores {
-		return refusal(Cores, spec, fmt.Sprintf("the largest node in %s has %d", q.Name, n.Cores))
+		return rejection(Cores, spec, fmt.Sprintf("the largest node in %s has %d", q.Name, n.Cores))
 	} else if n.Memory > 0 && r.Memory > n.Memory {
-		return refusal(Memory, spec, fmt.Sprintf("the largest node in %s has %d MiB", q.Name, n.Memory>>20))
+		return rejection(Memory, spec, fmt.Sprintf("the largest node in %s has %d MiB", q.Name, n.Memory>>20))
 	} else if n.GPUs > 0 && r.GPUs > n.GPUs {
-		return refusal(GPUs, spec, fmt.Sprintf("the largest node in %s has %d", q.Name, n.GPUs))
+		return rejection(GPUs, spec, fmt.Sprintf("the largest node in %s has %d", q.Name, n.GPUs))
 	}
 	if names := f.Features[q.Name]; f.Features != nil && identifier.MatchString(r.Constraint) {
 		for _, name := range names {
@@ -212,13 +212,13 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 				return nil
 			}
 		}
-		return refusal(Constraint, spec, "the node features in "+q.Name+" are: "+strings.Join(names, " "))
+		return rejection(Constraint, spec, "the node features in "+q.Name+" are: "+strings.Join(names, " "))
 	}
 	return nil
 }
 
-// widest returns the combined limits of all queues, for jobs that may go to any queue.
-func (f *Facts) widest() gat.QueueState {
+// combinedLimits returns the combined limits of all queues, for jobs that may go to any queue.
+func (f *Facts) combinedLimits() gat.QueueState {
 	all := gat.QueueState{Name: "any queue"}
 	for _, q := range f.Info.Queues {
 		if q.MaxWalltime == 0 || q.Nodes == 0 {
@@ -234,21 +234,21 @@ func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 	if err := l.usable(ctx, gat.OpCancel); err != nil {
 		return err
 	}
-	var ours []gat.JobID
+	var valid []gat.JobID
 	for _, id := range ids {
 		if l.d.ID(id) {
-			ours = append(ours, id)
+			valid = append(valid, id)
 		}
 	}
 	l.mu.Lock()
-	for _, id := range ours {
+	for _, id := range valid {
 		l.memo(id).cancelled = true
 	}
 	l.mu.Unlock()
 	var errs []error
-	for len(ours) > 0 {
-		part := ours[:min(len(ours), idsAtOnce)]
-		ours = ours[len(part):]
+	for len(valid) > 0 {
+		part := valid[:min(len(valid), idsAtOnce)]
+		valid = valid[len(part):]
 		if err := l.cancel(ctx, part); err != nil {
 			errs = append(errs, err)
 		}
@@ -263,7 +263,7 @@ func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 const idsAtOnce = 500
 
 func (l *login) cancel(ctx context.Context, ids []gat.JobID) error {
-	a, err := l.sh(ctx, plain+one, "", l.d.Cancel(ids)...)
+	a, err := l.sh(ctx, cLocale+runOnce, "", l.d.Cancel(ids)...)
 	if err != nil {
 		return err
 	}
@@ -272,12 +272,12 @@ func (l *login) cancel(ctx context.Context, ids []gat.JobID) error {
 	}
 	// Jobs that no longer exist are not an error, whatever the command's exit status.
 	var rest strings.Builder
-	for line := range strings.Lines(a.complaint + "\n" + a.out) {
+	for line := range strings.Lines(a.stderr + "\n" + a.stdout) {
 		if strings.TrimSpace(line) != "" && (l.d.Gone == nil || !l.d.Gone.MatchString(line)) {
 			rest.WriteString(line)
 		}
 	}
-	if rest.Len() == 0 && a.complaint+a.out != "" {
+	if rest.Len() == 0 && a.stderr+a.stdout != "" {
 		return nil
 	}
 	return l.d.fault(gat.OpCancel, gat.JobSpec{}, "", rest.String(), a.status)

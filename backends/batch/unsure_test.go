@@ -14,7 +14,7 @@ import (
 
 // A submission whose reply is lost is never repeated, despite retries and a second URL. Its jobs can be
 // found by name in a newer listing.
-func TestAnswerLost(t *testing.T) {
+func TestLostReplyIsNotResubmitted(t *testing.T) {
 	t.Parallel()
 	f := batchtest.Slurm(t, slurm.Dialect(), local.Backend{})
 	s, err := gat.NewSite(gat.SiteConfig{Name: "das", URLs: []*url.URL{f.URL(), f.URL()}, Backends: []gat.Backend{f.Backend}, PollEvery: 500 * time.Millisecond, Retries: 3, Backoff: time.Millisecond})
@@ -27,23 +27,23 @@ func TestAnswerLost(t *testing.T) {
 	if found, err := s.Find(t.Context(), "lost", time.Time{}); err != nil || len(found) != 0 {
 		t.Fatalf("Find before any submission = %v, %v; want none", found, err)
 	}
-	for n, said := range []string{
+	for n, stderr := range []string{
 		"sbatch: error: Batch job submission failed: Socket timed out on send/recv operation",
 		"sbatch: error: Batch job submission failed: Zero Bytes were transmitted or received",
 		"",
 	} {
-		f.Write(t, "lost-sbatch", said+"\n")
-		if said == "" {
+		f.Write(t, "lost-sbatch", stderr+"\n")
+		if stderr == "" {
 			f.Remove(t, "lost-sbatch")
 			f.Write(t, "mute-sbatch", "")
 		}
 		ids, err := s.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Name: "lost", Count: 2})
 		if len(ids) > 0 || !errors.Is(err, gat.ErrUnsure) || gat.ClassOf(err) != gat.Transient {
-			t.Errorf("%q: %v, %v; want a transient ErrUnsure", said, ids, err)
+			t.Errorf("%q: %v, %v; want a transient ErrUnsure", stderr, ids, err)
 		}
 		found, err := s.Find(t.Context(), "lost", time.Now())
 		if err != nil || len(found) != 2*(n+1) {
-			t.Errorf("%q: Find = %v, %v; want %d jobs", said, found, err, 2*(n+1))
+			t.Errorf("%q: Find = %v, %v; want %d jobs", stderr, found, err, 2*(n+1))
 		}
 		defer func() {
 			for _, st := range found {

@@ -73,16 +73,16 @@ func (v Variables) With(w Variables) Variables {
 }
 
 // outside returns shell code that unsets the variables that commands on the login host must not inherit.
-func (v Variables) outside() string { return v.forget(slices.Concat(v.Job, v.View, ranks, grants)) }
+func (v Variables) outside() string { return v.unset(slices.Concat(v.Job, v.View, ranks, grants)) }
 
 // inside returns shell code that unsets the variables that are meant only for a job's first process. The
 // variables in grants remain set, including those into which the job script has copied the granted
 // resources.
-func (v Variables) inside() string { return v.forget(slices.Concat(v.Job, ranks)) }
+func (v Variables) inside() string { return v.unset(slices.Concat(v.Job, ranks)) }
 
-// forget returns shell code that unsets the variables that match patterns, except those in v.Keep. It
+// unset returns shell code that unsets the variables that match patterns, except those in v.Keep. It
 // ignores names that are not valid in sh, since no scheduler uses them.
-func (v Variables) forget(patterns []string) string {
+func (v Variables) unset(patterns []string) string {
 	var b strings.Builder
 	b.WriteString("for gat_v in $(PATH=${gat_path:-$PATH}; env | sed -n 's/^\\([A-Za-z_][A-Za-z0-9_]*\\)=.*/\\1/p'); do\ncase $gat_v in\n")
 	if len(v.Keep) > 0 {

@@ -54,15 +54,15 @@ func TestHostileEnvironment(t *testing.T) {
 			if _, err := l.(gat.Describer).Describe(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			told := filepath.Join(t.TempDir(), "told")
-			ids, err := l.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/sh", "-c", `env >"$1.new"; mv "$1.new" "$1"; exec sleep 1000`, "sh", told}})
+			envFile := filepath.Join(t.TempDir(), "told")
+			ids, err := l.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/sh", "-c", `env >"$1.new"; mv "$1.new" "$1"; exec sleep 1000`, "sh", envFile}})
 			if err != nil {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { l.Cancel(context.WithoutCancel(t.Context()), ids...) })
 			var job []byte
 			until(t, "the job has written its environment", func() bool {
-				job, err = os.ReadFile(told)
+				job, err = os.ReadFile(envFile)
 				return err == nil
 			})
 			if _, err := l.Status(t.Context(), ids...); err != nil {

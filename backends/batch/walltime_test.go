@@ -23,7 +23,7 @@ func TestParseWalltime(t *testing.T) {
 	}
 }
 
-func TestWalltimeTexts(t *testing.T) {
+func TestFormatWalltime(t *testing.T) {
 	t.Parallel()
 	for d, want := range map[time.Duration][2]string{
 		90 * time.Minute:        {"01:30:00", "1h30m"},

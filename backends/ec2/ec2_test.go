@@ -57,7 +57,7 @@ func TestPrices(t *testing.T) {
 	}
 	a := ec2.Address{Region: "eu-west-1"}
 	read, _ := ec2.ReadProduct(product(`"USD":"1.1230000000"`))
-	if err := a.Keep([]iaas.Type{read}); err != nil {
+	if err := a.Cache([]iaas.Type{read}); err != nil {
 		t.Fatal(err)
 	}
 	want := []iaas.Type{{Name: "g5.xlarge", Arch: "amd64", Cores: 4, Memory: 1 << 40, GPUs: 1, Price: 1_123_000}}

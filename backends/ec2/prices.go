@@ -26,8 +26,8 @@ import (
 //go:embed prices.txt
 var table string
 
-// keepPrices is how long Amazon's price list is cached.
-const keepPrices = 24 * time.Hour
+// pricesTTL is how long Amazon's price list is cached.
+const pricesTTL = 24 * time.Hour
 
 // Fees returns the highest fees in the region's part of the world. It ignores free allowances, since other
 // users of the account may have used them. Other providers are assumed to charge no more than Amazon.
@@ -58,7 +58,7 @@ func (a Address) Prices() (c iaas.Catalogue, fresh bool) {
 	}
 	text, source := table, "the built-in table of "
 	if path, err := a.cache(); err == nil {
-		if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()).Abs() < keepPrices {
+		if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()).Abs() < pricesTTL {
 			if data, err := os.ReadFile(path); err == nil {
 				text, source, fresh = string(data), ListSource, true
 			}
@@ -101,8 +101,8 @@ func (a Address) cache() (string, error) {
 	return filepath.Join(dir, "zorilla", "prices", a.Region), err
 }
 
-// Keep caches the types of Amazon's price list on disk, where Prices uses them for a day.
-func (a Address) Keep(types []iaas.Type) error {
+// Cache stores the types of Amazon's price list on disk, where Prices uses them for a day.
+func (a Address) Cache(types []iaas.Type) error {
 	path, err := a.cache()
 	if err == nil {
 		err = os.MkdirAll(filepath.Dir(path), 0o700)
@@ -159,8 +159,8 @@ func ReadProduct(text string) (t iaas.Type, ok bool) {
 	return t, err == nil && t.Price > 0
 }
 
-// Dearest sorts types by name. Of several entries for one type, it keeps the one with the highest price.
-func Dearest(list []iaas.Type) []iaas.Type {
+// HighestPrices sorts types by name. Of several entries for one type, it keeps the one with the highest price.
+func HighestPrices(list []iaas.Type) []iaas.Type {
 	slices.SortFunc(list, func(a, b iaas.Type) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(b.Price, a.Price)) })
 	return slices.CompactFunc(list, func(a, b iaas.Type) bool { return a.Name == b.Name })
 }

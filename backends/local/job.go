@@ -23,16 +23,16 @@ const (
 	// terminalEnv indicates to programs that they have inherited the environment of the user's terminal.
 	terminalEnv = "GAT_TERMINAL=1"
 
-	// inputPatience is how long Submit waits for a job to read the part of its
+	// inputTimeout is how long Submit waits for a job to read the part of its
 	// input that does not fit into a pipe.
-	inputPatience = 100 * time.Millisecond
+	inputTimeout = 100 * time.Millisecond
 
-	// termPatience is how long cancelled processes have to end by themselves
+	// termTimeout is how long cancelled processes have to end by themselves
 	// before they are killed.
-	termPatience = time.Second
+	termTimeout = time.Second
 
-	// killPatience is the timeout for killing processes that continue to start new ones.
-	killPatience = 5 * time.Second
+	// killTimeout is the timeout for killing processes that continue to start new ones.
+	killTimeout = 5 * time.Second
 )
 
 // key is a parsed job ID: PID-START-BOOT-MARK.
@@ -169,7 +169,7 @@ func feed(w *os.File, data []byte) []byte {
 	}
 	// Data of the permitted size fits into a pipe, except where the system is
 	// short of memory for pipes.
-	w.SetWriteDeadline(time.Now().Add(inputPatience))
+	w.SetWriteDeadline(time.Now().Add(inputTimeout))
 	n, err := w.Write(data)
 	if err != nil && os.IsTimeout(err) {
 		return data[n:]
@@ -249,10 +249,10 @@ func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	if end(ctx, keys, false, termPatience) == 0 {
+	if end(ctx, keys, false, termTimeout) == 0 {
 		return nil
 	}
-	if n := end(context.WithoutCancel(ctx), keys, true, killPatience); n > 0 {
+	if n := end(context.WithoutCancel(ctx), keys, true, killTimeout); n > 0 {
 		return &gat.Error{Class: gat.Transient, Op: gat.OpCancel, Err: fmt.Errorf("%d processes are still running after SIGKILL", n)}
 	}
 	return nil
@@ -260,20 +260,20 @@ func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 
 // end signals the jobs' processes until none is left or the timeout expires, and returns the number that
 // remain. It asks each process to terminate only once, but repeats kill signals.
-func end(ctx context.Context, keys []key, kill bool, patience time.Duration) int {
-	deadline := time.NewTimer(patience)
+func end(ctx context.Context, keys []key, kill bool, timeout time.Duration) int {
+	deadline := time.NewTimer(timeout)
 	defer deadline.Stop()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	asked := make(map[int]bool)
+	signalled := make(map[int]bool)
 	for {
 		pids := members(keys)
 		if len(pids) == 0 {
 			return 0
 		}
 		for _, pid := range pids {
-			if kill || !asked[pid] {
-				asked[pid] = true
+			if kill || !signalled[pid] {
+				signalled[pid] = true
 				signal(pid, kill)
 			}
 		}

@@ -25,9 +25,9 @@ import (
 
 // Backend is the backend for "local:".
 type Backend struct {
-	// Whole makes Run kill a command's whole process group when the command exits. Otherwise its
+	// KillGroup makes Run kill a command's whole process group when the command exits. Otherwise its
 	// background processes continue, as they do with any other login.
-	Whole bool
+	KillGroup bool
 }
 
 // Schemes returns "local".
@@ -52,19 +52,19 @@ func (b Backend) Open(ctx context.Context, _ gat.Target) (gat.Login, error) {
 		return nil, &gat.Error{Class: gat.Transient, Op: gat.OpLogIn, Err: err}
 	}
 	return &login{
-		whole: b.Whole,
-		done:  make(chan struct{}),
-		jobs:  make(map[gat.JobID]*job),
-		procs: make(map[*process]struct{}),
+		killGroup: b.KillGroup,
+		done:      make(chan struct{}),
+		jobs:      make(map[gat.JobID]*job),
+		procs:     make(map[*process]struct{}),
 	}, nil
 }
 
 // login is an open login. It records the jobs that it started, for their exit statuses. Closing it kills
 // the processes of Run.
 type login struct {
-	whole bool
-	done  chan struct{}
-	wg    sync.WaitGroup // counts the processes of Run
+	killGroup bool
+	done      chan struct{}
+	wg        sync.WaitGroup // counts the processes of Run
 
 	mu     sync.Mutex
 	closed bool

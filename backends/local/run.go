@@ -58,7 +58,7 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	stop := context.AfterFunc(ctx, func() { p.Close() })
 	go func() { // the login waits for it in Close
 		_ = cmd.Wait() // the exit status is in cmd.ProcessState
-		if l.whole {
+		if l.killGroup {
 			// This cannot hit another group. The group's ID is not reused while the group has members, and
 			// IDs are assigned in sequence, so one that was just freed is not reused yet either.
 			killGroup(cmd.Process)
@@ -85,24 +85,24 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 
 // start starts the command with a pipe for each of its three streams.
 func (p *process) start() error {
-	var theirs, ours [3]*os.File
+	var childEnds, parentEnds [3]*os.File
 	for i := range 3 {
 		r, w, err := os.Pipe()
 		if err != nil {
-			closeAll(slices.Concat(theirs[:i], ours[:i]))
+			closeAll(slices.Concat(childEnds[:i], parentEnds[:i]))
 			return err
 		}
-		theirs[i], ours[i] = w, r
+		childEnds[i], parentEnds[i] = w, r
 		if i == 0 {
-			theirs[i], ours[i] = r, w
+			childEnds[i], parentEnds[i] = r, w
 		}
 	}
-	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = theirs[0], theirs[1], theirs[2]
-	p.stdin, p.stdout, p.stderr = ours[0], ours[1], ours[2]
+	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = childEnds[0], childEnds[1], childEnds[2]
+	p.stdin, p.stdout, p.stderr = parentEnds[0], parentEnds[1], parentEnds[2]
 	err := p.cmd.Start()
-	closeAll(theirs[:])
+	closeAll(childEnds[:])
 	if err != nil {
-		closeAll(ours[:])
+		closeAll(parentEnds[:])
 	}
 	return err
 }

@@ -21,8 +21,8 @@ const Prefix = "zorilla-backend-"
 
 // The defaults of [Backend].
 const (
-	defaultStart  = 10 * time.Second
-	defaultAnswer = time.Minute
+	defaultStartTimeout  = 10 * time.Second
+	defaultAnswerTimeout = time.Minute
 )
 
 // maxQuestions is the maximum number of questions that one login may ask the user.
@@ -46,7 +46,7 @@ func Find(scheme string) (Backend, bool) {
 	if b.Path == "" {
 		return Backend{}, false
 	}
-	b.kind = b.askKind()
+	b.kind = b.probeKind()
 	return b, true
 }
 
@@ -64,15 +64,15 @@ func Locate(scheme string) string {
 	return ""
 }
 
-// askKind returns the kind of site that the program's greeting announces. A program that fails is assumed
+// probeKind returns the kind of site that the program's greeting announces. A program that fails is assumed
 // to be a shell, and the login reports its error later.
-func (b Backend) askKind() gat.Kind {
+func (b Backend) probeKind() gat.Kind {
 	l, err := b.start(context.Background())
 	if err != nil {
 		return gat.Kind{}
 	}
 	defer l.Close()
-	g, err := l.greeting(context.Background(), defaultStart)
+	g, err := l.greeting(context.Background(), defaultStartTimeout)
 	if err != nil || slices.Contains(g.Can, canRun) {
 		return gat.Kind{}
 	}
@@ -97,7 +97,7 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	if err != nil {
 		return nil, shell.Classified(gat.OpLogIn, "", err)
 	}
-	g, err := l.greeting(ctx, cmp.Or(b.Start, defaultStart))
+	g, err := l.greeting(ctx, cmp.Or(b.Start, defaultStartTimeout))
 	if err == nil {
 		err = l.open(ctx, t)
 	}
@@ -149,14 +149,14 @@ func (l *login) open(ctx context.Context, t gat.Target) error {
 		if t.Prompted != nil {
 			t.Prompted(ctx)
 		}
-		said, err := t.Ask(ctx, t.Site, question, a.Secret)
+		reply, err := t.Ask(ctx, t.Site, question, a.Secret)
 		if _, classified := errors.AsType[*gat.Error](err); classified {
 			return err
 		}
 		if err != nil {
 			return &gat.Error{Class: gat.Denied, Op: op, Err: err}
 		}
-		q = request{Answer: said}
+		q = request{Answer: reply}
 	}
 	return &gat.Error{Class: gat.Denied, Op: op, Err: fmt.Errorf("%s did not log in after %d prompts", l.name, maxQuestions)}
 }

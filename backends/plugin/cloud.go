@@ -27,7 +27,7 @@ func callCloud[Result any](ctx context.Context, c cloud, op gat.Op, with any) (r
 	if err != nil {
 		return r, err
 	}
-	a, err := c.call(ctx, op, request{Do: string(op), With: raw}, c.limit)
+	a, err := c.call(ctx, op, request{Do: string(op), With: raw}, c.timeout)
 	if err == nil {
 		err = decode(a.Result, &r)
 	}
@@ -45,7 +45,7 @@ func (c cloud) Admit(ctx context.Context, f iaas.Firewall) (iaas.Firewall, error
 func (c cloud) Launch(ctx context.Context, o iaas.Order) (iaas.Answer, error) {
 	a, err := callCloud[iaas.Answer](ctx, c, "launch", o)
 	a.Refusal.Text = shell.Printable(a.Refusal.Text)
-	return a, errors.Join(err, checkThings(a.Made))
+	return a, errors.Join(err, checkResources(a.Made))
 }
 
 func (c cloud) Explain(ctx context.Context, fleet string) (iaas.Refusal, error) {
@@ -60,7 +60,7 @@ func (c cloud) List(ctx context.Context, f iaas.Filter) (iaas.Listing, error) {
 		err = fmt.Errorf("%s did not report the provider's time", c.name)
 	}
 	l.Account = shell.Printable(l.Account)
-	return l, errors.Join(err, checkThings(l.Things))
+	return l, errors.Join(err, checkResources(l.Things))
 }
 
 func (c cloud) Remove(ctx context.Context, things []iaas.Thing) error {
@@ -68,16 +68,16 @@ func (c cloud) Remove(ctx context.Context, things []iaas.Thing) error {
 	return err
 }
 
-// thingID matches identifiers that are safe as names of hosts and files.
-var thingID = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
+// resourceID matches identifiers that are safe as names of hosts and files.
+var resourceID = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
 
-// checkThings rejects unsafe IDs and makes tags printable, because other users of the account can write
+// checkResources rejects unsafe IDs and makes tags printable, because other users of the account can write
 // them.
-func checkThings(things []iaas.Thing) error {
+func checkResources(things []iaas.Thing) error {
 	for i := range things {
 		t := &things[i]
-		if !thingID.MatchString(t.ID) {
-			return fmt.Errorf("invalid resource ID %q", shown(t.ID))
+		if !resourceID.MatchString(t.ID) {
+			return fmt.Errorf("invalid resource ID %q", truncate(t.ID))
 		}
 		for _, text := range []*string{&t.Run, &t.Site, &t.Owner, &t.Type} {
 			*text = shell.Printable(*text)
@@ -140,7 +140,7 @@ func serveCloud(ctx context.Context, c iaas.Cloud, q request) answer {
 }
 
 func serveCall[With, Result any](ctx context.Context, q request, call func(context.Context, With) (Result, error)) answer {
-	ctx, cancel := context.WithTimeout(ctx, defaultAnswer*9/10) // fail before the client's timeout ends the login
+	ctx, cancel := context.WithTimeout(ctx, defaultAnswerTimeout*9/10) // fail before the client's timeout ends the login
 	defer cancel()
 	var with With
 	var result Result

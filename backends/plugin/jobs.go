@@ -17,7 +17,7 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 	if err := spec.Validate(); err != nil {
 		return nil, &gat.Error{Class: gat.Invalid, Op: op, Err: err}
 	}
-	a, err := l.call(ctx, op, submission(spec), l.limit)
+	a, err := l.call(ctx, op, submission(spec), l.timeout)
 	if err == nil && len(a.IDs) != max(spec.Count, 1) {
 		err = &gat.Error{Class: gat.Transient, Op: op, Err: fmt.Errorf("%w: %s was asked to submit %d jobs, but returned %d IDs", gat.ErrUnsure, l.name, max(spec.Count, 1), len(a.IDs))}
 	}
@@ -29,7 +29,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 	const op = "status"
 	all := make([]gat.JobStatus, 0, len(ids))
 	err := l.parts(ids, func(ids []gat.JobID) error {
-		a, err := l.call(ctx, op, request{Do: op, Jobs: ids}, l.limit)
+		a, err := l.call(ctx, op, request{Do: op, Jobs: ids}, l.timeout)
 		if err != nil {
 			return err
 		}
@@ -59,7 +59,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 	const op = "cancel"
 	return l.parts(ids, func(ids []gat.JobID) error {
-		_, err := l.call(ctx, op, request{Do: op, Jobs: ids}, l.limit)
+		_, err := l.call(ctx, op, request{Do: op, Jobs: ids}, l.timeout)
 		return err
 	})
 }

@@ -18,46 +18,46 @@ import (
 )
 
 const (
-	maxCalls = 4096            // maximum number of unanswered requests
-	leave    = 3 * time.Second // time for a program to exit after its input is closed
-	last     = time.Second     // time to read the remaining output of a program that exited
-	maxWords = 4 << 10         // bytes of standard error that are kept
+	maxCalls     = 4096            // maximum number of unanswered requests
+	exitTimeout  = 3 * time.Second // time for a program to exit after its input is closed
+	drainTimeout = time.Second     // time to read the remaining output of a program that exited
+	maxStderr    = 4 << 10         // bytes of standard error that are kept
 )
 
 // login is a running plugin program. It handles only jobs; runner and files add the other abilities.
 type login struct {
 	name    string
-	limit   time.Duration // timeout for an answer
+	timeout time.Duration // timeout for an answer
 	host    gat.Login     // the local login that runs the program
 	process gat.Process
-	words   words
+	stderr  stderrTail
 
 	greeted chan greeting // receives the program's first line
 	lines   chan []byte   // lines to write to the program
 	exited  chan struct{} // closed when the program ended
 	status  int           // exit status; valid once exited is closed
 	done    chan struct{}
-	wg      sync.WaitGroup // counts the goroutines that follow has started
+	wg      sync.WaitGroup // counts the goroutines that monitor has started
 
 	mu     sync.Mutex
 	closed bool
 	err    error // why the login ended
-	number int64 // ID of the newest call
+	lastID int64 // ID of the newest call
 	calls  map[int64]*call
 }
 
 // call is a request that has no answer yet.
 type call struct {
-	id      int64
-	op      gat.Op
-	answers chan answer
-	stays   bool // the call opens a stream, which must be closed
-	left    bool // the caller has stopped waiting
+	id          int64
+	op          gat.Op
+	answers     chan answer
+	opensStream bool // the call opens a stream, which must be closed
+	abandoned   bool // the caller has stopped waiting
 }
 
 // start starts the program.
 func (b Backend) start(ctx context.Context) (*login, error) {
-	host, err := local.Backend{Whole: true}.Open(ctx, gat.Target{})
+	host, err := local.Backend{KillGroup: true}.Open(ctx, gat.Target{})
 	if err != nil {
 		return nil, err
 	}
@@ -68,44 +68,44 @@ func (b Backend) start(ctx context.Context) (*login, error) {
 		return nil, fmt.Errorf("start %s: %w", b.Path, err)
 	}
 	l := &login{
-		name: filepath.Base(b.Path), limit: b.Answer, host: host, process: p,
+		name: filepath.Base(b.Path), timeout: b.Answer, host: host, process: p,
 		greeted: make(chan greeting, 1), lines: make(chan []byte), exited: make(chan struct{}), done: make(chan struct{}),
 		calls: make(map[int64]*call),
 	}
-	if l.limit == 0 {
-		l.limit = defaultAnswer
+	if l.timeout == 0 {
+		l.timeout = defaultAnswerTimeout
 	}
-	go l.follow()
+	go l.monitor()
 	return l, nil
 }
 
-// follow reads the program's output until the program exits or violates the protocol, and then stops the
+// monitor reads the program's output until the program exits or violates the protocol, and then stops the
 // program.
-func (l *login) follow() {
+func (l *login) monitor() {
 	defer close(l.done)
 	defer l.wg.Wait()
 	defer l.host.Close() // also unblocks the other goroutines
-	over := make(chan struct{})
-	defer close(over)
-	heard := make(chan struct{})
+	stop := make(chan struct{})
+	defer close(stop)
+	stderrDone := make(chan struct{})
 	l.wg.Go(func() {
-		_, _ = io.Copy(&l.words, l.process.Stderr())
-		close(heard)
+		_, _ = io.Copy(&l.stderr, l.process.Stderr())
+		close(stderrDone)
 	})
 	l.wg.Go(func() {
 		l.status, _ = l.process.Wait()
 		close(l.exited)
-		wait(over, last)
+		wait(stop, drainTimeout)
 		l.process.Close() // its background processes may hold its output open
 	})
-	l.wg.Go(func() { l.write(over) })
+	l.wg.Go(func() { l.write(stop) })
 
 	greeted, err := l.read()
 	// At the end of its input the program stops its commands and exits, unless it hangs.
 	l.process.Stdin().Close()
 	l.wg.Go(func() { _, _ = io.Copy(io.Discard, l.process.Stdout()) })
-	ended := wait(l.exited, leave)
-	wait(heard, last)
+	ended := wait(l.exited, exitTimeout)
+	wait(stderrDone, drainTimeout)
 	if errors.Is(err, io.EOF) {
 		err = errors.New("the plugin closed its standard output")
 		if ended {
@@ -119,27 +119,27 @@ func (l *login) follow() {
 }
 
 // wait reports whether the channel is closed within limit.
-func wait(what <-chan struct{}, limit time.Duration) bool {
+func wait(ch <-chan struct{}, limit time.Duration) bool {
 	select {
-	case <-what:
+	case <-ch:
 		return true
 	case <-time.After(limit):
 		return false
 	}
 }
 
-// write sends lines to the program until over is closed.
-func (l *login) write(over <-chan struct{}) {
+// write sends lines to the program until stop is closed.
+func (l *login) write(stop <-chan struct{}) {
 	for {
 		select {
 		case line := <-l.lines:
 			if _, err := l.process.Stdin().Write(line); err != nil {
-				if !wait(l.exited, last) {
+				if !wait(l.exited, drainTimeout) {
 					l.fail(errors.New("the plugin closed its standard input"))
 				}
 				return
 			}
-		case <-over:
+		case <-stop:
 			return
 		}
 	}
@@ -164,7 +164,7 @@ func (l *login) read() (greeted bool, err error) {
 		}
 		a, err := readAnswer(line)
 		if err == nil {
-			err = l.answered(a)
+			err = l.deliver(a)
 		}
 		if err != nil {
 			return true, err
@@ -180,7 +180,7 @@ func readLine(in *bufio.Reader) ([]byte, error) {
 		line = append(line, part...)
 		switch {
 		case len(line) > maxLine:
-			return nil, fmt.Errorf("the plugin wrote a line of more than %d bytes: %q", maxLine, shown(string(line)))
+			return nil, fmt.Errorf("the plugin wrote a line of more than %d bytes: %q", maxLine, truncate(string(line)))
 		case errors.Is(err, bufio.ErrBufferFull):
 		case err != nil:
 			return nil, io.EOF
@@ -190,8 +190,8 @@ func readLine(in *bufio.Reader) ([]byte, error) {
 	}
 }
 
-// answered delivers an answer to the call that is waiting for it.
-func (l *login) answered(a answer) error {
+// deliver delivers an answer to the call that is waiting for it.
+func (l *login) deliver(a answer) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.calls[a.ID]
@@ -201,8 +201,8 @@ func (l *login) answered(a answer) error {
 	if a.Ask == "" {
 		delete(l.calls, a.ID)
 	}
-	if c.left {
-		if c.stays && a.Error == nil {
+	if c.abandoned {
+		if c.opensStream && a.Error == nil {
 			l.wg.Go(func() { l.drop(c.id) })
 		}
 		return nil
@@ -219,8 +219,8 @@ func (l *login) answered(a answer) error {
 func (l *login) fail(err error) {
 	l.mu.Lock()
 	if !l.closed && l.err == nil {
-		if said := l.words.last(); said != "" {
-			err = fmt.Errorf("%w; its error output ends with: %s", err, said)
+		if tail := l.stderr.last(); tail != "" {
+			err = fmt.Errorf("%w; its error output ends with: %s", err, tail)
 		}
 		l.err = fmt.Errorf("%s: %w", l.name, err)
 	}
@@ -230,13 +230,13 @@ func (l *login) fail(err error) {
 
 // greeting waits for the program's first line.
 func (l *login) greeting(ctx context.Context, limit time.Duration) (greeting, error) {
-	late := time.NewTimer(limit)
-	defer late.Stop()
+	expired := time.NewTimer(limit)
+	defer expired.Stop()
 	for {
 		select {
 		case g := <-l.greeted:
 			return g, nil
-		case <-late.C:
+		case <-expired.C:
 			l.fail(fmt.Errorf("the plugin sent no greeting within %v", limit))
 		case <-ctx.Done():
 			return greeting{}, shell.Classified(gat.OpLogIn, "", context.Cause(ctx))
@@ -259,8 +259,8 @@ func (l *login) begin(ctx context.Context, op gat.Op) (*call, error) {
 	if len(l.calls) == maxCalls {
 		return nil, &gat.Error{Class: gat.Transient, Op: op, Err: fmt.Errorf("%s has %d unanswered requests", l.name, maxCalls)}
 	}
-	l.number++
-	c := &call{id: l.number, op: op, answers: make(chan answer, 1)}
+	l.lastID++
+	c := &call{id: l.lastID, op: op, answers: make(chan answer, 1)}
 	l.calls[c.id] = c
 	return c, nil
 }
@@ -274,11 +274,11 @@ func (l *login) exchange(ctx context.Context, c *call, q request, limit time.Dur
 		return answer{}, &gat.Error{Class: gat.Invalid, Op: c.op, Err: err}
 	}
 	line = append(line, '\n')
-	var late <-chan time.Time
+	var expired <-chan time.Time
 	if limit > 0 {
 		t := time.NewTimer(limit)
 		defer t.Stop()
-		late = t.C
+		expired = t.C
 	}
 	lines := l.lines
 	for {
@@ -287,13 +287,13 @@ func (l *login) exchange(ctx context.Context, c *call, q request, limit time.Dur
 			lines = nil
 		case a := <-c.answers:
 			return l.result(c, a)
-		case <-late:
+		case <-expired:
 			l.fail(shell.Problem(gat.Transient, "", fmt.Errorf("the plugin did not answer %q within %v", q.Do, limit)))
 		case <-l.done:
 			return answer{}, l.endedError(c.op)
 		case <-ctx.Done():
 			l.mu.Lock()
-			c.left = true
+			c.abandoned = true
 			l.mu.Unlock()
 			select {
 			case a := <-c.answers: // the answer arrived together with the cancellation
@@ -344,28 +344,28 @@ func (l *login) Close() error {
 	l.closed = true
 	l.mu.Unlock()
 	l.process.Stdin().Close()
-	wait(l.exited, leave)
+	wait(l.exited, exitTimeout)
 	l.process.Close()
 	<-l.done
 	return nil
 }
 
-// words retains the last maxWords bytes of a program's standard error.
-type words struct {
+// stderrTail retains the last maxStderr bytes of a program's standard error.
+type stderrTail struct {
 	mu   sync.Mutex
 	text []byte
 }
 
-func (w *words) Write(b []byte) (int, error) {
+func (w *stderrTail) Write(b []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.text = append(w.text, b...)
-	w.text = w.text[max(0, len(w.text)-maxWords):]
+	w.text = w.text[max(0, len(w.text)-maxStderr):]
 	return len(b), nil
 }
 
 // last returns the last three non-blank lines, joined into one.
-func (w *words) last() string {
+func (w *stderrTail) last() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	const most = 3

@@ -123,7 +123,7 @@ const (
 )
 
 // A faulty plugin gives an error that includes its own error output, and never blocks the caller.
-func TestBroken(t *testing.T) {
+func TestFaultyPlugin(t *testing.T) {
 	for _, tt := range []struct {
 		name, script string
 		want         []string // data that the error must contain
@@ -207,15 +207,15 @@ export MARK=`+mark+`; sleep 1000 & (sleep 1000 >&- 2>&- &); echo '{"id": 1}'; re
 
 func until(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(gattest.Patience); !holds(); {
+	for deadline := time.Now().Add(gattest.Timeout); !holds(); {
 		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s (%v)", what, gattest.Patience)
+			t.Fatalf("timed out waiting until %s (%v)", what, gattest.Timeout)
 		}
 	}
 }
 
 // A plugin's prompts are shown to the user, and the answers are sent to its standard input.
-func TestQuestions(t *testing.T) {
+func TestPrompts(t *testing.T) {
 	t.Parallel()
 	b := plugin.Backend{Scheme: "test", Path: script(t, greet+`echo '{"id": 1, "ask": "code?", "secret": true}'
 read -r a

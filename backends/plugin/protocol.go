@@ -21,7 +21,7 @@ const version = 1
 // Limits on a program's output.
 const (
 	maxLine  = 4 << 20 // bytes of a line
-	maxPiece = 1 << 20 // bytes of content in one answer
+	maxChunk = 1 << 20 // bytes of content in one answer
 	maxShown = 80      // bytes of a wrong line that an error shows
 )
 
@@ -156,8 +156,8 @@ func readAnswer(line []byte) (answer, error) {
 	if err := decode(line, &a); err != nil {
 		return a, err
 	}
-	if len(a.Data) > maxPiece {
-		return a, fmt.Errorf("the plugin sent %d bytes of data in one answer, but the limit is %d", len(a.Data), maxPiece)
+	if len(a.Data) > maxChunk {
+		return a, fmt.Errorf("the plugin sent %d bytes of data in one answer, but the limit is %d", len(a.Data), maxChunk)
 	}
 	for _, id := range a.IDs {
 		if err := id.Validate(); err != nil {
@@ -166,7 +166,7 @@ func readAnswer(line []byte) (answer, error) {
 	}
 	for _, j := range a.Jobs {
 		if _, ok := parseState(j.State); !ok {
-			return a, fmt.Errorf("the plugin reported the job state %q, which is not one of unknown, queued, held, running, done, failed, cancelled", shown(j.State))
+			return a, fmt.Errorf("the plugin reported the job state %q, which is not one of unknown, queued, held, running, done, failed, cancelled", truncate(j.State))
 		}
 	}
 	return a, nil
@@ -176,13 +176,13 @@ var errNoJSON = errors.New("a plugin's standard output must be one JSON object p
 
 func decode(line []byte, to any) error {
 	if err := json.Unmarshal(line, to); err != nil {
-		return fmt.Errorf("the plugin wrote %q: %w (%w, in a line of %d bytes)", shown(string(bytes.TrimSpace(line))), errNoJSON, err, len(line))
+		return fmt.Errorf("the plugin wrote %q: %w (%w, in a line of %d bytes)", truncate(string(bytes.TrimSpace(line))), errNoJSON, err, len(line))
 	}
 	return nil
 }
 
-// shown truncates text from the program for use in an error message.
-func shown(s string) string {
+// truncate truncates text from the program for use in an error message.
+func truncate(s string) string {
 	if len(s) > maxShown {
 		return strings.ToValidUTF8(s[:maxShown], "") + "..."
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// piece is the maximum number of content bytes in one request.
-const piece = 256 << 10
+// chunkSize is the maximum number of content bytes in one request.
+const chunkSize = 256 << 10
 
 // A stream is a running command or an open file in the plugin program. Its context is cancelled when it is
 // closed.
@@ -31,8 +31,8 @@ func (l *login) stream(ctx context.Context, op gat.Op, q request) (*stream, erro
 	if err != nil {
 		return nil, err
 	}
-	c.stays = true
-	if _, err := l.exchange(ctx, c, q, l.limit); err != nil {
+	c.opensStream = true
+	if _, err := l.exchange(ctx, c, q, l.timeout); err != nil {
 		return nil, err
 	}
 	s := &stream{l: l, op: op, id: c.id}
@@ -50,7 +50,7 @@ func (l *login) stream(ctx context.Context, op gat.Op, q request) (*stream, erro
 // written file.
 func (l *login) drop(id int64) {
 	const op = "close"
-	_, _ = l.call(context.Background(), op, request{Do: op, Of: id}, l.limit)
+	_, _ = l.call(context.Background(), op, request{Do: op, Of: id}, l.timeout)
 }
 
 // read returns the next piece, empty at the end.
@@ -115,7 +115,7 @@ type input struct{ s *stream }
 func (in input) Write(b []byte) (int, error) {
 	n := 0
 	for n < len(b) {
-		part := b[n:min(len(b), n+piece)]
+		part := b[n:min(len(b), n+chunkSize)]
 		if err := in.s.write(part); err != nil {
 			return n, err
 		}
@@ -167,7 +167,7 @@ func (f files) Put(ctx context.Context, path string, mode fs.FileMode, r io.Read
 		return err
 	}
 	defer s.close()
-	if _, err := io.CopyBuffer(input{s}, r, make([]byte, piece)); err != nil {
+	if _, err := io.CopyBuffer(input{s}, r, make([]byte, chunkSize)); err != nil {
 		return err
 	}
 	return s.write(nil)
@@ -200,7 +200,7 @@ func (f files) Remove(ctx context.Context, paths ...string) error {
 			return err
 		}
 	}
-	_, err := f.l.call(ctx, op, request{Do: op, Paths: texts(paths)}, f.l.limit)
+	_, err := f.l.call(ctx, op, request{Do: op, Paths: texts(paths)}, f.l.timeout)
 	return err
 }
 

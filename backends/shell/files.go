@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	sftpGreeting = 5 * time.Second  // timeout for the subsystem to send its version
-	sftpIdle     = 10 * time.Second // idle time after which the subsystem is closed to free its session
-	stopGrace    = 2 * time.Second  // time for a cancelled transfer to end and clean up
+	sftpStartTimeout = 5 * time.Second  // timeout for the subsystem to send its version
+	sftpIdle         = 10 * time.Second // idle time after which the subsystem is closed to free its session
+	stopGrace        = 2 * time.Second  // time for a cancelled transfer to end and clean up
 )
 
 // errNoSFTP means that files must be transferred through the shell.
@@ -31,12 +31,12 @@ var errNoSFTP = errors.New("the server has no usable sftp")
 
 // transfers holds a login's sftp client, which is used for files if it works.
 type transfers struct {
-	mu      sync.Mutex
-	without bool // sftp was tried and does not work
-	client  *sftp.Client
-	channel io.Closer
-	users   int
-	idle    *time.Timer
+	mu       sync.Mutex
+	unusable bool // sftp was tried and does not work
+	client   *sftp.Client
+	channel  io.Closer
+	users    int
+	idle     *time.Timer
 }
 
 // sftp returns the login's sftp client, starting it if necessary, and a function to call when done with
@@ -45,7 +45,7 @@ func (l *Login) sftp(ctx context.Context) (*sftp.Client, func(), error) {
 	t := &l.files
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.without {
+	if t.unusable {
 		return nil, nil, errNoSFTP
 	}
 	if t.client == nil {
@@ -83,7 +83,7 @@ func (t *transfers) drop(client *sftp.Client, idle bool) {
 // startSFTP starts the subsystem. Shell startup files that print output break it: its greeting is then
 // garbled or never arrives.
 func (l *Login) startSFTP(ctx context.Context) error {
-	return l.patiently(ctx, func() error {
+	return l.retryRefused(ctx, func() error {
 		s, err := l.open(ctx)
 		if err != nil {
 			return err
@@ -110,14 +110,14 @@ func (l *Login) startSFTP(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return fmt.Errorf("start sftp: %w", context.Cause(ctx))
 		}
-		l.files.without = true
+		l.files.unusable = true
 		return errNoSFTP
 	})
 }
 
 // greetSFTP starts the subsystem in a session and reads its greeting.
 func greetSFTP(ctx context.Context, s Session) (*sftp.Client, error) {
-	ctx, cancel := context.WithTimeout(ctx, sftpGreeting)
+	ctx, cancel := context.WithTimeout(ctx, sftpStartTimeout)
 	defer cancel()
 	unwatch := context.AfterFunc(ctx, func() { s.Close() })
 	err := s.Subsystem("sftp")
@@ -138,7 +138,7 @@ func (l *Login) Put(ctx context.Context, name string, mode fs.FileMode, r io.Rea
 	if err := checkPath(name); err != nil {
 		return l.Fault(gat.OpPut, err)
 	}
-	_, err := within(ctx, leaveTime, func() (struct{}, error) { return struct{}{}, l.put(ctx, name, mode.Perm(), r) }, nil)
+	_, err := within(ctx, cancelGrace, func() (struct{}, error) { return struct{}{}, l.put(ctx, name, mode.Perm(), r) }, nil)
 	if err != nil {
 		return l.Fault(gat.OpPut, fileError(name, err))
 	}
@@ -299,7 +299,7 @@ func (l *Login) Get(ctx context.Context, name string, w io.Writer, limit int64) 
 	if err := checkPath(name); err != nil {
 		return l.Fault(gat.OpGet, err)
 	}
-	_, err := within(ctx, leaveTime, func() (struct{}, error) { return struct{}{}, l.get(ctx, name, w, limit) }, nil)
+	_, err := within(ctx, cancelGrace, func() (struct{}, error) { return struct{}{}, l.get(ctx, name, w, limit) }, nil)
 	if err != nil {
 		return l.Fault(gat.OpGet, fileError(name, err))
 	}
@@ -329,7 +329,7 @@ func (l *Login) getSFTP(ctx context.Context, c *sftp.Client, name string, w io.W
 		return errors.New("is a directory")
 	}
 	_, err = f.WriteTo(&limited{ctx, w, limit})
-	if errors.Is(err, errEnough) {
+	if errors.Is(err, errLimitReached) {
 		return nil
 	}
 	if err != nil && ctx.Err() != nil {
@@ -338,8 +338,8 @@ func (l *Login) getSFTP(ctx context.Context, c *sftp.Client, name string, w io.W
 	return err
 }
 
-// errEnough stops a copy that has reached its limit.
-var errEnough = errors.New("enough")
+// errLimitReached stops a copy that has reached its limit.
+var errLimitReached = errors.New("enough")
 
 // limited writes at most left bytes, all when negative, until ctx ends.
 type limited struct {
@@ -359,7 +359,7 @@ func (l *limited) Write(p []byte) (int, error) {
 	n, err := l.w.Write(part)
 	l.left -= int64(n)
 	if err == nil && l.left == 0 {
-		err = errEnough
+		err = errLimitReached
 	}
 	return n, err
 }
@@ -371,11 +371,11 @@ func (l *Login) getShell(ctx context.Context, name string, w io.Writer, limit in
 	}
 	defer p.Close()
 	p.Stdin().Close()
-	said := make(chan string, 1)
+	lastError := make(chan string, 1)
 	stderr := p.Stderr()
 	if !l.Spawn(func() {
 		text, _ := io.ReadAll(io.LimitReader(stderr, 4096))
-		said <- lastLine(text)
+		lastError <- lastLine(text)
 		_, _ = io.Copy(io.Discard, stderr)
 	}) {
 		return l.Gone()
@@ -385,7 +385,7 @@ func (l *Login) getShell(ctx context.Context, name string, w io.Writer, limit in
 		w, limit = io.Discard, 1
 	}
 	_, err = io.Copy(&limited{ctx, w, limit}, p.Stdout())
-	if errors.Is(err, errEnough) {
+	if errors.Is(err, errLimitReached) {
 		return nil
 	}
 	if err != nil {
@@ -396,7 +396,7 @@ func (l *Login) getShell(ctx context.Context, name string, w io.Writer, limit in
 		return unclassified(err)
 	}
 	if status != 0 {
-		return &exitError{status, <-said}
+		return &exitError{status, <-lastError}
 	}
 	return nil
 }

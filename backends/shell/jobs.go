@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	maxAnswer = 4 << 20 // maximum bytes of output from one of this package's scripts
+	maxOutput = 4 << 20 // maximum bytes of output from one of this package's scripts
 	idsAtOnce = 1000    // maximum job IDs in one round trip
 )
 
@@ -52,24 +52,24 @@ func (l *Login) submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 		dir = "./" + dir
 	}
 	call := fmt.Sprintf("submit %d %s %s %s %s %s", count, escape(spec.Stdin),
-		shellquote.Word(spec.Stderr), shellquote.Word(dir), shellquote.Word(spec.Argv[0]), words(spec.Argv, spec.Env))
+		shellquote.Word(spec.Stderr), shellquote.Word(dir), shellquote.Word(spec.Argv[0]), commandLine(spec.Argv, spec.Env))
 	out, err := l.sh(ctx, jobScript+call, nil)
 	var ids []gat.JobID
-	var told error
+	var reported error
 	for line := range strings.Lines(out) {
 		kind, text, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
 		switch {
 		case kind == "J" && idForm.MatchString(text):
 			ids = append(ids, gat.JobID(text))
 		case kind == "N":
-			told = Problem(gat.NotFound, "", fmt.Errorf("%s on the host: %s", text, missing(text, spec)))
+			reported = Problem(gat.NotFound, "", fmt.Errorf("%s on the host: %s", text, missing(text, spec)))
 		case kind == "P", kind == "E":
-			told = Problem(gat.Permanent, "", fmt.Errorf("%s: %s", spec.Argv[0], Printable(text)))
+			reported = Problem(gat.Permanent, "", fmt.Errorf("%s: %s", spec.Argv[0], Printable(text)))
 		}
 	}
 	switch {
-	case told != nil:
-		return ids, told
+	case reported != nil:
+		return ids, reported
 	case err != nil:
 		return ids, err
 	case len(ids) != count:
@@ -159,7 +159,7 @@ func (l *Login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 // sh runs a script with in as its standard input and returns its standard output. A status other than 0
 // gives an error with the last line of standard error.
 func (l *Login) sh(ctx context.Context, body string, in io.Reader) (string, error) {
-	return within(ctx, leaveTime, func() (string, error) { return l.run(ctx, body, in) }, nil)
+	return within(ctx, cancelGrace, func() (string, error) { return l.run(ctx, body, in) }, nil)
 }
 
 func (l *Login) run(ctx context.Context, body string, in io.Reader) (string, error) {
@@ -178,20 +178,20 @@ func (l *Login) run(ctx context.Context, body string, in io.Reader) (string, err
 		p.Stdin().Close()
 	}()
 	var text []byte
-	said := make(chan struct{})
+	stderrDone := make(chan struct{})
 	if !l.Spawn(func() {
-		defer close(said)
+		defer close(stderrDone)
 		text, _ = io.ReadAll(io.LimitReader(p.Stderr(), 4096))
 		_, _ = io.Copy(io.Discard, p.Stderr())
 	}) {
 		return "", l.Gone()
 	}
-	out, err := io.ReadAll(io.LimitReader(p.Stdout(), maxAnswer))
-	if len(out) == maxAnswer {
-		return "", fmt.Errorf("the host returned more than %d bytes of output", maxAnswer)
+	out, err := io.ReadAll(io.LimitReader(p.Stdout(), maxOutput))
+	if len(out) == maxOutput {
+		return "", fmt.Errorf("the host returned more than %d bytes of output", maxOutput)
 	}
 	status, werr := p.Wait()
-	<-said
+	<-stderrDone
 	if werr != nil {
 		return string(out), unclassified(werr)
 	}
@@ -212,12 +212,12 @@ func unclassified(err error) error {
 // An exitError reports that one of this package's scripts failed.
 type exitError struct {
 	status int
-	said   string
+	stderr string
 }
 
 func (e *exitError) Error() string {
-	if e.said == "" {
+	if e.stderr == "" {
 		return fmt.Sprintf("the host's shell exited with status %d", e.status)
 	}
-	return e.said
+	return e.stderr
 }

@@ -1,13 +1,13 @@
 # This script changes LC_ALL and PATH. Jobs get the host's original values.
-their_locale=${LC_ALL+set}$LC_ALL their_path=$PATH
+host_locale=${LC_ALL+set}$LC_ALL host_path=$PATH
 LC_ALL=C; export LC_ALL
 PATH=$PATH:/usr/local/bin:/usr/bin:/bin
 boot=-
 [ -r /proc/sys/kernel/random/boot_id ] && IFS= read -r boot </proc/sys/kernel/random/boot_id
 boot=${boot%%-*}
 
-# look PID: sets state, parent, group, session and start of a process; fails if it does not exist.
-look() {
+# read_proc PID: sets state, parent, group, session and start of a process; fails if it does not exist.
+read_proc() {
 	text= start=
 	if [ -r /proc/self/stat ]; then
 		{ while IFS= read -r part; do text="$text $part"; done <"/proc/$1/stat"; } 2>/dev/null
@@ -29,7 +29,7 @@ look() {
 # alive ID: succeeds if a live process matches the ID's PID, start time and boot.
 alive() {
 	id_pid=${1%%.*} id_rest=${1#*.}
-	[ "${id_rest##*.}" = "$boot" ] && look "$id_pid" && [ "$start" = "${id_rest%.*}" ] || return 1
+	[ "${id_rest##*.}" = "$boot" ] && read_proc "$id_pid" && [ "$start" = "${id_rest%.*}" ] || return 1
 	case $state in Z | X | x) return 1 ;; esac
 }
 
@@ -37,12 +37,12 @@ alive() {
 job() {
 	self=self
 	[ -r /proc/self/stat ] || self=$(exec sh -c 'echo "$PPID"')
-	look "$self" || { echo 'E cannot read process start times: the host has neither /proc nor ps -o lstart' >&3; exit 1; }
+	read_proc "$self" || { echo 'E cannot read process start times: the host has neither /proc nor ps -o lstart' >&3; exit 1; }
 	printf 'J %s.%s.%s\n' "$pid" "$start" "$boot" >&3
 	exec 3>&-
-	if [ -n "$their_locale" ]; then LC_ALL=${their_locale#set}; else unset LC_ALL; fi
+	if [ -n "$host_locale" ]; then LC_ALL=${host_locale#set}; else unset LC_ALL; fi
 	tool=$(command -v "$detach")
-	(PATH=$their_path; command -v env) >/dev/null 2>&1 && PATH=$their_path
+	(PATH=$host_path; command -v env) >/dev/null 2>&1 && PATH=$host_path
 	case $detach in
 	setsid) exec "$tool" "$@" ;;
 	perl) exec "$tool" -e 'use POSIX (); POSIX::setsid(); exec {$ARGV[0]} @ARGV; exit 127' -- "$@" ;;
@@ -105,7 +105,7 @@ members() {
 		t_start=${t_rest%.*}
 		# A session's ID is not reused while it has members. They therefore belong to the
 		# job, unless the leader exists and has a different start time.
-		if look "$t_pid" && [ "$start" != "$t_start" ]; then continue; fi
+		if read_proc "$t_pid" && [ "$start" != "$t_start" ]; then continue; fi
 		leaders="$leaders $t_pid "
 		if [ -n "$start" ]; then found="$found $target"; fi
 	done
@@ -114,7 +114,7 @@ members() {
 	while [ -n "$more" ]; do
 		more=
 		for entry in /proc/[0-9]*; do
-			look "${entry#/proc/}" || continue
+			read_proc "${entry#/proc/}" || continue
 			case $leaders in
 			*" $session "* | *" $group "* | *" $parent "*) ;;
 			*) continue ;;

@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	slotPatience = 5 * time.Second // how long a refused session is retried
-	killTime     = 2 * time.Second // timeout for the server to confirm a kill request
-	lookTime     = time.Second     // time for a command cancelled before its start to report why it was stuck
-	leaveTime    = 3 * time.Second // time for other cancelled operations to end; longer than killTime and stopGrace
+	sessionRetryTimeout = 5 * time.Second // how long a refused session is retried
+	killTimeout         = 2 * time.Second // timeout for the server to confirm a kill request
+	startGrace          = time.Second     // time for a command cancelled before its start to report why it was stuck
+	cancelGrace         = 3 * time.Second // time for other cancelled operations to end; longer than killTimeout and stopGrace
 )
 
 var (
@@ -99,7 +99,7 @@ type Login struct {
 	line Line
 
 	semaphore chan struct{} // holds one token for each open session
-	proven    atomic.Bool   // the server has executed at least one command
+	execWorks atomic.Bool   // the server has executed at least one command
 	files     transfers
 
 	wg     sync.WaitGroup
@@ -158,7 +158,7 @@ func (l *Login) Close() error {
 	for _, p := range procs {
 		p.end(errClosed)
 	}
-	timer := time.NewTimer(killTime)
+	timer := time.NewTimer(killTimeout)
 	defer timer.Stop()
 	for _, p := range procs {
 		select {
@@ -209,12 +209,12 @@ func within[T any](ctx context.Context, grace time.Duration, do func() (T, error
 		err   error
 	}
 	var none T
-	got, left := make(chan result), make(chan struct{})
+	got, abandoned := make(chan result), make(chan struct{})
 	go func() { // ends with the login at the latest, or with the caller's own reader or writer
 		v, err := do()
 		select {
 		case got <- result{v, err}:
-		case <-left:
+		case <-abandoned:
 			if err == nil && drop != nil {
 				drop(v)
 			}
@@ -231,7 +231,7 @@ func within[T any](ctx context.Context, grace time.Duration, do func() (T, error
 	case r := <-got:
 		return r.value, r.err
 	case <-timer.C:
-		close(left)
+		close(abandoned)
 		return none, Problem(gat.Transient, "log in with ssh, and check that a command starts on the host", fmt.Errorf("the host does not respond: %w", context.Cause(ctx)))
 	}
 }
@@ -260,8 +260,8 @@ func (l *Login) Lost(err error) error {
 	}
 }
 
-// take waits for a free slot, within ctx.
-func (l *Login) take(ctx context.Context) error {
+// acquire waits for a free slot, within ctx.
+func (l *Login) acquire(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -285,7 +285,7 @@ func (l *Login) release() { <-l.semaphore }
 
 // open opens a session in a slot. The caller calls release when the session is over.
 func (l *Login) open(ctx context.Context) (Session, error) {
-	if err := l.take(ctx); err != nil {
+	if err := l.acquire(ctx); err != nil {
 		return nil, err
 	}
 	s, err := l.line.Open(ctx)
@@ -296,10 +296,10 @@ func (l *Login) open(ctx context.Context) (Session, error) {
 	return s, nil
 }
 
-// patiently calls do, which opens a session. It retries for up to slotPatience if the server allows fewer
+// retryRefused calls do, which opens a session. It retries for up to sessionRetryTimeout if the server allows fewer
 // sessions than the login does.
-func (l *Login) patiently(ctx context.Context, do func() error) error {
-	end := time.Now().Add(slotPatience)
+func (l *Login) retryRefused(ctx context.Context, do func() error) error {
+	end := time.Now().Add(sessionRetryTimeout)
 	retry := backoff.Policy{First: 50 * time.Millisecond, Max: time.Second}
 	for pause := retry.First; ; pause = retry.Next(pause) {
 		err := do()

@@ -20,13 +20,13 @@ func (l *Login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	if err := c.Validate(); err != nil {
 		return nil, l.Fault(gat.OpRun, Problem(gat.Invalid, "", err))
 	}
-	body := "exec " + words(c.Argv, c.Env)
+	body := "exec " + commandLine(c.Argv, c.Env)
 	if !l.cfg.Signals {
 		// The shell waits for the command in order to report its status. The shell's own messages about
 		// signals are discarded.
-		body = "exec 3>&2 2>/dev/null; (exec " + words(c.Argv, c.Env) + " 2>&3 3>&-); exit $?"
+		body = "exec 3>&2 2>/dev/null; (exec " + commandLine(c.Argv, c.Env) + " 2>&3 3>&-); exit $?"
 	}
-	p, err := within(ctx, lookTime, func() (*process, error) { return l.start(ctx, c.Dir, body) }, func(p *process) { p.Close() })
+	p, err := within(ctx, startGrace, func() (*process, error) { return l.start(ctx, c.Dir, body) }, func(p *process) { p.Close() })
 	if err != nil {
 		return nil, l.Fault(gat.OpRun, err)
 	}
@@ -41,7 +41,7 @@ func (l *Login) start(ctx context.Context, dir, body string) (p *process, err er
 	if err != nil {
 		return nil, err
 	}
-	err = l.patiently(ctx, func() error {
+	err = l.retryRefused(ctx, func() error {
 		s, err := l.open(ctx)
 		if err == nil {
 			p, err = l.begin(ctx, s, l.release, n, dir, script)
@@ -58,7 +58,7 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 	l.procs[p] = struct{}{}
 	l.mu.Unlock()
 	p.unwatch = context.AfterFunc(ctx, func() { p.end(context.Cause(ctx)) })
-	go p.follow() // ends with the session, which Close of the login waits for
+	go p.monitor() // ends with the session, which Close of the login waits for
 
 	fail := func(err error) (*process, error) {
 		p.end(err)
@@ -72,7 +72,7 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 	}
 	// The reply to the first Exec shows that the server executes commands at all. Later replies are not
 	// awaited, which saves a round trip.
-	sure := l.proven.Load()
+	sure := l.execWorks.Load()
 	err := s.Exec(Exec(len(script)), sure)
 	if errors.Is(err, ErrNoExec) {
 		return fail(Problem(gat.Denied, "ask the host's administrator whether the account is limited to file transfers", err))
@@ -109,7 +109,7 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 	}
 	errs := <-stderr
 	if out.err != nil || errs.err != nil {
-		return fail(l.unframed(ctx, cut, s.Why(), out.err, errs.err, append(out.noise, errs.noise...)))
+		return fail(l.startError(ctx, cut, s.Why(), out.err, errs.err, append(out.noise, errs.noise...)))
 	}
 	if out.word == "-" {
 		text, _ := io.ReadAll(io.LimitReader(p.stderr, 4096))
@@ -121,7 +121,7 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 	}
 	pid, _ := strconv.Atoi(out.word)
 	p.pid.Store(int64(pid))
-	l.proven.Store(true)
+	l.execWorks.Store(true)
 	return p, nil
 }
 
@@ -131,26 +131,26 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 func (p *process) cutOff() bool {
 	select {
 	case <-p.ended:
-		_, told := p.s.Status()
-		return !told
-	case <-time.After(killTime):
+		_, reported := p.s.Status()
+		return !reported
+	case <-time.After(killTimeout):
 		return false
 	}
 }
 
-// unframed returns the error for a command that did not start.
-func (l *Login) unframed(ctx context.Context, cut bool, why, out, errs error, noise []byte) error {
+// startError returns the error for a command that did not start.
+func (l *Login) startError(ctx context.Context, cut bool, why, out, errs error, noise []byte) error {
 	err := out
 	if err == nil || errors.Is(err, errNoFrame) && errs != nil {
 		err = errs
 	}
-	said := ""
+	lastOutput := ""
 	if line := lastLine(noise); line != "" {
-		said = fmt.Sprintf(" (last output: %q)", line)
+		lastOutput = fmt.Sprintf(" (last output: %q)", line)
 	}
 	switch {
 	case ctx.Err() != nil:
-		return fmt.Errorf("the command has not started%s: %w", said, context.Cause(ctx))
+		return fmt.Errorf("the command has not started%s: %w", lastOutput, context.Cause(ctx))
 	case errors.Is(err, errNoise):
 		return Problem(gat.Permanent, "check ~/.bashrc, ~/.profile and the other startup files on the host", err)
 	case errors.Is(err, errNoFrame):
@@ -166,9 +166,9 @@ func (l *Login) unframed(ctx context.Context, cut bool, why, out, errs error, no
 				errors.New("the account cannot run commands, because its password has expired"))
 		}
 		if cut {
-			return Problem(gat.Transient, "", fmt.Errorf("%w%s", err, said))
+			return Problem(gat.Transient, "", fmt.Errorf("%w%s", err, lastOutput))
 		}
-		return Problem(gat.Denied, "check that the account has a login shell, and that the host has /bin/sh and dd", fmt.Errorf("%w%s", err, said))
+		return Problem(gat.Denied, "check that the account has a login shell, and that the host has /bin/sh and dd", fmt.Errorf("%w%s", err, lastOutput))
 	}
 	return l.Lost(err)
 }
@@ -199,8 +199,8 @@ type process struct {
 	cause error // why this side ended the process
 }
 
-// follow waits for the end of the session.
-func (p *process) follow() {
+// monitor waits for the end of the session.
+func (p *process) monitor() {
 	p.s.Wait()
 	p.unwatch()
 	p.l.mu.Lock()
@@ -282,7 +282,7 @@ func (p *process) end(cause error) {
 			p.l.Spawn(func() {
 				killed <- p.s.Kill()
 			})
-			timer := time.NewTimer(killTime)
+			timer := time.NewTimer(killTimeout)
 			defer timer.Stop()
 			select {
 			case ok := <-killed:
@@ -301,7 +301,7 @@ func (p *process) end(cause error) {
 
 // kill ends the process group of pid, or pid alone when it leads none.
 func (l *Login) kill(pid int) {
-	ctx, cancel := context.WithTimeout(l.ctx, killTime)
+	ctx, cancel := context.WithTimeout(l.ctx, killTimeout)
 	defer cancel()
 	n := newNonce()
 	script, err := n.render("", fmt.Sprintf("kill -KILL -%d 2>/dev/null || kill -KILL %d", pid, pid))

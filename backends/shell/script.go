@@ -65,8 +65,8 @@ func (n nonce) render(dir, body string) (string, error) {
 	return s, nil
 }
 
-// words returns a validated command as a quoted command line that can follow exec.
-func words(argv, env []string) string {
+// commandLine returns a validated command as a quoted command line that can follow exec.
+func commandLine(argv, env []string) string {
 	dash := strings.HasPrefix(argv[0], "-")
 	for _, kv := range env {
 		dash = dash || strings.HasPrefix(kv, "-")

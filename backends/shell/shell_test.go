@@ -185,7 +185,7 @@ func TestConformance(t *testing.T) {
 }
 
 // The shell's own message about a killed command does not appear in the command's error output.
-func TestSignalSaid(t *testing.T) {
+func TestShellSignalMessageIsHidden(t *testing.T) {
 	t.Parallel()
 	l := login(t, &here{})
 	p, err := l.Run(t.Context(), gat.Command{Argv: []string{"/bin/sh", "-c", "echo mine >&2; kill -SEGV $$"}})

@@ -18,24 +18,24 @@ const spareAfter = 300 * time.Millisecond
 // one at a time and stay open until the login ends. Making one must not prompt the user. Spares is safe
 // for concurrent use.
 type Spares[C comparable] struct {
-	again     func(context.Context) (C, error) // makes a connection; nil if none may be made
+	dial      func(context.Context) (C, error) // makes a connection; nil if none may be made
 	end       func(C)
-	most      int
+	limit     int
 	semaphore chan struct{} // held while Use searches for a free connection
 
-	mu   sync.Mutex
-	cut  bool
-	list []C
+	mu     sync.Mutex
+	closed bool
+	list   []C
 	// since is when the server began to refuse sessions on the login's own
 	// connection; zero while it does not.
 	since time.Time
 }
 
-// NewSpares returns an empty set that grows to the given maximum number of connections. The function again
+// NewSpares returns an empty set that grows to the given maximum number of connections. The function dial
 // makes a connection, and is nil if none may be made. The function end closes a connection and must not
 // block.
-func NewSpares[C comparable](most int, again func(context.Context) (C, error), end func(C)) *Spares[C] {
-	return &Spares[C]{again: again, end: end, most: most, semaphore: make(chan struct{}, 1)}
+func NewSpares[C comparable](limit int, dial func(context.Context) (C, error), end func(C)) *Spares[C] {
+	return &Spares[C]{dial: dial, end: end, limit: limit, semaphore: make(chan struct{}, 1)}
 }
 
 // Served records that the login's own connection accepted a session.
@@ -55,7 +55,7 @@ func (s *Spares[C]) Use(ctx context.Context, refused error, use func(C) error) e
 	}
 	early := time.Since(s.since) < spareAfter
 	s.mu.Unlock()
-	if early || s.again == nil {
+	if early || s.dial == nil {
 		return refused
 	}
 	select {
@@ -75,10 +75,10 @@ func (s *Spares[C]) Use(ctx context.Context, refused error, use func(C) error) e
 			return err
 		}
 	}
-	if len(s.all()) >= s.most {
+	if len(s.all()) >= s.limit {
 		return refused
 	}
-	c, err := s.again(ctx)
+	c, err := s.dial(ctx)
 	if err != nil {
 		return fmt.Errorf("%w, and an additional connection failed: %w", refused, err)
 	}
@@ -110,7 +110,7 @@ func (s *Spares[C]) drop(c C) {
 func (s *Spares[C]) add(c C) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.cut {
+	if s.closed {
 		s.end(c)
 		return false
 	}
@@ -122,7 +122,7 @@ func (s *Spares[C]) add(c C) bool {
 func (s *Spares[C]) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cut = true
+	s.closed = true
 	for i := len(s.list) - 1; i >= 0; i-- {
 		s.end(s.list[i])
 	}

@@ -10,7 +10,7 @@ import (
 
 // Refused checks that a login fails with an error of the given class whose message contains each string in
 // says. It returns the error.
-func Refused(t testing.TB, b gat.Backend, to gat.Target, class gat.Class, says ...string) error {
+func Refused(t testing.TB, b gat.Backend, to gat.Target, class gat.Class, want ...string) error {
 	t.Helper()
 	l, err := b.Open(t.Context(), to)
 	if err == nil {
@@ -20,7 +20,7 @@ func Refused(t testing.TB, b gat.Backend, to gat.Target, class gat.Class, says .
 	if got := gat.ClassOf(err); got != class {
 		t.Errorf("class %v, want %v: %v", got, class, err)
 	}
-	for _, s := range says {
+	for _, s := range want {
 		if !strings.Contains(err.Error(), s) {
 			t.Errorf("the error does not contain %q:\n%v", s, err)
 		}

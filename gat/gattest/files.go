@@ -90,7 +90,7 @@ var fileTests = map[string]func(*site){
 		if got, err := s.read(name); err != nil || string(got) != "old" {
 			s.Errorf("after a failed Put the file has %d bytes (%v), want the old contents", len(got), err)
 		}
-		s.holds(dir, "file")
+		s.checkContents(dir, "file")
 	},
 
 	"ended context": func(s *site) {
@@ -114,7 +114,7 @@ var fileTests = map[string]func(*site){
 		if _, err := s.read(name); err == nil {
 			s.Error("the file exists although Put was cancelled")
 		}
-		s.holds(dir)
+		s.checkContents(dir)
 	},
 
 	"modes": func(s *site) {
@@ -143,8 +143,8 @@ var fileTests = map[string]func(*site){
 
 	"missing": func(s *site) {
 		name := s.file()
-		s.class(s.files().Get(s.ctx, name, io.Discard, -1), gat.NotFound, "get a missing file")
-		s.class(s.files().Get(s.ctx, name, io.Discard, 5), gat.NotFound, "get the beginning of a missing file")
+		s.checkClass(s.files().Get(s.ctx, name, io.Discard, -1), gat.NotFound, "get a missing file")
+		s.checkClass(s.files().Get(s.ctx, name, io.Discard, 5), gat.NotFound, "get the beginning of a missing file")
 		if err := s.files().Put(s.ctx, name+"/sub/file", 0o600, strings.NewReader("x")); err == nil {
 			s.Error("put into a missing directory: no error")
 		}
@@ -161,9 +161,9 @@ var fileTests = map[string]func(*site){
 	},
 
 	"relative": func(s *site) {
-		s.class(s.files().Put(s.ctx, "x", 0o600, strings.NewReader("x")), gat.Invalid, "put to a relative path")
-		s.class(s.files().Get(s.ctx, "x", io.Discard, -1), gat.Invalid, "get a relative path")
-		s.class(s.files().Remove(s.ctx, "x"), gat.Invalid, "remove a relative path")
+		s.checkClass(s.files().Put(s.ctx, "x", 0o600, strings.NewReader("x")), gat.Invalid, "put to a relative path")
+		s.checkClass(s.files().Get(s.ctx, "x", io.Discard, -1), gat.Invalid, "get a relative path")
+		s.checkClass(s.files().Remove(s.ctx, "x"), gat.Invalid, "remove a relative path")
 	},
 }
 
@@ -190,8 +190,8 @@ func (s *site) dir() string {
 	return dir
 }
 
-// holds checks that a directory from dir eventually contains only the files in want, and no partial files.
-func (s *site) holds(dir string, want ...string) {
+// checkContents checks that a directory from dir eventually contains only the files in want, and no partial files.
+func (s *site) checkContents(dir string, want ...string) {
 	s.Helper()
 	if dir == s.Dir {
 		return

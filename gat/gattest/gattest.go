@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Patience is the suite's timeout for an expected event.
-const Patience = 60 * time.Second
+// Timeout is the suite's timeout for an expected event.
+const Timeout = 60 * time.Second
 
 // Harness describes a site to the suite. Open and Dir are required.
 type Harness struct {
@@ -103,15 +103,15 @@ type site struct {
 }
 
 func (h Harness) site(t *testing.T) *site {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*Timeout)
 	t.Cleanup(cancel)
 	l := h.Open(t)
 	t.Cleanup(func() { l.Close() })
 	return &site{t, h, l, ctx}
 }
 
-// again makes another login to the same site.
-func (s *site) again() *site { return s.Harness.site(s.T) }
+// newLogin makes another login to the same site.
+func (s *site) newLogin() *site { return s.Harness.site(s.T) }
 
 // file returns a path at the site that no other test uses.
 func (s *site) file() string { return path.Join(s.Dir, "f-"+rand.Text()) }
@@ -127,12 +127,12 @@ func (s *site) eventually(what string, holds func() bool) {
 	s.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(Patience); ; {
+	for deadline := time.Now().Add(Timeout); ; {
 		if holds() {
 			return
 		}
 		if time.Now().After(deadline) {
-			s.Fatalf("timed out waiting until %s (%v)", what, Patience)
+			s.Fatalf("timed out waiting until %s (%v)", what, Timeout)
 		}
 		select {
 		case <-tick.C:
@@ -142,8 +142,8 @@ func (s *site) eventually(what string, holds func() bool) {
 	}
 }
 
-// found waits until at least n processes have the marker text.
-func (s *site) found(text string, n int) {
+// awaitProcesses waits until at least n processes have the marker text.
+func (s *site) awaitProcesses(text string, n int) {
 	s.Helper()
 	if s.Find == nil {
 		return
@@ -161,8 +161,8 @@ func (s *site) awaitGone(text string) {
 	s.eventually("no process is left", func() bool { return len(s.Find(text)) == 0 })
 }
 
-// class fails the test unless err is of the class wanted.
-func (s *site) class(err error, want gat.Class, of string) {
+// checkClass fails the test unless err is of the class wanted.
+func (s *site) checkClass(err error, want gat.Class, of string) {
 	s.Helper()
 	if err == nil {
 		s.Errorf("%s: no error, want one of class %v", of, want)

@@ -14,7 +14,7 @@ var jobTests = map[string]func(*site){
 	"arguments": func(s *site) {
 		out := s.file()
 		ids := s.submit(gat.JobSpec{Argv: s.Tool(ToolArgs, awkward...), Stderr: out})
-		s.end(ids)
+		s.awaitEnd(ids)
 		if got, err := s.read(out); err != nil || string(got) != list(awkward) {
 			s.Errorf("arguments arrive as\n%q (%v), want\n%q", got, err, list(awkward))
 		}
@@ -30,7 +30,7 @@ var jobTests = map[string]func(*site){
 			outs[value] = s.file()
 			ids = append(ids, s.submit(gat.JobSpec{Argv: s.Tool(ToolEnv, "GATTEST_V"), Env: []string{"GATTEST_V=" + value}, Stderr: outs[value]})...)
 		}
-		s.end(ids)
+		s.awaitEnd(ids)
 		for value, out := range outs {
 			if got, err := s.read(out); err != nil || string(got) != value {
 				s.Errorf("environment value %q arrives as %q (%v)", value, got, err)
@@ -40,7 +40,7 @@ var jobTests = map[string]func(*site){
 
 	"directory": func(s *site) {
 		out := s.file()
-		s.end(s.submit(gat.JobSpec{Argv: s.Tool(ToolPwd), Dir: s.Dir, Stderr: out}))
+		s.awaitEnd(s.submit(gat.JobSpec{Argv: s.Tool(ToolPwd), Dir: s.Dir, Stderr: out}))
 		if got, err := s.read(out); err != nil || string(got) != s.Dir+"\n" {
 			s.Errorf("the job's directory is %q (%v), want %q", got, err, s.Dir)
 		}
@@ -48,7 +48,7 @@ var jobTests = map[string]func(*site){
 
 	"output and error share a file": func(s *site) {
 		out := s.file()
-		s.end(s.submit(gat.JobSpec{Argv: s.Tool(ToolSplit, "one", "two"), Stderr: out}))
+		s.awaitEnd(s.submit(gat.JobSpec{Argv: s.Tool(ToolSplit, "one", "two"), Stderr: out}))
 		if got, err := s.read(out); err != nil || string(got) != "onetwo" {
 			s.Errorf("output file holds %q (%v), want %q", got, err, "onetwo")
 		}
@@ -61,7 +61,7 @@ var jobTests = map[string]func(*site){
 			ids = append(ids, s.submit(gat.JobSpec{Argv: s.Tool(ToolExit, fmt.Sprint(code))})...)
 		}
 		ids = append(ids, s.submit(gat.JobSpec{Argv: s.Tool(ToolSignal, "9")})...)
-		for i, st := range s.end(ids) {
+		for i, st := range s.awaitEnd(ids) {
 			s.exited(st, codes[i])
 		}
 	},
@@ -71,7 +71,7 @@ var jobTests = map[string]func(*site){
 		if err != nil {
 			return // an immediate error is the best outcome
 		}
-		if st := s.end(ids)[0]; st.State == gat.Done && !(s.NoExit && st.Exit == -1) {
+		if st := s.awaitEnd(ids)[0]; st.State == gat.Done && !(s.NoExit && st.Exit == -1) {
 			s.Errorf("a job whose program does not exist is %v", st)
 		}
 	},
@@ -87,7 +87,7 @@ var jobTests = map[string]func(*site){
 				s.Error(err)
 			}
 		}
-		s.runs(ids)
+		s.awaitRunning(ids)
 		asked := []gat.JobID{ids[2], s.Foreign, ids[0], ids[1], ids[2]}
 		all, err := s.Status(s.ctx, asked...)
 		if err != nil || len(all) != len(asked) {
@@ -102,7 +102,7 @@ var jobTests = map[string]func(*site){
 			}
 		}
 		s.cancel(ids[1:2])
-		s.runs([]gat.JobID{ids[0], ids[2]}) // the other jobs must still run
+		s.awaitRunning([]gat.JobID{ids[0], ids[2]}) // the other jobs must still run
 		s.cancel(ids)
 		s.awaitGone(mark)
 	},
@@ -119,7 +119,7 @@ var jobTests = map[string]func(*site){
 	"cancel": func(s *site) {
 		env, mark := s.mark()
 		ids := s.submit(gat.JobSpec{Argv: s.Tool(ToolTree), Env: env})
-		s.found(mark, 2)
+		s.awaitProcesses(mark, 2)
 		s.cancel(ids)
 		s.awaitGone(mark)
 		for range 2 { // cancel again, together with an unknown job
@@ -135,7 +135,7 @@ var jobTests = map[string]func(*site){
 		}
 		env, mark := s.mark()
 		ids := s.submit(gat.JobSpec{Argv: s.Tool(ToolEscape), Env: env})
-		s.found(mark, 3)
+		s.awaitProcesses(mark, 3)
 		s.cancel(ids)
 		s.awaitGone(mark)
 	},
@@ -152,15 +152,15 @@ var jobTests = map[string]func(*site){
 		} {
 			all, err := s.Status(s.ctx, gat.JobID(id))
 			if err != nil {
-				s.class(err, gat.Invalid, fmt.Sprintf("status of %q", id))
+				s.checkClass(err, gat.Invalid, fmt.Sprintf("status of %q", id))
 			} else if len(all) != 1 || all[0].State != gat.Unknown {
 				s.Errorf("status of %q is %v, want unknown", id, all)
 			}
 			if err := s.Cancel(s.ctx, gat.JobID(id)); err != nil {
-				s.class(err, gat.Invalid, fmt.Sprintf("cancel %q", id))
+				s.checkClass(err, gat.Invalid, fmt.Sprintf("cancel %q", id))
 			}
 		}
-		s.runs(bystander)
+		s.awaitRunning(bystander)
 		if _, err := s.read(trap); err == nil {
 			s.Error("an identifier was run as a command")
 		}
@@ -182,21 +182,21 @@ var jobTests = map[string]func(*site){
 			"relative output": {Argv: good, Stderr: "out"},
 		} {
 			ids, err := s.Submit(s.ctx, spec)
-			s.class(err, gat.Invalid, "submit with "+name)
+			s.checkClass(err, gat.Invalid, "submit with "+name)
 			if len(ids) > 0 {
 				s.Errorf("submit with %s starts %q", name, ids)
 			}
 		}
 	},
 
-	"outlives its login": func(s *site) { testJobOutlivesLogin(s, s.again) },
+	"outlives its login": func(s *site) { testJobOutlivesLogin(s, s.newLogin) },
 
 	"input": func(s *site) {
 		data := make([]byte, cmp.Or(s.MaxStdin, gat.MaxStdin))
 		rand.Read(data)
 		for _, data := range [][]byte{nil, []byte("line\n"), data} {
 			file := s.file()
-			s.end(s.submit(gat.JobSpec{Argv: s.Tool(ToolSave, file), Stdin: data}))
+			s.awaitEnd(s.submit(gat.JobSpec{Argv: s.Tool(ToolSave, file), Stdin: data}))
 			if got, err := s.read(file); err != nil || !bytes.Equal(got, data) {
 				s.Errorf("the job read %d bytes (%v), want the %d bytes of its input", len(got), err, len(data))
 			}
@@ -205,7 +205,7 @@ var jobTests = map[string]func(*site){
 
 	"input for each": func(s *site) {
 		out := s.file()
-		s.end(s.submit(gat.JobSpec{Argv: s.Tool(ToolCat), Count: 2, Stdin: []byte("twice "), Stderr: out}))
+		s.awaitEnd(s.submit(gat.JobSpec{Argv: s.Tool(ToolCat), Count: 2, Stdin: []byte("twice "), Stderr: out}))
 		if got, err := s.read(out); err != nil || string(got) != "twice twice " {
 			s.Errorf("two jobs read %q (%v), want their input each", got, err)
 		}
@@ -222,7 +222,7 @@ var jobTests = map[string]func(*site){
 			got, _ := s.read(file)
 			return string(got) == secret
 		})
-		s.found(mark, 1)
+		s.awaitProcesses(mark, 1)
 		if seen := s.Find(secret); len(seen) > 0 {
 			s.Errorf("the secret can be seen in %q", seen)
 		}
@@ -234,10 +234,10 @@ var jobTests = map[string]func(*site){
 func testJobOutlivesLogin(s *site, again func() *site) {
 	env, mark := s.mark()
 	ids := s.submit(gat.JobSpec{Argv: s.Tool(ToolSleep), Env: env, Stdin: []byte("unread")})
-	s.runs(ids)
+	s.awaitRunning(ids)
 	s.Close()
 	later := again()
-	later.runs(ids)
+	later.awaitRunning(ids)
 	later.cancel(ids)
 	later.awaitGone(mark)
 }
@@ -268,9 +268,9 @@ func (s *site) status(ids []gat.JobID) []gat.JobStatus {
 	return all
 }
 
-// end waits until all the jobs have ended. Unknown counts as ended, because middleware may forget finished
+// awaitEnd waits until all the jobs have ended. Unknown counts as ended, because middleware may forget finished
 // jobs.
-func (s *site) end(ids []gat.JobID) []gat.JobStatus {
+func (s *site) awaitEnd(ids []gat.JobID) []gat.JobStatus {
 	s.Helper()
 	var all []gat.JobStatus
 	s.eventually("the jobs end", func() bool {
@@ -285,8 +285,8 @@ func (s *site) end(ids []gat.JobID) []gat.JobStatus {
 	return all
 }
 
-// runs waits until all the jobs run, and fails when one has ended.
-func (s *site) runs(ids []gat.JobID) {
+// awaitRunning waits until all the jobs run, and fails when one has ended.
+func (s *site) awaitRunning(ids []gat.JobID) {
 	s.Helper()
 	s.eventually("the jobs run", func() bool {
 		running := 0
@@ -308,7 +308,7 @@ func (s *site) cancel(ids []gat.JobID) {
 	if err := s.Cancel(s.ctx, ids...); err != nil {
 		s.Fatalf("cancel: %v", err)
 	}
-	for _, st := range s.end(ids) {
+	for _, st := range s.awaitEnd(ids) {
 		if st.State == gat.Done {
 			s.Errorf("a cancelled job is %v", st)
 		}

@@ -55,7 +55,7 @@ var loginTests = map[string]func(*site){
 		s.Break(s.T, s.Login)
 		select {
 		case <-s.Done():
-		case <-time.After(Patience):
+		case <-time.After(Timeout):
 			s.Fatal("the login does not notice that its connection broke")
 		}
 		if s.Err() == nil {
@@ -64,8 +64,8 @@ var loginTests = map[string]func(*site){
 		if _, err := s.Status(s.ctx, ids...); err == nil {
 			s.Error("status over a broken login: no error")
 		}
-		later := s.again()
-		later.runs(ids)
+		later := s.newLogin()
+		later.awaitRunning(ids)
 		later.cancel(ids)
 		later.awaitGone(mark)
 	},
@@ -164,14 +164,14 @@ var inwardTests = map[string]func(*site){
 		testBulk(in)
 	},
 	"jobs": func(s *site) {
-		testJobOutlivesLogin(s.inner(), func() *site { return s.again().inner() })
+		testJobOutlivesLogin(s.inner(), func() *site { return s.newLogin().inner() })
 	},
 	"outer closed": func(s *site) {
 		in := s.inner()
 		s.Close()
 		select {
 		case <-in.Done():
-		case <-time.After(Patience):
+		case <-time.After(Timeout):
 			s.Error("the inner login does not notice that the outer one ended")
 		}
 	},

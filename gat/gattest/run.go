@@ -72,7 +72,7 @@ var runTests = map[string]func(*site){
 			"NUL directory":   {Argv: s.Tool(ToolCat), Dir: "/\x00"},
 		} {
 			_, err := s.run(c, nil)
-			s.class(err, gat.Invalid, "run with "+name)
+			s.checkClass(err, gat.Invalid, "run with "+name)
 		}
 	},
 
@@ -100,9 +100,9 @@ var runTests = map[string]func(*site){
 	"close": func(s *site) {
 		env, mark := s.mark()
 		p := s.start(s.ctx, gat.Command{Argv: s.Tool(ToolCat), Env: env})
-		s.found(mark, 1)
+		s.awaitProcesses(mark, 1)
 		p.Close()
-		s.over(p)
+		s.checkEnded(p)
 		s.awaitGone(mark)
 	},
 
@@ -143,9 +143,9 @@ func testKill(do func(context.CancelFunc, gat.Login, gat.Process)) func(*site) {
 		}
 		env, mark := s.mark()
 		p := s.start(ctx, gat.Command{Argv: s.Tool(tool), Env: env})
-		s.found(mark, 1)
+		s.awaitProcesses(mark, 1)
 		do(end, s.Login, p)
-		s.over(p)
+		s.checkEnded(p)
 		s.awaitGone(mark)
 	}
 }
@@ -164,11 +164,11 @@ func testUnread(s *site) {
 		s.Errorf("a second command prints %q", r.out)
 	}
 	p.Close()
-	s.over(p)
+	s.checkEnded(p)
 	s.awaitGone(mark)
 	select {
 	case <-written:
-	case <-time.After(Patience):
+	case <-time.After(Timeout):
 		s.Error("a write to a closed process did not return")
 	}
 }
@@ -183,8 +183,8 @@ func (s *site) start(ctx context.Context, c gat.Command) gat.Process {
 	return p
 }
 
-// over checks that Wait returns and the output ends after a process was closed or killed.
-func (s *site) over(p gat.Process) {
+// checkEnded checks that Wait returns and the output ends after a process was closed or killed.
+func (s *site) checkEnded(p gat.Process) {
 	s.Helper()
 	type end struct {
 		code int
@@ -198,7 +198,7 @@ func (s *site) over(p gat.Process) {
 	select {
 	case e := <-ended:
 		s.Logf("wait returns %d, %v", e.code, e.err)
-	case <-time.After(Patience):
+	case <-time.After(Timeout):
 		s.Error("Wait did not return")
 	}
 	read := make(chan struct{})
@@ -209,7 +209,7 @@ func (s *site) over(p gat.Process) {
 	}()
 	select {
 	case <-read:
-	case <-time.After(Patience):
+	case <-time.After(Timeout):
 		s.Error("the output did not reach EOF")
 	}
 }

@@ -24,7 +24,7 @@ func TestMoney(t *testing.T) {
 	}
 }
 
-func TestOrderNeedsAnEndAndRoom(t *testing.T) {
+func TestOrderValidate(t *testing.T) {
 	o := iaas.Order{Tags: iaas.Tags{Run: "r", Order: 1}, Count: 1, Types: []string{"t"}, Subnets: []string{"s"}, Firewall: "f", UserData: make([]byte, iaas.MaxUserData)}
 	if o.Validate() == nil {
 		t.Error("an order without an expiry was accepted")

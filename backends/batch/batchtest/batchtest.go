@@ -135,7 +135,7 @@ func fake(t testing.TB, d *batch.Dialect, shell gat.Backend, system string) *Fak
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { stop(t, f.Dir) })
-	f.Backend = batch.New(d, pathed{shell, f, []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "GAT_QUEUE=" + f.Dir, "HOME=" + home}})
+	f.Backend = batch.New(d, envBackend{shell, f, []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "GAT_QUEUE=" + f.Dir, "HOME=" + home}})
 	return f
 }
 
@@ -212,14 +212,14 @@ func (f *Fake) Commands(t testing.TB) []string {
 	return strings.Split(strings.TrimSuffix(string(text), "\n"), "\n")
 }
 
-// pathed is a shell backend that adds environment variables to each command.
-type pathed struct {
+// envBackend is a shell backend that adds environment variables to each command.
+type envBackend struct {
 	gat.Backend
 	fake *Fake
 	env  []string
 }
 
-func (b pathed) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
+func (b envBackend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	l, err := b.Backend.Open(ctx, t)
 	if err != nil {
 		return nil, err

@@ -101,16 +101,16 @@ func GrowStatus(t *testing.T, d *batch.Dialect, command, listing string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	told := make(map[gat.JobID]string)
+	reported := make(map[gat.JobID]string)
 	for line := range strings.Lines(string(out)) {
 		f := strings.Fields(line)
 		if len(f) != 2 {
 			t.Errorf("malformed status line %q", line)
 			continue
 		}
-		told[gat.JobID(f[0])] = f[1]
+		reported[gat.JobID(f[0])] = f[1]
 	}
-	for id, word := range told {
+	for id, word := range reported {
 		st, ok := want.Find(id)
 		as := map[gat.State]string{gat.Queued: "queued", gat.Held: "held", gat.Running: "running"}[st.State]
 		if st.State.Final() {
@@ -121,12 +121,12 @@ func GrowStatus(t *testing.T, d *batch.Dialect, command, listing string) {
 		}
 	}
 	for id := range want.Jobs {
-		if told[id] == "" {
+		if reported[id] == "" {
 			t.Errorf("the script does not report job %s", id)
 		}
 	}
 	for _, r := range want.Ranges {
-		if id := gat.JobID(r.Prefix + "1" + r.Suffix); r.First == 1 && told[id] == "" {
+		if id := gat.JobID(r.Prefix + "1" + r.Suffix); r.First == 1 && reported[id] == "" {
 			t.Errorf("the script does not report task %s", id)
 		}
 	}

@@ -38,7 +38,7 @@ func facts(out string) (*batch.Facts, error) {
 		f.Info.Version = m[1]
 	}
 	def := ""
-	for _, server := range things(s["server"]) {
+	for _, server := range parseObjects(s["server"]) {
 		if q := server["default_queue"]; q != "" {
 			def = q
 		}
@@ -46,9 +46,9 @@ func facts(out string) (*batch.Facts, error) {
 			f.MaxTasks = n
 		}
 	}
-	nodes, slots, free, largest := machines(f, s["nodes"])
+	nodes, slots, free, largest := parseNodes(f, s["nodes"])
 	groups := strings.Fields(strings.Join(s["groups"], " "))
-	for _, a := range things(s["queues"]) {
+	for _, a := range parseObjects(s["queues"]) {
 		q := gat.QueueState{Name: a["name"], Default: a["name"] == def, Nodes: nodes, Slots: slots, FreeSlots: free, NodeCores: largest}
 		if d, ok := batch.ParseWalltime(a["resources_max.walltime"], time.Second); ok {
 			q.MaxWalltime = d
@@ -71,9 +71,9 @@ func facts(out string) (*batch.Facts, error) {
 	return f, nil
 }
 
-// things parses the output of qstat -Q -f or qstat -B -f into one map of attributes for each heading. It
+// parseObjects parses the output of qstat -Q -f or qstat -B -f into one map of attributes for each heading. It
 // joins folded lines.
-func things(lines []string) []map[string]string {
+func parseObjects(lines []string) []map[string]string {
 	var all []map[string]string
 	last := ""
 	for _, line := range lines {
@@ -93,10 +93,10 @@ func things(lines []string) []map[string]string {
 	return all
 }
 
-// machines parses the node list, in which each name is followed by the attributes that probe.sh selects.
+// parseNodes parses the node list, in which each name is followed by the attributes that probe.sh selects.
 // It adds node names to f, and returns the numbers of nodes, of cores, of free cores and of cores in the
 // largest node.
-func machines(f *batch.Facts, lines []string) (nodes, slots, free, largest int) {
+func parseNodes(f *batch.Facts, lines []string) (nodes, slots, free, largest int) {
 	var up bool
 	for _, line := range lines {
 		key, value, has := strings.Cut(strings.TrimSpace(line), " ")

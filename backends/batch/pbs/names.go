@@ -28,6 +28,6 @@ func addName(r *gat.Resources, n gat.Name) {
 	case gat.ResourceName:
 		batch.AddFlag(r, "-l", n.Value)
 	case gat.OptionName:
-		batch.AddFlag(r, batch.OptionWords(n.Value)...)
+		batch.AddFlag(r, batch.OptionArgs(n.Value)...)
 	}
 }

@@ -53,9 +53,9 @@ func TestStates(t *testing.T) {
 		if l.Names["2.pbs0"] != "held" {
 			t.Errorf("names are %q", l.Names)
 		}
-		whole := strings.TrimSuffix(listing(text), "\n")
-		for n := range len(whole) {
-			if _, err := d.States(whole[:n]); err == nil {
+		complete := strings.TrimSuffix(listing(text), "\n")
+		for n := range len(complete) {
+			if _, err := d.States(complete[:n]); err == nil {
 				t.Errorf("%s: a listing truncated to %d bytes was accepted", name, n)
 				break
 			}
@@ -102,7 +102,7 @@ func TestRefusals(t *testing.T) {
 	l := f.Open(t)
 	defer l.Close()
 	spec := gat.JobSpec{Argv: []string{"/bin/true"}, Resources: gat.Resources{Queue: "workq", GPUs: 2, Constraint: "nope=1", Native: []string{"--qos=low"}}}
-	for said, want := range map[string]struct {
+	for output, want := range map[string]struct {
 		class gat.Class
 		key   string
 	}{
@@ -116,12 +116,12 @@ func TestRefusals(t *testing.T) {
 		"194\nqsub: cannot access script file\n":                                                {gat.Permanent, ""},
 		"2\nqsub: invalid option -- '-'\nusage: qsub [-a date_time]\n\t[-C directive_prefix]\n": {gat.Invalid, "native"},
 	} {
-		f.Write(t, "fault-qsub", said)
+		f.Write(t, "fault-qsub", output)
 		ids, err := l.Submit(t.Context(), spec)
 		if len(ids) > 0 || gat.ClassOf(err) != want.class || errors.Is(err, gat.ErrUnsure) || gat.KeyOf(err) != want.key {
-			t.Errorf("%q: %v of class %v; want class %v and the key %q, without ErrUnsure", said, err, gat.ClassOf(err), want.class, want.key)
+			t.Errorf("%q: %v of class %v; want class %v and the key %q, without ErrUnsure", output, err, gat.ClassOf(err), want.class, want.key)
 		}
-		golden.Check(t, said, err)
+		golden.Check(t, output, err)
 	}
 	f.Write(t, "fault-qsub", "137\n")
 	if _, err := l.Submit(t.Context(), spec); !errors.Is(err, gat.ErrUnsure) {

@@ -61,7 +61,7 @@ func Dialect() *batch.Dialect {
 		States:    states,
 		Account: func(ids []gat.JobID) string {
 			// With -x, a server that has no job history returns nothing.
-			return statusText + "gat_ask -x -t -f" + words(ids) + " 2>/dev/null || {\necho '== jobs'\ngat_ask -t -f" + words(ids) + " || exit\n}\n"
+			return statusText + "gat_ask -x -t -f" + quoteIDs(ids) + " 2>/dev/null || {\necho '== jobs'\ngat_ask -t -f" + quoteIDs(ids) + " || exit\n}\n"
 		},
 		Accounts: accounts,
 		Cancel:   func(ids []gat.JobID) []string { return append([]string{"qdel"}, texts(ids)...) },
@@ -92,8 +92,8 @@ func texts(ids []gat.JobID) []string {
 	return all
 }
 
-// words returns ids as quoted shell arguments. Unquoted, their brackets would be patterns.
-func words(ids []gat.JobID) string {
+// quoteIDs returns ids as quoted shell arguments. Unquoted, their brackets would be patterns.
+func quoteIDs(ids []gat.JobID) string {
 	var b strings.Builder
 	for _, id := range ids {
 		b.WriteString(" '" + string(id) + "'")
@@ -117,14 +117,14 @@ func jobName(name string) string {
 func submit(j *batch.Job) ([]string, error) {
 	r := j.Spec.Resources
 	argv := []string{"qsub"}
-	if !old(j.Facts) {
+	if !before13(j.Facts) {
 		// Without -f, qsub leaves a background process on this host for a minute, which holds its
 		// connection to the server open.
 		argv = append(argv, "-f")
 	}
 	// Without a host in the output paths, the node copies the output to this host with scp, even if the
 	// path is /dev/null. If scp needs a password, the job occupies its node for another 95 s.
-	argv = append(argv, "-N", shorter(j.Name, j.Facts), "-S", "/bin/sh", "-o", "localhost:/dev/null", "-e", "localhost:/dev/null", "-j", "oe")
+	argv = append(argv, "-N", truncateName(j.Name, j.Facts), "-S", "/bin/sh", "-o", "localhost:/dev/null", "-e", "localhost:/dev/null", "-j", "oe")
 	if j.Count > 1 {
 		argv = append(argv, "-J", fmt.Sprintf("1-%d", j.Count))
 	}
@@ -158,8 +158,8 @@ func submit(j *batch.Job) ([]string, error) {
 	return append(argv, native...), err
 }
 
-// old reports whether a site is known to have a version before 13.
-func old(f *batch.Facts) bool {
+// before13 reports whether a site is known to have a version before 13.
+func before13(f *batch.Facts) bool {
 	if f == nil {
 		return false
 	}
@@ -168,9 +168,9 @@ func old(f *batch.Facts) bool {
 	return ok && n < 13
 }
 
-// shorter truncates name to 15 bytes for PBS versions that accept no more.
-func shorter(name string, f *batch.Facts) string {
-	if most := 15; old(f) && len(name) > most {
+// truncateName truncates name to 15 bytes for PBS versions that accept no more.
+func truncateName(name string, f *batch.Facts) string {
+	if most := 15; before13(f) && len(name) > most {
 		return name[:most]
 	}
 	return name

@@ -34,7 +34,7 @@ func TestRealGrow(t *testing.T) { queuetest.Grow(t, real(t)) }
 
 func TestRealQueue(t *testing.T) {
 	h := real(t)
-	ask := func(r gat.Resources, says string) queuetest.Refusal { return queuetest.Refusal{Ask: r, Says: says} }
+	ask := func(r gat.Resources, want string) queuetest.Refusal { return queuetest.Refusal{Ask: r, Says: want} }
 	h.Refused = map[string]queuetest.Refusal{
 		"queue":      ask(gat.Resources{Queue: "nope"}, "queue="),
 		"closed":     ask(gat.Resources{Queue: "closed"}, "queue="),

@@ -47,7 +47,7 @@ func Dialect() *batch.Dialect {
 		Faults: []batch.Fault{
 			{Match: lazyregexp.New(`(?i)quota exceeded|no space left`), Class: gat.Permanent, Hint: "free some space in the home directory, where prun jobs store their scripts"},
 		},
-		Everywhere: true,
+		RunsOnEachNode: true,
 	}
 }
 

@@ -7,34 +7,34 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// An end is one qacct record of how a job or one of its tasks ended. A task here is a process started with
+// An accountRecord is one qacct record of how a job or one of its tasks ended. A task here is a process started with
 // qrsh -inherit, either by the job on its other hosts or by someone who ran a command inside the job.
 // qacct does not distinguish the two kinds of record. A task's record appears as soon as the task ends,
 // and the job's own record some time later.
-type end struct {
+type accountRecord struct {
 	gat.JobStatus
-	parallel        bool      // only jobs of a parallel environment have tasks
-	asked, from, to time.Time // submission, start and end times; zero if the format is unknown
+	parallel                     bool      // only jobs of a parallel environment have tasks
+	submitted, started, finished time.Time // submission, start and end times; zero if the format is unknown
 }
 
-// soon is the longest expected delay between a task's submission and its start.
-const soon = 2 * time.Second
+// maxTaskStartDelay is the longest expected delay between a task's submission and its start.
+const maxTaskStartDelay = 2 * time.Second
 
-// judge derives a job's final status from the records of the job and its tasks. It ignores successful
+// finalStatus derives a job's final status from the records of the job and its tasks. It ignores successful
 // records that may belong to a task, and returns false if no record remains.
-func judge(ends []end) (gat.JobStatus, bool) {
+func finalStatus(ends []accountRecord) (gat.JobStatus, bool) {
 	for _, e := range ends {
-		if len(ends) > 1 && e.parallel && e.outlasts(ends) {
+		if len(ends) > 1 && e.parallel && e.encloses(ends) {
 			return e.JobStatus, true
 		}
 	}
-	ends = slices.DeleteFunc(ends, func(e end) bool {
-		return e.parallel && e.State == gat.Done && !e.from.IsZero() && e.from.Sub(e.asked) <= soon
+	ends = slices.DeleteFunc(ends, func(e accountRecord) bool {
+		return e.parallel && e.State == gat.Done && !e.started.IsZero() && e.started.Sub(e.submitted) <= maxTaskStartDelay
 	})
 	if len(ends) == 0 {
 		return gat.JobStatus{}, false
 	}
-	return slices.MaxFunc(ends, func(a, b end) int {
+	return slices.MaxFunc(ends, func(a, b accountRecord) int {
 		switch {
 		case worse(a.JobStatus, b.JobStatus):
 			return 1
@@ -45,16 +45,16 @@ func judge(ends []end) (gat.JobStatus, bool) {
 	}).JobStatus, true
 }
 
-// outlasts reports whether e was submitted before all other records and its run time encloses theirs,
+// encloses reports whether e was submitted before all other records and its run time encloses theirs,
 // which identifies the record of the job itself.
-func (e end) outlasts(ends []end) bool {
+func (e accountRecord) encloses(ends []accountRecord) bool {
 	others := 0
 	for _, o := range ends {
 		switch {
-		case e.from.IsZero() || o.from.IsZero():
+		case e.started.IsZero() || o.started.IsZero():
 			return false
 		case o == e:
-		case !e.asked.Before(o.asked) || e.from.After(o.from) || e.to.Before(o.to):
+		case !e.submitted.Before(o.submitted) || e.started.After(o.started) || e.finished.Before(o.finished):
 			return false
 		default:
 			others++

@@ -31,12 +31,12 @@ type resource struct {
 	name, kind, relation, requestable, consumable string
 }
 
-// ownOf returns the siteFacts in f, which may be empty. f is nil if the job is only rendered.
-func ownOf(f *batch.Facts) siteFacts {
+// siteFactsOf returns the siteFacts in f, which may be empty. f is nil if the job is only rendered.
+func siteFactsOf(f *batch.Facts) siteFacts {
 	if f == nil {
 		return siteFacts{}
 	}
-	o, _ := f.Own.(siteFacts)
+	o, _ := f.Extra.(siteFacts)
 	o.known = true
 	return o
 }
@@ -135,7 +135,7 @@ func facts(out string) (*batch.Facts, error) {
 		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpDescribe, Err: fmt.Errorf("the scheduler is PBS, not Grid Engine: qstat printed %.100q", other[0]), Hint: "replace sge+ with pbs+ in the site's URL"}
 	}
 	if s["load"] == nil || s["queues"] == nil || s["end"] == nil {
-		return nil, errParts
+		return nil, errIncomplete
 	}
 	f := &batch.Facts{}
 	for _, line := range s["version"] {
@@ -194,7 +194,7 @@ func facts(out string) (*batch.Facts, error) {
 		}
 	}
 	f.Info.Nodes = s["nodes"][:min(len(s["nodes"]), batch.MaxNodeNames)]
-	f.Own = o
+	f.Extra = o
 	return f, nil
 }
 

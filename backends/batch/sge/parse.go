@@ -131,9 +131,9 @@ func state(letters string) (gat.JobStatus, error) {
 	return st, nil
 }
 
-// lookUps is the maximum number of jobs in one lookup. For each job, qacct reads the whole accounting
+// maxLookups is the maximum number of jobs in one lookup. For each job, qacct reads the whole accounting
 // file.
-const lookUps = 50
+const maxLookups = 50
 
 // account returns shell code that prints why jobs are in an error state and how they ended.
 func account(ids []gat.JobID) string {
@@ -141,7 +141,7 @@ func account(ids []gat.JobID) string {
 	seen := make(map[string]bool)
 	for _, id := range ids {
 		m := idForm.FindStringSubmatch(string(id))
-		if m == nil || seen[m[1]] || len(seen) == lookUps {
+		if m == nil || seen[m[1]] || len(seen) == maxLookups {
 			continue
 		}
 		seen[m[1]] = true
@@ -157,7 +157,7 @@ func accounts(out string) (*batch.Listing, error) {
 	var l batch.Listing
 	job, array := "", false
 	record := make(map[string]string)
-	found := make(map[gat.JobID][]end)
+	found := make(map[gat.JobID][]accountRecord)
 	flush := func() {
 		if e, ok := ended(record); ok {
 			found[e.ID] = append(found[e.ID], e)
@@ -196,7 +196,7 @@ func accounts(out string) (*batch.Listing, error) {
 	flush()
 	for id, ends := range found {
 		// A job that is in error now has a record for each attempt.
-		if st, ok := judge(ends); ok && l.Jobs[id].State != gat.Held {
+		if st, ok := finalStatus(ends); ok && l.Jobs[id].State != gat.Held {
 			l.Add(st)
 		}
 	}
@@ -204,16 +204,16 @@ func accounts(out string) (*batch.Listing, error) {
 }
 
 // ended parses one qacct record.
-func ended(r map[string]string) (e end, ok bool) {
-	e.JobStatus, ok = howEnded(r)
+func ended(r map[string]string) (e accountRecord, ok bool) {
+	e.JobStatus, ok = recordStatus(r)
 	e.parallel = r["granted_pe"] != "" && r["granted_pe"] != "NONE"
-	for name, at := range map[string]*time.Time{"qsub_time": &e.asked, "start_time": &e.from, "end_time": &e.to} {
+	for name, at := range map[string]*time.Time{"qsub_time": &e.submitted, "start_time": &e.started, "end_time": &e.finished} {
 		*at, _ = time.Parse(time.ANSIC, r[name])
 	}
 	return e, ok
 }
 
-func howEnded(r map[string]string) (gat.JobStatus, bool) {
+func recordStatus(r map[string]string) (gat.JobStatus, bool) {
 	id := r["jobnumber"]
 	if t := r["taskid"]; t != "" && t != "undefined" {
 		id += "." + t
@@ -240,4 +240,4 @@ func worse(a, b gat.JobStatus) bool {
 	return a.State > b.State || a.State == b.State && a.Exit > b.Exit
 }
 
-var errParts = errors.New("the description of the queues is incomplete")
+var errIncomplete = errors.New("the description of the queues is incomplete")

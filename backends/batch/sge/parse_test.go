@@ -60,7 +60,7 @@ func TestStates(t *testing.T) {
 	}
 }
 
-func TestLetters(t *testing.T) {
+func TestStateLetters(t *testing.T) {
 	t.Parallel()
 	for letters, want := range map[string]gat.State{
 		"qw": gat.Queued, "hqw": gat.Held, "hRwq": gat.Held, "Rq": gat.Queued, "r": gat.Running, "t": gat.Running, "Rr": gat.Running, "hr": gat.Running,
@@ -144,7 +144,7 @@ func submitted(t *testing.T, f *batch.Facts, r gat.Resources) (string, error) {
 }
 
 // Parallel environments and resources are chosen by their properties, not by their names.
-func TestChoices(t *testing.T) {
+func TestChoosesEnvironmentsAndResources(t *testing.T) {
 	t.Parallel()
 	site := func(resources string) *batch.Facts {
 		f, err := sge.Dialect().Facts(`== version

@@ -39,33 +39,33 @@ case $($limit qconf -sss 2>&1) in *"unable to read qmaster name"*|*"environment 
 // Dialect returns the dialect of the Grid Engine family.
 func Dialect() *batch.Dialect {
 	return &batch.Dialect{
-		Name:      "sge",
-		Title:     "Grid Engine",
-		Tool:      "qsub",
-		Paths:     []string{"/opt/sge/bin/lx-amd64", "/opt/gridengine/bin/lx-amd64", "/usr/local/sge/bin/lx-amd64", "/opt/uge/bin/lx-amd64"},
-		Present:   present,
-		Variables: batch.SGEVariables,
-		ID:        func(id gat.JobID) bool { return idForm.MatchString(string(id)) },
-		MaxTasks:  maxTasks,
-		JobName:   jobName,
-		Submit:    submit,
-		Unsure:    lazyregexp.New(`(?i)got no response|error reading answer list|failed receiving gdi|got (read|select) error`),
-		IDs:       ids,
-		Env:       env,
-		Spread:    func(*batch.Job) string { return spreadText },
-		Status:    func([]gat.JobID) string { return `qstat -s a -g t -xml -u "$(id -un)"` + "\n" },
-		States:    states,
-		Account:   account,
-		Accounts:  accounts,
-		Unclear:   func(st gat.JobStatus) bool { return st.State == gat.Held && strings.Contains(st.Reason, "E") },
-		Cancel:    cancel,
-		Gone:      lazyregexp.New(`(?i)does not exist|already in deletion|registered the job|has deleted job`),
-		Inside:    inside,
-		Growing:   growing,
-		Naming:    &batch.Naming{Script: namesText, Add: addName},
-		Probe:     probeText,
-		Facts:     facts,
-		Faults:    faults,
+		Name:        "sge",
+		Title:       "Grid Engine",
+		Tool:        "qsub",
+		Paths:       []string{"/opt/sge/bin/lx-amd64", "/opt/gridengine/bin/lx-amd64", "/usr/local/sge/bin/lx-amd64", "/opt/uge/bin/lx-amd64"},
+		Present:     present,
+		Variables:   batch.SGEVariables,
+		ID:          func(id gat.JobID) bool { return idForm.MatchString(string(id)) },
+		MaxTasks:    maxTasks,
+		JobName:     jobName,
+		Submit:      submit,
+		Unsure:      lazyregexp.New(`(?i)got no response|error reading answer list|failed receiving gdi|got (read|select) error`),
+		IDs:         ids,
+		Env:         env,
+		Spread:      func(*batch.Job) string { return spreadText },
+		Status:      func([]gat.JobID) string { return `qstat -s a -g t -xml -u "$(id -un)"` + "\n" },
+		States:      states,
+		Account:     account,
+		Accounts:    accounts,
+		NeedsLookup: func(st gat.JobStatus) bool { return st.State == gat.Held && strings.Contains(st.Reason, "E") },
+		Cancel:      cancel,
+		Gone:        lazyregexp.New(`(?i)does not exist|already in deletion|registered the job|has deleted job`),
+		Inside:      inside,
+		Growing:     growing,
+		Naming:      &batch.Naming{Script: namesText, Add: addName},
+		Probe:       probeText,
+		Facts:       facts,
+		Faults:      faults,
 	}
 }
 
@@ -84,7 +84,7 @@ func jobName(name string) string {
 
 func submit(j *batch.Job) ([]string, error) {
 	r := j.Spec.Resources
-	site := ownOf(j.Facts)
+	site := siteFactsOf(j.Facts)
 	native, err := batch.Native(r.Native)
 	if err != nil {
 		return nil, err

@@ -65,7 +65,7 @@ func facts(out string) (*batch.Facts, error) {
 	for _, line := range s["sizes"] {
 		size(f, strings.Split(line, "|"))
 	}
-	permit(f, s["limits"], strings.Fields(strings.Join(s["groups"], " ")))
+	markForbidden(f, s["limits"], strings.Fields(strings.Join(s["groups"], " ")))
 	if enforce := config["AccountingStorageEnforce"]; strings.Contains(enforce, "associations") && len(f.Info.Accounts) == 0 {
 		f.Info.Notes = append(f.Info.Notes, "Slurm's accounting has no account for this user.")
 	}
@@ -132,8 +132,8 @@ func size(f *batch.Facts, p []string) {
 	f.Largest[name] = batch.Node{GPUs: max(n.GPUs, gpus), Cores: max(n.Cores, cores), Memory: max(n.Memory, int64(mib)<<20)}
 }
 
-// permit marks the partitions that do not accept this user's jobs as unusable.
-func permit(f *batch.Facts, limits []string, groups []string) {
+// markForbidden marks the partitions that do not accept this user's jobs as unusable.
+func markForbidden(f *batch.Facts, limits []string, groups []string) {
 	for _, line := range limits {
 		p := make(map[string]string)
 		for _, m := range assignment.FindAllStringSubmatch(line, -1) {

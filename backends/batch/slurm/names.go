@@ -34,7 +34,7 @@ func addName(r *gat.Resources, n gat.Name) {
 			r.Native = append(r.Native, "--gres="+batch.Quote(n.Value))
 		}
 	case gat.OptionName:
-		batch.AddFlag(r, batch.OptionWords(n.Value)...)
+		batch.AddFlag(r, batch.OptionArgs(n.Value)...)
 	default:
 		batch.AddFlag(r, flagOf[n.Kind]+n.Value)
 	}

@@ -23,7 +23,7 @@ func status(ids []gat.JobID) string {
 	var b strings.Builder
 	b.WriteString("date '+NOW %s %Y-%m-%dT%H:%M:%S'; unset SLURM_TIME_FORMAT\n")
 	for _, c := range clusters {
-		fmt.Fprintf(&b, "squeue%s -r -t all -u \"$(id -un)\" -o '%%i|%%T|%%r|%%S|%%j' || exit\n", on(c))
+		fmt.Fprintf(&b, "squeue%s -r -t all -u \"$(id -un)\" -o '%%i|%%T|%%r|%%S|%%j' || exit\n", clusterFlag(c))
 	}
 	return b.String()
 }
@@ -31,41 +31,41 @@ func status(ids []gat.JobID) string {
 // states parses the output of the code that status returns.
 func states(out string) (*batch.Listing, error) {
 	var l batch.Listing
-	headed, cluster := 0, "" // headed is the number of fields in the heading
-	var offset time.Duration // converts the host's local time, parsed as UTC, to real time
+	columns, cluster := 0, "" // headed is the number of fields in the heading
+	var offset time.Duration  // converts the host's local time, parsed as UTC, to real time
 	for line := range strings.Lines(out) {
 		line = strings.TrimSpace(line)
 		if name, ok := strings.CutPrefix(line, "CLUSTER: "); ok {
 			cluster = ";" + strings.TrimSpace(name)
 			continue
 		}
-		f := strings.SplitN(line, "|", max(headed, 4))
+		f := strings.SplitN(line, "|", max(columns, 4))
 		switch {
 		case line == "":
 		case line == "JOBID|STATE|REASON|NAME", line == "JOBID|STATE|REASON|START_TIME|NAME":
-			headed = strings.Count(line, "|") + 1
-		case headed == 0: // before the heading: the time, or output of a startup file or wrapper
+			columns = strings.Count(line, "|") + 1
+		case columns == 0: // before the heading: the time, or output of a startup file or wrapper
 			if now := strings.Fields(line); len(now) == 3 && now[0] == "NOW" {
 				if sec, err := strconv.ParseInt(now[1], 10, 64); err == nil {
 					offset = time.Unix(sec, 0).Sub(clock(now[2]))
 				}
 			}
-		case len(f) != headed:
+		case len(f) != columns:
 			return nil, fmt.Errorf("squeue printed the malformed line %.80q", line)
 		default:
 			st := state(f[1], f[2])
-			if at := clock(f[3]); headed == 5 && st.State == gat.Queued && !at.IsZero() {
+			if at := clock(f[3]); columns == 5 && st.State == gat.Queued && !at.IsZero() {
 				st.Start = at.Add(offset)
 			}
 			if st.State == gat.Unknown {
 				return nil, fmt.Errorf("squeue printed the unknown state %.80q", f[1])
 			}
-			if err := add(&l, f[0], cluster, f[headed-1], st); err != nil {
+			if err := add(&l, f[0], cluster, f[columns-1], st); err != nil {
 				return nil, err
 			}
 		}
 	}
-	if headed == 0 {
+	if columns == 0 {
 		return nil, errors.New("squeue printed no header line")
 	}
 	return &l, nil
@@ -109,10 +109,10 @@ func add(l *batch.Listing, id, cluster, name string, st gat.JobStatus) error {
 }
 
 var (
-	never = lazyregexp.New(`^(JobHeld.*|PartitionNodeLimit|PartitionTimeLimit|PartitionConfig|.*account not (known|allowed|permitted).*|PartitionDown|PartitionInactive|BadConstraints|AccountNotAllowed|Invalid(Account|QOS)|QOSNotAllowed|(QOS|Assoc).*PerJob(Limit)?|DependencyNeverSatisfied|ReservationDeleted|JobHoldMaxRequeue|.*requeued?[ _]held.*)$`)
+	heldReason = lazyregexp.New(`^(JobHeld.*|PartitionNodeLimit|PartitionTimeLimit|PartitionConfig|.*account not (known|allowed|permitted).*|PartitionDown|PartitionInactive|BadConstraints|AccountNotAllowed|Invalid(Account|QOS)|QOSNotAllowed|(QOS|Assoc).*PerJob(Limit)?|DependencyNeverSatisfied|ReservationDeleted|JobHoldMaxRequeue|.*requeued?[ _]held.*)$`)
 
-	// why explains some of Slurm's reason codes.
-	why = map[string]string{
+	// explanations explains some of Slurm's reason codes.
+	explanations = map[string]string{
 		"PartitionTimeLimit": "the wall time is over the partition's limit",
 		"PartitionNodeLimit": "the partition does not have enough nodes",
 		"BadConstraints":     "no node satisfies the constraint",
@@ -138,10 +138,10 @@ func state(text, reason string) gat.JobStatus {
 	switch word {
 	case "PENDING", "CONFIGURING", "REQUEUED", "REQUEUE_FED":
 		st.State = gat.Queued
-		if never.MatchString(reason) {
+		if heldReason.MatchString(reason) {
 			st.State = gat.Held
 		}
-		if text := why[reason]; text != "" {
+		if text := explanations[reason]; text != "" {
 			st.Reason += ": " + text
 		}
 	case "REQUEUE_HOLD", "RESV_DEL_HOLD", "SPECIAL_EXIT":
@@ -177,11 +177,11 @@ const scontrolAtOnce = 50
 // that it does not find there.
 func account(ids []gat.JobID) string {
 	var b strings.Builder
-	clusters, words := byCluster(ids)
+	clusters, jobs := byCluster(ids)
 	for _, c := range clusters {
-		fmt.Fprintf(&b, "echo 'CLUSTER: %s'\nif gat_a=$(sacct%s -n -X -P -o JobID,State,ExitCode -j %s 2>/dev/null); then printf '%%s\\n' \"$gat_a\"; fi\n", c, on(c), strings.Join(words[c], ","))
-		for _, w := range words[c][:min(len(words[c]), scontrolAtOnce)] {
-			fmt.Fprintf(&b, "case $gat_a in *'%[1]s|'*) ;; *) scontrol%[2]s -o show job %[1]s 2>/dev/null ;; esac\n", w, on(c))
+		fmt.Fprintf(&b, "echo 'CLUSTER: %s'\nif gat_a=$(sacct%s -n -X -P -o JobID,State,ExitCode -j %s 2>/dev/null); then printf '%%s\\n' \"$gat_a\"; fi\n", c, clusterFlag(c), strings.Join(jobs[c], ","))
+		for _, w := range jobs[c][:min(len(jobs[c]), scontrolAtOnce)] {
+			fmt.Fprintf(&b, "case $gat_a in *'%[1]s|'*) ;; *) scontrol%[2]s -o show job %[1]s 2>/dev/null ;; esac\n", w, clusterFlag(c))
 		}
 	}
 	b.WriteString(":\n")

@@ -184,24 +184,24 @@ func env(j *batch.Job) string {
 
 // byCluster groups ids by cluster. It returns the sorted cluster names, and each cluster's IDs without the
 // cluster suffix.
-func byCluster(ids []gat.JobID) (clusters []string, words map[string][]string) {
-	words = make(map[string][]string)
+func byCluster(ids []gat.JobID) (clusters []string, jobs map[string][]string) {
+	jobs = make(map[string][]string)
 	for _, id := range ids {
 		m := idForm.FindStringSubmatch(string(id))
 		if m == nil {
 			continue
 		}
-		if words[m[3]] == nil {
+		if jobs[m[3]] == nil {
 			clusters = append(clusters, m[3])
 		}
-		words[m[3]] = append(words[m[3]], m[1]+m[2])
+		jobs[m[3]] = append(jobs[m[3]], m[1]+m[2])
 	}
 	slices.Sort(clusters)
-	return clusters, words
+	return clusters, jobs
 }
 
-// on returns the flag that selects a cluster, or "" for the default cluster.
-func on(cluster string) string {
+// clusterFlag returns the flag that selects a cluster, or "" for the default cluster.
+func clusterFlag(cluster string) string {
 	if cluster == "" {
 		return ""
 	}
@@ -209,9 +209,9 @@ func on(cluster string) string {
 }
 
 func cancel(ids []gat.JobID) []string {
-	clusters, words := byCluster(ids)
+	clusters, jobs := byCluster(ids)
 	if len(clusters) == 1 && clusters[0] == "" {
-		return append([]string{"scancel"}, words[""]...)
+		return append([]string{"scancel"}, jobs[""]...)
 	}
 	if len(clusters) == 0 { // a placeholder from Render
 		return []string{"scancel", "ID"}
@@ -219,7 +219,7 @@ func cancel(ids []gat.JobID) []string {
 	var b strings.Builder
 	b.WriteString("gat_s=0\n")
 	for _, c := range clusters {
-		fmt.Fprintf(&b, "scancel%s %s || gat_s=$?\n", on(c), strings.Join(words[c], " "))
+		fmt.Fprintf(&b, "scancel%s %s || gat_s=$?\n", clusterFlag(c), strings.Join(jobs[c], " "))
 	}
 	b.WriteString("exit $gat_s\n")
 	return []string{"/bin/sh", "-c", b.String()}
@@ -234,7 +234,7 @@ func inside(id gat.JobID, node int) string {
 gat_more=
 srun --help 2>&1 </dev/null | grep -e --overlap >/dev/null && gat_more=--overlap
 exec srun%[2]s $gat_more --jobid="$gat_j" --relative=%[3]d --nodes=1 --ntasks=1 --quiet --unbuffered "$@"
-`, m[1]+m[2], on(m[3]), node)
+`, m[1]+m[2], clusterFlag(m[3]), node)
 }
 
 var faults = []batch.Fault{

@@ -52,7 +52,7 @@ func convert(catalog io.Reader) (rows string, err error) {
 		return "", errors.New("the input has no prices: expected vms.csv, including its header line")
 	}
 	for _, region := range slices.Sorted(maps.Keys(regions)) {
-		rows += ec2.Address{Region: region}.TableRows(ec2.Dearest(regions[region]))
+		rows += ec2.Address{Region: region}.TableRows(ec2.HighestPrices(regions[region]))
 	}
 	return rows, nil
 }

@@ -104,14 +104,14 @@ func (c *Client) account(ctx context.Context) (id string, err error) {
 // once is an option that disables retries for a call.
 func once(o *api.Options) { o.Retryer, o.RetryMaxAttempts = aws.NopRetryer{}, 0 }
 
-// has reports whether the provider's code for an error contains one of the words.
-func has(err error, words ...string) bool {
+// has reports whether the provider's code for an error contains one of the given strings.
+func has(err error, codes ...string) bool {
 	e, ok := errors.AsType[smithy.APIError](err)
-	return ok && contains(e.ErrorCode(), words...)
+	return ok && contains(e.ErrorCode(), codes...)
 }
 
-func contains(text string, words ...string) bool {
-	return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(text, w) })
+func contains(text string, codes ...string) bool {
+	return slices.ContainsFunc(codes, func(w string) bool { return strings.Contains(text, w) })
 }
 
 func throttled(err error) bool { return has(err, "RequestLimitExceeded", "Throttl") }
@@ -135,9 +135,9 @@ func (c *Client) classify(err error) error {
 		return err
 	}
 	e := &gat.Error{Class: gat.Transient, Err: fmt.Errorf("%s: %w", op.OperationName, op.Err)}
-	if told, ok := errors.AsType[smithy.APIError](err); ok {
-		text, _, _ := strings.Cut(told.ErrorMessage(), " Encoded authorization")
-		e.Err = fmt.Errorf("%s: %s: %.300s", op.OperationName, told.ErrorCode(), text)
+	if apiErr, ok := errors.AsType[smithy.APIError](err); ok {
+		text, _, _ := strings.Cut(apiErr.ErrorMessage(), " Encoded authorization")
+		e.Err = fmt.Errorf("%s: %s: %.300s", op.OperationName, apiErr.ErrorCode(), text)
 	}
 	dns, _ := errors.AsType[*net.DNSError](err)
 	switch {

@@ -128,7 +128,7 @@ func (c *Client) types(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) e
 	if !fresh && !q.Priced && c.at.Endpoint == "" {
 		if list, err := c.Prices(ctx); err == nil { // on failure the built-in table is used, and cat.Source reports that
 			known.Types, known.Source = list, ec2.ListSource+time.Now().Format(time.DateOnly)
-			c.at.Keep(list) //nolint:errcheck // without the cache, the next run downloads the list again
+			c.at.Cache(list) //nolint:errcheck // without the cache, the next run downloads the list again
 		}
 	}
 	cat.Source = known.Source
@@ -187,7 +187,7 @@ func (c *Client) Prices(ctx context.Context) (list []iaas.Type, err error) {
 	if err == nil && len(list) == 0 {
 		err = errors.New("Amazon's price list is empty")
 	}
-	return ec2.Dearest(list), err
+	return ec2.HighestPrices(list), err
 }
 
 // rights checks the account's permissions by making a run's calls with DryRun. It ignores all errors but

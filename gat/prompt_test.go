@@ -18,7 +18,7 @@ func never(ctx context.Context, _, _ string, _ bool) (string, error) {
 	return "", context.Cause(ctx)
 }
 
-func TestNobodyAnswers(t *testing.T) {
+func TestPromptTimeout(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
 		m.Password = "sesame"
@@ -36,7 +36,7 @@ func TestNobodyAnswers(t *testing.T) {
 
 // While one site's prompt is unanswered, a second site's prompt waits with its timeout stopped. A site
 // that needs no prompt logs in meanwhile.
-func TestQuestionsTakeTurns(t *testing.T) {
+func TestPromptsAreSerialized(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		turn := make(chan struct{}, 1)
 		asking, most := 0, 0
@@ -87,19 +87,19 @@ func over(t *testing.T, b gat.Backend, cfg gat.SiteConfig) *gat.Site {
 	return s
 }
 
-// forgetful is a backend that caches the answer to its prompt, as for the passphrase of a key.
-type forgetful struct{ gatmem.Backend }
+// cachingBackend is a backend that caches the answer to its prompt, as for the passphrase of a key.
+type cachingBackend struct{ gatmem.Backend }
 
-func (b forgetful) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
+func (b cachingBackend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	t.Prompted = nil
 	return b.Backend.Open(ctx, t)
 }
 
-func TestAnswersThatAreKept(t *testing.T) {
+func TestCachedAnswerAllowsRelogin(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
 		m.Password = "sesame"
-		s := over(t, forgetful{gatmem.Backend{"": m}}, gat.SiteConfig{
+		s := over(t, cachingBackend{gatmem.Backend{"": m}}, gat.SiteConfig{
 			Ask: func(context.Context, string, string, bool) (string, error) { return "sesame", nil }})
 		if err := s.Login(t.Context()); err != nil {
 			t.Fatal(err)
@@ -113,7 +113,7 @@ func TestAnswersThatAreKept(t *testing.T) {
 }
 
 // After an explicit login fails, a detached site still does not log in automatically.
-func TestDetachedStaysDetached(t *testing.T) {
+func TestFailedLoginLeavesSiteDetached(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
 		m.Password = "sesame"
@@ -147,7 +147,7 @@ func TestDetachedStaysDetached(t *testing.T) {
 
 // Other operations do not wait for an explicit login, and its prompt is cancelled with its caller's
 // context.
-func TestExplicitLoginIsItsCallers(t *testing.T) {
+func TestExplicitLoginBlocksOnlyItsCaller(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
 		m.Password = "sesame"
@@ -184,7 +184,7 @@ func TestExplicitLoginIsItsCallers(t *testing.T) {
 }
 
 // An inner site works again once its detached outer site has logged in.
-func TestDetachedBehind(t *testing.T) {
+func TestInnerSiteOfDetachedSite(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		head, node := gatmem.New(), gatmem.New()
 		head.Behind = map[string]*gatmem.Machine{"node1": node}
@@ -217,12 +217,12 @@ func TestDetachedBehind(t *testing.T) {
 
 // If a server disconnects while other sites' prompts are open, the login prompts later over a new
 // connection.
-func TestServerWaitsLess(t *testing.T) {
+func TestServerDisconnectsBeforePrompt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		turn := make(chan struct{}, 1)
 		asked := 0
 		turn <- struct{}{} // another site is prompting
-		s := over(t, hasty{gatmem.Backend{"": gatmem.New()}}, gat.SiteConfig{Questions: turn, Ask: func(context.Context, string, string, bool) (string, error) {
+		s := over(t, graceTimeBackend{gatmem.Backend{"": gatmem.New()}}, gat.SiteConfig{Questions: turn, Ask: func(context.Context, string, string, bool) (string, error) {
 			asked++
 			return "123456", nil
 		}})
@@ -233,10 +233,10 @@ func TestServerWaitsLess(t *testing.T) {
 	})
 }
 
-// hasty waits two minutes for an answer, as OpenSSH's server does.
-type hasty struct{ gatmem.Backend }
+// graceTimeBackend waits two minutes for an answer, as OpenSSH's server does.
+type graceTimeBackend struct{ gatmem.Backend }
 
-func (b hasty) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
+func (b graceTimeBackend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	t.Prompted(ctx)
 	grace, cancel := context.WithTimeoutCause(ctx, 2*time.Minute, errors.New("the server hung up"))
 	defer cancel()
@@ -247,7 +247,7 @@ func (b hasty) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 }
 
 // A login that fails after the user has answered is not retried automatically.
-func TestAskedOnce(t *testing.T) {
+func TestNoRetryAfterPrompt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		asked := 0
 		b := failing{gatmem.Backend{"": gatmem.New()}}

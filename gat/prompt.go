@@ -18,9 +18,9 @@ type unseenError struct{ error }
 func (e *unseenError) Unwrap() error        { return e.error }
 func (e *unseenError) Is(target error) bool { return target == errUnseen }
 
-// put waits for its turn, prompts the user, and waits up to SiteConfig.AskTimeout for the answer. Its
+// prompt waits for its turn, prompts the user, and waits up to SiteConfig.AskTimeout for the answer. Its
 // errors have class Denied, or Transient if the prompt was cancelled before it was shown.
-func (s *Site) put(ctx context.Context, site, question string, secret bool) (string, error) {
+func (s *Site) prompt(ctx context.Context, site, question string, secret bool) (string, error) {
 	select {
 	case s.cfg.Questions <- struct{}{}:
 	case <-ctx.Done():

@@ -18,8 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// TestRealCarry sends a file that nearly fills a Slurm script, on a cluster without xz.
-func TestRealCarry(t *testing.T) {
+// TestRealLargeFileInScript sends a file that nearly fills a Slurm script, on a cluster without xz.
+func TestRealLargeFileInScript(t *testing.T) {
 	c := testbed.SharedCluster(t, testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 4, Shared: "/shared"})
 	for _, h := range c.Hosts() {
 		if _, err := h.Exec(t.Context(), "mv", "/usr/bin/xz", "/usr/bin/away-xz"); err != nil {
