@@ -63,7 +63,7 @@ gat_outer() {
 gat_prune() {
 	case $gat_t$gat_m$gat_t in
 	*"$gat_t$1$gat_t"*)
-		echo "$1: a file system is mounted there and cannot be unmounted"
+		echo "$1: something is mounted there and cannot be unmounted"
 		return
 		;;
 	*"$gat_t$1/"*)

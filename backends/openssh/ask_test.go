@@ -246,7 +246,7 @@ func TestSecondFactor(t *testing.T) {
 
 	expired := target("mine", alone(t, f, hostOf("mine", odd.Host("expired"), "IdentityFile "+f.Key)))
 	change := &user{answers: map[string]string{"assword": "123456", "ode": "123456"}}
-	gattest.Refused(t, b, change.at(expired), gat.Denied, "the password has expired", "choose a new one there")
+	gattest.Refused(t, b, change.at(expired), gat.Denied, "the password has expired", "log in with ssh")
 	if len(change.asked) != 1 {
 		t.Errorf("the user was asked %q, want the code only", change.asked)
 	}

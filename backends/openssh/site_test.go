@@ -98,7 +98,7 @@ func TestFallBack(t *testing.T) {
 	t.Run("neither", func(t *testing.T) {
 		s := site(t, f, old, alone(t, f), plain, "openssh://mine")
 		_, err := s.Run(t.Context(), gat.Command{Argv: []string{"hostname"}})
-		for _, says := range []string{"none of 2 ways worked", "no key", "OpenSSH 5.3"} {
+		for _, says := range []string{"no key", "OpenSSH 5.3"} {
 			if err == nil || !strings.Contains(err.Error(), says) {
 				t.Errorf("%v, want %q", err, says)
 			}

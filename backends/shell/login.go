@@ -318,7 +318,7 @@ func (l *Login) retryRefused(ctx context.Context, do func() error) error {
 		timer.Stop()
 		if time.Now().After(end) {
 			open := len(l.semaphore)
-			return Problem(gat.Transient, fmt.Sprintf("ask the host's administrator to raise MaxSessions, which may be %d", open),
+			return Problem(gat.Transient, fmt.Sprintf("the server's MaxSessions may be %d; ask its administrator to raise that limit", open),
 				fmt.Errorf("%w while %d are open", err, open))
 		}
 	}

@@ -74,7 +74,7 @@ func TestRealSecondFactor(t *testing.T) {
 	t.Run("expired, and a key is enough", func(t *testing.T) {
 		l := login(t, ssh.Backend{}, late.Target(t, "ssh", late.Host("keyonly")))
 		_, err := l.(gat.Runner).Run(t.Context(), gat.Command{Argv: []string{"true"}})
-		if gat.ClassOf(err) != gat.Denied || !strings.Contains(err.Error(), "password, which has expired") {
+		if gat.ClassOf(err) != gat.Denied || !strings.Contains(err.Error(), "password has expired") {
 			t.Errorf("got %v (%v)", err, gat.ClassOf(err))
 		}
 		t.Log(err)

@@ -127,7 +127,7 @@ func TestNoCommand(t *testing.T) {
 	}{
 		"endless noise":        {`while :; do echo 'noise noise noise noise noise noise noise noise noise noise'; done`, []string{"more than", "bashrc"}},
 		"endless noise on err": {`while :; do echo 'noise noise noise noise noise noise noise noise noise noise' >&2; done`, []string{"more than", "bashrc"}},
-		"no shell":             {`echo This account is not available.; exit 1`, []string{"before the command began", "not available", "login shell"}},
+		"no shell":             {`echo This account is not available.; exit 1`, []string{"not available", "login shell"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

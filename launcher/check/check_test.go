@@ -203,7 +203,7 @@ func TestCannotBeAsked(t *testing.T) {
 	t.Parallel()
 	backends := []gat.Backend{batch.New(pbs.Dialect(), local.Backend{})}
 	site := &sites.Site{Name: "big", URLs: []*url.URL{{Scheme: "pbs+local"}}, Kind: gat.KindOf(backends[0]), NoHub: true}
-	const want = `leave out hub = "none"`
+	const want = "hub=auto"
 	if c := check.Sites(t.Context(), []*sites.Site{site}, check.Options{Access: sites.Access{Backends: backends}})[0]; c.Usable || !strings.Contains(strings.Join(c.Wrong, "\n"), want) {
 		t.Errorf("usable %v, wrong %q; want %q", c.Usable, c.Wrong, want)
 	}

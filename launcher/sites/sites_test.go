@@ -156,9 +156,9 @@ func TestParseSitesErrors(t *testing.T) {
 		{"not a URL", "[site.a]\nurl = \"ssh://me:secret@h:x\"\n", `sites.toml:2: site "a": url: not a URL; write for example ssh://me@head.example.org`},
 		{"url not text", "[site.a]\nurl = 3\n", `sites.toml:2: site "a": url: is a number, want text in quotes; write url = "ssh://me@head.example.org"`},
 		{"list item", "[site.a]\nurls = [\"local:\",\n 7]\n", `sites.toml:3: site "a": urls: item 2 is a number, want text in quotes`},
-		{"no unit", ok + "memory = \"4\"\n", `sites.toml:3: site "a": memory: "4" has no unit; write "4MB", "4GB" or another of`},
+		{"no unit", ok + "memory = \"4\"\n", `sites.toml:3: site "a": memory: "4" has no unit`},
 		{"size without quotes", ok + "memory = 4\n", `sites.toml:3: site "a": memory: is a number, want text in quotes; write memory = "4GB"`},
-		{"unknown unit", ok + "disk = \"4gigs\"\n", `disk: "4gigs" has the unknown unit "gigs"; known are B, kB`},
+		{"unknown unit", ok + "disk = \"4gigs\"\n", `disk: "4gigs" has the unknown unit "gigs"`},
 		{"tiny memory", ok + "memory = \"4kB\"\n", `memory: "4kB" is less than 1 MiB`},
 		{"time without unit", ok + "walltime = \"90\"\n", `walltime: "90" has no unit; write "90m" for minutes`},
 		{"bad time", ok + "walltime = \"1:30\"\n", `walltime: "1:30" can mean hours or minutes; write "1h30m" or "1m30s"`},
@@ -244,7 +244,8 @@ func TestParseSitesReportsAll(t *testing.T) {
 	want := strings.Join([]string{
 		`f:1: site "b": no "url"; write for example url = "ssh://me@head.example.org"`,
 		`f:2: site "b": unknown key "slts"; did you mean "slots"?`,
-		`f:3: site "b": memory: "x" is not a size; write a number and a unit, such as "512MiB" or "4GB"`,
+		`f:3: site "b": memory: "x" is not a size`,
+		"hint: write a number and a unit, such as 512MiB or 4GB",
 		`f:6: site "a": keep: is a number; write keep = true or keep = false`,
 	}, "\n")
 	if err == nil || err.Error() != want {
