@@ -21,7 +21,7 @@ func (s *ReversePorts) validate() error {
 		return nil
 	}
 	if len(s.Ports) > MaxReversePorts || slices.Contains(s.Ports, 0) {
-		return invalidf("share of %d ports, or of port 0", len(s.Ports))
+		return invalidf("list of %d shared ports is too long or contains port 0", len(s.Ports))
 	}
 	return checkText("localhost", s.Localhost, MaxName)
 }

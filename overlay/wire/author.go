@@ -27,9 +27,9 @@ func (a *Author) validate() error {
 	case a == nil:
 		return nil
 	case a.Role < RolePilot || a.Role > RoleLauncher:
-		return invalidf("author of role %d", a.Role)
+		return invalidf("author has unknown role %d", a.Role)
 	case len(a.Proof) > MaxProof || len(a.Signature) != SignatureSize:
-		return invalidf("author's proof of %d bytes, signature of %d", len(a.Proof), len(a.Signature))
+		return invalidf("author's proof (%d bytes) or signature (%d bytes) has an invalid size", len(a.Proof), len(a.Signature))
 	}
 	return checkText("author's site", a.Site, MaxName)
 }
@@ -173,9 +173,9 @@ func (m *Mandate) validate() error {
 	case m == nil:
 		return nil
 	case m.Node.IsZero() || m.By.IsZero() || m.Size == 0 || m.Size > MaxRanks || m.Until < 0:
-		return invalidf("mandate of %s for %d ranks", m.Node.Short(), m.Size)
+		return invalidf("mandate for node %s and %d ranks has a missing or out-of-range field", m.Node.Short(), m.Size)
 	case m.ForSite() != (m.Place > 0) || m.Place > MaxManagers:
-		return invalidf("mandate for place %d at site %.64q", m.Place, m.Site)
+		return invalidf("mandate has invalid position %d for site %.64q", m.Place, m.Site)
 	}
 	return firstError(checkText("site", m.Site, MaxName), m.Author.validate())
 }

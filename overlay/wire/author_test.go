@@ -20,12 +20,12 @@ var (
 	closed = wire.Closed{Job: jobID, Epoch: 1, Ack: true, Primary: id(1), Author: &author, Mandate: &mandate}
 )
 
-// TestSigned changes every field of what authors sign, however deep: the bytes
-// that are signed change with all but those that are named.
+// TestSigned changes each field of each signed message, including nested fields. Every change must alter
+// the signed bytes, except in the fields listed as unsigned.
 func TestSigned(t *testing.T) {
 	for name, tt := range map[string]struct {
-		word interface{ AppendSigned([]byte) []byte }
-		free string // what others may change
+		message interface{ AppendSigned([]byte) []byte }
+		free    string // fields that a relay may change
 	}{
 		"advert":  {&advert, "To Hops Mandate Author.Signature"},
 		"closed":  {&closed, "Ack Mandate Author.Signature"},
@@ -34,48 +34,47 @@ func TestSigned(t *testing.T) {
 		"mandate": {&mandate, "Author.Signature"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			before := tt.word.AppendSigned(nil)
+			before := tt.message.AppendSigned(nil)
 			fields := 0
-			change(reflect.ValueOf(tt.word).Elem(), "", func(field string) {
+			change(reflect.ValueOf(tt.message).Elem(), "", func(field string) {
 				fields++
 				free := slices.ContainsFunc(strings.Fields(tt.free), func(f string) bool { return field == f || strings.HasPrefix(field, f+".") })
-				if same := bytes.Equal(tt.word.AppendSigned(nil), before); same != free {
-					t.Errorf("%s changes what is signed: %v, want %v", field, !same, !free)
+				if same := bytes.Equal(tt.message.AppendSigned(nil), before); same != free {
+					t.Errorf("signature covers field %s = %v, want %v", field, !same, !free)
 				}
 			})
-			if fields < 6 || !bytes.Equal(tt.word.AppendSigned(nil), before) {
-				t.Errorf("%d fields were changed and changed back", fields)
+			if fields < 6 || !bytes.Equal(tt.message.AppendSigned(nil), before) {
+				t.Errorf("changed %d fields; want at least 6, and the original signed bytes afterwards", fields)
 			}
 		})
 	}
 }
 
-// change changes one thing at a time in a value, tells of it, and changes it
-// back.
-func change(v reflect.Value, name string, told func(field string)) {
+// change modifies one field of v at a time, calls check with the field's path, and restores the field.
+func change(v reflect.Value, name string, check func(field string)) {
 	old := reflect.New(v.Type()).Elem()
 	old.Set(v)
 	try := func(what string) {
-		told(strings.TrimPrefix(what, "."))
+		check(strings.TrimPrefix(what, "."))
 		v.Set(old)
 	}
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if field := v.Type().Field(i); field.Tag.Get("cbor") != "-" {
-				change(v.Field(i), name+"."+field.Name, told)
+				change(v.Field(i), name+"."+field.Name, check)
 			}
 		}
 	case reflect.Pointer:
 		v.SetZero()
 		try(name)
-		change(v.Elem(), name, told)
+		change(v.Elem(), name, check)
 	case reflect.Slice:
 		v.Set(old.Slice(0, old.Len()-1))
 		try(name)
-		change(v.Index(0), name+"."+strconv.Itoa(0), told)
+		change(v.Index(0), name+"."+strconv.Itoa(0), check)
 	case reflect.Array:
-		change(v.Index(v.Len()-1), name, told)
+		change(v.Index(v.Len()-1), name, check)
 	case reflect.String:
 		v.SetString(v.String() + "x")
 		try(name)
@@ -94,12 +93,12 @@ func change(v reflect.Value, name string, told func(field string)) {
 	}
 }
 
-// TestProgramSum: a mandate names what is run, not who has its files.
+// The sum in a mandate covers the program, but not the list of nodes that hold its files.
 func TestProgramSum(t *testing.T) {
 	p := program
 	p.Holders = nil
 	if p.Sum() != program.Sum() {
-		t.Error("the holders of the files change the sum")
+		t.Error("Sum depends on Holders")
 	}
 	for name, f := range map[string]func(*wire.Program){
 		"command":     func(p *wire.Program) { p.Argv = []string{"/bin/sh"} },
@@ -108,7 +107,7 @@ func TestProgramSum(t *testing.T) {
 	} {
 		p := program
 		if f(&p); p.Sum() == program.Sum() {
-			t.Errorf("another %s has the same sum", name)
+			t.Errorf("changing the %s does not change Sum", name)
 		}
 	}
 }

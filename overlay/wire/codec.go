@@ -52,7 +52,7 @@ func newCodec(maxItems int, text bool) codec {
 	}
 	enc, err := options.EncMode()
 	if err != nil {
-		panic(err) // constant options
+		panic(err) // unreachable: the options are constant
 	}
 	dec, err := cbor.DecOptions{
 		DupMapKey:          cbor.DupMapKeyEnforcedAPF,
@@ -67,7 +67,7 @@ func newCodec(maxItems int, text bool) codec {
 		MaxMapPairs:        1024,
 	}.DecMode()
 	if err != nil {
-		panic(err) // constant options
+		panic(err) // unreachable: the options are constant
 	}
 	return codec{enc, dec}
 }
@@ -91,7 +91,7 @@ func Encode(m Message) []byte {
 		panic(fmt.Sprintf("wire: encode %T: %v", m, err))
 	}
 	if len(body)+1 > MaxFrame {
-		panic(fmt.Sprintf("wire: encode %T: %d bytes", m, len(body)))
+		panic(fmt.Sprintf("wire: encode %T: body of %d bytes exceeds MaxFrame", m, len(body)))
 	}
 	return append([]byte{byte(m.Kind())}, body...)
 }
@@ -99,14 +99,14 @@ func Encode(m Message) []byte {
 // Decode is the inverse of Encode. It is safe for untrusted input. Its errors match ErrInvalid.
 func Decode(b []byte) (Message, error) {
 	if len(b) == 0 {
-		return nil, invalidf("empty")
+		return nil, invalidf("message is empty")
 	}
 	if len(b) > MaxFrame {
-		return nil, invalidf("%d bytes", len(b))
+		return nil, invalidf("message of %d bytes is too large", len(b))
 	}
 	m := newMessage(Kind(b[0]))
 	if m == nil {
-		return nil, invalidf("unknown kind %d", b[0])
+		return nil, invalidf("unknown message kind %d", b[0])
 	}
 	if err := messages.dec.Unmarshal(b[1:], m); err != nil {
 		return nil, invalidf("%T: %v", m, err)
@@ -129,8 +129,8 @@ func WriteValue(w io.Writer, v any) error {
 	return writeFrame(w, b)
 }
 
-// ReadValue reads what WriteValue wrote, of at most limit bytes (0 means [MaxFrame]). The caller
-// checks the fields.
+// ReadValue reads a frame written by [WriteValue], of at most limit bytes (0 means [MaxFrame]). The caller
+// must validate the fields.
 func ReadValue(r io.Reader, limit int, v any) error {
 	b, err := readFrame(r, limit)
 	if err != nil {
@@ -213,7 +213,7 @@ func readFrame(r io.Reader, limit int) ([]byte, error) {
 	}
 	n := binary.BigEndian.Uint32(head[:])
 	if n == 0 || n > uint32(limit) {
-		return nil, invalidf("frame of %d bytes", n)
+		return nil, invalidf("frame length %d is out of range", n)
 	}
 	b := make([]byte, n)
 	if _, err := io.ReadFull(r, b); err != nil {
@@ -227,12 +227,12 @@ func readFrame(r io.Reader, limit int) ([]byte, error) {
 
 // Clip converts an arbitrary string to valid UTF-8 no longer than most bytes, so that it fits in a
 // message. A truncated string ends in "...".
-func Clip(s string, most int) string {
+func Clip(s string, limit int) string {
 	s = strings.ToValidUTF8(s, "?")
-	if len(s) <= most {
+	if len(s) <= limit {
 		return s
 	}
-	return strings.ToValidUTF8(s[:most-3], "") + "..."
+	return strings.ToValidUTF8(s[:limit-3], "") + "..."
 }
 
 // Text returns s as valid UTF-8 of at most [MaxReason] bytes, so that it fits in a message.

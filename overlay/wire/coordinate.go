@@ -37,7 +37,7 @@ func (p *Position) UnmarshalCBOR(b []byte) error {
 		return err
 	}
 	if len(list) != Dimensions {
-		return invalidf("position of %d dimensions", len(list))
+		return invalidf("position has %d dimensions", len(list))
 	}
 	*p = Position(list)
 	return nil
@@ -47,14 +47,14 @@ func (p *Position) UnmarshalCBOR(b []byte) error {
 func (c *Coordinate) Validate() error {
 	for _, x := range c.Position {
 		if !between(x, -MaxPosition, MaxPosition) {
-			return invalidf("coordinate at %g ms", x)
+			return invalidf("coordinate position %g ms is out of range", x)
 		}
 	}
 	if !between(c.Height, 0, MaxHeight) {
-		return invalidf("coordinate with height %g ms", c.Height)
+		return invalidf("coordinate height %g ms is out of range", c.Height)
 	}
 	if !between(c.Error, MinError, MaxError) {
-		return invalidf("coordinate with error %g", c.Error)
+		return invalidf("coordinate error %g is out of range", c.Error)
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func (c *Coordinate) Bytes() []byte {
 // [ErrInvalid].
 func ParseCoordinate(b []byte) (c Coordinate, err error) {
 	if len(b) != coordinateSize {
-		return Coordinate{}, invalidf("coordinate of %d bytes", len(b))
+		return Coordinate{}, invalidf("encoded coordinate has the wrong size: %d bytes", len(b))
 	}
 	var list [Dimensions + 2]float32
 	for i := range list {
@@ -97,9 +97,9 @@ func between(x, low, high float32) bool {
 // Kinds of the messages that measure round-trip times, sent on links and in datagrams. Each reply
 // completes a measurement for its receiver:
 //
-//	asker  Probe ──────>  asked
-//	      <── ProbeReply  the asker has measured
-//	       Placed ─────>  the asked node has measured
+//	A  Probe ──────>  B
+//	  <── ProbeReply     A has measured the round trip
+//	   Placed ─────>     B has measured the round trip
 const (
 	KindProbe      Kind = 0x55
 	KindProbeReply Kind = 0x56
@@ -151,7 +151,7 @@ func (m *ProbeReply) Validate() error { return checkPlace(m.At, &m.Coordinate, m
 // Placed carries the sender's current coordinate. It is sent to complete a measurement, or after the
 // sender has moved.
 type Placed struct {
-	Seq        uint64     `cbor:"1,keyasint,omitempty"` // Again of the ProbeReply; 0 if this completes no measurement
+	Seq        uint64     `cbor:"1,keyasint,omitempty"` // PlacedSeq of the ProbeReply; 0 if this completes no measurement
 	At         *Locality  `cbor:"2,keyasint,omitempty"` // the sender's locality
 	Coordinate Coordinate `cbor:"3,keyasint"`
 }
@@ -164,12 +164,12 @@ func (m *Placed) Validate() error { return checkPlace(m.At, &m.Coordinate, nil) 
 
 func checkPlace(at *Locality, c *Coordinate, hints []Hint) error {
 	if len(hints) > maxHints {
-		return invalidf("%d hints", len(hints))
+		return invalidf("too many location hints: %d", len(hints))
 	}
 	for i := range hints {
 		h := &hints[i]
 		if h.ID.IsZero() {
-			return invalidf("hint about nobody")
+			return invalidf("location hint has no node ID")
 		}
 		if err := firstError(h.At.validate(h.ID), h.Coordinate.Validate(),
 			checkTime("age", h.Age), checkTime("round-trip time", h.RTT)); err != nil {

@@ -26,31 +26,31 @@ func TestCoordinateGolden(t *testing.T) {
 func TestCoordinateRefused(t *testing.T) {
 	nan, inf := float32(math.NaN()), float32(math.Inf(1))
 	for name, change := range map[string]func(*wire.Coordinate){
-		"position NaN":      func(c *wire.Coordinate) { c.Position[2] = nan },
-		"position infinite": func(c *wire.Coordinate) { c.Position[0] = -inf },
-		"position giant":    func(c *wire.Coordinate) { c.Position[3] = 2001 },
-		"height NaN":        func(c *wire.Coordinate) { c.Height = nan },
-		"height negative":   func(c *wire.Coordinate) { c.Height = -0.001 },
-		"height giant":      func(c *wire.Coordinate) { c.Height = 1e30 },
-		"error NaN":         func(c *wire.Coordinate) { c.Error = nan },
-		"error tiny":        func(c *wire.Coordinate) { c.Error = 1e-9 },
-		"error large":       func(c *wire.Coordinate) { c.Error = 2 },
-		"unknown":           func(c *wire.Coordinate) { *c = wire.Coordinate{} },
+		"position NaN":       func(c *wire.Coordinate) { c.Position[2] = nan },
+		"position infinite":  func(c *wire.Coordinate) { c.Position[0] = -inf },
+		"position too large": func(c *wire.Coordinate) { c.Position[3] = 2001 },
+		"height NaN":         func(c *wire.Coordinate) { c.Height = nan },
+		"height negative":    func(c *wire.Coordinate) { c.Height = -0.001 },
+		"height too large":   func(c *wire.Coordinate) { c.Height = 1e30 },
+		"error NaN":          func(c *wire.Coordinate) { c.Error = nan },
+		"error too small":    func(c *wire.Coordinate) { c.Error = 1e-9 },
+		"error too large":    func(c *wire.Coordinate) { c.Error = 2 },
+		"unknown":            func(c *wire.Coordinate) { *c = wire.Coordinate{} },
 	} {
 		c := coordinate
 		change(&c)
 		if err := c.Validate(); !errors.Is(err, wire.ErrInvalid) {
-			t.Errorf("%s: %v, want it refused", name, err)
+			t.Errorf("%s: got error %v, want ErrInvalid", name, err)
 		}
 	}
 }
 
-// A point of another space is no point of this one.
+// A position with the wrong number of dimensions is rejected.
 func TestCoordinateDimensions(t *testing.T) {
 	for name, text := range map[string]string{
 		"three": "a30183f90000f90000f9000002f9000003f93800",
 		"five":  "a30185f90000f90000f90000f90000f9000002f9000003f93800",
-		"none":  "a202f9000003f93800", // is at the origin: a valid position
+		"none":  "a202f9000003f93800", // a missing position means the origin, which is valid
 	} {
 		b, err := hex.DecodeString(text)
 		if err != nil {
@@ -58,13 +58,13 @@ func TestCoordinateDimensions(t *testing.T) {
 		}
 		c, err := wire.DecodeCoordinate(b)
 		if refused := errors.Is(err, wire.ErrInvalid); refused == (name == "none") {
-			t.Errorf("%s dimensions: %+v, %v", name, c, err)
+			t.Errorf("%s dimensions: DecodeCoordinate = %+v, %v", name, c, err)
 		}
 	}
 }
 
 func FuzzCoordinate(f *testing.F) {
-	kept(f)
+	addCorpus(f)
 	b, err := wire.EncodeCoordinate(coordinate)
 	if err != nil {
 		f.Fatal(err)
@@ -85,7 +85,7 @@ func FuzzCoordinate(f *testing.F) {
 		}
 		back, err := wire.DecodeCoordinate(again)
 		if err != nil {
-			t.Fatalf("%x decodes, its encoding %x does not: %v", b, again, err)
+			t.Fatalf("%x decodes, but its re-encoding %x does not: %v", b, again, err)
 		}
 		if third, _ := wire.EncodeCoordinate(back); !bytes.Equal(third, again) {
 			t.Fatalf("encoding of %x is not stable", b)

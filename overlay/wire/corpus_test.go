@@ -8,13 +8,13 @@ import (
 	"testing"
 )
 
-// kept gives a fuzz test the inputs that fuzzing has found worth keeping, so that
-// every run of the tests tries them: testdata/corpus has a file for each test,
-// of one quoted input a line. To add what more fuzzing finds:
+// addCorpus adds the inputs that earlier fuzzing found to a fuzz test, so that every test run tries them.
+// The directory testdata/corpus has one file per test, with one quoted input per line. To list new inputs
+// after more fuzzing:
 //
 //	cd $(go env GOCACHE)/fuzz/github.com/zorilla-grid/zorilla/overlay/wire
 //	cat FuzzX/* | sed -n 's/^\[\]byte(\(".*"\))$/\1/p' | LC_ALL=C sort -u
-func kept(f *testing.F) {
+func addCorpus(f *testing.F) {
 	f.Helper()
 	file, err := os.Open(filepath.Join("testdata", "corpus", f.Name()))
 	if err != nil {

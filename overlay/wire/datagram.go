@@ -29,9 +29,9 @@ func (*Datagram) Kind() Kind { return KindDatagram }
 func (m *Datagram) Validate() error {
 	switch {
 	case m.Src.IsZero() || m.Dst.IsZero() || m.Src == m.Dst:
-		return invalidf("datagram from %s to %s", m.Src.Short(), m.Dst.Short())
+		return invalidf("datagram has invalid source %s or destination %s", m.Src.Short(), m.Dst.Short())
 	case m.Hops > MaxHops:
-		return invalidf("%d hops", m.Hops)
+		return invalidf("datagram's hop limit %d is too high", m.Hops)
 	}
 	return firstError(checkHubs(m.Src, m.SrcHubs), checkHubs(m.Dst, m.Hubs), checkHubRoute(m.Route), m.Body.validate())
 }
@@ -39,15 +39,15 @@ func (m *Datagram) Validate() error {
 // checkHubRoute checks that a route has at most [MaxHops] hubs and no duplicates.
 func checkHubRoute(route []NodeID) error {
 	if len(route) > MaxHops {
-		return invalidf("route over %d hubs", len(route))
+		return invalidf("route of %d hubs is too long", len(route))
 	}
 	for i, h := range route {
 		if h.IsZero() {
-			return invalidf("route over nobody")
+			return invalidf("route contains a zero node ID")
 		}
 		for _, other := range route[:i] {
 			if other == h {
-				return invalidf("route over %s twice", h.Short())
+				return invalidf("route contains hub %s twice", h.Short())
 			}
 		}
 	}
@@ -81,7 +81,7 @@ func (b Body) Message() (Message, error) {
 		return b.msg, nil
 	}
 	if len(b.raw) == 0 || !AllowedInDatagram(Kind(b.raw[0])) {
-		return nil, invalidf("body that is no message for a datagram")
+		return nil, invalidf("datagram body is empty or has a kind that is not allowed")
 	}
 	return Decode(b.raw)
 }
@@ -108,9 +108,9 @@ func (b Body) bytes() []byte {
 func (b Body) validate() error {
 	switch {
 	case b.msg == nil && (len(b.raw) == 0 || len(b.raw) > maxBody):
-		return invalidf("body of %d bytes", len(b.raw))
+		return invalidf("datagram body of %d bytes is empty or too large", len(b.raw))
 	case b.msg != nil && !AllowedInDatagram(b.msg.Kind()):
-		return invalidf("body that is a %v", b.msg.Kind())
+		return invalidf("a %v message is not allowed in a datagram", b.msg.Kind())
 	}
 	return nil
 }

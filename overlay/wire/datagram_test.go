@@ -17,52 +17,52 @@ func datagram(change func(*wire.Datagram)) *wire.Datagram {
 
 func TestRefusedDatagrams(t *testing.T) {
 	if err := datagram(func(*wire.Datagram) {}).Validate(); err != nil {
-		t.Fatalf("the datagram that the others are made of: %v", err)
+		t.Fatalf("the unmodified datagram is invalid: %v", err)
 	}
 	for name, change := range map[string]func(*wire.Datagram){
-		"nobody's":          func(m *wire.Datagram) { m.Src = wire.NodeID{} },
-		"to nobody":         func(m *wire.Datagram) { m.Dst = wire.NodeID{} },
-		"to itself":         func(m *wire.Datagram) { m.Dst = m.Src },
-		"many hops":         func(m *wire.Datagram) { m.Hops = wire.MaxHops + 1 },
-		"three hubs":        func(m *wire.Datagram) { m.Hubs = []wire.NodeID{id(3), id(4), id(5)} },
-		"its own hub":       func(m *wire.Datagram) { m.SrcHubs = []wire.NodeID{m.Src} },
-		"long route":        func(m *wire.Datagram) { m.Route = make([]wire.NodeID, wire.MaxHops+1) },
-		"route twice":       func(m *wire.Datagram) { m.Route = []wire.NodeID{id(3), id(4), id(3)} },
-		"route over nobody": func(m *wire.Datagram) { m.Route = []wire.NodeID{{}} },
-		"empty":             func(m *wire.Datagram) { m.Body = wire.Body{} },
-		"a grant":           func(m *wire.Datagram) { m.Body = wire.BodyOf(&wire.Grant{}) },
-		"in itself":         func(m *wire.Datagram) { m.Body = wire.BodyOf(datagram(func(*wire.Datagram) {})) },
+		"no source":             func(m *wire.Datagram) { m.Src = wire.NodeID{} },
+		"no destination":        func(m *wire.Datagram) { m.Dst = wire.NodeID{} },
+		"to itself":             func(m *wire.Datagram) { m.Dst = m.Src },
+		"too many hops":         func(m *wire.Datagram) { m.Hops = wire.MaxHops + 1 },
+		"three hubs":            func(m *wire.Datagram) { m.Hubs = []wire.NodeID{id(3), id(4), id(5)} },
+		"source is its own hub": func(m *wire.Datagram) { m.SrcHubs = []wire.NodeID{m.Src} },
+		"long route":            func(m *wire.Datagram) { m.Route = make([]wire.NodeID, wire.MaxHops+1) },
+		"repeated hub in route": func(m *wire.Datagram) { m.Route = []wire.NodeID{id(3), id(4), id(3)} },
+		"zero ID in route":      func(m *wire.Datagram) { m.Route = []wire.NodeID{{}} },
+		"empty":                 func(m *wire.Datagram) { m.Body = wire.Body{} },
+		"grant as body":         func(m *wire.Datagram) { m.Body = wire.BodyOf(&wire.Grant{}) },
+		"nested datagram":       func(m *wire.Datagram) { m.Body = wire.BodyOf(datagram(func(*wire.Datagram) {})) },
 	} {
 		if err := datagram(change).Validate(); !errors.Is(err, wire.ErrInvalid) {
-			t.Errorf("%s: %v, want it refused", name, err)
+			t.Errorf("%s: got error %v, want ErrInvalid", name, err)
 		}
 	}
 }
 
-// What is in a body is looked at by whoever it is for, and by nobody else.
+// Only the destination of a datagram validates its body. Relays do not decode it.
 func TestBody(t *testing.T) {
 	sent := datagram(func(*wire.Datagram) {})
 	b := wire.Encode(sent)
 	want := wire.Encode(&wire.Placed{Coordinate: coordinate})
 	at := bytes.Index(b, want)
 	if at < 0 {
-		t.Fatalf("%x is not in %x", want, b)
+		t.Fatalf("body %x not found in datagram %x", want, b)
 	}
 	open := func(kind wire.Kind) (wire.Message, error) {
 		b := bytes.Clone(b)
 		b[at] = byte(kind)
 		m, err := wire.Decode(b)
 		if err != nil {
-			t.Fatalf("a body of kind %v is not the business of those on the way: %v", kind, err)
+			t.Fatalf("Decode rejected a datagram because its body has kind %v: %v", kind, err)
 		}
 		return m.(*wire.Datagram).Body.Message()
 	}
 	if m, err := open(wire.KindPlaced); err != nil || m.Kind() != wire.KindPlaced {
-		t.Errorf("body: %v, %v", m, err)
+		t.Errorf("Body.Message = %v, %v; want a Placed message", m, err)
 	}
 	for _, kind := range []wire.Kind{wire.KindLeave, wire.KindTokens, wire.KindDatagram, wire.KindProbeReply + 100} {
 		if m, err := open(kind); !errors.Is(err, wire.ErrInvalid) {
-			t.Errorf("body of kind %v: %v, %v", kind, m, err)
+			t.Errorf("kind %v: Body.Message = %v, %v; want ErrInvalid", kind, m, err)
 		}
 	}
 }
@@ -83,17 +83,17 @@ func TestLargestBody(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := back.(*wire.Datagram).Body.Message(); err != nil || len(got.(*wire.Exchange).Entries) != wire.MaxEntries {
-		t.Errorf("the largest exchange comes back as %v, %v", got, err)
+		t.Errorf("the largest exchange decodes as %v, %v", got, err)
 	}
 }
 
 func TestCoordinateBytes(t *testing.T) {
 	b := coordinate.Bytes()
 	if got, err := wire.ParseCoordinate(b); err != nil || got != coordinate {
-		t.Errorf("%x is %+v, %v; want %+v", b, got, err, coordinate)
+		t.Errorf("ParseCoordinate(%x) = %+v, %v; want %+v", b, got, err, coordinate)
 	}
 	for name, b := range map[string][]byte{
-		"nothing": nil, "short": b[1:], "long": append(b[:len(b):len(b)], 0), "zero": make([]byte, len(b)), "not numbers": bytes.Repeat([]byte{0xff}, len(b)),
+		"nothing": nil, "short": b[1:], "long": append(b[:len(b):len(b)], 0), "zero": make([]byte, len(b)), "NaN": bytes.Repeat([]byte{0xff}, len(b)),
 	} {
 		if c, err := wire.ParseCoordinate(b); !errors.Is(err, wire.ErrInvalid) {
 			t.Errorf("%s: %+v, %v", name, c, err)
@@ -102,7 +102,7 @@ func TestCoordinateBytes(t *testing.T) {
 }
 
 func FuzzBody(f *testing.F) {
-	kept(f)
+	addCorpus(f)
 	f.Add(wire.Encode(&wire.Placed{Coordinate: coordinate}))
 	f.Add(wire.Encode(&wire.Exchange{Seq: 1, Entries: []wire.Entry{{Card: &card}}}))
 	f.Add(wire.Encode(&wire.Leave{}))
@@ -113,9 +113,9 @@ func FuzzBody(f *testing.F) {
 		if len(b) > 0xffff {
 			return
 		}
-		// The byte string's head is written anew for the fuzzed length.
-		whole := append(bytes.Clone(frame[:at-2]), 0x59, byte(len(b)>>8), byte(len(b)))
-		m, err := wire.Decode(append(whole, b...))
+		// Rewrite the CBOR header of the byte string for the fuzzed length.
+		header := append(bytes.Clone(frame[:at-2]), 0x59, byte(len(b)>>8), byte(len(b)))
+		m, err := wire.Decode(append(header, b...))
 		if err != nil {
 			if !errors.Is(err, wire.ErrInvalid) {
 				t.Fatal(err)
@@ -130,7 +130,7 @@ func FuzzBody(f *testing.F) {
 			return
 		}
 		if !wire.AllowedInDatagram(in.Kind()) {
-			t.Fatalf("a %T came in a datagram", in)
+			t.Fatalf("a %T was accepted in a datagram", in)
 		}
 	})
 }

@@ -3,7 +3,7 @@ package wire
 // EncodeCoordinate encodes a coordinate as messages carry it.
 func EncodeCoordinate(c Coordinate) ([]byte, error) { return messages.enc.Marshal(c) }
 
-// DecodeCoordinate is what decoding does to a coordinate within a message.
+// DecodeCoordinate decodes and validates a coordinate in the same way as Decode does within a message.
 func DecodeCoordinate(b []byte) (c Coordinate, err error) {
 	if err := messages.dec.Unmarshal(b, &c); err != nil {
 		return c, invalidf("%v", err)
@@ -11,5 +11,8 @@ func DecodeCoordinate(b []byte) (c Coordinate, err error) {
 	return c, c.Validate()
 }
 
-// DecodeFiles is the short cut of DecodeManifest, and DecodeList the general way.
+// DecodeFiles is the fast path of DecodeManifest, and DecodeList is the general decoder.
 var DecodeFiles, DecodeList = decodeFiles, decodeList
+
+// IsKnownKind reports whether Decode has a message type for k.
+func IsKnownKind(k Kind) bool { return newMessage(k) != nil }

@@ -65,17 +65,17 @@ func (c *Card) AppendSigned(b []byte) []byte {
 func (c *Card) Validate() error {
 	switch {
 	case c.ID.IsZero():
-		return invalidf("card without identity")
+		return invalidf("card has no node ID")
 	case c.Role < RolePilot || c.Role > RoleLauncher:
-		return invalidf("role %d", c.Role)
+		return invalidf("card has unknown role %d", c.Role)
 	case c.Free > c.Offer.Slots:
-		return invalidf("%d of %d slots free", c.Free, c.Offer.Slots)
+		return invalidf("card has %d free slots but offers only %d", c.Free, c.Offer.Slots)
 	case len(c.Coordinate) > MaxCoordinate || len(c.Proof) > MaxProof:
-		return invalidf("coordinate of %d bytes, proof of %d", len(c.Coordinate), len(c.Proof))
+		return invalidf("card's coordinate (%d bytes) or proof (%d bytes) is too large", len(c.Coordinate), len(c.Proof))
 	case c.Seq == 0:
-		return invalidf("card without sequence number")
+		return invalidf("card has no sequence number")
 	case len(c.Signature) != SignatureSize:
-		return invalidf("signature of %d bytes", len(c.Signature))
+		return invalidf("card's signature has the wrong size: %d bytes", len(c.Signature))
 	}
 	return firstError(checkHubs(c.ID, c.Hubs), checkText("site", c.Site, MaxName), c.Offer.Validate())
 }
@@ -115,19 +115,19 @@ func (m *ExchangeReply) Validate() error { return checkEntries(m.Entries) }
 // checkEntries checks the number of entries, that each is valid, and that no node appears twice.
 func checkEntries(list []Entry) error {
 	if len(list) == 0 || len(list) > MaxEntries {
-		return invalidf("%d entries", len(list))
+		return invalidf("number of gossip entries is out of range: %d", len(list))
 	}
 	for i := range list {
 		c := list[i].Card
 		if c == nil {
-			return invalidf("empty entry")
+			return invalidf("gossip entry has no card")
 		}
 		if err := firstError(c.Validate(), checkTime("age", list[i].Age)); err != nil {
 			return err
 		}
 		for j := range i {
 			if list[j].Card.ID == c.ID {
-				return invalidf("%s twice", c.ID.Short())
+				return invalidf("gossip message lists node %s twice", c.ID.Short())
 			}
 		}
 	}

@@ -48,14 +48,14 @@ func (*GrowOrder) Kind() Kind { return KindGrowOrder }
 func (m *GrowOrder) Validate() error {
 	for _, text := range []string{m.Submit, m.Status, m.Cancel} {
 		if strings.ContainsRune(text, 0) || m.Seq > 0 && text == "" {
-			return invalidf("grow order without a text, or with a NUL in one")
+			return invalidf("grow order has a script that is empty or contains NUL")
 		}
-		if err := checkText("text of a grow order", text, MaxGrowText); err != nil {
+		if err := checkText("script of a grow order", text, MaxGrowText); err != nil {
 			return err
 		}
 	}
 	if m.Seq > 0 && m.Interval <= 0 || m.Pilots > MaxCounted || m.MaxSubmits > MaxCounted {
-		return invalidf("grow order for %d pilots, %d more, every %v", m.Pilots, m.MaxSubmits, m.Interval)
+		return invalidf("grow order is out of range: %d pilots, %d submissions, interval %v", m.Pilots, m.MaxSubmits, m.Interval)
 	}
 	for _, id := range m.Jobs {
 		if err := checkGrowJob(id); err != nil {
@@ -63,9 +63,9 @@ func (m *GrowOrder) Validate() error {
 		}
 	}
 	if len(m.Jobs) > MaxGrowJobs {
-		return invalidf("grow order with %d jobs", len(m.Jobs))
+		return invalidf("grow order lists too many jobs: %d", len(m.Jobs))
 	}
-	return firstError(checkTime("grow order's pause", m.Interval), checkTime("absence", m.Away), checkTime("grow order's time", m.TTL))
+	return firstError(checkTime("grow order's interval", m.Interval), checkTime("launcher's absence", m.Away), checkTime("grow order's lifetime", m.TTL))
 }
 
 // GrowState is the state of a scheduler job as known to a hub.
@@ -119,14 +119,14 @@ func (*Grown) Kind() Kind { return KindGrown }
 // Validate implements [Message].
 func (m *Grown) Validate() error {
 	if len(m.Jobs) > MaxGrowJobs {
-		return invalidf("%d grown jobs", len(m.Jobs))
+		return invalidf("hub reports too many scheduler jobs: %d", len(m.Jobs))
 	}
 	for i := range m.Jobs {
 		if err := checkGrowJob(m.Jobs[i].ID); err != nil {
 			return err
 		}
 		if m.Jobs[i].State > GrowDone {
-			return invalidf("state %d of a job", m.Jobs[i].State)
+			return invalidf("scheduler job has unknown state %d", m.Jobs[i].State)
 		}
 	}
 	return checkText("error", m.Error, MaxReason)
@@ -138,7 +138,7 @@ func IsGrowJob(id string) bool { return checkGrowJob(id) == nil }
 
 func checkGrowJob(id string) error {
 	if id == "" || len(id) > MaxName {
-		return invalidf("name of a job of %d bytes", len(id))
+		return invalidf("scheduler job name of %d bytes is empty or too long", len(id))
 	}
 	for i := range len(id) {
 		c := id[i]
@@ -146,7 +146,7 @@ func checkGrowJob(id string) error {
 		case c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z':
 		case i > 0 && strings.IndexByte("._-@:;[]+", c) >= 0:
 		default:
-			return invalidf("name of a job %.64q", id)
+			return invalidf("scheduler job name %.64q contains an invalid character", id)
 		}
 	}
 	return nil

@@ -26,7 +26,7 @@ func (*Handover) Kind() Kind { return KindHandover }
 // Validate implements [Message].
 func (m *Handover) Validate() error {
 	if m.Primary.IsZero() || m.Lease <= 0 || m.Size < 0 {
-		return invalidf("handover for nobody, without a lease, or of %d bytes", m.Size)
+		return invalidf("handover of %d bytes has no primary, no lease or a negative size", m.Size)
 	}
 	if m.Bundle != nil {
 		return firstError(checkTime("lease", m.Lease), m.Bundle.Validate())
@@ -40,7 +40,7 @@ const (
 	KindRetained Kind = 0x1e
 )
 
-// Retain asks the node that holds a result set to park it: to move it to a directory that
+// Retain asks the node that holds a result set to retain it: to move it to a directory that
 // outlives the node until a lease ends. The launcher sends it when it cannot store the set, or
 // when some files cannot be sent. A pilot in a queue forwards it to its hub, which fetches the set.
 //
@@ -55,7 +55,7 @@ type Retain struct {
 
 	Worker *Attempt     `cbor:"9,keyasint,omitempty"` // nil for a bundle
 	Bundle uint64       `cbor:"4,keyasint,omitempty"`
-	Tasks  []TaskNumber `cbor:"7,keyasint,omitempty"` // the tasks of the bundle to park
+	Tasks  []TaskNumber `cbor:"7,keyasint,omitempty"` // the tasks of the bundle whose results are retained
 }
 
 // TaskNumber gives the number by which the user knows a task.
@@ -70,7 +70,7 @@ func (*Retain) Kind() Kind { return KindRetain }
 // Validate implements [Message].
 func (m *Retain) Validate() error {
 	if m.Primary.IsZero() || m.Lease <= 0 || m.Size < 0 || (len(m.Tasks) == 0) == (m.Worker == nil) || len(m.Tasks) > MaxEnded {
-		return invalidf("%d tasks of %d bytes are to stay for %v", len(m.Tasks), m.Size, m.Lease)
+		return invalidf("invalid request to retain %d tasks (%d bytes) for %v", len(m.Tasks), m.Size, m.Lease)
 	}
 	return checkTime("lease", m.Lease)
 }
@@ -78,9 +78,9 @@ func (m *Retain) Validate() error {
 // Retained answers a [Retain].
 type Retained struct {
 	Dir   string `cbor:"1,keyasint,omitempty"` // directory with a subdirectory for each worker or task
-	AtHub bool   `cbor:"2,keyasint,omitempty"` // Place is on the host of the site's hub
-	Host  string `cbor:"3,keyasint,omitempty"` // name of the host that has Place
-	Error string `cbor:"4,keyasint,omitempty"` // why the results could not be parked
+	AtHub bool   `cbor:"2,keyasint,omitempty"` // Dir is on the host of the site's hub
+	Host  string `cbor:"3,keyasint,omitempty"` // name of the host that has Dir
+	Error string `cbor:"4,keyasint,omitempty"` // why the results could not be retained
 }
 
 // Kind implements [Message].
@@ -88,5 +88,5 @@ func (*Retained) Kind() Kind { return KindRetained }
 
 // Validate implements [Message].
 func (m *Retained) Validate() error {
-	return firstError(checkText("place", m.Dir, MaxReason), checkText("host", m.Host, MaxReason), checkText("error", m.Error, MaxReason))
+	return firstError(checkText("directory", m.Dir, MaxReason), checkText("host", m.Host, MaxReason), checkText("error", m.Error, MaxReason))
 }

@@ -11,7 +11,7 @@ func TestReadAs(t *testing.T) {
 	hostile.Refuses(t, func(m wire.Message) error {
 		got, err := wire.ReadAs[*wire.Accepted](hostile.NewConn(m), 0)
 		if got != nil {
-			t.Errorf("a %T is read as %+v", m, got)
+			t.Errorf("ReadAs of a %T returned %+v, want nil", m, got)
 		}
 		return err
 	}, wire.KindAccepted)

@@ -27,14 +27,14 @@ func (*Listen) Kind() Kind { return KindListen }
 
 // Validate implements [Message].
 func (m *Listen) Validate() error {
-	ways := 0
+	fieldsSet := 0
 	for _, given := range []bool{m.Host != "", m.Toward != "", m.Public != 0} {
 		if given {
-			ways++
+			fieldsSet++
 		}
 	}
-	if ways != 1 {
-		return invalidf("listening on %.64q, toward %.64q and publicly on %d", m.Host, m.Toward, m.Public)
+	if fieldsSet != 1 {
+		return invalidf("listen request must set exactly one of host (%.64q), target host (%.64q) and public port (%d)", m.Host, m.Toward, m.Public)
 	}
 	return firstError(checkText("host", m.Host, MaxName), checkText("host", m.Toward, MaxName))
 }

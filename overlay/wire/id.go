@@ -62,7 +62,7 @@ func (d Digest) MarshalBinary() ([]byte, error) { return d[:], nil }
 // because manifests consist mostly of digests.
 func (d *Digest) UnmarshalBinary(b []byte) error {
 	if len(b) != len(d) {
-		return invalidf("digest of %d bytes", len(b))
+		return invalidf("digest has the wrong size: %d bytes", len(b))
 	}
 	*d = Digest(b)
 	return nil
@@ -153,7 +153,7 @@ type Address struct {
 // Validate reports the first field that is out of its limits.
 func (a *Address) Validate() error {
 	if a.ID.IsZero() {
-		return invalidf("address without identity")
+		return invalidf("address has no node ID")
 	}
 	return checkHubs(a.ID, a.Hubs)
 }
@@ -200,11 +200,11 @@ func (l *Locality) validate(of NodeID) error {
 // node itself.
 func checkHubs(of NodeID, hubs []NodeID) error {
 	if len(hubs) > MaxHubs {
-		return invalidf("%d hubs", len(hubs))
+		return invalidf("node lists too many hubs: %d", len(hubs))
 	}
 	for i, h := range hubs {
 		if h.IsZero() || h == of || i > 0 && h == hubs[0] {
-			return invalidf("hub %s of %s", h.Short(), of.Short())
+			return invalidf("hub %s of node %s is zero, repeated or the node itself", h.Short(), of.Short())
 		}
 	}
 	return nil

@@ -53,7 +53,7 @@ type Requirements struct {
 // Validate reports the first field that is out of its limits.
 func (r *Requirements) Validate() error {
 	if r.Cores > MaxCores || r.GPUs > MaxCores || r.Memory < 0 || r.Memory > MaxBytes || r.Disk < 0 || r.Disk > MaxBytes {
-		return invalidf("requirements of %d cores, %d GPUs, %d bytes of memory, %d of disk", r.Cores, r.GPUs, r.Memory, r.Disk)
+		return invalidf("requirements are out of range: %d cores, %d GPUs, %d bytes of memory, %d bytes of disk", r.Cores, r.GPUs, r.Memory, r.Disk)
 	}
 	return firstError(
 		checkList("platforms", r.Platforms, MaxPlatform, MaxName),
@@ -101,17 +101,17 @@ func (*Advert) Kind() Kind { return KindAdvert }
 // Validate implements [Message].
 func (m *Advert) Validate() error {
 	if m.Primary.IsZero() || m.Open > MaxRanks {
-		return invalidf("advert for %d workers", m.Open)
+		return invalidf("advert for %d workers has no primary or too many workers", m.Open)
 	}
 	if len(m.To) > MaxAsks || m.Hops > MaxHops {
-		return invalidf("advert for %d hubs over %d hops", len(m.To), m.Hops)
+		return invalidf("advert has too many recipients (%d) or hops (%d)", len(m.To), m.Hops)
 	}
 	for i := range m.To {
 		if a := &m.To[i]; a.Node.IsZero() || a.Workers > MaxRanks {
-			return invalidf("advert that asks for %d workers of %s", a.Workers, a.Node.Short())
+			return invalidf("advert has an invalid request for %d workers from node %s", a.Workers, a.Node.Short())
 		}
 	}
-	return firstError(m.Needs.Validate(), checkTime("lease", m.Lease), checkTime("beat", m.Beat), checkHubs(m.Primary, m.Hubs), m.Author.validate(), m.Mandate.validate())
+	return firstError(m.Needs.Validate(), checkTime("lease", m.Lease), checkTime("heartbeat interval", m.Beat), checkHubs(m.Primary, m.Hubs), m.Author.validate(), m.Mandate.validate())
 }
 
 // Claim offers a pilot's slots to a job. It is repeated until it is answered
@@ -135,9 +135,9 @@ func (*Claim) Kind() Kind { return KindClaim }
 // Validate implements [Message].
 func (m *Claim) Validate() error {
 	if m.Workers == 0 || m.Workers > MaxSlots {
-		return invalidf("claim for %d workers", m.Workers)
+		return invalidf("number of workers in a claim is out of range: %d", m.Workers)
 	}
-	return firstError(checkTime("claim's time", m.TTL), checkHubs(NodeID{}, m.Hubs), checkText("reason", m.NoNetwork, MaxReason))
+	return firstError(checkTime("claim's lifetime", m.TTL), checkHubs(NodeID{}, m.Hubs), checkText("reason", m.NoNetwork, MaxReason))
 }
 
 // Hold answers a claim while the primary waits for the rest of a gang. The pilot reserves slots for
@@ -156,9 +156,9 @@ func (*Hold) Kind() Kind { return KindHold }
 // Validate implements [Message].
 func (m *Hold) Validate() error {
 	if m.Workers == 0 || m.Workers > MaxSlots {
-		return invalidf("hold for %d workers", m.Workers)
+		return invalidf("number of workers in a hold is out of range: %d", m.Workers)
 	}
-	return checkTime("hold's time", m.TTL)
+	return checkTime("hold's lifetime", m.TTL)
 }
 
 // Attempt is one start of the worker with a rank.
@@ -210,13 +210,13 @@ func (*Grant) Kind() Kind { return KindGrant }
 // Validate implements [Message].
 func (m *Grant) Validate() error {
 	if m.Size > MaxRanks {
-		return invalidf("job of %d workers", m.Size)
+		return invalidf("job has too many workers: %d", m.Size)
 	}
 	if len(m.Workers) == 0 {
-		return invalidf("grant of nothing")
+		return invalidf("grant lists no workers")
 	}
 	if len(m.From) != 0 && len(m.From) != len(m.Workers) {
-		return invalidf("%d workers that go on from %d sets", len(m.Workers), len(m.From))
+		return invalidf("grant lists %d workers but %d resume states", len(m.Workers), len(m.From))
 	}
 	for _, f := range m.From {
 		if err := checkTime("used wall time", f.Used); err != nil {
@@ -239,7 +239,7 @@ type Refuse struct {
 func (*Refuse) Kind() Kind { return KindRefuse }
 
 // Validate implements [Message].
-func (m *Refuse) Validate() error { return checkTime("shun", m.Backoff) }
+func (m *Refuse) Validate() error { return checkTime("backoff", m.Backoff) }
 
 // Release withdraws a claim because an older job needs its slots (see Ask), the claim has expired, or the
 // pilot is leaving. It also answers a Hold or Grant for a claim that no longer exists.
@@ -279,7 +279,7 @@ func (*Ack) Kind() Kind { return KindAck }
 // Validate implements [Message].
 func (m *Ack) Validate() error {
 	if m.Of != KindReport && m.Of != KindRenew && m.Of != KindClosed {
-		return invalidf("acknowledgement of kind %d", m.Of)
+		return invalidf("messages of kind %d are not acknowledged", m.Of)
 	}
 	return nil
 }
@@ -303,7 +303,7 @@ func (*Stop) Kind() Kind { return KindStop }
 // Validate implements [Message].
 func (m *Stop) Validate() error {
 	if len(m.Workers) == 0 {
-		return invalidf("stop of nothing")
+		return invalidf("stop request lists no workers")
 	}
 	return firstError(checkAttempts(m.Workers), m.Reason.Validate())
 }
@@ -326,7 +326,7 @@ func (*Closed) Kind() Kind { return KindClosed }
 // Validate implements [Message].
 func (m *Closed) Validate() error {
 	if m.Primary.IsZero() {
-		return invalidf("end of a job that nobody tells of")
+		return invalidf("end of a job names no primary")
 	}
 	return firstError(m.Author.validate(), m.Mandate.validate())
 }
@@ -347,15 +347,15 @@ func (m *Renew) Validate() error { return checkTime("lease", m.Lease) }
 
 func checkAttempts(list []Attempt) error {
 	if len(list) > MaxSlots {
-		return invalidf("%d attempts", len(list))
+		return invalidf("too many attempts: %d", len(list))
 	}
 	for _, a := range list {
 		if a.Attempt == 0 || a.Rank >= MaxRanks {
-			return invalidf("attempt %d of rank %d", a.Attempt, a.Rank)
+			return invalidf("attempt %d of rank %d is out of range", a.Attempt, a.Rank)
 		}
 	}
 	if !slices.IsSortedFunc(list, Attempt.Compare) {
-		return invalidf("attempts not in order")
+		return invalidf("attempts are not sorted")
 	}
 	return nil
 }

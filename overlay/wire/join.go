@@ -30,10 +30,10 @@ func (m *Join) Validate() error {
 		return err
 	}
 	if len(m.Proof) != 32 {
-		return invalidf("proof of %d bytes", len(m.Proof))
+		return invalidf("join proof has the wrong size: %d bytes", len(m.Proof))
 	}
 	if len(m.CSR) == 0 || len(m.CSR) > 2048 || len(m.HubCSR) > 2048 {
-		return invalidf("certificate request of %d and %d bytes", len(m.CSR), len(m.HubCSR))
+		return invalidf("certificate requests of %d and %d bytes are missing or too large", len(m.CSR), len(m.HubCSR))
 	}
 	return nil
 }
@@ -63,14 +63,14 @@ func (m *Admitted) Validate() error {
 		return err
 	}
 	if len(m.Proof) > MaxProof || len(m.Warrant) > MaxProof {
-		return invalidf("proof of %d bytes, warrant of %d", len(m.Proof), len(m.Warrant))
+		return invalidf("proof (%d bytes) or warrant (%d bytes) is too large", len(m.Proof), len(m.Warrant))
 	}
 	if len(m.Chain) > 4 || len(m.Hub) > 4096 {
-		return invalidf("chain of %d certificates", len(m.Chain))
+		return invalidf("chain of %d certificates is too long, or the hub's certificate is too large", len(m.Chain))
 	}
 	for _, c := range m.Chain {
 		if len(c) > 4096 {
-			return invalidf("certificate of %d bytes", len(c))
+			return invalidf("certificate of %d bytes is too large", len(c))
 		}
 	}
 	return nil

@@ -192,7 +192,7 @@ func newMessage(k Kind) Message {
 // checkText checks that s is valid UTF-8 of at most max bytes.
 func checkText(field, s string, max int) error {
 	if len(s) > max {
-		return invalidf("%s of %d bytes", field, len(s))
+		return invalidf("%s has %d bytes, the limit is %d", field, len(s), max)
 	}
 	if !utf8.ValidString(s) {
 		return invalidf("%s is not UTF-8", field)

@@ -23,7 +23,8 @@ const (
 	MaxDeputies = 8   // pilots in one Advice
 )
 
-// maxSeq limits sequence numbers, so that a node that was impersonated can always use a greater one.
+// maxSeq limits sequence numbers, so that a node can always use a greater number than one that was forged
+// in its name.
 const maxSeq = 1 << 62
 
 // LinkState is a relaying node's statement of its links to other relaying nodes. A newer statement has a
@@ -70,26 +71,26 @@ func (m *LinkState) AppendSigned(b []byte) []byte {
 func (m *LinkState) Validate() error {
 	switch {
 	case m.Origin.IsZero():
-		return invalidf("links of nobody")
+		return invalidf("link state has no origin")
 	case m.Role < RolePilot || m.Role > RoleLauncher:
-		return invalidf("role %d", m.Role)
+		return invalidf("link state has unknown role %d", m.Role)
 	case m.Seq == 0 || m.Seq > maxSeq:
-		return invalidf("sequence number %d", m.Seq)
+		return invalidf("link state's sequence number %d is out of range", m.Seq)
 	case len(m.Links) > MaxLinks:
-		return invalidf("%d links", len(m.Links))
+		return invalidf("link state lists too many links: %d", len(m.Links))
 	case len(m.Proof) > MaxProof:
-		return invalidf("proof of %d bytes", len(m.Proof))
+		return invalidf("link state's proof of %d bytes is too large", len(m.Proof))
 	case len(m.Signature) != 0 && len(m.Signature) != SignatureSize:
-		return invalidf("signature of %d bytes", len(m.Signature))
+		return invalidf("link state's signature has the wrong size: %d bytes", len(m.Signature))
 	}
 	var last NodeID
 	for i := range m.Links {
 		l := &m.Links[i]
 		if l.ID == m.Origin || l.ID.Compare(last) <= 0 {
-			return invalidf("link %d of %s to %s", i, m.Origin.Short(), l.ID.Short())
+			return invalidf("link %d from %s to %s is a loop or is not sorted", i, m.Origin.Short(), l.ID.Short())
 		}
 		if l.RTT > MaxRTT*1000 {
-			return invalidf("round trip of %d microseconds", l.RTT)
+			return invalidf("round-trip time of %d microseconds is out of range", l.RTT)
 		}
 		last = l.ID
 	}
@@ -107,11 +108,11 @@ func (*LinkStates) Kind() Kind { return KindLinkStates }
 // Validate implements [Message].
 func (m *LinkStates) Validate() error {
 	if len(m.States) == 0 || len(m.States) > MaxStates {
-		return invalidf("%d statements", len(m.States))
+		return invalidf("number of link states is out of range: %d", len(m.States))
 	}
 	for _, s := range m.States {
 		if s == nil {
-			return invalidf("empty statement")
+			return invalidf("link state is empty")
 		}
 		if err := s.Validate(); err != nil {
 			return err
@@ -140,11 +141,11 @@ func (*LinksHeld) Kind() Kind { return KindLinksHeld }
 // Validate implements [Message].
 func (m *LinksHeld) Validate() error {
 	if len(m.Held) > MaxHeld {
-		return invalidf("%d statements", len(m.Held))
+		return invalidf("too many sequence numbers listed: %d", len(m.Held))
 	}
 	for i := range m.Held {
 		if m.Held[i].Origin.IsZero() || m.Held[i].Seq == 0 || m.Held[i].Seq > maxSeq {
-			return invalidf("statement %d of %s", m.Held[i].Seq, m.Held[i].Origin.Short())
+			return invalidf("invalid sequence number %d or origin %s", m.Held[i].Seq, m.Held[i].Origin.Short())
 		}
 	}
 	return nil
@@ -171,14 +172,14 @@ func (*Advice) Kind() Kind { return KindAdvice }
 // Validate implements [Message].
 func (m *Advice) Validate() error {
 	if len(m.Hubs) > MaxAdvised || len(m.Deputies) > MaxDeputies {
-		return invalidf("advice of %d hubs and %d deputies", len(m.Hubs), len(m.Deputies))
+		return invalidf("advice lists too many hubs (%d) or deputies (%d)", len(m.Hubs), len(m.Deputies))
 	}
 	for i := range m.Hubs {
 		h := &m.Hubs[i]
 		if h.ID.IsZero() || len(h.Cuts) > MaxHops {
-			return invalidf("hub %s behind %d others", h.ID.Short(), len(h.Cuts))
+			return invalidf("advised hub %s has no ID or depends on too many hubs (%d)", h.ID.Short(), len(h.Cuts))
 		}
-		if err := firstError(checkText("site", h.Site, MaxName), checkTime("round trip", h.RTT)); err != nil {
+		if err := firstError(checkText("site", h.Site, MaxName), checkTime("round-trip time", h.RTT)); err != nil {
 			return err
 		}
 	}
@@ -201,7 +202,7 @@ func (*Serve) Kind() Kind { return KindServe }
 // Validate implements [Message].
 func (m *Serve) Validate() error {
 	if m.Hub.IsZero() || m.Term == 0 || m.Serves && !m.Answer {
-		return invalidf("term %d in the place of %s", m.Term, m.Hub.Short())
+		return invalidf("invalid relay request or answer for term %d and lost hub %s", m.Term, m.Hub.Short())
 	}
 	return nil
 }

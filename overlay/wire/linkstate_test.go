@@ -42,34 +42,34 @@ func TestRefusedLinkState(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, spoil := range map[string]func(*wire.LinkState){
-		"no origin":              func(s *wire.LinkState) { s.Origin = wire.NodeID{} },
-		"no role":                func(s *wire.LinkState) { s.Role = 0 },
-		"no number":              func(s *wire.LinkState) { s.Seq = 0 },
-		"no greater number left": func(s *wire.LinkState) { s.Seq = 1<<62 + 1 },
-		"too many links":         func(s *wire.LinkState) { s.Links = hubLinks(wire.MaxLinks + 1) },
-		"links out of order":     func(s *wire.LinkState) { s.Links[0], s.Links[1] = s.Links[1], s.Links[0] },
-		"a link twice":           func(s *wire.LinkState) { s.Links[1] = s.Links[0] },
-		"a link to nobody":       func(s *wire.LinkState) { s.Links[0].ID = wire.NodeID{} },
-		"a link to itself":       func(s *wire.LinkState) { s.Links[1].ID = s.Origin },
-		"an endless round trip":  func(s *wire.LinkState) { s.Links[0].RTT++ },
-		"long proof":             func(s *wire.LinkState) { s.Proof = make([]byte, wire.MaxProof+1) },
-		"short signature":        func(s *wire.LinkState) { s.Signature = make([]byte, wire.SignatureSize-1) },
-		"long site":              func(s *wire.LinkState) { s.Site = strings.Repeat("s", wire.MaxName+1) },
+		"no origin":                func(s *wire.LinkState) { s.Origin = wire.NodeID{} },
+		"no role":                  func(s *wire.LinkState) { s.Role = 0 },
+		"no sequence number":       func(s *wire.LinkState) { s.Seq = 0 },
+		"sequence number too high": func(s *wire.LinkState) { s.Seq = 1<<62 + 1 },
+		"too many links":           func(s *wire.LinkState) { s.Links = hubLinks(wire.MaxLinks + 1) },
+		"links out of order":       func(s *wire.LinkState) { s.Links[0], s.Links[1] = s.Links[1], s.Links[0] },
+		"a link twice":             func(s *wire.LinkState) { s.Links[1] = s.Links[0] },
+		"link to the zero ID":      func(s *wire.LinkState) { s.Links[0].ID = wire.NodeID{} },
+		"a link to itself":         func(s *wire.LinkState) { s.Links[1].ID = s.Origin },
+		"round-trip time too high": func(s *wire.LinkState) { s.Links[0].RTT++ },
+		"long proof":               func(s *wire.LinkState) { s.Proof = make([]byte, wire.MaxProof+1) },
+		"short signature":          func(s *wire.LinkState) { s.Signature = make([]byte, wire.SignatureSize-1) },
+		"long site":                func(s *wire.LinkState) { s.Site = strings.Repeat("s", wire.MaxName+1) },
 	} {
 		s := good
 		s.Links = slices.Clone(good.Links)
 		spoil(&s)
 		if err := (&wire.LinkStates{States: []*wire.LinkState{&good, &s}}).Validate(); !errors.Is(err, wire.ErrInvalid) {
-			t.Errorf("%s: %v, want it refused", name, err)
+			t.Errorf("%s: got error %v, want ErrInvalid", name, err)
 		}
 	}
 }
 
-// TestLinkStateSigned holds that no field is left out of what is signed.
+// The signature of a link state covers every field.
 func TestLinkStateSigned(t *testing.T) {
 	t.Parallel()
 	good := wire.LinkState{Origin: id(200), Role: wire.RoleHub, Site: "das5", Seq: 1, Links: hubLinks(2), Proof: []byte{1}}
-	seen := map[string]string{string(good.AppendSigned(nil)): "the statement itself"}
+	seen := map[string]string{string(good.AppendSigned(nil)): "the original link state"}
 	for name, change := range map[string]func(*wire.LinkState){
 		"Origin":     func(s *wire.LinkState) { s.Origin[0]++ },
 		"Role":       func(s *wire.LinkState) { s.Role = wire.RoleLauncher },
@@ -91,7 +91,7 @@ func TestLinkStateSigned(t *testing.T) {
 	}
 }
 
-func TestRefusedDetection(t *testing.T) {
+func TestRefusedLivenessAndRouting(t *testing.T) {
 	t.Parallel()
 	notice := func(n wire.Notice) *wire.Notices {
 		if n.Seq == 0 {
@@ -100,43 +100,43 @@ func TestRefusedDetection(t *testing.T) {
 		return &wire.Notices{List: []*wire.Notice{&n}}
 	}
 	for name, m := range map[string]wire.Message{
-		"worse than the worst health":  &wire.Beat{Health: wire.MaxHealth + 1},
-		"an inquiry about nobody":      &wire.Inquiry{Seq: 1},
-		"an inquiry about no identity": &wire.Inquiry{Subjects: make([]wire.Subject, 1)},
-		"a long inquiry":               &wire.Inquiry{Subjects: subjects(wire.MaxInquired + 1)},
-		"a long finding":               &wire.Finding{Silent: numbered(wire.MaxInquired + 1)},
-		"a finding about no identity":  &wire.Finding{NoRoute: make([]wire.NodeID, 1)},
-		"an unhealthy finding":         &wire.Finding{Health: wire.MaxHealth + 1},
-		"no notice":                    &wire.Notices{},
-		"an empty notice":              &wire.Notices{List: []*wire.Notice{nil}},
-		"too many notices":             &wire.Notices{List: make([]*wire.Notice, wire.MaxNotices+1)},
-		"a notice of nobody":           notice(wire.Notice{Seq: 1}),
-		"too many dead":                notice(wire.Notice{Dead: numbered(wire.MaxSubjects + 1)}),
-		"too many suspects":            notice(wire.Notice{Suspects: subjects(wire.MaxSubjects + 1)}),
-		"a dead without identity":      notice(wire.Notice{Dead: make([]wire.NodeID, 1)}),
-		"a long reason":                notice(wire.Notice{Reason: largestReason(wire.MaxReason + 1)}),
-		"notices about too many": &wire.Notices{List: slices.Repeat([]*wire.Notice{{Origin: id(1), Seq: 1,
+		"health out of range":              &wire.Beat{Health: wire.MaxHealth + 1},
+		"inquiry without subjects":         &wire.Inquiry{Seq: 1},
+		"inquiry with a zero ID":           &wire.Inquiry{Subjects: make([]wire.Subject, 1)},
+		"a long inquiry":                   &wire.Inquiry{Subjects: subjects(wire.MaxInquired + 1)},
+		"a long finding":                   &wire.Finding{Silent: numbered(wire.MaxInquired + 1)},
+		"finding with a zero ID":           &wire.Finding{NoRoute: make([]wire.NodeID, 1)},
+		"finding with health out of range": &wire.Finding{Health: wire.MaxHealth + 1},
+		"no notice":                        &wire.Notices{},
+		"an empty notice":                  &wire.Notices{List: []*wire.Notice{nil}},
+		"too many notices":                 &wire.Notices{List: make([]*wire.Notice, wire.MaxNotices+1)},
+		"notice without origin":            notice(wire.Notice{Seq: 1}),
+		"too many dead":                    notice(wire.Notice{Dead: numbered(wire.MaxSubjects + 1)}),
+		"too many suspects":                notice(wire.Notice{Suspects: subjects(wire.MaxSubjects + 1)}),
+		"dead node with a zero ID":         notice(wire.Notice{Dead: make([]wire.NodeID, 1)}),
+		"a long reason":                    notice(wire.Notice{Reason: largestReason(wire.MaxReason + 1)}),
+		"too many nodes in all notices": &wire.Notices{List: slices.Repeat([]*wire.Notice{{Origin: id(1), Seq: 1,
 			Dead: numbered(wire.MaxSubjects)}}, 5)},
-		"a held notice of nobody":  &wire.Notices{Held: []wire.Held{{Seq: 1}}},
-		"a held notice without no": &wire.Notices{Held: []wire.Held{{Origin: id(1)}}},
-		"too much held":            &wire.LinksHeld{Held: make([]wire.Held, wire.MaxHeld+1)},
-		"no statement":             &wire.LinkStates{},
-		"an empty statement":       &wire.LinkStates{States: []*wire.LinkState{nil}},
-		"too many hubs":            &wire.Advice{Hubs: make([]wire.HubHint, wire.MaxAdvised+1)},
-		"too many deputies":        &wire.Advice{Deputies: numbered(wire.MaxDeputies + 1)},
-		"a hub without identity":   &wire.Advice{Hubs: make([]wire.HubHint, 1)},
-		"a negative round trip":    &wire.Advice{Hubs: []wire.HubHint{{ID: id(1), RTT: -1}}},
-		"no term":                  &wire.Serve{Hub: id(1)},
-		"in nobody's place":        &wire.Serve{Term: 1},
-		"serves without an answer": &wire.Serve{Hub: id(1), Term: 1, Serves: true},
+		"held notice without origin": &wire.Notices{Held: []wire.Held{{Seq: 1}}},
+		"held notice without number": &wire.Notices{Held: []wire.Held{{Origin: id(1)}}},
+		"too many held link states":  &wire.LinksHeld{Held: make([]wire.Held, wire.MaxHeld+1)},
+		"no link state":              &wire.LinkStates{},
+		"nil link state":             &wire.LinkStates{States: []*wire.LinkState{nil}},
+		"too many hubs":              &wire.Advice{Hubs: make([]wire.HubHint, wire.MaxAdvised+1)},
+		"too many deputies":          &wire.Advice{Deputies: numbered(wire.MaxDeputies + 1)},
+		"a hub without identity":     &wire.Advice{Hubs: make([]wire.HubHint, 1)},
+		"a negative round trip":      &wire.Advice{Hubs: []wire.HubHint{{ID: id(1), RTT: -1}}},
+		"no term":                    &wire.Serve{Hub: id(1)},
+		"no lost hub":                &wire.Serve{Term: 1},
+		"Serves set in a request":    &wire.Serve{Hub: id(1), Term: 1, Serves: true},
 	} {
 		if err := m.Validate(); !errors.Is(err, wire.ErrInvalid) {
-			t.Errorf("%s: %v, want it refused", name, err)
+			t.Errorf("%s: got error %v, want ErrInvalid", name, err)
 		}
 	}
 }
 
-// TestLargestOverlay holds that what passes Validate fits into a frame.
+// The largest valid messages of the routing and liveness protocols fit in a frame.
 func TestLargestOverlay(t *testing.T) {
 	t.Parallel()
 	state := &wire.LinkState{Origin: id(200), Role: wire.RoleHub, Site: strings.Repeat("s", wire.MaxName), Seq: 1 << 62, Links: hubLinks(wire.MaxLinks),
@@ -159,10 +159,10 @@ func TestLargestOverlay(t *testing.T) {
 		&wire.Notices{List: notices, Held: held},
 	} {
 		if err := m.Validate(); err != nil {
-			t.Errorf("%T is meant to be valid: %v", m, err)
+			t.Errorf("%T should be valid: %v", m, err)
 			continue
 		}
-		if _, err := wire.Decode(wire.Encode(m)); err != nil { // Encode panics when it is too large
+		if _, err := wire.Decode(wire.Encode(m)); err != nil { // Encode panics if the message is too large
 			t.Errorf("%T: %v", m, err)
 		}
 	}

@@ -34,7 +34,7 @@ func (*Beat) Kind() Kind { return KindBeat }
 // Validate implements [Message].
 func (m *Beat) Validate() error {
 	if m.Health > MaxHealth {
-		return invalidf("health %d", m.Health)
+		return invalidf("health value %d is out of range", m.Health)
 	}
 	return nil
 }
@@ -57,7 +57,7 @@ func (*Inquiry) Kind() Kind { return KindInquiry }
 // Validate implements [Message].
 func (m *Inquiry) Validate() error {
 	if len(m.Subjects) == 0 {
-		return invalidf("inquiry about nobody")
+		return invalidf("inquiry lists no nodes")
 	}
 	return checkSubjects(m.Subjects, MaxInquired)
 }
@@ -77,7 +77,7 @@ func (*Finding) Kind() Kind { return KindFinding }
 // Validate implements [Message].
 func (m *Finding) Validate() error {
 	if m.Health > MaxHealth {
-		return invalidf("health %d", m.Health)
+		return invalidf("health value %d is out of range", m.Health)
 	}
 	return firstError(checkSubjects(m.Alive, MaxInquired),
 		checkNodes(m.Silent, MaxInquired), checkNodes(m.NoRoute, MaxInquired))
@@ -101,7 +101,7 @@ type Notice struct {
 // Validate reports the first field that is out of its limits.
 func (m *Notice) Validate() error {
 	if m.Origin.IsZero() || m.Seq == 0 || m.Seq > maxSeq {
-		return invalidf("notice %d of %s", m.Seq, m.Origin.Short())
+		return invalidf("notice has invalid sequence number %d or origin %s", m.Seq, m.Origin.Short())
 	}
 	return firstError(
 		checkSubjects(m.Suspects, MaxSubjects), checkSubjects(m.Clears, MaxSubjects),
@@ -122,12 +122,12 @@ func (*Notices) Kind() Kind { return KindNotices }
 // Validate implements [Message].
 func (m *Notices) Validate() error {
 	if len(m.List) > MaxNotices || len(m.Held) > MaxHeld || len(m.List)+len(m.Held) == 0 {
-		return invalidf("%d notices, %d held", len(m.List), len(m.Held))
+		return invalidf("number of notices (%d) or held notices (%d) is out of range", len(m.List), len(m.Held))
 	}
 	subjects := 0
 	for _, n := range m.List {
 		if n == nil {
-			return invalidf("empty notice")
+			return invalidf("notice is empty")
 		}
 		if err := n.Validate(); err != nil {
 			return err
@@ -135,18 +135,18 @@ func (m *Notices) Validate() error {
 		subjects += len(n.Suspects) + len(n.Clears) + len(n.Accuses) + len(n.Recants) + len(n.Dead) + len(n.By)
 	}
 	if subjects > 4*MaxSubjects {
-		return invalidf("notices about %d nodes", subjects)
+		return invalidf("notices list too many nodes: %d", subjects)
 	}
 	return (&LinksHeld{Held: m.Held}).Validate()
 }
 
 func checkSubjects(list []Subject, max int) error {
 	if len(list) > max {
-		return invalidf("%d nodes", len(list))
+		return invalidf("list has too many nodes: %d", len(list))
 	}
 	for i := range list {
 		if list[i].ID.IsZero() {
-			return invalidf("node without identity")
+			return invalidf("list contains a zero node ID")
 		}
 	}
 	return nil
@@ -154,11 +154,11 @@ func checkSubjects(list []Subject, max int) error {
 
 func checkNodes(list []NodeID, max int) error {
 	if len(list) > max {
-		return invalidf("%d nodes", len(list))
+		return invalidf("list has too many nodes: %d", len(list))
 	}
 	for i := range list {
 		if list[i].IsZero() {
-			return invalidf("node without identity")
+			return invalidf("list contains a zero node ID")
 		}
 	}
 	return nil

@@ -16,10 +16,10 @@ const (
 // StreamManagerFiles asks a launcher for the files that a manager will need; see package pilot/hub.
 const StreamManagerFiles StreamKind = 45
 
-// Limits of these messages.
+// Limits of the messages by which a sweep changes its primary.
 const (
 	MaxManagers = 3        // managers of one site
-	MaxTaskSet  = 48 << 10 // bytes
+	MaxTaskSet  = 48 << 10 // bytes in an encoded [TaskSet]
 	MinBeat     = 100 * time.Millisecond
 )
 
@@ -46,10 +46,10 @@ func (*Appointment) Kind() Kind { return KindAppointment }
 // Validate implements [Message].
 func (m *Appointment) Validate() error {
 	if m.Mandate.Site == "" || m.Beat < MinBeat || m.Tasks == 0 || m.Tasks > MaxTasks {
-		return invalidf("appointment for %d tasks, with a beat of %v", m.Tasks, m.Beat)
+		return invalidf("appointment for %d tasks with heartbeat interval %v has no site or is out of range", m.Tasks, m.Beat)
 	}
 	return firstError(m.Mandate.validate(), m.Program.Validate(), m.Needs.Validate(), m.Partition.validate(),
-		checkTime("lease", m.Lease), checkTime("lease", m.WorkerLease), checkTime("beat", m.Beat))
+		checkTime("lease", m.Lease), checkTime("lease", m.WorkerLease), checkTime("heartbeat interval", m.Beat))
 }
 
 // Rejoin reports a node's state in a sweep to the sweep's new primary. The node repeats it until
@@ -77,7 +77,7 @@ func (*Rejoin) Kind() Kind { return KindRejoin }
 // Validate implements [Message].
 func (m *Rejoin) Validate() error {
 	if m.Life == 0 || m.Workers > MaxSlots || m.Delivered > m.Last || len(m.Held) > MaxTaskRanges {
-		return invalidf("life %d, %d workers, %d of %d bundles at home, %d ranges", m.Life, m.Workers, m.Delivered, m.Last, len(m.Held))
+		return invalidf("rejoin is out of range: life %d, %d workers, %d of %d bundles delivered, %d ranges", m.Life, m.Workers, m.Delivered, m.Last, len(m.Held))
 	}
 	tasks := 0
 	for _, h := range m.Held {
@@ -86,7 +86,7 @@ func (m *Rejoin) Validate() error {
 		}
 		tasks += int(h.Tasks.Count)
 		if tasks > 2*MaxTasks || h.Attempt == 0 {
-			return invalidf("attempt %d of %d held tasks", h.Attempt, tasks)
+			return invalidf("rejoin has invalid attempt %d or too many tasks (%d)", h.Attempt, tasks)
 		}
 	}
 	return m.Done.validate()
@@ -107,7 +107,7 @@ func (*Rejoined) Kind() Kind { return KindRejoined }
 // Validate implements [Message].
 func (m *Rejoined) Validate() error {
 	if m.Life == 0 || m.Term == 0 {
-		return invalidf("life %d, term %d", m.Life, m.Term)
+		return invalidf("answer to a rejoin has invalid life %d or term %d", m.Life, m.Term)
 	}
 	return checkAttempts(m.Workers)
 }
@@ -145,7 +145,7 @@ func (s TaskSet) Ranges() (list []Range) {
 
 func (s TaskSet) validate() error {
 	if len(s) > MaxTaskSet || !slices.Equal(s, TaskSetOf(s.Ranges())) {
-		return invalidf("set of tasks of %d bytes", len(s))
+		return invalidf("task set of %d bytes is too large or malformed", len(s))
 	}
 	return nil
 }

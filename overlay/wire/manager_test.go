@@ -13,11 +13,11 @@ func TestTaskSet(t *testing.T) {
 		scattered = append(scattered, wire.Range{First: 2 * i, Count: 1})
 	}
 	if got := wire.TaskSetOf(scattered).Ranges(); !slices.Equal(got, scattered[:wire.MaxTaskSet/2]) {
-		t.Errorf("%d of %d ranges come back, want the first half", len(got), len(scattered))
+		t.Errorf("the set has %d of %d ranges, want those that fit in MaxTaskSet", len(got), len(scattered))
 	}
 	for _, bad := range []string{"\x01", "\x01\x00", "\x80", "\x80\x80\x40\x01", "\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01\x02"} {
 		if (&wire.Rejoin{Life: 1, Done: wire.TaskSet(bad)}).Validate() == nil {
-			t.Errorf("%q is taken for a set of tasks", bad)
+			t.Errorf("malformed task set %q was accepted", bad)
 		}
 	}
 }

@@ -152,11 +152,11 @@ func ComparePaths(a, b string) int {
 // all directories are listed, are checked by the reader of the set.
 func (m *Manifest) Validate() error {
 	if len(m.Parts) > MaxParts || len(m.Parts) > 0 && len(m.Files) > 0 {
-		return invalidf("manifest of %d parts and %d files", len(m.Parts), len(m.Files))
+		return invalidf("manifest has too many parts (%d), or both parts and files (%d)", len(m.Parts), len(m.Files))
 	}
 	for _, p := range m.Parts {
 		if p.Files == 0 || p.Bytes < 0 || p.Bytes > maxPartBytes {
-			return invalidf("part of %d files and %d bytes", p.Files, p.Bytes)
+			return invalidf("manifest part is out of range: %d files, %d bytes", p.Files, p.Bytes)
 		}
 	}
 	for i := range m.Files {
@@ -165,7 +165,7 @@ func (m *Manifest) Validate() error {
 			return err
 		}
 		if i > 0 && ComparePaths(m.Files[i-1].Path, f.Path) >= 0 {
-			return invalidf("manifest not in order at %q", f.Path)
+			return invalidf("manifest is not sorted at %q", f.Path)
 		}
 	}
 	return nil
@@ -173,40 +173,40 @@ func (m *Manifest) Validate() error {
 
 func (f *File) validate() error {
 	if !ValidPath(f.Path) {
-		return invalidf("path %q", f.Path)
+		return invalidf("manifest has invalid path %q", f.Path)
 	}
 	if f.Mode&^(ModeDir|ModeLink|0o777) != 0 || f.Mode&ModeDir != 0 && f.Mode&ModeLink != 0 {
-		return invalidf("mode %o of %q", f.Mode, f.Path)
+		return invalidf("invalid mode %o of file %q", f.Mode, f.Path)
 	}
 	if len(f.Link) > MaxPath || strings.IndexByte(f.Link, 0) >= 0 {
-		return invalidf("link %q", f.Path)
+		return invalidf("link target of %q is too long or contains NUL", f.Path)
 	}
 	if f.Absent != 0 || f.Mode&(ModeDir|ModeLink) != 0 {
 		if len(f.Chunks) != 0 || f.Size != 0 || f.Inode != 0 || f.Absent != 0 && f.Mode != 0 {
-			return invalidf("entry %q", f.Path)
+			return invalidf("entry %q has content but is not a regular file", f.Path)
 		}
 	}
 	if isLink := f.Mode&ModeLink != 0; isLink != (f.Link != "") && f.Absent == 0 {
-		return invalidf("link %q", f.Path)
+		return invalidf("mode and link target of %q do not match", f.Path)
 	}
 	if f.Size < 0 || f.Size > MaxFileSize {
-		return invalidf("size %d of %q", f.Size, f.Path)
+		return invalidf("size %d of file %q is out of range", f.Size, f.Path)
 	}
 	if f.Grouped() || f.Offset != 0 {
 		if !f.Grouped() || f.Size == 0 || f.Chunks[0].IsHole() || f.Chunks[0].Size > MaxGroup || int64(f.Offset)+f.Size > int64(f.Chunks[0].Size) {
-			return invalidf("%q is no part of its chunk", f.Path)
+			return invalidf("file %q does not fit in its shared chunk", f.Path)
 		}
 		return nil
 	}
 	var sum int64
 	for _, c := range f.Chunks {
 		if c.Size == 0 || c.Size > MaxHole || c.Size > MaxChunk && !c.IsHole() {
-			return invalidf("chunk of %d bytes in %q", c.Size, f.Path)
+			return invalidf("chunk size %d is out of range in file %q", c.Size, f.Path)
 		}
 		sum += int64(c.Size)
 	}
 	if sum != f.Size {
-		return invalidf("chunks of %q add up to %d, not %d", f.Path, sum, f.Size)
+		return invalidf("chunks of file %q add up to %d bytes, want %d", f.Path, sum, f.Size)
 	}
 	return nil
 }
@@ -240,7 +240,7 @@ func EncodeManifest(m *Manifest) []byte {
 // DecodeManifest is the inverse of EncodeManifest. It is safe for untrusted input.
 func DecodeManifest(b []byte) (*Manifest, error) {
 	if len(b) > maxElements && elements(b) > maxElements {
-		return nil, invalidf("manifest of more than %d files and chunks", maxElements)
+		return nil, invalidf("manifest has more than %d files and chunks", maxElements)
 	}
 	m := new(Manifest)
 	m.Files = decodeFiles(b)
@@ -262,7 +262,7 @@ func DecodeTimes(b []byte) (*Times, error) {
 		return nil, err
 	}
 	if len(t.Parts) > MaxParts || len(t.Parts) > 0 && len(t.Of) > 0 {
-		return nil, invalidf("times of %d parts and %d files", len(t.Parts), len(t.Of))
+		return nil, invalidf("list of modification times has too many parts (%d), or both parts and files (%d)", len(t.Parts), len(t.Of))
 	}
 	return t, nil
 }
@@ -277,7 +277,7 @@ func encodeList(v any) []byte {
 
 func decodeList(b []byte, v any) error {
 	if len(b) > MaxManifest {
-		return invalidf("list of files of %d bytes", len(b))
+		return invalidf("list of files is too large: %d bytes", len(b))
 	}
 	if err := lists.dec.Unmarshal(b, v); err != nil {
 		return invalidf("list of files: %v", err)
@@ -361,8 +361,8 @@ func (r *itemReader) fail() uint64 {
 }
 
 // head reads the head of an item of the given major type and returns its number. It fails if the number
-// exceeds most.
-func (r *itemReader) head(major byte, most uint64) uint64 {
+// exceeds limit.
+func (r *itemReader) head(major byte, limit uint64) uint64 {
 	if len(r.rest) == 0 || r.rest[0]>>5 != major {
 		return r.fail()
 	}
@@ -377,15 +377,15 @@ func (r *itemReader) head(major byte, most uint64) uint64 {
 		n = n<<8 | uint64(b)
 	}
 	r.rest = r.rest[1+width:]
-	if n > most {
+	if n > limit {
 		return r.fail()
 	}
 	return n
 }
 
-// key reads a map key, which must be greater than before and not greater than most.
-func (r *itemReader) key(before, most uint64) uint64 {
-	if key := r.head(majorUint, most); key > before {
+// key reads a map key, which must be greater than before and not greater than limit.
+func (r *itemReader) key(before, limit uint64) uint64 {
+	if key := r.head(majorUint, limit); key > before {
 		return key
 	}
 	return r.fail()

@@ -22,6 +22,6 @@ func TestManifestBomb(t *testing.T) {
 	_, err := wire.DecodeManifest(bomb)
 	runtime.ReadMemStats(&after)
 	if used := after.TotalAlloc - before.TotalAlloc; !errors.Is(err, wire.ErrInvalid) || used > wire.MaxManifest {
-		t.Errorf("got %v after allocating %d bytes; want ErrInvalid at once", err, used)
+		t.Errorf("got error %v after allocating %d bytes, want ErrInvalid before any large allocation", err, used)
 	}
 }

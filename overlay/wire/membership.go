@@ -1,12 +1,12 @@
 package wire
 
-// Kinds of the membership (pool) protocol between a job's primary and its pilots.
+// Kinds of the membership protocol between a job's primary and its pilots.
 const (
 	KindMembershipRequests Kind = 0x90
 	KindMembershipEvents   Kind = 0x91
 )
 
-// Limits of the pool protocol.
+// Limits of the membership protocol.
 const (
 	MaxMembershipName       = 128  // bytes in the name of an election or a signal
 	MaxMembershipData       = 1024 // bytes that a member attaches to an event
@@ -15,10 +15,10 @@ const (
 	maxMembershipEvents     = 1024 // events in one message
 )
 
-// MembershipKind is the type of an event in a pool.
+// MembershipKind is the type of a membership event.
 type MembershipKind uint8
 
-// The types of events in a pool.
+// The types of membership events.
 const (
 	MemberJoined MembershipKind = iota + 1
 	MemberLeft
@@ -39,7 +39,7 @@ func (k MembershipKind) String() string {
 	return [...]string{"joined", "left", "died", "maybe-dead", "alive", "elected", "signal", "closed", "terminated"}[k-1]
 }
 
-// MembershipEvent is an event of a pool or, as a request, the event that Member asks for.
+// MembershipEvent is a change in a job's membership. In a request it is the change that Member asks for.
 type MembershipEvent struct {
 	Kind   MembershipKind `cbor:"1,keyasint"`
 	Member Attempt        `cbor:"2,keyasint"`
@@ -54,15 +54,15 @@ type MembershipEvent struct {
 // Validate reports the first field that is out of its limits.
 func (e *MembershipEvent) Validate() error {
 	if e.Kind < MemberJoined || e.Kind > MembershipTerminated || len(e.To) > MaxMembershipRecipients {
-		return invalidf("pool event %s for %d members", e.Kind, len(e.To))
+		return invalidf("membership event has an invalid kind (%s) or too many recipients (%d)", e.Kind, len(e.To))
 	}
 	return firstError(checkText("name", e.Name, MaxMembershipName), checkText("data", e.Data, MaxMembershipData),
 		checkText("site", e.Site, MaxName), checkText("host", e.Host, MaxName))
 }
 
-func checkMembershipEvents(list []MembershipEvent, most int) error {
-	if len(list) > most {
-		return invalidf("%d pool events", len(list))
+func checkMembershipEvents(list []MembershipEvent, limit int) error {
+	if len(list) > limit {
+		return invalidf("too many membership events: %d", len(list))
 	}
 	for i := range list {
 		if err := list[i].Validate(); err != nil {
@@ -105,7 +105,8 @@ const (
 	RefusedNotRequest                                // members cannot request this kind of event
 )
 
-// MembershipAnswer names the event that answers a request, or says why the request is refused.
+// MembershipAnswer gives the number of the event that answers a request, or the reason why the request is
+// refused.
 type MembershipAnswer struct {
 	Event   uint64            `cbor:"1,keyasint,omitempty"`
 	Refusal MembershipRefusal `cbor:"2,keyasint,omitempty"`
@@ -127,14 +128,14 @@ func (*MembershipEvents) Kind() Kind { return KindMembershipEvents }
 // Validate implements [Message].
 func (m *MembershipEvents) Validate() error {
 	if len(m.Answers) > MaxMembershipRequests {
-		return invalidf("%d answers", len(m.Answers))
+		return invalidf("too many membership answers: %d", len(m.Answers))
 	}
 	for _, a := range m.Answers {
 		if (a.Event == 0) == (a.Refusal == 0) {
-			return invalidf("an answer needs either an event or a refusal")
+			return invalidf("membership answer must have either an event or a refusal")
 		}
 		if a.Refusal > RefusedNotRequest {
-			return invalidf("refusal %d", a.Refusal)
+			return invalidf("unknown membership refusal %d", a.Refusal)
 		}
 	}
 	return checkMembershipEvents(m.Events, maxMembershipEvents)

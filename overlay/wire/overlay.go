@@ -51,13 +51,13 @@ type Offer struct {
 func (o *Offer) Validate() error {
 	switch {
 	case o.Slots > MaxSlots:
-		return invalidf("offer of %d slots", o.Slots)
+		return invalidf("offer has too many slots: %d", o.Slots)
 	case o.Busy > o.Slots:
-		return invalidf("offer of %d slots, %d of them in use", o.Slots, o.Busy)
+		return invalidf("offer has %d slots but %d busy slots", o.Slots, o.Busy)
 	case o.Cores > MaxCores || o.GPUs > MaxCores:
-		return invalidf("offer of %d cores, %d GPUs", o.Cores, o.GPUs)
+		return invalidf("offer has too many cores (%d) or GPUs (%d)", o.Cores, o.GPUs)
 	case o.Memory < 0 || o.Memory > MaxBytes || o.Disk < 0 || o.Disk > MaxBytes:
-		return invalidf("offer of %d bytes of memory, %d of disk", o.Memory, o.Disk)
+		return invalidf("offer is out of range: %d bytes of memory, %d bytes of disk", o.Memory, o.Disk)
 	}
 	return nil
 }
@@ -86,13 +86,13 @@ type Peer struct {
 // Validate reports the first field that is out of its limits.
 func (p *Peer) Validate() error {
 	if p.ID.IsZero() {
-		return invalidf("peer without identity")
+		return invalidf("peer has no node ID")
 	}
 	if p.Role < RolePilot || p.Role > RoleLauncher {
-		return invalidf("role %d", p.Role)
+		return invalidf("peer has unknown role %d", p.Role)
 	}
 	if p.Part > MaxPart {
-		return invalidf("part %d of a job", p.Part)
+		return invalidf("host index %d in a scheduler job is out of range", p.Part)
 	}
 	return firstError(
 		checkText("site", p.Site, MaxName),
@@ -122,7 +122,7 @@ func (*Hello) Kind() Kind { return KindHello }
 // Validate implements [Message].
 func (m *Hello) Validate() error {
 	if m.Part > MaxPart {
-		return invalidf("part %d of a job", m.Part)
+		return invalidf("host index %d in a scheduler job is out of range", m.Part)
 	}
 	return firstError(
 		checkText("platform", m.Platform, MaxName),
@@ -148,11 +148,11 @@ func (*Welcome) Kind() Kind { return KindWelcome }
 // Validate implements [Message].
 func (m *Welcome) Validate() error {
 	if len(m.Adverts) > MaxAdverts {
-		return invalidf("%d adverts", len(m.Adverts))
+		return invalidf("too many adverts: %d", len(m.Adverts))
 	}
 	for _, a := range m.Adverts {
 		if a == nil || len(a.To) > 0 {
-			return invalidf("empty advert, or one for others")
+			return invalidf("welcome contains an advert that is empty or has recipients")
 		}
 		if err := a.Validate(); err != nil {
 			return err
@@ -163,7 +163,7 @@ func (m *Welcome) Validate() error {
 			return err
 		}
 	}
-	return firstError(checkPeers(m.Peers, m.Down), checkTime("quiet", m.Quiet))
+	return firstError(checkPeers(m.Peers, m.Down), checkTime("launcher's silence", m.Quiet))
 }
 
 // PeersChanged reports nodes that are now reachable through the sender, and nodes whose process is known
@@ -180,7 +180,7 @@ func (*PeersChanged) Kind() Kind { return KindPeersChanged }
 // Validate implements [Message].
 func (m *PeersChanged) Validate() error {
 	if len(m.Why) > 0 && len(m.Why) != len(m.Down) {
-		return invalidf("%d peers down for %d reasons", len(m.Down), len(m.Why))
+		return invalidf("%d peers are reported down, with %d reasons", len(m.Down), len(m.Why))
 	}
 	for _, why := range m.Why {
 		if err := why.validate(MaxListedReason); err != nil {
@@ -202,7 +202,7 @@ type Ping struct {
 func (*Ping) Kind() Kind { return KindPing }
 
 // Validate implements [Message].
-func (m *Ping) Validate() error { return checkTime("quiet", m.Quiet) }
+func (m *Ping) Validate() error { return checkTime("launcher's silence", m.Quiet) }
 
 // Pong answers a Ping.
 type Pong struct {
@@ -240,9 +240,9 @@ func (*Remains) Kind() Kind { return KindRemains }
 // Validate implements [Message].
 func (m *Remains) Validate() error {
 	if m.Node.IsZero() || m.Dir == "" || m.Detail == "" {
-		return invalidf("remains of nothing")
+		return invalidf("report of leftover files lacks the node, directory or description")
 	}
-	return firstError(checkText("directory", m.Dir, MaxReason), checkText("remains", m.Detail, MaxReason))
+	return firstError(checkText("directory", m.Dir, MaxReason), checkText("description", m.Detail, MaxReason))
 }
 
 // Token admits nodes to a session; see [Join]. The secret is too long to guess.
@@ -266,17 +266,17 @@ func (*Tokens) Kind() Kind { return KindTokens }
 // Validate implements [Message].
 func (m *Tokens) Validate() error {
 	if len(m.Tokens) > MaxTokens {
-		return invalidf("%d tokens", len(m.Tokens))
+		return invalidf("too many tokens: %d", len(m.Tokens))
 	}
 	for i := range m.Tokens {
 		t := &m.Tokens[i]
 		if t.Name == "" || len(t.Secret) < 16 || len(t.Secret) > 64 {
-			return invalidf("token %q with a secret of %d bytes", t.Name, len(t.Secret))
+			return invalidf("token %q has no name, or a secret of invalid size (%d bytes)", t.Name, len(t.Secret))
 		}
 		if t.Role != RolePilot && t.Role != RoleHub {
-			return invalidf("token for role %d", t.Role)
+			return invalidf("token has invalid role %d", t.Role)
 		}
-		if err := firstError(checkText("token", t.Name, 64), checkTime("token's time", t.TTL)); err != nil {
+		if err := firstError(checkText("token", t.Name, 64), checkTime("token's lifetime", t.TTL)); err != nil {
 			return err
 		}
 	}
@@ -300,7 +300,7 @@ func (m *Retire) Validate() error {
 
 func checkPeers(up []Peer, down []NodeID) error {
 	if len(up) > MaxPeers || len(down) > MaxPeers {
-		return invalidf("%d peers up, %d down", len(up), len(down))
+		return invalidf("too many peers: %d up, %d down", len(up), len(down))
 	}
 	for i := range up {
 		if err := up[i].Validate(); err != nil {
@@ -313,7 +313,7 @@ func checkPeers(up []Peer, down []NodeID) error {
 // checkTime checks that d is between 0 and MaxTime.
 func checkTime(field string, d time.Duration) error {
 	if d < 0 || d > MaxTime {
-		return invalidf("%s of %v", field, d)
+		return invalidf("%s is out of range: %v", field, d)
 	}
 	return nil
 }
@@ -322,11 +322,11 @@ func checkTime(field string, d time.Duration) error {
 // NUL.
 func checkList(field string, list []string, max, maxText int) error {
 	if len(list) > max {
-		return invalidf("%d of %s", len(list), field)
+		return invalidf("list of %s has %d entries, the limit is %d", field, len(list), max)
 	}
 	for _, s := range list {
 		if strings.ContainsRune(s, 0) {
-			return invalidf("NUL in %s", field)
+			return invalidf("NUL byte in %s", field)
 		}
 		if err := checkText(field, s, maxText); err != nil {
 			return err

@@ -35,8 +35,8 @@ type Program struct {
 	// Tasks with an index below ResumeBelow may have a checkpoint of an earlier run.
 	ResumeBelow uint32 `cbor:"42,keyasint,omitempty"`
 
-	// Network selects how the workers reach each other. Empty means that they are not told about each
-	// other.
+	// Network selects how the workers reach each other. Empty means that they get no addresses of other
+	// workers.
 	Network Network `cbor:"50,keyasint,omitempty"`
 
 	ReversePorts *ReversePorts `cbor:"60,keyasint,omitempty"` // nil if no port of the launcher's machine is shared
@@ -94,39 +94,39 @@ func ExpandDirMarks(dir string, args []string) []string {
 // Validate reports the first field that is out of its limits.
 func (p *Program) Validate() error {
 	if len(p.Argv) == 0 || p.Argv[0] == "" {
-		return invalidf("program without a name")
+		return invalidf("program has no name")
 	}
 	if total := textSize(p.Argv) + p.textSize(); total > MaxProgram {
-		return invalidf("program of %d bytes", total)
+		return invalidf("arguments and options of the program are too large: %d bytes", total)
 	}
 	if p.ArgumentsFile != "" && (!fs.ValidPath(p.ArgumentsFile) || len(p.ArgumentsFile) > MaxPath) {
-		return invalidf("file of arguments %.64q", p.ArgumentsFile)
+		return invalidf("invalid path %.64q of the arguments file", p.ArgumentsFile)
 	}
 	if p.Table != "" && (!fs.ValidPath(p.Table) || len(p.Table) > MaxPath) {
-		return invalidf("table of tasks %.64q", p.Table)
+		return invalidf("invalid path %.64q of the task table", p.Table)
 	}
 	if p.Stdin != "" && (!fs.ValidPath(p.Stdin) || len(p.Stdin) > MaxPath) {
-		return invalidf("standard input %.64q", p.Stdin)
+		return invalidf("invalid path %.64q of the standard input", p.Stdin)
 	}
 	if p.Dir != "" && (!fs.ValidPath(p.Dir) || len(p.Dir) > MaxPath) {
-		return invalidf("directory %.64q", p.Dir)
+		return invalidf("invalid start directory %.64q", p.Dir)
 	}
 	for _, at := range p.ReadOnly {
 		if !ValidPath(at) {
-			return invalidf("shared input %.64q", at)
+			return invalidf("invalid path %.64q of a read-only input", at)
 		}
 	}
 	if n := p.Network; n != "" && n != NetworkHost && n != NetworkJob && n != NetworkAuto {
-		return invalidf("network %.64q", n)
+		return invalidf("unknown network %.64q", n)
 	}
 	if len(p.Holders) > MaxHolders {
-		return invalidf("%d holders", len(p.Holders))
+		return invalidf("too many nodes listed as holders of the files: %d", len(p.Holders))
 	}
 	if p.GPUs > MaxCores {
-		return invalidf("%d GPUs", p.GPUs)
+		return invalidf("too many GPUs: %d", p.GPUs)
 	}
 	if p.Java > 1000 {
-		return invalidf("Java %d", p.Java)
+		return invalidf("Java release %d is out of range", p.Java)
 	}
 	return firstError(
 		p.validate(),
@@ -135,10 +135,10 @@ func (p *Program) Validate() error {
 		p.Once.validate(),
 		checkSiteInputs(p.SiteInputs),
 		checkList("arguments", ExpandDirMarks("", p.Argv), MaxArgs, MaxText),
-		checkList("shared inputs", p.ReadOnly, MaxOutputs, MaxPath),
+		checkList("read-only inputs", p.ReadOnly, MaxOutputs, MaxPath),
 		checkText("standard input", p.Stdin, MaxPath),
 		checkText("runtime", p.Runtime, 64),
-		checkTime("grace", p.KillGrace))
+		checkTime("grace period", p.KillGrace))
 }
 
 // Linux's limits on a program's arguments and environment, in bytes. MaxExecString limits one argument or
@@ -168,7 +168,7 @@ func (w Arguments) Size() (n int) {
 // Encode returns the encoding of w. The strings may contain any bytes.
 func (w Arguments) Encode() []byte { return encodeList(w) }
 
-// DecodeArguments reads what Encode writes.
+// DecodeArguments is the inverse of [Arguments.Encode]. Its errors match [ErrInvalid].
 func DecodeArguments(b []byte) (w Arguments, err error) { return w, decodeList(b, &w) }
 
 // Kinds of the packages stream.
@@ -193,7 +193,7 @@ func (*PackagesWanted) Kind() Kind { return KindPackagesWanted }
 
 // Validate implements [Message].
 func (m *PackagesWanted) Validate() error {
-	return firstError(checkText("platform", m.Platform, 64), checkList("what a host lacks", m.Lacks, MaxLacks, 64))
+	return firstError(checkText("platform", m.Platform, 64), checkList("missing items", m.Lacks, MaxLacks, 64))
 }
 
 // Packages answers a [PackagesWanted] with a file set that holds the packages and the recipe to install

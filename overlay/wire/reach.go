@@ -41,17 +41,17 @@ func (m *Reach) Validate() error {
 		return nil
 	}
 	if len(m.Secret) != ReachSecret {
-		return invalidf("secret of %d bytes", len(m.Secret))
+		return invalidf("secret for a direct connection has the wrong size: %d bytes", len(m.Secret))
 	}
 	if m.Port == 0 {
-		return invalidf("no port")
+		return invalidf("offer of a direct connection has no port")
 	}
 	if n := len(m.Local) + len(m.Observed); n > MaxCandidates {
-		return invalidf("%d candidates", n)
+		return invalidf("too many candidate addresses: %d", n)
 	}
 	for _, p := range m.Local {
 		if !p.IsValid() || !isPlain(p.Addr()) {
-			return invalidf("local address %v", p)
+			return invalidf("invalid local address %v", p)
 		}
 	}
 	for _, o := range m.Observed {
@@ -67,7 +67,7 @@ func isPlain(a netip.Addr) bool { return a.IsValid() && a.Zone() == "" && !a.Is4
 
 func checkEndpoint(o netip.AddrPort) error {
 	if !isPlain(o.Addr()) || o.Port() == 0 {
-		return invalidf("endpoint %v", o)
+		return invalidf("invalid endpoint %v", o)
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ const MaxPunch = 10 * time.Second
 // Validate implements [Message].
 func (m *Punch) Validate() error {
 	if m.Timeout < 0 || m.Timeout > MaxPunch {
-		return invalidf("attempt for %v", m.Timeout)
+		return invalidf("hole punch timeout %v is out of range", m.Timeout)
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 // is nothing to explain.
 type Reason struct {
 	Code   ReasonCode    `cbor:"1,keyasint,omitempty" json:"code"`
-	Name   string        `cbor:"2,keyasint,omitempty" json:"name,omitempty"`   // of a host, a program or a signal, for example
+	Name   string        `cbor:"2,keyasint,omitempty" json:"name,omitempty"`   // name of a host, program or signal, for example
 	Detail string        `cbor:"3,keyasint,omitempty" json:"detail,omitempty"` // free text, which is shown and never parsed
 	Number int64         `cbor:"4,keyasint,omitempty" json:"number,omitempty"`
 	Total  int64         `cbor:"5,keyasint,omitempty" json:"total,omitempty"`
@@ -60,11 +60,11 @@ func (r Reason) Because(cause Reason) Reason {
 	return r
 }
 
-// Clip returns r with a Name and a Detail that are valid UTF-8 and have at most the given number of
-// bytes together. The Name gets at most half of them.
-func (r Reason) Clip(most int) Reason {
-	r.Name = Clip(r.Name, most/2)
-	r.Detail = Clip(r.Detail, most-len(r.Name))
+// Clip returns r with a Name and a Detail that are valid UTF-8 and have at most limit bytes together. The
+// Name gets at most half of them.
+func (r Reason) Clip(limit int) Reason {
+	r.Name = Clip(r.Name, limit/2)
+	r.Detail = Clip(r.Detail, limit-len(r.Name))
 	return r
 }
 
@@ -97,14 +97,14 @@ func (r Reason) String() string {
 func (r Reason) Validate() error { return r.validate(MaxReason) }
 
 // validate is Validate with another limit for the bytes in Name and Detail together.
-func (r Reason) validate(most int) error {
+func (r Reason) validate(limit int) error {
 	if r.Code == "" && !r.IsZero() {
-		return invalidf("reason without a code")
+		return invalidf("reason has no code")
 	}
 	if len(r.Code) > maxReasonCode || strings.Trim(string(r.Code), "abcdefghijklmnopqrstuvwxyz-") != "" {
-		return invalidf("reason code %.32q", r.Code)
+		return invalidf("malformed reason code %.32q", r.Code)
 	}
-	return firstError(checkText("reason", r.Name, most), checkText("reason", r.Detail, most-len(r.Name)))
+	return firstError(checkText("reason", r.Name, limit), checkText("reason", r.Detail, limit-len(r.Name)))
 }
 
 // size returns an upper bound for the bytes that r takes in a message.
@@ -135,22 +135,22 @@ const (
 	ReasonSetupFailed    ReasonCode = "setup-failed"    // a setup line of the site failed; Detail is its error
 	ReasonMissingProgram ReasonCode = "missing-program" // the program Name is not on the PATH; Detail is a module that provides it, if any
 	ReasonMissingGPU     ReasonCode = "missing-gpu"     // the host has no GPU of model Name; Detail lists the models that it has
-	ReasonNotAdmitted    ReasonCode = "not-admitted"    // no hub admitted it within its lease; Detail is the error
+	ReasonNotAdmitted    ReasonCode = "not-admitted"    // no hub admitted the agent within its lease; Detail is the error
 )
 
 // Reasons why a node leaves the session.
 const (
 	ReasonWalltime      ReasonCode = "walltime"       // the wall time of the pilot is nearly over
 	ReasonLifetime      ReasonCode = "policy"         // the host's policy limits the lifetime of agents
-	ReasonSignal        ReasonCode = "signal"         // it received the signal Name
-	ReasonSecondSignal  ReasonCode = "second-signal"  // it received the signal Name while it was leaving
-	ReasonNoWork        ReasonCode = "no-work"        // its jobs have ended
-	ReasonLeaseOver     ReasonCode = "lease-over"     // it was cut off from the session for a whole lease
+	ReasonSignal        ReasonCode = "signal"         // the node received the signal Name
+	ReasonSecondSignal  ReasonCode = "second-signal"  // the node received the signal Name while it was leaving
+	ReasonNoWork        ReasonCode = "no-work"        // the node's jobs have ended
+	ReasonLeaseOver     ReasonCode = "lease-over"     // the node was disconnected from the session for a whole lease
 	ReasonRequeued      ReasonCode = "requeued"       // the scheduler has restarted the pilot's batch job
 	ReasonRunOver       ReasonCode = "run-over"       // the launcher closes the session
-	ReasonLauncherGone  ReasonCode = "launcher-gone"  // the connection that the launcher started it with has closed
-	ReasonDrained       ReasonCode = "drained"        // it was drained without a reason
-	ReasonRetired       ReasonCode = "retired"        // it was retired without a reason
+	ReasonLauncherGone  ReasonCode = "launcher-gone"  // the connection over which the launcher started the node has closed
+	ReasonDrained       ReasonCode = "drained"        // the node was drained, and no reason was given
+	ReasonRetired       ReasonCode = "retired"        // the node was retired, and no reason was given
 	ReasonSpotReclaimed ReasonCode = "spot-reclaimed" // the cloud provider reclaims the instance
 	ReasonTrafficUsed   ReasonCode = "traffic-used"   // the instance has nearly used its traffic quota
 	ReasonNotNeeded     ReasonCode = "not-needed"     // the launcher releases the instance
@@ -158,17 +158,17 @@ const (
 
 // Reasons why a node is considered dead.
 const (
-	ReasonKilled        ReasonCode = "killed"         // the launcher saw its process end
-	ReasonInstanceEnded ReasonCode = "instance-ended" // its cloud instance has ended
-	ReasonDisconnected  ReasonCode = "disconnected"   // its connection closed, and it did not reconnect
-	ReasonSilent        ReasonCode = "silent"         // it sent no heartbeat for Time
-	ReasonAccused       ReasonCode = "accused"        // a majority of the hubs cannot hear it
-	ReasonOrphaned      ReasonCode = "orphaned"       // its hub died, and it found no other
-	ReasonUnreachable   ReasonCode = "unreachable"    // the launcher has no route to it
-	ReasonReportedGone  ReasonCode = "reported-gone"  // its hub reported it gone without a reason
+	ReasonKilled        ReasonCode = "killed"         // the launcher saw the node's process end
+	ReasonInstanceEnded ReasonCode = "instance-ended" // the node's cloud instance has ended
+	ReasonDisconnected  ReasonCode = "disconnected"   // the node's connection closed, and it did not reconnect
+	ReasonSilent        ReasonCode = "silent"         // the node sent no heartbeat for Time
+	ReasonAccused       ReasonCode = "accused"        // a majority of the hubs get no heartbeat from the node
+	ReasonOrphaned      ReasonCode = "orphaned"       // the node's hub died, and the node found no other
+	ReasonUnreachable   ReasonCode = "unreachable"    // the launcher has no route to the node
+	ReasonReportedGone  ReasonCode = "reported-gone"  // the node's hub reported it gone, and gave no reason
 )
 
-// Reasons why an attempt of a worker or a task ends, or a pilot gets no more of them.
+// Reasons why an attempt of a worker or a task ends, or why a pilot gets no more attempts.
 const (
 	ReasonPilotSilent       ReasonCode = "pilot-silent"       // the pilot did not renew the job's lease, which lasts Time
 	ReasonGrantIgnored      ReasonCode = "grant-ignored"      // the pilot does not answer grants
@@ -179,20 +179,20 @@ const (
 	ReasonUnknownJob        ReasonCode = "unknown-job"        // the pilot has no claim or worker of the job
 	ReasonClaimExpired      ReasonCode = "claim-expired"      // the primary did not use or renew the claim in time
 	ReasonOlderJob          ReasonCode = "older-job"          // an older job needs the slots
-	ReasonSuperseded        ReasonCode = "superseded"         // a newer attempt has replaced it
+	ReasonSuperseded        ReasonCode = "superseded"         // a newer attempt has replaced this one
 	ReasonJobEnded          ReasonCode = "job-ended"          // the job ends with the outcome Name
-	ReasonEnoughWorkers     ReasonCode = "enough-workers"     // the job does not need it
+	ReasonEnoughWorkers     ReasonCode = "enough-workers"     // the job does not need this worker
 	ReasonCommandEnded      ReasonCode = "command-ended"      // the command that runs in worker 0 has ended
 	ReasonGangRestart       ReasonCode = "gang-restart"       // all workers restart together
 	ReasonRankChanged       ReasonCode = "rank-changed"       // a new primary has given the worker another rank
 	ReasonNoMoreTasks       ReasonCode = "no-more-tasks"      // the sweep has no tasks left for the worker
-	ReasonOverTime          ReasonCode = "over-time"          // it ran for its whole wall time
-	ReasonOverMemory        ReasonCode = "over-memory"        // it used Number bytes, and its limit is Total
+	ReasonOverTime          ReasonCode = "over-time"          // the attempt reached its wall time limit
+	ReasonOverMemory        ReasonCode = "over-memory"        // the attempt used Number bytes of memory, and its limit is Total
 	ReasonScriptRequeued    ReasonCode = "script-requeued"    // the job script asked to run again
-	ReasonKilledByOther     ReasonCode = "killed-by-other"    // something other than the pilot killed it
+	ReasonKilledByOther     ReasonCode = "killed-by-other"    // something other than the pilot killed the process
 	ReasonNoNetwork         ReasonCode = "no-network"         // the host cannot give the job its own network; Detail is the error
 	ReasonCollectFailed     ReasonCode = "collect-failed"     // the worker's output files could not be fetched; Detail is the error
-	ReasonSaveLost          ReasonCode = "save-lost"          // it was stopped for Cause, and its saved files could not be fetched; Detail is the error
+	ReasonSaveLost          ReasonCode = "save-lost"          // the attempt was stopped for Cause, and its saved files could not be fetched; Detail is the error
 	ReasonResultsNotStored  ReasonCode = "results-not-stored" // the pilot could not store the task's results; Detail is the error
 	ReasonResultsUnreadable ReasonCode = "results-unreadable" // the pilot could not read the task's results; Detail is the error
 	ReasonResultsLost       ReasonCode = "results-lost"       // the task's results could not be fetched; Detail is the error

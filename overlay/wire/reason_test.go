@@ -12,7 +12,7 @@ import (
 func TestText(t *testing.T) {
 	t.Parallel()
 	for _, letter := range []string{"x", "ü", "世", "🦨"} {
-		for lead := range 8 { // puts the cut at every place of a letter
+		for lead := range 8 { // moves the cut to every byte of a character
 			s := strings.Repeat("a", lead) + strings.Repeat(letter, wire.MaxReason+1)
 			got := wire.Text(s)
 			kept, ok := strings.CutSuffix(got, "...")
@@ -28,11 +28,11 @@ func TestText(t *testing.T) {
 		strings.Repeat("x", wire.MaxReason): strings.Repeat("x", wire.MaxReason),
 	} {
 		if got := wire.Text(in); got != want {
-			t.Errorf("Text(%q) is %q, want %q", in, got, want)
+			t.Errorf("Text(%q) = %q, want %q", in, got, want)
 		}
 	}
 	if got := wire.Text(strings.Repeat("\xff", 3*wire.MaxReason)); got != "?" {
-		t.Errorf("nothing but broken bytes became %q", got)
+		t.Errorf("Text of only invalid bytes = %q, want one question mark", got)
 	}
 }
 

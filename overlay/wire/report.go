@@ -6,11 +6,11 @@ type WorkerState uint8
 
 // The states of an attempt, in order.
 const (
-	WorkerGranted WorkerState = 1 // it has slots
-	WorkerStaging WorkerState = 2 // its input files are being fetched
-	WorkerRunning WorkerState = 3 // its process runs
-	WorkerExited  WorkerState = 4 // its process has ended; outputs wait to be collected
-	WorkerGone    WorkerState = 5 // its pilot does not know it, or no longer does
+	WorkerGranted WorkerState = 1 // the attempt has slots
+	WorkerStaging WorkerState = 2 // the input files are being fetched
+	WorkerRunning WorkerState = 3 // the process is running
+	WorkerExited  WorkerState = 4 // the process has ended; its output files wait to be collected
+	WorkerGone    WorkerState = 5 // the pilot has no record of the attempt
 )
 
 func (s WorkerState) String() string {
@@ -35,13 +35,13 @@ type ExitReason uint8
 // The reasons.
 const (
 	ExitProgram       ExitReason = 1 // the program ended by itself
-	ExitStagingFailed ExitReason = 2 // its input files could not be fetched
-	ExitStartFailed   ExitReason = 3 // it could not be started on this host
-	ExitKilled        ExitReason = 4 // the pilot killed it: stopped, superseded, or over its memory limit
-	ExitDrained       ExitReason = 5 // its pilot is shutting down
-	ExitLost          ExitReason = 6 // its process, or its node, vanished
-	ExitLease         ExitReason = 7 // its primary was silent for the job's lease
-	ExitLimit         ExitReason = 8 // it reached the program's wall time limit
+	ExitStagingFailed ExitReason = 2 // the input files could not be fetched
+	ExitStartFailed   ExitReason = 3 // the program could not be started on this host
+	ExitKilled        ExitReason = 4 // the pilot killed the program: stopped, superseded, or over its memory limit
+	ExitDrained       ExitReason = 5 // the pilot is shutting down
+	ExitLost          ExitReason = 6 // the process, or its node, vanished
+	ExitLease         ExitReason = 7 // the primary was silent for the job's lease
+	ExitLimit         ExitReason = 8 // the program reached its wall time limit
 )
 
 func (r ExitReason) String() string {
@@ -73,7 +73,7 @@ func (r ExitReason) Why() Reason { return Reason{Code: ReasonExit, Name: r.Strin
 type Exit struct {
 	Reason ExitReason `cbor:"1,keyasint"`
 	Code   int32      `cbor:"2,keyasint,omitempty"` // exit status of the program
-	Signal uint8      `cbor:"3,keyasint,omitempty"` // signal that ended it, as Linux numbers them; 0 means none
+	Signal uint8      `cbor:"3,keyasint,omitempty"` // Linux number of the signal that ended the program; 0 means none
 	Why    Reason     `cbor:"4,keyasint,omitzero"`  // the exact reason, if more is known
 }
 
@@ -83,10 +83,10 @@ func (e Exit) OK() bool { return e.Reason == ExitProgram && e.Code == 0 && e.Sig
 // Validate reports the first field that is out of its limits.
 func (e *Exit) Validate() error {
 	if e.Reason < ExitProgram || e.Reason > ExitLimit {
-		return invalidf("exit reason %d", e.Reason)
+		return invalidf("unknown exit reason %d", e.Reason)
 	}
 	if e.Signal > 64 {
-		return invalidf("signal %d", e.Signal)
+		return invalidf("signal number %d is out of range", e.Signal)
 	}
 	return e.Why.Validate()
 }
@@ -124,17 +124,17 @@ type Result struct {
 // Validate reports the first field that is out of its limits.
 func (r *Result) Validate() error {
 	if r.Memory < 0 {
-		return invalidf("memory of %d bytes", r.Memory)
+		return invalidf("peak memory is negative: %d bytes", r.Memory)
 	}
 	if r.Stdout < 0 || r.Stderr < 0 {
-		return invalidf("output of %d and %d bytes", r.Stdout, r.Stderr)
+		return invalidf("negative size of stdout (%d) or stderr (%d)", r.Stdout, r.Stderr)
 	}
-	warned := 0
+	warningBytes := 0
 	for _, w := range r.Warnings {
-		warned += len(w)
+		warningBytes += len(w)
 	}
-	if warned > MaxWarningBytes {
-		return invalidf("warnings of %d bytes", warned)
+	if warningBytes > MaxWarningBytes {
+		return invalidf("warnings are too large: %d bytes", warningBytes)
 	}
 	return firstError(checkList("warnings", r.Warnings, MaxWarnings, MaxReason), r.Exit.Validate())
 }
@@ -166,21 +166,21 @@ func (*Report) Kind() Kind { return KindReport }
 // Validate implements [Message].
 func (m *Report) Validate() error {
 	if len(m.Workers) > MaxWorkers {
-		return invalidf("report of %d workers", len(m.Workers))
+		return invalidf("report lists too many workers: %d", len(m.Workers))
 	}
 	for i := range m.Workers {
 		s := &m.Workers[i]
 		if s.Attempt.Attempt == 0 || s.Attempt.Rank >= MaxRanks {
-			return invalidf("attempt %d of rank %d", s.Attempt.Attempt, s.Attempt.Rank)
+			return invalidf("attempt %d of rank %d is out of range", s.Attempt.Attempt, s.Attempt.Rank)
 		}
 		if s.State < WorkerGranted || s.State > WorkerGone || s.PID < 0 {
-			return invalidf("worker state %d", s.State)
+			return invalidf("worker has an invalid state (%d) or process ID", s.State)
 		}
 		if (s.State == WorkerExited) != (s.Result != nil) {
-			return invalidf("worker %v with and without result", s.State)
+			return invalidf("worker in state %v must have a result if and only if it has exited", s.State)
 		}
 		if !s.Of.IsZero() && s.State != WorkerExited {
-			return invalidf("worker %v that was handed over", s.State)
+			return invalidf("worker in state %v cannot have been handed over to a hub", s.State)
 		}
 		if s.Result != nil {
 			if err := s.Result.Validate(); err != nil {

@@ -83,7 +83,7 @@ func (s *Submitted) validate() error {
 	paths := append([]string{s.Root, s.From, cmp.Or(s.Environment, s.Root)}, s.Inputs...)
 	for _, p := range paths {
 		if !path.IsAbs(p) || p != path.Clean(p) || s.Root == "/" {
-			return invalidf("path %.64q of a submitted job", p)
+			return invalidf("submitted job has invalid path %.64q", p)
 		}
 	}
 	return checkList("paths of a submitted job", paths, MaxArgs, MaxPath)
@@ -113,16 +113,16 @@ func (s *Script) Validate() error {
 		return nil
 	}
 	if !slices.Contains([]string{Slurm, PBS, GridEngine, LSF}, s.Scheduler) {
-		return invalidf("job script for %.64q", s.Scheduler)
+		return invalidf("job script is for unknown scheduler %.64q", s.Scheduler)
 	}
 	for _, n := range []int{s.Cores, s.Processes, s.ProcessCores, s.ProcessGPUs, s.Hosts, s.AllProcesses} {
 		if n < 0 || n > MaxCores {
-			return invalidf("job script with %d cores, processes or GPUs", n)
+			return invalidf("job script's number of cores, processes, GPUs or hosts is out of range: %d", n)
 		}
 	}
 	for _, path := range []string{s.Stdout, s.Stderr} {
 		if path != "" && !fs.ValidPath(path) {
-			return invalidf("output file %.64q", path)
+			return invalidf("job script has invalid output path %.64q", path)
 		}
 	}
 	return firstError(
@@ -130,5 +130,5 @@ func (s *Script) Validate() error {
 		checkList("names of a job script", []string{s.Name, s.SubmitHost, s.Warning.Signal}, 3, MaxName),
 		checkList("paths of a job script", ExpandDirMarks("", []string{s.Path, s.Stdout, s.Stderr, s.Dir}), 4, MaxPath),
 		checkList("variables of a job script", slices.Concat(s.Defaults, s.Withheld), MaxArgs, MaxText),
-		checkTime("warning", s.Warning.Before))
+		checkTime("time of the warning signal", s.Warning.Before))
 }

@@ -32,7 +32,7 @@ func (*Free) Kind() Kind { return KindFree }
 // Validate implements [Message].
 func (m *Free) Validate() error {
 	if m.Slots > MaxSlots {
-		return invalidf("%d free slots", m.Slots)
+		return invalidf("too many free slots: %d", m.Slots)
 	}
 	return checkTime("time left", m.Left)
 }
@@ -69,12 +69,12 @@ type Row struct {
 // Validate reports the first field that is out of its limits.
 func (t *Table) Validate() error {
 	if t.Hub.IsZero() || t.Seq == 0 || t.Pilots > MaxCounted || len(t.Classes) > MaxClasses {
-		return invalidf("table of %s with %d pilots in %d classes", t.Hub.Short(), t.Pilots, len(t.Classes))
+		return invalidf("invalid slot table of hub %s: %d pilots in %d classes", t.Hub.Short(), t.Pilots, len(t.Classes))
 	}
 	for i := range t.Classes {
 		c := &t.Classes[i]
 		if c.Pilots == 0 || c.Pilots > t.Pilots || c.Slots < c.Pilots || uint64(c.Slots) > uint64(c.Pilots)*uint64(c.Offer.Slots) {
-			return invalidf("class of %d pilots with %d free slots", c.Pilots, c.Slots)
+			return invalidf("slot table has an inconsistent class: %d pilots with %d free slots", c.Pilots, c.Slots)
 		}
 		if err := firstError(c.Offer.Validate(), checkText("platform", c.Platform, MaxName), checkTime("time left", c.Left)); err != nil {
 			return err
@@ -112,7 +112,7 @@ func (*Find) Kind() Kind { return KindFind }
 // Validate implements [Message].
 func (m *Find) Validate() error {
 	if m.Workers == 0 || m.Workers > MaxRanks {
-		return invalidf("search for %d workers", m.Workers)
+		return invalidf("number of workers in a search is out of range: %d", m.Workers)
 	}
 	return m.Needs.Validate()
 }
@@ -133,11 +133,11 @@ func (m *Found) Validate() error { return checkRows(m.Rows) }
 
 func checkRows(rows []Row) error {
 	if len(rows) > MaxRows {
-		return invalidf("%d tables", len(rows))
+		return invalidf("too many slot tables: %d", len(rows))
 	}
 	for i := range rows {
 		if rows[i].Table == nil {
-			return invalidf("empty table")
+			return invalidf("slot table is empty")
 		}
 		if err := firstError(rows[i].Table.Validate(), checkTime("age", rows[i].Age)); err != nil {
 			return err

@@ -35,7 +35,7 @@ func (*Want) Kind() Kind { return KindWant }
 // Validate implements [Message].
 func (m *Want) Validate() error {
 	if len(m.Digests) == 0 || len(m.Digests) > MaxWanted {
-		return invalidf("want of %d digests", len(m.Digests))
+		return invalidf("number of requested digests is out of range: %d", len(m.Digests))
 	}
 	return nil
 }
@@ -60,7 +60,7 @@ func ReadAnswer(r io.Reader) (size uint32, missing *Missing, err error) {
 	if n := binary.BigEndian.Uint32(head[:]); n&blobFlag != 0 {
 		size = n &^ blobFlag
 		if size > MaxManifest {
-			return 0, nil, invalidf("blob of %d bytes", size)
+			return 0, nil, invalidf("blob of %d bytes is too large", size)
 		}
 		return size, nil, nil
 	}
@@ -96,7 +96,7 @@ func (*Output) Kind() Kind { return KindOutput }
 // Validate implements [Message].
 func (m *Output) Validate() error {
 	if m.FD != 1 && m.FD != 2 {
-		return invalidf("output of descriptor %d", m.FD)
+		return invalidf("file descriptor %d is neither stdout nor stderr", m.FD)
 	}
 	return nil
 }
@@ -114,7 +114,7 @@ func (*Resume) Kind() Kind { return KindResume }
 // Validate implements [Message].
 func (m *Resume) Validate() error {
 	if m.Offset < 0 {
-		return invalidf("offset %d", m.Offset)
+		return invalidf("negative offset %d", m.Offset)
 	}
 	return nil
 }
@@ -130,7 +130,7 @@ func (*Received) Kind() Kind { return KindReceived }
 // Validate implements [Message].
 func (m *Received) Validate() error {
 	if m.Offset < 0 {
-		return invalidf("offset %d", m.Offset)
+		return invalidf("negative offset %d", m.Offset)
 	}
 	return nil
 }
@@ -172,7 +172,7 @@ func (*Export) Kind() Kind { return KindExport }
 // Validate implements [Message].
 func (m *Export) Validate() error {
 	if !path.IsAbs(m.Src) || !ValidPath(m.Dst) || len(m.Sites) > MaxSiteLinks {
-		return invalidf("export of %.64q as %.64q to %d sites", m.Src, m.Dst, len(m.Sites))
+		return invalidf("export of %.64q as %.64q to %d sites has an invalid path or too many sites", m.Src, m.Dst, len(m.Sites))
 	}
 	return firstError(checkText("path", m.Src, MaxPath), checkText("path", m.Dst, MaxPath))
 }
@@ -202,7 +202,7 @@ func (*Exported) Kind() Kind { return KindExported }
 // Validate implements [Message].
 func (m *Exported) Validate() error {
 	if min(m.Size, m.Missing) < 0 || m.Size > MaxBytes || m.Waiting < 0 || len(m.Links) > MaxSiteLinks {
-		return invalidf("export of %d bytes over %d links", m.Size, len(m.Links))
+		return invalidf("export status is out of range: %d bytes, %d links", m.Size, len(m.Links))
 	}
 	if err := checkText("links", m.Outside, MaxReason); err != nil {
 		return err
@@ -223,7 +223,7 @@ type SiteInput struct {
 func checkSiteInputs(list []SiteInput) error {
 	for i, in := range list {
 		if i == MaxSiteInputs || !ValidPath(in.Path) {
-			return invalidf("input %d from a site, %.64q", i+1, in.Path)
+			return invalidf("site input %d (%.64q) has an invalid path or exceeds the number of site inputs", i+1, in.Path)
 		}
 	}
 	return nil

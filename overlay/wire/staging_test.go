@@ -14,17 +14,17 @@ import (
 func TestAnswers(t *testing.T) {
 	var b bytes.Buffer
 	if err := wire.WriteBlobHeader(&b, 3000); err != nil || hex.EncodeToString(b.Bytes()) != "80000bb8" {
-		t.Errorf("the header of 3000 bytes is %x, %v", b.Bytes(), err)
+		t.Errorf("header of a blob of 3000 bytes = %x, %v; want 80000bb8", b.Bytes(), err)
 	}
 	absent := &wire.Missing{Digest: digest, Reason: "not here"}
 	if err := errors.Join(wire.WriteFrame(&b, absent), wire.WriteBlobHeader(&b, wire.MaxManifest+1), wire.WriteFrame(&b, &wire.Received{})); err != nil {
 		t.Fatal(err)
 	}
 	if size, missing, err := wire.ReadAnswer(&b); size != 3000 || missing != nil || err != nil {
-		t.Errorf("a blob is read as %d, %v, %v", size, missing, err)
+		t.Errorf("ReadAnswer of a blob = %d, %v, %v; want size 3000", size, missing, err)
 	}
 	if _, missing, err := wire.ReadAnswer(&b); !cmp.Equal(missing, absent) || err != nil {
-		t.Errorf("a missing blob is read as %v, %v", missing, err)
+		t.Errorf("ReadAnswer of a missing blob = %v, %v; want the Missing message", missing, err)
 	}
 	for _, what := range []string{"a blob that is too large", "another message"} {
 		if _, _, err := wire.ReadAnswer(&b); !errors.Is(err, wire.ErrInvalid) {
@@ -33,7 +33,8 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// sameAsLibrary holds that the short cut for manifests gives what the library gives, or nothing.
+// sameAsLibrary checks that the fast path for manifests either declines b or decodes it as the CBOR
+// library does.
 func sameAsLibrary(t *testing.T, b []byte) {
 	t.Helper()
 	files := wire.DecodeFiles(b)
@@ -43,14 +44,14 @@ func sameAsLibrary(t *testing.T, b []byte) {
 	var want wire.Manifest
 	err := wire.DecodeList(b, &want)
 	if d := cmp.Diff(want, wire.Manifest{Files: files}); d != "" || err != nil {
-		t.Fatalf("%x: %v (-library +short cut):\n%s", b, err, d)
+		t.Fatalf("%x: %v (-library +fast path):\n%s", b, err, d)
 	}
 }
 
-func TestManifestShortCut(t *testing.T) {
+func TestManifestFastPath(t *testing.T) {
 	good := wire.EncodeManifest(&manifest)
 	if wire.DecodeFiles(good) == nil {
-		t.Fatal("it is not taken")
+		t.Fatal("the fast path declined a valid manifest")
 	}
 	for i := range good {
 		sameAsLibrary(t, good[:i])

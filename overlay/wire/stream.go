@@ -28,7 +28,7 @@ const (
 
 	StreamHandover StreamKind = 13 // transfers a worker's results to a hub; only from pilots of its site
 	StreamPackages StreamKind = 14 // asks the launcher for a job's packages for one platform
-	StreamRetain   StreamKind = 15 // parks a result set on a host; from the primary, or from a pilot to its hub
+	StreamRetain   StreamKind = 15 // retains a result set on a host; from the primary, or from a pilot to its hub
 	StreamSwarm    StreamKind = 16 // pieces of a file set, or their holders; launchers do not relay it
 	StreamExport   StreamKind = 17 // asks a hub to serve files of its host
 
@@ -82,10 +82,10 @@ func (*Open) Kind() Kind { return KindOpen }
 // Validate implements [Message].
 func (m *Open) Validate() error {
 	if m.Stream < StreamLink || m.Stream > maxStreamKind {
-		return invalidf("stream kind %d", m.Stream)
+		return invalidf("unknown stream kind %d", m.Stream)
 	}
 	if m.Hops > MaxHops {
-		return invalidf("%d hops", m.Hops)
+		return invalidf("stream's hop limit %d is too high", m.Hops)
 	}
 	if err := checkHubs(m.Dst, m.Hubs); err != nil {
 		return err
@@ -100,16 +100,16 @@ func (m *Open) Validate() error {
 // Hops.
 func (m *Open) checkRoute() error {
 	if len(m.Route) > int(m.Hops) {
-		return invalidf("route over %d hubs where %d are allowed", len(m.Route), m.Hops)
+		return invalidf("route has %d hubs, the hop limit is %d", len(m.Route), m.Hops)
 	}
 	for i, hub := range m.Route {
 		switch {
 		case hub.IsZero():
-			return invalidf("route over nobody")
+			return invalidf("route contains a zero node ID")
 		case hub == m.Dst || hub == m.Src:
-			return invalidf("route over an end of its stream")
+			return invalidf("route contains the stream's source or destination")
 		case slices.Contains(m.Route[:i], hub):
-			return invalidf("route over %s twice", hub.Short())
+			return invalidf("route contains hub %s twice", hub.Short())
 		}
 	}
 	return nil
@@ -164,10 +164,10 @@ func (*Stripe) Kind() Kind { return KindStripe }
 // Validate implements [Message].
 func (m *Stripe) Validate() error {
 	if len(m.Flow) != FlowSize {
-		return invalidf("name of a flow of %d bytes", len(m.Flow))
+		return invalidf("flow ID has the wrong size: %d bytes", len(m.Flow))
 	}
 	if m.Number == 0 || m.Number > MaxStripes {
-		return invalidf("stripe %d", m.Number)
+		return invalidf("stripe number %d is out of range", m.Number)
 	}
 	return nil
 }
@@ -175,13 +175,13 @@ func (m *Stripe) Validate() error {
 // checkLane validates the fields of an Open that concern dedicated connections.
 func (m *Open) checkLane() error {
 	if n := len(m.Flow); n != 0 && n != FlowSize {
-		return invalidf("name of a flow of %d bytes", n)
+		return invalidf("flow ID has the wrong size: %d bytes", n)
 	}
 	if n := len(m.Ticket); n != 0 && n != TicketSize {
-		return invalidf("ticket of %d bytes", n)
+		return invalidf("lane ticket has the wrong size: %d bytes", n)
 	}
 	if m.Call && len(m.Ticket) == 0 {
-		return invalidf("call without a ticket")
+		return invalidf("request to dial a lane has no ticket")
 	}
 	return nil
 }

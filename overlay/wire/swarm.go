@@ -26,7 +26,7 @@ type Quarters uint8
 // AllQuarters names all pieces.
 const AllQuarters Quarters = 1<<4 - 1
 
-// SwarmJoin is the first frame of a swarm stream, which then goes on in one of two ways:
+// SwarmJoin is the first frame of a swarm stream, which then continues in one of two ways:
 //
 //	to the tracker:  SwarmStatus ->   <- Roster
 //	to a source:     PieceWanted ->   <- Have, Piece
@@ -68,7 +68,7 @@ func (*Roster) Kind() Kind { return KindRoster }
 // Validate implements [Message].
 func (m *Roster) Validate() error {
 	if len(m.Neighbours) > MaxNeighbours || m.Rate < 0 {
-		return invalidf("roster of %d neighbours at %d bytes per second", len(m.Neighbours), m.Rate)
+		return invalidf("swarm roster is out of range: %d neighbours, %d bytes per second", len(m.Neighbours), m.Rate)
 	}
 	for _, n := range m.Neighbours {
 		if err := checkText("site", n.Site, MaxName); err != nil {
@@ -97,11 +97,11 @@ func (*SwarmStatus) Kind() Kind { return KindSwarmStatus }
 // Validate implements [Message].
 func (m *SwarmStatus) Validate() error {
 	if m.Missing < 0 || len(m.From) > MaxNeighbours {
-		return invalidf("%d bytes missing, traffic from %d sites", m.Missing, len(m.From))
+		return invalidf("swarm status is out of range: %d bytes missing, traffic from %d sites", m.Missing, len(m.From))
 	}
 	for _, t := range m.From {
 		if min(t.Content, t.Bytes) < 0 || max(t.Content, t.Bytes) > MaxFileSize {
-			return invalidf("traffic of %d bytes in %d", t.Content, t.Bytes)
+			return invalidf("traffic is out of range: %d bytes of content, %d bytes on the wire", t.Content, t.Bytes)
 		}
 		if err := checkText("site", t.Site, MaxName); err != nil {
 			return err
@@ -121,7 +121,7 @@ func (*Have) Kind() Kind { return KindHave }
 // Validate implements [Message].
 func (m *Have) Validate() error {
 	if len(m.Pieces) > MaxPieces/64 {
-		return invalidf("%d pieces", 64*len(m.Pieces))
+		return invalidf("too many pieces: %d", 64*len(m.Pieces))
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (m *Piece) Validate() error {
 
 func checkPiece(n int) error {
 	if n < AnyPiece || n >= MaxPieces {
-		return invalidf("piece %d", n)
+		return invalidf("piece number %d is out of range", n)
 	}
 	return nil
 }

@@ -57,13 +57,13 @@ func (*Tasks) Kind() Kind { return KindTasks }
 // Validate implements [Message].
 func (m *Tasks) Validate() error {
 	if m.Term == 0 || m.Delivered > m.Known || len(m.Batches) > MaxBatches {
-		return invalidf("term %d, %d of %d bundles at home, %d batches", m.Term, m.Delivered, m.Known, len(m.Batches))
+		return invalidf("task assignment is out of range: term %d, %d of %d bundles delivered, %d batches", m.Term, m.Delivered, m.Known, len(m.Batches))
 	}
 	last, ranges := m.After, 0
 	for i := range m.Batches {
 		b := &m.Batches[i]
 		if b.Seq <= last || b.Recall != (b.Attempt == 0) || b.Recall && !b.Root.IsZero() {
-			return invalidf("batch %d after %d, attempt %d", b.Seq, last, b.Attempt)
+			return invalidf("batch %d (after %d, attempt %d) is out of order or inconsistent", b.Seq, last, b.Attempt)
 		}
 		if err := CheckRanges(b.Ranges); err != nil {
 			return err
@@ -71,7 +71,7 @@ func (m *Tasks) Validate() error {
 		last, ranges = b.Seq, ranges+len(b.Ranges)
 	}
 	if ranges > MaxTaskRanges {
-		return invalidf("%d ranges of tasks", ranges)
+		return invalidf("too many task ranges: %d", ranges)
 	}
 	return nil
 }
@@ -80,12 +80,12 @@ func (m *Tasks) Validate() error {
 // or does not come after the previous one.
 func CheckRanges(list []Range) error {
 	if len(list) == 0 {
-		return invalidf("no tasks")
+		return invalidf("list of tasks is empty")
 	}
 	next := uint32(0)
 	for _, r := range list {
 		if r.Count == 0 || r.First < next || r.First >= MaxTasks || r.Count > MaxTasks-r.First {
-			return invalidf("%d tasks from %d on, after %d", r.Count, r.First, next)
+			return invalidf("range of %d tasks from index %d is empty, too large or starts before index %d", r.Count, r.First, next)
 		}
 		next = r.First + r.Count
 	}
@@ -119,14 +119,14 @@ type Bundle struct {
 // Validate reports the first field that is out of its limits.
 func (b *Bundle) Validate() error {
 	if b.Seq == 0 || len(b.Ended) == 0 || len(b.Ended) > MaxEnded {
-		return invalidf("bundle %d of %d tasks", b.Seq, len(b.Ended))
+		return invalidf("bundle number %d or its number of tasks (%d) is out of range", b.Seq, len(b.Ended))
 	}
 	for i := range b.Ended {
 		e := &b.Ended[i]
 		if e.Index >= MaxTasks || e.Attempt == 0 {
-			return invalidf("attempt %d of task %d", e.Attempt, e.Index)
+			return invalidf("attempt %d of task %d is out of range", e.Attempt, e.Index)
 		}
-		if err := firstError(checkTime("time of a task", e.Took), e.Exit.Validate()); err != nil {
+		if err := firstError(checkTime("run time of a task", e.Took), e.Exit.Validate()); err != nil {
 			return err
 		}
 		for _, text := range e.Warnings {
@@ -136,7 +136,7 @@ func (b *Bundle) Validate() error {
 		}
 	}
 	if n := b.texts(); n > maxEndedText {
-		return invalidf("texts of %d bytes in a bundle", n)
+		return invalidf("bundle has too much text: %d bytes", n)
 	}
 	return checkText("host", b.Host, MaxName)
 }
@@ -198,7 +198,7 @@ func (*TaskReport) Kind() Kind { return KindTaskReport }
 // Validate implements [Message].
 func (m *TaskReport) Validate() error {
 	if m.Term == 0 || m.Life == 0 || len(m.Bundles) > MaxBundles {
-		return invalidf("term %d, life %d, %d bundles", m.Term, m.Life, len(m.Bundles))
+		return invalidf("task report is out of range: term %d, life %d, %d bundles", m.Term, m.Life, len(m.Bundles))
 	}
 	ended, texts := 0, 0
 	for i := range m.Bundles {
@@ -207,12 +207,12 @@ func (m *TaskReport) Validate() error {
 			return err
 		}
 		if i > 0 && b.Seq != m.Bundles[i-1].Seq+1 {
-			return invalidf("bundle %d after %d", b.Seq, m.Bundles[i-1].Seq)
+			return invalidf("bundle %d cannot follow bundle %d", b.Seq, m.Bundles[i-1].Seq)
 		}
 		ended, texts = ended+len(b.Ended), texts+b.texts()
 	}
 	if ended > MaxEndedAll || texts > maxEndedTexts {
-		return invalidf("%d tasks and texts of %d bytes", ended, texts)
+		return invalidf("task report is too large: %d tasks, %d bytes of text", ended, texts)
 	}
 	return checkTime("delay", m.Delay)
 }

@@ -8,13 +8,13 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// largest is a report that is as long as one may be.
+// largest returns the largest valid TaskReport.
 func largest() *wire.TaskReport {
 	end := wire.TaskEnd{Index: wire.MaxTasks - 1, Attempt: 1 << 31, Exit: wire.Exit{Reason: wire.ExitLost, Code: -1 << 31, Signal: 64}, Took: wire.MaxTime, Missing: 1 << 31}
 	m := &wire.TaskReport{Job: jobID, Term: 1 << 31, Life: 1 << 63, Seen: 1 << 63, Delay: wire.MaxTime}
 	for i := range wire.MaxBundles {
 		b := wire.Bundle{Seq: 1<<63 + uint64(i), Ended: repeat(end, wire.MaxEndedAll/wire.MaxBundles), Root: digest, Times: digest}
-		b.Ended[0].Exit.Why = largestReason(wire.MaxReason - 48 - 24) // with its numbers and its code
+		b.Ended[0].Exit.Why = largestReason(wire.MaxReason - 48 - 24) // leaves room for the reason's numbers and code
 		b.Ended[0].Warnings = []string{strings.Repeat("w", wire.MaxReason-8)}
 		m.Bundles = append(m.Bundles, b)
 	}
@@ -32,7 +32,7 @@ func TestLargestTasks(t *testing.T) {
 	}
 	for _, m := range []wire.Message{tasks, largest()} {
 		if err := m.Validate(); err != nil {
-			t.Errorf("%T is meant to be valid: %v", m, err)
+			t.Errorf("%T should be valid: %v", m, err)
 			continue
 		}
 		if _, err := wire.Decode(wire.Encode(m)); err != nil {
@@ -50,29 +50,29 @@ func TestRefusedTasks(t *testing.T) {
 		return m
 	}
 	for name, m := range map[string]wire.Message{
-		"no term":                    &wire.Tasks{},
-		"at home and not known":      &wire.Tasks{Term: 1, Delivered: 1},
-		"batch that was seen":        batches(wire.Batch{Seq: 4, Attempt: 1, Ranges: []wire.Range{{Count: 1}}}),
-		"batch without attempt":      batches(wire.Batch{Seq: 5, Ranges: []wire.Range{{Count: 1}}}),
-		"recall of an attempt":       batches(wire.Batch{Seq: 5, Attempt: 1, Recall: true, Ranges: []wire.Range{{Count: 1}}}),
-		"batch of nothing":           ranges(),
-		"empty range":                ranges(wire.Range{}),
-		"ranges that overlap":        ranges(wire.Range{Count: 2}, wire.Range{First: 1, Count: 1}),
-		"range that is too high":     ranges(wire.Range{First: 1, Count: wire.MaxTasks}),
-		"range that wraps around":    ranges(wire.Range{First: 2, Count: 1<<32 - 1}),
-		"too many batches":           batches(make([]wire.Batch, wire.MaxBatches+1)...),
-		"report without a term":      &wire.TaskReport{Life: 1},
-		"report without a life":      &wire.TaskReport{Term: 1},
-		"bundle zero":                bundles(func(m *wire.TaskReport) { m.Bundles[0].Seq = 0 }),
-		"bundle that is left out":    bundles(func(m *wire.TaskReport) { m.Bundles[3].Seq++ }),
-		"bundle of nothing":          bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended = nil }),
-		"task that is too high":      bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Index = wire.MaxTasks }),
-		"end of no attempt":          bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Attempt = 0 }),
-		"end for no reason":          bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Exit.Reason = 0 }),
-		"task that took less than 0": bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Took = -1 }),
-		"one task too many":          bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended = append(m.Bundles[0].Ended, m.Bundles[1].Ended[0]) }),
-		"empty warnings":             bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[1].Warnings = []string{""} }),
-		"one reason too many":        bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[1].Exit.Why = wire.Reason{Code: "x"} }),
+		"no term":                        &wire.Tasks{},
+		"delivered but not acknowledged": &wire.Tasks{Term: 1, Delivered: 1},
+		"batch number too low":           batches(wire.Batch{Seq: 4, Attempt: 1, Ranges: []wire.Range{{Count: 1}}}),
+		"batch without attempt":          batches(wire.Batch{Seq: 5, Ranges: []wire.Range{{Count: 1}}}),
+		"recall of an attempt":           batches(wire.Batch{Seq: 5, Attempt: 1, Recall: true, Ranges: []wire.Range{{Count: 1}}}),
+		"empty batch":                    ranges(),
+		"empty range":                    ranges(wire.Range{}),
+		"ranges that overlap":            ranges(wire.Range{Count: 2}, wire.Range{First: 1, Count: 1}),
+		"range that is too high":         ranges(wire.Range{First: 1, Count: wire.MaxTasks}),
+		"range that wraps around":        ranges(wire.Range{First: 2, Count: 1<<32 - 1}),
+		"too many batches":               batches(make([]wire.Batch, wire.MaxBatches+1)...),
+		"report without a term":          &wire.TaskReport{Life: 1},
+		"report without a life":          &wire.TaskReport{Term: 1},
+		"bundle zero":                    bundles(func(m *wire.TaskReport) { m.Bundles[0].Seq = 0 }),
+		"gap in bundle numbers":          bundles(func(m *wire.TaskReport) { m.Bundles[3].Seq++ }),
+		"empty bundle":                   bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended = nil }),
+		"task that is too high":          bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Index = wire.MaxTasks }),
+		"task with attempt zero":         bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Attempt = 0 }),
+		"task without exit reason":       bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Exit.Reason = 0 }),
+		"negative run time":              bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Took = -1 }),
+		"one task too many":              bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended = append(m.Bundles[0].Ended, m.Bundles[1].Ended[0]) }),
+		"empty warnings":                 bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[1].Warnings = []string{""} }),
+		"one reason too many":            bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[1].Exit.Why = wire.Reason{Code: "x"} }),
 	} {
 		if err := m.Validate(); !errors.Is(err, wire.ErrInvalid) {
 			t.Errorf("%s: %v", name, err)
@@ -80,12 +80,12 @@ func TestRefusedTasks(t *testing.T) {
 	}
 }
 
-// TestClippedBundles holds that whatever texts a pilot has, a bundle of them can be sent.
+// After Clip a bundle is valid, however long or malformed its texts were.
 func TestClippedBundles(t *testing.T) {
 	b := wire.Bundle{Seq: 1, Ended: repeat(wire.TaskEnd{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitStartFailed, Why: wire.Reason{Code: wire.ReasonError, Detail: strings.Repeat("x\xff", 1000)}}, Warnings: []string{"\x00\xff", "w"}}, wire.MaxEnded)}
 	b.Clip()
 	if err := b.Validate(); err != nil || b.Ended[0].Exit.Why.IsZero() {
-		t.Errorf("clipped: %v, reason %v", err, b.Ended[0].Exit.Why)
+		t.Errorf("after Clip: error %v, first reason %v; want a valid bundle that has a first reason", err, b.Ended[0].Exit.Why)
 	}
 	many := repeat(b, 9)
 	if n := new(wire.TaskReport).Fits(many); n != wire.MaxEndedAll/wire.MaxEnded {

@@ -12,7 +12,7 @@ const (
 	KindDeposit          Kind = 0x7d
 )
 
-// Limits of these messages.
+// Limits of the messages on a [StreamVersions].
 const (
 	MaxDropped   = 1024 // tickets that a [Replicate] can name
 	MaxDeposited = 64   // deposits in a reply
@@ -58,7 +58,7 @@ func (*NewVersion) Kind() Kind { return KindNewVersion }
 // Validate implements [Message].
 func (m *NewVersion) Validate() error {
 	if m.Step < NoStep {
-		return invalidf("step %d", m.Step)
+		return invalidf("checkpoint step %d is out of range", m.Step)
 	}
 	return checkText("warning", m.Warning, MaxReason)
 }
@@ -104,10 +104,10 @@ func (*Replicate) Kind() Kind { return KindReplicate }
 // Validate implements [Message].
 func (m *Replicate) Validate() error {
 	if len(m.Drop) > MaxDropped {
-		return invalidf("%d tickets", len(m.Drop))
+		return invalidf("too many tickets to drop: %d", len(m.Drop))
 	}
 	if m.Depot != nil && (m.Depot.Lease < 0 || m.Depot.Lease > MaxTime) {
-		return invalidf("lease %v", m.Depot.Lease)
+		return invalidf("depot lease %v is out of range", m.Depot.Lease)
 	}
 	return checkVersionHolders(m.From)
 }
@@ -149,7 +149,7 @@ func (*Deposit) Kind() Kind { return KindDeposit }
 // Validate implements [Message].
 func (m *Deposit) Validate() error {
 	if len(m.Note) > MaxNote || len(m.Hubs) > MaxHubs {
-		return invalidf("note of %d bytes, %d hubs", len(m.Note), len(m.Hubs))
+		return invalidf("deposit has too large a note (%d bytes) or too many hubs (%d)", len(m.Note), len(m.Hubs))
 	}
 	return nil
 }
@@ -203,14 +203,14 @@ func (m *VersionReply) Validate() error {
 		err = firstError(err, checkVersionHolders(m.Depots.Hubs), (&Deposit{Hubs: m.Depots.Own}).Validate())
 	}
 	if len(m.Deposits) > MaxDeposited {
-		return invalidf("%d deposits", len(m.Deposits))
+		return invalidf("too many deposits: %d", len(m.Deposits))
 	}
 	return err
 }
 
 func checkVersionHolders(list []Address) error {
 	if len(list) > MaxHolders {
-		return invalidf("%d holders", len(list))
+		return invalidf("too many nodes listed as holders of a version: %d", len(list))
 	}
 	for i := range list {
 		if err := list[i].Validate(); err != nil {

@@ -24,7 +24,7 @@ import (
 
 const goldenFile = "testdata/golden.txt"
 
-// addresses are compared as they are.
+// addresses makes cmp compare network addresses with ==.
 var addresses = cmpopts.EquateComparable(netip.Prefix{}, netip.AddrPort{})
 
 func id(b byte) (id wire.NodeID) {
@@ -61,14 +61,14 @@ var (
 var table = wire.Table{Hub: id(4), Site: "das5", Seq: 9, Pilots: 40, Coordinate: &coordinate, Author: &author,
 	Classes: []wire.Class{{Offer: peer.Offer, Platform: "linux/amd64", Pilots: 3, Slots: 20, Left: 3 * time.Hour}}}
 
-// flooded is the advert as everybody gets it.
+// flooded is the sample advert without recipients, as it is flooded to all nodes.
 var flooded = func() wire.Advert {
 	ad := advert
 	ad.To, ad.Hops = nil, 0
 	return ad
 }()
 
-// samples holds every message with every field set.
+// samples holds one message of every kind.
 var samples = []wire.Message{
 	&wire.Hello{Version: 1, Offer: peer.Offer, Platform: "linux/amd64", Name: "node001", Hubs: []wire.NodeID{id(2), id(3)}, Job: "4711_3", Part: 5, Start: 9},
 	&wire.Welcome{Peers: []wire.Peer{peer}, Down: []wire.NodeID{id(9)}, Adverts: []*wire.Advert{&flooded}, Quiet: time.Second, Coordinate: &coordinate},
@@ -181,13 +181,13 @@ var manifest = wire.Manifest{Files: []wire.File{
 	{Path: "m", Mode: 0o644, Size: 2, Chunks: []wire.Chunk{{Digest: digest, Size: 5}}, Offset: 3},
 }}
 
-// root is the manifest of a set that is too long for one, times are those of one.
+// root is the root manifest of a file set that has parts, and times is a list of modification times.
 var (
 	root  = wire.Manifest{Parts: []wire.Part{{Digest: digest, Files: 20000, Bytes: 1 << 40}, {Digest: digest, Files: 1}}}
 	times = wire.Times{Of: []int64{1700000000123456789, 0, -1}}
 )
 
-// encodings returns the bytes of every sample, by name.
+// encodings returns the encoding of every sample, by type name.
 func encodings() (names []string, all map[string][]byte) {
 	all = make(map[string][]byte)
 	for _, m := range samples {
@@ -232,17 +232,16 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// TestEveryKind holds that the samples, and so the golden bytes, leave out no kind.
+// Every kind of message has a sample, and therefore golden bytes.
 func TestEveryKind(t *testing.T) {
 	have := make(map[wire.Kind]bool)
 	for _, m := range samples {
 		have[m.Kind()] = true
 	}
 	for k := range 256 {
-		_, err := wire.Decode([]byte{byte(k), 0xa0})
-		known := err == nil || !strings.Contains(err.Error(), "unknown kind")
+		known := wire.IsKnownKind(wire.Kind(k))
 		if known != have[wire.Kind(k)] {
-			t.Errorf("kind %#x: known %v, sample %v", k, known, have[wire.Kind(k)])
+			t.Errorf("kind %#x: known = %v, has a sample = %v", k, known, have[wire.Kind(k)])
 		}
 	}
 }
@@ -250,7 +249,7 @@ func TestEveryKind(t *testing.T) {
 func TestKindNames(t *testing.T) {
 	for kind, want := range map[wire.Kind]string{wire.KindClaim: "claim", wire.KindExchangeReply: "exchangereply", 0xff: "kind255"} {
 		if got := kind.String(); got != want {
-			t.Errorf("kind %d is called %q, want %q", uint8(kind), got, want)
+			t.Errorf("Kind(%d).String() = %q, want %q", uint8(kind), got, want)
 		}
 	}
 }
@@ -279,7 +278,7 @@ func TestRoundTrip(t *testing.T) {
 		}
 	}
 	if _, err := wire.ReadFrame(&stream, 0); err != io.EOF {
-		t.Errorf("at the end: %v, want EOF", err)
+		t.Errorf("ReadFrame at the end of the stream: got error %v, want EOF", err)
 	}
 	got, err := wire.DecodeManifest(wire.EncodeManifest(&manifest))
 	if d := cmp.Diff(&manifest, got); err != nil || d != "" {
@@ -287,7 +286,7 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// TestLargest holds that what passes Validate fits into a frame.
+// The largest valid messages fit in a frame.
 func TestLargest(t *testing.T) {
 	long := strings.Repeat("n", wire.MaxName)
 	p := wire.Peer{ID: id(255), Role: wire.RolePilot, Site: long, Name: long, Platform: long, Job: long,
@@ -334,10 +333,10 @@ func TestLargest(t *testing.T) {
 		&wire.Found{Seq: 1 << 63, More: true, Rows: rows},
 	} {
 		if err := m.Validate(); err != nil {
-			t.Errorf("%T is meant to be valid: %v", m, err)
+			t.Errorf("%T should be valid: %v", m, err)
 			continue
 		}
-		b := wire.Encode(m) // panics when it is too large
+		b := wire.Encode(m) // panics if the message is too large
 		if _, err := wire.Decode(b); err != nil {
 			t.Errorf("%T of %d bytes: %v", m, len(b), err)
 		}
@@ -363,155 +362,155 @@ func TestRefused(t *testing.T) {
 		m := &wire.Reach{Secret: make([]byte, wire.ReachSecret), Port: 5000, Local: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24")},
 			Observed: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:6000")}}
 		if err := m.Validate(); err != nil {
-			t.Errorf("%T is meant to be valid: %v", m, err)
+			t.Errorf("%T should be valid: %v", m, err)
 		}
 		f(m)
 		return m
 	}
 	for name, m := range map[string]wire.Message{
-		"offer of too many slots":   &wire.Hello{Offer: wire.Offer{Slots: wire.MaxSlots + 1}},
-		"negative memory":           &wire.Hello{Offer: wire.Offer{Memory: -1}},
-		"name that is not UTF-8":    &wire.Hello{Name: "\xff"},
-		"peer without identity":     &wire.PeersChanged{Up: []wire.Peer{{Role: wire.RoleHub}}},
-		"peer without role":         &wire.PeersChanged{Up: []wire.Peer{{ID: id(1)}}},
-		"too many peers down":       &wire.PeersChanged{Down: make([]wire.NodeID, wire.MaxPeers+1)},
-		"no advert":                 &wire.Welcome{Adverts: []*wire.Advert{nil}},
-		"negative time":             &wire.Ping{Quiet: -1},
-		"endless time":              &wire.Ping{Quiet: wire.MaxTime + 1},
-		"long reason":               &wire.Leave{Reason: largestReason(wire.MaxReason + 1)},
-		"token for a launcher":      &wire.Tokens{Tokens: []wire.Token{{Name: "x", Secret: make([]byte, 32), Role: wire.RoleLauncher}}},
-		"short secret":              &wire.Tokens{Tokens: []wire.Token{{Name: "x", Secret: make([]byte, 15), Role: wire.RoleHub}}},
-		"asking of nobody":          &wire.Advert{Primary: id(1), To: make([]wire.Ask, 1)},
-		"asking too many":           &wire.Advert{Primary: id(1), To: repeat(wire.Ask{Node: id(2)}, wire.MaxAsks+1)},
-		"asking in a welcome":       &wire.Welcome{Adverts: []*wire.Advert{&advert}},
-		"too many free slots":       &wire.Free{Slots: wire.MaxSlots + 1},
-		"no table":                  &wire.Tables{Rows: make([]wire.Row, 1)},
-		"too many tables":           &wire.Tables{Rows: repeat(wire.Row{Table: &table}, wire.MaxRows+1)},
-		"table of nobody":           &wire.Tables{Rows: []wire.Row{{Table: &wire.Table{Seq: 1}}}},
-		"more free than slots":      &wire.Found{Rows: []wire.Row{{Table: &wire.Table{Hub: id(1), Seq: 1, Pilots: 1, Classes: []wire.Class{{Offer: wire.Offer{Slots: 1}, Pilots: 1, Slots: 2}}}}}},
-		"searching for nothing":     &wire.Find{},
-		"advert without primary":    &wire.Advert{},
-		"claim for nothing":         &wire.Claim{},
-		"hold of nothing":           &wire.Hold{},
-		"grant of nothing":          grant(func(g *wire.Grant) { g.Workers = nil }),
-		"attempt zero":              grant(func(g *wire.Grant) { g.Workers[0].Attempt = 0 }),
-		"rank too high":             grant(func(g *wire.Grant) { g.Workers[0].Rank = wire.MaxRanks }),
-		"ranks not in order":        grant(func(g *wire.Grant) { g.Workers = []wire.Attempt{{Rank: 1, Attempt: 1}, {Rank: 0, Attempt: 1}} }),
-		"no program":                grant(func(g *wire.Grant) { g.Program.Argv = nil }),
-		"NUL in a variable":         grant(func(g *wire.Grant) { g.Program.Env = []string{"A=a\x00b"} }),
-		"start outside":             grant(func(g *wire.Grant) { g.Program.Dir = "../x" }),
-		"environment without name":  grant(func(g *wire.Grant) { g.Program.Env = []string{"=x"} }),
-		"environment without value": grant(func(g *wire.Grant) { g.Program.Env = []string{"x"} }),
-		"input outside":             grant(func(g *wire.Grant) { g.Program.Stdin = "../x" }),
-		"too much text":             grant(func(g *wire.Grant) { g.Program.Argv = repeat(strings.Repeat("x", 1<<16), 3) }),
-		"negative grace":            grant(func(g *wire.Grant) { g.Program.KillGrace = -1 }),
-		"exited without result":     status(wire.Status{Attempt: wire.Attempt{Attempt: 1}, State: wire.WorkerExited}),
-		"running with result":       status(wire.Status{Attempt: wire.Attempt{Attempt: 1}, State: wire.WorkerRunning, Result: &exited}),
-		"unknown state":             status(wire.Status{Attempt: wire.Attempt{Attempt: 1}, State: 9}),
-		"unknown exit":              status(wire.Status{Attempt: wire.Attempt{Attempt: 1}, State: wire.WorkerExited, Result: &wire.Result{}}),
-		"too many statuses":         &wire.Report{Workers: make([]wire.Status, wire.MaxWorkers+1)},
-		"stop of nothing":           &wire.Stop{},
-		"acknowledged claim":        &wire.Ack{Of: wire.KindClaim},
-		"long warnings":             status(wire.Status{Attempt: wire.Attempt{Attempt: 1}, State: wire.WorkerExited, Result: &wire.Result{Exit: exited.Exit, Warnings: repeat(strings.Repeat("w", 1000), 3)}}),
-		"too many hops":             &wire.Open{Stream: wire.StreamLink, Hops: wire.MaxHops + 1},
-		"unknown stream":            &wire.Open{Stream: 99},
-		"short ticket":              &wire.Open{Stream: wire.StreamStripe, Ticket: make([]byte, 31)},
-		"call without a ticket":     &wire.Open{Stream: wire.StreamStripe, Call: true},
-		"long name of a flow":       &wire.Open{Stream: wire.StreamFetch, Flow: make([]byte, 17)},
-		"stripe of no flow":         &wire.Stripe{Number: 1},
-		"stripe zero":               &wire.Stripe{Flow: make([]byte, wire.FlowSize)},
-		"ninth stripe":              &wire.Stripe{Flow: make([]byte, wire.FlowSize), Number: 9},
-		"hub of nobody":             &wire.Open{Stream: wire.StreamLink, Hubs: make([]wire.NodeID, 1)},
-		"three hubs":                &wire.Open{Stream: wire.StreamLink, Hubs: []wire.NodeID{id(1), id(2), id(3)}},
-		"route over nobody":         &wire.Open{Stream: wire.StreamLink, Hops: 8, Route: make([]wire.NodeID, 1)},
-		"route over a hub twice":    &wire.Open{Stream: wire.StreamLink, Hops: 8, Route: []wire.NodeID{id(1), id(2), id(1)}},
-		"route over its end":        &wire.Open{Stream: wire.StreamLink, Hops: 8, Dst: id(2), Route: []wire.NodeID{id(1), id(2)}},
-		"route over its start":      &wire.Open{Stream: wire.StreamLink, Hops: 8, Src: id(1), Route: []wire.NodeID{id(1), id(2)}},
-		"route too long":            &wire.Open{Stream: wire.StreamLink, Hops: 1, Route: []wire.NodeID{id(1), id(2)}},
-		"reach without secret":      reach(func(m *wire.Reach) { m.Secret = nil }),
-		"reach without port":        reach(func(m *wire.Reach) { m.Port = 0 }),
-		"too many candidates":       reach(func(m *wire.Reach) { m.Observed = repeat(m.Observed[0], wire.MaxCandidates) }),
-		"candidate with a zone":     reach(func(m *wire.Reach) { m.Observed[0] = netip.MustParseAddrPort("[fe80::1%eth0]:6000") }),
-		"candidate in disguise":     reach(func(m *wire.Reach) { m.Observed[0] = netip.MustParseAddrPort("[::ffff:127.0.0.1]:6000") }),
-		"candidate without port":    reach(func(m *wire.Reach) { m.Observed[0] = netip.MustParseAddrPort("192.0.2.1:0") }),
-		"no network":                reach(func(m *wire.Reach) { m.Local = make([]netip.Prefix, 1) }),
-		"endless attempt":           &wire.Punch{Timeout: wire.MaxPunch + 1},
-		"observed as nothing":       &wire.Observed{},
-		"listening nowhere":         &wire.Listen{},
-		"listening for all and one": &wire.Listen{Host: "10.141.0.1", Public: 7420},
-		"listening in two places":   &wire.Listen{Host: "10.141.0.1", Toward: "node001"},
-		"long name of a job":        &wire.Hello{Job: strings.Repeat("j", wire.MaxName+1)},
-		"job that is not UTF-8":     &wire.PeersChanged{Up: []wire.Peer{{ID: id(1), Role: wire.RolePilot, Job: "\xff"}}},
-		"part of a job too high":    &wire.Hello{Part: wire.MaxPart + 1},
-		"peer's part too high":      &wire.PeersChanged{Up: []wire.Peer{{ID: id(1), Role: wire.RolePilot, Part: wire.MaxPart + 1}}},
-		"negative time left":        &wire.Free{Left: -1},
-		"too few reasons":           &wire.PeersChanged{Down: []wire.NodeID{id(1), id(2)}, Why: []wire.Reason{{Code: wire.ReasonKilled}}},
-		"long reason of many":       &wire.PeersChanged{Down: []wire.NodeID{id(1)}, Why: []wire.Reason{largestReason(wire.MaxListedReason + 1)}},
-		"class that was":            &wire.Found{Rows: []wire.Row{{Table: &wire.Table{Hub: id(1), Seq: 1, Pilots: 1, Classes: []wire.Class{{Offer: wire.Offer{Slots: 1}, Pilots: 1, Slots: 1, Left: -1}}}}}},
-		"too many GPUs":             grant(func(g *wire.Grant) { g.Program.GPUs = wire.MaxCores + 1 }),
-		"negative wall time":        &wire.Advert{Primary: id(1), Needs: wire.Requirements{Walltime: -1}},
-		"grow order without text":   &wire.GrowOrder{Seq: 1, Interval: time.Minute, Submit: "x", Status: "x"},
-		"grow order in a hurry":     &wire.GrowOrder{Seq: 1, Submit: "x", Status: "x", Cancel: "x"},
-		"NUL in a grow order":       &wire.GrowOrder{Submit: "x\x00"},
-		"long text to grow by":      &wire.GrowOrder{Submit: strings.Repeat("x", wire.MaxGrowText+1)},
-		"job that is an option":     &wire.GrowOrder{Jobs: []string{"-1"}},
-		"job that is two":           &wire.GrowOrder{Jobs: []string{"1 2"}},
-		"job of a shell":            &wire.GrowOrder{Jobs: []string{"$(x)"}},
-		"too many jobs to grow by":  &wire.GrowOrder{Jobs: repeat("1", wire.MaxGrowJobs+1)},
-		"endless grow order":        &wire.GrowOrder{TTL: wire.MaxTime + 1},
-		"too many pilots to want":   &wire.GrowOrder{Pilots: wire.MaxCounted + 1},
-		"too many jobs grown":       &wire.Grown{Jobs: repeat(wire.GrowJob{ID: "1"}, wire.MaxGrowJobs+1)},
-		"grown job without name":    &wire.Grown{Jobs: make([]wire.GrowJob, 1)},
-		"grown job in no state":     &wire.Grown{Jobs: []wire.GrowJob{{ID: "1", State: 5}}},
-		"output of input":           &wire.Output{},
-		"want of nothing":           &wire.Want{},
+		"offer of too many slots":          &wire.Hello{Offer: wire.Offer{Slots: wire.MaxSlots + 1}},
+		"negative memory":                  &wire.Hello{Offer: wire.Offer{Memory: -1}},
+		"name that is not UTF-8":           &wire.Hello{Name: "\xff"},
+		"peer without identity":            &wire.PeersChanged{Up: []wire.Peer{{Role: wire.RoleHub}}},
+		"peer without role":                &wire.PeersChanged{Up: []wire.Peer{{ID: id(1)}}},
+		"too many peers down":              &wire.PeersChanged{Down: make([]wire.NodeID, wire.MaxPeers+1)},
+		"nil advert":                       &wire.Welcome{Adverts: []*wire.Advert{nil}},
+		"negative time":                    &wire.Ping{Quiet: -1},
+		"time too long":                    &wire.Ping{Quiet: wire.MaxTime + 1},
+		"long reason":                      &wire.Leave{Reason: largestReason(wire.MaxReason + 1)},
+		"token for a launcher":             &wire.Tokens{Tokens: []wire.Token{{Name: "x", Secret: make([]byte, 32), Role: wire.RoleLauncher}}},
+		"short secret":                     &wire.Tokens{Tokens: []wire.Token{{Name: "x", Secret: make([]byte, 15), Role: wire.RoleHub}}},
+		"recipient without ID":             &wire.Advert{Primary: id(1), To: make([]wire.Ask, 1)},
+		"too many recipients":              &wire.Advert{Primary: id(1), To: repeat(wire.Ask{Node: id(2)}, wire.MaxAsks+1)},
+		"recipients in a welcome":          &wire.Welcome{Adverts: []*wire.Advert{&advert}},
+		"too many free slots":              &wire.Free{Slots: wire.MaxSlots + 1},
+		"no table":                         &wire.Tables{Rows: make([]wire.Row, 1)},
+		"too many tables":                  &wire.Tables{Rows: repeat(wire.Row{Table: &table}, wire.MaxRows+1)},
+		"table without hub":                &wire.Tables{Rows: []wire.Row{{Table: &wire.Table{Seq: 1}}}},
+		"more free than slots":             &wire.Found{Rows: []wire.Row{{Table: &wire.Table{Hub: id(1), Seq: 1, Pilots: 1, Classes: []wire.Class{{Offer: wire.Offer{Slots: 1}, Pilots: 1, Slots: 2}}}}}},
+		"search for no workers":            &wire.Find{},
+		"advert without primary":           &wire.Advert{},
+		"claim for no workers":             &wire.Claim{},
+		"hold for no workers":              &wire.Hold{},
+		"grant of no workers":              grant(func(g *wire.Grant) { g.Workers = nil }),
+		"attempt zero":                     grant(func(g *wire.Grant) { g.Workers[0].Attempt = 0 }),
+		"rank too high":                    grant(func(g *wire.Grant) { g.Workers[0].Rank = wire.MaxRanks }),
+		"ranks not in order":               grant(func(g *wire.Grant) { g.Workers = []wire.Attempt{{Rank: 1, Attempt: 1}, {Rank: 0, Attempt: 1}} }),
+		"no program":                       grant(func(g *wire.Grant) { g.Program.Argv = nil }),
+		"NUL in a variable":                grant(func(g *wire.Grant) { g.Program.Env = []string{"A=a\x00b"} }),
+		"start directory outside":          grant(func(g *wire.Grant) { g.Program.Dir = "../x" }),
+		"environment without name":         grant(func(g *wire.Grant) { g.Program.Env = []string{"=x"} }),
+		"environment without value":        grant(func(g *wire.Grant) { g.Program.Env = []string{"x"} }),
+		"standard input outside":           grant(func(g *wire.Grant) { g.Program.Stdin = "../x" }),
+		"too much text":                    grant(func(g *wire.Grant) { g.Program.Argv = repeat(strings.Repeat("x", 1<<16), 3) }),
+		"negative grace":                   grant(func(g *wire.Grant) { g.Program.KillGrace = -1 }),
+		"exited without result":            status(wire.Status{Attempt: wire.Attempt{Attempt: 1}, State: wire.WorkerExited}),
+		"running with result":              status(wire.Status{Attempt: wire.Attempt{Attempt: 1}, State: wire.WorkerRunning, Result: &exited}),
+		"unknown state":                    status(wire.Status{Attempt: wire.Attempt{Attempt: 1}, State: 9}),
+		"unknown exit":                     status(wire.Status{Attempt: wire.Attempt{Attempt: 1}, State: wire.WorkerExited, Result: &wire.Result{}}),
+		"too many statuses":                &wire.Report{Workers: make([]wire.Status, wire.MaxWorkers+1)},
+		"stop of no workers":               &wire.Stop{},
+		"acknowledged claim":               &wire.Ack{Of: wire.KindClaim},
+		"long warnings":                    status(wire.Status{Attempt: wire.Attempt{Attempt: 1}, State: wire.WorkerExited, Result: &wire.Result{Exit: exited.Exit, Warnings: repeat(strings.Repeat("w", 1000), 3)}}),
+		"too many hops":                    &wire.Open{Stream: wire.StreamLink, Hops: wire.MaxHops + 1},
+		"unknown stream":                   &wire.Open{Stream: 99},
+		"short ticket":                     &wire.Open{Stream: wire.StreamStripe, Ticket: make([]byte, 31)},
+		"call without a ticket":            &wire.Open{Stream: wire.StreamStripe, Call: true},
+		"long flow ID":                     &wire.Open{Stream: wire.StreamFetch, Flow: make([]byte, 17)},
+		"stripe without flow ID":           &wire.Stripe{Number: 1},
+		"stripe zero":                      &wire.Stripe{Flow: make([]byte, wire.FlowSize)},
+		"ninth stripe":                     &wire.Stripe{Flow: make([]byte, wire.FlowSize), Number: 9},
+		"hub with a zero ID":               &wire.Open{Stream: wire.StreamLink, Hubs: make([]wire.NodeID, 1)},
+		"three hubs":                       &wire.Open{Stream: wire.StreamLink, Hubs: []wire.NodeID{id(1), id(2), id(3)}},
+		"zero ID in route":                 &wire.Open{Stream: wire.StreamLink, Hops: 8, Route: make([]wire.NodeID, 1)},
+		"repeated hub in route":            &wire.Open{Stream: wire.StreamLink, Hops: 8, Route: []wire.NodeID{id(1), id(2), id(1)}},
+		"destination in route":             &wire.Open{Stream: wire.StreamLink, Hops: 8, Dst: id(2), Route: []wire.NodeID{id(1), id(2)}},
+		"source in route":                  &wire.Open{Stream: wire.StreamLink, Hops: 8, Src: id(1), Route: []wire.NodeID{id(1), id(2)}},
+		"route too long":                   &wire.Open{Stream: wire.StreamLink, Hops: 1, Route: []wire.NodeID{id(1), id(2)}},
+		"reach without secret":             reach(func(m *wire.Reach) { m.Secret = nil }),
+		"reach without port":               reach(func(m *wire.Reach) { m.Port = 0 }),
+		"too many candidates":              reach(func(m *wire.Reach) { m.Observed = repeat(m.Observed[0], wire.MaxCandidates) }),
+		"candidate with a zone":            reach(func(m *wire.Reach) { m.Observed[0] = netip.MustParseAddrPort("[fe80::1%eth0]:6000") }),
+		"IPv4-mapped candidate":            reach(func(m *wire.Reach) { m.Observed[0] = netip.MustParseAddrPort("[::ffff:127.0.0.1]:6000") }),
+		"candidate without port":           reach(func(m *wire.Reach) { m.Observed[0] = netip.MustParseAddrPort("192.0.2.1:0") }),
+		"invalid local prefix":             reach(func(m *wire.Reach) { m.Local = make([]netip.Prefix, 1) }),
+		"punch timeout too long":           &wire.Punch{Timeout: wire.MaxPunch + 1},
+		"no observed address":              &wire.Observed{},
+		"listen without address":           &wire.Listen{},
+		"listen with host and public port": &wire.Listen{Host: "10.141.0.1", Public: 7420},
+		"listen with host and target":      &wire.Listen{Host: "10.141.0.1", Toward: "node001"},
+		"long name of a job":               &wire.Hello{Job: strings.Repeat("j", wire.MaxName+1)},
+		"job that is not UTF-8":            &wire.PeersChanged{Up: []wire.Peer{{ID: id(1), Role: wire.RolePilot, Job: "\xff"}}},
+		"part of a job too high":           &wire.Hello{Part: wire.MaxPart + 1},
+		"peer's part too high":             &wire.PeersChanged{Up: []wire.Peer{{ID: id(1), Role: wire.RolePilot, Part: wire.MaxPart + 1}}},
+		"negative time left":               &wire.Free{Left: -1},
+		"too few reasons":                  &wire.PeersChanged{Down: []wire.NodeID{id(1), id(2)}, Why: []wire.Reason{{Code: wire.ReasonKilled}}},
+		"long reason in a list":            &wire.PeersChanged{Down: []wire.NodeID{id(1)}, Why: []wire.Reason{largestReason(wire.MaxListedReason + 1)}},
+		"class with negative time left":    &wire.Found{Rows: []wire.Row{{Table: &wire.Table{Hub: id(1), Seq: 1, Pilots: 1, Classes: []wire.Class{{Offer: wire.Offer{Slots: 1}, Pilots: 1, Slots: 1, Left: -1}}}}}},
+		"too many GPUs":                    grant(func(g *wire.Grant) { g.Program.GPUs = wire.MaxCores + 1 }),
+		"negative wall time":               &wire.Advert{Primary: id(1), Needs: wire.Requirements{Walltime: -1}},
+		"grow order without script":        &wire.GrowOrder{Seq: 1, Interval: time.Minute, Submit: "x", Status: "x"},
+		"grow order without interval":      &wire.GrowOrder{Seq: 1, Submit: "x", Status: "x", Cancel: "x"},
+		"NUL in a grow order":              &wire.GrowOrder{Submit: "x\x00"},
+		"long script in a grow order":      &wire.GrowOrder{Submit: strings.Repeat("x", wire.MaxGrowText+1)},
+		"job name like an option":          &wire.GrowOrder{Jobs: []string{"-1"}},
+		"job name with a space":            &wire.GrowOrder{Jobs: []string{"1 2"}},
+		"job name with shell syntax":       &wire.GrowOrder{Jobs: []string{"$(x)"}},
+		"too many jobs in a grow order":    &wire.GrowOrder{Jobs: repeat("1", wire.MaxGrowJobs+1)},
+		"grow order lifetime too long":     &wire.GrowOrder{TTL: wire.MaxTime + 1},
+		"too many pilots in a grow order":  &wire.GrowOrder{Pilots: wire.MaxCounted + 1},
+		"too many jobs grown":              &wire.Grown{Jobs: repeat(wire.GrowJob{ID: "1"}, wire.MaxGrowJobs+1)},
+		"grown job without name":           &wire.Grown{Jobs: make([]wire.GrowJob, 1)},
+		"grown job with unknown state":     &wire.Grown{Jobs: []wire.GrowJob{{ID: "1", State: 5}}},
+		"output of descriptor 0":           &wire.Output{},
+		"request for no digests":           &wire.Want{},
 	} {
 		if err := m.Validate(); !errors.Is(err, wire.ErrInvalid) {
-			t.Errorf("%s: %v, want it refused", name, err)
+			t.Errorf("%s: got error %v, want ErrInvalid", name, err)
 		}
 	}
 }
 
 func TestRefusedManifest(t *testing.T) {
 	for name, f := range map[string][]wire.File{
-		"absolute path":       {{Path: "/x", Mode: 0o644}},
-		"path that climbs":    {{Path: "a/../../x", Mode: 0o644}},
-		"path twice":          {{Path: "a", Mode: 0o644}, {Path: "a", Mode: 0o644}},
-		"path with a zero":    {{Path: "a\x00b", Mode: 0o644}},
-		"other order":         {{Path: "a.b", Mode: 0o644}, {Path: "a/b", Mode: 0o644}},
-		"link to nothing":     {{Path: "a", Mode: wire.ModeLink}},
-		"absent with content": {{Path: "a", Size: 5, Chunks: []wire.Chunk{{Size: 5}}, Absent: wire.AbsentPipe}},
-		"setuid":              {{Path: "a", Mode: 0o4755}},
-		"chunks too short":    {{Path: "a", Mode: 0o644, Size: 9, Chunks: []wire.Chunk{{Size: 5}}}},
-		"chunk too large":     {{Path: "a", Mode: 0o644, Size: wire.MaxChunk + 1, Chunks: []wire.Chunk{{Digest: digest, Size: wire.MaxChunk + 1}}}},
-		"hole too large":      {{Path: "a", Mode: 0o644, Size: wire.MaxHole + 1, Chunks: []wire.Chunk{{Size: wire.MaxHole + 1}}}},
-		"beyond its group":    {{Path: "a", Size: 3, Offset: 3, Chunks: []wire.Chunk{{Digest: digest, Size: 5}}}},
-		"group too large":     {{Path: "a", Size: 3, Chunks: []wire.Chunk{{Digest: digest, Size: wire.MaxGroup + 1}}}},
-		"offset alone":        {{Path: "a", Size: 5, Offset: 1, Chunks: []wire.Chunk{{Digest: digest, Size: 5}}}},
-		"directory with size": {{Path: "a", Mode: wire.ModeDir, Size: 1}},
+		"absolute path":        {{Path: "/x", Mode: 0o644}},
+		"path with ..":         {{Path: "a/../../x", Mode: 0o644}},
+		"path twice":           {{Path: "a", Mode: 0o644}, {Path: "a", Mode: 0o644}},
+		"path with NUL":        {{Path: "a\x00b", Mode: 0o644}},
+		"wrong order":          {{Path: "a.b", Mode: 0o644}, {Path: "a/b", Mode: 0o644}},
+		"link without target":  {{Path: "a", Mode: wire.ModeLink}},
+		"absent with content":  {{Path: "a", Size: 5, Chunks: []wire.Chunk{{Size: 5}}, Absent: wire.AbsentPipe}},
+		"setuid":               {{Path: "a", Mode: 0o4755}},
+		"chunks too short":     {{Path: "a", Mode: 0o644, Size: 9, Chunks: []wire.Chunk{{Size: 5}}}},
+		"chunk too large":      {{Path: "a", Mode: 0o644, Size: wire.MaxChunk + 1, Chunks: []wire.Chunk{{Digest: digest, Size: wire.MaxChunk + 1}}}},
+		"hole too large":       {{Path: "a", Mode: 0o644, Size: wire.MaxHole + 1, Chunks: []wire.Chunk{{Size: wire.MaxHole + 1}}}},
+		"beyond its group":     {{Path: "a", Size: 3, Offset: 3, Chunks: []wire.Chunk{{Digest: digest, Size: 5}}}},
+		"group too large":      {{Path: "a", Size: 3, Chunks: []wire.Chunk{{Digest: digest, Size: wire.MaxGroup + 1}}}},
+		"offset without group": {{Path: "a", Size: 5, Offset: 1, Chunks: []wire.Chunk{{Digest: digest, Size: 5}}}},
+		"directory with size":  {{Path: "a", Mode: wire.ModeDir, Size: 1}},
 	} {
 		m := &wire.Manifest{Files: f}
 		if err := m.Validate(); !errors.Is(err, wire.ErrInvalid) {
-			t.Errorf("%s: %v, want it refused", name, err)
+			t.Errorf("%s: got error %v, want ErrInvalid", name, err)
 		}
 	}
 }
 
-// TestComparePaths holds that the order is that of a walk.
+// ComparePaths orders paths as a depth-first walk visits them.
 func TestComparePaths(t *testing.T) {
 	want := []string{"a", "a/b", "a/b/c", "a/b.c", "a/c", "a b", "a-b", "a.b", "aa", "b", "b\xff"}
 	for i, x := range want {
 		for j, y := range want {
 			if got := wire.ComparePaths(x, y); got != cmporder.Compare(i, j) {
-				t.Errorf("%q and %q: %d", x, y, got)
+				t.Errorf("ComparePaths(%q, %q) = %d", x, y, got)
 			}
 		}
 	}
 }
 
 func TestReadFrame(t *testing.T) {
-	whole := new(bytes.Buffer)
-	if err := wire.WriteFrame(whole, &wire.Ping{Seq: 1}); err != nil {
+	frame := new(bytes.Buffer)
+	if err := wire.WriteFrame(frame, &wire.Ping{Seq: 1}); err != nil {
 		t.Fatal(err)
 	}
 	for name, tt := range map[string]struct {
@@ -520,23 +519,23 @@ func TestReadFrame(t *testing.T) {
 	}{
 		"nothing":        {nil, io.EOF},
 		"half a length":  {[]byte{0, 0}, io.ErrUnexpectedEOF},
-		"half a message": {whole.Bytes()[:whole.Len()-1], io.ErrUnexpectedEOF},
-		"only a length":  {whole.Bytes()[:4], io.ErrUnexpectedEOF},
+		"half a message": {frame.Bytes()[:frame.Len()-1], io.ErrUnexpectedEOF},
+		"only a length":  {frame.Bytes()[:4], io.ErrUnexpectedEOF},
 		"empty message":  {[]byte{0, 0, 0, 0}, wire.ErrInvalid},
 		"giant message":  {[]byte{0xff, 0xff, 0xff, 0xff, 1}, wire.ErrInvalid},
 		"unknown kind":   {[]byte{0, 0, 0, 1, 0xee}, wire.ErrInvalid},
 	} {
 		if m, err := wire.ReadFrame(bytes.NewReader(tt.in), 0); !errors.Is(err, tt.want) {
-			t.Errorf("%s: %v, %v; want %v", name, m, err, tt.want)
+			t.Errorf("%s: ReadFrame = %v, %v; want error %v", name, m, err, tt.want)
 		}
 	}
-	if _, err := wire.ReadFrame(bytes.NewReader(whole.Bytes()), 3); !errors.Is(err, wire.ErrInvalid) {
-		t.Errorf("a frame over the caller's limit: %v", err)
+	if _, err := wire.ReadFrame(bytes.NewReader(frame.Bytes()), 3); !errors.Is(err, wire.ErrInvalid) {
+		t.Errorf("frame above the caller's limit: got error %v, want ErrInvalid", err)
 	}
 }
 
 func FuzzDecode(f *testing.F) {
-	kept(f)
+	addCorpus(f)
 	for _, m := range samples {
 		f.Add(wire.Encode(m))
 	}
@@ -551,7 +550,7 @@ func FuzzDecode(f *testing.F) {
 		again := wire.Encode(m)
 		back, err := wire.Decode(again)
 		if err != nil {
-			t.Fatalf("%x decodes, its encoding %x does not: %v", b, again, err)
+			t.Fatalf("%x decodes, but its re-encoding %x does not: %v", b, again, err)
 		}
 		if !bytes.Equal(wire.Encode(back), again) {
 			t.Fatalf("encoding of %x is not stable", b)
@@ -560,7 +559,7 @@ func FuzzDecode(f *testing.F) {
 }
 
 func FuzzDecodeManifest(f *testing.F) {
-	kept(f)
+	addCorpus(f)
 	f.Add(wire.EncodeManifest(&manifest))
 	f.Add(wire.EncodeManifest(&root))
 	f.Add(wire.EncodeTimes(&times))
@@ -585,7 +584,7 @@ func FuzzDecodeManifest(f *testing.F) {
 }
 
 func FuzzReadFrame(f *testing.F) {
-	kept(f)
+	addCorpus(f)
 	for _, m := range samples {
 		var b bytes.Buffer
 		if err := wire.WriteFrame(&b, m); err != nil {
@@ -602,23 +601,23 @@ func FuzzReadFrame(f *testing.F) {
 				return
 			}
 			if r.Len() >= before {
-				t.Fatal("a frame of no bytes")
+				t.Fatal("ReadFrame succeeded without consuming input")
 			}
 		}
 	})
 }
 
-// Words come back as they were, whatever is in them.
-func TestWords(t *testing.T) {
+// Arguments and variables survive encoding, whatever bytes they contain.
+func TestArgumentsRoundTrip(t *testing.T) {
 	for _, w := range []wire.Arguments{{}, {Args: []string{"", "a\nb", "\xff", "--x=" + wire.DirMark + "/y"}, Env: []string{"A=", "B=c"}}, {Env: []string{"X=1"}}, {Args: []string{""}}} {
 		got, err := wire.DecodeArguments(w.Encode())
 		if err != nil || !slices.Equal(got.Args, w.Args) || !slices.Equal(got.Env, w.Env) {
-			t.Errorf("%q came back as %q, %v", w, got, err)
+			t.Errorf("%q decodes as %q, %v", w, got, err)
 		}
 	}
 	for _, text := range []string{"", "1", "x\x00", "2\x00a\x00", "-1\x00a\x00", "1\x00a"} {
 		if w, err := wire.DecodeArguments([]byte(text)); err == nil {
-			t.Errorf("%q is read as %q", text, w)
+			t.Errorf("malformed input %q decodes as %q", text, w)
 		}
 	}
 }

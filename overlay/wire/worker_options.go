@@ -48,11 +48,11 @@ func textSize(lists ...[]string) (total int) {
 func (o *WorkerOptions) validate() error {
 	for _, s := range o.Env {
 		if strings.IndexByte(s, '=') <= 0 {
-			return invalidf("environment variable %.64q", s)
+			return invalidf("environment variable %.64q does not have the form NAME=VALUE", s)
 		}
 	}
 	if o.Memory < 0 || o.Memory > MaxBytes {
-		return invalidf("%d bytes of memory", o.Memory)
+		return invalidf("memory limit of %d bytes is out of range", o.Memory)
 	}
 	return firstError(
 		checkList("environment", o.Env, MaxArgs, MaxText),
