@@ -51,7 +51,7 @@ func NewAuthority(session wire.SessionID, validity time.Duration) (*Authority, e
 	}
 	pub, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make the session's key: %w", err)
+		return nil, fmt.Errorf("generate the session's key: %w", err)
 	}
 	now := time.Now()
 	t := &x509.Certificate{
@@ -80,7 +80,7 @@ func newAuthority(der []byte, key ed25519.PrivateKey) (*Authority, error) {
 		return nil, err
 	}
 	if pub, ok := cert.PublicKey.(ed25519.PublicKey); !ok || !pub.Equal(key.Public()) {
-		return nil, errors.New("certificate and key do not belong together")
+		return nil, errors.New("the session's certificate does not match its private key")
 	}
 	now := time.Now()
 	return &Authority{issuer: issuer{cert: cert, key: key, clock: clock{now, now}}, session: session}, nil
@@ -144,7 +144,7 @@ func (a *Authority) Pin() Pin { return pinOf(a.issuer.cert) }
 func (a *Authority) Identity(role wire.Role, site string) (*Identity, error) {
 	pub, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make a node's key: %w", err)
+		return nil, fmt.Errorf("generate a node's key: %w", err)
 	}
 	leaf, err := a.issuer.node(pub, role, site, a.session)
 	if err != nil {

@@ -1,4 +1,4 @@
 package ca
 
-// Proven returns how many proofs a verifier remembers.
-func Proven(v *Verifier) int { return len(v.now) + len(v.old) }
+// CachedProofs returns the number of proofs in a verifier's cache.
+func CachedProofs(v *Verifier) int { return len(v.current) + len(v.old) }

@@ -23,8 +23,8 @@ func TestHostileJoin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// play sends a message over TLS, and returns the error of the other end.
-	play := func(m wire.Message, wrap func(net.Conn, *tls.Config) *tls.Conn, config *tls.Config, other func(net.Conn) error) error {
+	// send sends a message over TLS, and returns the error of the other end.
+	send := func(m wire.Message, wrap func(net.Conn, *tls.Config) *tls.Conn, config *tls.Config, other func(net.Conn) error) error {
 		ours, theirs := net.Pipe()
 		c := wrap(ours, config)
 		var wg sync.WaitGroup
@@ -35,14 +35,14 @@ func TestHostileJoin(t *testing.T) {
 	}
 	client := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{ca.JoinProtocol}}
 	hostile.Refuses(t, func(m wire.Message) error {
-		return play(m, tls.Client, client, func(c net.Conn) error {
+		return send(m, tls.Client, client, func(c net.Conn) error {
 			_, err := authority.Signer(id).ServeJoin(t.Context(), c)
 			return err
 		})
 	}, wire.KindJoin)
 	server := &tls.Config{Certificates: id.SignerCertificates(), NextProtos: []string{ca.JoinProtocol}}
 	hostile.Refuses(t, func(m wire.Message) error {
-		return play(m, tls.Server, server, func(c net.Conn) error {
+		return send(m, tls.Server, server, func(c net.Conn) error {
 			_, _, err := ca.Join(t.Context(), c, ca.JoinRequest{Pin: authority.Pin(), Token: "token", Secret: make([]byte, 32)})
 			return err
 		})

@@ -120,20 +120,20 @@ type Member struct {
 func memberOf(leaf *x509.Certificate, session wire.SessionID) (Member, error) {
 	id := wire.NodeIDOf(leaf.RawSubjectPublicKeyInfo)
 	if len(leaf.URIs) != 2 {
-		return Member{}, fmt.Errorf("%w: %d names", ErrUntrusted, len(leaf.URIs))
+		return Member{}, fmt.Errorf("%w: the certificate has %d URIs, want 2", ErrUntrusted, len(leaf.URIs))
 	}
 	node, role := leaf.URIs[0], leaf.URIs[1]
 	site, rest, ok := strings.Cut(node.Host, ".")
 	if !ok || rest != string(session) || validSite(site) != nil {
-		return Member{}, fmt.Errorf("%w: host %q is not of session %s", ErrUntrusted, node.Host, session)
+		return Member{}, fmt.Errorf("%w: host %q does not belong to session %s", ErrUntrusted, node.Host, session)
 	}
 	if *node != *nodeURI(site, session, id) {
-		return Member{}, fmt.Errorf("%w: name %q does not belong to its key", ErrUntrusted, node)
+		return Member{}, fmt.Errorf("%w: name %q does not match the certificate's key", ErrUntrusted, node)
 	}
 	name, ok := strings.CutPrefix(role.Path, "/role/")
 	r, err := wire.ParseRole(name)
 	if !ok || err != nil || *role != *roleURI(site, session, r) {
-		return Member{}, fmt.Errorf("%w: role %q", ErrUntrusted, role)
+		return Member{}, fmt.Errorf("%w: invalid role %q", ErrUntrusted, role)
 	}
 	return Member{ID: id, Role: r, Site: site}, nil
 }
@@ -143,20 +143,20 @@ func memberOf(leaf *x509.Certificate, session wire.SessionID) (Member, error) {
 // hub's own site.
 func verify(chain []*x509.Certificate, ca *x509.Certificate, session wire.SessionID, at time.Time) (Member, error) {
 	if len(chain) == 0 {
-		return Member{}, fmt.Errorf("%w: none given", ErrUntrusted)
+		return Member{}, fmt.Errorf("%w: the peer presented no certificate", ErrUntrusted)
 	}
-	roots, between := x509.NewCertPool(), x509.NewCertPool()
+	roots, intermediates := x509.NewCertPool(), x509.NewCertPool()
 	roots.AddCert(ca)
 	for _, c := range chain[1:] {
-		between.AddCert(c)
+		intermediates.AddCert(c)
 	}
 	paths, err := chain[0].Verify(x509.VerifyOptions{
-		Roots: roots, Intermediates: between, CurrentTime: at,
+		Roots: roots, Intermediates: intermediates, CurrentTime: at,
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	})
 	if bad, ok := errors.AsType[x509.CertificateInvalidError](err); ok && bad.Reason == x509.Expired {
 		// Omit the current time, so that the message is the same on every attempt.
-		bad.Detail = fmt.Sprintf("good from %s to %s", bad.Cert.NotBefore.UTC().Format(time.RFC3339), bad.Cert.NotAfter.UTC().Format(time.RFC3339))
+		bad.Detail = fmt.Sprintf("valid from %s to %s", bad.Cert.NotBefore.UTC().Format(time.RFC3339), bad.Cert.NotAfter.UTC().Format(time.RFC3339))
 		err = bad
 	}
 	if err != nil {
@@ -172,10 +172,10 @@ func verify(chain []*x509.Certificate, ca *x509.Certificate, session wire.Sessio
 	}
 	if len(path) == 3 {
 		if hub := path[1]; len(hub.PermittedURIDomains) != 1 || hub.PermittedURIDomains[0] != hostOf(m.Site, session) {
-			return Member{}, fmt.Errorf("%w: admitted to %s by a hub of another site", ErrUntrusted, m.Site)
+			return Member{}, fmt.Errorf("%w: the node claims site %s, but a hub of another site admitted it", ErrUntrusted, m.Site)
 		}
 		if m.Role != wire.RolePilot {
-			return Member{}, fmt.Errorf("%w: a hub cannot make a %s", ErrUntrusted, m.Role)
+			return Member{}, fmt.Errorf("%w: a hub cannot admit a %s", ErrUntrusted, m.Role)
 		}
 		m.ByHub = true
 	}
@@ -223,7 +223,7 @@ func newIdentity(key ed25519.PrivateKey, chain []*x509.Certificate, ca *x509.Cer
 	}
 	pub, ok := chain[0].PublicKey.(ed25519.PublicKey)
 	if !ok || !bytes.Equal(pub, key.Public().(ed25519.PublicKey)) {
-		return nil, errors.New("certificate is for another key")
+		return nil, errors.New("the issued certificate does not match this node's key")
 	}
 	id := &Identity{ID: p.ID, Role: p.Role, Site: p.Site, Session: session, key: key, ca: ca,
 		clock: clock{ca: at, start: time.Now()}, proof: proof}

@@ -97,7 +97,7 @@ func request(ctx context.Context, raw net.Conn, req JoinRequest) (*Identity, *Si
 	}
 	a, err := wire.ReadAs[*wire.Admitted](c, wire.MaxJoin)
 	if err != nil {
-		return nil, nil, fmt.Errorf("read the answer: %w", err)
+		return nil, nil, fmt.Errorf("read the signer's answer: %w", err)
 	}
 	_, _ = io.Copy(io.Discard, c) // wait for the signer to close its side first
 	_ = c.CloseWrite()
@@ -112,11 +112,11 @@ func request(ctx context.Context, raw net.Conn, req JoinRequest) (*Identity, *Si
 func verifySigner(cs tls.ConnectionState, pin Pin, protocol string) error {
 	certs := cs.PeerCertificates
 	if cs.NegotiatedProtocol != protocol || len(certs) < 2 {
-		return fmt.Errorf("%w: no signer of joins", ErrUntrusted)
+		return fmt.Errorf("%w: the peer does not admit nodes", ErrUntrusted)
 	}
 	ca := certs[len(certs)-1]
 	if pinOf(ca) != pin {
-		return fmt.Errorf("%w: signer of another session: its CA has the pin %s, not %s", ErrUntrusted, pinOf(ca), pin)
+		return fmt.Errorf("%w: the signer belongs to another session: its CA has the pin %s, not %s", ErrUntrusted, pinOf(ca), pin)
 	}
 	if err := ca.CheckSignatureFrom(ca); err != nil {
 		return fmt.Errorf("%w: %w", ErrUntrusted, err)
@@ -136,7 +136,7 @@ func verifySigner(cs tls.ConnectionState, pin Pin, protocol string) error {
 		return err
 	}
 	if p.Role != wire.RoleLauncher && (p.Role != wire.RoleHub || protocol == LauncherProtocol) {
-		return fmt.Errorf("%w: a %s cannot admit", ErrUntrusted, p.Role)
+		return fmt.Errorf("%w: a %s cannot admit nodes", ErrUntrusted, p.Role)
 	}
 	return nil
 }
@@ -144,14 +144,14 @@ func verifySigner(cs tls.ConnectionState, pin Pin, protocol string) error {
 // admitted verifies a signer's answer and builds an identity from it.
 func admitted(a *wire.Admitted, pin Pin, key, hubKey ed25519.PrivateKey) (*Identity, *Signer, error) {
 	if len(a.Chain) < 2 {
-		return nil, nil, fmt.Errorf("%w: chain of %d certificates", wire.ErrInvalid, len(a.Chain))
+		return nil, nil, fmt.Errorf("%w: the signer's chain has only %d certificates", wire.ErrInvalid, len(a.Chain))
 	}
 	ca, err := parseCA(a.Chain[len(a.Chain)-1])
 	if err != nil {
 		return nil, nil, err
 	}
 	if pinOf(ca) != pin {
-		return nil, nil, fmt.Errorf("%w: admitted to another session", ErrUntrusted)
+		return nil, nil, fmt.Errorf("%w: the signer issued a certificate for another session", ErrUntrusted)
 	}
 	var chain []*x509.Certificate
 	for _, der := range a.Chain[:len(a.Chain)-1] {
@@ -173,7 +173,7 @@ func admitted(a *wire.Admitted, pin Pin, key, hubKey ed25519.PrivateKey) (*Ident
 		return nil, nil, fmt.Errorf("%w: the hub's certificate: %w", ErrUntrusted, err)
 	}
 	if pub, ok := own.PublicKey.(ed25519.PublicKey); !ok || !pub.Equal(hubKey.Public()) {
-		return nil, nil, errors.New("the hub's certificate is for another key")
+		return nil, nil, errors.New("the hub's signing certificate does not match its key")
 	}
 	if err := id.checkWarrant(a.Warrant, hubKey.Public().(ed25519.PublicKey)); err != nil {
 		return nil, nil, err

@@ -7,10 +7,10 @@ import (
 	"errors"
 	"io"
 	"net"
-	"strings"
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -50,11 +50,13 @@ func addToken(t testing.TB, s *ca.Signer, tok ca.Token) {
 	}
 }
 
-func wantError(t testing.TB, err error, want error, text string) {
+// wantError checks that err matches want, and compares its text with the golden file.
+func wantError(t testing.TB, err, want error, oldnew ...string) {
 	t.Helper()
-	if err == nil || !errors.Is(err, want) || !strings.Contains(err.Error(), text) {
-		t.Errorf("got error %v, want one that matches %q and says %q", err, want, text)
+	if !errors.Is(err, want) {
+		t.Errorf("got error %v, want one that matches %q", err, want)
 	}
+	golden.Check(t, "", err, oldnew...)
 }
 
 // join runs one join against a signer over a pipe.
@@ -96,16 +98,15 @@ func TestJoinRefused(t *testing.T) {
 		signer *ca.Signer
 		req    ca.JoinRequest
 		want   error
-		text   string
 	}{
-		{"unknown", signer, ca.JoinRequest{Token: "what"}, ca.ErrRefused, "unknown or revoked"},
-		{"revoked", signer, ca.JoinRequest{Token: "gone"}, ca.ErrRefused, "unknown or revoked"},
-		{"expired", signer, ca.JoinRequest{Token: "old"}, ca.ErrRefused, "expired"},
-		{"used up", signer, ca.JoinRequest{Token: "once"}, ca.ErrRefused, "used up"},
-		{"wrong secret", signer, ca.JoinRequest{Token: "good", Secret: []byte("fedcba9876543210")}, ca.ErrRefused, "proof does not match"},
-		{"pilot that wants to sign", signer, ca.JoinRequest{Token: "good", WantSigner: true}, ca.ErrRefused, "does not make a hub"},
-		{"wrong session", signer, ca.JoinRequest{Token: "good", Pin: other.Pin()}, ca.ErrUntrusted, "another session"},
-		{"signed by a pilot", pilot, ca.JoinRequest{Token: "good", Pin: other.Pin()}, ca.ErrUntrusted, "a pilot cannot admit"},
+		{"unknown", signer, ca.JoinRequest{Token: "what"}, ca.ErrRefused},
+		{"revoked", signer, ca.JoinRequest{Token: "gone"}, ca.ErrRefused},
+		{"expired", signer, ca.JoinRequest{Token: "old"}, ca.ErrRefused},
+		{"used up", signer, ca.JoinRequest{Token: "once"}, ca.ErrRefused},
+		{"wrong secret", signer, ca.JoinRequest{Token: "good", Secret: []byte("fedcba9876543210")}, ca.ErrRefused},
+		{"pilot requests a signer", signer, ca.JoinRequest{Token: "good", WantSigner: true}, ca.ErrRefused},
+		{"wrong session", signer, ca.JoinRequest{Token: "good", Pin: other.Pin()}, ca.ErrUntrusted},
+		{"signed by a pilot", pilot, ca.JoinRequest{Token: "good", Pin: other.Pin()}, ca.ErrUntrusted},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			if test.req.Pin == (ca.Pin{}) {
@@ -115,7 +116,7 @@ func TestJoinRefused(t *testing.T) {
 				test.req.Secret = secret
 			}
 			_, _, err := join(t, test.signer, test.req)
-			wantError(t, err, test.want, test.text)
+			wantError(t, err, test.want, a.Pin().String(), "$PIN", other.Pin().String(), "$OTHER_PIN")
 		})
 	}
 }
@@ -129,9 +130,9 @@ func TestHubSigner(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// What the hub takes for the CA's time lags by as long as the join took.
+	// The hub's estimate of the CA's time is late by the duration of the join.
 	if left := hubSigner.Expires().Sub(hub.Now()); left > 24*time.Hour+time.Minute || left < 23*time.Hour {
-		t.Errorf("hub can sign for %v, want 24 h", left)
+		t.Errorf("the hub's signer is valid for %v, want 24h", left)
 	}
 	for _, tok := range []ca.Token{
 		{Name: "x", Secret: secret, Role: wire.RolePilot, Site: "other", Joins: 1},
@@ -141,7 +142,7 @@ func TestHubSigner(t *testing.T) {
 		{Name: "x", Secret: secret[:15], Role: wire.RolePilot, Site: "das5", Joins: 1},
 	} {
 		if err := hubSigner.AddToken(tok); err == nil {
-			t.Errorf("hub's signer took %+v", tok)
+			t.Errorf("the hub's signer accepted token %+v", tok)
 		}
 	}
 	addToken(t, hubSigner, ca.Token{Name: "p", Role: wire.RolePilot, Site: "das5"})
@@ -150,14 +151,14 @@ func TestHubSigner(t *testing.T) {
 		t.Fatal(err)
 	}
 	if id.Role != wire.RolePilot || id.Site != "das5" || id.Session != session || id.Pin() != a.Pin() {
-		t.Errorf("hub admitted a %s of %s in %s", id.Role, id.Site, id.Session)
+		t.Errorf("the hub admitted a %s of site %s in session %s, want a pilot of its own site and session", id.Role, id.Site, id.Session)
 	}
 	if d := time.Since(id.Now()); d > 2*time.Second || d < -2*time.Second {
-		t.Errorf("the time learned is %v off", d)
+		t.Errorf("the pilot's estimate of the CA's time is off by %v", d)
 	}
 }
 
-// recorder keeps what its conn was sent.
+// A recorder is a connection that records the bytes written to it.
 type recorder struct {
 	net.Conn
 	sent bytes.Buffer
@@ -200,7 +201,7 @@ func TestReplayedJoin(t *testing.T) {
 		}()
 		got, _ := io.ReadAll(ours)
 		if err := <-done; err == nil {
-			t.Errorf("a replay was admitted, answer of %d bytes", len(got))
+			t.Errorf("a replayed join was admitted, with an answer of %d bytes", len(got))
 		}
 	}
 	// The token still has its second join.
@@ -221,17 +222,17 @@ func TestJoinLimits(t *testing.T) {
 			done <- err
 		}()
 		go func() { _, _ = io.Copy(io.Discard, ours) }()
-		// A record that never becomes a message of TLS, again and again.
+		// Repeat a TLS record that never completes a handshake message.
 		record := append([]byte{22, 3, 1, 0x20, 0x00, 1, 0, 0xff, 0xff}, make([]byte, 0x2000-4)...)
 		var err error
 		for err == nil {
 			_, err = ours.Write(record)
 		}
 		if err := <-done; err == nil {
-			t.Error("no error")
+			t.Error("ServeJoin succeeded, want an error")
 		}
 	})
-	t.Run("at once", func(t *testing.T) {
+	t.Run("concurrent joins", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		results := make(chan error, 65)
 		var ends []net.Conn
@@ -243,11 +244,11 @@ func TestJoinLimits(t *testing.T) {
 				results <- err
 			}()
 		}
-		wantError(t, <-results, ca.ErrRefused, "64 joins at once")
+		wantError(t, <-results, ca.ErrRefused)
 		cancel()
 		for range 64 {
 			if err := <-results; err == nil || errors.Is(err, ca.ErrRefused) {
-				t.Errorf("got %v", err)
+				t.Errorf("cancelled join: got error %v, want an error other than ErrRefused", err)
 			}
 		}
 		for _, c := range ends {
@@ -256,7 +257,7 @@ func TestJoinLimits(t *testing.T) {
 	})
 }
 
-func TestAuthorityKept(t *testing.T) {
+func TestAuthorityPEMRoundTrip(t *testing.T) {
 	t.Parallel()
 	a := authority(t)
 	b, err := a.MarshalPEM()
@@ -268,12 +269,12 @@ func TestAuthorityKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	if same.Pin() != a.Pin() || same.Session() != session {
-		t.Errorf("got %v of %s back", same.Pin(), same.Session())
+		t.Errorf("the parsed authority has pin %v and session %s, want those of the original", same.Pin(), same.Session())
 	}
 	if pin, err := ca.ParsePin(a.Pin().String()); err != nil || pin != a.Pin() {
-		t.Errorf("pin read back as %v, %v", pin, err)
+		t.Errorf("ParsePin = %v, %v; want the original pin", pin, err)
 	}
-	// An identity made before and one made after understand each other.
+	// Identities from the original and from the parsed authority trust each other.
 	x, y := identity(t, a, wire.RoleLauncher, "home"), identity(t, same, wire.RolePilot, "home")
 	if err := errors.Join(verifyCard(x, cardOf(y)), verifyCard(y, cardOf(x))); err != nil {
 		t.Error(err)
@@ -282,13 +283,13 @@ func TestAuthorityKept(t *testing.T) {
 		bad := bytes.Clone(b)
 		bad = append(bad[:i*7], bad[i*7+1:]...)
 		if got, err := ca.ParseAuthority(bad); err == nil && got.Pin() != a.Pin() {
-			t.Fatalf("without byte %d: another authority", i*7)
+			t.Fatalf("deleting byte %d gives a different authority, want an error", i*7)
 		}
 	}
 	junk := make([]byte, 1000)
 	rand.Read(junk)
 	if _, err := ca.ParseAuthority(junk); err == nil {
-		t.Error("junk is an authority")
+		t.Error("ParseAuthority accepted random bytes")
 	}
 }
 
@@ -308,6 +309,6 @@ func TestRenew(t *testing.T) {
 		t.Fatal(err)
 	}
 	if second.ID != first.ID || second == first {
-		t.Errorf("%v was renewed as %v", first.ID, second.ID)
+		t.Errorf("node %v was renewed as %v, want a new identity with the same ID", first.ID, second.ID)
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-var errTooMuch = errors.New("more bytes than one join may take")
+var errJoinTooLarge = errors.New("the join exceeded its size limit")
 
-// LimitJoin bounds the bytes of one join in each direction.
+// LimitJoin returns a connection that fails after [wire.MaxJoin] bytes in either direction.
 func LimitJoin(c net.Conn) net.Conn {
 	return &limitedConn{Conn: c, in: wire.MaxJoin, out: wire.MaxJoin}
 }
@@ -22,7 +22,7 @@ type limitedConn struct {
 
 func (c *limitedConn) Read(p []byte) (int, error) {
 	if atomic.LoadInt64(&c.in) <= 0 {
-		return 0, errTooMuch
+		return 0, errJoinTooLarge
 	}
 	n, err := c.Conn.Read(p)
 	atomic.AddInt64(&c.in, -int64(n))
@@ -31,7 +31,7 @@ func (c *limitedConn) Read(p []byte) (int, error) {
 
 func (c *limitedConn) Write(p []byte) (int, error) {
 	if atomic.AddInt64(&c.out, -int64(len(p))) < 0 {
-		return 0, errTooMuch
+		return 0, errJoinTooLarge
 	}
 	return c.Conn.Write(p)
 }

@@ -44,16 +44,16 @@ func nodeIDOfKey(pub []byte) wire.NodeID {
 func memberBytes(session wire.SessionID, role wire.Role, site string, expires uint64, key []byte) []byte {
 	b := append(make([]byte, 0, 160), memberDomain...)
 	b = append(b, byte(role))
-	return appendProven(b, session, site, expires, key)
+	return appendSignedFields(b, session, site, expires, key)
 }
 
 // warrantBytes returns the bytes that are signed in a warrant, which allows a hub to admit pilots to its
 // site.
 func warrantBytes(session wire.SessionID, site string, expires uint64, key []byte) []byte {
-	return appendProven(append(make([]byte, 0, 160), warrantDomain...), session, site, expires, key)
+	return appendSignedFields(append(make([]byte, 0, 160), warrantDomain...), session, site, expires, key)
 }
 
-func appendProven(b []byte, session wire.SessionID, site string, expires uint64, key []byte) []byte {
+func appendSignedFields(b []byte, session wire.SessionID, site string, expires uint64, key []byte) []byte {
 	b = append(b, byte(len(session)))
 	b = append(b, session...)
 	b = append(b, byte(len(site)))
@@ -87,7 +87,7 @@ func (id *Identity) Proof() []byte { return id.proof }
 
 func verifySigned(key ed25519.PublicKey, c *wire.Card, signed []byte) error {
 	if !ed25519.Verify(key, signed, c.Signature) {
-		return fmt.Errorf("%w: %s has not signed its card", ErrUntrusted, c.ID.Short())
+		return fmt.Errorf("%w: the card of node %s has an invalid signature", ErrUntrusted, c.ID.Short())
 	}
 	return nil
 }
@@ -96,14 +96,14 @@ func verifySigned(key ed25519.PublicKey, c *wire.Card, signed []byte) error {
 // time of the proof.
 func (id *Identity) verifyProof(c *wire.Card) (ed25519.PublicKey, uint64, error) {
 	refuse := func(why string) (ed25519.PublicKey, uint64, error) {
-		return nil, 0, fmt.Errorf("%w: proof of %s: %s", ErrUntrusted, c.ID.Short(), why)
+		return nil, 0, fmt.Errorf("%w: membership proof of node %s: %s", ErrUntrusted, c.ID.Short(), why)
 	}
 	authority, ok := id.ca.PublicKey.(ed25519.PublicKey)
 	if !ok {
 		return refuse("the session's CA has no Ed25519 key")
 	}
 	if len(c.Site) > wire.MaxName || c.Role < wire.RolePilot || c.Role > wire.RoleLauncher {
-		return refuse("no such role or site")
+		return refuse("invalid role or site")
 	}
 	now := uint64(max(id.Now().Unix(), 0))
 	by, until := authority, uint64(1<<63)
@@ -111,27 +111,27 @@ func (id *Identity) verifyProof(c *wire.Card) (ed25519.PublicKey, uint64, error)
 	case memberSize:
 	case memberSize + warrantSize:
 		if c.Role != wire.RolePilot {
-			return refuse("a hub cannot make a " + c.Role.String())
+			return refuse("a hub cannot admit a " + c.Role.String())
 		}
 		key, end, signature := splitProof(c.Proof[memberSize:])
 		if end < now {
-			return refuse("its hub could admit nobody any more")
+			return refuse("the warrant of the admitting hub has expired")
 		}
 		if !ed25519.Verify(authority, warrantBytes(id.Session, c.Site, end, key), signature) {
-			return refuse("its hub is no signer of its site")
+			return refuse("the admitting hub is not authorized for the node's site")
 		}
 		by, until = key, end
 	default:
-		return refuse(fmt.Sprintf("%d bytes", len(c.Proof)))
+		return refuse(fmt.Sprintf("invalid size of %d bytes", len(c.Proof)))
 	}
 	key, end, signature := splitProof(c.Proof)
 	switch {
 	case nodeIDOfKey(key) != c.ID:
-		return refuse("it is another node's")
+		return refuse("the proof belongs to another node")
 	case end < now:
-		return refuse("it has expired")
+		return refuse("the proof has expired")
 	case !ed25519.Verify(by, memberBytes(id.Session, c.Role, c.Site, end, key), signature):
-		return refuse("nobody of this session has signed it")
+		return refuse("the proof was not signed by this session")
 	}
 	return key, min(end, until), nil
 }
@@ -147,27 +147,28 @@ func (id *Identity) checkProof() error {
 	return err
 }
 
-// maxProven limits the size of each of the two generations in a Verifier's cache.
-const maxProven = 256
+// maxCachedProofs limits the size of each of the two generations in a Verifier's cache.
+const maxCachedProofs = 256
 
 // A Verifier verifies cards. It caches valid proofs, because nodes often sign new cards with the
 // same proof. It is not safe for concurrent use.
 type Verifier struct {
-	id       *Identity
-	now, old map[proven]provenKey
+	id           *Identity
+	current, old map[proofDigest]cachedProof
 }
 
-// proven is the cache key of a proof: a digest of the proof and the ID, role and site that it certifies.
-type proven [sha256.Size]byte
+// A proofDigest is the cache key of a proof: a digest of the proof and the ID, role and site that it
+// certifies.
+type proofDigest [sha256.Size]byte
 
-type provenKey struct {
+type cachedProof struct {
 	key [ed25519.PublicKeySize]byte
 	end uint64 // expiry, in seconds of the CA's time
 }
 
 // Verifier returns a verifier of cards of the identity's session.
 func (id *Identity) Verifier() *Verifier {
-	return &Verifier{id: id, now: make(map[proven]provenKey)}
+	return &Verifier{id: id, current: make(map[proofDigest]cachedProof)}
 }
 
 // Verify reports whether the card's subject has signed the bytes, which are the card's
@@ -176,7 +177,7 @@ func (id *Identity) Verifier() *Verifier {
 // the CA. Verify checks at most three signatures.
 func (v *Verifier) Verify(c *wire.Card, signed []byte) bool {
 	name := proofName(c)
-	known, ok := v.now[name]
+	known, ok := v.current[name]
 	if !ok {
 		if known, ok = v.old[name]; ok {
 			v.cache(name, known)
@@ -187,21 +188,21 @@ func (v *Verifier) Verify(c *wire.Card, signed []byte) bool {
 		if err != nil {
 			return false
 		}
-		known = provenKey{[ed25519.PublicKeySize]byte(key), end}
+		known = cachedProof{[ed25519.PublicKeySize]byte(key), end}
 		v.cache(name, known)
 	}
 	return verifySigned(known.key[:], c, signed) == nil
 }
 
 // cache stores a valid proof. When the current generation is full, it replaces the previous one.
-func (v *Verifier) cache(name proven, known provenKey) {
-	if len(v.now) >= maxProven {
-		v.now, v.old = make(map[proven]provenKey), v.now
+func (v *Verifier) cache(name proofDigest, known cachedProof) {
+	if len(v.current) >= maxCachedProofs {
+		v.current, v.old = make(map[proofDigest]cachedProof), v.current
 	}
-	v.now[name] = known
+	v.current[name] = known
 }
 
-func proofName(c *wire.Card) proven {
+func proofName(c *wire.Card) proofDigest {
 	b := make([]byte, 0, wire.MaxProof+64)
 	b = append(b, c.ID[:]...)
 	b = append(b, byte(c.Role), byte(len(c.Site)))
@@ -213,7 +214,7 @@ func proofName(c *wire.Card) proven {
 func (id *Identity) checkWarrant(warrant []byte, pub ed25519.PublicKey) error {
 	authority, _ := id.ca.PublicKey.(ed25519.PublicKey)
 	if len(warrant) != warrantSize || len(authority) != ed25519.PublicKeySize {
-		return fmt.Errorf("%w: warrant of %d bytes", ErrUntrusted, len(warrant))
+		return fmt.Errorf("%w: the hub's warrant has an invalid size of %d bytes", ErrUntrusted, len(warrant))
 	}
 	key, end, signature := splitProof(warrant)
 	if !bytes.Equal(key, pub) || !ed25519.Verify(authority, warrantBytes(id.Session, id.Site, end, key), signature) {

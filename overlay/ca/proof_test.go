@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// cardOf is what a node says of itself.
+// cardOf returns a node's signed card.
 func cardOf(id *ca.Identity) *wire.Card {
 	c := &wire.Card{ID: id.ID, Role: id.Role, Site: id.Site, Offer: wire.Offer{Slots: 4}, Seq: 1, Proof: id.Proof()}
 	c.Signature = id.Sign(c.AppendSigned(nil))
@@ -23,7 +23,7 @@ func verifyCard(by *ca.Identity, c *wire.Card) error {
 	return by.VerifyCard(c, c.AppendSigned(nil))
 }
 
-// pilotOfHub is a pilot that a hub of its site has admitted.
+// pilotOfHub returns a pilot and the hub of its site that admitted it.
 func pilotOfHub(t *testing.T, a *ca.Authority, launcher *ca.Identity, site string) (pilot, hub *ca.Identity) {
 	t.Helper()
 	root := a.Signer(launcher)
@@ -52,13 +52,13 @@ func TestVerifyCard(t *testing.T) {
 		}
 		for _, by := range []*ca.Identity{launcher, hub, pilot} {
 			if err := verifyCard(by, c); err != nil {
-				t.Errorf("card of a %s, by a %s: %v", id.Role, by.Role, err)
+				t.Errorf("card of a %s, verified by a %s: %v", id.Role, by.Role, err)
 			}
 		}
 		v := pilot.Verifier()
-		for range 2 { // the second time its proof is known
+		for range 2 { // the second call finds the proof in the cache
 			if !v.Verify(c, c.AppendSigned(nil)) {
-				t.Errorf("card of a %s: the verifier refuses it", id.Role)
+				t.Errorf("the verifier rejected the card of a %s", id.Role)
 			}
 		}
 	}
@@ -74,7 +74,7 @@ func TestRefusedCards(t *testing.T) {
 	direct := identity(t, a, wire.RolePilot, "das5")
 	foreign, _ := pilotOfHub(t, b, stranger, "das5")
 
-	// as signs a card again after it was changed: whoever lies can do that.
+	// as changes a node's card and signs it again, as a dishonest node could.
 	as := func(by *ca.Identity, change func(*wire.Card)) *wire.Card {
 		c := cardOf(by)
 		change(c)
@@ -87,7 +87,7 @@ func TestRefusedCards(t *testing.T) {
 		"another session's CA":          cardOf(stranger),
 		"another site":                  as(pilot, func(c *wire.Card) { c.Site = "das4" }),
 		"another site, by the CA":       as(direct, func(c *wire.Card) { c.Site = "das4" }),
-		"site and role run together":    as(pilot, func(c *wire.Card) { c.Site = "das5\x01" }),
+		"role appended to the site":     as(pilot, func(c *wire.Card) { c.Site = "das5\x01" }),
 		"a pilot as hub":                as(pilot, func(c *wire.Card) { c.Role = wire.RoleHub }),
 		"a pilot as launcher":           as(direct, func(c *wire.Card) { c.Role = wire.RoleLauncher }),
 		"a hub as pilot":                as(hub, func(c *wire.Card) { c.Role = wire.RolePilot }),
@@ -97,31 +97,31 @@ func TestRefusedCards(t *testing.T) {
 			c.Proof = slices.Concat(pilot.Proof()[:member], neighbour.Proof()[member:])
 		}),
 		"a pilot that signs pilots":    as(pilot, func(c *wire.Card) { c.Proof = slices.Concat(pilot.Proof()[:member], direct.Proof()) }),
-		"a warrant alone":              as(pilot, func(c *wire.Card) { c.Proof = pilot.Proof()[member:] }),
-		"a member's half":              as(pilot, func(c *wire.Card) { c.Proof = pilot.Proof()[:member] }),
+		"warrant without member proof": as(pilot, func(c *wire.Card) { c.Proof = pilot.Proof()[member:] }),
+		"member proof without warrant": as(pilot, func(c *wire.Card) { c.Proof = pilot.Proof()[:member] }),
 		"no proof":                     as(direct, func(c *wire.Card) { c.Proof = nil }),
-		"a later end":                  as(direct, func(c *wire.Card) { c.Proof = slices.Clone(c.Proof); c.Proof[ed25519.PublicKeySize]++ }),
-		"longer than any":              as(direct, func(c *wire.Card) { c.Proof = append(slices.Clone(c.Proof), 0) }),
+		"later expiry":                 as(direct, func(c *wire.Card) { c.Proof = slices.Clone(c.Proof); c.Proof[ed25519.PublicKeySize]++ }),
+		"proof too long":               as(direct, func(c *wire.Card) { c.Proof = append(slices.Clone(c.Proof), 0) }),
 		"changed after it was signed":  func() *wire.Card { c := cardOf(direct); c.Free = 3; return c }(),
-		"somebody else's signature":    func() *wire.Card { c := cardOf(direct); c.Signature = cardOf(pilot).Signature; return c }(),
-		"an identity without its card": func() *wire.Card { c := cardOf(direct); c.ID = pilot.ID; return c }(),
+		"another node's signature":     func() *wire.Card { c := cardOf(direct); c.Signature = cardOf(pilot).Signature; return c }(),
+		"another node's ID":            func() *wire.Card { c := cardOf(direct); c.ID = pilot.ID; return c }(),
 	} {
 		if err := verifyCard(launcher, c); !errors.Is(err, ca.ErrUntrusted) {
-			t.Errorf("%s: %v, want it refused", name, err)
+			t.Errorf("%s: got error %v, want ErrUntrusted", name, err)
 		}
 		v := launcher.Verifier()
 		for _, good := range []*ca.Identity{pilot, direct, hub, neighbour} {
 			if g := cardOf(good); !v.Verify(g, g.AppendSigned(nil)) {
-				t.Fatal("a good card is refused")
+				t.Fatal("a valid card was rejected")
 			}
 		}
 		if v.Verify(c, c.AppendSigned(nil)) {
-			t.Errorf("%s: accepted by a verifier that knows the good ones", name)
+			t.Errorf("%s: accepted by a verifier that has cached the valid proofs", name)
 		}
 	}
 }
 
-// A proof holds no longer than whoever made it could admit nodes.
+// A proof expires when the certificate of its signer does.
 func TestProofExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, err := ca.NewAuthority("abcdefgh", 72*time.Hour)
@@ -135,29 +135,28 @@ func TestProofExpires(t *testing.T) {
 			c := cardOf(id)
 			cached, err := v.Verify(c, c.AppendSigned(nil)), verifyCard(launcher, c)
 			if cached != (err == nil) {
-				t.Errorf("%s after a while: %v, and %v when it is remembered", id.Role, err, cached)
+				t.Errorf("%s: verification without the cache returns %v, but with the cache %v", id.Role, err, cached)
 			}
 			return err == nil
 		}
 		if !good(pilot) || !good(hub) {
-			t.Error("not good at first")
+			t.Error("a new proof was rejected")
 		}
 		advance(25 * time.Hour)
 		if good(pilot) {
-			t.Error("a pilot's proof outlives the day of its hub's signer")
+			t.Error("a pilot's proof is still valid after its hub's signer has expired")
 		}
 		if !good(hub) {
-			t.Error("a hub's own proof is the CA's")
+			t.Error("a hub's own proof expired with its signer, although the CA issued it")
 		}
 		advance(48 * time.Hour)
 		if good(hub) {
-			t.Error("a hub's proof outlives the session")
+			t.Error("a hub's proof is still valid after the session's CA has expired")
 		}
 	})
 }
 
-// TestVerifierBounded holds that the good of long ago are forgotten, not the
-// latest, and that what is forgotten is only verified again.
+// The verifier's cache has a bounded size, and eviction never causes a valid card to be rejected.
 func TestVerifierBounded(t *testing.T) {
 	t.Parallel()
 	a := authority(t)
@@ -167,11 +166,11 @@ func TestVerifierBounded(t *testing.T) {
 	for range 600 {
 		c := cardOf(identity(t, a, wire.RolePilot, "das5"))
 		if !v.Verify(c, c.AppendSigned(nil)) || !v.Verify(first, first.AppendSigned(nil)) {
-			t.Fatal("a good card is refused")
+			t.Fatal("a valid card was rejected")
 		}
 	}
-	if n := ca.Proven(v); n > 512 {
-		t.Errorf("%d proofs are remembered", n)
+	if n := ca.CachedProofs(v); n > 512 {
+		t.Errorf("the cache holds %d proofs, want at most 512", n)
 	}
 }
 

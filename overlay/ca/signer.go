@@ -33,24 +33,24 @@ const (
 type Signer struct {
 	semaphore chan struct{}
 
-	mu     sync.Mutex
-	with   credentials
-	tokens map[string]*Token
+	mu      sync.Mutex
+	current credentials
+	tokens  map[string]*Token
 }
 
 // credentials are the key and certificates of a signer. They are immutable.
 type credentials struct {
-	id     *Identity // presented to joining nodes
-	issuer issuer
-	own    *x509.Certificate // a hub's intermediate; nil for the CA
+	id           *Identity // presented to joining nodes
+	issuer       issuer
+	intermediate *x509.Certificate // a hub's intermediate; nil for the CA
 }
 
 func newSigner(id *Identity, by issuer, own *x509.Certificate) *Signer {
-	return &Signer{with: credentials{id, by, own}, semaphore: make(chan struct{}, MaxJoins), tokens: make(map[string]*Token)}
+	return &Signer{current: credentials{id, by, own}, semaphore: make(chan struct{}, MaxJoins), tokens: make(map[string]*Token)}
 }
 
-// Launcher reports whether the signer has the CA's own key, as only a launcher has.
-func (s *Signer) Launcher() bool { return s.credentials().own == nil }
+// Launcher reports whether the signer has the CA's own key. Only a launcher has that key.
+func (s *Signer) Launcher() bool { return s.credentials().intermediate == nil }
 
 // Expires returns the time at which the signer can no longer admit nodes, in the CA's time.
 func (s *Signer) Expires() time.Time { return s.credentials().issuer.cert.NotAfter }
@@ -58,15 +58,15 @@ func (s *Signer) Expires() time.Time { return s.credentials().issuer.cert.NotAft
 func (s *Signer) credentials() credentials {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.with
+	return s.current
 }
 
-// Renew takes over a newer signer's credentials and keeps the tokens.
+// Renew replaces the signer's credentials with those of a newer signer. The tokens remain.
 func (s *Signer) Renew(newer *Signer) {
-	with := newer.credentials()
+	creds := newer.credentials()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.with = with
+	s.current = creds
 }
 
 // ServeJoin runs the signer's side of one join on a new connection, closes the connection, and returns the
@@ -78,7 +78,7 @@ func (s *Signer) ServeJoin(ctx context.Context, conn net.Conn) (Member, error) {
 	case s.semaphore <- struct{}{}:
 		defer func() { <-s.semaphore }()
 	default:
-		return Member{}, fmt.Errorf("%w: %d joins at once", ErrRefused, MaxJoins)
+		return Member{}, fmt.Errorf("%w: too many concurrent joins (limit %d)", ErrRefused, MaxJoins)
 	}
 	ctx, cancel := context.WithTimeout(ctx, JoinTimeout)
 	defer cancel()
@@ -91,9 +91,9 @@ func (s *Signer) ServeJoin(ctx context.Context, conn net.Conn) (Member, error) {
 }
 
 func (s *Signer) serveJoin(ctx context.Context, raw net.Conn) (Member, error) {
-	with := s.credentials()
-	id, protocols := with.id, []string{JoinProtocol}
-	if with.own == nil {
+	creds := s.credentials()
+	id, protocols := creds.id, []string{JoinProtocol}
+	if creds.intermediate == nil {
 		protocols = append(protocols, LauncherProtocol)
 	}
 	chain := append(append([][]byte(nil), id.chain...), id.ca.Raw)
@@ -107,22 +107,22 @@ func (s *Signer) serveJoin(ctx context.Context, raw net.Conn) (Member, error) {
 		return Member{}, err
 	}
 	if p := c.ConnectionState().NegotiatedProtocol; !slices.Contains(protocols, p) {
-		return Member{}, fmt.Errorf("protocol %q", p)
+		return Member{}, fmt.Errorf("unexpected TLS protocol %q", p)
 	}
 	req, err := wire.ReadAs[*wire.Join](c, wire.MaxJoin)
 	if err != nil {
-		return Member{}, fmt.Errorf("read the request: %w", err)
+		return Member{}, fmt.Errorf("read the join request: %w", err)
 	}
 	m, answer, err := s.admit(req, c.ConnectionState())
 	if err != nil {
-		err = fmt.Errorf("%w: %w", ErrRefused, err)
 		answer = &wire.Admitted{Error: err.Error()}
+		err = fmt.Errorf("%w: %w", ErrRefused, err)
 	}
 	if werr := wire.WriteFrame(c, answer); err == nil && werr != nil {
-		return Member{}, fmt.Errorf("write the answer: %w", werr)
+		return Member{}, fmt.Errorf("send the answer: %w", werr)
 	}
 	if cerr := c.CloseWrite(); err == nil && cerr != nil {
-		return Member{}, fmt.Errorf("write the answer: %w", cerr)
+		return Member{}, fmt.Errorf("send the answer: %w", cerr)
 	}
 	// Wait for the peer to close, which it does after reading the answer. On some paths, closing first
 	// could discard the answer.
@@ -132,10 +132,10 @@ func (s *Signer) serveJoin(ctx context.Context, raw net.Conn) (Member, error) {
 
 // admit checks one join request and issues the certificates.
 func (s *Signer) admit(req *wire.Join, cs tls.ConnectionState) (Member, *wire.Admitted, error) {
-	with := s.credentials()
-	now := with.issuer.clock.now()
-	if now.After(with.issuer.cert.NotAfter) {
-		return Member{}, nil, errSignerOld
+	creds := s.credentials()
+	now := creds.issuer.clock.now()
+	if now.After(creds.issuer.cert.NotAfter) {
+		return Member{}, nil, errSignerExpired
 	}
 	pub, err := requestedKey(req.CSR)
 	if err != nil {
@@ -159,25 +159,25 @@ func (s *Signer) admit(req *wire.Join, cs tls.ConnectionState) (Member, *wire.Ad
 	if err != nil {
 		return Member{}, nil, err
 	}
-	if hubKey != nil && (t.Role != wire.RoleHub || with.own != nil) {
+	if hubKey != nil && (t.Role != wire.RoleHub || creds.intermediate != nil) {
 		return Member{}, nil, errNoHub
 	}
-	leaf, err := with.issuer.node(pub, t.Role, t.Site, with.id.Session)
+	leaf, err := creds.issuer.node(pub, t.Role, t.Site, creds.id.Session)
 	if err != nil {
 		return Member{}, nil, err
 	}
-	a := &wire.Admitted{Chain: [][]byte{leaf.Raw}, Time: now.Unix(), Proof: with.issuer.prove(pub, t.Role, t.Site, with.id.Session)}
-	if with.own != nil {
-		a.Chain = append(a.Chain, with.own.Raw)
+	a := &wire.Admitted{Chain: [][]byte{leaf.Raw}, Time: now.Unix(), Proof: creds.issuer.prove(pub, t.Role, t.Site, creds.id.Session)}
+	if creds.intermediate != nil {
+		a.Chain = append(a.Chain, creds.intermediate.Raw)
 	}
-	a.Chain = append(a.Chain, with.id.ca.Raw)
+	a.Chain = append(a.Chain, creds.id.ca.Raw)
 	if hubKey != nil {
-		hub, err := with.issuer.hub(hubKey, t.Site, with.id.Session)
+		hub, err := creds.issuer.hub(hubKey, t.Site, creds.id.Session)
 		if err != nil {
 			return Member{}, nil, err
 		}
 		a.Hub = hub.Raw
-		a.Warrant = with.issuer.warrantFor(hubKey, t.Site, with.id.Session, hub.NotAfter)
+		a.Warrant = creds.issuer.warrantFor(hubKey, t.Site, creds.id.Session, hub.NotAfter)
 	}
 	return Member{ID: id, Role: t.Role, Site: t.Site}, a, nil
 }

@@ -22,10 +22,10 @@ type Token struct {
 
 func (t *Token) validate() error {
 	if t.Name == "" || len(t.Name) > 64 {
-		return fmt.Errorf("token name of %d bytes", len(t.Name))
+		return fmt.Errorf("token name has %d bytes, want 1 to 64", len(t.Name))
 	}
 	if len(t.Secret) < 16 || len(t.Secret) > 64 {
-		return fmt.Errorf("token %s: secret of %d bytes, want 16 to 64", t.Name, len(t.Secret))
+		return fmt.Errorf("token %s: the secret has %d bytes, want 16 to 64", t.Name, len(t.Secret))
 	}
 	if _, err := wire.ParseRole(t.Role.String()); err != nil {
 		return fmt.Errorf("token %s: %w", t.Name, err)
@@ -34,7 +34,7 @@ func (t *Token) validate() error {
 		return fmt.Errorf("token %s: %w", t.Name, err)
 	}
 	if t.Joins < 1 {
-		return fmt.Errorf("token %s: admits nobody", t.Name)
+		return fmt.Errorf("token %s: the number of joins must be at least 1", t.Name)
 	}
 	return nil
 }
@@ -50,11 +50,11 @@ func (s *Signer) AddToken(t Token) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.with.own != nil && (t.Role != wire.RolePilot || t.Site != s.with.id.Site) {
-		return fmt.Errorf("token %s: a hub of %s cannot admit a %s of %s", t.Name, s.with.id.Site, t.Role, t.Site)
+	if s.current.intermediate != nil && (t.Role != wire.RolePilot || t.Site != s.current.id.Site) {
+		return fmt.Errorf("token %s: a hub of site %s cannot admit a %s of site %s", t.Name, s.current.id.Site, t.Role, t.Site)
 	}
 	if _, ok := s.tokens[t.Name]; !ok && len(s.tokens) >= maxTokens {
-		return fmt.Errorf("token %s: the signer holds %d already", t.Name, maxTokens)
+		return fmt.Errorf("token %s: the signer has reached its limit of %d tokens", t.Name, maxTokens)
 	}
 	t.Secret = append([]byte(nil), t.Secret...)
 	t.admitted = make(map[wire.NodeID]struct{})
@@ -69,8 +69,8 @@ func (s *Signer) Revoke(name string) {
 	delete(s.tokens, name)
 }
 
-// Withdraw makes a token admit no more nodes. Those that it admitted can still renew their
-// certificates with it.
+// Withdraw prevents a token from admitting further nodes. The nodes that it has admitted can still use it
+// to renew their certificates.
 func (s *Signer) Withdraw(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -81,37 +81,38 @@ func (s *Signer) Withdraw(name string) {
 	}
 }
 
-// Reasons for which a join is refused.
+// Reasons for which a signer refuses a join. The joining node receives only their text, in an error that
+// matches [ErrRefused].
 var (
-	errUnknownToken = errors.New("token is unknown or revoked")
-	errExpiredToken = errors.New("token has expired")
-	errUsedUpToken  = errors.New("token is used up")
-	errWrongProof   = errors.New("proof does not match: wrong secret or a replayed join")
-	errNoHub        = errors.New("token does not make a hub")
-	errSignerOld    = errors.New("signer's own certificate has expired")
+	ErrUnknownToken  = errors.New("the join token is unknown or revoked")
+	errExpiredToken  = errors.New("the join token has expired")
+	ErrUsedUpToken   = errors.New("the join token is used up")
+	errWrongProof    = errors.New("wrong token secret, or a replayed join request")
+	errNoHub         = errors.New("the join token does not authorize a hub")
+	errSignerExpired = errors.New("the signer's certificate has expired")
 )
 
-// redeem uses up one join of the named token for a node, if good accepts the token's secret. A node that
-// the token has admitted before does not use up another join.
-func (s *Signer) redeem(name string, node wire.NodeID, good func(secret []byte) bool) (Token, error) {
+// redeem uses up one join of the named token for a node, if matches accepts the token's secret. A node
+// that the token has admitted before does not use up another join.
+func (s *Signer) redeem(name string, node wire.NodeID, matches func(secret []byte) bool) (Token, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t, ok := s.tokens[name]
-	again := false
+	known := false
 	if ok {
-		_, again = t.admitted[node]
+		_, known = t.admitted[node]
 	}
 	switch {
 	case !ok:
-		return Token{}, errUnknownToken
-	case !good(t.Secret):
+		return Token{}, ErrUnknownToken
+	case !matches(t.Secret):
 		return Token{}, errWrongProof
-	case !t.Expires.IsZero() && s.with.issuer.clock.now().After(t.Expires):
+	case !t.Expires.IsZero() && s.current.issuer.clock.now().After(t.Expires):
 		return Token{}, errExpiredToken
-	case again:
+	case known:
 		return *t, nil
 	case t.Joins <= 0:
-		return Token{}, errUsedUpToken
+		return Token{}, ErrUsedUpToken
 	}
 	t.Joins--
 	t.admitted[node] = struct{}{}

@@ -17,10 +17,10 @@ func TestWithdraw(t *testing.T) {
 		token string
 		node  wire.NodeID
 		want  error
-	}{{"used", member, nil}, {"used", other, errUsedUpToken}, {"unused", other, errUnknownToken}} {
+	}{{"used", member, nil}, {"used", other, ErrUsedUpToken}, {"unused", other, ErrUnknownToken}} {
 		s.Withdraw(c.token)
 		if _, err := s.redeem(c.token, c.node, func([]byte) bool { return true }); !errors.Is(err, c.want) {
-			t.Errorf("token %s, node %v: %v, want %v", c.token, c.node, err, c.want)
+			t.Errorf("token %s, node %v: got error %v, want %v", c.token, c.node, err, c.want)
 		}
 	}
 }
