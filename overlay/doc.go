@@ -28,7 +28,7 @@
 //	public hub      a hub that pilots of other sites may connect to, at an address in the sites file
 //	pilot           our agent on a remote machine; it offers slots
 //	slot            room for one worker on a pilot
-//	command         what the user runs: one of the user's files, or a program that each site has
+//	command         the program to run: one of the user's files, or a program that each site has
 //	job             a program with its files and resource request
 //	project         the directory in which a command is started; it is sent with the job
 //	worker          one process of a job; it has a rank, starting at 0
@@ -36,7 +36,7 @@
 //	sweep           a job whose workers run independent tasks, one after another
 //	task            one run of a sweep's program with its own arguments; it has an index, starting at 0
 //	number          the user's name for a task: the value from --array, or its position, starting at 1
-//	job script      a script with directives such as #SBATCH; what Slurm calls its tasks are processes
+//	job script      a script with directives such as #SBATCH; its Slurm "tasks" are called processes here
 //	batch           tasks that are assigned to a pilot together
 //	bundle          the results of tasks that ended at about the same time on one pilot
 //	result set      the files of one bundle or one worker, on their way to the launcher
@@ -60,7 +60,6 @@
 //	swarm           the pilots that fetch one file set from each other; its origin has all of it
 //	piece           the chunks that travel together in a swarm
 //	importer        a member of a swarm that fetches pieces from outside its site
-//	home            the user's machine, in older comments and names
 //	ledger          the record of every remote resource, written before the resource is created
 //	lease           how long a remote resource lives without contact
 //	carrier         one connection between two processes, with many streams on it
@@ -109,7 +108,7 @@
 // cards. A hub can drop these messages, but can change only their next recipient. A peer that
 // forges signatures gets at most one verified per second.
 //
-//	overlay/transport TestMeddlingHub
+//	overlay/transport TestTamperingHubIsDetected
 //	overlay/ca TestRefusedCards
 //	overlay/wire TestSigned
 //	pilot/core TestForgeriesCostLittle
@@ -141,7 +140,7 @@
 //
 // Only a node that may start workers can stop them, renew their lease and end their job. The
 // departure of a node can be reported by the node itself, its hub, its site or a launcher. A hub is
-// dead when several other hubs no longer hear it.
+// dead when several other hubs no longer receive its heartbeats.
 //
 //	pilot/core TestOnlyThePrimaryEnds
 //	pilot/core TestEndBeforeTheJob
@@ -164,7 +163,7 @@
 //
 // The inputs of a job go only to pilots that were granted workers of it. The workers' results go
 // only to the job's primary. The launcher accepts a worker's output only from the node that runs
-// that rank. It accepts files as far as --output names them and the disk has room. It writes
+// that rank. It accepts files only if --output matches them and the disk has room. It writes
 // nothing outside the worker's directory or through a link.
 //
 //	pilot TestRogueMember
@@ -209,7 +208,7 @@
 // its log, or export files of its host. Exported files go to any node that knows a secret key,
 // which is in the grants of their job.
 //
-//	overlay/transport TestWhoMayOpen
+//	overlay/transport TestRolesThatMayOpenStreams
 //	pilot TestOnlyLaunchersAsk
 //
 // Only a launcher can open a shell beside a worker, or connect to its ports. In a job whose command
@@ -229,9 +228,9 @@
 //
 // # Limits
 //
-// A site chooses the sizes and counts of what it sends. The launcher bounds each of them:
+// A site chooses the sizes and counts of the data that it sends. The launcher bounds each of them:
 //
-//	message            256 KiB; a text for people in it 1 KiB
+//	message            256 KiB; 1 KiB for each human-readable text in it
 //	compressed block   64 KiB before and 128 KiB after decompression
 //	manifest           16 MiB, and 2^20 files and chunks
 //	set of results     5 million entries, 256 levels, 512 MiB of paths, 4 TiB of holes
@@ -244,7 +243,7 @@
 //	log of a hub       64 KiB
 //
 // The launcher never reads or copies the holes of a sparse result, where the file system
-// reports them. What a program prints is bounded by the disk only, as it is in a local run.
+// reports them. A program's output is bounded by the disk only, as it is in a local run.
 // Results have no permission that the umask of the user's command removes, and no setuid
 // or setgid bit.
 //
@@ -257,11 +256,11 @@
 // connection of the address that has the most, so strangers cannot keep members out. The
 // exception is a stranger who shares a member's address and floods the hub with TLS handshakes.
 //
-//	overlay/transport TestRoomPrefersTheRareSource
+//	overlay/transport TestConnPoolPrefersRareSource
 //
 // # What is not protected
 //
-// The sites of one MPI job must trust each other: mpirun and its daemons start what they are told to.
+// The sites of one MPI job must trust each other: mpirun and its daemons run any command that a peer sends.
 //
 // A program can do whatever its account may do on its host. It can read the files there, including
 // the keys of pilots and hubs that run under the same account. It therefore has the powers of its
@@ -278,7 +277,7 @@
 // that runs those files, as with a pickle or a pattern that matches modules, gives each of
 // its sites the powers of the others. The same holds for --input SITE:PATH and that site.
 //
-// Workers of one job reach each other's ports. A program that runs what its peers send, as Dask and
+// Workers of one job reach each other's ports. A program that runs its peers' code, as Dask and
 // Ray do, gives each of its sites the powers of the others.
 //
 // With "--out ." (launcher/results/inplace) results are put into the user's project. Code from another machine

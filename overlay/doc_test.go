@@ -8,15 +8,15 @@ import (
 	"testing"
 )
 
-// TestRulesAreHeld holds that every test which the package's text names is there.
-func TestRulesAreHeld(t *testing.T) {
+// Every test that the package comment names exists.
+func TestNamedTestsExist(t *testing.T) {
 	text, err := os.ReadFile("doc.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	rules := regexp.MustCompile(`(?m)^//\t(\S+) (Test\w+)$`).FindAllStringSubmatch(string(text), -1)
 	if len(rules) == 0 {
-		t.Fatal("it names no test")
+		t.Fatal("doc.go names no tests")
 	}
 	for _, r := range rules {
 		files, err := filepath.Glob(filepath.Join("..", filepath.FromSlash(r[1]), "*_test.go"))
@@ -32,7 +32,7 @@ func TestRulesAreHeld(t *testing.T) {
 			found = found || strings.Contains(string(b), "\nfunc "+r[2]+"(t *testing.T)")
 		}
 		if !found {
-			t.Errorf("there is no %s in %s", r[2], r[1])
+			t.Errorf("doc.go names %s, which does not exist in %s", r[2], r[1])
 		}
 	}
 }

@@ -31,8 +31,8 @@ const (
 	lastStreamKind = 63               // highest kind that a valid [wire.Open] can name
 )
 
-// Messages returns one valid message of each kind, except the given kinds. They are the
-// golden messages of package wire, which has one for every kind.
+// Messages returns one valid message of each kind, except the given kinds. It reads them from the golden
+// file of package wire.
 func Messages(t testing.TB, except ...wire.Kind) []wire.Message {
 	t.Helper()
 	_, source, _, _ := runtime.Caller(0)
@@ -79,9 +79,9 @@ type Conn struct {
 // NewConn returns a connection from which the messages can be read.
 func NewConn(messages ...wire.Message) *Conn {
 	c := new(Conn)
-	c.Conn, _ = net.Pipe() // for the addresses and deadlines
+	c.Conn, _ = net.Pipe() // provides the addresses and deadlines
 	for _, m := range messages {
-		wire.WriteFrame(&c.sent, m) //nolint:errcheck // a buffer takes everything
+		wire.WriteFrame(&c.sent, m) //nolint:errcheck // writing to a buffer cannot fail
 	}
 	return c
 }
@@ -95,13 +95,13 @@ func (*Conn) Write(p []byte) (int, error) { return len(p), nil }
 // CloseWrite does nothing.
 func (*Conn) CloseWrite() error { return nil }
 
-// Refuses calls read with each message that is not of the right kinds. The test fails unless
-// each call returns an error that matches [wire.ErrInvalid].
-func Refuses(t testing.TB, read func(wrong wire.Message) error, right ...wire.Kind) {
+// Refuses calls read with one message of each kind, except the expected kinds. The test fails unless each
+// call returns an error that matches [wire.ErrInvalid].
+func Refuses(t testing.TB, read func(wrong wire.Message) error, expected ...wire.Kind) {
 	t.Helper()
-	for _, m := range Messages(t, right...) {
+	for _, m := range Messages(t, expected...) {
 		if err := read(m); !errors.Is(err, wire.ErrInvalid) {
-			t.Errorf("a %T gives the error %v, want wire.ErrInvalid", m, err)
+			t.Errorf("reading a %T: got error %v, want wire.ErrInvalid", m, err)
 		}
 	}
 }
@@ -143,7 +143,7 @@ func newPeer(t testing.TB, role, victim wire.Role) *Peer {
 			continue
 		}
 		handlers[kind] = func(_ context.Context, s *transport.Stream) {
-			wire.WriteFrame(s, *p.reply.Load()) //nolint:errcheck // the reader's error shows it
+			wire.WriteFrame(s, *p.reply.Load()) //nolint:errcheck // the victim reports a failed write
 			s.CloseWrite()                      //nolint:errcheck // as above
 			io.Copy(io.Discard, s)              //nolint:errcheck // until the reader closes
 		}
@@ -152,13 +152,13 @@ func newPeer(t testing.TB, role, victim wire.Role) *Peer {
 	return p
 }
 
-// Refuses is the function [Refuses] for a call that opens a stream to the peer.
-func (p *Peer) Refuses(t testing.TB, call func() error, right ...wire.Kind) {
+// Refuses is like the function [Refuses], for a call that opens a stream to the hostile node.
+func (p *Peer) Refuses(t testing.TB, call func() error, expected ...wire.Kind) {
 	t.Helper()
 	Refuses(t, func(wrong wire.Message) error {
 		p.reply.Store(&wrong)
 		return call()
-	}, right...)
+	}, expected...)
 }
 
 // Connect returns a new hub of a session, which has a link to the victim and ends with the test.
@@ -176,7 +176,7 @@ func connect(t testing.TB, authority *ca.Authority, role wire.Role, victim *tran
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	var wg sync.WaitGroup
-	wg.Go(func() { ep.Serve(context.Background(), l, transport.TCP) }) //nolint:errcheck // Connect fails then
+	wg.Go(func() { ep.Serve(context.Background(), l, transport.TCP) }) //nolint:errcheck // if Serve fails, so does Connect below
 	wg.Go(func() {
 		for range ep.Events() {
 		}
@@ -192,11 +192,13 @@ func connect(t testing.TB, authority *ca.Authority, role wire.Role, victim *tran
 	return ep
 }
 
-// Requests sends each message on each kind of stream that a node serves, so a new kind of stream
-// is tested without further work. It leaves out the message that obeyed has for a kind of stream.
-// The test fails if a handler does not end its stream. Requests returns the kinds that are
-// served; the caller checks that the node still works.
-func Requests(t testing.TB, from *transport.Endpoint, to wire.NodeID, obeyed map[wire.StreamKind]wire.Kind) (served []wire.StreamKind) {
+// Requests sends each message on each kind of stream that a node serves, so a new kind of stream is tested
+// automatically. It skips the message kind that skipKinds lists for a kind of stream, because the node
+// would act on that request. The test fails if a handler does not end its stream.
+//
+// Requests returns the kinds of stream that the node serves. The caller should check that the node still
+// works.
+func Requests(t testing.TB, from *transport.Endpoint, to wire.NodeID, skipKinds map[wire.StreamKind]wire.Kind) (served []wire.StreamKind) {
 	t.Helper()
 	messages := Messages(t)
 	var wg sync.WaitGroup
@@ -210,7 +212,7 @@ func Requests(t testing.TB, from *transport.Endpoint, to wire.NodeID, obeyed map
 		served = append(served, kind)
 		wg.Go(func() {
 			for _, m := range messages {
-				if m.Kind() == obeyed[kind] {
+				if m.Kind() == skipKinds[kind] {
 					continue
 				}
 				s, err := from.OpenStream(t.Context(), to, kind)
@@ -218,7 +220,7 @@ func Requests(t testing.TB, from *transport.Endpoint, to wire.NodeID, obeyed map
 					err = Send(s, m)
 				}
 				if err != nil {
-					t.Errorf("a %T on a stream of kind %d: %v", m, kind, err)
+					t.Errorf("sending a %T on a stream of kind %d: %v", m, kind, err)
 					return
 				}
 			}
@@ -227,8 +229,8 @@ func Requests(t testing.TB, from *transport.Endpoint, to wire.NodeID, obeyed map
 	return served
 }
 
-// Send writes a message, waits until the other end has ended the stream, and closes it. It returns
-// an error only if that takes too long.
+// Send writes a message, waits until the other end has ended the stream, and closes it. It returns an
+// error only if the stream is still open after 30 seconds.
 func Send(s *transport.Stream, m wire.Message) error {
 	defer s.Close()
 	s.SetDeadline(time.Now().Add(timeout))

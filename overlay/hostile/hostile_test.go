@@ -28,9 +28,9 @@ func TestMessagesHasEveryKind(t *testing.T) {
 // Every package that reads from the wire has a test with a hostile peer.
 func TestEveryReaderIsTested(t *testing.T) {
 	elsewhere := map[string]string{
-		"pilot/network":   "TestWrongKinds of package pilot reaches its handler",
-		"pilot/hub/grow":  "it reads its own file",
-		"launcher/python": "it reads what the launcher has written to its socket",
+		"pilot/network":   "TestWrongKinds in package pilot covers its handler",
+		"pilot/hub/grow":  "the package reads only its own file",
+		"launcher/python": "the package reads only data that the launcher wrote to its socket",
 	}
 	reads := regexp.MustCompile(`wire\.Read(Frame|As|Value|Answer)?\b|transport\.(Call|Exchange|Receive|ReadRequest|Handle|HandleStream)[\[(]`)
 	root := os.DirFS("../..")
@@ -49,7 +49,7 @@ func TestEveryReaderIsTested(t *testing.T) {
 		return err
 	})
 	if err != nil || len(readers) == 0 {
-		t.Fatalf("found %d readers, error %v", len(readers), err)
+		t.Fatalf("found %d packages that read from the wire, error %v", len(readers), err)
 	}
 	for dir := range readers {
 		if !tested[dir] && elsewhere[dir] == "" {

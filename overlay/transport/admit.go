@@ -22,7 +22,7 @@ import (
 func (e *Endpoint) OfferAdmission(ctx context.Context, hub wire.NodeID) error {
 	id, signer := e.self()
 	if id == nil || signer == nil {
-		return errors.New("offer admission: no signer to admit with")
+		return errors.New("offer admission: this node has no signer")
 	}
 	e.mu.Lock()
 	var c *carrier
@@ -75,29 +75,29 @@ func (c *carrier) serveAdmission(st *mux.Stream) error {
 	select {
 	case e.admitting <- struct{}{}:
 		defer func() { <-e.admitting }()
-	case <-e.life.Done():
+	case <-e.ctx.Done():
 		st.Reset()
 		return nil
 	}
 	old, signer := e.self()
 	switch {
 	case e.config.Join == nil:
-		refuse(st, errors.New("not waiting to be admitted"))
+		refuse(st, errors.New("this node is not waiting for admission"))
 		return nil
 	case old != nil && (signer == nil || signer.Expires().Sub(old.Now()) > renewBefore):
-		refuse(st, errors.New("already admitted"))
+		refuse(st, errors.New("this node is already admitted"))
 		return nil
 	}
 	if err := accept(st); err != nil {
 		st.Reset()
-		return fmt.Errorf("be admitted: %w", err)
+		return fmt.Errorf("accept an offer of admission: %w", err)
 	}
 	_ = st.SetDeadline(time.Time{})
 	request := *e.config.Join
 	request.Renew = old
-	id, newer, err := ca.Join(e.life, st, request)
+	id, newer, err := ca.Join(e.ctx, st, request)
 	if err != nil {
-		return fmt.Errorf("be admitted: %w", err)
+		return fmt.Errorf("accept an offer of admission: %w", err)
 	}
 	if signer != nil && newer != nil {
 		signer.Renew(newer)
@@ -120,7 +120,7 @@ func (e *Endpoint) afterAdmission() (*ca.Identity, *ca.Signer) {
 	select {
 	case e.admitting <- struct{}{}:
 		defer func() { <-e.admitting }()
-	case <-e.life.Done():
+	case <-e.ctx.Done():
 	}
 	return e.self()
 }
@@ -138,9 +138,9 @@ func (c *carrier) serveJoin(st *mux.Stream, o *wire.Open, signer *ca.Signer) err
 			st.Reset()
 			return fmt.Errorf("serve a join: %w", err)
 		}
-		return c.e.admit(c.e.life, signer, st)
+		return c.e.admit(c.e.ctx, signer, st)
 	}
-	return c.e.pipeJoin(c.e.life, st, c.known().ID, o.Hops, func(err error) {
+	return c.e.pipeJoin(c.e.ctx, st, c.currentPeer().ID, o.Hops, func(err error) {
 		if err != nil {
 			refuse(st, err)
 			return

@@ -13,13 +13,13 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// pipes is a listener on connections in memory.
-type pipes struct {
+// A pipeListener accepts in-memory connections.
+type pipeListener struct {
 	conns chan net.Conn
 	done  chan struct{}
 }
 
-func (p *pipes) Accept() (net.Conn, error) {
+func (p *pipeListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-p.conns:
 		return c, nil
@@ -28,7 +28,7 @@ func (p *pipes) Accept() (net.Conn, error) {
 	}
 }
 
-func (p *pipes) Close() error {
+func (p *pipeListener) Close() error {
 	select {
 	case <-p.done:
 	default:
@@ -37,19 +37,20 @@ func (p *pipes) Close() error {
 	return nil
 }
 
-func (p *pipes) Addr() net.Addr { return &net.UnixAddr{Name: "pipe", Net: "unix"} }
+func (p *pipeListener) Addr() net.Addr { return &net.UnixAddr{Name: "pipe", Net: "unix"} }
 
-func (p *pipes) dial() net.Conn {
+func (p *pipeListener) dial() net.Conn {
 	ours, theirs := net.Pipe()
 	p.conns <- theirs
 	return ours
 }
 
-// TestHubAdmitsForDays lets a launcher that stays connected renew its hub, which
-// by that can go on renewing its pilot, with tokens for one node each. It runs in
-// a process of its own: yamux shares timers between all its users, which cannot
-// be with those of a synctest bubble.
-func TestHubAdmitsForDays(t *testing.T) {
+// A launcher that remains connected renews its hub's signer for three days, and the hub renews its pilot's
+// certificate. Each token admits only one node.
+//
+// The test runs in a separate process, because yamux shares timers between all its users, and those cannot
+// be mixed with the timers of a synctest bubble.
+func TestHubSignerIsRenewedForDays(t *testing.T) {
 	const child = "ZORILLA_TEST_BUBBLE"
 	if os.Getenv(child) == "" {
 		t.Parallel()
@@ -73,7 +74,7 @@ func TestHubAdmitsForDays(t *testing.T) {
 		c := quiet
 		c.Join = &ca.JoinRequest{Pin: a.Pin(), Token: "hub", Secret: secret, WantSigner: true}
 		hub := start(t, c)
-		listener := &pipes{make(chan net.Conn), make(chan struct{})}
+		listener := &pipeListener{make(chan net.Conn), make(chan struct{})}
 		defer listener.Close()
 		go hub.Serve(t.Context(), listener, transport.Local)
 		peer := connect(t, l, listener.dial(), transport.Local, transport.Options{Admit: true})
@@ -89,14 +90,14 @@ func TestHubAdmitsForDays(t *testing.T) {
 		for hour := range 72 {
 			advance(time.Hour)
 			if err := l.OfferAdmission(t.Context(), peer.ID); err != nil {
-				t.Fatalf("after %d hours: %v", hour+1, err)
+				t.Fatalf("OfferAdmission after %d hours: %v", hour+1, err)
 			}
 			synctest.Wait()
 			if hour < 11 && !joined.Signer.Expires().Equal(first) {
-				t.Fatalf("hub was admitted again after %d hours", hour+1)
+				t.Fatalf("the hub's signer was renewed too early, after %d hours", hour+1)
 			}
 			if left := joined.Signer.Expires().Sub(id.Now()); left < 11*time.Hour {
-				t.Fatalf("hub may admit for %v more after %d hours", left, hour+1)
+				t.Fatalf("the hub's signer has only %v left after %d hours", left, hour+1)
 			}
 			if hour%8 != 7 {
 				continue
@@ -106,27 +107,27 @@ func TestHubAdmitsForDays(t *testing.T) {
 				t.Fatalf("renew after %d hours: %v", hour+1, err)
 			}
 			if left := pilot.Expires().Sub(pilot.Now()); left < 11*time.Hour {
-				t.Fatalf("pilot was renewed for %v after %d hours", left, hour+1)
+				t.Fatalf("the pilot's renewed certificate has only %v left after %d hours", left, hour+1)
 			}
 		}
 		if hub.ID() != peer.ID {
-			t.Errorf("hub was %v, is %v", peer.ID, hub.ID())
+			t.Errorf("the hub's ID changed from %v to %v", peer.ID, hub.ID())
 		}
 
 		stranger := identity(t, a, wire.RoleHub, "das5")
-		wantError(t, l.OfferAdmission(t.Context(), stranger.ID), transport.ErrNoRoute, "offer admission")
+		wantError(t, l.OfferAdmission(t.Context(), stranger.ID), transport.ErrNoRoute, stranger.ID.Short())
 		if err := hub.OfferAdmission(t.Context(), stranger.ID); err == nil {
-			t.Error("offered admission to nobody")
+			t.Error("OfferAdmission to an unconnected node succeeded")
 		}
 		request.Renew = nil
 		_, _, err = transport.Join(t.Context(), listener.dial(), transport.Local, request)
-		wantError(t, err, transport.ErrRefused, "used up")
+		wantError(t, err, transport.ErrRefused, ca.ErrUsedUpToken.Error())
 		hub.Close()
 		l.Close()
 	})
 }
 
-// A node that is admitted again, by a renewed certificate, stays the same node.
+// Admit accepts a renewed identity, but not the identity of another node.
 func TestAdmitKeepsIdentity(t *testing.T) {
 	t.Parallel()
 	a := authority(t)
@@ -136,7 +137,7 @@ func TestAdmitKeepsIdentity(t *testing.T) {
 		t.Error(err)
 	}
 	if err := n.Admit(identity(t, a, wire.RolePilot, "das5"), nil); err == nil {
-		t.Error("a node became another one")
+		t.Error("Admit accepted the identity of another node")
 	}
 }
 

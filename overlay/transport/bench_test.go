@@ -64,15 +64,14 @@ func flood(b *testing.B, w writeCloser, done <-chan struct{}) {
 	<-done
 }
 
-// plainTLS returns a TLS connection to a reader that says when all is read.
+// plainTLS returns a TLS connection, and a channel that is closed when the other end has read all data.
 func plainTLS(b *testing.B) (*tls.Conn, <-chan struct{}) {
 	b.Helper()
 	return plainTLSBlocks(b, 0)
 }
 
-// plainTLSBlocks returns a TLS connection to a reader that says when so many
-// more bytes are read, and at the end. It goes to the address that the function,
-// if there is one, makes of the reader's.
+// plainTLSBlocks is like plainTLS, but also signals on the channel each time the other end has read size
+// more bytes. Each function in through maps the address to dial to the address of a relay in front of it.
 func plainTLSBlocks(b *testing.B, size int, through ...func(address string) string) (*tls.Conn, <-chan struct{}) {
 	b.Helper()
 	_, key, err := ed25519.GenerateKey(nil)
@@ -122,7 +121,7 @@ func plainTLSBlocks(b *testing.B, size int, through ...func(address string) stri
 	return c, done
 }
 
-// BenchmarkRoundTrip sends 64 bytes there and back.
+// BenchmarkRoundTrip measures the round trip of 64 bytes.
 func BenchmarkRoundTrip(b *testing.B) {
 	ping := func(b *testing.B, s io.ReadWriter) {
 		buf := make([]byte, 64)

@@ -18,10 +18,10 @@ import (
 
 // Limits of lanes.
 const (
-	maxLanes    = 256              // per carrier
-	laneTimeout = 10 * time.Second // timeout from issuing a ticket until the lane is connected
-	laneDial    = 5 * time.Second  // timeout for dialling the connection
-	laneRetry   = time.Minute      // how long a carrier requests no lanes after a failure
+	maxLanes        = 256              // per carrier
+	laneTimeout     = 10 * time.Second // timeout from issuing a ticket until the lane is connected
+	laneDialTimeout = 5 * time.Second  // timeout for dialling the connection
+	laneRetry       = time.Minute      // how long a carrier requests no lanes after a failure
 )
 
 // laneMagic starts a connection that is to become a lane, and is followed by the ticket. Its first byte
@@ -37,26 +37,26 @@ type bulk struct {
 	pieces sync.Pool // of *piece
 
 	mu      sync.Mutex
-	tickets map[ticket]*awaited
+	tickets map[ticket]*pendingLane
 	flows   map[flowKey]*flow // flows that peers have opened
 }
 
-// awaited is a lane whose connection has not arrived yet.
-type awaited struct {
+// A pendingLane is a lane whose connection has not arrived yet.
+type pendingLane struct {
 	c    *carrier
 	conn chan net.Conn
 }
 
-var errNoLane = errors.New("no connection of its own")
+var errNoLane = errors.New("no separate connection is available for the stream")
 
 // expect registers a ticket until forget is called. The channel delivers the connection that presents the
 // ticket.
 func (b *bulk) expect(t ticket, c *carrier) (conn <-chan net.Conn, forget func()) {
-	w := &awaited{c: c, conn: make(chan net.Conn, 1)}
+	w := &pendingLane{c: c, conn: make(chan net.Conn, 1)}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.tickets == nil {
-		b.tickets = make(map[ticket]*awaited)
+		b.tickets = make(map[ticket]*pendingLane)
 	}
 	b.tickets[t] = w
 	return w.conn, func() {
@@ -78,16 +78,16 @@ func (b *bulk) redeem(t ticket, kind CarrierKind, conn net.Conn) error {
 	defer b.mu.Unlock()
 	w := b.tickets[t]
 	if w == nil || w.c.kind != kind {
-		return errors.New("a lane that nobody waits for")
+		return errors.New("unknown or expired lane ticket")
 	}
 	delete(b.tickets, t)
 	w.conn <- conn
 	return nil
 }
 
-// sortOut classifies an accepted connection by its first byte. It passes a lane to redeem and returns nil.
+// classifyConn classifies an accepted connection by its first byte. It passes a lane to redeem and returns nil.
 // It returns any other connection with the first byte still readable.
-func (e *Endpoint) sortOut(conn net.Conn, kind CarrierKind) (net.Conn, error) {
+func (e *Endpoint) classifyConn(conn net.Conn, kind CarrierKind) (net.Conn, error) {
 	_ = conn.SetReadDeadline(time.Now().Add(openTimeout))
 	var first [1]byte
 	if _, err := io.ReadFull(conn, first[:]); err != nil {
@@ -99,10 +99,10 @@ func (e *Endpoint) sortOut(conn net.Conn, kind CarrierKind) (net.Conn, error) {
 	}
 	var rest [len(laneMagic) - 1 + wire.TicketSize]byte
 	if _, err := io.ReadFull(conn, rest[:]); err != nil {
-		return nil, fmt.Errorf("the ticket of a lane: %w", err)
+		return nil, fmt.Errorf("read the lane ticket: %w", err)
 	}
 	if string(rest[:len(laneMagic)-1]) != laneMagic[1:] {
-		return nil, errors.New("neither a carrier nor a lane")
+		return nil, errors.New("the connection uses an unknown protocol")
 	}
 	_ = conn.SetReadDeadline(time.Time{})
 	return nil, e.bulk.redeem(ticket(rest[len(laneMagic)-1:]), kind, conn)
@@ -111,8 +111,8 @@ func (e *Endpoint) sortOut(conn net.Conn, kind CarrierKind) (net.Conn, error) {
 // firstConn replays the first byte of a connection, which has already been read.
 type firstConn struct {
 	net.Conn
-	first  []byte
-	proven func() // protects the connection from eviction; set for [Config].Request
+	first   []byte
+	protect func() // protects the connection from eviction; set for [Config].Request
 }
 
 func (c *firstConn) Read(p []byte) (int, error) {
@@ -133,47 +133,47 @@ func redial(conn net.Conn) func(context.Context) (io.ReadWriteCloser, error) {
 	}
 	to := tcp.RemoteAddr().String()
 	return func(ctx context.Context) (io.ReadWriteCloser, error) {
-		var usual string
+		var algorithm string
 		d := net.Dialer{Control: func(_, _ string, raw syscall.RawConn) error {
-			usual = unpace(raw)
+			algorithm = disablePacing(raw)
 			return nil
 		}}
 		conn, err := d.DialContext(ctx, "tcp", to)
 		if err != nil {
 			return nil, err
 		}
-		settle(conn, usual)
+		restorePacing(conn, algorithm)
 		return conn, nil
 	}
 }
 
-// setMore sets the function that opens further connections to the carrier's peer.
-func (c *carrier) setMore(more func(context.Context) (io.ReadWriteCloser, error)) {
+// setDialer sets the function that opens further connections to the carrier's peer.
+func (c *carrier) setDialer(dial func(context.Context) (io.ReadWriteCloser, error)) {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
-	c.more = more
+	c.dial = dial
 }
 
-// mayLane reports whether the carrier may request a lane. It also returns this end's dial function, which
+// canOpenLane reports whether the carrier may request a lane. It also returns this end's dial function, which
 // is nil if the peer must dial.
-func (c *carrier) mayLane() (more func(context.Context) (io.ReadWriteCloser, error), ok bool) {
+func (c *carrier) canOpenLane() (dial func(context.Context) (io.ReadWriteCloser, error), ok bool) {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
-	return c.more, len(c.lanes) < maxLanes && time.Now().After(c.laneless)
+	return c.dial, len(c.lanes) < maxLanes && time.Now().After(c.laneRetryAt)
 }
 
-// noLane records that the carrier failed to get a lane.
-func (c *carrier) noLane() {
+// laneFailed records that the carrier failed to get a lane.
+func (c *carrier) laneFailed() {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
-	c.laneless = time.Now().Add(laneRetry)
+	c.laneRetryAt = time.Now().Add(laneRetry)
 }
 
 // openLane opens a stream on this carrier whose bytes go over a lane. The caller must still read the
 // answer to o from the lane. An error that matches [errNoLane] means that the stream must use the carrier
 // instead.
 func (c *carrier) openLane(ctx context.Context, o *wire.Open) (*lane, error) {
-	more, ok := c.mayLane()
+	dial, ok := c.canOpenLane()
 	if !ok {
 		return nil, errNoLane
 	}
@@ -184,11 +184,11 @@ func (c *carrier) openLane(ctx context.Context, o *wire.Open) (*lane, error) {
 	limited, cancel := context.WithTimeout(ctx, laneTimeout)
 	defer cancel()
 	defer context.AfterFunc(limited, st.Reset)()
-	l, err := c.agree(limited, st, o, more)
+	l, err := c.negotiateLane(limited, st, o, dial)
 	if err != nil {
 		st.Reset()
 		if ctx.Err() == nil { // a cancellation by the caller is not a failure of the lane
-			c.noLane()
+			c.laneFailed()
 		}
 		return nil, fmt.Errorf("%w: %w", errNoLane, err)
 	}
@@ -196,25 +196,25 @@ func (c *carrier) openLane(ctx context.Context, o *wire.Open) (*lane, error) {
 	return l, nil
 }
 
-// agree negotiates a lane with the peer and connects it.
-func (c *carrier) agree(ctx context.Context, st *mux.Stream, o *wire.Open, more func(context.Context) (io.ReadWriteCloser, error)) (*lane, error) {
+// negotiateLane negotiates a lane with the peer and connects it.
+func (c *carrier) negotiateLane(ctx context.Context, st *mux.Stream, o *wire.Open, dial func(context.Context) (io.ReadWriteCloser, error)) (*lane, error) {
 	var t ticket
 	rand.Read(t[:])
-	ask := *o
-	ask.Ticket, ask.Call = t[:], more == nil
-	var coming <-chan net.Conn
-	if ask.Call {
+	request := *o
+	request.Ticket, request.Call = t[:], dial == nil
+	var arrived <-chan net.Conn
+	if request.Call {
 		var forget func()
-		coming, forget = c.e.bulk.expect(t, c)
+		arrived, forget = c.e.bulk.expect(t, c)
 		defer forget()
 	}
-	if err := wire.WriteFrame(st, &ask); err != nil {
+	if err := wire.WriteFrame(st, &request); err != nil {
 		return nil, err
 	}
 	var conn net.Conn
-	if !ask.Call {
+	if !request.Call {
 		var err error
-		if conn, err = connectLane(ctx, more); err != nil {
+		if conn, err = connectLane(ctx, dial); err != nil {
 			return nil, err
 		}
 	}
@@ -224,33 +224,33 @@ func (c *carrier) agree(ctx context.Context, st *mux.Stream, o *wire.Open, more 
 		}
 		return nil, err
 	}
-	if ask.Call {
+	if request.Call {
 		select {
-		case conn = <-coming:
+		case conn = <-arrived:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-	} else if err := present(conn, t); err != nil {
+	} else if err := sendTicket(conn, t); err != nil {
 		return nil, err
 	}
 	return c.addLane(conn)
 }
 
-func connectLane(ctx context.Context, more func(context.Context) (io.ReadWriteCloser, error)) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, laneDial)
+func connectLane(ctx context.Context, dial func(context.Context) (io.ReadWriteCloser, error)) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, laneDialTimeout)
 	defer cancel()
-	rwc, err := more(ctx)
+	rwc, err := dial(ctx)
 	if err != nil {
 		return nil, err
 	}
 	return mux.Conn(rwc), nil
 }
 
-// present sends the ticket on a new lane connection. The write is small enough not to block.
-func present(conn net.Conn, t ticket) error {
+// sendTicket sends the ticket on a new lane connection. The write is small enough not to block.
+func sendTicket(conn net.Conn, t ticket) error {
 	if _, err := conn.Write(append([]byte(laneMagic), t[:]...)); err != nil {
 		conn.Close()
-		return fmt.Errorf("present a ticket: %w", err)
+		return fmt.Errorf("send the lane ticket: %w", err)
 	}
 	return nil
 }
@@ -266,26 +266,26 @@ func readLane(st io.Reader) error {
 	case *wire.Accepted:
 		return fmt.Errorf("%w: %s", ErrRefused, m.Error)
 	}
-	return fmt.Errorf("%w: a %T instead of a lane", wire.ErrInvalid, m)
+	return fmt.Errorf("%w: got %T in answer to a lane request", wire.ErrInvalid, m)
 }
 
 // acceptLane sets up the lane that an incoming stream requests.
 func (c *carrier) acceptLane(st *mux.Stream, o *wire.Open) (*lane, error) {
-	more, ok := c.mayLane()
-	if !ok || o.Call && more == nil {
+	dial, ok := c.canOpenLane()
+	if !ok || o.Call && dial == nil {
 		return nil, errNoLane
 	}
-	ctx, cancel := context.WithTimeout(c.e.life, laneTimeout)
+	ctx, cancel := context.WithTimeout(c.e.ctx, laneTimeout)
 	defer cancel()
 	_ = st.SetDeadline(time.Now().Add(laneTimeout))
 	t := ticket(o.Ticket)
 	if o.Call {
-		conn, err := connectLane(ctx, more)
+		conn, err := connectLane(ctx, dial)
 		if err == nil {
-			err = present(conn, t)
+			err = sendTicket(conn, t)
 		}
 		if err != nil {
-			c.noLane()
+			c.laneFailed()
 			return nil, fmt.Errorf("%w: %w", errNoLane, err)
 		}
 		if err := wire.WriteFrame(st, &wire.Lane{}); err != nil {
@@ -294,16 +294,16 @@ func (c *carrier) acceptLane(st *mux.Stream, o *wire.Open) (*lane, error) {
 		}
 		return c.addLane(conn)
 	}
-	coming, forget := c.e.bulk.expect(t, c)
+	arrived, forget := c.e.bulk.expect(t, c)
 	defer forget()
 	if err := wire.WriteFrame(st, &wire.Lane{}); err != nil {
 		return nil, err
 	}
 	select {
-	case conn := <-coming:
+	case conn := <-arrived:
 		return c.addLane(conn)
 	case <-ctx.Done():
-		return nil, fmt.Errorf("%w: nobody came", errNoLane)
+		return nil, fmt.Errorf("%w: the peer did not connect in time", errNoLane)
 	case <-c.mux.Session.CloseChan():
 		return nil, mux.ErrCarrierClosed
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// lanes makes further connections for a carrier, and keeps what passes.
-type lanes struct {
+// A laneDialer opens further connections for a carrier, and records their traffic.
+type laneDialer struct {
 	dial func() net.Conn
 	fail error
 
@@ -25,7 +25,7 @@ type lanes struct {
 	all []*spyConn
 }
 
-func (l *lanes) more(context.Context) (io.ReadWriteCloser, error) {
+func (l *laneDialer) open(context.Context) (io.ReadWriteCloser, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := &spyConn{Conn: l.dial()}
@@ -37,14 +37,14 @@ func (l *lanes) more(context.Context) (io.ReadWriteCloser, error) {
 	return c, nil
 }
 
-func (l *lanes) conns() []*spyConn {
+func (l *laneDialer) conns() []*spyConn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.all)
 }
 
-// exchange sends a block with a mark in it there and back, over and over until
-// it is enough, and says how often.
+// exchange sends block to an echo handler and checks the reply, until enough returns true. It returns the
+// number of rounds.
 func exchange(t *testing.T, s io.ReadWriter, block []byte, enough func(round int) bool) int {
 	t.Helper()
 	got := make([]byte, len(block))
@@ -57,28 +57,28 @@ func exchange(t *testing.T, s io.ReadWriter, block []byte, enough func(round int
 		}
 		report(t, <-done)
 		if !bytes.Equal(got, block) {
-			t.Fatalf("round %d: other bytes come back", round)
+			t.Fatalf("round %d: the echoed bytes differ from those sent", round)
 		}
 		if enough(round) {
 			return round
 		}
 		if round > 4096 && time.Since(began) > 20*time.Second {
-			t.Fatalf("not enough after %d rounds", round)
+			t.Fatalf("the condition is still not met after %d rounds", round)
 		}
 	}
 }
 
-var theMark = []byte("the quick brown fox jumps over the lazy dog")
+var marker = []byte("the quick brown fox jumps over the lazy dog")
 
 func marked(size int) []byte {
 	b := make([]byte, size)
 	rand.Read(b)
-	copy(b[size/2:], theMark)
+	copy(b[size/2:], marker)
 	return b
 }
 
-// TestLanes looks that much data leaves the carrier for a connection of its
-// own, whichever end opens the stream, and whether it is in the clear there.
+// A stream that carries much data moves from the carrier to a lane, whichever end opened it. The lane is
+// encrypted only if the carrier is a TCP carrier.
 func TestLanes(t *testing.T) {
 	for _, test := range []struct {
 		name  string
@@ -93,9 +93,9 @@ func TestLanes(t *testing.T) {
 				t.Parallel()
 				x, y := pair(t, transport.Config{Handlers: handle(wire.StreamFetch, echo)}, transport.Config{Handlers: handle(wire.StreamFetch, echo)})
 				dial := listen(t, y, test.kind)
-				more := &lanes{dial: dial}
+				dialer := &laneDialer{dial: dial}
 				control := &countConn{Conn: dial()}
-				connect(t, x, control, test.kind, transport.Options{More: more.more})
+				connect(t, x, control, test.kind, transport.Options{More: dialer.open})
 				y.waitUp(x.ID())
 				from, to := x, y
 				if !dialler {
@@ -103,18 +103,18 @@ func TestLanes(t *testing.T) {
 				}
 				s := open(t, from, to.ID(), wire.StreamFetch)
 				block := marked(64 << 10)
-				exchange(t, s, block, func(int) bool { return len(more.conns()) > 0 && more.conns()[0].size() > 1<<20 })
+				exchange(t, s, block, func(int) bool { return len(dialer.conns()) > 0 && dialer.conns()[0].size() > 1<<20 })
 				before := control.count()
 				exchange(t, s, block, func(round int) bool { return round == 32 })
 				if n := control.count() - before; n > 4<<10 {
 					t.Errorf("%d bytes went over the carrier after the stream had a lane", n)
 				}
-				if got := more.conns()[0].has(theMark); got != test.clear {
-					t.Errorf("the lane is in the clear: %v, want %v", got, test.clear)
+				if got := dialer.conns()[0].has(marker); got != test.clear {
+					t.Errorf("the lane carries plaintext = %v, want %v", got, test.clear)
 				}
 				report(t, s.CloseWrite())
 				if _, err := s.Read(make([]byte, 1)); err != io.EOF {
-					t.Errorf("read %v at the end, want %v", err, io.EOF)
+					t.Errorf("read at the end: got error %v, want %v", err, io.EOF)
 				}
 				s.Close()
 			})
@@ -128,17 +128,16 @@ func (c *spyConn) size() int {
 	return c.all.Len()
 }
 
-// TestLanesThroughHub looks that a stream between others has a lane on each
-// hop, and that the hub cannot read it there.
+// A stream through a hub gets a lane on each hop, and the hub cannot read the lanes.
 func TestLanesThroughHub(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t, transport.Config{Handlers: handle(wire.StreamOutput, echo)}, transport.Config{}, nil)
-	first, second := new(lanes), new(lanes)
+	first, second := new(laneDialer), new(laneDialer)
 	first.dial, second.dial = w.dialLocal, w.dialTCP
 	l := w.launcher
-	connect(t, l, w.dialLocal(), transport.Local, transport.Options{More: first.more}) // the newest counts
+	connect(t, l, w.dialLocal(), transport.Local, transport.Options{More: first.open}) // the newest carrier is used
 	p := w.pilot(t, transport.Config{Handlers: handle(wire.StreamFetch, echo)})
-	connect(t, p, w.dialTCP(), transport.TCP, transport.Options{More: second.more})
+	connect(t, p, w.dialTCP(), transport.TCP, transport.Options{More: second.open})
 	for _, from := range []*testNode{l, p} {
 		to, kind := p, wire.StreamFetch
 		if from == p {
@@ -150,14 +149,14 @@ func TestLanesThroughHub(t *testing.T) {
 			a, b := first.conns(), second.conns()
 			return len(a) > old && len(b) > old && a[old].size() > 1<<20 && b[old].size() > 1<<20
 		})
-		if first.conns()[old].has(theMark) || second.conns()[old].has(theMark) {
-			t.Error("a stream through a hub is in the clear")
+		if first.conns()[old].has(marker) || second.conns()[old].has(marker) {
+			t.Error("a stream through a hub is not encrypted")
 		}
 		s.Close()
 	}
 }
 
-// TestNoLane looks that a stream does without a lane where none can be made.
+// A stream continues on the carrier if no lane can be opened.
 func TestNoLane(t *testing.T) {
 	t.Parallel()
 	for _, opener := range []string{"dialler", "listener"} {
@@ -165,8 +164,8 @@ func TestNoLane(t *testing.T) {
 			t.Parallel()
 			x, y := pair(t, transport.Config{Handlers: handle(wire.StreamFetch, echo)}, transport.Config{Handlers: handle(wire.StreamFetch, echo)})
 			dial := listen(t, y, transport.TCP)
-			more := &lanes{dial: dial, fail: errors.New("the firewall is new")}
-			connect(t, x, dial(), transport.TCP, transport.Options{More: more.more})
+			dialer := &laneDialer{dial: dial, fail: errors.New("blocked by a firewall")}
+			connect(t, x, dial(), transport.TCP, transport.Options{More: dialer.open})
 			y.waitUp(x.ID())
 			from, to := x, y
 			if opener == "listener" {
@@ -175,23 +174,24 @@ func TestNoLane(t *testing.T) {
 			s := open(t, from, to.ID(), wire.StreamFetch)
 			defer s.Close()
 			block := marked(64 << 10)
-			exchange(t, s, block, func(int) bool { return len(more.conns()) > 0 })
+			exchange(t, s, block, func(int) bool { return len(dialer.conns()) > 0 })
 			exchange(t, s, block, func(round int) bool { return round == 64 })
-			if n := len(more.conns()); n != 1 {
-				t.Errorf("a lane was tried %d times within a second, want once", n)
+			if n := len(dialer.conns()); n != 1 {
+				t.Errorf("a lane was dialled %d times within a second, want once", n)
 			}
 		})
 	}
 }
 
-// laneStream opens a stream from x to y that has a lane.
+// laneStream opens a stream from the launcher through the hub to a pilot, and sends data until the stream
+// has a lane. The pilot then runs handler.
 func laneStream(t *testing.T, handler transport.Handler) (w *network, p *testNode, s *transport.Stream) {
 	t.Helper()
 	w = newNetwork(t, transport.Config{}, transport.Config{}, nil)
-	more := &lanes{dial: w.dialLocal}
-	connect(t, w.launcher, w.dialLocal(), transport.Local, transport.Options{More: more.more})
+	dialer := &laneDialer{dial: w.dialLocal}
+	connect(t, w.launcher, w.dialLocal(), transport.Local, transport.Options{More: dialer.open})
 	p = w.pilot(t, transport.Config{Handlers: handle(wire.StreamFetch, func(ctx context.Context, s *transport.Stream) {
-		// Echo until a block says that it is the last, then do as the test says.
+		// Echo blocks until one is marked as the last, then run the test's handler.
 		buf := make([]byte, 64<<10)
 		for {
 			if _, err := io.ReadFull(s, buf); err != nil {
@@ -211,29 +211,28 @@ func laneStream(t *testing.T, handler transport.Handler) (w *network, p *testNod
 	s = open(t, w.launcher, p.ID(), wire.StreamFetch)
 	block := marked(64 << 10)
 	block[0] = 0
-	exchange(t, s, block, func(int) bool { return len(more.conns()) > 0 && more.conns()[0].size() > 1<<20 })
+	exchange(t, s, block, func(int) bool { return len(dialer.conns()) > 0 && dialer.conns()[0].size() > 1<<20 })
 	block[0] = 1
 	exchange(t, s, block, func(int) bool { return true })
 	return w, p, s
 }
 
-// TestLaneEnds looks that ends, resets and losses are told faithfully through a
-// hub that splices.
-func TestLaneEnds(t *testing.T) {
+// A hub that splices two lanes propagates closes, resets and its own failure to both ends.
+func TestLaneCloseAndReset(t *testing.T) {
 	t.Run("half-close", func(t *testing.T) {
 		t.Parallel()
 		_, _, s := laneStream(t, func(_ context.Context, s *transport.Stream) {
 			n, err := io.Copy(io.Discard, s)
 			report(t, err)
 			if n == 3<<20 {
-				_, err = s.Write([]byte("all of it"))
+				_, err = s.Write([]byte("complete"))
 				report(t, err)
 			}
 		})
 		_, err := s.Write(make([]byte, 3<<20))
 		report(t, errors.Join(err, s.CloseWrite()))
-		if got, err := io.ReadAll(s); err != nil || string(got) != "all of it" {
-			t.Errorf("got %q, %v after half a close", got, err)
+		if got, err := io.ReadAll(s); err != nil || string(got) != "complete" {
+			t.Errorf("read after CloseWrite = %q, %v; want the handler's reply", got, err)
 		}
 		s.Close()
 	})
@@ -249,7 +248,7 @@ func TestLaneEnds(t *testing.T) {
 		s.Reset()
 		wantError(t, <-errs, transport.ErrReset, "")
 	})
-	t.Run("reset by the writer's other end", func(t *testing.T) {
+	t.Run("reset by the reader", func(t *testing.T) {
 		t.Parallel()
 		_, _, s := laneStream(t, func(_ context.Context, s *transport.Stream) { s.Reset() })
 		var err error
@@ -259,7 +258,7 @@ func TestLaneEnds(t *testing.T) {
 		wantError(t, err, transport.ErrReset, "")
 		s.Close()
 	})
-	t.Run("hub gone", func(t *testing.T) {
+	t.Run("hub closed", func(t *testing.T) {
 		t.Parallel()
 		errs := make(chan error, 1)
 		w, _, s := laneStream(t, func(_ context.Context, s *transport.Stream) {
@@ -297,7 +296,7 @@ func TestLaneEnds(t *testing.T) {
 			}
 			pushed <- s.CloseWrite()
 		}()
-		select { // until all buffers on the way are full
+		select { // wait until all buffers on the path are full
 		case err := <-pushed:
 			t.Fatal(err)
 		case <-time.After(time.Second):
@@ -306,41 +305,41 @@ func TestLaneEnds(t *testing.T) {
 		close(release)
 		report(t, <-pushed)
 		if n := <-count; n != sent || sent > 64<<20 {
-			t.Errorf("%d bytes went in beside a stalled reader, %d came out", sent, n)
+			t.Errorf("sent %d bytes while the reader was stalled and received %d; want equal numbers of at most 64 MiB", sent, n)
 		}
 		s.Close()
 	})
 }
 
-// TestTickets presents tickets that are good for nothing.
-func TestTickets(t *testing.T) {
+// A listener closes connections that present an invalid lane ticket.
+func TestInvalidLaneTickets(t *testing.T) {
 	t.Parallel()
 	x, y := pair(t, transport.Config{}, transport.Config{Handlers: handle(wire.StreamFetch, echo)})
 	dial, dialTCP := listen(t, y, transport.Local), listen(t, y, transport.TCP)
 	taken := make(chan []byte, 1)
 	hold := make(chan struct{})
-	more := func(context.Context) (io.ReadWriteCloser, error) {
+	dialer := func(context.Context) (io.ReadWriteCloser, error) {
 		return &ticketConn{Conn: dial(), taken: taken, hold: hold}, nil
 	}
-	connect(t, x, dial(), transport.Local, transport.Options{More: more})
+	connect(t, x, dial(), transport.Local, transport.Options{More: dialer})
 	s := open(t, x, y.ID(), wire.StreamFetch)
 	defer s.Close()
 	refused := func(what string, c net.Conn, b []byte) {
 		t.Helper()
 		defer c.Close()
-		_ = c.SetDeadline(time.Now().Add(patience))
+		_ = c.SetDeadline(time.Now().Add(testTimeout))
 		if _, err := c.Write(b); err != nil {
 			t.Fatal(err)
 		}
 		if n, err := c.Read(make([]byte, 1)); n > 0 || isDeadline(err) {
-			t.Errorf("%s: read %d bytes, %v, want to be hung up on", what, n, err)
+			t.Errorf("%s: read %d bytes, %v; want the connection to be closed", what, n, err)
 		}
 	}
 	block := marked(64 << 10)
 	var hello []byte
 	exchange(t, s, block, func(int) bool {
 		select {
-		case hello = <-taken: // the listener waits for this ticket now
+		case hello = <-taken: // the listener now waits for this ticket
 			return true
 		default:
 			return false
@@ -348,12 +347,12 @@ func TestTickets(t *testing.T) {
 	})
 	guess := append([]byte(nil), hello...)
 	rand.Read(guess[len(guess)-wire.TicketSize:])
-	refused("a guess", dial(), guess)
-	refused("a ticket of another listener", dialTCP(), hello)
-	refused("half a ticket", dial(), append([]byte("Zlane/2\n"), hello[8:]...))
+	refused("guessed ticket", dial(), guess)
+	refused("ticket on another listener", dialTCP(), hello)
+	refused("wrong protocol version", dial(), append([]byte("Zlane/2\n"), hello[8:]...))
 	close(hold)
 	exchange(t, s, block, func(round int) bool { return round == 64 })
-	refused("a ticket that is used", dial(), hello)
+	refused("reused ticket", dial(), hello)
 	exchange(t, s, block, func(round int) bool { return round == 4 })
 }
 
@@ -362,8 +361,7 @@ func isDeadline(err error) bool {
 	return errors.As(err, &e) && e.Timeout()
 }
 
-// ticketConn shows the ticket that is presented on it, and holds it back for a
-// while.
+// A ticketConn reports the ticket that is written to it, and delays that write until hold is closed.
 type ticketConn struct {
 	net.Conn
 	taken chan []byte
@@ -379,8 +377,8 @@ func (c *ticketConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// TestStripes spreads streams over connections as they are made, direct and
-// through a hub, and ends them in good order.
+// A stream spreads over several stripes as they are opened, directly and through a hub, and then closes
+// cleanly.
 func TestStripes(t *testing.T) {
 	t.Parallel()
 	const want = 4
@@ -389,7 +387,7 @@ func TestStripes(t *testing.T) {
 	for _, to := range []*testNode{w.hub, p} {
 		s := open(t, w.launcher, to.ID(), wire.StreamFetch)
 		exchange(t, s, marked(256<<10), func(int) bool {
-			s.Ask(want) // as often as needed: one that could not be made is not tried again by itself
+			s.RequestStripes(want) // repeat the request, because a stripe that failed to open is not retried
 			n, sends, gets := s.Stripes()
 			return n == want && sends && gets
 		})
@@ -400,9 +398,9 @@ func TestStripes(t *testing.T) {
 		}
 		s.Close()
 	}
-	// What is reset or loses its hub is so on both ends.
+	// A stream with stripes is reset when its hub closes.
 	s := open(t, w.launcher, p.ID(), wire.StreamFetch)
-	s.Ask(want)
+	s.RequestStripes(want)
 	exchange(t, s, marked(256<<10), func(int) bool { _, _, gets := s.Stripes(); return gets })
 	report(t, w.hub.Close())
 	_, err := s.Read(make([]byte, 1))

@@ -18,21 +18,21 @@ type pipe interface {
 	EndWrite() error
 	// Reset aborts the pipe. The peer's reads and writes fail, if the pipe can signal that.
 	Reset()
-	// Whole reports whether an end of file was a clean close, and not the first half of a reset. It may
-	// block briefly.
-	Whole() bool
+	// ClosedCleanly reports whether an end of file was a clean close, and not the first half of a reset.
+	// It may block briefly.
+	ClosedCleanly() bool
 }
 
 // A lane is a connection between two neighbours that carries only the bytes of one stream. It ends with
 // the carrier that authorised it.
 type lane struct {
 	net.Conn
-	c       *carrier
-	foreign bool // Conn has no deadlines, so timers close it instead
-	once    sync.Once
+	c           *carrier
+	noDeadlines bool // Conn has no deadlines, so timers close it instead
+	once        sync.Once
 
 	mu          sync.Mutex
-	read, write *time.Timer // the deadlines of a foreign connection
+	read, write *time.Timer // the emulated deadlines, if noDeadlines is set
 }
 
 // addLane registers a negotiated connection as a lane.
@@ -40,7 +40,7 @@ func (c *carrier) addLane(conn net.Conn) (*lane, error) {
 	tuneLane(conn)
 	l := &lane{Conn: conn, c: c}
 	if _, ok := conn.(mux.PipeConn); ok || conn.SetDeadline(time.Time{}) != nil {
-		l.foreign = true
+		l.noDeadlines = true
 	}
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
@@ -96,11 +96,11 @@ func (l *lane) EndWrite() error {
 	return l.Close()
 }
 
-func (l *lane) Whole() bool { return true }
+func (l *lane) ClosedCleanly() bool { return true }
 
 // SetDeadline implements [net.Conn].
 func (l *lane) SetDeadline(t time.Time) error {
-	if !l.foreign {
+	if !l.noDeadlines {
 		return l.Conn.SetDeadline(t)
 	}
 	l.arm(&l.read, t)
@@ -110,7 +110,7 @@ func (l *lane) SetDeadline(t time.Time) error {
 
 // SetReadDeadline implements [net.Conn].
 func (l *lane) SetReadDeadline(t time.Time) error {
-	if !l.foreign {
+	if !l.noDeadlines {
 		return l.Conn.SetReadDeadline(t)
 	}
 	l.arm(&l.read, t)
@@ -119,7 +119,7 @@ func (l *lane) SetReadDeadline(t time.Time) error {
 
 // SetWriteDeadline implements [net.Conn].
 func (l *lane) SetWriteDeadline(t time.Time) error {
-	if !l.foreign {
+	if !l.noDeadlines {
 		return l.Conn.SetWriteDeadline(t)
 	}
 	l.arm(&l.write, t)
@@ -145,8 +145,8 @@ func stop(t *time.Timer) {
 
 // laneInfo holds the kernel's statistics for a lane's TCP connection.
 type laneInfo struct {
-	rtt, least time.Duration // current and minimum round-trip time
-	lost       uint64        // retransmitted segments
+	rtt, minRTT time.Duration // current and minimum round-trip time
+	lost        uint64        // retransmitted segments
 }
 
 // A recordConn is the connection that TLS uses on a lane. It reads many records at once. While it is
@@ -170,7 +170,7 @@ func newRecordConn(l *lane) *recordConn {
 func (c *recordConn) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
 	if err == io.EOF {
-		err = errCut
+		err = errTruncated
 	}
 	return n, err
 }

@@ -15,9 +15,9 @@ import (
 // kernel.
 const spliceBuffer = 64 << 10
 
-// pass opens the next hop of a relayed stream. It uses a lane if the stream arrived on one and a lane can
+// forward opens the next hop of a relayed stream. It uses a lane if the stream arrived on one and a lane can
 // be made.
-func (c *carrier) pass(ctx context.Context, o *wire.Open) (pipe, error) {
+func (c *carrier) forward(ctx context.Context, o *wire.Open) (pipe, error) {
 	lane := len(o.Ticket) > 0
 	o.Ticket, o.Call = nil, false
 	if lane {
@@ -44,15 +44,15 @@ func (c *carrier) pass(ctx context.Context, o *wire.Open) (pipe, error) {
 func (e *Endpoint) splice(ctx context.Context, a, b pipe, bulk bool) {
 	defer context.AfterFunc(ctx, func() { a.Reset(); b.Reset() })()
 	var wg sync.WaitGroup
-	wg.Go(func() { e.pour(a, b, bulk) })
-	e.pour(b, a, bulk)
+	wg.Go(func() { e.copyPipe(a, b, bulk) })
+	e.copyPipe(b, a, bulk)
 	wg.Wait()
 	_ = a.Close()
 	_ = b.Close()
 }
 
-// pour copies from one pipe to another, and propagates a close or reset.
-func (e *Endpoint) pour(from, to pipe, bulk bool) {
+// copyPipe copies from one pipe to another, and propagates a close or reset.
+func (e *Endpoint) copyPipe(from, to pipe, bulk bool) {
 	var err error
 	in, a := from.(*lane)
 	out, b := to.(*lane)
@@ -67,7 +67,7 @@ func (e *Endpoint) pour(from, to pipe, bulk bool) {
 		err = copyGrowing(e.throttle.Control(to), from)
 	}
 	// All data has been forwarded. Propagate a clean close, unless the end of file was really a reset.
-	if err == nil && from.Whole() && to.EndWrite() == nil {
+	if err == nil && from.ClosedCleanly() && to.EndWrite() == nil {
 		return
 	}
 	to.Reset()
@@ -89,7 +89,7 @@ func copyGrowing(to io.Writer, from io.Reader) error {
 // legitimate.
 func (e *Endpoint) SendFile(conn net.Conn, file *os.File) error {
 	if first, ok := conn.(*firstConn); ok {
-		first.proven()
+		first.protect()
 		conn = first.Conn // unwrap, so that the kernel can do the copy
 	}
 	if e.throttle != nil {

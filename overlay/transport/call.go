@@ -98,7 +98,7 @@ func Reply(c io.WriteCloser, reply any) bool {
 }
 
 func write(ctx context.Context, c io.WriteCloser, v any) error {
-	return bounded(ctx, c, writeTimeout, func() error {
+	return withTimeout(ctx, c, writeTimeout, func() error {
 		if m, ok := v.(wire.Message); ok {
 			return wire.WriteFrame(c, m)
 		}
@@ -108,7 +108,7 @@ func write(ctx context.Context, c io.WriteCloser, v any) error {
 
 func read[T any](ctx context.Context, c io.ReadCloser, limit int, timeout time.Duration) (*T, error) {
 	var v *T
-	err := bounded(ctx, c, timeout, func() (err error) {
+	err := withTimeout(ctx, c, timeout, func() (err error) {
 		v, err = wire.Read[T](c, limit)
 		return err
 	})
@@ -118,9 +118,9 @@ func read[T any](ctx context.Context, c io.ReadCloser, limit int, timeout time.D
 	return v, nil
 }
 
-// bounded runs f, which reads or writes c. It resets c if f fails, if ctx ends, or if the timeout
+// withTimeout runs f, which reads or writes c. It resets c if f fails, if ctx ends, or if the timeout
 // is not zero and passes. It does not use deadlines, because a stream over SSH has none.
-func bounded(ctx context.Context, c io.Closer, timeout time.Duration, f func() error) error {
+func withTimeout(ctx context.Context, c io.Closer, timeout time.Duration, f func() error) error {
 	if timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, timeout, os.ErrDeadlineExceeded)

@@ -40,8 +40,9 @@ func (s *server) caller(t *testing.T, role wire.Role) *testNode {
 	return n
 }
 
-// TestWhoMayOpen opens every kind of stream with every role, and records whose streams reach the handler.
-func TestWhoMayOpen(t *testing.T) {
+// TestRolesThatMayOpenStreams opens every kind of stream with every role, and records which streams reach
+// the handler.
+func TestRolesThatMayOpenStreams(t *testing.T) {
 	const all = "pilot hub launcher"
 	want := map[wire.StreamKind]string{
 		wire.StreamLog:          "launcher",
@@ -124,11 +125,11 @@ func TestCall(t *testing.T) {
 			t.Errorf("reply of another type: got %v, want wire.ErrInvalid", err)
 		}
 
-		errImpatient := errors.New("the caller gave up")
+		errGaveUp := errors.New("the caller gave up")
 		for _, c := range []struct {
 			name    string
 			request any
-			limit   time.Duration // of the caller's context
+			limit   time.Duration // timeout of the caller's context
 			want    error
 			after   time.Duration
 		}{
@@ -136,10 +137,10 @@ func TestCall(t *testing.T) {
 			{"request of another type", &wire.Dial{Address: "node:22"}, time.Hour, transport.ErrReset, 0},
 			{"request too large", make([]byte, 2<<10), time.Hour, transport.ErrReset, 0},
 			{"silent handler", ignored, time.Hour, os.ErrDeadlineExceeded, 2 * time.Minute},
-			{"context ends", ignored, time.Second, errImpatient, time.Second},
+			{"context ends", ignored, time.Second, errGaveUp, time.Second},
 		} {
 			began := time.Now()
-			ctx, cancel := context.WithTimeoutCause(t.Context(), c.limit, errImpatient)
+			ctx, cancel := context.WithTimeoutCause(t.Context(), c.limit, errGaveUp)
 			_, err := transport.Call[wire.Listening](ctx, caller, hub.ID(), kind, c.request)
 			cancel()
 			if took := time.Since(began).Truncate(time.Second); !errors.Is(err, c.want) || took != c.after {
@@ -171,7 +172,7 @@ func TestStreamOutlivesExchange(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		pass(3 * time.Minute)
+		sleep(3 * time.Minute)
 		io.WriteString(s, "raw")
 		s.CloseWrite()
 		if got, err := io.ReadAll(s); err != nil || string(got) != "raw" {

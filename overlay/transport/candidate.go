@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	maxLocal     = 8               // interface addresses sent to the peer
-	maxWitnesses = 3               // acceptors that are asked for this end's observed address
-	observeBound = 2 * time.Second // timeout for all of those requests
-	observeHold  = punchBound      // how long a connection is held to keep a NAT's port mapping alive
-	maxObserved  = 200             // connections held for that purpose; further ones are closed at once
-	firstPort    = 1024            // lower ports belong to other programs
+	maxLocal       = 8               // interface addresses sent to the peer
+	maxObservers   = 3               // listeners that are asked for this end's observed address
+	observeTimeout = 2 * time.Second // timeout for all of those requests
+	observeHold    = punchTimeout    // how long a connection is held to keep a NAT's port mapping alive
+	maxObserved    = 200             // connections held for that purpose; further ones are closed at once
+	firstPort      = 1024            // lower ports belong to other programs
 )
 
 // alpnObserve is the protocol in which an acceptor reports the address from which a client connects. It is
@@ -36,10 +36,10 @@ func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) 
 	end := routing.End{Port: port, Listens: listens}
 	local, err := r.e.config.Network.Addresses()
 	if err != nil {
-		r.e.log.Warn("own addresses", "err", err)
+		r.e.log.Warn("cannot list the network addresses of this host", "err", err)
 	}
 	for _, p := range local {
-		if p.IsValid() && callable(p.Addr()) && len(end.Local) < maxLocal {
+		if p.IsValid() && dialable(p.Addr()) && len(end.Local) < maxLocal {
 			end.Local = append(end.Local, p)
 		}
 	}
@@ -48,20 +48,20 @@ func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) 
 	}
 	var mu sync.Mutex
 	var conns []net.Conn
-	ctx, cancel := context.WithTimeout(ctx, observeBound)
+	ctx, cancel := context.WithTimeout(ctx, observeTimeout)
 	defer cancel()
 	var asked sync.WaitGroup
-	for _, witness := range r.witnesses() {
+	for _, observer := range r.observers() {
 		asked.Go(func() {
-			seen, conn, err := r.observe(ctx, port, witness)
+			seen, conn, err := r.observe(ctx, port, observer)
 			if err != nil {
-				r.e.log.Debug("not observed", "by", witness.String(), "err", err)
+				r.e.log.Debug("cannot learn this node's external address", "by", observer.String(), "err", err)
 				return
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			conns = append(conns, conn)
-			if callable(seen.Addr()) && !slices.Contains(end.Observed, seen) {
+			if dialable(seen.Addr()) && !slices.Contains(end.Observed, seen) {
 				end.Observed = append(end.Observed, seen)
 			}
 		})
@@ -74,9 +74,9 @@ func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) 
 	}
 }
 
-// witnesses returns acceptors that this end has dialled, each at a different IP address, because a NAT may
+// observers returns listeners that this end has dialled, each at a different IP address, because a NAT may
 // use a different port for each address.
-func (r *puncher) witnesses() []netip.AddrPort {
+func (r *puncher) observers() []netip.AddrPort {
 	r.e.mu.Lock()
 	defer r.e.mu.Unlock()
 	var all []netip.AddrPort
@@ -87,7 +87,7 @@ func (r *puncher) witnesses() []netip.AddrPort {
 	}
 	sort.Slice(all, func(i, j int) bool { return all[i].Compare(all[j]) < 0 })
 	all = slices.CompactFunc(all, func(a, b netip.AddrPort) bool { return a.Addr() == b.Addr() })
-	return all[:min(len(all), maxWitnesses)]
+	return all[:min(len(all), maxObservers)]
 }
 
 // endpointOf returns the address of a connection's other end, if it has one.
@@ -121,25 +121,25 @@ func (r *puncher) observe(ctx context.Context, port uint16, by netip.AddrPort) (
 }
 
 // serveObserve sends a member of the session its observed address, and holds the connection for as long as
-// a punch may take. It calls proven once the member has authenticated.
-func (r *puncher) serveObserve(conn net.Conn, id *ca.Identity, kind CarrierKind, proven func()) error {
+// a punch may take. It calls authenticated once the member has authenticated.
+func (r *puncher) serveObserve(conn net.Conn, id *ca.Identity, kind CarrierKind, authenticated func()) error {
 	defer conn.Close()
-	defer context.AfterFunc(r.e.life, func() { conn.Close() })()
+	defer context.AfterFunc(r.e.ctx, func() { conn.Close() })()
 	c := tls.Server(conn, id.TLSConfig(alpnObserve))
-	if err := c.HandshakeContext(r.e.life); err != nil {
+	if err := c.HandshakeContext(r.e.ctx); err != nil {
 		return err
 	}
 	m, err := id.Verify(c.ConnectionState(), alpnObserve)
 	if err == nil {
-		err = mayCall(m, kind)
+		err = checkListenerAccess(m, kind)
 	}
 	if err != nil {
 		return err
 	}
-	proven()
+	authenticated()
 	seen := endpointOf(conn)
 	if !seen.IsValid() || seen.Port() == 0 || seen.Addr().Zone() != "" {
-		return errors.New("observe: seen as no endpoint")
+		return errors.New("the client's address is not a valid TCP endpoint")
 	}
 	if err := wire.WriteFrame(c, &wire.Observed{Endpoint: seen}); err != nil {
 		return err
@@ -151,13 +151,13 @@ func (r *puncher) serveObserve(conn net.Conn, id *ca.Identity, kind CarrierKind,
 		return nil
 	}
 	_ = conn.SetDeadline(time.Now().Add(observeHold))
-	_, _ = c.Read(make([]byte, 1)) // until the other end hangs up
+	_, _ = c.Read(make([]byte, 1)) // wait until the other end closes the connection
 	return nil
 }
 
-// callable reports whether this node may dial an address that a peer names. It must be a unicast address,
+// dialable reports whether this node may dial an address that a peer names. It must be a unicast address,
 // and not loopback or link-local.
-func callable(a netip.Addr) bool {
+func dialable(a netip.Addr) bool {
 	return a.IsValid() && a.IsGlobalUnicast() && a.Zone() == "" && !a.Is4In6()
 }
 
@@ -165,12 +165,12 @@ func callable(a netip.Addr) bool {
 func endOf(m *wire.Reach) routing.End {
 	end := routing.End{Port: m.Port, Listens: m.Listens && m.Port >= firstPort}
 	for _, p := range m.Local {
-		if callable(p.Addr()) && m.Port >= firstPort {
+		if dialable(p.Addr()) && m.Port >= firstPort {
 			end.Local = append(end.Local, p)
 		}
 	}
 	for _, o := range m.Observed {
-		if callable(o.Addr()) && o.Port() >= firstPort {
+		if dialable(o.Addr()) && o.Port() >= firstPort {
 			end.Observed = append(end.Observed, o)
 		}
 	}

@@ -16,27 +16,34 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// provenTimeout is how long a carrier may stay without a known peer.
-const provenTimeout = 30 * time.Second
+// authTimeout is how long a carrier may exist before its peer has authenticated.
+const authTimeout = 30 * time.Second
+
+// Reasons why an incoming stream is refused.
+var (
+	errFirstFrame      = errors.New("cannot read the first frame of a stream")
+	errUnauthenticated = errors.New("the connection is not authenticated")
+	errNoHandler       = errors.New("the node does not serve streams of kind")
+)
 
 // carrier is one multiplexed byte pipe to another process.
 type carrier struct {
-	e      *Endpoint
-	kind   CarrierKind
-	conn   net.Conn
-	mux    *mux.Mux
-	proven chan struct{} // closed when the peer is known
-	gone   chan struct{} // closed when the carrier has ended
+	e             *Endpoint
+	kind          CarrierKind
+	conn          net.Conn
+	mux           *mux.Mux
+	authenticated chan struct{} // closed when the peer has authenticated
+	gone          chan struct{} // closed when the carrier has ended
 
 	// Guarded by the endpoint's mutex.
-	peer     Peer
-	bulk     bool
-	reached  bool           // created by a punch that this end started
-	acceptor netip.AddrPort // address of the listener that this end dialled
-	rtt      time.Duration  // smoothed; zero before it is measured
-	lanes    map[*lane]struct{}
-	laneless time.Time                                         // no lane is requested before this time
-	more     func(context.Context) (io.ReadWriteCloser, error) // opens a further connection; nil if only the peer can
+	peer        Peer
+	bulk        bool
+	punched     bool           // created by a punch that this end started
+	acceptor    netip.AddrPort // address of the listener that this end dialled
+	rtt         time.Duration  // smoothed; zero before it is measured
+	lanes       map[*lane]struct{}
+	laneRetryAt time.Time                                         // no lane is requested before this time
+	dial        func(context.Context) (io.ReadWriteCloser, error) // opens a further connection; nil if only the peer can
 
 	once   sync.Once
 	reason error
@@ -50,7 +57,7 @@ func (e *Endpoint) startCarrier(conn net.Conn, kind CarrierKind, client bool, wi
 	if err != nil {
 		return nil, err
 	}
-	c := &carrier{e: e, kind: kind, conn: conn, mux: m, proven: make(chan struct{}), gone: make(chan struct{}),
+	c := &carrier{e: e, kind: kind, conn: conn, mux: m, authenticated: make(chan struct{}), gone: make(chan struct{}),
 		setups: make(chan struct{}, maxSetups)}
 	e.mu.Lock()
 	if e.closed {
@@ -62,12 +69,12 @@ func (e *Endpoint) startCarrier(conn net.Conn, kind CarrierKind, client bool, wi
 	e.wg.Go(c.watch)
 	e.mu.Unlock()
 	if peer != nil {
-		if err := e.know(c, *peer, false); err != nil {
+		if err := e.setPeer(c, *peer, false); err != nil {
 			c.close(err)
 			return nil, err
 		}
 	}
-	if !e.spawn(c.acceptLoop) { // only after know, or the first streams would count as unauthenticated
+	if !e.spawn(c.acceptLoop) { // only after setPeer, or the first streams would count as unauthenticated
 		c.close(ErrClosed)
 		return nil, ErrClosed
 	}
@@ -82,7 +89,7 @@ func (c *carrier) close(reason error) {
 		go func() {
 			_ = c.mux.Close()
 			c.endLanes()
-			c.e.forget(c)
+			c.e.removeCarrier(c)
 			close(c.gone)
 		}()
 	})
@@ -91,19 +98,19 @@ func (c *carrier) close(reason error) {
 // cause returns why the carrier has ended. It is valid after gone is closed.
 func (c *carrier) cause() error { return c.reason }
 
-// known returns the carrier's peer, or the zero Peer if it has not been authenticated yet.
-func (c *carrier) known() Peer {
+// currentPeer returns the carrier's peer, or the zero Peer if it has not been authenticated yet.
+func (c *carrier) currentPeer() Peer {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
 	return c.peer
 }
 
-// know records the authenticated peer of a carrier. A carrier's peer never changes.
-func (e *Endpoint) know(c *carrier, p Peer, bulk bool) error {
+// setPeer records the authenticated peer of a carrier. A carrier's peer never changes.
+func (e *Endpoint) setPeer(c *carrier, p Peer, bulk bool) error {
 	p.Direct = true
 	if c.kind == Local {
 		p.Path = wire.PathLocal
-		if made, ok := c.conn.(*madeConn); ok {
+		if made, ok := c.conn.(*pathConn); ok {
 			p.Path = made.path
 		}
 	}
@@ -111,9 +118,9 @@ func (e *Endpoint) know(c *carrier, p Peer, bulk bool) error {
 	defer e.mu.Unlock()
 	switch {
 	case e.identity != nil && p.ID == e.identity.ID:
-		return errors.New("connected to itself")
+		return errors.New("the node has connected to itself")
 	case !c.peer.ID.IsZero() && c.peer.ID != p.ID:
-		return fmt.Errorf("%w: carrier of %s used by %s", ca.ErrUntrusted, c.peer.ID.Short(), p.ID.Short())
+		return fmt.Errorf("%w: the connection of node %s was used by node %s", ca.ErrUntrusted, c.peer.ID.Short(), p.ID.Short())
 	}
 	select {
 	case <-c.mux.Session.CloseChan():
@@ -126,16 +133,16 @@ func (e *Endpoint) know(c *carrier, p Peer, bulk bool) error {
 	}
 	n := e.nodeLocked(p.ID)
 	if len(n.carriers) >= maxCarriers {
-		return fmt.Errorf("%w: %d carriers already", ErrRefused, maxCarriers)
+		return fmt.Errorf("%w: too many connections to one node (limit %d)", ErrRefused, maxCarriers)
 	}
 	c.peer = p
 	n.carriers = append(n.carriers, c)
-	close(c.proven)
+	close(c.authenticated)
 	return nil
 }
 
-// forget removes a carrier that has ended.
-func (e *Endpoint) forget(c *carrier) {
+// removeCarrier removes a carrier that has ended.
+func (e *Endpoint) removeCarrier(c *carrier) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(e.carriers, c)
@@ -146,7 +153,7 @@ func (e *Endpoint) forget(c *carrier) {
 				break
 			}
 		}
-		e.tidyLocked(n)
+		e.pruneLocked(n)
 	}
 }
 
@@ -157,9 +164,9 @@ func (c *carrier) watch() {
 	defer pings.Wait()
 	tick := time.NewTicker(c.e.config.Keepalive)
 	defer tick.Stop()
-	late := time.NewTimer(provenTimeout)
+	late := time.NewTimer(authTimeout)
 	defer late.Stop()
-	proven := c.proven
+	authenticated := c.authenticated
 	asked := make(chan struct{}, 1)
 	ask := func() {
 		select {
@@ -173,13 +180,13 @@ func (c *carrier) watch() {
 		case <-c.mux.Session.CloseChan():
 			c.close(mux.ErrCarrierClosed)
 			return
-		case <-proven:
+		case <-authenticated:
 			late.Stop()
-			proven = nil
+			authenticated = nil
 			ask()
 		case <-late.C:
-			c.e.once.warn("carrier refused", c.conn, errors.New("nobody proved to be there"))
-			c.close(errors.New("nobody proved to be there"))
+			c.e.once.warn("carrier refused", c.conn, errors.New("the peer did not authenticate in time"))
+			c.close(errors.New("the peer did not authenticate in time"))
 		case <-tick.C:
 			switch silence := c.mux.Pipe.Silence(); {
 			case silence >= c.e.config.DeadAfter:
@@ -194,7 +201,7 @@ func (c *carrier) watch() {
 // ping checks that the peer is alive and measures the round-trip time.
 func (c *carrier) ping() {
 	if rtt, err := c.mux.Ping(); err == nil {
-		c.measured(rtt)
+		c.recordRTT(rtt)
 	}
 }
 
@@ -249,12 +256,12 @@ func (c *carrier) openOn(ctx context.Context, st *mux.Stream, id *ca.Identity, o
 	if err := offerStream(st, o); err != nil {
 		return nil, err
 	}
-	ch, err := c.prove(ctx, st, o, id, true)
+	ch, err := c.authenticate(ctx, st, o, id, true)
 	if err != nil {
 		return nil, err
 	}
 	if !dst.IsZero() && ch.peer.ID != dst {
-		return nil, fmt.Errorf("%w: %s answered in the place of %s", ca.ErrUntrusted, ch.peer.ID.Short(), dst.Short())
+		return nil, fmt.Errorf("%w: node %s answered instead of node %s", ca.ErrUntrusted, ch.peer.ID.Short(), dst.Short())
 	}
 	s, err := c.newStream(ch, o, id, true)
 	if err != nil {
@@ -266,17 +273,17 @@ func (c *carrier) openOn(ctx context.Context, st *mux.Stream, id *ca.Identity, o
 	return s, nil
 }
 
-// prove authenticates the two ends of a pipe on this carrier. If they are the carrier's own ends and the
+// authenticate authenticates the two ends of a pipe on this carrier. If they are the carrier's own ends and the
 // carrier's protection covers the pipe, nothing more is needed. Otherwise it runs TLS on the pipe. A lane
 // shares the protection of a local carrier, but not the TLS of a TCP carrier.
-func (c *carrier) prove(ctx context.Context, p pipe, o *wire.Open, id *ca.Identity, client bool) (channel, error) {
-	_, own := p.(*lane)
-	peer := c.known()
+func (c *carrier) authenticate(ctx context.Context, p pipe, o *wire.Open, id *ca.Identity, client bool) (channel, error) {
+	_, isLane := p.(*lane)
+	peer := c.currentPeer()
 	direct := !peer.ID.IsZero() && o.Src == peer.ID
 	if client {
 		direct = o.Dst.IsZero() || o.Dst == peer.ID
 	}
-	if direct && own == (c.kind == Local) && !peer.ID.IsZero() {
+	if direct && isLane == (c.kind == Local) && !peer.ID.IsZero() {
 		return channel{pipe: p, peer: peer}, nil
 	}
 	begin := time.Now()
@@ -329,7 +336,7 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 		if c.mux.Session.IsClosed() {
 			return nil
 		}
-		return fmt.Errorf("first frame of a stream: %w", err)
+		return fmt.Errorf("%w: %w", errFirstFrame, err)
 	}
 	st.Bulk = isBulk(o.Stream)
 	id, signer := c.e.self()
@@ -355,10 +362,10 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 	timer := time.NewTimer(openTimeout)
 	defer timer.Stop()
 	select {
-	case <-c.proven:
+	case <-c.authenticated:
 	case <-timer.C:
-		refuse(st, errors.New("prove who you are first"))
-		return fmt.Errorf("%w: stream on a carrier of nobody", ErrRefused)
+		refuse(st, errUnauthenticated)
+		return fmt.Errorf("%w: %w", ErrRefused, errUnauthenticated)
 	case <-c.mux.Session.CloseChan():
 		st.Reset()
 		return nil
@@ -368,8 +375,8 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 	case quota <- struct{}{}:
 		defer func() { <-quota }()
 	default:
-		refuse(st, fmt.Errorf("%d streams already", cap(quota)))
-		return fmt.Errorf("%w: %d streams already", ErrRefused, cap(quota))
+		refuse(st, fmt.Errorf("too many open streams (limit %d)", cap(quota)))
+		return fmt.Errorf("%w: too many open streams (limit %d)", ErrRefused, cap(quota))
 	}
 	var p pipe = st
 	if len(o.Ticket) > 0 {
@@ -384,7 +391,7 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 	switch {
 	case !local:
 		release()
-		if err := c.e.relay(c.e.life, c, p, o); err != nil {
+		if err := c.e.relay(c.e.ctx, c, p, o); err != nil {
 			refuse(p, err)
 		}
 		return nil // an unreachable destination is routine and is not logged
@@ -403,7 +410,7 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 // output.
 func (e *Endpoint) quota(kind wire.StreamKind) chan struct{} {
 	if kind == wire.StreamNetwork || kind == wire.StreamStripe {
-		return e.programs
+		return e.programStreams
 	}
 	return e.streams
 }
@@ -415,7 +422,7 @@ func (c *carrier) serveStream(p pipe, o *wire.Open, id *ca.Identity, release fun
 		handler = c.e.puncher.serveReach
 	}
 	if handler == nil {
-		refuse(p, fmt.Errorf("streams of kind %d are not served here", o.Stream))
+		refuse(p, fmt.Errorf("%w %d", errNoHandler, o.Stream))
 		return nil
 	}
 	s, err := c.acceptOn(p, o, id)
@@ -425,7 +432,7 @@ func (c *carrier) serveStream(p pipe, o *wire.Open, id *ca.Identity, release fun
 	}
 	release()
 	if MayOpen(s.peer.Role, o.Stream) {
-		handler(c.e.life, s)
+		handler(c.e.ctx, s)
 	} else {
 		c.e.once.warn("stream refused", s, fmt.Errorf("a %v may not open streams of kind %d", s.peer.Role, o.Stream))
 		s.Reset()
@@ -437,7 +444,7 @@ func (c *carrier) serveStream(p pipe, o *wire.Open, id *ca.Identity, release fun
 
 // acceptOn accepts a stream and authenticates its two ends.
 func (c *carrier) acceptOn(p pipe, o *wire.Open, id *ca.Identity) (*Stream, error) {
-	ch, err := c.greet(p, o, id)
+	ch, err := c.acceptPipe(p, o, id)
 	if err != nil {
 		return nil, err
 	}
@@ -445,15 +452,15 @@ func (c *carrier) acceptOn(p pipe, o *wire.Open, id *ca.Identity) (*Stream, erro
 	return c.newStream(ch, o, id, false)
 }
 
-// greet accepts a pipe and authenticates its two ends. It leaves a deadline set on the pipe.
-func (c *carrier) greet(p pipe, o *wire.Open, id *ca.Identity) (channel, error) {
+// acceptPipe accepts a pipe and authenticates its two ends. It leaves a deadline set on the pipe.
+func (c *carrier) acceptPipe(p pipe, o *wire.Open, id *ca.Identity) (channel, error) {
 	if err := accept(p); err != nil {
 		return channel{}, fmt.Errorf("accept a stream: %w", err)
 	}
 	_ = p.SetDeadline(time.Now().Add(dialTimeout)) // a round trip through all hubs
-	ctx, cancel := context.WithTimeout(c.e.life, dialTimeout)
+	ctx, cancel := context.WithTimeout(c.e.ctx, dialTimeout)
 	defer cancel()
-	return c.prove(ctx, p, o, id, false)
+	return c.authenticate(ctx, p, o, id, false)
 }
 
 // serveLink accepts a link, or the stream that marks a carrier as bulk. A link without a destination comes
@@ -465,11 +472,11 @@ func (c *carrier) serveLink(st *mux.Stream, o *wire.Open, id *ca.Identity) error
 		return err
 	}
 	if o.Dst.IsZero() || o.Stream == wire.StreamBulk {
-		if err := c.e.know(c, s.peer, o.Stream == wire.StreamBulk); err != nil {
+		if err := c.e.setPeer(c, s.peer, o.Stream == wire.StreamBulk); err != nil {
 			refuse(s, err)
 			return err
 		}
-		s.peer = c.known()
+		s.peer = c.currentPeer()
 	}
 	if o.Stream == wire.StreamBulk {
 		defer s.Close()

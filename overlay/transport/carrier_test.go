@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// pair is two nodes of one session.
+// pair starts a launcher and a hub of one session, without connecting them.
 func pair(t testing.TB, cx, cy transport.Config) (x, y *testNode) {
 	t.Helper()
 	a := authority(t)
@@ -42,7 +42,7 @@ func TestSimultaneousConnect(t *testing.T) {
 				report(t, x.Send(y.ID(), message(i)))
 				report(t, y.Send(x.ID(), message(i)))
 			}
-			for i := range int64(100) { // a later one may overtake those on the link that is given up
+			for i := range int64(100) { // a later message may overtake those on a link that is being closed
 				x.waitMessage(y.ID(), i)
 				y.waitMessage(x.ID(), i)
 			}
@@ -53,7 +53,7 @@ func TestSimultaneousConnect(t *testing.T) {
 					case transport.LinkUp:
 						ups++
 					case transport.LinkDown:
-						t.Errorf("got %+v", ev)
+						t.Errorf("unexpected event %+v", ev)
 					case transport.Received:
 						messages++
 					}
@@ -95,10 +95,10 @@ func TestLossAndReconnect(t *testing.T) {
 	p.waitDown(l.ID(), 0)
 	wantError(t, l.Send(p.ID(), message(2)), transport.ErrNoRoute, "")
 
-	// The hub is admitted already; its identity is the same.
+	// The hub is already admitted, so its identity does not change.
 	hub := connect(t, l, w.dialLocal(), transport.Local, transport.Options{Admit: true})
 	if hub.ID != w.hub.ID() {
-		t.Errorf("hub is %v now, was %v", hub.ID, w.hub.ID())
+		t.Errorf("the hub's ID is %v after reconnecting, want %v", hub.ID, w.hub.ID())
 	}
 	wait(l, fromHub, func(e transport.LinkUp) bool { return e.Peer.ID == w.hub.ID() })
 	report(t, l.Send(p.ID(), message(3)))
@@ -106,10 +106,10 @@ func TestLossAndReconnect(t *testing.T) {
 	wait(l, fromPilot, func(e transport.LinkUp) bool { return e.Peer.ID == p.ID() })
 }
 
-// cutConn is a path that a test can cut.
+// A cutConn is a connection that a test can close from outside.
 type cutConn struct{ net.Conn }
 
-// silentConn swallows everything once it is told to.
+// A silentConn discards all data in both directions once silent is closed.
 type silentConn struct {
 	net.Conn
 	silent chan struct{}
@@ -149,7 +149,7 @@ func TestSilentCarrier(t *testing.T) {
 		connect(t, x, c, transport.Local, transport.Options{OnClose: func(err error) { ended <- err }})
 		timer := time.NewTimer(3 * quick.DeadAfter)
 		defer timer.Stop()
-		select { // idle is not dead
+		select { // an idle carrier must remain open
 		case err := <-ended:
 			t.Fatalf("an idle carrier was closed: %v", err)
 		case <-timer.C:
@@ -161,9 +161,8 @@ func TestSilentCarrier(t *testing.T) {
 	})
 }
 
-// TestHangUp gives up a link through a hub that nothing comes from any more,
-// long before the carrier to the hub is found silent; one over a way that works
-// is made again with the next message, and a direct link stays.
+// HangUp closes a link through a hub long before the carrier to that hub times out. If the route still
+// works, the next message opens a new link. Direct links are not affected.
 func TestHangUp(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var c *silentConn
@@ -172,7 +171,7 @@ func TestHangUp(t *testing.T) {
 			return c
 		})
 		l, p := w.launcher, w.pilot(t, transport.Config{})
-		l.HangUp(p.ID()) // nothing to hang up
+		l.HangUp(p.ID()) // no link exists yet
 		if err := l.Send(p.ID(), message(1)); err != nil {
 			t.Fatal(err)
 		}
@@ -196,22 +195,22 @@ func TestHangUp(t *testing.T) {
 		l.HangUp(p.ID())
 		l.waitDown(p.ID(), next)
 		if took := time.Since(began); took > 10*time.Second {
-			t.Errorf("the dead link has ended after %v, with its carrier", took)
+			t.Errorf("the dead link ended only after %v, want within 10s", took)
 		}
 	})
 }
 
-func TestGoodbye(t *testing.T) {
+func TestCloseSendsQueuedMessages(t *testing.T) {
 	t.Parallel()
 	x, y := pair(t, transport.Config{}, transport.Config{})
 	connect(t, x, listen(t, y, transport.TCP)(), transport.TCP, transport.Options{})
 	for i := range int64(1000) {
 		report(t, x.Send(y.ID(), message(i)))
 	}
-	report(t, x.Close()) // what is queued goes out first
+	report(t, x.Close()) // queued messages are sent first
 	y.waitMessage(x.ID(), 999)
 	if down, _ := y.waitDown(x.ID(), 0); down.Err != nil {
-		t.Errorf("link ended with %v, want a good-bye", down.Err)
+		t.Errorf("the link ended with error %v, want a graceful close", down.Err)
 	}
 	wantError(t, x.Send(y.ID(), message(1)), transport.ErrClosed, "")
 }
@@ -237,7 +236,7 @@ func TestQueueOverflow(t *testing.T) {
 	wantError(t, down.Err, transport.ErrOverflow, "")
 }
 
-// blockedConn writes nothing from a moment on, until it is closed.
+// A blockedConn blocks all writes once blocked is closed, until the connection is closed.
 type blockedConn struct {
 	net.Conn
 	blocked, done chan struct{}
@@ -258,16 +257,15 @@ func (c *blockedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// TestStalledReader looks that a hub does not hold more than a window of a
-// stream whose reader has stopped, that control still passes, and that all
-// arrives when the reader goes on.
+// A hub buffers at most one window of a stream whose reader has stalled. Control messages still pass, and
+// all data arrives when the reader continues.
 func TestStalledReader(t *testing.T) {
 	release := make(chan struct{})
 	total := make(chan int64, 1)
 	w := newNetwork(t, transport.Config{Handlers: handle(wire.StreamOutput, func(_ context.Context, s *transport.Stream) {
 		<-release
 		n, err := io.Copy(io.Discard, s)
-		if err == nil { // the first one is reset
+		if err == nil { // the first stream is reset
 			total <- n
 		}
 	})}, transport.Config{}, nil)
@@ -289,7 +287,7 @@ func TestStalledReader(t *testing.T) {
 	runtime.GC()
 	runtime.ReadMemStats(&after)
 	if grown := int64(after.HeapAlloc) - int64(before.HeapAlloc); sent > 40<<20 || grown > 80<<20 {
-		t.Errorf("%d bytes went into a stream that nobody reads, the heap grew by %d", sent, grown)
+		t.Errorf("a stream without a reader accepted %d bytes, and the heap grew by %d bytes", sent, grown)
 	} else {
 		t.Logf("%d KiB sent, heap grew by %d KiB", sent>>10, grown>>10)
 	}

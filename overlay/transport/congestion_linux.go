@@ -12,14 +12,14 @@ import (
 // shortPath is the round-trip time below which a path is assumed to be within one machine or one cluster.
 const shortPath = time.Millisecond
 
-// unpace disables pacing on a socket before it listens or connects. It returns the previous congestion
-// control algorithm, or "" if it changed nothing.
+// disablePacing disables pacing on a socket before it listens or connects. It returns the previous
+// congestion control algorithm, or "" if it changed nothing.
 //
 // BBR, the default on many hosts, paces: it waits for a timer between bursts. On a short path this gains
 // nothing, and costs as much processor time at each hop as moving the bytes. A connection that has started
-// to pace never stops, whatever is set later. Every connection therefore starts without pacing, and settle
-// restores the algorithm on longer paths.
-func unpace(raw syscall.RawConn) (usual string) {
+// to pace never stops, whatever is set later. Every connection therefore starts without pacing, and
+// restorePacing restores the algorithm on longer paths.
+func disablePacing(raw syscall.RawConn) (original string) {
 	_ = raw.Control(func(fd uintptr) {
 		name, err := unix.GetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION)
 		if err != nil || !strings.HasPrefix(name, "bbr") {
@@ -27,16 +27,16 @@ func unpace(raw syscall.RawConn) (usual string) {
 		}
 		for _, plain := range []string{"cubic", "reno"} { // reno is always available to unprivileged users
 			if unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, plain) == nil {
-				usual = name
+				original = name
 				return
 			}
 		}
 	})
-	return usual
+	return original
 }
 
-// unpaceListener is like unpace, for the connections that a listener accepts.
-func unpaceListener(l net.Listener) (usual string) {
+// disableListenerPacing is like disablePacing, for the connections that a listener accepts.
+func disableListenerPacing(l net.Listener) (original string) {
 	tcp, ok := l.(*net.TCPListener)
 	if !ok {
 		return ""
@@ -45,20 +45,20 @@ func unpaceListener(l net.Listener) (usual string) {
 	if err != nil {
 		return ""
 	}
-	return unpace(raw)
+	return disablePacing(raw)
 }
 
-// settle gives a new connection on a path that is not short, or of unknown
-// length, its usual congestion control.
-func settle(conn net.Conn, usual string) {
-	if tcp, ok := conn.(*net.TCPConn); ok && usual != "" {
-		settleWithin(tcp, usual, shortPath)
+// restorePacing restores the original congestion control algorithm of a new connection, unless its path is
+// known to be short.
+func restorePacing(conn net.Conn, original string) {
+	if tcp, ok := conn.(*net.TCPConn); ok && original != "" {
+		restoreUnlessWithin(tcp, original, shortPath)
 	}
 }
 
-// settleWithin restores the usual congestion control unless the round-trip time is below limit. It reports
-// whether it is below.
-func settleWithin(tcp *net.TCPConn, usual string, limit time.Duration) (short bool) {
+// restoreUnlessWithin restores the original congestion control algorithm unless the round-trip time is
+// below limit. It reports whether the time is below limit.
+func restoreUnlessWithin(tcp *net.TCPConn, original string, limit time.Duration) (short bool) {
 	raw, err := tcp.SyscallConn()
 	if err != nil {
 		return false
@@ -69,7 +69,7 @@ func settleWithin(tcp *net.TCPConn, usual string, limit time.Duration) (short bo
 			short = true
 			return
 		}
-		_ = unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, usual)
+		_ = unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, original)
 	})
 	return short
 }

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// congestion returns the congestion control of a socket, after setting it if
-// one is named; it ends the test if the system has it not.
+// congestion returns the congestion control algorithm of a socket. If set is not empty, it first selects
+// that algorithm, and skips the test if the system lacks it.
 func congestion(t *testing.T, conn syscall.Conn, set string) string {
 	t.Helper()
 	raw, err := conn.SyscallConn()
@@ -33,9 +33,9 @@ func congestion(t *testing.T, conn syscall.Conn, set string) string {
 	return name
 }
 
-// TestUnpaced holds that connections of a listener with BBR begin without it,
-// keep on without it on a short path, and get it back on one of unknown length.
-func TestUnpaced(t *testing.T) {
+// Connections of a listener that uses BBR start without BBR. They get it back on a long path, but not on a
+// short one.
+func TestPacingDisabledOnShortPaths(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -43,9 +43,9 @@ func TestUnpaced(t *testing.T) {
 	}
 	defer l.Close()
 	congestion(t, l.(*net.TCPListener), "bbr")
-	usual := unpaceListener(l)
-	if usual != "bbr" {
-		t.Fatalf("the listener had %q, want bbr", usual)
+	original := disableListenerPacing(l)
+	if original != "bbr" {
+		t.Fatalf("the listener's original algorithm is %q, want bbr", original)
 	}
 	dialled, err := net.Dial("tcp", l.Addr().String())
 	if err != nil {
@@ -59,22 +59,22 @@ func TestUnpaced(t *testing.T) {
 	defer conn.Close()
 	tcp := conn.(*net.TCPConn)
 	if got := congestion(t, tcp, ""); got == "bbr" {
-		t.Errorf("the connection began with %s", got)
+		t.Errorf("a new connection uses %s", got)
 	}
-	if !settleWithin(tcp, usual, shortPath) {
-		t.Errorf("a path within this machine is not short")
+	if !restoreUnlessWithin(tcp, original, shortPath) {
+		t.Errorf("a loopback path does not count as short")
 	}
 	if got := congestion(t, tcp, ""); got == "bbr" {
-		t.Errorf("on a short path it has %s", got)
+		t.Errorf("a connection on a short path uses %s", got)
 	}
-	settleWithin(tcp, usual, 0)
+	restoreUnlessWithin(tcp, original, 0)
 	if got := congestion(t, tcp, ""); got != "bbr" {
-		t.Errorf("on a long path it has %s, want bbr", got)
+		t.Errorf("a connection on a long path uses %s, want bbr", got)
 	}
 }
 
-// TestCongestionKept holds that one that does not pace is left alone.
-func TestCongestionKept(t *testing.T) {
+// An algorithm that does not pace is not replaced.
+func TestUnpacedAlgorithmIsUnchanged(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -82,10 +82,10 @@ func TestCongestionKept(t *testing.T) {
 	}
 	defer l.Close()
 	congestion(t, l.(*net.TCPListener), "reno")
-	if usual := unpaceListener(l); usual != "" {
-		t.Errorf("changed, and had %q", usual)
+	if original := disableListenerPacing(l); original != "" {
+		t.Errorf("the algorithm %q was replaced", original)
 	}
 	if got := congestion(t, l.(*net.TCPListener), ""); got != "reno" {
-		t.Errorf("it has %s, want reno", got)
+		t.Errorf("the listener uses %s, want reno", got)
 	}
 }

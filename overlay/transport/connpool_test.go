@@ -9,29 +9,29 @@ import (
 	"time"
 )
 
-// callFrom is a connection that has nothing but a source.
-type callFrom struct {
+// A connFrom is a fake connection that has only a remote address.
+type connFrom struct {
 	net.Conn
 	addr string
 }
 
-func (c callFrom) Close() error { return nil }
-func (c callFrom) RemoteAddr() net.Addr {
+func (c connFrom) Close() error { return nil }
+func (c connFrom) RemoteAddr() net.Addr {
 	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(c.addr), 1))
 }
 
-// A stranger who fills a room and its queue, from several addresses of one network, delays
-// a member by one grace period, and never evicts it.
-func TestRoomPrefersTheRareSource(t *testing.T) {
+// An attacker who fills a pool and its queue, from several addresses of one network, delays a member by
+// one grace period and never evicts it.
+func TestConnPoolPrefersRareSource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		r := newRoom(4, time.Second)
+		r := newConnPool(4, time.Second)
 		for i := range 20 {
 			go func() {
 				for ctx.Err() == nil {
-					stay, leave, err := r.enter(ctx, ctx, callFrom{addr: "2001:db8::" + string(rune('0'+i%10))})
+					inPool, leave, err := r.enter(ctx, ctx, connFrom{addr: "2001:db8::" + string(rune('0'+i%10))})
 					if err == nil {
-						<-stay.Done()
+						<-inPool.Done()
 						leave()
 					}
 				}
@@ -39,7 +39,7 @@ func TestRoomPrefersTheRareSource(t *testing.T) {
 		}
 		synctest.Wait()
 		began := time.Now()
-		stay, leave, err := r.enter(ctx, ctx, callFrom{addr: "192.0.2.1"})
+		inPool, leave, err := r.enter(ctx, ctx, connFrom{addr: "192.0.2.1"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -48,8 +48,8 @@ func TestRoomPrefersTheRareSource(t *testing.T) {
 			t.Errorf("the member waited %v, want the grace period of 1s", waited)
 		}
 		select {
-		case <-stay.Done():
-			t.Errorf("the member was evicted: %v", context.Cause(stay))
+		case <-inPool.Done():
+			t.Errorf("the member was evicted: %v", context.Cause(inPool))
 		case <-time.After(time.Minute):
 		}
 	})

@@ -54,7 +54,7 @@
 // move from one connection to another. On a long path that loses packets, they also let it use up
 // to eight more connections, its stripes.
 //
-// A node may be a guest on a login node, so [throttle.Limits] can bound its bulk data in bytes per
+// A node may share a login node with other users, so [throttle.Limits] can bound its bulk data in bytes per
 // second and in processor time. Bulk streams then take turns within the common rate. Links, joins
 // and other control traffic count towards the limits, but are never delayed.
 //

@@ -46,12 +46,12 @@ type Handler func(ctx context.Context, s *Stream)
 type Config struct {
 	// Identity is the node's identity, or nil if it has not joined yet.
 	Identity *ca.Identity
-	// Signer serves joins; without one they are passed on towards the launcher.
+	// Signer serves joins. If it is nil, joins are forwarded towards the launcher.
 	Signer *ca.Signer
 	// Join is the request that a node without an identity, such as a new hub, sends to a signer that
 	// connects to it. See [Options].Admit.
 	Join *ca.JoinRequest
-	// Handlers serve incoming streams by kind; kinds without one are refused.
+	// Handlers serve incoming streams by kind. Streams of other kinds are refused.
 	Handlers map[wire.StreamKind]Handler
 	// Request serves an unauthenticated TCP connection that starts with the letter G, as an HTTP GET
 	// request does. The connection is closed when Request returns. It may be closed earlier to make room
@@ -82,16 +82,16 @@ type Config struct {
 
 // Limits of an endpoint.
 const (
-	maxEvents   = 256  // buffered events; when the buffer is full, links are not read
-	maxPending  = 1000 // unauthenticated connections in each phase, see [callers]
-	acceptRate  = 500  // sustained handshakes per second
-	maxPublic   = 64   // the same two limits, for a public listener
-	publicRate  = 50
-	publicJoins = 16  // joins forwarded to the launcher at a time
-	maxSetups   = 128 // streams of one carrier that are being set up
-	maxCarriers = 16  // to one peer
-	maxLinks    = 8   // to one peer, of which one is in use
-	byeTimeout  = 2 * time.Second
+	maxEvents    = 256  // buffered events; when the buffer is full, links are not read
+	maxPending   = 1000 // unauthenticated connections in each phase, see [listenerLimits]
+	acceptRate   = 500  // sustained handshakes per second
+	maxPublic    = 64   // maxPublic and publicRate are the same two limits for a public listener
+	publicRate   = 50
+	publicJoins  = 16  // joins forwarded to the launcher at a time
+	maxSetups    = 128 // streams of one carrier that are being set up
+	maxCarriers  = 16  // carriers to one peer
+	maxLinks     = 8   // links to one peer, of which one is in use
+	closeTimeout = 2 * time.Second
 )
 
 // An Endpoint is a node's connection to the overlay. It is safe for concurrent use. The caller must drain
@@ -102,21 +102,21 @@ type Endpoint struct {
 	once   *onceLog
 	events chan Event
 
-	life context.Context // ends with Close
-	end  context.CancelFunc
-	wg   sync.WaitGroup // goroutines that emit events or work for a stream
+	ctx    context.Context // ends with Close
+	cancel context.CancelFunc
+	wg     sync.WaitGroup // goroutines that emit events or work for a stream
 
-	callers   *callers // unauthenticated connections on the session's own listeners
-	public    *callers // unauthenticated connections on public listeners
-	streams   chan struct{}
-	programs  chan struct{} // like streams, but for user programs; see quota
-	joins     chan struct{}
-	siteJoins *room // joins that a signer of the site serves
-	farJoins  *room // joins that the launcher serves
-	admitting chan struct{}
-	puncher   *puncher
-	bulk      bulk
-	throttle  *throttle.Throttle
+	siteLimits     *listenerLimits // unauthenticated connections on the session's own listeners
+	publicLimits   *listenerLimits // unauthenticated connections on public listeners
+	streams        chan struct{}
+	programStreams chan struct{} // like streams, but for user programs; see quota
+	joins          chan struct{}
+	siteJoins      *connPool // joins that a signer of the site serves
+	launcherJoins  *connPool // joins that the launcher serves
+	admitting      chan struct{}
+	puncher        *puncher
+	bulk           bulk
+	throttle       *throttle.Throttle
 
 	mu       sync.Mutex
 	closed   bool
@@ -136,7 +136,7 @@ func New(c Config) (*Endpoint, error) {
 	}
 	for kind := range c.Handlers {
 		if len(streamRules[kind].callers) == 0 {
-			return nil, fmt.Errorf("no rule states who may open streams of kind %d", kind)
+			return nil, fmt.Errorf("streamRules lists no role that may open streams of kind %d", kind)
 		}
 	}
 	if c.Logger == nil {
@@ -149,32 +149,32 @@ func New(c Config) (*Endpoint, error) {
 		c.DeadAfter = 20 * time.Second
 	}
 	if c.DeadAfter <= c.Keepalive {
-		return nil, fmt.Errorf("carriers are dead after %v but asked only after %v", c.DeadAfter, c.Keepalive)
+		return nil, fmt.Errorf("the DeadAfter timeout (%v) must be longer than the Keepalive interval (%v)", c.DeadAfter, c.Keepalive)
 	}
 	if c.MaxStreams <= 0 {
 		c.MaxStreams = 4096
 	}
 	e := &Endpoint{
-		config:    c,
-		log:       c.Logger,
-		once:      newOnceLog(c.Logger),
-		events:    make(chan Event, maxEvents),
-		callers:   newCallers(maxPending, acceptRate),
-		public:    newCallers(maxPublic, publicRate),
-		streams:   make(chan struct{}, c.MaxStreams),
-		programs:  make(chan struct{}, 4*c.MaxStreams),
-		joins:     make(chan struct{}, ca.MaxJoins),
-		siteJoins: newRoom(ca.MaxJoins-publicJoins, handshakeGrace),
-		farJoins:  newRoom(publicJoins, handshakeGrace),
-		admitting: make(chan struct{}, 1),
-		identity:  c.Identity,
-		signer:    c.Signer,
-		carriers:  make(map[*carrier]struct{}),
-		nodes:     make(map[wire.NodeID]*node),
+		config:         c,
+		log:            c.Logger,
+		once:           newOnceLog(c.Logger),
+		events:         make(chan Event, maxEvents),
+		siteLimits:     newListenerLimits(maxPending, acceptRate),
+		publicLimits:   newListenerLimits(maxPublic, publicRate),
+		streams:        make(chan struct{}, c.MaxStreams),
+		programStreams: make(chan struct{}, 4*c.MaxStreams),
+		joins:          make(chan struct{}, ca.MaxJoins),
+		siteJoins:      newConnPool(ca.MaxJoins-publicJoins, handshakeGrace),
+		launcherJoins:  newConnPool(publicJoins, handshakeGrace),
+		admitting:      make(chan struct{}, 1),
+		identity:       c.Identity,
+		signer:         c.Signer,
+		carriers:       make(map[*carrier]struct{}),
+		nodes:          make(map[wire.NodeID]*node),
 	}
 	e.puncher = newPuncher(e)
-	e.life, e.end = context.WithCancel(context.Background())
-	e.throttle = throttle.New(c.Limits, e.life.Done())
+	e.ctx, e.cancel = context.WithCancel(context.Background())
+	e.throttle = throttle.New(c.Limits, e.ctx.Done())
 	return e, nil
 }
 
@@ -184,14 +184,14 @@ func (e *Endpoint) Admit(id *ca.Identity, s *ca.Signer) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.identity != nil && e.identity.ID != id.ID {
-		return fmt.Errorf("admit: already admitted as %s", e.identity.ID.Short())
+		return fmt.Errorf("this node is already admitted as %s", e.identity.ID.Short())
 	}
 	e.identity, e.signer = id, s
 	return nil
 }
 
-// SiteAddress returns this end's address in a TCP connection to a hub of its site; the zero
-// address when it has none.
+// SiteAddress returns this end's address in a TCP connection to a hub of its site. It returns the zero
+// address if there is no such connection.
 func (e *Endpoint) SiteAddress() netip.Addr {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -229,7 +229,7 @@ func (e *Endpoint) Events() <-chan Event { return e.events }
 func (e *Endpoint) spawn(f func()) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.life.Err() != nil {
+	if e.ctx.Err() != nil {
 		return false
 	}
 	e.wg.Go(f)
@@ -240,11 +240,11 @@ func (e *Endpoint) spawn(f func()) bool {
 func (e *Endpoint) emit(ev Event) {
 	select {
 	case e.events <- ev:
-	case <-e.life.Done():
+	case <-e.ctx.Done():
 	}
 }
 
-// Peers returns the nodes that there is a link to, sorted by identity.
+// Peers returns the nodes to which this node has a link, sorted by ID.
 func (e *Endpoint) Peers() []Peer {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -262,8 +262,8 @@ func (e *Endpoint) Peers() []Peer {
 type Options struct {
 	// Bulk makes the carrier an additional one for bulk streams. No link is opened over it.
 	Bulk bool
-	// Admit offers the other end admission first, by Config.Signer. A node
-	// that has an identity declines, which is no error.
+	// Admit first offers admission to the other end, using Config.Signer. A node that already has an
+	// identity declines, which is not an error.
 	Admit bool
 	// More opens another connection to the peer process, for the bytes of one bulk stream. It must return
 	// soon after ctx ends. The endpoint owns the returned connection.
@@ -302,7 +302,7 @@ func (e *Endpoint) connect(ctx context.Context, conn io.ReadWriteCloser, kind Ca
 	defer cancel()
 	from := mux.Conn(conn)
 	if o.Path != 0 {
-		from = &madeConn{Conn: from, path: o.Path, want: o.want}
+		from = &pathConn{Conn: from, path: o.Path, want: o.want}
 	}
 	c, err := e.dialCarrier(ctx, from, kind, id)
 	if err != nil {
@@ -310,15 +310,15 @@ func (e *Endpoint) connect(ctx context.Context, conn io.ReadWriteCloser, kind Ca
 		return Peer{}, err
 	}
 	e.mu.Lock()
-	c.reached = !o.want.IsZero()
-	if kind == TCP && !c.reached {
+	c.punched = !o.want.IsZero()
+	if kind == TCP && !c.punched {
 		c.acceptor = endpointOf(from)
 	}
 	e.mu.Unlock()
 	if o.More == nil && kind == TCP {
-		o.More = redial(bare(from))
+		o.More = redial(unwrapConn(from))
 	}
-	c.setMore(o.More)
+	c.setDialer(o.More)
 	stop := context.AfterFunc(ctx, func() { c.close(ctx.Err()) })
 	p, err := e.introduce(ctx, c, id, signer, o)
 	if !stop() && err == nil {
@@ -328,8 +328,8 @@ func (e *Endpoint) connect(ctx context.Context, conn io.ReadWriteCloser, kind Ca
 		c.close(err)
 		return Peer{}, err
 	}
-	if c.reached && o.Bulk {
-		e.spawn(func() { e.retire(c) })
+	if c.punched && o.Bulk {
+		e.spawn(func() { e.closeWhenIdle(c) })
 	}
 	if o.OnClose != nil {
 		e.spawn(func() {
@@ -346,7 +346,7 @@ func (e *Endpoint) introduce(ctx context.Context, c *carrier, id *ca.Identity, s
 	var refused error
 	if o.Admit {
 		if signer == nil {
-			return Peer{}, errors.New("no signer to admit with")
+			return Peer{}, errors.New("cannot offer admission: this node has no signer")
 		}
 		// A failure is not fatal: a link is still possible to a hub that could not renew.
 		refused = c.offerAdmission(ctx, id, signer)
@@ -355,7 +355,7 @@ func (e *Endpoint) introduce(ctx context.Context, c *carrier, id *ca.Identity, s
 	if o.Bulk {
 		kind = wire.StreamBulk
 	}
-	s, err := c.open(ctx, id, (&way{by: c}).open(wire.NodeID{}, id.ID, kind))
+	s, err := c.open(ctx, id, (&nextHop{carrier: c}).open(wire.NodeID{}, id.ID, kind))
 	if err != nil {
 		return Peer{}, errors.Join(refused, err)
 	}
@@ -363,11 +363,11 @@ func (e *Endpoint) introduce(ctx context.Context, c *carrier, id *ca.Identity, s
 		s.raw.Reset()
 		return Peer{}, err
 	}
-	if err := e.know(c, s.peer, o.Bulk); err != nil {
+	if err := e.setPeer(c, s.peer, o.Bulk); err != nil {
 		s.raw.Reset()
 		return Peer{}, err
 	}
-	s.peer = c.known()
+	s.peer = c.currentPeer()
 	if o.Bulk {
 		_ = s.Close()
 		return s.peer, nil
@@ -381,11 +381,11 @@ func (e *Endpoint) introduce(ctx context.Context, c *carrier, id *ca.Identity, s
 func (e *Endpoint) OpenStream(ctx context.Context, dst wire.NodeID, kind wire.StreamKind) (*Stream, error) {
 	switch kind {
 	case wire.StreamLink, wire.StreamJoin, wire.StreamAdmit, wire.StreamBulk, wire.StreamReach:
-		return nil, fmt.Errorf("open a stream: kind %d is the network's own", kind)
+		return nil, fmt.Errorf("open a stream: kind %d is reserved for the transport layer", kind)
 	}
 	s, err := e.openTo(ctx, dst, kind)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", dst.Short(), err)
+		return nil, fmt.Errorf("node %s: %w", dst.Short(), err)
 	}
 	if isBulk(kind) && !s.peer.Direct {
 		e.puncher.improve(dst, Options{Bulk: true})
@@ -404,7 +404,7 @@ func (e *Endpoint) openTo(ctx context.Context, dst wire.NodeID, kind wire.Stream
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	return w.by.open(ctx, id, w.open(dst, id.ID, kind))
+	return w.carrier.open(ctx, id, w.open(dst, id.ID, kind))
 }
 
 // Close closes all links gracefully, waiting at most two seconds. It then closes all carriers and streams,
@@ -417,17 +417,17 @@ func (e *Endpoint) Close() error {
 		return nil
 	}
 	e.closed = true
-	var byes []chan struct{}
+	var writers []chan struct{}
 	for _, n := range e.nodes {
 		for _, l := range n.links {
-			byes = append(byes, l.wrote)
+			writers = append(writers, l.writeDone)
 		}
-		n.leave()
+		n.closeLinks()
 	}
 	e.mu.Unlock()
-	timer := time.NewTimer(byeTimeout)
+	timer := time.NewTimer(closeTimeout)
 	defer timer.Stop()
-	for _, wrote := range byes {
+	for _, wrote := range writers {
 		select {
 		case <-wrote:
 			continue
@@ -436,7 +436,7 @@ func (e *Endpoint) Close() error {
 		break
 	}
 	e.mu.Lock()
-	e.end()
+	e.cancel()
 	var all []*carrier
 	for c := range e.carriers {
 		all = append(all, c)

@@ -12,7 +12,7 @@ var (
 	// ErrNoRoute means that no carrier and no route leads to a node.
 	ErrNoRoute = errors.New("no route")
 	// ErrOverflow means that a link's queue was full. The link is closed.
-	ErrOverflow = errors.New("link queue full")
+	ErrOverflow = errors.New("the send queue is full")
 	// ErrRefused is wrapped by the error for a refusal by the peer or by a hub on the route. The error's
 	// text gives the reason.
 	ErrRefused = ca.ErrRefused
@@ -20,10 +20,10 @@ var (
 	ErrReset = errors.New("stream reset")
 	// ErrClosed means that the endpoint or the stream is closed on this side.
 	ErrClosed = errors.New("closed")
-	// ErrSilent means that nothing at all came over a carrier for too long.
-	ErrSilent = errors.New("carrier is silent")
+	// ErrSilent means that a carrier received no bytes for [Config].DeadAfter.
+	ErrSilent = errors.New("the peer has sent no data")
 	// ErrNotAdmitted means that this node has no identity yet.
-	ErrNotAdmitted = errors.New("not admitted yet")
+	ErrNotAdmitted = errors.New("the node is not admitted yet")
 )
 
 // Peer is a node at the other end of a link or stream, as its certificate
@@ -32,14 +32,14 @@ type Peer struct {
 	ID     wire.NodeID
 	Role   wire.Role
 	Site   string
-	Direct bool      // over a carrier to it, not through a hub
+	Direct bool      // the peer is connected by a carrier, without a hub in between
 	Path   wire.Path // how that carrier was made
 }
 
 func peerOf(m ca.Member) Peer { return Peer{ID: m.ID, Role: m.Role, Site: m.Site} }
 
-// Event is what an endpoint reports: [LinkUp], [LinkDown], [Received] or
-// [Joined]. Events of one peer come in order: LinkUp, any Received, LinkDown.
+// An Event is a [LinkUp], [LinkDown], [Received] or [Joined]. The events of one peer are in order: LinkUp,
+// any number of Received, LinkDown.
 type Event interface{ event() }
 
 // LinkUp reports that a link to a peer is in use. A later change of path, from a hub to a direct carrier
@@ -63,7 +63,7 @@ type Received struct {
 // Joined reports that a node that was waiting for admission now has an identity.
 type Joined struct {
 	Identity *ca.Identity
-	Signer   *ca.Signer // nil unless it asked to become a signer
+	Signer   *ca.Signer // nil unless the node asked to become a signer
 }
 
 func (LinkUp) event()   {}

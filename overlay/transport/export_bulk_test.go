@@ -1,10 +1,10 @@
 package transport
 
-// Ask has a bulk stream make stripes as if the path called for them.
-func (s *Stream) Ask(want int) { s.conn.(*flow).ask(want) }
+// RequestStripes makes a bulk stream open stripes, as it would on a long and lossy path.
+func (s *Stream) RequestStripes(want int) { s.conn.(*flow).requestStripes(want) }
 
-// Stripes returns how many connections of its own a bulk stream has, and
-// whether what it sends and what it gets is spread over them.
+// Stripes returns the number of a bulk stream's stripes, and whether it spreads its outgoing and incoming
+// data over them.
 func (s *Stream) Stripes() (n int, sends, gets bool) {
 	f := s.conn.(*flow)
 	f.sending.Lock()

@@ -7,21 +7,39 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// OpenReach opens the stream on which nodes talk about direct connections.
+// Errors that reach a test only as text, from a peer or in a log.
+var (
+	ErrBadSource       = errBadSource
+	ErrFirstFrame      = errFirstFrame
+	ErrHandshake       = errHandshake
+	ErrNoHandler       = errNoHandler
+	ErrNoSigner        = errNoSigner
+	ErrNotTLS          = errNotTLS
+	ErrPunchTooSoon    = errPunchTooSoon
+	ErrTooManyPunches  = errTooManyPunches
+	ErrUnauthenticated = errUnauthenticated
+)
+
+// LogAltered is the warning about a stream that was tampered with.
+const LogAltered = logAltered
+
+// OpenReach opens the stream on which two nodes negotiate a direct connection.
 func (e *Endpoint) OpenReach(ctx context.Context, id wire.NodeID) (*Stream, error) {
 	return e.openTo(ctx, id, wire.StreamReach)
 }
 
-// Welcome serves one connection that a test has accepted.
-func (e *Endpoint) Welcome(conn net.Conn) error { return e.welcome(conn, TCP) }
+// ServeConn serves one connection that a test has accepted.
+func (e *Endpoint) ServeConn(conn net.Conn) error { return e.serveConn(conn, TCP) }
 
-// Readers are the readers of replies, with the kinds of message that each takes.
+// Readers lists the functions that read replies, with the kinds of message that each accepts.
 var Readers = map[string]struct {
-	Read  func(net.Conn) error
-	Takes []wire.Kind
+	Read    func(net.Conn) error
+	Accepts []wire.Kind
 }{
 	"open":  {func(c net.Conn) error { return readAccepted(c) }, []wire.Kind{wire.KindAccepted}},
 	"lane":  {func(c net.Conn) error { return readLane(c) }, []wire.Kind{wire.KindLane, wire.KindAccepted}},
 	"punch": {func(c net.Conn) error { _, err := readPunch(c); return err }, []wire.Kind{wire.KindPunch}},
-	"reach": {func(c net.Conn) error { return (&punch{port: 1, shows: make([]byte, wire.ReachSecret)}).exchange(c) }, []wire.Kind{wire.KindReach}},
+	"reach": {func(c net.Conn) error {
+		return (&punch{port: 1, ownSecret: make([]byte, wire.ReachSecret)}).exchange(c)
+	}, []wire.Kind{wire.KindReach}},
 }

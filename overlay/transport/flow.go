@@ -19,8 +19,8 @@ const (
 	firstSwarmStripe = 16 << 10
 )
 
-// joinPatience is the timeout for a stripe that the peer already uses to be set up on this side.
-const joinPatience = 10 * time.Second
+// stripeJoinTimeout is the timeout for a stripe that the peer already uses to be set up on this side.
+const stripeJoinTimeout = 10 * time.Second
 
 type (
 	flowName [wire.FlowSize]byte
@@ -44,33 +44,33 @@ type flow struct {
 	self   *ca.Identity
 	name   flowName
 	opener bool
-	life   context.Context // ends with the flow
-	stop   context.CancelFunc
+	ctx    context.Context // ends with the flow
+	cancel context.CancelFunc
 
-	mu      sync.Mutex
-	stripes []*stripe     // in order of joining; the first is the stream itself
-	joined  chan struct{} // closed and replaced when a stripe joins
-	opening bool
-	readBy  time.Time
-	writeBy time.Time
+	mu            sync.Mutex
+	stripes       []*stripe     // in order of joining; the first is the stream itself
+	joined        chan struct{} // closed and replaced when a stripe joins
+	opening       bool
+	readDeadline  time.Time
+	writeDeadline time.Time
 
 	// State for sending. The mutex is held while a frame is written.
-	sending sync.Mutex
-	out     *stripe
-	sent    uint64
-	ended   bool
-	nextAsk uint64
-	waited  time.Duration // time spent waiting for the network path
-	wider   widener
-	spread  *spreader
+	sending      sync.Mutex
+	out          *stripe
+	sent         uint64
+	ended        bool
+	nextStripeAt uint64
+	waited       time.Duration // time spent waiting for the network path
+	policy       stripePolicy
+	spread       *spreader
 
 	// State for receiving, used only by the stream's reader.
-	in     *stripe
-	got    uint64
-	left   int // unread bytes of the current frame
-	eof    bool
-	gather *gatherer
-	alarm  alarm
+	in       *stripe
+	received uint64
+	left     int // unread bytes of the current frame
+	eof      bool
+	gather   *gatherer
+	deadline deadline
 }
 
 // newFlow starts a flow on a channel that was opened for bulk data.
@@ -82,12 +82,12 @@ func (e *Endpoint) newFlow(c channel, o *wire.Open, self *ca.Identity, opener bo
 	first := newStripe(c, 0)
 	f := &flow{
 		e: e, peer: c.peer.ID, self: self, name: name, opener: opener,
-		stripes: []*stripe{first}, joined: make(chan struct{}), out: first, in: first, nextAsk: firstStripe,
+		stripes: []*stripe{first}, joined: make(chan struct{}), out: first, in: first, nextStripeAt: firstStripe,
 	}
 	if o.Stream == wire.StreamSwarm {
-		f.nextAsk = firstSwarmStripe
+		f.nextStripeAt = firstSwarmStripe
 	}
-	f.life, f.stop = context.WithCancel(e.life)
+	f.ctx, f.cancel = context.WithCancel(e.ctx)
 	if opener {
 		return f, nil
 	}
@@ -98,16 +98,16 @@ func (e *Endpoint) newFlow(c channel, o *wire.Open, self *ca.Identity, opener bo
 	}
 	key := flowKey{f.peer, name}
 	if e.bulk.flows[key] != nil {
-		f.stop()
-		return nil, fmt.Errorf("%w: two flows of one name", ErrRefused)
+		f.cancel()
+		return nil, fmt.Errorf("%w: the flow ID is already in use", ErrRefused)
 	}
 	e.bulk.flows[key] = f
 	return f, nil
 }
 
-// end takes the flow out of use. It returns its stripes.
+// end stops the flow and returns its stripes.
 func (f *flow) end() []*stripe {
-	f.stop()
+	f.cancel()
 	if !f.opener {
 		f.e.bulk.mu.Lock()
 		if key := (flowKey{f.peer, f.name}); f.e.bulk.flows[key] == f {
@@ -134,22 +134,22 @@ func (f *flow) Reset() {
 	}
 }
 
-// join adds a stripe that both ends know.
+// join adds a stripe that both ends have agreed on.
 func (f *flow) join(s *stripe) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.life.Err() != nil {
+	if f.ctx.Err() != nil {
 		return ErrClosed
 	}
 	if f.stripeLocked(s.number) != nil {
-		return fmt.Errorf("%w: a second stripe %d", ErrRefused, s.number)
+		return fmt.Errorf("%w: stripe %d already exists", ErrRefused, s.number)
 	}
 	if f.gather == nil {
-		_ = s.pipe.SetReadDeadline(f.readBy)
+		_ = s.pipe.SetReadDeadline(f.readDeadline)
 	} else {
 		f.gather.read(f, s)
 	}
-	_ = s.pipe.SetWriteDeadline(f.writeBy)
+	_ = s.pipe.SetWriteDeadline(f.writeDeadline)
 	f.stripes = append(f.stripes, s)
 	close(f.joined)
 	f.joined = make(chan struct{})
@@ -167,7 +167,7 @@ func (f *flow) stripeLocked(number uint8) *stripe {
 
 // await returns the stripe with the given number, and waits for it to join if necessary.
 func (f *flow) await(number uint8) (*stripe, error) {
-	timer := time.NewTimer(joinPatience)
+	timer := time.NewTimer(stripeJoinTimeout)
 	defer timer.Stop()
 	for {
 		f.mu.Lock()
@@ -178,10 +178,10 @@ func (f *flow) await(number uint8) (*stripe, error) {
 		}
 		select {
 		case <-joined:
-		case <-f.life.Done():
+		case <-f.ctx.Done():
 			return nil, ErrClosed
 		case <-timer.C:
-			return nil, fmt.Errorf("%w: stripe %d is used but not there", wire.ErrInvalid, number)
+			return nil, fmt.Errorf("%w: the peer uses stripe %d, which was not opened", wire.ErrInvalid, number)
 		}
 	}
 }
@@ -193,7 +193,7 @@ func (f *flow) lanes() []*stripe {
 	return f.stripes[1:len(f.stripes):len(f.stripes)]
 }
 
-// Write sends p.
+// Write implements [io.Writer].
 func (f *flow) Write(p []byte) (int, error) {
 	f.sending.Lock()
 	defer f.sending.Unlock()
@@ -202,7 +202,7 @@ func (f *flow) Write(p []byte) (int, error) {
 	}
 	var done int
 	for done < len(p) {
-		if err := f.turn(); err != nil {
+		if err := f.switchStripes(); err != nil {
 			return done, err
 		}
 		begin := time.Now()
@@ -219,26 +219,26 @@ func (f *flow) Write(p []byte) (int, error) {
 		}
 		done += n
 		f.sent += uint64(n)
-		if err := f.widen(begin); err != nil {
+		if err := f.maybeAddStripes(begin); err != nil {
 			return done, err
 		}
 	}
 	return done, nil
 }
 
-// turn switches to the stripes that have joined since the last frame.
-func (f *flow) turn() error {
+// switchStripes switches to the stripes that have joined since the last frame.
+func (f *flow) switchStripes() error {
 	lanes := f.lanes()
 	if len(lanes) == 0 || f.spread != nil && len(lanes) == f.spread.stripes {
 		return nil
 	}
 	if f.out.number == 0 {
 		to := lanes[0]
-		if err := f.out.send(frame{frameTurn, int(to.number), f.sent}, nil); err != nil {
+		if err := f.out.send(frame{frameSwitch, int(to.number), f.sent}, nil); err != nil {
 			return err
 		}
 		f.out = to
-		f.wider = widener{}
+		f.policy = stripePolicy{}
 	}
 	if len(lanes) == 1 {
 		return nil
@@ -249,31 +249,31 @@ func (f *flow) turn() error {
 		}
 		f.spread = newSpreader(f)
 	}
-	f.spread.over(lanes)
+	f.spread.addStripes(lanes)
 	return nil
 }
 
-// widen requests more stripes if they are likely to raise the throughput.
-func (f *flow) widen(begin time.Time) error {
+// maybeAddStripes requests more stripes if they are likely to raise the throughput.
+func (f *flow) maybeAddStripes(begin time.Time) error {
 	want := 0
 	if f.out.number == 0 {
-		if f.sent < f.nextAsk {
+		if f.sent < f.nextStripeAt {
 			return nil
 		}
-		f.nextAsk = 4 * f.sent
+		f.nextStripeAt = 4 * f.sent
 		want = 1
 	} else {
-		want = f.look(begin)
+		want = f.sample(begin)
 		if want == 0 {
 			return nil
 		}
 	}
 	if f.opener {
-		f.ask(want)
+		f.requestStripes(want)
 		return nil
 	}
 	if f.spread != nil {
-		return f.spread.more(want)
+		return f.spread.requestStripes(want)
 	}
 	return f.out.send(frame{frameMore, want, f.sent}, nil)
 }
@@ -312,7 +312,7 @@ func (f *flow) Read(p []byte) (int, error) {
 		if f.left > 0 {
 			n, err := f.in.r.Read(p[:min(len(p), f.left)])
 			f.left -= n
-			f.got += uint64(n)
+			f.received += uint64(n)
 			if n > 0 {
 				err = nil
 			}
@@ -325,34 +325,34 @@ func (f *flow) Read(p []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		if err := f.take(h); err != nil {
+		if err := f.handleFrame(h); err != nil {
 			return 0, err
 		}
 	}
 	return f.gather.Read(f, p)
 }
 
-var errFrame = fmt.Errorf("%w: frame of a flow", wire.ErrInvalid)
+var errFrame = fmt.Errorf("%w: bad frame in a bulk stream", wire.ErrInvalid)
 
-// take processes the header of a frame that arrives in order.
-func (f *flow) take(h frame) error {
+// handleFrame processes the header of a frame that arrives in order.
+func (f *flow) handleFrame(h frame) error {
 	if h.kind == frameMore {
-		return f.takeMore(h)
+		return f.handleStripeRequest(h)
 	}
-	if h.offset != f.got {
-		return fmt.Errorf("%w: at %d instead of %d", errFrame, h.offset, f.got)
+	if h.offset != f.received {
+		return fmt.Errorf("%w: offset is %d, want %d", errFrame, h.offset, f.received)
 	}
 	switch h.kind {
 	case frameData:
 		if h.length == 0 || h.length > maxPiece {
-			return fmt.Errorf("%w: of %d bytes", errFrame, h.length)
+			return fmt.Errorf("%w: length %d is out of range", errFrame, h.length)
 		}
 		f.left = h.length
 	case frameEnd:
 		f.eof = true
-	case frameTurn:
+	case frameSwitch:
 		if h.length == 0 || h.length > wire.MaxStripes {
-			return fmt.Errorf("%w: goes on at stripe %d", errFrame, h.length)
+			return fmt.Errorf("%w: stripe number %d is out of range", errFrame, h.length)
 		}
 		s, err := f.await(uint8(h.length))
 		if err != nil {
@@ -362,17 +362,17 @@ func (f *flow) take(h frame) error {
 	case frameSpread:
 		f.startGather()
 	default:
-		return fmt.Errorf("%w: of kind %d", errFrame, h.kind)
+		return fmt.Errorf("%w: unknown kind %d", errFrame, h.kind)
 	}
 	return nil
 }
 
-// takeMore opens the stripes that the peer requests, because only the opener knows the route.
-func (f *flow) takeMore(h frame) error {
+// handleStripeRequest opens the stripes that the peer requests, because only the opener knows the route.
+func (f *flow) handleStripeRequest(h frame) error {
 	if !f.opener || h.length == 0 || h.length > wire.MaxStripes {
-		return fmt.Errorf("%w: wants %d stripes", errFrame, h.length)
+		return fmt.Errorf("%w: invalid request for %d stripes", errFrame, h.length)
 	}
-	f.ask(h.length)
+	f.requestStripes(h.length)
 	return nil
 }
 
@@ -381,12 +381,12 @@ func (f *flow) SetDeadline(t time.Time) error {
 	return errors.Join(f.SetReadDeadline(t), f.SetWriteDeadline(t))
 }
 
-// SetReadDeadline bounds Read.
+// SetReadDeadline sets the deadline for Read.
 func (f *flow) SetReadDeadline(t time.Time) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.readBy = t
-	f.alarm.set(t)
+	f.readDeadline = t
+	f.deadline.set(t)
 	if f.gather != nil {
 		return nil
 	}
@@ -397,11 +397,11 @@ func (f *flow) SetReadDeadline(t time.Time) error {
 	return err
 }
 
-// SetWriteDeadline bounds Write.
+// SetWriteDeadline sets the deadline for Write.
 func (f *flow) SetWriteDeadline(t time.Time) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.writeBy = t
+	f.writeDeadline = t
 	var err error
 	for _, s := range f.stripes {
 		err = errors.Join(err, s.pipe.SetWriteDeadline(t))

@@ -17,15 +17,15 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// memPipe is one end of a pipe in memory, in place of a lane.
+// A memPipe is one end of an in-memory pipe that stands in for a lane.
 type memPipe struct {
 	net.Conn
-	slow func() // before each write; nil: nothing
+	slow func() // if not nil, called before each write
 }
 
-func (p *memPipe) EndWrite() error { return p.Close() }
-func (p *memPipe) Reset()          { p.Close() }
-func (p *memPipe) Whole() bool     { return true }
+func (p *memPipe) EndWrite() error     { return p.Close() }
+func (p *memPipe) Reset()              { p.Close() }
+func (p *memPipe) ClosedCleanly() bool { return true }
 
 func (p *memPipe) Write(b []byte) (int, error) {
 	if p.slow != nil {
@@ -34,10 +34,10 @@ func (p *memPipe) Write(b []byte) (int, error) {
 	return p.Conn.Write(b)
 }
 
-// flowEnds is a flow between two endpoints, whose stripes a test makes.
+// flowEnds holds both ends of a flow. The test adds the stripes.
 type flowEnds struct {
 	a, b   *flow
-	stripe []*memPipe // of a
+	stripe []*memPipe // the stripes of end a
 }
 
 func newFlowEnds(t *testing.T) *flowEnds {
@@ -54,12 +54,12 @@ func newFlowEnds(t *testing.T) *flowEnds {
 		if err != nil {
 			t.Fatal(err)
 		}
-		made.nextAsk = 1 << 60
+		made.nextStripeAt = 1 << 60
 		t.Cleanup(func() {
 			made.Reset()
 			e.Close()
 			if n := e.bulk.held.Load(); n != 0 {
-				t.Errorf("%d bytes are still held", n)
+				t.Errorf("%d bytes are still buffered after the flow has ended", n)
 			}
 		})
 		if i == 0 {
@@ -71,7 +71,7 @@ func newFlowEnds(t *testing.T) *flowEnds {
 	return &f
 }
 
-// add makes a stripe of the two flows.
+// add adds a stripe to both ends of the flow.
 func (f *flowEnds) add(t *testing.T) *memPipe {
 	t.Helper()
 	x, y := net.Pipe()
@@ -89,8 +89,7 @@ func (f *flowEnds) add(t *testing.T) *memPipe {
 	return p
 }
 
-// TestFlowOverStripes sends over stripes of different speed that come one after
-// the other, both ways at once.
+// Data arrives intact in both directions while stripes of different speeds are added one by one.
 func TestFlowOverStripes(t *testing.T) {
 	t.Parallel()
 	const size = 8 << 20
@@ -126,7 +125,7 @@ func TestFlowOverStripes(t *testing.T) {
 		wg.Go(func() { send(end) })
 		wg.Go(func() {
 			if got, err := io.ReadAll(end); err != nil || !bytes.Equal(got, data) {
-				t.Errorf("got %d bytes, %v", len(got), err)
+				t.Errorf("ReadAll returned %d bytes, %v; want the data that was sent", len(got), err)
 			}
 		})
 	}
@@ -136,7 +135,7 @@ func TestFlowOverStripes(t *testing.T) {
 	}
 }
 
-// spreadPair returns a flow with k stripes, of which nothing is used yet.
+// spreadPair returns a flow with k unused stripes.
 func spreadPair(t *testing.T, k int) *flowEnds {
 	t.Helper()
 	f := newFlowEnds(t)
@@ -146,9 +145,9 @@ func spreadPair(t *testing.T, k int) *flowEnds {
 	return f
 }
 
-// TestStripeDies breaks one of three stripes: the flow fails on both ends, and
-// nothing is taken for an end.
-func TestStripeDies(t *testing.T) {
+// If one of three stripes breaks, both ends of the flow get an error. The reader does not see a clean end
+// of file.
+func TestBrokenStripeFailsFlow(t *testing.T) {
 	t.Parallel()
 	f := spreadPair(t, 3)
 	wrote := make(chan error, 1)
@@ -156,7 +155,7 @@ func TestStripeDies(t *testing.T) {
 		for {
 			if _, err := f.a.Write(make([]byte, 1<<20)); err != nil {
 				wrote <- err
-				f.a.Reset() // as a stream does whose Write has failed
+				f.a.Reset() // as a Stream does after a failed Write
 				return
 			}
 		}
@@ -166,15 +165,15 @@ func TestStripeDies(t *testing.T) {
 	}
 	f.stripe[1].Close()
 	if n, err := io.Copy(io.Discard, f.b); err == nil {
-		t.Errorf("the reader got %d more bytes and an end", n)
+		t.Errorf("the reader got %d more bytes and a clean end of file, want an error", n)
 	}
 	f.b.Reset()
 	if err := <-wrote; err == nil {
-		t.Error("the writer was not told")
+		t.Error("the writer got no error")
 	}
 }
 
-// TestHostileFrames sends a reader frames that no sender makes.
+// A flow rejects frames that a correct sender never produces.
 func TestHostileFrames(t *testing.T) {
 	t.Parallel()
 	type at struct {
@@ -184,26 +183,26 @@ func TestHostileFrames(t *testing.T) {
 	data := func(stripe, offset, length int) at {
 		return at{stripe, frame{frameData, length, uint64(offset)}}
 	}
-	turn := at{0, frame{frameTurn, 1, 0}}
+	turn := at{0, frame{frameSwitch, 1, 0}}
 	spread := []at{turn, {1, frame{frameSpread, 0, 0}}}
 	for name, test := range map[string][]at{
-		"hole":                {data(0, 1, 10)},
-		"twice":               {data(0, 0, 10), data(0, 0, 10)},
-		"nothing":             {data(0, 0, 0)},
-		"giant":               {data(0, 0, maxPiece+1)},
-		"end before its time": {data(0, 0, 10), {0, frame{frameEnd, 0, 9}}},
-		"end later":           {data(0, 0, 10), {0, frame{frameEnd, 0, 11}}},
-		"unknown kind":        {{0, frame{77, 0, 0}}},
-		"turn to itself":      {{0, frame{frameTurn, 0, 0}}},
-		"turn to stripe 200":  {{0, frame{frameTurn, 200, 0}}},
-		"more of an acceptor": {{0, frame{frameMore, 2, 0}}},
-		"spread: long piece":  append(spread, data(1, 0, spreadPiece+1)),
-		"spread: twice":       append(spread, data(1, 10, 10), data(2, 10, 10), data(2, 20, 1)),
-		"spread: back":        append(spread, data(1, 10, 10), data(1, 0, 10)),
-		"spread: overlap":     append(spread, data(1, 0, 10), data(2, 5, 10), at{2, frame{frameEnd, 0, 10}}),
-		"spread: two ends":    append(spread, at{1, frame{frameEnd, 0, 12}}, at{1, frame{frameEnd, 0, 10}}),
-		"spread: turn":        append(spread, at{2, frame{frameTurn, 1, 0}}),
-		"spread: more":        append(spread, at{2, frame{frameMore, 2, 0}}),
+		"hole":                           {data(0, 1, 10)},
+		"twice":                          {data(0, 0, 10), data(0, 0, 10)},
+		"nothing":                        {data(0, 0, 0)},
+		"giant":                          {data(0, 0, maxPiece+1)},
+		"end too early":                  {data(0, 0, 10), {0, frame{frameEnd, 0, 9}}},
+		"end too late":                   {data(0, 0, 10), {0, frame{frameEnd, 0, 11}}},
+		"unknown kind":                   {{0, frame{77, 0, 0}}},
+		"switch to stripe 0":             {{0, frame{frameSwitch, 0, 0}}},
+		"switch to stripe 200":           {{0, frame{frameSwitch, 200, 0}}},
+		"stripe request to the acceptor": {{0, frame{frameMore, 2, 0}}},
+		"spread: long piece":             append(spread, data(1, 0, spreadPiece+1)),
+		"spread: twice":                  append(spread, data(1, 10, 10), data(2, 10, 10), data(2, 20, 1)),
+		"spread: decreasing offset":      append(spread, data(1, 10, 10), data(1, 0, 10)),
+		"spread: overlap":                append(spread, data(1, 0, 10), data(2, 5, 10), at{2, frame{frameEnd, 0, 10}}),
+		"spread: two ends":               append(spread, at{1, frame{frameEnd, 0, 12}}, at{1, frame{frameEnd, 0, 10}}),
+		"spread: switch":                 append(spread, at{2, frame{frameSwitch, 1, 0}}),
+		"spread: stripe request":         append(spread, at{2, frame{frameMore, 2, 0}}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -228,14 +227,14 @@ func TestHostileFrames(t *testing.T) {
 	}
 }
 
-// TestGatherIsBounded sends all but the first frame, endlessly: a reader holds
-// what it may and no more, and gives up after a while.
+// If the first frame never arrives, the reader buffers later frames only up to its limit, and then fails
+// after a timeout.
 func TestGatherIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := spreadPair(t, 2)
 		sent := make(chan uint64, 1)
 		go func() {
-			_ = f.a.stripes[0].send(frame{frameTurn, 1, 0}, nil)
+			_ = f.a.stripes[0].send(frame{frameSwitch, 1, 0}, nil)
 			_ = f.a.stripes[1].send(frame{frameSpread, 0, 0}, nil)
 			var offset uint64 = spreadPiece
 			var wg sync.WaitGroup
@@ -258,23 +257,23 @@ func TestGatherIsBounded(t *testing.T) {
 		}
 		f.b.Reset()
 		if n := <-sent; n < maxGather-spreadPiece || n > maxGather+4*spreadPiece {
-			t.Errorf("%d bytes were taken ahead of a hole, want about %d", n, maxGather)
+			t.Errorf("%d bytes were buffered after the missing frame, want about %d", n, maxGather)
 		}
 	})
 }
 
-// TestFlowDeadline reads with deadlines from a flow on one stripe and on two.
+// Read deadlines work on a flow with zero, one and three stripes.
 func TestFlowDeadline(t *testing.T) {
 	t.Parallel()
 	for _, k := range []int{0, 1, 3} {
 		f := spreadPair(t, k)
-		text := []byte("here it is")
+		text := []byte("ten bytes.")
 		for round := range 3 {
 			if err := f.b.SetReadDeadline(time.Now().Add(20 * time.Millisecond)); err != nil {
 				t.Fatal(err)
 			}
 			if n, err := f.b.Read(make([]byte, 10)); n != 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Fatalf("%d stripes, round %d: read %d bytes, %v", k, round, n, err)
+				t.Fatalf("%d stripes, round %d: read %d bytes, %v; want a timeout", k, round, n, err)
 			}
 			if err := f.b.SetReadDeadline(time.Time{}); err != nil {
 				t.Fatal(err)
@@ -292,8 +291,9 @@ func TestFlowDeadline(t *testing.T) {
 	}
 }
 
-// TestWidener runs the policy on paths of which each connection gets a part.
-func TestWidener(t *testing.T) {
+// TestStripePolicy runs the policy on simulated paths that limit both the rate of each connection and the
+// total rate.
+func TestStripePolicy(t *testing.T) {
 	t.Parallel()
 	const mb = 1e6
 	for _, test := range []struct {
@@ -305,27 +305,27 @@ func TestWidener(t *testing.T) {
 		queued    bool
 		want      int
 	}{
-		{"long path that loses", 100 * time.Millisecond, 100 * time.Millisecond, 0.5 * mb, 100 * mb, 1, true, false, wire.MaxStripes},
-		{"and queues", 100 * time.Millisecond, 100 * time.Millisecond, 0.5 * mb, 100 * mb, 1, true, true, wire.MaxStripes},
-		{"its rate is reached", 100 * time.Millisecond, 100 * time.Millisecond, 0.5 * mb, 1 * mb, 1, true, true, 4},
-		{"one is enough", 100 * time.Millisecond, 100 * time.Millisecond, 1 * mb, 1 * mb, 1, true, true, 2},
+		{"long lossy path", 100 * time.Millisecond, 100 * time.Millisecond, 0.5 * mb, 100 * mb, 1, true, false, wire.MaxStripes},
+		{"long lossy path with queueing", 100 * time.Millisecond, 100 * time.Millisecond, 0.5 * mb, 100 * mb, 1, true, true, wire.MaxStripes},
+		{"two connections fill the path", 100 * time.Millisecond, 100 * time.Millisecond, 0.5 * mb, 1 * mb, 1, true, true, 4},
+		{"one connection fills the path", 100 * time.Millisecond, 100 * time.Millisecond, 1 * mb, 1 * mb, 1, true, true, 2},
 		{"no loss", 100 * time.Millisecond, 100 * time.Millisecond, 50 * mb, 100 * mb, 1, false, false, 1},
-		{"a loss now and then", 100 * time.Millisecond, 100 * time.Millisecond, 50 * mb, 100 * mb, 1, true, false, 1},
+		{"occasional loss", 100 * time.Millisecond, 100 * time.Millisecond, 50 * mb, 100 * mb, 1, true, false, 1},
 		{"loss behind a hub", 100 * time.Millisecond, time.Millisecond, 0.5 * mb, 100 * mb, 1, false, false, wire.MaxStripes},
 		{"a slow sender", 100 * time.Millisecond, 100 * time.Millisecond, 0.5 * mb, 100 * mb, 0.1, true, false, 1},
 		{"a near node", time.Millisecond, time.Millisecond, 0.5 * mb, 100 * mb, 1, true, false, 1},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			var w widener
-			c := course{at: time.Unix(0, 0), stripes: 1, rtt: test.rtt, near: test.near, queued: test.queued}
-			for range 20 * 10 { // less than until it tries again
+			var w stripePolicy
+			c := flowSample{at: time.Unix(0, 0), stripes: 1, rtt: test.rtt, firstHopRTT: test.near, queued: test.queued}
+			for range 20 * 10 { // 20 seconds, which is less than stripeRetry
 				c.at = c.at.Add(100 * time.Millisecond)
 				c.sent += uint64(min(float64(c.stripes)*test.each, test.all) / 10)
 				c.waited += time.Duration(test.busy * float64(100*time.Millisecond))
 				if test.losing {
 					c.lost++
 				}
-				if want := w.look(c); want > 0 {
+				if want := w.update(c); want > 0 {
 					c.stripes = want
 				}
 			}

@@ -13,7 +13,7 @@ import (
 const (
 	maxGather    = 16 << 20         // bytes in one flow
 	maxGatherAll = 128 << 20        // bytes in all flows of an endpoint
-	gapPatience  = 10 * time.Second // timeout for a missing frame that no stripe can deliver any more
+	gapTimeout   = 10 * time.Second // timeout for a missing frame that no stripe can deliver any more
 )
 
 // A gatherer reorders the frames of several stripes. It always accepts the next frame in order. Later
@@ -22,23 +22,23 @@ const (
 type gatherer struct {
 	ready chan struct{} // capacity 1; signals that the reader may be able to proceed
 
-	mu      sync.Mutex
-	room    *sync.Cond
-	held    map[uint64]*piece // by offset
-	now     *piece            // the frame being read, removed from held
-	bytes   int               // total size of the buffered frames
-	need    uint64            // offset of the next frame for the reader
-	end     uint64            // final offset of the flow; valid if ended is set
-	ended   bool
-	readers int  // number of stripes being read
-	waiting int  // number of those stripes that wait for buffer space
-	over    bool // the flow has ended
-	err     error
+	mu         sync.Mutex
+	room       *sync.Cond
+	held       map[uint64]*piece // by offset
+	current    *piece            // the frame being read, removed from held
+	bytes      int               // total size of the buffered frames
+	nextOffset uint64            // offset of the next frame for the reader
+	end        uint64            // final offset of the flow; valid if ended is set
+	ended      bool
+	readers    int  // number of stripes being read
+	waiting    int  // number of those stripes that wait for buffer space
+	closed     bool // the flow has ended
+	err        error
 }
 
 // startGather starts reading all stripes except the stream itself, which carries no more data.
 func (f *flow) startGather() {
-	g := &gatherer{ready: make(chan struct{}, 1), held: make(map[uint64]*piece), need: f.got}
+	g := &gatherer{ready: make(chan struct{}, 1), held: make(map[uint64]*piece), nextOffset: f.received}
 	g.room = sync.NewCond(&g.mu)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -48,11 +48,11 @@ func (f *flow) startGather() {
 		g.read(f, s)
 	}
 	f.e.spawn(func() {
-		<-f.life.Done()
+		<-f.ctx.Done()
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.failLocked(ErrClosed)
-		g.over = true
+		g.closed = true
 		g.clearLocked(f)
 	})
 }
@@ -81,7 +81,7 @@ func (g *gatherer) run(f *flow, s *stripe) error {
 		}
 		switch {
 		case h.kind == frameMore:
-			if err := f.takeMore(h); err != nil {
+			if err := f.handleStripeRequest(h); err != nil {
 				return err
 			}
 		case h.kind == frameEnd:
@@ -89,21 +89,21 @@ func (g *gatherer) run(f *flow, s *stripe) error {
 				return err
 			}
 		case h.kind != frameData || h.length == 0 || h.length > spreadPiece || h.offset < last:
-			return fmt.Errorf("%w: kind %d, %d bytes at %d", errFrame, h.kind, h.length, h.offset)
+			return fmt.Errorf("%w: unexpected kind %d with %d bytes at offset %d", errFrame, h.kind, h.length, h.offset)
 		default:
 			last = h.offset + uint64(h.length)
-			if err := g.take(f, s, h); err != nil {
+			if err := g.readFrame(f, s, h); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// take waits for buffer space and reads a data frame.
-func (g *gatherer) take(f *flow, s *stripe, h frame) error {
+// readFrame waits for buffer space and reads a data frame.
+func (g *gatherer) readFrame(f *flow, s *stripe, h frame) error {
 	all := &f.e.bulk.held
 	g.mu.Lock()
-	for g.err == nil && h.offset > g.need && (g.bytes+h.length > maxGather || all.Load()+int64(h.length) > maxGatherAll) {
+	for g.err == nil && h.offset > g.nextOffset && (g.bytes+h.length > maxGather || all.Load()+int64(h.length) > maxGatherAll) {
 		g.waiting++
 		g.wake() // let the reader check whether all stripes are waiting
 		g.room.Wait()
@@ -120,15 +120,15 @@ func (g *gatherer) take(f *flow, s *stripe, h frame) error {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if _, twice := g.held[h.offset]; err == nil && (twice || h.offset < g.need || g.now != nil && h.offset == g.need) {
-		err = fmt.Errorf("%w: %d bytes at %d twice", errFrame, h.length, h.offset)
+	if _, twice := g.held[h.offset]; err == nil && (twice || h.offset < g.nextOffset || g.current != nil && h.offset == g.nextOffset) {
+		err = fmt.Errorf("%w: %d bytes at offset %d were sent twice", errFrame, h.length, h.offset)
 	}
 	if err != nil {
 		g.drop(f, p)
 		return err
 	}
 	g.held[h.offset] = p
-	if h.offset == g.need {
+	if h.offset == g.nextOffset {
 		g.wake()
 	}
 	return nil
@@ -152,8 +152,8 @@ func (g *gatherer) wake() {
 func (g *gatherer) finishAt(end uint64) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.ended && g.end != end || end < g.need {
-		return fmt.Errorf("%w: ends at %d", errFrame, end)
+	if g.ended && g.end != end || end < g.nextOffset {
+		return fmt.Errorf("%w: inconsistent final offset %d", errFrame, end)
 	}
 	g.end, g.ended = end, true
 	g.wake()
@@ -166,7 +166,7 @@ func (g *gatherer) finish(f *flow, s *stripe, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.readers--
-	if clean := errors.Is(err, errCut) && s.have == 0; !clean || g.readers == 0 {
+	if clean := errors.Is(err, errTruncated) && s.have == 0; !clean || g.readers == 0 {
 		g.failLocked(err)
 	}
 	g.clearLocked(f)
@@ -175,7 +175,7 @@ func (g *gatherer) finish(f *flow, s *stripe, err error) {
 
 // clearLocked frees all frames once the flow has ended and no stripe is being read.
 func (g *gatherer) clearLocked(f *flow) {
-	if !g.over || g.readers > 0 {
+	if !g.closed || g.readers > 0 {
 		return
 	}
 	f.e.bulk.held.Add(-int64(g.bytes))
@@ -213,14 +213,14 @@ func (g *gatherer) Read(f *flow, p []byte) (int, error) {
 		case err != nil:
 			return 0, err
 		case stuck && gap == nil:
-			gap = time.AfterFunc(gapPatience, func() { g.fail(fmt.Errorf("%w: one is missing", errFrame)) })
+			gap = time.AfterFunc(gapTimeout, func() { g.fail(fmt.Errorf("%w: a frame is missing", errFrame)) })
 		case !stuck:
 			stop(gap)
 			gap = nil
 		}
 		select {
 		case <-g.ready:
-		case <-f.alarm.wait():
+		case <-f.deadline.wait():
 			return 0, os.ErrDeadlineExceeded
 		}
 	}
@@ -231,16 +231,16 @@ func (g *gatherer) Read(f *flow, p []byte) (int, error) {
 func (g *gatherer) next() (p *piece, stuck bool, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.now == nil {
-		g.now = g.held[g.need]
-		delete(g.held, g.need)
+	if g.current == nil {
+		g.current = g.held[g.nextOffset]
+		delete(g.held, g.nextOffset)
 	}
 	switch {
-	case g.now != nil:
-		return g.now, false, nil
-	case g.ended && g.need == g.end && len(g.held) > 0:
-		return nil, false, fmt.Errorf("%w: some overlap", errFrame)
-	case g.ended && g.need == g.end:
+	case g.current != nil:
+		return g.current, false, nil
+	case g.ended && g.nextOffset == g.end && len(g.held) > 0:
+		return nil, false, fmt.Errorf("%w: frames overlap", errFrame)
+	case g.ended && g.nextOffset == g.end:
 		return nil, false, io.EOF
 	}
 	return nil, g.waiting == g.readers, g.err
@@ -250,48 +250,48 @@ func (g *gatherer) next() (p *piece, stuck bool, err error) {
 func (g *gatherer) done(f *flow, p *piece) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.need += uint64(p.length)
-	g.now = nil
+	g.nextOffset += uint64(p.length)
+	g.current = nil
 	if g.bytes > 0 { // otherwise clearLocked has already freed everything
 		g.drop(f, p)
 	}
 	g.room.Broadcast()
 }
 
-// An alarm is a deadline that a select can wait for. The zero value never fires.
-type alarm struct {
-	mu    sync.Mutex
-	timer *time.Timer
-	rings chan struct{} // closed when the alarm fires
+// A deadline is a point in time that a select can wait for. The zero value never expires.
+type deadline struct {
+	mu      sync.Mutex
+	timer   *time.Timer
+	expired chan struct{} // closed when the deadline passes
 }
 
-func (a *alarm) wait() <-chan struct{} {
+func (a *deadline) wait() <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.rings == nil {
-		a.rings = make(chan struct{})
+	if a.expired == nil {
+		a.expired = make(chan struct{})
 	}
-	return a.rings
+	return a.expired
 }
 
-// set changes when the alarm fires. The zero time means never.
-func (a *alarm) set(at time.Time) {
+// set changes the deadline. The zero time means never.
+func (a *deadline) set(at time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.timer != nil && !a.timer.Stop() {
-		<-a.rings // the timer has fired; wait until it has closed the channel
+		<-a.expired // the timer has fired; wait until it has closed the channel
 	}
 	a.timer = nil
-	if a.rings == nil || isClosed(a.rings) {
-		a.rings = make(chan struct{})
+	if a.expired == nil || isClosed(a.expired) {
+		a.expired = make(chan struct{})
 	}
 	if at.IsZero() {
 		return
 	}
 	if d := time.Until(at); d > 0 {
-		rings := a.rings
-		a.timer = time.AfterFunc(d, func() { close(rings) })
+		expired := a.expired
+		a.timer = time.AfterFunc(d, func() { close(expired) })
 		return
 	}
-	close(a.rings)
+	close(a.expired)
 }

@@ -4,8 +4,8 @@ import (
 	"sync"
 )
 
-// spreader sends the frames of a flow over several stripes: each takes the next
-// frame when it has written its last.
+// A spreader sends the frames of a flow over several stripes. Each stripe takes the next frame when it has
+// written the previous one.
 type spreader struct {
 	f       *flow
 	stripes int
@@ -38,10 +38,10 @@ func newSpreader(f *flow) *spreader {
 	return &spreader{f: f, frames: make(chan *piece), broken: make(chan struct{})}
 }
 
-// over starts using the stripes that have newly joined.
-func (s *spreader) over(lanes []*stripe) {
+// addStripes starts using the stripes that have newly joined.
+func (s *spreader) addStripes(lanes []*stripe) {
 	for _, lane := range lanes[s.stripes:] {
-		shorten(lane.pipe)
+		limitSendQueue(lane.pipe)
 		s.wg.Add(1)
 		if !s.f.e.spawn(func() { defer s.wg.Done(); s.run(lane) }) {
 			s.wg.Done()
@@ -65,7 +65,7 @@ func (s *spreader) run(lane *stripe) {
 				s.fail(err)
 				return
 			}
-		case <-s.f.life.Done():
+		case <-s.f.ctx.Done():
 			return
 		}
 	}
@@ -91,23 +91,23 @@ func (s *spreader) send(p []byte, offset uint64) (int, error) {
 	next := s.f.e.bulk.piece()
 	n := copy(next.data[:], p)
 	next.frame = frame{frameData, n, offset}
-	return n, s.hand(next)
+	return n, s.enqueue(next)
 }
 
-// more asks the opener for stripes.
-func (s *spreader) more(want int) error {
+// requestStripes asks the opener for stripes.
+func (s *spreader) requestStripes(want int) error {
 	next := s.f.e.bulk.piece()
 	next.frame = frame{frameMore, want, 0}
-	return s.hand(next)
+	return s.enqueue(next)
 }
 
-func (s *spreader) hand(p *piece) error {
+func (s *spreader) enqueue(p *piece) error {
 	select {
 	case s.frames <- p:
 		return nil
 	case <-s.broken:
 		return s.err
-	case <-s.f.life.Done():
+	case <-s.f.ctx.Done():
 		return ErrClosed
 	}
 }

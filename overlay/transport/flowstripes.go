@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// ask opens stripes in the background until there are want of them.
-func (f *flow) ask(want int) {
+// requestStripes opens stripes in the background until there are want of them.
+func (f *flow) requestStripes(want int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.opening || len(f.stripes) > want {
@@ -22,8 +22,8 @@ func (f *flow) ask(want int) {
 		f.mu.Lock()
 		f.opening = false
 		f.mu.Unlock()
-		if err != nil && f.life.Err() == nil {
-			f.e.log.Debug("no further connection for a stream", "node", f.peer.Short(), "err", err)
+		if err != nil && f.ctx.Err() == nil {
+			f.e.log.Debug("cannot open an additional connection for a stream", "node", f.peer.Short(), "err", err)
 		}
 	})
 }
@@ -57,19 +57,19 @@ func (f *flow) grow(want int) error {
 
 // openStripe opens a stripe to the other end of the flow.
 func (f *flow) openStripe(number uint8) (*stripe, error) {
-	ctx, cancel := context.WithTimeout(f.life, dialTimeout)
+	ctx, cancel := context.WithTimeout(f.ctx, dialTimeout)
 	defer cancel()
 	w, ok := f.e.find(f.peer, wire.StreamStripe)
 	if !ok {
 		return nil, ErrNoRoute
 	}
 	o := w.open(f.peer, f.self.ID, wire.StreamStripe)
-	l, err := w.by.openLane(ctx, o)
+	l, err := w.carrier.openLane(ctx, o)
 	if err != nil {
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, l.Reset)
-	s, err := f.introduce(ctx, w.by, l, o, number)
+	s, err := f.introduce(ctx, w.carrier, l, o, number)
 	if !stop() && err == nil {
 		err = context.Cause(ctx)
 	}
@@ -80,17 +80,17 @@ func (f *flow) openStripe(number uint8) (*stripe, error) {
 	return s, nil
 }
 
-// introduce authenticates the ends of a lane and tells the peer which flow it belongs to.
+// introduce authenticates the ends of a lane, and sends the peer the ID of the lane's flow.
 func (f *flow) introduce(ctx context.Context, by *carrier, l *lane, o *wire.Open, number uint8) (*stripe, error) {
 	if err := readAccepted(l); err != nil {
 		return nil, err
 	}
-	c, err := by.prove(ctx, l, o, f.self, true)
+	c, err := by.authenticate(ctx, l, o, f.self, true)
 	if err != nil {
 		return nil, err
 	}
 	if c.peer.ID != f.peer {
-		return nil, fmt.Errorf("%w: %s answered in the place of %s", ca.ErrUntrusted, c.peer.ID.Short(), f.peer.Short())
+		return nil, fmt.Errorf("%w: node %s answered instead of node %s", ca.ErrUntrusted, c.peer.ID.Short(), f.peer.Short())
 	}
 	s := newStripe(c, number)
 	begin := time.Now()
@@ -106,20 +106,20 @@ func (f *flow) introduce(ctx context.Context, by *carrier, l *lane, o *wire.Open
 
 // serveStripe adds an incoming stripe to its flow, and waits for the flow to end.
 func (c *carrier) serveStripe(p pipe, o *wire.Open, id *ca.Identity, release func()) error {
-	ch, err := c.greet(p, o, id)
+	ch, err := c.acceptPipe(p, o, id)
 	if err != nil {
 		return err
 	}
 	s := newStripe(ch, 0)
 	hello, err := wire.ReadAs[*wire.Stripe](s.r, maxAccepted)
 	if err != nil {
-		return fmt.Errorf("first frame of a stripe: %w", err)
+		return fmt.Errorf("read the first frame of a stripe: %w", err)
 	}
 	c.e.bulk.mu.Lock()
 	f := c.e.bulk.flows[flowKey{ch.peer.ID, flowName(hello.Flow)}]
 	c.e.bulk.mu.Unlock()
 	if f == nil {
-		_ = wire.WriteFrame(s, &wire.Accepted{Error: "no such stream"})
+		_ = wire.WriteFrame(s, &wire.Accepted{Error: "the stripe's stream does not exist"})
 		_ = p.Close()
 		return nil // the flow may just have ended
 	}
@@ -132,6 +132,6 @@ func (c *carrier) serveStripe(p pipe, o *wire.Open, id *ca.Identity, release fun
 		return err
 	}
 	release()
-	<-f.life.Done()
+	<-f.ctx.Done()
 	return nil
 }

@@ -22,75 +22,74 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// unverified is what a hub says of a peer that does not trust it: the peer's alert, or
-// that the peer hung up, when that is seen first.
+// unverified lists the errors that a hub may log if a peer does not trust it: the peer's TLS alert, or the
+// closed connection if the hub notices that first.
 const unverified = "bad certificate|connection reset|broken pipe|closed pipe|EOF"
 
-// TestHostileConnections throws things at a hub and looks that it throws them
-// out, says so once, and still works.
+// A hub closes connections that violate the protocol, logs each problem once, and continues to work.
 func TestHostileConnections(t *testing.T) {
-	var other *ca.Authority // of another session; each bubble needs its own
+	var other *ca.Authority // the CA of another session; each bubble needs its own
 	junk := make([]byte, 64<<10)
 	rand.Read(junk)
 	junk[0] = 1
 
-	// knock writes and returns when the hub has hung up.
-	knock := func(t *testing.T, c net.Conn, b []byte) {
+	// sendRaw writes b and waits until the hub has closed the connection.
+	sendRaw := func(t *testing.T, c net.Conn, b []byte) {
 		t.Helper()
-		_ = c.SetDeadline(time.Now().Add(patience))
+		_ = c.SetDeadline(time.Now().Add(testTimeout))
 		_, _ = c.Write(b)
 		if _, err := io.Copy(io.Discard, c); err != nil && strings.Contains(err.Error(), "timeout") {
-			t.Error("still connected")
+			t.Error("the hub did not close the connection")
 		}
 		c.Close()
 	}
 	for _, test := range []struct {
 		name string
-		text string // what the hub says, once; of several texts between "|" at least one
+		text string // text that the hub must log once; "|" separates alternatives
 		kind transport.CarrierKind
 		do   func(t *testing.T, c net.Conn)
 	}{
-		{"garbage to tcp", "not a TLS client", transport.TCP, func(t *testing.T, c net.Conn) { knock(t, c, junk) }},
-		{"http", "not a TLS client", transport.TCP, func(t *testing.T, c net.Conn) { knock(t, c, []byte("GET / HTTP/1.0\r\n\r\n")) }},
-		{"silence", "i/o timeout", transport.TCP, func(t *testing.T, c net.Conn) { knock(t, c, nil) }},
-		{"half a hello", "i/o timeout", transport.TCP, func(t *testing.T, c net.Conn) { knock(t, c, []byte{22, 3, 1, 2, 0, 1, 0, 1, 0xfc}) }},
+		{"garbage to tcp", transport.ErrNotTLS.Error(), transport.TCP, func(t *testing.T, c net.Conn) { sendRaw(t, c, junk) }},
+		{"http", transport.ErrNotTLS.Error(), transport.TCP, func(t *testing.T, c net.Conn) { sendRaw(t, c, []byte("GET / HTTP/1.0\r\n\r\n")) }},
+		{"silence", "i/o timeout", transport.TCP, func(t *testing.T, c net.Conn) { sendRaw(t, c, nil) }},
+		{"truncated TLS hello", "i/o timeout", transport.TCP, func(t *testing.T, c net.Conn) { sendRaw(t, c, []byte{22, 3, 1, 2, 0, 1, 0, 1, 0xfc}) }},
 		{"client of another session", unverified, transport.TCP, func(t *testing.T, c net.Conn) {
 			n := start(t, transport.Config{Identity: identity(t, other, wire.RoleLauncher, "das5")})
 			_, err := n.Connect(t.Context(), c, transport.TCP, transport.Options{})
 			wantError(t, err, ca.ErrUntrusted, "unknown authority")
 		}},
-		{"garbage to the socket", "", transport.Local, func(t *testing.T, c net.Conn) { knock(t, c, junk) }},
-		{"garbage for a first frame", "first frame of a stream", transport.Local, func(t *testing.T, c net.Conn) {
+		{"garbage to the socket", "", transport.Local, func(t *testing.T, c net.Conn) { sendRaw(t, c, junk) }},
+		{"garbage for a first frame", transport.ErrFirstFrame.Error(), transport.Local, func(t *testing.T, c net.Conn) {
 			st := rawStream(t, c)
 			_, _ = st.Write(junk)
 			_, _ = io.Copy(io.Discard, st)
 		}},
-		{"giant first frame", "first frame of a stream", transport.Local, func(t *testing.T, c net.Conn) {
+		{"oversized first frame", transport.ErrFirstFrame.Error(), transport.Local, func(t *testing.T, c net.Conn) {
 			st := rawStream(t, c)
 			_, _ = st.Write(binary.BigEndian.AppendUint32(nil, 1<<31))
 			_, _ = io.Copy(io.Discard, st)
 		}},
-		{"no first frame", "first frame of a stream", transport.Local, func(t *testing.T, c net.Conn) {
+		{"no first frame", transport.ErrFirstFrame.Error(), transport.Local, func(t *testing.T, c net.Conn) {
 			_, _ = io.Copy(io.Discard, rawStream(t, c))
 		}},
-		{"wrong first message", "first frame of a stream", transport.Local, func(t *testing.T, c net.Conn) {
+		{"wrong first message", transport.ErrFirstFrame.Error(), transport.Local, func(t *testing.T, c net.Conn) {
 			st := rawStream(t, c)
 			_ = wire.WriteFrame(st, &wire.Accepted{})
 			_, _ = io.Copy(io.Discard, st)
 		}},
-		{"stream before the link", "stream on a carrier of nobody", transport.Local, func(t *testing.T, c net.Conn) {
+		{"stream before the link", transport.ErrUnauthenticated.Error(), transport.Local, func(t *testing.T, c net.Conn) {
 			st := rawStream(t, c)
 			_ = wire.WriteFrame(st, &wire.Open{Dst: wire.NodeID{1}, Src: wire.NodeID{2}, Stream: wire.StreamFetch, Hops: 3})
 			m, err := wire.ReadFrame(st, 0)
 			if got, ok := m.(*wire.Accepted); !ok || got.Error == "" {
-				t.Errorf("got %v, %v", m, err)
+				t.Errorf("got %v, %v; want a refusal", m, err)
 			}
 		}},
-		{"garbage instead of the link's TLS", "secure a stream", transport.Local, func(t *testing.T, c net.Conn) {
+		{"garbage instead of the link's TLS", transport.ErrHandshake.Error(), transport.Local, func(t *testing.T, c net.Conn) {
 			st := rawStream(t, c)
 			_ = wire.WriteFrame(st, &wire.Open{Stream: wire.StreamLink, Hops: 3})
 			if m, err := wire.ReadFrame(st, 0); err != nil {
-				t.Errorf("got %v, %v", m, err)
+				t.Errorf("got %v, %v; want an answer", m, err)
 			}
 			_, _ = st.Write(junk)
 			_, _ = io.Copy(io.Discard, st)
@@ -118,7 +117,7 @@ func TestHostileConnections(t *testing.T) {
 				hub.log.wait(t, texts...)
 				for _, text := range texts {
 					if n := strings.Count(hub.log.String(), text); n > 1 {
-						t.Errorf("hub says %q %d times, want once:\n%s", text, n, hub.log)
+						t.Errorf("the hub logged %q %d times, want once:\n%s", text, n, hub.log)
 					}
 				}
 			})
@@ -126,7 +125,7 @@ func TestHostileConnections(t *testing.T) {
 	}
 }
 
-// TestForgedCertificates shows a hub certificates that are almost right.
+// A hub rejects certificates that have a single defect.
 func TestForgedCertificates(t *testing.T) {
 	t.Parallel()
 	a, other := authority(t), authority(t)
@@ -153,7 +152,7 @@ func TestForgedCertificates(t *testing.T) {
 		ok   bool
 	}{
 		{"good", ca, func(c *x509.Certificate, id wire.NodeID) { uris(c, "das5.abcdefgh", id.String(), "launcher") }, true},
-		{"good by a hub", site, func(c *x509.Certificate, id wire.NodeID) { uris(c, "das5.abcdefgh", id.String(), "pilot") }, true},
+		{"valid, issued by a hub", site, func(c *x509.Certificate, id wire.NodeID) { uris(c, "das5.abcdefgh", id.String(), "pilot") }, true},
 		{"another CA of the same name", foreign, func(c *x509.Certificate, id wire.NodeID) { uris(c, "das5.abcdefgh", id.String(), "pilot") }, false},
 		{"expired", ca, func(c *x509.Certificate, id wire.NodeID) {
 			uris(c, "das5.abcdefgh", id.String(), "pilot")
@@ -165,20 +164,20 @@ func TestForgedCertificates(t *testing.T) {
 		{"another session's name", ca, func(c *x509.Certificate, id wire.NodeID) { uris(c, "das5.hgfedcba", id.String(), "pilot") }, false},
 		{"unknown role", ca, func(c *x509.Certificate, id wire.NodeID) { uris(c, "das5.abcdefgh", id.String(), "god") }, false},
 		{"no names", ca, func(*x509.Certificate, wire.NodeID) {}, false},
-		{"a CA's", ca, func(c *x509.Certificate, id wire.NodeID) {
+		{"CA certificate", ca, func(c *x509.Certificate, id wire.NodeID) {
 			uris(c, "das5.abcdefgh", id.String(), "pilot")
 			c.IsCA = true
 		}, false},
-		{"another site by a hub", site, func(c *x509.Certificate, id wire.NodeID) { uris(c, "lab.abcdefgh", id.String(), "pilot") }, false},
-		{"below the hub's host", site, func(c *x509.Certificate, id wire.NodeID) { uris(c, "x.das5.abcdefgh", id.String(), "pilot") }, false},
-		{"launcher by a hub", site, func(c *x509.Certificate, id wire.NodeID) { uris(c, "das5.abcdefgh", id.String(), "launcher") }, false},
+		{"another site, issued by a hub", site, func(c *x509.Certificate, id wire.NodeID) { uris(c, "lab.abcdefgh", id.String(), "pilot") }, false},
+		{"subdomain of the hub's site", site, func(c *x509.Certificate, id wire.NodeID) { uris(c, "x.das5.abcdefgh", id.String(), "pilot") }, false},
+		{"launcher, issued by a hub", site, func(c *x509.Certificate, id wire.NodeID) { uris(c, "das5.abcdefgh", id.String(), "launcher") }, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			leaf := test.by.issue(t, test.leaf)
 			chain := [][]byte{leaf.cert.Raw, test.by.cert.Raw}
 			for range 2 {
-				if err := shown(t, dial(), chain, leaf.key); (err == nil) != test.ok {
-					t.Errorf("got %v, want to be let in: %v", err, test.ok)
+				if err := pingWithChain(t, dial(), chain, leaf.key); (err == nil) != test.ok {
+					t.Errorf("got error %v, want success = %v", err, test.ok)
 				}
 			}
 		})
@@ -186,32 +185,33 @@ func TestForgedCertificates(t *testing.T) {
 	good := start(t, transport.Config{Identity: identity(t, a, wire.RolePilot, "das5")})
 	connect(t, good, dial(), transport.TCP, transport.Options{})
 	hub.log.wait(t, "certificate has expired")
-	said := make(map[string]int)
+	logged := make(map[string]int)
 	for line := range strings.Lines(hub.log.String()) {
 		if _, why, ok := strings.Cut(line, "level=WARN"); ok {
-			said[why]++
+			logged[why]++
 		}
 	}
-	for why, n := range said {
+	for why, n := range logged {
 		if n > 1 {
-			t.Errorf("said %d times: %s", n, why)
+			t.Errorf("logged %d times, want once: %s", n, why)
 		}
 	}
-	// A text that tells the time would be another one each second.
+	// A message that includes the current time would differ each second, and so be logged again.
 	if n := strings.Count(hub.log.String(), "certificate has expired"); n != 1 || strings.Contains(hub.log.String(), "current time") {
-		t.Errorf("says %d times that a certificate has expired, want once:\n%s", n, hub.log)
+		t.Errorf("the expired certificate was logged %d times, want once and without the current time:\n%s", n, hub.log)
 	}
 }
 
-// shown returns what becomes of a connection whose client shows certificates.
-func shown(t *testing.T, conn net.Conn, chain [][]byte, key ed25519.PrivateKey) error {
+// pingWithChain connects with the given client certificates and pings the server. It returns nil if the
+// server accepts them.
+func pingWithChain(t *testing.T, conn net.Conn, chain [][]byte, key ed25519.PrivateKey) error {
 	t.Helper()
 	c := tls.Client(conn, &tls.Config{
 		InsecureSkipVerify: true, NextProtos: []string{"zorilla/1"},
 		Certificates: []tls.Certificate{{Certificate: chain, PrivateKey: key}},
 	})
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(patience))
+	_ = c.SetDeadline(time.Now().Add(testTimeout))
 	if err := c.Handshake(); err != nil {
 		return err
 	}
@@ -277,7 +277,7 @@ func (i *issuer) issue(t *testing.T, change func(c *x509.Certificate, id wire.No
 	return &issuer{cert, key}
 }
 
-// rawStream opens a stream on a local carrier without any manners.
+// rawStream opens a yamux stream on a local carrier, without sending a first frame.
 func rawStream(t *testing.T, c net.Conn) net.Conn {
 	t.Helper()
 	config := yamux.DefaultConfig()
@@ -294,13 +294,13 @@ func rawStream(t *testing.T, c net.Conn) net.Conn {
 	return st
 }
 
-// TestForgedSource lets a node claim, below TLS, to be the hub whose plain
-// streams its neighbours trust.
+// A hub does not relay a stream that names the hub as its source. The next node would trust that stream
+// without TLS.
 func TestForgedSource(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t, transport.Config{}, transport.Config{}, nil)
 	victim := w.pilot(t, transport.Config{Handlers: handle(wire.StreamFetch, echo)})
-	// A node opens a stream to the victim by the hub and claims to be the hub.
+	// A node opens a stream to the victim through the hub, and claims to be the hub.
 	id, _, err := transport.Join(t.Context(), w.dialTCP(), transport.TCP,
 		ca.JoinRequest{Pin: w.authority.Pin(), Token: "pilot", Secret: secret})
 	if err != nil {
@@ -314,17 +314,16 @@ func TestForgedSource(t *testing.T) {
 	me, hub := id.ID, w.hub.ID()
 	tap.rewrite(me[:], hub[:])
 	_, err = forger.OpenStream(t.Context(), victim.ID(), wire.StreamFetch)
-	wantError(t, err, transport.ErrRefused, "cannot be passed on")
+	wantError(t, err, transport.ErrRefused, transport.ErrBadSource.Error())
 }
 
-// tapConn replaces bytes in what is sent, from the next Write on once rewrite
-// was called.
+// A tapConn replaces bytes in all writes that follow a call of rewrite.
 type tapConn struct {
 	net.Conn
 	edit atomic.Pointer[edit]
 }
 
-// edit is what a tapConn replaces, and by what.
+// An edit is a byte sequence and its replacement.
 type edit struct{ from, to []byte }
 
 func (c *tapConn) rewrite(from, to []byte) { c.edit.Store(&edit{from, to}) }

@@ -18,7 +18,7 @@ func (systemNetwork) Dial(ctx context.Context, port uint16, to netip.AddrPort) (
 	var d net.Dialer
 	if port != 0 {
 		if !sharesPorts {
-			return nil, fmt.Errorf("dial from a port that is listened on: %w on this system", errors.ErrUnsupported)
+			return nil, fmt.Errorf("dial from a listening port: %w on this system", errors.ErrUnsupported)
 		}
 		d.LocalAddr = &net.TCPAddr{Port: int(port)}
 		d.Control = sharePort

@@ -12,17 +12,17 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 )
 
-// TestSystemNetwork dials from a port that is listened on, to two places.
-func TestSystemNetwork(t *testing.T) {
+// The host's network can dial two addresses from a port on which it also listens.
+func TestHostNetwork(t *testing.T) {
 	t.Parallel()
 	system := transport.NewHostNetwork()
 	all, err := system.Addresses()
 	if err != nil || len(all) == 0 {
-		t.Errorf("addresses %v, %v", all, err)
+		t.Errorf("Addresses = %v, %v; want at least one", all, err)
 	}
 	for _, p := range all {
 		if !p.IsValid() || p.Addr().Is4In6() {
-			t.Errorf("address %v", p)
+			t.Errorf("address %v is invalid or IPv4-mapped", p)
 		}
 	}
 	l, err := system.Listen(0)
@@ -43,7 +43,7 @@ func TestSystemNetwork(t *testing.T) {
 		c, err := system.Dial(ctx, port, to)
 		if runtime.GOOS != "linux" {
 			if !errors.Is(err, errors.ErrUnsupported) {
-				t.Errorf("dial from a given port: %v", err)
+				t.Errorf("dial from a given port: got error %v, want ErrUnsupported", err)
 			}
 			return
 		}
@@ -57,10 +57,10 @@ func TestSystemNetwork(t *testing.T) {
 		}
 		defer s.Close()
 		if got := s.RemoteAddr().(*net.TCPAddr).Port; got != int(port) {
-			t.Errorf("seen at port %d, want %d", got, port)
+			t.Errorf("the source port is %d, want %d", got, port)
 		}
 	}
-	// And the listener still takes calls there.
+	// The listener on that port still accepts connections.
 	c, err := system.Dial(ctx, 0, netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), port))
 	if err != nil {
 		t.Fatal(err)

@@ -11,30 +11,29 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// TestNothingLeft looks that streams through a hub leave no goroutine behind,
-// however they end, and that closed endpoints leave none at all.
-func TestNothingLeft(t *testing.T) {
+// Streams through a hub leak no goroutines, however they end. Closed endpoints leave no goroutines at all.
+func TestNoGoroutineLeaks(t *testing.T) {
 	count := func() int {
 		buf := make([]byte, 4<<20)
 		all := string(buf[:runtime.Stack(buf, true)])
-		// Parallel tests of the package itself wait in its name.
+		// Do not count the package's internal tests that are waiting to run in parallel.
 		return strings.Count(all, "overlay/transport.") - strings.Count(all, "overlay/transport.Test")
 	}
-	until := func(what string, most int) {
+	until := func(what string, limit int) {
 		t.Helper()
 		tick := time.NewTicker(20 * time.Millisecond)
 		defer tick.Stop()
-		deadline := time.After(patience)
-		for count() > most {
+		deadline := time.After(testTimeout)
+		for count() > limit {
 			select {
 			case <-tick.C:
 			case <-deadline:
 				buf := make([]byte, 1<<20)
-				t.Fatalf("%s: %d frames of goroutines, want at most %d:\n%s", what, count(), most, buf[:runtime.Stack(buf, true)])
+				t.Fatalf("%s: %d stack frames in package transport, want at most %d:\n%s", what, count(), limit, buf[:runtime.Stack(buf, true)])
 			}
 		}
 	}
-	until("from earlier tests", 0)
+	until("before the test", 0)
 	t.Run("", func(t *testing.T) {
 		w := newNetwork(t, transport.Config{}, transport.Config{}, nil)
 		p := w.pilot(t, transport.Config{Handlers: handle(wire.StreamFetch, echo)})
@@ -58,7 +57,7 @@ func TestNothingLeft(t *testing.T) {
 				s.Reset()
 			}
 		}
-		until("after the streams", idle+20) // pings come and go
+		until("after the streams", idle+20) // allow for pings in progress
 	})
-	until("after all", 0)
+	until("after closing the endpoints", 0)
 }

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	maxQueue = 1 << 20          // bytes queued for one peer
-	maxBatch = 32 << 10         // bytes written at once
-	drain    = 30 * time.Second // time for the peer to finish a link that is no longer in use
+	maxQueue     = 1 << 20          // bytes queued for one peer
+	maxBatch     = 32 << 10         // bytes written at once
+	drainTimeout = 30 * time.Second // time for the peer to finish a link that is no longer in use
 )
 
 // A node is an endpoint's state for one peer. It exists while there is a carrier, a link or a queued
@@ -25,7 +25,7 @@ type node struct {
 	carriers []*carrier
 	next     int // carrier for the next bulk stream
 	links    []*link
-	coming   int   // links being set up, which the peer may already be using
+	pending  int   // links being set up, which the peer may already be using
 	link     *link // the link in use
 	queue    [][]byte
 	queued   int // total bytes in queue
@@ -46,14 +46,14 @@ type epoch struct {
 // A link is one authenticated control stream.
 type link struct {
 	*Stream
-	n     *node
-	epoch *epoch
-	first bool          // this link emits LinkUp
-	mine  bool          // opened by this end
-	wake  chan struct{} // wakes the writer
-	wrote chan struct{} // closed when the writer is done
-	bye   bool          // write the queued messages, then close gracefully
-	over  chan struct{} // closed when the reader is done
+	n         *node
+	epoch     *epoch
+	first     bool          // this link emits LinkUp
+	opener    bool          // opened by this end
+	wake      chan struct{} // wakes the writer
+	writeDone chan struct{} // closed when the writer is done
+	closing   bool          // write the queued messages, then close gracefully
+	readDone  chan struct{} // closed when the reader is done
 }
 
 func (e *Endpoint) nodeLocked(id wire.NodeID) *node {
@@ -65,9 +65,9 @@ func (e *Endpoint) nodeLocked(id wire.NodeID) *node {
 	return n
 }
 
-// tidyLocked deletes a node that has no remaining state.
-func (e *Endpoint) tidyLocked(n *node) {
-	if len(n.carriers) == 0 && len(n.links) == 0 && n.coming == 0 && !n.dialling && (n.epoch == nil || isClosed(n.epoch.down)) {
+// pruneLocked deletes a node that has no remaining state.
+func (e *Endpoint) pruneLocked(n *node) {
+	if len(n.carriers) == 0 && len(n.links) == 0 && n.pending == 0 && !n.dialling && (n.epoch == nil || isClosed(n.epoch.down)) {
 		delete(e.nodes, n.id)
 	}
 }
@@ -111,23 +111,23 @@ func (n *node) change() {
 	n.changed = make(chan struct{})
 }
 
-// use makes a link the one that is written to.
+// use selects the link to which messages are written.
 func (n *node) use(l *link) {
 	n.link = l
 	n.change()
 	for _, any := range n.links {
-		any.poke()
+		any.wakeWriter()
 	}
 }
 
-func (n *node) leave() {
+func (n *node) closeLinks() {
 	for _, l := range n.links {
-		l.bye = true
-		l.poke()
+		l.closing = true
+		l.wakeWriter()
 	}
 }
 
-func (l *link) poke() {
+func (l *link) wakeWriter() {
 	select {
 	case l.wake <- struct{}{}:
 	default:
@@ -137,15 +137,15 @@ func (l *link) poke() {
 // attach starts using a new link. Both ends write to the newest direct link, or else to the newest link.
 // Only the end with the smaller ID closes the other links, and its peer follows. The two ends therefore
 // agree on one link eventually, and no queued or written message is lost.
-func (e *Endpoint) attach(s *Stream, mine bool) error {
-	err := e.attachLink(s, mine)
+func (e *Endpoint) attach(s *Stream, opener bool) error {
+	err := e.attachLink(s, opener)
 	if err != nil {
 		s.raw.Reset() // may block on the carrier, so it must run without the lock
 	}
 	return err
 }
 
-func (e *Endpoint) attachLink(s *Stream, mine bool) error {
+func (e *Endpoint) attachLink(s *Stream, opener bool) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.closed {
@@ -153,10 +153,10 @@ func (e *Endpoint) attachLink(s *Stream, mine bool) error {
 	}
 	n := e.nodeLocked(s.peer.ID)
 	if len(n.links) >= maxLinks {
-		e.tidyLocked(n)
-		return fmt.Errorf("%w: %d links already", ErrRefused, maxLinks)
+		e.pruneLocked(n)
+		return fmt.Errorf("%w: too many links to one node (limit %d)", ErrRefused, maxLinks)
 	}
-	l := &link{Stream: s, n: n, mine: mine, wake: make(chan struct{}, 1), wrote: make(chan struct{}), over: make(chan struct{})}
+	l := &link{Stream: s, n: n, opener: opener, wake: make(chan struct{}, 1), writeDone: make(chan struct{}), readDone: make(chan struct{})}
 	if n.epoch == nil || n.epoch.ended {
 		n.epoch = &epoch{before: n.epoch, up: make(chan struct{}), down: make(chan struct{})}
 		l.first = true
@@ -194,7 +194,7 @@ func (e *Endpoint) readLink(l *link) {
 	if err == io.EOF {
 		err = nil // graceful close
 	} else if errors.Is(err, wire.ErrInvalid) {
-		e.once.warn("link closed", l.Stream, err)
+		e.once.warn("link closed after an invalid message", l.Stream, err)
 		l.raw.Reset()
 	}
 	e.endLink(l, err)
@@ -203,7 +203,7 @@ func (e *Endpoint) readLink(l *link) {
 func (e *Endpoint) await(c chan struct{}) {
 	select {
 	case <-c:
-	case <-e.life.Done():
+	case <-e.ctx.Done():
 	}
 }
 
@@ -221,10 +221,10 @@ func (e *Endpoint) endLink(l *link, err error) {
 		}
 		n.use(n.link)
 	}
-	close(l.over)
-	down := e.lastLocked(n, err)
+	close(l.readDone)
+	down := e.endEpochLocked(n, err)
 	e.mu.Unlock()
-	l.poke()
+	l.wakeWriter()
 	if err == nil {
 		_ = l.Stream.Close()
 	} else {
@@ -233,11 +233,11 @@ func (e *Endpoint) endLink(l *link, err error) {
 	down()
 }
 
-// lastLocked ends a node's epoch if no link exists or is being set up. It returns a function that emits
+// endEpochLocked ends a node's epoch if no link exists or is being set up. It returns a function that emits
 // LinkDown, which the caller must call without the lock. Messages queued for a link that failed to open
 // get their own epoch: a LinkDown without a LinkUp.
-func (e *Endpoint) lastLocked(n *node, err error) (down func()) {
-	if len(n.links) > 0 || n.coming > 0 {
+func (e *Endpoint) endEpochLocked(n *node, err error) (down func()) {
+	if len(n.links) > 0 || n.pending > 0 {
 		return func() {}
 	}
 	if n.epoch == nil || n.epoch.ended {
@@ -266,11 +266,11 @@ func (e *Endpoint) lastLocked(n *node, err error) (down func()) {
 		defer e.mu.Unlock()
 		close(ep.down)
 		ep.before = nil
-		e.tidyLocked(n)
+		e.pruneLocked(n)
 	}
 }
 
-// failLocked begins an epoch that never comes up.
+// failLocked starts an epoch for a link that failed to open.
 func (n *node) failLocked() {
 	n.epoch = &epoch{before: n.epoch, down: make(chan struct{})}
 }
@@ -281,24 +281,24 @@ func (e *Endpoint) expect(id wire.NodeID) (done func(error)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	n := e.nodeLocked(id)
-	n.coming++
+	n.pending++
 	return func(err error) {
 		e.mu.Lock()
-		n.coming--
-		down := e.lastLocked(n, err)
-		e.tidyLocked(n)
+		n.pending--
+		down := e.endEpochLocked(n, err)
+		e.pruneLocked(n)
 		n.change()
 		e.mu.Unlock()
 		down()
 	}
 }
 
-// writeLink writes what is queued for the peer while the link is in use.
+// writeLink writes the peer's queued messages while the link is in use.
 func (e *Endpoint) writeLink(l *link) {
-	defer close(l.wrote)
+	defer close(l.writeDone)
 	self := e.ID()
 	decides := self.Compare(l.peer.ID) < 0
-	if l.mine {
+	if l.opener {
 		if err := accept(l.Stream); err != nil {
 			l.raw.Reset()
 			return
@@ -313,7 +313,7 @@ func (e *Endpoint) writeLink(l *link) {
 		if inUse {
 			batch = n.take(batch)
 		}
-		done := !inUse && decides || l.bye && len(batch) == 0 || isClosed(l.over)
+		done := !inUse && decides || l.closing && len(batch) == 0 || isClosed(l.readDone)
 		e.mu.Unlock()
 		if len(batch) > 0 {
 			if _, err := l.Stream.Write(batch); err != nil {
@@ -330,7 +330,7 @@ func (e *Endpoint) writeLink(l *link) {
 		}
 		select {
 		case <-l.wake:
-		case <-e.life.Done():
+		case <-e.ctx.Done():
 			return
 		}
 	}
@@ -338,11 +338,11 @@ func (e *Endpoint) writeLink(l *link) {
 		l.raw.Reset()
 		return
 	}
-	timer := time.NewTimer(drain)
+	timer := time.NewTimer(drainTimeout)
 	defer timer.Stop()
 	select {
-	case <-l.over:
-	case <-e.life.Done():
+	case <-l.readDone:
+	case <-e.ctx.Done():
 	case <-timer.C:
 		l.raw.Reset()
 	}
@@ -374,7 +374,7 @@ func (e *Endpoint) Send(dst wire.NodeID, m wire.Message) error {
 	frame := frameOf(m)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	n, err := e.wantLocked(dst)
+	n, err := e.ensureLinkLocked(dst)
 	if err != nil {
 		return fmt.Errorf("send to %s: %w", dst.Short(), err)
 	}
@@ -391,7 +391,7 @@ func (e *Endpoint) Send(dst wire.NodeID, m wire.Message) error {
 	n.queue = append(n.queue, frame)
 	n.queued += len(frame)
 	if n.link != nil {
-		n.link.poke()
+		n.link.wakeWriter()
 	}
 	return nil
 }
@@ -420,17 +420,17 @@ func frameOf(m wire.Message) []byte {
 	return b.Bytes()
 }
 
-// wantLocked returns a node that has a link or will have one.
-func (e *Endpoint) wantLocked(dst wire.NodeID) (*node, error) {
+// ensureLinkLocked returns the state of a node, and starts opening a link to it if there is none.
+func (e *Endpoint) ensureLinkLocked(dst wire.NodeID) (*node, error) {
 	switch {
 	case e.closed:
 		return nil, ErrClosed
 	case e.identity == nil:
 		return nil, ErrNotAdmitted
 	case dst == e.identity.ID:
-		return nil, errors.New("that is this node")
+		return nil, errors.New("the destination is this node")
 	}
-	if n := e.nodes[dst]; n != nil && (n.link != nil || n.dialling || n.coming > 0) {
+	if n := e.nodes[dst]; n != nil && (n.link != nil || n.dialling || n.pending > 0) {
 		return n, nil
 	}
 	if _, ok := e.findLocked(dst, wire.StreamLink); !ok {
@@ -442,9 +442,9 @@ func (e *Endpoint) wantLocked(dst wire.NodeID) (*node, error) {
 	return n, nil
 }
 
-// dial makes a link to a node.
+// dial opens a link to a node.
 func (e *Endpoint) dial(n *node) {
-	s, err := e.openTo(e.life, n.id, wire.StreamLink)
+	s, err := e.openTo(e.ctx, n.id, wire.StreamLink)
 	if err == nil {
 		if err = s.confirmed(); err != nil {
 			s.raw.Reset()
@@ -455,14 +455,14 @@ func (e *Endpoint) dial(n *node) {
 	e.mu.Lock()
 	n.dialling = false
 	n.change()
-	if err == nil || len(n.links) > 0 || n.coming > 0 {
+	if err == nil || len(n.links) > 0 || n.pending > 0 {
 		e.mu.Unlock()
 		return
 	}
 	if n.epoch == nil || n.epoch.ended {
 		n.failLocked()
 	}
-	down := e.lastLocked(n, err)
+	down := e.endEpochLocked(n, err)
 	e.mu.Unlock()
 	down()
 }
@@ -471,7 +471,7 @@ func (e *Endpoint) dial(n *node) {
 // if there is no route.
 func (e *Endpoint) Link(ctx context.Context, dst wire.NodeID) error {
 	e.mu.Lock()
-	n, err := e.wantLocked(dst)
+	n, err := e.ensureLinkLocked(dst)
 	for err == nil && n.link == nil {
 		changed := n.changed
 		e.mu.Unlock()
@@ -479,11 +479,11 @@ func (e *Endpoint) Link(ctx context.Context, dst wire.NodeID) error {
 		case <-changed:
 		case <-ctx.Done():
 			return fmt.Errorf("link to %s: %w", dst.Short(), ctx.Err())
-		case <-e.life.Done():
+		case <-e.ctx.Done():
 			return fmt.Errorf("link to %s: %w", dst.Short(), ErrClosed)
 		}
 		e.mu.Lock()
-		if n.link == nil && !n.dialling && n.coming == 0 {
+		if n.link == nil && !n.dialling && n.pending == 0 {
 			err = ErrRefused
 			if n.epoch != nil && n.epoch.failure != nil {
 				err = n.epoch.failure

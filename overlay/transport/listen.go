@@ -21,22 +21,22 @@ import (
 
 // Serve accepts connections until the listener fails, ctx ends or the endpoint is closed. It then closes
 // the listener, and returns an error only if the listener failed. A connection that does not authenticate
-// within 5 seconds is closed. See [callers] for the limits on such connections. Accepted connections
+// within 5 seconds is closed. See [listenerLimits] for the limits on such connections. Accepted connections
 // outlive Serve, but not the endpoint.
 func (e *Endpoint) Serve(ctx context.Context, l net.Listener, kind CarrierKind) error {
 	defer l.Close()
 	defer context.AfterFunc(ctx, func() { l.Close() })()
-	defer context.AfterFunc(e.life, func() { l.Close() })()
-	usual := unpaceListener(l)
-	from := e.callers
+	defer context.AfterFunc(e.ctx, func() { l.Close() })()
+	algorithm := disableListenerPacing(l)
+	from := e.siteLimits
 	if kind == Public {
-		from = e.public
+		from = e.publicLimits
 	}
 	for {
 		conn, err := l.Accept()
 		if err != nil {
 			switch {
-			case ctx.Err() != nil || e.life.Err() != nil:
+			case ctx.Err() != nil || e.ctx.Err() != nil:
 				return nil
 			case isTemporary(err):
 				if !backoff.Sleep(ctx, 50*time.Millisecond) {
@@ -46,17 +46,17 @@ func (e *Endpoint) Serve(ctx context.Context, l net.Listener, kind CarrierKind) 
 			}
 			return fmt.Errorf("accept on %s: %w", l.Addr(), err)
 		}
-		v := newVisit(e.life, conn)
-		if v.move(e.life, from.silent) != nil {
+		v := newIncoming(e.ctx, conn)
+		if v.move(e.ctx, from.silent) != nil {
 			conn.Close()
 			continue
 		}
 		if !e.spawn(func() {
 			defer func() { v.leave() }()
-			settle(bare(conn), usual)
-			if err := e.serveVisit(v, kind, from); err != nil {
+			restorePacing(unwrapConn(conn), algorithm)
+			if err := e.serveIncoming(v, kind, from); err != nil {
 				conn.Close()
-				e.once.warn("connection refused", conn, v.explain(err))
+				e.once.warn("incoming connection refused", conn, v.explain(err))
 			}
 		}) {
 			v.leave()
@@ -76,59 +76,59 @@ func isTemporary(err error) bool {
 	return ok && t.Temporary()
 }
 
-// callers bounds the connections of one kind of listener that have not authenticated.
-// Each passes through up to three rooms: one until its TLS hello has arrived, one for the
-// handshake, and one for a join. So silent connections, which are cheap to make, never
-// compete with a handshake. The rate limit bounds the processor time that strangers cost.
-type callers struct {
-	silent, handshakes *room
+// listenerLimits bounds the unauthenticated connections of one kind of listener. Each connection passes
+// through up to three pools: one until its TLS hello has arrived, one for the handshake, and one for a
+// join. Silent connections, which are cheap to make, therefore never compete with a handshake. The rate
+// limit bounds the processor time that unauthenticated clients can use.
+type listenerLimits struct {
+	silent, handshakes *connPool
 	rate               rateLimit
 }
 
 const (
-	// evictionRate is how many silent connections a full room closes per second. The kernel's
-	// queue of a listener has 4,096 places, so a member waits there for 2 seconds at most.
+	// evictionRate is how many silent connections a full pool closes per second. The kernel's queue of a
+	// listener holds 4,096 connections, so a member waits there for about 2 seconds at most.
 	evictionRate = 2000
 	// handshakeGrace is how long a handshake or a join is safe from eviction.
 	handshakeGrace = 3 * time.Second
 )
 
-func newCallers(size int, rate float64) *callers {
-	return &callers{
-		silent:     newRoom(size, time.Duration(size)*time.Second/evictionRate),
-		handshakes: newRoom(size, handshakeGrace),
-		rate:       rateLimit{per: rate, burst: float64(size)},
+func newListenerLimits(size int, rate float64) *listenerLimits {
+	return &listenerLimits{
+		silent:     newConnPool(size, time.Duration(size)*time.Second/evictionRate),
+		handshakes: newConnPool(size, handshakeGrace),
+		rate:       rateLimit{perSecond: rate, burst: float64(size)},
 	}
 }
 
-// A visit tracks an accepted connection as it moves through the rooms.
-type visit struct {
-	conn  net.Conn
-	life  context.Context // ends when the endpoint closes
-	stay  context.Context // ends when the connection is evicted from its room, or leaves it
-	leave func()          // leaves the current room
+// An incoming is an accepted connection that moves through the pools until it has authenticated.
+type incoming struct {
+	conn   net.Conn
+	parent context.Context // ends when the endpoint closes
+	ctx    context.Context // ends when the connection is evicted from its pool, or leaves it
+	leave  func()          // leaves the current pool
 }
 
-func newVisit(life context.Context, conn net.Conn) *visit {
-	return &visit{conn: conn, life: life, stay: life, leave: func() {}}
+func newIncoming(parent context.Context, conn net.Conn) *incoming {
+	return &incoming{conn: conn, parent: parent, ctx: parent, leave: func() {}}
 }
 
-// move waits for a place in the next room, until ctx ends, and then leaves the current one.
-func (v *visit) move(ctx context.Context, to *room) error {
+// move waits for a place in the next pool, until ctx ends, and then leaves the current one.
+func (v *incoming) move(ctx context.Context, to *connPool) error {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
-	stay, leave, err := to.enter(ctx, v.life, v.conn)
+	inPool, leave, err := to.enter(ctx, v.parent, v.conn)
 	if err != nil {
 		return err
 	}
 	v.leave()
-	v.stay, v.leave = stay, leave
+	v.ctx, v.leave = inPool, leave
 	return nil
 }
 
-// explain returns the reason for the eviction, if that has caused an error.
-func (v *visit) explain(err error) error {
-	cause := context.Cause(v.stay)
+// explain returns the reason for the eviction if the connection was evicted, and otherwise err.
+func (v *incoming) explain(err error) error {
+	cause := context.Cause(v.ctx)
 	if cause == nil || errors.Is(cause, context.Canceled) {
 		return err
 	}
@@ -137,10 +137,10 @@ func (v *visit) explain(err error) error {
 
 // rateLimit is a token bucket. It is safe for concurrent use.
 type rateLimit struct {
-	per, burst float64
-	mu         sync.Mutex
-	left       float64
-	at         time.Time
+	perSecond, burst float64
+	mu               sync.Mutex
+	tokens           float64
+	at               time.Time
 }
 
 // take takes a token, and returns how long the caller must wait before using it.
@@ -148,40 +148,40 @@ func (r *rateLimit) take(now time.Time) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.at.IsZero() {
-		r.left = r.burst
+		r.tokens = r.burst
 	} else {
-		r.left = min(r.burst, r.left+now.Sub(r.at).Seconds()*r.per)
+		r.tokens = min(r.burst, r.tokens+now.Sub(r.at).Seconds()*r.perSecond)
 	}
 	r.at = now
-	r.left--
-	if r.left >= 0 {
+	r.tokens--
+	if r.tokens >= 0 {
 		return 0
 	}
-	return time.Duration(-r.left / r.per * float64(time.Second))
+	return time.Duration(-r.tokens / r.perSecond * float64(time.Second))
 }
 
 // refund returns a token that was not used.
 func (r *rateLimit) refund() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.left++
+	r.tokens++
 }
 
-// welcome serves a connection that did not come from a listener of [Endpoint.Serve].
-func (e *Endpoint) welcome(conn net.Conn, kind CarrierKind) error {
-	v := newVisit(e.life, conn)
+// serveConn serves a connection that did not come from a listener of [Endpoint.Serve].
+func (e *Endpoint) serveConn(conn net.Conn, kind CarrierKind) error {
+	v := newIncoming(e.ctx, conn)
 	defer func() { v.leave() }()
-	return e.serveVisit(v, kind, e.callers)
+	return e.serveIncoming(v, kind, e.siteLimits)
 }
 
-// serveVisit makes a carrier of an accepted connection, or serves a join.
-func (e *Endpoint) serveVisit(v *visit, kind CarrierKind, from *callers) error {
+// serveIncoming turns an accepted connection into a carrier, or serves a join on it.
+func (e *Endpoint) serveIncoming(v *incoming, kind CarrierKind, from *listenerLimits) error {
 	conn := v.conn
 	if kind == Local {
 		if err := checkOwner(conn); err != nil {
 			return err
 		}
-		conn, err := e.sortOut(conn, Local)
+		conn, err := e.classifyConn(conn, Local)
 		if conn == nil {
 			return err
 		}
@@ -189,15 +189,15 @@ func (e *Endpoint) serveVisit(v *visit, kind CarrierKind, from *callers) error {
 		_, err = e.startCarrier(conn, Local, false, mux.LocalWindow, nil)
 		return err
 	}
-	origin, raw := conn, bare(conn)
-	conn, err := e.sortOut(raw, TCP)
+	origin, raw := conn, unwrapConn(conn)
+	conn, err := e.classifyConn(raw, TCP)
 	if conn == nil {
 		return err
 	}
 	tuneTCP(raw)
 	if first, ok := conn.(*firstConn); ok && first.first[0] == 'G' && e.config.Request != nil {
 		defer conn.Close()
-		first.proven = v.leave
+		first.protect = v.leave
 		return e.config.Request(conn)
 	}
 	_ = conn.SetDeadline(time.Now().Add(openTimeout))
@@ -209,12 +209,12 @@ func (e *Endpoint) serveVisit(v *visit, kind CarrierKind, from *callers) error {
 	if id == nil {
 		return ErrNotAdmitted
 	}
-	if err := v.move(v.stay, from.handshakes); err != nil {
+	if err := v.move(v.ctx, from.handshakes); err != nil {
 		return err
 	}
-	if wait := from.rate.take(time.Now()); wait > 0 && !backoff.Sleep(v.stay, wait) {
+	if wait := from.rate.take(time.Now()); wait > 0 && !backoff.Sleep(v.ctx, wait) {
 		from.rate.refund()
-		return context.Cause(v.stay)
+		return context.Cause(v.ctx)
 	}
 	_ = conn.SetDeadline(time.Now().Add(openTimeout))
 	if slices.Contains(protocols, alpnObserve) {
@@ -222,35 +222,35 @@ func (e *Endpoint) serveVisit(v *visit, kind CarrierKind, from *callers) error {
 	}
 	byLauncher := slices.Contains(protocols, ca.LauncherProtocol)
 	if byLauncher || slices.Contains(protocols, ca.JoinProtocol) {
-		joins := e.farJoins
+		joins := e.launcherJoins
 		if !byLauncher {
 			joins = e.siteJoins
 		}
 		if !byLauncher && kind == Public {
-			return fmt.Errorf("%w: this hub admits nobody on its public address; the launcher does", ca.ErrRefused)
+			return fmt.Errorf("%w: only the launcher admits nodes on a hub's public address", ca.ErrRefused)
 		}
-		if err := v.move(v.stay, joins); err != nil {
-			return fmt.Errorf("%d joins at once: %w", joins.size, err)
+		if err := v.move(v.ctx, joins); err != nil {
+			return fmt.Errorf("too many concurrent joins (limit %d): %w", joins.size, err)
 		}
 		_ = conn.SetDeadline(time.Time{})
 		if signer != nil && (!byLauncher || signer.Launcher()) {
-			return e.admit(v.stay, signer, conn)
+			return e.admit(v.ctx, signer, conn)
 		}
 		defer conn.Close()
-		return e.pipeJoin(v.stay, conn, wire.NodeID{}, wire.MaxHops, func(error) {})
+		return e.pipeJoin(v.ctx, conn, wire.NodeID{}, wire.MaxHops, func(error) {})
 	}
 	start := time.Now()
 	c := tls.Server(conn, carrierConfig(id))
-	if err := c.HandshakeContext(e.life); err != nil {
+	if err := c.HandshakeContext(e.ctx); err != nil {
 		return err
 	}
 	m, err := id.Verify(c.ConnectionState(), alpnCarrier)
 	p := peerOf(m)
 	if err == nil {
-		err = mayCall(m, kind)
+		err = checkListenerAccess(m, kind)
 	}
 	if err == nil {
-		err = vouch(origin, &p)
+		err = checkPeerPath(origin, &p)
 	}
 	if err != nil {
 		return err
@@ -261,11 +261,11 @@ func (e *Endpoint) serveVisit(v *visit, kind CarrierKind, from *callers) error {
 	return err
 }
 
-// mayCall rejects members on a public listener unless the launcher itself has admitted them. Otherwise a
+// checkListenerAccess rejects members on a public listener unless the launcher itself has admitted them. Otherwise a
 // site could insert its own pilots into other sites.
-func mayCall(m ca.Member, kind CarrierKind) error {
+func checkListenerAccess(m ca.Member, kind CarrierKind) error {
 	if kind == Public && m.ByHub {
-		return fmt.Errorf("%w: a hub of %s has admitted %s, not the launcher", ca.ErrUntrusted, m.Site, m.ID.Short())
+		return fmt.Errorf("%w: a hub of site %s admitted node %s, but a public hub accepts only nodes that the launcher admitted", ca.ErrUntrusted, m.Site, m.ID.Short())
 	}
 	return nil
 }
@@ -275,7 +275,7 @@ func (e *Endpoint) dialCarrier(ctx context.Context, conn net.Conn, kind CarrierK
 	if kind == Local {
 		return e.startCarrier(conn, Local, true, mux.LocalWindow, nil)
 	}
-	tuneTCP(bare(conn))
+	tuneTCP(unwrapConn(conn))
 	start := time.Now()
 	c := tls.Client(&replayConn{Conn: conn, r: bufio.NewReaderSize(conn, readAhead)}, carrierConfig(id))
 	if err := c.HandshakeContext(ctx); err != nil {
@@ -284,7 +284,7 @@ func (e *Endpoint) dialCarrier(ctx context.Context, conn net.Conn, kind CarrierK
 	m, err := id.Verify(c.ConnectionState(), alpnCarrier)
 	p := peerOf(m)
 	if err == nil {
-		err = vouch(conn, &p)
+		err = checkPeerPath(conn, &p)
 	}
 	if err != nil {
 		return nil, err
@@ -304,7 +304,10 @@ func carrierConfig(id *ca.Identity) *tls.Config {
 	return config
 }
 
-var errPeeked = errors.New("peeked")
+var (
+	errPeeked = errors.New("handshake stopped after the TLS hello")
+	errNotTLS = errors.New("not a TLS client")
+)
 
 // peekHello reads the protocols that a TLS client offers. It returns a connection that replays the bytes
 // read so far.
@@ -318,7 +321,7 @@ func peekHello(conn net.Conn) (net.Conn, []string, error) {
 		},
 	}).Handshake()
 	if !errors.Is(err, errPeeked) {
-		return nil, nil, fmt.Errorf("not a TLS client: %w", err)
+		return nil, nil, fmt.Errorf("%w: %w", errNotTLS, err)
 	}
 	return &replayConn{Conn: conn, r: bufio.NewReaderSize(io.MultiReader(&seen, conn), readAhead)}, protocols, nil
 }

@@ -21,16 +21,16 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-const patience = 30 * time.Second
+const testTimeout = 30 * time.Second
 
-// lines is a log that a test can read.
-type lines struct {
+// A logBuffer is a log that a test can read and wait for.
+type logBuffer struct {
 	mu   sync.Mutex
 	b    bytes.Buffer
 	more chan struct{}
 }
 
-func (l *lines) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.more != nil {
@@ -40,10 +40,10 @@ func (l *lines) Write(p []byte) (int, error) {
 	return l.b.Write(p)
 }
 
-// wait waits until the log has one of some texts.
-func (l *lines) wait(t testing.TB, texts ...string) {
+// wait waits until the log contains one of the texts.
+func (l *logBuffer) wait(t testing.TB, texts ...string) {
 	t.Helper()
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(testTimeout)
 	defer timer.Stop()
 	for {
 		l.mu.Lock()
@@ -59,12 +59,12 @@ func (l *lines) wait(t testing.TB, texts ...string) {
 		select {
 		case <-more:
 		case <-timer.C:
-			t.Fatalf("log does not say %q:\n%s", texts, l)
+			t.Fatalf("the log contains none of %q:\n%s", texts, l)
 		}
 	}
 }
 
-func (l *lines) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.String()
@@ -74,7 +74,7 @@ func (l *lines) String() string {
 type testNode struct {
 	*transport.Endpoint
 	t      testing.TB
-	log    *lines
+	log    *logBuffer
 	mu     sync.Mutex
 	seen   []transport.Event
 	more   chan struct{} // closed and replaced at each event
@@ -83,7 +83,7 @@ type testNode struct {
 
 func start(t testing.TB, c transport.Config) *testNode {
 	t.Helper()
-	n := &testNode{t: t, log: new(lines), more: make(chan struct{}), closed: make(chan struct{})}
+	n := &testNode{t: t, log: new(logBuffer), more: make(chan struct{}), closed: make(chan struct{})}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.NewTextHandler(n.log, nil))
 	}
@@ -112,17 +112,18 @@ func start(t testing.TB, c transport.Config) *testNode {
 	return n
 }
 
-// events returns what has been seen so far.
+// eventsSeen returns the events that the node has emitted so far.
 func (n *testNode) eventsSeen() []transport.Event {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return append([]transport.Event(nil), n.seen...)
 }
 
-// wait waits for the first event from index on that is wanted.
+// wait waits for the first event at or after index from that satisfies want. It also returns the index
+// after that event.
 func wait[E transport.Event](n *testNode, from int, want func(E) bool) (E, int) {
 	n.t.Helper()
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(testTimeout)
 	defer timer.Stop()
 	for {
 		n.mu.Lock()
@@ -137,7 +138,7 @@ func wait[E transport.Event](n *testNode, from int, want func(E) bool) (E, int) 
 		select {
 		case <-more:
 		case <-timer.C:
-			n.t.Errorf("no such event after %v; seen %v", patience, n.eventsSeen())
+			n.t.Errorf("no matching event after %v; got %v", testTimeout, n.eventsSeen())
 			n.t.FailNow()
 		}
 	}
@@ -200,7 +201,7 @@ func addToken(t testing.TB, s *ca.Signer, tok ca.Token) {
 	}
 }
 
-// listen serves an endpoint on a fresh address and returns a dialler of it.
+// listen serves an endpoint on a new address, and returns a function that dials it.
 func listen(t testing.TB, n *testNode, kind transport.CarrierKind) func() net.Conn {
 	t.Helper()
 	network, address := "tcp", "127.0.0.1:0"
@@ -271,16 +272,16 @@ func connect(t testing.TB, n *testNode, conn io.ReadWriteCloser, kind transport.
 // network is a launcher, a hub that it admits over a local carrier, and pilots
 // that the hub admits over TCP.
 type network struct {
-	authority *ca.Authority
-	launcher  *testNode
-	hub       *testNode
-	hubSigner *ca.Signer
-	admits    *ca.Signer // the launcher's
-	dialLocal func() net.Conn
-	dialTCP   func() net.Conn
+	authority      *ca.Authority
+	launcher       *testNode
+	hub            *testNode
+	hubSigner      *ca.Signer
+	launcherSigner *ca.Signer
+	dialLocal      func() net.Conn
+	dialTCP        func() net.Conn
 }
 
-// onConn lets a test stand between the launcher and the hub.
+// newNetwork starts a launcher and a hub. If onConn is not nil, it wraps the connection between them.
 func newNetwork(t testing.TB, launcher, hub transport.Config, onConn func(net.Conn) net.Conn) *network {
 	t.Helper()
 	return newNetworkOn(t, listen, launcher, hub, onConn)
@@ -295,7 +296,7 @@ func newNetworkOn(t testing.TB, listen listenFunc, launcher, hub transport.Confi
 	id := identity(t, w.authority, wire.RoleLauncher, "home")
 	launcher.Identity, launcher.Signer = id, w.authority.Signer(id)
 	w.launcher = start(t, launcher)
-	w.admits = launcher.Signer
+	w.launcherSigner = launcher.Signer
 	addToken(t, launcher.Signer, ca.Token{Name: "hub", Role: wire.RoleHub, Site: "das5"})
 
 	hub.Join = &ca.JoinRequest{Pin: w.authority.Pin(), Token: "hub", Secret: secret, WantSigner: true}
@@ -314,14 +315,14 @@ func newNetworkOn(t testing.TB, listen listenFunc, launcher, hub transport.Confi
 	joined, _ := wait(w.hub, 0, func(transport.Joined) bool { return true })
 	w.hubSigner = joined.Signer
 	if p.ID != joined.Identity.ID || w.hub.ID() != p.ID {
-		t.Fatalf("launcher sees hub %v, it is %v", p.ID, joined.Identity.ID)
+		t.Fatalf("the launcher connected to node %v, but the hub's ID is %v", p.ID, joined.Identity.ID)
 	}
 	w.launcher.SetDefaultRoute(p.ID)
 	addToken(t, w.hubSigner, ca.Token{Name: "pilot", Role: wire.RolePilot, Site: "das5", Joins: 100})
 	return w
 }
 
-// pilot joins by the hub and connects to it.
+// pilot starts a pilot that joins at the hub and connects to it.
 func (w *network) pilot(t testing.TB, c transport.Config) *testNode {
 	t.Helper()
 	id, signer, err := transport.Join(t.Context(), w.dialTCP(), transport.TCP,
@@ -339,7 +340,7 @@ func (w *network) pilot(t testing.TB, c transport.Config) *testNode {
 	return p
 }
 
-// echo returns what it gets, then says that it is done.
+// echo sends back all data that it reads, and then closes its sending direction.
 func echo(_ context.Context, s *transport.Stream) {
 	if _, err := io.Copy(s, s); err == nil {
 		_ = s.CloseWrite()
@@ -359,9 +360,11 @@ func open(t testing.TB, n *testNode, dst wire.NodeID, k wire.StreamKind) *transp
 	return s
 }
 
+// wantError checks that err matches want and contains text. A peer's error arrives only as text, so
+// callers pass the text of the sentinel error that they expect from the peer.
 func wantError(t testing.TB, err error, want error, text string) {
 	t.Helper()
 	if err == nil || !errors.Is(err, want) || !bytes.Contains([]byte(err.Error()), []byte(text)) {
-		t.Errorf("got error %v, want one that matches %q and says %q", err, want, text)
+		t.Errorf("got error %v, want one that matches %q and contains %q", err, want, text)
 	}
 }

@@ -79,7 +79,7 @@ func TestStreamThroughHub(t *testing.T) {
 			s := open(t, test.from, test.to.ID(), test.kind)
 			defer s.Close()
 			if s.Peer().ID != test.to.ID() || s.Peer().Direct {
-				t.Errorf("peer is %+v", s.Peer())
+				t.Errorf("the stream's peer is %+v, want the destination through a hub", s.Peer())
 			}
 			data := make([]byte, 3<<20)
 			rand.Read(data)
@@ -93,7 +93,7 @@ func TestStreamThroughHub(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !bytes.Equal(got, data) {
-				t.Errorf("got %d bytes back, not the %d sent", len(got), len(data))
+				t.Errorf("the %d echoed bytes differ from the %d sent", len(got), len(data))
 			}
 		})
 	}
@@ -104,9 +104,9 @@ func TestRefusedStreams(t *testing.T) {
 	w := newNetwork(t, transport.Config{}, transport.Config{}, nil)
 	p := w.pilot(t, transport.Config{})
 	_, err := w.launcher.OpenStream(t.Context(), p.ID(), wire.StreamDial)
-	wantError(t, err, transport.ErrRefused, "not served here")
+	wantError(t, err, transport.ErrRefused, transport.ErrNoHandler.Error())
 	_, err = w.launcher.OpenStream(t.Context(), wire.NodeID{1}, wire.StreamFetch)
-	wantError(t, err, transport.ErrRefused, "no route")
+	wantError(t, err, transport.ErrRefused, transport.ErrNoRoute.Error())
 	_, err = w.hub.OpenStream(t.Context(), wire.NodeID{1}, wire.StreamFetch)
 	wantError(t, err, transport.ErrNoRoute, "")
 	wantError(t, w.hub.Send(wire.NodeID{1}, message(1)), transport.ErrNoRoute, "")
@@ -115,8 +115,8 @@ func TestRefusedStreams(t *testing.T) {
 		t.Fatal(err)
 	}
 	down, _ := w.launcher.waitDown(wire.NodeID{1}, 0)
-	wantError(t, down.Err, transport.ErrRefused, "no route")
-	wantError(t, w.launcher.Link(t.Context(), wire.NodeID{1}), transport.ErrRefused, "no route")
+	wantError(t, down.Err, transport.ErrRefused, transport.ErrNoRoute.Error())
+	wantError(t, w.launcher.Link(t.Context(), wire.NodeID{1}), transport.ErrRefused, transport.ErrNoRoute.Error())
 }
 
 func TestReset(t *testing.T) {
@@ -149,7 +149,7 @@ func TestReset(t *testing.T) {
 			defer close(e.done)
 			e.s.Reset()
 			var err error
-			for err == nil { // until the windows on the way are full, at the latest
+			for err == nil { // ends at the latest when all windows on the path are full
 				_, err = s.Write(make([]byte, 32<<10))
 			}
 			wantError(t, err, transport.ErrReset, "")

@@ -6,28 +6,28 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// maxRemembered limits a hubTable. It holds at least this many of the most recently used nodes, and at
+// hubTableSize limits a hubTable. It holds at least this many of the most recently used nodes, and at
 // most twice as many.
-const maxRemembered = 16 << 10
+const hubTableSize = 16 << 10
 
 // A hubTable caches which hubs relay to which nodes. It evicts the least recently used entries with two
 // generations: an entry that is used moves from the old generation to the new one.
 type hubTable struct {
-	now, old map[wire.NodeID][]wire.NodeID
+	current, old map[wire.NodeID][]wire.NodeID
 }
 
 func (h *hubTable) put(id wire.NodeID, hubs []wire.NodeID) {
-	if len(h.now) >= maxRemembered {
-		h.old, h.now = h.now, nil
+	if len(h.current) >= hubTableSize {
+		h.old, h.current = h.current, nil
 	}
-	if h.now == nil {
-		h.now = make(map[wire.NodeID][]wire.NodeID)
+	if h.current == nil {
+		h.current = make(map[wire.NodeID][]wire.NodeID)
 	}
-	h.now[id] = hubs
+	h.current[id] = hubs
 }
 
 func (h *hubTable) get(id wire.NodeID) []wire.NodeID {
-	if hubs, ok := h.now[id]; ok {
+	if hubs, ok := h.current[id]; ok {
 		return hubs
 	}
 	hubs, ok := h.old[id]
@@ -38,7 +38,7 @@ func (h *hubTable) get(id wire.NodeID) []wire.NodeID {
 }
 
 func (h *hubTable) drop(id wire.NodeID) {
-	delete(h.now, id)
+	delete(h.current, id)
 	delete(h.old, id)
 }
 
@@ -77,87 +77,87 @@ func (e *Endpoint) HubsOf(id wire.NodeID) []wire.NodeID {
 	return slices.Clone(e.hubTable.get(id))
 }
 
-// A way is the carrier and route by which a stream leaves this node.
-type way struct {
-	by    *carrier
-	hubs  []wire.NodeID // hubs of the destination
-	route []wire.NodeID // hubs to cross after the carrier's other end
+// A nextHop is the carrier and route by which a stream leaves this node.
+type nextHop struct {
+	carrier *carrier
+	hubs    []wire.NodeID // hubs of the destination
+	route   []wire.NodeID // hubs to cross after the carrier's other end
 }
 
 // open returns the first frame of a stream that this node opens along w.
-func (w *way) open(dst, src wire.NodeID, kind wire.StreamKind) *wire.Open {
+func (w *nextHop) open(dst, src wire.NodeID, kind wire.StreamKind) *wire.Open {
 	return &wire.Open{Dst: dst, Src: src, Stream: kind, Hops: wire.MaxHops, Hubs: w.hubs, Route: w.route}
 }
 
-// A search holds the parameters for finding a way.
+// A search holds the parameters for finding the next hop.
 type search struct {
-	dst   wire.NodeID
-	kind  wire.StreamKind
-	self  wire.NodeID
-	not   wire.NodeID // the neighbour that the stream came from, which must not be used
-	src   wire.NodeID // the stream's origin, which no route may cross
-	hubs  []wire.NodeID
-	route []wire.NodeID // hubs to cross, as chosen by an earlier node
-	hops  int           // number of hubs that may still be crossed
+	dst      wire.NodeID
+	kind     wire.StreamKind
+	self     wire.NodeID
+	previous wire.NodeID // the neighbour that the stream came from, which must not be used
+	src      wire.NodeID // the stream's origin, which no route may cross
+	hubs     []wire.NodeID
+	route    []wire.NodeID // hubs to cross, as chosen by an earlier node
+	hops     int           // number of hubs that may still be crossed
 }
 
-// find returns a way for a stream that this node opens, or false if there is none.
-func (e *Endpoint) find(dst wire.NodeID, kind wire.StreamKind) (way, bool) {
+// find returns the next hop for a stream that this node opens, or false if there is no route.
+func (e *Endpoint) find(dst wire.NodeID, kind wire.StreamKind) (nextHop, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.findLocked(dst, kind)
 }
 
-func (e *Endpoint) findLocked(dst wire.NodeID, kind wire.StreamKind) (way, bool) {
-	return e.wayLocked(search{dst: dst, kind: kind, hubs: e.hubTable.get(dst), hops: wire.MaxHops})
+func (e *Endpoint) findLocked(dst wire.NodeID, kind wire.StreamKind) (nextHop, bool) {
+	return e.nextHopLocked(search{dst: dst, kind: kind, hubs: e.hubTable.get(dst), hops: wire.MaxHops})
 }
 
-// wayLocked finds a way. It tries, in order: a carrier to the destination, the route that came with the
-// stream, a route to a hub of the destination, and the default route. The stream's own route is replaced
-// if its next hub is no longer a neighbour.
-func (e *Endpoint) wayLocked(s search) (way, bool) {
+// nextHopLocked finds the next hop. It tries, in order: a carrier to the destination, the route that came
+// with the stream, a route to a hub of the destination, and the default route. The stream's own route is
+// replaced if its next hub is no longer a neighbour.
+func (e *Endpoint) nextHopLocked(s search) (nextHop, bool) {
 	if s.dst.IsZero() || e.identity == nil {
-		return way{}, false
+		return nextHop{}, false
 	}
 	s.self = e.identity.ID
 	if c := e.neighbourLocked(s.dst, s); c != nil {
-		return way{by: c, hubs: s.hubs}, true
+		return nextHop{carrier: c, hubs: s.hubs}, true
 	}
 	if len(s.route) > 0 {
 		if c := e.neighbourLocked(s.route[0], s); c != nil {
-			return way{by: c, hubs: s.hubs, route: s.route[1:]}, true
+			return nextHop{carrier: c, hubs: s.hubs, route: s.route[1:]}, true
 		}
 	}
 	if w, ok := e.routeLocked(s); ok {
 		return w, true
 	}
-	// Route towards the default route's node, which knows a way to the destination.
+	// Route towards the default route's node, which should have a route to the destination.
 	via := e.fallback
 	if via.IsZero() || via == s.dst {
-		return way{}, false
+		return nextHop{}, false
 	}
 	if c := e.neighbourLocked(via, s); c != nil {
-		return way{by: c, hubs: s.hubs}, true
+		return nextHop{carrier: c, hubs: s.hubs}, true
 	}
 	leg := s
 	leg.dst, leg.hubs, leg.hops = via, e.hubTable.get(via), s.hops-1
 	if w, ok := e.routeLocked(leg); ok {
 		if route := slices.Concat(w.route, []wire.NodeID{via}); s.fits(route) {
-			return way{by: w.by, hubs: s.hubs, route: route}, true
+			return nextHop{carrier: w.carrier, hubs: s.hubs, route: route}, true
 		}
 	}
-	return way{}, false
+	return nextHop{}, false
 }
 
-// routeLocked returns the shortest way over the graph to the destination, if that is a hub, or to one of
-// its hubs. Among equally short ways it prefers the hub that is listed first.
-func (e *Endpoint) routeLocked(s search) (best way, found bool) {
+// routeLocked returns the shortest route in the routing table to the destination, if that is a hub, or to
+// one of its hubs. Among equally short routes it prefers the hub that is listed first.
+func (e *Endpoint) routeLocked(s search) (best nextHop, found bool) {
 	try := func(route []wire.NodeID) {
 		if len(route) == 0 || found && len(route)-1 >= len(best.route) || !s.fits(route) {
 			return
 		}
 		if c := e.neighbourLocked(route[0], s); c != nil {
-			best, found = way{by: c, hubs: s.hubs, route: route[1:]}, true
+			best, found = nextHop{carrier: c, hubs: s.hubs, route: route[1:]}, true
 		}
 	}
 	if route := e.graph[s.dst]; len(route) > 1 && route[len(route)-1] == s.dst {
@@ -179,18 +179,17 @@ func (s *search) fits(route []wire.NodeID) bool {
 		return false
 	}
 	for i, hub := range route {
-		if hub.IsZero() || hub == s.dst || hub == s.src || hub == s.self || hub == s.not || slices.Contains(route[:i], hub) {
+		if hub.IsZero() || hub == s.dst || hub == s.src || hub == s.self || hub == s.previous || slices.Contains(route[:i], hub) {
 			return false
 		}
 	}
 	return true
 }
 
-// neighbourLocked returns a carrier to a node, unless the stream comes from
-// there.
+// neighbourLocked returns a carrier to a node, unless the stream came from that node.
 func (e *Endpoint) neighbourLocked(id wire.NodeID, s search) *carrier {
 	n := e.nodes[id]
-	if n == nil || !s.not.IsZero() && id == s.not {
+	if n == nil || !s.previous.IsZero() && id == s.previous {
 		return nil
 	}
 	return n.carrier(isBulk(s.kind))

@@ -9,8 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// TestHostileRoute writes routes into the first frame of a stream that no
-// honest node would: the hub refuses them and passes nothing on.
+// A hub refuses to forward a stream whose first frame has an invalid source, route or hop limit.
 func TestHostileRoute(t *testing.T) {
 	a, err := ca.NewAuthority("abcdefgh", 0)
 	if err != nil {
@@ -49,7 +48,7 @@ func TestHostileRoute(t *testing.T) {
 	}
 	w, ok := pilot.find(hub.ID(), wire.StreamFetch)
 	if !ok {
-		t.Fatal("no way to a neighbour")
+		t.Fatal("no route to the neighbouring hub")
 	}
 	id, _ := pilot.self()
 	for _, test := range []struct {
@@ -58,40 +57,40 @@ func TestHostileRoute(t *testing.T) {
 		hops       uint8
 		route      []wire.NodeID
 	}{
-		{"over the hub itself", "the route leads back", pilot.ID(), 8, []wire.NodeID{{7}, hub.ID()}},
-		{"over the one it comes from", "the route leads back", wire.NodeID{5}, 8, []wire.NodeID{{7}, pilot.ID()}},
-		{"over a stranger", "no route", pilot.ID(), 8, []wire.NodeID{{7}}},
-		{"as the hub itself", "a stream of nobody", hub.ID(), 8, nil},
-		{"without a hop left", "too many hubs", pilot.ID(), 0, nil},
+		{"route through the hub itself", errRouteLoop.Error(), pilot.ID(), 8, []wire.NodeID{{7}, hub.ID()}},
+		{"route through the previous node", errRouteLoop.Error(), wire.NodeID{5}, 8, []wire.NodeID{{7}, pilot.ID()}},
+		{"route through an unknown node", ErrNoRoute.Error(), pilot.ID(), 8, []wire.NodeID{{7}}},
+		{"hub as the source", errBadSource.Error(), hub.ID(), 8, nil},
+		{"without a hop left", errHopLimit.Error(), pilot.ID(), 0, nil},
 	} {
-		_, err := w.by.open(t.Context(), id, &wire.Open{Dst: wire.NodeID{9}, Src: test.src, Stream: wire.StreamFetch, Hops: test.hops, Route: test.route})
+		_, err := w.carrier.open(t.Context(), id, &wire.Open{Dst: wire.NodeID{9}, Src: test.src, Stream: wire.StreamFetch, Hops: test.hops, Route: test.route})
 		if text := reason(err); !strings.Contains(text, test.want) {
-			t.Errorf("%s: %s; want %q", test.name, text, test.want)
+			t.Errorf("%s: got error %q, want %q", test.name, text, test.want)
 		}
 	}
 }
 
-// TestHomes holds that what is used stays and that the memory is bounded.
-func TestHomes(t *testing.T) {
+// A hubTable has a bounded size, and does not evict entries that are in use.
+func TestHubTableEviction(t *testing.T) {
 	name := func(i int) wire.NodeID { return wire.NodeID{1, byte(i), byte(i >> 8), byte(i >> 16)} }
 	var h hubTable
-	for i := range 5 * maxRemembered {
+	for i := range 5 * hubTableSize {
 		h.put(name(i), []wire.NodeID{name(i + 1)})
 		if got := h.get(name(0)); len(got) != 1 || got[0] != name(1) {
-			t.Fatalf("after %d others, the node that is always used has hubs %v", i, got)
+			t.Fatalf("after %d insertions, the entry in constant use has hubs %v", i, got)
 		}
-		if n := len(h.now) + len(h.old); n > 2*maxRemembered {
-			t.Fatalf("%d nodes remembered, at most %d may be", n, 2*maxRemembered)
+		if n := len(h.current) + len(h.old); n > 2*hubTableSize {
+			t.Fatalf("the table has %d entries, want at most %d", n, 2*hubTableSize)
 		}
 	}
 	if got := h.get(name(1)); got != nil {
-		t.Errorf("a node that was never used is still remembered: %v", got)
+		t.Errorf("an unused entry was not evicted: %v", got)
 	}
-	if got := h.get(name(4*maxRemembered + 5)); len(got) != 1 {
-		t.Error("a node of late is forgotten")
+	if got := h.get(name(4*hubTableSize + 5)); len(got) != 1 {
+		t.Error("a recent entry was evicted")
 	}
 	h.drop(name(0))
 	if got := h.get(name(0)); got != nil {
-		t.Errorf("dropped, and there: %v", got)
+		t.Errorf("a dropped entry still has hubs %v", got)
 	}
 }

@@ -11,14 +11,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// line is hubs that are each linked to the next one, and a pilot at either end.
+// A line is a chain of hubs, with a pilot at each end.
 type line struct {
 	authority *ca.Authority
 	hubs      []*testNode
 	near, far *testNode
 }
 
-// newLine makes a line of hubs that know the whole graph.
+// newLine creates a line of n hubs that have complete routing tables.
 func newLine(t *testing.T, n int) *line {
 	t.Helper()
 	l := &line{authority: authority(t)}
@@ -42,7 +42,7 @@ func newLine(t *testing.T, n int) *line {
 	return l
 }
 
-// routes tells a hub of the line how it reaches the others.
+// routes sets the routing table of hub i.
 func (l *line) routes(i int) {
 	all := make(map[wire.NodeID][]wire.NodeID)
 	for j, to := range l.hubs {
@@ -60,15 +60,15 @@ func (l *line) routes(i int) {
 	l.hubs[i].SetRoutes(all)
 }
 
-// TestSourceRoute crosses four hubs, of which only the ends know the pilots.
+// A stream crosses four hubs, of which only the first and the last are connected to the pilots.
 func TestSourceRoute(t *testing.T) {
 	t.Parallel()
 	l := newLine(t, 4)
 	if _, err := l.near.OpenStream(t.Context(), l.far.ID(), wire.StreamFetch); !errors.Is(err, transport.ErrRefused) {
-		t.Fatalf("to a pilot that nobody knows the hubs of: %v", err)
+		t.Fatalf("stream to a pilot with unknown hubs: got error %v, want ErrRefused", err)
 	}
 	l.near.SetHubs(l.far.ID(), []wire.NodeID{l.hubs[3].ID()})
-	trip(t, l.near, l.far)
+	checkRoutedEcho(t, l.near, l.far)
 	if err := l.near.Send(l.far.ID(), message(1)); err != nil {
 		t.Fatal(err)
 	}
@@ -76,55 +76,54 @@ func TestSourceRoute(t *testing.T) {
 	if up := l.near.waitUp(l.far.ID()); up.Direct {
 		t.Errorf("linked to %+v, want it through hubs", up)
 	}
-	// The opener's own hub may be the one that knows.
+	// It is enough that the opener's hub knows the hubs of the destination.
 	l.hubs[3].SetHubs(l.near.ID(), []wire.NodeID{l.hubs[0].ID()})
-	trip(t, l.far, l.near)
-	// A hub that is far away is a destination as well.
-	trip(t, l.hubs[0], l.hubs[3])
+	checkRoutedEcho(t, l.far, l.near)
+	// A distant hub can be the destination.
+	checkRoutedEcho(t, l.hubs[0], l.hubs[3])
 	l.near.SetHubs(l.hubs[3].ID(), []wire.NodeID{l.hubs[2].ID()})
-	trip(t, l.near, l.hubs[3])
-	// And so is a default route.
+	checkRoutedEcho(t, l.near, l.hubs[3])
+	// A distant hub can also be the default route.
 	l.hubs[0].SetDefaultRoute(l.hubs[3].ID())
 	l.near.SetHubs(l.far.ID(), nil)
-	trip(t, l.near, l.far)
+	checkRoutedEcho(t, l.near, l.far)
 }
 
-// trip sends something there and back.
-func trip(t *testing.T, from, to *testNode) {
+// checkRoutedEcho checks that a stream goes through hubs and echoes its data.
+func checkRoutedEcho(t *testing.T, from, to *testNode) {
 	t.Helper()
 	s := open(t, from, to.ID(), wire.StreamFetch)
 	defer s.Close()
 	if s.Peer().ID != to.ID() || s.Peer().Direct {
 		t.Errorf("stream to %+v, want one through hubs to %v", s.Peer(), to.ID())
 	}
-	_, err := s.Write([]byte("there and back"))
+	_, err := s.Write([]byte("hello"))
 	if err := errors.Join(err, s.CloseWrite()); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := io.ReadAll(s); err != nil || string(got) != "there and back" {
-		t.Errorf("got %q back, %v", got, err)
+	if got, err := io.ReadAll(s); err != nil || string(got) != "hello" {
+		t.Errorf("echo = %q, %v", got, err)
 	}
 }
 
-// TestSecondHub has a node with two hubs of which the better one is gone.
+// A node with two hubs remains reachable after its preferred hub has closed.
 func TestSecondHub(t *testing.T) {
 	t.Parallel()
 	l := newLine(t, 4)
 	connect(t, l.far, listen(t, l.hubs[2], transport.TCP)(), transport.TCP, transport.Options{})
 	l.near.SetHubs(l.far.ID(), []wire.NodeID{l.hubs[3].ID(), l.hubs[2].ID()})
-	trip(t, l.near, l.far)
+	checkRoutedEcho(t, l.near, l.far)
 	far := l.hubs[3].ID()
 	if err := l.hubs[3].Close(); err != nil {
 		t.Fatal(err)
 	}
 	l.hubs[2].waitDown(far, 0)
 	l.far.waitDown(far, 0)
-	trip(t, l.near, l.far) // the route that was chosen before the end still leads to the second hub
+	checkRoutedEcho(t, l.near, l.far) // the outdated routes still lead to the second hub
 }
 
-// TestMendedRoute breaks the route that the first hub still believes in: the
-// hub before the gap knows another way.
-func TestMendedRoute(t *testing.T) {
+// If the route that the first hub chose is broken, the hub before the gap uses another route.
+func TestBrokenRouteIsReplaced(t *testing.T) {
 	t.Parallel()
 	l := newLine(t, 4)
 	h := l.hubs
@@ -135,8 +134,8 @@ func TestMendedRoute(t *testing.T) {
 		t.Fatal(err)
 	}
 	h[1].waitDown(gone, 0)
-	trip(t, l.near, l.far)
-	// A way back to where the stream comes from is none.
+	checkRoutedEcho(t, l.near, l.far)
+	// A route back to the previous node is not used.
 	last := h[3].ID()
 	h[1].SetRoutes(map[wire.NodeID][]wire.NodeID{last: {h[0].ID(), last}})
 	h[3].Close()
@@ -145,7 +144,7 @@ func TestMendedRoute(t *testing.T) {
 	wantError(t, err, transport.ErrRefused, "")
 }
 
-// TestNoLoop has hubs that each take the other for the way to a node.
+// A stream does not loop between hubs that each list the other as a hub of the destination.
 func TestNoLoop(t *testing.T) {
 	t.Parallel()
 	l := newLine(t, 4)
@@ -156,23 +155,24 @@ func TestNoLoop(t *testing.T) {
 	}
 	l.near.SetHubs(gone, hubs)
 	_, err := l.near.OpenStream(t.Context(), gone, wire.StreamFetch)
-	wantError(t, err, transport.ErrRefused, "no route from "+l.hubs[3].ID().Short()) // each was asked, once
-	// Whoever makes up the graph gets nowhere either.
+	wantError(t, err, transport.ErrRefused, transport.ErrNoRoute.Error())
+	wantError(t, err, transport.ErrRefused, l.hubs[3].ID().Short()) // the last hub refuses, so each hub was tried once
+	// Invalid entries in the routing table are not used either.
 	a, b := l.hubs[1].ID(), l.hubs[2].ID()
 	for name, route := range map[string][]wire.NodeID{
-		"in circles": {a, b, a, gone}, "over itself": {a, l.hubs[0].ID(), gone}, "over nobody": {a, {}, gone},
-		"too long": {a, b, {3}, {4}, {5}, {6}, {7}, {8}, {10}, gone}, "to somebody else": {a, b}, "nowhere": {}, "to itself": {gone},
+		"with a loop": {a, b, a, gone}, "through the hub itself": {a, l.hubs[0].ID(), gone}, "through the zero ID": {a, {}, gone},
+		"too long": {a, b, {3}, {4}, {5}, {6}, {7}, {8}, {10}, gone}, "to another node": {a, b}, "nowhere": {}, "with only the destination": {gone},
 	} {
 		l.hubs[0].SetHubs(gone, nil)
 		l.hubs[0].SetRoutes(map[wire.NodeID][]wire.NodeID{gone: route})
 		_, err := l.hubs[0].OpenStream(t.Context(), gone, wire.StreamFetch)
 		if !errors.Is(err, transport.ErrNoRoute) {
-			t.Errorf("a route %s: %v", name, err)
+			t.Errorf("route %s: got error %v, want ErrNoRoute", name, err)
 		}
 	}
 }
 
-// TestJoinOverRoute admits a pilot by a launcher that is four hubs away.
+// A launcher admits a pilot that is four hubs away.
 func TestJoinOverRoute(t *testing.T) {
 	t.Parallel()
 	l := newLine(t, 4)

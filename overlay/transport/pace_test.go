@@ -15,8 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// slowConn passes on what is written at a rate, after a delay, with a queue
-// in between as long as a bad path's.
+// A slowConn forwards its writes at a limited rate and after a delay. It has a long queue, like a path
+// with bufferbloat.
 type slowConn struct {
 	net.Conn
 	rate  float64 // bytes per second
@@ -97,8 +97,9 @@ func (s *slowConn) Close() error {
 	return s.Conn.Close()
 }
 
-// dialInMemory returns a connection to an endpoint on which a bubble's clock goes on. Rates are measured on that
-// clock: on the real one a process that waits for a processor looks like a full queue, and gets less credit.
+// dialInMemory returns an in-memory connection to an endpoint, which lets the fake clock of a bubble
+// advance. Rates are measured on that clock. On the real clock, waiting for a processor looks like a full
+// queue and reduces the credit.
 func dialInMemory(t *testing.T, to *testNode, kind transport.CarrierKind) net.Conn {
 	inet := memnet.New(time.Microsecond)
 	at := netip.MustParseAddrPort("198.51.100.1:4000")
@@ -114,12 +115,11 @@ func dialInMemory(t *testing.T, to *testNode, kind transport.CarrierKind) net.Co
 	return conn
 }
 
-// TestControlBesideBulk fills a path of 1 MB/s, with four megabytes of queue in
-// it, with bulk streams, and measures control messages there and back on the
-// same carrier.
-func TestControlBesideBulk(t *testing.T) { bubble(t, controlBesideBulk) }
+// Control messages remain fast while bulk streams on the same carrier fill a path of 1 MB/s that has a
+// queue of 4 MiB.
+func TestControlLatencyDuringBulk(t *testing.T) { bubble(t, controlLatencyDuringBulk) }
 
-func controlBesideBulk(t *testing.T) {
+func controlLatencyDuringBulk(t *testing.T) {
 	const rate = 1e6
 	var got sync.WaitGroup
 	var mu sync.Mutex
@@ -160,7 +160,7 @@ func controlBesideBulk(t *testing.T) {
 		x.waitMessage(y.ID(), i)
 		d := time.Since(start)
 		at = append(at, d.Round(time.Millisecond))
-		if i >= 3 { // the path is learned by then
+		if i >= 3 { // the pacer has adapted to the path by then
 			worst = max(worst, d)
 		}
 	}
@@ -170,9 +170,9 @@ func controlBesideBulk(t *testing.T) {
 	used := float64(n) / time.Since(begin).Seconds() / rate
 	cancel()
 	got.Wait()
-	t.Logf("control there and back beside bulk: %v; bulk used %.0f %% of the path", at, 100*used)
+	t.Logf("control round trips during bulk transfer: %v; bulk used %.0f %% of the path", at, 100*used)
 	if worst > 500*time.Millisecond {
-		t.Errorf("control took %v beside bulk, want less than 500ms", worst)
+		t.Errorf("a control round trip took %v during bulk transfer, want less than 500ms", worst)
 	}
 	if used < 0.8 {
 		t.Errorf("bulk used only %.0f %% of the path", 100*used)
@@ -183,7 +183,7 @@ type zeros struct{}
 
 func (zeros) Read(p []byte) (int, error) { return len(p), nil }
 
-// TestBulkCarrier looks that bulk goes over the carrier made for it.
+// Bulk streams use the bulk carrier, not the control carrier.
 func TestBulkCarrier(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []transport.CarrierKind{transport.TCP, transport.Local} {
@@ -248,9 +248,8 @@ func (c *countConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// TestLongPath sends bulk over a TCP carrier of 100 ms and 20 MB/s: the window
-// and the credit must open far enough. The order of goroutines moves the figure,
-// so the median of seven tries counts; four that agree decide it.
+// The window and the credit grow enough to fill a TCP carrier of 100 ms and 20 MB/s. The result depends on
+// goroutine scheduling, so the test uses the median of seven tries. It stops when four tries agree.
 func TestLongPath(t *testing.T) {
 	const majority = 4
 	var good, bad int
@@ -270,7 +269,7 @@ func TestLongPath(t *testing.T) {
 	}
 }
 
-// longPath returns the part of the path that one stream uses.
+// longPath returns the fraction of the path's capacity that one stream uses.
 func longPath(t *testing.T) float64 {
 	const rate, total = 20e6, 80 << 20
 	done := make(chan struct{})
@@ -280,7 +279,7 @@ func longPath(t *testing.T) float64 {
 			close(done)
 		}),
 	})
-	// The delay of the way back is put on the way out: the ends cannot tell.
+	// The whole round-trip delay is applied to one direction, which makes no difference to the two ends.
 	connect(t, x, newSlowConn(dialInMemory(t, y, transport.TCP), rate, 100*time.Millisecond), transport.TCP, transport.Options{})
 	s := open(t, x, y.ID(), wire.StreamOutput)
 	begin := time.Now()

@@ -14,10 +14,10 @@ func (e *Endpoint) Path(id wire.NodeID) (wire.Path, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	w, ok := e.findLocked(id, wire.StreamLink)
-	if !ok || w.by.peer.ID != id {
+	if !ok || w.carrier.peer.ID != id {
 		return wire.PathRouted, ok
 	}
-	return w.by.peer.Path, true
+	return w.carrier.peer.Path, true
 }
 
 // RTT returns the smoothed round-trip time of the newest measured carrier to a node, or false if there is
@@ -37,9 +37,9 @@ func (e *Endpoint) RTT(id wire.NodeID) (time.Duration, bool) {
 	return 0, false
 }
 
-// measured records the round-trip time of a ping, which includes queueing at both ends. The estimate falls
+// recordRTT records the round-trip time of a ping, which includes queueing at both ends. The estimate falls
 // at once but rises slowly, because a measurement can only overestimate the distance.
-func (c *carrier) measured(rtt time.Duration) {
+func (c *carrier) recordRTT(rtt time.Duration) {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
 	if c.rtt == 0 || rtt < c.rtt {
@@ -49,32 +49,32 @@ func (c *carrier) measured(rtt time.Duration) {
 	c.rtt += (rtt - c.rtt) / 8
 }
 
-// A madeConn is a connection annotated with how it was made. If it comes from a punch, want is the only
-// peer allowed on it.
-type madeConn struct {
+// A pathConn is a connection annotated with how it was made. If it comes from a hole punch, want is the
+// only peer allowed on it.
+type pathConn struct {
 	net.Conn
 	want wire.NodeID
 	path wire.Path
 }
 
-// bare returns the connection without its madeConn wrapper.
-func bare(conn net.Conn) net.Conn {
-	if made, ok := conn.(*madeConn); ok {
+// unwrapConn returns the connection without its pathConn wrapper.
+func unwrapConn(conn net.Conn) net.Conn {
+	if made, ok := conn.(*pathConn); ok {
 		return made.Conn
 	}
 	return conn
 }
 
-// vouch sets the Path of a connection's peer. It returns an error if the connection was made for a
+// checkPeerPath sets the Path of a connection's peer. It returns an error if the connection was made for a
 // different peer.
-func vouch(conn net.Conn, p *Peer) error {
+func checkPeerPath(conn net.Conn, p *Peer) error {
 	p.Path = wire.PathDirect
-	made, ok := conn.(*madeConn)
+	made, ok := conn.(*pathConn)
 	if !ok {
 		return nil
 	}
 	if !made.want.IsZero() && p.ID != made.want {
-		return fmt.Errorf("%w: %s is there and not %s", ca.ErrUntrusted, p.ID.Short(), made.want.Short())
+		return fmt.Errorf("%w: node %s answered instead of node %s", ca.ErrUntrusted, p.ID.Short(), made.want.Short())
 	}
 	p.Path = made.path
 	return nil

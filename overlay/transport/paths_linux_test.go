@@ -20,8 +20,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hubEnv makes the test binary a hub: its own socket, then the session's pin.
-// relayEnv makes it a bare relay to an address.
+// If hubEnv is set, the test binary runs as a hub. The value is the hub's socket and the session's pin. If
+// relayEnv is set, the binary runs as a plain TCP relay to that address.
 const (
 	hubEnv   = "ZORILLA_TRANSPORT_HUB"
 	relayEnv = "ZORILLA_TRANSPORT_RELAY"
@@ -45,8 +45,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// runHub is a hub as a process. It prints where it listens, connects to each
-// address that it reads, and ends with its input.
+// runHub runs a hub. It prints its listening address, connects to each address on standard input, and
+// exits at the end of the input.
 func runHub(args []string) error {
 	pin, err := ca.ParsePin(args[1])
 	if err != nil {
@@ -88,11 +88,11 @@ func runHub(args []string) error {
 
 // hubProcess is a hub in a process of its own.
 type hubProcess struct {
-	id   wire.NodeID
-	tcp  string
-	cmd  *exec.Cmd
-	in   io.WriteCloser
-	said *bufio.Scanner
+	id     wire.NodeID
+	tcp    string
+	cmd    *exec.Cmd
+	in     io.WriteCloser
+	output *bufio.Scanner
 }
 
 // startHub starts a hub and admits it.
@@ -114,20 +114,20 @@ func startHub(b *testing.B, launcher *testNode, a *ca.Authority) *hubProcess {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { h.stop(b) })
-	h.said = bufio.NewScanner(out)
+	h.output = bufio.NewScanner(out)
 	h.tcp = h.line(b)
 	conn, err := net.Dial("unix", socket)
 	if err != nil {
 		b.Fatal(err)
 	}
 	h.id = connect(b, launcher, conn, transport.Local, transport.Options{Admit: true}).ID
-	conn.Close() // the network is of TCP alone
+	conn.Close() // the benchmark uses only TCP carriers
 	launcher.waitDown(h.id, 0)
 	return h
 }
 
-// runRelay prints where it listens and has the kernel pass on one connection
-// to an address, and what comes back. It is the least that a hub can do.
+// runRelay prints its listening address, and relays one connection to next within the kernel. No hub can
+// be cheaper than that.
 func runRelay(next string) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -148,8 +148,7 @@ func runRelay(next string) error {
 	return err
 }
 
-// startRelay starts a bare relay to an address and returns its own, and its
-// process.
+// startRelay starts a plain relay to next, and returns the relay's address and process ID.
 func startRelay(b *testing.B, next string) (address string, pid int) {
 	b.Helper()
 	r := &hubProcess{cmd: exec.Command(os.Args[0])}
@@ -163,23 +162,23 @@ func startRelay(b *testing.B, next string) (address string, pid int) {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() {
-		_ = r.cmd.Process.Kill() // it may still wait for its connection
+		_ = r.cmd.Process.Kill() // the relay may still be waiting for its connection
 		_ = r.cmd.Wait()
 	})
-	r.said = bufio.NewScanner(out)
+	r.output = bufio.NewScanner(out)
 	return r.line(b), r.cmd.Process.Pid
 }
 
 func (h *hubProcess) line(b *testing.B) string {
 	b.Helper()
-	if !h.said.Scan() {
-		b.Fatal("the hub has ended")
+	if !h.output.Scan() {
+		b.Fatal("the hub process has exited")
 	}
-	return h.said.Text()
+	return h.output.Text()
 }
 
-// to connects the hub to another.
-func (h *hubProcess) to(b *testing.B, other *hubProcess) {
+// connectTo connects the hub to another hub.
+func (h *hubProcess) connectTo(b *testing.B, other *hubProcess) {
 	b.Helper()
 	fmt.Fprintln(h.in, other.tcp)
 	if got := h.line(b); got != other.id.String() {
@@ -198,8 +197,7 @@ func (h *hubProcess) stop(b *testing.B) {
 	}
 }
 
-// cpu returns the processor time that processes have used so far; zero is this
-// one.
+// cpu returns the total processor time that the processes have used. Process ID 0 means this process.
 func cpu(b *testing.B, pids ...int) time.Duration {
 	b.Helper()
 	var sum time.Duration
@@ -217,13 +215,14 @@ func cpu(b *testing.B, pids ...int) time.Duration {
 	return sum
 }
 
-// BenchmarkPaths prints how streams over one machine's loopback compare, in one
-// run: a direct bulk stream beside plain TLS; one over two hubs, each a process
-// of its own, beside a direct one, by the processor time of all processes; and
-// what each hub adds to the round trip of 64 bytes. Plain TLS over two bare
-// relays is there to compare with: the least that two hops more can cost with
-// the system's congestion control. All take turns; the bulk streams have their
-// lanes before the clock starts.
+// BenchmarkPaths compares paths over the loopback interface in one run:
+//
+//   - the throughput of a direct bulk stream and of plain TLS;
+//   - the processor time of a direct stream and of one over two hubs, each in its own process;
+//   - the time that each hub adds to a round trip of 64 bytes.
+//
+// Plain TLS over two plain relays is the baseline for two additional hops, with the system's congestion
+// control. The paths are measured in turn, after the bulk streams have opened their lanes.
 //
 //	go test ./overlay/transport -run '^$' -bench Paths -benchtime 1x
 func BenchmarkPaths(b *testing.B) {
@@ -257,7 +256,7 @@ func BenchmarkPaths(b *testing.B) {
 	one := start(b, transport.Config{Identity: identity(b, a, wire.RolePilot, "das5"), Handlers: handlers})
 	two := start(b, transport.Config{Identity: identity(b, a, wire.RolePilot, "das5"), Handlers: handlers})
 	first, second := startHub(b, x, a), startHub(b, x, a)
-	first.to(b, second)
+	first.connectTo(b, second)
 	tcp := func(n *testNode, address string) {
 		conn, err := net.Dial("tcp", address)
 		if err != nil {
@@ -273,16 +272,16 @@ func BenchmarkPaths(b *testing.B) {
 	x.SetHubs(one.ID(), []wire.NodeID{first.id})
 	x.SetHubs(two.ID(), []wire.NodeID{second.id})
 
-	// A way to send size bytes, and the processes that work for it.
-	type way struct {
+	// A variant is one path under test, with the processes on it.
+	type variant struct {
 		name string
 		w    io.Writer
 		done <-chan struct{}
 		pids []int
 
 		times []time.Duration
-		used  []time.Duration // by all of them
-		ends  []time.Duration // by this process
+		used  []time.Duration // processor time of all processes
+		ends  []time.Duration // processor time of this process
 	}
 	here := []int{0}
 	hubs := []int{0, first.cmd.Process.Pid, second.cmd.Process.Pid}
@@ -296,7 +295,7 @@ func BenchmarkPaths(b *testing.B) {
 		}
 		return address
 	})
-	ways := []*way{
+	variants := []*variant{
 		{name: "plain TLS", w: plain, done: plainDone, pids: here},
 		{name: "direct", w: open(b, x, near.ID(), wire.StreamOutput), done: done, pids: here},
 		{name: "bare relays", w: relayed, done: relayedDone, pids: bare},
@@ -304,7 +303,7 @@ func BenchmarkPaths(b *testing.B) {
 		{name: "two hubs", w: open(b, x, two.ID(), wire.StreamOutput), done: done, pids: hubs},
 	}
 	block := make([]byte, 256<<10)
-	send := func(w *way) {
+	send := func(w *variant) {
 		for range size / len(block) {
 			if _, err := w.w.Write(block); err != nil {
 				b.Fatal(err)
@@ -312,12 +311,12 @@ func BenchmarkPaths(b *testing.B) {
 		}
 		<-w.done
 	}
-	for _, w := range ways {
-		send(w) // its lanes are there afterwards
+	for _, w := range variants {
+		send(w) // opens the lanes
 	}
 	for b.Loop() {
 		for range turns {
-			for _, w := range ways {
+			for _, w := range variants {
 				begin, used, ends := time.Now(), cpu(b, w.pids...), cpu(b, here...)
 				send(w)
 				w.times = append(w.times, time.Since(begin))
@@ -331,38 +330,38 @@ func BenchmarkPaths(b *testing.B) {
 		return d[len(d)/2].Seconds()
 	}
 	const gb = float64(size) / 1e9
-	for _, w := range ways {
-		b.Logf("%-11s  %5.0f MB/s at best, %5.0f in the middle; %.2f CPU-s/GB, %.2f of them at the ends", w.name,
+	for _, w := range variants {
+		b.Logf("%-11s  best %5.0f MB/s, median %5.0f MB/s; %.2f CPU-s/GB, of which %.2f at the ends", w.name,
 			gb*1e3/slices.Min(w.times).Seconds(), gb*1e3/median(w.times), median(w.used)/gb, median(w.ends)/gb)
 	}
-	b.ReportMetric(slices.Min(ways[0].times).Seconds()/slices.Min(ways[1].times).Seconds(), "direct/TLS")
-	b.ReportMetric(median(ways[0].used)/median(ways[1].used), "TLS-CPU/direct-CPU")
-	b.ReportMetric(median(ways[2].used)/median(ways[0].used), "2relays-CPU/TLS-CPU")
-	b.ReportMetric(median(ways[4].used)/median(ways[1].used), "2hubs-CPU/direct-CPU")
+	b.ReportMetric(slices.Min(variants[0].times).Seconds()/slices.Min(variants[1].times).Seconds(), "direct/TLS")
+	b.ReportMetric(median(variants[0].used)/median(variants[1].used), "TLS-CPU/direct-CPU")
+	b.ReportMetric(median(variants[2].used)/median(variants[0].used), "2relays-CPU/TLS-CPU")
+	b.ReportMetric(median(variants[4].used)/median(variants[1].used), "2hubs-CPU/direct-CPU")
 
-	// Round trips, on streams that have not moved to lanes and on ones that have.
+	// Measure round trips, both before and after the streams have moved to lanes.
 	for _, lanes := range []bool{false, true} {
 		var trips [3]float64
 		for i, to := range []*testNode{near, one, two} {
 			s := open(b, x, to.ID(), wire.StreamFetch)
 			if lanes {
-				swap(b, s, make([]byte, 64<<10), 64)
+				timeRoundTrips(b, s, make([]byte, 64<<10), 64)
 			}
-			trips[i] = median(swap(b, s, make([]byte, 64), 2000)) * 1e6
+			trips[i] = median(timeRoundTrips(b, s, make([]byte, 64), 2000)) * 1e6
 			s.Close()
 		}
 		on := "carriers"
 		if lanes {
 			on = "lanes"
 		}
-		b.Logf("64 bytes there and back on %s: direct %.0f, one hub %.0f, two hubs %.0f microseconds", on, trips[0], trips[1], trips[2])
+		b.Logf("round trip of 64 bytes on %s: direct %.0f, one hub %.0f, two hubs %.0f microseconds", on, trips[0], trips[1], trips[2])
 		b.ReportMetric((trips[2]-trips[0])/2, "us-per-hub-on-"+on)
 	}
 	b.ReportMetric(0, "ns/op")
 }
 
-// swap sends a block there and back and returns how long each took.
-func swap(b *testing.B, s io.ReadWriter, block []byte, rounds int) []time.Duration {
+// timeRoundTrips sends a block to an echo handler repeatedly, and returns the time of each round trip.
+func timeRoundTrips(b *testing.B, s io.ReadWriter, block []byte, rounds int) []time.Duration {
 	b.Helper()
 	took := make([]time.Duration, rounds)
 	for i := range took {

@@ -11,32 +11,32 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// TestPublicHub has a pilot of another site join through a public hub, which the
-// launcher admits, and nobody who has only what a site has.
+// A public hub accepts a pilot of another site if the launcher admits it. It accepts no credentials that a
+// site can issue itself.
 func TestPublicHub(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t, transport.Config{}, transport.Config{}, nil)
 	dial := listen(t, w.hub, transport.Public)
-	other, err := signerOf(t, w.admits, w.authority, "das6")
+	other, err := signerOf(t, w.launcherSigner, w.authority, "das6")
 	if err != nil {
 		t.Fatal(err)
 	}
 	addToken(t, other, ca.Token{Name: "das6", Role: wire.RolePilot, Site: "das6"})
-	addToken(t, w.admits, ca.Token{Name: "das6", Role: wire.RolePilot, Site: "das6"})
+	addToken(t, w.launcherSigner, ca.Token{Name: "das6", Role: wire.RolePilot, Site: "das6"})
 	join := func(token string, byLauncher bool) (*ca.Identity, error) {
 		id, _, err := transport.Join(t.Context(), dial(), transport.TCP,
 			ca.JoinRequest{Pin: w.authority.Pin(), Token: token, Secret: secret, ByLauncher: byLauncher})
 		return id, err
 	}
 
-	// A token of the hub's own site, which its signer knows, opens nothing here.
+	// A token of the hub's own site is not valid on the public address.
 	if _, err := join("pilot", false); err == nil {
-		t.Error("the hub's signer admits a caller from anywhere")
+		t.Error("the hub's signer admitted a node on the public address")
 	}
 	_, err = join("pilot", true)
-	wantError(t, err, ca.ErrRefused, "unknown")
+	wantError(t, err, ca.ErrRefused, ca.ErrUnknownToken.Error())
 
-	// Nor does what the signer of another site has made.
+	// Neither is a certificate from the signer of another site.
 	ours, theirs := net.Pipe()
 	go other.ServeJoin(t.Context(), theirs)
 	id, _, err := ca.Join(t.Context(), ours, ca.JoinRequest{Pin: w.authority.Pin(), Token: "das6", Secret: secret})
@@ -45,16 +45,17 @@ func TestPublicHub(t *testing.T) {
 	}
 	made := start(t, transport.Config{Identity: id})
 	if _, err := made.Connect(t.Context(), dial(), transport.TCP, transport.Options{}); err == nil {
-		t.Error("a pilot that another site has made is let in")
+		t.Error("the public hub accepted a pilot that another site's hub admitted")
 	}
-	w.hub.log.wait(t, "a hub of das6 has admitted")
+	w.hub.log.wait(t, ca.ErrUntrusted.Error())
+	w.hub.log.wait(t, id.ID.Short())
 
 	id, err = join("das6", true)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if id.Role != wire.RolePilot || id.Site != "das6" {
-		t.Fatalf("joined as %s of %s", id.Role, id.Site)
+		t.Fatalf("joined as %s of %s, want pilot of das6", id.Role, id.Site)
 	}
 	p := start(t, transport.Config{Identity: id, Handlers: handle(wire.StreamFetch, echo)})
 	connect(t, p, dial(), transport.TCP, transport.Options{})
@@ -68,10 +69,10 @@ func TestPublicHub(t *testing.T) {
 		t.Errorf("got %q, %v", b, err)
 	}
 	_, err = join("das6", true)
-	wantError(t, err, ca.ErrRefused, "used up")
+	wantError(t, err, ca.ErrRefused, ca.ErrUsedUpToken.Error())
 }
 
-// signerOf makes the hub of a site, as the CA admits it, and returns its signer.
+// signerOf admits a hub of the given site, and returns the hub's signer.
 func signerOf(t *testing.T, by *ca.Signer, a *ca.Authority, site string) (*ca.Signer, error) {
 	addToken(t, by, ca.Token{Name: "hub", Role: wire.RoleHub, Site: site})
 	ours, theirs := net.Pipe()
@@ -80,14 +81,14 @@ func signerOf(t *testing.T, by *ca.Signer, a *ca.Authority, site string) (*ca.Si
 	return s, err
 }
 
-// TestPublicHubCrowded has strangers fill a public hub with connections that never
-// finish their setup. A pilot of another site, with the same address, joins and connects.
+// A pilot can join and connect while clients with the same address fill a public hub with connections that
+// never finish their setup.
 func TestPublicHubCrowded(t *testing.T) {
 	t.Parallel()
 	for name, begin := range map[string]func(net.Conn){
-		"silent":       func(net.Conn) {},
-		"half a hello": func(c net.Conn) { _, _ = c.Write([]byte{22, 3, 1}) },
-		"half a lane":  func(c net.Conn) { _, _ = c.Write([]byte("Z")) },
+		"silent":                func(net.Conn) {},
+		"truncated TLS hello":   func(c net.Conn) { _, _ = c.Write([]byte{22, 3, 1}) },
+		"truncated lane ticket": func(c net.Conn) { _, _ = c.Write([]byte("Z")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -98,20 +99,20 @@ func TestPublicHubCrowded(t *testing.T) {
 		t.Parallel()
 		crowded(t, 20, func(c net.Conn) {
 			config := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{ca.LauncherProtocol}}
-			_ = tls.Client(deaf{c}, config).Handshake() // it ends after the hello
+			_ = tls.Client(writeOnlyConn{c}, config).Handshake() // fails after sending the hello
 		})
 	})
 }
 
-// deaf is a connection that cannot be read.
-type deaf struct{ net.Conn }
+// A writeOnlyConn is a connection whose reads return io.EOF.
+type writeOnlyConn struct{ net.Conn }
 
-func (deaf) Read([]byte) (int, error) { return 0, io.EOF }
+func (writeOnlyConn) Read([]byte) (int, error) { return 0, io.EOF }
 
 func crowded(t *testing.T, strangers int, begin func(net.Conn)) {
 	w := newNetwork(t, transport.Config{}, transport.Config{}, nil)
 	dial := listen(t, w.hub, transport.Public)
-	addToken(t, w.admits, ca.Token{Name: "das6", Role: wire.RolePilot, Site: "das6"})
+	addToken(t, w.launcherSigner, ca.Token{Name: "das6", Role: wire.RolePilot, Site: "das6"})
 	for range strangers {
 		c := dial()
 		defer c.Close()

@@ -20,37 +20,37 @@ import (
 )
 
 const (
-	maxCallers  = 16              // accepted connections of a punch that have not sent the secret yet
-	showBound   = 2 * time.Second // timeout for sending the secret
-	firstOwn    = 20000           // start of the source port range for an end that does not listen
-	lastOwn     = 60000
-	repeatAfter = 150 * time.Millisecond // delay before retrying a refused simultaneous dial
+	maxCallers    = 16              // accepted connections of a punch that have not sent the secret yet
+	secretTimeout = 2 * time.Second // timeout for sending the secret
+	minSourcePort = 20000           // start of the source port range for an end that does not listen
+	maxSourcePort = 60000
+	redialDelay   = 150 * time.Millisecond // delay before retrying a refused simultaneous dial
 )
 
 // punch is one end of a hole punch.
 type punch struct {
-	e        *Endpoint
-	port     uint16
-	listener net.Listener // nil where this end does not listen
-	forget   func()
-	own      routing.End
-	other    routing.End
-	sameSite bool
-	shows    []byte // the secret that this end sends
-	expects  []byte // the secret expected from the other end
+	e              *Endpoint
+	port           uint16
+	listener       net.Listener // nil if this end does not listen
+	closeObservers func()
+	own            routing.End
+	other          routing.End
+	sameSite       bool
+	ownSecret      []byte // the secret that this end sends
+	peerSecret     []byte // the secret expected from the other end
 }
 
 // prepare sets up this end of a punch and exchanges descriptions with the peer.
 func (r *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
 	id, _ := r.e.self()
-	a := &punch{e: r.e, forget: func() {}, sameSite: id.Site == s.Peer().Site, shows: make([]byte, wire.ReachSecret)}
-	crand.Read(a.shows)
+	a := &punch{e: r.e, closeObservers: func() {}, sameSite: id.Site == s.Peer().Site, ownSecret: make([]byte, wire.ReachSecret)}
+	crand.Read(a.ownSecret)
 	if r.e.config.NoListen {
-		a.port = firstOwn + uint16(rand.IntN(lastOwn-firstOwn))
+		a.port = minSourcePort + uint16(rand.IntN(maxSourcePort-minSourcePort))
 	} else if err := a.listen(); err != nil {
 		return nil, err
 	}
-	a.own, a.forget = r.describe(ctx, a.port, a.listener != nil, !s.peer.Direct)
+	a.own, a.closeObservers = r.describe(ctx, a.port, a.listener != nil, !s.peer.Direct)
 	if err := a.exchange(s); err != nil {
 		a.close()
 		return nil, err
@@ -67,7 +67,7 @@ func (a *punch) listen() error {
 	at, ok := l.Addr().(*net.TCPAddr)
 	if !ok {
 		l.Close()
-		return fmt.Errorf("listening at %v, which is no port", l.Addr())
+		return fmt.Errorf("the listener's address %v is not a TCP address", l.Addr())
 	}
 	a.listener, a.port = l, uint16(at.Port)
 	return nil
@@ -75,7 +75,7 @@ func (a *punch) listen() error {
 
 // exchange sends this end's description and reads the peer's.
 func (a *punch) exchange(s io.ReadWriter) error {
-	if err := wire.WriteFrame(s, &wire.Reach{Secret: a.shows, Port: a.port, Listens: a.own.Listens, Local: a.own.Local, Observed: a.own.Observed}); err != nil {
+	if err := wire.WriteFrame(s, &wire.Reach{Secret: a.ownSecret, Port: a.port, Listens: a.own.Listens, Local: a.own.Local, Observed: a.own.Observed}); err != nil {
 		return err
 	}
 	r, err := wire.ReadAs[*wire.Reach](s, maxAccepted)
@@ -85,25 +85,25 @@ func (a *punch) exchange(s io.ReadWriter) error {
 	if r.Error != "" {
 		return fmt.Errorf("%w: %s", ErrRefused, r.Error)
 	}
-	a.other, a.expects = endOf(r), r.Secret
+	a.other, a.peerSecret = endOf(r), r.Secret
 	return nil
 }
 
 func (a *punch) close() {
-	a.forget()
+	a.closeObservers()
 	if a.listener != nil {
 		a.listener.Close()
 	}
 }
 
-// found is a connection whose other end knows the punch's secret.
-type found struct {
-	conn net.Conn
-	by   routing.Method
+// A punchedConn is a connection whose other end knows the punch's secret.
+type punchedConn struct {
+	conn   net.Conn
+	method routing.Method
 }
 
-func (f found) path() wire.Path {
-	switch f.by {
+func (f punchedConn) path() wire.Path {
+	switch f.method {
 	case routing.Reverse:
 		return wire.PathReverse
 	case routing.Simultaneous:
@@ -112,22 +112,22 @@ func (f found) path() wire.Path {
 	return wire.PathDirect
 }
 
-// run dials the given calls and accepts the peer's connections, which must use the method takes or be
+// run dials the given calls and accepts the peer's connections, which must use the method accepted or be
 // simultaneous. It yields the established connections until ctx ends, and closes those that it does not
 // yield.
-func (a *punch) run(ctx context.Context, calls []routing.Call, takes routing.Method) iter.Seq[found] {
-	return func(yield func(found) bool) {
+func (a *punch) run(ctx context.Context, calls []routing.Call, accepted routing.Method) iter.Seq[punchedConn] {
+	return func(yield func(punchedConn) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		var busy sync.WaitGroup
-		all := make(chan found)
+		all := make(chan punchedConn)
 		defer func() {
 			cancel()
 			a.close()
 			busy.Wait()
 		}()
-		hand := func(conn net.Conn, by routing.Method) {
+		deliver := func(conn net.Conn, by routing.Method) {
 			select {
-			case all <- found{conn, by}:
+			case all <- punchedConn{conn, by}:
 			case <-ctx.Done():
 				conn.Close()
 			}
@@ -135,14 +135,14 @@ func (a *punch) run(ctx context.Context, calls []routing.Call, takes routing.Met
 		for _, c := range calls {
 			busy.Go(func() {
 				if conn := a.call(ctx, c); conn != nil {
-					hand(conn, c.By)
+					deliver(conn, c.By)
 				}
 			})
 		}
 		if a.listener != nil {
 			stop := context.AfterFunc(ctx, func() { a.listener.Close() })
 			defer stop()
-			busy.Go(func() { a.take(ctx, takes, hand) })
+			busy.Go(func() { a.acceptLoop(ctx, accepted, deliver) })
 		}
 		for {
 			select {
@@ -169,24 +169,24 @@ func (a *punch) call(ctx context.Context, c routing.Call) net.Conn {
 	for {
 		conn, err := a.e.config.Network.Dial(ctx, port, c.To)
 		if err == nil {
-			if err = a.show(ctx, conn, c.By); err == nil {
+			if err = a.exchangeSecrets(ctx, conn, c.By); err == nil {
 				return conn
 			}
 			conn.Close()
 		}
 		// A NAT may refuse the dial until the peer has opened its filter.
 		again := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)
-		if !c.Bound || !again || !backoff.Sleep(ctx, repeatAfter) {
+		if !c.Bound || !again || !backoff.Sleep(ctx, redialDelay) {
 			return nil
 		}
 	}
 }
 
-// take accepts the other end's calls.
-func (a *punch) take(ctx context.Context, by routing.Method, hand func(net.Conn, routing.Method)) {
+// acceptLoop accepts the peer's connections, and passes those that present the secret to deliver.
+func (a *punch) acceptLoop(ctx context.Context, by routing.Method, deliver func(net.Conn, routing.Method)) {
 	var busy sync.WaitGroup
 	defer busy.Wait()
-	callers := newRoom(maxCallers, maxCallers*time.Second/evictionRate)
+	callers := newConnPool(maxCallers, maxCallers*time.Second/evictionRate)
 	for {
 		conn, err := a.listener.Accept()
 		if err != nil {
@@ -195,7 +195,7 @@ func (a *punch) take(ctx context.Context, by routing.Method, hand func(net.Conn,
 			}
 			return
 		}
-		_, leave, err := callers.enter(ctx, a.e.life, conn)
+		_, leave, err := callers.enter(ctx, a.e.ctx, conn)
 		if err != nil {
 			conn.Close()
 			continue
@@ -203,31 +203,31 @@ func (a *punch) take(ctx context.Context, by routing.Method, hand func(net.Conn,
 		busy.Go(func() {
 			defer leave()
 			stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
-			_ = conn.SetDeadline(time.Now().Add(showBound))
-			method, err := a.see(conn)
+			_ = conn.SetDeadline(time.Now().Add(secretTimeout))
+			method, err := a.readSecret(conn)
 			leave()
 			if err == nil && method != by && method != routing.Simultaneous {
-				err = fmt.Errorf("%w: called by method %d", ErrRefused, method)
+				err = fmt.Errorf("%w: the peer connected with unexpected method %d", ErrRefused, method)
 			}
 			if err == nil {
-				_, err = conn.Write(append(a.shows[:len(a.shows):len(a.shows)], byte(method)))
+				_, err = conn.Write(append(a.ownSecret[:len(a.ownSecret):len(a.ownSecret)], byte(method)))
 			}
 			if !stop() || err != nil {
 				conn.Close()
 				return
 			}
 			_ = conn.SetDeadline(time.Time{})
-			hand(conn, method)
+			deliver(conn, method)
 		})
 	}
 }
 
-// show exchanges the secrets on a connection that this end has dialled.
-func (a *punch) show(ctx context.Context, conn net.Conn, by routing.Method) error {
+// exchangeSecrets exchanges the secrets on a connection that this end has dialled.
+func (a *punch) exchangeSecrets(ctx context.Context, conn net.Conn, by routing.Method) error {
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
-	_, err := conn.Write(append(a.shows[:len(a.shows):len(a.shows)], byte(by)))
+	_, err := conn.Write(append(a.ownSecret[:len(a.ownSecret):len(a.ownSecret)], byte(by)))
 	if err == nil {
-		_, err = a.see(conn)
+		_, err = a.readSecret(conn)
 	}
 	if !stop() && err == nil {
 		err = ctx.Err()
@@ -236,14 +236,14 @@ func (a *punch) show(ctx context.Context, conn net.Conn, by routing.Method) erro
 	return err
 }
 
-// see reads the other end's secret and method.
-func (a *punch) see(conn net.Conn) (routing.Method, error) {
+// readSecret reads the other end's secret and method.
+func (a *punch) readSecret(conn net.Conn) (routing.Method, error) {
 	var b [wire.ReachSecret + 1]byte
 	if _, err := io.ReadFull(conn, b[:]); err != nil {
 		return 0, err
 	}
-	if subtle.ConstantTimeCompare(b[:wire.ReachSecret], a.expects) != 1 {
-		return 0, fmt.Errorf("%w: a connection without the punch's secret", ErrRefused)
+	if subtle.ConstantTimeCompare(b[:wire.ReachSecret], a.peerSecret) != 1 {
+		return 0, fmt.Errorf("%w: the connection did not present the hole punch's secret", ErrRefused)
 	}
 	return routing.Method(b[wire.ReachSecret]), nil
 }

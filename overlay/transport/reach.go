@@ -17,12 +17,12 @@ import (
 
 // A Network lets an endpoint make its own connections. See [NewHostNetwork].
 type Network interface {
-	// Dial connects to a TCP endpoint, from a local port that a listener and
-	// other connections may use too; zero means any port. It must support a
-	// given port or fail with [errors.ErrUnsupported].
+	// Dial connects to a TCP endpoint from a local port, which a listener and other connections may use
+	// too. Zero means any port. If Dial cannot use a given port, the error matches
+	// [errors.ErrUnsupported].
 	Dial(ctx context.Context, port uint16, to netip.AddrPort) (net.Conn, error)
-	// Listen listens on a local port, of all interfaces, in a way that leaves
-	// the port free for Dial; zero means any port.
+	// Listen listens on a port of all interfaces, and leaves that port usable for Dial. Zero means any
+	// port.
 	Listen(port uint16) (net.Listener, error)
 	// Addresses returns the addresses of the host's interfaces, each with its
 	// network.
@@ -31,14 +31,20 @@ type Network interface {
 
 // Limits of hole punches.
 const (
-	maxAtOnce   = 8                // concurrent punches, both requested and answered
-	punchBound  = 20 * time.Second // timeout for the whole punch, including the messages before and after dialling
-	callBound   = 5 * time.Second  // timeout for dialling
-	secureBound = 4 * time.Second  // timeout for TLS on an established connection
-	maxAgain    = 64               // concurrent requests by neighbours for further connections
-	answerEvery = 5 * time.Second  // minimum interval between answered punches of one peer
-	maxReached  = 4096             // peers that are remembered
-	maxDirect   = 128              // carriers made for bulk
+	maxConcurrentPunches = 8                // concurrent punches, both requested and answered
+	punchTimeout         = 20 * time.Second // timeout for the whole punch, including the messages before and after dialling
+	punchDialTimeout     = 5 * time.Second  // timeout for dialling
+	punchTLSTimeout      = 4 * time.Second  // timeout for TLS on an established connection
+	maxRedials           = 64               // concurrent requests by neighbours for further connections
+	minAnswerInterval    = 5 * time.Second  // minimum interval between answered punches of one peer
+	maxPunchPeers        = 4096             // peers that are remembered
+	maxDirect            = 128              // carriers made for bulk streams
+)
+
+// Reasons why a node declines a hole punch.
+var (
+	errPunchTooSoon   = errors.New("the peer's previous hole punch was too recent")
+	errTooManyPunches = errors.New("too many concurrent hole punches")
 )
 
 // punchBackoff paces the hole punches to one peer.
@@ -49,23 +55,23 @@ type puncher struct {
 	e *Endpoint
 
 	semaphore chan struct{} // limits concurrent punches
-	again     chan struct{} // limits concurrent requests for further connections
+	redials   chan struct{} // limits concurrent requests for further connections
 	observed  chan struct{} // limits the connections that serveObserve holds
 	mu        sync.Mutex
 	peers     map[wire.NodeID]*punchHistory
 }
 
 func newPuncher(e *Endpoint) *puncher {
-	return &puncher{e: e, semaphore: make(chan struct{}, maxAtOnce), again: make(chan struct{}, maxAgain),
+	return &puncher{e: e, semaphore: make(chan struct{}, maxConcurrentPunches), redials: make(chan struct{}, maxRedials),
 		observed: make(chan struct{}, maxObserved), peers: make(map[wire.NodeID]*punchHistory)}
 }
 
 // punchHistory records the outcome of the punches with one peer.
 type punchHistory struct {
-	asking   bool      // a punch started by this end is in progress
-	failures int       // consecutive failures
-	next     time.Time // earliest time for the next punch
-	answered time.Time // start time of the peer's last punch
+	inProgress bool      // a punch started by this end is in progress
+	failures   int       // consecutive failures
+	next       time.Time // earliest time for the next punch
+	answered   time.Time // start time of the peer's last punch
 }
 
 // peerLocked returns the history of a peer. It returns nil if the table is full and no entry can be
@@ -75,13 +81,13 @@ func (r *puncher) peerLocked(id wire.NodeID, now time.Time) *punchHistory {
 	if p != nil {
 		return p
 	}
-	if len(r.peers) >= maxReached {
+	if len(r.peers) >= maxPunchPeers {
 		for id, p := range r.peers {
-			if !p.asking && !now.Before(p.next) && now.Sub(p.answered) >= answerEvery {
+			if !p.inProgress && !now.Before(p.next) && now.Sub(p.answered) >= minAnswerInterval {
 				delete(r.peers, id)
 			}
 		}
-		if len(r.peers) >= maxReached {
+		if len(r.peers) >= maxPunchPeers {
 			return nil
 		}
 	}
@@ -90,13 +96,13 @@ func (r *puncher) peerLocked(id wire.NodeID, now time.Time) *punchHistory {
 	return p
 }
 
-// ask reports whether a punch may start. If so, the caller must end it with done. If near is set, the peer
+// tryStart reports whether a punch may start. If so, the caller must call done. If near is set, the peer
 // is already a neighbour and the backoff does not apply.
-func (r *puncher) ask(id wire.NodeID, now time.Time, near bool) bool {
+func (r *puncher) tryStart(id wire.NodeID, now time.Time, near bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.peerLocked(id, now)
-	if p == nil || p.asking || now.Before(p.next) && !near {
+	if p == nil || p.inProgress || now.Before(p.next) && !near {
 		return false
 	}
 	select {
@@ -104,7 +110,7 @@ func (r *puncher) ask(id wire.NodeID, now time.Time, near bool) bool {
 	default:
 		return false
 	}
-	p.asking = true
+	p.inProgress = true
 	return true
 }
 
@@ -114,7 +120,7 @@ func (r *puncher) done(id wire.NodeID, now time.Time, ok bool) {
 	defer r.mu.Unlock()
 	<-r.semaphore
 	p := r.peers[id]
-	p.asking = false
+	p.inProgress = false
 	if ok {
 		p.failures, p.next = 0, now.Add(punchBackoff.First)
 		return
@@ -132,16 +138,16 @@ func (r *puncher) mayAnswer(self, id wire.NodeID, now time.Time) (free func(), e
 	p := r.peerLocked(id, now)
 	switch {
 	case p == nil:
-		return nil, errors.New("too many nodes ask")
-	case p.asking && self.Compare(id) < 0:
-		return nil, errors.New("asked the other way round already")
-	case !p.answered.IsZero() && now.Sub(p.answered) < answerEvery:
-		return nil, errors.New("asked too often")
+		return nil, errors.New("too many nodes have requested direct connections")
+	case p.inProgress && self.Compare(id) < 0:
+		return nil, errors.New("a hole punch in the other direction is in progress")
+	case !p.answered.IsZero() && now.Sub(p.answered) < minAnswerInterval:
+		return nil, errPunchTooSoon
 	}
 	select {
 	case r.semaphore <- struct{}{}:
 	default:
-		return nil, fmt.Errorf("%d punches already", cap(r.semaphore))
+		return nil, fmt.Errorf("%w (limit %d)", errTooManyPunches, cap(r.semaphore))
 	}
 	p.answered = now
 	return func() { <-r.semaphore }, nil
@@ -150,10 +156,10 @@ func (r *puncher) mayAnswer(self, id wire.NodeID, now time.Time) (free func(), e
 // answerNeighbour is like mayAnswer, for a neighbour that requests a further connection.
 func (r *puncher) answerNeighbour() (free func(), err error) {
 	select {
-	case r.again <- struct{}{}:
-		return func() { <-r.again }, nil
+	case r.redials <- struct{}{}:
+		return func() { <-r.redials }, nil
 	default:
-		return nil, fmt.Errorf("%d punches already", cap(r.again))
+		return nil, fmt.Errorf("%w (limit %d)", errTooManyPunches, cap(r.redials))
 	}
 }
 
@@ -173,10 +179,10 @@ func (e *Endpoint) Improve(id wire.NodeID) { e.puncher.improve(id, Options{}) }
 func (e *Endpoint) Approach(ctx context.Context, id wire.NodeID, wait time.Duration) {
 	// Poll, because either end's punch may create the carrier, and the limit on punches may be reached at
 	// first.
-	const lookEvery = 10 * time.Millisecond
+	const pollInterval = 10 * time.Millisecond
 	for end := time.Now().Add(wait); e.config.Network != nil && !e.puncher.neighbour(id); {
 		e.puncher.improve(id, Options{Bulk: true})
-		if !time.Now().Before(end) || !backoff.Sleep(ctx, lookEvery) || e.life.Err() != nil {
+		if !time.Now().Before(end) || !backoff.Sleep(ctx, pollInterval) || e.ctx.Err() != nil {
 			return
 		}
 	}
@@ -193,16 +199,16 @@ func (r *puncher) improve(id wire.NodeID, o Options) {
 		}
 		try = r.moveLink
 	}
-	if o.Bulk && r.directs() >= maxDirect || !r.ask(id, time.Now(), near) {
+	if o.Bulk && r.punchedCarriers() >= maxDirect || !r.tryStart(id, time.Now(), near) {
 		return
 	}
 	if !r.e.spawn(func() {
-		ctx, cancel := context.WithTimeout(r.e.life, punchBound)
+		ctx, cancel := context.WithTimeout(r.e.ctx, punchTimeout)
 		defer cancel()
 		err := try(ctx, id, o)
-		there := r.neighbour(id)
-		r.done(id, time.Now(), there)
-		if err != nil && !there {
+		connected := r.neighbour(id)
+		r.done(id, time.Now(), connected)
+		if err != nil && !connected {
 			r.e.log.Debug("no direct connection", "peer", id, "err", err)
 		}
 	}) {
@@ -210,13 +216,13 @@ func (r *puncher) improve(id wire.NodeID, o Options) {
 	}
 }
 
-// directs returns how many carriers this end's punches have made.
-func (r *puncher) directs() int {
+// punchedCarriers returns how many carriers this end's punches have made.
+func (r *puncher) punchedCarriers() int {
 	r.e.mu.Lock()
 	defer r.e.mu.Unlock()
 	var n int
 	for c := range r.e.carriers {
-		if c.reached {
+		if c.punched {
 			n++
 		}
 	}
@@ -267,38 +273,38 @@ func (r *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 	defer a.close()
 	asks, answers := routing.Calls(a.own, a.other, a.sameSite)
 	if len(asks) == 0 && len(answers) == 0 {
-		return errors.New("neither end can call the other")
+		return errors.New("neither node can dial the other")
 	}
 	rtt, err := measure(s)
 	if err != nil {
 		return err
 	}
-	if err := wire.WriteFrame(s, &wire.Punch{Go: true, Timeout: callBound}); err != nil {
+	if err := wire.WriteFrame(s, &wire.Punch{Go: true, Timeout: punchDialTimeout}); err != nil {
 		return err
 	}
 	if !backoff.Sleep(ctx, rtt/2) {
 		return ctx.Err()
 	}
-	calling, cancel := context.WithTimeout(ctx, callBound)
+	calling, cancel := context.WithTimeout(ctx, punchDialTimeout)
 	defer cancel()
-	tried := errors.New("no call came through")
+	lastErr := errors.New("no connection attempt succeeded")
 	for f := range a.run(calling, asks, routing.Reverse) {
 		o.Path, o.want = f.path(), id
 		o.More = func(ctx context.Context) (io.ReadWriteCloser, error) { return r.dialAgain(ctx, id) }
-		p, err := r.secureFound(ctx, f, o)
+		p, err := r.securePunched(ctx, f, o)
 		if err == nil {
 			r.e.log.Info("direct connection", "peer", id, "path", p.Path.String(), "address", f.conn.RemoteAddr().String())
 			return nil
 		}
-		tried = err
+		lastErr = err
 	}
-	return tried
+	return lastErr
 }
 
-// secureFound turns a connection into a carrier. Its timeout is short, because other connections may be
+// securePunched turns a connection into a carrier. Its timeout is short, because other connections may be
 // waiting.
-func (r *puncher) secureFound(ctx context.Context, f found, o Options) (Peer, error) {
-	ctx, cancel := context.WithTimeout(ctx, secureBound)
+func (r *puncher) securePunched(ctx context.Context, f punchedConn, o Options) (Peer, error) {
+	ctx, cancel := context.WithTimeout(ctx, punchTLSTimeout)
 	defer cancel()
 	return r.e.connect(ctx, f.conn, TCP, o)
 }
@@ -317,12 +323,12 @@ func measure(s *Stream) (time.Duration, error) {
 
 func readPunch(r io.Reader) (*wire.Punch, error) { return wire.ReadAs[*wire.Punch](r, maxAccepted) }
 
-// maxPunches limits the round-trip measurements that the requesting end may make.
-const maxPunches = 4
+// maxRTTProbes limits the round-trip measurements that the requesting end may make.
+const maxRTTProbes = 4
 
 // serveReach handles the answering end of a punch.
 func (r *puncher) serveReach(ctx context.Context, s *Stream) {
-	free, err := func() {}, errors.New("no direct connections here")
+	free, err := func() {}, errors.New("direct connections are disabled on this node")
 	switch {
 	case r.e.config.Network == nil:
 	case s.Peer().Direct:
@@ -335,7 +341,7 @@ func (r *puncher) serveReach(ctx context.Context, s *Stream) {
 		return
 	}
 	defer free()
-	ctx, cancel := context.WithTimeout(ctx, punchBound)
+	ctx, cancel := context.WithTimeout(ctx, punchTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, s.Reset)()
 	if err := r.answer(ctx, s); err != nil {
@@ -350,18 +356,18 @@ func (r *puncher) answer(ctx context.Context, s *Stream) error {
 	}
 	defer a.close()
 	_, answers := routing.Calls(a.other, a.own, a.sameSite)
-	bound := callBound
+	bound := punchDialTimeout
 	for n := 0; ; n++ {
 		p, err := readPunch(s)
 		if err != nil {
 			return err
 		}
 		if p.Go {
-			bound = min(p.Timeout, callBound)
+			bound = min(p.Timeout, punchDialTimeout)
 			break
 		}
-		if n == maxPunches {
-			return errors.New("asked for the time too often")
+		if n == maxRTTProbes {
+			return errors.New("the peer requested too many round-trip measurements")
 		}
 		if err := wire.WriteFrame(s, &wire.Punch{}); err != nil {
 			return err
@@ -377,9 +383,9 @@ func (r *puncher) answer(ctx context.Context, s *Stream) error {
 	})
 	defer s.Reset()
 	for f := range a.run(ctx, answers, routing.Direct) {
-		conn := &madeConn{Conn: f.conn, want: s.Peer().ID, path: f.path()}
+		conn := &pathConn{Conn: f.conn, want: s.Peer().ID, path: f.path()}
 		if !r.e.spawn(func() {
-			if err := r.e.welcome(conn, TCP); err != nil {
+			if err := r.e.serveConn(conn, TCP); err != nil {
 				conn.Close()
 				r.e.log.Debug("direct connection not used", "peer", s.Peer().ID, "err", err)
 			}

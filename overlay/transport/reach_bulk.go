@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	againBound = 2 * time.Second // timeout for dialling a further connection
-	idleBound  = 2 * time.Minute // idle time after which a carrier made for bulk is closed
+	redialTimeout = 2 * time.Second // timeout for dialling a further connection
+	idleTimeout   = 2 * time.Minute // idle time after which a carrier made for bulk is closed
 )
 
 // dialAgain opens a further connection, for one stream, to a node that has a direct carrier. The two ends
@@ -28,7 +28,7 @@ func (r *puncher) dialAgain(ctx context.Context, id wire.NodeID) (net.Conn, erro
 	defer s.Close()
 	defer context.AfterFunc(ctx, s.Reset)()
 	if !s.peer.Direct {
-		return nil, fmt.Errorf("%w: no carrier any more", ErrNoRoute)
+		return nil, fmt.Errorf("%w: the direct connection has closed", ErrNoRoute)
 	}
 	a, err := r.prepare(ctx, s)
 	if err != nil {
@@ -37,24 +37,24 @@ func (r *puncher) dialAgain(ctx context.Context, id wire.NodeID) (net.Conn, erro
 	defer a.close()
 	asks, answers := routing.Calls(a.own, a.other, a.sameSite)
 	if len(asks) == 0 && len(answers) == 0 {
-		return nil, errors.New("neither end can call the other")
+		return nil, errors.New("neither node can dial the other")
 	}
-	if err := wire.WriteFrame(s, &wire.Punch{Go: true, Timeout: againBound}); err != nil {
+	if err := wire.WriteFrame(s, &wire.Punch{Go: true, Timeout: redialTimeout}); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, againBound)
+	ctx, cancel := context.WithTimeout(ctx, redialTimeout)
 	defer cancel()
 	for f := range a.run(ctx, asks, routing.Reverse) {
 		return f.conn, nil
 	}
-	return nil, errors.New("no call came through")
+	return nil, errors.New("no connection attempt succeeded")
 }
 
-// retire closes a carrier that was made for bulk once it has been idle for idleBound. One check earlier,
-// it hides the carrier from new streams, so that none is cut off.
-func (e *Endpoint) retire(c *carrier) {
+// closeWhenIdle closes a carrier that was made for bulk streams once it has been idle for idleTimeout. One
+// check earlier, it hides the carrier from new streams, so that none is interrupted.
+func (e *Endpoint) closeWhenIdle(c *carrier) {
 	const looks = 8
-	tick := time.NewTicker(idleBound / looks)
+	tick := time.NewTicker(idleTimeout / looks)
 	defer tick.Stop()
 	for idle := 0; idle <= looks; {
 		select {
@@ -69,11 +69,11 @@ func (e *Endpoint) retire(c *carrier) {
 		}
 		if n := e.nodes[c.peer.ID]; idle == looks && n != nil {
 			n.carriers = slices.DeleteFunc(n.carriers, func(x *carrier) bool { return x == c })
-			e.tidyLocked(n)
+			e.pruneLocked(n)
 		}
 		e.mu.Unlock()
 	}
 	c.close(errIdle)
 }
 
-var errIdle = errors.New("closed because nothing used it")
+var errIdle = errors.New("the connection was closed because it was idle")

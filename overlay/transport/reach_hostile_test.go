@@ -16,9 +16,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// talk opens the conversation about a direct connection as a node that makes
-// up its own part of it.
-func talk(t *testing.T, from, to *testNode) *transport.Stream {
+// openReach opens the stream that negotiates a direct connection, so that the test can send its own
+// messages on it.
+func openReach(t *testing.T, from, to *testNode) *transport.Stream {
 	t.Helper()
 	s, err := from.OpenReach(t.Context(), to.ID())
 	if err != nil {
@@ -27,34 +27,34 @@ func talk(t *testing.T, from, to *testNode) *transport.Stream {
 	return s
 }
 
-func say(t *testing.T, s *transport.Stream, m wire.Message) {
+func writeMessage(t *testing.T, s *transport.Stream, m wire.Message) {
 	t.Helper()
 	if err := wire.WriteFrame(s, m); err != nil {
 		t.Error(err)
 	}
 }
 
-// hear reads the other end's description.
-func hear(t *testing.T, s *transport.Stream) *wire.Reach {
+// readReach reads the peer's Reach message.
+func readReach(t *testing.T, s *transport.Stream) *wire.Reach {
 	t.Helper()
 	m, err := wire.ReadFrame(s, 0)
 	r, ok := m.(*wire.Reach)
 	if !ok {
-		t.Fatalf("heard %T, %v", m, err)
+		t.Fatalf("got %T, %v; want a Reach message", m, err)
 	}
 	return r
 }
 
 var ownSecret = bytes.Repeat([]byte("s"), wire.ReachSecret)
 
-// TestHostileCandidates has a peer name addresses that are not its own to have
-// called.
+// A node does not dial loopback, link-local, multicast or privileged addresses that a peer lists as
+// candidates.
 func TestHostileCandidates(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := newPlanet(t)
+		w := newTestInternet(t)
 		defer w.close()
-		victim, spied := w.place(place{})
-		hostile, _ := w.place(place{})
+		victim, spied := w.addNode(hostKind{})
+		hostile, _ := w.addNode(hostKind{})
 		reach := func(port uint16) *wire.Reach {
 			m := &wire.Reach{Secret: ownSecret, Port: port, Listens: true}
 			for _, s := range []string{"127.0.0.1/8", "127.8.8.8/8", "169.254.1.1/16", "224.0.0.1/4", "0.0.0.0/8", "255.255.255.255/8", "fe80::1/64", "::1/128"} {
@@ -66,44 +66,44 @@ func TestHostileCandidates(t *testing.T) {
 			return m
 		}
 		for _, port := range []uint16{5000, 22} {
-			s := talk(t, hostile, victim)
-			say(t, s, reach(port))
-			hear(t, s)
-			say(t, s, &wire.Punch{Go: true, Timeout: 10 * time.Second})
-			pass(12 * time.Second)
+			s := openReach(t, hostile, victim)
+			writeMessage(t, s, reach(port))
+			readReach(t, s)
+			writeMessage(t, s, &wire.Punch{Go: true, Timeout: 10 * time.Second})
+			sleep(12 * time.Second)
 			s.Close()
 		}
-		// The other way round: the victim asks.
+		// The same applies when the victim starts the punch.
 		hostile2 := w.hostile(func(s *transport.Stream) {
-			say(t, s, reach(5000))
-			hear(t, s)
+			writeMessage(t, s, reach(5000))
+			readReach(t, s)
 			answerPunches(s)
-			pass(10 * time.Second)
+			sleep(10 * time.Second)
 		})
 		victim.Improve(hostile2.ID())
-		pass(15 * time.Second)
+		sleep(15 * time.Second)
 		want := netip.MustParseAddrPort("198.51.100.98:5000")
 		dials := spied.dials()
 		if len(dials) < 4 || len(dials) > 12 {
-			t.Errorf("%d calls: %v", len(dials), dials)
+			t.Errorf("the victim dialled %d times, want 4 to 12: %v", len(dials), dials)
 		}
 		for _, to := range dials {
 			if to != want {
-				t.Errorf("called %v", to)
+				t.Errorf("the victim dialled forbidden address %v", to)
 			}
 		}
 	})
 }
 
-// hostile adds a node that answers a punch in its own way.
-func (w *planet) hostile(answer func(*transport.Stream)) *testNode {
+// hostile adds a node that handles punches with the given function.
+func (w *testInternet) hostile(answer func(*transport.Stream)) *testNode {
 	defer func(old map[wire.StreamKind]transport.Handler) { w.handlers = old }(w.handlers)
 	w.handlers = handle(wire.StreamReach, func(_ context.Context, s *transport.Stream) { answer(s) })
-	n, _ := w.place(place{})
+	n, _ := w.addNode(hostKind{})
 	return n
 }
 
-// answerPunches keeps time until the punch begins.
+// answerPunches echoes round-trip measurements until the punch begins.
 func answerPunches(s *transport.Stream) {
 	for {
 		m, err := wire.ReadFrame(s, 0)
@@ -114,17 +114,16 @@ func answerPunches(s *transport.Stream) {
 	}
 }
 
-// TestWrongPeer has the one who answers at a candidate's address know the
-// punch's secrets and be somebody else: a node of another session, another
-// node of this one, or nobody.
+// A punch fails if the host at a candidate address knows the secrets but is not the expected peer. It may
+// be a node of another session, another node of this session, or no node at all.
 func TestWrongPeer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		for _, who := range []string{"another session", "another node", "nobody", "silence", "itself"} {
-			w := newPlanet(t)
-			victim, _ := w.place(place{})
+			w := newTestInternet(t)
+			victim, _ := w.addNode(hostKind{})
 			foreign := start(t, transport.Config{Identity: identity(t, authority(t), wire.RolePilot, "site1")})
 			w.ends = append(w.ends, func() { foreign.Close(); <-foreign.closed })
-			third, _ := w.place(place{})
+			third, _ := w.addNode(hostKind{})
 			l, err := w.inet.Host(netip.MustParseAddr("203.0.113.200"), memnet.Rules{}).Listen(5000)
 			if err != nil {
 				t.Fatal(err)
@@ -134,8 +133,8 @@ func TestWrongPeer(t *testing.T) {
 			var bad *testNode
 			bad = w.hostile(func(s *transport.Stream) {
 				defer close(served)
-				say(t, s, &wire.Reach{Secret: ownSecret, Port: 5000, Listens: true, Local: []netip.Prefix{netip.MustParsePrefix("203.0.113.200/24")}})
-				secret := hear(t, s).Secret
+				writeMessage(t, s, &wire.Reach{Secret: ownSecret, Port: 5000, Listens: true, Local: []netip.Prefix{netip.MustParsePrefix("203.0.113.200/24")}})
+				secret := readReach(t, s).Secret
 				answerPunches(s)
 				conn, err := l.Accept()
 				if err != nil {
@@ -145,37 +144,37 @@ func TestWrongPeer(t *testing.T) {
 				defer conn.Close()
 				got := make([]byte, wire.ReachSecret+1)
 				if _, err := io.ReadFull(conn, got); err != nil || !bytes.Equal(got[:wire.ReachSecret], secret) {
-					t.Errorf("the victim shows %x, %v", got, err)
+					t.Errorf("the victim sent %x, %v; want its secret", got, err)
 				}
 				_, _ = conn.Write(append(slices.Clone(ownSecret), got[wire.ReachSecret]))
 				switch who {
 				case "another session":
-					refusal = foreign.Welcome(conn)
+					refusal = foreign.ServeConn(conn)
 				case "another node":
-					refusal = third.Welcome(conn)
+					refusal = third.ServeConn(conn)
 				case "itself":
-					refusal = bad.Welcome(conn)
+					refusal = bad.ServeConn(conn)
 				case "nobody":
 					_, _ = conn.Write([]byte("HTTP/1.1 400 Bad Request\r\n\r\n"))
 				case "silence":
 				}
-				pass(3 * time.Second)
+				sleep(3 * time.Second)
 			})
 			victim.Improve(bad.ID())
 			path, _ := waitPath(victim, bad)
 			if want := who == "itself"; (path == wire.PathDirect) != want {
-				t.Errorf("%s: path %v", who, path)
+				t.Errorf("%s: unexpected path %v", who, path)
 			}
 			if _, ok := victim.RTT(third.ID()); ok {
-				t.Errorf("%s: the victim has a carrier to a node it did not want", who)
+				t.Errorf("%s: the victim has a carrier to the wrong node", who)
 			}
 			select {
 			case <-served:
 				if who == "another session" && (refusal == nil || !strings.Contains(refusal.Error(), "certificate")) {
-					t.Errorf("the other session's node says: %v", refusal)
+					t.Errorf("the node of the other session got error %v, want a certificate error", refusal)
 				}
 			case <-time.After(time.Minute):
-				t.Errorf("%s: nobody has called", who)
+				t.Errorf("%s: the victim did not dial", who)
 			}
 			l.Close()
 			w.close()
@@ -183,74 +182,73 @@ func TestWrongPeer(t *testing.T) {
 	})
 }
 
-// TestPunchLimits holds that a node answers few punches at a time, and a
-// peer's not too often.
+// A node limits the number of concurrent punches, and the rate of each peer's punches.
 func TestPunchLimits(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := newPlanet(t)
+		w := newTestInternet(t)
 		defer w.close()
-		victim, spied := w.place(place{})
-		var sitting []*transport.Stream
+		victim, spied := w.addNode(hostKind{})
+		var stalled []*transport.Stream
 		for range 8 {
-			n, _ := w.place(place{})
-			s := talk(t, n, victim)
-			hear(t, s)
-			sitting = append(sitting, s)
+			n, _ := w.addNode(hostKind{})
+			s := openReach(t, n, victim)
+			readReach(t, s)
+			stalled = append(stalled, s)
 		}
-		late, _ := w.place(place{})
-		if r := hear(t, talk(t, late, victim)); !strings.Contains(r.Error, "8 punches already") {
-			t.Errorf("the ninth hears %q", r.Error)
+		late, _ := w.addNode(hostKind{})
+		if r := readReach(t, openReach(t, late, victim)); !strings.Contains(r.Error, transport.ErrTooManyPunches.Error()) {
+			t.Errorf("ninth concurrent punch: got error %q, want a refusal", r.Error)
 		}
-		pass(25 * time.Second) // nobody sits for ever
-		if r := hear(t, talk(t, late, victim)); r.Error != "" {
-			t.Errorf("when the others are gone it hears %q", r.Error)
+		sleep(25 * time.Second) // the stalled punches time out
+		if r := readReach(t, openReach(t, late, victim)); r.Error != "" {
+			t.Errorf("punch after the others timed out: got error %q", r.Error)
 		}
-		if r := hear(t, talk(t, late, victim)); !strings.Contains(r.Error, "too often") {
-			t.Errorf("at once again it hears %q", r.Error)
+		if r := readReach(t, openReach(t, late, victim)); !strings.Contains(r.Error, transport.ErrPunchTooSoon.Error()) {
+			t.Errorf("immediately repeated punch: got error %q, want a refusal", r.Error)
 		}
 		if n := spied.listens(); n != 9 {
 			t.Errorf("listened %d times, want 9", n)
 		}
-		for _, s := range sitting {
+		for _, s := range stalled {
 			if _, err := s.Read(make([]byte, 1)); err == nil {
-				t.Error("one who only sits is still heard")
+				t.Error("the stream of a stalled punch is still open")
 			}
 			s.Close()
 		}
-		pass(time.Minute)
+		sleep(time.Minute)
 
-		// Two that ask each other at the same time get one path.
+		// Two nodes that start punches to each other at the same time get a direct path.
 		a, b := victim, late
 		a.Improve(b.ID())
 		b.Improve(a.ID())
 		waitPath(a, b)
-		pass(5 * time.Second)
+		sleep(5 * time.Second)
 		for _, n := range []*testNode{a, b} {
 			if p, ok := n.Path(b.ID()); n == a && (!ok || p != wire.PathDirect) {
-				t.Errorf("path %v after both have asked", p)
+				t.Errorf("the path is %v after simultaneous punches, want direct", p)
 			}
 		}
 	})
 }
 
-// TestStrangerCalls knocks at the socket that listens during a punch.
-func TestStrangerCalls(t *testing.T) {
+// The socket that listens during a punch closes connections that lack the right secret and method.
+func TestPunchListenerRequiresSecret(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := newPlanet(t)
+		w := newTestInternet(t)
 		defer w.close()
-		victim, spied := w.place(place{})
-		peer, _ := w.place(place{})
+		victim, spied := w.addNode(hostKind{})
+		peer, _ := w.addNode(hostKind{})
 		stranger := w.inet.Host(netip.MustParseAddr("203.0.113.201"), memnet.Rules{})
-		s := talk(t, peer, victim)
-		say(t, s, &wire.Reach{Secret: ownSecret, Port: 5000})
-		r := hear(t, s)
+		s := openReach(t, peer, victim)
+		writeMessage(t, s, &wire.Reach{Secret: ownSecret, Port: 5000})
+		r := readReach(t, s)
 		at := netip.AddrPortFrom(spied.Addr(), r.Port)
 		dial := func() (net.Conn, error) { return stranger.Dial(t.Context(), 0, at) }
-		say(t, s, &wire.Punch{Go: true, Timeout: 10 * time.Second})
-		pass(100 * time.Millisecond)
+		writeMessage(t, s, &wire.Punch{Go: true, Timeout: 10 * time.Second})
+		sleep(100 * time.Millisecond)
 		for name, first := range map[string][]byte{
 			"garbage":        bytes.Repeat([]byte("x"), 100),
-			"wrong secret":   append(bytes.Clone(r.Secret), 1), // the victim's own
+			"wrong secret":   append(bytes.Clone(r.Secret), 1), // the victim's own secret
 			"unknown method": append(bytes.Clone(ownSecret), 9),
 			"wrong method":   append(bytes.Clone(ownSecret), 2),
 			"silence":        nil,
@@ -262,7 +260,7 @@ func TestStrangerCalls(t *testing.T) {
 			_, _ = c.Write(first)
 			begin := time.Now()
 			if got, _ := io.ReadAll(c); len(got) > 0 || time.Since(begin) > 3*time.Second {
-				t.Errorf("%s: heard %d bytes and was hung up on after %v", name, len(got), time.Since(begin))
+				t.Errorf("%s: received %d bytes and was closed after %v; want no bytes and a close within 3s", name, len(got), time.Since(begin))
 			}
 			c.Close()
 		}
@@ -273,14 +271,14 @@ func TestStrangerCalls(t *testing.T) {
 		_, _ = c.Write(append(bytes.Clone(ownSecret), 1))
 		if got := make([]byte, wire.ReachSecret+1); true {
 			if _, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got, append(bytes.Clone(r.Secret), 1)) {
-				t.Errorf("with the secret: %x, %v", got, err)
+				t.Errorf("with the right secret: received %x, %v; want the victim's secret", got, err)
 			}
 		}
 		c.Close()
 		s.Close()
-		pass(6 * time.Second)
+		sleep(6 * time.Second)
 		if c, err := dial(); err == nil {
-			t.Error("somebody listens after the punch")
+			t.Error("the port still accepts connections after the punch")
 			c.Close()
 		}
 	})

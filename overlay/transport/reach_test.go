@@ -20,9 +20,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// bubble runs a test on the clock of a bubble. The multiplexer keeps timers in
-// a pool that all tests share, and a bubble's timer must not be used outside:
-// two collections empty the pool. Such tests are not parallel.
+// bubble runs f in a synctest bubble. Yamux stores timers in a pool that all tests share, and a bubble's
+// timer must not be used outside the bubble. Two garbage collections empty that pool. Tests that use
+// bubble must not be parallel.
 func bubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	empty := func() { runtime.GC(); runtime.GC() }
@@ -31,22 +31,22 @@ func bubble(t *testing.T, f func(t *testing.T)) {
 	synctest.Test(t, f)
 }
 
-// pass lets the time of a bubble pass.
-func pass(d time.Duration) { <-time.After(d) }
+// sleep lets d pass on the fake clock of a synctest bubble.
+func sleep(d time.Duration) { <-time.After(d) }
 
-// place is a kind of host that a node can be on.
-type place struct {
-	name     string
-	mapping  memnet.Dependence // of the translator before it
-	filter   memnet.Dependence // of the translator or, without, of the host itself
-	mute     bool              // no outbound
-	noListen bool              // as of a launcher
-	preserve bool
-	reject   bool
+// A hostKind describes the NAT and firewall of a node's host.
+type hostKind struct {
+	name       string
+	mapping    memnet.Dependence // mapping of the NAT in front of the host
+	filter     memnet.Dependence // filter of the NAT, or of the host itself if there is no NAT
+	noOutbound bool              // the host cannot open connections
+	noListen   bool              // the node does not listen, like a launcher
+	preserve   bool
+	reject     bool
 }
 
-// planet is the internet with two hubs that everybody is connected to.
-type planet struct {
+// A testInternet is a simulated internet with two hubs, to which all nodes connect.
+type testInternet struct {
 	t         *testing.T
 	inet      *memnet.Network
 	authority *ca.Authority
@@ -60,8 +60,8 @@ type planet struct {
 
 const hubPort = 4000
 
-func newPlanet(t *testing.T) *planet {
-	w := &planet{t: t, inet: memnet.New(30 * time.Millisecond), authority: authority(t), handlers: handle(wire.StreamFetch, echo)}
+func newTestInternet(t *testing.T) *testInternet {
+	w := &testInternet{t: t, inet: memnet.New(30 * time.Millisecond), authority: authority(t), handlers: handle(wire.StreamFetch, echo)}
 	for i := range byte(2) {
 		h := w.inet.Host(netip.AddrFrom4([4]byte{198, 51, 100, 1 + i}), memnet.Rules{})
 		n := w.start(wire.RoleHub, "hubs", transport.Config{Network: h})
@@ -72,23 +72,23 @@ func newPlanet(t *testing.T) *planet {
 	return w
 }
 
-// start makes an endpoint that ends with the planet: a bubble wants all over
-// before its test is.
-func (w *planet) start(role wire.Role, site string, c transport.Config) *testNode {
+// start starts an endpoint that close will stop. A bubble requires all its goroutines to exit before the
+// test function returns.
+func (w *testInternet) start(role wire.Role, site string, c transport.Config) *testNode {
 	c.Identity, c.Handlers = identity(w.t, w.authority, role, site), w.handlers
-	c.Keepalive, c.DeadAfter = time.Minute, 3*time.Minute // hours pass, and each ping is work
+	c.Keepalive, c.DeadAfter = time.Minute, 3*time.Minute // the tests simulate hours, and each ping costs real time
 	n := start(w.t, c)
 	w.ends = append(w.ends, func() { n.Close(); <-n.closed })
 	return n
 }
 
-func (w *planet) close() {
+func (w *testInternet) close() {
 	for _, end := range w.ends {
 		end()
 	}
 }
 
-func (w *planet) serve(n *testNode, h *memnet.Host, port uint16) {
+func (w *testInternet) serve(n *testNode, h *memnet.Host, port uint16) {
 	l, err := h.Listen(port)
 	if err != nil {
 		w.t.Fatal(err)
@@ -100,8 +100,8 @@ func (w *planet) serve(n *testNode, h *memnet.Host, port uint16) {
 	}()
 }
 
-// connect makes a plain carrier to a host that serves.
-func (w *planet) connect(n *testNode, from, to *memnet.Host) {
+// connect opens an ordinary carrier to a listening host.
+func (w *testInternet) connect(n *testNode, from, to *memnet.Host) {
 	conn, err := from.Dial(w.t.Context(), 0, netip.AddrPortFrom(to.Addr(), hubPort))
 	if err != nil {
 		w.t.Fatal(err)
@@ -109,7 +109,7 @@ func (w *planet) connect(n *testNode, from, to *memnet.Host) {
 	connect(w.t, n, conn, transport.TCP, transport.Options{})
 }
 
-// spy is a host's network that keeps what is done with it.
+// A spy is a host's network that records dials and listens.
 type spy struct {
 	*memnet.Host
 	mu       sync.Mutex
@@ -137,27 +137,27 @@ func (s *spy) listens() int {
 	return s.listened
 }
 
-// dials returns what has been dialled but for the hubs, who tell how they see
-// this host.
+// dials returns the dialled addresses, except those of the hubs, which a node dials to learn its external
+// address.
 func (s *spy) dials() []netip.AddrPort {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(s.dialled), func(a netip.AddrPort) bool { return a.Port() == hubPort })
 }
 
-// calls counts what all have dialled but hubs.
-func (w *planet) calls() (n int) {
+// calls returns the total number of dials by all nodes, except those to the hubs.
+func (w *testInternet) calls() (n int) {
 	for _, s := range w.spies {
 		n += len(s.dials())
 	}
 	return n
 }
 
-// place puts a node on a host of some kind and connects it with both hubs.
-func (w *planet) place(p place) (*testNode, *spy) {
+// addNode starts a node on a host of the given kind, and connects it to both hubs.
+func (w *testInternet) addNode(p hostKind) (*testNode, *spy) {
 	w.nodes++
 	i := byte(w.nodes)
-	rules := memnet.Rules{NoOutbound: p.mute}
+	rules := memnet.Rules{NoOutbound: p.noOutbound}
 	if p.mapping == memnet.None {
 		rules.Inbound = p.filter
 		return w.node(p, w.inet.Host(netip.AddrFrom4([4]byte{203, 0, 113, i}), rules))
@@ -167,18 +167,18 @@ func (w *planet) place(p place) (*testNode, *spy) {
 	return w.node(p, inner.Host(netip.AddrFrom4([4]byte{10, i, 0, 2}), rules))
 }
 
-// put puts a node on a host of a network.
-func (w *planet) put(in *memnet.Network, addr string) *testNode {
+// addNodeIn starts a node at an address in the given network.
+func (w *testInternet) addNodeIn(in *memnet.Network, addr string) *testNode {
 	w.nodes++
-	n, _ := w.node(place{}, in.Host(netip.MustParseAddr(addr), memnet.Rules{}))
+	n, _ := w.node(hostKind{}, in.Host(netip.MustParseAddr(addr), memnet.Rules{}))
 	return n
 }
 
-func (w *planet) node(p place, h *memnet.Host) (*testNode, *spy) {
+func (w *testInternet) node(p hostKind, h *memnet.Host) (*testNode, *spy) {
 	s := &spy{Host: h}
 	w.spies = append(w.spies, s)
 	n := w.start(wire.RolePilot, fmt.Sprintf("site%d", w.nodes), transport.Config{Network: s, NoListen: p.noListen})
-	if p.mute {
+	if p.noOutbound {
 		w.serve(n, h, hubPort)
 		w.connect(w.hubs[0], w.hosts[0], h)
 		n.waitUp(w.hubs[0].ID())
@@ -197,7 +197,7 @@ const (
 	apdf  = memnet.AddressAndPortDependent
 )
 
-var places = []place{
+var hostKinds = []hostKind{
 	{name: "open"},
 	{name: "firewalled", filter: apdf},
 	{name: "full cone", mapping: indep, filter: indep},
@@ -206,12 +206,12 @@ var places = []place{
 	{name: "port-restricted, rejecting", mapping: indep, filter: apdf, reject: true, preserve: true},
 	{name: "address-dependent", mapping: adf, filter: adf},
 	{name: "symmetric", mapping: apdf, filter: apdf},
-	{name: "no outbound", mute: true},
+	{name: "no outbound", noOutbound: true},
 	{name: "launcher", mapping: indep, filter: apdf, noListen: true},
 }
 
-// wantPaths is the path that comes out, the place that asks first: direct,
-// reverse, simultaneous or none but the routed one.
+// wantPaths gives the expected path for each pair of host kinds: d is direct, r reverse, s simultaneous
+// and - routed. The row is the node that starts the punch.
 var wantPaths = []string{
 	// to:      o f c r p j a s n l
 	/* open  */ "d r d r r r r r d r",
@@ -226,54 +226,54 @@ var wantPaths = []string{
 	/* launc */ "d s d s s s - - d s",
 }
 
-// TestPaths tries every pair of places: the stream that is asked for is there
-// at once, through a hub, and the best path that the pair has comes by itself.
+// TestPaths tries every pair of host kinds. The first stream must open at once through a hub, and the
+// nodes must then find the best possible path automatically.
 func TestPaths(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := newPlanet(t)
+		w := newTestInternet(t)
 		defer w.close()
 		var asking, answering []*testNode
 		spies := make(map[*testNode]*spy)
-		for _, p := range places {
+		for _, p := range hostKinds {
 			for _, nodes := range []*[]*testNode{&asking, &answering} {
-				n, s := w.place(p)
+				n, s := w.addNode(p)
 				*nodes = append(*nodes, n)
 				spies[n] = s
 			}
 		}
-		for i, from := range places {
-			for j, to := range places {
+		for i, from := range hostKinds {
+			for j, to := range hostKinds {
 				a, b := asking[i], answering[j]
 				want := map[byte]wire.Path{'d': wire.PathDirect, 'r': wire.PathReverse, 's': wire.PathSimultaneous, '-': wire.PathRouted}[wantPaths[i][2*j]]
 				if got, took := tryNodes(t, a, b, from.name+" to "+to.name); got != want {
-					t.Errorf("%s to %s: %v after %v, want %v", from.name, to.name, got, took, want)
+					t.Errorf("%s to %s: path is %v after %v, want %v", from.name, to.name, got, took, want)
 				}
 				if from.noListen && spies[a].listens() > 0 || to.noListen && spies[b].listens() > 0 {
-					t.Errorf("%s to %s: one listens that must not", from.name, to.name)
+					t.Errorf("%s to %s: a node with NoListen has listened", from.name, to.name)
 				}
 			}
 		}
 	})
 }
 
-// tryNodes returns the path that two nodes find by themselves.
+// tryNodes returns the path that two nodes find automatically, and how long that takes.
 func tryNodes(t *testing.T, a, b *testNode, what string) (wire.Path, time.Duration) {
 	begin := time.Now()
 	s := open(t, a, b.ID(), wire.StreamFetch)
 	if took := time.Since(begin); took > 500*time.Millisecond || s.Peer().Direct || s.Peer().Path != wire.PathRouted {
-		t.Errorf("%s: a stream to %+v after %v, want a routed one at once", what, s.Peer(), took)
+		t.Errorf("%s: got a stream to %+v after %v, want a routed one at once", what, s.Peer(), took)
 	}
 	path, took := waitPath(a, b)
-	roundTrip(t, s) // the first stream stays where it is, and works
+	roundTrip(t, s) // the first stream remains on its route, and still works
 	s = open(t, a, b.ID(), wire.StreamFetch)
 	if s.Peer().Path != path || s.Peer().Direct != (path != wire.PathRouted) {
-		t.Errorf("%s: a later stream to %+v", what, s.Peer())
+		t.Errorf("%s: a later stream to %+v does not use the new path", what, s.Peer())
 	}
 	roundTrip(t, s)
 	return path, took
 }
 
-// waitPath waits for a path that is not routed, ten seconds at most.
+// waitPath waits at most ten seconds for a path that is not routed.
 func waitPath(a, b *testNode) (path wire.Path, took time.Duration) {
 	begin := time.Now()
 	tick := time.NewTicker(10 * time.Millisecond)
@@ -289,30 +289,29 @@ func waitPath(a, b *testNode) (path wire.Path, took time.Duration) {
 func roundTrip(t *testing.T, s *transport.Stream) {
 	t.Helper()
 	defer s.Close()
-	_, err := s.Write([]byte("there and back"))
+	_, err := s.Write([]byte("hello"))
 	if err := errors.Join(err, s.CloseWrite()); err != nil {
 		t.Error(err)
 		return
 	}
-	if got, err := io.ReadAll(s); err != nil || string(got) != "there and back" {
-		t.Errorf("got %q back, %v", got, err)
+	if got, err := io.ReadAll(s); err != nil || string(got) != "hello" {
+		t.Errorf("echo = %q, %v", got, err)
 	}
 }
 
-// TestNear has two nodes that are near each other behind a translator which
-// shows each host another port and lets nothing in.
-func TestNear(t *testing.T) {
+// Two nodes behind the same symmetric NAT connect directly by their private addresses.
+func TestDirectPathBehindSameNAT(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		for _, test := range []struct {
 			name    string
 			router  memnet.Router
-			subnets bool // each in one of its own, between which all is routed
+			subnets bool // the nodes are in separate subnets, with routing between them
 			want    wire.Path
 		}{
 			{"one network", memnet.Router{Mapping: apdf, Filtering: apdf}, false, wire.PathDirect},
 			{"two networks", memnet.Router{Mapping: apdf, Filtering: apdf}, true, wire.PathDirect},
 		} {
-			w := newPlanet(t)
+			w := newTestInternet(t)
 			test.router.Addr = netip.MustParseAddr("192.0.2.200")
 			in := w.inet.Behind(netip.MustParsePrefix("10.0.0.0/8"), time.Millisecond, test.router)
 			one, two := in, in
@@ -320,72 +319,71 @@ func TestNear(t *testing.T) {
 				one = in.Behind(netip.MustParsePrefix("10.1.0.0/16"), time.Millisecond, memnet.Router{})
 				two = in.Behind(netip.MustParsePrefix("10.2.0.0/16"), time.Millisecond, memnet.Router{})
 			}
-			a, b := w.put(one, "10.1.0.5"), w.put(two, "10.2.0.5")
+			a, b := w.addNodeIn(one, "10.1.0.5"), w.addNodeIn(two, "10.2.0.5")
 			got, took := tryNodes(t, a, b, test.name)
 			if got != test.want || took > time.Second {
-				t.Errorf("%s: %v after %v, want %v", test.name, got, took, test.want)
+				t.Errorf("%s: path is %v after %v, want %v", test.name, got, took, test.want)
 			}
 			if rtt, ok := a.RTT(b.ID()); !ok || rtt > 20*time.Millisecond {
-				t.Errorf("%s: a round trip takes %v, %v", test.name, rtt, ok)
+				t.Errorf("%s: RTT = %v, %v; want at most 20ms", test.name, rtt, ok)
 			}
 			w.close()
 		}
 	})
 }
 
-// TestHairpin has two nodes behind translators of their own, and both behind
-// their provider's, as which both are seen.
+// Two nodes are behind their own NATs, and both are behind their provider's NAT. They connect directly
+// only if the provider's NAT supports hairpinning.
 func TestHairpin(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		for _, hairpin := range []bool{false, true} {
-			w := newPlanet(t)
+			w := newTestInternet(t)
 			provider := w.inet.Behind(netip.MustParsePrefix("100.64.0.0/10"), time.Millisecond,
 				memnet.Router{Addr: netip.MustParseAddr("192.0.2.200"), Mapping: indep, Filtering: indep, Hairpin: hairpin})
 			var nodes []*testNode
 			for i := range byte(2) {
 				home := provider.Behind(netip.MustParsePrefix("192.168.1.0/24"), time.Millisecond,
 					memnet.Router{Addr: netip.AddrFrom4([4]byte{100, 64, 0, 5 + i}), Mapping: indep, Filtering: indep})
-				nodes = append(nodes, w.put(home, "192.168.1.10"))
+				nodes = append(nodes, w.addNodeIn(home, "192.168.1.10"))
 			}
 			want := wire.PathRouted
 			if hairpin {
 				want = wire.PathDirect
 			}
-			if got, took := tryNodes(t, nodes[0], nodes[1], "two homes"); got != want {
-				t.Errorf("with hairpin %v: %v after %v, want %v", hairpin, got, took, want)
+			if got, took := tryNodes(t, nodes[0], nodes[1], "two home networks"); got != want {
+				t.Errorf("hairpin = %v: path is %v after %v, want %v", hairpin, got, took, want)
 			}
 			w.close()
 		}
 	})
 }
 
-// TestImprove asks for a path for a link: it moves over without a word, and
-// when the path dies new streams go through the hub again until the next
-// punch, a minute later.
+// Improve moves a link to a direct path without any event. If that path fails, new streams go through the
+// hub until the next punch, a minute later.
 func TestImprove(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := newPlanet(t)
+		w := newTestInternet(t)
 		defer w.close()
-		a, ha := w.place(place{mapping: indep, filter: apdf})
-		b, _ := w.place(place{mapping: indep, filter: apdf})
+		a, ha := w.addNode(hostKind{mapping: indep, filter: apdf})
+		b, _ := w.addNode(hostKind{mapping: indep, filter: apdf})
 		if err := a.Link(t.Context(), b.ID()); err != nil {
 			t.Fatal(err)
 		}
 		if up := b.waitUp(a.ID()); up.Path != wire.PathRouted {
-			t.Errorf("linked by %v first", up.Path)
+			t.Errorf("the first link has path %v, want routed", up.Path)
 		}
 		for range 10 {
 			a.Improve(b.ID())
 		}
 		if got, took := waitPath(a, b); got != wire.PathSimultaneous {
-			t.Fatalf("%v after %v, want a simultaneous open", got, took)
+			t.Fatalf("path is %v after %v, want simultaneous", got, took)
 		}
-		pass(time.Second)
+		sleep(time.Second)
 		for _, n := range []*testNode{a, b} {
 			for _, p := range n.Peers() {
 				if p.ID == b.ID() || p.ID == a.ID() {
 					if p.Path != wire.PathSimultaneous || !p.Direct {
-						t.Errorf("linked by %v, want it to have moved", p.Path)
+						t.Errorf("the link has path %v, want simultaneous", p.Path)
 					}
 				}
 			}
@@ -401,7 +399,7 @@ func TestImprove(t *testing.T) {
 				}
 			}
 			if ups != 1 || downs != 0 {
-				t.Errorf("%d links up and %d down, want the one", ups, downs)
+				t.Errorf("got %d LinkUp and %d LinkDown events, want 1 and 0", ups, downs)
 			}
 		}
 		if err := a.Send(b.ID(), message(7)); err != nil {
@@ -409,41 +407,41 @@ func TestImprove(t *testing.T) {
 		}
 		b.waitMessage(a.ID(), 7)
 
-		// The path dies.
+		// Break the direct path.
 		if n := ha.Break(netip.AddrFrom4([4]byte{192, 0, 2, 2})); n != 1 {
 			t.Fatalf("%d connections broken, want 1", n)
 		}
-		pass(100 * time.Millisecond)
+		sleep(100 * time.Millisecond)
 		begin := time.Now()
 		s := open(t, a, b.ID(), wire.StreamFetch)
 		if s.Peer().Path != wire.PathRouted || time.Since(begin) > 500*time.Millisecond {
-			t.Errorf("after the path has died: a stream by %v after %v", s.Peer().Path, time.Since(begin))
+			t.Errorf("after the path broke: got a stream with path %v after %v, want a routed one at once", s.Peer().Path, time.Since(begin))
 		}
 		roundTrip(t, s)
 		if got, _ := waitPath(a, b); got != wire.PathRouted {
-			t.Errorf("%v at once, want no further punch within a minute", got)
+			t.Errorf("path is %v, want no further punch within a minute", got)
 		}
-		pass(time.Minute)
+		sleep(time.Minute)
 		roundTrip(t, open(t, a, b.ID(), wire.StreamFetch))
 		if got, took := waitPath(a, b); got != wire.PathSimultaneous {
-			t.Errorf("%v after %v, want a new path", got, took)
+			t.Errorf("path is %v after %v, want simultaneous", got, took)
 		}
 	})
 }
 
-// TestImproveAfterBulk asks for a link over a path that bulk has found.
+// Improve moves a link to a direct carrier that was opened for a bulk stream.
 func TestImproveAfterBulk(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := newPlanet(t)
+		w := newTestInternet(t)
 		defer w.close()
-		a, _ := w.place(place{})
-		b, _ := w.place(place{})
+		a, _ := w.addNode(hostKind{})
+		b, _ := w.addNode(hostKind{})
 		if err := a.Link(t.Context(), b.ID()); err != nil {
 			t.Fatal(err)
 		}
 		roundTrip(t, open(t, a, b.ID(), wire.StreamFetch))
 		if got, _ := waitPath(a, b); got != wire.PathDirect {
-			t.Fatalf("%v, want a direct path", got)
+			t.Fatalf("path is %v, want direct", got)
 		}
 		linked := func() wire.Path {
 			for _, p := range a.Peers() {
@@ -454,13 +452,13 @@ func TestImproveAfterBulk(t *testing.T) {
 			return wire.PathUnknown
 		}
 		if got := linked(); got != wire.PathRouted {
-			t.Errorf("linked by %v, want bulk to leave the link alone", got)
+			t.Errorf("the link has path %v after a bulk stream, want routed", got)
 		}
-		pass(time.Second) // until the punch knows of its success
+		sleep(time.Second) // wait until the punch has finished
 		a.Improve(b.ID())
-		pass(10 * time.Minute) // the carrier is not idle now
+		sleep(10 * time.Minute) // the link prevents the carrier from becoming idle
 		if got := linked(); got != wire.PathDirect {
-			t.Errorf("linked by %v, want the direct path", got)
+			t.Errorf("the link has path %v, want direct", got)
 		}
 		if err := b.Send(a.ID(), message(3)); err != nil {
 			t.Fatal(err)
@@ -468,25 +466,25 @@ func TestImproveAfterBulk(t *testing.T) {
 		a.waitMessage(b.ID(), 3)
 		for _, ev := range a.eventsSeen() {
 			if down, ok := ev.(transport.LinkDown); ok {
-				t.Errorf("link down: %v", down)
+				t.Errorf("unexpected LinkDown: %v", down)
 			}
 		}
 	})
 }
 
-// TestBackOff counts punches where none can succeed.
-func TestBackOff(t *testing.T) {
+// The interval between failed punches doubles, up to half an hour.
+func TestPunchBackoff(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := newPlanet(t)
+		w := newTestInternet(t)
 		defer w.close()
-		a, ha := w.place(place{mapping: apdf, filter: apdf})
-		b, _ := w.place(place{mapping: indep, filter: apdf})
+		a, ha := w.addNode(hostKind{mapping: apdf, filter: apdf})
+		b, _ := w.addNode(hostKind{mapping: indep, filter: apdf})
 		var at []time.Duration
 		begin := time.Now()
 		before := ha.listens()
 		for time.Since(begin) < 2*time.Hour+30*time.Minute {
 			a.Improve(b.ID())
-			pass(time.Second)
+			sleep(time.Second)
 			if n := ha.listens(); n > before {
 				before = n
 				at = append(at, time.Since(begin))
@@ -504,36 +502,36 @@ func TestBackOff(t *testing.T) {
 	})
 }
 
-// TestIdle holds that a path for bulk goes when nothing uses it, and comes
-// back when something does.
-func TestIdle(t *testing.T) {
+// A direct carrier for bulk streams is closed when it is idle, and opened again on demand.
+func TestIdleCarrierIsClosed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := newPlanet(t)
+		w := newTestInternet(t)
 		defer w.close()
-		a, _ := w.place(place{})
-		b, _ := w.place(place{})
+		a, _ := w.addNode(hostKind{})
+		b, _ := w.addNode(hostKind{})
 		roundTrip(t, open(t, a, b.ID(), wire.StreamFetch))
 		if got, _ := waitPath(a, b); got != wire.PathDirect {
-			t.Fatalf("%v, want a direct path", got)
+			t.Fatalf("path is %v, want direct", got)
 		}
 		s := open(t, a, b.ID(), wire.StreamFetch)
-		pass(10 * time.Minute)
-		roundTrip(t, s) // in use is in use, however quiet
-		pass(5 * time.Minute)
+		sleep(10 * time.Minute)
+		roundTrip(t, s) // an open stream counts as use, even without traffic
+		sleep(5 * time.Minute)
 		if got, _ := a.Path(b.ID()); got != wire.PathRouted {
-			t.Errorf("%v, five minutes after the last stream", got)
+			t.Errorf("path is %v five minutes after the last stream, want routed", got)
 		}
 		roundTrip(t, open(t, a, b.ID(), wire.StreamFetch))
 		if got, _ := waitPath(a, b); got != wire.PathDirect {
-			t.Errorf("%v, want a direct path again", got)
+			t.Errorf("path is %v, want direct again", got)
 		}
 	})
 }
 
-// TestFurtherConnections moves much over direct paths: its bytes get
-// connections of their own where one end can simply call the other. On the real
-// clock: the multiplexer waits with a lock held, for which a bubble's clock does
-// not move.
+// Bulk streams on a direct path get their own connections if one end can dial the other without a
+// simultaneous open.
+//
+// The test uses the real clock, because yamux waits while it holds a lock, and that stops the clock of a
+// bubble.
 func TestFurtherConnections(t *testing.T) {
 	t.Parallel()
 	// The cases mostly wait, so they run together and take only one of the -parallel slots.
@@ -541,23 +539,23 @@ func TestFurtherConnections(t *testing.T) {
 	defer wg.Wait()
 	for _, test := range []struct {
 		name     string
-		from, to place
+		from, to hostKind
 		path     wire.Path
 		want     bool
 	}{
-		{"direct", place{}, place{}, wire.PathDirect, true},
-		{"reverse", place{}, place{filter: apdf}, wire.PathReverse, true},
-		{"simultaneous", place{mapping: indep, filter: apdf}, place{mapping: indep, filter: apdf}, wire.PathSimultaneous, false},
+		{"direct", hostKind{}, hostKind{}, wire.PathDirect, true},
+		{"reverse", hostKind{}, hostKind{filter: apdf}, wire.PathReverse, true},
+		{"simultaneous", hostKind{mapping: indep, filter: apdf}, hostKind{mapping: indep, filter: apdf}, wire.PathSimultaneous, false},
 	} {
 		wg.Go(func() {
 			t.Run(test.name, func(t *testing.T) {
-				w := newPlanet(t)
+				w := newTestInternet(t)
 				defer w.close()
-				a, _ := w.place(test.from)
-				b, _ := w.place(test.to)
+				a, _ := w.addNode(test.from)
+				b, _ := w.addNode(test.to)
 				roundTrip(t, open(t, a, b.ID(), wire.StreamFetch))
 				if got, _ := waitPath(a, b); got != test.path {
-					t.Fatalf("%v, want %v", got, test.path)
+					t.Fatalf("path is %v, want %v", got, test.path)
 				}
 				before := w.calls()
 				for range 3 {
@@ -571,11 +569,11 @@ func TestFurtherConnections(t *testing.T) {
 					}()
 					got, err := io.ReadAll(s)
 					if err := errors.Join(err, <-errs); err != nil || len(got) != len(data) {
-						t.Errorf("%d bytes back, %v", len(got), err)
+						t.Errorf("%d bytes were echoed, %v", len(got), err)
 					}
 				}
 				if got := w.calls() - before; (got > 0) != test.want {
-					t.Errorf("%d further connections, want some: %v", got, test.want)
+					t.Errorf("got %d further connections, want some = %v", got, test.want)
 				}
 			})
 		})

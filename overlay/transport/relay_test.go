@@ -14,14 +14,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// spyConn keeps all that passes.
+// A spyConn records all bytes that it reads and writes.
 type spyConn struct {
 	net.Conn
 	mu  sync.Mutex
 	all bytes.Buffer
 }
 
-func (c *spyConn) keep(p []byte) {
+func (c *spyConn) record(p []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.all.Write(p)
@@ -35,18 +35,17 @@ func (c *spyConn) has(p []byte) bool {
 
 func (c *spyConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	c.keep(p[:n])
+	c.record(p[:n])
 	return n, err
 }
 
 func (c *spyConn) Write(p []byte) (int, error) {
-	c.keep(p)
+	c.record(p)
 	return c.Conn.Write(p)
 }
 
-// TestHubSeesNothing looks at the bytes that a hub gets to pass on, on a local
-// carrier, which has no TLS of its own.
-func TestHubSeesNothing(t *testing.T) {
+// The bytes that a hub relays are encrypted, even on a local carrier, which has no TLS of its own.
+func TestHubCannotReadRelayedData(t *testing.T) {
 	t.Parallel()
 	mark := []byte("the quick brown fox jumps over the lazy dog, many times over")
 	var spy *spyConn
@@ -66,22 +65,21 @@ func TestHubSeesNothing(t *testing.T) {
 	}
 	id := p.ID()
 	if !spy.has(id[:]) {
-		t.Error("the spy does not even see where the stream goes: it looks at the wrong place")
+		t.Error("the recorded bytes lack the stream's destination, so the test watches the wrong connection")
 	}
 	if spy.has(mark) || spy.has(mark[10:30]) {
-		t.Error("a hub can read a stream between others")
+		t.Error("the hub can read a relayed stream")
 	}
 	if err := w.launcher.Send(p.ID(), &wire.Accepted{Error: string(mark)}); err != nil {
 		t.Fatal(err)
 	}
 	wait(p, 0, func(transport.Received) bool { return true })
 	if spy.has(mark) {
-		t.Error("a hub can read a link between others")
+		t.Error("the hub can read a relayed link")
 	}
 }
 
-// TestJoinThroughHub lets a hub that is no signer pass joins on to the
-// launcher, however the pilot reaches the hub.
+// A hub without a signer forwards joins to the launcher, from both kinds of carrier.
 func TestJoinThroughHub(t *testing.T) {
 	t.Parallel()
 	a := authority(t)
@@ -94,7 +92,7 @@ func TestJoinThroughHub(t *testing.T) {
 	req := ca.JoinRequest{Pin: a.Pin(), Token: "p", Secret: secret}
 
 	_, _, err := transport.Join(t.Context(), local(), transport.Local, req)
-	wantError(t, err, transport.ErrRefused, "nobody who can is in reach")
+	wantError(t, err, transport.ErrRefused, transport.ErrNoSigner.Error())
 
 	connect(t, launcher, local(), transport.Local, transport.Options{})
 	for _, dial := range []struct {
@@ -113,11 +111,11 @@ func TestJoinThroughHub(t *testing.T) {
 		kind transport.CarrierKind
 	}{{local, transport.Local}, {tcp, transport.TCP}} {
 		_, _, err = transport.Join(t.Context(), dial.conn(), dial.kind, req)
-		wantError(t, err, transport.ErrRefused, "used up")
+		wantError(t, err, transport.ErrRefused, ca.ErrUsedUpToken.Error())
 	}
 }
 
-// TestNotAdmittedYet has pilots knock at a hub that waits for the launcher.
+// A hub that has not been admitted yet refuses joins and links.
 func TestNotAdmittedYet(t *testing.T) {
 	t.Parallel()
 	a := authority(t)
@@ -125,29 +123,29 @@ func TestNotAdmittedYet(t *testing.T) {
 	for _, kind := range []transport.CarrierKind{transport.Local, transport.TCP} {
 		dial := listen(t, hub, kind)
 		if _, _, err := transport.Join(t.Context(), dial(), kind, ca.JoinRequest{Pin: a.Pin(), Token: "p", Secret: secret}); err == nil {
-			t.Error("joined by a hub that has not joined")
+			t.Error("joined at a hub that is not admitted")
 		}
 		n := start(t, transport.Config{Identity: identity(t, a, wire.RolePilot, "das5")})
 		if _, err := n.Connect(t.Context(), dial(), kind, transport.Options{}); err == nil {
-			t.Error("linked to a hub that has not joined")
+			t.Error("connected to a hub that is not admitted")
 		}
 	}
 	wantError(t, hub.Send(wire.NodeID{1}, message(1)), transport.ErrNotAdmitted, "")
-	hub.log.wait(t, "not admitted yet")
+	hub.log.wait(t, transport.ErrNotAdmitted.Error())
 }
 
-// TestHalfClose has each end close its direction at its own time.
+// Each end of a stream can close its sending direction independently.
 func TestHalfClose(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t, transport.Config{}, transport.Config{}, nil)
 	p := w.pilot(t, transport.Config{Handlers: handle(wire.StreamFetch, func(_ context.Context, s *transport.Stream) {
 		request, err := io.ReadAll(s)
 		report(t, err)
-		for range 100 { // more than any buffer after the request's end
+		for range 100 { // the reply is larger than any buffer
 			_, err := s.Write(bytes.Repeat(request, 100))
 			report(t, err)
 		}
-		// And leaves at once: what it wrote must still arrive.
+		// The handler returns at once. The data that it wrote must still arrive.
 	})})
 	for _, from := range []*testNode{w.launcher, w.hub} {
 		s := open(t, from, p.ID(), wire.StreamFetch)
@@ -156,7 +154,7 @@ func TestHalfClose(t *testing.T) {
 		report(t, err)
 		report(t, s.CloseWrite())
 		if _, err := s.Write(request); err == nil {
-			t.Error("wrote after CloseWrite")
+			t.Error("Write succeeded after CloseWrite")
 		}
 		answer, err := io.ReadAll(s)
 		if err != nil || len(answer) != 100*100*1000 {
@@ -167,9 +165,8 @@ func TestHalfClose(t *testing.T) {
 	}
 }
 
-// TestHubRenewed lets a hub, whose signer ends in less than half a day, be
-// admitted again when the launcher comes back, as the same node with the same
-// tokens.
+// A hub whose signer expires within half a day is admitted again when the launcher reconnects. Its ID and
+// its tokens remain the same.
 func TestHubRenewed(t *testing.T) {
 	t.Parallel()
 	a, err := ca.NewAuthority(session, time.Hour)
@@ -186,17 +183,17 @@ func TestHubRenewed(t *testing.T) {
 	first := connect(t, launcher, dial(), transport.Local, admit)
 	joined, _ := wait(hub, 0, func(transport.Joined) bool { return true })
 	addToken(t, joined.Signer, ca.Token{Name: "p", Role: wire.RolePilot, Site: "das5", Joins: 9})
-	for range 2 { // renewed each time: a node that is known takes no further join
+	for range 2 { // renewing a known node does not use up a join of the token
 		if again := connect(t, launcher, dial(), transport.Local, admit); again.ID != first.ID {
-			t.Errorf("hub %v came back as %v", first.ID, again.ID)
+			t.Errorf("the hub's ID changed from %v to %v", first.ID, again.ID)
 		}
 		req := ca.JoinRequest{Pin: a.Pin(), Token: "p", Secret: secret}
 		if _, _, err := transport.Join(t.Context(), dial(), transport.Local, req); err != nil {
 			t.Error(err)
 		}
 	}
-	// A fresh hub with that token stays outside.
+	// The token does not admit a second hub.
 	other := start(t, transport.Config{Join: &ca.JoinRequest{Pin: a.Pin(), Token: "hub", Secret: secret, WantSigner: true}})
 	_, err = launcher.Connect(t.Context(), listen(t, other, transport.Local)(), transport.Local, admit)
-	wantError(t, err, transport.ErrRefused, "used up")
+	wantError(t, err, transport.ErrRefused, ca.ErrUsedUpToken.Error())
 }

@@ -15,6 +15,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
+// Reasons why a node does not forward a stream.
+var (
+	errBadSource = errors.New("the stream's source is missing or is the relay itself")
+	errHopLimit  = errors.New("the stream has reached its hop limit")
+	errRouteLoop = errors.New("the stream's route has a loop")
+	errNoSigner  = errors.New("this hub cannot admit nodes and has no route to the launcher")
+)
+
 // SetDefaultRoute sets the node through which streams go if they have no other route. The zero ID means
 // none.
 func (e *Endpoint) SetDefaultRoute(via wire.NodeID) {
@@ -23,12 +31,12 @@ func (e *Endpoint) SetDefaultRoute(via wire.NodeID) {
 	e.fallback = via
 }
 
-// endsWithin is how long a carrier takes to end after its connection broke.
-const endsWithin = 100 * time.Millisecond
+// closeDelay is how long a carrier may take to close after its connection broke.
+const closeDelay = 100 * time.Millisecond
 
 // relay forwards a stream towards its destination.
 func (e *Endpoint) relay(ctx context.Context, from *carrier, in pipe, o *wire.Open) error {
-	out, err := e.passOn(ctx, from, o)
+	out, err := e.openNextHop(ctx, from, o)
 	if err != nil {
 		return err
 	}
@@ -37,23 +45,23 @@ func (e *Endpoint) relay(ctx context.Context, from *carrier, in pipe, o *wire.Op
 	return nil
 }
 
-// passOn opens the next hop of a stream. If the chosen neighbour turns out to be gone, it tries another
+// openNextHop opens the next hop of a stream. If the chosen neighbour turns out to be gone, it tries another
 // route.
-func (e *Endpoint) passOn(ctx context.Context, from *carrier, o *wire.Open) (pipe, error) {
+func (e *Endpoint) openNextHop(ctx context.Context, from *carrier, o *wire.Open) (pipe, error) {
 	for {
-		to, next, err := e.next(o, from.known().ID)
+		to, next, err := e.next(o, from.currentPeer().ID)
 		if err != nil {
 			return nil, err
 		}
 		if o.Stream == wire.StreamSwarm {
-			if err := e.refuseDetour(next, from.known(), to.known()); err != nil {
+			if err := e.refuseDetour(next, from.currentPeer(), to.currentPeer()); err != nil {
 				return nil, err
 			}
 		}
-		out, err := to.pass(ctx, next)
-		if err == nil || !to.ending(ctx) {
+		out, err := to.forward(ctx, next)
+		if err == nil || !to.closesSoon(ctx) {
 			if err != nil {
-				err = fmt.Errorf("pass a stream on to %s: %w", to.known().ID.Short(), err)
+				err = fmt.Errorf("forward a stream to %s: %w", to.currentPeer().ID.Short(), err)
 			}
 			return out, err
 		}
@@ -78,19 +86,20 @@ func (e *Endpoint) refuseDetour(o *wire.Open, from, via Peer) error {
 	default:
 		return nil
 	}
-	return errors.New("the two sites do not reach each other, and files do not go through home or a third site")
+	return errors.New("the two sites have no direct connection, and files are not relayed through the launcher or a third site")
 }
 
-// ending reports whether a carrier has closed after an operation on it failed. It waits up to endsWithin,
-// which is enough if the connection is broken. A closed carrier is no longer chosen for routes.
-func (c *carrier) ending(ctx context.Context) bool {
-	moment := time.NewTimer(endsWithin)
-	defer moment.Stop()
+// closesSoon reports whether a carrier has closed after an operation on it failed. It waits up to
+// closeDelay, which is enough if the connection is broken. A closed carrier is no longer chosen for
+// routes.
+func (c *carrier) closesSoon(ctx context.Context) bool {
+	timer := time.NewTimer(closeDelay)
+	defer timer.Stop()
 	select {
 	case <-c.mux.Session.CloseChan():
 		return true
 	case <-ctx.Done():
-	case <-moment.C:
+	case <-timer.C:
 	}
 	return false
 }
@@ -108,11 +117,11 @@ func (e *Endpoint) next(o *wire.Open, from wire.NodeID) (*carrier, *wire.Open, e
 	switch {
 	case o.Src.IsZero() || o.Src == self:
 		// The next node would mistake the stream for one that this node has opened.
-		return nil, nil, errors.New("a stream of nobody cannot be passed on")
+		return nil, nil, errBadSource
 	case o.Hops == 0:
-		return nil, nil, errors.New("too many hubs")
+		return nil, nil, errHopLimit
 	case slices.Contains(o.Route, self) || slices.Contains(o.Route, from):
-		return nil, nil, errors.New("the route leads back")
+		return nil, nil, errRouteLoop
 	}
 	hubs := o.Hubs
 	if len(hubs) == 0 && o.Hops == wire.MaxHops {
@@ -121,30 +130,30 @@ func (e *Endpoint) next(o *wire.Open, from wire.NodeID) (*carrier, *wire.Open, e
 	if slices.Contains(hubs, self) {
 		hubs = slices.DeleteFunc(slices.Clone(hubs), func(id wire.NodeID) bool { return id == self })
 	}
-	w, ok := e.wayLocked(search{dst: o.Dst, kind: o.Stream, not: from, src: o.Src, hubs: hubs, route: o.Route, hops: int(o.Hops) - 1})
+	w, ok := e.nextHopLocked(search{dst: o.Dst, kind: o.Stream, previous: from, src: o.Src, hubs: hubs, route: o.Route, hops: int(o.Hops) - 1})
 	if !ok {
 		return nil, nil, fmt.Errorf("%w from %s to %s", ErrNoRoute, self.Short(), o.Dst.Short())
 	}
 	next := *o
 	next.Hops--
 	next.Hubs, next.Route = w.hubs, w.route
-	return w.by, &next, nil
+	return w.carrier, &next, nil
 }
 
 // pipeJoin forwards a join to a node that is nearer to the signer. It copies opaque bytes in both
 // directions, within the limits of one join.
-func (e *Endpoint) pipeJoin(ctx context.Context, in net.Conn, not wire.NodeID, hops uint8, answer func(error)) error {
+func (e *Endpoint) pipeJoin(ctx context.Context, in net.Conn, previous wire.NodeID, hops uint8, answer func(error)) error {
 	select {
 	case e.joins <- struct{}{}:
 		defer func() { <-e.joins }()
 	default:
-		err := fmt.Errorf("%w: %d joins at once", ErrRefused, ca.MaxJoins)
+		err := fmt.Errorf("%w: too many concurrent joins (limit %d)", ErrRefused, ca.MaxJoins)
 		answer(err)
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, ca.JoinTimeout)
 	defer cancel()
-	out, err := e.offerJoin(ctx, not, hops)
+	out, err := e.offerJoin(ctx, previous, hops)
 	answer(err)
 	if err != nil {
 		return err
@@ -166,10 +175,10 @@ func (e *Endpoint) pipeJoin(ctx context.Context, in net.Conn, not wire.NodeID, h
 
 // offerJoin opens a join stream to the launcher if there is a carrier to it, and over the default route
 // otherwise.
-func (e *Endpoint) offerJoin(ctx context.Context, not wire.NodeID, hops uint8) (*mux.Stream, error) {
-	by, o := e.signerward(not, hops)
+func (e *Endpoint) offerJoin(ctx context.Context, previous wire.NodeID, hops uint8) (*mux.Stream, error) {
+	by, o := e.nextHopToSigner(previous, hops)
 	if by == nil {
-		return nil, fmt.Errorf("%w: this hub cannot admit and nobody who can is in reach", ErrRefused)
+		return nil, fmt.Errorf("%w: %w", ErrRefused, errNoSigner)
 	}
 	out, err := by.mux.OpenStream()
 	if err != nil {
@@ -183,10 +192,10 @@ func (e *Endpoint) offerJoin(ctx context.Context, not wire.NodeID, hops uint8) (
 	return out, nil
 }
 
-// signerward returns the carrier on which a join continues, and the first frame to send there. A neighbour
+// nextHopToSigner returns the carrier on which a join continues, and the first frame to send there. A neighbour
 // serves or forwards the join itself. If the default route's node is farther away, the join is routed to
 // it like any other stream.
-func (e *Endpoint) signerward(not wire.NodeID, hops uint8) (*carrier, *wire.Open) {
+func (e *Endpoint) nextHopToSigner(previous wire.NodeID, hops uint8) (*carrier, *wire.Open) {
 	if hops == 0 {
 		return nil, nil
 	}
@@ -194,16 +203,16 @@ func (e *Endpoint) signerward(not wire.NodeID, hops uint8) (*carrier, *wire.Open
 	defer e.mu.Unlock()
 	o := &wire.Open{Stream: wire.StreamJoin, Hops: hops - 1}
 	for id, n := range e.nodes {
-		if c := n.carrier(false); c != nil && c.peer.Role == wire.RoleLauncher && id != not {
+		if c := n.carrier(false); c != nil && c.peer.Role == wire.RoleLauncher && id != previous {
 			return c, o
 		}
 	}
-	w, ok := e.wayLocked(search{dst: e.fallback, kind: wire.StreamJoin, not: not, hubs: e.hubTable.get(e.fallback), hops: int(hops) - 1})
+	w, ok := e.nextHopLocked(search{dst: e.fallback, kind: wire.StreamJoin, previous: previous, hubs: e.hubTable.get(e.fallback), hops: int(hops) - 1})
 	if !ok {
 		return nil, nil
 	}
-	if len(w.route) > 0 || len(w.hubs) > 0 && w.by.peer.ID != e.fallback {
+	if len(w.route) > 0 || len(w.hubs) > 0 && w.carrier.peer.ID != e.fallback {
 		o.Dst, o.Src, o.Hubs, o.Route = e.fallback, e.identity.ID, w.hubs, w.route
 	}
-	return w.by, o
+	return w.carrier, o
 }

@@ -41,7 +41,7 @@ func checkOwner(conn net.Conn) error {
 	}
 	raw, err := u.SyscallConn()
 	if err != nil {
-		return fmt.Errorf("ask who is there: %w", err)
+		return fmt.Errorf("identify the socket's client: %w", err)
 	}
 	var cred *syscall.Ucred
 	if e := raw.Control(func(fd uintptr) {
@@ -50,10 +50,10 @@ func checkOwner(conn net.Conn) error {
 		err = e
 	}
 	if err != nil {
-		return fmt.Errorf("ask who is there: %w", err)
+		return fmt.Errorf("identify the socket's client: %w", err)
 	}
 	if int(cred.Uid) != os.Getuid() {
-		return fmt.Errorf("%w: user %d is not the owner", ErrRefused, cred.Uid)
+		return fmt.Errorf("%w: user %d does not own the socket", ErrRefused, cred.Uid)
 	}
 	return nil
 }
@@ -92,9 +92,9 @@ func laneTCP(p pipe) syscall.RawConn {
 	return raw
 }
 
-// shorten keeps the kernel's queue short on one of several stripes, so that
-// none lags far behind the others.
-func shorten(p pipe) {
+// limitSendQueue keeps the kernel's queue short on one of several stripes, so that none lags far behind
+// the others.
+func limitSendQueue(p pipe) {
 	if raw := laneTCP(p); raw != nil {
 		_ = raw.Control(func(fd uintptr) {
 			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, notSentLow)
@@ -102,8 +102,8 @@ func shorten(p pipe) {
 	}
 }
 
-// pathOf returns the kernel's statistics for a lane, or zeros if the pipe is not a TCP lane.
-func pathOf(p pipe) (path laneInfo) {
+// laneStats returns the kernel's statistics for a lane, or zeros if the pipe is not a TCP lane.
+func laneStats(p pipe) (path laneInfo) {
 	raw := laneTCP(p)
 	if raw == nil {
 		return path
@@ -111,9 +111,9 @@ func pathOf(p pipe) (path laneInfo) {
 	_ = raw.Control(func(fd uintptr) {
 		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
 			path = laneInfo{
-				rtt:   time.Duration(info.Rtt) * time.Microsecond,
-				least: time.Duration(info.Min_rtt) * time.Microsecond,
-				lost:  uint64(info.Total_retrans),
+				rtt:    time.Duration(info.Rtt) * time.Microsecond,
+				minRTT: time.Duration(info.Min_rtt) * time.Microsecond,
+				lost:   uint64(info.Total_retrans),
 			}
 		}
 	})

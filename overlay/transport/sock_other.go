@@ -21,17 +21,17 @@ func checkOwner(net.Conn) error { return nil }
 // tuneLane disables Nagle's algorithm.
 func tuneLane(conn net.Conn) { tuneTCP(conn) }
 
-// shorten leaves the kernel's queue as it is.
-func shorten(pipe) {}
+// limitSendQueue does nothing on this system.
+func limitSendQueue(pipe) {}
 
-// pathOf returns no statistics on this system.
-func pathOf(pipe) laneInfo { return laneInfo{} }
+// laneStats returns no statistics on this system.
+func laneStats(pipe) laneInfo { return laneInfo{} }
 
-// unpace leaves the choice of congestion control to the system.
-func unpace(syscall.RawConn) string { return "" }
+// disablePacing leaves the choice of congestion control to the system.
+func disablePacing(syscall.RawConn) string { return "" }
 
-// unpaceListener does nothing on this system.
-func unpaceListener(net.Listener) string { return "" }
+// disableListenerPacing does nothing on this system.
+func disableListenerPacing(net.Listener) string { return "" }
 
-// settle does nothing, because unpace changes nothing on this system.
-func settle(net.Conn, string) {}
+// restorePacing does nothing, because disablePacing changes nothing on this system.
+func restorePacing(net.Conn, string) {}

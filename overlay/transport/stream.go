@@ -28,8 +28,8 @@ const (
 	tlsPiece    = 16<<10 - 64      // payload whose TLS record fits in one frame
 )
 
-// ground is the layer below a stream: a pipe, or a flow over several pipes.
-type ground interface {
+// A rawStream is the layer below a Stream: a pipe, or a flow over several pipes.
+type rawStream interface {
 	Close() error
 	Reset()
 	SetDeadline(time.Time) error
@@ -63,7 +63,7 @@ func (s tlsStream) Write(p []byte) (int, error) {
 // [ErrReset].
 type Stream struct {
 	conn duplex
-	raw  ground
+	raw  rawStream
 	peer Peer
 	self wire.NodeID
 	site string // this node's site
@@ -84,7 +84,7 @@ type Stream struct {
 // Peer returns the node at the other end.
 func (s *Stream) Peer() Peer { return s.peer }
 
-// Far reports whether the other end is at another site, and not behind a socket of this machine.
+// Far reports whether the peer is at another site and is not connected by a local socket.
 func (s *Stream) Far() bool { return s.peer.Site != s.site && s.peer.Path != wire.PathLocal }
 
 // Kind returns the kind of the stream.
@@ -142,6 +142,10 @@ func (s *Stream) closedError(op string) error {
 	return fmt.Errorf("%s: stream to %s: %w (%w)", op, s.peer.ID.Short(), ErrClosed, net.ErrClosed)
 }
 
+// logAltered is the warning about a stream that fails the integrity check of TLS.
+const logAltered = "stream data was altered in transit"
+
+// wrap classifies the error of an operation as a close, a timeout or a reset.
 func (s *Stream) wrap(op string, err error) error {
 	switch {
 	case s.closed.Load():
@@ -153,7 +157,7 @@ func (s *Stream) wrap(op string, err error) error {
 	}
 	if tls, ok := errors.AsType[*net.OpError](err); ok && tls.Op == "local error" {
 		// TLS has rejected the data: a party between the two ends has dropped, changed or reordered bytes.
-		s.log.warn("stream altered on its way", s, err)
+		s.log.warn(logAltered, s, err)
 	}
 	return fmt.Errorf("%s: stream to %s: %w: %w", op, s.peer.ID.Short(), ErrReset, err)
 }
@@ -244,8 +248,8 @@ func (s *Stream) LocalAddr() net.Addr { return nodeAddr(s.self) }
 // RemoteAddr returns the other node's identity.
 func (s *Stream) RemoteAddr() net.Addr { return nodeAddr(s.peer.ID) }
 
-// offerStream sends the first frame of a stream and waits for the answer. The
-// caller bounds it by resetting the stream.
+// offerStream sends the first frame of a stream and waits for the answer. The caller enforces a timeout by
+// resetting the stream.
 func offerStream(st *mux.Stream, o *wire.Open) error {
 	st.Bulk = isBulk(o.Stream)
 	if err := wire.WriteFrame(st, o); err != nil {
@@ -280,6 +284,8 @@ func reason(err error) string {
 	return strings.ToValidUTF8(text[:min(len(text), 512)], "?")
 }
 
+var errHandshake = errors.New("TLS handshake on a stream failed")
+
 // secure authenticates the two ends of a stream with TLS, as client or as server.
 func secure(ctx context.Context, id *ca.Identity, p pipe, kind wire.StreamKind, client bool) (*tls.Conn, Peer, error) {
 	alpn := alpnStream(kind)
@@ -294,14 +300,14 @@ func secure(ctx context.Context, id *ca.Identity, p pipe, kind wire.StreamKind, 
 		c = tls.Client(under, config)
 	}
 	if err := c.HandshakeContext(ctx); err != nil {
-		return nil, Peer{}, fmt.Errorf("secure a stream: %w", err)
+		return nil, Peer{}, fmt.Errorf("%w: %w", errHandshake, err)
 	}
 	m, err := id.Verify(c.ConnectionState(), alpn)
 	return c, peerOf(m), err
 }
 
-// errCut is an end of data that the other end did not announce.
-var errCut = errors.New("cut off")
+// errTruncated is an end of file that the peer did not announce.
+var errTruncated = errors.New("the connection ended unexpectedly")
 
 // A strictConn turns an end of file below TLS into an error. Otherwise crypto/tls would accept it as the
 // end of the data if it falls between two records.
@@ -310,7 +316,7 @@ type strictConn struct{ pipe }
 func (c strictConn) Read(p []byte) (int, error) {
 	n, err := c.pipe.Read(p)
 	if err == io.EOF {
-		err = errCut
+		err = errTruncated
 	}
 	return n, err
 }

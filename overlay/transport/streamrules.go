@@ -7,12 +7,13 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A streamRule states who may open one kind of stream, and the limits of its first exchange.
+// A streamRule states which roles may open one kind of stream, and the limits of its first exchange.
 type streamRule struct {
 	// callers are the roles that may open the stream. The endpoint resets a stream from any
 	// other role before its handler runs.
 	callers []wire.Role
-	// bulk is set for streams that carry much data. They use a bulk carrier or take credit.
+	// bulk is set for streams that carry much data. They use a bulk carrier, or wait for the pacer's
+	// credit.
 	bulk bool
 
 	maxRequest     int           // size of the request in bytes; zero means wire.MaxFrame

@@ -18,7 +18,7 @@ import (
 const (
 	frameData   = 1 // length bytes of data at offset
 	frameEnd    = 2 // the data ends at offset
-	frameTurn   = 3 // from offset on, all frames use the stripe whose number is in length
+	frameSwitch = 3 // from offset on, all frames use the stripe whose number is in length
 	frameSpread = 4 // from offset on, frames use all stripes and may arrive in any order
 	frameMore   = 5 // asks the opener to open stripes, up to a total of length
 
@@ -59,7 +59,7 @@ type channel struct {
 // between them.
 func (c *channel) name(o *wire.Open) (flowName, error) {
 	if len(o.Flow) != wire.FlowSize {
-		return flowName{}, fmt.Errorf("%w: a bulk stream without a name", wire.ErrInvalid)
+		return flowName{}, fmt.Errorf("%w: bulk stream has no flow ID", wire.ErrInvalid)
 	}
 	if c.tls == nil {
 		return flowName(o.Flow), nil
@@ -90,15 +90,15 @@ type stripe struct {
 
 func newStripe(c channel, number uint8) *stripe {
 	s := &stripe{channel: c, number: number}
-	l, own := c.pipe.(*lane)
+	l, isLane := c.pipe.(*lane)
 	switch {
-	case c.tls != nil && own:
+	case c.tls != nil && isLane:
 		s.r, s.w, s.piece = c.tls, c.tls, maxPiece
 		s.record = c.tls.NetConn().(*recordConn)
 		s.record.corked = true
 	case c.tls != nil:
 		s.r, s.w, s.piece = c.tls, c.tls, tlsPiece-flowHeader
-	case own:
+	case isLane:
 		s.r, s.w, s.piece = bufio.NewReaderSize(strictConn{c.pipe}, laneBuffer), l.Conn, maxPiece
 	default:
 		s.r, s.w, s.piece = bufio.NewReaderSize(strictConn{c.pipe}, 4<<10), c.pipe, 4*mux.SmallFrame-flowHeader
@@ -128,8 +128,8 @@ func (s *stripe) next() (frame, error) {
 
 // send writes a frame.
 func (s *stripe) send(h frame, data []byte) error {
-	l, own := s.pipe.(*lane)
-	if !own {
+	l, isLane := s.pipe.(*lane)
+	if !isLane {
 		if s.buf == nil {
 			s.buf = make([]byte, 0, flowHeader+min(s.piece, max(len(data), 1<<10)))
 		}
@@ -139,7 +139,7 @@ func (s *stripe) send(h frame, data []byte) error {
 		return err
 	}
 	h.put(s.whead[:])
-	if s.record == nil && !l.foreign {
+	if s.record == nil && !l.noDeadlines {
 		frame := net.Buffers{s.whead[:], data}
 		if len(data) == 0 {
 			frame = frame[:1]

@@ -14,25 +14,25 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// meddler is a hub's way to a neighbour as a bad hub would have it: once it is
-// told to, it does something to the next frames that carry much of a stream.
-type meddler struct {
+// A tamperConn simulates a malicious hub. After a call of tamper, it modifies the large data frames that
+// are written to it.
+type tamperConn struct {
 	net.Conn
 	mu   sync.Mutex
-	rest []byte                      // of a frame
-	do   func(frame []byte) [][]byte // what to send instead; nil: all as it is
+	rest []byte                      // an incomplete frame
+	do   func(frame []byte) [][]byte // returns the frames to send instead; nil forwards all frames unchanged
 }
 
-func (c *meddler) meddle(do func(frame []byte) [][]byte) {
+func (c *tamperConn) tamper(do func(frame []byte) [][]byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.do = do
 }
 
-func (c *meddler) Write(p []byte) (int, error) {
+func (c *tamperConn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	const header, typeData, much = 12, 0, 1000
+	const header, typeData, minSize = 12, 0, 1000
 	c.rest = append(c.rest, p...)
 	var out []byte
 	for len(c.rest) >= header {
@@ -44,7 +44,7 @@ func (c *meddler) Write(p []byte) (int, error) {
 			break
 		}
 		frame := c.rest[:size]
-		if c.do != nil && size > much {
+		if c.do != nil && size > minSize {
 			for _, f := range c.do(bytes.Clone(frame)) {
 				out = append(out, f...)
 			}
@@ -59,15 +59,14 @@ func (c *meddler) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// TestMeddlingHub has a hub drop, reorder, repeat, alter and delay what it
-// passes on of a stream: the stream breaks, or is late, and never lies; the
-// node that gets it says so once; and the next stream works.
-func TestMeddlingHub(t *testing.T) {
+// A hub drops, reorders, repeats, alters or delays the frames of a stream. The stream fails or is late,
+// but never delivers wrong data. The receiver logs the tampering once, and the next stream works.
+func TestTamperingHubIsDetected(t *testing.T) {
 	t.Parallel()
-	// Each gets the frames of one stream, from the first on.
+	// Each function receives the frames of one stream, starting with the first.
 	for name, tt := range map[string]struct {
-		do    func() func([]byte) [][]byte
-		whole bool // all arrives all the same
+		do     func() func([]byte) [][]byte
+		intact bool // all data arrives nevertheless
 	}{
 		"drops": {do: func() func([]byte) [][]byte {
 			n := 0
@@ -109,7 +108,7 @@ func TestMeddlingHub(t *testing.T) {
 				return [][]byte{f}
 			}
 		}},
-		"delays": {whole: true, do: func() func([]byte) [][]byte {
+		"delays": {intact: true, do: func() func([]byte) [][]byte {
 			n := 0
 			return func(f []byte) [][]byte {
 				if n++; n == 2 {
@@ -121,9 +120,9 @@ func TestMeddlingHub(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var hub *meddler
+			var hub *tamperConn
 			w := newNetwork(t, transport.Config{}, transport.Config{}, func(c net.Conn) net.Conn {
-				hub = &meddler{Conn: c}
+				hub = &tamperConn{Conn: c}
 				return hub
 			})
 			p := w.pilot(t, transport.Config{Handlers: handle(wire.StreamFetch, echo)})
@@ -131,33 +130,33 @@ func TestMeddlingHub(t *testing.T) {
 			sent := marked(piece * pieces)
 			for range 3 {
 				s := open(t, w.launcher, p.ID(), wire.StreamFetch)
-				hub.meddle(tt.do())
+				hub.tamper(tt.do())
 				for i := range pieces {
 					if _, err := s.Write(sent[i*piece : (i+1)*piece]); err != nil {
-						break // the other end has noticed
+						break // the receiver has reset the stream
 					}
 				}
 				_ = s.CloseWrite()
 				got, err := io.ReadAll(s)
-				hub.meddle(nil)
+				hub.tamper(nil)
 				if !bytes.HasPrefix(sent, got) {
-					t.Errorf("%d bytes came back that are not what was sent", len(got))
+					t.Errorf("the %d echoed bytes differ from those sent", len(got))
 				}
-				if tt.whole != (err == nil) || tt.whole && len(got) != len(sent) {
-					t.Errorf("%d of %d bytes came back, %v", len(got), len(sent), err)
+				if tt.intact != (err == nil) || tt.intact && len(got) != len(sent) {
+					t.Errorf("%d of %d bytes were echoed, with error %v", len(got), len(sent), err)
 				}
 				if err != nil {
 					wantError(t, err, transport.ErrReset, "")
 				}
 				s.Close()
-				trip(t, w.launcher, p)
+				checkRoutedEcho(t, w.launcher, p)
 			}
-			if !tt.whole {
-				p.log.wait(t, "stream altered on its way")
+			if !tt.intact {
+				p.log.wait(t, transport.LogAltered)
 			}
 			for _, n := range []*testNode{w.launcher, w.hub, p} {
-				if said := strings.Count(n.log.String(), "level=WARN"); said > 1 {
-					t.Errorf("a node says %d times that something is wrong, want once at most:\n%s", said, n.log)
+				if warnings := strings.Count(n.log.String(), "level=WARN"); warnings > 1 {
+					t.Errorf("a node logged %d warnings, want at most one:\n%s", warnings, n.log)
 				}
 			}
 		})

@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// counter reads what comes and counts it.
+// counter returns a handler that reads a stream and counts its bytes.
 func counter(read *atomic.Int64) transport.Handler {
 	return func(_ context.Context, s *transport.Stream) {
 		buf := make([]byte, 64<<10)
@@ -27,7 +27,7 @@ func counter(read *atomic.Int64) transport.Handler {
 	}
 }
 
-// fill writes until the stream breaks.
+// fill writes until the stream fails.
 func fill(s *transport.Stream) {
 	block := make([]byte, 256<<10)
 	for {
@@ -37,11 +37,9 @@ func fill(s *transport.Stream) {
 	}
 }
 
-// keeps looks that bytes are read at a rate, give or take a tenth. Between the
-// limit and the reader are buffers, and this machine may be busy, which moves bytes from
-// one second to the next: it looks for so long until all it has seen shows the rate,
-// or never will.
-func keeps(t *testing.T, read *atomic.Int64, rate float64) {
+// checkRate checks that bytes are read at the given rate, within 10 %. Buffers and a busy machine shift
+// bytes from one second to the next, so it measures for up to 15 seconds, until the average matches.
+func checkRate(t *testing.T, read *atomic.Int64, rate float64) {
 	t.Helper()
 	var seen []float64
 	before, began := read.Load(), time.Now()
@@ -55,47 +53,47 @@ func keeps(t *testing.T, read *atomic.Int64, rate float64) {
 	}
 	// A busy machine may not reach the rate, but it does not exceed it.
 	if got := seen[len(seen)-1]; got > rate || got < rate*0.9/load.Factor() {
-		t.Errorf("%.0f bytes a second, %.0f are allowed", seen, rate)
+		t.Errorf("measured %.0f bytes per second, want %.0f", seen, rate)
 	}
 }
 
-// TestHubLimits has a hub pass bulk on between a pilot and others, some of it
-// by the kernel, within its bandwidth; control is not late for that.
+// A hub relays bulk data within its bandwidth limit, also when the kernel does the copying. Control
+// messages are not delayed.
 func TestHubLimits(t *testing.T) {
 	t.Parallel()
-	const most = 8e6
+	const bandwidth = 8e6
 	var read atomic.Int64
 	sink := transport.Config{Handlers: handle(wire.StreamOutput, counter(&read))}
-	w := newNetwork(t, sink, transport.Config{Limits: throttle.Limits{Bandwidth: most}}, nil)
+	w := newNetwork(t, sink, transport.Config{Limits: throttle.Limits{Bandwidth: bandwidth}}, nil)
 	from, to := w.pilot(t, transport.Config{}), w.pilot(t, sink)
 	for _, dst := range []*testNode{to, to, w.launcher} {
 		s := open(t, from, dst.ID(), wire.StreamOutput)
 		defer s.Reset()
 		go fill(s)
 	}
-	for read.Load() < 16<<20 { // what fits in the buffers on the way
+	for read.Load() < 16<<20 { // fill the buffers on the path first
 		<-time.After(10 * time.Millisecond)
 	}
-	keeps(t, &read, most)
+	checkRate(t, &read, bandwidth)
 	began := time.Now()
 	report(t, from.Send(to.ID(), message(1)))
 	to.waitMessage(from.ID(), 1)
 	if took := time.Since(began); took > load.Stretch(5*time.Second) {
-		t.Errorf("a message took %v beside bulk", took)
+		t.Errorf("a control message took %v during bulk transfer", took)
 	}
 }
 
-// TestOwnLimits has a node keep to its limits in what it sends and receives itself.
-func TestOwnLimits(t *testing.T) {
+// A node's limits also apply to the data that it sends and receives itself.
+func TestLimitsApplyToOwnStreams(t *testing.T) {
 	t.Parallel()
-	const most = 8e6
+	const bandwidth = 8e6
 	for name, limited := range map[string]int{"sender": 0, "receiver": 1} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var read atomic.Int64
 			var c [2]transport.Config
 			c[1].Handlers = handle(wire.StreamFetch, counter(&read))
-			c[limited].Limits.Bandwidth = most
+			c[limited].Limits.Bandwidth = bandwidth
 			x, y := pair(t, c[0], c[1])
 			connect(t, x, listen(t, y, transport.TCP)(), transport.TCP, transport.Options{})
 			s := open(t, x, y.ID(), wire.StreamFetch)
@@ -104,14 +102,13 @@ func TestOwnLimits(t *testing.T) {
 			for read.Load() < 4<<20 {
 				<-time.After(10 * time.Millisecond)
 			}
-			keeps(t, &read, most)
+			checkRate(t, &read, bandwidth)
 		})
 	}
 }
 
-// TestLimitedEnds has streams through a limited hub end as they should: whole, or
-// broken off.
-func TestLimitedEnds(t *testing.T) {
+// Streams through a throttled hub can be closed cleanly and can be reset.
+func TestThrottledStreamsCloseAndReset(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t, transport.Config{}, transport.Config{Limits: throttle.Limits{Bandwidth: 20e6}}, nil)
 	from := w.pilot(t, transport.Config{})
@@ -120,7 +117,7 @@ func TestLimitedEnds(t *testing.T) {
 	rounds := exchange(t, s, marked(256<<10), func(round int) bool { return round == 16 })
 	report(t, s.CloseWrite())
 	if n, err := io.Copy(io.Discard, s); n != 0 || err != nil {
-		t.Errorf("after %d rounds %d bytes more came, then %v", rounds, n, err)
+		t.Errorf("after %d rounds: read %d more bytes, then error %v; want a clean end of file", rounds, n, err)
 	}
 	s.Close()
 	s = open(t, from, to.ID(), wire.StreamFetch)
@@ -130,6 +127,6 @@ func TestLimitedEnds(t *testing.T) {
 	}
 	s.Reset()
 	if _, err := s.Read(make([]byte, 1)); err == nil {
-		t.Error("a stream that was reset can be read")
+		t.Error("Read succeeded after Reset")
 	}
 }

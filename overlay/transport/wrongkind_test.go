@@ -14,12 +14,12 @@ func TestHostileReplies(t *testing.T) {
 	t.Parallel()
 	for name, r := range transport.Readers {
 		t.Run(name, func(t *testing.T) {
-			hostile.Refuses(t, func(m wire.Message) error { return r.Read(hostile.NewConn(m)) }, r.Takes...)
+			hostile.Refuses(t, func(m wire.Message) error { return r.Read(hostile.NewConn(m)) }, r.Accepts...)
 		})
 	}
 }
 
-// A hub ends a stream that begins with a message of the wrong kind, and goes on working.
+// A hub ends a stream that begins with a message of the wrong kind, and continues to work.
 func TestHostileRequests(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t, transport.Config{}, transport.Config{Handlers: handle(wire.StreamFetch, echo)}, nil)
@@ -35,7 +35,7 @@ func TestHostileRequests(t *testing.T) {
 		}
 		report(t, wire.WriteFrame(st, m))
 		if n, _ := io.Copy(io.Discard, st); n > 0 {
-			t.Errorf("a %T opens a stream", m)
+			t.Errorf("the hub answered a stream that began with a %T", m)
 		}
 		s, err := w.launcher.OpenReach(t.Context(), w.hub.ID())
 		if err != nil {

@@ -33,17 +33,17 @@ type Conn struct {
 	opened   chan struct{}
 	refusal  error
 
-	mu     sync.Mutex
-	change *sync.Cond
-	delay  time.Duration
-	queue  []piece // incoming data
-	unread int
-	err    error // error for further reads and writes
-	closed bool
-	ended  bool // this end has closed its sending direction
-	poked  bool // the peer has freed buffer space
-	read   time.Time
-	write  time.Time
+	mu            sync.Mutex
+	change        *sync.Cond
+	delay         time.Duration
+	queue         []piece // incoming data
+	unread        int
+	err           error // error for further reads and writes
+	closed        bool
+	ended         bool // this end has closed its sending direction
+	roomFreed     bool // the peer has freed buffer space
+	readDeadline  time.Time
+	writeDeadline time.Time
 }
 
 // A piece is data with its arrival time. A piece with nil bytes marks the end of the data.
@@ -95,7 +95,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 		switch {
 		case c.closed:
 			return 0, c.error("read", net.ErrClosed)
-		case !c.read.IsZero() && !now.Before(c.read):
+		case !c.readDeadline.IsZero() && !now.Before(c.readDeadline):
 			return 0, c.error("read", os.ErrDeadlineExceeded)
 		case len(b) == 0:
 			return 0, nil
@@ -141,7 +141,7 @@ func (c *Conn) writeSome(b []byte) (int, error) {
 		switch {
 		case c.closed || c.ended:
 			return 0, c.error("write", net.ErrClosed)
-		case !c.write.IsZero() && !time.Now().Before(c.write):
+		case !c.writeDeadline.IsZero() && !time.Now().Before(c.writeDeadline):
 			return 0, c.error("write", os.ErrDeadlineExceeded)
 		case c.err != nil:
 			return 0, c.error("write", c.err)
@@ -149,7 +149,7 @@ func (c *Conn) writeSome(b []byte) (int, error) {
 			return 0, nil
 		}
 		delay := c.delay
-		c.poked = false
+		c.roomFreed = false
 		// Never hold the locks of two connections at once.
 		c.mu.Unlock()
 		n, err := c.peer.put(b, delay, c)
@@ -160,8 +160,8 @@ func (c *Conn) writeSome(b []byte) (int, error) {
 			}
 			return n, err
 		}
-		if !c.poked && !c.closed && c.err == nil {
-			c.change.Wait() // until the other end has read
+		if !c.roomFreed && !c.closed && c.err == nil {
+			c.change.Wait() // wait until the peer has read some data
 		}
 	}
 }
@@ -175,7 +175,7 @@ func (c *Conn) put(b []byte, delay time.Duration, from *Conn) (int, error) {
 	case c.closed || c.err != nil:
 		return 0, syscall.EPIPE
 	case c.unread >= maxUnread:
-		go c.tell(from)
+		go c.wakeWhenRoom(from)
 		return 0, nil
 	}
 	n := min(len(b), maxUnread-c.unread)
@@ -185,15 +185,15 @@ func (c *Conn) put(b []byte, delay time.Duration, from *Conn) (int, error) {
 	return n, nil
 }
 
-// tell waits for room and wakes a writer.
-func (c *Conn) tell(writer *Conn) {
+// wakeWhenRoom waits for room and wakes a writer.
+func (c *Conn) wakeWhenRoom(writer *Conn) {
 	c.mu.Lock()
 	for c.unread >= maxUnread && !c.closed && c.err == nil {
 		c.change.Wait()
 	}
 	c.mu.Unlock()
 	writer.mu.Lock()
-	writer.poked = true
+	writer.roomFreed = true
 	writer.change.Broadcast()
 	writer.mu.Unlock()
 }
@@ -228,11 +228,11 @@ func (c *Conn) Close() error {
 		return c.error("close", net.ErrClosed)
 	}
 	c.closed = true
-	told := c.ended
+	sentEOF := c.ended
 	delay := c.delay
 	c.change.Broadcast()
 	c.mu.Unlock()
-	if !told {
+	if !sentEOF {
 		c.peer.end(delay)
 	}
 	c.host.network.mu.Lock()
@@ -251,13 +251,15 @@ func (c *Conn) wakeAt(t time.Time) {
 }
 
 // SetDeadline implements [net.Conn].
-func (c *Conn) SetDeadline(t time.Time) error { return c.setDeadlines(t, &c.read, &c.write) }
+func (c *Conn) SetDeadline(t time.Time) error {
+	return c.setDeadlines(t, &c.readDeadline, &c.writeDeadline)
+}
 
 // SetReadDeadline implements [net.Conn].
-func (c *Conn) SetReadDeadline(t time.Time) error { return c.setDeadlines(t, &c.read) }
+func (c *Conn) SetReadDeadline(t time.Time) error { return c.setDeadlines(t, &c.readDeadline) }
 
 // SetWriteDeadline implements [net.Conn].
-func (c *Conn) SetWriteDeadline(t time.Time) error { return c.setDeadlines(t, &c.write) }
+func (c *Conn) SetWriteDeadline(t time.Time) error { return c.setDeadlines(t, &c.writeDeadline) }
 
 func (c *Conn) setDeadlines(t time.Time, which ...*time.Time) error {
 	c.mu.Lock()

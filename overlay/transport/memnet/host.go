@@ -17,10 +17,10 @@ type Rules struct {
 
 // Host is one machine with one address.
 type Host struct {
-	network *Network
-	addr    netip.Addr
-	rules   Rules
-	wall    *router
+	network  *Network
+	addr     netip.Addr
+	rules    Rules
+	firewall *router
 
 	sockets   map[flow]*Conn // keyed by local and remote endpoint
 	listeners map[uint16]*Listener
@@ -28,8 +28,8 @@ type Host struct {
 }
 
 const (
-	firstTry = time.Second // first SYN timeout; doubles after each retry
-	backlog  = 128         // connections that wait to be accepted
+	synTimeout = time.Second // first SYN timeout; doubles after each retry
+	backlog    = 128         // connections that wait to be accepted
 )
 
 // Addr returns the host's address.
@@ -44,9 +44,8 @@ func (h *Host) Addresses() ([]netip.Prefix, error) {
 	return []netip.Prefix{netip.PrefixFrom(h.addr, bits)}, nil
 }
 
-// Dial connects to a remote end from a local port, or from any if that is
-// zero. The local port may be shared with a listener and with connections to
-// other ends.
+// Dial connects to a remote endpoint from a local port. Zero means any free port. The local port may be
+// shared with a listener and with connections to other endpoints.
 func (h *Host) Dial(ctx context.Context, port uint16, remote netip.AddrPort) (net.Conn, error) {
 	c, err := h.dial(ctx, port, remote)
 	if err != nil {
@@ -71,9 +70,9 @@ func (h *Host) dial(ctx context.Context, port uint16, remote netip.AddrPort) (*C
 	h.sockets[c.ends] = c
 	h.sendSYN(c)
 	h.network.mu.Unlock()
-	timer := time.NewTimer(firstTry)
+	timer := time.NewTimer(synTimeout)
 	defer timer.Stop()
-	for wait := firstTry; ; {
+	for wait := synTimeout; ; {
 		select {
 		case <-c.opened:
 			return c, c.refusal
@@ -156,13 +155,13 @@ func (h *Host) Break(remote netip.Addr) int {
 // send sends a packet of a connection's handshake.
 func (h *Host) send(k kind, c *Conn) {
 	p := packet{kind: k, src: c.ends.inner, dst: c.ends.outer, from: c}
-	h.wall.out(&p)
-	h.network.later(p)
+	h.firewall.out(&p)
+	h.network.deliverLater(p)
 }
 
 // receive handles a packet that has arrived at the host.
 func (h *Host) receive(p packet) {
-	if !h.wall.in(&p) {
+	if !h.firewall.in(&p) {
 		return
 	}
 	c := h.sockets[flow{p.dst, p.src}]
@@ -172,7 +171,7 @@ func (h *Host) receive(p packet) {
 	case synAck:
 		switch {
 		case c == nil:
-			h.network.later(packet{kind: reset, src: p.dst, dst: p.src})
+			h.network.deliverLater(packet{kind: reset, src: p.dst, dst: p.src})
 		case c.state == synSent || c.state == synReceived && c.listener == nil:
 			c.open(p)
 			h.send(ack, c)
@@ -182,7 +181,7 @@ func (h *Host) receive(p packet) {
 			return
 		}
 		c.open(p)
-		if l := c.listener; l != nil && !l.take(c) {
+		if l := c.listener; l != nil && !l.enqueue(c) {
 			c.peer.fail(syscall.ECONNRESET)
 			c.fail(syscall.ECONNRESET)
 		}
@@ -209,7 +208,7 @@ func (h *Host) receiveSYN(c *Conn, p packet) {
 	default:
 		l := h.listeners[p.dst.Port()]
 		if l == nil {
-			h.network.later(packet{kind: reset, src: p.dst, dst: p.src})
+			h.network.deliverLater(packet{kind: reset, src: p.dst, dst: p.src})
 			return
 		}
 		c = newConn(h, flow{p.dst, p.src})
@@ -227,9 +226,9 @@ type Listener struct {
 	done  chan struct{}
 }
 
-// take queues a connection to be accepted. It returns false if the backlog is full or the listener is
+// enqueue queues a connection to be accepted. It returns false if the backlog is full or the listener is
 // closed.
-func (l *Listener) take(c *Conn) bool {
+func (l *Listener) enqueue(c *Conn) bool {
 	select {
 	case <-l.done:
 		return false

@@ -27,14 +27,14 @@ func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
 
 func at(h *memnet.Host, port uint16) netip.AddrPort { return netip.AddrPortFrom(h.Addr(), port) }
 
-// dial connects within ten seconds of the world's time.
+// dial connects with a timeout of ten seconds of simulated time.
 func dial(h *memnet.Host, port uint16, to netip.AddrPort) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	return h.Dial(ctx, port, to)
 }
 
-// accepting listens and keeps what comes.
+// accepting listens on a port and returns a channel of the accepted connections.
 func accepting(t *testing.T, h *memnet.Host, port uint16) <-chan net.Conn {
 	t.Helper()
 	l, err := h.Listen(port)
@@ -56,8 +56,8 @@ func accepting(t *testing.T, h *memnet.Host, port uint16) <-chan net.Conn {
 	return conns
 }
 
-// pass lets the time of a bubble pass.
-func pass(d time.Duration) { <-time.After(d) }
+// sleep lets d pass on the fake clock of a synctest bubble.
+func sleep(d time.Duration) { <-time.After(d) }
 
 func remote(c net.Conn) netip.AddrPort { return c.RemoteAddr().(*net.TCPAddr).AddrPort() }
 
@@ -78,9 +78,9 @@ func TestConnection(t *testing.T) {
 		s := <-conns
 		defer s.Close()
 		if c.RemoteAddr().String() != s.LocalAddr().String() || s.RemoteAddr().String() != c.LocalAddr().String() {
-			t.Errorf("ends %v-%v and %v-%v", c.LocalAddr(), c.RemoteAddr(), s.LocalAddr(), s.RemoteAddr())
+			t.Errorf("the ends report different addresses: %v-%v and %v-%v", c.LocalAddr(), c.RemoteAddr(), s.LocalAddr(), s.RemoteAddr())
 		}
-		data := bytes.Repeat([]byte("0123456789"), 200_000) // more than is held unread
+		data := bytes.Repeat([]byte("0123456789"), 200_000) // more than the receive buffer holds
 		var sender sync.WaitGroup
 		sender.Go(func() {
 			if _, err := c.Write(data); err != nil {
@@ -92,7 +92,7 @@ func TestConnection(t *testing.T) {
 		})
 		got, err := io.ReadAll(s)
 		if err != nil || !bytes.Equal(got, data) {
-			t.Errorf("%d bytes of %d, %v", len(got), len(data), err)
+			t.Errorf("received %d of %d bytes, %v", len(got), len(data), err)
 		}
 		sender.Wait()
 		start = time.Now()
@@ -114,7 +114,7 @@ func TestConnection(t *testing.T) {
 			_, err = s.Write(make([]byte, 10_000))
 		}
 		if !errors.Is(err, os.ErrDeadlineExceeded) || full < 20 || full > 40 {
-			t.Errorf("a writer that nobody reads wrote %d times, %v", full, err)
+			t.Errorf("without a reader, write number %d failed with %v; want a timeout after 20 to 40 writes", full, err)
 		}
 		if n := a.Break(b.Addr()); n != 1 {
 			t.Errorf("%d connections broken, want 1", n)
@@ -131,10 +131,10 @@ func TestDialFails(t *testing.T) {
 		inet := memnet.New(wan)
 		a, b := inet.Host(addr("192.0.2.1"), memnet.Rules{}), inet.Host(addr("192.0.2.2"), memnet.Rules{})
 		if _, err := dial(a, 0, at(b, 80)); !errors.Is(err, syscall.ECONNREFUSED) {
-			t.Errorf("nobody listens: %v", err)
+			t.Errorf("dial of a closed port: got error %v, want ECONNREFUSED", err)
 		}
 		if _, err := dial(a, 0, netip.MustParseAddrPort("10.0.0.1:80")); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("nobody there: %v", err)
+			t.Errorf("dial of an unused address: got error %v, want a timeout", err)
 		}
 		conns := accepting(t, b, 80)
 		c, err := dial(a, 999, at(b, 80))
@@ -143,11 +143,11 @@ func TestDialFails(t *testing.T) {
 		}
 		s := <-conns
 		if _, err := dial(a, 999, at(b, 80)); !errors.Is(err, syscall.EADDRNOTAVAIL) {
-			t.Errorf("the same two ends again: %v", err)
+			t.Errorf("second connection between the same endpoints: got error %v, want EADDRNOTAVAIL", err)
 		}
 		accepting(t, a, 999) // the port can be shared
 		if _, err := a.Listen(999); !errors.Is(err, syscall.EADDRINUSE) {
-			t.Errorf("a second listener: %v", err)
+			t.Errorf("second listener on a port: got error %v, want EADDRINUSE", err)
 		}
 		s.Close()
 		if _, err := c.Read(make([]byte, 1)); err != io.EOF {
@@ -162,14 +162,13 @@ func TestDialFails(t *testing.T) {
 		}
 		again, err := dial(a, 999, at(b, 80))
 		if err != nil {
-			t.Fatalf("the same two ends after both have closed: %v", err)
+			t.Fatalf("reusing the endpoints of a closed connection: %v", err)
 		}
 		again.Close()
 	})
 }
 
-// A SYN that meets nothing is repeated, so that a listener that comes late is
-// still found.
+// An unanswered SYN is repeated, so a dial succeeds if the filter opens later.
 func TestRepeatedSYN(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inet := memnet.New(wan)
@@ -179,8 +178,8 @@ func TestRepeatedSYN(t *testing.T) {
 		conns := accepting(t, b, 5000)
 		start := time.Now()
 		go func() {
-			pass(500 * time.Millisecond)
-			_, _ = dial(b, 5000, at(a, 1)) // refused, but the filter is open now
+			sleep(500 * time.Millisecond)
+			_, _ = dial(b, 5000, at(a, 1)) // refused, but it opens the filter
 		}()
 		c, err := dial(a, 0, netip.MustParseAddrPort("192.0.2.9:5000"))
 		if err != nil {
@@ -188,20 +187,19 @@ func TestRepeatedSYN(t *testing.T) {
 		}
 		defer c.Close()
 		if d := time.Since(start); d < time.Second || d > 1200*time.Millisecond {
-			t.Errorf("connected after %v, want the second SYN to do it", d)
+			t.Errorf("connected after %v, want just over 1s, with the second SYN", d)
 		}
 		(<-conns).Close()
 	})
 }
 
-// TestMapping looks from outside at what each kind of translator makes of one
-// inner endpoint.
+// TestMapping checks the external endpoints that each kind of NAT assigns to one internal endpoint.
 func TestMapping(t *testing.T) {
 	for _, test := range []struct {
 		mapping             memnet.Dependence
 		preserve            bool
-		sameHost, otherHost bool // the same outer endpoint for another port, another host
-		same                bool // the inner port outside
+		sameHost, otherHost bool // the external endpoint is reused for another remote port, and for another remote host
+		same                bool // the external port equals the internal one
 	}{
 		{memnet.EndpointIndependent, false, true, true, false},
 		{memnet.EndpointIndependent, true, true, true, true},
@@ -232,23 +230,23 @@ func TestMapping(t *testing.T) {
 					s.Close()
 				}
 				if seen[0].Addr() != addr("192.0.2.9") || seen[0].Port() == 6000 != test.same {
-					t.Errorf("seen as %v", seen[0])
+					t.Errorf("unexpected external endpoint %v", seen[0])
 				}
 				if (seen[0] == seen[1]) != test.sameHost || (seen[0] == seen[2]) != test.otherHost {
-					t.Errorf("seen as %v", seen)
+					t.Errorf("unexpected external endpoints %v", seen)
 				}
 			})
 		})
 	}
 }
 
-// TestFiltering knocks from outside at an endpoint that has sent something to
-// somebody.
+// TestFiltering checks which external hosts can connect to an internal endpoint after it has sent a
+// packet.
 func TestFiltering(t *testing.T) {
 	for _, test := range []struct {
 		filtering         memnet.Dependence
-		before            bool // that nothing was sent from
-		port, host, other bool // from the endpoint sent to, from its host, from another host
+		before            bool // reachable before it has sent anything
+		port, host, other bool // reachable from the packet's destination, from another port of that host, and from another host
 	}{
 		{memnet.EndpointIndependent, false, true, true, true},
 		{memnet.AddressDependent, false, true, true, false},
@@ -270,11 +268,11 @@ func TestFiltering(t *testing.T) {
 						a, b := inet.Host(addr("192.0.2.1"), memnet.Rules{}), inet.Host(addr("192.0.2.2"), memnet.Rules{})
 						accepting(t, h, 6000)
 						to := netip.AddrPortFrom(addr(outside), 6000)
-						knock := func(who string, from *memnet.Host, port uint16, want bool) {
+						checkDial := func(who string, from *memnet.Host, port uint16, want bool) {
 							t.Helper()
 							c, err := dial(from, port, to)
 							if (err == nil) != want {
-								t.Errorf("from %s: %v, want it to work: %v", who, err, want)
+								t.Errorf("from %s: got error %v, want success = %v", who, err, want)
 							}
 							if err == nil {
 								c.Close()
@@ -283,14 +281,14 @@ func TestFiltering(t *testing.T) {
 							}
 						}
 						if mapping == memnet.None {
-							knock("somebody, before anything was sent,", b, 0, test.before)
+							checkDial("any host, before a packet was sent", b, 0, test.before)
 						}
 						if _, err := dial(h, 6000, at(a, 80)); !errors.Is(err, syscall.ECONNREFUSED) {
 							t.Fatal(err)
 						}
-						knock("the endpoint", a, 80, test.port)
-						knock("its host", a, 81, test.host)
-						knock("another host", b, 80, test.other)
+						checkDial("the packet's destination", a, 80, test.port)
+						checkDial("another port of the destination", a, 81, test.host)
+						checkDial("another host", b, 80, test.other)
 					})
 				})
 			}
@@ -322,8 +320,7 @@ func TestHostRules(t *testing.T) {
 	})
 }
 
-// TestSimultaneousOpen has two hosts behind filters that let nothing in dial
-// each other.
+// Two hosts whose filters block all inbound connections get a connection by dialling each other.
 func TestSimultaneousOpen(t *testing.T) {
 	for _, late := range []time.Duration{0, 5 * time.Millisecond, 700 * time.Millisecond} {
 		t.Run(late.String(), func(t *testing.T) {
@@ -339,13 +336,13 @@ func TestSimultaneousOpen(t *testing.T) {
 					ends = append(ends, netip.AddrPortFrom(outside, 7000))
 				}
 				if _, err := dial(hosts[0], 7000, ends[1]); err == nil {
-					t.Fatal("one alone got through")
+					t.Fatal("a dial from only one side succeeded")
 				}
 				conns := make(chan net.Conn, 2)
 				for i, h := range hosts {
 					go func() {
 						if i == 1 {
-							pass(late)
+							sleep(late)
 						}
 						c, err := dial(h, 7000, ends[1-i])
 						if err != nil {
@@ -381,16 +378,16 @@ func TestHairpin(t *testing.T) {
 					Mapping: memnet.EndpointIndependent, Filtering: memnet.EndpointIndependent, PreservePort: true, Hairpin: hairpin})
 				a, b := inner.Host(addr("10.0.0.2"), memnet.Rules{}), inner.Host(addr("10.0.0.3"), memnet.Rules{})
 				accepting(t, b, 7000)
-				_, _ = dial(b, 7000, netip.MustParseAddrPort("192.0.2.99:1")) // to be known outside
+				_, _ = dial(b, 7000, netip.MustParseAddrPort("192.0.2.99:1")) // creates the NAT mapping
 				c, err := dial(a, 0, netip.MustParseAddrPort("192.0.2.9:7000"))
 				if (err == nil) != hairpin {
-					t.Errorf("by the outer address: %v", err)
+					t.Errorf("dial of the external address: got error %v, want success only with hairpinning", err)
 				}
 				if err == nil {
 					c.Close()
 				}
 				if c, err := dial(a, 0, at(b, 7000)); err != nil {
-					t.Errorf("by the inner address: %v", err)
+					t.Errorf("dial of the internal address: %v", err)
 				} else {
 					c.Close()
 				}

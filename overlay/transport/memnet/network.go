@@ -26,9 +26,8 @@ func New(delay time.Duration) *Network {
 	return &Network{mu: new(sync.Mutex), prefix: netip.MustParsePrefix("0.0.0.0/0"), delay: delay, hosts: make(map[netip.Addr]*Host)}
 }
 
-// Behind makes a network with the given addresses behind a router, whose
-// outside is on n. A packet takes delay from any of its hosts to any other or
-// to the router.
+// Behind creates a network with the given addresses, behind a router whose external side is on n. Delay is
+// the time that a packet takes from any of its hosts to another host or to the router.
 func (n *Network) Behind(prefix netip.Prefix, delay time.Duration, r Router) *Network {
 	if r.Mapping != None && !n.prefix.Contains(r.Addr) {
 		panic(fmt.Sprintf("memnet: router's address %v is not in %v", r.Addr, n.prefix))
@@ -47,7 +46,7 @@ func (n *Network) Host(addr netip.Addr, r Rules) *Host {
 	if !n.prefix.Contains(addr) || n.hosts[addr] != nil {
 		panic(fmt.Sprintf("memnet: address %v is taken or not in %v", addr, n.prefix))
 	}
-	h := &Host{network: n, addr: addr, rules: r, wall: newRouter(Router{Filtering: r.Inbound}),
+	h := &Host{network: n, addr: addr, rules: r, firewall: newRouter(Router{Filtering: r.Inbound}),
 		sockets: make(map[flow]*Conn), listeners: make(map[uint16]*Listener), next: firstPort}
 	n.hosts[addr] = h
 	return h
@@ -71,9 +70,9 @@ type packet struct {
 	delay    time.Duration
 }
 
-// later delivers a packet after the network's delay. The packet goes to the host or router with its
+// deliverLater delivers a packet after the network's delay. The packet goes to the host or router with its
 // destination address, or else to the router that leads upwards.
-func (n *Network) later(p packet) {
+func (n *Network) deliverLater(p packet) {
 	p.delay += n.delay
 	time.AfterFunc(n.delay, func() {
 		n.mu.Lock()
@@ -104,17 +103,17 @@ func (n *Network) deliver(p packet) {
 		return
 	}
 	if n.router.out(&p) {
-		n.above.later(p)
+		n.above.deliverLater(p)
 	}
 }
 
 // enter handles a packet that the router of n receives from outside.
 func (n *Network) enter(p packet) {
 	if n.router.in(&p) {
-		n.later(p)
+		n.deliverLater(p)
 		return
 	}
 	if n.router.Reject && p.kind == syn {
-		n.above.later(packet{kind: reset, src: p.dst, dst: p.src})
+		n.above.deliverLater(packet{kind: reset, src: p.dst, dst: p.src})
 	}
 }

@@ -44,8 +44,8 @@ type Router struct {
 // A flow is the two ends of a connection. The outer end may be reduced to the part that a Dependence uses.
 type flow struct{ inner, outer netip.AddrPort }
 
-// mapping is an outer endpoint that stands for an inner one, or, in a
-// firewall, an inner endpoint that has sent something.
+// A mapping is the outer endpoint that a NAT assigns to an inner one. In a firewall it records that an
+// inner endpoint has sent a packet.
 type mapping struct {
 	inner, outer netip.AddrPort
 	sent         map[netip.AddrPort]bool // allowed senders, reduced to the part that the filter uses
@@ -59,7 +59,7 @@ type router struct {
 	next  uint16
 }
 
-// firstPort is the first port that is given out.
+// firstPort is the start of the ephemeral port range.
 const firstPort = 32768
 
 func newRouter(r Router) *router {

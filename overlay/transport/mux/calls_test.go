@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// TestEndWithManyReaders took hours when the readers spun.
+// Closing a connection ends thousands of blocked reads promptly. Spinning readers would delay that for
+// hours; see [calls].
 func TestEndWithManyReaders(t *testing.T) {
 	here, there := net.Pipe()
 	client, err1 := New(here, true, SmallWindow)
@@ -28,8 +29,8 @@ func TestEndWithManyReaders(t *testing.T) {
 			reading.Add(1)
 			ended.Go(func() {
 				reading.Done()
-				if _, err := s.Read(make([]byte, 1)); err != io.EOF || s.Whole() {
-					t.Errorf("a read ends with %v, want an end of file that is not whole", err)
+				if _, err := s.Read(make([]byte, 1)); err != io.EOF || s.ClosedCleanly() {
+					t.Errorf("Read returned error %v, want an io.EOF that is not a clean close", err)
 				}
 			})
 		}

@@ -1,6 +1,6 @@
 // Package mux carries many streams over one connection. It wraps hashicorp/yamux and adds:
 //
-//   - a reset that the other end can tell from an orderly close,
+//   - a reset that the other end can distinguish from an orderly close,
 //   - one write to the connection for each frame,
 //   - the time since the last byte arrived, for the detection of dead connections,
 //   - a pacer that limits the bulk data in the queues of a slow path, so that control

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// One end resets streams while the other closes them. No moment for that ends the connection.
+// One end resets streams while the other closes them. The connection survives, whatever the timing.
 func TestResetMeetsClose(t *testing.T) {
 	here, there := net.Pipe()
 	client, err := New(here, true, SmallWindow)
@@ -40,7 +40,7 @@ func TestResetMeetsClose(t *testing.T) {
 				}
 				s.Read(make([]byte, 1))
 				s.Reset()
-				io.Copy(io.Discard, s) // until the timer has closed it
+				io.Copy(io.Discard, s) // wait until yamux's timer has closed the stream
 			}
 		})
 	}

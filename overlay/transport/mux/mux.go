@@ -21,15 +21,15 @@ const (
 	largeWindow = 16 << 20 // paths of 100 ms
 	windowRate  = 160e6    // throughput that windows are sized for, in bytes per second
 
-	muxHeader  = 12
-	SmallFrame = 16<<10 - muxHeader // fills one TLS record, one write of 16 KiB
-	fastFrame  = 64<<10 - muxHeader // fills four TLS records
-	acceptLog  = 256                // streams that wait to be accepted
-	sendWait   = 75 * time.Second   // a frame that is unsent for this long fails its stream
-	closeWait  = 5 * time.Minute    // how long a closed stream waits for the other end to close too
+	muxHeader     = 12
+	SmallFrame    = 16<<10 - muxHeader // fills one TLS record, one write of 16 KiB
+	fastFrame     = 64<<10 - muxHeader // fills four TLS records
+	acceptBacklog = 256                // streams that wait to be accepted
+	sendTimeout   = 75 * time.Second   // a frame that is unsent for this long fails its stream
+	closeTimeout  = 5 * time.Minute    // how long a closed stream waits for the other end to close too
 )
 
-// WindowFor returns the window for a path with a round trip time.
+// WindowFor returns the window size in bytes for a path with the given round-trip time.
 func WindowFor(rtt time.Duration) uint32 {
 	return uint32(min(max(rtt.Seconds()*windowRate, SmallWindow), largeWindow))
 }
@@ -45,15 +45,16 @@ type Mux struct {
 	closing sync.Mutex
 }
 
-// New starts multiplexing on a pipe. Close ends it and the pipe.
+// New starts multiplexing on conn, with the given window for each stream in bytes. Exactly one end must be
+// the client. Closing the Mux closes conn.
 func New(conn io.ReadWriteCloser, client bool, window uint32) (*Mux, error) {
 	config := yamux.DefaultConfig()
 	config.EnableKeepAlive = false // carriers check for any received byte instead
-	config.AcceptBacklog = acceptLog
+	config.AcceptBacklog = acceptBacklog
 	config.MaxStreamWindowSize = window
-	config.ConnectionWriteTimeout = sendWait
-	config.StreamOpenTimeout = sendWait
-	config.StreamCloseTimeout = closeWait
+	config.ConnectionWriteTimeout = sendTimeout
+	config.StreamOpenTimeout = sendTimeout
+	config.StreamCloseTimeout = closeTimeout
 	config.LogOutput = io.Discard // yamux also returns the errors that it logs
 	m := &Mux{config: config, Pipe: &framePipe{pipe: conn, start: time.Now()}}
 	m.Pipe.frames.r = bufio.NewReader(readerFunc(m.Pipe.read))
@@ -128,7 +129,7 @@ func (s *Stream) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Write sends in frames that leave room for other streams between them.
+// Write implements [io.Writer]. It splits p into frames, so that other streams can send in between.
 func (s *Stream) Write(p []byte) (int, error) {
 	var done int
 	for done < len(p) {
@@ -174,7 +175,7 @@ func (s *Stream) Reset() {
 	}
 	s.closed = true
 	_ = s.Stream.Close()
-	s.mux.config.StreamCloseTimeout = closeWait
+	s.mux.config.StreamCloseTimeout = closeTimeout
 }
 
 // EndWrite closes the sending direction.
@@ -183,9 +184,9 @@ func (s *Stream) EndWrite() error { return s.Close() }
 // resetGrace is how long an end of file may turn out to be the first half of a reset.
 const resetGrace = 200 * time.Millisecond
 
-// Whole reports whether an end of file was a clean close, and neither the end of the carrier nor the first
+// ClosedCleanly reports whether an end of file was a clean close, and neither the end of the carrier nor the first
 // half of a reset.
-func (s *Stream) Whole() bool {
+func (s *Stream) ClosedCleanly() bool {
 	if s.mux.Session.IsClosed() {
 		return false
 	}
@@ -199,9 +200,8 @@ func (s *Stream) Whole() bool {
 	return err == io.EOF && !s.mux.Session.IsClosed()
 }
 
-// framePipe writes a frame's header and body at once, which saves a system
-// call, a TLS record or an SSH packet per frame, and remembers when it last
-// read anything.
+// A framePipe writes a frame's header and body together, which saves a system call, a TLS record or an SSH
+// packet per frame. It also records the time of the last read.
 type framePipe struct {
 	pipe   io.ReadWriteCloser
 	start  time.Time
@@ -227,11 +227,12 @@ func (p *framePipe) read(b []byte) (int, error) {
 	if n > 0 {
 		p.last.Store(int64(time.Since(p.start)))
 	}
-	return n, p.note(err)
+	return n, p.check(err)
 }
 
-// note returns err. If it is not nil, the session is about to end, so note unblocks the calls in progress.
-func (p *framePipe) note(err error) error {
+// check returns err. If err is not nil, the session is about to end, so check unblocks the calls in
+// progress.
+func (p *framePipe) check(err error) error {
 	if err != nil {
 		p.calls.end()
 	}
@@ -243,14 +244,13 @@ func (p *framePipe) Silence() time.Duration {
 	return time.Since(p.start) - time.Duration(p.last.Load())
 }
 
-// Write holds the header of a frame back until its body comes, which the mux
-// writes next.
+// Write buffers the header of a data frame until the next call, in which yamux writes the body.
 func (p *framePipe) Write(b []byte) (int, error) {
 	if p.pending {
 		p.pending = false
 		p.buf = append(append(p.buf[:0], p.header[:]...), b...)
 		n, err := p.pipe.Write(p.buf)
-		return max(n-muxHeader, 0), p.note(err)
+		return max(n-muxHeader, 0), p.check(err)
 	}
 	if len(b) == muxHeader && b[typeAt] == typeData && binary.BigEndian.Uint32(b[lengthAt:]) > 0 {
 		copy(p.header[:], b)
@@ -258,7 +258,7 @@ func (p *framePipe) Write(b []byte) (int, error) {
 		return len(b), nil
 	}
 	n, err := p.pipe.Write(b)
-	return n, p.note(err)
+	return n, p.check(err)
 }
 
 func (p *framePipe) Close() error {
@@ -266,7 +266,7 @@ func (p *framePipe) Close() error {
 	return p.pipe.Close()
 }
 
-// LocalAddr and RemoteAddr are what yamux logs.
+// LocalAddr and RemoteAddr provide the addresses for yamux's log.
 func (p *framePipe) LocalAddr() net.Addr  { return Conn(p.pipe).LocalAddr() }
 func (p *framePipe) RemoteAddr() net.Addr { return Conn(p.pipe).RemoteAddr() }
 

@@ -18,7 +18,7 @@ const (
 	baseAge    = 30 * time.Second       // the base delay is the minimum over the last one to two such periods
 	ratePeriod = 10 * time.Second       // the best rate is the maximum over the last one to two such periods
 	rateFloor  = 20 * time.Millisecond  // the credit covers at least this much time at the best rate
-	floorMost  = 8 << 20                // upper limit of that minimum credit, in bytes
+	maxFloor   = 8 << 20                // upper limit of that minimum credit, in bytes
 	rateSample = 20 * time.Millisecond  // minimum interval over which a rate is measured
 
 	maxPings = 8         // pings in flight, which spread acknowledgements over a round trip
@@ -44,21 +44,21 @@ type pacer struct {
 	marked  int64 // value of sent when the last ping started
 	waited  bool  // a sender had to wait for credit
 	shrunk  time.Time
-	base    least
-	rate    best
+	base    windowedMin
+	rate    windowedMax
 	sampled struct {
 		at      time.Time
 		arrived int64
 	}
 }
 
-// least is a minimum over the last one to two periods.
-type least struct {
+// A windowedMin is the minimum over the last one to two periods of baseAge.
+type windowedMin struct {
 	now, old time.Duration
 	since    time.Time
 }
 
-func (l *least) add(at time.Time, d time.Duration) time.Duration {
+func (l *windowedMin) add(at time.Time, d time.Duration) time.Duration {
 	if l.since.IsZero() || at.Sub(l.since) > baseAge {
 		l.old, l.now, l.since = l.now, d, at
 		if l.old == 0 {
@@ -69,13 +69,13 @@ func (l *least) add(at time.Time, d time.Duration) time.Duration {
 	return min(l.now, l.old)
 }
 
-// best is a maximum over the last one to two periods.
-type best struct {
+// A windowedMax is the maximum over the last one to two periods of ratePeriod.
+type windowedMax struct {
 	now, old float64
 	since    time.Time
 }
 
-func (b *best) add(at time.Time, v float64) float64 {
+func (b *windowedMax) add(at time.Time, v float64) float64 {
 	if b.since.IsZero() || at.Sub(b.since) > ratePeriod {
 		b.old, b.now, b.since = b.now, 0, at
 	}
@@ -91,7 +91,7 @@ func newPacer(ping func() (time.Duration, error), done <-chan struct{}) *pacer {
 }
 
 // ErrCarrierClosed means that the connection has ended.
-var ErrCarrierClosed = errors.New("carrier closed")
+var ErrCarrierClosed = errors.New("the connection is closed")
 
 // take waits until n bytes may be sent. It cannot block for ever, because either the pings are answered or
 // the carrier ends.
@@ -129,7 +129,7 @@ func (p *pacer) wake() {
 
 func (p *pacer) wait() { p.wg.Wait() }
 
-// run pings while bulk flows.
+// run sends pings while bulk data is in flight.
 func (p *pacer) run() {
 	var pings sync.WaitGroup
 	defer pings.Wait()
@@ -153,10 +153,10 @@ func (p *pacer) run() {
 		}
 		p.mu.Lock()
 		mark := p.sent
-		news := mark > p.marked
+		unmarked := mark > p.marked
 		p.marked = mark
 		p.mu.Unlock()
-		if !news { // a ping that follows all sent data is already in flight
+		if !unmarked { // a ping that follows all sent data is already in flight
 			<-semaphore
 			continue
 		}
@@ -192,7 +192,7 @@ func (p *pacer) adjust(at time.Time, mark int64, rtt time.Duration) {
 	case p.waited:
 		p.credit += SmallFrame / 4
 	}
-	floor := min(max(int64(p.measure(at)*rateFloor.Seconds()), minCredit), floorMost)
+	floor := min(max(int64(p.measure(at)*rateFloor.Seconds()), minCredit), maxFloor)
 	p.credit = min(max(p.credit, floor), maxCredit)
 	p.waited = p.waited && p.sent-p.arrived >= p.credit/2
 }

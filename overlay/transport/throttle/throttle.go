@@ -25,16 +25,16 @@ const (
 	throttleBurst = 50 * time.Millisecond  // unused allowance accumulates for at most this long
 	throttleDebt  = time.Second            // control traffic delays bulk data by at most this long
 	throttleStep  = 20 * time.Millisecond  // a stream transfers this much time's worth of the rate in one step
-	throttleNap   = 100 * time.Millisecond // longest sleep before the allowance is checked again
-	leastStep     = 4 << 10
-	mostStep      = 256 << 10
+	maxSleep      = 100 * time.Millisecond // longest sleep before the allowance is checked again
+	minStep       = 4 << 10
+	maxStep       = 256 << 10
 	copyBuffer    = 64 << 10
 
-	cpuPeriod  = 100 * time.Millisecond // interval between samples of the processor time
-	cpuMemory  = time.Second            // excess processor use is repaid for at most this long
-	cpuGuess   = 50e-9                  // initial estimate of the processor seconds per byte
-	cpuTrickle = 32 << 10               // minimum rate in bytes per second, whatever it costs
-	cpuSample  = 16 << 10               // bytes that a period must transfer to estimate their cost
+	cpuPeriod     = 100 * time.Millisecond // interval between samples of the processor time
+	cpuDebtWindow = time.Second            // excess processor use is repaid for at most this long
+	initialCost   = 50e-9                  // initial estimate of the processor seconds per byte
+	minCPURate    = 32 << 10               // minimum rate in bytes per second, whatever it costs
+	cpuSample     = 16 << 10               // bytes that a period must transfer to estimate their cost
 )
 
 // A Throttle enforces Limits. Callers ask it before they transfer bytes. Streams are served in order of
@@ -43,10 +43,10 @@ type Throttle struct {
 	done <-chan struct{}
 	turn chan struct{} // semaphore held by the caller whose turn it is
 
-	mu   sync.Mutex
-	net  purse
-	cpu  purse // its rate is derived from the processor cost per byte
-	look governor
+	mu       sync.Mutex
+	net      bucket
+	cpu      bucket // its rate is derived from the processor cost per byte
+	governor governor
 }
 
 // New returns a Throttle for l, or nil if l sets no limit. Closing done ends all waiting.
@@ -55,10 +55,10 @@ func New(l Limits, done <-chan struct{}) *Throttle {
 		return nil
 	}
 	now := time.Now()
-	t := &Throttle{done: done, turn: make(chan struct{}, 1), net: purse{rate: float64(l.Bandwidth), at: now}}
+	t := &Throttle{done: done, turn: make(chan struct{}, 1), net: bucket{rate: float64(l.Bandwidth), at: now}}
 	if l.CPU > 0 && l.CPUTime != nil {
-		t.look = governor{fraction: float64(l.CPU) / 1000, time: l.CPUTime, at: now, used: l.CPUTime()}
-		t.cpu = purse{rate: max(t.look.fraction/cpuGuess, cpuTrickle), at: now}
+		t.governor = governor{fraction: float64(l.CPU) / 1000, time: l.CPUTime, at: now, used: l.CPUTime()}
+		t.cpu = bucket{rate: max(t.governor.fraction/initialCost, minCPURate), at: now}
 	}
 	return t
 }
@@ -80,11 +80,11 @@ func (t *Throttle) Take(n int) error {
 		if wait <= 0 {
 			return nil
 		}
-		nap := time.NewTimer(min(wait, throttleNap))
+		timer := time.NewTimer(min(wait, maxSleep))
 		select {
-		case <-nap.C:
+		case <-timer.C:
 		case <-t.done:
-			nap.Stop()
+			timer.Stop()
 			return net.ErrClosed
 		}
 	}
@@ -95,7 +95,7 @@ func (t *Throttle) try(n int) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
-	t.settle(now)
+	t.refill(now)
 	if wait := max(t.net.wait(), t.cpu.wait()); wait > 0 {
 		return wait
 	}
@@ -110,10 +110,10 @@ func (t *Throttle) spend(n int) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.settle(time.Now())
+	t.refill(time.Now())
 	t.pay(n)
-	t.net.forgive()
-	t.cpu.forgive()
+	t.net.capDebt()
+	t.cpu.capDebt()
 }
 
 // refund returns n bytes that were taken but not transferred.
@@ -134,43 +134,43 @@ func (t *Throttle) Step() int {
 	if rate == 0 || t.cpu.rate > 0 && t.cpu.rate < rate {
 		rate = t.cpu.rate
 	}
-	return int(min(max(rate*throttleStep.Seconds(), leastStep), mostStep))
+	return int(min(max(rate*throttleStep.Seconds(), minStep), maxStep))
 }
 
-// settle refills both purses up to now. The caller holds the lock.
-func (t *Throttle) settle(now time.Time) {
-	t.net.earn(now)
-	t.cpu.earn(now)
-	t.cpu.rate = t.look.govern(now, t.cpu.rate)
+// refill refills both buckets up to now. The caller holds the lock.
+func (t *Throttle) refill(now time.Time) {
+	t.net.refill(now)
+	t.cpu.refill(now)
+	t.cpu.rate = t.governor.adjust(now, t.cpu.rate)
 }
 
 func (t *Throttle) pay(n int) {
 	t.net.level -= float64(n)
 	t.cpu.level -= float64(n)
-	t.look.moved += int64(n)
+	t.governor.moved += int64(n)
 }
 
-// A purse is a token bucket of bytes. A negative level is a debt.
-type purse struct {
+// A bucket is a token bucket of bytes. A negative level is a debt.
+type bucket struct {
 	rate  float64 // bytes per second; 0 means no limit
 	level float64
 	at    time.Time
 }
 
-func (p *purse) earn(now time.Time) {
+func (p *bucket) refill(now time.Time) {
 	p.level = min(p.level+p.rate*now.Sub(p.at).Seconds(), p.rate*throttleBurst.Seconds())
 	p.at = now
 }
 
-// wait returns the time until the purse is out of debt.
-func (p *purse) wait() time.Duration {
+// wait returns the time until the bucket is out of debt.
+func (p *bucket) wait() time.Duration {
 	if p.rate == 0 || p.level >= 0 {
 		return 0
 	}
 	return max(time.Duration(-p.level/p.rate*float64(time.Second)), time.Microsecond)
 }
 
-func (p *purse) forgive() { p.level = max(p.level, -p.rate*throttleDebt.Seconds()) }
+func (p *bucket) capDebt() { p.level = max(p.level, -p.rate*throttleDebt.Seconds()) }
 
 // A governor finds the transfer rate at which this process uses its allowed share of a core. It estimates
 // the cost per byte from the bytes and the processor time of one period. That time includes all other work
@@ -185,8 +185,8 @@ type governor struct {
 	cost     float64       // processor seconds per byte
 }
 
-// govern returns the rate from now on.
-func (g *governor) govern(now time.Time, rate float64) float64 {
+// adjust samples the processor time if a period has passed, and returns the new rate in bytes per second.
+func (g *governor) adjust(now time.Time, rate float64) float64 {
 	passed := now.Sub(g.at)
 	if g.fraction == 0 || passed < cpuPeriod {
 		return rate
@@ -194,10 +194,10 @@ func (g *governor) govern(now time.Time, rate float64) float64 {
 	used := g.time()
 	took, moved := (used - g.used).Seconds(), g.moved
 	g.at, g.used, g.moved = now, used, 0
-	g.credit = min(max(g.credit+g.fraction*passed.Seconds()-took, -g.fraction*cpuMemory.Seconds()), g.fraction*throttleBurst.Seconds())
+	g.credit = min(max(g.credit+g.fraction*passed.Seconds()-took, -g.fraction*cpuDebtWindow.Seconds()), g.fraction*throttleBurst.Seconds())
 	if moved < cpuSample && took <= g.fraction*passed.Seconds() {
 		// Too few bytes were transferred to estimate their cost.
-		return max(rate, min(rate*2, g.fraction/cpuGuess))
+		return max(rate, min(rate*2, g.fraction/initialCost))
 	}
 	cost := took / float64(max(moved, 1))
 	if g.cost > 0 {
@@ -206,14 +206,14 @@ func (g *governor) govern(now time.Time, rate float64) float64 {
 	g.cost = cost
 	// Repay excess use over the next half second.
 	want := min(max(g.fraction+2*g.credit, g.fraction/8), g.fraction*5/4)
-	return max(min(max(want/max(cost, 1e-12), rate/4), rate*2), cpuTrickle)
+	return max(min(max(want/max(cost, 1e-12), rate/4), rate*2), minCPURate)
 }
 
 // Copy copies bulk data until the end of from, as fast as the limits allow. The kernel does the copying
 // where possible.
 func (t *Throttle) Copy(to io.Writer, from io.Reader) error {
 	_, tcp := to.(*net.TCPConn)
-	if tcp && kernelMoves(from) {
+	if tcp && kernelCanCopy(from) {
 		for {
 			n := t.Step()
 			if err := t.Take(n); err != nil {
@@ -243,8 +243,8 @@ func (t *Throttle) Copy(to io.Writer, from io.Reader) error {
 	}
 }
 
-// kernelMoves reports whether the kernel can copy from this reader to a TCP connection directly.
-func kernelMoves(from io.Reader) bool {
+// kernelCanCopy reports whether the kernel can copy from this reader to a TCP connection directly.
+func kernelCanCopy(from io.Reader) bool {
 	switch from.(type) {
 	case *net.TCPConn, *net.UnixConn, *os.File:
 		return true

@@ -11,10 +11,11 @@ import (
 	"time"
 )
 
-// within reports whether a number is as it should be, up to a part of it.
+// within reports whether got differs from want by at most the given fraction.
 func within(got, want, part float64) bool { return got >= want*(1-part) && got <= want*(1+part) }
 
-// mover moves bytes through a throttle for as long as it is let.
+// mover returns a function that takes n bytes at a time from a throttle until it is closed, and counts
+// them.
 func mover(t *Throttle, n int, moved *atomic.Int64) func() {
 	return func() {
 		for t.Take(n) == nil {
@@ -23,8 +24,7 @@ func mover(t *Throttle, n int, moved *atomic.Int64) func() {
 	}
 }
 
-// TestBandwidth has streams move what they can, in pieces of all sizes, while
-// control takes a part.
+// Streams with different step sizes share the bandwidth with each other and with control traffic.
 func TestBandwidth(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -65,24 +65,23 @@ func TestBandwidth(t *testing.T) {
 				for i := range moved {
 					n := moved[i].Load()
 					if n == 0 {
-						t.Errorf("stream %d, in pieces of %d, was starved", i, c.pieces[i])
+						t.Errorf("stream %d, with steps of %d bytes, was starved", i, c.pieces[i])
 					}
 					bulk += float64(n)
 				}
 				want := float64(c.rate) * long.Seconds()
 				switch {
 				case control < want && !within(bulk+control, want, 0.02):
-					t.Errorf("moved %.0f bytes and %.0f of control in %v, want %.0f", bulk, control, long, want)
+					t.Errorf("transferred %.0f bulk and %.0f control bytes in %v, want %.0f in total", bulk, control, long, want)
 				case control > want && bulk > want/2:
-					t.Errorf("moved %.0f bytes though control took all there is", bulk)
+					t.Errorf("transferred %.0f bulk bytes although control traffic used the whole bandwidth", bulk)
 				}
 			})
 		})
 	}
 }
 
-// TestBandwidthBursts looks at each second: what was not used in one is not made
-// up for in the next.
+// The limit applies to each second. Bandwidth that was not used does not accumulate.
 func TestBandwidthBursts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -97,7 +96,7 @@ func TestBandwidthBursts(t *testing.T) {
 			advance(time.Second)
 			n := moved.Load()
 			if !within(float64(n-last), 1e6, 0.1) {
-				t.Errorf("%d bytes in one second, 1,000,000 are allowed", n-last)
+				t.Errorf("transferred %d bytes in one second, want 1,000,000", n-last)
 			}
 			last = n
 		}
@@ -106,33 +105,33 @@ func TestBandwidthBursts(t *testing.T) {
 	})
 }
 
-// TestCPU has a process with all kinds of costs keep to its share of a core.
+// A process remains within its share of a core, whatever a byte costs.
 func TestCPU(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name  string
 		share int           // thousandths of a core
-		cost  float64       // seconds for a byte
-		then  float64       // and later
-		base  time.Duration // for each second
-		least float64       // bytes per second
+		cost  float64       // processor seconds per byte in the first half of the test
+		then  float64       // the same in the second half
+		base  time.Duration // processor time per second for other work
+		least float64       // minimum expected rate, in bytes per second
 	}{
 		{"cheap", 100, 1e-9, 1e-9, 0, 80e6},
-		{"dear", 100, 200e-9, 200e-9, 0, 400e3},
+		{"expensive", 100, 200e-9, 200e-9, 0, 400e3},
 		{"a full core", 1000, 2e-9, 2e-9, 10 * time.Millisecond, 400e6},
 		{"one percent", 10, 5e-9, 5e-9, time.Millisecond, 1.4e6},
-		{"much else", 100, 5e-9, 5e-9, 80 * time.Millisecond, 2e6},
-		{"it becomes dear", 100, 1e-9, 20e-9, 5 * time.Millisecond, 3e6},
-		{"it becomes cheap", 100, 20e-9, 1e-9, 5 * time.Millisecond, 60e6},
+		{"much other work", 100, 5e-9, 5e-9, 80 * time.Millisecond, 2e6},
+		{"cost rises", 100, 1e-9, 20e-9, 5 * time.Millisecond, 3e6},
+		{"cost falls", 100, 20e-9, 1e-9, 5 * time.Millisecond, 60e6},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				done := make(chan struct{})
 				began := time.Now()
-				var moved, dear atomic.Int64
+				var moved, movedLater atomic.Int64
 				used := func() time.Duration {
-					bytes := float64(moved.Load()-dear.Load())*c.cost + float64(dear.Load())*c.then
+					bytes := float64(moved.Load()-movedLater.Load())*c.cost + float64(movedLater.Load())*c.then
 					return time.Duration(bytes*float64(time.Second)) + time.Duration(time.Since(began).Seconds()*float64(c.base))
 				}
 				l := New(Limits{CPU: c.share, CPUTime: used}, done)
@@ -143,7 +142,7 @@ func TestCPU(t *testing.T) {
 						for n := l.Step(); l.Take(n) == nil; n = l.Step() {
 							moved.Add(int64(n))
 							if later.Load() {
-								dear.Add(int64(n))
+								movedLater.Add(int64(n))
 							}
 						}
 					})
@@ -159,13 +158,13 @@ func TestCPU(t *testing.T) {
 					last = used()
 					want := time.Duration(c.share) * time.Millisecond
 					if settled := second%10 >= 3; settled && !within(took.Seconds(), want.Seconds(), 0.1) {
-						t.Errorf("second %d: it took %v of a core, %v are allowed", second, took, want)
+						t.Errorf("second %d: used %v of processor time, want %v", second, took, want)
 					} else if took > want*3/2 && second != 10 {
-						t.Errorf("second %d: it took %v of a core before it knew better, %v are allowed", second, took, want)
+						t.Errorf("second %d: used %v of processor time while adapting, the limit is %v", second, took, want)
 					}
 				}
 				if rate := float64(moved.Load()-bytes) / 10; rate < c.least {
-					t.Errorf("it moved %.0f bytes per second, want %.0f", rate, c.least)
+					t.Errorf("transferred %.0f bytes per second, want at least %.0f", rate, c.least)
 				}
 				close(done)
 				wg.Wait()
@@ -174,8 +173,8 @@ func TestCPU(t *testing.T) {
 	}
 }
 
-// TestCPUStarved has a process that needs more than its share for other things: what
-// it passes on becomes a trickle, and recovers.
+// If other work uses more than the process's share, transfers slow to the minimum rate. They recover when
+// that work ends.
 func TestCPUStarved(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -191,22 +190,22 @@ func TestCPUStarved(t *testing.T) {
 		advance(5 * time.Second)
 		before := moved.Load()
 		advance(5 * time.Second)
-		if n := moved.Load() - before; n < 4*cpuTrickle || n > 6*cpuTrickle {
-			t.Errorf("%d bytes in five seconds without processor time, want %d a second", n, cpuTrickle)
+		if n := moved.Load() - before; n < 4*minCPURate || n > 6*minCPURate {
+			t.Errorf("transferred %d bytes in five seconds without spare processor time, want %d per second", n, minCPURate)
 		}
 		advance(5 * time.Second)
 		before = moved.Load()
 		advance(time.Second)
 		if n := moved.Load() - before; !within(float64(n), 20e6, 0.1) {
-			t.Errorf("%d bytes a second afterwards, want 20,000,000", n)
+			t.Errorf("transferred %d bytes per second after recovery, want 20,000,000", n)
 		}
 		close(done)
 		wg.Wait()
 	})
 }
 
-// TestThrottleEnds closes the endpoint under those who wait.
-func TestThrottleEnds(t *testing.T) {
+// Closing the done channel unblocks all waiting callers.
+func TestDoneUnblocksTake(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		done := make(chan struct{})
@@ -224,13 +223,13 @@ func TestThrottleEnds(t *testing.T) {
 	})
 	var none *Throttle
 	if err := none.Take(1 << 40); err != nil || New(Limits{CPU: 5}, nil) != nil {
-		t.Errorf("without limits: %v", err)
+		t.Errorf("Take on a nil Throttle returned %v, or New without limits is not nil", err)
 	}
 	none.spend(1)
 	none.refund(1)
 }
 
-// TestThrottleCopies copies between things that are no connections.
+// Copy obeys the limit for readers and writers that are not connections.
 func TestThrottleCopies(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -245,7 +244,7 @@ func TestThrottleCopies(t *testing.T) {
 			t.Errorf("3 MB at 1 MB/s took %v", took)
 		}
 		if err := l.Copy(brokenWriter{}, bytes.NewReader(want)); !errors.Is(err, io.ErrClosedPipe) {
-			t.Errorf("copying to what is closed: %v", err)
+			t.Errorf("Copy to a closed writer: got error %v, want ErrClosedPipe", err)
 		}
 	})
 }
