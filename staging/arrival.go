@@ -40,8 +40,8 @@ type arrival struct {
 	done, total int64 // bytes of content
 }
 
-// errUnasked means that a set has a file that matches none of the job's output globs.
-var errUnasked = fmt.Errorf("%w: nobody asked for this file", wire.ErrInvalid)
+// errUnasked means that a set contains a file that matches none of the job's output globs.
+var errUnasked = fmt.Errorf("%w: the file matches no --output pattern", wire.ErrInvalid)
 
 // An arrivingLeaf is the manifest whose files are being fetched.
 type arrivingLeaf struct {
@@ -202,7 +202,7 @@ func (a *arrival) add(i int) error {
 	return nil
 }
 
-// charge counts an entry against the budget. A further name of a file needs no room for content.
+// charge counts an entry against the budget. A hard link to an earlier file needs no space for content.
 func (a *arrival) charge(f *wire.File, further bool) error {
 	if further && !a.isOutput(f) {
 		f = &wire.File{Path: f.Path}
@@ -221,7 +221,7 @@ func (a *arrival) isOutput(f *wire.File) bool {
 	return a.nested && (name == "stdout" || name == "stderr")
 }
 
-// staysInTask reports whether a symbolic link of a nested set stays in the directory of its task.
+// staysInTask reports whether a symbolic link of a nested set points inside the directory of its task.
 func (a *arrival) staysInTask(f *wire.File) bool {
 	_, name, _ := strings.Cut(f.Path, "/")
 	return name != "" && !a.isOutput(f) && tree.IsInnerLink(name, f.Link)
@@ -281,7 +281,7 @@ func (a *arrival) take(c wire.Chunk, data []byte) error {
 	for i, at := range targets {
 		e := l.entries[at.entry]
 		if int(at.size) != len(data) {
-			return fmt.Errorf("%w: chunk %s has two sizes", wire.ErrInvalid, c.Digest)
+			return fmt.Errorf("%w: chunk %s is listed with two different sizes", wire.ErrInvalid, c.Digest)
 		}
 		if err := a.write(e, at, data); err != nil {
 			return writeError(e.File, err)
@@ -329,7 +329,8 @@ func (a *arrival) addLeft(entry, delta int32) int32 {
 	return a.leaf.left[entry]
 }
 
-// writeCopy writes a further name of a file as a copy, which needs room after all.
+// writeCopy writes a copy of a file where a hard link cannot be created. Unlike the link, the copy needs
+// disk space.
 func (a *arrival) writeCopy(e *tree.Entry, original string) error {
 	if err := a.budget.reserve(e.File.Size); err != nil {
 		return err
@@ -359,7 +360,8 @@ func (a *arrival) reportIfLimited(f *wire.File) {
 	}
 }
 
-// reportIfChanged adds an entry to [Arrived.Changed] if it did not get its own name or mode.
+// reportIfChanged adds an entry to [Arrived.Changed] if its local name or mode differs from the
+// manifest's.
 func (a *arrival) reportIfChanged(e *tree.Entry) {
 	f := e.File
 	same := path.Base(e.Name) == path.Base(f.Path)

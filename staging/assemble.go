@@ -10,9 +10,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// An Entry describes one entry of an input set, and where its content is on this
-// machine. It is plain data. [Assemble] makes a set of entries again, in this
-// process or another, without reading any file.
+// An Entry describes one entry of an input set, and where its content is on this machine. It is plain data
+// that can be saved. [Assemble] rebuilds a set from entries, in this process or another, without reading
+// any file.
 type Entry struct {
 	File            wire.File
 	Modified        int64   // nanoseconds since 1970

@@ -11,14 +11,15 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// Another process makes the same set of its entries and the kept file, whatever has become of the inputs.
+// Another process can rebuild the same set from its entries and the snapshot file, even if the inputs have
+// changed.
 func TestAssemble(t *testing.T) {
 	for name, tt := range map[string]struct {
 		edit, damage bool
 		want         error
 	}{
 		"edited":             {edit: true},
-		"copy damaged":       {damage: true},
+		"snapshot damaged":   {damage: true},
 		"edited and damaged": {edit: true, damage: true, want: staging.ErrChanged},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -44,11 +45,11 @@ func TestAssemble(t *testing.T) {
 			set, err := staging.Assemble(t.Context(), keep, entries)
 			must(t, err)
 			if set.Name() != built.Name() {
-				t.Errorf("the set is %v, want %v", set.Name(), built.Name())
+				t.Errorf("the assembled set is named %v, want %v", set.Name(), built.Name())
 			}
 			got, err := set.Blob(t.Context(), staging.ChunkOf([]byte("first")).Digest, nil)
 			if !errors.Is(err, tt.want) || err == nil && string(got) != "first" {
-				t.Errorf("got %q, %v; want the first content or %v", got, err, tt.want)
+				t.Errorf("got %q, %v; want the original content or %v", got, err, tt.want)
 			}
 		})
 	}

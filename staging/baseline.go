@@ -54,7 +54,7 @@ func TakeBaseline(ctx context.Context, root *os.Root) (*Baseline, error) {
 	s := &Baseline{files: make(map[string]stamp), links: make(map[string]string), dirModes: make(map[string]fs.FileMode)}
 	top, err := root.Stat(".")
 	if err != nil {
-		return nil, fmt.Errorf("look at the working directory: %w", err)
+		return nil, fmt.Errorf("scan the working directory: %w", err)
 	}
 	s.inherited = top.Mode() & fs.ModeSetgid
 	var mu sync.Mutex
@@ -71,7 +71,7 @@ func TakeBaseline(ctx context.Context, root *os.Root) (*Baseline, error) {
 		return f.err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("look at the working directory: %w", err)
+		return nil, fmt.Errorf("scan the working directory: %w", err)
 	}
 	return s, nil
 }

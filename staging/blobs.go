@@ -10,8 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Blobs fetches individual blobs from the holders of a request, for callers that store them in their own
-// way. It is not safe for concurrent use.
+// Blobs fetches individual blobs from the holders of a request, for callers that store the blobs
+// themselves. It is not safe for concurrent use.
 type Blobs struct{ f *fetcher }
 
 // OpenBlobs validates r and returns a Blobs for it. Streams are opened only when they are needed.
@@ -41,7 +41,8 @@ func (b *Blobs) Chunks(ctx context.Context, chunks []wire.Chunk, take func(wire.
 // Close closes the streams.
 func (b *Blobs) Close() { b.f.close() }
 
-// Walk visits the entries of a set that the store holds, with their times.
+// Walk calls visit for each entry of a set in the store, with the entry's modification time in nanoseconds
+// since 1970.
 func (s *Store) Walk(ctx context.Context, set Name, visit func(f *wire.File, mtime int64)) error {
 	l, err := openListing(ctx, set, s.lists)
 	if err != nil {

@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Limits of one set of results. The sender chooses these numbers, and they cost the receiver
-// memory or time even if the disk has room.
+// Limits of one set of results. They are needed because the sender is not trusted, and each of these
+// quantities costs the receiver memory or time even if the disk has room.
 const (
 	maxEntries = 5_000_000        // files, directories and links
 	MaxDepth   = 256              // directories above an entry
@@ -25,8 +26,12 @@ const (
 	entrySize = 256  // an empty file or a link
 )
 
-// ErrTooLarge matches the error for results with too many entries, chunks or holes, or too long names.
+// ErrTooLarge matches the error for results that have too many entries, chunks or holes, or whose paths
+// are too long or too deep.
 var ErrTooLarge = errors.New("the results exceed a limit")
+
+// archiveHint is the advice for a set with too many files.
+const archiveHint = "put the files into an archive, for example with tar -cf files.tar DIR"
 
 // A budget counts a set of results against the limits and the free disk space.
 type budget struct {
@@ -43,7 +48,7 @@ func (b *budget) open(l *listing, dir string, room int64) error {
 	}
 	entries := l.entries()
 	if entries > maxEntries {
-		return tooLarge("%d files and directories, more than %d; put them into an archive", entries, maxEntries)
+		return hint.Errorf(tooLarge("%d files and directories, but at most %d are allowed", entries, maxEntries), archiveHint)
 	}
 	if free, ok := disk.FreeInodes(dir); ok && entries-b.entries > free {
 		return DestinationError(fmt.Errorf("%w for %d files and directories", ErrFull, entries-b.entries))
@@ -71,11 +76,11 @@ func (b *budget) take(f *wire.File, dense bool) error {
 	}
 	switch {
 	case strings.Count(f.Path, "/") > MaxDepth:
-		return tooLarge("more than %d directories deep", MaxDepth)
+		return tooLarge("the path is more than %d directories deep", MaxDepth)
 	case next.holes > MaxHoles:
-		return tooLarge("sparse files with more than %d TiB of holes", MaxHoles>>40)
+		return tooLarge("the sparse files have more than %d TiB of holes", MaxHoles>>40)
 	case next.chunks > maxChunks || next.names > maxNames:
-		return tooLarge("the list of files is too long; put them into an archive")
+		return hint.Errorf(tooLarge("the list of files is too long"), archiveHint)
 	}
 	if err := next.reserve(max(size, entrySize)); err != nil {
 		return err

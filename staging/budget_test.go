@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// Whatever a manifest claims, it costs the receiver no more than the limits and the room allow.
+// A hostile manifest cannot make the receiver exceed its limits or its free disk space.
 func TestHostileSizes(t *testing.T) {
 	t.Parallel()
 	const room = 64 << 10
@@ -38,7 +38,7 @@ func TestHostileSizes(t *testing.T) {
 		want     error
 	}{
 		"a sparse file of 50 GiB": {wire.Manifest{Files: repeat(1, sparse(50))}, room, nil},
-		"endless holes":           {wire.Manifest{Files: repeat(3, sparse(2048))}, room, staging.ErrTooLarge},
+		"too many holes":          {wire.Manifest{Files: repeat(3, sparse(2048))}, room, staging.ErrTooLarge},
 		"one byte in each block":  {wire.Manifest{Files: repeat(1, scattered)}, room, staging.ErrFull},
 		"directories":             {wire.Manifest{Files: repeat(100, wire.File{Mode: wire.ModeDir | 0o755})}, room, staging.ErrFull},
 		"empty files":             {wire.Manifest{Files: repeat(1000, wire.File{Mode: 0o644})}, room, staging.ErrFull},
@@ -55,22 +55,22 @@ func TestHostileSizes(t *testing.T) {
 			home := t.TempDir()
 			results := staging.NewResults(openRoot(t, home))
 			if _, err := results.Fetch(t.Context(), r, 0, 1); !errors.Is(err, c.want) {
-				t.Errorf("as results: got %v, want %v", err, c.want)
+				t.Errorf("Results.Fetch: got %v, want %v", err, c.want)
 			}
 			if err := results.Close(); err != nil {
 				t.Error(err)
 			}
 			if left, _ := os.ReadDir(home + "/worker-0"); c.want != nil && len(left) > 0 {
-				t.Errorf("%d entries were placed", len(left))
+				t.Errorf("%d entries were created despite the error", len(left))
 			}
 			if err := openStore(t, 0).FetchWith(t.Context(), r.Request, staging.FetchOptions{Room: r.Room}); !errors.Is(err, c.want) {
-				t.Errorf("as saved files: got %v, want %v", err, c.want)
+				t.Errorf("Store.FetchWith: got %v, want %v", err, c.want)
 			}
 		})
 	}
 }
 
-// The launcher prints the stdout of a task, so a few bytes must not stand for terabytes of it.
+// The launcher prints the stdout of a task, so a tiny manifest must not expand to terabytes of stdout.
 func TestSparseOutputOfATask(t *testing.T) {
 	t.Parallel()
 	dir := wire.File{Path: "0", Mode: wire.ModeDir | 0o755}
@@ -86,7 +86,7 @@ func TestSparseOutputOfATask(t *testing.T) {
 	}
 	home, err := fetch(dir, sparse, wire.File{Path: "0/stdout", Mode: wire.ModeLink | 0o777, Link: "big"})
 	if _, statErr := os.Lstat(home + "/0/stdout"); err != nil || statErr == nil {
-		t.Errorf("stdout as a link: error %v, and the link exists: %v", err, statErr == nil)
+		t.Errorf("stdout as a symbolic link: error %v, link created: %v; want no error and no link", err, statErr == nil)
 	}
 	sparse.Path = "0/stdout"
 	if _, err := fetch(dir, sparse); !errors.Is(err, staging.ErrFull) {

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -53,8 +54,8 @@ type BuildOptions struct {
 	// LeaveOut reports whether a directory or symbolic link, given by its local path, is excluded. If it
 	// is nil, none is excluded.
 	LeaveOut func(dir string) bool
-	// Instead maps a local file to a file that is read in its place. The keys are absolute paths without
-	// symbolic links.
+	// Instead maps a local file to another file whose content is sent in its place. The keys are absolute
+	// paths without symbolic links.
 	Instead map[string]string
 	// Digests, if not nil, caches the digests of files, so that later builds need not read unchanged
 	// files. A value can be used for only one build. Files that are copied to Snapshot are read in any
@@ -72,8 +73,8 @@ type Built struct {
 	Skipped []string
 }
 
-// Sources returns the absolute path on this machine of each entry of the set, with the type bits
-// of its mode. No directory on the way is a symbolic link. A path may be repeated.
+// Sources yields the absolute path on this machine of each entry of the set, with the type bits of its
+// mode. The parent directories in these paths are not symbolic links. A path may be repeated.
 func (b *Built) Sources() iter.Seq2[string, fs.FileMode] {
 	return func(yield func(string, fs.FileMode) bool) {
 		from := b.from.(*builder)
@@ -95,11 +96,11 @@ func (b *Built) Sources() iter.Seq2[string, fs.FileMode] {
 	}
 }
 
-// source returns the path and the type bits of the file that an entry stands for.
+// source returns the local path and the type bits of the file from which an entry was made.
 func (b *builder) source(input uint32, f *wire.File) (string, fs.FileMode) {
 	t := &b.inputs[input]
 	if !t.info.IsDir() {
-		file, _ := Real(t.name) // empty if it is gone
+		file, _ := Real(t.name) // empty if the file no longer exists
 		return file, 0
 	}
 	file := filepath.Join(t.src, filepath.FromSlash(f.Path[min(len(t.dst), len(f.Path)):]))
@@ -188,12 +189,12 @@ func (b *builder) top(in *Input) error {
 	}
 	t := top{src: in.Src, name: in.Src, dst: dst, info: fi, part: in.Part}
 	switch {
-	case fi.IsDir(): // the directory itself, not a link to it
+	case fi.IsDir(): // resolve links, so that the directory itself is walked
 		if t.src, err = Real(in.Src); err != nil {
 			return fmt.Errorf("input %s: %w", in.Src, err)
 		}
 	case !fi.Mode().IsRegular():
-		return fmt.Errorf("input %s: it is a %s, which cannot be sent; leave it out", in.Src, absenceOf(fi.Mode()))
+		return fmt.Errorf("input %s is a %s, which cannot be sent to workers", in.Src, absenceOf(fi.Mode()))
 	case len(b.instead) > 0:
 		if t.src, err = Real(in.Src); err == nil && b.instead[t.src] != "" {
 			t.src = b.instead[t.src]
@@ -348,7 +349,8 @@ func (b *builder) entry(n uint32, f *found) (*given, error) {
 		}
 		return &given{entry: entry{file: wire.File{Path: f.path, Mode: wire.ModeLink | 0o777, Link: to}, input: n}, info: f.info}, nil
 	case f.info.Mode()&fs.ModeNamedPipe != 0: // a program that opens it would wait for ever
-		return nil, fmt.Errorf("%s: it is a named pipe, whose other end is on this machine; remove it, or put a file in its place", b.name(n, f.path))
+		err := fmt.Errorf("%s is a named pipe, which cannot be sent to workers", b.name(n, f.path))
+		return nil, hint.Errorf(err, "remove the pipe, or replace it with a regular file")
 	case !f.info.Mode().IsRegular():
 		if len(b.out.Skipped) < maxSkipped {
 			b.out.Skipped = append(b.out.Skipped, fmt.Sprintf("%s (%s)", b.userPath(n, f.path), absenceOf(f.info.Mode())))
@@ -395,7 +397,8 @@ func (b *builder) failed(e *entry, tries int) (again bool, err error) {
 // destination returns the cleaned path of an input in the set, or "" for the set's root.
 func destination(in *Input, isDir bool) (string, error) {
 	if strings.HasPrefix(in.Dst, "/") || filepath.IsAbs(in.Dst) {
-		return "", fmt.Errorf("input %s: destination %s is absolute; give a path below the worker's directory", in.Src, in.Dst)
+		err := fmt.Errorf("input %s: the destination %s is an absolute path", in.Src, in.Dst)
+		return "", hint.Errorf(err, "give a path relative to the worker's directory, such as %s:%s", in.Src, path.Base(filepath.ToSlash(in.Dst)))
 	}
 	dst := path.Clean(in.Dst) // "" becomes "."
 	if in.Dst == "" || (strings.HasSuffix(in.Dst, "/") && dst != "." || in.Dst == "./") {
@@ -405,21 +408,22 @@ func destination(in *Input, isDir bool) (string, error) {
 		}
 		base := filepath.Base(abs)
 		if base == string(filepath.Separator) {
-			return "", fmt.Errorf("input %s: it has no name; give it one with SRC:DST", in.Src)
+			return "", hint.Errorf(fmt.Errorf("input %s has no base name to use as its destination", in.Src), "write %s:NAME", in.Src)
 		}
 		dst = path.Join(dst, base)
 	}
 	if dst == "." {
 		if !isDir {
-			return "", fmt.Errorf("input %s: destination %q is a directory; a file needs a name", in.Src, in.Dst)
+			err := fmt.Errorf("input %s: the destination %q is a directory, but a file needs a file name", in.Src, in.Dst)
+			return "", hint.Errorf(err, "write %s:NAME", in.Src)
 		}
 		return "", nil
 	}
 	if dst == ".." || strings.HasPrefix(dst, "../") {
-		return "", fmt.Errorf("input %s: destination %s leads out of the worker's directory", in.Src, in.Dst)
+		return "", fmt.Errorf("input %s: the destination %s is outside the worker's directory", in.Src, in.Dst)
 	}
 	if !wire.ValidPath(dst) {
-		return "", fmt.Errorf("input %s: destination %q is no valid path", in.Src, dst)
+		return "", fmt.Errorf("input %s: the destination %q is not a valid path", in.Src, dst)
 	}
 	return dst, nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -142,7 +143,8 @@ func (b *builder) emit(g, next *given, add func(entry) error) error {
 }
 
 func (b *builder) conflict(x, y *given, at string) error {
-	return fmt.Errorf("%s and %s would both be at %s; give one another place with SRC:DST", b.name(x.input, x.file.Path), b.name(y.input, y.file.Path), at)
+	err := fmt.Errorf("%s and %s have the same destination, %s", b.name(x.input, x.file.Path), b.name(y.input, y.file.Path), at)
+	return hint.Errorf(err, "give one of them another destination with --input SRC:DST")
 }
 
 // join merges g into old, which has the same path. It returns an error if they conflict.

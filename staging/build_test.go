@@ -14,11 +14,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// list shows a set, an entry a line.
+// list formats each entry of a set as one line.
 func list(s interface{ All() iter.Seq[*wire.File] }) (out []string) {
 	for f := range s.All() {
 		line := fmt.Sprintf("%o %s", f.Mode&0o777, f.Path)
@@ -71,7 +72,7 @@ func TestBuild(t *testing.T) {
 	}
 	again := build(t, staging.Input{Src: dir + "/data", Dst: "."})
 	if again.Root() != build(t, staging.Input{Src: dir + "/data/", Dst: "."}).Root() {
-		t.Error("the same files have two roots")
+		t.Error("two builds of the same files have different root digests")
 	}
 }
 
@@ -84,33 +85,28 @@ func TestBuildRefuses(t *testing.T) {
 	tests := []struct {
 		name   string
 		inputs []staging.Input
-		want   []string
 	}{
-		{"absent", []staging.Input{{Src: dir + "/none"}}, []string{"none", "no such file"}},
-		{"device", []staging.Input{{Src: os.DevNull}}, []string{os.DevNull, "device"}},
-		{"absolute destination", []staging.Input{{Src: file, Dst: "/tmp/x"}}, []string{"absolute"}},
-		{"escaping destination", []staging.Input{{Src: file, Dst: "a/../../x"}}, []string{"leads out"}},
-		{"file at the top", []staging.Input{{Src: file, Dst: "."}}, []string{"needs a name"}},
-		{"same place", []staging.Input{{Src: one, Dst: "."}, {Src: two, Dst: "."}}, []string{"one/f and", "two/f would both be at f", "SRC:DST"}},
-		{"inside a file", []staging.Input{{Src: file}, {Src: file, Dst: "f/g"}}, []string{"both be at f"}},
-		{"inside a directory", []staging.Input{{Src: one + "/f", Dst: "d/f"}, {Src: two, Dst: "d"}}, []string{"both be at d/f"}},
+		{"absent", []staging.Input{{Src: dir + "/none"}}},
+		{"device", []staging.Input{{Src: os.DevNull}}},
+		{"absolute destination", []staging.Input{{Src: file, Dst: "/tmp/x"}}},
+		{"escaping destination", []staging.Input{{Src: file, Dst: "a/../../x"}}},
+		{"file sent to the root", []staging.Input{{Src: file, Dst: "."}}},
+		{"same destination", []staging.Input{{Src: one, Dst: "."}, {Src: two, Dst: "."}}},
+		{"inside a file", []staging.Input{{Src: file}, {Src: file, Dst: "f/g"}}},
+		{"inside a directory", []staging.Input{{Src: one + "/f", Dst: "d/f"}, {Src: two, Dst: "d"}}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			_, err := staging.Build(t.Context(), tt.inputs, staging.BuildOptions{})
 			if err == nil {
-				t.Fatal("no error")
+				t.Fatal("Build succeeded, want an error")
 			}
-			for _, w := range tt.want {
-				if !strings.Contains(err.Error(), w) {
-					t.Errorf("%q does not say %q", err, w)
-				}
-			}
+			golden.Check(t, "", err)
 		})
 	}
 }
 
-// What is named twice, or is the same by content, is one file.
+// A file that is listed twice, or two files with the same destination and content, become one entry.
 func TestBuildOverlap(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir+"/p/main", []byte("main"), 0o755)
@@ -132,8 +128,8 @@ func TestBuildOverlap(t *testing.T) {
 	}
 }
 
-// Links that stay in what is sent are made relative; others lead to the place
-// where they lead here.
+// Links to files in the set are made relative. Other links point to the absolute path of their local
+// target.
 func TestBuildLinks(t *testing.T) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {
@@ -174,12 +170,12 @@ func TestBuildLeavesOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff([]string{"644 a 0"}, list(s)); diff != "" || len(s.Skipped) != 1 || !strings.Contains(s.Skipped[0], "sock (socket)") {
+	if diff := cmp.Diff([]string{"644 a 0"}, list(s)); diff != "" || len(s.Skipped) != 1 || !strings.Contains(s.Skipped[0], fmt.Sprintf("sock (%s)", wire.AbsentSocket)) {
 		t.Error(diff, s.Skipped)
 	}
 }
 
-// Zeros are holes, whether the file system stores them or not.
+// Runs of zeros become holes, whether or not the file is sparse on disk.
 func TestBuildHoles(t *testing.T) {
 	dir := t.TempDir()
 	size := int64(3<<30 + 5)
@@ -197,14 +193,14 @@ func TestBuildHoles(t *testing.T) {
 		chunks = append(chunks, f.Chunks...)
 	}
 	if n := len(chunks); n < 3 || n > 6 || chunks[0].IsHole() || !chunks[1].IsHole() || !chunks[n-1].IsHole() || chunks[n-1].Size != 70000 {
-		t.Errorf("chunks %v", chunks)
+		t.Errorf("got chunks %v, want one data chunk followed by holes", chunks)
 	}
 }
 
 func TestSetNoticesChange(t *testing.T) {
 	for name, spoil := range map[string]func(t *testing.T, path string, fi os.FileInfo){
 		"gone":  func(t *testing.T, path string, _ os.FileInfo) { os.Remove(path) },
-		"grown": func(t *testing.T, path string, _ os.FileInfo) { write(t, path, []byte("longer than it was"), 0o644) },
+		"grown": func(t *testing.T, path string, _ os.FileInfo) { write(t, path, []byte("longer content"), 0o644) },
 		"same size and time": func(t *testing.T, path string, fi os.FileInfo) {
 			write(t, path, []byte("bb"), 0o644)
 			os.Chtimes(path, fi.ModTime(), fi.ModTime())
@@ -219,14 +215,15 @@ func TestSetNoticesChange(t *testing.T) {
 			s := build(t, staging.Input{Src: path})
 			spoil(t, path, fi)
 			_, err = s.Blob(t.Context(), chunkOf(s), nil)
-			if !errors.Is(err, staging.ErrChanged) || !strings.Contains(err.Error(), "data.csv changed while it was being sent") {
-				t.Errorf("got %v", err)
+			if !errors.Is(err, staging.ErrChanged) || !strings.Contains(err.Error(), "data.csv") {
+				t.Fatalf("Blob: got %v, want ErrChanged with the file's name", err)
 			}
-			// The one who fetches is told, too, and by name.
+			// The fetching peer also gets an error that names the file.
 			store := openStore(t, 0)
+			want := err.Error()
 			err = store.Fetch(t.Context(), request(serving(t, s), s.Name()))
-			if err == nil || !strings.Contains(err.Error(), "data.csv changed while it was being sent") {
-				t.Errorf("fetch: got %v", err)
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("Fetch: got %v, want the error of Blob", err)
 			}
 		})
 	}
@@ -242,7 +239,7 @@ func chunkOf(s interface{ All() iter.Seq[*wire.File] }) wire.Digest {
 	panic("no chunks")
 }
 
-// A kept set is what it was when it was made, whatever becomes of its files.
+// A set with a snapshot serves the original content, even after its files are changed or removed.
 func TestKeep(t *testing.T) {
 	dir, state := t.TempDir(), t.TempDir()
 	keep, err := staging.NewInputSnapshot(state)
@@ -258,7 +255,7 @@ func TestKeep(t *testing.T) {
 	}
 	write(t, dir+"/small", []byte("other"), 0o644)
 	if rest, err := s.CompleteSnapshot(t.Context()); err != nil || rest.Files != 0 {
-		t.Errorf("read in place: %+v, %v", rest, err)
+		t.Errorf("CompleteSnapshot = %+v, %v; want all files copied", rest, err)
 	}
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
@@ -272,18 +269,18 @@ func TestKeep(t *testing.T) {
 	}
 	for name, want := range map[string]string{"big": string(big), "small": "small"} {
 		if got, err := os.ReadFile(home + "/" + name); err != nil || string(got) != want {
-			t.Errorf("%s: %d bytes, %v", name, len(got), err)
+			t.Errorf("%s has wrong content (%d bytes), error %v", name, len(got), err)
 		}
 	}
 	if err := keep.Close(); err != nil {
 		t.Error(err)
 	}
 	if left, _ := os.ReadDir(state); len(left) != 0 {
-		t.Errorf("left: %v", left)
+		t.Errorf("files remain after Close: %v", left)
 	}
 }
 
-// What was changed before it could be copied is told of, and stays an error.
+// A file that changes before it is copied to the snapshot is reported, and serving it fails.
 func TestKeepComesTooLate(t *testing.T) {
 	dir := t.TempDir()
 	keep, err := staging.NewInputSnapshot(t.TempDir())
@@ -299,25 +296,25 @@ func TestKeepComesTooLate(t *testing.T) {
 	write(t, dir+"/big", random(17<<20+1), 0o644)
 	rest, err := s.CompleteSnapshot(t.Context())
 	if err != nil || rest.Files != 1 || !strings.HasSuffix(rest.First, "/big") {
-		t.Errorf("read in place: %+v, %v", rest, err)
+		t.Errorf("CompleteSnapshot = %+v, %v; want big reported as not copied", rest, err)
 	}
 	if _, err := s.Blob(t.Context(), chunkOf(s), nil); !errors.Is(err, staging.ErrChanged) {
-		t.Errorf("got %v", err)
+		t.Errorf("Blob: got %v, want ErrChanged", err)
 	}
 }
 
-// A file may stand for another, wherever that is given.
+// A file is replaced whether it is an input itself or lies in an input directory.
 func TestBuildInstead(t *testing.T) {
 	dir := t.TempDir()
-	for name, text := range map[string]string{"in/a/run.sh": "one\r\n", "in/b": "b", "mended": "one\n"} {
+	for name, text := range map[string]string{"in/a/run.sh": "one\r\n", "in/b": "b", "fixed": "one\n"} {
 		write(t, filepath.Join(dir, name), []byte(text), 0o644)
 	}
 	script, err := staging.Real(filepath.Join(dir, "in/a/run.sh"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := staging.BuildOptions{Instead: map[string]string{script: filepath.Join(dir, "mended")}}
-	want, err := staging.Build(t.Context(), []staging.Input{{Src: filepath.Join(dir, "mended"), Dst: "a/run.sh"}}, staging.BuildOptions{})
+	o := staging.BuildOptions{Instead: map[string]string{script: filepath.Join(dir, "fixed")}}
+	want, err := staging.Build(t.Context(), []staging.Input{{Src: filepath.Join(dir, "fixed"), Dst: "a/run.sh"}}, staging.BuildOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -327,12 +324,13 @@ func TestBuildInstead(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !slices.Contains(list(got), list(want)[1]) {
-			t.Errorf("%s: got %q, want it to have %q", in.Src, list(got), list(want)[1])
+			t.Errorf("%s: got entries %q, want them to include %q", in.Src, list(got), list(want)[1])
 		}
 	}
 }
 
-// TestLateCopyIsVerified changes a large file, but not its size and time, between hashing and copying.
+// TestLateCopyIsVerified changes the content of a large file between hashing and copying, and preserves
+// its size and time.
 func TestLateCopyIsVerified(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "data")

@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
-// A cachedProject is a directory that one pilot after the other fetches, on a host with a cache.
+// A cachedProject is a directory that successive pilots fetch on a host with a cache.
 type cachedProject struct {
 	t     *testing.T
 	dir   string
@@ -30,7 +30,7 @@ type cachedProject struct {
 
 const (
 	projectBytes = 3<<20 + 100<<10 + 50*3000
-	listBytes    = 5000 // the manifest and the times take less
+	listBytes    = 5000 // upper bound on the size of the manifest and the times
 )
 
 func newCachedProject(t *testing.T) *cachedProject {
@@ -49,7 +49,7 @@ func (p *cachedProject) put(name string, data []byte) {
 	write(p.t, filepath.Join(p.dir, name), data, 0o644)
 }
 
-// metered counts the bytes that a source gives.
+// metered counts the bytes that a source serves.
 type metered struct {
 	staging.Source
 	bytes atomic.Int64
@@ -61,11 +61,11 @@ func (m *metered) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, 
 	return b, err
 }
 
-// run is live, and checks how much content was sent.
+// run simulates one pilot, and checks how many bytes of content were sent to it.
 func (p *cachedProject) run(content int64, meanwhile ...func()) {
 	p.t.Helper()
 	if sent := p.live(meanwhile...); sent < content || sent > content+listBytes {
-		p.t.Errorf("%d bytes were sent, want %d and the lists", sent, content)
+		p.t.Errorf("%d bytes were sent, want %d plus the manifests", sent, content)
 	}
 }
 
@@ -76,7 +76,7 @@ func (p *cachedProject) build() *staging.Built {
 	return set
 }
 
-// live is the life of one pilot, whose worker gets the right files and spoils them.
+// live simulates one pilot. Its worker checks the input files and then overwrites them.
 func (p *cachedProject) live(meanwhile ...func()) (sent int64) {
 	t := p.t
 	t.Helper()
@@ -87,7 +87,7 @@ func (p *cachedProject) live(meanwhile ...func()) (sent int64) {
 		t.Fatal(err)
 	}
 	if err := s.AddToCache(testJob); err != nil {
-		t.Log(err) // a pilot goes on, too
+		t.Log(err) // a real pilot also continues after this error
 	}
 	for _, f := range meanwhile {
 		f()
@@ -97,7 +97,7 @@ func (p *cachedProject) live(meanwhile ...func()) (sent int64) {
 	}
 	for name, want := range p.files {
 		if got, err := os.ReadFile(filepath.Join(workDir, name)); !bytes.Equal(got, want) {
-			t.Errorf("the worker's %s differs: %v", name, err)
+			t.Errorf("the worker's copy of %s has wrong content, error %v", name, err)
 		}
 		spoil(t, filepath.Join(workDir, name))
 	}
@@ -114,7 +114,7 @@ func spoil(t *testing.T, path string) {
 	must(t, err, f.Close())
 }
 
-// each does something to every file of the cache.
+// each calls do for every file in the cache.
 func (p *cachedProject) each(do func(path string, data []byte) error) {
 	p.t.Helper()
 	paths, _ := filepath.Glob(p.cache.Dir + "/*")
@@ -132,7 +132,7 @@ func TestCacheSendsWhatChanged(t *testing.T) {
 	whole := false
 	p.each(func(_ string, data []byte) error { whole = whole || bytes.Equal(data, p.files["large"]); return nil })
 	if info, err := os.Stat(p.cache.Dir); err != nil || info.Mode().Perm() != 0o700 || !whole {
-		t.Errorf("the cache is %v, error %v; it has the large file whole: %v", info, err, whole)
+		t.Errorf("cache directory %v, error %v, has the large file as one segment: %v; want mode 0700 and true", info, err, whole)
 	}
 	p.run(0)
 	p.files["large"][1<<20]++
@@ -140,7 +140,7 @@ func TestCacheSendsWhatChanged(t *testing.T) {
 	p.put("d/7", random(9000))
 	p.put("copy", p.files["middle"])
 	p.run(256<<10 + 9000)
-	p.run(0, func() { os.RemoveAll(p.cache.Dir) }) // a pilot does not depend on it
+	p.run(0, func() { os.RemoveAll(p.cache.Dir) }) // a running pilot does not need the cache directory
 }
 
 func TestCacheKeepsNoArguments(t *testing.T) {
@@ -149,19 +149,19 @@ func TestCacheKeepsNoArguments(t *testing.T) {
 	p.run(projectBytes)
 	p.each(func(path string, data []byte) error {
 		if bytes.Contains(data, []byte("TOKEN=secret")) {
-			t.Errorf("%s has the job's variables", path)
+			t.Errorf("cache file %s contains the job's environment variables", path)
 		}
 		return nil
 	})
 }
 
-// What a cache cannot give is sent again, and is kept from then on.
+// Damaged or expired content in the cache is downloaded again, and is then cached again.
 func TestCacheIsNotTrusted(t *testing.T) {
 	old := time.Now().Add(-2 * time.Hour)
 	for name, spoil := range map[string]func(path string, data []byte) error{
-		"cut off": func(path string, _ []byte) error { return os.Truncate(path, 10) },
-		"expired": func(path string, _ []byte) error { return os.Chtimes(path, old, old) },
-		"other content": func(path string, data []byte) error {
+		"truncated": func(path string, _ []byte) error { return os.Truncate(path, 10) },
+		"expired":   func(path string, _ []byte) error { return os.Chtimes(path, old, old) },
+		"wrong content": func(path string, data []byte) error {
 			if strings.HasSuffix(path, ".index") {
 				return nil
 			}
@@ -176,7 +176,7 @@ func TestCacheIsNotTrusted(t *testing.T) {
 			p.run(0)
 		})
 	}
-	t.Run("behind a link", func(t *testing.T) {
+	t.Run("directory is a symbolic link", func(t *testing.T) {
 		p := newCachedProject(t)
 		p.run(projectBytes)
 		symlink(t, p.cache.Dir, p.cache.Dir+".link")
@@ -191,17 +191,17 @@ func TestCacheBounds(t *testing.T) {
 	p.run(projectBytes)
 	p.put("large", random(3<<20))
 	p.run(3 << 20)
-	p.run(0) // the old one had to go
+	p.run(0) // the old version of the file was evicted, not the new one
 	size := 0
 	p.each(func(_ string, data []byte) error { size += len(data); return nil })
 	if size > 5<<20 {
-		t.Errorf("the cache has %d bytes", size)
+		t.Errorf("the cache has %d bytes, want at most 5 MiB", size)
 	}
 	p.cache.Lease = 0
 	if err := p.cache.Prune(); err != nil {
 		t.Error(err)
 	}
 	if _, err := os.Stat(p.cache.Dir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("after its lease the cache is there: %v", err)
+		t.Errorf("the cache directory exists after its lease expired: %v", err)
 	}
 }

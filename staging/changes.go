@@ -22,26 +22,29 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// ChangesName is the name of a text file at the top of the results of a worker or task. It lists
-// the changes that the result files cannot express, one on each line:
+// ChangesName is the name of a text file at the top of the results of a worker or task. It lists the
+// changes that the result files cannot express, one on each line:
 //
 //	removed "data/old.csv"
 //	mode 0555 "data"
 //
-// The file exists only if there are such changes. It is an ordinary result file, so it takes every
-// route that results take. It is part of the results whatever the output globs are.
+// The file exists only if there are such changes. It is transferred like any other result file, and is
+// included regardless of the output globs.
 const ChangesName = ".zorilla-changes"
 
 // A Change is one line of the file [ChangesName].
 type Change struct {
 	Path string // relative to the worker's directory, with slashes
-	// Removed reports that the program removed an input, or replaced a directory by something else or the
-	// reverse. Everything below a removed directory has its own Change.
+	// Removed reports that the program removed an input, replaced a directory with another type of file,
+	// or replaced a file with a directory. Each entry below a removed directory has its own Change.
 	Removed bool
-	// Mode is the new mode if Removed is false. It is listed for an input whose mode has changed.
-	// It is also listed for a result that cannot arrive with its mode: one with special bits, one
-	// that exceeds the umask, and one that its owner cannot read or, for a directory, write.
-	// Special bits are only for messages: never give them to a file.
+	// Mode is the new mode if Removed is false. It is listed for an input whose mode has changed. It is
+	// also listed for a result whose mode the receiver cannot preserve:
+	//   - a mode with setuid, setgid or sticky bits;
+	//   - a mode that exceeds the umask;
+	//   - a file that its owner cannot read, or a directory that its owner cannot write.
+	//
+	// The special bits are only for messages. Never apply them to a file.
 	Mode fs.FileMode
 }
 
@@ -62,15 +65,15 @@ func (c Change) String() string {
 	return fmt.Sprintf("mode %04o %s", octal, strconv.Quote(c.Path))
 }
 
-// ReadChanges parses a file [ChangesName] from any source. Every path is valid by
+// ReadChanges parses a file [ChangesName], which may be untrusted. Every path that it yields satisfies
 // [wire.ValidPath]. The sequence ends with the first error.
 func ReadChanges(r io.Reader) iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) {
-		lines := bufio.NewScanner(r) // its limit of 64 KiB holds any quoted path
+		lines := bufio.NewScanner(r) // the scanner's line limit of 64 KiB is enough for any quoted path
 		for n := 1; lines.Scan(); n++ {
 			c, ok := parseChange(lines.Text())
 			if !ok {
-				yield(Change{}, fmt.Errorf("%w: line %d", wire.ErrInvalid, n))
+				yield(Change{}, fmt.Errorf("%w: cannot parse line %d", wire.ErrInvalid, n))
 				return
 			}
 			if !yield(c, nil) {
@@ -172,7 +175,7 @@ func MaterializeChanges(ctx context.Context, set Name, store *Store, root *os.Ro
 	return root.Remove(ChangesName)
 }
 
-// removeBelow removes a path and everything below it, without leaving the root on the way.
+// removeBelow removes a path and everything below it. It follows no link that points outside root.
 func removeBelow(root *os.Root, name string) error {
 	dir, err := root.OpenRoot(path.Dir(name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -228,7 +231,8 @@ func (c *changeList) visit(f *found) {
 	}
 }
 
-// findRemoved adds the inputs that are gone. It costs nothing if the walk has found all of them.
+// findRemoved adds a change for each input that no longer exists. It does no I/O if the walk found all
+// inputs.
 func (c *changeList) findRemoved(root *os.Root) {
 	var onlyLent []string
 	for name := range c.lent {

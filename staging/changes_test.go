@@ -25,7 +25,7 @@ func shell(t *testing.T, dir, script string) {
 	}
 }
 
-// changesIn returns the parsed lines of the list in a directory.
+// changesIn returns the parsed lines of the changes file in a directory.
 func changesIn(t *testing.T, dir string) (lines []string) {
 	t.Helper()
 	f, err := os.Open(filepath.Join(dir, staging.ChangesName))
@@ -42,7 +42,7 @@ func changesIn(t *testing.T, dir string) (lines []string) {
 	return lines
 }
 
-// Workers and tasks list the same changes, and a task does not inherit those of the task before it.
+// Workers and tasks list the same changes, and a task does not inherit the changes of the previous task.
 func TestChanges(t *testing.T) {
 	const inputs = `umask 022; mkdir -p d/e other/e; touch a d/b d/e/c other/b "$(printf 'odd\n\351')"; ln -s a link`
 	src := t.TempDir()
@@ -102,12 +102,13 @@ func TestChanges(t *testing.T) {
 		want := contents(t, dir)
 		delete(want, staging.ChangesName)
 		if diff := cmp.Diff(want, contents(t, next)); diff != "" {
-			t.Errorf("the attempt after %q (-want +got):\n%s", tt.program, diff)
+			t.Errorf("files of the next attempt after %q (-want +got):\n%s", tt.program, diff)
 		}
 	}
 }
 
-// An input that leaves with a renamed directory must not stay linked to one that the next task can change.
+// An input that is moved to the results inside a renamed directory must not remain hard-linked to a file
+// that the next task can change.
 func TestLinkedInputsOfTasks(t *testing.T) {
 	src, to := t.TempDir(), t.TempDir()
 	shell(t, src, "mkdir d; echo old >a; ln a d/b")
@@ -136,7 +137,7 @@ func TestTaskRemovesItsOwnInput(t *testing.T) {
 	}
 }
 
-// Hard links survive both ways in which a set is written to a directory.
+// Both Gathered.Fetch and Materialize preserve hard links.
 func TestHardLinks(t *testing.T) {
 	src := t.TempDir()
 	shell(t, src, "mkdir d; echo x >a; ln a d/b; ln a z; cp a copy; touch empty; ln empty empty2")
@@ -145,7 +146,7 @@ func TestHardLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := resultRequest(serving(t, found.Set), found.Set.Name())
-	r.Room = 3*staging.BlockSize + 1024 // a block each for a, copy and d, and none for the other names
+	r.Room = 3*staging.BlockSize + 1024 // one block each for a, copy and d; hard links need none
 	arrived, materialized := t.TempDir(), t.TempDir()
 	if _, err := new(staging.Gathered).Fetch(t.Context(), r, openRoot(t, arrived)); err != nil {
 		t.Fatal(err)
@@ -172,7 +173,7 @@ func FuzzReadChanges(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		for c, err := range staging.ReadChanges(strings.NewReader(text)) {
 			if err == nil && (!wire.ValidPath(c.Path) || c.Mode&^(fs.ModePerm|fs.ModeSetuid|fs.ModeSetgid|fs.ModeSticky) != 0) {
-				t.Errorf("%q has the change %v", text, c)
+				t.Errorf("parsing %q returned the invalid change %v", text, c)
 			}
 		}
 	})

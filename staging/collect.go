@@ -21,7 +21,7 @@ type Collected struct {
 	Set *Set
 	// Unmatched are the globs that matched nothing new or changed.
 	Unmatched []string
-	// Skipped lists up to maxSkipped entries that matched but cannot be transferred, in name order.
+	// Skipped lists up to 10,000 entries that matched but cannot be transferred, in name order.
 	// SkippedCount counts all such entries. Lost counts those whose content the launcher will lack: see
 	// [wire.Absence.Lost].
 	Skipped      []Skipped
@@ -88,8 +88,7 @@ func Collect(ctx context.Context, root *os.Root, globs []string, before *Baselin
 	}, nil
 }
 
-// A collector lists the results in a directory, and leaves them where they are. It is also the
-// [origin] of their set.
+// A collector lists the results in a directory without moving them. It is also the [origin] of their set.
 type collector struct {
 	root     *os.Root
 	dirCache *disk.DirCache // nil once the set is complete
@@ -146,7 +145,7 @@ func openTop(root *os.Root) (fs.FileInfo, error) {
 	if err == nil && top.Mode().Perm()&0o500 == 0o500 {
 		return top, nil
 	}
-	// The open root cannot change itself when it may not be searched.
+	// os.Root cannot change the mode of its own directory without search permission, so use the path.
 	if cerr := os.Chmod(root.Name(), 0o700); cerr != nil {
 		return nil, errors.Join(err, cerr)
 	}

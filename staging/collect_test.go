@@ -19,7 +19,7 @@ import (
 func TestCheckGlob(t *testing.T) {
 	for _, bad := range []string{"", "/abs", "../x", "a/../b", "[", "a/[x", strings.Repeat("a/", 65) + "b", strings.Repeat("{a,b}", 9), "{a,/abs}"} {
 		if glob.Check(bad) == nil {
-			t.Errorf("%q was accepted", bad)
+			t.Errorf("Check accepted the invalid pattern %q", bad)
 		}
 	}
 	for _, good := range []string{"*", "**", "a/**/b", "out/", "./x", "[a-z]?.txt", "{a,b}.csv", "{a", "a}{b}", "{a,b\\\\}}", strings.Repeat("{a,b}", 8)} {
@@ -29,8 +29,8 @@ func TestCheckGlob(t *testing.T) {
 	}
 }
 
-// collect runs Collect on what make leaves in a working directory that holds input.txt
-// and sub/old.
+// collect prepares a working directory with the inputs input.txt and sub/old, calls make to write results
+// into it, and runs Collect.
 func collect(t *testing.T, globs []string, make func(dir string)) *staging.Collected {
 	t.Helper()
 	src, dir := t.TempDir(), t.TempDir()
@@ -92,7 +92,8 @@ func TestCollect(t *testing.T) {
 	}
 }
 
-// A change is seen although size and place stay, and however soon it comes.
+// A change in place is detected even if the size is the same and the change follows the baseline
+// immediately.
 func TestCollectSeesChange(t *testing.T) {
 	c := collect(t, []string{"input.txt"}, func(dir string) {
 		f, err := os.OpenFile(dir+"/input.txt", os.O_WRONLY, 0)
@@ -103,17 +104,18 @@ func TestCollectSeesChange(t *testing.T) {
 		f.Close()
 	})
 	if got := list(c.Set); len(got) != 1 {
-		t.Errorf("got %v", got)
+		t.Errorf("after overwriting the file: got %v, want one entry", got)
 	}
 	c = collect(t, []string{"input.txt"}, func(dir string) {
 		os.Chtimes(dir+"/input.txt", time.Now(), time.Now().Add(time.Hour))
 	})
 	if got := list(c.Set); len(got) != 1 {
-		t.Errorf("got %v", got)
+		t.Errorf("after changing the time: got %v, want one entry", got)
 	}
 }
 
-// What stays inside is kept; what cannot travel is listed, with the reason.
+// Links that point inside the directory are preserved. Entries that cannot be transferred are listed with
+// a reason.
 func TestCollectSkips(t *testing.T) {
 	c := collect(t, nil, func(dir string) {
 		write(t, dir+"/a", nil, 0o644)
@@ -130,7 +132,7 @@ func TestCollectSkips(t *testing.T) {
 		}
 		t.Cleanup(func() { l.Close() })
 	})
-	want := []string{"644 a 0", "absolute -> /etc/passwd", "escaping -> ../../x", "good -> a", "hidden -> sub/../../x", "755 out/", "out/here -> ../a", "sock: socket", "to-dir -> sub"}
+	want := []string{"644 a 0", "absolute -> /etc/passwd", "escaping -> ../../x", "good -> a", "hidden -> sub/../../x", "755 out/", "out/here -> ../a", "sock: " + wire.AbsentSocket.String(), "to-dir -> sub"}
 	if diff := cmp.Diff(want, list(c.Set)); diff != "" {
 		t.Error(diff)
 	}
@@ -145,8 +147,8 @@ func TestCollectSkips(t *testing.T) {
 	}
 }
 
-// What the worker's own account may not read is read all the same, and keeps
-// its mode in the set, however often it is collected.
+// Files without read permission are still collected. They have their original mode in the set, even when
+// they are collected twice.
 func TestCollectOpensUp(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir+"/d/answer", []byte("42"), 0)
@@ -156,7 +158,7 @@ func TestCollectOpensUp(t *testing.T) {
 		}
 	}
 	root, err := os.OpenRoot(dir)
-	if err != nil { // only root may open it now
+	if err != nil { // only the root user can open a directory with mode 0
 		if err = os.Chmod(dir, 0o700); err == nil {
 			root, err = os.OpenRoot(dir)
 		}
@@ -183,7 +185,7 @@ func TestCollectOpensUp(t *testing.T) {
 	}
 }
 
-// raw is a source of whatever it was given.
+// raw is a Source that serves arbitrary blobs.
 type raw map[wire.Digest][]byte
 
 func (r raw) add(b []byte) wire.Digest {
@@ -210,35 +212,35 @@ func TestHostileManifests(t *testing.T) {
 	parts := func(list ...wire.Part) staging.Name { return src.set(&wire.Manifest{Parts: list}) }
 	files := func(list ...wire.File) staging.Name { return src.set(&wire.Manifest{Files: list}) }
 	for name, set := range map[string]staging.Name{
-		"garbage":               {Root: src.add([]byte("\xa1garbage"))},
-		"empty":                 {Root: src.add(nil)},
-		"below a link":          files(link("a", "b"), file("a/x"), dir("b")),
-		"below a file":          files(file("a"), file("a/x")),
-		"unlisted parent":       files(file("a/x")),
-		"parts not in order":    parts(part(1, file("b")), part(1, file("a"))),
-		"parts with a path":     parts(part(1, file("a")), part(1, file("a"))),
-		"below another part":    parts(part(1, link("a", ".")), part(1, file("a/x"))),
-		"part of another size":  parts(part(2, file("a"))),
-		"root below the root":   parts(wire.Part{Digest: parts(part(1, file("a"))).Root, Files: 1}),
-		"times of other files":  {Root: files(file("a")).Root, Times: src.add(wire.EncodeTimes(&wire.Times{Of: []int64{1, 2}}))},
-		"times that are a file": {Root: files(file("a")).Root, Times: src.add([]byte("x"))},
+		"garbage":                     {Root: src.add([]byte("\xa1garbage"))},
+		"empty":                       {Root: src.add(nil)},
+		"below a link":                files(link("a", "b"), file("a/x"), dir("b")),
+		"below a file":                files(file("a"), file("a/x")),
+		"unlisted parent":             files(file("a/x")),
+		"unsorted parts":              parts(part(1, file("b")), part(1, file("a"))),
+		"duplicate path in two parts": parts(part(1, file("a")), part(1, file("a"))),
+		"below another part":          parts(part(1, link("a", ".")), part(1, file("a/x"))),
+		"wrong file count":            parts(part(2, file("a"))),
+		"nested root manifest":        parts(wire.Part{Digest: parts(part(1, file("a"))).Root, Files: 1}),
+		"wrong number of times":       {Root: files(file("a")).Root, Times: src.add(wire.EncodeTimes(&wire.Times{Of: []int64{1, 2}}))},
+		"malformed times":             {Root: files(file("a")).Root, Times: src.add([]byte("x"))},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := serving(t, src)
 			home := openRoot(t, t.TempDir())
 			results := staging.NewResults(home)
 			if _, err := results.Fetch(t.Context(), resultRequest(p, set), 0, 1); err == nil {
-				t.Error("brought home")
+				t.Error("Results.Fetch accepted the manifest")
 			}
 			if err := results.Close(); err != nil {
 				t.Error(err)
 			}
 			store := openStore(t, 0)
 			if err := store.Fetch(t.Context(), request(p, set)); err == nil {
-				t.Error("Fetch accepted it")
+				t.Error("Store.Fetch accepted the manifest")
 			}
 			if staging.Materialize(t.Context(), set, store, home) == nil {
-				t.Error("Materialize accepted it")
+				t.Error("Materialize accepted the manifest")
 			}
 		})
 	}

@@ -23,7 +23,7 @@ func must(t *testing.T, errs ...error) {
 	}
 }
 
-// A host has pilots that want the same project.
+// A host is a machine with several pilots that fetch the same project.
 type host struct {
 	*cachedProject
 	session string
@@ -50,22 +50,23 @@ func (h *host) fetch(s *staging.Store) error {
 	return s.Fetch(h.t.Context(), request(serving(h.t, h.origin), h.set))
 }
 
-// work checks what a worker gets, and how much content was sent since the last call.
+// work checks a worker's files, and how many bytes of content were sent since the last call.
 func (h *host) work(s *staging.Store, content int64) {
 	t, dir := h.t, h.t.TempDir()
 	t.Helper()
 	must(t, staging.Materialize(t.Context(), h.set, s, openRoot(t, dir)))
 	for name, want := range h.files {
 		if got, err := os.ReadFile(filepath.Join(dir, name)); !bytes.Equal(got, want) {
-			t.Errorf("the worker's %s differs: %v", name, err)
+			t.Errorf("the worker's copy of %s has wrong content, error %v", name, err)
 		}
 	}
 	if sent := h.origin.bytes.Swap(0); sent < content || sent > content+listBytes {
-		t.Errorf("%d bytes were sent, want %d and the lists", sent, content)
+		t.Errorf("%d bytes were sent, want %d plus the manifests", sent, content)
 	}
 }
 
-// stored returns the sizes of the files in the session's directory, by one name of each.
+// stored returns the sizes of the files in the session's directory, and their sum. Hard links are counted
+// once.
 func (h *host) stored() (sizes map[string]int64, all int64) {
 	sizes, seen := make(map[string]int64), make(map[uint64]bool)
 	must(h.t, filepath.Walk(h.session, func(path string, info fs.FileInfo, err error) error {
@@ -77,7 +78,8 @@ func (h *host) stored() (sizes map[string]int64, all int64) {
 	return sizes, all
 }
 
-// damage alters the last chunk of the large file, the middle one, and the last small one.
+// damage corrupts the last chunk of the large file, the medium file, and the last small file. It returns
+// their total size.
 func (h *host) damage() (content int64) {
 	sizes, _ := h.stored()
 	for path, size := range sizes {
@@ -108,18 +110,18 @@ func TestOneCopyForAllPilots(t *testing.T) {
 	}
 	wg.Wait()
 	if sizes, all := h.stored(); all > projectBytes+2*listBytes {
-		t.Errorf("the host has %d bytes for %d: %v", all, projectBytes, sizes)
+		t.Errorf("the host stores %d bytes for a project of %d: %v", all, projectBytes, sizes)
 	}
-	for i, content := range []int64{projectBytes, 0, 0} { // one after the other leaves
+	for i, content := range []int64{projectBytes, 0, 0} { // the pilots drop the job one after the other
 		h.work(pilots[i], content)
 		got, err := os.ReadFile(trees[i] + "/large")
 		if info, _ := os.Stat(trees[i] + "/large"); !bytes.Equal(got, h.files["large"]) || info.Mode() != 0o444 {
-			t.Errorf("the file that all workers read differs, or can be written: %v", err)
+			t.Errorf("the shared read-only file has wrong content or is writable, error %v", err)
 		}
 		must(t, pilots[i].Drop(testJob))
 	}
 	if left, _ := h.stored(); len(left) > 0 {
-		t.Errorf("left: %v", left)
+		t.Errorf("files remain after all pilots dropped the job: %v", left)
 	}
 }
 
@@ -128,7 +130,7 @@ func TestNextPilotVerifiesAndResumes(t *testing.T) {
 	first, next := h.pilot("a"), h.pilot("b")
 	must(t, h.fetch(first))
 	h.work(first, projectBytes)
-	must(t, os.RemoveAll(h.session+"/a")) // as its reaper does
+	must(t, os.RemoveAll(h.session+"/a")) // as the reaper of a killed pilot does
 	lost := h.damage()
 	must(t, h.fetch(next))
 	h.work(next, lost)
@@ -154,6 +156,6 @@ func TestFilesOfDeadPilotsAreSwept(t *testing.T) {
 	must(t, os.Chtimes(filepath.Dir(dead), old, old), h.fetch(h.pilot("a")))
 	_, err := os.Stat(recent)
 	if _, gone := os.Stat(dead); gone == nil || err != nil {
-		t.Errorf("the old files: %v; the recent ones: %v", gone, err)
+		t.Errorf("Stat of the old file: %v, of the recent file: %v; want only the old file removed", gone, err)
 	}
 }

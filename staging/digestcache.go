@@ -53,12 +53,12 @@ func cacheKey(name string, s Stamp) key {
 	return key(sum[:])
 }
 
-// A DigestCache remembers the chunks of the launcher's files, so that a later run need not read a
-// file whose size, times and inode are unchanged. It is a directory with one list for each large
-// input. A list that is missing or damaged, or that cannot be written, is not an error.
+// A DigestCache stores the chunk digests of the launcher's files, so that a later run need not read a file
+// whose size, times and inode are unchanged. It is a directory with one list for each large input. A list
+// that is missing or damaged, or that cannot be written, is not an error.
 //
-// A file that changed just before it was read is not remembered, because it may have changed again
-// within the same tick of the file system's clock.
+// A file that changed just before it was read is not cached, because it may have changed again within the
+// same tick of the file system's clock.
 //
 // A DigestCache is for one set of files, and is not safe for concurrent use.
 type DigestCache struct {
@@ -143,7 +143,7 @@ func (c *DigestCache) save() {
 		if l.read >= leastRead {
 			written = c.write(l) == nil || written
 		} else if l.old != nil {
-			os.Chtimes(l.path, c.began, c.began) //nolint:errcheck // then it goes sooner
+			os.Chtimes(l.path, c.began, c.began) //nolint:errcheck // on failure the list only expires sooner
 		}
 		l.old, l.next = nil, nil
 	}

@@ -14,7 +14,7 @@ import (
 func TestUnchangedFilesAreNotRead(t *testing.T) {
 	dir, lists := t.TempDir(), t.TempDir()+"/digests"
 	file, old := dir+"/data", time.Now().Add(-time.Hour)
-	replace := func() { // size and time stay
+	replace := func() { // preserves the size and modification time
 		next := write(t, dir+"/next", random(1<<20), 0o644)
 		must(t, os.Truncate(next, 20<<20), os.Chtimes(next, old, old), os.Rename(next, file))
 	}
@@ -29,14 +29,14 @@ func TestUnchangedFilesAreNotRead(t *testing.T) {
 		must(t, err)
 		n, _ := unix.Read(events, make([]byte, 4096))
 		if right := set.Name() == build(t, staging.Input{Src: dir}).Name(); n > 0 != wantRead || !right {
-			t.Errorf("%s: the file was read: %v; the set is right: %v", when, n > 0, right)
+			t.Errorf("%s: file was read: %v, set is correct: %v", when, n > 0, right)
 		}
 		return set
 	}
 	now, later := time.Now(), time.Now().Add(time.Hour)
 	replace()
 	run("just written", now, true)
-	run("after that", later, true)
+	run("first run after the settle time", later, true)
 	run("unchanged", later, false)
 	replace()
 	run("replaced", later, true)
@@ -48,6 +48,6 @@ func TestUnchangedFilesAreNotRead(t *testing.T) {
 	replace()
 	err := openStore(t, 0).Fetch(t.Context(), request(serving(t, set), set.Name()))
 	if _, gone := os.Stat(names[0]); err == nil || gone == nil {
-		t.Errorf("a file is not what its list says: error %v, and the list stays: %v", err, gone == nil)
+		t.Errorf("fetching a file that differs from its cached digests: error %v, list still exists: %v; want an error and no list", err, gone == nil)
 	}
 }

@@ -26,16 +26,16 @@ type Request struct {
 	// that were present before. For results, holes are not counted. Calls are not concurrent and
 	// must not block.
 	Progress func(done, total int64)
-	Streams  int           // streams that are open at once; 0 means 2
-	Stall    time.Duration // silence after which a stream is closed; 0 means 30 s
+	Streams  int           // maximum number of concurrent streams; 0 means 2
+	Stall    time.Duration // idle time after which a stream is closed; 0 means 30 s
 	Timeout  time.Duration // time without any blob after which the fetch fails; 0 means 2 min
-	Log      *slog.Logger  // nil discards
+	Log      *slog.Logger  // nil disables logging
 }
 
 // FetchOptions are the options of [Store.FetchWith]. The zero value fetches from the holders only,
 // within the limit of the store.
 type FetchOptions struct {
-	// Swarm, if not nil, is asked before the holders when the store lacks at least Large bytes.
+	// Swarm, if not nil, is tried before the holders when the store lacks at least Large bytes.
 	Swarm Swarm
 	Large int64
 	Size  int64 // bytes in the set's files, if known in advance
@@ -69,7 +69,7 @@ const listPart = 16
 
 func (r *Request) validate() error {
 	if r.Open == nil || len(r.Holders) == 0 {
-		return errors.New("nobody to fetch from")
+		return errors.New("no node is known to have the files")
 	}
 	if r.Streams <= 0 {
 		r.Streams = 2
@@ -110,10 +110,12 @@ func (c *call) report(done, total int64) {
 	}
 }
 
-// Fetch downloads the manifests of a set and every chunk that the store lacks, and verifies each.
-// If a stream breaks, or a holder is silent or lacks a blob, Fetch asks the next holder. A holder
-// that sends wrong bytes is not asked again. Blobs that have arrived stay in the store, so a later
-// call resumes. Concurrent calls for the same job and set share the first call's download.
+// Fetch downloads the manifests of a set and every chunk that the store lacks, and verifies each. If a
+// stream breaks, or a holder does not respond or lacks a blob, Fetch tries the next holder. A holder that
+// sends corrupt data is not used again. Downloaded blobs remain in the store, so a later call resumes.
+// Concurrent calls for the same job and set share the first call's download.
+//
+// The error matches [ErrFull] if the store or its disk is full.
 func (s *Store) Fetch(ctx context.Context, r Request) error {
 	return s.FetchWith(ctx, r, FetchOptions{})
 }
@@ -121,7 +123,7 @@ func (s *Store) Fetch(ctx context.Context, r Request) error {
 // FetchWith is like [Store.Fetch], with options.
 func (s *Store) FetchWith(ctx context.Context, r Request, opts FetchOptions) error {
 	if err := r.validate(); err != nil {
-		return fmt.Errorf("fetch %s: %w", r.Set.Root, err)
+		return fmt.Errorf("download file set %s: %w", r.Set.Root, err)
 	}
 	key := callKey{r.Job, r.Set}
 	s.mu.Lock()
@@ -166,10 +168,10 @@ func (s *Store) FetchWith(ctx context.Context, r Request, opts FetchOptions) err
 			c.cancel()
 			<-c.done
 		}
-		return fmt.Errorf("fetch %s: %w", r.Set.Root, context.Cause(ctx))
+		return fmt.Errorf("download file set %s: %w", r.Set.Root, context.Cause(ctx))
 	}
 	if c.err != nil {
-		return fmt.Errorf("fetch %s: %w", r.Set.Root, c.err)
+		return fmt.Errorf("download file set %s: %w", r.Set.Root, c.err)
 	}
 	return nil
 }
@@ -299,7 +301,7 @@ func (s *Store) lists(ctx context.Context, digests ...wire.Digest) ([][]byte, er
 	for i, d := range digests {
 		var err error
 		if blobs[i], err = s.Blob(ctx, d, nil); err != nil {
-			return nil, fmt.Errorf("list of files %s: %w", d, err)
+			return nil, fmt.Errorf("manifest %s: %w", d, err)
 		}
 	}
 	return blobs, nil
@@ -313,7 +315,7 @@ func (s *Store) fetchLists(ctx context.Context, f *fetcher, opts FetchOptions, d
 		return len(missing) > 0
 	}
 	put := func(c wire.Chunk, data []byte) error { return s.Put(r.Job, c.Digest, data) }
-	if opts.Swarm != nil && !f.longLists && lacks() { // only a holder knows their sizes
+	if opts.Swarm != nil && !f.longLists && lacks() { // try a holder first, with a size limit, because only a holder knows whether the manifests are large
 		f.most = uint32(min(opts.Large/listPart+1, wire.MaxManifest))
 		err := f.get(ctx, unsized(missing), put)
 		f.most = 0

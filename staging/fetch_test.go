@@ -18,7 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// sample makes a set of some MiB with two equal files.
+// sample builds a set of about 10 MiB that contains two identical files.
 func sample(t testing.TB) (*staging.Built, []byte) {
 	dir := t.TempDir()
 	big := random(5<<20 + 77)
@@ -45,28 +45,28 @@ func TestFetchAndMaterialize(t *testing.T) {
 	}
 	opened := p.opened.Load()
 	if err := store.Fetch(t.Context(), r); err != nil || p.opened.Load() != opened {
-		t.Errorf("what is there was fetched again: %v", err)
+		t.Errorf("the second Fetch failed or opened a stream: %v", err)
 	}
 
 	dir := t.TempDir()
 	root := openRoot(t, dir)
-	for range 2 { // twice: an attempt that finds what the one before left
+	for range 2 { // the second attempt finds the files of the first
 		if err := staging.Materialize(t.Context(), set.Name(), store, root); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for name, want := range map[string][]byte{"big": big, "copy": big, "link": []byte("#!/bin/sh\n"), "empty": nil} {
 		if got, err := os.ReadFile(dir + "/" + name); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("%s: %d bytes, %v", name, len(got), err)
+			t.Errorf("%s has wrong content (%d bytes), error %v", name, len(got), err)
 		}
 	}
 	if fi, err := os.Stat(dir + "/sub/run"); err != nil || fi.Mode().Perm() != 0o755 {
-		t.Errorf("sub/run: %v %v", fi.Mode(), err)
+		t.Errorf("sub/run has mode %v, want 0755; error %v", fi.Mode(), err)
 	}
 	if fi, err := os.Stat(dir + "/copy"); err != nil || fi.Mode().Perm() != 0o444 {
-		t.Errorf("copy: %v %v", fi.Mode(), err)
+		t.Errorf("copy has mode %v, want 0444; error %v", fi.Mode(), err)
 	}
-	// A worker that changes its copy changes nobody else's.
+	// A worker's changes to its copy do not affect other workers.
 	write(t, dir+"/big", []byte("changed"), 0o644)
 	other := t.TempDir()
 	if err := staging.Materialize(t.Context(), set.Name(), store, openRoot(t, other)); err != nil {
@@ -77,7 +77,7 @@ func TestFetchAndMaterialize(t *testing.T) {
 	}
 }
 
-// cutting breaks the serving end after some bytes.
+// cutting is a stream that breaks after a given number of bytes have been written.
 type cutting struct {
 	staging.Stream
 	left int
@@ -102,7 +102,7 @@ func TestFetchResumes(t *testing.T) {
 	r := request(p, set.Name())
 	r.Progress = func(d, _ int64) {
 		if d < high {
-			t.Errorf("progress falls from %d to %d", high, d)
+			t.Errorf("progress decreased from %d to %d", high, d)
 		}
 		high = d
 	}
@@ -110,11 +110,11 @@ func TestFetchResumes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := p.opened.Load(); n < 3 || n > 8 {
-		t.Errorf("%d streams for %d bytes, each broken after 2 MiB", n, len(big))
+		t.Errorf("used %d streams for %d bytes with a break after each 2 MiB, want 3 to 8", n, len(big))
 	}
 }
 
-// lying serves wrong bytes of the right size.
+// lying is a Source that serves corrupt data of the correct size.
 type lying struct{ staging.Source }
 
 func (l lying) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {
@@ -142,13 +142,13 @@ func TestFetchDropsLiar(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := liar.opened.Load(); n > 2 {
-		t.Errorf("the liar was asked %d times", n)
+		t.Errorf("opened %d streams to the corrupt holder, want at most 2", n)
 	}
-	// Alone, it is named.
+	// If there is no other holder, the error names the corrupt one.
 	r.Holders = r.Holders[:1]
 	err := openStore(t, 0).Fetch(t.Context(), r)
 	if !errors.Is(err, staging.ErrWrongBytes) || !strings.Contains(err.Error(), r.Holders[0].String()) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want ErrWrongBytes with the holder's ID", err)
 	}
 }
 
@@ -157,8 +157,8 @@ func TestFetchNeedsPermission(t *testing.T) {
 	r := request(serving(t, set), set.Name())
 	r.Job = wire.JobID{9}
 	err := openStore(t, 0).Fetch(t.Context(), r)
-	if err == nil || !strings.Contains(err.Error(), "not held") {
-		t.Errorf("got %v", err)
+	if err == nil || !strings.Contains(err.Error(), staging.ErrNotHeld.Error()) {
+		t.Errorf("got %v, want the holder's ErrNotHeld", err)
 	}
 }
 
@@ -179,8 +179,8 @@ func TestFetchSilentHolder(t *testing.T) {
 		t.Error(err)
 	}
 	r.Holders, r.Timeout = r.Holders[:1], 100*time.Millisecond
-	if err := openStore(t, 0).Fetch(t.Context(), r); err == nil || !strings.Contains(err.Error(), "nothing moved") {
-		t.Errorf("got %v", err)
+	if err := openStore(t, 0).Fetch(t.Context(), r); !errors.Is(err, staging.ErrIdle) {
+		t.Errorf("got %v, want ErrIdle", err)
 	}
 }
 
@@ -196,7 +196,7 @@ func TestFetchIsShared(t *testing.T) {
 		<-release
 		return p.open(ctx, id)
 	}
-	// The first to come gives up; the others do not notice.
+	// The first caller cancels its fetch. The other callers are not affected.
 	first, cancel := context.WithCancel(t.Context())
 	firstErr := make(chan error)
 	go func() { err := store.Fetch(first, r); firstErr <- err }()
@@ -219,12 +219,12 @@ func TestFetchIsShared(t *testing.T) {
 	}
 	cancel()
 	if err := <-firstErr; !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
+		t.Errorf("cancelled Fetch: got %v, want context.Canceled", err)
 	}
 	close(release)
 	wg.Wait()
 	if n := p.opened.Load(); n > 4 {
-		t.Errorf("%d streams for one set", n)
+		t.Errorf("opened %d streams for one set, want at most 4", n)
 	}
 }
 
@@ -233,13 +233,13 @@ func TestStoreLimit(t *testing.T) {
 	store := openStore(t, 3<<20)
 	err := store.Fetch(t.Context(), request(serving(t, set), set.Name()))
 	if !errors.Is(err, staging.ErrFull) {
-		t.Fatalf("got %v", err)
+		t.Fatalf("got %v, want ErrFull", err)
 	}
 	if store.Used() > 3<<20 {
-		t.Errorf("holds %d bytes", store.Used())
+		t.Errorf("the store uses %d bytes, more than its limit", store.Used())
 	}
 	if err := store.Drop(testJob); err != nil || store.Used() != 0 {
-		t.Errorf("after drop: %d bytes, %v", store.Used(), err)
+		t.Errorf("after Drop: %d bytes used, error %v", store.Used(), err)
 	}
 }
 
@@ -251,12 +251,12 @@ func TestStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	if fi, _ := os.Stat(dir); fi.Mode().Perm() != 0o700 {
-		t.Errorf("mode %v", fi.Mode())
+		t.Errorf("the store's directory has mode %v, want 0700", fi.Mode())
 	}
 	d := wire.Digest(blake3.Sum256(data))
 	one, two := wire.JobID{1}, wire.JobID{2}
 	if err := s.Put(one, d, []byte("chunq")); !errors.Is(err, staging.ErrWrongBytes) {
-		t.Errorf("wrong bytes: %v", err)
+		t.Errorf("Put of corrupt data: got %v, want ErrWrongBytes", err)
 	}
 	for _, job := range []wire.JobID{one, two, one} {
 		if err := s.Put(job, d, data); err != nil {
@@ -267,13 +267,13 @@ func TestStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s.Used() != int64(len(data)) {
-		t.Errorf("used %d", s.Used())
+		t.Errorf("the store uses %d bytes, want one copy of the chunk", s.Used())
 	}
 	s.Drop(one)
 	if b, err := s.Blob(t.Context(), d, nil); err != nil || !bytes.Equal(b, data) {
-		t.Errorf("%d bytes, %v", len(b), err)
+		t.Errorf("Blob after one of two jobs was dropped: %d bytes, error %v", len(b), err)
 	}
-	// A damaged disk is noticed.
+	// Corruption on the disk is detected.
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -282,16 +282,16 @@ func TestStore(t *testing.T) {
 		write(t, dir+"/"+f.Name(), make([]byte, len(data)), 0o600)
 	}
 	if _, err := s.Blob(t.Context(), d, nil); !errors.Is(err, staging.ErrWrongBytes) {
-		t.Errorf("damaged: %v", err)
+		t.Errorf("Blob of a damaged chunk: got %v, want ErrWrongBytes", err)
 	}
 	s.Drop(two)
 	if _, err := s.Blob(t.Context(), d, nil); !errors.Is(err, staging.ErrNotHeld) {
-		t.Errorf("dropped: %v", err)
+		t.Errorf("Blob after both jobs were dropped: got %v, want ErrNotHeld", err)
 	}
 	if left, _ := os.ReadDir(dir); len(left) != 0 || s.Used() != 0 {
-		t.Errorf("after both jobs: %v, %d bytes", left, s.Used())
+		t.Errorf("after both jobs were dropped: files %v, %d bytes used", left, s.Used())
 	}
-	// What an earlier process left is not trusted.
+	// Opening a store removes the files of an earlier process.
 	s.Put(one, d, data)
 	write(t, dir+"/new-x", []byte("half"), 0o600)
 	s, err = staging.OpenStore(dir, 0)
@@ -299,13 +299,13 @@ func TestStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	if left, _ := os.ReadDir(dir); len(left) != 0 {
-		t.Errorf("left: %v", left)
+		t.Errorf("files remain after reopening: %v", left)
 	}
 	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("after close: %v", err)
+		t.Errorf("Stat after Close: got %v, want ErrNotExist", err)
 	}
 }
 
@@ -318,10 +318,10 @@ func TestServeRefusesHostileWants(t *testing.T) {
 		full.Digests[i] = set.Root()
 	}
 	for name, send := range map[string]func(w io.Writer){
-		"garbage":       func(w io.Writer) { w.Write([]byte("GET / HTTP/1.1\r\n\r\n")) },
-		"other message": func(w io.Writer) { wire.WriteFrame(w, &wire.Received{}) },
-		"too many": func(w io.Writer) {
-			for range 64 { // nothing is read: the answers fill the stream
+		"garbage":            func(w io.Writer) { w.Write([]byte("GET / HTTP/1.1\r\n\r\n")) },
+		"wrong message type": func(w io.Writer) { wire.WriteFrame(w, &wire.Received{}) },
+		"request flood": func(w io.Writer) {
+			for range 64 { // the replies are not read, so they fill the stream
 				if wire.WriteFrame(w, full) != nil {
 					return
 				}
@@ -334,7 +334,7 @@ func TestServeRefusesHostileWants(t *testing.T) {
 			go func() { done <- staging.Serve(t.Context(), b, lib.Lookup) }()
 			go send(a)
 			if err := <-done; !errors.Is(err, wire.ErrInvalid) {
-				t.Errorf("got %v", err)
+				t.Errorf("got %v, want ErrInvalid", err)
 			}
 		})
 	}
@@ -347,6 +347,6 @@ func TestServeEndsWithContext(t *testing.T) {
 	go func() { done <- staging.Serve(ctx, b, new(staging.Library).Lookup) }()
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want context.Canceled", err)
 	}
 }

@@ -22,7 +22,7 @@ import (
 const (
 	aheadBlobs = maxOutstanding - wire.MaxWanted // enough for small files to fill a high-latency link
 	aheadBytes = 8 << 20
-	manyBytes  = 2 << 20 // less than this does not need a second stream
+	manyBytes  = 2 << 20 // a smaller download uses only one stream
 )
 
 // fetcher gets blobs from holders over a few streams.
@@ -84,7 +84,7 @@ func (f *fetcher) lists(ctx context.Context, digests ...wire.Digest) ([][]byte, 
 	got := make(map[wire.Digest][]byte)
 	err := f.get(ctx, unsized(digests), func(c wire.Chunk, data []byte) error {
 		if wire.Digest(blake3.Sum256(data)) != c.Digest {
-			return fmt.Errorf("list of files %s: %w", c.Digest, ErrWrongBytes)
+			return fmt.Errorf("manifest %s: %w", c.Digest, ErrWrongBytes)
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -153,9 +153,9 @@ func (f *fetcher) work(ctx context.Context, i int, take func(wire.Chunk, []byte)
 		h.err = fmt.Errorf("node %s: %w", h.id, err)
 		if errors.Is(err, ErrWrongBytes) || errors.Is(err, wire.ErrInvalid) {
 			h.dropped = true
-			f.r.Log.Warn("holder sent wrong bytes and is not asked again", "holder", h.id, "error", err)
+			f.r.Log.Warn("holder sent corrupt data and will not be used again", "holder", h.id, "error", err)
 		} else {
-			f.r.Log.Info("holder failed", "holder", h.id, "fails", h.fails, "error", err)
+			f.r.Log.Info("download from holder failed", "holder", h.id, "fails", h.fails, "error", err)
 		}
 		f.mu.Unlock()
 	}
@@ -208,7 +208,7 @@ func (f *fetcher) useful(h *holder) bool {
 func (f *fetcher) whyNot(silent bool, silence time.Duration) error {
 	var errs []error
 	if silent {
-		errs = append(errs, fmt.Errorf("nothing came for %v", silence.Round(time.Second)))
+		errs = append(errs, fmt.Errorf("received no data for %v", silence.Round(time.Second)))
 	}
 	for _, h := range f.holders {
 		switch why, lacks := f.pending[0].lacking[h]; {
@@ -386,9 +386,9 @@ func (s *fetchStream) next(it *item) (data []byte, missing *wire.Missing, err er
 	case err != nil:
 		return nil, nil, s.cause(err)
 	case missing != nil && missing.Digest != it.Digest:
-		return nil, nil, fmt.Errorf("%w: an answer that was not asked for", wire.ErrInvalid)
+		return nil, nil, fmt.Errorf("%w: got a reply for a chunk that was not requested", wire.ErrInvalid)
 	case missing == nil && it.Size != 0 && size != it.Size:
-		return nil, nil, fmt.Errorf("chunk %s of %d bytes, not %d: %w", it.Digest, size, it.Size, ErrWrongBytes)
+		return nil, nil, fmt.Errorf("chunk %s has %d bytes instead of %d: %w", it.Digest, size, it.Size, ErrWrongBytes)
 	}
 	s.Touch()
 	if cap(s.buf) < int(size) {

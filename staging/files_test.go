@@ -7,7 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// BenchmarkFiles takes 5,000 small files, and one large one, to a worker and home again.
+// BenchmarkFiles sends 5,000 small files, or one large file, to a worker and back to the launcher.
 func BenchmarkFiles(b *testing.B) {
 	for name, make := range map[string]func(dir string){
 		"small": func(dir string) {

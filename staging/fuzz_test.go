@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
-// canned is a stream whose peer has said all it will say.
+// canned is a stream whose input is fixed in advance.
 type canned struct {
 	io.Reader
 	io.Writer
@@ -24,7 +24,7 @@ type canned struct {
 func (canned) Close() error      { return nil }
 func (canned) CloseWrite() error { return nil }
 
-// FuzzServe sends arbitrary bytes as wants.
+// FuzzServe sends arbitrary bytes as requests.
 func FuzzServe(f *testing.F) {
 	var want bytes.Buffer
 	wire.WriteFrame(&want, &wire.Want{Job: testJob, Digests: []wire.Digest{{1}}})
@@ -37,8 +37,8 @@ func FuzzServe(f *testing.F) {
 	})
 }
 
-// manifestOf reads a manifest from text, an entry a line: "d PATH", "f PATH"
-// or "l PATH TARGET". Files hold their own path.
+// manifestOf parses a manifest from text with one entry per line: "d PATH", "f PATH" or "l PATH TARGET".
+// The content of each file is its own path.
 func manifestOf(text string) (*wire.Manifest, raw) {
 	m, src := new(wire.Manifest), raw{}
 	for line := range strings.Lines(text) {
@@ -61,8 +61,8 @@ func manifestOf(text string) (*wire.Manifest, raw) {
 	return m, src
 }
 
-// FuzzMaterialize materializes arbitrary manifests: nothing outside the root
-// is made or changed, and no link among results leads there.
+// FuzzMaterialize writes arbitrary manifests as inputs and as results. Nothing outside the root may be
+// created or changed, and no link among the results may point outside.
 func FuzzMaterialize(f *testing.F) {
 	f.Add("d a\nf a/b\nl c a/b\n")
 	f.Add("l a ..\nf a/b\n")
@@ -80,7 +80,7 @@ func FuzzMaterialize(f *testing.F) {
 			return
 		}
 		set := src.set(m)
-		write(t, outer+"/sentinel", []byte("as it was"), 0o600)
+		write(t, outer+"/sentinel", []byte("untouched"), 0o600)
 		for i, act := range []func(root *os.Root) error{
 			func(root *os.Root) error {
 				store, err := staging.OpenStore(outer+"/chunks", 0)
@@ -105,13 +105,13 @@ func FuzzMaterialize(f *testing.F) {
 				t.Fatal(err)
 			}
 			root := openRoot(t, dir)
-			_ = act(root) // most are refused
+			_ = act(root) // most manifests are rejected
 			err := filepath.WalkDir(dir, func(name string, d os.DirEntry, err error) error {
 				if err != nil {
 					return err
 				}
 				if to, err := filepath.EvalSymlinks(name); i == 1 && err == nil && to != dir && !strings.HasPrefix(to, dir+"/") {
-					t.Errorf("act %d: %s leads to %s", i, name, to)
+					t.Errorf("writer %d: %s points outside the root, to %s", i, name, to)
 				}
 				return nil
 			})
@@ -123,14 +123,14 @@ func FuzzMaterialize(f *testing.F) {
 			}
 			entries, _ := os.ReadDir(outer)
 			got, err := os.ReadFile(outer + "/sentinel")
-			if len(entries) != 1 || string(got) != "as it was" {
-				t.Errorf("act %d: outside the root: %v, %q, %v", i, entries, got, err)
+			if len(entries) != 1 || string(got) != "untouched" {
+				t.Errorf("writer %d changed files outside the root: entries %v, sentinel %q, error %v", i, entries, got, err)
 			}
 		}
 	})
 }
 
-// FuzzGlob holds that every accepted glob can be collected with.
+// FuzzGlob checks that Collect accepts exactly the globs that glob.Check accepts.
 func FuzzGlob(f *testing.F) {
 	for _, s := range []string{"*", "**/x", "a/**/b/**", "[a-z]", "\\*", "a//b/."} {
 		f.Add(s)
@@ -146,7 +146,7 @@ func FuzzGlob(f *testing.F) {
 		bad := glob.Check(pattern)
 		c, err := staging.Collect(context.Background(), root, []string{pattern}, nil)
 		if (bad == nil) != (err == nil) {
-			t.Fatalf("%q: checked %v, collected %v", pattern, bad, err)
+			t.Fatalf("%q: Check returned %v, but Collect returned %v", pattern, bad, err)
 		}
 		if err == nil && (c.Set.Len() == 0) != (len(c.Unmatched) == 1) {
 			t.Errorf("%q: %d files, unmatched %q", pattern, c.Set.Len(), c.Unmatched)

@@ -15,7 +15,8 @@ import (
 
 const groupedFiles = 1200
 
-// newGroupedProject has enough small files for groups, with others between them.
+// newGroupedProject returns a project with enough small files for grouping, and with files that cannot be
+// grouped between them.
 func newGroupedProject(t *testing.T) *cachedProject {
 	p := newCachedProject(t)
 	for i := range groupedFiles {
@@ -24,7 +25,7 @@ func newGroupedProject(t *testing.T) *cachedProject {
 	p.put("g/3/empty", nil)
 	p.put("g/3/zeros", make([]byte, 100))
 	p.put("g/3/middle", random(40<<10))
-	p.put(".zorilla-words", []byte("a secret"))
+	p.put(".zorilla-words", []byte("TOKEN=secret"))
 	keep, err := staging.NewInputSnapshot(t.TempDir())
 	must(t, err)
 	t.Cleanup(func() { keep.Close() })
@@ -41,21 +42,21 @@ func TestGroupsSendWhatChanged(t *testing.T) {
 		}
 	}
 	if n := len(chunks); n < groupedFiles/30 || n > groupedFiles/5 {
-		t.Errorf("%d groups for %d files", n, groupedFiles)
+		t.Errorf("got %d groups for %d files, want 5 to 30 files per group", n, groupedFiles)
 	}
 	if sent := p.live(); sent != set.Payload() {
-		t.Errorf("%d bytes were sent of %d", sent, set.Payload())
+		t.Errorf("%d bytes were sent, want %d", sent, set.Payload())
 	}
 	p.each(func(path string, data []byte) error {
 		if bytes.Contains(data, p.files[".zorilla-words"]) {
-			return errors.New("the cache has the job's arguments")
+			return errors.New("the cache contains the job's arguments")
 		}
 		return nil
 	})
 	for what, name := range map[string]string{"changed": "g/0/7", "added": "g/0/14a"} {
 		p.put(name, random(4000))
 		if sent, lists := p.live(), set.Payload()-set.Stored(); sent > lists+3*wire.MaxGroup {
-			t.Errorf("a file is %s: %d bytes were sent, beside %d of lists", what, sent-lists, lists)
+			t.Errorf("one file %s: %d bytes of content and %d of manifests were sent, want at most three groups", what, sent-lists, lists)
 		}
 	}
 }
@@ -63,7 +64,7 @@ func TestGroupsSendWhatChanged(t *testing.T) {
 func TestGroupAlteredOnDisk(t *testing.T) {
 	p := newGroupedProject(t)
 	p.live(func() {
-		p.each(func(path string, data []byte) error { // the cache has the store's own files
+		p.each(func(path string, data []byte) error { // the cache's files are hard links to the store's files
 			if i := bytes.Index(data, p.files["g/1/8"]); i >= 0 {
 				data[i]++
 				return os.WriteFile(path, data, 0o600)
@@ -73,7 +74,7 @@ func TestGroupAlteredOnDisk(t *testing.T) {
 	})
 }
 
-// A file that changes between the walk and its group is read again, by itself.
+// A file that changes between the walk and the reading of its group is read again individually.
 func TestGroupedFileChanges(t *testing.T) {
 	p := newGroupedProject(t)
 	p.how.LeaveOut = func(dir string) bool {
@@ -97,16 +98,17 @@ func TestGroupsAreShared(t *testing.T) {
 		info, err := os.Stat(filepath.Join(dir, name))
 		must(t, err)
 		if got, _ := os.ReadFile(filepath.Join(dir, name)); info.Mode()&0o222 != 0 || !slices.Equal(got, p.files[name]) {
-			t.Errorf("%s has mode %v and %d bytes", name, info.Mode(), len(got))
+			t.Errorf("%s is writable or has wrong content: mode %v, %d bytes", name, info.Mode(), len(got))
 		}
 	}
 }
 
-// Home would write a whole chunk for each file, more than it has counted.
+// Results with groups are rejected. The launcher would write a whole chunk for each file, which is more
+// than it has counted against its limits.
 func TestResultsHaveNoGroups(t *testing.T) {
 	set := newGroupedProject(t).build()
 	_, err := staging.NewResults(openRoot(t, t.TempDir())).Fetch(t.Context(), resultRequest(serving(t, set), set.Name()), 0, 1)
 	if !errors.Is(err, wire.ErrInvalid) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want ErrInvalid", err)
 	}
 }

@@ -15,7 +15,8 @@ import (
 // ReportsHoles is disk.ReportsHoles, for external tests.
 var ReportsHoles = disk.ReportsHoles
 
-// filled is a file in whose hole somebody writes when it is opened for the nth time.
+// filled is the origin of a sparse file. It writes into the file's hole when the file is opened for the
+// nth time.
 type filled struct {
 	path  string
 	nth   int64
@@ -39,8 +40,8 @@ func (o *filled) open(uint32, string) (*os.File, error) {
 	return os.Open(o.path)
 }
 
-// A hole that is filled while the file is read is read, too, or not at all: the set
-// is never a mixture.
+// If a hole is filled while the file is hashed, the set has either the old or the new content, never a
+// mixture.
 func TestHoleFilledWhileRead(t *testing.T) {
 	const size = 200 << 20
 	for nth := int64(1); nth <= 4; nth++ {
@@ -79,7 +80,7 @@ func TestHoleFilledWhileRead(t *testing.T) {
 		}
 		late := from.opens.Load() >= nth
 		if stored := s.Stored(); (stored == 2*wire.ChunkSize(size)) != late || (changes > 0) != late {
-			t.Errorf("filled at open %d of %d: %d bytes stored, changed %d times", nth, from.opens.Load(), stored, changes)
+			t.Errorf("hole filled at open %d of %d: %d bytes stored, %d changes detected", nth, from.opens.Load(), stored, changes)
 		}
 	}
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// MaxSnapshotBytes is the most that an [InputSnapshot] copies. Content that the file system copies by
-// sharing blocks does not count.
+// MaxSnapshotBytes is the maximum number of bytes that an [InputSnapshot] copies. Content that the file
+// system copies by sharing blocks does not count.
 const MaxSnapshotBytes = 1 << 30
 
 // An InputSnapshot stores the content that inputs had when their set was built, so that later edits have
@@ -52,12 +52,12 @@ const (
 func NewInputSnapshot(path string) (*InputSnapshot, error) {
 	dir, err := os.OpenRoot(path)
 	if err != nil {
-		return nil, fmt.Errorf("copy of the inputs: %w", err)
+		return nil, fmt.Errorf("create the snapshot of the input files: %w", err)
 	}
 	f, err := dir.OpenFile(snapshotName, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		dir.Close()
-		return nil, fmt.Errorf("copy of the inputs: %w", err)
+		return nil, fmt.Errorf("create the snapshot of the input files: %w", err)
 	}
 	return &InputSnapshot{dir: dir, file: f, left: MaxSnapshotBytes, remove: dir.Remove(snapshotName) != nil}, nil
 }
@@ -67,7 +67,7 @@ func NewInputSnapshot(path string) (*InputSnapshot, error) {
 func OpenInputSnapshot(path string) (*InputSnapshot, error) {
 	dir, err := os.OpenRoot(filepath.Dir(path))
 	if err != nil {
-		return nil, fmt.Errorf("copy of the inputs: %w", err)
+		return nil, fmt.Errorf("open the snapshot of the input files: %w", err)
 	}
 	k := &InputSnapshot{dir: dir}
 	if k.file, err = dir.OpenFile(filepath.Base(path), os.O_RDWR|os.O_CREATE, 0o600); err == nil {
@@ -75,24 +75,24 @@ func OpenInputSnapshot(path string) (*InputSnapshot, error) {
 	}
 	if err != nil {
 		k.Close()
-		return nil, fmt.Errorf("copy of the inputs: %w", err)
+		return nil, fmt.Errorf("open the snapshot of the input files: %w", err)
 	}
 	k.left = MaxSnapshotBytes
 	return k, nil
 }
 
-// Flush writes the buffered content to the file.
+// Flush writes the buffered content to the file. Any error matches [ErrFull].
 func (k *InputSnapshot) Flush() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.flush() {
-		return fmt.Errorf("copy of the inputs: %w", ErrFull)
+		return fmt.Errorf("write the snapshot of the input files: %w", ErrFull)
 	}
 	return nil
 }
 
-// Add stores a short, non-empty text whether or not there is room, and returns
-// the entry of a file with that content.
+// Add stores a short, non-empty text, even beyond [MaxSnapshotBytes]. It returns the entry of a file with
+// that name and content.
 func (k *InputSnapshot) Add(name string, text []byte) Entry {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -162,7 +162,7 @@ func (k *InputSnapshot) read(b []byte, off int64) error {
 	}
 	k.mu.Unlock()
 	if err := readFull(k.file, b, off); err != nil {
-		return fmt.Errorf("copy of the inputs: %w", err)
+		return fmt.Errorf("read the snapshot of the input files: %w", err)
 	}
 	return nil
 }
@@ -194,7 +194,7 @@ func (k *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (
 			}
 			if err := disk.CopyRange(k.file, at+off, in, off, int64(c.Size)); err != nil {
 				k.failed = !errors.Is(err, io.EOF) // the disk is full: attempt no more copies
-				k.file.Truncate(at)                //nolint:errcheck // it gives back what others need now
+				k.file.Truncate(at)                //nolint:errcheck // best effort: frees space on the full disk
 				return 0, false
 			}
 		}

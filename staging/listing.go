@@ -70,7 +70,7 @@ func openListing(ctx context.Context, n Name, get getBlobs) (*listing, error) {
 	l := &listing{get: get, parts: m.Parts, times: t.Parts}
 	switch {
 	case len(t.Parts) != 0 && len(t.Parts) != len(m.Parts):
-		return nil, fmt.Errorf("%w: times of %d parts for %d", wire.ErrInvalid, len(t.Parts), len(m.Parts))
+		return nil, fmt.Errorf("%w: got %d lists of times for %d manifests", wire.ErrInvalid, len(t.Parts), len(m.Parts))
 	case len(m.Parts) == 0:
 		l.first, err = newLeaf(m, t)
 	}
@@ -97,7 +97,7 @@ func decodeBoth(blobs [][]byte) (*wire.Manifest, *wire.Times, error) {
 
 func newLeaf(m *wire.Manifest, t *wire.Times) (*leaf, error) {
 	if len(t.Of) != 0 && len(t.Of) != len(m.Files) {
-		return nil, fmt.Errorf("%w: times of %d files for %d", wire.ErrInvalid, len(t.Of), len(m.Files))
+		return nil, fmt.Errorf("%w: got %d modification times for %d files", wire.ErrInvalid, len(t.Of), len(m.Files))
 	}
 	return &leaf{files: m.Files, times: t.Of}, nil
 }
@@ -154,7 +154,7 @@ func (l *listing) next(ctx context.Context) (*leaf, error) {
 		return nil, err
 	}
 	if len(m.Parts) != 0 || len(m.Files) != int(part.Files) || next.bytes() != part.Bytes {
-		return nil, fmt.Errorf("%w: manifest %s is not what its root says", wire.ErrInvalid, part.Digest)
+		return nil, fmt.Errorf("%w: manifest %s does not match its entry in the root manifest", wire.ErrInvalid, part.Digest)
 	}
 	l.at++
 	return next, l.check(next)
@@ -164,11 +164,11 @@ func (l *listing) check(next *leaf) error {
 	for i := range next.files {
 		f := &next.files[i]
 		if l.last != "" && wire.ComparePaths(l.last, f.Path) >= 0 {
-			return fmt.Errorf("%w: manifests not in order at %q", wire.ErrInvalid, f.Path)
+			return fmt.Errorf("%w: manifest entry %q is out of order", wire.ErrInvalid, f.Path)
 		}
 		l.last = f.Path
 		if f.Grouped() && !l.grouped {
-			return fmt.Errorf("%w: %q shares a chunk, as inputs alone may", wire.ErrInvalid, f.Path)
+			return fmt.Errorf("%w: %q shares a chunk with other files, which is allowed only for inputs", wire.ErrInvalid, f.Path)
 		}
 		if f.Absent != 0 {
 			continue
@@ -181,7 +181,7 @@ func (l *listing) check(next *leaf) error {
 			in = l.dirs[n-1]
 		}
 		if parent(f.Path) != in {
-			return fmt.Errorf("%w: %q is not in a directory of the set", wire.ErrInvalid, f.Path)
+			return fmt.Errorf("%w: the manifest does not list the parent directory of %q", wire.ErrInvalid, f.Path)
 		}
 		if f.Mode&wire.ModeDir != 0 {
 			l.dirs = append(l.dirs, f.Path)

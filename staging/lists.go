@@ -35,7 +35,7 @@ const listsInMemory = 16 << 20
 // put adds a list and returns its digest. It must not be called once the set is in use.
 func (l *lists) put(data []byte) (wire.Digest, error) {
 	if len(data) > wire.MaxManifest {
-		return wire.Digest{}, fmt.Errorf("a list of files takes %d bytes, more than %d", len(data), wire.MaxManifest)
+		return wire.Digest{}, fmt.Errorf("a manifest has %d bytes, but at most %d are allowed", len(data), wire.MaxManifest)
 	}
 	d := wire.Digest(blake3.Sum256(data))
 	if l.held == nil {
@@ -76,7 +76,7 @@ func (l *lists) get(d wire.Digest) ([]byte, error) {
 	}
 	data := make([]byte, at.size)
 	if err := readFull(l.file, data, at.off); err != nil {
-		return nil, fmt.Errorf("list of files: %w", err)
+		return nil, fmt.Errorf("read a manifest: %w", err)
 	}
 	return data, nil
 }

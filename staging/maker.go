@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -33,7 +34,7 @@ type entry struct {
 	stamp           Stamp
 	known           *digestList // list in which to cache the entry's chunks, or nil
 
-	linked fs.FileInfo // set for an input that has several names
+	linked fs.FileInfo // set for an input that has several hard links
 }
 
 // A maker builds a set from entries that are added in the order of [wire.ComparePaths]. It holds the
@@ -45,9 +46,9 @@ type maker struct {
 	bytes int64 // approximate size of the batch's manifest
 	root  wire.Manifest
 	times wire.Times
-	// failed is called for an entry that could not be read. It reports whether to read the file again. If
-	// not, the entry is used as failed left it, and is omitted if its path is empty. An error aborts the
-	// build.
+	// failed is called for an entry that could not be read. It may modify the entry, and reports whether
+	// to read the file again. If not, the modified entry is used, or is omitted if its path is empty. An
+	// error aborts the build.
 	failed func(e *entry, tries int) (again bool, err error)
 	known  func(input uint32) *digestList         // digest cache of an input; if nil, all files are read
 	local  func(input uint32, path string) string // local path of a file; if nil, only the origin may open files
@@ -62,7 +63,8 @@ func newMaker(ctx context.Context, from origin, dir *os.Root) *maker {
 
 func (m *maker) add(e entry) error {
 	if e.file.Size > wire.MaxFileSize {
-		return fmt.Errorf("%s: it has %d bytes, more than %d: split it", m.set.from.name(e.input, e.file.Path), e.file.Size, int64(wire.MaxFileSize))
+		err := fmt.Errorf("%s has %d bytes, but a file may have at most %d", m.set.from.name(e.input, e.file.Path), e.file.Size, int64(wire.MaxFileSize))
+		return hint.Errorf(err, "split the file, for example with split -b 1T FILE")
 	}
 	weight := int64(len(e.file.Path)+len(e.file.Link)) + 24
 	if e.file.Size > 0 {
@@ -147,7 +149,7 @@ func (m *maker) flush() error {
 	m.root.Parts = append(m.root.Parts, part)
 	m.times.Parts = append(m.times.Parts, at.name.Times)
 	if len(m.root.Parts) > wire.MaxParts {
-		return fmt.Errorf("more than %d files: pack them into an archive", s.files)
+		return hint.Errorf(fmt.Errorf("too many files to send: more than %d", s.files), archiveHint)
 	}
 	clear(m.batch)
 	m.batch, m.bytes = m.batch[:0], 0

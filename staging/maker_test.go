@@ -14,7 +14,7 @@ func TestChunkSize(t *testing.T) {
 		{1, mib / 4}, {32 * mib, mib / 16}, {128 * mib, mib / 8}, {128*mib + 1, mib / 4}, {8 * gib, mib}, {512 * gib, 8 * mib}, {wire.MaxFileSize, 16 * mib},
 	} {
 		if got := wire.ChunkSize(tt.size); got != tt.want {
-			t.Errorf("%d bytes: chunks of %d, want %d", tt.size, got, tt.want)
+			t.Errorf("ChunkSize(%d) = %d, want %d", tt.size, got, tt.want)
 		}
 	}
 }
@@ -25,7 +25,7 @@ type nowhere struct{}
 func (nowhere) open(uint32, string) (*os.File, error) { return nil, os.ErrNotExist }
 func (nowhere) name(_ uint32, path string) string     { return path }
 
-// A long list is several manifests. One change changes few of them.
+// A large set has several manifests, and adding one file changes only a few of them.
 func TestManyFiles(t *testing.T) {
 	const dirs, files = 100, 1000
 	make := func(extra string) *Set {
@@ -72,13 +72,13 @@ func TestManyFiles(t *testing.T) {
 		leaves++
 		for i, f := range next.files {
 			if next.time(i) != int64(len(f.Path)) {
-				t.Fatalf("%s: time %d", f.Path, next.time(i))
+				t.Fatalf("%s has the wrong time %d", f.Path, next.time(i))
 			}
 		}
 		n += len(next.files)
 	}
 	if n != dirs*(files+1) || s.Len() != n || leaves < 4 || leaves > 13 {
-		t.Errorf("%d entries in %d manifests", n, leaves)
+		t.Errorf("got %d entries in %d manifests, want all entries in 4 to 13 manifests", n, leaves)
 	}
 	other := make("050/0500x")
 	common := 0
@@ -88,6 +88,6 @@ func TestManyFiles(t *testing.T) {
 		}
 	}
 	if other.Root() == s.Root() || common < len(s.lists.held)-6 {
-		t.Errorf("%d of %d lists in common", common, len(s.lists.held))
+		t.Errorf("only %d of %d lists are unchanged after adding a file, or the root digest is the same", common, len(s.lists.held))
 	}
 }

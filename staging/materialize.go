@@ -51,7 +51,7 @@ func (s *Store) materialize(ctx context.Context, set Name, root *os.Root, policy
 		return disk.Error(m.writeSet(ctx, set))
 	})
 	if err != nil {
-		return fmt.Errorf("materialize: %w", err)
+		return fmt.Errorf("write the input files: %w", err)
 	}
 	return nil
 }

@@ -17,15 +17,15 @@ func (s *Store) ReadOnlyTree(ctx context.Context, job wire.JobID, set Name, path
 	return s.readOnlyTree(ctx, job, set, paths, tree.AllLinks)
 }
 
-// ConfinedReadOnlyTree is [Store.ReadOnlyTree] for a set that another site has made. It leaves out
-// the links that lead out of the set.
+// ConfinedReadOnlyTree is like [Store.ReadOnlyTree] for a set that was built at another site. It omits the
+// symbolic links that point outside the set.
 func (s *Store) ConfinedReadOnlyTree(ctx context.Context, job wire.JobID, set Name, paths []string) (string, error) {
 	return s.readOnlyTree(ctx, job, set, paths, tree.InnerLinks)
 }
 
 func (s *Store) readOnlyTree(ctx context.Context, job wire.JobID, set Name, paths []string, links tree.LinkRule) (string, error) {
 	if !s.Holds(job, set.Root) {
-		return "", errors.New("the job's files are not here")
+		return "", errors.New("the job's files are not on this host")
 	}
 	policy := inputPolicy()
 	policy.Links = links

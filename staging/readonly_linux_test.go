@@ -19,9 +19,9 @@ func TestShareConfined(t *testing.T) {
 	dir, err := s.ConfinedReadOnlyTree(t.Context(), testJob, set.Name(), []string{"data"})
 	must(t, err)
 	if got, err := os.ReadFile(filepath.Join(dir, "data/inside")); string(got) != "data" {
-		t.Errorf("the link within the input has %q, %v", got, err)
+		t.Errorf("reading the link inside the input: got %q, %v", got, err)
 	}
 	if _, err := os.Lstat(filepath.Join(dir, "data/outside")); err == nil {
-		t.Error("the link that leads out of the input was made")
+		t.Error("the link that points outside the input was created")
 	}
 }

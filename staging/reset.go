@@ -16,9 +16,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// cacheName is the directory in which Python stores compiled modules. It is not a result. It must not
-// stay for the next program either: Python trusts a compiled module if the size of its source and the
-// second of its last change are the same.
+// cacheName is the directory in which Python stores compiled modules. It is not a result. It must also be
+// removed before the next program starts, because Python trusts a compiled module if its source has the
+// same size and the same modification time in seconds.
 const cacheName = "__pycache__"
 
 // A reset moves the results of one task out of a workspace, and restores the inputs.
@@ -32,10 +32,10 @@ type reset struct {
 	device  uint64 // the file system of the workspace
 	outputs *outputGlobs
 
-	take    []string        // paths to move to the other directory
+	take    []string        // paths to move to the results directory
 	remove  []string        // paths to remove, in the order of the walk
 	back    map[string]bool // inputs to restore
-	made    map[string]bool // directories that exist in the other directory
+	made    map[string]bool // directories that have been created in the results directory
 	changes changeList
 }
 
@@ -83,8 +83,8 @@ func (r *reset) run(ctx context.Context) error {
 	return r.restoreModes()
 }
 
-// takeLinked treats all names of an input as changed if one of them is. Renaming a directory does
-// not change the stamp of a file in it, and the next program must not share a file with these results.
+// takeLinked treats all hard links of an input as changed if one of them is. Renaming a directory does not
+// change the stamp of a file in it, and the next program must not share a file with these results.
 func (r *reset) takeLinked() {
 	linked := make(map[uint64]bool) // by inode
 	for name := range r.back {
@@ -124,7 +124,7 @@ func (r *reset) enter(f *found) bool {
 		return false
 	}
 	if mode := f.info.Mode().Perm(); mode&0o700 != 0o700 {
-		f.dir.Chmod(f.base, mode|0o700) //nolint:errcheck // opening it tells
+		f.dir.Chmod(f.base, mode|0o700) //nolint:errcheck // opening the directory reports a lack of permission
 	}
 	return true
 }
@@ -202,7 +202,8 @@ func (r *reset) move(name string) error {
 	return os.Rename(r.path(name), r.target(name))
 }
 
-// makeDirs makes a directory of the workspace and its parents in the other directory, with their modes.
+// makeDirs recreates a directory of the workspace and its parents in the results directory, with their
+// modes.
 func (r *reset) makeDirs(name string) error {
 	if name == "" || r.made[name] {
 		return nil
@@ -221,7 +222,7 @@ func (r *reset) makeDirs(name string) error {
 	return cmp.Or(os.Mkdir(r.target(name), 0o700), os.Chmod(r.target(name), info.Mode().Perm()|0o700))
 }
 
-// target returns the path that a name of the workspace gets in the other directory.
+// target returns the path in the results directory for a name in the workspace.
 func (r *reset) target(name string) string {
 	return filepath.Join(r.to, filepath.FromSlash(ResultName(name)))
 }
@@ -251,7 +252,7 @@ func (r *reset) restore(ctx context.Context) error {
 	for _, name := range names {
 		fi, err := r.root.Lstat(name)
 		if err != nil {
-			return fmt.Errorf("an original does not come back: %w", err)
+			return fmt.Errorf("restore an input file: %w", err)
 		}
 		r.before.files[name] = stampOf(fi)
 	}

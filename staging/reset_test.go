@@ -14,7 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// listing shows what is below a directory: of files what is in them, of links where they lead.
+// listing returns the entries below a directory, with the content of each file and the target of each
+// link.
 func listing(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	list := make(map[string]string)
@@ -41,8 +42,8 @@ func listing(t *testing.T, dir string) map[string]string {
 	return list
 }
 
-// Programs run one after another in the same working directory. What each has made or changed goes to a
-// place of its own, and the next one finds what the first one found.
+// Programs run one after another in the same working directory. The files that each program creates or
+// changes are moved to its own results directory, and the next program finds the original inputs.
 func TestWorkspaceReset(t *testing.T) {
 	src, dir := t.TempDir(), t.TempDir()
 	write(t, src+"/input.txt", []byte("input"), 0o644)
@@ -56,7 +57,7 @@ func TestWorkspaceReset(t *testing.T) {
 	if err := staging.Materialize(t.Context(), set.Name(), store, openRoot(t, dir)); err != nil {
 		t.Fatal(err)
 	}
-	symlink(t, "/usr/lib", dir+"/packages") // of no set
+	symlink(t, "/usr/lib", dir+"/packages") // not part of the set
 	original := listing(t, dir)
 	for name, c := range map[string]struct {
 		script    string
@@ -70,10 +71,10 @@ func TestWorkspaceReset(t *testing.T) {
 			want: map[string]string{"a": "1\n", "new": "/", "new/x": "/", "new/x/b": "2\n", "sub": "/", "sub/c": "3\n", "stdout.file": "4\n", "new/link": "-> ../sub/old"}},
 		"changed": {script: `echo more >> input.txt; rm packages; ln -s / packages`,
 			want: map[string]string{"input.txt": "inputmore\n", "packages": "-> /"}},
-		"removed":        {script: `rm -r sub packages`},
-		"file for a dir": {script: `rm -r sub; echo 1 > sub`, want: map[string]string{"sub": "1\n"}},
-		"dir for a file": {script: `rm input.txt; mkdir input.txt; echo 1 > input.txt/x`, want: map[string]string{"input.txt": "/", "input.txt/x": "1\n"}},
-		"closed":         {script: `mkdir new; echo 1 > new/a; chmod 0 new sub`, want: map[string]string{"new": "/", "new/a": "1\n"}},
+		"removed":                 {script: `rm -r sub packages`},
+		"file replaces directory": {script: `rm -r sub; echo 1 > sub`, want: map[string]string{"sub": "1\n"}},
+		"directory replaces file": {script: `rm input.txt; mkdir input.txt; echo 1 > input.txt/x`, want: map[string]string{"input.txt": "/", "input.txt/x": "1\n"}},
+		"closed":                  {script: `mkdir new; echo 1 > new/a; chmod 0 new sub`, want: map[string]string{"new": "/", "new/a": "1\n"}},
 		"globs": {script: `mkdir new; echo 1 > new/a; echo 2 > new/b; echo 3 > c; echo more >> input.txt`, globs: []string{"new/a", "*.txt"},
 			want: map[string]string{"new": "/", "new/a": "1\n", "input.txt": "inputmore\n"}},
 		"pipe":                  {script: `mkdir new; mkfifo pipe new/pipe; echo 1 > a`, want: map[string]string{"a": "1\n", "new": "/", "pipe": "|", "new/pipe": "|"}},
@@ -113,13 +114,13 @@ func TestWorkspaceReset(t *testing.T) {
 				t.Errorf("unmatched globs %q, want %q: %v", taken.Unmatched, c.unmatched, err)
 			}
 			if d := cmp.Diff(original, listing(t, dir)); d != "" {
-				t.Errorf("the next program finds (-want +got):\n%s", d)
+				t.Errorf("workspace after Reset (-want +got):\n%s", d)
 			}
 			if info, err := os.Stat(dir); err != nil || info.Mode()&0o700 != 0o700 {
-				t.Errorf("the next program's directory is %v, %v", info, err)
+				t.Errorf("the owner lacks access to the workspace after Reset: %v, %v", info, err)
 			}
 			if entries, _ := os.ReadDir(to); taken.Any != (len(entries) > 1) {
-				t.Errorf("Any is %t, and the other directory has %v", taken.Any, entries)
+				t.Errorf("Any is %t, but the results directory has %v", taken.Any, entries)
 			}
 			if c.want == nil {
 				c.want = map[string]string{}
@@ -128,7 +129,7 @@ func TestWorkspaceReset(t *testing.T) {
 			moved := listing(t, to)
 			delete(moved, staging.ChangesName) // see TestChanges
 			if d := cmp.Diff(c.want, moved); d != "" {
-				t.Errorf("taken away (-want +got):\n%s", d)
+				t.Errorf("results (-want +got):\n%s", d)
 			}
 		})
 	}

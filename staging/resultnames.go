@@ -16,8 +16,8 @@ func isReserved(top string) bool {
 	return stream == "stdout" || stream == "stderr"
 }
 
-// ResultName returns the path that a program's file has among the results, where it lies beside
-// the output streams: stdout becomes stdout.file, and stdout.file becomes stdout.file.file.
+// ResultName returns the path that a program's file has among the results. The results share a directory
+// with the output streams, so stdout becomes stdout.file, and stdout.file becomes stdout.file.file.
 func ResultName(name string) string {
 	top, _, _ := strings.Cut(name, "/")
 	if !isReserved(top) {

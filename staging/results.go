@@ -39,16 +39,16 @@ func NewResults(dir *os.Root) *Results {
 	return &Results{dir: dir, ranks: make(map[uint32]*rankDir)}
 }
 
-// A ResultRequest is a [Request] for files that a program wrote. The holder is not trusted, and
-// the files are written straight to a directory.
+// A ResultRequest is a [Request] for files that a program wrote. The holder is not trusted, and the files
+// are written directly to a directory.
 type ResultRequest struct {
 	Request
 	// Wanted are the output globs of the job. A set with any other file is refused. Without globs
 	// every file is accepted.
 	Wanted []string
-	// Room is the number of bytes that the disk can still take, or 0 if that is not known. A file
-	// that does not fit is not started. Directories and partly used blocks count, holes do not.
-	// The limits that cause [ErrTooLarge] apply as well.
+	// Room is the free disk space in bytes, or 0 if that is not known. A file that does not fit is not
+	// created. Directories and partly used blocks count as used space, and holes do not. The limits that
+	// cause [ErrTooLarge] apply as well.
 	Room int64
 	// Umask limits the modes of files and directories. Limited, if not nil, is called with the path
 	// and the original mode of each regular file that loses a permission.
@@ -67,10 +67,12 @@ type ResultRequest struct {
 type Arrived struct {
 	Files int   // regular files
 	Bytes int64 // their total size
-	// Changed lists the first maxSkipped entries that got another name or mode.
+	// Changed lists the first 10,000 entries whose local name or mode differs from the worker's.
+	// ChangedCount counts all of them.
 	Changed      []Changed
 	ChangedCount int
-	// Skipped lists the first maxSkipped entries that were not sent or not created.
+	// Skipped lists the first 10,000 entries that were not sent or not created. SkippedCount counts all of
+	// them.
 	Skipped      []Skipped
 	SkippedCount int
 }
@@ -110,7 +112,7 @@ func (a *Arrived) skip(f *wire.File, why wire.Absence) {
 func (h *Results) Fetch(ctx context.Context, r ResultRequest, rank, attempt uint32) (*Arrived, error) {
 	out, err := h.fetch(ctx, r, rank, attempt)
 	if err != nil {
-		return nil, fmt.Errorf("fetch files of worker %d: %w", rank, err)
+		return nil, fmt.Errorf("download the output files of worker %d: %w", rank, err)
 	}
 	return out, nil
 }
@@ -185,13 +187,13 @@ func (h *Results) enter(ctx context.Context, rank, attempt uint32) (*rankDir, er
 	defer h.mu.Unlock()
 	if attempt < k.attempt {
 		<-k.busy
-		return nil, fmt.Errorf("attempt %d: %w: %d", attempt, ErrSuperseded, k.attempt)
+		return nil, fmt.Errorf("attempt %d: %w (attempt %d)", attempt, ErrSuperseded, k.attempt)
 	}
 	return k, nil
 }
 
-// clear removes the files of an older attempt. It first calls whole, if not nil, so that the caller can
-// remove its own files.
+// clear removes the files of an older attempt. It first calls downloaded, if not nil, so that the caller
+// can remove its own files.
 func (k *rankDir) clear(worker *os.Root, attempt uint32, whole func() error) error {
 	if whole != nil {
 		if err := whole(); err != nil {
@@ -289,8 +291,8 @@ func DestinationError(err error) error { return fmt.Errorf("%w: %w", ErrDestinat
 // A Gathered fetches one set of results into a directory of its own, for example the results of
 // many tasks. The zero value is ready for use.
 type Gathered struct {
-	// Nested means that each directory at the top of the set belongs to another program. A link
-	// that leaves such a directory is not made, but listed.
+	// Nested means that each directory at the top of the set belongs to a different program. A link that
+	// points outside its program's directory is reported and not created.
 	Nested bool
 
 	arrival arrival
@@ -305,7 +307,7 @@ func (g *Gathered) Fetch(ctx context.Context, r ResultRequest, into *os.Root) (*
 		err = g.arrival.fetch(ctx, &r, into)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("fetch results: %w", err)
+		return nil, fmt.Errorf("download results: %w", err)
 	}
 	return &g.arrival.out, nil
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// tree lists what is below a directory: files with mode and content, links with
-// their target.
+// tree returns the entries below a directory, with the mode and content of each file and the target of
+// each link.
 func tree(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	out := make(map[string]string)
@@ -108,12 +108,12 @@ func TestResults(t *testing.T) {
 		t.Error(diff, got)
 	}
 	if entries, _ := os.ReadDir(home); len(entries) != 1 {
-		t.Errorf("beside the worker's directory: %v", entries)
+		t.Errorf("the output directory has %v, want only the worker's directory", entries)
 	}
 }
 
-// After a break, only what is missing is fetched. Until all is there, none of it
-// is among the results.
+// After an interruption, only the missing data is fetched. No file appears among the results until all
+// have arrived.
 func TestResultsGoOn(t *testing.T) {
 	c := collect(t, nil, func(dir string) {
 		write(t, dir+"/a", random(3<<20), 0o644)
@@ -129,7 +129,7 @@ func TestResultsGoOn(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		r.Progress = func(done, _ int64) {
 			if done < there {
-				t.Errorf("try %d begins with %d bytes, %d were there", try, done, there)
+				t.Errorf("try %d starts at %d bytes, but %d had already arrived", try, done, there)
 			}
 			if there = done; done >= try*2<<20 {
 				cancel()
@@ -139,7 +139,7 @@ func TestResultsGoOn(t *testing.T) {
 		cancel()
 		if err == nil {
 			if try < 3 {
-				t.Errorf("whole after %d tries", try)
+				t.Errorf("finished after %d tries, want at least 3", try)
 			}
 			break
 		}
@@ -147,16 +147,15 @@ func TestResultsGoOn(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := tree(t, home+"/worker-0"); len(got) != 0 {
-			t.Fatalf("half a result: %v", got)
+			t.Fatalf("incomplete results are visible: %v", got)
 		}
 	}
 	if got := tree(t, home+"/worker-0"); len(got) != 4 {
-		t.Errorf("got %v", got)
+		t.Errorf("got %v, want 4 entries", got)
 	}
 }
 
-// Files of an older attempt do not stay beside those of a newer one; what
-// somebody else has put there does.
+// A newer attempt replaces all files of an older attempt. Files that the user has added are preserved.
 func TestResultsOfOneAttempt(t *testing.T) {
 	home := t.TempDir()
 	results := staging.NewResults(openRoot(t, home))
@@ -181,9 +180,9 @@ func TestResultsOfOneAttempt(t *testing.T) {
 		t.Error(diff)
 	}
 	if err := fetch(1, "late"); !errors.Is(err, staging.ErrSuperseded) {
-		t.Errorf("an older attempt: %v", err)
+		t.Errorf("fetching an older attempt: got %v, want ErrSuperseded", err)
 	}
-	// The newest left nothing.
+	// The newest attempt wrote no files.
 	if _, err := results.Fetch(t.Context(), staging.ResultRequest{}, 0, 3); err != nil {
 		t.Error(err)
 	}
@@ -192,7 +191,7 @@ func TestResultsOfOneAttempt(t *testing.T) {
 	}
 }
 
-// A fault at home is told from one of the peer.
+// Only errors of the local directory match ErrDestination. Errors of the peer do not.
 func TestResultsTellWhoseFault(t *testing.T) {
 	c := collect(t, nil, func(dir string) { write(t, dir+"/a", []byte("a"), 0o644) })
 	home := t.TempDir()
@@ -200,14 +199,14 @@ func TestResultsTellWhoseFault(t *testing.T) {
 	r := resultRequest(serving(t, c.Set), c.Set.Name())
 	write(t, home+"/worker-0", nil, 0o644)
 	if _, err := results.Fetch(t.Context(), r, 0, 1); !errors.Is(err, staging.ErrDestination) {
-		t.Errorf("a file in the place of the directory: %v", err)
+		t.Errorf("with a file in place of the directory: got %v, want ErrDestination", err)
 	}
 	if err := os.Remove(home + "/worker-0"); err != nil {
 		t.Fatal(err)
 	}
 	r.Set.Root[0]++
 	if _, err := results.Fetch(t.Context(), r, 0, 1); err == nil || errors.Is(err, staging.ErrDestination) {
-		t.Errorf("a set that the peer has not: %v", err)
+		t.Errorf("with a set that the peer lacks: got %v, want an error other than ErrDestination", err)
 	}
 	r.Set = c.Set.Name()
 	if _, err := results.Fetch(t.Context(), r, 0, 1); err != nil {
@@ -215,9 +214,8 @@ func TestResultsTellWhoseFault(t *testing.T) {
 	}
 }
 
-// TestResultsAreBounded: home takes what was asked for, as far as it has room, and
-// nothing else: not a file more, and not a gigabyte that is one chunk again and
-// again.
+// The launcher accepts only files that match the output globs and fit on its disk. A large file that
+// repeats one chunk counts with its full size.
 func TestResultsAreBounded(t *testing.T) {
 	c := collect(t, nil, func(dir string) {
 		write(t, dir+"/d/a.csv", []byte("1,2"), 0o644)
@@ -228,14 +226,14 @@ func TestResultsAreBounded(t *testing.T) {
 	r := resultRequest(serving(t, c.Set), c.Set.Name())
 	r.Wanted = []string{"*.csv", "d/*"}
 	if _, err := results.Fetch(t.Context(), r, 0, 1); !errors.Is(err, wire.ErrInvalid) || errors.Is(err, staging.ErrDestination) {
-		t.Errorf("a file that nobody asked for: %v, want an error of the worker's node", err)
+		t.Errorf("with an unrequested file: got %v, want ErrInvalid and not ErrDestination", err)
 	}
 	if got := tree(t, home+"/worker-0"); len(got) > 0 {
-		t.Errorf("there is %v", got)
+		t.Errorf("files of a rejected set were created: %v", got)
 	}
 	r.Wanted = append(r.Wanted, ".b*")
 	if _, err := results.Fetch(t.Context(), r, 0, 2); err != nil || len(tree(t, home+"/worker-0")) != 3 {
-		t.Errorf("what was asked for: %v, %v", tree(t, home+"/worker-0"), err)
+		t.Errorf("with only requested files: got %v, error %v", tree(t, home+"/worker-0"), err)
 	}
 
 	block := random(1 << 20)
@@ -244,13 +242,13 @@ func TestResultsAreBounded(t *testing.T) {
 	r = resultRequest(p, c.Set.Name())
 	r.Room = 8 << 20
 	if _, err := results.Fetch(t.Context(), r, 1, 1); !errors.Is(err, staging.ErrDestination) || !errors.Is(err, staging.ErrFull) {
-		t.Errorf("more than there is room for: %v, want a full disk", err)
+		t.Errorf("with too little space: got %v, want ErrDestination and ErrFull", err)
 	}
 	if got := tree(t, home); got[".part-worker-1/bomb"] != "" {
-		t.Errorf("it was begun: %v", got)
+		t.Errorf("the file that does not fit was created: %v", got)
 	}
 	r.Room = 16 << 20
 	if _, err := results.Fetch(t.Context(), r, 1, 1); err != nil {
-		t.Errorf("once there is room: %v", err)
+		t.Errorf("with enough space: %v", err)
 	}
 }

@@ -40,7 +40,7 @@ func TestSameFileIsSentOnce(t *testing.T) {
 		r.Place = func(name string) string { return place(rank, name) }
 		_, err := results.Fetch(t.Context(), r, rank, 1)
 		if got, _ := os.ReadFile(place(rank, "d/model")); err != nil || !bytes.Equal(got, model) {
-			t.Errorf("rank %d has %d wrong bytes: %v", rank, len(got), err)
+			t.Errorf("rank %d got wrong content (%d bytes), error %v", rank, len(got), err)
 		}
 	}
 	var wg sync.WaitGroup
@@ -48,11 +48,11 @@ func TestSameFileIsSentOnce(t *testing.T) {
 		wg.Go(func() { fetch(rank) })
 	}
 	wg.Wait()
-	fetch(ranks - 1) // when the files have moved to their places
+	fetch(ranks - 1) // by now the other ranks' files have moved to their final paths
 	if got := source.bytes.Load(); got > size*101/100 {
-		t.Errorf("%d bytes were sent for %d equal files of %d", got, ranks, size)
+		t.Errorf("%d bytes were sent for %d identical files of %d bytes, want one copy", got, ranks, size)
 	}
-	for rank := range uint32(ranks) { // what the user has edited is no source
+	for rank := range uint32(ranks) { // files that the user has edited must not be used as a source
 		write(t, place(rank, "d/model"), make([]byte, size), 0o644)
 	}
 	fetch(ranks)

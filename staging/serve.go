@@ -67,11 +67,11 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				return nil
 			}
 			if err != nil {
-				return w.cause(fmt.Errorf("read wants: %w", err))
+				return w.cause(fmt.Errorf("read chunk requests: %w", err))
 			}
 			w.Touch()
 			if n := outstanding.Add(int64(len(m.Digests))); n > maxOutstanding {
-				return fmt.Errorf("read wants: %w: %d at once", wire.ErrInvalid, n)
+				return fmt.Errorf("%w: %d chunk requests are outstanding", wire.ErrInvalid, n)
 			}
 			for _, d := range m.Digests {
 				wants <- want{m.Job, d, m.Compress, m.MaxSize} // never blocks: outstanding is within the capacity
@@ -205,7 +205,7 @@ func (w *Watchdog) Stop() {
 // occurred.
 func (w *Watchdog) cause(err error) error {
 	if w.fired.Load() {
-		return fmt.Errorf("nothing moved for %v: %w", w.limit, err)
+		return fmt.Errorf("%w for %v: %w", ErrIdle, w.limit, err)
 	}
 	if w.ctx.Err() != nil {
 		return context.Cause(w.ctx)

@@ -207,12 +207,13 @@ func (s *Set) read(p *chunkRef, d wire.Digest, only bool, buf []byte) ([]byte, e
 	if kept := atomic.LoadInt64(&p.snapshotOffset); kept >= 0 {
 		err := s.snapshot.read(buf, kept)
 		if err == nil && (!only || kept >= s.hashed) && wire.Digest(blake3.Sum256(buf)) != d {
-			err = fmt.Errorf("copy of the inputs: %w", ErrWrongBytes)
+			err = fmt.Errorf("read the snapshot of the input files: %w", ErrWrongBytes)
 		}
 		if _, assembled := s.from.(sourceFiles); err == nil || !assembled {
 			return buf, err
 		}
-		// The snapshot was damaged by a power cut. The original file may still be unchanged.
+		// The snapshot may have been damaged by a power cut. Try the original file, which may be
+		// unchanged.
 	}
 	l, err := s.leaf(int(p.leaf))
 	if err != nil {
@@ -260,7 +261,7 @@ type changedError struct {
 func (e *changedError) Error() string {
 	text := e.name + " " + ErrChanged.Error()
 	if e.gone {
-		text += ": it is gone"
+		text += " (the file was removed)"
 	}
 	return text
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// BenchmarkSmallSet is what stands between a grant and the start of a small
-// program: build, fetch, materialize, look.
+// BenchmarkSmallSet measures the staging work between a grant and the start of a small program: Build,
+// Fetch, Materialize and TakeBaseline.
 func BenchmarkSmallSet(b *testing.B) {
 	app := write(b, b.TempDir()+"/hello.sh", []byte("#!/bin/sh\necho hello\n"), 0o755)
 	for b.Loop() {

@@ -23,9 +23,11 @@ var (
 	// ErrFull means that a store has reached its limit or its disk is full.
 	ErrFull = disk.ErrFull
 	// ErrDestination means that results cannot be written to the receiver's directory.
-	ErrDestination = errors.New("cannot write at home")
+	ErrDestination = errors.New("cannot write to the destination directory")
+	// ErrIdle means that a [Watchdog] closed a stream because it was idle for too long.
+	ErrIdle = errors.New("the stream was idle")
 	// ErrSuperseded means that a newer attempt of the rank has been requested.
-	ErrSuperseded = errors.New("a newer attempt counts")
+	ErrSuperseded = errors.New("superseded by a newer attempt")
 )
 
 // Stream is a byte stream to one peer. Read, Write and Close may be called concurrently, and Close

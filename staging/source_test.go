@@ -10,14 +10,13 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// TestLibraryTriesAll looks that a set whose files are gone does not stand
-// before another one with the same content.
+// A set whose files were removed does not hide a later set with the same content.
 func TestLibraryTriesAll(t *testing.T) {
 	dir := t.TempDir()
 	var sets []*staging.Built
 	l := new(staging.Library)
 	for _, name := range []string{"a", "b"} {
-		path := write(t, filepath.Join(dir, name), []byte("the same"), 0o644)
+		path := write(t, filepath.Join(dir, name), []byte("identical"), 0o644)
 		set, err := staging.Build(t.Context(), []staging.Input{{Src: path}}, staging.BuildOptions{})
 		if err != nil {
 			t.Fatal(err)
@@ -33,16 +32,16 @@ func TestLibraryTriesAll(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b, err := src.Blob(t.Context(), chunk, nil); err != nil || string(b) != "the same" {
-		t.Errorf("blob %q, error %v", b, err)
+	if b, err := src.Blob(t.Context(), chunk, nil); err != nil || string(b) != "identical" {
+		t.Errorf("Blob = %q, %v; want the content from the second set", b, err)
 	}
 	if err := os.Remove(filepath.Join(dir, "b")); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := src.Blob(t.Context(), chunk, nil); !errors.Is(err, staging.ErrChanged) {
-		t.Errorf("error %v of a blob whose files are gone", err)
+		t.Errorf("Blob after all files were removed: got %v, want ErrChanged", err)
 	}
 	if _, err := src.Blob(t.Context(), wire.Digest{1}, nil); !errors.Is(err, staging.ErrNotHeld) {
-		t.Errorf("error %v of an unknown blob", err)
+		t.Errorf("Blob with an unknown digest: got %v, want ErrNotHeld", err)
 	}
 }

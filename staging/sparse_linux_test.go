@@ -16,7 +16,7 @@ func moved(t *testing.T) (n int64) {
 	t.Helper()
 	text, err := os.ReadFile("/proc/self/io")
 	if err != nil {
-		t.Skip("the system does not count what is read:", err)
+		t.Skip("the system has no I/O counters:", err)
 	}
 	var read, written int64
 	if _, err := fmt.Fscanf(strings.NewReader(string(text)), "rchar: %d\nwchar: %d\n", &read, &written); err != nil {
@@ -25,16 +25,16 @@ func moved(t *testing.T) (n int64) {
 	return read + written
 }
 
-// The way of a huge file to a worker and home costs what is in it, not what its
-// size says, and it is as sparse at the end.
+// The cost of sending a huge sparse file to a worker and back depends on its data, not on its size. The
+// returned file is still sparse.
 func TestHugeHoles(t *testing.T) {
 	const size = 20<<30 + 12345
 	mark := []byte("here")
 	for name, pieces := range map[string][]piece{
-		"odd places":    {{1, mark}, {7<<30 + 4093, mark}, {size - 9, mark}},
-		"hole at start": {{size - 4, mark}},
-		"hole at end":   {{0, mark}},
-		"only a hole":   nil,
+		"unaligned data": {{1, mark}, {7<<30 + 4093, mark}, {size - 9, mark}},
+		"hole at start":  {{size - 4, mark}},
+		"hole at end":    {{0, mark}},
+		"only a hole":    nil,
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir, home := t.TempDir(), t.TempDir()
@@ -45,7 +45,7 @@ func TestHugeHoles(t *testing.T) {
 			}
 			defer disk.Close()
 			if !staging.ReportsHoles(disk) {
-				t.Skip("this file system is not asked where holes are")
+				t.Skip("this file system does not report holes reliably")
 			}
 			before := moved(t)
 			in := build(t, staging.Input{Src: dir + "/disk"})
@@ -62,7 +62,7 @@ func TestHugeHoles(t *testing.T) {
 				t.Fatal(err)
 			}
 			if out.Set.Root() != in.Root() {
-				t.Error("the worker has another file")
+				t.Error("the worker's file differs from the input")
 			}
 			r := resultRequest(serving(t, out.Set), out.Set.Name())
 			r.Room = 16 << 20
@@ -72,14 +72,14 @@ func TestHugeHoles(t *testing.T) {
 				t.Fatal(err)
 			}
 			if done != total || total != out.Set.Stored() {
-				t.Errorf("progress ends with %d of %d bytes, %d are stored", done, total, out.Set.Stored())
+				t.Errorf("progress ends at %d of %d bytes, want %d of each", done, total, out.Set.Stored())
 			}
 			if n := moved(t) - before; n > 256<<20 {
-				t.Errorf("%d bytes read and written", n)
+				t.Errorf("%d bytes were read and written, want at most 256 MiB", n)
 			}
 			path := home + "/worker-0/disk"
 			if again := build(t, staging.Input{Src: path}); again.Root() != in.Root() {
-				t.Error("another file is home")
+				t.Error("the downloaded file differs from the input")
 			}
 			f, err := os.Open(path)
 			if err != nil {
@@ -89,18 +89,18 @@ func TestHugeHoles(t *testing.T) {
 			for _, p := range pieces {
 				got := make([]byte, len(p.data))
 				if _, err := f.ReadAt(got, p.off); err != nil || !bytes.Equal(got, p.data) {
-					t.Errorf("at %d: %q, %v", p.off, got, err)
+					t.Errorf("wrong data at offset %d: %q, error %v", p.off, got, err)
 				}
 			}
 			var st syscall.Stat_t
 			if err := syscall.Fstat(int(f.Fd()), &st); err != nil || st.Blocks*512 > 1<<20 {
-				t.Errorf("it takes %d bytes at home, %v", st.Blocks*512, err)
+				t.Errorf("the downloaded file occupies %d bytes, want at most 1 MiB; error %v", st.Blocks*512, err)
 			}
 		})
 	}
 }
 
-// A file that is larger than what may be copied is kept all the same when its holes are.
+// A sparse file larger than MaxSnapshotBytes is still copied to the snapshot, because holes do not count.
 func TestKeepLeavesHolesOut(t *testing.T) {
 	dir := t.TempDir()
 	keep, err := staging.NewInputSnapshot(t.TempDir())
@@ -115,7 +115,7 @@ func TestKeepLeavesHolesOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	if rest, err := s.CompleteSnapshot(t.Context()); err != nil || rest.Files != 0 {
-		t.Errorf("read in place: %+v, %v", rest, err)
+		t.Errorf("CompleteSnapshot = %+v, %v; want all files copied", rest, err)
 	}
 	if err := os.Remove(dir + "/disk"); err != nil {
 		t.Fatal(err)

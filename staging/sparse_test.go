@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// piece is what a test writes into a file that is otherwise a hole.
+// A piece is a run of data in a file that is otherwise a hole.
 type piece struct {
 	off  int64
 	data []byte
@@ -33,7 +33,7 @@ func writeSparse(t testing.TB, path string, size int64, pieces ...piece) {
 	}
 }
 
-// FuzzHoles holds that a file has the same name whether its holes are stored or not.
+// FuzzHoles checks that a sparse file and its dense copy have the same digest.
 func FuzzHoles(f *testing.F) {
 	f.Add(uint32(20<<20), []byte{})
 	f.Add(uint32(20<<20+1), []byte{0, 0, 0, 1, 0, 16, 0, 0, 9, 1, 63, 255, 255, 7})
@@ -45,7 +45,7 @@ func FuzzHoles(f *testing.F) {
 			data = data[:70]
 		}
 		var pieces []piece
-		for ; len(data) >= 7 && size > 0; data = data[7:] { // where, how much, and what
+		for ; len(data) >= 7 && size > 0; data = data[7:] { // each record has an offset, a length and a fill byte
 			off := int64(binary.BigEndian.Uint32(data) % size)
 			n := min(int64(binary.BigEndian.Uint16(data[4:]))*16, int64(size)-off)
 			pieces = append(pieces, piece{off, bytes.Repeat(data[6:7], int(n))})
@@ -64,7 +64,7 @@ func FuzzHoles(f *testing.F) {
 		write(t, dir+"/whole", whole, 0o644)
 		one, two := build(t, staging.Input{Src: dir + "/sparse", Dst: "f"}), build(t, staging.Input{Src: dir + "/whole", Dst: "f"})
 		if one.Root() != two.Root() {
-			t.Errorf("%d bytes with %d pieces have two names", size, len(pieces))
+			t.Errorf("a file of %d bytes with %d pieces has a different digest from its dense copy", size, len(pieces))
 		}
 	})
 }

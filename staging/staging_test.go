@@ -41,7 +41,7 @@ type peer struct {
 	t      testing.TB
 	lookup func(wire.JobID) (staging.Source, error)
 	opened atomic.Int64
-	wrap   func(staging.Stream) staging.Stream // of the serving end
+	wrap   func(staging.Stream) staging.Stream // wraps the serving end of each stream
 }
 
 func (p *peer) open(ctx context.Context, _ wire.NodeID) (staging.Stream, error) {

@@ -52,7 +52,7 @@ func (s *Store) withRepair(ctx context.Context, set Name, use func() error) erro
 	s.mu.Unlock()
 	for _, r := range fetched {
 		if r.Set == set {
-			r.Log.Warn("files were damaged on this host, and are fetched again", "error", err)
+			r.Log.Warn("downloading files again because they were damaged on this host", "error", err)
 			s.Verify(ctx, r.Job)
 			if s.Fetch(ctx, r) == nil {
 				return use()

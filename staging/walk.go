@@ -14,7 +14,7 @@ import (
 // maxDepth limits the depth of a walk, because every directory on the current path is held open.
 const maxDepth = 200
 
-var errTooDeep = errors.New("more than 200 directories deep")
+var errTooDeep = errors.New("the path is more than 200 directories deep")
 
 // found is an entry visited by a walk.
 type found struct {

@@ -46,7 +46,7 @@ func NewWorkspace(ctx context.Context, dir string, globs []string, set Name, sto
 	}
 	if err != nil {
 		w.Close()
-		return nil, fmt.Errorf("workspace: %w", err)
+		return nil, fmt.Errorf("prepare the task directory: %w", err)
 	}
 	return w, nil
 }
@@ -104,7 +104,7 @@ func (w *Workspace) Lend(ctx context.Context, from string) error {
 		return err
 	}}
 	if err := walk.walk(ctx, src, ""); err != nil {
-		return fmt.Errorf("own files of a program: %w", err)
+		return fmt.Errorf("move the task's own input files into its directory: %w", err)
 	}
 	return nil
 }
@@ -121,7 +121,7 @@ func (w *Workspace) path(name string) string { return filepath.Join(w.dir, filep
 func (w *Workspace) Reset(ctx context.Context, to string) (Taken, error) {
 	r := &reset{Workspace: w, to: to, back: make(map[string]bool), outputs: newOutputGlobs(w.globs)}
 	if err := r.run(ctx); err != nil {
-		return Taken{}, fmt.Errorf("put %s in order: %w", w.dir, disk.Error(err))
+		return Taken{}, fmt.Errorf("reset the task directory %s: %w", w.dir, disk.Error(err))
 	}
 	return Taken{
 		Any:       len(r.take)+len(r.made)+len(r.changes.list) > 0,
@@ -131,7 +131,7 @@ func (w *Workspace) Reset(ctx context.Context, to string) (Taken, error) {
 
 // Taken describes what [Workspace.Reset] has moved.
 type Taken struct {
-	Any       bool     // the other directory received files
+	Any       bool     // at least one file or directory was moved or created among the results
 	Unmatched []string // the globs that matched nothing
 }
 
@@ -140,7 +140,7 @@ type Taken struct {
 func (w *Workspace) isClean() (bool, error) {
 	now, err := os.Lstat(w.dir)
 	if err != nil || !now.IsDir() {
-		return false, errors.Join(err, errors.New("a program has removed its directory"))
+		return false, errors.Join(err, errors.New("a task removed its working directory"))
 	}
 	if now.Mode() != w.mode {
 		if err := os.Chmod(w.dir, w.mode); err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// workspace makes one of a directory's files.
+// workspace returns a workspace with the files of the directory src, and its path.
 func workspace(t testing.TB, src string) (*staging.Workspace, string) {
 	t.Helper()
 	set, err := staging.Build(t.Context(), []staging.Input{{Src: src, Dst: "."}}, staging.BuildOptions{HardLinks: true})
@@ -37,7 +37,8 @@ func workspace(t testing.TB, src string) (*staging.Workspace, string) {
 	return w, dir
 }
 
-// contents lists what is below a directory.
+// contents returns the entries below a directory, with the content of each file and the target of each
+// link.
 func contents(t testing.TB, dir string) map[string]string {
 	t.Helper()
 	list := make(map[string]string)
@@ -64,7 +65,7 @@ func contents(t testing.TB, dir string) map[string]string {
 	return list
 }
 
-// Every program finds the workspace as the first one did, and what it left lies elsewhere.
+// Each program finds the original inputs in the workspace, and its output files are moved elsewhere.
 func TestWorkspace(t *testing.T) {
 	src := t.TempDir()
 	write(t, src+"/a", []byte("a"), 0o644)
@@ -97,8 +98,8 @@ func TestWorkspace(t *testing.T) {
 		{"replaced", func() {
 			do(os.RemoveAll(at("d")), os.Remove(at("a")), os.Symlink("/etc", at("d")), os.Mkdir(at("a"), 0o500))
 		}, map[string]string{"a": "directory", "d": "/etc"}},
-		{"without rights", func() { do(os.Chmod(at("d/e"), 0), os.Chmod(at("d"), 0o400)) }, map[string]string{}},
-		{"made anew", func() { do(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); write(t, at("y"), nil, 0o600) }, map[string]string{"y": ""}},
+		{"permissions removed", func() { do(os.Chmod(at("d/e"), 0), os.Chmod(at("d"), 0o400)) }, map[string]string{}},
+		{"directory recreated", func() { do(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); write(t, at("y"), nil, 0o600) }, map[string]string{"y": ""}},
 		{"nothing again", func() {}, map[string]string{}},
 	} {
 		to := t.TempDir()
@@ -110,20 +111,21 @@ func TestWorkspace(t *testing.T) {
 			t.Fatalf("%s: %v", tt.name, err)
 		}
 		if d := cmp.Diff(want, contents(t, dir)); d != "" {
-			t.Fatalf("after a program that %s (-want +got):\n%s", tt.name, d)
+			t.Fatalf("%s: workspace after Reset (-want +got):\n%s", tt.name, d)
 		}
 		left := contents(t, to)
 		delete(left, staging.ChangesName) // see TestChanges
 		if d := cmp.Diff(tt.left, left); d != "" {
-			t.Errorf("%s: what it left (-want +got):\n%s", tt.name, d)
+			t.Errorf("%s: results (-want +got):\n%s", tt.name, d)
 		}
 	}
 	if info, err := os.Stat(at("a")); err != nil || info.Mode().Perm() != 0o644 {
-		t.Errorf("a has mode %v, %v", info.Mode(), err)
+		t.Errorf("a has mode %v, want 0644; error %v", info.Mode(), err)
 	}
 }
 
-// BenchmarkWorkspace puts 5,000 files in order after a program that made one and changed one.
+// BenchmarkWorkspace resets a workspace of 5,000 files after a program has created one file, and
+// optionally changed another.
 func BenchmarkWorkspace(b *testing.B) {
 	src := b.TempDir()
 	for i := range 5000 {

@@ -117,7 +117,7 @@ func (j *job) lookUp(q question) []byte {
 type question struct {
 	name string // in lower case
 	kind uint16
-	raw  []byte // the message up to the question's end
+	raw  []byte // the message up to the end of the question section
 }
 
 func parseQuestion(m []byte) (q question, ok bool) {

@@ -24,7 +24,7 @@ func TestSockets(t *testing.T) {
 		go func() {
 			for c, err := host.Accept(); err == nil; c, err = host.Accept() {
 				if from, to := c.RemoteAddr().(*net.TCPAddr), c.LocalAddr().(*net.TCPAddr); to.IP.IsLoopback() || !from.IP.IsLoopback() {
-					io.WriteString(c, "host") // from loopback no other host would be reached
+					io.WriteString(c, "host") // a connection from a loopback address could not have reached another host
 				}
 				c.Close()
 			}
@@ -50,7 +50,7 @@ func TestSockets(t *testing.T) {
 	})
 }
 
-// Workers of one host that start together all bind a port of IPv6 before any of them listens.
+// Workers that start together on one host all bind the same IPv6 port before any of them listens.
 func TestSamePortAtOnce(t *testing.T) {
 	eachWay(t, func(t *testing.T, w *world) {
 		var servers []process
@@ -76,7 +76,7 @@ l = create_server(("", 7)); print("listens")
 c, _ = l.accept()
 while data := c.recv(99): c.send(data)`
 
-// A connection outlives the link that it goes over, and not the worker at its other end.
+// A connection survives the loss of its overlay link. It is reset when the remote worker is lost.
 func TestLinkBreaks(t *testing.T) {
 	eachWay(t, func(t *testing.T, w *world) {
 		w.python(w.worker(w.pilot(), 0), echoServer).want("listens")
@@ -103,7 +103,7 @@ func TestDialPilot(t *testing.T) {
 	a, b := w.pilot(), w.pilot()
 	server, client := w.worker(a, 0), w.worker(b, 1)
 	if _, err := client.DialPilot(t.Context(), 0); !errors.Is(err, errRefused) {
-		t.Errorf("where nobody serves: %v", err)
+		t.Errorf("DialPilot without a handler: got %v, want errRefused", err)
 	}
 	server.ServePilots(func(c net.Conn, from transport.Peer) {
 		defer c.Close()
@@ -115,7 +115,7 @@ func TestDialPilot(t *testing.T) {
 	must(c.Write([]byte{1}))
 	w.link(b, w.primary)
 	if got, want := must(io.ReadAll(c)), b.ep.ID(); !slices.Equal(got, want[:]) {
-		t.Errorf("after a broken link it answers %x, want %x", got, want[:])
+		t.Errorf("reply after a broken link: got %x, want %x", got, want[:])
 	}
 }
 
@@ -132,13 +132,13 @@ func TestOnlyWithGrant(t *testing.T) {
 		r    request
 		want bool
 	}{
-		{"its own worker", granted, request{Job: testJob, Kind: kindConnect, From: second}, true},
-		{"a stranger", stranger, request{Job: testJob, Kind: kindConnect, From: second}, false},
-		{"a stranger's datagrams", stranger, request{Job: testJob, Kind: kindDatagrams, From: second}, false},
-		{"another's connection", stranger, request{Job: testJob, Kind: kindResume, From: second}, false},
-		{"a rank that nobody has", stranger, request{Job: testJob, Kind: kindConnect, From: wire.Attempt{Rank: 1 << 31}}, false},
-		{"another's worker", granted, request{Job: testJob, Kind: kindConnect, From: first}, false},
-		{"another job", granted, request{Job: wire.JobID{2}, Kind: kindConnect, From: second}, false},
+		{"worker of the requesting pilot", granted, request{Job: testJob, Kind: kindConnect, From: second}, true},
+		{"connection from a pilot without a grant", stranger, request{Job: testJob, Kind: kindConnect, From: second}, false},
+		{"datagrams from a pilot without a grant", stranger, request{Job: testJob, Kind: kindDatagrams, From: second}, false},
+		{"resuming another pilot's connection", stranger, request{Job: testJob, Kind: kindResume, From: second}, false},
+		{"unassigned rank", stranger, request{Job: testJob, Kind: kindConnect, From: wire.Attempt{Rank: 1 << 31}}, false},
+		{"worker of another pilot", granted, request{Job: testJob, Kind: kindConnect, From: first}, false},
+		{"different job", granted, request{Job: wire.JobID{2}, Kind: kindConnect, From: second}, false},
 	} {
 		s := must(c.who.ep.OpenStream(t.Context(), a.ep.ID(), wire.StreamNetwork))
 		defer s.Reset()
@@ -155,12 +155,12 @@ func TestOnlyWithGrant(t *testing.T) {
 		defer s.Reset()
 		must(0, wire.WriteValue(s, map[int]any{1: testJob, 2: "10.0.0.1"}))
 		if _, err := s.Read(make([]byte, 1)); (err == nil) != want {
-			t.Errorf("a pilot with a grant (%v) reads the roster: %v", want, err)
+			t.Errorf("reading the roster with grant = %v: got error %v", want, err)
 		}
 	}
 }
 
-// A flood to a worker that does not read stops the sender, and all arrives after the sender has ended.
+// A worker that does not read blocks the sender. All data still arrives after the sender has exited.
 func TestFlood(t *testing.T) {
 	eachWay(t, func(t *testing.T, w *world) {
 		a, b := w.pilot(), w.pilot()
@@ -175,15 +175,16 @@ try:
 except timeout: pass
 print(n)`).line()
 		if held := a.buffers.Held() + b.buffers.Held(); held > 32<<20 {
-			t.Errorf("the pilots hold %d of the %s bytes sent", held, sent)
+			t.Errorf("the pilots buffer %d of the %s bytes sent, want at most 32 MiB", held, sent)
 		}
 		slow.goOn()
 		slow.want(sent)
 	})
 }
 
-// Connections that come at once and are never closed all work, up to a limit; the rest is refused. They go
-// with their worker. Both pilots share this process's descriptors: package talk has the test with 10,000.
+// Simultaneous connections succeed up to the limit, and further ones are refused. They are released when
+// their worker exits. The limit is low here because both pilots share this process's file descriptors;
+// package talk tests 10,000 connections.
 func TestManyConnections(t *testing.T) {
 	eachWay(t, func(t *testing.T, w *world) {
 		a, b := w.pilot(), w.pilot()
@@ -195,7 +196,7 @@ func TestManyConnections(t *testing.T) {
 				select {
 				case p.connections <- struct{}{}:
 				case <-time.After(time.Minute):
-					t.Fatal("connections stay after their worker has ended")
+					t.Fatal("connections were not released after their worker exited")
 				}
 			}
 		}
@@ -216,7 +217,7 @@ func FuzzQuestion(f *testing.F) {
 	f.Fuzz(func(t *testing.T, m []byte) {
 		if q, ok := parseQuestion(m); ok {
 			if reply := (&job{size: 2, search: []string{"lab"}}).lookUp(q); reply != nil && !strings.HasPrefix(string(reply), string(m[:2])) {
-				t.Errorf("%q is answered with %q", m, reply)
+				t.Errorf("query %q got the reply %q, which has another ID", m, reply)
 			}
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
@@ -28,7 +29,7 @@ type Node struct {
 	chosen  func() (way, error)
 
 	buffers     tunnel.Buffers
-	connections chan struct{} // a semaphore
+	connections chan struct{} // semaphore that enforces the limit on connections
 	full        sync.Once
 	queued      atomic.Int64 // bytes of datagrams that wait for streams
 	lastID      atomic.Uint64
@@ -45,14 +46,14 @@ func New(rosters *roster.Node, log *slog.Logger) *Node {
 	return n
 }
 
-// reserve counts a new connection, and reports false if the limit is reached. The method release undoes
-// it.
+// reserve counts a new connection, and reports false if the limit is reached. Call release when the
+// connection ends.
 func (n *Node) reserve() bool {
 	select {
 	case n.connections <- struct{}{}:
 		return true
 	default:
-		n.full.Do(func() { n.log.Warn("connections of workers are refused", "open", cap(n.connections)) })
+		n.full.Do(func() { n.log.Warn("refusing connections of workers: too many are open", "open", cap(n.connections)) })
 		return false
 	}
 }
@@ -86,7 +87,7 @@ func (n *Node) job(r *roster.Roster) (*job, error) {
 	}
 	table, _ := r.Table()
 	if len(table.Members) > roster.MaxRanks {
-		return nil, fmt.Errorf("it has addresses for %d workers; give --network host", roster.MaxRanks)
+		return nil, hint.Errorf(fmt.Errorf("a private network supports at most %d workers", roster.MaxRanks), "add --network host")
 	}
 	j := &job{node: n, roster: r, size: len(table.Members), search: searchDomains(),
 		workers: make(map[int]*Worker), connections: make(map[connectionID]*connection), opening: make(map[wire.NodeID]chan struct{})}
@@ -120,7 +121,7 @@ func (j *job) watch() {
 	}
 }
 
-// counts reports whether an attempt is neither lost nor replaced.
+// counts reports whether attempt a is still valid, that is, neither lost nor replaced by a newer one.
 func counts(t *roster.Table, a wire.Attempt) bool {
 	m := t.Member(int(a.Rank))
 	return m.Attempt < a.Attempt || m.Attempt == a.Attempt && m.State != roster.Lost

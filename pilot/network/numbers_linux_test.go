@@ -18,7 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// pump is a worker of the benchmarks: "pump ADDRESS" receives, "pump ADDRESS BYTES" sends and prints the seconds.
+// pump is the worker program of the benchmarks. "pump ADDRESS" receives data. "pump ADDRESS BYTES" sends
+// data and prints the elapsed seconds.
 func pump(args []string) {
 	if len(args) == 2 {
 		fmt.Println(send(must(net.Dial("tcp", args[0])), must(strconv.Atoi(args[1]))))
@@ -31,7 +32,7 @@ func pump(args []string) {
 	}
 }
 
-// send returns the seconds until the other end has got so many bytes.
+// send writes the given number of bytes, and returns the seconds until the peer has received them.
 func send(c net.Conn, bytes int) float64 {
 	defer c.Close()
 	began, buf := time.Now(), make([]byte, 256<<10)
@@ -60,7 +61,8 @@ func median(n int, f func() float64) float64 {
 	return list[n/2]
 }
 
-// relays returns the address of the least that two pilots could do: they copy, with TLS between them.
+// relays starts two plain relays with TLS between them, and returns the address of the first. They are the
+// baseline: two pilots cannot do less work than that.
 func (w *world) relays(to string) string {
 	config := must(w.authority.Identity(wire.RolePilot, "site")).TLSConfig("plain")
 	relay := func(l net.Listener, dial func() net.Conn) string {
@@ -94,8 +96,8 @@ func BenchmarkNear(b *testing.B) {
 	}
 }
 
-// BenchmarkStart measures what the network adds to the start of a worker. This binary stands for the
-// pilot's, which is built with CGO_ENABLED=0.
+// BenchmarkStart measures how much the network delays the start of a worker. The test binary plays the
+// role of the pilot binary, which is built with CGO_ENABLED=0.
 func BenchmarkStart(b *testing.B) {
 	for _, way := range ways() {
 		b.Run(way.name, func(b *testing.B) {
@@ -118,7 +120,8 @@ func BenchmarkStart(b *testing.B) {
 	}
 }
 
-// BenchmarkFar compares a connection with one of the overlay's own streams, at 100 ms and 200 Mbit/s.
+// BenchmarkFar compares a worker's connection with a plain overlay stream, on a link with a round-trip
+// time of 100 ms and 200 Mbit/s.
 func BenchmarkFar(b *testing.B) {
 	wan := testbed.WideArea(b, testbed.Place{Name: "far", Inbound: testbed.Anything})
 	far, line := wan.Sites[0], testbed.Line{Delay: 50 * time.Millisecond, Rate: 200e6}

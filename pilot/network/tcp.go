@@ -145,7 +145,7 @@ func (w *Worker) connectFar(ctx context.Context, r request, accept func() (net.C
 }
 
 // ask opens a stream and sends r on it. While the other pilot is unreachable, it retries until the timeout
-// patience expires.
+// expires.
 func (j *job) ask(ctx context.Context, r *request, patience time.Duration) (*transport.Stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -160,7 +160,7 @@ func (j *job) ask(ctx context.Context, r *request, patience time.Duration) (*tra
 			return s, err
 		}
 		if !backoff.Sleep(ctx, wait) {
-			j.node.log.Debug("a worker is not reached", "rank", r.To.Rank, "error", err)
+			j.node.log.Debug("cannot reach worker", "rank", r.To.Rank, "error", err)
 			return nil, err
 		}
 	}

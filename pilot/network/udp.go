@@ -18,8 +18,8 @@ const (
 	// On a stream, each datagram is preceded by its source port, destination port and length.
 	datagramHeader = 6
 
-	maxOutbox  = 512      // datagrams that wait for one stream; more are dropped
-	maxQueued  = 16 << 20 // bytes that wait for all streams
+	maxOutbox  = 512      // limit on the datagrams queued for one stream; further ones are dropped
+	maxQueued  = 16 << 20 // limit on the bytes queued for all streams
 	maxOutside = 256      // limit on a worker's ports that use the host's network
 
 	datagramPatience = 10 * time.Second // timeout for opening or writing to a stream

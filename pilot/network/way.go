@@ -19,16 +19,16 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
-// A way is a mechanism that intercepts the network traffic of a worker's programs.
+// A driver is a mechanism that intercepts the network traffic of a worker's programs.
 type way struct {
 	name string
-	// open sets the way up for a job with size workers. The setup lasts until ctx ends.
+	// open prepares the driver for a job with size workers. Its resources are freed when ctx ends.
 	open func(ctx context.Context, size int) (attachFunc, error)
 }
 
 type attachFunc func(ctx context.Context, rank int, r sock.Router) (attachment, error)
 
-// An attachment connects one worker to a way. Packages seccomp and netns document the methods.
+// An attachment connects one worker to a driver. Packages seccomp and netns document the methods.
 type attachment interface {
 	Entry() enter.Spec
 	Dial(ctx context.Context, from netip.AddrPort, port uint16) (net.Conn, error)
@@ -38,11 +38,11 @@ type attachment interface {
 	Close()
 }
 
-// tryTimeout is the timeout for testing one way. A test normally takes milliseconds.
+// tryTimeout is the timeout for testing one driver. A test normally takes milliseconds.
 const tryTimeout = 20 * time.Second
 
-// try returns the name of the way that works on this host, or an error if none does. The first call tests
-// the ways with a real process and a real connection.
+// try returns the name of the driver that works on this host, or an error if none does. The first call
+// tests the drivers with a real process and a real connection.
 func (n *Node) try() (string, error) {
 	way, err := n.chosen()
 	return way.name, err
@@ -51,7 +51,7 @@ func (n *Node) try() (string, error) {
 // TryAhead starts to test in the background whether this host supports private networks. The returned
 // function waits for the test. It returns "" on success, and otherwise the reason for the failure.
 func (n *Node) TryAhead() (wait func() string) {
-	go n.try() //nolint:errcheck // wait gets the same answer
+	go n.try() //nolint:errcheck // the result is cached, and wait returns it
 	return func() string {
 		if _, err := n.try(); err != nil {
 			return err.Error()
@@ -64,9 +64,9 @@ func (n *Node) TryAhead() (wait func() string) {
 func Allowed() string {
 	name, err := New(nil, slog.New(slog.DiscardHandler)).try()
 	if err != nil {
-		return "not possible: " + err.Error()
+		return "private networks are not supported: " + err.Error()
 	}
-	return "possible, by " + name
+	return "private networks are supported, using " + name
 }
 
 func (n *Node) choose() (way, error) {
@@ -77,9 +77,9 @@ func (n *Node) choose() (way, error) {
 			return w, nil
 		}
 		reasons = append(reasons, w.name+": "+strings.Join(strings.Fields(err.Error()), " "))
-		n.log.Info("no way into the networks of jobs", "way", w.name, "error", err)
+		n.log.Info("network driver does not work on this host", "driver", w.name, "error", err)
 	}
-	return way{}, errors.New(cmp.Or(strings.Join(reasons, "; "), "it needs Linux on amd64 or arm64, and this is "+runtime.GOOS+"/"+runtime.GOARCH))
+	return way{}, errors.New(cmp.Or(strings.Join(reasons, "; "), "private networks need Linux on amd64 or arm64, but this host runs "+runtime.GOOS+"/"+runtime.GOARCH))
 }
 
 func (w way) try() error {
@@ -98,7 +98,7 @@ func (w way) try() error {
 	return entry.Try(ctx, entry.Program(), Command, "trial")
 }
 
-// A greeter is the router used for testing a way. It sends one byte on each connection.
+// A greeter is the router used for testing a driver. It sends one byte on each connection.
 type greeter struct{}
 
 func (greeter) Send(uint16, netip.AddrPort, []byte) {}
@@ -111,7 +111,7 @@ func (greeter) Connect(_ uint16, _ netip.AddrPort, p sock.Pending) {
 	}
 }
 
-// trial is the main function of the worker process that tests a way.
+// trial is the main function of the worker process that tests a driver.
 func trial() error {
 	if name, _ := os.Hostname(); name != roster.Name(0) {
 		return errors.New("the pilot cannot write to the memory of a worker")

@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
-// ways returns the ways in order of preference.
+// ways returns the drivers in order of preference.
 func ways() []way { return []way{{"seccomp", openSeccomp}, {"namespaces", openNamespaces}} }
 
 func openSeccomp(ctx context.Context, size int) (attachFunc, error) {

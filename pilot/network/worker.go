@@ -29,7 +29,7 @@ type Worker struct {
 	job       *job
 	self      wire.Attempt
 	way       attachment
-	attached  chan struct{} // closed when way is set; the way's goroutines start earlier
+	attached  chan struct{} // closed once driver is set; the driver's goroutines start earlier
 	life      context.Context
 	cancel    context.CancelFunc
 	questions chan struct{} // semaphore for queries to the host's name server
@@ -46,21 +46,22 @@ type Worker struct {
 // worker's connection.
 type Service = func(context.Context) (net.Conn, error)
 
-// Join adds an attempt to the network of its job.
+// Join adds an attempt to the network of its job. It fails if the attempt is lost or replaced, or if this
+// host supports no private networks. The caller must close the Worker.
 func (n *Node) Join(r *roster.Roster, self wire.Attempt) (*Worker, error) {
 	if table, _ := r.Table(); !counts(table, self) {
-		return nil, errors.New("a newer attempt has its place")
+		return nil, errors.New("a newer attempt has replaced this worker")
 	}
 	j, err := n.job(r)
 	if err != nil {
-		return nil, fmt.Errorf("the job's network: %w", err)
+		return nil, fmt.Errorf("set up the job's network: %w", err)
 	}
 	w := &Worker{job: j, self: self, attached: make(chan struct{}), questions: make(chan struct{}, maxQuestions),
 		services: make(map[netip.AddrPort]Service), outboxes: make(map[int]chan []byte), outside: make(map[uint16]*net.UDPConn)}
 	w.life, w.cancel = context.WithCancel(r.Context())
 	if w.way, err = j.attach(w.life, int(self.Rank), router{w}); err != nil {
 		w.cancel()
-		return nil, fmt.Errorf("the job's network: %w", err)
+		return nil, fmt.Errorf("connect the worker to the job's network: %w", err)
 	}
 	close(w.attached)
 	j.mu.Lock()
@@ -101,7 +102,7 @@ func (w *Worker) Close() {
 	w.cancel()
 }
 
-// Entry returns the description with which a program enters the worker's network.
+// Entry returns the specification that package enter needs to start a program in the worker's network.
 func (w *Worker) Entry() enter.Spec {
 	if w == nil {
 		return enter.Spec{}
@@ -158,7 +159,7 @@ func (w *Worker) Serve(host string, port uint16, s Service) error {
 			return fmt.Errorf("serve %v: %w", at, err)
 		}
 	default:
-		return fmt.Errorf("%s is no name of the pilot", host)
+		return fmt.Errorf("%q is not a host name of the pilot", host)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -166,8 +167,8 @@ func (w *Worker) Serve(host string, port uint16, s Service) error {
 	return nil
 }
 
-// DialPilot connects to the remote pilot that runs the worker rank. Unlike a stream, the connection
-// survives a broken link, as the connections of programs do.
+// DialPilot connects to the remote pilot that runs the worker with the given rank. Unlike a stream, the
+// connection survives a broken link, as the connections of programs do.
 func (w *Worker) DialPilot(ctx context.Context, rank int) (net.Conn, error) {
 	r := w.request(kindConnect, rank)
 	r.ToPilot = true
@@ -198,7 +199,7 @@ func at(a wire.Attempt, port uint16) netip.AddrPort {
 	return netip.AddrPortFrom(roster.Addr(int(a.Rank)), port)
 }
 
-// router adapts a Worker to the interface that its way calls.
+// router adapts a Worker to the interface that its driver calls.
 type router struct{ *Worker }
 
 var _ sock.Router = router{}

@@ -44,7 +44,7 @@ func must[T any](v T, err error) T {
 
 var testJob = wire.JobID{1}
 
-// A world is a job of three ranks. Its primary relays for its pilots.
+// A world is a test job with three ranks. Its primary relays traffic between its pilots.
 type world struct {
 	t         testing.TB
 	way       way
@@ -67,7 +67,7 @@ func eachWay(t *testing.T, f func(*testing.T, *world)) {
 
 func newWorld(t testing.TB, way way) *world {
 	if err := way.try(); err != nil && os.Getenv("ZORILLA_TESTBED") == "" {
-		t.Skipf("this machine does not allow it: %v", err)
+		t.Skipf("this machine does not support the driver: %v", err)
 	} else if err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +127,7 @@ func (w *world) worker(p *member, rank uint32) *Worker {
 	return worker
 }
 
-// A process runs in a worker until the test ends.
+// A process is a program that runs in a worker's network until the test ends.
 type process struct {
 	t   testing.TB
 	in  io.WriteCloser

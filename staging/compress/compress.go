@@ -29,7 +29,7 @@ const (
 	headerSize = 4
 	compressed = 1 << 31
 	leastBlock = 4 << 10 // smaller blocks are not worth compressing
-	maxSkipped = 64      // most blocks between two samples of incompressible data
+	maxSkipped = 64      // maximum number of blocks between two samples of incompressible data
 	coders     = 2       // concurrent encoders, and concurrent decoders
 
 	resample = 10 * time.Millisecond // longest time between samples, which are cheap on a slow link
@@ -37,7 +37,7 @@ const (
 	pause    = time.Second           // how long compression stops if the encoder was the bottleneck
 )
 
-// The options are constant and valid, so there are no errors.
+// Creating the encoder and the decoder cannot fail, because their options are constant and valid.
 var (
 	encoder = sync.OnceValue(func() *zstd.Encoder {
 		e, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(window), zstd.WithEncoderCRC(false),
@@ -179,7 +179,7 @@ func (r *Reader) next() (err error) {
 	header := binary.BigEndian.Uint32(b[:])
 	size := int(header &^ compressed)
 	if size == 0 || size > BlockSize {
-		return fmt.Errorf("%w: block of %d bytes", wire.ErrInvalid, size)
+		return fmt.Errorf("%w: invalid block size of %d bytes", wire.ErrInvalid, size)
 	}
 	if header&compressed == 0 {
 		r.raw = size
@@ -190,7 +190,7 @@ func (r *Reader) next() (err error) {
 		return unexpected(err)
 	}
 	if r.out, err = decoder().DecodeAll(r.in, r.out[:0]); err != nil || len(r.out) == 0 {
-		return fmt.Errorf("%w: a compressed block is damaged", wire.ErrInvalid)
+		return fmt.Errorf("%w: cannot decompress a block", wire.ErrInvalid)
 	}
 	r.ready = r.out
 	return nil

@@ -13,7 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// link takes a time for each block, on a clock that also goes on whenever it is read.
+// link is a writer with a fake clock. Each block advances the clock by a fixed time, and so does each
+// reading of the clock.
 type link struct {
 	bytes.Buffer
 	now  time.Time
@@ -33,7 +34,7 @@ func TestWhenItPays(t *testing.T) {
 		name        string
 		data        []byte
 		each        time.Duration
-		least, most float64 // of its size
+		least, most float64 // bounds on the bytes sent, as a fraction of the input
 	}{
 		{"text", text, time.Second, 0, 0.01},
 		{"noise", noise, time.Second, 1, 1.001},
@@ -47,10 +48,10 @@ func TestWhenItPays(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := float64(l.Len()) / float64(len(c.data)); got < c.least || got > c.most {
-			t.Errorf("%s: %.3f of its size was sent, want %v to %v", c.name, got, c.least, c.most)
+			t.Errorf("%s: compression ratio is %.3f, want %v to %v", c.name, got, c.least, c.most)
 		}
 		if got, err := io.ReadAll(NewReader(l)); err != nil || !bytes.Equal(got, c.data) {
-			t.Errorf("%s: other bytes came, %v", c.name, err)
+			t.Errorf("%s: decoded data differs from the input, error %v", c.name, err)
 		}
 	}
 }
@@ -64,11 +65,11 @@ func TestBadBlocks(t *testing.T) {
 		stream []byte
 		want   error
 	}{
-		"empty":    {block(0, nil), wire.ErrInvalid},
-		"too long": {block(compressed|1<<30, nil), wire.ErrInvalid},
-		"garbage":  {block(compressed|7, []byte("garbage")), wire.ErrInvalid},
-		"bomb":     {block(compressed|uint32(len(bomb)), bomb), wire.ErrInvalid},
-		"cut off":  {block(7, []byte("gar")), io.ErrUnexpectedEOF},
+		"empty":     {block(0, nil), wire.ErrInvalid},
+		"oversized": {block(compressed|1<<30, nil), wire.ErrInvalid},
+		"garbage":   {block(compressed|7, []byte("garbage")), wire.ErrInvalid},
+		"bomb":      {block(compressed|uint32(len(bomb)), bomb), wire.ErrInvalid},
+		"truncated": {block(7, []byte("gar")), io.ErrUnexpectedEOF},
 	} {
 		if _, err := io.ReadAll(NewReader(bytes.NewReader(c.stream))); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
@@ -87,6 +88,6 @@ func TestSlowLinkSamplesEachBlock(t *testing.T) {
 	out.Reset()
 	now = now.Add(resample)
 	if w.Write(make([]byte, 4*BlockSize)); out.Len() > BlockSize/2 {
-		t.Errorf("zeros behind noise took %d bytes", out.Len())
+		t.Errorf("zeros after random data took %d bytes, want them compressed", out.Len())
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Those who remove old files leave what is in use: systemd-tmpfiles by the lock that it
-// looks for, the others by the time when a file was last read.
+// Cleaners of temporary files must skip a directory that is in use. systemd-tmpfiles checks for a lock,
+// and other cleaners check the access times.
 func TestInUse(t *testing.T) {
 	t.Parallel()
 	base := t.TempDir()
@@ -25,7 +25,7 @@ func TestInUse(t *testing.T) {
 	}
 	again, err := disk.Shield(base)
 	if err != nil {
-		t.Errorf("a second agent: %v", err)
+		t.Errorf("second call to Shield: %v", err)
 	} else {
 		again.Close()
 	}
@@ -35,7 +35,7 @@ func TestInUse(t *testing.T) {
 	}
 	defer other.Close()
 	if err := filelock.Try(other, filelock.Exclusive); err == nil {
-		t.Error("a cleaner gets the lock")
+		t.Error("a cleaner can lock the shielded directory")
 	}
 
 	old := time.Now().Add(-40 * 24 * time.Hour).Truncate(time.Second)
@@ -56,17 +56,17 @@ func TestInUse(t *testing.T) {
 	}
 	if read := time.Unix(st.Atim.Unix()); !read.After(old) {
 		if opts, _ := exec.Command("findmnt", "-no", "OPTIONS", "-T", base).Output(); strings.Contains(string(opts), "noatime") {
-			t.Skipf("nobody sees here when files are read: %s", opts)
+			t.Skipf("this file system does not record access times: %s", opts)
 		}
-		t.Errorf("the file was last read at %v", read)
+		t.Errorf("the access time is still %v", read)
 	}
 	if written := time.Unix(st.Mtim.Unix()); !written.Equal(old) {
-		t.Errorf("the file was changed at %v", written)
+		t.Errorf("the modification time changed to %v", written)
 	}
 	if err := held.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if err := filelock.Try(other, filelock.Exclusive); err != nil {
-		t.Errorf("the lock stays: %v", err)
+		t.Errorf("the directory is still locked after Close: %v", err)
 	}
 }

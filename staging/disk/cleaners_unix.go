@@ -75,6 +75,6 @@ func touch(dir int, name string) {
 	if err != nil {
 		return
 	}
-	unix.Read(fd, make([]byte, 1)) //nolint:errcheck // one that cannot be read is as old as before
+	unix.Read(fd, make([]byte, 1)) //nolint:errcheck // on failure the access time is only left unchanged
 	unix.Close(fd)
 }

@@ -5,7 +5,7 @@ import (
 	"io"
 )
 
-// Shield does nothing: Windows removes no temporary files by their age.
+// Shield does nothing, because Windows does not remove temporary files by age.
 func Shield(string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
 // Freshen does nothing, for the same reason as [Shield].

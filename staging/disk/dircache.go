@@ -26,7 +26,7 @@ const maxCachedDirs = 8
 type CachedDir struct {
 	*os.Root
 	name  string
-	users atomic.Int32 // including the cache
+	users atomic.Int32 // reference count; the cache itself holds one reference
 
 	smallOnce sync.Once
 	small     *smallWriter
@@ -108,10 +108,10 @@ func (d *CachedDir) Release() {
 	d.Close()
 }
 
-// WriteSmall creates a new file in the directory with few system calls, and reports whether it
-// did. The name must have no slash. The file gets exactly the permissions perm, and the
-// modification time mtime in nanoseconds since 1970 unless that is 0. If WriteSmall returns false
-// it has left no file, and the caller must use package os, which also names the error.
+// WriteSmall creates a new file in the directory with few system calls, and reports whether it did. The
+// name must have no slash. The file gets exactly the permissions perm, and the modification time mtime in
+// nanoseconds since 1970 unless that is 0. If WriteSmall returns false, no file was created. The caller
+// must then retry with package os, which returns a proper error.
 func (d *CachedDir) WriteSmall(base string, data []byte, perm fs.FileMode, mtime int64) bool {
 	d.smallOnce.Do(func() { d.small = newSmallWriter(d.Root) })
 	return d.small != nil && d.small.write(base, data, perm, mtime)

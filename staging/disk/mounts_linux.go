@@ -111,7 +111,7 @@ func (v view) enter(dir int, name string) (int, error) {
 		return -1, unix.ENOTDIR
 	}
 	if st.Mode&0o700 != 0o700 {
-		unix.Chmod(descriptor(at), 0o700) //nolint:errcheck // the opening tells
+		unix.Chmod(descriptor(at), 0o700) //nolint:errcheck // Openat reports a lack of permission
 	}
 	return unix.Openat(at, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 }
@@ -130,7 +130,7 @@ func mountOf(fd int) (string, error) {
 			return string(bytes.TrimSpace(id)), nil
 		}
 	}
-	return "", errors.New("the kernel does not tell the mounts of open files")
+	return "", errors.New("the kernel does not report the mount IDs of open files")
 }
 
 // listed reports whether fd, which was opened as name in dir, is in the list of mounts. It returns an
@@ -145,11 +145,11 @@ func listed(dir, fd int, name string) (bool, error) {
 		return false, err
 	}
 	if path != filepath.Join(parent, name) {
-		return false, fmt.Errorf("it is not known whether something is mounted there: it is also %s", path)
+		return false, fmt.Errorf("cannot check for a mount point: the path resolves to %s", path)
 	}
 	list, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
-		return false, fmt.Errorf("it is not known whether something is mounted there: %w", err)
+		return false, fmt.Errorf("cannot check for a mount point: %w", err)
 	}
 	for line := range bytes.Lines(list) {
 		if f := bytes.Fields(line); len(f) > 4 && unescape(f[4]) == path {

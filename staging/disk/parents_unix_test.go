@@ -5,6 +5,7 @@ package disk_test
 import (
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -12,21 +13,22 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// The check in Go and the one in the shell refuse the same paths, for the same reasons.
+// CheckParent and the shell function gat_open reject the same paths, for the same reasons.
 func TestParentsInGoAndShell(t *testing.T) {
 	t.Parallel()
+	// These patterns follow the unsafe path in an error. The first requires the owner's ID, the second the mode.
 	const (
-		foreign = ": belongs to another user (uid 12345)"
-		open    = ": others may rename"
+		foreign = `[: ].*\b12345\b`
+		open    = `[: ].*(0777|rwxrwxrwx)`
 	)
 	for _, c := range []struct{ name, setup, path, want string }{
 		{"own", "mkdir -p 'a b/c'", "a b/c", ""},
 		{"own links", "mkdir -p a/b; ln -s a rel; ln -s \"$PWD/rel/b\" abs", "abs/../b/", ""},
-		{"open parent", "mkdir -p a/b; chmod 777 a", "a/b", "/a" + open},
-		{"link in an open directory", "mkdir -m777 a; mkdir b; ln -s ../b a/link", "a/link", "/a" + open},
-		{"link through an open directory", "mkdir -m777 a; mkdir b; ln -s ../b a/link; ln -s a/link first", "first", "/a" + open},
-		{"link into an open directory", "mkdir -p a/b; chmod 777 a; ln -s a/b link", "link", "/a" + open},
-		{"loop", "ln -s loop loop", "loop", "link"},
+		{"world-writable parent", "mkdir -p a/b; chmod 777 a", "a/b", "/a" + open},
+		{"link in a world-writable directory", "mkdir -m777 a; mkdir b; ln -s ../b a/link", "a/link", "/a" + open},
+		{"link through a world-writable directory", "mkdir -m777 a; mkdir b; ln -s ../b a/link; ln -s a/link first", "first", "/a" + open},
+		{"link into a world-writable directory", "mkdir -p a/b; chmod 777 a; ln -s a/b link", "link", "/a" + open},
+		{"loop", "ln -s loop loop", "loop", `/loop\b`},
 		{"foreign and sticky", "mkdir -m1777 a; chown 12345 a", "a", "/a" + foreign},
 		{"foreign parent", "mkdir -p a/b/c; chown 12345 a", "a/b/c", "/a" + foreign},
 		{"foreign link", "mkdir -m1777 a; mkdir b; ln -s ../b a/link; chown -h 12345 a/link", "a/link", "/a/link" + foreign},
@@ -34,7 +36,7 @@ func TestParentsInGoAndShell(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if strings.Contains(c.setup, "chown") && os.Getuid() != 0 {
-				t.Skip("only root can give a file to another user")
+				t.Skip("only root can change the owner of a file")
 			}
 			dir := t.TempDir()
 			path := dir + "/" + c.path
@@ -49,8 +51,8 @@ func TestParentsInGoAndShell(t *testing.T) {
 				results["CheckParent"] = err.Error()
 			}
 			for by, got := range results {
-				if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
-					t.Errorf("%s of %s after %q: got %q, want %q", by, c.path, c.setup, got, c.want)
+				if (got == "") != (c.want == "") || !regexp.MustCompile(c.want).MatchString(got) {
+					t.Errorf("%s of %s after %q: got %q, want a match of %q", by, c.path, c.setup, got, c.want)
 				}
 			}
 		})

@@ -53,7 +53,7 @@ func OwnDir(parent string) (string, error) {
 // anyone.
 func SafeDir(path string) error {
 	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("make directory: %w", err)
+		return fmt.Errorf("create a private directory: %w", err)
 	}
 	return CheckDir(path)
 }
@@ -76,7 +76,7 @@ func CheckDir(path string) error {
 		return &TakenError{path, fmt.Sprintf("belongs to another user (uid %d)", uid)}
 	}
 	if hasModeBits && info.Mode().Perm()&0o077 != 0 {
-		return &TakenError{path, fmt.Sprintf("is open to others (mode %04o)", info.Mode().Perm())}
+		return &TakenError{path, fmt.Sprintf("is accessible to other users (mode %04o)", info.Mode().Perm())}
 	}
 	return nil
 }
@@ -84,13 +84,13 @@ func CheckDir(path string) error {
 // maxLinks is how many symbolic links Linux follows in one path.
 const maxLinks = 40
 
-// CheckParent refuses a directory in which another user could replace our files. It checks
-// every directory and every symbolic link on the way there:
+// CheckParent returns an error for a directory in which another user could replace this user's files. It
+// checks every directory and every symbolic link in the path:
 //
-//   - The owner must be this user, root, or the owner of the root directory. (In a user
-//     namespace root appears under another number.) The sticky bit does not restrict the owner.
-//   - A directory that others may write to must have the sticky bit, as /tmp has. Members of
-//     our own groups do not count as others, because on many clusters all disks belong to groups.
+//   - The owner must be this user, root, or the owner of the root directory. (In a user namespace, root
+//     appears under another user ID.) The sticky bit does not restrict the owner.
+//   - A directory that other users may write to must have the sticky bit, as /tmp has. Members of this
+//     user's groups are trusted, because on many clusters all disks belong to groups.
 //
 // The shell function gat_open of package gat has the same rules.
 func CheckParent(dir string) error {
@@ -132,7 +132,7 @@ func CheckParent(dir string) error {
 		}
 		links++
 		if links > maxLinks {
-			return fmt.Errorf("%s: too many links", dir)
+			return fmt.Errorf("%s: too many levels of symbolic links", dir)
 		}
 		if filepath.IsAbs(target) {
 			at = "/"
@@ -148,11 +148,11 @@ func checkStep(path string, info fs.FileInfo, admin int) error {
 	mode := info.Mode()
 	switch {
 	case uid != 0 && uid != admin && uid != os.Getuid():
-		return fmt.Errorf("%s: belongs to another user (uid %d), who may replace what is in it", path, uid)
+		return fmt.Errorf("%s: belongs to another user (uid %d), who could replace the files in it", path, uid)
 	case mode&(fs.ModeSymlink|fs.ModeSticky) != 0:
 		return nil
 	case mode&0o002 != 0, mode&0o020 != 0 && !inGroup(gid):
-		return fmt.Errorf("%s: others may rename what is in it, for it has no sticky bit (mode %04o)", path, mode.Perm())
+		return fmt.Errorf("%s: other users could replace files in this directory, because it is writable and has no sticky bit (mode %04o)", path, mode.Perm())
 	}
 	return nil
 }

@@ -11,18 +11,18 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Others can take the name that is ours. Then we have another one, the same for all
-// that come.
+// If another user has taken the usual name, OwnDir chooses another name, and later calls return that same
+// name.
 func TestOwnTaken(t *testing.T) {
 	t.Parallel()
 	for name, take := range map[string]func(path string) error{
-		"free":           func(string) error { return nil },
-		"a file":         func(path string) error { return os.WriteFile(path, nil, 0o600) },
-		"a link":         func(path string) error { return os.Symlink(t.TempDir(), path) },
-		"open to others": func(path string) error { return os.Mkdir(path, 0o755) },
-		"another user's": func(path string) error {
+		"free":      func(string) error { return nil },
+		"a file":    func(path string) error { return os.WriteFile(path, nil, 0o600) },
+		"a link":    func(path string) error { return os.Symlink(t.TempDir(), path) },
+		"mode 0755": func(path string) error { return os.Mkdir(path, 0o755) },
+		"foreign owner": func(path string) error {
 			if os.Getuid() != 0 {
-				return os.Symlink("/", path) // only root can give a directory away
+				return os.Symlink("/", path) // only root can change the owner of a directory
 			}
 			if err := os.Mkdir(path, 0o700); err != nil {
 				return err
@@ -37,34 +37,34 @@ func TestOwnTaken(t *testing.T) {
 		}
 		first, err := disk.OwnDir(dir)
 		if err != nil || disk.CheckDir(first) != nil || !disk.IsBase(first) {
-			t.Errorf("%s: got %q, %v", name, first, err)
+			t.Errorf("%s: OwnDir = %q, %v; want a private base directory", name, first, err)
 		}
 		if (first == usual) != (name == "free") {
-			t.Errorf("%s: got %q", name, first)
+			t.Errorf("%s: OwnDir = %q, want the usual name only if it is free", name, first)
 		}
 		if again, err := disk.OwnDir(dir); err != nil || again != first {
-			t.Errorf("%s: got %q and then %q, %v", name, first, again, err)
+			t.Errorf("%s: OwnDir returned %q and then %q, %v; want the same directory", name, first, again, err)
 		}
 	}
 }
 
-// Who may write to a directory may exchange what is in it, but for the sticky bit.
+// A user who may write to a directory can replace its entries, unless it has the sticky bit.
 func TestCheckParent(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		mode, above os.FileMode
-		group       int // 0: ours
+		group       int // 0 means this user's group
 		want        string
 	}{
 		{0o755, 0o755, 0, ""},
 		{0o777 | os.ModeSticky, 0o755, 0, ""},
 		{0o770, 0o755, 0, ""},
-		{0o777, 0o755, 0, "inner: others may rename"},
-		{0o700, 0o777, 0, "above: others may rename"},
-		{0o770, 0o755, 12345, "inner: others may rename"},
+		{0o777, 0o755, 0, "/inner:"},
+		{0o700, 0o777, 0, "/above:"},
+		{0o770, 0o755, 12345, "/inner:"},
 	} {
 		if c.group != 0 && os.Getuid() != 0 {
-			continue // only root can give a directory away
+			continue // only root can assign a group that it is not a member of
 		}
 		above := filepath.Join(t.TempDir(), "above")
 		inner := filepath.Join(above, "inner")
@@ -83,7 +83,7 @@ func TestCheckParent(t *testing.T) {
 		}
 		err := disk.CheckParent(inner)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%v in %v, group %d: got %v, want %q", c.mode, c.above, c.group, err, c.want)
+			t.Errorf("mode %v below mode %v, group %d: got %v, want an error that names %q", c.mode, c.above, c.group, err, c.want)
 		}
 	}
 }

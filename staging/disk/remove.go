@@ -8,15 +8,15 @@ import (
 
 // ErrMounted means that a file system is mounted inside a directory that was to be removed, and could not
 // be unmounted. The mounted file system was not touched.
-var ErrMounted = errors.New("something is mounted there, and we may not unmount it")
+var ErrMounted = errors.New("a file system is mounted there and cannot be unmounted")
 
-// maxListed is how many of the paths that could not be removed an error names.
+// maxListed is the maximum number of paths that a [Leftover] lists.
 const maxListed = 8
 
 // A Leftover is an error that lists the paths that could not be removed.
 type Leftover struct {
 	Errs []error // each names a path and a reason; at most 8
-	More int     // how many other paths there are
+	More int     // number of further paths that could not be removed
 }
 
 func (l *Leftover) Error() string {

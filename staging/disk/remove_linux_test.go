@@ -18,10 +18,10 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
-// What this program does when the variables are set.
+// Environment variables that select the role of the test binary.
 const (
-	insideVar = "ZORILLA_TEST_INSIDE" // tests run in a mount namespace of their own
-	removeVar = "ZORILLA_TEST_REMOVE" // it removes a path, seeing mounts in the way with this number
+	insideVar = "ZORILLA_TEST_INSIDE" // the tests are running in their own mount namespace
+	removeVar = "ZORILLA_TEST_REMOVE" // remove a path, using the method of detecting mounts that has this number
 )
 
 func TestMain(m *testing.M) {
@@ -39,10 +39,10 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// removers are all the ways in which this project removes a directory, as
-// commands that print what they have left.
+// removers returns a command for each implementation of directory removal. Each command prints the paths
+// that it could not remove.
 func removers(t *testing.T) map[string]func(path string) *exec.Cmd {
-	self := filepath.Join(t.TempDir(), "remove") // others may not read this program
+	self := filepath.Join(t.TempDir(), "remove") // a copy, because other users may lack access to the test binary
 	os.Chmod(filepath.Dir(filepath.Dir(self)), 0o755)
 	program, err := os.ReadFile("/proc/self/exe")
 	if err == nil {
@@ -66,8 +66,8 @@ func removers(t *testing.T) map[string]func(path string) *exec.Cmd {
 	return m
 }
 
-// inside reports whether this process has a mount namespace of its own. If not it runs
-// the test in one that has.
+// inside reports whether this process has its own mount namespace. If not, it runs the test in a child
+// process that has one.
 func inside(t *testing.T) bool {
 	if os.Getenv(insideVar) != "" {
 		return true
@@ -89,8 +89,8 @@ func inside(t *testing.T) bool {
 	return false
 }
 
-// A stage is a directory "tree" that is to be removed, beside one "archive"
-// that holds a file and a mount with another.
+// A stage is a test directory that contains "tree", which is to be removed, and "archive", which must
+// survive. The archive contains a file, and a mount with a second file.
 type stage struct {
 	*testing.T
 	dir string
@@ -121,19 +121,19 @@ func (s stage) mount(from, to, kind string, flags uintptr, data string) {
 	}
 }
 
-// bind shows the archive, all of it, at a new directory.
+// bind creates a directory and recursively bind-mounts the archive on it.
 func (s stage) bind(name string) {
 	s.Helper()
 	s.mkdir(name)
 	s.mount(s.path("archive"), name, "", unix.MS_BIND|unix.MS_REC, "")
 }
 
-// fuse mounts a file system whose server is dead, or does not answer.
+// fuse mounts a FUSE file system whose server has exited or never answers.
 func (s stage) fuse(name string, dead bool) {
 	s.Helper()
 	fd, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
-		s.Skipf("no FUSE here: %v", err)
+		s.Skipf("FUSE is not available: %v", err)
 	}
 	s.mkdir(name)
 	s.mount("test", name, "fuse", 0, fmt.Sprintf("fd=%d,rootmode=40000,user_id=0,group_id=0", fd))
@@ -144,15 +144,15 @@ func (s stage) fuse(name string, dead bool) {
 	}
 }
 
-// What is mounted in a directory is not removed with it, however it came there.
+// Removing a directory never removes files from a file system that is mounted in it.
 func TestRemoveMounted(t *testing.T) {
 	if !inside(t) {
 		return
 	}
 	cases := map[string]struct {
 		make func(s stage)
-		as   uint32 // the user who removes
-		left string // what is told then
+		as   uint32 // ID of the user who removes the tree
+		left string // path that must be reported as not removed
 	}{
 		"directory": {make: func(s stage) { s.bind("tree/data"); s.write("tree/more") }},
 		"names": {make: func(s stage) {
@@ -161,31 +161,32 @@ func TestRemoveMounted(t *testing.T) {
 				s.write("tree/x" + n)
 			}
 		}},
-		"line end": {make: func(s stage) { s.bind("tree/a\nb") }},
+		"newline": {make: func(s stage) { s.bind("tree/a\nb") }},
 		"file": {make: func(s stage) {
 			s.write("tree/file")
 			s.mount(s.path("archive/file"), "tree/file", "", unix.MS_BIND, "")
 		}},
-		"the tree itself":  {make: func(s stage) { s.bind("tree") }},
-		"on one another":   {make: func(s stage) { s.bind("tree/data"); s.bind("tree/data"); s.bind("tree/data b"); s.bind("tree/data") }},
-		"behind a link":    {make: func(s stage) { s.mkdir("tree"); os.Symlink(s.path("archive"), s.path("tree/link")) }},
-		"in a closed one":  {make: func(s stage) { s.bind("tree/closed/data"); os.Chmod(s.path("tree/closed"), 0) }},
-		"dead server":      {make: func(s stage) { s.fuse("tree/data", true); s.write("tree/more") }},
-		"silent server":    {make: func(s stage) { s.fuse("tree/data", false); s.write("tree/more") }},
-		"not ours to end":  {make: func(s stage) { s.bind("tree/a/data"); s.write("tree/b") }, as: 65534, left: "tree/a/data: something is mounted there"},
-		"a file of root's": {make: func(s stage) { s.write("tree/a/file"); s.write("tree/b") }, as: 65534, left: "tree/a/file"},
+		"the tree itself":            {make: func(s stage) { s.bind("tree") }},
+		"stacked mounts":             {make: func(s stage) { s.bind("tree/data"); s.bind("tree/data"); s.bind("tree/data b"); s.bind("tree/data") }},
+		"behind a link":              {make: func(s stage) { s.mkdir("tree"); os.Symlink(s.path("archive"), s.path("tree/link")) }},
+		"in an unreadable directory": {make: func(s stage) { s.bind("tree/closed/data"); os.Chmod(s.path("tree/closed"), 0) }},
+		"dead server":                {make: func(s stage) { s.fuse("tree/data", true); s.write("tree/more") }},
+		"unresponsive server":        {make: func(s stage) { s.fuse("tree/data", false); s.write("tree/more") }},
+		"no permission to unmount":   {make: func(s stage) { s.bind("tree/a/data"); s.write("tree/b") }, as: 65534, left: "tree/a/data:"},
+		"file owned by root":         {make: func(s stage) { s.write("tree/a/file"); s.write("tree/b") }, as: 65534, left: "tree/a/file"},
 	}
 	for way, remove := range removers(t) {
 		for name, c := range cases {
 			t.Run(way+"/"+name, func(t *testing.T) {
-				if way == "sh" && name == "line end" {
-					c.left = "something is mounted there" // a list of lines cannot hold it
+				if way == "sh" && name == "newline" {
+					c.left = "/tree" // the script's list of mounts cannot represent a newline
 				}
 				s := stage{t, t.TempDir()}
 				os.Chmod(filepath.Dir(s.dir), 0o755)
 				s.write("archive/file")
 				s.mkdir("archive/inner")
-				// As systemd has it: what is mounted at one place shows at the others.
+				// Use shared mount propagation, as systemd does, so that mount events reach all bind
+				// mounts.
 				s.mount("test", "archive", "tmpfs", 0, "")
 				s.mount("", "archive", "", unix.MS_SHARED, "")
 				s.write("archive/file")
@@ -208,27 +209,27 @@ func TestRemoveMounted(t *testing.T) {
 				out := run(t, cmd)
 				for _, f := range []string{"archive/file", "archive/inner/file"} {
 					if b, err := os.ReadFile(s.path(f)); string(b) != "years of work" {
-						t.Errorf("%s holds %q now, error %v", f, b, err)
+						t.Errorf("%s now contains %q, error %v", f, b, err)
 					}
 				}
 				if _, err := os.Lstat(s.path("tree/b")); err == nil {
-					t.Error("what could be removed was not")
+					t.Error("tree/b was not removed")
 				}
 				_, err := os.Lstat(s.path("tree"))
 				if c.left != "" {
 					if err != nil || !strings.Contains(out, c.left) {
-						t.Errorf("it says %q, want %q in it; the tree: %v", out, c.left, err)
+						t.Errorf("output is %q, want it to contain %q; Lstat of the tree: %v", out, c.left, err)
 					}
 				} else if err == nil || out != "" {
 					list, _ := os.ReadFile("/proc/self/mountinfo")
-					t.Errorf("the tree is still there; it says %q\n%s", out, list)
+					t.Errorf("the tree still exists or the remover complained; output %q\n%s", out, list)
 				}
 			})
 		}
 	}
 }
 
-// run returns what a command prints. It must end by itself.
+// run returns the output of a command. It kills the command after one minute.
 func run(t *testing.T, cmd *exec.Cmd) string {
 	t.Helper()
 	var out bytes.Buffer

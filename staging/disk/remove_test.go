@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Whatever a program has made of its directory, it is removed, and nothing else.
+// Remove deletes a directory whatever a program has put into it, and deletes nothing outside it.
 func TestRemove(t *testing.T) {
 	t.Parallel()
 	must := func(t *testing.T, err error) {
@@ -29,16 +29,16 @@ func TestRemove(t *testing.T) {
 			must(t, os.Remove(dir))
 			must(t, os.WriteFile(dir, nil, 0))
 		},
-		"many files": func(t *testing.T, dir string) {
+		"2000 files": func(t *testing.T, dir string) {
 			for i := range 2000 {
 				must(t, os.WriteFile(filepath.Join(dir, strconv.Itoa(i)), nil, 0o600))
 			}
 		},
-		"links out": func(t *testing.T, dir string) {
+		"links to the outside": func(t *testing.T, dir string) {
 			must(t, os.Symlink(filepath.Dir(dir), filepath.Join(dir, "up")))
 			must(t, os.Symlink("../beside", filepath.Join(dir, "beside")))
 		},
-		"closed directories": func(t *testing.T, dir string) {
+		"unreadable directories": func(t *testing.T, dir string) {
 			inner := filepath.Join(dir, "a", "b")
 			must(t, os.MkdirAll(inner, 0o700))
 			must(t, os.WriteFile(filepath.Join(inner, "file"), nil, 0o600))
@@ -46,7 +46,7 @@ func TestRemove(t *testing.T) {
 			must(t, os.Chmod(filepath.Dir(inner), 0))
 			must(t, os.Chmod(dir, 0o100))
 		},
-		"a path longer than paths may be": func(t *testing.T, dir string) {
+		"path longer than PATH_MAX": func(t *testing.T, dir string) {
 			root, err := os.OpenRoot(dir)
 			must(t, err)
 			for range 400 {
@@ -66,7 +66,7 @@ func TestRemove(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if runtime.GOOS == "windows" {
-				t.Skip("Windows has neither these modes nor links for everybody")
+				t.Skip("Windows has no Unix modes, and restricts symbolic links")
 			}
 			parent := t.TempDir()
 			dir, beside := filepath.Join(parent, "tree"), filepath.Join(parent, "beside", "file")
@@ -78,10 +78,10 @@ func TestRemove(t *testing.T) {
 				t.Error(err)
 			}
 			if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
-				t.Errorf("the directory: %v", err)
+				t.Errorf("Lstat of the removed directory: got %v, want ErrNotExist", err)
 			}
 			if _, err := os.Stat(beside); err != nil {
-				t.Errorf("what is beside it: %v", err)
+				t.Errorf("the file outside the directory was removed: %v", err)
 			}
 		})
 	}

@@ -21,7 +21,7 @@ const (
 )
 
 // errCrossing means that a name is a mount point.
-var errCrossing = errors.New("it is a mount point")
+var errCrossing = errors.New("the path is a mount point")
 
 // Remove removes a file, or a directory and its contents. It never removes anything from a file system
 // that is mounted there. Such a file system is either unmounted or left in place. It is not an error if
@@ -103,7 +103,7 @@ func (r *remover) remove1(dir int, name string) (fd int, err error) {
 	if err == nil || errors.Is(err, unix.ENOENT) {
 		return -1, nil
 	}
-	if errors.Is(err, unix.EBUSY) { // a file that is in use or has another mounted on it
+	if errors.Is(err, unix.EBUSY) { // the file is in use, or another file is mounted on it
 		if mounted, e := r.view.mounted(dir, name); e == nil && mounted {
 			err = errCrossing
 		}

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A SmallReader reads small files with half the system calls that package os needs. It handles only
-// the usual case: if Read returns false, the caller must use package os, which also names the error.
-// It is not safe for concurrent use. It keeps the last directory open, and must be closed.
+// A SmallReader reads small files with half the system calls that package os needs. It handles only the
+// usual case. If Read returns false, the caller must retry with package os, which returns a proper error.
+// A SmallReader is not safe for concurrent use. It keeps the last directory open, and must be closed.
 type SmallReader struct {
 	dir string // the open directory, or empty
 	fd  int

@@ -30,16 +30,16 @@ func TestSmallFiles(t *testing.T) {
 	for _, perm := range []fs.FileMode{0o644, 0o640, 0o400, 0o777} {
 		path, buf := filepath.Join(dir.Name(), perm.String()), make([]byte, 4)
 		if !w.WriteSmall(perm.String(), []byte("abc"), perm, mtime) || !r.Read(path, buf[:3], mtime) || string(buf[:3]) != "abc" {
-			t.Fatalf("%v: it is not written, or read as %q", perm, buf)
+			t.Fatalf("mode %v: writing or reading failed; read %q", perm, buf)
 		}
 		if info, _ := os.Stat(path); info.Mode() != perm {
 			t.Errorf("mode %v, want %v", info.Mode(), perm)
 		}
 		if r.Read(path, buf[:2], mtime) || r.Read(path, buf, mtime) || r.Read(path, buf[:3], mtime+1) {
-			t.Error("a file of another size or time is taken")
+			t.Error("Read accepted a file with a different size or time")
 		}
 	}
 	if dir.Symlink("target", "link") != nil || w.WriteSmall("link", nil, 0o600, mtime) {
-		t.Error("a file is written through a link")
+		t.Error("WriteSmall wrote through a symbolic link")
 	}
 }

@@ -9,7 +9,7 @@ import (
 // sparseStep is how many bytes are read before the next search for a hole.
 const sparseStep = 256 << 10
 
-// dataFinder returns a function that gives the offset of a file's next data, from an offset on.
+// dataFinder returns a function that finds the first data of a file at or after an offset.
 func dataFinder(f *os.File, size int64) func(off int64) int64 {
 	if size <= sparseStep || !ReportsHoles(f) {
 		return func(off int64) int64 { return off }

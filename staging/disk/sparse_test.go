@@ -23,7 +23,7 @@ func TestSparse(t *testing.T) {
 	original, copied := files[0], files[1]
 	const size = 1 << 40
 	if !disk.ReportsHoles(original) || original.Truncate(size) != nil {
-		t.Skip("this file system has no such sparse files")
+		t.Skip("this file system does not support a sparse file of 1 TiB")
 	}
 	for _, off := range []int64{3, 1<<30 - 2, size - 100} {
 		if _, err := original.WriteAt([]byte("data"), off); err != nil {
@@ -40,6 +40,6 @@ func TestSparse(t *testing.T) {
 		t.Fatal(err)
 	}
 	if disk.Equal(original, copied, size) || disk.Equal(copied, original, size) {
-		t.Error("data in a hole of the other file goes unnoticed")
+		t.Error("Equal missed data that lies in a hole of the other file")
 	}
 }

@@ -58,10 +58,9 @@ func syncFile(f *os.File) error {
 	return err
 }
 
-// syncLimit is the largest number of files and directories that [SyncTrees]
-// syncs one by one where it could sync the whole file system instead. The first
-// costs a disk flush for each file. The second costs one flush, but also waits
-// for the unwritten data of all other programs.
+// syncLimit is the largest number of files and directories that [SyncTrees] syncs one by one. Above it,
+// SyncTrees syncs the whole file system if it can. Syncing files costs one disk flush each. Syncing the
+// file system costs one flush, but also waits for the unwritten data of all other programs.
 const syncLimit = 32
 
 // SyncTrees writes the files and directories at and below each path to the

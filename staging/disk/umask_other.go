@@ -4,7 +4,7 @@ package disk
 
 import "io/fs"
 
-// readUmask returns the usual umask of Unix, for workers that run there. This system has none.
+// readUmask returns the usual Unix umask, because this system has none. Workers on Unix hosts use it.
 func readUmask() fs.FileMode { return 0o022 }
 
 // During calls start.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -60,7 +61,7 @@ func parse(pattern string) (*Glob, error) {
 	g := &Glob{Pattern: pattern}
 	texts, ok := unbrace(pattern, maxGlobChoices)
 	if !ok {
-		return nil, invalid(fmt.Errorf("the braces stand for more than %d patterns", maxGlobChoices))
+		return nil, invalid(fmt.Errorf("the braces expand to more than %d patterns", maxGlobChoices))
 	}
 	for _, text := range texts {
 		c, err := parseChoice(text)
@@ -119,7 +120,7 @@ func parseChoice(pattern string) (choice, error) {
 	case pattern == "":
 		return bad("the pattern is empty")
 	case strings.HasPrefix(pattern, "/"):
-		return bad("the pattern is absolute; write it relative to the worker's directory")
+		return nil, hint.Errorf(errors.New("the pattern is absolute"), "write the pattern relative to the worker's directory, without the leading /")
 	}
 	var g choice
 	for elem := range strings.SplitSeq(pattern, "/") {
@@ -127,10 +128,10 @@ func parseChoice(pattern string) (choice, error) {
 		case "", ".":
 			continue
 		case "..":
-			return bad("the pattern leads out of the worker's directory")
+			return bad("the pattern points outside the worker's directory")
 		}
 		if _, err := path.Match(elem, ""); errors.Is(err, path.ErrBadPattern) {
-			return bad("the pattern is malformed; see path.Match, and quote with a backslash")
+			return nil, hint.Errorf(errors.New("the pattern is malformed"), `to match a literal [ or \, write \[ or \\`)
 		}
 		if elem == "**" && len(g) > 0 && g[len(g)-1] == "**" {
 			continue
@@ -141,7 +142,7 @@ func parseChoice(pattern string) (choice, error) {
 	case n == 0 || g[n-1] == "**": // the pattern must match at least one element
 		g = append(g, "*")
 	case n > maxGlobElems:
-		return bad("the pattern has too many elements")
+		return bad("the pattern has too many path elements")
 	}
 	return g, nil
 }

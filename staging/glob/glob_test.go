@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// oracle matches by plain recursion.
+// oracle is a simple recursive implementation of matching.
 func oracle(pattern, name []string) bool {
 	if len(pattern) == 0 {
-		return true // a directory above it, or itself
+		return true // the pattern matched the path or one of its parents
 	}
 	if len(name) == 0 {
 		return false
@@ -24,7 +24,7 @@ func oracle(pattern, name []string) bool {
 	return ok && err == nil && oracle(pattern[1:], name[1:])
 }
 
-// Every pattern of up to four elements against every path of up to four.
+// Match agrees with the oracle for all patterns and paths of up to four elements.
 func TestGlobAgainstRecursion(t *testing.T) {
 	combine := func(elems []string, n int, yield func([]string)) {
 		var rec func(prefix []string)
@@ -47,7 +47,7 @@ func TestGlobAgainstRecursion(t *testing.T) {
 		}
 		combine([]string{"a", "b", "ab"}, 4, func(name []string) {
 			if got, want := g.Match(strings.Join(name, "/")), oracle(pattern, name); got != want {
-				t.Fatalf("%q against %q: %v, want %v", pattern, name, got, want)
+				t.Fatalf("pattern %q, path %q: Match = %v, want %v", pattern, name, got, want)
 			}
 		})
 	})

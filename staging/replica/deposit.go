@@ -25,7 +25,7 @@ type Note struct {
 	Encrypted  wire.FileVersion `cbor:"2,keyasint"`
 }
 
-// noteCipher cannot fail: the key has the right size.
+// noteCipher returns the AES-GCM cipher for notes. It cannot fail, because the key has a valid size.
 func noteCipher(key wire.Secret) cipher.AEAD {
 	block, _ := aes.NewCipher(key[:])
 	aead, _ := cipher.NewGCMWithRandomNonce(block)
@@ -35,7 +35,7 @@ func noteCipher(key wire.Secret) cipher.AEAD {
 // Seal encrypts the note.
 func (n *Note) Seal(key wire.Secret) []byte {
 	var b bytes.Buffer
-	wire.WriteValue(&b, n) //nolint:errcheck // it has numbers only, and goes to memory
+	wire.WriteValue(&b, n) //nolint:errcheck // encoding a note into a buffer cannot fail
 	return noteCipher(key).Seal(nil, nil, b.Bytes(), nil)
 }
 
@@ -181,7 +181,7 @@ func (f *Follower) depositAt(ctx context.Context, hub wire.Address, depots *wire
 func (f *Follower) withdraw(ctx context.Context) {
 	for hub, use := range f.deposited {
 		if use.has > 0 {
-			f.node.call(ctx, hub, &wire.Deposit{Depot: f.launcherState().depots.Ticket, Rank: f.Of.Rank, Done: true}, probeTimeout) //nolint:errcheck // else home has them dropped
+			f.node.call(ctx, hub, &wire.Deposit{Depot: f.launcherState().depots.Ticket, Rank: f.Of.Rank, Done: true}, probeTimeout) //nolint:errcheck // otherwise the launcher orders the hub to drop them
 		}
 	}
 }

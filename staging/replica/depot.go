@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	depositsOfOne = 3        // per worker or task: ranks that save together need a step in common
-	maxDeposits   = 32 << 10 // per job
+	depositsOfOne = 3        // limit per worker or task; several are stored so that all ranks have a step in common
+	maxDeposits   = 32 << 10 // limit per job
 	maxDepositing = 4        // concurrent deposits; few, because a hub runs on a login node
 )
 
@@ -31,7 +31,7 @@ type deposit struct {
 	rank uint32
 }
 
-var errNoDepot = errors.New("this node takes no checkpoints of that job")
+var errNoDepot = errors.New("this node does not store checkpoints for the job")
 
 // manageDepot opens, renews or closes a depot, and lists its deposits.
 func (n *Node) manageDepot(o *wire.DepotOrder) (list []wire.Deposited) {

@@ -25,7 +25,7 @@ const (
 	liveRate    = 1250                  // versions per second from all workers: with 10,000, each sends every 8 s
 	takePause   = 20 * time.Millisecond // shortest interval between checks for a new checkpoint
 	callTimeout = 30 * time.Second      // timeout of a call that transfers no files
-	lastCall    = 5 * time.Second       // timeout of such a call after the program has ended
+	lastCall    = 5 * time.Second       // replaces callTimeout after the program has ended
 	lastTimeout = 5 * time.Minute       // timeout for the last checkpoint to be stored safely
 	rejoinTime  = 15 * time.Second      // time for a new launcher to learn which tasks run here
 	maxWaiting  = 2                     // checkpoints not yet announced to the launcher
@@ -47,8 +47,8 @@ type Program struct {
 	Live       []string // globs of the live files
 	Checkpoint []string
 	Outputs    []string // globs of the result files; empty means all files
-	// Launcher returns the job's launcher, which changes when another launcher takes over a sweep. The
-	// result away is true while a manager acts in the launcher's place. Launcher is called from several
+	// Launcher returns the job's launcher, which changes when another launcher takes over a sweep. Its
+	// second result is true while a manager acts in the launcher's place. Launcher is called from several
 	// goroutines.
 	Launcher func() (id wire.NodeID, away bool)
 	// Processes is [snapshot.Config.Processes].
@@ -62,7 +62,7 @@ type Follower struct {
 	node   *Node
 	live   *snapshot.Live        // nil if the program has no live globs
 	points *snapshot.Checkpoints // nil if the program has no checkpoint globs
-	rest   *snapshot.Live        // the files that a restart from a checkpoint would lose; nil without points
+	rest   *snapshot.Live        // the files that a restart from a checkpoint would lose; nil if the program has no checkpoint globs
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -121,7 +121,7 @@ func (f *Follower) Start(ctx context.Context) error {
 	}
 	if f.points != nil && (f.Of.Attempt > 1 || f.Resume) {
 		if err := f.restore(ctx); err != nil {
-			return fmt.Errorf("checkpoint: %w", err)
+			return fmt.Errorf("restore the checkpoint: %w", err)
 		}
 	}
 	ctx, f.stop = context.WithCancel(context.WithoutCancel(ctx))
@@ -137,8 +137,8 @@ func (f *Follower) Start(ctx context.Context) error {
 	return nil
 }
 
-// End stops the sending when the program has ended. The argument told reports whether the program was
-// asked to stop.
+// End stops the sending when the program has ended. The argument stopRequested reports whether the program
+// was asked to stop.
 func (f *Follower) End(told bool, exit wire.Exit) {
 	if f == nil {
 		return
@@ -219,7 +219,7 @@ func (f *Follower) sendRest(ctx context.Context) {
 		_, err = f.ask(ctx, m, lastTimeout)
 	}
 	if err != nil {
-		err = fmt.Errorf("the other files of start %d are not kept: %w", f.Of.Attempt, err)
+		err = fmt.Errorf("cannot save the files of attempt %d that are outside the checkpoint: %w", f.Of.Attempt, err)
 		f.tell(context.WithoutCancel(ctx), f.warning("--checkpoint", err), lastCall)
 	}
 }
@@ -244,7 +244,7 @@ func (f *Follower) Close() {
 }
 
 // errAway means that a manager is acting in the launcher's place.
-var errAway = errors.New("the launcher is away")
+var errAway = errors.New("the launcher is disconnected")
 
 // ask repeats a message until the launcher answers or ctx ends, which happens at the latest when the job's
 // lease expires. It does not wait for an absent launcher after the program has ended, or when a task
@@ -316,7 +316,7 @@ func (f *Follower) restore(ctx context.Context) (err error) {
 			f.resumed = len(v.Files) > 0
 			v.Release()
 			f.warnOfSkipped(ctx, r.Inputs, "a checkpoint from another site does not replace the job's inputs, so the program starts with the original")
-			f.warnOfSkipped(ctx, r.Links, "links that lead out of the directory, and files below links, are not restored, so the program starts without")
+			f.warnOfSkipped(ctx, r.Links, "links that point outside the worker's directory, and files below links, are not restored, so the program starts without")
 			return err
 		}
 		if errors.Is(err, snapshot.ErrStore) {
@@ -415,7 +415,7 @@ func (f *Follower) queue(ctx context.Context, v *snapshot.Version, err error) {
 	f.count++
 	f.newest = &wire.NewVersion{Job: f.Job, Of: f.Of, Checkpoint: f.count, Step: snapshot.StepOf(context.WithoutCancel(ctx), v), Version: f.node.Hold(v)}
 	if f.newest.Step == wire.NoStep && v.Find(snapshot.MarkerName) != nil {
-		f.newest.Warning = "--checkpoint: the marker has no whole number, so the checkpoint has no step"
+		f.newest.Warning = "--checkpoint: the marker file does not contain an integer, so the checkpoint has no step number"
 	}
 	f.latest.Store(new(*f.newest))
 	f.wakeDepositor()

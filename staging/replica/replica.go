@@ -18,7 +18,7 @@ import (
 const (
 	maxInline    = wire.MaxVersionCall - 1<<10 // bytes of live files in one request
 	fetchTimeout = 20 * time.Second            // how long a fetch may receive nothing from one holder
-	// TransferTimeout bounds a call that waits while a version is fetched.
+	// TransferTimeout is the timeout of a call that waits for the transfer of a version.
 	TransferTimeout = 6 * time.Hour
 )
 
@@ -31,7 +31,7 @@ type Node struct {
 	// contact with the launcher.
 	Needed func(time.Duration)
 
-	depositing chan struct{} // a semaphore
+	depositing chan struct{} // semaphore that limits concurrent deposits
 
 	mu        sync.Mutex
 	depots    map[wire.Ticket]*depot
@@ -81,7 +81,7 @@ func (n *Node) request(name wire.FileVersion, from []wire.Address) staging.Reque
 		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
 			return n.Endpoint.OpenStream(ctx, id, wire.StreamReplica)
 		}}
-	r.Timeout *= time.Duration(len(from)) // a silent holder must leave time to try the next
+	r.Timeout *= time.Duration(len(from)) // an unresponsive holder must leave time to try the next one
 	r.Stall = fetchTimeout
 	for _, at := range from {
 		if at.ID == n.Endpoint.ID() {
@@ -154,7 +154,7 @@ func (n *Node) Obey(ctx context.Context, m *wire.Replicate) (reply wire.VersionR
 }
 
 // ErrUnknownAttempt is the error of a launcher's [AnswerFunc] for a peer that is not known to run an attempt.
-var ErrUnknownAttempt = errors.New("this node runs no such attempt")
+var ErrUnknownAttempt = errors.New("the node is not known to run this attempt")
 
 // An AnswerFunc answers one message of a peer.
 type AnswerFunc func(ctx context.Context, from transport.Peer, m wire.Message) (wire.VersionReply, error)
@@ -166,7 +166,7 @@ func (n *Node) Orders(ctx context.Context, from transport.Peer, m wire.Message) 
 	}
 	order, ok := m.(*wire.Replicate)
 	if !ok || from.Role != wire.RoleLauncher {
-		return wire.VersionReply{}, errors.New("only a launcher says what this node holds")
+		return wire.VersionReply{}, errors.New("only a launcher may send replication requests")
 	}
 	return n.Obey(ctx, order)
 }
@@ -198,7 +198,7 @@ func serve(ctx context.Context, s *transport.Stream, m wire.Message, answer Answ
 	defer reader.Wait()
 	defer s.Close()
 	reader.Go(func() {
-		s.Read(make([]byte, 1)) //nolint:errcheck // nothing more may come
+		s.Read(make([]byte, 1)) //nolint:errcheck // returns only when the stream ends or the peer violates the protocol
 		cancel()
 	})
 	reply, err := answer(ctx, s.Peer(), m)

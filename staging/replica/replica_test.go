@@ -17,14 +17,14 @@ func TestStrangers(t *testing.T) {
 	n := New(filepath.Join(t.TempDir(), "chunks"))
 	held := n.Hold(snapshot.New(n.Store)).Ticket
 	if _, err := n.lookup(wire.JobID{1}); !errors.Is(err, staging.ErrNotHeld) {
-		t.Errorf("without the ticket: %v", err)
+		t.Errorf("lookup with a wrong ticket: got %v, want ErrNotHeld", err)
 	}
 	for _, role := range []wire.Role{wire.RolePilot, wire.RoleHub, wire.RoleLauncher} {
 		var from transport.Peer
 		from.Role = role
 		_, err := n.Orders(t.Context(), from, &wire.Replicate{Drop: []wire.Ticket{held}})
 		if dropped := n.Held(held) == nil; dropped != (role == wire.RoleLauncher) || dropped != (err == nil) {
-			t.Errorf("order of a %v: dropped %v, error %v", role, dropped, err)
+			t.Errorf("drop request from a %v: dropped %v, error %v; want only a launcher to succeed", role, dropped, err)
 		}
 	}
 }
@@ -49,21 +49,21 @@ func TestDepot(t *testing.T) {
 			got = append(got, x.Seq)
 		}
 		if !slices.Equal(got, want) || len(n.held) != held || stays < time.Hour/2 {
-			t.Errorf("it lists %v, holds %d and stays for %v; want %v and %d", got, len(n.held), stays, want, held)
+			t.Errorf("the depot lists %v, holds %d versions and has a lease of %v; want %v and %d", got, len(n.held), stays, want, held)
 		}
 	}
 	lists(0, 0)
 	if _, err := n.Orders(t.Context(), pilot, &wire.Deposit{Depot: wire.Ticket{2}}); !errors.Is(err, errNoDepot) {
-		t.Errorf("without the ticket: %v", err)
+		t.Errorf("deposit with a wrong ticket: got %v, want errNoDepot", err)
 	}
 	give(pilot, 5)
-	give(other, 4) // it cannot push out, or withdraw, those of another pilot
+	give(other, 4) // a pilot cannot evict or withdraw the deposits of another pilot
 	n.Orders(t.Context(), other, &wire.Deposit{Depot: ticket, Done: true})
 	lists(0, 3, 3, 4, 5)
 	give(pilot, 1)
-	lists(0, 4, 3, 4, 5, 10) // the launcher may have heard of them, or not
+	lists(0, 4, 3, 4, 5, 10) // listed deposits are not evicted, because the launcher may rely on them
 	lists(5, 4, 10)
 	if n.manageDepot(&wire.DepotOrder{Ticket: ticket}); len(n.held) != 3 || stays != 0 {
-		t.Errorf("a closed depot holds %d, and stays for %v", len(n.held), stays)
+		t.Errorf("after closing the depot: %d versions held, lease %v; want 3 and 0", len(n.held), stays)
 	}
 }

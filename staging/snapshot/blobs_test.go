@@ -18,7 +18,7 @@ func TestSmallVersionTravelsAsBlobs(t *testing.T) {
 	c := staging.ChunkOf(text)
 	v.Files = []File{{File: wire.File{Path: "log", Mode: 0o644, Size: int64(c.Size), Chunks: []wire.Chunk{c}}}}
 	if err := errors.Join(v.Put(c.Digest, text), v.Seal()); err != nil || v.Blobs(t.Context(), 20) != nil {
-		t.Fatalf("%v, or it fits into 20 bytes", err)
+		t.Fatalf("Put and Seal returned %v, or Blobs ignored a limit of 20 bytes", err)
 	}
 	blobs := v.Blobs(t.Context(), 1000)
 	got, err := FromBlobs(newStore(), blobs, Filter{})
@@ -29,12 +29,12 @@ func TestSmallVersionTravelsAsBlobs(t *testing.T) {
 		t.Errorf("%q, %v", data, err)
 	}
 	if _, err := FromBlobs(newStore(), blobs, Filter{Allows: func(string) bool { return false }}); !errors.Is(err, wire.ErrInvalid) {
-		t.Errorf("a file that nobody asked for: %v", err)
+		t.Errorf("with a file that the filter rejects: got %v, want ErrInvalid", err)
 	}
 	blobs[2][0]++
 	for n := range len(blobs) + 1 {
 		if _, err := FromBlobs(newStore(), blobs[:n], Filter{}); err == nil {
-			t.Errorf("%d blobs without the right chunk were taken", n)
+			t.Errorf("FromBlobs accepted %d blobs that lack the correct chunk", n)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/tree"
@@ -196,7 +197,8 @@ func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, 
 	next.version.Release()
 	c.missed++
 	if c.missed >= maxMissed && unfinished != "" {
-		err = fmt.Errorf("%q was written after the marker, before the checkpoint was copied: save less often, or leave it out of the pattern", unfinished)
+		err = fmt.Errorf("the program changed %q after it wrote the marker, before the checkpoint could be copied", unfinished)
+		err = hint.Errorf(err, "save checkpoints less often, or give a --checkpoint pattern that does not match this file")
 	}
 	return nil, true, err
 }
@@ -211,9 +213,9 @@ func (s state) count() (n int) {
 	return n
 }
 
-// read returns the last state, updated with the changed files that judge leaves marked as whole. It
-// returns an empty state if there are no such files. The result unfinished names a file that is not whole,
-// if any.
+// read returns the last state, updated with the changed files that are still marked as complete after
+// judge has examined them. It returns an empty state if there are no such files. The result unfinished
+// names an incomplete file, if any.
 func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next state, unfinished string, err error) {
 	found, err := c.scan()
 	if err != nil {
@@ -300,7 +302,7 @@ func (c *Checkpoints) RollBack(ctx context.Context) (bool, error) {
 
 // Restored describes the effect of [Checkpoints.Restore].
 type Restored struct {
-	Removed bool     // files that the checkpoint does not have were removed
+	Removed bool     // Restore removed files that are not in the checkpoint
 	Inputs  []string // entries that were left out because they would replace an input
 	Links   []string // entries that were left out by [WriteFiles]
 }
@@ -338,7 +340,7 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 		case !replaceInputs && c.replacesInput(root, &f):
 			r.Inputs = append(r.Inputs, f.Path)
 		default:
-			root.Remove(f.Path) // an input may have the name; WriteFiles fails if it stays
+			root.Remove(f.Path) // an input may have this name; if it cannot be removed, WriteFiles fails
 			missing = append(missing, f)
 		}
 	}

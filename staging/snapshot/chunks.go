@@ -9,7 +9,7 @@ import (
 )
 
 // ErrStore matches errors that occur when a chunk is written to the local store.
-var ErrStore = errors.New("cannot store files here")
+var ErrStore = errors.New("cannot store the files on this host")
 
 // claim adds a chunk to the version if the store has it, and reports whether it does. A hole is
 // always present.

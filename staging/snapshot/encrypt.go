@@ -105,7 +105,7 @@ func (v *Version) Chunks(ctx context.Context, chunks []wire.Chunk, take func(wir
 func (v *Version) Decrypt(ctx context.Context, key wire.Secret, name staging.Name, fetch FetchFunc, filter Filter) (*Version, error) {
 	blobs := v.content()
 	if len(blobs) < 2 {
-		return nil, fmt.Errorf("%w: it is no encrypted version", wire.ErrInvalid)
+		return nil, fmt.Errorf("%w: the encrypted snapshot has no manifest", wire.ErrInvalid)
 	}
 	forms := map[wire.Digest]wire.Chunk{name.Root: blobs[0], name.Times: blobs[1]}
 	get := decrypting(key, forms, fetch)
@@ -124,7 +124,7 @@ func (v *Version) Decrypt(ctx context.Context, key wire.Secret, name staging.Nam
 	}
 	content := plain.content()
 	if len(content) != len(blobs)-2 {
-		return nil, fmt.Errorf("%w: %d encrypted chunks for %d", wire.ErrInvalid, len(blobs)-2, len(content))
+		return nil, fmt.Errorf("%w: the encrypted snapshot has %d chunks instead of %d", wire.ErrInvalid, len(blobs)-2, len(content))
 	}
 	for i, c := range content {
 		forms[c.Digest] = blobs[2+i]

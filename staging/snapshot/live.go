@@ -22,8 +22,8 @@ const (
 	largeFile = 32 << 20
 )
 
-// Live takes versions of files to update a copy on another node. A version lists all files, but has only
-// the chunks that the previous version lacked. Live is not safe for concurrent use.
+// Live captures versions of a program's files, to update a copy on another node. A version lists all
+// files, but has only the chunks that the previous version lacked. Live is not safe for concurrent use.
 type Live struct {
 	*scanner
 	listening bool
@@ -121,7 +121,7 @@ func (l *Live) Take(ctx context.Context, now time.Time) (*Version, error) {
 	return v, nil
 }
 
-// update reads those of the changed files that are whole, or have been open for long enough.
+// update reads the changed files that are complete, or that have been open for longer than their timeout.
 func (l *Live) update(ctx context.Context, now time.Time, v *Version, files map[string]taken, changed []string) error {
 	there := make(map[wire.Digest]bool)
 	for _, f := range l.sent {

@@ -47,11 +47,11 @@ func (n *notifier) add(top, dir string) {
 	if err == nil {
 		n.dirs[int32(wd)] = dir
 	} else if errors.Is(err, unix.ENOSPC) {
-		n.close() // the user's other programs need watches, too
+		n.close() // release all watches, because the user's other programs need some too
 	}
 }
 
-// wait blocks until something may have changed, for no longer than most.
+// wait blocks until something may have changed, or until the timeout expires.
 func (n *notifier) wait(ctx context.Context, most time.Duration) {
 	file := n.file
 	if file == nil || file.SetReadDeadline(time.Now().Add(most)) != nil {

@@ -14,7 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
-// forge returns a version with files of some content; "->" begins the target of a link.
+// forge returns a version with the given files and contents. A content that starts with "->" is the target
+// of a link.
 func (p *program) forge(entries map[string]string) *snapshot.Version {
 	v := snapshot.New(p.Store)
 	for name, text := range entries {
@@ -52,11 +53,11 @@ func TestRestoreHostileCheckpoint(t *testing.T) {
 		r, err := c.Restore(p.Context(), p.forge(all), false)
 		p.must(err)
 		if want := slices.Sorted(maps.Keys(inputs)); !slices.Equal(r.Inputs, want) {
-			p.Errorf("inputs that were kept: %q, want %q", r.Inputs, want)
+			p.Errorf("Restored.Inputs = %q, want %q", r.Inputs, want)
 		}
 		slices.Sort(r.Links)
 		if want := slices.Sorted(maps.Keys(links)); !slices.Equal(r.Links, want) {
-			p.Errorf("links that were left out: %q, want %q", r.Links, want)
+			p.Errorf("Restored.Links = %q, want %q", r.Links, want)
 		}
 		_, err = c.RollBack(p.Context())
 		p.must(err)
@@ -67,18 +68,19 @@ func TestRestoreHostileCheckpoint(t *testing.T) {
 		}
 		for _, name := range []string{"absolute", "d/up", "through", "round", "shared/file"} {
 			if _, err := os.Lstat(name); err == nil {
-				p.Errorf("%s was restored", name)
+				p.Errorf("the unsafe entry %s was restored", name)
 			}
 		}
 
 		_, err = c.Restore(p.Context(), p.forge(map[string]string{"job.sh": "own site"}), true)
 		if got, _ := os.ReadFile("job.sh"); err != nil || string(got) != "own site" {
-			p.Errorf("at its own site job.sh has %q, %v", got, err)
+			p.Errorf("after restoring a checkpoint of the same site, job.sh has %q, error %v", got, err)
 		}
 	})
 }
 
-// However a program writes the target of a link in its directory, the link works in the next one.
+// A link to a file in the working directory still works in the next attempt's directory, however its
+// target was written.
 func TestCheckpointLinks(t *testing.T) {
 	bothWays(t, func(p *program) {
 		c, err := snapshot.NewCheckpoints(p.Config)
@@ -101,7 +103,7 @@ func TestCheckpointLinks(t *testing.T) {
 		p.must(err)
 		for name, target := range links {
 			if got, err := next.ReadFile(name); string(got) != "2" {
-				p.Errorf("%s -> %s has %q, %v", name, target, got, err)
+				p.Errorf("reading the link %s -> %s: got %q, %v", name, target, got, err)
 			}
 		}
 	})

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -61,7 +62,7 @@ func stampOf(info fs.FileInfo) stamp {
 	return s
 }
 
-// taken is a file as it was read.
+// taken is a file of a version, with the stamp that it had when it was read.
 type taken struct {
 	File
 	stamp stamp
@@ -110,7 +111,7 @@ func (t *scanner) scan() (map[string]stamp, error) {
 			return fs.SkipDir
 		case info == nil || !t.matches(name) || info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) != 0:
 		case len(found) == maxFiles:
-			return fmt.Errorf("more than %d files match: name fewer", maxFiles)
+			return hint.Errorf(fmt.Errorf("more than %d files match the patterns", maxFiles), fewerFilesHint)
 		case t.inputs[name] != stampOf(info):
 			found[name] = stampOf(info)
 		}
@@ -219,7 +220,7 @@ func portableTarget(dir, name, target string) string {
 // clockTick is the resolution of the clock that sets file timestamps.
 const clockTick = 10 * time.Millisecond
 
-// findWriters marks the files that the program has open for writing as not whole. If the program is no
+// findWriters marks the files that the program has open for writing as incomplete. If the program is no
 // longer running it marks all files, because a program that dies also closes its files.
 func (t *scanner) findWriters(ctx context.Context, list []*entry) {
 	backoff.Sleep(ctx, clockTick) // ensure that any later write changes the stamp
@@ -235,7 +236,8 @@ func (t *scanner) findWriters(ctx context.Context, list []*entry) {
 const tailPiece = 32 << 10
 
 // read reads the chunks after those that the entry already has, and stores them in v unless they are in
-// skip. It returns false if the file has shrunk. It clears e.whole if the file changed while it was read.
+// skip. It returns false if the file has shrunk. It marks the entry as incomplete if the file changed
+// while it was read.
 func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool, grows bool) (bool, error) {
 	if e.file == nil {
 		return true, nil

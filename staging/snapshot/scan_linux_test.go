@@ -17,7 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
-// program is this process, as one that writes files.
+// program lets the test process act as a program that writes files.
 type program struct {
 	*testing.T
 	snapshot.Config
@@ -25,7 +25,7 @@ type program struct {
 	dead bool
 }
 
-// bothWays runs a test with inotify, and as where watches have run out.
+// bothWays runs a test once with inotify and once with polling.
 func bothWays(t *testing.T, test func(*program)) {
 	for name, poll := range map[string]bool{"inotify": false, "polling": true} {
 		t.Run(name, func(t *testing.T) {
@@ -69,7 +69,8 @@ func (p *program) rename(name, text string) {
 	p.must(os.Rename("tmp", name))
 }
 
-// wants checks the regular files of a version; "none" is no version, "?" a chunk that it lacks.
+// wants returns a function that checks the regular files of a version. In want, "none" means no version,
+// and "?" means a chunk that the version lacks.
 func (p *program) wants(want string) func(*snapshot.Version, error) {
 	return func(v *snapshot.Version, err error) {
 		p.Helper()
@@ -106,7 +107,7 @@ func TestLive(t *testing.T) {
 		p.wants("model=one")(l.Take(p.after(0)))
 		model := p.begin("d/model", "tw")
 		p.wants("log=a model=?")(l.Take(p.after(6 * time.Second)))
-		p.wants("none")(l.Take(p.after(time.Minute))) // half a model does not replace a whole one
+		p.wants("none")(l.Take(p.after(time.Minute))) // a partly written file does not replace a complete one
 		model.WriteString("o")
 		model.Close()
 		log.WriteString("b")
@@ -144,7 +145,7 @@ func TestCheckpointWithoutMarker(t *testing.T) {
 		f.Close()
 		p.wants("note=n s2=two")(take())
 
-		// The writer dies, which closes its file, and its script a moment later.
+		// The writer dies, which closes its file. The script that started it exits a moment later.
 		p.write("d/s2", "th")
 		p.wants("none")(c.Take(p.after(0)))
 		p.dead = true
@@ -152,7 +153,7 @@ func TestCheckpointWithoutMarker(t *testing.T) {
 		p.wants("none")(c.TakeRest(p.Context()))
 		removed, err := c.RollBack(p.Context())
 		if got, _ := os.ReadFile("d/s2"); err != nil || !removed || string(got) != "two" {
-			p.Errorf("after the roll-back: %q, %v, %v", got, removed, err)
+			p.Errorf("after RollBack: content %q, removed %v, error %v", got, removed, err)
 		}
 		_, err = os.Stat("d/input")
 		p.must(err)
@@ -175,7 +176,7 @@ func TestCheckpointWithMarker(t *testing.T) {
 		p.wants("none")(c.Take(p.after(time.Hour)))
 		p.wants("none")(c.Take(p.after(time.Hour)))
 
-		// The program is at the next step before anybody has looked: never a mixture.
+		// The program starts its next step before the checkpoint is copied. No version may mix two steps.
 		for step := range 3 {
 			p.rename(snapshot.MarkerName, strings.Repeat("2", step+2))
 			for marked := time.Now(); ; {
@@ -184,7 +185,7 @@ func TestCheckpointWithMarker(t *testing.T) {
 					break
 				}
 			}
-			if v, err := c.Take(p.after(0)); v != nil || strings.Contains(fmt.Sprint(err), `"d/b" was written after`) != (step == 2) {
+			if v, err := c.Take(p.after(0)); v != nil || strings.Contains(fmt.Sprint(err), `"d/b"`) != (step == 2) {
 				p.Fatalf("marker %d: version %v, error %v", step, v, err)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zeebo/blake3"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -20,6 +21,9 @@ import (
 
 // maxFiles is how many entries a version has at most.
 const maxFiles = 100_000
+
+// fewerFilesHint is the advice for a version with too many files.
+const fewerFilesHint = "give --live or --checkpoint a pattern that matches fewer files"
 
 // A Version is a list of files as they were at one moment, with references to their chunks in a
 // store. Its creator adds files and chunks and then seals it. Its owner must release it.
@@ -87,7 +91,7 @@ func (v *Version) Seal() error {
 	}
 	v.manifest, v.times = wire.EncodeManifest(&m), wire.EncodeTimes(&t)
 	if len(v.manifest) > wire.MaxManifest {
-		return fmt.Errorf("the list of %d files is too long: name fewer", len(v.Files))
+		return hint.Errorf(fmt.Errorf("the list of %d matching files is too long", len(v.Files)), fewerFilesHint)
 	}
 	v.Name = staging.Name{Root: blake3.Sum256(v.manifest), Times: blake3.Sum256(v.times)}
 	return nil
@@ -97,14 +101,14 @@ func (v *Version) Seal() error {
 // limits directories and holes, which take no space in a store.
 func (v *Version) check() error {
 	if len(v.Files) > maxFiles {
-		return fmt.Errorf("%w: %d files", wire.ErrInvalid, len(v.Files))
+		return fmt.Errorf("%w: a snapshot has too many files (%d)", wire.ErrInvalid, len(v.Files))
 	}
 	var holes int64
 	dirs := make(map[string]bool) // all parent directories, including unlisted ones
 	for i, f := range v.Files {
 		holes += f.Size - Stored(f)
 		if strings.Count(f.Path, "/") > staging.MaxDepth || holes > staging.MaxHoles {
-			return fmt.Errorf("%w: %w: %.200q is too deep, or too large", wire.ErrInvalid, staging.ErrTooLarge, f.Path)
+			return fmt.Errorf("%w: %w: %.200q is nested too deeply, or the sparse files are too large", wire.ErrInvalid, staging.ErrTooLarge, f.Path)
 		}
 		for dir := f.Path; strings.Contains(dir, "/"); {
 			dir = dir[:strings.LastIndexByte(dir, '/')]
@@ -117,7 +121,7 @@ func (v *Version) check() error {
 			return fmt.Errorf("%w: %w: more than %d directories", wire.ErrInvalid, staging.ErrTooLarge, maxFiles)
 		}
 		if f.Absent != 0 || i > 0 && v.Files[i-1].Mode&wire.ModeDir == 0 && strings.HasPrefix(f.Path, v.Files[i-1].Path+"/") {
-			return fmt.Errorf("%w: entry %q", wire.ErrInvalid, f.Path)
+			return fmt.Errorf("%w: entry %q is absent or is below a file or link", wire.ErrInvalid, f.Path)
 		}
 	}
 	return nil
@@ -145,7 +149,7 @@ func Fetch(ctx context.Context, s *store.Store, r staging.Request, filter Filter
 		return nil, err
 	}
 	defer blobs.Close()
-	lists, err := blobs.Lists(ctx, slices.Compact([]wire.Digest{r.Set.Root, r.Set.Times})...) // empty lists are equal
+	lists, err := blobs.Lists(ctx, slices.Compact([]wire.Digest{r.Set.Root, r.Set.Times})...) // an empty manifest and an empty list of times have the same digest
 	if err != nil {
 		return nil, err
 	}
@@ -187,7 +191,7 @@ func (v *Version) Blobs(ctx context.Context, room int) [][]byte {
 // FromBlobs is like [Fetch] for the result of [Version.Blobs] on another node. The chunks stay in memory.
 func FromBlobs(s *store.Store, blobs [][]byte, filter Filter) (*Version, error) {
 	if len(blobs) < 2 {
-		return nil, fmt.Errorf("%w: a version without lists", wire.ErrInvalid)
+		return nil, fmt.Errorf("%w: the snapshot has no manifest", wire.ErrInvalid)
 	}
 	v := New(s)
 	v.manifest, v.times, v.inMemory = blobs[0], blobs[1], make(map[wire.Digest][]byte)
@@ -217,14 +221,14 @@ func (v *Version) decode(filter Filter) error {
 		return err
 	}
 	if len(m.Parts) > 0 || len(t.Of) != len(m.Files) {
-		return fmt.Errorf("%w: %d times for %d files", wire.ErrInvalid, len(t.Of), len(m.Files))
+		return fmt.Errorf("%w: got %d modification times for %d files", wire.ErrInvalid, len(t.Of), len(m.Files))
 	}
 	for i, f := range m.Files {
 		if filter.Allows != nil && !filter.Allows(f.Path) {
-			return fmt.Errorf("%w: nobody asked for %q", wire.ErrInvalid, f.Path)
+			return fmt.Errorf("%w: %q matches none of the requested patterns", wire.ErrInvalid, f.Path)
 		}
 		if f.Grouped() {
-			return fmt.Errorf("%w: %q shares a chunk, as inputs alone may", wire.ErrInvalid, f.Path)
+			return fmt.Errorf("%w: %q shares a chunk with other files, which is allowed only for inputs", wire.ErrInvalid, f.Path)
 		}
 		v.Files = append(v.Files, File{f, t.Of[i]})
 	}
@@ -308,7 +312,7 @@ func WriteFiles(ctx context.Context, v *Version, files []File, root *os.Root, um
 func Read(ctx context.Context, from staging.Source, c wire.Chunk) ([]byte, error) {
 	data, err := from.Blob(ctx, c.Digest, nil)
 	if err == nil && len(data) != int(c.Size) {
-		err = fmt.Errorf("%w: chunk %s has two sizes", wire.ErrInvalid, c.Digest)
+		err = fmt.Errorf("%w: chunk %s is listed with two different sizes", wire.ErrInvalid, c.Digest)
 	}
 	return data, cmp.Or(err, context.Cause(ctx))
 }

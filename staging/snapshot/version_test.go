@@ -20,7 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
-// holder serves any blobs, and counts the bytes.
+// holder is a Source of arbitrary blobs that counts the bytes it serves.
 type holder struct {
 	blobs map[wire.Digest][]byte
 	sent  atomic.Int64
@@ -65,7 +65,7 @@ func (h *holder) fetch(t *testing.T, s *store.Store, files ...wire.File) (*snaps
 	return snapshot.Fetch(t.Context(), s, r, snapshot.Filter{Allows: func(name string) bool { return name != "run.sh" }})
 }
 
-// newStore returns one with room for three files, and a function that lists its chunks.
+// newStore returns a store with room for three files, and a function that lists its chunks.
 func newStore(t *testing.T) (*store.Store, func() []string) {
 	dir := filepath.Join(t.TempDir(), "chunks")
 	return store.OpenLazy(dir, func(string) (int64, error) { return 3000, nil }), func() []string {
@@ -81,7 +81,7 @@ func TestVersionsShareChunks(t *testing.T) {
 		t.Helper()
 		v, err := h.fetch(t, s, files...)
 		if err != nil || h.sent.Load()/1000 != sent {
-			t.Fatalf("%d bytes were sent, want %d files: %v", h.sent.Load(), sent, err)
+			t.Fatalf("%d bytes were sent, want %d files of 1000 bytes; error %v", h.sent.Load(), sent, err)
 		}
 		return v
 	}
@@ -89,22 +89,22 @@ func TestVersionsShareChunks(t *testing.T) {
 	first := fetch(2, h.file("a"), h.file("b"))
 	second := fetch(1, h.file("b"), h.file("c"))
 	if _, err := second.Blob(t.Context(), first.Files[0].Chunks[0].Digest, nil); !errors.Is(err, staging.ErrNotHeld) {
-		t.Errorf("a version serves a chunk of another: %v", err)
+		t.Errorf("requesting a chunk of another version: got %v, want ErrNotHeld", err)
 	}
 	if first.Release(); len(chunks()) != 2 || !second.Intact(t.Context(), snapshot.Filter{}) {
-		t.Fatalf("chunks of the second version: %q", chunks())
+		t.Fatalf("after releasing the first version, the store has %q; want the two intact chunks of the second", chunks())
 	}
 	if os.WriteFile(chunks()[0], make([]byte, 1000), 0o600); second.Intact(t.Context(), snapshot.Filter{}) {
-		t.Error("a chunk that was altered on the disk is not noticed")
+		t.Error("Intact missed a chunk that was corrupted on disk")
 	}
 	if !fetch(1, h.file("b"), h.file("c")).Intact(t.Context(), snapshot.Filter{}) {
-		t.Error("the altered chunk is not replaced")
+		t.Error("fetching again did not repair the corrupt chunk")
 	}
 }
 
 func TestHostileVersions(t *testing.T) {
 	var h holder
-	var trees []wire.File // a few names that need many directories
+	var trees []wire.File // few paths that need very many directories
 	for i := range 1000 {
 		trees = append(trees, wire.File{Path: fmt.Sprintf("%03d", i) + strings.Repeat("/d", 200)})
 	}
@@ -115,17 +115,17 @@ func TestHostileVersions(t *testing.T) {
 		files []wire.File
 		want  error
 	}{
-		"not asked for":     {[]wire.File{h.file("run.sh")}, wire.ErrInvalid},
-		"through a link":    {[]wire.File{{Path: "d", Mode: wire.ModeLink, Link: "."}, h.file("d/run.sh")}, wire.ErrInvalid},
-		"directories":       {trees, staging.ErrTooLarge},
-		"depth":             {[]wire.File{{Path: strings.Repeat("d/", 1000) + "f"}}, staging.ErrTooLarge},
-		"holes":             {[]wire.File{{Path: "a", Size: 3 << 40, Chunks: holes}, {Path: "b", Size: 3 << 40, Chunks: holes}}, staging.ErrTooLarge},
-		"altered in flight": {[]wire.File{h.file("a"), altered}, staging.ErrWrongBytes},
-		"full at 60 %":      {[]wire.File{h.file("a"), h.file("b"), h.file("c"), h.file("d"), h.file("e")}, staging.ErrFull},
+		"rejected by the filter": {[]wire.File{h.file("run.sh")}, wire.ErrInvalid},
+		"through a link":         {[]wire.File{{Path: "d", Mode: wire.ModeLink, Link: "."}, h.file("d/run.sh")}, wire.ErrInvalid},
+		"directories":            {trees, staging.ErrTooLarge},
+		"depth":                  {[]wire.File{{Path: strings.Repeat("d/", 1000) + "f"}}, staging.ErrTooLarge},
+		"holes":                  {[]wire.File{{Path: "a", Size: 3 << 40, Chunks: holes}, {Path: "b", Size: 3 << 40, Chunks: holes}}, staging.ErrTooLarge},
+		"corrupted in transit":   {[]wire.File{h.file("a"), altered}, staging.ErrWrongBytes},
+		"store full at 60%":      {[]wire.File{h.file("a"), h.file("b"), h.file("c"), h.file("d"), h.file("e")}, staging.ErrFull},
 	} {
 		s, chunks := newStore(t)
 		if _, err := h.fetch(t, s, c.files...); !errors.Is(err, c.want) || len(chunks()) > 0 {
-			t.Errorf("%s: error %v, want %v; %d chunks stay", name, err, c.want, len(chunks()))
+			t.Errorf("%s: error %v, want %v; %d chunks remain in the store", name, err, c.want, len(chunks()))
 		}
 	}
 }
@@ -137,7 +137,7 @@ func TestEncrypted(t *testing.T) {
 	}
 	var origin, peer holder
 	files := []wire.File{origin.file("secret")}
-	for i := range 100 { // some of them are equal once they are encrypted
+	for i := range 100 { // some of these one-byte files have the same encrypted form
 		files = append(files, wire.File{Path: fmt.Sprintf("t%02d", i), Size: 1, Chunks: []wire.Chunk{origin.add([]byte{byte(i + 1)})}})
 	}
 	plain, err := origin.fetch(t, empty(), files...)
@@ -151,7 +151,7 @@ func TestEncrypted(t *testing.T) {
 	plain.Release()
 	for _, d := range []wire.Digest{plain.Name.Root, files[0].Chunks[0].Digest} {
 		if _, err := encrypted.Blob(ctx, d, nil); err == nil {
-			t.Errorf("the plain blob %s is served", d)
+			t.Errorf("the encrypted version serves the plain blob %s", d)
 		}
 	}
 	peer.blobs = make(map[wire.Digest][]byte)
@@ -165,10 +165,10 @@ func TestEncrypted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := held.Decrypt(ctx, wire.Secret{2}, plain.Name, held.Chunks, snapshot.Filter{}); !errors.Is(err, staging.ErrWrongBytes) {
-		t.Errorf("with another key: %v", err)
+		t.Errorf("Decrypt with a wrong key: got %v, want ErrWrongBytes", err)
 	}
 	again, err := held.Decrypt(ctx, key, plain.Name, held.Chunks, snapshot.Filter{})
 	if err != nil || len(again.Files) != len(files) || !again.Intact(ctx, snapshot.Filter{}) {
-		t.Errorf("it does not come back whole: %v", err)
+		t.Errorf("the decrypted version is incomplete, error %v", err)
 	}
 }

@@ -25,7 +25,7 @@ func PauseFor(workers int) time.Duration {
 }
 
 // errBatchSent means that a stream was closed because the sink has received a batch.
-var errBatchSent = errors.New("the batch is at home")
+var errBatchSent = errors.New("the batch has been delivered")
 
 // awaitBatch waits until a batch is due. It returns false if there will be no more batches.
 func (s *Spool) awaitBatch(ctx context.Context) (bool, error) {

@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
-// The worker of a large job has a stream only while it has something to send.
+// A worker of a large job has an open stream only while it has output to send.
 func TestOutputInBatches(t *testing.T) {
 	h := newHome(t, spool.SinkOptions{})
 	o := spool.Options{Pause: time.Hour}
@@ -22,7 +22,7 @@ func TestOutputInBatches(t *testing.T) {
 	}
 	w, _, done := start(t, stdout, o, h.open)
 	w.WriteString("first\n")
-	<-h.errs // its stream has ended
+	<-h.errs // wait until the first stream has ended
 	h.check(stdout, []byte("first\n"))
 	for range 100 {
 		w.WriteString("more\n")
@@ -37,7 +37,7 @@ func TestOutputInBatches(t *testing.T) {
 	}
 }
 
-// A slow home does not hold up such a worker while its spool has room.
+// A slow launcher does not block a worker that sends batches, as long as its spool has room.
 func TestBatchesSpill(t *testing.T) {
 	slow := make(chan struct{})
 	h := newHome(t, spool.SinkOptions{Tee: func(wire.Output, []byte) { <-slow }})

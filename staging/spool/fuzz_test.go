@@ -10,8 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
-// FuzzSink sends arbitrary bytes as an output: what is written is never more
-// than was sent.
+// FuzzSink sends arbitrary bytes as an output stream. The sink must never write more bytes than were sent.
 func FuzzSink(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 3, 'a', 'b', 'c', 0, 0, 0, 0})
 	f.Add([]byte{0, 0, 0, 0, 0, 0, 0, 1, 'x'})
@@ -38,7 +37,7 @@ func FuzzSink(f *testing.F) {
 	})
 }
 
-// canned is a stream whose peer has said all it will say.
+// canned is a stream whose input is fixed in advance.
 type canned struct {
 	io.Reader
 	io.Writer

@@ -20,14 +20,14 @@ import (
 
 const (
 	handoverHead = 8 + 4
-	maxHandover  = 1 << 30 // bytes; more than a spool ever buffers
+	maxHandover  = 1 << 30 // limit in bytes; more than a spool ever buffers
 )
 
 // HandOver writes the unacknowledged part of the output to w, for [TakeOver]. The output must have ended.
 // The spool continues to work as before.
 func (s *Spool) HandOver(w io.Writer) error {
 	if _, ended := s.Size(); !ended {
-		return errors.New("the output has not ended")
+		return errors.New("cannot hand over an output that is still being written")
 	}
 	buf := make([]byte, handoverHead+maxBlock)
 	for off := int64(0); ; {
@@ -83,7 +83,7 @@ func takeBlocks(r io.Reader, f *os.File, size int64) (from int64, err error) {
 		off, n := int64(binary.BigEndian.Uint64(head[:])), int64(binary.BigEndian.Uint32(head[8:]))
 		sum += n
 		if off < next || n > maxBlock || sum > maxHandover || off > size-n || n == 0 && off != size {
-			return 0, fmt.Errorf("%w: %d bytes at %d of an output of %d", wire.ErrInvalid, n, off, size)
+			return 0, fmt.Errorf("%w: a block of %d bytes at offset %d does not fit an output of %d bytes", wire.ErrInvalid, n, off, size)
 		}
 		if off > next {
 			from = off

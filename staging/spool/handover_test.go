@@ -11,11 +11,11 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
-// TestHandOver: an output of which home has a part, or nothing, or all, gets there by way of
-// another spool, byte for byte.
+// An output that is handed over to another spool arrives unchanged, whether the launcher already had none,
+// part or all of it.
 func TestHandOver(t *testing.T) {
 	for name, c := range map[string]struct{ first, rest int }{
-		"nothing is home": {0, 3 << 20}, "a part is": {700 << 10, 2 << 20}, "all is": {5000, 0}, "it is empty": {0, 0},
+		"nothing delivered": {0, 3 << 20}, "partly delivered": {700 << 10, 2 << 20}, "fully delivered": {5000, 0}, "empty": {0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHome(t, spool.SinkOptions{})
@@ -52,34 +52,34 @@ func TestHandOver(t *testing.T) {
 			}
 			h.check(stdout, data)
 			if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-				t.Errorf("left behind: %v, %v", left, err)
+				t.Errorf("files remain after Deliver: %v, error %v", left, err)
 			}
 		})
 	}
 }
 
-// TestTakeOverWrong: what no spool writes is refused, and nothing is left of it.
+// TakeOver rejects malformed input and removes its temporary file.
 func TestTakeOverWrong(t *testing.T) {
 	block := func(off uint64, n uint32, data ...byte) []byte {
 		b := binary.BigEndian.AppendUint64(nil, off)
 		return append(binary.BigEndian.AppendUint32(b, n), data...)
 	}
 	for name, in := range map[string][]byte{
-		"nothing":          nil,
-		"cut off":          block(0, 5, 1, 2),
-		"beyond the end":   block(8, 3, 1, 2, 3),
-		"a large block":    block(0, 1<<30),
-		"a large offset":   block(1<<63, 1, 1),
-		"backwards":        append(block(4, 2, 1, 2), block(5, 1, 1)...),
-		"ends too early":   append(block(0, 2, 1, 2), block(2, 0)...),
-		"no end, but more": block(0, 10, make([]byte, 10)...),
+		"nothing":           nil,
+		"truncated":         block(0, 5, 1, 2),
+		"beyond the end":    block(8, 3, 1, 2, 3),
+		"a large block":     block(0, 1<<30),
+		"a large offset":    block(1<<63, 1, 1),
+		"backwards":         append(block(4, 2, 1, 2), block(5, 1, 1)...),
+		"ends too early":    append(block(0, 2, 1, 2), block(2, 0)...),
+		"missing end block": block(0, 10, make([]byte, 10)...),
 	} {
 		dir := t.TempDir()
 		if _, err := spool.TakeOver(bytes.NewReader(in), stdout, 10, dir, nil); err == nil {
-			t.Errorf("%s: taken", name)
+			t.Errorf("%s: TakeOver accepted the input", name)
 		}
 		if left, _ := os.ReadDir(dir); len(left) > 0 {
-			t.Errorf("%s: left %v", name, left)
+			t.Errorf("%s: files remain: %v", name, left)
 		}
 	}
 }

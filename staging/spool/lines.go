@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// MaxLine is the longest line that [Lines] shows whole, in bytes.
+// MaxLine is the length in bytes of the longest line that [Lines] displays without a break.
 const MaxLine = 64 << 10
 
 // LineBroken is appended to a displayed line that [Lines] broke after [MaxLine] bytes, to show that the

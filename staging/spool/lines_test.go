@@ -25,13 +25,13 @@ func TestLines(t *testing.T) {
 		want []string
 	}{
 		{"whole lines together", spool.LinesOptions{}, []string{"a\nb\n"}, []string{"a\nb\n"}},
-		{"a line in pieces", spool.LinesOptions{}, []string{"a", "b", "c\nd"}, []string{"abc\n", "d"}},
+		{"line in several writes", spool.LinesOptions{}, []string{"a", "b", "c\nd"}, []string{"abc\n", "d"}},
 		{"prefix", spool.LinesOptions{Prefix: "[3] ", Terminate: true}, []string{"a\n\nb"}, []string{"[3] a\n[3] \n", "[3] b\n"}},
 		{"longest", spool.LinesOptions{}, []string{long, "\n"}, []string{long + "\n"}},
 		{"too long by one", spool.LinesOptions{}, []string{long + "y\n"}, []string{long + spool.LineBroken + "\n", "y\n"}},
-		{"not in a character", spool.LinesOptions{}, []string{long[1:] + "é\n"}, []string{long[1:] + spool.LineBroken + "\n", "é\n"}},
-		{"a bar's last state", spool.LinesOptions{Prefix: "[3] ", States: true}, []string{"\r 10%\r 20%", "\r 30%", "\r", " 40%\r\nb\r", "\n"}, []string{"[3]  40%\r\n", "[3] b\r\n"}},
-		{"every state", spool.LinesOptions{}, []string{"\r 10%\r 20%\n"}, []string{"\r 10%\r 20%\n"}},
+		{"break inside a character", spool.LinesOptions{}, []string{long[1:] + "é\n"}, []string{long[1:] + spool.LineBroken + "\n", "é\n"}},
+		{"last state of a progress bar", spool.LinesOptions{Prefix: "[3] ", States: true}, []string{"\r 10%\r 20%", "\r 30%", "\r", " 40%\r\nb\r", "\n"}, []string{"[3]  40%\r\n", "[3] b\r\n"}},
+		{"all states of a progress bar", spool.LinesOptions{}, []string{"\r 10%\r 20%\n"}, []string{"\r 10%\r 20%\n"}},
 		{"nothing", spool.LinesOptions{Prefix: "p"}, []string{""}, nil},
 	}
 	for _, tt := range tests {
@@ -53,7 +53,7 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// Show tells how far a line is that has no end yet, each state once.
+// Show displays each state of an incomplete line once.
 func TestLinesShow(t *testing.T) {
 	var w writes
 	l := spool.NewLines(&w, spool.LinesOptions{Prefix: "[3] ", Terminate: true, States: true})
@@ -82,7 +82,7 @@ func TestLinesError(t *testing.T) {
 	l := spool.NewLines(broken{}, spool.LinesOptions{})
 	for range 2 {
 		if _, err := l.Write([]byte("a\n")); err == nil {
-			t.Error("no error")
+			t.Error("Write succeeded, want the error of the underlying writer")
 		}
 	}
 }
@@ -108,9 +108,9 @@ func TestLinesGiant(t *testing.T) {
 	l.Close()
 	runtime.ReadMemStats(&after)
 	if got := after.TotalAlloc - before.TotalAlloc; got > 4<<20 {
-		t.Errorf("allocated %d bytes", got)
+		t.Errorf("allocated %d bytes, want at most 4 MiB", got)
 	}
 	if marks := (size - 1) / spool.MaxLine; int64(n) != size+marks*int64(len(spool.LineBroken)+1) {
-		t.Errorf("%d bytes shown of %d", n, size)
+		t.Errorf("wrote %d bytes for a line of %d, want the line plus its continuation marks", n, size)
 	}
 }

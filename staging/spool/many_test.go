@@ -20,11 +20,11 @@ type memoryStream struct{ net.Conn }
 
 func (s memoryStream) CloseWrite() error { return s.Close() }
 
-// All workers print a line and end at the same moment, while home is busy for a second. All lines come, and
-// those that home refuses do not keep it busier.
+// All workers print a line and exit at the same moment, while the launcher is busy for a second. All lines
+// arrive, and refused workers do not flood the launcher with retries.
 func TestManyWorkers(t *testing.T) {
 	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("10,000 workers: set ZORILLA_LONG")
+		t.Skip("set ZORILLA_LONG to run this test with 10,000 workers")
 	}
 	const workers = 10_000
 	ended, free := make(chan struct{}), make(chan struct{})
@@ -60,8 +60,8 @@ func TestManyWorkers(t *testing.T) {
 	atOnce := taken.Load()
 	close(free)
 	collecting.Wait()
-	t.Logf("%v; %d streams, of which home took %d at once", time.Since(began), streams.Load(), atOnce)
+	t.Logf("took %v and %d streams, of which the sink accepted %d at once", time.Since(began), streams.Load(), atOnce)
 	if atOnce > 1024 || streams.Load() > 3*workers {
-		t.Errorf("want 1024 streams at once, and 3 for each worker, at most")
+		t.Errorf("too many streams: want at most 1024 at once and 3 per worker")
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,6 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/spool"
@@ -23,14 +23,14 @@ import (
 
 var stdout = wire.Output{Job: testJob, Rank: 2, Attempt: 1, FD: 1}
 
-// home is a sink behind streams that tests can break and forbid.
+// home is a launcher's sink, with streams that tests can break and refuse.
 type home struct {
 	t     testing.TB
 	dir   string
 	sink  *spool.Sink
-	wrap  func(staging.Stream) staging.Stream // of the pilot's end
+	wrap  func(staging.Stream) staging.Stream // wraps the pilot's end of each stream
 	away  atomic.Bool
-	tries chan struct{} // a token for each stream asked for while away
+	tries chan struct{} // receives a value for each stream that is requested while offline
 	wg    sync.WaitGroup
 	errs  chan error
 
@@ -47,14 +47,14 @@ func newHome(t testing.TB, o spool.SinkOptions) *home {
 }
 
 func (h *home) open(ctx context.Context) (staging.Stream, error) {
-	h.mu.Lock() // all that is opened before leave is broken by it
+	h.mu.Lock() // ensures that disconnect breaks every stream opened before it
 	defer h.mu.Unlock()
 	if h.away.Load() {
 		select {
 		case h.tries <- struct{}{}:
 		default:
 		}
-		return nil, errors.New("home is away")
+		return nil, errors.New("the launcher is offline")
 	}
 	a, b := pair(h.t)
 	h.live = append(h.live, b)
@@ -72,7 +72,7 @@ func (h *home) open(ctx context.Context) (staging.Stream, error) {
 	return a, nil
 }
 
-// leave breaks all streams and forbids new ones.
+// leave breaks all streams and refuses new ones.
 func (h *home) leave() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -82,7 +82,8 @@ func (h *home) leave() {
 	}
 }
 
-// start runs a spool and returns what the worker writes to.
+// start runs a spool. It returns the worker's end of the pipe, the spool, and a channel for the result of
+// Run.
 func start(t testing.TB, key wire.Output, o spool.Options, open func(context.Context) (staging.Stream, error)) (*os.File, *spool.Spool, <-chan error) {
 	t.Helper()
 	r, w, err := os.Pipe()
@@ -132,7 +133,7 @@ func TestOutput(t *testing.T) {
 			<-s.Ended()
 			size, ended := s.Size()
 			if size != int64(n) || !ended {
-				t.Errorf("size %d, ended %v", size, ended)
+				t.Errorf("Size = %d, %v; want the full size and true", size, ended)
 			}
 			if err := h.sink.Wait(t.Context(), stdout, size); err != nil {
 				t.Fatal(err)
@@ -142,13 +143,13 @@ func TestOutput(t *testing.T) {
 			}
 			h.check(stdout, data)
 			if !bytes.Equal(shown.Bytes(), data) {
-				t.Errorf("%d bytes shown", shown.Len())
+				t.Errorf("Tee received wrong data (%d bytes)", shown.Len())
 			}
 		})
 	}
 }
 
-// A line is at home at once, however long the worker is silent afterwards.
+// A line reaches the launcher immediately, even if no more output follows.
 func TestOutputIsPrompt(t *testing.T) {
 	shown := make(chan string, 10)
 	h := newHome(t, spool.SinkOptions{Tee: func(_ wire.Output, p []byte) { shown <- string(p) }})
@@ -157,12 +158,12 @@ func TestOutputIsPrompt(t *testing.T) {
 		line := fmt.Sprintf("line %d\n", i)
 		io.WriteString(w, line)
 		if got := <-shown; got != line {
-			t.Errorf("got %q", got)
+			t.Errorf("Tee received %q, want the line that was just written", got)
 		}
 	}
 }
 
-// Streams break after every number of bytes, in both directions.
+// The output resumes correctly after a stream breaks at any byte offset.
 func TestOutputResumesAtEveryBoundary(t *testing.T) {
 	data := random(300)
 	// Each case mostly waits for the redial, so run more at once than t.Parallel would.
@@ -217,15 +218,15 @@ func TestOutputSurvivesManyBreaks(t *testing.T) {
 	}
 	h.check(stdout, data)
 	if n < 5 {
-		t.Errorf("only %d streams", n)
+		t.Errorf("used only %d streams, want at least 5", n)
 	}
 	if left, _ := os.ReadDir(dir); len(left) != 0 {
-		t.Errorf("left: %v", left)
+		t.Errorf("spill files remain: %v", left)
 	}
 }
 
-// While home is away the spool takes memory and spill, then the worker waits;
-// when home is back, nothing is lost.
+// While the launcher is offline, the spool fills its memory and its spill file, and then blocks the
+// worker. No output is lost when the launcher returns.
 func TestOutputSpillsThenBlocks(t *testing.T) {
 	t.Parallel()
 	h := newHome(t, spool.SinkOptions{})
@@ -241,19 +242,19 @@ func TestOutputSpillsThenBlocks(t *testing.T) {
 		written <- err
 	}()
 	waitFor(t, func() bool { n, _ := s.Size(); return n >= memory+spill })
-	for range 3 { // as many redials later it is still so
+	for range 3 { // the size must not grow during three more redials
 		<-h.tries
 	}
 	if n, _ := s.Size(); n != memory+spill {
-		t.Errorf("took %d bytes, want %d", n, memory+spill)
+		t.Errorf("the spool read %d bytes, want %d", n, memory+spill)
 	}
 	select {
 	case err := <-written:
-		t.Fatalf("the worker was not held: %v", err)
+		t.Fatalf("the worker's write did not block, error %v", err)
 	default:
 	}
 	if left, _ := os.ReadDir(dir); len(left) != 1 {
-		t.Errorf("spilled to %v", left)
+		t.Errorf("got spill files %v, want one", left)
 	}
 	h.away.Store(false)
 	if err := <-done; err != nil {
@@ -264,11 +265,11 @@ func TestOutputSpillsThenBlocks(t *testing.T) {
 	}
 	h.check(stdout, data)
 	if left, _ := os.ReadDir(dir); len(left) != 0 {
-		t.Errorf("left: %v", left)
+		t.Errorf("spill files remain: %v", left)
 	}
 }
 
-// Without a disk to spill to, the worker waits and nothing is lost.
+// If the spool cannot spill to disk, the worker blocks and no output is lost.
 func TestOutputDiskFullAtPilot(t *testing.T) {
 	h := newHome(t, spool.SinkOptions{})
 	h.away.Store(true)
@@ -283,7 +284,7 @@ func TestOutputDiskFullAtPilot(t *testing.T) {
 	h.check(stdout, data)
 }
 
-// waitFor waits for a condition that no channel tells.
+// waitFor polls a condition for which there is no channel.
 func waitFor(t testing.TB, ok func() bool) {
 	t.Helper()
 	deadline := time.NewTimer(20 * time.Second)
@@ -294,13 +295,13 @@ func waitFor(t testing.TB, ok func() bool) {
 		select {
 		case <-tick.C:
 		case <-deadline.C:
-			t.Fatal("the condition did not come")
+			t.Fatal("timed out waiting for the condition")
 		}
 	}
 }
 
-// Who prints nothing has empty files at home as soon as they are waited for, whatever an
-// older attempt printed, and whether a stream came or not.
+// After Wait, a worker that printed nothing has an empty output file. That holds even if an older attempt
+// printed something, and even if no stream was opened.
 func TestOutputOfNothing(t *testing.T) {
 	h := newHome(t, spool.SinkOptions{})
 	if err := h.sink.Wait(t.Context(), stdout, 0); err != nil {
@@ -337,32 +338,32 @@ func TestOutputOlderAttempt(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := <-done1; !errors.Is(err, staging.ErrSuperseded) {
-		t.Errorf("older attempt: %v", err)
+		t.Errorf("Run of the older attempt: got %v, want ErrSuperseded", err)
 	}
 	<-s1.Done()
 	h.check(stdout, []byte("second"))
 	if err := h.sink.Wait(t.Context(), stdout, 1); !errors.Is(err, staging.ErrSuperseded) {
-		t.Errorf("wait: %v", err)
+		t.Errorf("Wait for the older attempt: got %v, want ErrSuperseded", err)
 	}
 	if fmt.Sprint(begun) != "[1 2]" {
-		t.Errorf("begun %v", begun)
+		t.Errorf("Begun was called for the attempts %v, want [1 2]", begun)
 	}
 	if err := h.sink.Advance(stdout.Rank, 1); !errors.Is(err, staging.ErrSuperseded) {
-		t.Errorf("advance: %v", err)
+		t.Errorf("Advance to the older attempt: got %v, want ErrSuperseded", err)
 	}
-	// An attempt that the primary has given up is refused before the next one prints.
+	// An attempt that the primary has abandoned is refused even before the next attempt prints.
 	if err := h.sink.Advance(stdout.Rank, 5); err != nil {
 		t.Fatal(err)
 	}
 	newer.Attempt = 4
 	_, _, done4 := start(t, newer, spool.Options{}, h.open)
 	if err := <-done4; !errors.Is(err, staging.ErrSuperseded) {
-		t.Errorf("fenced attempt: %v", err)
+		t.Errorf("Run of the abandoned attempt: got %v, want ErrSuperseded", err)
 	}
 }
 
-// When the file cannot be written, the user hears of it and the worker's
-// bytes wait.
+// If the output file cannot be written, the sink reports the error, and the spool buffers the output until
+// a retry succeeds.
 func TestOutputCannotBeWritten(t *testing.T) {
 	failed := make(chan error, 100)
 	h := newHome(t, spool.SinkOptions{Failed: func(_ uint32, _ uint8, err error) {
@@ -377,9 +378,7 @@ func TestOutputCannotBeWritten(t *testing.T) {
 	w, _, done := start(t, stdout, spool.Options{}, h.open)
 	io.WriteString(w, "kept")
 	w.Close()
-	if err := <-failed; !strings.Contains(err.Error(), "stdout is a directory") {
-		t.Errorf("got %v", err)
-	}
+	golden.Check(t, "", <-failed)
 	if err := os.Remove(h.dir + "/worker-2/stdout"); err != nil {
 		t.Fatal(err)
 	}
@@ -389,7 +388,7 @@ func TestOutputCannotBeWritten(t *testing.T) {
 	h.check(stdout, []byte("kept"))
 }
 
-// A display that blocks holds the worker, not memory.
+// A display that blocks makes the worker block, and does not increase memory use.
 func TestOutputBackPressure(t *testing.T) {
 	gate, open := make(chan struct{}), make(chan struct{})
 	opened := sync.OnceFunc(func() { close(open) })
@@ -397,11 +396,11 @@ func TestOutputBackPressure(t *testing.T) {
 	w, s, done := start(t, stdout, spool.Options{Memory: 512 << 10, Dir: t.TempDir()}, h.open)
 	data := random(8 << 20)
 	w.Write(data[:1])
-	<-open // until then home counts as away, and the output goes to the disk
+	<-open // until the stream is open, the spool would spill to disk
 	go func() { w.Write(data[1:]); w.Close() }()
 	waitFor(t, func() bool { n, _ := s.Size(); return n >= 512<<10 })
 	if n, ended := s.Size(); n != 512<<10 || ended {
-		t.Errorf("%d bytes taken", n)
+		t.Errorf("the spool read %d bytes, want exactly its memory limit", n)
 	}
 	close(gate)
 	if err := <-done; err != nil {
@@ -427,21 +426,21 @@ func TestOutputEndsWithContext(t *testing.T) {
 	}
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want context.Canceled", err)
 	}
 	h.sink.Close()
 	if err := h.sink.Wait(t.Context(), stdout, 2); err == nil {
-		t.Error("waited for a closed sink's bytes")
+		t.Error("Wait succeeded on a closed sink, want an error")
 	}
 }
 
 func TestSinkRefusesHostileStreams(t *testing.T) {
 	block := func(n uint32, b []byte) []byte { return append(binary.BigEndian.AppendUint32(nil, n), b...) }
 	for name, send := range map[string][]byte{
-		"giant block":         block(1<<30, nil),
-		"block beyond limit":  block(256<<10+1, nil),
-		"bytes after the end": nil,
-		"cut":                 block(100, []byte("short")),
+		"giant block":               block(1<<30, nil),
+		"block beyond limit":        block(256<<10+1, nil),
+		"data after the last block": nil,
+		"cut":                       block(100, []byte("short")),
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHome(t, spool.SinkOptions{})
@@ -453,7 +452,7 @@ func TestSinkRefusesHostileStreams(t *testing.T) {
 			if _, err := wire.ReadFrame(s, 0); err != nil {
 				t.Fatal(err)
 			}
-			if name == "bytes after the end" {
+			if name == "data after the last block" {
 				s.Write(block(0, nil))
 				if err := <-h.errs; err != nil {
 					t.Fatal(err)
@@ -467,23 +466,23 @@ func TestSinkRefusesHostileStreams(t *testing.T) {
 			s.Write(send)
 			s.CloseWrite()
 			if err := <-h.errs; err == nil {
-				t.Error("accepted")
+				t.Error("Accept succeeded, want an error")
 			}
 		})
 	}
 	h := newHome(t, spool.SinkOptions{})
 	a, _ := pair(t)
 	if err := h.sink.Accept(t.Context(), a, wire.Output{Job: wire.JobID{9}, FD: 1}); !errors.Is(err, wire.ErrInvalid) {
-		t.Errorf("another job: %v", err)
+		t.Errorf("output of a different job: got %v, want ErrInvalid", err)
 	}
 }
 
-// A sink that lies about what it has ends the stream, not the spool.
+// An invalid reply from a sink ends the stream, and the spool continues on a new one.
 func TestSpoolRefusesHostileSink(t *testing.T) {
 	for name, reply := range map[string][]wire.Message{
 		"resume beyond the end": {&wire.Resume{Offset: 1 << 40}},
 		"ack beyond the end":    {&wire.Resume{}, &wire.Received{Offset: 1 << 40}},
-		"other message":         {&wire.Missing{}},
+		"wrong message type":    {&wire.Missing{}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHome(t, spool.SinkOptions{})

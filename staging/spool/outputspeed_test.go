@@ -13,8 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
-// TestOutputMemory passes 96 MiB through TLS in one process: neither side's
-// memory grows.
+// TestOutputMemory sends 96 MiB over TLS within one process, and checks that the heap does not grow with
+// the output.
 func TestOutputMemory(t *testing.T) {
 	var n atomic.Int64
 	total, stats := int64(96<<20), runtime.MemStats{}

@@ -33,7 +33,7 @@ type SinkOptions struct {
 	// write is retried when the pilot opens its next stream.
 	Failed func(rank uint32, fd uint8, err error)
 	Umask  disk.Umask   // umask for the files and their directories
-	Log    *slog.Logger // nil discards
+	Log    *slog.Logger // nil disables logging
 }
 
 // A Sink receives the output of a job's workers on the launcher. It writes each output unchanged to
@@ -43,7 +43,7 @@ type Sink struct {
 	job    wire.JobID
 	dir    *os.Root
 	o      SinkOptions
-	blocks sync.Pool    // *[sinkBlock]byte: only busy streams need one
+	blocks sync.Pool    // pool of *[sinkBlock]byte; only busy streams need a buffer
 	open   atomic.Int32 // number of open streams
 
 	mu     sync.Mutex
@@ -78,7 +78,7 @@ const (
 	ackDelay  = 200 * time.Millisecond
 )
 
-var errSinkClosed = errors.New("the job's outputs are closed")
+var errSinkClosed = errors.New("the job no longer accepts output")
 
 // NewSink returns the sink of a job. The directory dir must stay open until Close.
 func NewSink(job wire.JobID, dir *os.Root, o SinkOptions) *Sink {
@@ -100,7 +100,7 @@ func (k *Sink) Accept(ctx context.Context, s staging.Stream, out wire.Output) er
 	defer context.AfterFunc(ctx, func() { s.Close() })()
 	defer k.open.Add(-1)
 	if k.open.Add(1) > maxStreams {
-		return fmt.Errorf("output of worker %d: %d streams are open already", out.Rank, maxStreams)
+		return fmt.Errorf("output of worker %d: the limit of %d open streams is reached", out.Rank, maxStreams)
 	}
 	o, replaced, err := k.enter(s, out)
 	if errors.Is(err, staging.ErrSuperseded) {
@@ -113,7 +113,7 @@ func (k *Sink) Accept(ctx context.Context, s staging.Stream, out wire.Output) er
 	select {
 	case o.token <- struct{}{}:
 	case <-replaced:
-		return fmt.Errorf("output of worker %d: a newer stream took over", out.Rank)
+		return fmt.Errorf("output of worker %d: the stream was replaced by a newer one", out.Rank)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -136,7 +136,7 @@ func (k *Sink) enter(s staging.Stream, out wire.Output) (*sinkOutput, <-chan str
 		return nil, nil, errSinkClosed
 	}
 	if out.Job != k.job {
-		return nil, nil, fmt.Errorf("%w: of another job", wire.ErrInvalid)
+		return nil, nil, fmt.Errorf("%w: the output belongs to another job", wire.ErrInvalid)
 	}
 	if err := k.advance(out.Rank, out.Attempt); err != nil {
 		return nil, nil, err
@@ -168,7 +168,7 @@ func (k *Sink) Advance(rank, attempt uint32) error {
 func (k *Sink) advance(rank, attempt uint32) error {
 	r := k.ranks[rank]
 	if r != nil && attempt < r.attempt {
-		return fmt.Errorf("attempt %d: %w: %d", attempt, staging.ErrSuperseded, r.attempt)
+		return fmt.Errorf("attempt %d: %w (attempt %d)", attempt, staging.ErrSuperseded, r.attempt)
 	}
 	if r != nil && attempt == r.attempt {
 		return nil
@@ -232,7 +232,7 @@ func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o
 			}
 			n := binary.BigEndian.Uint32(head[:])
 			if n > maxBlock {
-				return fmt.Errorf("%w: block of %d bytes", wire.ErrInvalid, n)
+				return fmt.Errorf("%w: a block of %d bytes is too large", wire.ErrInvalid, n)
 			}
 			if n == 0 {
 				k.mu.Lock()
@@ -265,7 +265,7 @@ func (k *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file *o
 			return staging.ErrSuperseded
 		}
 		if ended {
-			return fmt.Errorf("%w: bytes after the end", wire.ErrInvalid)
+			return fmt.Errorf("%w: got data after the end of the output", wire.ErrInvalid)
 		}
 		if _, err := file.WriteAt(p, off); err != nil {
 			err = disk.Error(err)
@@ -342,7 +342,7 @@ func (k *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
 		name = "stderr"
 	}
 	if fi, err := dir.Lstat(name); err == nil && !fi.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s is a %s, not a file", name, staging.KindOf(fi.Mode()))
+		return nil, fmt.Errorf("%s is a %s, not a regular file", name, staging.KindOf(fi.Mode()))
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -401,7 +401,7 @@ func (k *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
 		wake := o.wake
 		switch {
 		case r.attempt > out.Attempt:
-			err = fmt.Errorf("attempt %d: %w: %d", out.Attempt, staging.ErrSuperseded, r.attempt)
+			err = fmt.Errorf("attempt %d: %w (attempt %d)", out.Attempt, staging.ErrSuperseded, r.attempt)
 		case (o.offset < size || !o.made) && closed:
 			err = errSinkClosed
 		default:
@@ -429,7 +429,7 @@ func (k *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
 			}
 		case <-wake:
 		case <-ctx.Done():
-			return fmt.Errorf("output of worker %d: %d of %d bytes are here: %w", out.Rank, have, size, context.Cause(ctx))
+			return fmt.Errorf("output of worker %d: received only %d of %d bytes: %w", out.Rank, have, size, context.Cause(ctx))
 		}
 	}
 }

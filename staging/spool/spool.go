@@ -28,13 +28,13 @@ const (
 
 // Options are the options of [New]. With the zero value, output is never spilled to disk.
 type Options struct {
-	// Memory is the most bytes that are buffered in memory; 0 means 4 MiB. A worker that prints little
-	// uses far less. Below 512 KiB the output is slow, because the sink acknowledges only every 256 KiB or
-	// 200 ms.
+	// Memory is the limit on the bytes buffered in memory; 0 means 4 MiB. A worker that prints little uses
+	// far less. Below 512 KiB the output is slow, because the sink acknowledges only every 256 KiB or 200
+	// ms.
 	Memory   int
 	Dir      string       // directory for the spill file; empty means no spilling
-	MaxSpill int64        // most bytes spilled to disk; 0 means 256 MiB
-	Log      *slog.Logger // nil discards
+	MaxSpill int64        // limit on the bytes spilled to disk; 0 means 256 MiB
+	Log      *slog.Logger // nil disables logging
 	// Pause, if not 0, makes the spool send its output in batches at this interval, with no stream open in
 	// between. See [PauseFor].
 	Pause time.Duration
@@ -156,7 +156,7 @@ func (s *Spool) fill(ctx context.Context) error {
 				return context.Cause(ctx) // closed by Run, not read to its end
 			}
 			if ctx.Err() == nil && !errors.Is(err, io.EOF) && !errors.Is(err, os.ErrClosed) {
-				s.o.Log.Warn("output ends early", "rank", s.key.Rank, "fd", s.key.FD, "error", err)
+				s.o.Log.Warn("cannot read the rest of the worker's output", "rank", s.key.Rank, "fd", s.key.FD, "error", err)
 			}
 			return nil
 		}
@@ -207,8 +207,8 @@ func (s *Spool) spillSome() bool {
 		_, err = s.spill.WriteAt(s.ring.buf[from:from+n], at)
 	}
 	if err != nil {
-		s.noDisk = true // until a stream is open again
-		s.o.Log.Warn("cannot spill output; the worker waits", "rank", s.key.Rank, "fd", s.key.FD, "error", disk.Error(err))
+		s.noDisk = true // reset when the next stream opens
+		s.o.Log.Warn("cannot buffer output on disk, so the worker will block", "rank", s.key.Rank, "fd", s.key.FD, "error", disk.Error(err))
 		return false
 	}
 	s.ring.start += n
@@ -223,7 +223,7 @@ func (s *Spool) dropSpill() {
 	name := s.spill.Name()
 	s.spill.Close()
 	if err := os.Remove(name); err != nil {
-		s.o.Log.Warn("cannot remove spilled output", "error", err)
+		s.o.Log.Warn("cannot remove the file of buffered output", "error", err)
 	}
 	s.spill = nil
 }
@@ -233,7 +233,7 @@ func (s *Spool) ack(off int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if off < s.acked || off > s.ring.end {
-		return fmt.Errorf("%w: offset %d of an output of which %d to %d are kept", wire.ErrInvalid, off, s.acked, s.ring.end)
+		return fmt.Errorf("%w: acknowledged offset %d is outside the buffered range %d to %d", wire.ErrInvalid, off, s.acked, s.ring.end)
 	}
 	s.acked = off
 	if off >= s.ring.start {
@@ -250,13 +250,13 @@ func (s *Spool) next(p []byte, off int64) (n int, end bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if off < s.acked {
-		return 0, false, fmt.Errorf("%w: offset %d acknowledged before it was sent", wire.ErrInvalid, s.acked)
+		return 0, false, fmt.Errorf("%w: offset %d was acknowledged before it was sent", wire.ErrInvalid, s.acked)
 	}
 	if off < s.ring.start {
 		at := off % s.o.MaxSpill
 		n := min(int64(len(p)), s.ring.start-off, s.o.MaxSpill-at)
 		if _, err := s.spill.ReadAt(p[:n], at); err != nil {
-			return 0, false, fmt.Errorf("read spilled output: %w", err)
+			return 0, false, fmt.Errorf("read buffered output from disk: %w", err)
 		}
 		return int(n), false, nil
 	}
@@ -264,7 +264,7 @@ func (s *Spool) next(p []byte, off int64) (n int, end bool, err error) {
 		return 0, s.isEnd, nil
 	}
 	if s.ring.buf == nil {
-		return 0, false, errors.New("the spool has ended")
+		return 0, false, errors.New("the output buffer is closed")
 	}
 	return s.ring.copyOut(p, off), false, nil
 }

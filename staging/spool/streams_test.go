@@ -80,7 +80,7 @@ func random(n int) []byte {
 	return b
 }
 
-// cutting breaks the serving end after some bytes.
+// cutting is a stream that breaks after a given number of bytes have been written.
 type cutting struct {
 	staging.Stream
 	left int

@@ -95,7 +95,7 @@ func (c *Cache) add(name string, seg *segment) error {
 // renew restarts a segment's lease.
 func (c *Cache) renew(name string) {
 	now := time.Now()
-	os.Chtimes(c.path(name), now, now) //nolint:errcheck // then it goes sooner
+	os.Chtimes(c.path(name), now, now) //nolint:errcheck // on failure the segment only expires sooner
 }
 
 // expired reports whether a segment's lease is over. A time far in the future comes from a wrong clock,

@@ -67,7 +67,7 @@ func (s *Store) join(ctx context.Context, job wire.JobID) (*holding, *jobDir) {
 		}
 		removeStale(s.Common, d.path)
 		if disk.SafeDir(d.path) != nil {
-			d.leave() //nolint:errcheck // it goes with the session
+			d.leave() //nolint:errcheck // the files are removed with the session directory
 			return
 		}
 		s.mu.Lock()
@@ -94,7 +94,7 @@ func removeUnused(path string) error {
 	return errors.Join(disk.Remove(path), os.Remove(f.Name()))
 }
 
-// removeStale removes the job directories that killed pilots left behind, except for the path but.
+// removeStale removes the job directories that killed pilots left behind. It skips the directory except.
 func removeStale(common, but string) {
 	entries, _ := os.ReadDir(common)
 	for _, e := range entries {
@@ -103,7 +103,7 @@ func removeStale(common, but string) {
 			continue
 		}
 		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > resumeTime {
-			removeUnused(path) //nolint:errcheck // it goes with the session
+			removeUnused(path) //nolint:errcheck // the files are removed with the session directory
 		}
 	}
 }
@@ -227,7 +227,7 @@ func makeTree(path string, fill func(dir string) error) error {
 	if err := os.Mkdir(part, 0o700); err != nil {
 		return err
 	}
-	defer disk.Remove(part) //nolint:errcheck // it goes with its directory
+	defer disk.Remove(part) //nolint:errcheck // a leftover is removed with its parent directory
 	if err := fill(part); err != nil {
 		return err
 	}

@@ -131,7 +131,7 @@ func (s *Store) await(h *holding, name string, f *wire.File, private bool) (begu
 func (s *Store) putInFiles(h *holding, d wire.Digest, data []byte, parts []extent) error {
 	for _, at := range parts {
 		if at.size != int64(len(data)) {
-			return fmt.Errorf("%w: chunk %s has two sizes", wire.ErrInvalid, d)
+			return fmt.Errorf("%w: chunk %s is listed with two different sizes", wire.ErrInvalid, d)
 		}
 		if err := at.write(data); err != nil {
 			return err
@@ -214,7 +214,7 @@ func (s *Store) useFile(f *wire.File) *segment {
 	defer s.mu.Unlock()
 	seg.damaged = seg.damaged || !right
 	if seg.damaged {
-		s.release(seg) //nolint:errcheck // Close tries again, and tells
+		s.release(seg) //nolint:errcheck // Close tries again and reports the error
 		return nil
 	}
 	seg.stamp = now
@@ -254,7 +254,7 @@ func (seg *segment) copyTo(out *os.File) error {
 type SmallReader struct {
 	store *Store
 	last  wire.Chunk
-	data  []byte // content of the chunk last
+	data  []byte // content of the chunk that was read last
 }
 
 // NewSmallReader returns a reader that holds no content yet.

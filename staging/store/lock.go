@@ -26,7 +26,7 @@ var lockBackoff = backoff.Policy{First: 2 * time.Millisecond, Max: 250 * time.Mi
 // work as done, if the holder has timed out, if the file system has no locks, or if ctx ends.
 func awaitLock(ctx context.Context, path string, mode filelock.Mode) *os.File {
 	if runtime.GOOS == "windows" {
-		return nil // stores share no files there, because open files cannot be removed
+		return nil // on Windows, stores share no files, because open files cannot be removed
 	}
 	var renewed time.Time // the lock's last renewal, by the holder's clock
 	heard := time.Now()
@@ -68,7 +68,7 @@ func oneFirst(ctx context.Context, path string, work func() error) error {
 		for {
 			select {
 			case now := <-time.After(renewEvery):
-				os.Chtimes(path, now, now) //nolint:errcheck // then others do the work, too
+				os.Chtimes(path, now, now) //nolint:errcheck // on failure other processes only duplicate the work
 			case <-over:
 				return
 			}
@@ -76,7 +76,7 @@ func oneFirst(ctx context.Context, path string, work func() error) error {
 	})
 	err := work()
 	if err == nil {
-		f.Truncate(1) //nolint:errcheck // then others come one after the other
+		f.Truncate(1) //nolint:errcheck // on failure other processes only take the lock in turn
 	}
 	return err
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
-// failing runs do on a thread for which the kernel answers one system call with an error.
+// failing calls do on a thread on which one system call always fails with errno.
 func failing(t *testing.T, call uint32, errno unix.Errno, do func() error) error {
 	filter := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS},
@@ -35,21 +35,22 @@ func failing(t *testing.T, call uint32, errno unix.Errno, do func() error) error
 	}()
 	err := <-done
 	if refused != 0 {
-		t.Skipf("no seccomp: %v", refused)
+		t.Skipf("seccomp is not available: %v", refused)
 	}
 	return err
 }
 
-// The disk takes no more at 60 % of a file. What was not written is not held, and the rest can follow later.
+// A write fails after 60% of a file is stored. The failed chunk still counts as missing, and the rest of
+// the file can be stored later.
 func TestDiskRefuses(t *testing.T) {
 	for name, c := range map[string]struct {
 		call  uint32
 		errno unix.Errno
 	}{
-		"full":         {unix.SYS_PWRITE64, unix.ENOSPC},
-		"quota":        {unix.SYS_PWRITE64, unix.EDQUOT},
-		"quota of NFS": {unix.SYS_CLOSE, unix.EDQUOT},
-		"read-only":    {unix.SYS_OPENAT, unix.EROFS},
+		"full":      {unix.SYS_PWRITE64, unix.ENOSPC},
+		"quota":     {unix.SYS_PWRITE64, unix.EDQUOT},
+		"NFS quota": {unix.SYS_CLOSE, unix.EDQUOT},
+		"read-only": {unix.SYS_OPENAT, unix.EROFS},
 	} {
 		dir, job, file := t.TempDir(), wire.JobID{1}, &wire.File{Size: 5 * store.SmallFile}
 		s, err := store.Open(dir, 0)
@@ -70,7 +71,7 @@ func TestDiskRefuses(t *testing.T) {
 		lacks(2, put(0), put(1), put(2))
 		err = failing(t, c.call, c.errno, func() error { return put(3) })
 		if !errors.Is(err, c.errno) || errors.Is(err, disk.ErrFull) != (c.errno != unix.EROFS) || !strings.Contains(err.Error(), dir) {
-			t.Errorf("%s: error %v", name, err)
+			t.Errorf("%s: got %v, want the system error with the store's directory, and ErrFull only for lack of space", name, err)
 		}
 		lacks(2)
 		lacks(0, put(3), put(4))

@@ -36,14 +36,14 @@ func TestRefs(t *testing.T) {
 	}
 	wantUsed("two sets", 7)
 	first.Release()
-	wantUsed("after the first release", 4)
+	wantUsed("one set released", 4)
 
 	// A job's reference counts like any other.
 	job, both := wire.JobID{1}, wire.Digest(blake3.Sum256([]byte("both")))
 	clone := second.Clone()
 	second.Release()
 	if !s.Hold(job, both) {
-		t.Fatal("the clone did not keep the blob")
+		t.Fatal("the blob was removed although a clone refers to it")
 	}
 	clone.Release()
 	if data, err := s.Blob(t.Context(), both, nil); string(data) != "both" || err != nil {
@@ -52,7 +52,7 @@ func TestRefs(t *testing.T) {
 	if err := s.Drop(job); err != nil {
 		t.Fatal(err)
 	}
-	wantUsed("after the last release", 0)
+	wantUsed("all references released", 0)
 
 	if err := s.Close(); err != nil {
 		t.Fatal(err)

@@ -33,7 +33,7 @@ func (s *Store) AddToCache(job wire.JobID) error {
 		}
 	}
 	if err = errors.Join(err, s.Cache.Prune()); err != nil {
-		return fmt.Errorf("keep files in %s: %w", s.Cache.Dir, err)
+		return fmt.Errorf("add files to the cache %s: %w", s.Cache.Dir, err)
 	}
 	return nil
 }
@@ -99,7 +99,7 @@ func (s *Store) takeCachedFile(ctx context.Context, h *holding, name string, f *
 			return false
 		}
 		if seg.size != f.Size || !at.has(d, &buf) {
-			s.Cache.remove(name) //nolint:errcheck // then the next one finds it damaged, too
+			s.Cache.remove(name) //nolint:errcheck // on failure the next reader detects the damage too
 			return false
 		}
 	}
@@ -170,7 +170,7 @@ func (s *Store) takeCachedBlob(h *holding, d wire.Digest) bool {
 	}
 	at := extent{segment: seg, off: b.off, size: b.size}
 	if !at.has(d, &v.buf) {
-		s.Cache.remove(b.segment) //nolint:errcheck // then the next one finds it damaged, too
+		s.Cache.remove(b.segment) //nolint:errcheck // on failure the next reader detects the damage too
 		return false
 	}
 	at.sum = checksum(v.buf)

@@ -23,8 +23,8 @@ import (
 
 // Errors that callers branch on, in addition to [disk.ErrFull].
 var (
-	ErrNotHeld    = errors.New("not held")
-	ErrWrongBytes = errors.New("wrong bytes")
+	ErrNotHeld    = errors.New("the data is not available on this node")
+	ErrWrongBytes = errors.New("the data does not match its digest")
 )
 
 // DefaultBytes is the default size limit of a [Store]: 64 GiB.
@@ -170,7 +170,7 @@ func (s *Store) reserve(seg *segment, n int64) error {
 		return err
 	}
 	if limit := s.limit(); s.used+n > limit {
-		return fmt.Errorf("%w for %d bytes: it holds %d of %d", disk.ErrFull, n, s.used, limit)
+		return fmt.Errorf("%w for %d more bytes (%d of %d bytes are in use)", disk.ErrFull, n, s.used, limit)
 	}
 	s.used += n
 	seg.reserved += n
@@ -342,7 +342,7 @@ func (s *Store) readFrom(find func(wire.Digest) (extent, bool), d wire.Digest, b
 func (s *Store) done(seg *segment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.release(seg) //nolint:errcheck // Close tries again, and tells
+	s.release(seg) //nolint:errcheck // Close tries again and reports the error
 }
 
 // release drops one reference to a segment, and removes the segment with the last. The mutex is held.

@@ -67,7 +67,7 @@ func (m *Member) fetch(ctx context.Context) error {
 			}
 		case <-tick.C:
 			if f.now()-f.lastPiece > pieceTimeout {
-				return fmt.Errorf("no piece came for %v", pieceTimeout)
+				return fmt.Errorf("received no piece for %v", pieceTimeout)
 			}
 			f.picker.Tick(f.now())
 		case <-ctx.Done():
@@ -115,12 +115,12 @@ func (f *fetch) post(ctx context.Context, d *download, do func(now time.Duration
 func (f *fetch) ended(now time.Duration, id wire.NodeID, err error) {
 	switch lied := errors.Is(err, staging.ErrWrongBytes) || errors.Is(err, wire.ErrInvalid) || errors.Is(err, errRefused); {
 	case !lied:
-		f.Log.Debug("source of files failed", "peer", id.Short(), "error", err)
+		f.Log.Debug("download from peer failed", "peer", id.Short(), "error", err)
 		f.picker.Failed(now, id)
 	case id == f.Origin:
 		f.leave(err)
 	default:
-		f.Log.Warn("source of files is not asked again", "peer", id.Short(), "error", err)
+		f.Log.Warn("peer sent invalid data and will not be used again", "peer", id.Short(), "error", err)
 		f.picker.Lied(now, id)
 	}
 }
@@ -194,7 +194,7 @@ func (f *fetch) receive(ctx context.Context, d *download, r io.Reader, w *stagin
 			}
 			f.post(ctx, d, func(now time.Duration) { f.got(now, id, m.Piece) })
 		default:
-			return fmt.Errorf("%w: %T from a source", wire.ErrInvalid, m)
+			return fmt.Errorf("%w: unexpected %T from a peer", wire.ErrInvalid, m)
 		}
 	}
 }
@@ -203,14 +203,14 @@ func (f *fetch) receive(ctx context.Context, d *download, r io.Reader, w *stagin
 func (f *fetch) take(ctx context.Context, d *download, m *wire.Piece, r io.Reader, w *staging.Watchdog) error {
 	switch {
 	case m.Error != "":
-		return fmt.Errorf("piece %w: %s", errRefused, m.Error)
+		return fmt.Errorf("request for a piece was %w: %s", errRefused, m.Error)
 	case m.Piece >= len(f.pieces):
-		return fmt.Errorf("%w: piece %d of %d", wire.ErrInvalid, m.Piece, len(f.pieces))
+		return fmt.Errorf("%w: got piece %d, but the set has only %d", wire.ErrInvalid, m.Piece, len(f.pieces))
 	case m.Piece == wire.AnyPiece:
 		return nil
 	}
 	p := f.pieces[m.Piece]
-	w.Pause() // waiting for a buffer must not count as silence of the source
+	w.Pause() // the time spent waiting for a buffer must not count against the source's idle timeout
 	buf, err := f.node.receiving.get(ctx, p.size)
 	if err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 // A member requests manifests from its seniors, the neighbours that joined before it. They answer as soon
 // as they have the manifests. No member waits for a junior, so there is no cycle.
 const (
-	listTries   = 3                      // seniors that may fail before the origin is asked
+	listTries   = 3                      // number of seniors that may fail before the origin is used
 	listTimeout = 500 * time.Millisecond // timeout for a senior that cannot be reached
 )
 
@@ -31,7 +31,7 @@ func (m *Member) Lists(ctx context.Context, digests []wire.Digest) {
 		if err == nil {
 			return
 		}
-		m.Log.Debug("source of manifests failed", "peer", from.ID.Short(), "error", err)
+		m.Log.Debug("download of manifests from peer failed", "peer", from.ID.Short(), "error", err)
 		m.failed = append(m.failed, from.ID)
 	}
 }

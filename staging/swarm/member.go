@@ -117,13 +117,13 @@ func (m *Member) Chunks(ctx context.Context, files iter.Seq[*wire.File], size in
 	if err := m.fetch(m.life); err != nil {
 		m.leave(err)
 		if ctx.Err() == nil {
-			m.Log.Info("the rest of the files comes from their origin", "job", m.Job.Short(), "reason", err)
+			m.Log.Info("downloading the remaining files directly from their origin", "job", m.Job.Short(), "reason", err)
 		}
 	}
 }
 
-// await waits up to most until holds returns true, and reports whether it did. It calls holds with m.mu
-// held.
+// await waits until holds returns true or the timeout expires, and reports whether the condition was met.
+// It calls holds with m.mu held.
 func (m *Member) await(ctx context.Context, most time.Duration, holds func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
@@ -236,7 +236,7 @@ func (m *Member) track(ctx context.Context) error {
 			m.setRoster(roster)
 		}
 	})
-	return fmt.Errorf("%w by the tracker: %w", errRefused, g.Wait())
+	return fmt.Errorf("membership was %w by the tracker: %w", errRefused, g.Wait())
 }
 
 func (m *Member) setRoster(r *wire.Roster) {

@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// BenchmarkLists measures what a pilot holds in memory about a file that it is to fetch, beside its
-// buffers. No content moves.
+// BenchmarkLists measures the memory that a pilot needs for the metadata of a file that it fetches,
+// without buffers. No content is transferred.
 func BenchmarkLists(b *testing.B) {
 	heap := func() float64 {
 		var m runtime.MemStats

@@ -10,8 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// meterStep is the most bytes that are written at once, so that progress on a slow link is visible. It is
-// large enough for a block of package compress.
+// meterStep is the maximum number of bytes written at once, so that progress on a slow link is visible. It
+// is large enough for a block of package compress.
 const meterStep = 65 << 10
 
 // A meter calls wrote and read with the number of bytes that cross a stream. The functions may block, and

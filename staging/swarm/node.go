@@ -16,8 +16,8 @@ import (
 // Timeouts and intervals.
 const (
 	beatEvery    = 5 * time.Second  // heartbeat interval of an idle source
-	silence      = 30 * time.Second // a source that is silent for this long is abandoned
-	rosterWait   = 5 * time.Second  // wait for a roster that lists a client, which may have got its own first
+	silence      = 30 * time.Second // a source that sends nothing for this long is abandoned
+	rosterWait   = 5 * time.Second  // how long a source waits for a roster that lists a new client; the client may get its roster first
 	pieceTimeout = 2 * time.Minute  // a member leaves the swarm after this long without a piece
 	statusEvery  = time.Second
 )

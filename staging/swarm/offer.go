@@ -15,11 +15,13 @@ import (
 
 // SetSites configures the sites that are on other machines, each with its bandwidth limit. The argument
 // upload limits the rate to all of them together. Rates are in bytes per second, and 0 means no limit.
-// Waiting for a limit ends when ctx does.
+// Transfers stop waiting for bandwidth when ctx ends.
 //
 // Only the pilots of these sites are counted and admitted to swarms. Pilots of a metered site serve no
-// other site. Neither do the pilots of own, the node's own site if it has one, and traffic to that site is
-// not limited.
+// other site.
+//
+// The argument own names this node's site, if it has one. Its pilots serve no other site either, and
+// traffic to them is not limited.
 func (n *Node) SetSites(ctx context.Context, sites []wire.SiteRate, upload int64, own string) {
 	n.mu.Lock()
 	n.upload = throttle.New(throttle.Limits{Bandwidth: upload}, ctx.Done())
@@ -125,7 +127,7 @@ func (j *offeredJob) counter(from, to string) *counter {
 type Progress struct {
 	Size    int64  // bytes needed to transfer one copy of all the job's sets
 	Waiting int    // pilots that lack pieces
-	Missing int64  // most bytes that any of these pilots lacks
+	Missing int64  // largest number of bytes that one of these pilots lacks
 	Links   []Link // sorted by To, then From
 }
 

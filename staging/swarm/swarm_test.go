@@ -23,11 +23,11 @@ func TestOnceIntoEachSite(t *testing.T) {
 		w.swarm(w.node("c")) // joins late
 		for _, site := range []string{"a", "b", "c"} {
 			if n := w.copies(func(l Link) bool { return l.To == site && l.From != site }); n < 0.99 || n > 1.2 {
-				w.Errorf("%.2f copies came to site %s", n, site)
+				w.Errorf("%.2f copies entered site %s, want about 1", n, site)
 			}
 		}
 		if n := w.copies(fromHome); n > 1.5 {
-			w.Errorf("home sent %.2f copies", n)
+			w.Errorf("the origin sent %.2f copies, want at most 1.5", n)
 		}
 	})
 }
@@ -37,7 +37,7 @@ func TestLongManifestsComeFromSeniors(t *testing.T) {
 		w.large = 1
 		w.swarm(w.node("a"), w.node("a"), w.node("a"), w.node("a"))
 		if n := w.copies(fromHome); n != 1 {
-			w.Errorf("home sent %v copies, want each chunk and manifest once", n)
+			w.Errorf("the origin sent %v copies, want each chunk and manifest once", n)
 		}
 	})
 }
@@ -54,7 +54,7 @@ func TestSeniorLiesAboutManifests(t *testing.T) {
 		}
 		w.swarm(bad)
 		if w.swarm(w.node("a")); !lied {
-			w.Error("the senior was not asked")
+			w.Error("no manifest was requested from the senior")
 		}
 	})
 }
@@ -66,10 +66,10 @@ func TestWarmStoreSeeds(t *testing.T) {
 			w.give(warm, p)
 		}
 		if w.swarm(warm); time.Since(began) >= picker.TickEvery {
-			w.Errorf("a pilot that has all has waited for %v", time.Since(began))
+			w.Errorf("a pilot that already has all pieces waited for %v", time.Since(began))
 		}
 		if w.swarm(w.node("a"), w.node("a")); w.copies(fromHome) > 0.01 {
-			w.Errorf("home sent %.2f copies", w.copies(fromHome))
+			w.Errorf("the origin sent %.2f copies, want almost none", w.copies(fromHome))
 		}
 	})
 }
@@ -83,7 +83,7 @@ func TestProgress(t *testing.T) {
 			w.must(w.fetch(w.node("a")))
 			synctest.Wait()
 			if p, end := <-half, w.home.Progress(job); p.Waiting != 1 || p.Missing < p.Size/5 || p.Missing > p.Size*4/5 || end.Waiting != 0 {
-				w.Errorf("%s: half way %+v, in the end %+v", name, p, end)
+				w.Errorf("%s: progress is %+v halfway and %+v at the end", name, p, end)
 			}
 		})
 	}
@@ -92,13 +92,13 @@ func TestProgress(t *testing.T) {
 func TestLimits(t *testing.T) {
 	for site, want := range map[string]float64{"a": dataSize / 1e6, "slow": dataSize / 100e3} {
 		inWorld(t, func(w *world) {
-			if site == "slow" { // it fetches from a neighbour too, which home cannot hold back
+			if site == "slow" { // the site then also fetches from a neighbour, which the origin cannot throttle
 				w.swarm(w.node("b"))
 			}
 			began := time.Now()
 			w.swarm(w.node(site))
 			if took := time.Since(began).Seconds(); took < 0.9*want || took > 1.4*want {
-				w.Errorf("site %s took %.1f s, want some %.1f", site, took, want)
+				w.Errorf("site %s took %.1f s, want about %.1f", site, took, want)
 			}
 		})
 	}
@@ -112,14 +112,14 @@ func TestBadNeighbour(t *testing.T) {
 			}
 			return p, nil
 		},
-		"answers garbage": func(int, []byte) ([]byte, error) { return []byte("\x00\x00\x00\x07garbage"), nil },
+		"sends garbage": func(int, []byte) ([]byte, error) { return []byte("\x00\x00\x00\x07garbage"), nil },
 		"stalls near the end": func(before int, p []byte) ([]byte, error) {
 			if before > dataSize {
 				p = nil
 			}
 			return p, nil
 		},
-		"has lost what it claims": nil,
+		"has lost its announced pieces": nil,
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w *world) {
@@ -131,7 +131,7 @@ func TestBadNeighbour(t *testing.T) {
 				began := time.Now()
 				w.swarm(w.node("a"))
 				if took, n := time.Since(began), w.copies(fromHome); took > 25*time.Second || n < 1.02 {
-					w.Errorf("it took %v, and home sent %.2f copies", took, n)
+					w.Errorf("took %v and the origin sent %.2f copies; want at most 25 s and more than one copy", took, n)
 				}
 			})
 		})
@@ -147,7 +147,7 @@ func TestChunkAlteredOnDisk(t *testing.T) {
 			w.must(os.WriteFile(f, make([]byte, dataSize), 0o600))
 		}
 		if w.swarm(w.node("a")); w.copies(fromHome) < 1.99 {
-			w.Error("the second pilot has taken pieces from the first")
+			w.Error("the second pilot accepted corrupt pieces from the first")
 		}
 	})
 }
@@ -161,7 +161,7 @@ func TestResumesAfterLostLinks(t *testing.T) {
 			return p, nil
 		}
 		if w.swarm(w.node("a")); w.copies(fromHome) > 1.3 {
-			w.Errorf("home sent %.2f copies", w.copies(fromHome))
+			w.Errorf("the origin sent %.2f copies, want at most 1.3", w.copies(fromHome))
 		}
 	})
 }
@@ -173,14 +173,14 @@ func TestImporterDies(t *testing.T) {
 		time.AfterFunc(2*time.Second, first.die)
 		<-time.After(time.Second)
 		if w.swarm(w.node("a"), w.node("a")); w.copies(fromHome) > 1.3 {
-			w.Errorf("home sent %.2f copies", w.copies(fromHome))
+			w.Errorf("the origin sent %.2f copies, want at most 1.3", w.copies(fromHome))
 		}
 	})
 }
 
 func TestOriginGone(t *testing.T) {
 	inWorld(t, func(w *world) {
-		// Two sites have half of the pieces each, and nothing moves until home has gone.
+		// Two sites each have half of the pieces. No piece is transferred until the origin has left.
 		nodes := []*node{w.node("a"), w.node("b"), w.node("b")}
 		for i, p := range cut(w.set.All(), w.set.Size()) {
 			w.give(nodes[i%2], p)
@@ -207,7 +207,7 @@ func TestFileShrinks(t *testing.T) {
 		}
 		for range 2 {
 			if err := <-errs; err == nil || !strings.Contains(err.Error(), "data "+staging.ErrChanged.Error()) {
-				w.Errorf("%v, want an error that names the file", err)
+				w.Errorf("got %v, want an error that names the file", err)
 			}
 		}
 	})
@@ -222,7 +222,7 @@ func TestDiskFillsUp(t *testing.T) {
 		failed := make(chan error, 1)
 		w.wg.Go(func() { failed <- w.fetch(full) })
 		var replaced atomic.Bool
-		time.AfterFunc(2*time.Second, func() { // at 60 %
+		time.AfterFunc(2*time.Second, func() { // when about 60% has arrived
 			files, _ := filepath.Glob(filepath.Join(full.dir, "*"))
 			for _, f := range files {
 				link := filepath.Join(full.dir, "link")
@@ -232,7 +232,7 @@ func TestDiskFillsUp(t *testing.T) {
 		<-time.After(time.Second)
 		w.swarm(w.node("a"))
 		if err := <-failed; !errors.Is(err, staging.ErrFull) {
-			w.Errorf("%v, want a full disk (its files were replaced: %v)", err, replaced.Load())
+			w.Errorf("got %v, want ErrFull (store files replaced by /dev/full: %v)", err, replaced.Load())
 		}
 	})
 }
@@ -251,7 +251,7 @@ func TestPiecesOnlyWithGrant(t *testing.T) {
 					wire.WriteFrame(s, &wire.Want{Job: job, Digests: []wire.Digest{join.Root}})
 				}
 				if n, _ := s.Read(make([]byte, 1)); n > 0 {
-					w.Errorf("node %d answers a stranger", to.ID[0])
+					w.Errorf("node %d answered a pilot without a grant", to.ID[0])
 				}
 				s.Close()
 			}
@@ -263,7 +263,7 @@ func TestRefusedPilotFetchesAlone(t *testing.T) {
 	inWorld(t, func(w *world) {
 		began, local := time.Now(), w.node("here")
 		if err := w.fetch(local); err != nil || local.plain.Load() < dataSize || time.Since(began) > 0 {
-			w.Errorf("%v; %d bytes without the swarm, after %v", err, local.plain.Load(), time.Since(began))
+			w.Errorf("error %v; fetched %d bytes directly in %v, want all of them without delay", err, local.plain.Load(), time.Since(began))
 		}
 	})
 }

@@ -54,7 +54,7 @@ func (u *upload) listen(r io.Reader, asks chan<- wire.PieceWanted) error {
 			return err
 		}
 		if m.Piece >= len(u.pieces) || len(asks) == cap(asks) {
-			return fmt.Errorf("%w: piece %d of %d is wanted, behind %d others", wire.ErrInvalid, m.Piece, len(u.pieces), len(asks))
+			return fmt.Errorf("%w: request for piece %d of %d, with %d requests already queued", wire.ErrInvalid, m.Piece, len(u.pieces), len(asks))
 		}
 		asks <- *m
 	}

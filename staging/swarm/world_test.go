@@ -22,7 +22,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// The shared coders have channels, which must not belong to one test's bubble.
+	// Create the shared zstd coders now, because their channels must not belong to one test's synctest
+	// bubble.
 	var b bytes.Buffer
 	compress.NewWriter(&b).Write(make([]byte, compress.BlockSize))
 	io.Copy(io.Discard, compress.NewReader(&b))
@@ -33,14 +34,14 @@ const dataSize = 3 << 20
 
 var job = wire.JobID{1}
 
-// A world is home and some pilots, joined by pipes, on a virtual clock.
+// A world is a launcher and some pilots, connected by pipes and running on a fake clock.
 type world struct {
 	*testing.T
 	dir   string
 	set   *staging.Set
 	home  *node
-	nodes sync.Map // by identity
-	large int64    // as in a request
+	nodes sync.Map // *node by node ID
+	large int64    // value for FetchOptions.Large
 	made  byte
 	wg    sync.WaitGroup
 }
@@ -53,12 +54,13 @@ type node struct {
 	dir      string
 	store    *staging.Store
 	stranger bool
-	plain    atomic.Int64 // bytes of chunks that it has fetched without the swarm
-	// tamper changes what it writes on a swarm stream, after so many bytes there.
+	plain    atomic.Int64 // bytes of chunks that the node has fetched without the swarm
+	// tamper may alter the data that the node writes to a swarm stream. The argument before is the number
+	// of bytes already written to that stream.
 	tamper func(before int, p []byte) ([]byte, error)
 }
 
-// inWorld runs a test with a set of a large file, twice, and of small ones.
+// inWorld runs a test with a set that contains a large file under two names, and ten small files.
 func inWorld(t *testing.T, test func(*world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -169,13 +171,13 @@ func (w *world) give(n *node, p piece) {
 	}
 }
 
-// swarm has nodes fetch at once, and wants them to get everything from the swarm.
+// swarm makes the nodes fetch concurrently, and checks that they get all content from the swarm.
 func (w *world) swarm(nodes ...*node) {
 	var wg sync.WaitGroup
 	for _, n := range nodes {
 		wg.Go(func() {
 			if err := w.fetch(n); err != nil || n.plain.Load() > 0 {
-				w.Errorf("node %d: %v, and %d bytes without the swarm", n.ID[0], err, n.plain.Load())
+				w.Errorf("node %d: error %v, %d bytes fetched without the swarm", n.ID[0], err, n.plain.Load())
 			}
 			for f := range w.set.All() {
 				for _, c := range f.Chunks {
@@ -191,7 +193,7 @@ func (w *world) swarm(nodes ...*node) {
 	synctest.Wait()
 }
 
-// copies returns how many have crossed the links that count.
+// copies returns how many copies of the set have crossed the links for which counts returns true.
 func (w *world) copies(counts func(Link) bool) (n float64) {
 	p := w.home.Progress(job)
 	for _, l := range p.Links {

@@ -5,7 +5,7 @@
 // Manifests come from other machines and are not trusted. With any policy, a Writer guarantees:
 //
 //   - It writes nothing outside its [os.Root], and nothing through a symbolic link.
-//   - It creates every file anew, so it never changes a file through another hard link. The one
+//   - It always creates a new file, so it never changes a file through another hard link. The one
 //     exception is [Writer.Append].
 //   - It sets no setuid, setgid or sticky bit from a manifest.
 //   - It removes a file that [Writer.Write] or [Writer.WriteBytes] could not complete.

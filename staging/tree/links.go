@@ -9,9 +9,9 @@ import (
 	"syscall"
 )
 
-// IsInnerLink reports whether the target of the link with a slash-separated name stays in the tree,
-// provided that all other links of the tree do. The target must be relative, and may have ".." only
-// at its beginning, where the path still leads through real directories.
+// IsInnerLink reports whether the link with a slash-separated name points inside the tree, provided that
+// all other links of the tree do. The target must be relative. It may have ".." only at its beginning,
+// where the path still consists of real directories.
 func IsInnerLink(name, target string) bool {
 	depth := strings.Count(name, "/")
 	down := false
@@ -33,9 +33,9 @@ func IsInnerLink(name, target string) bool {
 	return true
 }
 
-// LinkEscapes reports whether the link with a slash-separated name leads out of
-// root, by itself or through other links. A link that cannot be examined counts
-// as one that does. A link whose target does not exist is judged by its text.
+// LinkEscapes reports whether the link with a slash-separated name points outside root, directly or
+// through other links. It also returns true for a link that cannot be examined. For a link whose target
+// does not exist, only the text of the target is checked.
 func LinkEscapes(root *os.Root, name string) bool {
 	target, err := root.Readlink(name)
 	if err != nil || !IsInnerLink(name, target) {

@@ -24,7 +24,8 @@ type Writer struct {
 	// directory, and the Writer then continues where it stopped.
 	Root   *os.Root
 	Policy Policy
-	// Created, if not nil, is called when an entry has got its name. Calls may be concurrent.
+	// Created, if not nil, is called when an entry has been created and its Name is set. Calls may be
+	// concurrent.
 	Created func(*Entry)
 	// Skipped, if not nil, is called for each symbolic link that the policy rejects.
 	Skipped func(*wire.File)
@@ -68,12 +69,12 @@ type inode struct {
 
 func inodeOf(f *wire.File) inode { return inode{f.Inode, f.Size} }
 
-// Add takes the next entry of a valid manifest, with its modification time in nanoseconds since
-// 1970, or 0 if that is unknown. Entries must come in the order of [wire.ComparePaths]. Add creates
-// parent directories that were not listed.
+// Add takes the next entry of a valid manifest, with its modification time in nanoseconds since 1970, or 0
+// if that is unknown. Entries must be added in the order of [wire.ComparePaths]. Add creates parent
+// directories that were not listed.
 //
 // For a regular file, Add returns an Entry whose content the caller must write before the next
-// [Writer.Flush]. For anything else, including a further name of a file, it returns nil.
+// [Writer.Flush]. For anything else, including a hard link to an earlier entry, it returns nil.
 func (w *Writer) Add(f *wire.File, modified int64) (*Entry, error) {
 	if f.Absent != 0 {
 		return nil, nil
@@ -164,7 +165,7 @@ func (w *Writer) makeParents(name string) error {
 		return err
 	}
 	err = w.in(parent, func(dir *disk.CachedDir) error { return w.Policy.Umask.Mkdir(dir, base, 0o777) })
-	if errors.Is(err, fs.ErrExist) { // it was created meanwhile, and may not be a directory
+	if errors.Is(err, fs.ErrExist) { // another process created the name meanwhile, and it may not be a directory
 		return w.in(name, func(*disk.CachedDir) error { return nil })
 	}
 	return err
@@ -297,7 +298,7 @@ func (w *Writer) in(name string, f func(*disk.CachedDir) error) error {
 	return f(dir)
 }
 
-// create makes a directory or a link with f, under the name that the policy chooses.
+// create calls f to create a directory or a link, under the name that the policy chooses.
 func (w *Writer) create(e *Entry, f func(dir *disk.CachedDir, base string) error) error {
 	return w.in(e.dir, func(dir *disk.CachedDir) error {
 		base, err := w.Policy.Conflict.claim(dir.Root, e.base, func(base string) error { return f(dir, base) })

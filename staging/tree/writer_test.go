@@ -30,7 +30,7 @@ func link(name, target string) wire.File {
 }
 
 // newRoot returns a directory with the file "old", the directory "real", the link "alias" to that
-// directory, and the link "exit" that leads outside.
+// directory, and the link "exit" that points outside.
 func newRoot(t *testing.T) *os.Root {
 	t.Helper()
 	root, err := os.OpenRoot(t.TempDir())

@@ -76,7 +76,7 @@ func serveSockets(conn uintptr) {
 
 func makeOuter(inner sock.Link, innerThread int) (packets int, err error) {
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-		return 0, fmt.Errorf("make a network namespace: %w", err)
+		return 0, fmt.Errorf("create a network namespace: %w", err)
 	}
 	tune("conf/all/rp_filter", "conf/default/rp_filter")
 	const peer = 1 // VETH_INFO_PEER
@@ -85,13 +85,13 @@ func makeOuter(inner sock.Link, innerThread int) (packets int, err error) {
 	err = change(unix.RTM_NEWLINK, outer.Describe(sock.Attr(unix.IFLA_LINKINFO, sock.Attr(unix.IFLA_INFO_KIND, []byte("veth")),
 		sock.Attr(unix.IFLA_INFO_DATA, sock.Attr(peer, inner.Describe(sock.Attr(unix.IFLA_NET_NS_PID, sock.Uint32(innerThread))))))))
 	if err != nil {
-		return 0, fmt.Errorf("make a veth device: %w", err)
+		return 0, fmt.Errorf("create a veth device: %w", err)
 	}
 	if err := errors.Join(up(loIndex), up(outerIndex),
 		change(unix.RTM_NEWROUTE, sock.Route(everywhere(), unix.RT_TABLE_LOCAL, unix.RT_SCOPE_HOST, unix.RTN_LOCAL, loIndex)),
 		change(unix.RTM_NEWROUTE, sock.Route(netip.PrefixFrom(inner.Prefix.Addr(), 32), unix.RT_TABLE_LOCAL, unix.RT_SCOPE_UNIVERSE, unix.RTN_UNREACHABLE, 0)),
 	); err != nil {
-		return 0, fmt.Errorf("set up the outer namespace: %w", err)
+		return 0, fmt.Errorf("configure the outer network namespace: %w", err)
 	}
 	return packetSocket(outerIndex)
 }
@@ -102,16 +102,16 @@ func makeInner(link sock.Link, name string) (packets, raw int, err error) {
 	if err := errors.Join(unix.Sethostname([]byte(name)), up(loIndex), up(innerIndex), change(unix.RTM_NEWADDR, link.Address()),
 		change(unix.RTM_NEWROUTE, sock.Route(everywhere(), unix.RT_TABLE_MAIN, unix.RT_SCOPE_LINK, unix.RTN_UNICAST, innerIndex)),
 	); err != nil {
-		return 0, 0, fmt.Errorf("set up the worker's namespace: %w", err)
+		return 0, 0, fmt.Errorf("configure the worker's network namespace: %w", err)
 	}
-	// The host's name server may be on localhost. This socket keeps the kernel from refusing queries to
-	// it.
+	// The host's name server may be on localhost. This socket prevents the kernel from refusing the
+	// worker's queries to that server.
 	dns, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)
 	if err := errors.Join(err, unix.BindToDevice(dns, "lo"), unix.SetsockoptInt(dns, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1), unix.Bind(dns, &unix.SockaddrInet4{Port: sock.DNSPort})); err != nil {
-		return 0, 0, fmt.Errorf("take the port of DNS: %w", err)
+		return 0, 0, fmt.Errorf("bind the DNS port: %w", err)
 	}
 	if raw, err = unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_NONBLOCK, unix.IPPROTO_RAW); err != nil {
-		return 0, 0, fmt.Errorf("make a raw socket: %w", err)
+		return 0, 0, fmt.Errorf("create a raw socket: %w", err)
 	}
 	packets, err = packetSocket(loIndex)
 	return packets, raw, err

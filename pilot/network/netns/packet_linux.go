@@ -33,7 +33,7 @@ func packetSocket(device int) (int, error) {
 	}
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
-		return 0, fmt.Errorf("make a packet socket: %w", err)
+		return 0, fmt.Errorf("create a packet socket: %w", err)
 	}
 	return fd, errors.Join(
 		unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(code)), Filter: &code[0]}),

@@ -44,12 +44,13 @@ type Worker struct {
 	diverted map[netip.AddrPort]*sock.Hold
 }
 
-// Start creates a worker's namespaces. It starts this binary with the command line command and two more
-// arguments, with which the binary must call [Helper].
+// Start creates a worker's namespaces. It starts the current executable with the arguments in command,
+// followed by a rank and a device name. That process must pass the two values to [Helper]. The caller must
+// close the Worker.
 func Start(ctx context.Context, command []string, rank int, router sock.Router) (_ *Worker, err error) {
 	w := &Worker{addr: roster.Addr(rank), router: router, life: ctx, pending: make(map[packet]bool), diverted: make(map[netip.AddrPort]*sock.Hold)}
 	if w.nsenter, err = exec.LookPath("nsenter"); err != nil {
-		return nil, errors.New("the command nsenter is missing")
+		return nil, errors.New("no nsenter on the PATH")
 	}
 	var said strings.Builder
 	device, _ := sock.Interface()
@@ -89,9 +90,9 @@ func (w *Worker) startHelper() error {
 	}
 	err := w.helper.Start()
 	if errors.Is(err, unix.ENOSPC) {
-		return errors.New("user.max_user_namespaces or user.max_net_namespaces allows none")
+		return errors.New("the sysctl user.max_user_namespaces or user.max_net_namespaces allows no more namespaces")
 	} else if errno, ok := errors.AsType[unix.Errno](err); ok {
-		return fmt.Errorf("make a user namespace: %w", errno)
+		return fmt.Errorf("create a user namespace: %w", errno)
 	}
 	return err
 }
@@ -116,7 +117,7 @@ func (w *Worker) Close() {
 	}
 }
 
-// Entry returns the description with which a program joins the namespaces.
+// Entry returns the specification that package enter needs to start a program in the namespaces.
 func (w *Worker) Entry() enter.Spec {
 	return enter.Spec{Namespaces: &enter.Namespaces{Proc: w.proc, NSEnter: w.nsenter}}
 }
@@ -160,7 +161,8 @@ func (w *Worker) Divert(port uint16) error {
 	return err
 }
 
-// Deliver delivers a datagram to a port of the worker.
+// Deliver sends a UDP datagram to a port of the worker, with from as its source. It drops datagrams from
+// IPv6 sources.
 func (w *Worker) Deliver(from netip.AddrPort, port uint16, data []byte) {
 	to := netip.AddrPortFrom(w.addr, port)
 	if from.Addr().IsLoopback() {
@@ -276,7 +278,7 @@ func (c *channel) receive(want int) (number uint32, fds []int, err error) {
 	data, control := make([]byte, 4), make([]byte, unix.CmsgSpace(4*want))
 	_, n, _, _, err := c.conn.ReadMsgUnix(data, control)
 	if err != nil {
-		return 0, nil, fmt.Errorf("the helper does not answer: %w", err)
+		return 0, nil, fmt.Errorf("read the reply of the namespace helper: %w", err)
 	}
 	if list, _ := unix.ParseSocketControlMessage(control[:n]); len(list) == 1 {
 		fds, _ = unix.ParseUnixRights(&list[0])

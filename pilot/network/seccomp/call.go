@@ -177,7 +177,7 @@ type blocked struct {
 	try     func() error // attempts the call; EAGAIN means that it must wait longer
 }
 
-func (*blocked) Error() string { return "the call blocks" }
+func (*blocked) Error() string { return "the system call would block" }
 
 // lookEvery is how often a blocked call is checked for signals and for the end of its thread.
 const lookEvery = 50 * time.Millisecond

@@ -22,20 +22,20 @@ func Install(socket string) error {
 		err = unix.Connect(pilot, &unix.SockaddrUnix{Name: socket})
 	}
 	if err != nil {
-		return fmt.Errorf("the worker's network is gone: %w", err)
+		return fmt.Errorf("connect to the pilot's network socket: %w", err)
 	}
 	if peer, err := unix.GetsockoptUcred(pilot, unix.SOL_SOCKET, unix.SO_PEERCRED); err != nil || int(peer.Uid) != os.Geteuid() {
-		return errors.New("the worker's network is gone")
+		return errors.New("the pilot's network socket is closed or belongs to another user")
 	}
 	listener, err := loadFilter()
 	if err != nil {
-		return fmt.Errorf("the kernel takes no filter with notification: %w", err)
+		return fmt.Errorf("install a seccomp filter with user notification: %w", err)
 	}
 	answer := make([]byte, 256)
 	conn := os.NewFile(uintptr(pilot), "pilot")
 	_, _ = conn.Write(sock.Uint32(listener))
 	if n, _ := conn.Read(answer); string(answer[:n]) != taken {
-		return fmt.Errorf("the pilot cannot take over the filter: %s", answer[:n])
+		return fmt.Errorf("the pilot cannot take over the seccomp filter: %s", answer[:n])
 	}
 	return nil
 }

@@ -50,12 +50,13 @@ type binding struct {
 	actual netip.AddrPort // address at which the socket is really reached
 }
 
-// New reserves loopback addresses for a job with the given number of workers.
+// New reserves loopback addresses for a job with the given number of workers. It fails if other jobs on
+// this host have left no free range. The caller must close the Network.
 func New(ctx context.Context, workers int) (n *Network, err error) {
 	n = &Network{workers: make(map[netip.Addr]*Worker), byWanted: make(map[endpoint]binding), byActual: make(map[endpoint]binding)}
 	n.link.Name, n.link.Index = sock.Interface()
 	if !n.lock((number(roster.Addr(workers-1))-privateBase)/blockSize + 1) {
-		return nil, errors.New("no range of loopback addresses is free")
+		return nil, errors.New("no free range of loopback addresses on this host")
 	}
 	if n.hold, err = sock.Maker(sock.Host).Hold(ctx, n.pilot(0)); err != nil {
 		n.unlock()

@@ -24,8 +24,8 @@ type proxy struct {
 	used       time.Time // time of the last use; guarded by Worker.mu
 }
 
-// datagramTarget returns the address to which the kernel should send the datagrams that s addresses to the
-// address to. It returns errPass if no translation is needed.
+// datagramTarget translates the destination of a datagram that s sends. It returns errPass if no
+// translation is needed.
 func (w *Worker) datagramTarget(s socket, to netip.AddrPort) (netip.AddrPort, error) {
 	local := s.local()
 	_, own := w.onLocalhost(true, to)
@@ -48,7 +48,8 @@ func (w *Worker) datagramTarget(s socket, to netip.AddrPort) (netip.AddrPort, er
 	return p.at, nil
 }
 
-// Deliver delivers a datagram to a port of the worker.
+// Deliver sends a UDP datagram to a port of the worker, with from as its source. It drops the datagram if
+// the port is not bound.
 func (w *Worker) Deliver(from netip.AddrPort, port uint16, data []byte) {
 	if b, ok := w.bound(true, port); ok {
 		if p, err := w.proxy(from); err == nil {

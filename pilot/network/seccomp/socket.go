@@ -113,7 +113,7 @@ func (s socket) bind(a netip.Addr, port uint16) error {
 // connect starts to connect the socket. It never blocks.
 func (s socket) connect(to netip.AddrPort) error {
 	if s.tcp && s.blocks() && unix.SetNonblock(s.fd, true) == nil {
-		defer unix.SetNonblock(s.fd, false) //nolint:errcheck // it has just worked
+		defer unix.SetNonblock(s.fd, false) //nolint:errcheck // the same call succeeded just now
 	}
 	return s.withAddr(unix.SYS_CONNECT, s.encode(to))
 }

@@ -133,7 +133,7 @@ func (w *Worker) takeFilter(conn net.Conn, pid int) error {
 	}
 	fd, err := descriptorOf(pid, int(binary.NativeEndian.Uint32(number[:])))
 	if err != nil {
-		return fmt.Errorf("pidfd_getfd: %w; it needs Linux 5.9 and kernel.yama.ptrace_scope 0 or 1", err)
+		return fmt.Errorf("pidfd_getfd (needs Linux 5.9 and kernel.yama.ptrace_scope 0 or 1): %w", err)
 	}
 	_ = unix.IoctlSetInt(fd, unix.SECCOMP_IOCTL_NOTIF_SET_FLAGS, unix.SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP) // speeds up notifications on Linux 6.6 and later
 	_ = unix.SetNonblock(fd, true)

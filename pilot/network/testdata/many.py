@@ -1,4 +1,4 @@
-"""many.py N: worker 0 is an echo server; another makes N connections at once, and closes none."""
+"""many.py N: worker 0 is an echo server. Any other worker opens N connections at once and leaves them open."""
 import resource, selectors, socket, sys, time
 
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)

@@ -1,10 +1,10 @@
-"""What programs expect of a network. Worker 0 serves; each other worker checks, and prints ok."""
+"""Checks the socket behaviour that programs rely on. Worker 0 is the server. Each other worker runs the checks and prints ok."""
 import faulthandler, fcntl, os, signal, socket, struct, sys, threading
 from socket import AF_INET6, SOCK_DGRAM, SOL_SOCKET
 
 name, server = socket.gethostname(), "198.18.0.1"
 me = socket.gethostbyname(name)
-taken = int(sys.argv[1])  # a program of the host listens there, on all addresses
+taken = int(sys.argv[1])  # a host program listens on this port, on all addresses
 
 
 def same(got, want):
@@ -52,7 +52,7 @@ def echo(u):
         u.sendmsg([data[:1], data[1:]], [], 0, peer)
 
 
-# All workers take the same ports, also on one host.
+# All workers bind the same ports, even if they share a host.
 listeners = [socket.create_server(("", port)) for port in (0, 80, 4711)]
 any_port = listeners[0].getsockname()[1]
 if socket.has_dualstack_ipv6():
@@ -69,7 +69,7 @@ if name == "worker-0":
     print("ok", flush=True)
     sys.exit(len(sys.stdin.read()))
 
-faulthandler.dump_traceback_later(240, exit=True)  # a call that hangs is named
+faulthandler.dump_traceback_later(240, exit=True)  # print a traceback if a call hangs
 same(socket.gethostbyaddr(server)[0], "worker-0")
 fails(OSError, socket.create_server, (server, 0))
 _, device = max(socket.if_nameindex())
@@ -108,10 +108,10 @@ with socket.socket(type=SOCK_DGRAM) as s:
     s.connect(("192.0.2.1", 53))
     same(s.getsockname()[0], me)
 
-# A signal and a timeout end a call that blocks.
+# A signal or a timeout interrupts a blocking call.
 quiet = socket.create_server(("", 0))
 signal.signal(signal.SIGALRM, lambda *_: (signal.signal(signal.SIGALRM, lambda *_: None), 1 / 0))
-fails(ZeroDivisionError, lambda: (signal.setitimer(signal.ITIMER_REAL, 0.02, 1), quiet.accept()))  # the first may come too early
+fails(ZeroDivisionError, lambda: (signal.setitimer(signal.ITIMER_REAL, 0.02, 1), quiet.accept()))  # the timer repeats, because the first signal may precede accept
 signal.setitimer(signal.ITIMER_REAL, 0)
 quiet.setsockopt(SOL_SOCKET, socket.SO_RCVTIMEO, struct.pack("ll", 0, 1000))
 fails(BlockingIOError, quiet.accept)

@@ -13,7 +13,7 @@ type frame []byte
 
 const (
 	kindData  = iota + 1
-	kindEnd   // the worker sends no more
+	kindEnd   // the worker has closed its sending side
 	kindReset // the connection is broken
 	kindAck   // the number counts the delivered frames of the three kinds above
 	kindStart // the number counts the frames of those kinds that precede the next one

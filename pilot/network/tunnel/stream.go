@@ -89,7 +89,7 @@ func (t *Tunnel) send(s Stream) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	next := t.acked
-	var sent []frame // not recycled yet; only this goroutine knows that no Write uses them
+	var sent []frame // frames that were sent but not yet recycled; only this goroutine knows when Write has finished with them
 	f := append(header(kindStart, next), header(kindAck, t.delivered)...)
 	for t.stream == s && !t.closed {
 		ahead := int(int32(next - t.acked))

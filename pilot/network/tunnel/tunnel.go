@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Patience is how long a tunnel waits for another stream before it resets its connection.
+// Patience is how long a tunnel waits for a new stream before it resets its connection.
 const Patience = time.Minute
 
 // A Tunnel is one end of a connection. It is safe for concurrent use.
@@ -28,8 +28,8 @@ type Tunnel struct {
 
 	kept     []frame // unacknowledged frames
 	keptCost int
-	acked    uint32 // number of frames before kept
-	last     byte   // kind of the newest frame added to kept
+	acked    uint32 // number of frames acknowledged so far
+	last     byte   // kind of the newest frame read from the socket
 	window   window
 
 	queue      []frame // received frames not yet written to the socket

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// A line is a stream that breaks after so many bytes were written.
+// A line is a stream that breaks after a given number of bytes have been written.
 type line struct {
 	net.Conn
 	left int
@@ -66,7 +66,7 @@ func TestStreamsBreak(t *testing.T) {
 			wg.Go(func() {
 				got := make([]byte, len(want))
 				if n, err := io.ReadFull(p.workers[1-i], got); !bytes.Equal(got, want) {
-					t.Errorf("other bytes arrived than worker %d sent: %d, %v", i, n, err)
+					t.Errorf("received data differs from what worker %d sent: %d bytes, error %v", i, n, err)
 				}
 			})
 		}
@@ -75,7 +75,7 @@ func TestStreamsBreak(t *testing.T) {
 		<-p.ends[0].Done()
 		<-p.ends[1].Done()
 		if n := p.buffers.Held(); n != 0 {
-			t.Errorf("%d bytes are held after the end", n)
+			t.Errorf("%d bytes are still buffered after the connection ended", n)
 		}
 		time.Sleep(Patience) //nolint:forbidigo // it advances the fake clock
 	})
@@ -87,13 +87,13 @@ func TestNoStreamForEver(t *testing.T) {
 		p.carry(3)
 		for _, w := range p.workers {
 			if _, err := w.Read(make([]byte, 1)); err == nil || time.Since(began) != Patience {
-				t.Errorf("a read ends after %v with %v, want an error after %v", time.Since(began), err, Patience)
+				t.Errorf("Read returned after %v with %v, want an error after %v", time.Since(began), err, Patience)
 			}
 		}
 	})
 }
 
-// A worker that does not read stops its peer, and can still send to it.
+// A worker that does not read blocks its peer's writes, but can still send to that peer.
 func TestSlowReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)
@@ -101,7 +101,7 @@ func TestSlowReader(t *testing.T) {
 		go p.workers[0].Write(make([]byte, 16<<20))
 		synctest.Wait()
 		if n := p.buffers.Held(); n < minWindow || n > 4*minWindow {
-			t.Errorf("%d bytes are held, want a window at each end", n)
+			t.Errorf("%d bytes are buffered, want about one window at each end", n)
 		}
 		go io.Copy(io.Discard, p.workers[0])
 		if _, err := p.workers[1].Write(make([]byte, 16<<20)); err != nil {
@@ -112,11 +112,11 @@ func TestSlowReader(t *testing.T) {
 
 func TestHostilePeer(t *testing.T) {
 	for name, says := range map[string][]byte{
-		"unknown kind":      header(99, 0),
-		"huge frame":        header(kindData, 1<<31),
-		"ack of the unsent": header(kindAck, 7),
-		"gap":               append(header(kindStart, 5), header(kindEnd, 0)...),
-		"no window":         append(header(kindData, 200<<10), make([]byte, 200<<10)...),
+		"invalid frame kind":   header(99, 0),
+		"huge frame":           header(kindData, 1<<31),
+		"ack of unsent frames": header(kindAck, 7),
+		"gap":                  append(header(kindStart, 5), header(kindEnd, 0)...),
+		"window exceeded":      append(header(kindData, 200<<10), make([]byte, 200<<10)...),
 	} {
 		a, b := net.Pipe()
 		go func() {
@@ -126,7 +126,7 @@ func TestHostilePeer(t *testing.T) {
 			b.Close()
 		}()
 		if !newPair(t).ends[0].Carry(&line{a, 1 << 30}, 0) {
-			t.Errorf("%s: the connection goes on", name)
+			t.Errorf("%s: the connection was not aborted", name)
 		}
 	}
 }

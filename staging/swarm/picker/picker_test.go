@@ -13,7 +13,7 @@ import (
 
 var origin, senior, junior = wire.NodeID{1}, wire.NodeID{2}, wire.NodeID{3}
 
-// newPicker returns one with a senior and a junior at its site, which opens streams to both.
+// newPicker returns a picker that has a senior and a junior at its site, and opens streams to both.
 func newPicker(pieces int) *picker.Picker { return pickerSince(-2*time.Second, pieces) }
 
 func pickerSince(joined time.Duration, pieces int) *picker.Picker {
@@ -29,13 +29,13 @@ func ask(source wire.NodeID, piece int) picker.Ask {
 func TestSeniorsAreCalledFirst(t *testing.T) {
 	p := pickerSince(0, 8)
 	if got := p.Ready().Opens; !slices.Equal(got, []wire.NodeID{senior}) {
-		t.Errorf("at first it opens %v", got)
+		t.Errorf("streams opened at the start: %v, want only the senior", got)
 	}
 	p.Opened(0, senior, 0, picker.All(8))
 	p.Got(time.Millisecond, senior, p.Ready().Asks[0].Piece)
 	p.Tick(picker.TickEvery)
 	if got := p.Ready().Opens; !slices.Equal(got, []wire.NodeID{junior}) {
-		t.Errorf("after a piece it opens %v", got)
+		t.Errorf("streams opened after the first piece: %v, want only the junior", got)
 	}
 }
 
@@ -68,19 +68,19 @@ func TestLatePieceIsAskedForOnceMore(t *testing.T) {
 
 func TestOriginWithoutSenior(t *testing.T) {
 	for name, lose := range map[string]func(*picker.Picker){
-		"lies":             func(p *picker.Picker) { p.Lied(0, senior) },
-		"answers unasked":  func(p *picker.Picker) { p.Got(0, senior, 3) },
-		"has another set":  func(p *picker.Picker) { p.Opened(0, senior, 0, picker.All(1000)) },
-		"is silent":        func(p *picker.Picker) { p.Tick(time.Minute) },
-		"leaves":           func(p *picker.Picker) { p.SetRoster(0, new(wire.Roster)) },
-		"fails repeatedly": func(p *picker.Picker) { p.Failed(0, senior); p.Tick(time.Second); p.Failed(time.Second, senior) },
+		"is banned":                  func(p *picker.Picker) { p.Lied(0, senior) },
+		"sends an unrequested piece": func(p *picker.Picker) { p.Got(0, senior, 3) },
+		"announces a different set":  func(p *picker.Picker) { p.Opened(0, senior, 0, picker.All(1000)) },
+		"times out":                  func(p *picker.Picker) { p.Tick(time.Minute) },
+		"leaves":                     func(p *picker.Picker) { p.SetRoster(0, new(wire.Roster)) },
+		"fails repeatedly":           func(p *picker.Picker) { p.Failed(0, senior); p.Tick(time.Second); p.Failed(time.Second, senior) },
 	} {
 		p := newPicker(8)
 		if slices.Contains(p.Ready().Opens, origin) {
-			t.Fatal("a member with a senior turns to the origin")
+			t.Fatal("a member with a working senior opened a stream to the origin")
 		}
 		if lose(p); !slices.Contains(p.Ready().Opens, origin) {
-			t.Errorf("the senior %s, and the member does not turn to the origin", name)
+			t.Errorf("the senior %s, but the member opened no stream to the origin", name)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func TestFirstImportsForAFailedImporter(t *testing.T) {
 		}
 		p.Opened(0, origin, 0, picker.All(8))
 		if got := p.Ready().Asks[0].Among; got != want {
-			t.Errorf("the other importer lies: %v; asked for the quarters %04b, want %04b", lies, got, want)
+			t.Errorf("other importer banned: %v; requested the quarters %04b, want %04b", lies, got, want)
 		}
 	}
 }
@@ -104,7 +104,7 @@ func TestOriginIsAskedWhileOtherStreamsOpen(t *testing.T) {
 	p.SetRoster(0, &wire.Roster{Neighbours: []wire.Neighbour{{ID: wire.NodeID{4}, Site: "b"}}})
 	p.Opened(0, origin, 0, picker.All(8))
 	if len(p.Ready().Asks) == 0 {
-		t.Error("the origin's line is left idle")
+		t.Error("no piece was requested from the origin")
 	}
 }
 
@@ -120,7 +120,7 @@ func TestSeederSendsEachOnce(t *testing.T) {
 	}
 }
 
-// TestRosters holds what members were told, while they come and go, to the rule of the package.
+// TestRosters checks the invariants of the rosters while members join and leave at random.
 func TestRosters(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	tracker, told := picker.NewTracker(r, 2000, wire.SiteRate{Site: "0", Rate: 1e6}), make(map[wire.NodeID]*wire.Roster)
@@ -143,16 +143,16 @@ func TestRosters(t *testing.T) {
 					relies, seen = relies || n.Senior, seen|n.Imports
 				}
 				if other := told[n.ID]; other == nil || !slices.Contains(other.Neighbours, wire.Neighbour{ID: id, Site: site, Senior: !n.Senior, Imports: roster.Imports}) {
-					t.Fatalf("step %d: %d is no neighbour of its neighbour %d", step, id[0], n.ID[0])
+					t.Fatalf("step %d: member %d is missing from the roster of its neighbour %d", step, id[0], n.ID[0])
 				}
 			}
 			if !relies {
 				if firsts[site]++; seen != wire.AllQuarters || roster.Rate > 0 && roster.Imports != seen {
-					t.Fatalf("step %d: the first member of site %s is told %+v", step, site, roster)
+					t.Fatalf("step %d: the first member of site %s got a roster that does not cover all quarters: %+v", step, site, roster)
 				}
 			}
 			if err := roster.Validate(); err != nil || imported[site]&roster.Imports != 0 || firsts[site] > 1 {
-				t.Fatalf("step %d: site %s imports pieces twice, or %v", step, site, err)
+				t.Fatalf("step %d: site %s imports pieces twice, or a roster is invalid: %v", step, site, err)
 			}
 			imported[site] |= roster.Imports
 		}

@@ -32,7 +32,7 @@ type Config struct {
 	WAN          float64 // speed of a site's link, relative to that of a network card
 	Apart        bool    // no site can reach another; all reach the launcher
 	Isolated     int     // number of sites that reach only the launcher; the others reach each other
-	Faults       bool    // each node has a 1 in 20 chance each to join late, die, lie or stall
+	Faults       bool    // four faults each affect 1 in 20 nodes: joining late, dying, sending corrupt data and stalling
 	OriginLeaves bool    // the origin and tracker leave once the members together have all pieces
 	Seed         uint64
 }
@@ -68,17 +68,17 @@ func (c Config) bound() float64 {
 func Run(c Config) (Result, error) {
 	switch {
 	case c.Sites < 1 || c.Nodes < c.Sites:
-		return Result{}, fmt.Errorf("%d nodes at %d sites: there must be a site, and a node for each", c.Nodes, c.Sites)
+		return Result{}, fmt.Errorf("cannot simulate %d nodes at %d sites: at least one site and one node per site are needed", c.Nodes, c.Sites)
 	case c.Size < 1 || c.Size > wire.MaxPieces*wire.ChunkSize(c.Size):
-		return Result{}, fmt.Errorf("a file of %d bytes: a swarm has 1 to %d pieces", c.Size, wire.MaxPieces)
+		return Result{}, fmt.Errorf("cannot simulate a file of %d bytes: a swarm needs 1 to %d pieces", c.Size, wire.MaxPieces)
 	case !(c.WAN >= 0.001) || math.IsInf(c.WAN, 0):
-		return Result{}, errors.New("the speed of the WAN must be at least 0.001 of a card's")
+		return Result{}, errors.New("the WAN speed must be at least 0.001 times the speed of a network card")
 	}
 	w := newWorld(c)
 	for w.waiting > 0 {
 		w.advance()
 		if w.now().Seconds() > 120+20*c.bound() {
-			return Result{}, fmt.Errorf("seed %d: %d nodes lack pieces after %v", c.Seed, w.waiting, w.now())
+			return Result{}, fmt.Errorf("seed %d: %d nodes still lack pieces after %v", c.Seed, w.waiting, w.now())
 		}
 	}
 	size := float64(c.Size)

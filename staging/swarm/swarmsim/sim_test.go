@@ -36,15 +36,15 @@ func TestNearTheBound(t *testing.T) {
 func TestFaults(t *testing.T) {
 	for seed := range uint64(10) {
 		c := Config{Nodes: 40, Sites: 4, Size: 16e6, WAN: 0.05, Faults: true, Seed: seed}
-		if seed == 0 { // with several importers at a site
+		if seed == 0 { // a file large enough for several importers per site
 			c.Size, c.WAN = 270e6, 0.5
 		}
 		r := run(t, c)
 		if r.Duplicates > 0.02 {
-			t.Errorf("seed %d: %.1f %% of all pieces came twice", seed, 100*r.Duplicates)
+			t.Errorf("seed %d: %.1f%% of all pieces arrived twice, want at most 2%%", seed, 100*r.Duplicates)
 		}
 		if again := run(t, c); again != r {
-			t.Errorf("seed %d: %+v, and then %+v", seed, r, again)
+			t.Errorf("seed %d gave different results: %+v and %+v", seed, r, again)
 		}
 	}
 }
