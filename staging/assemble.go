@@ -63,12 +63,12 @@ func (b *Built) Entries() ([]Entry, error) {
 // Assemble builds a set from entries, which may be in any order and must include all their parent
 // directories. The set verifies each chunk that it serves. Serving fails with an error that matches
 // [ErrChanged] if a file is not in the snapshot and has changed.
-func Assemble(ctx context.Context, keep *InputSnapshot, entries []Entry) (*Set, error) {
+func Assemble(ctx context.Context, snapshot *InputSnapshot, entries []Entry) (*Set, error) {
 	entries = slices.Clone(entries)
 	slices.SortFunc(entries, func(a, b Entry) int { return wire.ComparePaths(a.File.Path, b.File.Path) })
 	from := make(sourceFiles, len(entries))
-	m := newMaker(ctx, from, keep.dir)
-	m.set.snapshot, m.hashed = keep, true
+	m := newMaker(ctx, from, snapshot.dir)
+	m.set.snapshot, m.hashed = snapshot, true
 	for i, e := range entries {
 		from[i] = e.Source
 		if err := m.add(entry{file: e.File, mtime: e.Modified, input: uint32(i), snapshotOffsets: e.SnapshotOffsets}); err != nil {

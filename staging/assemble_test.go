@@ -26,12 +26,12 @@ func TestAssemble(t *testing.T) {
 			src, data := t.TempDir(), filepath.Join(t.TempDir(), "data")
 			file := filepath.Join(src, "file")
 			must(t, os.WriteFile(file, []byte("first"), 0o600))
-			keep, err := staging.OpenInputSnapshot(data)
+			snapshot, err := staging.OpenInputSnapshot(data)
 			must(t, err)
-			built, err := staging.Build(t.Context(), []staging.Input{{Src: src, Dst: "in"}}, staging.BuildOptions{Snapshot: keep})
+			built, err := staging.Build(t.Context(), []staging.Input{{Src: src, Dst: "in"}}, staging.BuildOptions{Snapshot: snapshot})
 			must(t, err)
 			entries, err := built.Entries()
-			must(t, err, keep.Flush(), keep.Close())
+			must(t, err, snapshot.Flush(), snapshot.Close())
 			if tt.edit {
 				must(t, os.WriteFile(file, []byte("edited"), 0o600))
 			}
@@ -39,10 +39,10 @@ func TestAssemble(t *testing.T) {
 				must(t, os.WriteFile(data, make([]byte, 5), 0o600))
 			}
 
-			keep, err = staging.OpenInputSnapshot(data)
+			snapshot, err = staging.OpenInputSnapshot(data)
 			must(t, err)
-			defer keep.Close()
-			set, err := staging.Assemble(t.Context(), keep, entries)
+			defer snapshot.Close()
+			set, err := staging.Assemble(t.Context(), snapshot, entries)
 			must(t, err)
 			if set.Name() != built.Name() {
 				t.Errorf("the assembled set is named %v, want %v", set.Name(), built.Name())

@@ -23,18 +23,18 @@ type Baseline struct {
 	dirModes map[string]fs.FileMode
 	// inherited is [fs.ModeSetgid] if the working directory passes that bit on to new directories.
 	inherited fs.FileMode
-	// opened holds the original modes of the files that [Collect] had to make readable.
-	opened map[string]fs.FileMode
+	// originalModes holds the original modes of the files that [Collect] had to make readable.
+	originalModes map[string]fs.FileMode
 }
 
 // A stamp holds the metadata that is compared to detect a change to a file.
 type stamp struct {
-	mode  fs.FileMode
-	size  int64
-	mtime int64
-	inode uint64
-	ctime int64
-	names uint64 // number of hard links; ctime may miss a link made within one clock tick
+	mode      fs.FileMode
+	size      int64
+	mtime     int64
+	inode     uint64
+	ctime     int64
+	linkCount uint64 // number of hard links; ctime may miss a link made within one clock tick
 }
 
 func stampOf(fi fs.FileInfo) stamp {
@@ -43,7 +43,7 @@ func stampOf(fi fs.FileInfo) stamp {
 	}
 	s := stamp{mode: fi.Mode(), size: fi.Size(), mtime: nanos(fi.ModTime())}
 	s.inode, s.ctime = disk.ChangeStamp(fi)
-	_, s.names = disk.HardLinks(fi)
+	_, s.linkCount = disk.HardLinks(fi)
 	return s
 }
 
@@ -58,7 +58,7 @@ func TakeBaseline(ctx context.Context, root *os.Root) (*Baseline, error) {
 	}
 	s.inherited = top.Mode() & fs.ModeSetgid
 	var mu sync.Mutex
-	err = walkAtOnce(ctx, root, func(f *found) error {
+	err = walkParallel(ctx, root, func(f *walkEntry) error {
 		mu.Lock()
 		defer mu.Unlock()
 		s.files[f.path] = stampOf(f.info)

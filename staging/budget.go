@@ -39,7 +39,7 @@ type budget struct {
 	entries, chunks, holes, names int64
 }
 
-// open begins or resumes the arrival of a set in dir, which has room bytes free (0 if not known). It
+// open begins or resumes the download of a set in dir, which has room bytes free (0 if not known). It
 // rejects a set that has too many entries before any of them is created.
 func (b *budget) open(l *listing, dir string, room int64) error {
 	b.room = -1

@@ -52,15 +52,15 @@ func TestHostileSizes(t *testing.T) {
 			set := src.set(&c.manifest)
 			r := resultRequest(serving(t, src), set)
 			r.Room = c.room
-			home := t.TempDir()
-			results := staging.NewResults(openRoot(t, home))
+			outDir := t.TempDir()
+			results := staging.NewResults(openRoot(t, outDir))
 			if _, err := results.Fetch(t.Context(), r, 0, 1); !errors.Is(err, c.want) {
 				t.Errorf("Results.Fetch: got %v, want %v", err, c.want)
 			}
 			if err := results.Close(); err != nil {
 				t.Error(err)
 			}
-			if left, _ := os.ReadDir(home + "/worker-0"); c.want != nil && len(left) > 0 {
+			if left, _ := os.ReadDir(outDir + "/worker-0"); c.want != nil && len(left) > 0 {
 				t.Errorf("%d entries were created despite the error", len(left))
 			}
 			if err := openStore(t, 0).FetchWith(t.Context(), r.Request, staging.FetchOptions{Room: r.Room}); !errors.Is(err, c.want) {
@@ -80,12 +80,12 @@ func TestSparseOutputOfATask(t *testing.T) {
 		set := src.set(&wire.Manifest{Files: files})
 		r := resultRequest(serving(t, src), set)
 		r.Room = 1 << 20
-		home := t.TempDir()
-		_, err := (&staging.Gathered{Nested: true}).Fetch(t.Context(), r, openRoot(t, home))
-		return home, err
+		outDir := t.TempDir()
+		_, err := (&staging.Gathered{Nested: true}).Fetch(t.Context(), r, openRoot(t, outDir))
+		return outDir, err
 	}
-	home, err := fetch(dir, sparse, wire.File{Path: "0/stdout", Mode: wire.ModeLink | 0o777, Link: "big"})
-	if _, statErr := os.Lstat(home + "/0/stdout"); err != nil || statErr == nil {
+	outDir, err := fetch(dir, sparse, wire.File{Path: "0/stdout", Mode: wire.ModeLink | 0o777, Link: "big"})
+	if _, statErr := os.Lstat(outDir + "/0/stdout"); err != nil || statErr == nil {
 		t.Errorf("stdout as a symbolic link: error %v, link created: %v; want no error and no link", err, statErr == nil)
 	}
 	sparse.Path = "0/stdout"

@@ -120,9 +120,9 @@ func (b *builder) source(input uint32, f *wire.File) (string, fs.FileMode) {
 // or have the same content. Two different files with one destination cause an error that names both. A
 // named pipe is an error too. If a file changes while it is read, the error matches [ErrChanged].
 func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) {
-	b := &builder{ctx: ctx, snapshots: o.Snapshot != nil, leaveOut: o.LeaveOut, instead: o.Instead, out: new(Built)}
+	b := &builder{ctx: ctx, snapshots: o.Snapshot != nil, exclude: o.LeaveOut, replacements: o.Instead, out: new(Built)}
 	for i := range inputs {
-		if err := b.top(&inputs[i]); err != nil {
+		if err := b.addInput(&inputs[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -132,10 +132,10 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 	}
 	m := newMaker(ctx, b, dir)
 	m.set.snapshot = o.Snapshot
-	m.failed, m.local, m.groups = b.failed, b.local, o.Group
+	m.onReadError, m.local, m.groups = b.handleReadError, b.local, o.Group
 	m.set.digests = o.Digests
 	if o.Digests != nil {
-		m.known = func(input uint32) *digestList { return o.Digests.listOf(b.inputs[input].src) }
+		m.digestListOf = func(input uint32) *digestList { return o.Digests.listOf(b.inputs[input].src) }
 	}
 	var inodes inodeNumbers
 	add := func(e entry) error {
@@ -156,17 +156,17 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 
 // A builder walks several inputs at once, each in the order of the set, and merges them.
 type builder struct {
-	ctx       context.Context // context of the call to Build
-	inputs    []top
-	leaveOut  func(string) bool
-	snapshots bool // files are copied to a snapshot when they are read
-	instead   map[string]string
-	bySource  map[string][]*top // the inputs by their local paths without links; see placeOf
-	out       *Built
+	ctx          context.Context // context of the call to Build
+	inputs       []resolvedInput
+	exclude      func(string) bool
+	snapshots    bool // files are copied to a snapshot when they are read
+	replacements map[string]string
+	bySource     map[string][]*resolvedInput // the inputs by their local paths without links; see destinationOf
+	out          *Built
 }
 
-// A top is a resolved input.
-type top struct {
+// A resolvedInput is an input whose type and destination are known.
+type resolvedInput struct {
 	src  string // local path; symbolic links are resolved if it is a directory
 	name string // path as the user gave it
 	dst  string // path in the set; empty for the set's root
@@ -174,8 +174,8 @@ type top struct {
 	part func(string) Part
 }
 
-// top determines the type and destination of an input, and adds it to b.inputs.
-func (b *builder) top(in *Input) error {
+// addInput determines the type and destination of an input, and adds it to b.inputs.
+func (b *builder) addInput(in *Input) error {
 	fi, err := os.Stat(in.Src)
 	if err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -187,7 +187,7 @@ func (b *builder) top(in *Input) error {
 	if err != nil {
 		return err
 	}
-	t := top{src: in.Src, name: in.Src, dst: dst, info: fi, part: in.Part}
+	t := resolvedInput{src: in.Src, name: in.Src, dst: dst, info: fi, part: in.Part}
 	switch {
 	case fi.IsDir(): // resolve links, so that the directory itself is walked
 		if t.src, err = Real(in.Src); err != nil {
@@ -195,9 +195,9 @@ func (b *builder) top(in *Input) error {
 		}
 	case !fi.Mode().IsRegular():
 		return fmt.Errorf("input %s is a %s, which cannot be sent to workers", in.Src, absenceOf(fi.Mode()))
-	case len(b.instead) > 0:
-		if t.src, err = Real(in.Src); err == nil && b.instead[t.src] != "" {
-			t.src = b.instead[t.src]
+	case len(b.replacements) > 0:
+		if t.src, err = Real(in.Src); err == nil && b.replacements[t.src] != "" {
+			t.src = b.replacements[t.src]
 			t.info, err = os.Stat(t.src)
 		}
 		if err != nil {
@@ -216,7 +216,7 @@ func (b *builder) local(input uint32, at string) string {
 		return t.src
 	}
 	file := filepath.Join(t.src, filepath.FromSlash(rest))
-	return cmp.Or(b.instead[file], file)
+	return cmp.Or(b.replacements[file], file)
 }
 
 // Real returns the absolute path of a file, with symbolic links resolved.
@@ -245,26 +245,26 @@ func (b *builder) userPath(input uint32, at string) string {
 	return filepath.Join(t.name, filepath.FromSlash(rest))
 }
 
-// A given is an entry together with information about its source.
-type given struct {
+// A sourceEntry is an entry together with information about its source.
+type sourceEntry struct {
 	entry
 	implied bool // a parent directory created only to hold other entries
 	info    fs.FileInfo
 }
 
-func (g *given) isDir() bool { return g.file.Mode&wire.ModeDir != 0 }
+func (g *sourceEntry) isDir() bool { return g.file.Mode&wire.ModeDir != 0 }
 
 // entries iterates over the entries of input n.
-func (b *builder) entries(n int) iter.Seq2[*given, error] {
+func (b *builder) entries(n int) iter.Seq2[*sourceEntry, error] {
 	t := &b.inputs[n]
-	return func(yield func(*given, error) bool) {
+	return func(yield func(*sourceEntry, error) bool) {
 		at := ""
 		for elem := range strings.SplitSeq(parent(t.dst), "/") {
 			if elem == "" {
 				break
 			}
 			at = join(at, elem)
-			if !yield(&given{entry: entry{file: wire.File{Path: at, Mode: wire.ModeDir | 0o755}, input: uint32(n)}, implied: true}, nil) {
+			if !yield(&sourceEntry{entry: entry{file: wire.File{Path: at, Mode: wire.ModeDir | 0o755}, input: uint32(n)}, implied: true}, nil) {
 				return
 			}
 		}
@@ -282,13 +282,13 @@ func (b *builder) entries(n int) iter.Seq2[*given, error] {
 		}
 		defer root.Close()
 		stopped := errors.New("stopped")
-		part := func(f *found) Part {
+		part := func(f *walkEntry) Part {
 			if t.part == nil {
 				return Whole
 			}
 			return t.part(strings.TrimPrefix(f.path[len(t.dst):], "/"))
 		}
-		w := walker{enter: func(f *found) bool { return part(f) == Whole }, visit: func(f *found) error {
+		w := walker{enter: func(f *walkEntry) bool { return part(f) == Whole }, visit: func(f *walkEntry) error {
 			p := part(f)
 			if p == None || p == Empty && !f.info.IsDir() {
 				return fs.SkipDir
@@ -311,20 +311,20 @@ func (b *builder) entries(n int) iter.Seq2[*given, error] {
 	}
 }
 
-func regular(at string, fi fs.FileInfo, input uint32) *given {
-	g := &given{entry: entry{file: wire.File{Path: at, Mode: uint32(fi.Mode().Perm()), Size: fi.Size()}, mtime: nanos(fi.ModTime()), input: input, stamp: StampOf(fi)}, info: fi}
+func regular(at string, fi fs.FileInfo, input uint32) *sourceEntry {
+	g := &sourceEntry{entry: entry{file: wire.File{Path: at, Mode: uint32(fi.Mode().Perm()), Size: fi.Size()}, mtime: nanos(fi.ModTime()), input: input, stamp: StampOf(fi)}, info: fi}
 	if _, names := disk.HardLinks(fi); names > 1 {
 		g.linked = fi
 	}
 	return g
 }
 
-func directory(at string, fi fs.FileInfo, input uint32) *given {
-	return &given{entry: entry{file: wire.File{Path: at, Mode: wire.ModeDir | uint32(fi.Mode().Perm())}, mtime: nanos(fi.ModTime()), input: input}, info: fi}
+func directory(at string, fi fs.FileInfo, input uint32) *sourceEntry {
+	return &sourceEntry{entry: entry{file: wire.File{Path: at, Mode: wire.ModeDir | uint32(fi.Mode().Perm())}, mtime: nanos(fi.ModTime()), input: input}, info: fi}
 }
 
 // entry converts a file found by a walk to an entry. It returns nil if the file is not sent.
-func (b *builder) entry(n uint32, f *found) (*given, error) {
+func (b *builder) entry(n uint32, f *walkEntry) (*sourceEntry, error) {
 	if f.err != nil {
 		return nil, fmt.Errorf("%s: %w", b.name(n, f.path), f.err)
 	}
@@ -332,7 +332,7 @@ func (b *builder) entry(n uint32, f *found) (*given, error) {
 		return nil, fmt.Errorf("%.200s...: the path is longer than %d bytes", b.name(n, f.path), wire.MaxPath)
 	}
 	switch {
-	case (f.info.IsDir() || f.info.Mode()&fs.ModeSymlink != 0) && b.leaveOut != nil && b.leaveOut(b.local(n, f.path)):
+	case (f.info.IsDir() || f.info.Mode()&fs.ModeSymlink != 0) && b.exclude != nil && b.exclude(b.local(n, f.path)):
 		return nil, nil
 	case f.info.IsDir():
 		return directory(f.path, f.info, n), nil
@@ -347,7 +347,7 @@ func (b *builder) entry(n uint32, f *found) (*given, error) {
 		if !inside && len(b.out.Outside) < maxSkipped {
 			b.out.Outside = append(b.out.Outside, b.userPath(n, f.path)+" -> "+to)
 		}
-		return &given{entry: entry{file: wire.File{Path: f.path, Mode: wire.ModeLink | 0o777, Link: to}, input: n}, info: f.info}, nil
+		return &sourceEntry{entry: entry{file: wire.File{Path: f.path, Mode: wire.ModeLink | 0o777, Link: to}, input: n}, info: f.info}, nil
 	case f.info.Mode()&fs.ModeNamedPipe != 0: // a program that opens it would wait for ever
 		err := fmt.Errorf("%s is a named pipe, which cannot be sent to workers", b.name(n, f.path))
 		return nil, hint.Errorf(err, "remove the pipe, or replace it with a regular file")
@@ -358,7 +358,7 @@ func (b *builder) entry(n uint32, f *found) (*given, error) {
 		return nil, nil
 	}
 	info := f.info
-	if len(b.instead) > 0 {
+	if len(b.replacements) > 0 {
 		var err error
 		if info, err = os.Stat(b.local(n, f.path)); err != nil {
 			return nil, fmt.Errorf("%s: %w", b.name(n, f.path), err)
@@ -370,9 +370,9 @@ func (b *builder) entry(n uint32, f *found) (*given, error) {
 // changeTries is the number of attempts to read a file that keeps changing.
 const changeTries = 3
 
-// failed handles an error in reading an input file, and reports whether to read it again because it has
+// handleReadError handles an error in reading an input file, and reports whether to read it again because it has
 // changed. A file that has disappeared from an input directory is dropped from the set.
-func (b *builder) failed(e *entry, tries int) (again bool, err error) {
+func (b *builder) handleReadError(e *entry, tries int) (again bool, err error) {
 	if gone, ok := errors.AsType[*changedError](e.err); ok && gone.gone && b.inputs[e.input].info.IsDir() {
 		*e = entry{}
 		return false, nil
@@ -390,7 +390,7 @@ func (b *builder) failed(e *entry, tries int) (again bool, err error) {
 	if err != nil || !fi.Mode().IsRegular() {
 		return false, e.err
 	}
-	e.file.Size, e.mtime, e.known = fi.Size(), nanos(fi.ModTime()), nil
+	e.file.Size, e.mtime, e.digestList = fi.Size(), nanos(fi.ModTime()), nil
 	return true, nil
 }
 

@@ -19,8 +19,8 @@ import (
 
 // A stream is the position in one input during a merge.
 type stream struct {
-	next func() (*given, error, bool)
-	head *given
+	next func() (*sourceEntry, error, bool)
+	head *sourceEntry
 	n    int
 }
 
@@ -43,7 +43,7 @@ func (s *streams) Pop() any {
 // files.
 func (b *builder) mergeAhead(add func(entry) error) error {
 	const batchSize = 256
-	batches := make(chan []entry, leafLeast/batchSize)
+	batches := make(chan []entry, minLeafEntries/batchSize)
 	g, ctx := errgroup.WithContext(b.ctx)
 	g.Go(func() error {
 		defer close(batches)
@@ -101,7 +101,7 @@ func (b *builder) merge(add func(entry) error) error {
 		}
 	}
 	heap.Init(&all)
-	var last *given
+	var last *sourceEntry
 	for len(all) > 0 {
 		s := all[0]
 		g := s.head
@@ -135,20 +135,20 @@ func (b *builder) merge(add func(entry) error) error {
 
 // emit adds g once the next entry is known. It returns an error if next is below g and g is not a
 // directory.
-func (b *builder) emit(g, next *given, add func(entry) error) error {
+func (b *builder) emit(g, next *sourceEntry, add func(entry) error) error {
 	if !g.isDir() && isBelow(next.file.Path, g.file.Path) {
 		return b.conflict(g, next, g.file.Path)
 	}
 	return add(g.entry)
 }
 
-func (b *builder) conflict(x, y *given, at string) error {
+func (b *builder) conflict(x, y *sourceEntry, at string) error {
 	err := fmt.Errorf("%s and %s have the same destination, %s", b.name(x.input, x.file.Path), b.name(y.input, y.file.Path), at)
 	return hint.Errorf(err, "give one of them another destination with --input SRC:DST")
 }
 
 // join merges g into old, which has the same path. It returns an error if they conflict.
-func (b *builder) join(old, g *given) error {
+func (b *builder) join(old, g *sourceEntry) error {
 	switch {
 	case old.isDir() && g.isDir():
 		if old.implied { // prefer the real directory, which has a mode
@@ -168,7 +168,7 @@ func (b *builder) join(old, g *given) error {
 }
 
 // isSame reports whether two entries are the same file, or have the same content.
-func (b *builder) isSame(x, y *given) bool {
+func (b *builder) isSame(x, y *sourceEntry) bool {
 	one, two := b.local(x.input, x.file.Path), b.local(y.input, y.file.Path)
 	fx, err := os.Stat(one)
 	if err != nil {

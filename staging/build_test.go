@@ -76,7 +76,7 @@ func TestBuild(t *testing.T) {
 	}
 }
 
-func TestBuildRefuses(t *testing.T) {
+func TestBuildRejectsInvalidInputs(t *testing.T) {
 	dir := t.TempDir()
 	file := write(t, dir+"/f", []byte("x"), 0o644)
 	one, two := dir+"/one", dir+"/two"
@@ -157,7 +157,7 @@ func TestBuildLinks(t *testing.T) {
 	}
 }
 
-func TestBuildLeavesOut(t *testing.T) {
+func TestBuildExcludesEntries(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir+"/zorilla-old/worker-0/x", []byte("x"), 0o644)
 	write(t, dir+"/a", nil, 0o644)
@@ -197,8 +197,8 @@ func TestBuildHoles(t *testing.T) {
 	}
 }
 
-func TestSetNoticesChange(t *testing.T) {
-	for name, spoil := range map[string]func(t *testing.T, path string, fi os.FileInfo){
+func TestSetDetectsChangedFile(t *testing.T) {
+	for name, modify := range map[string]func(t *testing.T, path string, fi os.FileInfo){
 		"gone":  func(t *testing.T, path string, _ os.FileInfo) { os.Remove(path) },
 		"grown": func(t *testing.T, path string, _ os.FileInfo) { write(t, path, []byte("longer content"), 0o644) },
 		"same size and time": func(t *testing.T, path string, fi os.FileInfo) {
@@ -213,7 +213,7 @@ func TestSetNoticesChange(t *testing.T) {
 				t.Fatal(err)
 			}
 			s := build(t, staging.Input{Src: path})
-			spoil(t, path, fi)
+			modify(t, path, fi)
 			_, err = s.Blob(t.Context(), chunkOf(s), nil)
 			if !errors.Is(err, staging.ErrChanged) || !strings.Contains(err.Error(), "data.csv") {
 				t.Fatalf("Blob: got %v, want ErrChanged with the file's name", err)
@@ -240,16 +240,16 @@ func chunkOf(s interface{ All() iter.Seq[*wire.File] }) wire.Digest {
 }
 
 // A set with a snapshot serves the original content, even after its files are changed or removed.
-func TestKeep(t *testing.T) {
+func TestSnapshotPreservesInputs(t *testing.T) {
 	dir, state := t.TempDir(), t.TempDir()
-	keep, err := staging.NewInputSnapshot(state)
+	snapshot, err := staging.NewInputSnapshot(state)
 	if err != nil {
 		t.Fatal(err)
 	}
 	big := random(17<<20 + 3)
 	write(t, dir+"/big", big, 0o644)
 	write(t, dir+"/small", []byte("small"), 0o755)
-	s, err := staging.Build(t.Context(), []staging.Input{{Src: dir, Dst: "."}}, staging.BuildOptions{Snapshot: keep})
+	s, err := staging.Build(t.Context(), []staging.Input{{Src: dir, Dst: "."}}, staging.BuildOptions{Snapshot: snapshot})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -260,19 +260,19 @@ func TestKeep(t *testing.T) {
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	store, home := openStore(t, 0), t.TempDir()
+	store, workDir := openStore(t, 0), t.TempDir()
 	if err := store.Fetch(t.Context(), request(serving(t, s), s.Name())); err != nil {
 		t.Fatal(err)
 	}
-	if err := staging.Materialize(t.Context(), s.Name(), store, openRoot(t, home)); err != nil {
+	if err := staging.Materialize(t.Context(), s.Name(), store, openRoot(t, workDir)); err != nil {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{"big": string(big), "small": "small"} {
-		if got, err := os.ReadFile(home + "/" + name); err != nil || string(got) != want {
+		if got, err := os.ReadFile(workDir + "/" + name); err != nil || string(got) != want {
 			t.Errorf("%s has wrong content (%d bytes), error %v", name, len(got), err)
 		}
 	}
-	if err := keep.Close(); err != nil {
+	if err := snapshot.Close(); err != nil {
 		t.Error(err)
 	}
 	if left, _ := os.ReadDir(state); len(left) != 0 {
@@ -281,15 +281,15 @@ func TestKeep(t *testing.T) {
 }
 
 // A file that changes before it is copied to the snapshot is reported, and serving it fails.
-func TestKeepComesTooLate(t *testing.T) {
+func TestSnapshotReportsFileChangedBeforeCopy(t *testing.T) {
 	dir := t.TempDir()
-	keep, err := staging.NewInputSnapshot(t.TempDir())
+	snapshot, err := staging.NewInputSnapshot(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer keep.Close()
+	defer snapshot.Close()
 	write(t, dir+"/big", random(17<<20), 0o644)
-	s, err := staging.Build(t.Context(), []staging.Input{{Src: dir + "/big"}}, staging.BuildOptions{Snapshot: keep})
+	s, err := staging.Build(t.Context(), []staging.Input{{Src: dir + "/big"}}, staging.BuildOptions{Snapshot: snapshot})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -303,8 +303,8 @@ func TestKeepComesTooLate(t *testing.T) {
 	}
 }
 
-// A file is replaced whether it is an input itself or lies in an input directory.
-func TestBuildInstead(t *testing.T) {
+// A file is replaced whether it is an input itself or is in an input directory.
+func TestBuildReplacesFiles(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"in/a/run.sh": "one\r\n", "in/b": "b", "fixed": "one\n"} {
 		write(t, filepath.Join(dir, name), []byte(text), 0o644)
@@ -337,12 +337,12 @@ func TestLateCopyIsVerified(t *testing.T) {
 	write := func(text string) error {
 		return errors.Join(os.WriteFile(file, []byte(text), 0o600), os.Truncate(file, 20<<20), os.Chtimes(file, time.Time{}, time.Unix(1e9, 0)))
 	}
-	keep, err := staging.NewInputSnapshot(t.TempDir())
+	snapshot, err := staging.NewInputSnapshot(t.TempDir())
 	if err := errors.Join(err, write("old")); err != nil {
 		t.Fatal(err)
 	}
-	defer keep.Close()
-	set, err := staging.Build(t.Context(), []staging.Input{{Src: file}}, staging.BuildOptions{Snapshot: keep})
+	defer snapshot.Close()
+	set, err := staging.Build(t.Context(), []staging.Input{{Src: file}}, staging.BuildOptions{Snapshot: snapshot})
 	if err := errors.Join(err, write("new")); err != nil {
 		t.Fatal(err)
 	}

@@ -21,11 +21,11 @@ import (
 
 // A cachedProject is a directory that successive pilots fetch on a host with a cache.
 type cachedProject struct {
-	t     *testing.T
-	dir   string
-	files map[string][]byte
-	cache *store.Cache
-	how   staging.BuildOptions
+	t       *testing.T
+	dir     string
+	files   map[string][]byte
+	cache   *store.Cache
+	options staging.BuildOptions
 }
 
 const (
@@ -64,20 +64,20 @@ func (m *metered) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, 
 // run simulates one pilot, and checks how many bytes of content were sent to it.
 func (p *cachedProject) run(content int64, meanwhile ...func()) {
 	p.t.Helper()
-	if sent := p.live(meanwhile...); sent < content || sent > content+listBytes {
+	if sent := p.runPilot(meanwhile...); sent < content || sent > content+listBytes {
 		p.t.Errorf("%d bytes were sent, want %d plus the manifests", sent, content)
 	}
 }
 
 func (p *cachedProject) build() *staging.Built {
 	p.t.Helper()
-	set, err := staging.Build(p.t.Context(), []staging.Input{{Src: p.dir, Dst: "."}}, p.how)
+	set, err := staging.Build(p.t.Context(), []staging.Input{{Src: p.dir, Dst: "."}}, p.options)
 	must(p.t, err)
 	return set
 }
 
-// live simulates one pilot. Its worker checks the input files and then overwrites them.
-func (p *cachedProject) live(meanwhile ...func()) (sent int64) {
+// runPilot simulates one pilot. Its worker checks the input files and then overwrites them.
+func (p *cachedProject) runPilot(meanwhile ...func()) (sent int64) {
 	t := p.t
 	t.Helper()
 	set := p.build()
@@ -99,18 +99,18 @@ func (p *cachedProject) live(meanwhile ...func()) (sent int64) {
 		if got, err := os.ReadFile(filepath.Join(workDir, name)); !bytes.Equal(got, want) {
 			t.Errorf("the worker's copy of %s has wrong content, error %v", name, err)
 		}
-		spoil(t, filepath.Join(workDir, name))
+		damage(t, filepath.Join(workDir, name))
 	}
 	return src.bytes.Load()
 }
 
-// spoil overwrites the beginning of a file. It does not truncate the file, because ext4 would then
+// damage overwrites the beginning of a file. It does not truncate the file, because ext4 would then
 // write it to the disk at once.
-func spoil(t *testing.T, path string) {
+func damage(t *testing.T, path string) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	must(t, err)
-	_, err = f.WriteString("spoilt")
+	_, err = f.WriteString("broken")
 	must(t, err, f.Close())
 }
 
@@ -126,13 +126,16 @@ func (p *cachedProject) each(do func(path string, data []byte) error) {
 	}
 }
 
-func TestCacheSendsWhatChanged(t *testing.T) {
+func TestCacheFetchesOnlyChanges(t *testing.T) {
 	p := newCachedProject(t)
 	p.run(projectBytes)
-	whole := false
-	p.each(func(_ string, data []byte) error { whole = whole || bytes.Equal(data, p.files["large"]); return nil })
-	if info, err := os.Stat(p.cache.Dir); err != nil || info.Mode().Perm() != 0o700 || !whole {
-		t.Errorf("cache directory %v, error %v, has the large file as one segment: %v; want mode 0700 and true", info, err, whole)
+	hasLargeFile := false
+	p.each(func(_ string, data []byte) error {
+		hasLargeFile = hasLargeFile || bytes.Equal(data, p.files["large"])
+		return nil
+	})
+	if info, err := os.Stat(p.cache.Dir); err != nil || info.Mode().Perm() != 0o700 || !hasLargeFile {
+		t.Errorf("cache directory %v, error %v, has the large file as one segment: %v; want mode 0700 and true", info, err, hasLargeFile)
 	}
 	p.run(0)
 	p.files["large"][1<<20]++
@@ -143,7 +146,7 @@ func TestCacheSendsWhatChanged(t *testing.T) {
 	p.run(0, func() { os.RemoveAll(p.cache.Dir) }) // a running pilot does not need the cache directory
 }
 
-func TestCacheKeepsNoArguments(t *testing.T) {
+func TestCacheExcludesArguments(t *testing.T) {
 	p := newCachedProject(t)
 	p.put(".zorilla-words", []byte("TOKEN=secret"))
 	p.run(projectBytes)
@@ -158,7 +161,7 @@ func TestCacheKeepsNoArguments(t *testing.T) {
 // Damaged or expired content in the cache is downloaded again, and is then cached again.
 func TestCacheIsNotTrusted(t *testing.T) {
 	old := time.Now().Add(-2 * time.Hour)
-	for name, spoil := range map[string]func(path string, data []byte) error{
+	for name, damage := range map[string]func(path string, data []byte) error{
 		"truncated": func(path string, _ []byte) error { return os.Truncate(path, 10) },
 		"expired":   func(path string, _ []byte) error { return os.Chtimes(path, old, old) },
 		"wrong content": func(path string, data []byte) error {
@@ -171,7 +174,7 @@ func TestCacheIsNotTrusted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := newCachedProject(t)
 			p.run(projectBytes)
-			p.each(spoil)
+			p.each(damage)
 			p.run(projectBytes)
 			p.run(0)
 		})

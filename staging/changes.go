@@ -122,17 +122,17 @@ func (s *Baseline) WriteChanges(ctx context.Context, root *os.Root) error {
 	changes := changeList{before: s}
 	var mu sync.Mutex
 	w := walker{
-		enter: func(f *found) bool {
+		enter: func(f *walkEntry) bool {
 			return disk.DeviceOf(f.info) == disk.DeviceOf(top) && f.info.Mode()&0o500 == 0o500
 		},
-		visit: func(f *found) error {
+		visit: func(f *walkEntry) error {
 			mu.Lock()
 			defer mu.Unlock()
 			changes.visit(f)
 			return nil
 		},
 	}
-	if err := w.walkAtOnce(ctx, root); err != nil {
+	if err := w.walkParallel(ctx, root); err != nil {
 		return err
 	}
 	changes.findRemoved(root)
@@ -190,15 +190,15 @@ func removeBelow(root *os.Root, name string) error {
 
 // A changeList collects the changes in a working directory during a walk.
 type changeList struct {
-	before  *Baseline
-	lent    map[string]stamp // inputs of one task, in addition to those in before
-	present int              // inputs that the walk has found
-	list    []Change
+	before     *Baseline
+	taskInputs map[string]stamp // inputs of one task, in addition to those in before
+	present    int              // inputs that the walk has found
+	list       []Change
 }
 
 // input returns the stamp that a path had when the program started.
 func (c *changeList) input(path string) (stamp, bool) {
-	if s, ok := c.lent[path]; ok {
+	if s, ok := c.taskInputs[path]; ok {
 		return s, true
 	}
 	s, ok := c.before.files[path]
@@ -206,7 +206,7 @@ func (c *changeList) input(path string) (stamp, bool) {
 }
 
 // visit must be called for each entry of the working directory.
-func (c *changeList) visit(f *found) {
+func (c *changeList) visit(f *walkEntry) {
 	old, known := c.input(f.path)
 	if known && old.mode.IsDir() == f.info.IsDir() {
 		c.present++
@@ -234,16 +234,16 @@ func (c *changeList) visit(f *found) {
 // findRemoved adds a change for each input that no longer exists. It does no I/O if the walk found all
 // inputs.
 func (c *changeList) findRemoved(root *os.Root) {
-	var onlyLent []string
-	for name := range c.lent {
+	var onlyTaskInputs []string
+	for name := range c.taskInputs {
 		if _, ok := c.before.files[name]; !ok {
-			onlyLent = append(onlyLent, name)
+			onlyTaskInputs = append(onlyTaskInputs, name)
 		}
 	}
-	if c.present == len(c.before.files)+len(onlyLent) {
+	if c.present == len(c.before.files)+len(onlyTaskInputs) {
 		return
 	}
-	names := slices.AppendSeq(onlyLent, maps.Keys(c.before.files))
+	names := slices.AppendSeq(onlyTaskInputs, maps.Keys(c.before.files))
 	slices.Sort(names) // a directory comes before its contents
 	removed := make(map[string]bool)
 	for _, name := range names {

@@ -70,12 +70,12 @@ func Collect(ctx context.Context, root *os.Root, globs []string, before *Baselin
 		c.dirCache.Close()
 		c.dirCache = nil
 	}()
-	c.make = newMaker(ctx, c, root)
-	c.make.failed = c.failed
+	c.maker = newMaker(ctx, c, root)
+	c.maker.onReadError = c.handleReadError
 	if err := c.walk(ctx); err != nil {
 		return nil, fmt.Errorf("collect outputs: %w", err)
 	}
-	set, err := c.make.finish()
+	set, err := c.maker.finish()
 	if err != nil {
 		return nil, fmt.Errorf("collect outputs: %w", err)
 	}
@@ -96,14 +96,14 @@ type collector struct {
 	before   *Baseline
 	outputs  *outputGlobs
 	device   uint64 // the file system of the root
-	make     *maker
-	dirs     []inDir // the directories that contain the current entry
+	maker    *maker
+	dirs     []parentDir // the directories that contain the current entry
 	skipped  skippedList
 	inodes   inodeNumbers
 }
 
-// An inDir is a directory that contains the current entry of a walk.
-type inDir struct {
+// A parentDir is a directory that contains the current entry of a walk.
+type parentDir struct {
 	entry
 	sent bool
 }
@@ -165,14 +165,14 @@ func (c *collector) walk(ctx context.Context) error {
 	if real, err := filepath.EvalSymlinks(c.root.Name()); err == nil {
 		c.names = append(c.names, real)
 	}
-	w := walker{visit: c.visit, enter: func(f *found) bool {
-		c.openUp(f, 0o500)
+	w := walker{visit: c.visit, enter: func(f *walkEntry) bool {
+		c.makeReadable(f, 0o500)
 		return disk.DeviceOf(f.info) == c.device
 	}}
 	return w.walk(ctx, c.root, "")
 }
 
-func (c *collector) visit(f *found) error {
+func (c *collector) visit(f *walkEntry) error {
 	for n := len(c.dirs); n > 0 && !isBelow(f.path, c.dirs[n-1].file.Path); n-- {
 		c.dirs = c.dirs[:n-1]
 	}
@@ -181,7 +181,7 @@ func (c *collector) visit(f *found) error {
 	isDir := f.info.IsDir() && f.err == nil && disk.DeviceOf(f.info) == c.device
 	if isDir {
 		e.file.Mode |= wire.ModeDir
-		c.dirs = append(c.dirs, inDir{entry: e})
+		c.dirs = append(c.dirs, parentDir{entry: e})
 	}
 	if f.path != ChangesName && !c.outputs.selects(f.path) {
 		return nil
@@ -197,7 +197,7 @@ func (c *collector) visit(f *found) error {
 		return c.absent(f, wire.AbsentRefused, errorText(f.err))
 	case isDir:
 		c.outputs.record(f.path)
-		return c.sendDirs()
+		return c.addParentDirs()
 	case f.info.IsDir():
 		return c.absent(f, wire.AbsentMount, "")
 	case f.info.Mode()&fs.ModeSymlink != 0:
@@ -212,37 +212,37 @@ func (c *collector) visit(f *found) error {
 		e.file.Mode, e.file.Link, e.mtime = wire.ModeLink|0o777, to, 0
 	case f.info.Mode().IsRegular():
 		e.file.Size, e.file.Inode = f.info.Size(), c.inodes.number(f.info)
-		c.openUp(f, 0o400)
+		c.makeReadable(f, 0o400)
 	default:
 		return c.absent(f, absenceOf(f.info.Mode()), "")
 	}
 	if f.path != ChangesName {
 		c.outputs.record(f.path)
 	}
-	if err := c.sendDirs(); err != nil {
+	if err := c.addParentDirs(); err != nil {
 		return err
 	}
-	return c.make.add(e)
+	return c.maker.add(e)
 }
 
 // absent records an entry that cannot be transferred, both in the result and in the set.
-func (c *collector) absent(f *found, why wire.Absence, detail string) error {
+func (c *collector) absent(f *walkEntry, why wire.Absence, detail string) error {
 	c.skipped.add(f.path, why, detail)
-	if err := c.sendDirs(); err != nil {
+	if err := c.addParentDirs(); err != nil {
 		return err
 	}
-	if err := c.make.add(entry{file: wire.File{Path: f.path, Absent: why, Link: detail}}); err != nil {
+	if err := c.maker.add(entry{file: wire.File{Path: f.path, Absent: why, Link: detail}}); err != nil {
 		return err
 	}
 	return fs.SkipDir
 }
 
-// sendDirs adds the directories above the current entry to the set, unless they are in it already.
-func (c *collector) sendDirs() error {
+// addParentDirs adds the directories above the current entry to the set, unless they are in it already.
+func (c *collector) addParentDirs() error {
 	for i := range c.dirs {
 		if d := &c.dirs[i]; !d.sent {
 			d.sent = true
-			if err := c.make.add(d.entry); err != nil {
+			if err := c.maker.add(d.entry); err != nil {
 				return err
 			}
 		}
@@ -250,9 +250,9 @@ func (c *collector) sendDirs() error {
 	return nil
 }
 
-// failed handles an error in reading a file, and reports whether to read it again. A file that remains
+// handleReadError handles an error in reading a file, and reports whether to read it again. A file that remains
 // unreadable is replaced by an absent entry.
-func (c *collector) failed(e *entry, tries int) (again bool, err error) {
+func (c *collector) handleReadError(e *entry, tries int) (again bool, err error) {
 	name := e.file.Path
 	fi, err := c.root.Lstat(name)
 	switch {
@@ -272,23 +272,23 @@ func (c *collector) failed(e *entry, tries int) (again bool, err error) {
 	return false, nil
 }
 
-// openUp gives the owner of a file the permission bits needed to read it. A failure is ignored here,
+// makeReadable gives the owner of a file the permission bits needed to read it. A failure is ignored here,
 // because opening the file will report it.
-func (c *collector) openUp(f *found, need fs.FileMode) {
+func (c *collector) makeReadable(f *walkEntry, need fs.FileMode) {
 	mode := f.info.Mode().Perm()
 	if mode&need == need || f.dir.Chmod(f.base, mode|need) != nil {
 		return
 	}
-	if c.before.opened == nil {
-		c.before.opened = make(map[string]fs.FileMode)
+	if c.before.originalModes == nil {
+		c.before.originalModes = make(map[string]fs.FileMode)
 	}
-	c.before.opened[f.path] = mode
+	c.before.originalModes[f.path] = mode
 }
 
 // modeOf returns the mode that the program gave a file.
-func (c *collector) modeOf(f *found) uint32 {
+func (c *collector) modeOf(f *walkEntry) uint32 {
 	mode := f.info.Mode().Perm()
-	if old, ok := c.before.opened[f.path]; ok && (mode == old|0o400 || mode == old|0o500) {
+	if old, ok := c.before.originalModes[f.path]; ok && (mode == old|0o400 || mode == old|0o500) {
 		return uint32(old)
 	}
 	return uint32(mode)

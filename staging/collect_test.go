@@ -94,7 +94,7 @@ func TestCollect(t *testing.T) {
 
 // A change in place is detected even if the size is the same and the change follows the baseline
 // immediately.
-func TestCollectSeesChange(t *testing.T) {
+func TestCollectDetectsChange(t *testing.T) {
 	c := collect(t, []string{"input.txt"}, func(dir string) {
 		f, err := os.OpenFile(dir+"/input.txt", os.O_WRONLY, 0)
 		if err != nil {
@@ -149,7 +149,7 @@ func TestCollectSkips(t *testing.T) {
 
 // Files without read permission are still collected. They have their original mode in the set, even when
 // they are collected twice.
-func TestCollectOpensUp(t *testing.T) {
+func TestCollectReadsUnreadableFiles(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir+"/d/answer", []byte("42"), 0)
 	for _, name := range []string{dir + "/d", dir} {
@@ -185,17 +185,17 @@ func TestCollectOpensUp(t *testing.T) {
 	}
 }
 
-// raw is a Source that serves arbitrary blobs.
-type raw map[wire.Digest][]byte
+// rawSource is a Source that serves arbitrary blobs.
+type rawSource map[wire.Digest][]byte
 
-func (r raw) add(b []byte) wire.Digest {
+func (r rawSource) add(b []byte) wire.Digest {
 	d := wire.Digest(blake3.Sum256(b))
 	r[d] = b
 	return d
 }
 
 // set adds a manifest and returns its name.
-func (r raw) set(m *wire.Manifest) staging.Name {
+func (r rawSource) set(m *wire.Manifest) staging.Name {
 	return staging.Name{Root: r.add(wire.EncodeManifest(m))}
 }
 
@@ -205,7 +205,7 @@ func TestHostileManifests(t *testing.T) {
 	link := func(path, to string) wire.File {
 		return wire.File{Path: path, Mode: wire.ModeLink | 0o777, Link: to}
 	}
-	src := raw{}
+	src := rawSource{}
 	part := func(n uint32, files ...wire.File) wire.Part {
 		return wire.Part{Digest: src.set(&wire.Manifest{Files: files}).Root, Files: n}
 	}
@@ -227,8 +227,8 @@ func TestHostileManifests(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := serving(t, src)
-			home := openRoot(t, t.TempDir())
-			results := staging.NewResults(home)
+			outDir := openRoot(t, t.TempDir())
+			results := staging.NewResults(outDir)
 			if _, err := results.Fetch(t.Context(), resultRequest(p, set), 0, 1); err == nil {
 				t.Error("Results.Fetch accepted the manifest")
 			}
@@ -239,14 +239,14 @@ func TestHostileManifests(t *testing.T) {
 			if err := store.Fetch(t.Context(), request(p, set)); err == nil {
 				t.Error("Store.Fetch accepted the manifest")
 			}
-			if staging.Materialize(t.Context(), set, store, home) == nil {
+			if staging.Materialize(t.Context(), set, store, outDir) == nil {
 				t.Error("Materialize accepted the manifest")
 			}
 		})
 	}
 }
 
-func (r raw) Blob(_ context.Context, d wire.Digest, _ []byte) ([]byte, error) {
+func (r rawSource) Blob(_ context.Context, d wire.Digest, _ []byte) ([]byte, error) {
 	b, ok := r[d]
 	if !ok {
 		return nil, staging.ErrNotHeld

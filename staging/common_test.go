@@ -50,8 +50,8 @@ func (h *host) fetch(s *staging.Store) error {
 	return s.Fetch(h.t.Context(), request(serving(h.t, h.origin), h.set))
 }
 
-// work checks a worker's files, and how many bytes of content were sent since the last call.
-func (h *host) work(s *staging.Store, content int64) {
+// checkWorker checks a worker's files, and how many bytes of content were sent since the last call.
+func (h *host) checkWorker(s *staging.Store, content int64) {
 	t, dir := h.t, h.t.TempDir()
 	t.Helper()
 	must(t, staging.Materialize(t.Context(), h.set, s, openRoot(t, dir)))
@@ -113,7 +113,7 @@ func TestOneCopyForAllPilots(t *testing.T) {
 		t.Errorf("the host stores %d bytes for a project of %d: %v", all, projectBytes, sizes)
 	}
 	for i, content := range []int64{projectBytes, 0, 0} { // the pilots drop the job one after the other
-		h.work(pilots[i], content)
+		h.checkWorker(pilots[i], content)
 		got, err := os.ReadFile(trees[i] + "/large")
 		if info, _ := os.Stat(trees[i] + "/large"); !bytes.Equal(got, h.files["large"]) || info.Mode() != 0o444 {
 			t.Errorf("the shared read-only file has wrong content or is writable, error %v", err)
@@ -129,14 +129,14 @@ func TestNextPilotVerifiesAndResumes(t *testing.T) {
 	h := newHost(t)
 	first, next := h.pilot("a"), h.pilot("b")
 	must(t, h.fetch(first))
-	h.work(first, projectBytes)
+	h.checkWorker(first, projectBytes)
 	must(t, os.RemoveAll(h.session+"/a")) // as the reaper of a killed pilot does
 	lost := h.damage()
 	must(t, h.fetch(next))
-	h.work(next, lost)
+	h.checkWorker(next, lost)
 }
 
-func TestAlteredOnDisk(t *testing.T) {
+func TestDamagedStoreIsRepaired(t *testing.T) {
 	for _, shares := range []bool{true, false} {
 		h := newHost(t)
 		s := h.pilot("a")
@@ -144,13 +144,13 @@ func TestAlteredOnDisk(t *testing.T) {
 			s.Common = h.session + "/missing"
 		}
 		must(t, h.fetch(s))
-		h.work(s, projectBytes)
-		h.work(s, h.damage())
-		h.work(s, 0)
+		h.checkWorker(s, projectBytes)
+		h.checkWorker(s, h.damage())
+		h.checkWorker(s, 0)
 	}
 }
 
-func TestFilesOfDeadPilotsAreSwept(t *testing.T) {
+func TestFilesOfDeadPilotsAreRemoved(t *testing.T) {
 	h, old := newHost(t), time.Now().Add(-time.Hour)
 	dead, recent := write(t, h.session+"/inputs-1/file", nil, 0o600), write(t, h.session+"/inputs-2/file", nil, 0o600)
 	must(t, os.Chtimes(filepath.Dir(dead), old, old), h.fetch(h.pilot("a")))

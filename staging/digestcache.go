@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	settleTime = 2 * time.Second // timestamp resolution of the coarsest file systems
-	leastRead  = 16 << 20        // bytes that must be hashed for an input before its list is rewritten
-	maxList    = 128 << 20       // bytes in one list: about two million files
-	maxAll     = 256 << 20       // bytes of all lists
-	maxLists   = 4096
-	lease      = 30 * 24 * time.Hour // how long a list is stored after its last use
+	settleTime     = 2 * time.Second // timestamp resolution of the coarsest file systems
+	minHashedBytes = 16 << 20        // bytes that must be hashed for an input before its list is rewritten
+	maxList        = 128 << 20       // bytes in one list: about two million files
+	maxCacheBytes  = 256 << 20       // bytes of all lists
+	maxLists       = 4096
+	lease          = 30 * 24 * time.Hour // how long a list is stored after its last use
 )
 
 // A list consists of records followed by their digest. A record is a key, the number of chunks, and the
@@ -140,7 +140,7 @@ func (c *DigestCache) save() {
 	}
 	written := false
 	for _, l := range c.lists {
-		if l.read >= leastRead {
+		if l.read >= minHashedBytes {
 			written = c.write(l) == nil || written
 		} else if l.old != nil {
 			os.Chtimes(l.path, c.began, c.began) //nolint:errcheck // on failure the list only expires sooner
@@ -170,15 +170,15 @@ func (c *DigestCache) prune() {
 	var size int64
 	for i, info := range all {
 		size += info.Size()
-		if size > maxAll || i >= maxLists || c.began.Sub(info.ModTime()) > lease {
+		if size > maxCacheBytes || i >= maxLists || c.began.Sub(info.ModTime()) > lease {
 			os.Remove(filepath.Join(c.dir, info.Name()))
 		}
 	}
 }
 
-// forget removes the lists that were used. It is called when a file does not match its cached digests.
+// invalidate removes the lists that were used. It is called when a file does not match its cached digests.
 // After save, it is safe for concurrent use. It does nothing if c is nil.
-func (c *DigestCache) forget() {
+func (c *DigestCache) invalidate() {
 	if c == nil {
 		return
 	}

@@ -176,11 +176,11 @@ func (s *Store) FetchWith(ctx context.Context, r Request, opts FetchOptions) err
 	return nil
 }
 
-// ownPrefix begins the names of the files that the launcher adds to a set: arguments, environment
+// internalPrefix begins the names of the files that the launcher adds to a set: arguments, environment
 // variables, standard input. They may contain secrets, and never outlive their job.
-const ownPrefix = ".zorilla-"
+const internalPrefix = ".zorilla-"
 
-func isOwn(path string) bool { return strings.HasPrefix(path, ownPrefix) }
+func isInternal(path string) bool { return strings.HasPrefix(path, internalPrefix) }
 
 // fetch downloads the manifests one at a time, each followed by its files.
 func (s *Store) fetch(ctx context.Context, r Request, opts FetchOptions, report func(done, total int64)) error {
@@ -195,7 +195,7 @@ func (s *Store) fetch(ctx context.Context, r Request, opts FetchOptions, report 
 	if err != nil {
 		return err
 	}
-	if opts.Swarm == nil || l.bytes() < opts.Large && !f.longLists {
+	if opts.Swarm == nil || l.bytes() < opts.Large && !f.largeManifests {
 		return s.fetchFiles(ctx, f, l, opts.Room, report)
 	}
 	missing, err := s.expectAll(ctx, r.Job, *l)
@@ -245,7 +245,7 @@ func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, room int
 					return fmt.Errorf("%.200q: %w", file.Path, err)
 				}
 			}
-			lacks, err := s.Expect(ctx, r.Job, file, isOwn(file.Path))
+			lacks, err := s.Expect(ctx, r.Job, file, isInternal(file.Path))
 			if err != nil {
 				return err
 			}
@@ -284,7 +284,7 @@ func (s *Store) expectAll(ctx context.Context, job wire.JobID, l listing) (missi
 			return missing, err
 		}
 		for i := range next.files {
-			lacks, err := s.Expect(ctx, job, &next.files[i], isOwn(next.files[i].Path))
+			lacks, err := s.Expect(ctx, job, &next.files[i], isInternal(next.files[i].Path))
 			if err != nil {
 				return 0, err
 			}
@@ -315,16 +315,16 @@ func (s *Store) fetchLists(ctx context.Context, f *fetcher, opts FetchOptions, d
 		return len(missing) > 0
 	}
 	put := func(c wire.Chunk, data []byte) error { return s.Put(r.Job, c.Digest, data) }
-	if opts.Swarm != nil && !f.longLists && lacks() { // try a holder first, with a size limit, because only a holder knows whether the manifests are large
-		f.most = uint32(min(opts.Large/listPart+1, wire.MaxManifest))
+	if opts.Swarm != nil && !f.largeManifests && lacks() { // try a holder first, with a size limit, because only a holder knows whether the manifests are large
+		f.maxBlobSize = uint32(min(opts.Large/listPart+1, wire.MaxManifest))
 		err := f.get(ctx, unsized(missing), put)
-		f.most = 0
+		f.maxBlobSize = 0
 		if err != nil {
 			return nil, err
 		}
 	}
 	if opts.Swarm != nil && lacks() {
-		f.longLists = true
+		f.largeManifests = true
 		opts.Swarm.Lists(ctx, missing)
 	}
 	if lacks() {

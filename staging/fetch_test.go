@@ -77,13 +77,13 @@ func TestFetchAndMaterialize(t *testing.T) {
 	}
 }
 
-// cutting is a stream that breaks after a given number of bytes have been written.
-type cutting struct {
+// breakingStream is a stream that breaks after a given number of bytes have been written.
+type breakingStream struct {
 	staging.Stream
 	left int
 }
 
-func (c *cutting) Write(p []byte) (int, error) {
+func (c *breakingStream) Write(p []byte) (int, error) {
 	if len(p) > c.left {
 		c.Stream.Write(p[:c.left])
 		c.Stream.Close()
@@ -97,7 +97,7 @@ func TestFetchResumes(t *testing.T) {
 	set, big := sample(t)
 	store := openStore(t, 0)
 	p := serving(t, set)
-	p.wrap = func(s staging.Stream) staging.Stream { return &cutting{s, 2<<20 + 100} }
+	p.wrap = func(s staging.Stream) staging.Stream { return &breakingStream{s, 2<<20 + 100} }
 	var high int64
 	r := request(p, set.Name())
 	r.Progress = func(d, _ int64) {
@@ -114,10 +114,10 @@ func TestFetchResumes(t *testing.T) {
 	}
 }
 
-// lying is a Source that serves corrupt data of the correct size.
-type lying struct{ staging.Source }
+// corruptSource is a Source that serves corrupt data of the correct size.
+type corruptSource struct{ staging.Source }
 
-func (l lying) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {
+func (l corruptSource) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {
 	b, err := l.Source.Blob(ctx, d, buf)
 	if err == nil && len(b) > 1000 {
 		b = bytes.Clone(b)
@@ -126,22 +126,22 @@ func (l lying) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, err
 	return b, err
 }
 
-func TestFetchDropsLiar(t *testing.T) {
+func TestFetchDropsCorruptHolder(t *testing.T) {
 	set, _ := sample(t)
-	liar, honest := serving(t, lying{set}), serving(t, set)
-	r := request(honest, set.Name())
+	corrupted, healthy := serving(t, corruptSource{set}), serving(t, set)
+	r := request(healthy, set.Name())
 	r.Holders = []wire.NodeID{{0xba}, {1}}
 	r.Open = func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
 		if id == r.Holders[0] {
-			return liar.open(ctx, id)
+			return corrupted.open(ctx, id)
 		}
-		return honest.open(ctx, id)
+		return healthy.open(ctx, id)
 	}
 	store := openStore(t, 0)
 	if err := store.Fetch(t.Context(), r); err != nil {
 		t.Fatal(err)
 	}
-	if n := liar.opened.Load(); n > 2 {
+	if n := corrupted.opened.Load(); n > 2 {
 		t.Errorf("opened %d streams to the corrupt holder, want at most 2", n)
 	}
 	// If there is no other holder, the error names the corrupt one.
@@ -162,10 +162,10 @@ func TestFetchNeedsPermission(t *testing.T) {
 	}
 }
 
-func TestFetchSilentHolder(t *testing.T) {
+func TestFetchSkipsUnresponsiveHolder(t *testing.T) {
 	set, _ := sample(t)
-	honest := serving(t, set)
-	r := request(honest, set.Name())
+	healthy := serving(t, set)
+	r := request(healthy, set.Name())
 	r.Stall = 50 * time.Millisecond
 	r.Holders = []wire.NodeID{{7}, {1}}
 	r.Open = func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
@@ -173,7 +173,7 @@ func TestFetchSilentHolder(t *testing.T) {
 			a, _ := pair(t)
 			return a, nil
 		}
-		return honest.open(ctx, id)
+		return healthy.open(ctx, id)
 	}
 	if err := openStore(t, 0).Fetch(t.Context(), r); err != nil {
 		t.Error(err)
@@ -309,7 +309,7 @@ func TestStore(t *testing.T) {
 	}
 }
 
-func TestServeRefusesHostileWants(t *testing.T) {
+func TestServeRejectsHostileRequests(t *testing.T) {
 	set, _ := sample(t)
 	lib := new(staging.Library)
 	lib.Add(testJob, set)

@@ -20,16 +20,16 @@ import (
 
 // Limits on the outstanding requests of one stream.
 const (
-	aheadBlobs = maxOutstanding - wire.MaxWanted // enough for small files to fill a high-latency link
-	aheadBytes = 8 << 20
-	manyBytes  = 2 << 20 // a smaller download uses only one stream
+	maxInFlightBlobs = maxOutstanding - wire.MaxWanted // enough for small files to fill a high-latency link
+	maxInFlightBytes = 8 << 20
+	minParallelBytes = 2 << 20 // a smaller download uses only one stream
 )
 
 // fetcher gets blobs from holders over a few streams.
 type fetcher struct {
-	r         *Request
-	most      uint32 // if not 0, get skips blobs that are larger or that a holder lacks
-	longLists bool   // the set's manifests are large enough to fetch from a swarm
+	r              *Request
+	maxBlobSize    uint32 // if not 0, get skips blobs that are larger or that a holder lacks
+	largeManifests bool   // the set's manifests are large enough to fetch from a swarm
 
 	mu      sync.Mutex
 	holders []*holder
@@ -39,11 +39,11 @@ type fetcher struct {
 
 // A holder is a peer from which blobs are requested.
 type holder struct {
-	id      wire.NodeID
-	fails   int // consecutive failures
-	err     error
-	dropped bool
-	idle    []*fetchStream
+	id       wire.NodeID
+	failures int // consecutive failures
+	err      error
+	dropped  bool
+	idle     []*fetchStream
 }
 
 // An item is a blob to be fetched.
@@ -113,7 +113,7 @@ func (f *fetcher) get(ctx context.Context, blobs []wire.Chunk, take func(wire.Ch
 	}
 	f.last = time.Now()
 	n := 1
-	if total >= manyBytes {
+	if total >= minParallelBytes {
 		n = min(f.r.Streams, len(blobs))
 	}
 	g, ctx := errgroup.WithContext(ctx)
@@ -149,13 +149,13 @@ func (f *fetcher) work(ctx context.Context, i int, take func(wire.Chunk, []byte)
 			return context.Cause(ctx)
 		}
 		f.mu.Lock()
-		h.fails++
+		h.failures++
 		h.err = fmt.Errorf("node %s: %w", h.id, err)
 		if errors.Is(err, ErrWrongBytes) || errors.Is(err, wire.ErrInvalid) {
 			h.dropped = true
 			f.r.Log.Warn("holder sent corrupt data and will not be used again", "holder", h.id, "error", err)
 		} else {
-			f.r.Log.Info("download from holder failed", "holder", h.id, "fails", h.fails, "error", err)
+			f.r.Log.Info("download from holder failed", "holder", h.id, "fails", h.failures, "error", err)
 		}
 		f.mu.Unlock()
 	}
@@ -175,23 +175,23 @@ func (f *fetcher) pick(i int) (*holder, time.Duration, error) {
 		if h.dropped || !f.useful(h) {
 			continue
 		}
-		if len(best) > 0 && h.fails < best[0].fails {
+		if len(best) > 0 && h.failures < best[0].failures {
 			best = best[:0]
 		}
-		if len(best) == 0 || h.fails == best[0].fails {
+		if len(best) == 0 || h.failures == best[0].failures {
 			best = append(best, h)
 		}
 	}
-	silence := time.Since(f.last)
-	if len(best) == 0 || silence > f.r.Timeout {
-		return nil, 0, f.whyNot(len(best) > 0, silence)
+	idleTime := time.Since(f.last)
+	if len(best) == 0 || idleTime > f.r.Timeout {
+		return nil, 0, f.failure(len(best) > 0, idleTime)
 	}
 	h := best[i%len(best)]
-	if h.fails == 0 {
+	if h.failures == 0 {
 		return h, 0, nil
 	}
 	retry := backoff.Policy{First: 50 * time.Millisecond, Max: 3200 * time.Millisecond}
-	return h, retry.Delay(h.fails - 1), nil
+	return h, retry.Delay(h.failures - 1), nil
 }
 
 // useful reports whether a holder may have a pending blob.
@@ -204,11 +204,11 @@ func (f *fetcher) useful(h *holder) bool {
 	return false
 }
 
-// whyNot returns an error that explains why the pending blobs cannot be fetched.
-func (f *fetcher) whyNot(silent bool, silence time.Duration) error {
+// failure returns an error that explains why the pending blobs cannot be fetched.
+func (f *fetcher) failure(timedOut bool, idleTime time.Duration) error {
 	var errs []error
-	if silent {
-		errs = append(errs, fmt.Errorf("received no data for %v", silence.Round(time.Second)))
+	if timedOut {
+		errs = append(errs, fmt.Errorf("received no data for %v", idleTime.Round(time.Second)))
 	}
 	for _, h := range f.holders {
 		switch why, lacks := f.pending[0].lacking[h]; {
@@ -260,8 +260,8 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 	var s *fetchStream
 	for {
 		// Request more when half of the outstanding requests have been answered.
-		if len(asked) <= aheadBlobs/2 && askedBytes <= aheadBytes/2 {
-			more := f.take(h, aheadBlobs-len(asked), aheadBytes-askedBytes)
+		if len(asked) <= maxInFlightBlobs/2 && askedBytes <= maxInFlightBytes/2 {
+			more := f.take(h, maxInFlightBlobs-len(asked), maxInFlightBytes-askedBytes)
 			if len(asked)+len(more) == 0 {
 				f.release(h, s)
 				return nil
@@ -277,7 +277,7 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 					}
 				}
 				s.Touch()
-				if err := s.want(f.r.Job, more, f.most); err != nil {
+				if err := s.want(f.r.Job, more, f.maxBlobSize); err != nil {
 					s.Stop()
 					return s.cause(err)
 				}
@@ -295,7 +295,7 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 				it.lacking = make(map[*holder]string)
 			}
 			it.lacking[h] = missing.Reason
-			if f.most == 0 {
+			if f.maxBlobSize == 0 {
 				f.pending = append(f.pending, it)
 			}
 			f.mu.Unlock()
@@ -308,7 +308,7 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 				return errFatal{err}
 			}
 			f.mu.Lock()
-			h.fails = 0
+			h.failures = 0
 			f.last = time.Now()
 			f.mu.Unlock()
 		}
@@ -347,7 +347,7 @@ func (f *fetcher) release(h *holder, s *fetchStream) {
 		return
 	}
 	s.timer.Stop()
-	if !s.undo() || s.fired.Load() {
+	if !s.stopWatching() || s.fired.Load() {
 		s.s.Close()
 		return
 	}
@@ -364,9 +364,9 @@ type fetchStream struct {
 }
 
 // want sends requests for blobs.
-func (s *fetchStream) want(job wire.JobID, items []*item, most uint32) error {
+func (s *fetchStream) want(job wire.JobID, items []*item, maxSize uint32) error {
 	for part := range slices.Chunk(items, wire.MaxWanted) {
-		m := &wire.Want{Job: job, MaxSize: most}
+		m := &wire.Want{Job: job, MaxSize: maxSize}
 		_, m.Compress = s.r.(*compress.Reader)
 		for _, it := range part {
 			m.Digests = append(m.Digests, it.Digest)

@@ -15,14 +15,14 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
-// canned is a stream whose input is fixed in advance.
-type canned struct {
+// fixedStream is a stream whose input is fixed in advance.
+type fixedStream struct {
 	io.Reader
 	io.Writer
 }
 
-func (canned) Close() error      { return nil }
-func (canned) CloseWrite() error { return nil }
+func (fixedStream) Close() error      { return nil }
+func (fixedStream) CloseWrite() error { return nil }
 
 // FuzzServe sends arbitrary bytes as requests.
 func FuzzServe(f *testing.F) {
@@ -32,15 +32,15 @@ func FuzzServe(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 1, 0x40})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		lib := new(staging.Library)
-		lib.Add(testJob, raw{})
-		staging.Serve(t.Context(), canned{bytes.NewReader(data), io.Discard}, lib.Lookup)
+		lib.Add(testJob, rawSource{})
+		staging.Serve(t.Context(), fixedStream{bytes.NewReader(data), io.Discard}, lib.Lookup)
 	})
 }
 
 // manifestOf parses a manifest from text with one entry per line: "d PATH", "f PATH" or "l PATH TARGET".
 // The content of each file is its own path.
-func manifestOf(text string) (*wire.Manifest, raw) {
-	m, src := new(wire.Manifest), raw{}
+func manifestOf(text string) (*wire.Manifest, rawSource) {
+	m, src := new(wire.Manifest), rawSource{}
 	for line := range strings.Lines(text) {
 		kind, rest, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
 		path, target, _ := strings.Cut(rest, " ")

@@ -12,9 +12,9 @@ import (
 // names decides where a group ends, so changing, adding or removing a file does not affect the other
 // groups.
 const (
-	groupFrom  = 1000     // fewest entries in a manifest for grouping to apply
-	groupFile  = 16 << 10 // largest grouped file, in bytes
-	groupEvery = 32 << 10 // average size of a group, in bytes
+	minGroupedEntries = 1000     // fewest entries in a manifest for grouping to apply
+	maxGroupedFile    = 16 << 10 // largest grouped file, in bytes
+	meanGroupSize     = 32 << 10 // average size of a group, in bytes
 )
 
 // A grouper divides the small files of a batch into groups.
@@ -27,7 +27,7 @@ type grouper struct {
 // launcher adds to a set are not eligible, because they must stay out of caches.
 func (g *grouper) add(e *entry) bool {
 	size := e.file.Size
-	if size == 0 || size > groupFile || isOwn(e.file.Path) {
+	if size == 0 || size > maxGroupedFile || isInternal(e.file.Path) {
 		return false
 	}
 	if size > g.room {
@@ -36,7 +36,7 @@ func (g *grouper) add(e *entry) bool {
 	last := &g.groups[len(g.groups)-1]
 	*last, g.room = append(*last, e), g.room-size
 	const mixer = 0x9e3779b1 // names that differ in their last letter have similar hashes
-	if int64(hashOf(e.file.Path)*mixer>>16%groupEvery) < size {
+	if int64(hashOf(e.file.Path)*mixer>>16%meanGroupSize) < size {
 		g.room = 0
 	}
 	return true
@@ -57,13 +57,13 @@ func (m *maker) hashGroup(group []*entry, h *hasher) (rest []*entry) {
 	if len(read) == 0 || disk.IsZero(data) {
 		return group
 	}
-	kept := []int64{m.set.snapshot.add(data)}
-	if kept[0] < 0 {
+	offsets := []int64{m.set.snapshot.add(data)}
+	if offsets[0] < 0 {
 		return group
 	}
 	chunks, offset := []wire.Chunk{{Digest: blake3.Sum256(data), Size: uint32(len(data))}}, uint32(0)
 	for _, e := range read {
-		e.file.Chunks, e.file.Offset, e.snapshotOffsets = chunks, offset, kept
+		e.file.Chunks, e.file.Offset, e.snapshotOffsets = chunks, offset, offsets
 		offset += uint32(e.file.Size)
 	}
 	return rest

@@ -26,14 +26,14 @@ func newGroupedProject(t *testing.T) *cachedProject {
 	p.put("g/3/zeros", make([]byte, 100))
 	p.put("g/3/middle", random(40<<10))
 	p.put(".zorilla-words", []byte("TOKEN=secret"))
-	keep, err := staging.NewInputSnapshot(t.TempDir())
+	snapshot, err := staging.NewInputSnapshot(t.TempDir())
 	must(t, err)
-	t.Cleanup(func() { keep.Close() })
-	p.how = staging.BuildOptions{Snapshot: keep, Group: true}
+	t.Cleanup(func() { snapshot.Close() })
+	p.options = staging.BuildOptions{Snapshot: snapshot, Group: true}
 	return p
 }
 
-func TestGroupsSendWhatChanged(t *testing.T) {
+func TestGroupsFetchOnlyChanges(t *testing.T) {
 	p := newGroupedProject(t)
 	set, chunks := p.build(), make(map[wire.Digest]bool)
 	for f := range set.All() {
@@ -44,7 +44,7 @@ func TestGroupsSendWhatChanged(t *testing.T) {
 	if n := len(chunks); n < groupedFiles/30 || n > groupedFiles/5 {
 		t.Errorf("got %d groups for %d files, want 5 to 30 files per group", n, groupedFiles)
 	}
-	if sent := p.live(); sent != set.Payload() {
+	if sent := p.runPilot(); sent != set.Payload() {
 		t.Errorf("%d bytes were sent, want %d", sent, set.Payload())
 	}
 	p.each(func(path string, data []byte) error {
@@ -55,7 +55,7 @@ func TestGroupsSendWhatChanged(t *testing.T) {
 	})
 	for what, name := range map[string]string{"changed": "g/0/7", "added": "g/0/14a"} {
 		p.put(name, random(4000))
-		if sent, lists := p.live(), set.Payload()-set.Stored(); sent > lists+3*wire.MaxGroup {
+		if sent, lists := p.runPilot(), set.Payload()-set.Stored(); sent > lists+3*wire.MaxGroup {
 			t.Errorf("one file %s: %d bytes of content and %d of manifests were sent, want at most three groups", what, sent-lists, lists)
 		}
 	}
@@ -63,7 +63,7 @@ func TestGroupsSendWhatChanged(t *testing.T) {
 
 func TestGroupAlteredOnDisk(t *testing.T) {
 	p := newGroupedProject(t)
-	p.live(func() {
+	p.runPilot(func() {
 		p.each(func(path string, data []byte) error { // the cache's files are hard links to the store's files
 			if i := bytes.Index(data, p.files["g/1/8"]); i >= 0 {
 				data[i]++
@@ -77,7 +77,7 @@ func TestGroupAlteredOnDisk(t *testing.T) {
 // A file that changes between the walk and the reading of its group is read again individually.
 func TestGroupedFileChanges(t *testing.T) {
 	p := newGroupedProject(t)
-	p.how.LeaveOut = func(dir string) bool {
+	p.options.LeaveOut = func(dir string) bool {
 		if filepath.Base(dir) == "6" {
 			p.put("g/0/7", random(10))
 			delete(p.files, "g/0/14")
@@ -85,7 +85,7 @@ func TestGroupedFileChanges(t *testing.T) {
 		}
 		return false
 	}
-	p.live()
+	p.runPilot()
 }
 
 func TestGroupsAreShared(t *testing.T) {

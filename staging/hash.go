@@ -48,12 +48,12 @@ func (m *maker) hashJobs() (jobs []hashJob) {
 		e := &m.batch[i]
 		if e.file.Size <= min(hashBatch, room) { // the file must be read anyway, for the snapshot
 			room -= e.file.Size
-			if m.groups && len(m.batch) >= groupFrom && small.add(e) {
+			if m.groups && len(m.batch) >= minGroupedEntries && small.add(e) {
 				continue
 			}
-		} else if m.known != nil {
-			e.known = m.known(e.input)
-			e.file.Chunks = e.known.find(e.file.Path, e.stamp)
+		} else if m.digestListOf != nil {
+			e.digestList = m.digestListOf(e.input)
+			e.file.Chunks = e.digestList.find(e.file.Path, e.stamp)
 			if e.file.Chunks != nil {
 				continue
 			}
@@ -98,21 +98,21 @@ func (m *maker) hash() error {
 		return err
 	}
 	for i := range m.batch {
-		if err := m.settle(&m.batch[i]); err != nil {
+		if err := m.finishEntry(&m.batch[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// settle retries a file that could not be read. It then merges the file's adjacent holes and adds its
+// finishEntry retries a file that could not be read. It then merges the file's adjacent holes and adds its
 // chunks to the digest cache.
-func (m *maker) settle(e *entry) error {
+func (m *maker) finishEntry(e *entry) error {
 	for tries := 1; e.err != nil; tries++ {
 		if errors.Is(e.err, m.ctx.Err()) && m.ctx.Err() != nil {
 			return e.err
 		}
-		again, err := m.failed(e, tries)
+		again, err := m.onReadError(e, tries)
 		if err != nil {
 			return err
 		}
@@ -136,8 +136,8 @@ func (m *maker) settle(e *entry) error {
 		n++
 	}
 	e.file.Chunks = e.file.Chunks[:n]
-	if e.known != nil {
-		e.known.add(e.file.Path, e.stamp, e.file.Chunks)
+	if e.digestList != nil {
+		e.digestList.add(e.file.Path, e.stamp, e.file.Chunks)
 	}
 	return nil
 }
@@ -175,9 +175,9 @@ func (m *maker) pieces(e *entry) ([]int64, error) {
 	}
 	defer f.Close()
 	var pieces []int64
-	tells := disk.ReportsHoles(f)
+	reportsHoles := disk.ReportsHoles(f)
 	for first := int64(0); first < total; first += hashBatch {
-		if tells {
+		if reportsHoles {
 			data := disk.NextData(f, first, total)
 			if data == total {
 				break
@@ -208,18 +208,18 @@ func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher)
 	}
 	defer f.Close()
 	size := wire.ChunkSize(e.file.Size)
-	var kept []int64
+	var offsets []int64
 	if e.file.Size <= hashBatch && m.set.snapshot != nil { // this call reads the whole file
-		kept = make([]int64, len(e.file.Chunks))
+		offsets = make([]int64, len(e.file.Chunks))
 	}
-	tells := e.file.Size > size && disk.ReportsHoles(f)
+	reportsHoles := e.file.Size > size && disk.ReportsHoles(f)
 	for off := first; off < min(first+hashBatch, e.file.Size); off += size {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		chunk := &e.file.Chunks[off/size]
 		n := int64(chunk.Size)
-		if tells && disk.NextData(f, off, e.file.Size) >= off+n {
+		if reportsHoles && disk.NextData(f, off, e.file.Size) >= off+n {
 			continue
 		}
 		b := h.buffer(n)
@@ -231,12 +231,12 @@ func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher)
 			continue
 		}
 		chunk.Digest = blake3.Sum256(b)
-		if kept != nil {
-			kept[off/size] = m.set.snapshot.add(b)
+		if offsets != nil {
+			offsets[off/size] = m.set.snapshot.add(b)
 		}
 	}
-	if kept != nil {
-		e.snapshotOffsets = kept
+	if offsets != nil {
+		e.snapshotOffsets = offsets
 	}
 	return e.unchanged(f, name)
 }

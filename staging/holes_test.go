@@ -15,18 +15,18 @@ import (
 // ReportsHoles is disk.ReportsHoles, for external tests.
 var ReportsHoles = disk.ReportsHoles
 
-// filled is the origin of a sparse file. It writes into the file's hole when the file is opened for the
+// holeFiller is the origin of a sparse file. It writes into the file's hole when the file is opened for the
 // nth time.
-type filled struct {
+type holeFiller struct {
 	path  string
 	nth   int64
 	opens atomic.Int64
 	hole  int64
 }
 
-func (o *filled) name(uint32, string) string { return o.path }
+func (o *holeFiller) name(uint32, string) string { return o.path }
 
-func (o *filled) open(uint32, string) (*os.File, error) {
+func (o *holeFiller) open(uint32, string) (*os.File, error) {
 	if o.opens.Add(1) == o.nth {
 		f, err := os.OpenFile(o.path, os.O_WRONLY, 0)
 		if err != nil {
@@ -56,14 +56,14 @@ func TestHoleFilledWhileRead(t *testing.T) {
 		if err := os.Chtimes(path, old, old); err != nil {
 			t.Fatal(err)
 		}
-		from := &filled{path: path, nth: nth, hole: 150 << 20}
+		from := &holeFiller{path: path, nth: nth, hole: 150 << 20}
 		fi, err := os.Stat(path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		m := newMaker(context.Background(), from, nil)
 		changes := 0
-		m.failed = func(e *entry, _ int) (bool, error) {
+		m.onReadError = func(e *entry, _ int) (bool, error) {
 			changes++
 			fi, err := os.Stat(path)
 			if err == nil {

@@ -33,18 +33,18 @@ type InputSnapshot struct {
 	dir  *os.Root
 	file *os.File
 
-	mu     sync.Mutex
-	buf    []byte // unwritten bytes that directly precede the offset end
-	end    int64
-	left   int64 // bytes that may still be copied
-	remove bool  // Close has to remove the file
-	failed bool
+	mu        sync.Mutex
+	buf       []byte // unwritten bytes that directly precede the offset end
+	end       int64
+	remaining int64 // bytes that may still be copied
+	remove    bool  // Close has to remove the file
+	failed    bool
 }
 
 const (
-	snapshotName   = "inputs"
-	snapshotBuffer = 256 << 10
-	snapshotQuiet  = 500 * time.Millisecond
+	snapshotName     = "inputs"
+	snapshotBuffer   = 256 << 10
+	snapshotIdleTime = 500 * time.Millisecond
 )
 
 // NewInputSnapshot creates a temporary InputSnapshot in the directory path, which only its owner should be
@@ -59,7 +59,7 @@ func NewInputSnapshot(path string) (*InputSnapshot, error) {
 		dir.Close()
 		return nil, fmt.Errorf("create the snapshot of the input files: %w", err)
 	}
-	return &InputSnapshot{dir: dir, file: f, left: MaxSnapshotBytes, remove: dir.Remove(snapshotName) != nil}, nil
+	return &InputSnapshot{dir: dir, file: f, remaining: MaxSnapshotBytes, remove: dir.Remove(snapshotName) != nil}, nil
 }
 
 // OpenInputSnapshot opens or creates an InputSnapshot whose file persists after Close. Once
@@ -77,7 +77,7 @@ func OpenInputSnapshot(path string) (*InputSnapshot, error) {
 		k.Close()
 		return nil, fmt.Errorf("open the snapshot of the input files: %w", err)
 	}
-	k.left = MaxSnapshotBytes
+	k.remaining = MaxSnapshotBytes
 	return k, nil
 }
 
@@ -123,14 +123,14 @@ func (k *InputSnapshot) Room() int64 {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.left
+	return k.remaining
 }
 
 // add stores a chunk of a small file and returns its offset, or -1 if it cannot be stored.
 func (k *InputSnapshot) add(b []byte) int64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.failed || int64(len(b)) > k.left {
+	if k.failed || int64(len(b)) > k.remaining {
 		return -1
 	}
 	if len(k.buf)+len(b) > snapshotBuffer && !k.flush() {
@@ -139,7 +139,7 @@ func (k *InputSnapshot) add(b []byte) int64 {
 	at := k.end
 	k.buf = append(k.buf, b...)
 	k.end += int64(len(b))
-	k.left -= int64(len(b))
+	k.remaining -= int64(len(b))
 	return at
 }
 
@@ -183,7 +183,7 @@ func (k *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (
 		return at, true
 	}
 	stored := storedBytes(file)
-	if stored > k.left {
+	if stored > k.remaining {
 		return 0, false
 	}
 	var off int64
@@ -200,7 +200,7 @@ func (k *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (
 		}
 		off += int64(c.Size)
 	}
-	k.left -= stored
+	k.remaining -= stored
 	return at, true
 }
 
@@ -212,11 +212,11 @@ type InPlace struct {
 	First string // name of the first such file
 }
 
-// quiet waits until the set has served no file for snapshotQuiet. Peers are waiting for those reads, and a
+// awaitIdle waits until the set has served no file for snapshotIdleTime. Peers are waiting for those reads, and a
 // copy would compete with them for the disk.
-func (s *Set) quiet(ctx context.Context) error {
+func (s *Set) awaitIdle(ctx context.Context) error {
 	for {
-		wait := snapshotQuiet - time.Duration(time.Now().UnixNano()-s.served.Load())
+		wait := snapshotIdleTime - time.Duration(time.Now().UnixNano()-s.served.Load())
 		if wait <= 0 {
 			return nil
 		}
@@ -291,7 +291,7 @@ func (s *Set) snapshotFile(ctx context.Context, n, i int) (name string, ok bool)
 		return name, false
 	}
 	defer in.Close()
-	at, ok := s.snapshot.copy(in, file, func() error { return s.quiet(ctx) })
+	at, ok := s.snapshot.copy(in, file, func() error { return s.awaitIdle(ctx) })
 	if !ok || unchanged(in, file.Size, l.time(i), func() string { return name }) != nil && !s.snapshot.has(at, file) {
 		return name, false
 	}

@@ -36,7 +36,7 @@ func (b *builder) target(n uint32, at, target string) (to string, inside bool) {
 	real, err := filepath.EvalSymlinks(local)
 	if slashed := filepath.ToSlash(target); !filepath.IsAbs(target) && tree.IsInnerLink(at, slashed) {
 		place := path.Join(parent(at), slashed)
-		if err != nil && b.isSent(place) || b.hasPlace(n, place) {
+		if err != nil && b.isSent(place) || b.hasDestination(n, place) {
 			return slashed, true
 		}
 	}
@@ -45,16 +45,16 @@ func (b *builder) target(n uint32, at, target string) (to string, inside bool) {
 		abs = cmp.Or(real, filepath.Join(filepath.Dir(local), target))
 	}
 	for _, file := range []string{filepath.Clean(abs), real} {
-		if place, ok := b.placeOf(file); ok {
+		if place, ok := b.destinationOf(file); ok {
 			return relative(at, place), true
 		}
 	}
 	return filepath.ToSlash(abs), false
 }
 
-// hasPlace reports whether an input sends something to the path at in the set. An input at the top of the
+// hasDestination reports whether an input sends something to the path at in the set. An input at the top of the
 // set covers every path, so it counts only if it is input n.
-func (b *builder) hasPlace(n uint32, at string) bool {
+func (b *builder) hasDestination(n uint32, at string) bool {
 	for i := range b.inputs {
 		t := &b.inputs[i]
 		covers := t.dst == at || t.dst != "" && isBelow(at, t.dst) || t.dst == "" && i == int(n)
@@ -65,10 +65,10 @@ func (b *builder) hasPlace(n uint32, at string) bool {
 	return false
 }
 
-// placeOf returns the path in the set of a local file.
-func (b *builder) placeOf(file string) (at string, ok bool) {
+// destinationOf returns the path in the set of a local file.
+func (b *builder) destinationOf(file string) (at string, ok bool) {
 	if b.bySource == nil {
-		b.bySource = make(map[string][]*top)
+		b.bySource = make(map[string][]*resolvedInput)
 		for i := range b.inputs {
 			t := &b.inputs[i]
 			if src, err := Real(t.name); err == nil {
@@ -89,12 +89,12 @@ func (b *builder) placeOf(file string) (at string, ok bool) {
 }
 
 // sends reports whether a path below an input is sent.
-func (b *builder) sends(t *top, rel string) bool {
+func (b *builder) sends(t *resolvedInput, rel string) bool {
 	for ; rel != "" && rel != "."; rel = parent(rel) {
 		if t.part != nil && t.part(rel) != Whole {
 			return false
 		}
-		if b.leaveOut != nil && b.leaveOut(filepath.Join(t.src, filepath.FromSlash(rel))) {
+		if b.exclude != nil && b.exclude(filepath.Join(t.src, filepath.FromSlash(rel))) {
 			return false
 		}
 	}

@@ -14,13 +14,13 @@ import (
 )
 
 // These limits decide how the entries of a set are divided among manifests. A manifest ends when it is
-// full. Once it has leafLeast entries, it also ends at a name with a certain hash. A change in one place
+// full. Once it has minLeafEntries entries, it also ends at a name with a certain hash. A change in one place
 // of a set therefore leaves the other manifests unchanged.
 const (
-	leafLeast = 8 << 10
-	leafMost  = 32 << 10
-	leafBytes = 4 << 20
-	leafEvery = 8 << 10 // average number of entries beyond leafLeast
+	minLeafEntries = 8 << 10
+	maxLeafEntries = 32 << 10
+	maxLeafBytes   = 4 << 20
+	leafEvery      = 8 << 10 // average number of entries beyond minLeafEntries
 )
 
 // entry is an entry of a set that is being made.
@@ -32,7 +32,7 @@ type entry struct {
 	grows           bool    // the file changes constantly, so the content that was read is accepted
 	err             error
 	stamp           Stamp
-	known           *digestList // list in which to cache the entry's chunks, or nil
+	digestList      *digestList // list in which to cache the entry's chunks, or nil
 
 	linked fs.FileInfo // set for an input that has several hard links
 }
@@ -46,14 +46,14 @@ type maker struct {
 	bytes int64 // approximate size of the batch's manifest
 	root  wire.Manifest
 	times wire.Times
-	// failed is called for an entry that could not be read. It may modify the entry, and reports whether
+	// onReadError is called for an entry that could not be read. It may modify the entry, and reports whether
 	// to read the file again. If not, the modified entry is used, or is omitted if its path is empty. An
 	// error aborts the build.
-	failed func(e *entry, tries int) (again bool, err error)
-	known  func(input uint32) *digestList         // digest cache of an input; if nil, all files are read
-	local  func(input uint32, path string) string // local path of a file; if nil, only the origin may open files
-	groups bool                                   // small files may share chunks
-	hashed bool                                   // the entries already have their chunks
+	onReadError  func(e *entry, tries int) (again bool, err error)
+	digestListOf func(input uint32) *digestList         // digest cache of an input; if nil, all files are read
+	local        func(input uint32, path string) string // local path of a file; if nil, only the origin may open files
+	groups       bool                                   // small files may share chunks
+	hashed       bool                                   // the entries already have their chunks
 }
 
 // newMaker returns a maker for the files of an origin. Long lists are written to dir, unless it is nil.
@@ -71,7 +71,7 @@ func (m *maker) add(e entry) error {
 		weight += 42 * (e.file.Size/wire.ChunkSize(e.file.Size) + 1)
 	}
 	n := len(m.batch)
-	if n > 0 && (m.bytes+weight > leafBytes || n >= leafMost || n >= leafLeast && ends(e.file.Path)) {
+	if n > 0 && (m.bytes+weight > maxLeafBytes || n >= maxLeafEntries || n >= minLeafEntries && isLeafBoundary(e.file.Path)) {
 		if err := m.flush(); err != nil {
 			return err
 		}
@@ -81,8 +81,8 @@ func (m *maker) add(e entry) error {
 	return nil
 }
 
-// ends reports whether a manifest may end before a path.
-func ends(path string) bool { return hashOf(path)%leafEvery == 0 }
+// isLeafBoundary reports whether a manifest may end before a path.
+func isLeafBoundary(path string) bool { return hashOf(path)%leafEvery == 0 }
 
 func hashOf(path string) uint32 {
 	h := fnv.New32a()

@@ -19,11 +19,11 @@ func TestChunkSize(t *testing.T) {
 	}
 }
 
-// nowhere is the origin of files that have no content.
-type nowhere struct{}
+// emptyOrigin is the origin of files that have no content.
+type emptyOrigin struct{}
 
-func (nowhere) open(uint32, string) (*os.File, error) { return nil, os.ErrNotExist }
-func (nowhere) name(_ uint32, path string) string     { return path }
+func (emptyOrigin) open(uint32, string) (*os.File, error) { return nil, os.ErrNotExist }
+func (emptyOrigin) name(_ uint32, path string) string     { return path }
 
 // A large set has several manifests, and adding one file changes only a few of them.
 func TestManyFiles(t *testing.T) {
@@ -34,7 +34,7 @@ func TestManyFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { dir.Close() })
-		m := newMaker(t.Context(), nowhere{}, dir)
+		m := newMaker(t.Context(), emptyOrigin{}, dir)
 		add := func(path string, mode uint32) {
 			if err := m.add(entry{file: wire.File{Path: path, Mode: mode}, mtime: int64(len(path))}); err != nil {
 				t.Fatal(err)

@@ -28,15 +28,15 @@ const cacheName = "__pycache__"
 // remove everything that is not a result, and cannot skip an entry that it cannot read.
 type reset struct {
 	*Workspace
-	to      string // the directory that receives the results
-	device  uint64 // the file system of the workspace
-	outputs *outputGlobs
+	resultsDir string // the directory that receives the results
+	device     uint64 // the file system of the workspace
+	outputs    *outputGlobs
 
-	take    []string        // paths to move to the results directory
-	remove  []string        // paths to remove, in the order of the walk
-	back    map[string]bool // inputs to restore
-	made    map[string]bool // directories that have been created in the results directory
-	changes changeList
+	toMove      []string        // paths to move to the results directory
+	toRemove    []string        // paths to remove, in the order of the walk
+	toRestore   map[string]bool // inputs to restore
+	createdDirs map[string]bool // directories that have been created in the results directory
+	changes     changeList
 }
 
 func (r *reset) run(ctx context.Context) error {
@@ -48,7 +48,7 @@ func (r *reset) run(ctx context.Context) error {
 		return err
 	}
 	r.device = disk.DeviceOf(top)
-	r.changes = changeList{before: r.before, lent: r.lent}
+	r.changes = changeList{before: r.before, taskInputs: r.taskInputs}
 	w := walker{visit: r.visit, enter: r.enter}
 	if err := w.walk(ctx, r.root, ""); err != nil {
 		return err
@@ -56,26 +56,26 @@ func (r *reset) run(ctx context.Context) error {
 	r.changes.findRemoved(r.root)
 	for _, c := range r.changes.list {
 		if _, known := r.before.files[c.Path]; known && c.Removed {
-			r.back[c.Path] = true
+			r.toRestore[c.Path] = true
 		}
 	}
-	r.takeLinked()
-	for _, name := range r.take {
+	r.markHardLinks()
+	for _, name := range r.toMove {
 		if err := r.move(name); err != nil {
 			return err
 		}
 	}
-	if err := r.changes.write(r.to); err != nil {
+	if err := r.changes.write(r.resultsDir); err != nil {
 		return err
 	}
-	for name := range r.lent {
-		r.remove = append(r.remove, name)
+	for name := range r.taskInputs {
+		r.toRemove = append(r.toRemove, name)
 	}
 	if err := r.removeAll(); err != nil {
 		return err
 	}
-	clear(r.lent)
-	if len(r.back) > 0 {
+	clear(r.taskInputs)
+	if len(r.toRestore) > 0 {
 		if err := r.restore(ctx); err != nil {
 			return err
 		}
@@ -83,12 +83,12 @@ func (r *reset) run(ctx context.Context) error {
 	return r.restoreModes()
 }
 
-// takeLinked treats all hard links of an input as changed if one of them is. Renaming a directory does not
+// markHardLinks treats all hard links of an input as changed if one of them is. Renaming a directory does not
 // change the stamp of a file in it, and the next program must not share a file with these results.
-func (r *reset) takeLinked() {
+func (r *reset) markHardLinks() {
 	linked := make(map[uint64]bool) // by inode
-	for name := range r.back {
-		if old := r.before.files[name]; old.names > 1 {
+	for name := range r.toRestore {
+		if old := r.before.files[name]; old.linkCount > 1 {
 			linked[old.inode] = true
 		}
 	}
@@ -96,10 +96,10 @@ func (r *reset) takeLinked() {
 		return
 	}
 	for name, old := range r.before.files {
-		if old.names > 1 && linked[old.inode] && !r.back[name] {
-			r.back[name] = true
+		if old.linkCount > 1 && linked[old.inode] && !r.toRestore[name] {
+			r.toRestore[name] = true
 			if len(r.globs) == 0 {
-				r.take = append(r.take, name)
+				r.toMove = append(r.toMove, name)
 			}
 		}
 	}
@@ -119,7 +119,7 @@ func (r *reset) restoreModes() error {
 
 // enter reports whether to descend into a directory. It gives the owner the permissions needed to list the
 // directory and move its entries.
-func (r *reset) enter(f *found) bool {
+func (r *reset) enter(f *walkEntry) bool {
 	if disk.DeviceOf(f.info) != r.device {
 		return false
 	}
@@ -129,23 +129,23 @@ func (r *reset) enter(f *found) bool {
 	return true
 }
 
-func (r *reset) visit(f *found) error {
+func (r *reset) visit(f *walkEntry) error {
 	old, known := r.before.files[f.path]
 	now := stampOf(f.info)
 	r.changes.visit(f)
-	lent, isLent := r.lent[f.path]
+	taskInput, isTaskInput := r.taskInputs[f.path]
 	same := known && old == now
-	if isLent {
-		same = lent == now
+	if isTaskInput {
+		same = taskInput == now
 		if known { // the task's own file replaced an input of the job
-			r.back[f.path] = true
+			r.toRestore[f.path] = true
 		}
 	}
 	if same {
 		return nil
 	}
 	if known {
-		r.back[f.path] = true
+		r.toRestore[f.path] = true
 	}
 	r.outputs.record(f.path)
 	isCache := len(r.globs) == 0 && f.base == cacheName && f.info.IsDir()
@@ -158,14 +158,14 @@ func (r *reset) visit(f *found) error {
 		return fs.SkipDir
 	}
 	switch {
-	case r.taken(f.path): // moved together with a parent directory
+	case r.movedWithParent(f.path): // moved together with a parent directory
 	case wanted && (len(r.globs) == 0 || !f.info.IsDir()):
-		r.take = append(r.take, f.path)
+		r.toMove = append(r.toMove, f.path)
 	case wanted: // the globs decide about its contents
-		r.remove = append(r.remove, f.path)
+		r.toRemove = append(r.toRemove, f.path)
 		return r.makeDirs(f.path)
 	default:
-		r.remove = append(r.remove, f.path)
+		r.toRemove = append(r.toRemove, f.path)
 	}
 	if f.info.Mode()&fs.ModeSymlink != 0 {
 		return r.relink(f)
@@ -173,14 +173,14 @@ func (r *reset) visit(f *found) error {
 	return nil
 }
 
-// taken reports whether a path is in a directory that is taken as a whole.
-func (r *reset) taken(path string) bool {
-	n := len(r.take)
-	return n > 0 && isBelow(path, r.take[n-1])
+// movedWithParent reports whether a path is in a directory that is moved as a whole.
+func (r *reset) movedWithParent(path string) bool {
+	n := len(r.toMove)
+	return n > 0 && isBelow(path, r.toMove[n-1])
 }
 
 // relink makes a symbolic link relative if its target is an absolute path inside the working directory.
-func (r *reset) relink(f *found) error {
+func (r *reset) relink(f *walkEntry) error {
 	target, err := f.dir.Readlink(f.base)
 	if err != nil || !filepath.IsAbs(target) {
 		return err
@@ -205,7 +205,7 @@ func (r *reset) move(name string) error {
 // makeDirs recreates a directory of the workspace and its parents in the results directory, with their
 // modes.
 func (r *reset) makeDirs(name string) error {
-	if name == "" || r.made[name] {
+	if name == "" || r.createdDirs[name] {
 		return nil
 	}
 	if err := r.makeDirs(parent(name)); err != nil {
@@ -215,23 +215,23 @@ func (r *reset) makeDirs(name string) error {
 	if err != nil {
 		return err
 	}
-	if r.made == nil {
-		r.made = make(map[string]bool)
+	if r.createdDirs == nil {
+		r.createdDirs = make(map[string]bool)
 	}
-	r.made[name] = true
+	r.createdDirs[name] = true
 	return cmp.Or(os.Mkdir(r.target(name), 0o700), os.Chmod(r.target(name), info.Mode().Perm()|0o700))
 }
 
 // target returns the path in the results directory for a name in the workspace.
 func (r *reset) target(name string) string {
-	return filepath.Join(r.to, filepath.FromSlash(ResultName(name)))
+	return filepath.Join(r.resultsDir, filepath.FromSlash(ResultName(name)))
 }
 
 // removeAll removes the paths that are neither results nor inputs of the job, children before their
 // parents.
 func (r *reset) removeAll() error {
-	slices.SortFunc(r.remove, func(a, b string) int { return strings.Compare(b, a) })
-	for _, name := range r.remove {
+	slices.SortFunc(r.toRemove, func(a, b string) int { return strings.Compare(b, a) })
+	for _, name := range r.toRemove {
 		if err := disk.Remove(r.path(name)); err != nil {
 			return err
 		}
@@ -241,11 +241,11 @@ func (r *reset) removeAll() error {
 
 // restore puts the original files back.
 func (r *reset) restore(ctx context.Context) error {
-	names := slices.SortedFunc(maps.Keys(r.back), wire.ComparePaths)
+	names := slices.SortedFunc(maps.Keys(r.toRestore), wire.ComparePaths)
 	if err := r.restoreFromBaseline(names); err != nil {
 		return err
 	}
-	missing := func(f *wire.File) bool { return r.back[f.Path] }
+	missing := func(f *wire.File) bool { return r.toRestore[f.Path] }
 	if err := r.store.materialize(ctx, r.set, r.root, inputPolicy(), missing); err != nil {
 		return err
 	}

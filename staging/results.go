@@ -27,11 +27,11 @@ type Results struct {
 
 // A rankDir is the state of one worker's directory.
 type rankDir struct {
-	busy    chan struct{} // a lock, held during a fetch
-	attempt uint32        // the newest attempt that was requested
-	arrival *arrival      // the incomplete fetch, or nil
-	placed  uint32        // the attempt whose files are in the directory
-	names   []string      // the top-level names of those files
+	busy      chan struct{}   // a lock, held during a fetch
+	attempt   uint32          // the newest attempt that was requested
+	download  *resultDownload // the incomplete fetch, or nil
+	installed uint32          // the attempt whose files are in the directory
+	names     []string        // the top-level names of those files
 }
 
 // NewResults returns a Results that writes to dir, which must stay open until Close.
@@ -127,10 +127,10 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 	}
 	defer func() { <-k.busy }()
 	part := ".part-worker-" + strconv.FormatUint(uint64(rank), 10)
-	if a := k.arrival; a != nil && (a.attempt != attempt || a.set != r.Set) {
-		k.arrival = nil
+	if a := k.download; a != nil && (a.attempt != attempt || a.set != r.Set) {
+		k.download = nil
 	}
-	if k.arrival == nil {
+	if k.download == nil {
 		if err := removeIn(h.dir, part); err != nil {
 			return nil, DestinationError(err)
 		}
@@ -143,18 +143,18 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 	if r.Set.Root.IsZero() {
 		return new(Arrived), k.clear(worker, attempt, r.Whole)
 	}
-	if k.arrival == nil {
+	if k.download == nil {
 		if err := h.dir.Mkdir(part, 0o700); err != nil {
 			return nil, DestinationError(err)
 		}
-		k.arrival = &arrival{attempt: attempt, set: r.Set, topName: ResultName}
+		k.download = &resultDownload{attempt: attempt, set: r.Set, topName: ResultName}
 	}
 	root, err := h.dir.OpenRoot(part)
 	if err != nil {
 		return nil, DestinationError(err)
 	}
 	defer root.Close()
-	if err := k.arrival.fetch(ctx, &r, root); err != nil {
+	if err := k.download.fetch(ctx, &r, root); err != nil {
 		return nil, err
 	}
 	if err := k.clear(worker, attempt, r.Whole); err != nil {
@@ -163,8 +163,8 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 	if err := k.install(h.dir, root, worker, part, workerName(rank)); err != nil {
 		return nil, DestinationError(err)
 	}
-	out := &k.arrival.out
-	k.arrival = nil
+	out := &k.download.out
+	k.download = nil
 	return out, nil
 }
 
@@ -194,13 +194,13 @@ func (h *Results) enter(ctx context.Context, rank, attempt uint32) (*rankDir, er
 
 // clear removes the files of an older attempt. It first calls downloaded, if not nil, so that the caller
 // can remove its own files.
-func (k *rankDir) clear(worker *os.Root, attempt uint32, whole func() error) error {
-	if whole != nil {
-		if err := whole(); err != nil {
+func (k *rankDir) clear(worker *os.Root, attempt uint32, downloaded func() error) error {
+	if downloaded != nil {
+		if err := downloaded(); err != nil {
 			return DestinationError(err)
 		}
 	}
-	if k.placed == attempt {
+	if k.installed == attempt {
 		return nil
 	}
 	for len(k.names) > 0 {
@@ -210,7 +210,7 @@ func (k *rankDir) clear(worker *os.Root, attempt uint32, whole func() error) err
 		}
 		k.names = k.names[:n]
 	}
-	k.placed = attempt
+	k.installed = attempt
 	return nil
 }
 
@@ -220,12 +220,12 @@ func (k *rankDir) install(dir, root, worker *os.Root, part, to string) error {
 	if err != nil {
 		return err
 	}
-	there, err := list(worker)
+	existing, err := list(worker)
 	if err != nil {
 		return err
 	}
-	taken := make(map[string]bool, len(there))
-	for _, name := range there {
+	taken := make(map[string]bool, len(existing))
+	for _, name := range existing {
 		taken[name] = true
 	}
 	for _, name := range names {
@@ -234,7 +234,7 @@ func (k *rankDir) install(dir, root, worker *os.Root, part, to string) error {
 			as = name + "~" + strconv.Itoa(n)
 		}
 		if as != name {
-			k.arrival.out.changed(&wire.File{Path: name}, as)
+			k.download.out.changed(&wire.File{Path: name}, as)
 		}
 		if err := dir.Rename(part+"/"+name, to+"/"+as); err != nil {
 			return err
@@ -250,7 +250,7 @@ func (h *Results) Close() error {
 	defer h.mu.Unlock()
 	var errs []error
 	for rank, k := range h.ranks {
-		if k.arrival != nil {
+		if k.download != nil {
 			errs = append(errs, removeIn(h.dir, ".part-worker-"+strconv.FormatUint(uint64(rank), 10)))
 		}
 	}
@@ -295,7 +295,7 @@ type Gathered struct {
 	// points outside its program's directory is reported and not created.
 	Nested bool
 
-	arrival arrival
+	download resultDownload
 }
 
 // Fetch is like [Results.Fetch], but writes straight into an empty directory. After an error, another
@@ -303,11 +303,11 @@ type Gathered struct {
 func (g *Gathered) Fetch(ctx context.Context, r ResultRequest, into *os.Root) (*Arrived, error) {
 	err := r.validate()
 	if err == nil {
-		g.arrival.set, g.arrival.nested = r.Set, g.Nested
-		err = g.arrival.fetch(ctx, &r, into)
+		g.download.set, g.download.nested = r.Set, g.Nested
+		err = g.download.fetch(ctx, &r, into)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("download results: %w", err)
 	}
-	return &g.arrival.out, nil
+	return &g.download.out, nil
 }

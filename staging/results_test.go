@@ -69,13 +69,13 @@ func TestResults(t *testing.T) {
 			}
 		}
 	})
-	home := t.TempDir()
-	write(t, home+"/worker-3/stdout", []byte("the stream"), 0o644)
-	write(t, home+"/worker-3/none", []byte("the user's own"), 0o644)
-	symlink(t, "..", home+"/worker-3/d")
+	outDir := t.TempDir()
+	write(t, outDir+"/worker-3/stdout", []byte("the stream"), 0o644)
+	write(t, outDir+"/worker-3/none", []byte("the user's own"), 0o644)
+	symlink(t, "..", outDir+"/worker-3/d")
 	p := serving(t, c.Set)
-	p.wrap = func(s staging.Stream) staging.Stream { return &cutting{s, 1<<20 + 2000} }
-	results := staging.NewResults(openRoot(t, home))
+	p.wrap = func(s staging.Stream) staging.Stream { return &breakingStream{s, 1<<20 + 2000} }
+	results := staging.NewResults(openRoot(t, outDir))
 	got, err := results.Fetch(t.Context(), resultRequest(p, c.Set.Name()), 3, 1)
 	if err != nil {
 		t.Fatal(err)
@@ -85,11 +85,11 @@ func TestResults(t *testing.T) {
 		"link": "-> d/e", "none": "-rw-r--r-- the user's own", "none~2": "-rw-r--r-- ", "r\xe9sultat": "-rw-r--r-- 42", "secret": "-r-------- s",
 		"stdout": "-rw-r--r-- the stream", "stdout.file": "-rw-r--r-- not the stream",
 	}
-	if diff := cmp.Diff(want, tree(t, home+"/worker-3")); diff != "" {
+	if diff := cmp.Diff(want, tree(t, outDir+"/worker-3")); diff != "" {
 		t.Error(diff)
 	}
 	for _, name := range []string{"big", "d~2/e", "d~2"} {
-		if fi, err := os.Stat(home + "/worker-3/" + name); err != nil || !fi.ModTime().Equal(when) {
+		if fi, err := os.Stat(outDir + "/worker-3/" + name); err != nil || !fi.ModTime().Equal(when) {
 			t.Errorf("%s: %v %v", name, fi.ModTime(), err)
 		}
 	}
@@ -107,31 +107,31 @@ func TestResults(t *testing.T) {
 	if diff := cmp.Diff([]staging.Skipped{{"out", wire.AbsentLink, "/etc/passwd"}}, got.Skipped); diff != "" || got.SkippedCount != 1 || got.Files != 7 {
 		t.Error(diff, got)
 	}
-	if entries, _ := os.ReadDir(home); len(entries) != 1 {
+	if entries, _ := os.ReadDir(outDir); len(entries) != 1 {
 		t.Errorf("the output directory has %v, want only the worker's directory", entries)
 	}
 }
 
 // After an interruption, only the missing data is fetched. No file appears among the results until all
 // have arrived.
-func TestResultsGoOn(t *testing.T) {
+func TestResultsResume(t *testing.T) {
 	c := collect(t, nil, func(dir string) {
 		write(t, dir+"/a", random(3<<20), 0o644)
 		write(t, dir+"/b/small", []byte("small"), 0o644)
 		write(t, dir+"/c", random(5<<20), 0o644)
 	})
-	home := t.TempDir()
-	results := staging.NewResults(openRoot(t, home))
+	outDir := t.TempDir()
+	results := staging.NewResults(openRoot(t, outDir))
 	r := resultRequest(serving(t, c.Set), c.Set.Name())
 	r.Streams = 1
-	var there int64
+	var received int64
 	for try := int64(1); ; try++ {
 		ctx, cancel := context.WithCancel(t.Context())
 		r.Progress = func(done, _ int64) {
-			if done < there {
-				t.Errorf("try %d starts at %d bytes, but %d had already arrived", try, done, there)
+			if done < received {
+				t.Errorf("try %d starts at %d bytes, but %d had already arrived", try, done, received)
 			}
-			if there = done; done >= try*2<<20 {
+			if received = done; done >= try*2<<20 {
 				cancel()
 			}
 		}
@@ -146,19 +146,19 @@ func TestResultsGoOn(t *testing.T) {
 		if !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}
-		if got := tree(t, home+"/worker-0"); len(got) != 0 {
+		if got := tree(t, outDir+"/worker-0"); len(got) != 0 {
 			t.Fatalf("incomplete results are visible: %v", got)
 		}
 	}
-	if got := tree(t, home+"/worker-0"); len(got) != 4 {
+	if got := tree(t, outDir+"/worker-0"); len(got) != 4 {
 		t.Errorf("got %v, want 4 entries", got)
 	}
 }
 
 // A newer attempt replaces all files of an older attempt. Files that the user has added are preserved.
 func TestResultsOfOneAttempt(t *testing.T) {
-	home := t.TempDir()
-	results := staging.NewResults(openRoot(t, home))
+	outDir := t.TempDir()
+	results := staging.NewResults(openRoot(t, outDir))
 	fetch := func(attempt uint32, names ...string) error {
 		c := collect(t, nil, func(dir string) {
 			for _, name := range names {
@@ -171,12 +171,12 @@ func TestResultsOfOneAttempt(t *testing.T) {
 	if err := fetch(1, "both", "old/x", "first"); err != nil {
 		t.Fatal(err)
 	}
-	write(t, home+"/worker-0/notes", []byte("notes"), 0o644)
+	write(t, outDir+"/worker-0/notes", []byte("notes"), 0o644)
 	if err := fetch(2, "both", "second"); err != nil {
 		t.Fatal(err)
 	}
 	want := map[string]string{"both": "-rw-r--r-- both", "second": "-rw-r--r-- second", "notes": "-rw-r--r-- notes"}
-	if diff := cmp.Diff(want, tree(t, home+"/worker-0")); diff != "" {
+	if diff := cmp.Diff(want, tree(t, outDir+"/worker-0")); diff != "" {
 		t.Error(diff)
 	}
 	if err := fetch(1, "late"); !errors.Is(err, staging.ErrSuperseded) {
@@ -186,22 +186,22 @@ func TestResultsOfOneAttempt(t *testing.T) {
 	if _, err := results.Fetch(t.Context(), staging.ResultRequest{}, 0, 3); err != nil {
 		t.Error(err)
 	}
-	if diff := cmp.Diff(map[string]string{"notes": "-rw-r--r-- notes"}, tree(t, home+"/worker-0")); diff != "" {
+	if diff := cmp.Diff(map[string]string{"notes": "-rw-r--r-- notes"}, tree(t, outDir+"/worker-0")); diff != "" {
 		t.Error(diff)
 	}
 }
 
 // Only errors of the local directory match ErrDestination. Errors of the peer do not.
-func TestResultsTellWhoseFault(t *testing.T) {
+func TestResultsDistinguishLocalErrors(t *testing.T) {
 	c := collect(t, nil, func(dir string) { write(t, dir+"/a", []byte("a"), 0o644) })
-	home := t.TempDir()
-	results := staging.NewResults(openRoot(t, home))
+	outDir := t.TempDir()
+	results := staging.NewResults(openRoot(t, outDir))
 	r := resultRequest(serving(t, c.Set), c.Set.Name())
-	write(t, home+"/worker-0", nil, 0o644)
+	write(t, outDir+"/worker-0", nil, 0o644)
 	if _, err := results.Fetch(t.Context(), r, 0, 1); !errors.Is(err, staging.ErrDestination) {
 		t.Errorf("with a file in place of the directory: got %v, want ErrDestination", err)
 	}
-	if err := os.Remove(home + "/worker-0"); err != nil {
+	if err := os.Remove(outDir + "/worker-0"); err != nil {
 		t.Fatal(err)
 	}
 	r.Set.Root[0]++
@@ -221,19 +221,19 @@ func TestResultsAreBounded(t *testing.T) {
 		write(t, dir+"/d/a.csv", []byte("1,2"), 0o644)
 		write(t, dir+"/.bashrc", []byte("id"), 0o755)
 	})
-	home := t.TempDir()
-	results := staging.NewResults(openRoot(t, home))
+	outDir := t.TempDir()
+	results := staging.NewResults(openRoot(t, outDir))
 	r := resultRequest(serving(t, c.Set), c.Set.Name())
 	r.Wanted = []string{"*.csv", "d/*"}
 	if _, err := results.Fetch(t.Context(), r, 0, 1); !errors.Is(err, wire.ErrInvalid) || errors.Is(err, staging.ErrDestination) {
 		t.Errorf("with an unrequested file: got %v, want ErrInvalid and not ErrDestination", err)
 	}
-	if got := tree(t, home+"/worker-0"); len(got) > 0 {
+	if got := tree(t, outDir+"/worker-0"); len(got) > 0 {
 		t.Errorf("files of a rejected set were created: %v", got)
 	}
 	r.Wanted = append(r.Wanted, ".b*")
-	if _, err := results.Fetch(t.Context(), r, 0, 2); err != nil || len(tree(t, home+"/worker-0")) != 3 {
-		t.Errorf("with only requested files: got %v, error %v", tree(t, home+"/worker-0"), err)
+	if _, err := results.Fetch(t.Context(), r, 0, 2); err != nil || len(tree(t, outDir+"/worker-0")) != 3 {
+		t.Errorf("with only requested files: got %v, error %v", tree(t, outDir+"/worker-0"), err)
 	}
 
 	block := random(1 << 20)
@@ -244,7 +244,7 @@ func TestResultsAreBounded(t *testing.T) {
 	if _, err := results.Fetch(t.Context(), r, 1, 1); !errors.Is(err, staging.ErrDestination) || !errors.Is(err, staging.ErrFull) {
 		t.Errorf("with too little space: got %v, want ErrDestination and ErrFull", err)
 	}
-	if got := tree(t, home); got[".part-worker-1/bomb"] != "" {
+	if got := tree(t, outDir); got[".part-worker-1/bomb"] != "" {
 		t.Errorf("the file that does not fit was created: %v", got)
 	}
 	r.Room = 16 << 20

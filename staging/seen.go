@@ -15,8 +15,8 @@ import (
 
 // Limits of a [Seen].
 const (
-	leastSeen = 4 << 10   // bytes; a smaller chunk is faster to send than to look up
-	maxSeen   = 128 << 10 // chunks
+	minSeenSize = 4 << 10   // bytes; a smaller chunk is faster to send than to look up
+	maxSeen     = 128 << 10 // chunks
 	// seenTimeout is how long a fetch waits for a chunk that another fetch is downloading.
 	seenTimeout = 15 * time.Second
 )
@@ -31,9 +31,9 @@ type Seen struct {
 }
 
 type seenChunk struct {
-	coming chan struct{} // closed when the chunk's fetch ends; nil after that
-	paths  []string      // successive paths of the file that contains the chunk
-	off    int64
+	inFlight chan struct{} // closed when the chunk's fetch ends; nil after that
+	paths    []string      // successive paths of the file that contains the chunk
+	off      int64
 }
 
 // Add records that chunk c is at offset off in a file. The file may move from each of the paths to the
@@ -43,7 +43,7 @@ func (s *Seen) Add(c wire.Chunk, off int64, paths ...string) {
 	defer s.mu.Unlock()
 	if at := s.entry(c); at != nil {
 		at.paths, at.off = paths, off
-		at.settle()
+		at.finish()
 	}
 }
 
@@ -51,7 +51,7 @@ func (s *Seen) Add(c wire.Chunk, off int64, paths ...string) {
 // to track or the table is full.
 func (s *Seen) entry(c wire.Chunk) *seenChunk {
 	at := s.chunks[c.Digest]
-	if at == nil && c.Size >= leastSeen && len(s.chunks) < maxSeen {
+	if at == nil && c.Size >= minSeenSize && len(s.chunks) < maxSeen {
 		if s.chunks == nil {
 			s.chunks = make(map[wire.Digest]*seenChunk)
 		}
@@ -61,10 +61,10 @@ func (s *Seen) entry(c wire.Chunk) *seenChunk {
 	return at
 }
 
-func (c *seenChunk) settle() {
-	if c != nil && c.coming != nil {
-		close(c.coming)
-		c.coming = nil
+func (c *seenChunk) finish() {
+	if c != nil && c.inFlight != nil {
+		close(c.inFlight)
+		c.inFlight = nil
 	}
 }
 
@@ -107,8 +107,8 @@ func (s *Seen) claim(chunks []wire.Chunk) (own, others []wire.Chunk) {
 		switch at := s.entry(c); {
 		case at == nil:
 			own = append(own, c)
-		case at.coming == nil && at.paths == nil:
-			at.coming = make(chan struct{})
+		case at.inFlight == nil && at.paths == nil:
+			at.inFlight = make(chan struct{})
 			own = append(own, c)
 		default:
 			others = append(others, c)
@@ -121,7 +121,7 @@ func (s *Seen) release(chunks []wire.Chunk) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range chunks {
-		s.chunks[c.Digest].settle()
+		s.chunks[c.Digest].finish()
 	}
 }
 
@@ -133,7 +133,7 @@ func (s *Seen) lookup(d wire.Digest) seenChunk {
 
 // await waits while another call fetches a chunk. It returns false after seenTimeout, or when ctx ends.
 func (s *Seen) await(ctx context.Context, d wire.Digest) bool {
-	coming := s.lookup(d).coming
+	coming := s.lookup(d).inFlight
 	if coming == nil {
 		return true
 	}

@@ -30,11 +30,11 @@ func TestSameFileIsSentOnce(t *testing.T) {
 	model := random(size)
 	c := collect(t, nil, func(dir string) { write(t, dir+"/d/model", model, 0o644) })
 	source := &meteredSource{Source: c.Set}
-	home := t.TempDir()
-	results := staging.NewResults(openRoot(t, home))
+	outDir := t.TempDir()
+	results := staging.NewResults(openRoot(t, outDir))
 	common := resultRequest(serving(t, source), c.Set.Name())
 	common.Seen = new(staging.Seen)
-	place := func(rank uint32, name string) string { return fmt.Sprintf("%s/worker-%d/%s", home, rank, name) }
+	place := func(rank uint32, name string) string { return fmt.Sprintf("%s/worker-%d/%s", outDir, rank, name) }
 	fetch := func(rank uint32) {
 		r := common
 		r.Place = func(name string) string { return place(rank, name) }

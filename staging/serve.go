@@ -81,11 +81,11 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 	var sourceErr error
 	g.Go(func() error { // send the answers
 		var (
-			out compress.Buffer // nil until the first request
-			buf []byte
-			job wire.JobID
-			src Source
-			no  error = ErrNotHeld
+			out       compress.Buffer // nil until the first request
+			buf       []byte
+			job       wire.JobID
+			src       Source
+			lookupErr error = ErrNotHeld
 		)
 		for {
 			var q want
@@ -108,10 +108,10 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 			}
 			if src == nil || q.job != job {
 				job = q.job
-				src, no = lookup(job)
+				src, lookupErr = lookup(job)
 			}
-			blob, err := []byte(nil), no
-			if no == nil {
+			blob, err := []byte(nil), lookupErr
+			if lookupErr == nil {
 				blob, err = src.Blob(ctx, q.digest, buf)
 			}
 			if err == nil && q.most > 0 && len(blob) > int(q.most) {
@@ -119,7 +119,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 			}
 			if err != nil {
 				src = nil // look up again next time, when access may be allowed
-				if no == nil && !errors.Is(err, ErrNotHeld) && sourceErr == nil {
+				if lookupErr == nil && !errors.Is(err, ErrNotHeld) && sourceErr == nil {
 					sourceErr = err
 				}
 				err = wire.WriteFrame(out, &wire.Missing{Digest: q.digest, Reason: reason(err)})
@@ -168,12 +168,12 @@ func reason(err error) string {
 
 // A Watchdog closes a stream when the stream is idle for too long or a context ends.
 type Watchdog struct {
-	s     Stream
-	limit time.Duration
-	timer *time.Timer
-	fired atomic.Bool
-	undo  func() bool
-	ctx   context.Context
+	s            Stream
+	limit        time.Duration
+	timer        *time.Timer
+	fired        atomic.Bool
+	stopWatching func() bool
+	ctx          context.Context
 }
 
 // Watch returns a Watchdog that closes s after limit without a call to Touch, or when ctx ends.
@@ -183,7 +183,7 @@ func Watch(ctx context.Context, s Stream, limit time.Duration) *Watchdog {
 		w.fired.Store(true)
 		s.Close()
 	})
-	w.undo = context.AfterFunc(ctx, func() { s.Close() })
+	w.stopWatching = context.AfterFunc(ctx, func() { s.Close() })
 	return w
 }
 
@@ -197,7 +197,7 @@ func (w *Watchdog) Pause() bool { return w.timer.Stop() }
 // Stop stops the watchdog and closes the stream.
 func (w *Watchdog) Stop() {
 	w.timer.Stop()
-	w.undo()
+	w.stopWatching()
 	w.s.Close()
 }
 

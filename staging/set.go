@@ -190,7 +190,7 @@ func (s *Set) Blob(_ context.Context, d wire.Digest, buf []byte) ([]byte, error)
 		failed = cmp.Or(failed, err)
 	}
 	if failed != nil {
-		s.digests.forget() // a file may have changed although its stamp did not
+		s.digests.invalidate() // a file may have changed although its stamp did not
 		return nil, failed
 	}
 	return s.lists.get(d)
@@ -204,9 +204,9 @@ func (s *Set) read(p *chunkRef, d wire.Digest, only bool, buf []byte) ([]byte, e
 		buf = make([]byte, p.size)
 	}
 	buf = buf[:p.size]
-	if kept := atomic.LoadInt64(&p.snapshotOffset); kept >= 0 {
-		err := s.snapshot.read(buf, kept)
-		if err == nil && (!only || kept >= s.hashed) && wire.Digest(blake3.Sum256(buf)) != d {
+	if offset := atomic.LoadInt64(&p.snapshotOffset); offset >= 0 {
+		err := s.snapshot.read(buf, offset)
+		if err == nil && (!only || offset >= s.hashed) && wire.Digest(blake3.Sum256(buf)) != d {
 			err = fmt.Errorf("read the snapshot of the input files: %w", ErrWrongBytes)
 		}
 		if _, assembled := s.from.(sourceFiles); err == nil || !assembled {

@@ -11,7 +11,7 @@ import (
 )
 
 // A set whose files were removed does not hide a later set with the same content.
-func TestLibraryTriesAll(t *testing.T) {
+func TestLibraryTriesAllSources(t *testing.T) {
 	dir := t.TempDir()
 	var sets []*staging.Built
 	l := new(staging.Library)

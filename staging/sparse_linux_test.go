@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// moved returns the bytes that this process has read and written by system calls.
-func moved(t *testing.T) (n int64) {
+// ioBytes returns the bytes that this process has read and written by system calls.
+func ioBytes(t *testing.T) (n int64) {
 	t.Helper()
 	text, err := os.ReadFile("/proc/self/io")
 	if err != nil {
@@ -37,7 +37,7 @@ func TestHugeHoles(t *testing.T) {
 		"only a hole":    nil,
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir, home := t.TempDir(), t.TempDir()
+			dir, outDir := t.TempDir(), t.TempDir()
 			writeSparse(t, dir+"/disk", size, pieces...)
 			disk, err := os.Open(dir + "/disk")
 			if err != nil {
@@ -47,7 +47,7 @@ func TestHugeHoles(t *testing.T) {
 			if !staging.ReportsHoles(disk) {
 				t.Skip("this file system does not report holes reliably")
 			}
-			before := moved(t)
+			before := ioBytes(t)
 			in := build(t, staging.Input{Src: dir + "/disk"})
 			store := openStore(t, 0)
 			if err := store.Fetch(t.Context(), request(serving(t, in), in.Name())); err != nil {
@@ -68,16 +68,16 @@ func TestHugeHoles(t *testing.T) {
 			r.Room = 16 << 20
 			var done, total int64
 			r.Progress = func(d, t int64) { done, total = d, t }
-			if _, err := staging.NewResults(openRoot(t, home)).Fetch(t.Context(), r, 0, 1); err != nil {
+			if _, err := staging.NewResults(openRoot(t, outDir)).Fetch(t.Context(), r, 0, 1); err != nil {
 				t.Fatal(err)
 			}
 			if done != total || total != out.Set.Stored() {
 				t.Errorf("progress ends at %d of %d bytes, want %d of each", done, total, out.Set.Stored())
 			}
-			if n := moved(t) - before; n > 256<<20 {
+			if n := ioBytes(t) - before; n > 256<<20 {
 				t.Errorf("%d bytes were read and written, want at most 256 MiB", n)
 			}
-			path := home + "/worker-0/disk"
+			path := outDir + "/worker-0/disk"
 			if again := build(t, staging.Input{Src: path}); again.Root() != in.Root() {
 				t.Error("the downloaded file differs from the input")
 			}
@@ -101,16 +101,16 @@ func TestHugeHoles(t *testing.T) {
 }
 
 // A sparse file larger than MaxSnapshotBytes is still copied to the snapshot, because holes do not count.
-func TestKeepLeavesHolesOut(t *testing.T) {
+func TestSnapshotSkipsHoles(t *testing.T) {
 	dir := t.TempDir()
-	keep, err := staging.NewInputSnapshot(t.TempDir())
+	snapshot, err := staging.NewInputSnapshot(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer keep.Close()
+	defer snapshot.Close()
 	last := piece{staging.MaxSnapshotBytes + 5, []byte("here")}
 	writeSparse(t, dir+"/disk", staging.MaxSnapshotBytes+100, piece{0, []byte("begin")}, last)
-	s, err := staging.Build(t.Context(), []staging.Input{{Src: dir + "/disk"}}, staging.BuildOptions{Snapshot: keep})
+	s, err := staging.Build(t.Context(), []staging.Input{{Src: dir + "/disk"}}, staging.BuildOptions{Snapshot: snapshot})
 	if err != nil {
 		t.Fatal(err)
 	}

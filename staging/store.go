@@ -31,7 +31,7 @@ func OpenStore(dir string, maxBytes int64) (*Store, error) {
 
 // fetchShared is like fetch, but coordinates with other stores that share this store's directory.
 func (s *Store) fetchShared(ctx context.Context, r Request, opts FetchOptions, report func(done, total int64)) error {
-	err := s.Together(ctx, r.Job, r.Set.Root, func() error { return cmp.Or(s.fetch(ctx, r, opts, report), s.Flush(r.Job)) })
+	err := s.FetchOnce(ctx, r.Job, r.Set.Root, func() error { return cmp.Or(s.fetch(ctx, r, opts, report), s.Flush(r.Job)) })
 	if err == nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()

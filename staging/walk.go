@@ -16,8 +16,8 @@ const maxDepth = 200
 
 var errTooDeep = errors.New("the path is more than 200 directories deep")
 
-// found is an entry visited by a walk.
-type found struct {
+// A walkEntry is an entry visited by a walk.
+type walkEntry struct {
 	path string // slash-separated, relative to the start of the walk
 	dir  *os.Root
 	base string // its name in dir
@@ -29,20 +29,20 @@ type found struct {
 // entries that disappear before they are visited.
 type walker struct {
 	// visit is called for each entry. It may return fs.SkipDir.
-	visit func(*found) error
+	visit func(*walkEntry) error
 	// enter, if not nil, is called before a directory is opened, and reports whether to descend into it.
-	enter func(*found) bool
+	enter func(*walkEntry) bool
 	// helpers, if not nil, walks subdirectories concurrently. The order of visits is then unspecified.
 	helpers *errgroup.Group
 }
 
-// walkAtOnce visits the entries below dir from several goroutines.
-func walkAtOnce(ctx context.Context, dir *os.Root, visit func(*found) error) error {
+// walkParallel visits the entries below dir from several goroutines.
+func walkParallel(ctx context.Context, dir *os.Root, visit func(*walkEntry) error) error {
 	w := walker{visit: visit}
-	return w.walkAtOnce(ctx, dir)
+	return w.walkParallel(ctx, dir)
 }
 
-func (w *walker) walkAtOnce(ctx context.Context, dir *os.Root) error {
+func (w *walker) walkParallel(ctx context.Context, dir *os.Root) error {
 	w.helpers = new(errgroup.Group)
 	w.helpers.SetLimit(maxWriters)
 	return cmp.Or(w.walk(ctx, dir, ""), w.helpers.Wait())
@@ -62,14 +62,14 @@ func (w *walker) names(ctx context.Context, dir *os.Root, at string, names []str
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if err := w.one(ctx, &found{path: join(at, base), dir: dir, base: base}, depth); err != nil {
+		if err := w.visitEntry(ctx, &walkEntry{path: join(at, base), dir: dir, base: base}, depth); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (w *walker) one(ctx context.Context, f *found, depth int) error {
+func (w *walker) visitEntry(ctx context.Context, f *walkEntry, depth int) error {
 	var err error
 	if f.info, err = f.dir.Lstat(f.base); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {

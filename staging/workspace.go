@@ -17,16 +17,16 @@ import (
 // initial contents. After each program, the files that it created or changed are moved away, and the
 // inputs that it changed or removed are restored. Unchanged files are not copied again.
 type Workspace struct {
-	dir    string      // absolute path
-	mode   fs.FileMode // original mode of dir
-	is     fs.FileInfo
-	root   *os.Root
-	top    *os.File // dir, opened for listing
-	set    Name
-	store  *Store
-	globs  glob.List
-	before *Baseline
-	lent   map[string]stamp // files that only the next program gets
+	dir        string      // absolute path
+	mode       fs.FileMode // original mode of dir
+	info       fs.FileInfo
+	root       *os.Root
+	top        *os.File // dir, opened for listing
+	set        Name
+	store      *Store
+	globs      glob.List
+	before     *Baseline
+	taskInputs map[string]stamp // files that only the next program gets
 }
 
 // NewWorkspace creates a workspace from a directory that contains the files of set. Call it before the
@@ -41,7 +41,7 @@ func NewWorkspace(ctx context.Context, dir string, globs []string, set Name, sto
 	w := &Workspace{dir: dir, set: set, store: store, globs: list}
 	err = w.open()
 	if err == nil {
-		w.mode = w.is.Mode()
+		w.mode = w.info.Mode()
 		w.before, err = TakeBaseline(ctx, w.root)
 	}
 	if err != nil {
@@ -59,7 +59,7 @@ func (w *Workspace) open() (err error) {
 		w.top, err = w.root.Open(".")
 	}
 	if err == nil {
-		w.is, err = w.top.Stat()
+		w.info, err = w.top.Stat()
 	}
 	return err
 }
@@ -82,8 +82,8 @@ func (w *Workspace) Lend(ctx context.Context, from string) error {
 		return err
 	}
 	defer src.Close()
-	w.lent = make(map[string]stamp)
-	walk := walker{visit: func(f *found) error {
+	w.taskInputs = make(map[string]stamp)
+	walk := walker{visit: func(f *walkEntry) error {
 		if f.err != nil {
 			return f.err
 		}
@@ -91,7 +91,7 @@ func (w *Workspace) Lend(ctx context.Context, from string) error {
 			if w.before.files[f.path].mode.IsDir() {
 				return nil
 			}
-			w.lent[f.path] = stampOf(f.info)
+			w.taskInputs[f.path] = stampOf(f.info)
 			return os.Mkdir(w.path(f.path), 0o700)
 		}
 		if err := os.Rename(filepath.Join(from, filepath.FromSlash(f.path)), w.path(f.path)); err != nil {
@@ -99,7 +99,7 @@ func (w *Workspace) Lend(ctx context.Context, from string) error {
 		}
 		info, err := w.root.Lstat(f.path)
 		if err == nil {
-			w.lent[f.path] = stampOf(info)
+			w.taskInputs[f.path] = stampOf(info)
 		}
 		return err
 	}}
@@ -119,12 +119,12 @@ func (w *Workspace) path(name string) string { return filepath.Join(w.dir, filep
 //
 // After an error the workspace cannot be used.
 func (w *Workspace) Reset(ctx context.Context, to string) (Taken, error) {
-	r := &reset{Workspace: w, to: to, back: make(map[string]bool), outputs: newOutputGlobs(w.globs)}
+	r := &reset{Workspace: w, resultsDir: to, toRestore: make(map[string]bool), outputs: newOutputGlobs(w.globs)}
 	if err := r.run(ctx); err != nil {
 		return Taken{}, fmt.Errorf("reset the task directory %s: %w", w.dir, disk.Error(err))
 	}
 	return Taken{
-		Any:       len(r.take)+len(r.made)+len(r.changes.list) > 0,
+		Any:       len(r.toMove)+len(r.createdDirs)+len(r.changes.list) > 0,
 		Unmatched: r.outputs.unmatched(),
 	}, nil
 }
@@ -147,13 +147,13 @@ func (w *Workspace) isClean() (bool, error) {
 			return false, err
 		}
 	}
-	if !os.SameFile(w.is, now) { // the program recreated the directory
+	if !os.SameFile(w.info, now) { // the program recreated the directory
 		w.Close()
 		if err := w.open(); err != nil {
 			return false, err
 		}
 	}
-	if len(w.before.files) > 0 || len(w.lent) > 0 {
+	if len(w.before.files) > 0 || len(w.taskInputs) > 0 {
 		return false, nil
 	}
 	if _, err := w.top.Seek(0, io.SeekStart); err != nil {

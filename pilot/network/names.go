@@ -18,8 +18,8 @@ import (
 const (
 	pilotName = "zorilla"
 
-	maxQuestions    = 256 // limit on a worker's unanswered forwarded queries
-	questionTimeout = 10 * time.Second
+	maxQueries   = 256 // limit on a worker's unanswered forwarded queries
+	queryTimeout = 10 * time.Second
 
 	dnsHeader                = 12
 	typeA, typePTR           = 1, 12
@@ -50,22 +50,22 @@ func (w *Worker) resolve(port uint16, server netip.AddrPort, message []byte) {
 		w.sendOutside(port, server, message)
 		return
 	}
-	if reply := w.job.lookUp(q); reply != nil {
-		w.way.Deliver(server, port, reply)
+	if reply := w.job.lookup(q); reply != nil {
+		w.driver.Deliver(server, port, reply)
 		return
 	}
 	select {
-	case w.questions <- struct{}{}:
+	case w.queries <- struct{}{}:
 	default:
 		return // drop the query; resolvers retry
 	}
 	go func() {
-		defer func() { <-w.questions }()
+		defer func() { <-w.queries }()
 		reply, err := exchange(server, message)
 		if err != nil {
 			reply = q.reply(failure, nil)
 		}
-		w.way.Deliver(server, port, reply)
+		w.driver.Deliver(server, port, reply)
 	}()
 }
 
@@ -75,7 +75,7 @@ func exchange(server netip.AddrPort, message []byte) ([]byte, error) {
 		return nil, err
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(questionTimeout))
+	_ = conn.SetDeadline(time.Now().Add(queryTimeout))
 	if _, err := conn.Write(message); err != nil {
 		return nil, err
 	}
@@ -84,8 +84,8 @@ func exchange(server netip.AddrPort, message []byte) ([]byte, error) {
 	return reply[:n], err
 }
 
-// lookUp returns the reply to a query about the job's names or addresses, and nil for any other query.
-func (j *job) lookUp(q question) []byte {
+// lookup returns the reply to a query about the job's names or addresses, and nil for any other query.
+func (j *job) lookup(q question) []byte {
 	name, domain, _ := strings.Cut(q.name, ".")
 	if rank, isWorker := roster.RankNamed(name); isWorker && rank < j.size || name == pilotName {
 		switch {

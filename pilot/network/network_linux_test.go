@@ -18,7 +18,7 @@ import (
 )
 
 func TestSockets(t *testing.T) {
-	eachWay(t, func(t *testing.T, w *world) {
+	eachDriver(t, func(t *testing.T, w *world) {
 		host := must(net.Listen("tcp4", ":0"))
 		defer host.Close()
 		go func() {
@@ -51,8 +51,8 @@ func TestSockets(t *testing.T) {
 }
 
 // Workers that start together on one host all bind the same IPv6 port before any of them listens.
-func TestSamePortAtOnce(t *testing.T) {
-	eachWay(t, func(t *testing.T, w *world) {
+func TestWorkersBindSamePortConcurrently(t *testing.T) {
+	eachDriver(t, func(t *testing.T, w *world) {
 		var servers []process
 		for rank := range uint32(2) {
 			p := w.python(w.worker(w.pilot(), rank), `
@@ -65,7 +65,7 @@ input(); s.listen(); print("listens", s.getsockname()[1]); input()`)
 			servers = append(servers, p)
 		}
 		for _, p := range servers {
-			p.goOn()
+			p.proceed()
 			p.want("listens 4714")
 		}
 	})
@@ -77,8 +77,8 @@ c, _ = l.accept()
 while data := c.recv(99): c.send(data)`
 
 // A connection survives the loss of its overlay link. It is reset when the remote worker is lost.
-func TestLinkBreaks(t *testing.T) {
-	eachWay(t, func(t *testing.T, w *world) {
+func TestConnectionSurvivesBrokenLink(t *testing.T) {
+	eachDriver(t, func(t *testing.T, w *world) {
 		w.python(w.worker(w.pilot(), 0), echoServer).want("listens")
 		b := w.pilot()
 		client := w.python(w.worker(b, 1), `
@@ -88,18 +88,18 @@ try: c.recv(9)
 except ConnectionResetError: print("reset")`)
 		client.want("connected")
 		b.ep.HangUp(w.primary.ep.ID())
-		client.goOn()
+		client.proceed()
 		client.want("sent")
 		w.link(b, w.primary)
 		client.want("echo")
-		w.tell(0, core.WorkerChanged{Change: jobs.Lost})
+		w.notify(0, core.WorkerChanged{Change: jobs.Lost})
 		client.want("reset")
 	})
 }
 
 func TestDialPilot(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, ways()[0])
+	w := newWorld(t, drivers()[0])
 	a, b := w.pilot(), w.pilot()
 	server, client := w.worker(a, 0), w.worker(b, 1)
 	if _, err := client.DialPilot(t.Context(), 0); !errors.Is(err, errRefused) {
@@ -121,8 +121,8 @@ func TestDialPilot(t *testing.T) {
 
 func TestOnlyWithGrant(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, ways()[0])
-	a, granted, stranger := w.pilot(), w.pilot(), w.pilot()
+	w := newWorld(t, drivers()[0])
+	a, granted, ungranted := w.pilot(), w.pilot(), w.pilot()
 	w.python(w.worker(a, 0), echoServer).want("listens")
 	w.worker(granted, 1)
 	first, second := wire.Attempt{Rank: 0, Attempt: 1}, wire.Attempt{Rank: 1, Attempt: 1}
@@ -133,10 +133,10 @@ func TestOnlyWithGrant(t *testing.T) {
 		want bool
 	}{
 		{"worker of the requesting pilot", granted, request{Job: testJob, Kind: kindConnect, From: second}, true},
-		{"connection from a pilot without a grant", stranger, request{Job: testJob, Kind: kindConnect, From: second}, false},
-		{"datagrams from a pilot without a grant", stranger, request{Job: testJob, Kind: kindDatagrams, From: second}, false},
-		{"resuming another pilot's connection", stranger, request{Job: testJob, Kind: kindResume, From: second}, false},
-		{"unassigned rank", stranger, request{Job: testJob, Kind: kindConnect, From: wire.Attempt{Rank: 1 << 31}}, false},
+		{"connection from a pilot without a grant", ungranted, request{Job: testJob, Kind: kindConnect, From: second}, false},
+		{"datagrams from a pilot without a grant", ungranted, request{Job: testJob, Kind: kindDatagrams, From: second}, false},
+		{"resuming another pilot's connection", ungranted, request{Job: testJob, Kind: kindResume, From: second}, false},
+		{"unassigned rank", ungranted, request{Job: testJob, Kind: kindConnect, From: wire.Attempt{Rank: 1 << 31}}, false},
 		{"worker of another pilot", granted, request{Job: testJob, Kind: kindConnect, From: first}, false},
 		{"different job", granted, request{Job: wire.JobID{2}, Kind: kindConnect, From: second}, false},
 	} {
@@ -150,8 +150,8 @@ func TestOnlyWithGrant(t *testing.T) {
 			t.Errorf("%s: accepted = %v, want %v", c.name, *got, c.want)
 		}
 	}
-	for who, want := range map[*member]bool{granted: true, stranger: false} {
-		s := must(who.ep.OpenStream(t.Context(), w.primary.ep.ID(), wire.StreamRoster))
+	for caller, want := range map[*member]bool{granted: true, ungranted: false} {
+		s := must(caller.ep.OpenStream(t.Context(), w.primary.ep.ID(), wire.StreamRoster))
 		defer s.Reset()
 		must(0, wire.WriteValue(s, map[int]any{1: testJob, 2: "10.0.0.1"}))
 		if _, err := s.Read(make([]byte, 1)); (err == nil) != want {
@@ -161,8 +161,8 @@ func TestOnlyWithGrant(t *testing.T) {
 }
 
 // A worker that does not read blocks the sender. All data still arrives after the sender has exited.
-func TestFlood(t *testing.T) {
-	eachWay(t, func(t *testing.T, w *world) {
+func TestSlowReaderBlocksSender(t *testing.T) {
+	eachDriver(t, func(t *testing.T, w *world) {
 		a, b := w.pilot(), w.pilot()
 		slow := w.python(w.worker(a, 0), `
 l = create_server(("", 9)); print("listens")
@@ -177,7 +177,7 @@ print(n)`).line()
 		if held := a.buffers.Held() + b.buffers.Held(); held > 32<<20 {
 			t.Errorf("the pilots buffer %d of the %s bytes sent, want at most 32 MiB", held, sent)
 		}
-		slow.goOn()
+		slow.proceed()
 		slow.want(sent)
 	})
 }
@@ -186,7 +186,7 @@ print(n)`).line()
 // their worker exits. The limit is low here because both pilots share this process's file descriptors;
 // package talk tests 10,000 connections.
 func TestManyConnections(t *testing.T) {
-	eachWay(t, func(t *testing.T, w *world) {
+	eachDriver(t, func(t *testing.T, w *world) {
 		a, b := w.pilot(), w.pilot()
 		b.connections = make(chan struct{}, 100)
 		w.start(w.worker(a, 0), "python3", "testdata/many.py", "0").want("listens")
@@ -205,7 +205,7 @@ func TestManyConnections(t *testing.T) {
 
 func TestEnviron(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, ways()[0])
+	w := newWorld(t, drivers()[0])
 	got := w.worker(w.pilot(), 2).Environ([]string{"UCX_TLS=mine", "HOSTNAME=node7"})
 	if want := []string{"UCX_TLS=mine", "HOSTNAME=worker-2", "NCCL_IB_DISABLE=1", "FI_PROVIDER=tcp"}; !slices.Equal(got[:4], want) {
 		t.Errorf("got %q, want %q first", got, want)
@@ -216,7 +216,7 @@ func FuzzQuestion(f *testing.F) {
 	f.Add([]byte("id\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x08worker-1\x03lab\x00\x00\x01\x00\x01"))
 	f.Fuzz(func(t *testing.T, m []byte) {
 		if q, ok := parseQuestion(m); ok {
-			if reply := (&job{size: 2, search: []string{"lab"}}).lookUp(q); reply != nil && !strings.HasPrefix(string(reply), string(m[:2])) {
+			if reply := (&job{size: 2, search: []string{"lab"}}).lookup(q); reply != nil && !strings.HasPrefix(string(reply), string(m[:2])) {
 				t.Errorf("query %q got the reply %q, which has another ID", m, reply)
 			}
 		}

@@ -25,12 +25,12 @@ const (
 type Node struct {
 	rosters *roster.Node
 	log     *slog.Logger
-	ways    []way
-	chosen  func() (way, error)
+	drivers []driver
+	chosen  func() (driver, error)
 
 	buffers     tunnel.Buffers
 	connections chan struct{} // semaphore that enforces the limit on connections
-	full        sync.Once
+	warnFull    sync.Once
 	queued      atomic.Int64 // bytes of datagrams that wait for streams
 	lastID      atomic.Uint64
 
@@ -40,7 +40,7 @@ type Node struct {
 
 // New returns a node that looks up the members of jobs in rosters.
 func New(rosters *roster.Node, log *slog.Logger) *Node {
-	n := &Node{rosters: rosters, log: log, ways: ways(), jobs: make(map[*roster.Roster]*job)}
+	n := &Node{rosters: rosters, log: log, drivers: drivers(), jobs: make(map[*roster.Roster]*job)}
 	n.connections = make(chan struct{}, min(maxConnections, maxFiles()/4*3))
 	n.chosen = sync.OnceValues(n.choose)
 	return n
@@ -53,7 +53,7 @@ func (n *Node) reserve() bool {
 	case n.connections <- struct{}{}:
 		return true
 	default:
-		n.full.Do(func() { n.log.Warn("refusing connections of workers: too many are open", "open", cap(n.connections)) })
+		n.warnFull.Do(func() { n.log.Warn("refusing connections of workers: too many are open", "open", cap(n.connections)) })
 		return false
 	}
 }
@@ -76,7 +76,7 @@ type job struct {
 }
 
 func (n *Node) job(r *roster.Roster) (*job, error) {
-	way, err := n.chosen()
+	driver, err := n.chosen()
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func (n *Node) job(r *roster.Roster) (*job, error) {
 	}
 	j := &job{node: n, roster: r, size: len(table.Members), search: searchDomains(),
 		workers: make(map[int]*Worker), connections: make(map[connectionID]*connection), opening: make(map[wire.NodeID]chan struct{})}
-	if j.attach, err = way.open(r.Context(), j.size); err != nil {
+	if j.attach, err = driver.open(r.Context(), j.size); err != nil {
 		return nil, err
 	}
 	n.jobs[r] = j
@@ -109,7 +109,7 @@ func (j *job) watch() {
 	for {
 		table, changed := j.roster.Table()
 		for _, c := range j.allConnections() {
-			if !counts(table, c.peer) {
+			if !isCurrentAttempt(table, c.peer) {
 				c.Abort()
 			}
 		}
@@ -121,8 +121,8 @@ func (j *job) watch() {
 	}
 }
 
-// counts reports whether attempt a is still valid, that is, neither lost nor replaced by a newer one.
-func counts(t *roster.Table, a wire.Attempt) bool {
+// isCurrentAttempt reports whether attempt a is still valid, that is, neither lost nor replaced by a newer one.
+func isCurrentAttempt(t *roster.Table, a wire.Attempt) bool {
 	m := t.Member(int(a.Rank))
 	return m.Attempt < a.Attempt || m.Attempt == a.Attempt && m.State != roster.Lost
 }
@@ -157,15 +157,15 @@ func (n *Node) Serve(ctx context.Context, s *transport.Stream, r *request) {
 	n.mu.Lock()
 	j := n.jobs[n.rosters.Job(r.Job)]
 	n.mu.Unlock()
-	if j == nil || !j.speaksFor(ctx, s.Peer().ID, r.From) || !j.serve(s, *r) {
+	if j == nil || !j.runsAttempt(ctx, s.Peer().ID, r.From) || !j.serve(s, *r) {
 		transport.Reply(s, false)
 	}
 }
 
-// speaksFor reports whether a is a current attempt that was granted to pilot.
-func (j *job) speaksFor(ctx context.Context, pilot wire.NodeID, a wire.Attempt) bool {
+// runsAttempt reports whether a is a current attempt that was granted to pilot.
+func (j *job) runsAttempt(ctx context.Context, pilot wire.NodeID, a wire.Attempt) bool {
 	table, ok := j.roster.Soon(ctx, func(t *roster.Table) bool { return t.Member(int(a.Rank)).Attempt >= a.Attempt })
-	return ok && counts(table, a) && table.Member(int(a.Rank)).Node == pilot
+	return ok && isCurrentAttempt(table, a) && table.Member(int(a.Rank)).Node == pilot
 }
 
 // serve handles an authorised request. It returns false if it refuses the request.

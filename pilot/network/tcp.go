@@ -63,12 +63,12 @@ func (w *Worker) connect(port uint16, to netip.AddrPort, accept func() (net.Conn
 	w.mu.Lock()
 	service := w.services[to]
 	w.mu.Unlock()
-	var far net.Conn
+	var targetConn net.Conn
 	switch rank, isWorker := roster.RankAt(to.Addr()); {
 	case service != nil:
-		far, err = service(w.life)
+		targetConn, err = service(w.ctx)
 	case !roster.Private(to.Addr()):
-		far, err = (&net.Dialer{Timeout: connectTimeout}).DialContext(w.life, "tcp", to.String())
+		targetConn, err = (&net.Dialer{Timeout: connectTimeout}).DialContext(w.ctx, "tcp", to.String())
 	case !isWorker:
 		return errRefused
 	default:
@@ -76,31 +76,31 @@ func (w *Worker) connect(port uint16, to netip.AddrPort, accept func() (net.Conn
 		if neighbour == nil {
 			r := w.request(kindConnect, rank)
 			r.FromPort, r.ToPort = port, to.Port()
-			return w.connectFar(w.life, r, accept)
+			return w.connectRemote(w.ctx, r, accept)
 		}
-		far, err = neighbour.way.Dial(w.life, at(w.self, port), to.Port())
+		targetConn, err = neighbour.driver.Dial(w.ctx, attemptAddr(w.self, port), to.Port())
 	}
 	if err != nil {
 		return err
 	}
 	if !w.job.node.reserve() { // a local connection uses two descriptors
-		tunnel.Reset(far)
+		tunnel.Reset(targetConn)
 		return errRefused
 	}
 	defer w.job.node.release()
-	if near, err := accept(); err == nil {
-		join(w.job.roster.Context(), near, far)
+	if workerConn, err := accept(); err == nil {
+		proxyConns(w.job.roster.Context(), workerConn, targetConn)
 	} else {
-		tunnel.Reset(far)
+		tunnel.Reset(targetConn)
 	}
 	return nil
 }
 
-// join copies between two connections until both directions have ended.
-func join(ctx context.Context, a, b net.Conn) {
+// proxyConns copies between two connections until both directions have ended.
+func proxyConns(ctx context.Context, a, b net.Conn) {
 	reset := func() { tunnel.Reset(a); tunnel.Reset(b) }
 	defer context.AfterFunc(ctx, reset)()
-	pour := func(to, from net.Conn) {
+	forward := func(to, from net.Conn) {
 		// Avoid splice, whose pipes would use four more descriptors.
 		if _, err := io.Copy(struct{ io.Writer }{to}, struct{ io.Reader }{from}); err != nil {
 			reset()
@@ -108,8 +108,8 @@ func join(ctx context.Context, a, b net.Conn) {
 		_ = tunnel.CloseWrite(to)
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { pour(a, b) })
-	pour(b, a)
+	wg.Go(func() { forward(a, b) })
+	forward(b, a)
 	wg.Wait()
 	a.Close()
 	b.Close()
@@ -121,41 +121,41 @@ func (w *Worker) request(kind uint8, rank int) request {
 	return request{Job: w.job.roster.ID(), Kind: kind, From: w.self, To: wire.Attempt{Rank: uint32(rank), Attempt: table.Member(rank).Attempt}}
 }
 
-// connectFar is like connect, for a worker of another pilot. ctx bounds only the wait for that pilot's
+// connectRemote is like connect, for a worker of another pilot. ctx bounds only the wait for that pilot's
 // answer.
-func (w *Worker) connectFar(ctx context.Context, r request, accept func() (net.Conn, error)) error {
+func (w *Worker) connectRemote(ctx context.Context, r request, accept func() (net.Conn, error)) error {
 	j := w.job
 	r.ID = j.node.lastID.Add(1)
-	s, err := j.ask(ctx, &r, connectTimeout)
+	s, err := j.openStream(ctx, &r, connectTimeout)
 	if err != nil {
 		return err
 	}
-	near, err := accept()
+	workerConn, err := accept()
 	if err != nil { // the program has abandoned the connection attempt
 		tunnel.Cancel(s)
 		return nil
 	}
-	c, end := w.track(connectionID{j.roster.Self(), r.ID}, near, r.To)
+	c, end := w.track(connectionID{j.roster.Self(), r.ID}, workerConn, r.To)
 	defer end()
 	r.Kind = kindResume
 	for err == nil && !c.Carry(s, r.Setup) {
-		s, err = j.ask(j.roster.Context(), &r, tunnel.Patience)
+		s, err = j.openStream(j.roster.Context(), &r, tunnel.ResumeTimeout)
 	}
 	return nil
 }
 
-// ask opens a stream and sends r on it. While the other pilot is unreachable, it retries until the timeout
+// openStream opens a stream and sends r on it. While the other pilot is unreachable, it retries until the timeout
 // expires.
-func (j *job) ask(ctx context.Context, r *request, patience time.Duration) (*transport.Stream, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (j *job) openStream(ctx context.Context, r *request, timeout time.Duration) (*transport.Stream, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for wait := dialBackoff.First; ; wait = dialBackoff.Next(wait) {
 		table, _ := j.roster.Table()
 		m := table.Member(int(r.To.Rank))
-		if !counts(table, r.To) || m.Node == j.roster.Self() || m.State != roster.Live && r.Kind != kindResume {
+		if !isCurrentAttempt(table, r.To) || m.Node == j.roster.Self() || m.State != roster.Live && r.Kind != kindResume {
 			return nil, errRefused
 		}
-		s, err := j.askOnce(ctx, m.Node, r)
+		s, err := j.tryOpenStream(ctx, m.Node, r)
 		if err == nil || errors.Is(err, errRefused) {
 			return s, err
 		}
@@ -166,7 +166,7 @@ func (j *job) ask(ctx context.Context, r *request, patience time.Duration) (*tra
 	}
 }
 
-func (j *job) askOnce(ctx context.Context, pilot wire.NodeID, r *request) (*transport.Stream, error) {
+func (j *job) tryOpenStream(ctx context.Context, pilot wire.NodeID, r *request) (*transport.Stream, error) {
 	j.mu.Lock()
 	if j.opening[pilot] == nil {
 		j.opening[pilot] = make(chan struct{}, maxOpening)
@@ -205,12 +205,12 @@ func (w *Worker) accept(s *transport.Stream, r request) bool {
 	if !n.reserve() {
 		return false
 	}
-	near, err := w.dialFor(s.Peer(), r)
+	workerConn, err := w.dialFor(s.Peer(), r)
 	if err != nil {
 		n.release()
 		return false
 	}
-	c, end := w.track(connectionID{s.Peer().ID, r.ID}, near, r.From)
+	c, end := w.track(connectionID{s.Peer().ID, r.ID}, workerConn, r.From)
 	transport.Reply(s, true)
 	c.Carry(s, r.Setup)
 	go func() { // the connection may continue on other streams
@@ -224,7 +224,7 @@ func (w *Worker) accept(s *transport.Stream, r request) bool {
 // dialFor connects to the target of r: a port of the worker, or its pilot.
 func (w *Worker) dialFor(from transport.Peer, r request) (net.Conn, error) {
 	if !r.ToPilot {
-		return w.way.Dial(w.life, at(r.From, r.FromPort), r.ToPort)
+		return w.driver.Dial(w.ctx, attemptAddr(r.From, r.FromPort), r.ToPort)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -252,9 +252,9 @@ func (j *job) resume(s *transport.Stream, r request) bool {
 
 // track wraps near in a tunnel and registers it with the job. The connection lasts until end is called or
 // the job ends.
-func (w *Worker) track(id connectionID, near net.Conn, peer wire.Attempt) (c *connection, end func()) {
+func (w *Worker) track(id connectionID, workerConn net.Conn, peer wire.Attempt) (c *connection, end func()) {
 	j := w.job
-	c = &connection{tunnel.New(near, &j.node.buffers), w, peer}
+	c = &connection{tunnel.New(workerConn, &j.node.buffers), w, peer}
 	stop := context.AfterFunc(j.roster.Context(), c.Abort)
 	j.mu.Lock()
 	defer j.mu.Unlock()

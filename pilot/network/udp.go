@@ -22,8 +22,8 @@ const (
 	maxQueued  = 16 << 20 // limit on the bytes queued for all streams
 	maxOutside = 256      // limit on a worker's ports that use the host's network
 
-	datagramPatience = 10 * time.Second // timeout for opening or writing to a stream
-	datagramIdle     = time.Minute      // idle time after which a stream or a host socket is closed
+	datagramTimeout = 10 * time.Second // timeout for opening or writing to a stream
+	datagramIdle    = time.Minute      // idle time after which a stream or a host socket is closed
 )
 
 // Send implements [sock.Router].
@@ -32,9 +32,9 @@ func (w router) Send(port uint16, to netip.AddrPort, data []byte) {
 	switch rank, isWorker := roster.RankAt(to.Addr()); {
 	case isWorker && rank < w.job.size:
 		if neighbour := w.job.worker(rank); neighbour != nil {
-			neighbour.way.Deliver(at(w.self, port), to.Port(), data)
+			neighbour.driver.Deliver(attemptAddr(w.self, port), to.Port(), data)
 		} else {
-			w.sendFar(port, rank, to.Port(), data)
+			w.sendRemote(port, rank, to.Port(), data)
 		}
 	case to.Port() == sock.DNSPort:
 		w.resolve(port, to, data)
@@ -43,14 +43,14 @@ func (w router) Send(port uint16, to netip.AddrPort, data []byte) {
 	}
 }
 
-func (w *Worker) sendFar(port uint16, rank int, toPort uint16, data []byte) {
+func (w *Worker) sendRemote(port uint16, rank int, toPort uint16, data []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	outbox := w.outboxes[rank]
 	if outbox == nil {
 		outbox = make(chan []byte, maxOutbox)
 		w.outboxes[rank] = outbox
-		go w.empty(rank, outbox)
+		go w.drainOutbox(rank, outbox)
 	}
 	if queued := &w.job.node.queued; len(outbox) < cap(outbox) && queued.Load() < maxQueued {
 		frame := make([]byte, 0, datagramHeader+len(data))
@@ -62,8 +62,8 @@ func (w *Worker) sendFar(port uint16, rank int, toPort uint16, data []byte) {
 	}
 }
 
-// empty sends the datagrams of an outbox until it is idle or the stream breaks. It drops any that remain.
-func (w *Worker) empty(rank int, outbox chan []byte) {
+// drainOutbox sends the datagrams of an outbox until it is idle or the stream breaks. It drops any that remain.
+func (w *Worker) drainOutbox(rank int, outbox chan []byte) {
 	ctx, queued := w.job.roster.Context(), &w.job.node.queued
 	defer func() {
 		w.mu.Lock()
@@ -74,7 +74,7 @@ func (w *Worker) empty(rank int, outbox chan []byte) {
 		}
 	}()
 	r := w.request(kindDatagrams, rank)
-	s, err := w.job.ask(ctx, &r, datagramPatience)
+	s, err := w.job.openStream(ctx, &r, datagramTimeout)
 	if err != nil {
 		return
 	}
@@ -83,31 +83,31 @@ func (w *Worker) empty(rank int, outbox chan []byte) {
 		select {
 		case frame := <-outbox:
 			queued.Add(-int64(len(frame)))
-			_ = s.SetWriteDeadline(time.Now().Add(datagramPatience))
+			_ = s.SetWriteDeadline(time.Now().Add(datagramTimeout))
 			_, err = s.Write(frame)
 		case <-time.After(datagramIdle):
 			return
 		case <-ctx.Done():
 			return
 		}
-		if table, _ := w.job.roster.Table(); !counts(table, r.To) {
+		if table, _ := w.job.roster.Table(); !isCurrentAttempt(table, r.To) {
 			return
 		}
 	}
 }
 
 func (w *Worker) receiveDatagrams(s *transport.Stream, from wire.Attempt) {
-	defer context.AfterFunc(w.life, s.Reset)()
+	defer context.AfterFunc(w.ctx, s.Reset)()
 	for head := make([]byte, datagramHeader); ; {
 		if _, err := io.ReadFull(s, head); err != nil {
 			return
 		}
 		data := make([]byte, binary.BigEndian.Uint16(head[4:]))
 		_, err := io.ReadFull(s, data)
-		if table, _ := w.job.roster.Table(); err != nil || !counts(table, from) {
+		if table, _ := w.job.roster.Table(); err != nil || !isCurrentAttempt(table, from) {
 			return
 		}
-		w.way.Deliver(at(from, binary.BigEndian.Uint16(head)), binary.BigEndian.Uint16(head[2:]), data)
+		w.driver.Deliver(attemptAddr(from, binary.BigEndian.Uint16(head)), binary.BigEndian.Uint16(head[2:]), data)
 	}
 }
 
@@ -138,14 +138,14 @@ func (w *Worker) sendOutside(port uint16, to netip.AddrPort, data []byte) {
 
 func (w *Worker) receiveOutside(port uint16, conn *net.UDPConn) {
 	defer conn.Close()
-	defer context.AfterFunc(w.life, func() { conn.Close() })()
+	defer context.AfterFunc(w.ctx, func() { conn.Close() })()
 	for buf := make([]byte, sock.MaxDatagram); ; {
 		n, from, err := conn.ReadFromUDPAddrPort(buf)
 		if err != nil {
 			break
 		}
 		if a := from.Addr().Unmap(); !roster.Private(a) { // an outside sender must not impersonate a worker
-			w.way.Deliver(netip.AddrPortFrom(a, from.Port()), port, buf[:n])
+			w.driver.Deliver(netip.AddrPortFrom(a, from.Port()), port, buf[:n])
 		}
 		_ = conn.SetReadDeadline(time.Now().Add(datagramIdle))
 	}

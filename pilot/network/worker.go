@@ -20,19 +20,19 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
-// flushPatience is the timeout for delivering the data that an exited worker has sent.
-const flushPatience = 10 * time.Second
+// flushTimeout is the timeout for delivering the data that an exited worker has sent.
+const flushTimeout = 10 * time.Second
 
 // A Worker is one attempt's endpoint in its job's network. A nil Worker represents the host's network, and
 // supports all methods except Serve, DialPilot and ServePilots.
 type Worker struct {
-	job       *job
-	self      wire.Attempt
-	way       attachment
-	attached  chan struct{} // closed once driver is set; the driver's goroutines start earlier
-	life      context.Context
-	cancel    context.CancelFunc
-	questions chan struct{} // semaphore for queries to the host's name server
+	job      *job
+	self     wire.Attempt
+	driver   attachment
+	attached chan struct{} // closed once driver is set; the driver's goroutines start earlier
+	ctx      context.Context
+	cancel   context.CancelFunc
+	queries  chan struct{} // semaphore for queries to the host's name server
 
 	mu       sync.Mutex
 	services map[netip.AddrPort]Service
@@ -49,17 +49,17 @@ type Service = func(context.Context) (net.Conn, error)
 // Join adds an attempt to the network of its job. It fails if the attempt is lost or replaced, or if this
 // host supports no private networks. The caller must close the Worker.
 func (n *Node) Join(r *roster.Roster, self wire.Attempt) (*Worker, error) {
-	if table, _ := r.Table(); !counts(table, self) {
+	if table, _ := r.Table(); !isCurrentAttempt(table, self) {
 		return nil, errors.New("a newer attempt has replaced this worker")
 	}
 	j, err := n.job(r)
 	if err != nil {
 		return nil, fmt.Errorf("set up the job's network: %w", err)
 	}
-	w := &Worker{job: j, self: self, attached: make(chan struct{}), questions: make(chan struct{}, maxQuestions),
+	w := &Worker{job: j, self: self, attached: make(chan struct{}), queries: make(chan struct{}, maxQueries),
 		services: make(map[netip.AddrPort]Service), outboxes: make(map[int]chan []byte), outside: make(map[uint16]*net.UDPConn)}
-	w.life, w.cancel = context.WithCancel(r.Context())
-	if w.way, err = j.attach(w.life, int(self.Rank), router{w}); err != nil {
+	w.ctx, w.cancel = context.WithCancel(r.Context())
+	if w.driver, err = j.attach(w.ctx, int(self.Rank), router{w}); err != nil {
 		w.cancel()
 		return nil, fmt.Errorf("connect the worker to the job's network: %w", err)
 	}
@@ -76,7 +76,7 @@ func (w *Worker) Flush(ctx context.Context) {
 	if w == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, flushPatience)
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
 	for _, c := range w.job.allConnections() {
 		if c.worker == w {
@@ -98,7 +98,7 @@ func (w *Worker) Close() {
 		delete(w.job.workers, rank)
 	}
 	w.job.mu.Unlock()
-	w.way.Close()
+	w.driver.Close()
 	w.cancel()
 }
 
@@ -107,7 +107,7 @@ func (w *Worker) Entry() enter.Spec {
 	if w == nil {
 		return enter.Spec{}
 	}
-	return w.way.Entry()
+	return w.driver.Entry()
 }
 
 // Environ returns env with the variables that programs need in the worker's network. Existing variables
@@ -145,7 +145,7 @@ func (w *Worker) Dial(ctx context.Context, port uint16) (net.Conn, error) {
 	if w == nil {
 		return new(net.Dialer).DialContext(ctx, "tcp", "localhost:"+strconv.Itoa(int(port)))
 	}
-	return w.way.DialOwn(ctx, port)
+	return w.driver.DialOwn(ctx, port)
 }
 
 // Serve routes the worker's connections to host and port to s. host must be "zorilla" or "localhost".
@@ -155,7 +155,7 @@ func (w *Worker) Serve(host string, port uint16, s Service) error {
 	case pilotName:
 	case "localhost":
 		at = sock.Localhost(port)
-		if err := w.way.Divert(port); err != nil {
+		if err := w.driver.Divert(port); err != nil {
 			return fmt.Errorf("serve %v: %w", at, err)
 		}
 	default:
@@ -175,7 +175,7 @@ func (w *Worker) DialPilot(ctx context.Context, rank int) (net.Conn, error) {
 	ours, theirs := net.Pipe()
 	answered := make(chan error, 2)
 	go func() {
-		answered <- w.connectFar(ctx, r, func() (net.Conn, error) {
+		answered <- w.connectRemote(ctx, r, func() (net.Conn, error) {
 			answered <- nil
 			return theirs, nil
 		})
@@ -194,8 +194,8 @@ func (w *Worker) ServePilots(serve func(c net.Conn, from transport.Peer)) {
 	w.servePilot = serve
 }
 
-// at returns the network address of an attempt's port.
-func at(a wire.Attempt, port uint16) netip.AddrPort {
+// attemptAddr returns the network address of an attempt's port.
+func attemptAddr(a wire.Attempt, port uint16) netip.AddrPort {
 	return netip.AddrPortFrom(roster.Addr(int(a.Rank)), port)
 }
 

@@ -47,7 +47,7 @@ var testJob = wire.JobID{1}
 // A world is a test job with three ranks. Its primary relays traffic between its pilots.
 type world struct {
 	t         testing.TB
-	way       way
+	driver    driver
 	authority *ca.Authority
 	primary   *member
 }
@@ -58,27 +58,27 @@ type member struct {
 	address string
 }
 
-func eachWay(t *testing.T, f func(*testing.T, *world)) {
+func eachDriver(t *testing.T, f func(*testing.T, *world)) {
 	t.Parallel()
-	for _, way := range ways() {
-		t.Run(way.name, func(t *testing.T) { f(t, newWorld(t, way)) })
+	for _, driver := range drivers() {
+		t.Run(driver.name, func(t *testing.T) { f(t, newWorld(t, driver)) })
 	}
 }
 
-func newWorld(t testing.TB, way way) *world {
-	if err := way.try(); err != nil && os.Getenv("ZORILLA_TESTBED") == "" {
+func newWorld(t testing.TB, driver driver) *world {
+	if err := driver.try(); err != nil && os.Getenv("ZORILLA_TESTBED") == "" {
 		t.Skipf("this machine does not support the driver: %v", err)
 	} else if err != nil {
 		t.Fatal(err)
 	}
-	w := &world{t: t, way: way, authority: must(ca.NewAuthority(wire.SessionIDOf([5]byte{1}), 0))}
+	w := &world{t: t, driver: driver, authority: must(ca.NewAuthority(wire.SessionIDOf([5]byte{1}), 0))}
 	w.primary = w.member(wire.RoleLauncher)
 	return w
 }
 
 func (w *world) member(role wire.Role) *member {
 	n := New(new(roster.Node), slog.New(slog.DiscardHandler))
-	n.chosen = func() (way, error) { return w.way, nil }
+	n.chosen = func() (driver, error) { return w.driver, nil }
 	ep := must(transport.New(transport.Config{Identity: must(w.authority.Identity(role, "site")), Handlers: map[wire.StreamKind]transport.Handler{
 		wire.StreamRoster:  transport.HandleStream(n.rosters.Serve),
 		wire.StreamNetwork: transport.HandleStream(n.Serve),
@@ -111,14 +111,14 @@ func (w *world) pilot() *member {
 	return p
 }
 
-func (w *world) tell(rank uint32, e core.WorkerChanged) {
+func (w *world) notify(rank uint32, e core.WorkerChanged) {
 	e.Key = wire.Key{Job: testJob, Rank: rank, Attempt: 1}
 	w.primary.rosters.Apply(w.t.Context(), w.primary.ep, &core.Effects{Events: []core.Event{e}})
 }
 
 func (w *world) worker(p *member, rank uint32) *Worker {
 	ctx := w.t.Context()
-	w.tell(rank, core.WorkerChanged{Change: jobs.Granted, Peer: wire.Peer{ID: p.ep.ID()}, Placement: jobs.Placement{Network: wire.NetworkJob, Size: 3}})
+	w.notify(rank, core.WorkerChanged{Change: jobs.Granted, Peer: wire.Peer{ID: p.ep.ID()}, Placement: jobs.Placement{Network: wire.NetworkJob, Size: 3}})
 	p.rosters.Apply(ctx, p.ep, &core.Effects{RosterWatches: []jobs.RosterWatch{{Job: testJob, Primary: w.primary.ep.ID()}}})
 	r := p.rosters.Job(testJob)
 	must(r.Wait(ctx, func(t *roster.Table) bool { return t.Member(int(rank)).State == roster.Live }))
@@ -166,4 +166,4 @@ func (p process) want(line string) {
 	}
 }
 
-func (p process) goOn() { io.WriteString(p.in, "\n") }
+func (p process) proceed() { io.WriteString(p.in, "\n") }

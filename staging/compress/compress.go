@@ -28,7 +28,7 @@ const (
 	window     = 64 << 10
 	headerSize = 4
 	compressed = 1 << 31
-	leastBlock = 4 << 10 // smaller blocks are not worth compressing
+	minBlock   = 4 << 10 // smaller blocks are not worth compressing
 	maxSkipped = 64      // maximum number of blocks between two samples of incompressible data
 	coders     = 2       // concurrent encoders, and concurrent decoders
 
@@ -112,7 +112,7 @@ func NewBuffer(w io.Writer, wanted bool) Buffer {
 // encode tries to compress a block into w.buf, and reports whether the compressed form should be sent.
 func (w *Writer) encode(block []byte) bool {
 	before := w.now()
-	if len(block) < leastBlock || before.Before(w.began) {
+	if len(block) < minBlock || before.Before(w.began) {
 		return false
 	}
 	if w.skip > 0 && before.Sub(w.sampled) < resample {

@@ -26,7 +26,7 @@ func (l *link) Write(p []byte) (int, error) {
 	return l.Buffer.Write(p)
 }
 
-func TestWhenItPays(t *testing.T) {
+func TestCompressesOnlyWhenFaster(t *testing.T) {
 	text := bytes.Repeat([]byte("0.25,17,setosa\n"), 600_000)
 	noise := make([]byte, 1<<20)
 	rand.NewChaCha8([32]byte{}).Read(noise)

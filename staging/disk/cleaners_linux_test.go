@@ -16,7 +16,7 @@ import (
 
 // Cleaners of temporary files must skip a directory that is in use. systemd-tmpfiles checks for a lock,
 // and other cleaners check the access times.
-func TestInUse(t *testing.T) {
+func TestShieldAndFreshen(t *testing.T) {
 	t.Parallel()
 	base := t.TempDir()
 	held, err := disk.Shield(base)

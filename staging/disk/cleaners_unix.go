@@ -39,10 +39,10 @@ func Freshen(ctx context.Context, dir string) {
 	}
 	defer f.Close()
 	left := maxFresh
-	freshen(ctx, f, newView(), &left, 0)
+	freshen(ctx, f, newMountDetector(), &left, 0)
 }
 
-func freshen(ctx context.Context, dir *os.File, v view, left *int, depth int) {
+func freshen(ctx context.Context, dir *os.File, v mountDetector, left *int, depth int) {
 	for depth < maxDepth {
 		entries, err := dir.ReadDir(batch)
 		for _, e := range entries {

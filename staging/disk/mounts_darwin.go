@@ -6,13 +6,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A view detects mount points. On macOS each mounted file system has its own device number.
-type view struct{}
+// A mountDetector detects mount points. On macOS each mounted file system has its own device number.
+type mountDetector struct{}
 
-func newView() view { return view{} }
+func newMountDetector() mountDetector { return mountDetector{} }
 
 // mounted reports whether name in dir is a mount point.
-func (view) mounted(dir int, name string) (bool, error) {
+func (mountDetector) mounted(dir int, name string) (bool, error) {
 	var a, b unix.Stat_t
 	err := errors.Join(unix.Fstat(dir, &a), unix.Fstatat(dir, name, &b, unix.AT_SYMLINK_NOFOLLOW))
 	return a.Dev != b.Dev, err
@@ -20,7 +20,7 @@ func (view) mounted(dir int, name string) (bool, error) {
 
 // enter opens a directory. It returns errCrossing if the directory is a mount point. If the owner lacks
 // permission, enter changes the directory's mode first.
-func (v view) enter(dir int, name string) (int, error) {
+func (v mountDetector) enter(dir int, name string) (int, error) {
 	const flags = unix.O_RDONLY | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
 	fd, err := unix.Openat(dir, name, flags, 0)
 	if errors.Is(err, unix.EACCES) {

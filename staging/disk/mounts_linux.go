@@ -15,26 +15,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unmountTime is the timeout for the helper programs that unmount a file system.
-const unmountTime = 10 * time.Second
+// unmountTimeout is the timeout for the helper programs that unmount a file system.
+const unmountTimeout = 10 * time.Second
 
-// A view is a method of detecting mount points. Device numbers cannot be used, because a bind mount has
+// A mountDetector is a method of detecting mount points. Device numbers cannot be used, because a bind mount has
 // the same device number as its source. There are three ways to ask the kernel.
-type view int
+type mountDetector int
 
 const (
-	byOpening view = iota // openat2 with RESOLVE_NO_XDEV; needs Linux 5.6
-	byNumber              // compare the mount IDs of descriptors; needs Linux 3.15
-	byList                // search /proc/self/mountinfo
+	byOpenat2   mountDetector = iota // openat2 with RESOLVE_NO_XDEV; needs Linux 5.6
+	byMountID                        // compare the mount IDs of descriptors; needs Linux 3.15
+	byMountinfo                      // search /proc/self/mountinfo
 )
 
-var newView = sync.OnceValue(func() view {
+var newMountDetector = sync.OnceValue(func() mountDetector {
 	// If a system call filter forbids openat2, it fails as either not implemented or not permitted.
 	if fd, err := openWithin(unix.AT_FDCWD, ".", unix.O_PATH); err == nil {
 		unix.Close(fd)
-		return byOpening
+		return byOpenat2
 	}
-	return byNumber
+	return byMountID
 })
 
 func openWithin(dir int, name string, flags uint64) (int, error) {
@@ -49,10 +49,10 @@ func openWithin(dir int, name string, flags uint64) (int, error) {
 	}
 }
 
-// point opens name with O_PATH, which sends no request to its file system, so an unresponsive file system
+// openPath opens name with O_PATH, which sends no request to its file system, so an unresponsive file system
 // does no harm. It returns errCrossing if name is a mount point.
-func (v view) point(dir int, name string) (int, error) {
-	if v == byOpening {
+func (v mountDetector) openPath(dir int, name string) (int, error) {
+	if v == byOpenat2 {
 		return openWithin(dir, name, unix.O_PATH)
 	}
 	fd, err := unix.Openat(dir, name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
@@ -62,10 +62,10 @@ func (v view) point(dir int, name string) (int, error) {
 	var crossing bool
 	a, err := mountOf(dir)
 	b, err2 := mountOf(fd)
-	if v == byNumber && err == nil && err2 == nil {
+	if v == byMountID && err == nil && err2 == nil {
 		crossing = a != b
 	} else {
-		crossing, err = listed(dir, fd, name)
+		crossing, err = isInMountinfo(dir, fd, name)
 	}
 	if err == nil && crossing {
 		err = errCrossing
@@ -78,8 +78,8 @@ func (v view) point(dir int, name string) (int, error) {
 }
 
 // mounted reports whether name in dir is a mount point.
-func (v view) mounted(dir int, name string) (bool, error) {
-	fd, err := v.point(dir, name)
+func (v mountDetector) mounted(dir int, name string) (bool, error) {
+	fd, err := v.openPath(dir, name)
 	if err == nil {
 		unix.Close(fd)
 		return false, nil
@@ -92,13 +92,13 @@ func (v view) mounted(dir int, name string) (bool, error) {
 
 // enter opens a directory. It returns errCrossing if the directory is a mount point. If the owner lacks
 // permission, enter changes the directory's mode first.
-func (v view) enter(dir int, name string) (int, error) {
-	if v == byOpening {
+func (v mountDetector) enter(dir int, name string) (int, error) {
+	if v == byOpenat2 {
 		if fd, err := openWithin(dir, name, unix.O_RDONLY|unix.O_DIRECTORY); !errors.Is(err, unix.EACCES) {
 			return fd, err
 		}
 	}
-	at, err := v.point(dir, name)
+	at, err := v.openPath(dir, name)
 	if err != nil {
 		return -1, err
 	}
@@ -133,9 +133,9 @@ func mountOf(fd int) (string, error) {
 	return "", errors.New("the kernel does not report the mount IDs of open files")
 }
 
-// listed reports whether fd, which was opened as name in dir, is in the list of mounts. It returns an
+// isInMountinfo reports whether fd, which was opened as name in dir, is in the list of mounts. It returns an
 // error if that cannot be determined.
-func listed(dir, fd int, name string) (bool, error) {
+func isInMountinfo(dir, fd int, name string) (bool, error) {
 	parent, err := os.Readlink(descriptor(dir))
 	if err != nil {
 		return false, err
@@ -190,7 +190,7 @@ func unmount(dir int, name, _ string) error {
 		return err
 	}
 	// Unprivileged users can unmount their own mounts through privileged helper programs.
-	ctx, cancel := context.WithTimeout(context.Background(), unmountTime)
+	ctx, cancel := context.WithTimeout(context.Background(), unmountTimeout)
 	defer cancel()
 	for _, argv := range [][]string{{"fusermount3", "-uz"}, {"fusermount", "-uz"}, {"umount"}} {
 		cmd := exec.CommandContext(ctx, argv[0], append(argv[1:], "./"+name)...)

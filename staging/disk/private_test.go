@@ -13,7 +13,7 @@ import (
 
 // If another user has taken the usual name, OwnDir chooses another name, and later calls return that same
 // name.
-func TestOwnTaken(t *testing.T) {
+func TestOwnDirWhenNameIsTaken(t *testing.T) {
 	t.Parallel()
 	for name, take := range map[string]func(path string) error{
 		"free":      func(string) error { return nil },

@@ -25,11 +25,11 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	if way, err := strconv.Atoi(os.Getenv(removeVar)); err == nil {
+	if method, err := strconv.Atoi(os.Getenv(removeVar)); err == nil {
 		path := os.Args[1]
 		dir, err := os.Open(filepath.Dir(path))
 		if err == nil {
-			err = removeIn(dir, filepath.Base(path), view(way))
+			err = removeIn(dir, filepath.Base(path), mountDetector(method))
 		}
 		if err != nil {
 			fmt.Println(err)
@@ -56,19 +56,19 @@ func removers(t *testing.T) map[string]func(path string) *exec.Cmd {
 			return exec.Command("/bin/sh", "-c", gat.RemoveScript+`gat_remove "$1"`, "sh", path)
 		},
 	}
-	for way, name := range map[view]string{byOpening: "opening", byNumber: "number", byList: "list"} {
+	for method, name := range map[mountDetector]string{byOpenat2: "opening", byMountID: "number", byMountinfo: "list"} {
 		m[name] = func(path string) *exec.Cmd {
 			cmd := exec.Command(self, path)
-			cmd.Env = append(os.Environ(), removeVar+"="+strconv.Itoa(int(way)))
+			cmd.Env = append(os.Environ(), removeVar+"="+strconv.Itoa(int(method)))
 			return cmd
 		}
 	}
 	return m
 }
 
-// inside reports whether this process has its own mount namespace. If not, it runs the test in a child
+// inMountNamespace reports whether this process has its own mount namespace. If not, it runs the test in a child
 // process that has one.
-func inside(t *testing.T) bool {
+func inMountNamespace(t *testing.T) bool {
 	if os.Getenv(insideVar) != "" {
 		return true
 	}
@@ -89,16 +89,16 @@ func inside(t *testing.T) bool {
 	return false
 }
 
-// A stage is a test directory that contains "tree", which is to be removed, and "archive", which must
+// A fixture is a test directory that contains "tree", which is to be removed, and "archive", which must
 // survive. The archive contains a file, and a mount with a second file.
-type stage struct {
+type fixture struct {
 	*testing.T
 	dir string
 }
 
-func (s stage) path(name string) string { return filepath.Join(s.dir, name) }
+func (s fixture) path(name string) string { return filepath.Join(s.dir, name) }
 
-func (s stage) mkdir(name string) string {
+func (s fixture) mkdir(name string) string {
 	s.Helper()
 	if err := os.MkdirAll(s.path(name), 0o755); err != nil {
 		s.Fatal(err)
@@ -106,7 +106,7 @@ func (s stage) mkdir(name string) string {
 	return s.path(name)
 }
 
-func (s stage) write(name string) {
+func (s fixture) write(name string) {
 	s.Helper()
 	s.mkdir(filepath.Dir(name))
 	if err := os.WriteFile(s.path(name), []byte("years of work"), 0o644); err != nil {
@@ -114,7 +114,7 @@ func (s stage) write(name string) {
 	}
 }
 
-func (s stage) mount(from, to, kind string, flags uintptr, data string) {
+func (s fixture) mount(from, to, kind string, flags uintptr, data string) {
 	s.Helper()
 	if err := unix.Mount(from, s.path(to), kind, flags, data); err != nil {
 		s.Fatalf("mount %s: %v", to, err)
@@ -122,14 +122,14 @@ func (s stage) mount(from, to, kind string, flags uintptr, data string) {
 }
 
 // bind creates a directory and recursively bind-mounts the archive on it.
-func (s stage) bind(name string) {
+func (s fixture) bind(name string) {
 	s.Helper()
 	s.mkdir(name)
 	s.mount(s.path("archive"), name, "", unix.MS_BIND|unix.MS_REC, "")
 }
 
 // fuse mounts a FUSE file system whose server has exited or never answers.
-func (s stage) fuse(name string, dead bool) {
+func (s fixture) fuse(name string, dead bool) {
 	s.Helper()
 	fd, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -146,42 +146,42 @@ func (s stage) fuse(name string, dead bool) {
 
 // Removing a directory never removes files from a file system that is mounted in it.
 func TestRemoveMounted(t *testing.T) {
-	if !inside(t) {
+	if !inMountNamespace(t) {
 		return
 	}
 	cases := map[string]struct {
-		make func(s stage)
+		make func(s fixture)
 		as   uint32 // ID of the user who removes the tree
 		left string // path that must be reported as not removed
 	}{
-		"directory": {make: func(s stage) { s.bind("tree/data"); s.write("tree/more") }},
-		"names": {make: func(s stage) {
+		"directory": {make: func(s fixture) { s.bind("tree/data"); s.write("tree/more") }},
+		"names": {make: func(s fixture) {
 			for _, n := range []string{"a b", "a\\040b", "a%sb", "tab\there", "*", "-rf", ".hidden", "..two", "a'b\"c"} {
 				s.bind("tree/" + n)
 				s.write("tree/x" + n)
 			}
 		}},
-		"newline": {make: func(s stage) { s.bind("tree/a\nb") }},
-		"file": {make: func(s stage) {
+		"newline": {make: func(s fixture) { s.bind("tree/a\nb") }},
+		"file": {make: func(s fixture) {
 			s.write("tree/file")
 			s.mount(s.path("archive/file"), "tree/file", "", unix.MS_BIND, "")
 		}},
-		"the tree itself":            {make: func(s stage) { s.bind("tree") }},
-		"stacked mounts":             {make: func(s stage) { s.bind("tree/data"); s.bind("tree/data"); s.bind("tree/data b"); s.bind("tree/data") }},
-		"behind a link":              {make: func(s stage) { s.mkdir("tree"); os.Symlink(s.path("archive"), s.path("tree/link")) }},
-		"in an unreadable directory": {make: func(s stage) { s.bind("tree/closed/data"); os.Chmod(s.path("tree/closed"), 0) }},
-		"dead server":                {make: func(s stage) { s.fuse("tree/data", true); s.write("tree/more") }},
-		"unresponsive server":        {make: func(s stage) { s.fuse("tree/data", false); s.write("tree/more") }},
-		"no permission to unmount":   {make: func(s stage) { s.bind("tree/a/data"); s.write("tree/b") }, as: 65534, left: "tree/a/data:"},
-		"file owned by root":         {make: func(s stage) { s.write("tree/a/file"); s.write("tree/b") }, as: 65534, left: "tree/a/file"},
+		"the tree itself":            {make: func(s fixture) { s.bind("tree") }},
+		"stacked mounts":             {make: func(s fixture) { s.bind("tree/data"); s.bind("tree/data"); s.bind("tree/data b"); s.bind("tree/data") }},
+		"behind a link":              {make: func(s fixture) { s.mkdir("tree"); os.Symlink(s.path("archive"), s.path("tree/link")) }},
+		"in an unreadable directory": {make: func(s fixture) { s.bind("tree/closed/data"); os.Chmod(s.path("tree/closed"), 0) }},
+		"dead server":                {make: func(s fixture) { s.fuse("tree/data", true); s.write("tree/more") }},
+		"unresponsive server":        {make: func(s fixture) { s.fuse("tree/data", false); s.write("tree/more") }},
+		"no permission to unmount":   {make: func(s fixture) { s.bind("tree/a/data"); s.write("tree/b") }, as: 65534, left: "tree/a/data"},
+		"file owned by root":         {make: func(s fixture) { s.write("tree/a/file"); s.write("tree/b") }, as: 65534, left: "tree/a/file"},
 	}
-	for way, remove := range removers(t) {
+	for method, remove := range removers(t) {
 		for name, c := range cases {
-			t.Run(way+"/"+name, func(t *testing.T) {
-				if way == "sh" && name == "newline" {
+			t.Run(method+"/"+name, func(t *testing.T) {
+				if method == "sh" && name == "newline" {
 					c.left = "/tree" // the script's list of mounts cannot represent a newline
 				}
-				s := stage{t, t.TempDir()}
+				s := fixture{t, t.TempDir()}
 				os.Chmod(filepath.Dir(s.dir), 0o755)
 				s.write("archive/file")
 				s.mkdir("archive/inner")
@@ -196,7 +196,7 @@ func TestRemoveMounted(t *testing.T) {
 				t.Cleanup(func() {
 					for unix.Unmount(s.path("archive"), unix.MNT_DETACH) == nil {
 					}
-					(&remover{view: newView()}).remove(unix.AT_FDCWD, s.path("tree"), "", 0)
+					(&remover{mounts: newMountDetector()}).remove(unix.AT_FDCWD, s.path("tree"), "", 0)
 				})
 				c.make(s)
 				cmd := remove(s.path("tree"))
@@ -237,8 +237,8 @@ func run(t *testing.T, cmd *exec.Cmd) string {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	late := time.AfterFunc(time.Minute, func() { cmd.Process.Kill() })
-	defer late.Stop()
+	timer := time.AfterFunc(time.Minute, func() { cmd.Process.Kill() })
+	defer timer.Stop()
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("%v: %s", err, out.String())
 	}

@@ -49,30 +49,30 @@ func RemoveExceptMounts(path string) error {
 		return err
 	}
 	defer dir.Close()
-	r := remover{view: newView(), keepMounts: true}
+	r := remover{mounts: newMountDetector(), keepMounts: true}
 	r.remove(int(dir.Fd()), filepath.Base(path), path, 0)
-	return r.left.err()
+	return r.leftover.err()
 }
 
 // RemoveIn removes name in an open directory as [Remove] does.
-func RemoveIn(dir *os.File, name string) error { return removeIn(dir, name, newView()) }
+func RemoveIn(dir *os.File, name string) error { return removeIn(dir, name, newMountDetector()) }
 
-func removeIn(dir *os.File, name string, v view) error {
+func removeIn(dir *os.File, name string, v mountDetector) error {
 	if name == "." || name == ".." || filepath.Base(name) != name {
 		return &fs.PathError{Op: "remove", Path: name, Err: fs.ErrInvalid}
 	}
-	r := remover{view: v}
+	r := remover{mounts: v}
 	r.remove(int(dir.Fd()), name, filepath.Join(dir.Name(), name), 0)
-	return r.left.err()
+	return r.leftover.err()
 }
 
 // A remover removes one tree. It refers to each directory by descriptor, so that replacing an element of a
 // path cannot redirect it elsewhere.
 type remover struct {
-	view view
-	left Leftover
-	top  int      // descriptor of the tree's top directory
-	deep []string // directories moved from below maxDepth into the top directory
+	mounts   mountDetector
+	leftover Leftover
+	top      int      // descriptor of the tree's top directory
+	deep     []string // directories moved from below maxDepth into the top directory
 
 	keepMounts bool // do not try to unmount
 }
@@ -92,7 +92,7 @@ func (r *remover) remove(dir int, name, path string, depth int) bool {
 			}
 			err = ErrMounted
 		}
-		return r.leave(path, err)
+		return r.recordFailure(path, err)
 	}
 }
 
@@ -104,7 +104,7 @@ func (r *remover) remove1(dir int, name string) (fd int, err error) {
 		return -1, nil
 	}
 	if errors.Is(err, unix.EBUSY) { // the file is in use, or another file is mounted on it
-		if mounted, e := r.view.mounted(dir, name); e == nil && mounted {
+		if mounted, e := r.mounts.mounted(dir, name); e == nil && mounted {
 			err = errCrossing
 		}
 		return -1, err
@@ -112,15 +112,15 @@ func (r *remover) remove1(dir int, name string) (fd int, err error) {
 	if e := unix.Unlinkat(dir, name, unix.AT_REMOVEDIR); e == nil || errors.Is(e, unix.ENOENT) {
 		return -1, nil
 	}
-	fd, e := r.view.enter(dir, name)
+	fd, e := r.mounts.enter(dir, name)
 	if errors.Is(e, unix.ENOTDIR) || errors.Is(e, unix.ELOOP) {
 		return -1, err // not a directory, so return the error of unlink
 	}
 	return fd, e
 }
 
-func (r *remover) leave(path string, err error) bool {
-	r.left.add(&fs.PathError{Op: "remove", Path: path, Err: err})
+func (r *remover) recordFailure(path string, err error) bool {
+	r.leftover.add(&fs.PathError{Op: "remove", Path: path, Err: err})
 	return false
 }
 
@@ -134,60 +134,60 @@ func (r *remover) removeDir(parent, fd int, name, path string, depth int) bool {
 	if depth >= maxDepth {
 		up := ".deep-" + rand.Text()
 		if err := unix.Renameat(parent, name, r.top, up); err != nil {
-			return r.leave(path, err)
+			return r.recordFailure(path, err)
 		}
 		r.deep = append(r.deep, up)
 		return true
 	}
-	before := r.left
+	before := r.leftover
 	var err error
 	for range maxPasses {
-		r.left = before // forget the last pass's errors: those paths are tried again
-		some := r.empty(f, path, depth)
+		r.leftover = before // forget the last pass's errors: those paths are tried again
+		removedAny := r.removeEntries(f, path, depth)
 		if depth == 0 {
 			for len(r.deep) > 0 {
 				up := r.deep[len(r.deep)-1]
 				r.deep = r.deep[:len(r.deep)-1]
-				some = r.remove(fd, up, filepath.Join(path, up), 1) || some
+				removedAny = r.remove(fd, up, filepath.Join(path, up), 1) || removedAny
 			}
 		}
 		if err = unix.Unlinkat(parent, name, unix.AT_REMOVEDIR); err == nil || errors.Is(err, unix.ENOENT) {
 			return true
 		}
-		if !some && !openUp(fd) {
+		if !removedAny && !makeAccessible(fd) {
 			break
 		}
 	}
-	if len(r.left.Errs) == len(before.Errs) && r.left.More == before.More {
-		r.leave(path, err) // no entry failed, so report the directory itself
+	if len(r.leftover.Errs) == len(before.Errs) && r.leftover.More == before.More {
+		r.recordFailure(path, err) // no entry failed, so report the directory itself
 	}
 	return false
 }
 
-// openUp gives the owner full access to a directory whose mode a worker has restricted. It reports whether
+// makeAccessible gives the owner full access to a directory whose mode a worker has restricted. It reports whether
 // it changed the mode.
-func openUp(fd int) bool {
+func makeAccessible(fd int) bool {
 	var st unix.Stat_t
 	return unix.Fstat(fd, &st) == nil && st.Mode&0o700 != 0o700 && unix.Fchmod(fd, 0o700) == nil
 }
 
-// empty removes the entries of a directory, and reports whether it removed any.
-func (r *remover) empty(f *os.File, path string, depth int) (some bool) {
+// removeEntries removes the entries of a directory, and reports whether it removed any.
+func (r *remover) removeEntries(f *os.File, path string, depth int) (removedAny bool) {
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
-		r.leave(path, err)
+		r.recordFailure(path, err)
 		return false
 	}
 	for {
 		names, err := f.Readdirnames(batch)
 		for _, n := range names {
-			some = r.remove(int(f.Fd()), n, filepath.Join(path, n), depth+1) || some
+			removedAny = r.remove(int(f.Fd()), n, filepath.Join(path, n), depth+1) || removedAny
 		}
 		if errors.Is(err, io.EOF) || err == nil && len(names) == 0 {
-			return some
+			return removedAny
 		}
 		if err != nil {
-			r.leave(path, err)
-			return some
+			r.recordFailure(path, err)
+			return removedAny
 		}
 	}
 }

@@ -59,7 +59,7 @@ func parse(pattern string) (*Glob, error) {
 		return nil, invalid(fmt.Errorf("the pattern is longer than %d bytes", wire.MaxPath))
 	}
 	g := &Glob{Pattern: pattern}
-	texts, ok := unbrace(pattern, maxGlobChoices)
+	texts, ok := expandBraces(pattern, maxGlobChoices)
 	if !ok {
 		return nil, invalid(fmt.Errorf("the braces expand to more than %d patterns", maxGlobChoices))
 	}
@@ -73,9 +73,9 @@ func parse(pattern string) (*Glob, error) {
 	return g, nil
 }
 
-// unbrace expands "x{a,b}" to "xa" and "xb". Braces that are unmatched or contain no comma are literal, as
-// in a shell. The result ok is false if there would be more than most patterns.
-func unbrace(pattern string, most int) (texts []string, ok bool) {
+// expandBraces expands "x{a,b}" to "xa" and "xb". Braces that are unmatched or contain no comma are literal, as
+// in a shell. The result ok is false if there would be more than limit patterns.
+func expandBraces(pattern string, limit int) (texts []string, ok bool) {
 	open, depth := -1, 0
 	var commas []int
 	for i := 0; i < len(pattern); i++ {
@@ -101,7 +101,7 @@ func unbrace(pattern string, most int) (texts []string, ok bool) {
 			}
 			from := open + 1
 			for _, to := range append(commas, i) {
-				more, ok := unbrace(pattern[:open]+pattern[from:to]+pattern[i+1:], most-len(texts))
+				more, ok := expandBraces(pattern[:open]+pattern[from:to]+pattern[i+1:], limit-len(texts))
 				if !ok {
 					return nil, false
 				}
@@ -111,7 +111,7 @@ func unbrace(pattern string, most int) (texts []string, ok bool) {
 			return texts, true
 		}
 	}
-	return []string{pattern}, most > 0
+	return []string{pattern}, limit > 0
 }
 
 func parseChoice(pattern string) (choice, error) {

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	askEvery         = 3 * time.Second // interval between checks that the launcher is reachable
+	probeInterval    = 3 * time.Second // interval between checks that the launcher is reachable
 	probeTimeout     = 5 * time.Second // a node that does not answer in this time counts as unreachable
-	retryDepot       = time.Minute     // delay before retrying a depot that did not accept a checkpoint
+	depotRetryDelay  = time.Minute     // delay before retrying a depot that did not accept a checkpoint
 	launcherStateTTL = 24 * time.Hour  // lifetime of the state for a job with no program on this node
 )
 
@@ -53,9 +53,9 @@ func OpenNote(key wire.Secret, sealed []byte) (n Note, err error) {
 
 // A launcherState is the state of a job's launcher, shared by the job's followers on one node.
 type launcherState struct {
-	asked  time.Time
-	away   bool
-	depots *wire.Depots // nil if the launcher has named no depots
+	probed  time.Time
+	offline bool
+	depots  *wire.Depots // nil if the launcher has named no depots
 }
 
 // updateLauncherState applies change to the state of the job's launcher, and returns the result.
@@ -65,7 +65,7 @@ func (f *Follower) updateLauncherState(change func(*launcherState)) launcherStat
 	defer n.mu.Unlock()
 	h, known := n.launchers[f.Job]
 	if !known {
-		maps.DeleteFunc(n.launchers, func(_ wire.JobID, h launcherState) bool { return time.Since(h.asked) > launcherStateTTL })
+		maps.DeleteFunc(n.launchers, func(_ wire.JobID, h launcherState) bool { return time.Since(h.probed) > launcherStateTTL })
 	}
 	change(&h)
 	n.launchers[f.Job] = h
@@ -81,9 +81,9 @@ func (f *Follower) launcherState() launcherState {
 func (f *Follower) watchLauncher(ctx context.Context) {
 	for due := !f.Task; ; due = false {
 		f.updateLauncherState(func(h *launcherState) {
-			due = due || time.Since(h.asked) >= askEvery+f.pollDelay()
+			due = due || time.Since(h.probed) >= probeInterval+f.pollDelay()
 			if due {
-				h.asked = time.Now()
+				h.probed = time.Now()
 			}
 		})
 		if due {
@@ -92,14 +92,14 @@ func (f *Follower) watchLauncher(ctx context.Context) {
 				return
 			}
 			f.updateLauncherState(func(h *launcherState) {
-				h.away = err != nil
+				h.offline = err != nil
 				if err == nil && reply.Depots != nil {
 					h.depots = reply.Depots
 				}
 			})
 		}
 		f.wakeDepositor()
-		if !backoff.Sleep(ctx, askEvery+f.pollDelay()) {
+		if !backoff.Sleep(ctx, probeInterval+f.pollDelay()) {
 			return
 		}
 	}
@@ -112,11 +112,11 @@ func (f *Follower) wakeDepositor() {
 	}
 }
 
-func (f *Follower) depositWhileAway(ctx context.Context) {
+func (f *Follower) depositWhileOffline(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
 		case <-f.changed:
-			if f.launcherState().away {
+			if f.launcherState().offline {
 				f.deposit(ctx)
 			}
 		case <-ctx.Done():
@@ -140,7 +140,7 @@ func (f *Follower) deposit(ctx context.Context) {
 		use := f.deposited[hub.ID]
 		switch {
 		case use.has == m.Checkpoint:
-		case time.Since(use.failed) < retryDepot:
+		case time.Since(use.failed) < depotRetryDelay:
 		case f.depositAt(ctx, hub, depots, m) == nil:
 			use.has = m.Checkpoint
 		case ctx.Err() != nil || f.node.Held(m.Version.Ticket) == nil: // newer checkpoints have replaced this one
@@ -177,7 +177,7 @@ func (f *Follower) depositAt(ctx context.Context, hub wire.Address, depots *wire
 }
 
 // withdraw asks the depots to drop the checkpoints of a program that succeeded. Many tasks may succeed
-// while the launcher is away, and their checkpoints would fill the depots.
+// while the launcher is disconnected, and their checkpoints would fill the depots.
 func (f *Follower) withdraw(ctx context.Context) {
 	for hub, use := range f.deposited {
 		if use.has > 0 {

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	depositsOfOne = 3        // limit per worker or task; several are stored so that all ranks have a step in common
-	maxDeposits   = 32 << 10 // limit per job
-	maxDepositing = 4        // concurrent deposits; few, because a hub runs on a login node
+	maxDepositsPerRank = 3        // limit per worker or task; several are stored so that all ranks have a step in common
+	maxDeposits        = 32 << 10 // limit per job
+	maxDepositing      = 4        // concurrent deposits; few, because a hub runs on a login node
 )
 
 // A depot holds the checkpoints that pilots have sent to a hub for one job. The node's mutex guards it.
@@ -35,7 +35,7 @@ var errNoDepot = errors.New("this node does not store checkpoints for the job")
 
 // manageDepot opens, renews or closes a depot, and lists its deposits.
 func (n *Node) manageDepot(o *wire.DepotOrder) (list []wire.Deposited) {
-	defer n.tellLease()
+	defer n.updateLeases()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	d := n.depots[o.Ticket]
@@ -51,9 +51,9 @@ func (n *Node) manageDepot(o *wire.DepotOrder) (list []wire.Deposited) {
 	return list
 }
 
-// tellLease closes the depots whose lease has expired, and keeps the node running for the longest
+// updateLeases closes the depots whose lease has expired, and keeps the node running for the longest
 // remaining lease.
-func (n *Node) tellLease() {
+func (n *Node) updateLeases() {
 	var longest time.Duration
 	var unwanted []deposit
 	n.mu.Lock()
@@ -119,8 +119,8 @@ func (n *Node) addDeposit(from wire.NodeID, m *wire.Deposit, v *snapshot.Version
 	d.count, d.renewed = d.count+1, time.Now()
 	d.deposits = append(d.deposits, deposit{wire.Deposited{Seq: d.count, From: from, Ticket: ticket, Note: m.Note}, m.Rank})
 	n.mu.Unlock()
-	n.evict(d, from, m.Rank, depositsOfOne)
-	n.tellLease()
+	n.evict(d, from, m.Rank, maxDepositsPerRank)
+	n.updateLeases()
 	return nil
 }
 

@@ -21,15 +21,15 @@ import (
 )
 
 const (
-	liveEvery   = time.Second           // shortest interval between live versions
-	liveRate    = 1250                  // versions per second from all workers: with 10,000, each sends every 8 s
-	takePause   = 20 * time.Millisecond // shortest interval between checks for a new checkpoint
-	callTimeout = 30 * time.Second      // timeout of a call that transfers no files
-	lastCall    = 5 * time.Second       // replaces callTimeout after the program has ended
-	lastTimeout = 5 * time.Minute       // timeout for the last checkpoint to be stored safely
-	rejoinTime  = 15 * time.Second      // time for a new launcher to learn which tasks run here
-	maxWaiting  = 2                     // checkpoints not yet announced to the launcher
-	maxRestores = 4                     // checkpoints that one attempt tries to restore
+	minLiveInterval        = time.Second           // shortest interval between live versions
+	liveRate               = 1250                  // versions per second from all workers: with 10,000, each sends every 8 s
+	takePause              = 20 * time.Millisecond // shortest interval between checks for a new checkpoint
+	callTimeout            = 30 * time.Second      // timeout of a call that transfers no files
+	finalCallTimeout       = 5 * time.Second       // replaces callTimeout after the program has ended
+	finalCheckpointTimeout = 5 * time.Minute       // timeout for the last checkpoint to be stored safely
+	rejoinTime             = 15 * time.Second      // time for a new launcher to learn which tasks run here
+	maxWaiting             = 2                     // checkpoints not yet announced to the launcher
+	maxRestores            = 4                     // checkpoints that one attempt tries to restore
 )
 
 // callBackoff paces repeated requests to the launcher.
@@ -50,7 +50,7 @@ type Program struct {
 	// Launcher returns the job's launcher, which changes when another launcher takes over a sweep. Its
 	// second result is true while a manager acts in the launcher's place. Launcher is called from several
 	// goroutines.
-	Launcher func() (id wire.NodeID, away bool)
+	Launcher func() (id wire.NodeID, offline bool)
 	// Processes is [snapshot.Config.Processes].
 	Processes func() []int
 }
@@ -59,20 +59,20 @@ type Program struct {
 // order Start, End, Complete, Finish, Close. They do nothing on a nil Follower.
 type Follower struct {
 	Program
-	node   *Node
-	live   *snapshot.Live        // nil if the program has no live globs
-	points *snapshot.Checkpoints // nil if the program has no checkpoint globs
-	rest   *snapshot.Live        // the files that a restart from a checkpoint would lose; nil if the program has no checkpoint globs
+	node        *Node
+	live        *snapshot.Live        // nil if the program has no live globs
+	checkpoints *snapshot.Checkpoints // nil if the program has no checkpoint globs
+	otherFiles  *snapshot.Live        // the files that a restart from a checkpoint would lose; nil if the program has no checkpoint globs
 
-	stop    context.CancelFunc
-	running sync.WaitGroup
-	waiting chan *wire.NewVersion // checkpoints and warnings to announce to the launcher
-	newest  *wire.NewVersion      // the newest checkpoint
-	unsure  wire.Ticket           // ticket of a checkpoint whose announcement got no answer
-	count   uint32
-	resumed bool // the program started from a checkpoint
-	killed  bool // the directory may contain a partly written checkpoint
-	well    bool // the program exited by itself with status 0
+	stop        context.CancelFunc
+	running     sync.WaitGroup
+	waiting     chan *wire.NewVersion // checkpoints and warnings to announce to the launcher
+	newest      *wire.NewVersion      // the newest checkpoint
+	unconfirmed wire.Ticket           // ticket of a checkpoint whose announcement got no answer
+	count       uint32
+	resumed     bool // the program started from a checkpoint
+	killed      bool // the directory may contain a partly written checkpoint
+	succeeded   bool // the program exited by itself with status 0
 
 	latest    atomic.Pointer[wire.NewVersion] // a copy of newest
 	changed   chan struct{}                   // signals that there may be something to deposit; capacity 1
@@ -92,10 +92,10 @@ func (n *Node) Follow(p Program) (f *Follower, err error) {
 		return nil, fmt.Errorf("--live: %w", err)
 	}
 	if cfg.Globs, err = glob.ParseList(p.Checkpoint); len(cfg.Globs) > 0 {
-		f.points, err = snapshot.NewCheckpoints(cfg)
+		f.checkpoints, err = snapshot.NewCheckpoints(cfg)
 	}
-	if err == nil && f.points != nil {
-		f.rest, err = newRest(cfg, p)
+	if err == nil && f.checkpoints != nil {
+		f.otherFiles, err = watchOtherFiles(cfg, p)
 	}
 	if err != nil {
 		f.Close()
@@ -104,13 +104,13 @@ func (n *Node) Follow(p Program) (f *Follower, err error) {
 	return f, nil
 }
 
-// newRest watches the live files, and the result files that are not part of the checkpoint.
-func newRest(cfg snapshot.Config, p Program) (*snapshot.Live, error) {
+// watchOtherFiles watches the live files, and the result files that are not part of the checkpoint.
+func watchOtherFiles(cfg snapshot.Config, p Program) (*snapshot.Live, error) {
 	matches, err := snapshot.Previewed(p.Live, p.Outputs, p.Checkpoint)
 	if err != nil {
 		return nil, err
 	}
-	return snapshot.NewRest(cfg, matches)
+	return snapshot.NewFinal(cfg, matches)
 }
 
 // Start restores the checkpoint that the launcher selects, if this attempt can have one, and starts
@@ -119,7 +119,7 @@ func (f *Follower) Start(ctx context.Context) error {
 	if f == nil {
 		return nil
 	}
-	if f.points != nil && (f.Of.Attempt > 1 || f.Resume) {
+	if f.checkpoints != nil && (f.Of.Attempt > 1 || f.Resume) {
 		if err := f.restore(ctx); err != nil {
 			return fmt.Errorf("restore the checkpoint: %w", err)
 		}
@@ -128,36 +128,36 @@ func (f *Follower) Start(ctx context.Context) error {
 	if f.live != nil {
 		f.running.Go(func() { f.sendLive(ctx) })
 	}
-	if f.points != nil {
+	if f.checkpoints != nil {
 		f.running.Go(func() { f.takeCheckpoints(ctx) })
-		f.running.Go(func() { f.tellCheckpoints(ctx) })
+		f.running.Go(func() { f.announceCheckpoints(ctx) })
 		f.running.Go(func() { f.watchLauncher(ctx) })
-		f.running.Go(func() { f.depositWhileAway(ctx) })
+		f.running.Go(func() { f.depositWhileOffline(ctx) })
 	}
 	return nil
 }
 
 // End stops the sending when the program has ended. The argument stopRequested reports whether the program
 // was asked to stop.
-func (f *Follower) End(told bool, exit wire.Exit) {
+func (f *Follower) End(stopRequested bool, exit wire.Exit) {
 	if f == nil {
 		return
 	}
 	f.stop()
 	f.running.Wait()
-	f.well = !told && exit.OK()
-	f.killed = !told || exit.Reason == wire.ExitLost || exit.Signal != 0 || exit.Code == 128+int32(syscall.SIGKILL)
+	f.succeeded = !stopRequested && exit.OK()
+	f.killed = !stopRequested || exit.Reason == wire.ExitLost || exit.Signal != 0 || exit.Code == 128+int32(syscall.SIGKILL)
 }
 
 // Complete ensures that the directory contains a complete checkpoint, for a directory that is passed
 // unchanged to the next attempt. It reports whether it had to remove files.
 func (f *Follower) Complete(ctx context.Context) (removed bool, err error) {
-	if f == nil || f.points == nil || !f.killed {
+	if f == nil || f.checkpoints == nil || !f.killed {
 		return false, nil
 	}
-	v, _ := f.points.TakeRest(ctx) // on failure, the previous checkpoint is used
+	v, _ := f.checkpoints.TakeAfterFailure(ctx) // on failure, the previous checkpoint is used
 	v.Release()
-	return f.points.RollBack(ctx)
+	return f.checkpoints.RollBack(ctx)
 }
 
 // Finish removes the checkpoint marker from a directory that contains results. If again is true, the
@@ -165,62 +165,62 @@ func (f *Follower) Complete(ctx context.Context) (removed bool, err error) {
 // long as the launcher or a depot answers. It then sends the other files, which a restart from that
 // checkpoint will not write again.
 func (f *Follower) Finish(ctx context.Context, again bool) {
-	if f == nil || f.points == nil {
+	if f == nil || f.checkpoints == nil {
 		return
 	}
 	defer os.Remove(filepath.Join(f.Dir, snapshot.MarkerName))
-	if f.well {
+	if f.succeeded {
 		f.withdraw(ctx)
 	}
 	if !again {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, lastTimeout)
+	ctx, cancel := context.WithTimeout(ctx, finalCheckpointTimeout)
 	defer cancel()
-	take := f.points.TakeAll
+	take := f.checkpoints.TakeAll
 	if f.killed {
-		take = f.points.TakeRest
+		take = f.checkpoints.TakeAfterFailure
 	}
 	v, err := take(ctx)
 	f.queue(ctx, v, err)
-	if f.launcherState().away {
+	if f.launcherState().offline {
 		f.deposit(ctx)
 	}
 	for len(f.waiting) > 0 {
 		if m := <-f.waiting; m != f.newest {
-			f.tell(ctx, m, lastCall)
+			f.announce(ctx, m, finalCallTimeout)
 		}
 	}
 	if f.newest != nil {
-		if f.unsure == f.newest.Version.Ticket {
-			f.unsure = wire.Ticket{}
+		if f.unconfirmed == f.newest.Version.Ticket {
+			f.unconfirmed = wire.Ticket{}
 		}
 		f.newest.Last = true
-		if !f.tell(ctx, f.newest, lastCall) {
+		if !f.announce(ctx, f.newest, finalCallTimeout) {
 			f.deposit(ctx)
 			return
 		}
 	}
 	if f.newest != nil || f.resumed {
-		f.sendRest(ctx)
+		f.sendOtherFiles(ctx)
 	}
 }
 
-// sendRest sends the files of a program that has ended as its last live files. It does not wait for a
-// launcher that is away.
-func (f *Follower) sendRest(ctx context.Context) {
-	if _, away := f.Launcher(); away || f.launcherState().away {
+// sendOtherFiles sends the files of a program that has ended as its last live files. It does not wait for a
+// launcher that is disconnected.
+func (f *Follower) sendOtherFiles(ctx context.Context) {
+	if _, offline := f.Launcher(); offline || f.launcherState().offline {
 		return
 	}
-	v, err := f.rest.TakeAll(ctx)
+	v, err := f.otherFiles.TakeAll(ctx)
 	if v != nil {
 		m := &wire.NewVersion{Job: f.Job, Of: f.Of, Version: f.node.Hold(v), Blobs: v.Blobs(ctx, maxInline)}
 		defer f.node.Drop(m.Version.Ticket)
-		_, err = f.ask(ctx, m, lastTimeout)
+		_, err = f.callWithRetry(ctx, m, finalCheckpointTimeout)
 	}
 	if err != nil {
 		err = fmt.Errorf("cannot save the files of attempt %d that are outside the checkpoint: %w", f.Of.Attempt, err)
-		f.tell(context.WithoutCancel(ctx), f.warning("--checkpoint", err), lastCall)
+		f.announce(context.WithoutCancel(ctx), f.warning("--checkpoint", err), finalCallTimeout)
 	}
 }
 
@@ -231,33 +231,33 @@ func (f *Follower) Close() {
 	}
 	f.stop()
 	f.running.Wait()
-	f.node.Drop(f.unsure)
+	f.node.Drop(f.unconfirmed)
 	for len(f.waiting) > 0 {
 		f.node.Drop((<-f.waiting).Version.Ticket)
 	}
 	if f.live != nil {
 		f.live.Close()
 	}
-	if f.points != nil {
-		f.points.Close()
+	if f.checkpoints != nil {
+		f.checkpoints.Close()
 	}
 }
 
-// errAway means that a manager is acting in the launcher's place.
-var errAway = errors.New("the launcher is disconnected")
+// errLauncherOffline means that a manager is acting in the launcher's place.
+var errLauncherOffline = errors.New("the launcher is disconnected")
 
-// ask repeats a message until the launcher answers or ctx ends, which happens at the latest when the job's
+// callWithRetry repeats a message until the launcher answers or ctx ends, which happens at the latest when the job's
 // lease expires. It does not wait for an absent launcher after the program has ended, or when a task
 // requests its checkpoint, so that the site can continue without the launcher.
-func (f *Follower) ask(ctx context.Context, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
+func (f *Follower) callWithRetry(ctx context.Context, m wire.Message, timeout time.Duration) (*wire.VersionReply, error) {
 	_, wanted := m.(*wire.CheckpointWanted)
-	last := within == lastCall || within == lastTimeout
+	last := timeout == finalCallTimeout || timeout == finalCheckpointTimeout
 	var refused time.Time // when the launcher first replied that the attempt is unknown
 	for pause := callBackoff.First; ; pause = callBackoff.Next(pause) {
-		if _, away := f.Launcher(); away && wanted {
-			return nil, errAway
+		if _, offline := f.Launcher(); offline && wanted {
+			return nil, errLauncherOffline
 		}
-		reply, err := f.call(ctx, m, within)
+		reply, err := f.call(ctx, m, timeout)
 		if err == nil && reply.Unknown && refused.IsZero() {
 			refused = time.Now()
 		}
@@ -275,20 +275,20 @@ func (f *Follower) ask(ctx context.Context, m wire.Message, within time.Duration
 }
 
 // call sends a message to the current launcher. It gives up if another node takes the launcher's place.
-func (f *Follower) call(ctx context.Context, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
-	to, wasAway := f.Launcher()
+func (f *Follower) call(ctx context.Context, m wire.Message, timeout time.Duration) (*wire.VersionReply, error) {
+	to, wasOffline := f.Launcher()
 	ctx, cancel := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	defer cancel()
 	watcher.Go(func() {
 		for backoff.Sleep(ctx, time.Second) {
-			if now, away := f.Launcher(); now != to || away && !wasAway {
+			if now, offline := f.Launcher(); now != to || offline && !wasOffline {
 				cancel()
 			}
 		}
 	})
-	return f.node.call(ctx, to, m, within)
+	return f.node.call(ctx, to, m, timeout)
 }
 
 // pollDelay returns the extra pause that limits the repeated calls of all workers together to a few
@@ -296,12 +296,12 @@ func (f *Follower) call(ctx context.Context, m wire.Message, within time.Duratio
 func (f *Follower) pollDelay() time.Duration { return time.Duration(f.Workers) * 3 * time.Millisecond }
 
 func (f *Follower) restore(ctx context.Context) (err error) {
-	saved, _ := f.points.TakeAll(ctx) // avoid fetching files that an earlier attempt left here
+	saved, _ := f.checkpoints.TakeAll(ctx) // avoid fetching files that an earlier attempt left here
 	defer saved.Release()
 	wanted := &wire.CheckpointWanted{Job: f.Job, Of: f.Of}
 	for range maxRestores {
-		reply, refused := f.ask(ctx, wanted, callTimeout)
-		if errors.Is(refused, errAway) { // only the launcher knows where the checkpoint is
+		reply, refused := f.callWithRetry(ctx, wanted, callTimeout)
+		if errors.Is(refused, errLauncherOffline) { // only the launcher knows where the checkpoint is
 			return nil
 		}
 		if refused != nil {
@@ -312,7 +312,7 @@ func (f *Follower) restore(ctx context.Context) (err error) {
 			v, err = f.fetch(ctx, reply)
 		}
 		if err == nil {
-			r, err := f.points.Restore(ctx, v, reply.SameSite)
+			r, err := f.checkpoints.Restore(ctx, v, reply.SameSite)
 			f.resumed = len(v.Files) > 0
 			v.Release()
 			f.warnOfSkipped(ctx, r.Inputs, "a checkpoint from another site does not replace the job's inputs, so the program starts with the original")
@@ -330,13 +330,13 @@ func (f *Follower) restore(ctx context.Context) (err error) {
 // warnOfSkipped warns the user about entries of a checkpoint that were not restored, if there are any.
 func (f *Follower) warnOfSkipped(ctx context.Context, names []string, why string) {
 	if len(names) > 0 {
-		f.tell(ctx, f.warning("--checkpoint", fmt.Errorf("%s %s", why, strings.Join(names, ", "))), lastCall)
+		f.announce(ctx, f.warning("--checkpoint", fmt.Errorf("%s %s", why, strings.Join(names, ", "))), finalCallTimeout)
 	}
 }
 
 // fetch downloads a checkpoint. It tries a peer before the launcher, whose link is the slowest.
 func (f *Follower) fetch(ctx context.Context, at *wire.VersionReply) (*snapshot.Version, error) {
-	filter := snapshot.Filter{Allows: snapshot.InCheckpoint(f.points.Globs)}
+	filter := snapshot.Filter{Allows: snapshot.InCheckpoint(f.checkpoints.Globs)}
 	if at.Copy != nil {
 		if v, err := f.node.Decrypt(ctx, at.Version, at.Copy, filter); err == nil || len(at.From) == 0 {
 			return v, err
@@ -351,7 +351,7 @@ func (f *Follower) sendLive(ctx context.Context) {
 	send := func(v *snapshot.Version) error {
 		m := &wire.NewVersion{Job: f.Job, Of: f.Of, Version: f.node.Hold(v), Blobs: v.Blobs(ctx, maxInline)}
 		defer f.node.Drop(m.Version.Ticket)
-		_, err := f.ask(ctx, m, TransferTimeout)
+		_, err := f.callWithRetry(ctx, m, TransferTimeout)
 		return err
 	}
 	if none := snapshot.New(f.node.Store); f.Of.Attempt > 1 && none.Seal() == nil {
@@ -360,19 +360,19 @@ func (f *Follower) sendLive(ctx context.Context) {
 	turn := time.Duration(f.Workers) * time.Second / liveRate
 	launcher, _ := f.Launcher()
 	// Add jitter, so that workers that start together do not all call at once.
-	for pause, failures := liveEvery+rand.N(turn+1), 0; backoff.Sleep(ctx, pause); {
+	for pause, failures := minLiveInterval+rand.N(turn+1), 0; backoff.Sleep(ctx, pause); {
 		if now, _ := f.Launcher(); now != launcher { // the new launcher has none of the files
 			launcher = now
-			f.live.Forget()
+			f.live.ResendAll()
 		}
 		began := time.Now()
 		v, err := f.live.Take(ctx, began)
-		pause = max(liveEvery, 2*time.Since(began))
+		pause = max(minLiveInterval, 2*time.Since(began))
 		if err != nil {
-			f.tell(ctx, f.warning("--live", err), callTimeout)
+			f.announce(ctx, f.warning("--live", err), callTimeout)
 		} else if v != nil {
 			if err = send(v); err != nil {
-				f.live.Forget()
+				f.live.ResendAll()
 			}
 			pause = max(pause, turn)
 		}
@@ -391,15 +391,15 @@ func (f *Follower) warning(flag string, err error) *wire.NewVersion {
 }
 
 func (f *Follower) takeCheckpoints(ctx context.Context) {
-	for f.points.Wait(ctx); ctx.Err() == nil; f.points.Wait(ctx) {
+	for f.checkpoints.Wait(ctx); ctx.Err() == nil; f.checkpoints.Wait(ctx) {
 		began := time.Now()
-		v, err := f.points.Take(ctx, began)
+		v, err := f.checkpoints.Take(ctx, began)
 		f.queue(ctx, v, err)
 		pause := takePause
 		if v == nil { // limit unsuccessful checks to a small share of a core
 			pause = min(max(pause, 10*time.Since(began)), callBackoff.Max)
 		}
-		f.points.Pause(ctx, pause)
+		f.checkpoints.Pause(ctx, pause)
 	}
 }
 
@@ -429,21 +429,21 @@ func (f *Follower) queue(ctx context.Context, v *snapshot.Version, err error) {
 	f.waiting <- f.newest // cannot block: there is no other sender
 }
 
-// tellCheckpoints announces each checkpoint, and the newest one again to a launcher that takes over.
-func (f *Follower) tellCheckpoints(ctx context.Context) {
-	tick := time.NewTicker(askEvery)
+// announceCheckpoints announces each checkpoint, and the newest one again to a launcher that takes over.
+func (f *Follower) announceCheckpoints(ctx context.Context) {
+	tick := time.NewTicker(probeInterval)
 	defer tick.Stop()
 	launcher, _ := f.Launcher()
 	for ctx.Err() == nil {
 		select {
 		case m := <-f.waiting:
-			if !f.tell(ctx, m, callTimeout) {
-				f.unsure = m.Version.Ticket
+			if !f.announce(ctx, m, callTimeout) {
+				f.unconfirmed = m.Version.Ticket
 			}
 		case <-tick.C:
 			now, _ := f.Launcher()
 			if m := f.latest.Load(); m != nil && now != launcher {
-				f.tell(ctx, m, callTimeout)
+				f.announce(ctx, m, callTimeout)
 			}
 			launcher = now
 		case <-ctx.Done():
@@ -451,10 +451,10 @@ func (f *Follower) tellCheckpoints(ctx context.Context) {
 	}
 }
 
-// tell announces a checkpoint or a warning to the launcher, and reports whether the launcher answered.
+// announce announces a checkpoint or a warning to the launcher, and reports whether the launcher answered.
 // Once the launcher has accepted a checkpoint, it decides when the checkpoint is dropped.
-func (f *Follower) tell(ctx context.Context, m *wire.NewVersion, within time.Duration) (answered bool) {
-	reply, err := f.ask(ctx, m, within)
+func (f *Follower) announce(ctx context.Context, m *wire.NewVersion, timeout time.Duration) (answered bool) {
+	reply, err := f.callWithRetry(ctx, m, timeout)
 	if reply != nil && err != nil {
 		f.node.Drop(m.Version.Ticket)
 	}

@@ -212,16 +212,16 @@ func serve(ctx context.Context, s *transport.Stream, m wire.Message, answer Answ
 }
 
 // call sends a message to a node and waits for its reply. An error means that no reply arrived in time.
-func (n *Node) call(ctx context.Context, to wire.NodeID, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
-	ctx, cancel := context.WithTimeout(ctx, within)
+func (n *Node) call(ctx context.Context, to wire.NodeID, m wire.Message, timeout time.Duration) (*wire.VersionReply, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return transport.Call[wire.VersionReply](ctx, n.Endpoint, to, wire.StreamVersions, m)
 }
 
-// Order sends a message to a node and waits up to within for the reply. It also returns an error if the
+// Order sends a message to a node and waits up to timeout for the reply. It also returns an error if the
 // node refuses the request.
-func (n *Node) Order(ctx context.Context, to wire.NodeID, m wire.Message, within time.Duration) (*wire.VersionReply, error) {
-	reply, err := n.call(ctx, to, m, within)
+func (n *Node) Order(ctx context.Context, to wire.NodeID, m wire.Message, timeout time.Duration) (*wire.VersionReply, error) {
+	reply, err := n.call(ctx, to, m, timeout)
 	if err == nil && reply.Error != "" {
 		err = errors.New(reply.Error)
 	}

@@ -29,41 +29,41 @@ func TestStrangers(t *testing.T) {
 	}
 }
 
-func TestDepot(t *testing.T) {
+func TestDepotEvictsAndListsDeposits(t *testing.T) {
 	n, ticket := New(filepath.Join(t.TempDir(), "chunks")), wire.Ticket{1}
-	var stays time.Duration
-	n.Needed = func(d time.Duration) { stays = d }
+	var lease time.Duration
+	n.Needed = func(d time.Duration) { lease = d }
 	var pilot, other transport.Peer
 	pilot.ID, other.ID = wire.NodeID{1}, wire.NodeID{2}
-	give := func(from transport.Peer, count int) {
+	addDeposits := func(from transport.Peer, count int) {
 		for range count {
 			if err := n.addDeposit(from.ID, &wire.Deposit{Depot: ticket}, snapshot.New(n.Store)); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	lists := func(after uint64, held int, want ...uint64) {
+	checkList := func(after uint64, held int, want ...uint64) {
 		t.Helper()
 		var got []uint64
 		for _, x := range n.manageDepot(&wire.DepotOrder{Ticket: ticket, Lease: time.Hour, After: after}) {
 			got = append(got, x.Seq)
 		}
-		if !slices.Equal(got, want) || len(n.held) != held || stays < time.Hour/2 {
-			t.Errorf("the depot lists %v, holds %d versions and has a lease of %v; want %v and %d", got, len(n.held), stays, want, held)
+		if !slices.Equal(got, want) || len(n.held) != held || lease < time.Hour/2 {
+			t.Errorf("the depot lists %v, holds %d versions and has a lease of %v; want %v and %d", got, len(n.held), lease, want, held)
 		}
 	}
-	lists(0, 0)
+	checkList(0, 0)
 	if _, err := n.Orders(t.Context(), pilot, &wire.Deposit{Depot: wire.Ticket{2}}); !errors.Is(err, errNoDepot) {
 		t.Errorf("deposit with a wrong ticket: got %v, want errNoDepot", err)
 	}
-	give(pilot, 5)
-	give(other, 4) // a pilot cannot evict or withdraw the deposits of another pilot
+	addDeposits(pilot, 5)
+	addDeposits(other, 4) // a pilot cannot evict or withdraw the deposits of another pilot
 	n.Orders(t.Context(), other, &wire.Deposit{Depot: ticket, Done: true})
-	lists(0, 3, 3, 4, 5)
-	give(pilot, 1)
-	lists(0, 4, 3, 4, 5, 10) // listed deposits are not evicted, because the launcher may rely on them
-	lists(5, 4, 10)
-	if n.manageDepot(&wire.DepotOrder{Ticket: ticket}); len(n.held) != 3 || stays != 0 {
-		t.Errorf("after closing the depot: %d versions held, lease %v; want 3 and 0", len(n.held), stays)
+	checkList(0, 3, 3, 4, 5)
+	addDeposits(pilot, 1)
+	checkList(0, 4, 3, 4, 5, 10) // listed deposits are not evicted, because the launcher may rely on them
+	checkList(5, 4, 10)
+	if n.manageDepot(&wire.DepotOrder{Ticket: ticket}); len(n.held) != 3 || lease != 0 {
+		t.Errorf("after closing the depot: %d versions held, lease %v; want 3 and 0", len(n.held), lease)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
-func TestSmallVersionTravelsAsBlobs(t *testing.T) {
+func TestSmallVersionIsSentInline(t *testing.T) {
 	newStore := func() *store.Store {
 		return store.OpenLazy(filepath.Join(t.TempDir(), "chunks"), func(string) (int64, error) { return 1 << 20, nil })
 	}

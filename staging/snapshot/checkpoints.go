@@ -35,7 +35,7 @@ const (
 
 // InCheckpoint returns a function that reports whether a path may be part of a checkpoint.
 func InCheckpoint(globs glob.List) func(name string) bool {
-	return func(name string) bool { return name == MarkerName || globs.Match(name) && !isOurs(name) }
+	return func(name string) bool { return name == MarkerName || globs.Match(name) && !isInternal(name) }
 }
 
 // StepOf returns the number in a checkpoint's marker, or [wire.NoStep].
@@ -62,7 +62,7 @@ type Checkpoints struct {
 // A state is a version together with the stamps that its files had in the directory.
 type state struct {
 	version *Version // nil if there is no such state
-	files   map[string]taken
+	files   map[string]capturedFile
 }
 
 // NewCheckpoints starts watching a directory for checkpoints. Call it when the directory contains the
@@ -135,7 +135,7 @@ func (c *Checkpoints) Take(ctx context.Context, now time.Time) (*Version, error)
 		return nil, nil
 	}
 	next := c.pending
-	c.pending, c.events.news = state{}, true // more files may have been closed meanwhile
+	c.pending, c.events.pending = state{}, true // more files may have been closed meanwhile
 	if len(c.Processes()) == 0 {
 		next.version.Release()
 		return nil, nil
@@ -150,16 +150,16 @@ func (c *Checkpoints) TakeAll(ctx context.Context) (*Version, error) {
 	return c.commit(next), err
 }
 
-// TakeRest returns a checkpoint that a program completed just before it failed or was killed, or nil if
+// TakeAfterFailure returns a checkpoint that a program completed just before it failed or was killed, or nil if
 // there is none.
-func (c *Checkpoints) TakeRest(ctx context.Context) (*Version, error) {
+func (c *Checkpoints) TakeAfterFailure(ctx context.Context) (*Version, error) {
 	if v, marked, err := c.takeMarked(ctx); marked {
 		return v, err
 	}
 	c.events.drain()
 	next, _, err := c.read(ctx, func(list []*entry) {
 		for _, e := range list {
-			e.whole = e.info.IsDir() || c.events.renamed(e.Path)
+			e.complete = e.info.IsDir() || c.events.renamed(e.Path)
 		}
 	})
 	return c.commit(next), err
@@ -180,7 +180,7 @@ func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, 
 	next, unfinished, err := c.read(ctx, func(list []*entry) {
 		c.events.drain()
 		for _, e := range list {
-			e.whole = e.info.IsDir() || e.stamp.ctime <= c.marker.ctime && !c.events.writtenAfter(e.Path, MarkerName)
+			e.complete = e.info.IsDir() || e.stamp.ctime <= c.marker.ctime && !c.events.writtenAfter(e.Path, MarkerName)
 		}
 	})
 	if ctx.Err() != nil {
@@ -221,8 +221,8 @@ func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next stat
 	if err != nil {
 		return state{}, "", err
 	}
-	next = state{New(c.Store), make(map[string]taken)}
-	keep := func(old taken) bool {
+	next = state{New(c.Store), make(map[string]capturedFile)}
+	keep := func(old capturedFile) bool {
 		if slices.ContainsFunc(old.Chunks, func(c wire.Chunk) bool { return !next.version.claim(c) }) {
 			return false
 		}
@@ -235,17 +235,17 @@ func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next stat
 			changed = append(changed, name)
 		}
 	}
-	news := false
+	updated := false
 	err = c.each(changed, func(list []*entry) error {
 		judge(list)
 		for _, e := range list {
-			if e.whole {
+			if e.complete {
 				if _, err := e.read(ctx, next.version, nil, false); err != nil {
 					return err
 				}
 			}
-			if e.whole {
-				next.files[e.Path], news = e.taken, news || !e.info.IsDir()
+			if e.complete {
+				next.files[e.Path], updated = e.capturedFile, updated || !e.info.IsDir()
 			} else {
 				unfinished = e.Path
 			}
@@ -256,13 +256,13 @@ func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next stat
 	// name.
 	for name, old := range c.last.files {
 		if _, ok := next.files[name]; !ok && unfinished != "" && (found[name] != stamp{} || !c.replaced(name, next)) {
-			news = keep(old) && news
+			updated = keep(old) && updated
 		}
 	}
-	if err == nil && news {
+	if err == nil && updated {
 		err = seal(next.version, next.files)
 	}
-	if err != nil || !news {
+	if err != nil || !updated {
 		next.version.Release()
 		next = state{}
 	}
@@ -320,11 +320,11 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 	if err != nil {
 		return r, err
 	}
-	there := make(map[string]bool)
+	present := make(map[string]bool)
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(found))) {
 		old, isDir := c.last.files[name], found[name].mode.IsDir()
 		if f := v.Find(name); f != nil && old.stamp == found[name] && f.Equal(&old.File) {
-			there[name] = true
+			present[name] = true
 		} else if err := root.Remove(name); err != nil && !isDir {
 			return r, err
 		} else {
@@ -334,7 +334,7 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 	var missing []File
 	for _, f := range v.Files {
 		switch {
-		case there[f.Path]:
+		case present[f.Path]:
 		case tree.IsBelowLink(root, f.Path):
 			r.Links = append(r.Links, f.Path)
 		case !replaceInputs && c.replacesInput(root, &f):
@@ -353,11 +353,11 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 		return r, err
 	}
 	// Skipped entries must not reappear in a rollback, or become part of this site's checkpoints.
-	next := state{v.Clone(), make(map[string]taken)}
+	next := state{v.Clone(), make(map[string]capturedFile)}
 	next.version.Files = nil
 	for _, f := range v.Files {
 		if s, ok := found[f.Path]; ok {
-			next.files[f.Path] = taken{f, s, true}
+			next.files[f.Path] = capturedFile{f, s, true}
 			next.version.Files = append(next.version.Files, f)
 		}
 	}

@@ -28,25 +28,25 @@ type Live struct {
 	*scanner
 	listening bool
 	ended     bool // the program has ended, so no file is still being written
-	sent      map[string]taken
+	sent      map[string]capturedFile
 	open      map[string]time.Time // when each unfinished file was first seen
 }
 
 // NewLive returns a Live for the files that match cfg.Globs. Call it before the program starts. Files that
 // exist then are taken only if they change.
 func NewLive(cfg Config) (*Live, error) {
-	t, err := newScanner(cfg, func(name string) bool { return cfg.Globs.Match(name) && !isOurs(name) })
+	t, err := newScanner(cfg, func(name string) bool { return cfg.Globs.Match(name) && !isInternal(name) })
 	return &Live{scanner: t, open: make(map[string]time.Time)}, err
 }
 
-// NewRest is like [NewLive] for the files, anywhere in the directory, for which matches returns true. They
-// are taken once, by [Live.TakeAll]. NewRest ignores cfg.Globs.
-func NewRest(cfg Config, matches func(name string) bool) (l *Live, err error) {
+// NewFinal is like [NewLive] for the files, anywhere in the directory, for which matches returns true. They
+// are taken once, by [Live.TakeAll]. NewFinal ignores cfg.Globs.
+func NewFinal(cfg Config, matches func(name string) bool) (l *Live, err error) {
 	if cfg.Globs, err = glob.ParseList([]string{"**"}); err != nil {
 		return nil, err
 	}
 	cfg.Poll = true
-	t, err := newScanner(cfg, func(name string) bool { return matches(name) && !isOurs(name) })
+	t, err := newScanner(cfg, func(name string) bool { return matches(name) && !isInternal(name) })
 	return &Live{scanner: t, open: make(map[string]time.Time)}, err
 }
 
@@ -76,8 +76,8 @@ func (l *Live) Wait(ctx context.Context) {
 	}
 }
 
-// Forget makes the next version contain all chunks. Call it when the remote copy may lack some.
-func (l *Live) Forget() { l.sent = nil }
+// ResendAll makes the next version contain all chunks. Call it when the remote copy may lack some.
+func (l *Live) ResendAll() { l.sent = nil }
 
 // Close stops watching the directory.
 func (l *Live) Close() { l.events.close() }
@@ -94,20 +94,20 @@ func (l *Live) Take(ctx context.Context, now time.Time) (*Version, error) {
 	}
 	maps.DeleteFunc(found, func(_ string, s stamp) bool { return !s.mode.IsRegular() })
 	maps.DeleteFunc(l.open, func(name string, _ time.Time) bool { return found[name] == stamp{} })
-	files := make(map[string]taken)
+	files := make(map[string]capturedFile)
 	var changed []string
 	for name, s := range found {
 		old, ok := l.sent[name]
 		if ok {
 			files[name] = old
 		}
-		if old.stamp != s || !old.whole {
+		if old.stamp != s || !old.complete {
 			changed = append(changed, name)
 		}
 	}
 	v := New(l.Store)
 	err = l.update(ctx, now, v, files, changed)
-	same := maps.EqualFunc(files, l.sent, func(a, b taken) bool { return a.Equal(&b.File) })
+	same := maps.EqualFunc(files, l.sent, func(a, b capturedFile) bool { return a.Equal(&b.File) })
 	if err == nil && !same {
 		err = seal(v, files)
 	}
@@ -122,11 +122,11 @@ func (l *Live) Take(ctx context.Context, now time.Time) (*Version, error) {
 }
 
 // update reads the changed files that are complete, or that have been open for longer than their timeout.
-func (l *Live) update(ctx context.Context, now time.Time, v *Version, files map[string]taken, changed []string) error {
-	there := make(map[wire.Digest]bool)
+func (l *Live) update(ctx context.Context, now time.Time, v *Version, files map[string]capturedFile, changed []string) error {
+	sentChunks := make(map[wire.Digest]bool)
 	for _, f := range l.sent {
 		for _, c := range f.Chunks {
-			there[c.Digest] = true
+			sentChunks[c.Digest] = true
 		}
 	}
 	return l.each(changed, func(list []*entry) error {
@@ -139,24 +139,24 @@ func (l *Live) update(ctx context.Context, now time.Time, v *Version, files map[
 				l.open[e.Path] = now
 			}
 			grown, timeout := e.extends(&old), openTimeout
-			if old.whole && old.Size > 0 && !grown {
+			if old.complete && old.Size > 0 && !grown {
 				timeout = rewriteTimeout
 			}
 			due := now.Sub(l.open[e.Path]) >= timeout
-			if e.file == nil || !e.whole && (!due || e.stamp == old.stamp) {
+			if e.file == nil || !e.complete && (!due || e.stamp == old.stamp) {
 				continue
 			}
-			if size := wire.ChunkSize(e.Size); grown && !e.whole && old.Size > largeFile && size == wire.ChunkSize(old.Size) {
+			if size := wire.ChunkSize(e.Size); grown && !e.complete && old.Size > largeFile && size == wire.ChunkSize(old.Size) {
 				e.Chunks = slices.Clone(old.Chunks[:old.Size/size])
 			}
-			ok, err := e.read(ctx, v, there, grown || !e.whole)
+			ok, err := e.read(ctx, v, sentChunks, grown || !e.complete)
 			if err != nil {
 				return err
 			}
-			if ok && (e.whole || due) {
-				files[e.Path] = e.taken
+			if ok && (e.complete || due) {
+				files[e.Path] = e.capturedFile
 			}
-			if e.whole {
+			if e.complete {
 				delete(l.open, e.Path)
 			}
 		}
@@ -165,7 +165,7 @@ func (l *Live) update(ctx context.Context, now time.Time, v *Version, files map[
 }
 
 // extends reports whether the file appears to be old with more data appended.
-func (e *entry) extends(old *taken) bool {
+func (e *entry) extends(old *capturedFile) bool {
 	if e.file == nil || old.Size == 0 || e.Size <= old.Size || e.stamp.inode != old.stamp.inode {
 		return false
 	}

@@ -14,10 +14,10 @@ const (
 
 // history records the latest inotify event for each relevant path.
 type history struct {
-	matters func(name string, isDir bool) bool
-	count   uint64
-	last    map[string]event
-	news    bool // a relevant event has occurred since the last wait
+	relevant func(name string, isDir bool) bool
+	count    uint64
+	last     map[string]event
+	pending  bool // a relevant event has occurred since the last wait
 }
 
 type event struct {

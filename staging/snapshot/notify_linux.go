@@ -52,25 +52,25 @@ func (n *notifier) add(top, dir string) {
 }
 
 // wait blocks until something may have changed, or until the timeout expires.
-func (n *notifier) wait(ctx context.Context, most time.Duration) {
+func (n *notifier) wait(ctx context.Context, timeout time.Duration) {
 	file := n.file
-	if file == nil || file.SetReadDeadline(time.Now().Add(most)) != nil {
-		backoff.Sleep(ctx, min(most, pollEvery))
+	if file == nil || file.SetReadDeadline(time.Now().Add(timeout)) != nil {
+		backoff.Sleep(ctx, min(timeout, pollEvery))
 		return
 	}
 	defer context.AfterFunc(ctx, func() { _ = file.SetReadDeadline(time.Now()) })()
-	for !n.news {
+	for !n.pending {
 		size, err := file.Read(n.buf)
 		if err != nil {
 			return
 		}
 		n.take(n.buf[:size])
-		if !n.news {
+		if !n.pending {
 			backoff.Sleep(ctx, eventPause)
 		}
 	}
 	n.drain()
-	n.news = false
+	n.pending = false
 }
 
 // drain reads the pending events without blocking, up to the capacity of the kernel's queue.
@@ -95,7 +95,7 @@ func (n *notifier) take(b []byte) {
 			clear(n.last)
 		case mask&unix.IN_IGNORED != 0:
 			delete(n.dirs, wd)
-		case !n.matters(name, mask&unix.IN_ISDIR != 0):
+		case !n.relevant(name, mask&unix.IN_ISDIR != 0):
 			continue
 		case mask&removals != 0:
 			delete(n.last, name)
@@ -103,7 +103,7 @@ func (n *notifier) take(b []byte) {
 			n.count++
 			n.last[name] = event{n.count, mask&unix.IN_MOVED_TO != 0}
 		}
-		n.news = true
+		n.pending = true
 	}
 }
 

@@ -18,8 +18,8 @@ func (n *notifier) add(_, _ string) {}
 func (n *notifier) drain()          {}
 func (n *notifier) close()          {}
 
-func (n *notifier) wait(ctx context.Context, most time.Duration) {
-	backoff.Sleep(ctx, min(most, pollEvery))
+func (n *notifier) wait(ctx context.Context, timeout time.Duration) {
+	backoff.Sleep(ctx, min(timeout, pollEvery))
 }
 
 // beingWritten returns a function that treats a file as open if it was modified in the last two seconds.

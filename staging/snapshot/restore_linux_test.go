@@ -34,7 +34,7 @@ func (p *program) forge(entries map[string]string) *snapshot.Version {
 }
 
 func TestRestoreHostileCheckpoint(t *testing.T) {
-	bothWays(t, func(p *program) {
+	withInotifyAndPolling(t, func(p *program) {
 		p.Globs, _ = glob.ParseList([]string{"**"})
 		outside := p.TempDir()
 		p.write("job.sh", "mine")
@@ -82,7 +82,7 @@ func TestRestoreHostileCheckpoint(t *testing.T) {
 // A link to a file in the working directory still works in the next attempt's directory, however its
 // target was written.
 func TestCheckpointLinks(t *testing.T) {
-	bothWays(t, func(p *program) {
+	withInotifyAndPolling(t, func(p *program) {
 		c, err := snapshot.NewCheckpoints(p.Config)
 		p.must(err)
 		defer c.Close()

@@ -62,22 +62,22 @@ func stampOf(info fs.FileInfo) stamp {
 	return s
 }
 
-// taken is a file of a version, with the stamp that it had when it was read.
-type taken struct {
+// A capturedFile is a file of a version, with the stamp that it had when it was read.
+type capturedFile struct {
 	File
-	stamp stamp
-	whole bool
+	stamp    stamp
+	complete bool
 }
 
-// isOurs reports whether a path names one of Zorilla's own files instead of one of the program's.
-func isOurs(name string) bool { return strings.HasPrefix(name, ".zorilla-") }
+// isInternal reports whether a path names one of Zorilla's own files instead of one of the program's.
+func isInternal(name string) bool { return strings.HasPrefix(name, ".zorilla-") }
 
 func newScanner(cfg Config, matches func(string) bool) (t *scanner, err error) {
 	if cfg.Dir, err = filepath.EvalSymlinks(cfg.Dir); err != nil {
 		return nil, err
 	}
 	t = &scanner{Config: cfg, matches: matches}
-	t.events.matters = func(name string, isDir bool) bool { return matches(name) || isDir && cfg.Globs.Enters(name) }
+	t.events.relevant = func(name string, isDir bool) bool { return matches(name) || isDir && cfg.Globs.Enters(name) }
 	t.inputs, err = t.scan()
 	return t, err
 }
@@ -97,7 +97,7 @@ func (t *scanner) scan() (map[string]stamp, error) {
 	err := filepath.WalkDir(t.Dir, func(at string, d fs.DirEntry, err error) error {
 		name, top := filepath.ToSlash(at[min(len(at), len(t.Dir)+1):]), at == t.Dir
 		var info fs.FileInfo
-		if err == nil && (top || t.events.matters(name, d.IsDir())) {
+		if err == nil && (top || t.events.relevant(name, d.IsDir())) {
 			info, err = d.Info()
 		}
 		switch {
@@ -125,7 +125,7 @@ func (t *scanner) scan() (map[string]stamp, error) {
 
 // An entry is a link, a directory, or a file that is open for reading.
 type entry struct {
-	taken
+	capturedFile
 	file *os.File // nil for a link or directory
 	info fs.FileInfo
 }
@@ -170,7 +170,7 @@ func openEntry(root *os.Root, name string) (e *entry, err error) {
 	if e.info, err = root.Lstat(name); err != nil {
 		return nil, err
 	}
-	e.Path, e.Mode, e.whole = name, uint32(e.info.Mode().Perm()), true
+	e.Path, e.Mode, e.complete = name, uint32(e.info.Mode().Perm()), true
 	switch {
 	case e.info.IsDir():
 		e.Mode |= wire.ModeDir
@@ -227,7 +227,7 @@ func (t *scanner) findWriters(ctx context.Context, list []*entry) {
 	pids := t.Processes()
 	written := beingWritten(t.Dir, pids)
 	for _, e := range list {
-		e.whole = e.file == nil || len(pids) > 0 && !written(e.info)
+		e.complete = e.file == nil || len(pids) > 0 && !written(e.info)
 	}
 }
 
@@ -253,7 +253,7 @@ func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool,
 		c := wire.Chunk{Size: uint32(len(data))}
 		if !holes || disk.NextData(e.file, off, e.Size) < off+int64(len(data)) {
 			if _, err := e.file.ReadAt(data, off); errors.Is(err, io.EOF) {
-				e.whole = false
+				e.complete = false
 				return false, nil
 			} else if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 				return false, err
@@ -271,12 +271,12 @@ func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool,
 	if err != nil {
 		return false, err
 	}
-	e.whole = e.whole && now.Size() == e.Size && now.ModTime().UnixNano() == e.Modified
+	e.complete = e.complete && now.Size() == e.Size && now.ModTime().UnixNano() == e.Modified
 	return now.Size() >= e.Size, nil
 }
 
 // seal adds the files to v and seals it.
-func seal(v *Version, files map[string]taken) error {
+func seal(v *Version, files map[string]capturedFile) error {
 	for _, f := range files {
 		v.Files = append(v.Files, f.File)
 	}

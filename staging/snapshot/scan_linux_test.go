@@ -25,8 +25,8 @@ type program struct {
 	dead bool
 }
 
-// bothWays runs a test once with inotify and once with polling.
-func bothWays(t *testing.T, test func(*program)) {
+// withInotifyAndPolling runs a test once with inotify and once with polling.
+func withInotifyAndPolling(t *testing.T, test func(*program)) {
 	for name, poll := range map[string]bool{"inotify": false, "polling": true} {
 		t.Run(name, func(t *testing.T) {
 			p := &program{T: t, now: time.Now()}
@@ -97,7 +97,7 @@ func (p *program) after(d time.Duration) (context.Context, time.Time) {
 }
 
 func TestLive(t *testing.T) {
-	bothWays(t, func(p *program) {
+	withInotifyAndPolling(t, func(p *program) {
 		l, err := snapshot.NewLive(p.Config)
 		p.must(err)
 		defer l.Close()
@@ -119,13 +119,13 @@ func TestLive(t *testing.T) {
 		p.must(os.Rename("d/log", "d/log.1"))
 		p.begin("d/log", "c")
 		p.wants("log=c log.1=?")(l.Take(p.after(0)))
-		l.Forget()
+		l.ResendAll()
 		p.wants("log=c log.1=a")(l.Take(p.after(0)))
 	})
 }
 
 func TestCheckpointWithoutMarker(t *testing.T) {
-	bothWays(t, func(p *program) {
+	withInotifyAndPolling(t, func(p *program) {
 		c, err := snapshot.NewCheckpoints(p.Config)
 		p.must(err)
 		defer c.Close()
@@ -150,7 +150,7 @@ func TestCheckpointWithoutMarker(t *testing.T) {
 		p.wants("none")(c.Take(p.after(0)))
 		p.dead = true
 		p.wants("none")(c.Take(p.after(time.Hour)))
-		p.wants("none")(c.TakeRest(p.Context()))
+		p.wants("none")(c.TakeAfterFailure(p.Context()))
 		removed, err := c.RollBack(p.Context())
 		if got, _ := os.ReadFile("d/s2"); err != nil || !removed || string(got) != "two" {
 			p.Errorf("after RollBack: content %q, removed %v, error %v", got, removed, err)
@@ -158,13 +158,13 @@ func TestCheckpointWithoutMarker(t *testing.T) {
 		_, err = os.Stat("d/input")
 		p.must(err)
 		if p.rename("d/s2", "three"); !p.Poll {
-			p.wants("note=n s2=three")(c.TakeRest(p.Context()))
+			p.wants("note=n s2=three")(c.TakeAfterFailure(p.Context()))
 		}
 	})
 }
 
 func TestCheckpointWithMarker(t *testing.T) {
-	bothWays(t, func(p *program) {
+	withInotifyAndPolling(t, func(p *program) {
 		c, err := snapshot.NewCheckpoints(p.Config)
 		p.must(err)
 		defer c.Close()
@@ -191,6 +191,6 @@ func TestCheckpointWithMarker(t *testing.T) {
 		}
 		p.must(os.Remove("d/a"))
 		p.rename(snapshot.MarkerName, "7")
-		p.wants("=7 b=later")(c.TakeRest(p.Context()))
+		p.wants("=7 b=later")(c.TakeAfterFailure(p.Context()))
 	})
 }

@@ -13,7 +13,7 @@ import (
 
 // A worker of a large job has an open stream only while it has output to send.
 func TestOutputInBatches(t *testing.T) {
-	h := newHome(t, spool.SinkOptions{})
+	h := newTestSink(t, spool.SinkOptions{})
 	o := spool.Options{Pause: time.Hour}
 	silent, _, done := start(t, wire.Output{Job: testJob, Attempt: 1, FD: 2}, o, h.open)
 	silent.Close()
@@ -40,7 +40,7 @@ func TestOutputInBatches(t *testing.T) {
 // A slow launcher does not block a worker that sends batches, as long as its spool has room.
 func TestBatchesSpill(t *testing.T) {
 	slow := make(chan struct{})
-	h := newHome(t, spool.SinkOptions{Tee: func(wire.Output, []byte) { <-slow }})
+	h := newTestSink(t, spool.SinkOptions{Tee: func(wire.Output, []byte) { <-slow }})
 	w, _, done := start(t, stdout, spool.Options{Pause: time.Hour, Memory: 1 << 20, Dir: t.TempDir()}, h.open)
 	text := bytes.Repeat([]byte("line 1\n"), 1<<20)
 	w.SetWriteDeadline(time.Now().Add(time.Minute))

@@ -25,7 +25,7 @@ func FuzzSink(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var shown int
 		k := spool.NewSink(testJob, root, spool.SinkOptions{Tee: func(_ wire.Output, p []byte) { shown += len(p) }})
-		err := k.Accept(t.Context(), canned{bytes.NewReader(data), io.Discard}, stdout)
+		err := k.Accept(t.Context(), fixedStream{bytes.NewReader(data), io.Discard}, stdout)
 		k.Close()
 		fi, serr := os.Stat(dir + "/worker-2/stdout")
 		if serr != nil {
@@ -37,11 +37,11 @@ func FuzzSink(f *testing.F) {
 	})
 }
 
-// canned is a stream whose input is fixed in advance.
-type canned struct {
+// fixedStream is a stream whose input is fixed in advance.
+type fixedStream struct {
 	io.Reader
 	io.Writer
 }
 
-func (canned) Close() error      { return nil }
-func (canned) CloseWrite() error { return nil }
+func (fixedStream) Close() error      { return nil }
+func (fixedStream) CloseWrite() error { return nil }

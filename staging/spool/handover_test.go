@@ -18,7 +18,7 @@ func TestHandOver(t *testing.T) {
 		"nothing delivered": {0, 3 << 20}, "partly delivered": {700 << 10, 2 << 20}, "fully delivered": {5000, 0}, "empty": {0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := newHome(t, spool.SinkOptions{})
+			h := newTestSink(t, spool.SinkOptions{})
 			pilot, leave := context.WithCancel(t.Context())
 			defer leave()
 			w, s, _ := start(t, stdout, spool.Options{Memory: 512 << 10, Dir: t.TempDir()}, func(ctx context.Context) (staging.Stream, error) {
@@ -32,7 +32,7 @@ func TestHandOver(t *testing.T) {
 			if err := h.sink.Wait(t.Context(), stdout, int64(c.first)); err != nil {
 				t.Fatal(err)
 			}
-			h.leave()
+			h.disconnect()
 			w.Write(data[c.first:])
 			w.Close()
 			<-s.Ended()
@@ -46,7 +46,7 @@ func TestHandOver(t *testing.T) {
 				t.Fatal(err)
 			}
 			leave()
-			h.away.Store(false)
+			h.offline.Store(false)
 			if err := taken.Deliver(t.Context(), func(ctx context.Context) (staging.Stream, error) { return h.open(ctx) }); err != nil {
 				t.Fatal(err)
 			}
@@ -59,7 +59,7 @@ func TestHandOver(t *testing.T) {
 }
 
 // TakeOver rejects malformed input and removes its temporary file.
-func TestTakeOverWrong(t *testing.T) {
+func TestTakeOverRejectsMalformedInput(t *testing.T) {
 	block := func(off uint64, n uint32, data ...byte) []byte {
 		b := binary.BigEndian.AppendUint64(nil, off)
 		return append(binary.BigEndian.AppendUint32(b, n), data...)

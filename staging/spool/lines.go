@@ -29,12 +29,12 @@ type LinesOptions struct {
 //
 // A single output without a prefix does not need Lines. Write its bytes directly instead.
 type Lines struct {
-	w    io.Writer
-	o    LinesOptions
-	part []byte // the incomplete current line, at most MaxLine bytes
-	told int    // bytes of part that Show has written
-	out  []byte
-	err  error
+	w     io.Writer
+	o     LinesOptions
+	part  []byte // the incomplete current line, at most MaxLine bytes
+	shown int    // bytes of part that Show has written
+	out   []byte
+	err   error
 }
 
 // NewLines returns a Lines that writes to w.
@@ -47,7 +47,7 @@ func (l *Lines) Write(p []byte) (int, error) {
 		if l.o.States {
 			p = l.redrawn(p)
 		}
-		p = l.eat(p)
+		p = l.consumeLine(p)
 	}
 	l.flush()
 	if l.err != nil {
@@ -67,31 +67,31 @@ func (l *Lines) redrawn(p []byte) []byte {
 	text = bytes.TrimRight(text, "\r")
 	cr := bytes.LastIndexByte(text, '\r')
 	if cr >= 0 || len(text) > 0 && bytes.HasSuffix(l.part, []byte("\r")) {
-		l.part, l.told = l.part[:0], 0
+		l.part, l.shown = l.part[:0], 0
 	}
 	return p[cr+1:]
 }
 
 // Unfinished reports whether the incomplete current line has visible text that has not been shown yet.
-func (l *Lines) Unfinished() bool { return len(l.seen()) > l.told }
+func (l *Lines) Unfinished() bool { return len(l.visible()) > l.shown }
 
-// seen returns the visible text of the incomplete current line.
-func (l *Lines) seen() []byte { return bytes.TrimRight(l.part, " \t\r") }
+// visible returns the visible text of the incomplete current line.
+func (l *Lines) visible() []byte { return bytes.TrimRight(l.part, " \t\r") }
 
 // Show writes the incomplete current line as a line of its own. The whole line is written again when it
 // ends.
 func (l *Lines) Show() error {
 	if l.Unfinished() && l.err == nil {
-		text := l.seen()
-		l.told = len(text)
+		text := l.visible()
+		l.shown = len(text)
 		l.out = append(append(append(l.out, l.o.Prefix...), text...), '\n')
 		l.flush()
 	}
 	return l.err
 }
 
-// eat consumes p up to the end of one displayed line, and returns the rest.
-func (l *Lines) eat(p []byte) []byte {
+// consumeLine consumes p up to the end of one displayed line, and returns the rest.
+func (l *Lines) consumeLine(p []byte) []byte {
 	nl := bytes.IndexByte(p[:min(len(p), MaxLine+1-len(l.part))], '\n')
 	if nl >= 0 {
 		l.line(p[:nl], "\n")
@@ -130,7 +130,7 @@ func (l *Lines) line(more []byte, end string) {
 	l.out = append(l.out, l.part...)
 	l.out = append(l.out, more...)
 	l.out = append(l.out, end...)
-	l.part, l.told = l.part[:0], 0
+	l.part, l.shown = l.part[:0], 0
 	if len(l.out) >= MaxLine {
 		l.flush()
 	}
@@ -147,7 +147,7 @@ func (l *Lines) flush() {
 // does not close the underlying writer, and the Lines may be used again afterwards.
 func (l *Lines) Close() error {
 	if l.o.States && !l.Unfinished() {
-		l.part, l.told = l.part[:0], 0
+		l.part, l.shown = l.part[:0], 0
 	}
 	if len(l.part) > 0 {
 		end := ""

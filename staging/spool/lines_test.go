@@ -92,7 +92,7 @@ type counting int64
 func (c *counting) Write(p []byte) (int, error) { *c += counting(len(p)); return len(p), nil }
 
 // A line of 2 GiB takes no more memory than one of 64 KiB.
-func TestLinesGiant(t *testing.T) {
+func TestLongLineUsesBoundedMemory(t *testing.T) {
 	var n counting
 	l := spool.NewLines(&n, spool.LinesOptions{})
 	block := bytes.Repeat([]byte{'x'}, 128<<10)

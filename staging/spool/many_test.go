@@ -29,7 +29,7 @@ func TestManyWorkers(t *testing.T) {
 	const workers = 10_000
 	ended, free := make(chan struct{}), make(chan struct{})
 	var streams, taken atomic.Int64
-	h := newHome(t, spool.SinkOptions{Tee: func(wire.Output, []byte) { taken.Add(1); <-free }})
+	h := newTestSink(t, spool.SinkOptions{Tee: func(wire.Output, []byte) { taken.Add(1); <-free }})
 	open := func(context.Context) (staging.Stream, error) {
 		<-ended
 		streams.Add(1)

@@ -23,33 +23,33 @@ import (
 
 var stdout = wire.Output{Job: testJob, Rank: 2, Attempt: 1, FD: 1}
 
-// home is a launcher's sink, with streams that tests can break and refuse.
-type home struct {
-	t     testing.TB
-	dir   string
-	sink  *spool.Sink
-	wrap  func(staging.Stream) staging.Stream // wraps the pilot's end of each stream
-	away  atomic.Bool
-	tries chan struct{} // receives a value for each stream that is requested while offline
-	wg    sync.WaitGroup
-	errs  chan error
+// testSink is a launcher's sink, with streams that tests can break and refuse.
+type testSink struct {
+	t       testing.TB
+	dir     string
+	sink    *spool.Sink
+	wrap    func(staging.Stream) staging.Stream // wraps the pilot's end of each stream
+	offline atomic.Bool
+	tries   chan struct{} // receives a value for each stream that is requested while offline
+	wg      sync.WaitGroup
+	errs    chan error
 
 	mu   sync.Mutex
 	live []staging.Stream
 }
 
-func newHome(t testing.TB, o spool.SinkOptions) *home {
+func newTestSink(t testing.TB, o spool.SinkOptions) *testSink {
 	dir := t.TempDir()
-	h := &home{t: t, dir: dir, tries: make(chan struct{}, 1000), errs: make(chan error, 10000)}
+	h := &testSink{t: t, dir: dir, tries: make(chan struct{}, 1000), errs: make(chan error, 10000)}
 	h.sink = spool.NewSink(testJob, openRoot(t, dir), o)
 	t.Cleanup(func() { h.sink.Close(); h.wg.Wait() })
 	return h
 }
 
-func (h *home) open(ctx context.Context) (staging.Stream, error) {
+func (h *testSink) open(ctx context.Context) (staging.Stream, error) {
 	h.mu.Lock() // ensures that disconnect breaks every stream opened before it
 	defer h.mu.Unlock()
-	if h.away.Load() {
+	if h.offline.Load() {
 		select {
 		case h.tries <- struct{}{}:
 		default:
@@ -72,11 +72,11 @@ func (h *home) open(ctx context.Context) (staging.Stream, error) {
 	return a, nil
 }
 
-// leave breaks all streams and refuses new ones.
-func (h *home) leave() {
+// disconnect breaks all streams and refuses new ones.
+func (h *testSink) disconnect() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.away.Store(true)
+	h.offline.Store(true)
 	for _, s := range h.live {
 		s.Close()
 	}
@@ -99,7 +99,7 @@ func start(t testing.TB, key wire.Output, o spool.Options, open func(context.Con
 	return w, s, done
 }
 
-func (h *home) check(key wire.Output, want []byte) {
+func (h *testSink) check(key wire.Output, want []byte) {
 	h.t.Helper()
 	name := []string{1: "stdout", 2: "stderr"}[key.FD]
 	got, err := os.ReadFile(fmt.Sprintf("%s/worker-%d/%s", h.dir, key.Rank, name))
@@ -121,7 +121,7 @@ func TestOutput(t *testing.T) {
 	for _, n := range []int{0, 1, 16 << 10, 5 << 20} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			var shown bytes.Buffer
-			h := newHome(t, spool.SinkOptions{Tee: func(_ wire.Output, p []byte) { shown.Write(p) }})
+			h := newTestSink(t, spool.SinkOptions{Tee: func(_ wire.Output, p []byte) { shown.Write(p) }})
 			w, s, done := start(t, stdout, spool.Options{}, h.open)
 			data := random(n)
 			w.Write(data)
@@ -152,7 +152,7 @@ func TestOutput(t *testing.T) {
 // A line reaches the launcher immediately, even if no more output follows.
 func TestOutputIsPrompt(t *testing.T) {
 	shown := make(chan string, 10)
-	h := newHome(t, spool.SinkOptions{Tee: func(_ wire.Output, p []byte) { shown <- string(p) }})
+	h := newTestSink(t, spool.SinkOptions{Tee: func(_ wire.Output, p []byte) { shown <- string(p) }})
 	w, _, _ := start(t, stdout, spool.Options{}, h.open)
 	for i := range 3 {
 		line := fmt.Sprintf("line %d\n", i)
@@ -180,14 +180,14 @@ func TestOutputResumesAtEveryBoundary(t *testing.T) {
 
 // resumeAt passes data over a stream that breaks once.
 func resumeAt(t *testing.T, data []byte, at int) {
-	h := newHome(t, spool.SinkOptions{})
+	h := newTestSink(t, spool.SinkOptions{})
 	broken := false
 	h.wrap = func(s staging.Stream) staging.Stream {
 		if broken {
 			return s
 		}
 		broken = true
-		return &cutting{s, at}
+		return &breakingStream{s, at}
 	}
 	w, _, done := start(t, stdout, spool.Options{}, h.open)
 	for i := 0; i < len(data); i += 50 {
@@ -205,9 +205,9 @@ func resumeAt(t *testing.T, data []byte, at int) {
 
 func TestOutputSurvivesManyBreaks(t *testing.T) {
 	t.Parallel()
-	h := newHome(t, spool.SinkOptions{})
+	h := newTestSink(t, spool.SinkOptions{})
 	n := 0
-	h.wrap = func(s staging.Stream) staging.Stream { n++; return &cutting{s, 600<<10 + n*7919} }
+	h.wrap = func(s staging.Stream) staging.Stream { n++; return &breakingStream{s, 600<<10 + n*7919} }
 	dir := t.TempDir()
 	w, _, done := start(t, stdout, spool.Options{Memory: 600_000, Dir: dir, MaxSpill: 900_001}, h.open)
 	data := random(9<<20 + 5)
@@ -229,11 +229,11 @@ func TestOutputSurvivesManyBreaks(t *testing.T) {
 // worker. No output is lost when the launcher returns.
 func TestOutputSpillsThenBlocks(t *testing.T) {
 	t.Parallel()
-	h := newHome(t, spool.SinkOptions{})
+	h := newTestSink(t, spool.SinkOptions{})
 	dir := t.TempDir()
 	const memory, spill = 512 << 10, 1 << 20
 	w, s, done := start(t, stdout, spool.Options{Memory: memory, Dir: dir, MaxSpill: spill}, h.open)
-	h.leave()
+	h.disconnect()
 	data := random(3 << 20)
 	written := make(chan error, 1)
 	go func() {
@@ -256,7 +256,7 @@ func TestOutputSpillsThenBlocks(t *testing.T) {
 	if left, _ := os.ReadDir(dir); len(left) != 1 {
 		t.Errorf("got spill files %v, want one", left)
 	}
-	h.away.Store(false)
+	h.offline.Store(false)
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
@@ -271,13 +271,13 @@ func TestOutputSpillsThenBlocks(t *testing.T) {
 
 // If the spool cannot spill to disk, the worker blocks and no output is lost.
 func TestOutputDiskFullAtPilot(t *testing.T) {
-	h := newHome(t, spool.SinkOptions{})
-	h.away.Store(true)
+	h := newTestSink(t, spool.SinkOptions{})
+	h.offline.Store(true)
 	w, s, done := start(t, stdout, spool.Options{Memory: 512 << 10, Dir: "/nonexistent/dir"}, h.open)
 	data := random(1 << 20)
 	go func() { w.Write(data); w.Close() }()
 	waitFor(t, func() bool { n, _ := s.Size(); return n == 512<<10 })
-	h.away.Store(false)
+	h.offline.Store(false)
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
@@ -302,8 +302,8 @@ func waitFor(t testing.TB, ok func() bool) {
 
 // After Wait, a worker that printed nothing has an empty output file. That holds even if an older attempt
 // printed something, and even if no stream was opened.
-func TestOutputOfNothing(t *testing.T) {
-	h := newHome(t, spool.SinkOptions{})
+func TestEmptyOutputCreatesFile(t *testing.T) {
+	h := newTestSink(t, spool.SinkOptions{})
 	if err := h.sink.Wait(t.Context(), stdout, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -323,7 +323,7 @@ func TestOutputOfNothing(t *testing.T) {
 
 func TestOutputOlderAttempt(t *testing.T) {
 	var begun []uint32
-	h := newHome(t, spool.SinkOptions{Begun: func(_ uint32, _ uint8, attempt uint32) { begun = append(begun, attempt) }})
+	h := newTestSink(t, spool.SinkOptions{Begun: func(_ uint32, _ uint8, attempt uint32) { begun = append(begun, attempt) }})
 	w1, s1, done1 := start(t, stdout, spool.Options{}, h.open)
 	io.WriteString(w1, "a longer output of the first attempt")
 	if err := h.sink.Wait(t.Context(), stdout, 36); err != nil {
@@ -366,7 +366,7 @@ func TestOutputOlderAttempt(t *testing.T) {
 // a retry succeeds.
 func TestOutputCannotBeWritten(t *testing.T) {
 	failed := make(chan error, 100)
-	h := newHome(t, spool.SinkOptions{Failed: func(_ uint32, _ uint8, err error) {
+	h := newTestSink(t, spool.SinkOptions{Failed: func(_ uint32, _ uint8, err error) {
 		select {
 		case failed <- err:
 		default:
@@ -392,7 +392,7 @@ func TestOutputCannotBeWritten(t *testing.T) {
 func TestOutputBackPressure(t *testing.T) {
 	gate, open := make(chan struct{}), make(chan struct{})
 	opened := sync.OnceFunc(func() { close(open) })
-	h := newHome(t, spool.SinkOptions{Tee: func(wire.Output, []byte) { opened(); <-gate }})
+	h := newTestSink(t, spool.SinkOptions{Tee: func(wire.Output, []byte) { opened(); <-gate }})
 	w, s, done := start(t, stdout, spool.Options{Memory: 512 << 10, Dir: t.TempDir()}, h.open)
 	data := random(8 << 20)
 	w.Write(data[:1])
@@ -418,7 +418,7 @@ func TestOutputEndsWithContext(t *testing.T) {
 	s := spool.New(stdout, r, spool.Options{})
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	h := newHome(t, spool.SinkOptions{})
+	h := newTestSink(t, spool.SinkOptions{})
 	go func() { done <- s.Run(ctx, h.open) }()
 	io.WriteString(w, "x")
 	if err := h.sink.Wait(t.Context(), stdout, 1); err != nil {
@@ -443,7 +443,7 @@ func TestSinkRefusesHostileStreams(t *testing.T) {
 		"cut":                       block(100, []byte("short")),
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := newHome(t, spool.SinkOptions{})
+			h := newTestSink(t, spool.SinkOptions{})
 			s, err := h.open(t.Context())
 			if err != nil {
 				t.Fatal(err)
@@ -470,7 +470,7 @@ func TestSinkRefusesHostileStreams(t *testing.T) {
 			}
 		})
 	}
-	h := newHome(t, spool.SinkOptions{})
+	h := newTestSink(t, spool.SinkOptions{})
 	a, _ := pair(t)
 	if err := h.sink.Accept(t.Context(), a, wire.Output{Job: wire.JobID{9}, FD: 1}); !errors.Is(err, wire.ErrInvalid) {
 		t.Errorf("output of a different job: got %v, want ErrInvalid", err)
@@ -485,10 +485,10 @@ func TestSpoolRefusesHostileSink(t *testing.T) {
 		"wrong message type":    {&wire.Missing{}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := newHome(t, spool.SinkOptions{})
-			var lied atomic.Bool
+			h := newTestSink(t, spool.SinkOptions{})
+			var replied atomic.Bool
 			w, _, done := start(t, stdout, spool.Options{}, func(ctx context.Context) (staging.Stream, error) {
-				if lied.Swap(true) {
+				if replied.Swap(true) {
 					return h.open(ctx)
 				}
 				a, b := pair(t)

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	openLimit     = 30 * time.Second
-	farewellLimit = time.Second
+	openTimeout  = 30 * time.Second
+	closeTimeout = time.Second
 )
 
 // redialBackoff paces the attempts to open an output stream.
@@ -69,7 +69,7 @@ func (s *Spool) sendOver(ctx context.Context, open func(context.Context) (stagin
 			return err
 		}
 	}
-	openCtx, cancel := context.WithTimeout(ctx, openLimit)
+	openCtx, cancel := context.WithTimeout(ctx, openTimeout)
 	stream, err := open(openCtx)
 	cancel()
 	if err != nil {
@@ -144,7 +144,7 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 				}
 			}
 			if received.Offset == size {
-				s.farewell(stream)
+				s.awaitClose(stream)
 				return nil
 			}
 		}
@@ -152,10 +152,10 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 	return g.Wait()
 }
 
-// farewell waits up to farewellLimit for the sink to close the stream. Closing it here first could discard
+// awaitClose waits up to closeTimeout for the sink to close the stream. Closing it here first could discard
 // the end of the output while it is in flight.
-func (s *Spool) farewell(stream staging.Stream) {
-	t := time.AfterFunc(farewellLimit, func() { stream.Close() })
+func (s *Spool) awaitClose(stream staging.Stream) {
+	t := time.AfterFunc(closeTimeout, func() { stream.Close() })
 	defer t.Stop()
 	for {
 		if _, err := wire.ReadFrame(stream, 1<<10); err != nil {

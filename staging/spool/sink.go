@@ -67,7 +67,7 @@ type sinkOutput struct {
 	replaced chan struct{}  // closed when a newer stream arrives
 	wake     chan struct{}  // closed when the output changes; nil if there is no waiter
 	offset   int64          // bytes in the file
-	made     bool           // the file exists and belongs to this attempt
+	created  bool           // the file exists and belongs to this attempt
 	ended    bool
 	stale    bool // a newer attempt began
 }
@@ -142,14 +142,14 @@ func (k *Sink) enter(s staging.Stream, out wire.Output) (*sinkOutput, <-chan str
 		return nil, nil, err
 	}
 	o := k.ranks[out.Rank].outputs[out.FD]
-	o.leave()
+	o.closeStream()
 	o.stream, o.replaced = s, make(chan struct{})
 	k.active.Add(1)
 	return o, o.replaced, nil
 }
 
-// leave closes the output's stream. The caller must hold Sink.mu.
-func (o *sinkOutput) leave() {
+// closeStream closes the output's stream. The caller must hold Sink.mu.
+func (o *sinkOutput) closeStream() {
 	if o.stream != nil {
 		o.stream.Close()
 		close(o.replaced)
@@ -181,8 +181,8 @@ func (k *Sink) advance(rank, attempt uint32) error {
 		}
 		old := r.outputs[fd]
 		old.stale = true
-		old.leave()
-		old.moved()
+		old.closeStream()
+		old.wakeWaiters()
 		// Share the token, so that the new attempt's stream waits until the old attempt's stream has
 		// closed the file.
 		next.outputs[fd].token = old.token
@@ -191,8 +191,8 @@ func (k *Sink) advance(rank, attempt uint32) error {
 	return nil
 }
 
-// moved wakes the goroutines that wait for the output. The caller must hold Sink.mu.
-func (o *sinkOutput) moved() {
+// wakeWaiters wakes the goroutines that wait for the output. The caller must hold Sink.mu.
+func (o *sinkOutput) wakeWaiters() {
 	if o.wake != nil {
 		close(o.wake)
 		o.wake = nil
@@ -220,10 +220,10 @@ func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	defer context.AfterFunc(ctx, func() { s.Close() })()
-	moved := make(chan struct{}, 1)
-	g.Go(func() error { return k.acknowledge(ctx, s, o, off, moved) })
+	progress := make(chan struct{}, 1)
+	g.Go(func() error { return k.acknowledge(ctx, s, o, off, progress) })
 	g.Go(func() error {
-		defer close(moved)
+		defer close(progress)
 		r := bufio.NewReaderSize(s, 4<<10)
 		for {
 			var head [4]byte
@@ -237,11 +237,11 @@ func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o
 			if n == 0 {
 				k.mu.Lock()
 				o.ended = true
-				o.moved()
+				o.wakeWaiters()
 				k.mu.Unlock()
 				return nil
 			}
-			if err := k.block(r, int(n), out, o, file, moved); err != nil {
+			if err := k.block(r, int(n), out, o, file, progress); err != nil {
 				return err
 			}
 		}
@@ -250,7 +250,7 @@ func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o
 }
 
 // block writes one block to the file and the display.
-func (k *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file *os.File, moved chan<- struct{}) error {
+func (k *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file *os.File, progress chan<- struct{}) error {
 	buf := k.blocks.Get().(*[sinkBlock]byte)
 	defer k.blocks.Put(buf)
 	for n > 0 {
@@ -277,9 +277,9 @@ func (k *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file *o
 		}
 		k.mu.Lock()
 		o.offset += int64(len(p))
-		o.moved()
+		o.wakeWaiters()
 		k.mu.Unlock()
-		signal(moved)
+		signal(progress)
 		n -= len(p)
 	}
 	return nil
@@ -287,14 +287,14 @@ func (k *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file *o
 
 // acknowledge reports to the spool how many bytes are in the file. It does so immediately after each 256
 // KiB and at the end, and otherwise within 200 ms.
-func (k *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutput, told int64, moved <-chan struct{}) error {
+func (k *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutput, acked int64, progress <-chan struct{}) error {
 	t := time.NewTimer(ackDelay)
 	t.Stop()
 	waiting := false
 	for {
 		due, last := false, false
 		select {
-		case _, ok := <-moved:
+		case _, ok := <-progress:
 			last = !ok
 		case <-t.C:
 			due, waiting = true, false
@@ -308,12 +308,12 @@ func (k *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutput,
 			return nil
 		}
 		switch {
-		case last || off-told >= ackBytes || due && off > told:
+		case last || off-acked >= ackBytes || due && off > acked:
 			if err := wire.WriteFrame(s, &wire.Received{Offset: off}); err != nil {
 				return err
 			}
-			told = off
-		case off > told && !waiting:
+			acked = off
+		case off > acked && !waiting:
 			t.Reset(ackDelay)
 			waiting = true
 		}
@@ -360,8 +360,8 @@ func (k *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
 	if !o.begun {
 		o.begun = true
 		k.mu.Lock()
-		o.made = true
-		o.moved()
+		o.created = true
+		o.wakeWaiters()
 		k.mu.Unlock()
 	}
 	return f, nil
@@ -402,11 +402,11 @@ func (k *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
 		switch {
 		case r.attempt > out.Attempt:
 			err = fmt.Errorf("attempt %d: %w (attempt %d)", out.Attempt, staging.ErrSuperseded, r.attempt)
-		case (o.offset < size || !o.made) && closed:
+		case (o.offset < size || !o.created) && closed:
 			err = errSinkClosed
 		default:
 			have = o.offset
-			if size == 0 && !o.made {
+			if size == 0 && !o.created {
 				token = o.token
 			}
 		}
@@ -440,8 +440,8 @@ func (k *Sink) Close() {
 	k.closed = true
 	for _, r := range k.ranks {
 		for _, o := range r.outputs[1:] {
-			o.leave()
-			o.moved()
+			o.closeStream()
+			o.wakeWaiters()
 		}
 	}
 	k.mu.Unlock()

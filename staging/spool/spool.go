@@ -56,14 +56,14 @@ type Spool struct {
 
 	nextBatch time.Time // earliest time for the next batch; used only by the sender
 
-	mu     sync.Mutex
-	ring   ring     // buffered bytes that have not been spilled
-	spill  *os.File // bytes from acked to ring.start, at their offset modulo MaxSpill
-	acked  int64
-	isEnd  bool // ring.end is the end of the output
-	online bool // a stream is open
-	noDisk bool // spilling failed, so block instead
-	gone   bool // a newer attempt exists, so further output is discarded
+	mu         sync.Mutex
+	ring       ring     // buffered bytes that have not been spilled
+	spill      *os.File // bytes from acked to ring.start, at their offset modulo MaxSpill
+	acked      int64
+	isEnd      bool // ring.end is the end of the output
+	online     bool // a stream is open
+	noDisk     bool // spilling failed, so block instead
+	superseded bool // a newer attempt exists, so further output is discarded
 }
 
 // New returns a spool for one file descriptor of a worker. The spool takes ownership of pipe, the reading
@@ -140,7 +140,7 @@ func (s *Spool) fill(ctx context.Context) error {
 		}
 		n, err := s.pipe.Read(room[:min(len(room), maxBlock)])
 		s.mu.Lock()
-		if s.gone {
+		if s.superseded {
 			n = 0
 		}
 		s.ring.end += int64(n)
@@ -189,7 +189,7 @@ func (s *Spool) room(ctx context.Context) ([]byte, error) {
 // spillSome moves the ring's oldest bytes to the spill file, and reports whether it did. The caller must
 // hold s.mu.
 func (s *Spool) spillSome() bool {
-	if s.o.Dir == "" || s.noDisk || s.gone {
+	if s.o.Dir == "" || s.noDisk || s.superseded {
 		return false
 	}
 	n := min(spillPiece, int64(len(s.ring.buf)), s.o.MaxSpill-(s.ring.start-s.acked))
@@ -273,7 +273,7 @@ func (s *Spool) next(p []byte, off int64) (n int, end bool, err error) {
 func (s *Spool) supersede() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.gone = true
+	s.superseded = true
 	s.acked = s.ring.end
 	s.ring.start = s.ring.end
 	s.dropSpill()

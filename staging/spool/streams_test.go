@@ -80,13 +80,13 @@ func random(n int) []byte {
 	return b
 }
 
-// cutting is a stream that breaks after a given number of bytes have been written.
-type cutting struct {
+// breakingStream is a stream that breaks after a given number of bytes have been written.
+type breakingStream struct {
 	staging.Stream
 	left int
 }
 
-func (c *cutting) Write(p []byte) (int, error) {
+func (c *breakingStream) Write(p []byte) (int, error) {
 	if len(p) > c.left {
 		c.Stream.Write(p[:c.left])
 		c.Stream.Close()

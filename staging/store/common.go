@@ -51,10 +51,10 @@ func jobName(job wire.JobID) string {
 	return fmt.Sprintf("%s%x", jobPrefix, sum[:8])
 }
 
-// join returns a job's holding, and its common directory or nil if there cannot be one.
-func (s *Store) join(ctx context.Context, job wire.JobID) (*holding, *jobDir) {
+// join returns a job's state, and its common directory or nil if there cannot be one.
+func (s *Store) join(ctx context.Context, job wire.JobID) (*jobState, *jobDir) {
 	s.mu.Lock()
-	h := s.holdingOf(job)
+	h := s.jobStateOf(job)
 	s.mu.Unlock()
 	h.join.Do(func() {
 		if s.Common == "" {
@@ -95,11 +95,11 @@ func removeUnused(path string) error {
 }
 
 // removeStale removes the job directories that killed pilots left behind. It skips the directory except.
-func removeStale(common, but string) {
+func removeStale(common, except string) {
 	entries, _ := os.ReadDir(common)
 	for _, e := range entries {
 		path := filepath.Join(common, e.Name())
-		if !e.IsDir() || !strings.HasPrefix(e.Name(), jobPrefix) || path == but {
+		if !e.IsDir() || !strings.HasPrefix(e.Name(), jobPrefix) || path == except {
 			continue
 		}
 		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > resumeTime {
@@ -108,23 +108,23 @@ func removeStale(common, but string) {
 	}
 }
 
-// Together calls fetch, which should download the parts of a set that the store lacks. If another store
-// with the same [Store.Common] is fetching that set, Together first waits for it, so that its blobs need
+// FetchOnce calls fetch, which should download the parts of a set that the store lacks. If another store
+// with the same [Store.Common] is fetching that set, FetchOnce first waits for it, so that its blobs need
 // not be downloaded again.
-func (s *Store) Together(ctx context.Context, job wire.JobID, root wire.Digest, fetch func() error) error {
+func (s *Store) FetchOnce(ctx context.Context, job wire.JobID, root wire.Digest, fetch func() error) error {
 	h, d := s.join(ctx, job)
 	if d == nil {
 		return fetch()
 	}
-	return oneFirst(ctx, filepath.Join(d.path, fmt.Sprintf("%x%s", root[:], lockSuffix)), func() error {
-		s.takePacks(ctx, h, d)
+	return runFirstExclusively(ctx, filepath.Join(d.path, fmt.Sprintf("%x%s", root[:], lockSuffix)), func() error {
+		s.importPacks(ctx, h, d)
 		return fetch()
 	})
 }
 
 // shareFile hard-links a new segment to the file that the other stores use. It reports whether that file
 // already has content. After a failure, the segment remains private to this store.
-func (d *jobDir) shareFile(name string, seg *segment) (begun bool) {
+func (d *jobDir) shareFile(name string, seg *segment) (hasContent bool) {
 	if d == nil {
 		return false
 	}
@@ -146,8 +146,8 @@ func (d *jobDir) sharePack(pack *segment) {
 	}
 }
 
-// takePacks adds to a job the blobs that other stores have put into their packs since the last call.
-func (s *Store) takePacks(ctx context.Context, h *holding, d *jobDir) {
+// importPacks adds to a job the blobs that other stores have put into their packs since the last call.
+func (s *Store) importPacks(ctx context.Context, h *jobState, d *jobDir) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	entries, _ := os.ReadDir(d.path) // blobs that cannot be read here are downloaded
@@ -162,12 +162,12 @@ func (s *Store) takePacks(ctx context.Context, h *holding, d *jobDir) {
 			d.packs[name] = s.linkPack(h, path)
 		}
 		if pack := d.packs[name]; pack != nil {
-			s.takeBlobs(ctx, h, pack, decodeIndex(index[min(len(index), len(pack.chunks)*indexRecord):]))
+			s.importBlobs(ctx, h, pack, decodeIndex(index[min(len(index), len(pack.chunks)*indexRecord):]))
 		}
 	}
 }
 
-func (s *Store) linkPack(h *holding, path string) *segment {
+func (s *Store) linkPack(h *jobState, path string) *segment {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	pack := s.newSegment()
@@ -179,8 +179,8 @@ func (s *Store) linkPack(h *holding, path string) *segment {
 	return pack
 }
 
-// takeBlobs verifies the next blobs of another store's pack.
-func (s *Store) takeBlobs(ctx context.Context, h *holding, pack *segment, next []wire.Chunk) {
+// importBlobs verifies the next blobs of another store's pack.
+func (s *Store) importBlobs(ctx context.Context, h *jobState, pack *segment, next []wire.Chunk) {
 	var buf []byte
 	for _, c := range next {
 		if ctx.Err() != nil || c.Size > maxBlob {
@@ -211,7 +211,7 @@ func (s *Store) Tree(ctx context.Context, job wire.JobID, fill func(dir string) 
 		return s.ownTree(job), makeTree(s.ownTree(job), fill)
 	}
 	path := filepath.Join(d.path, treeName)
-	return path, oneFirst(ctx, path+lockSuffix, func() error { return makeTree(path, fill) })
+	return path, runFirstExclusively(ctx, path+lockSuffix, func() error { return makeTree(path, fill) })
 }
 
 // ownTree returns the path of a job's tree if there is no common directory.

@@ -17,7 +17,7 @@ const SmallFile = 64 << 10
 // Verify reads all blobs that the store holds for a job. Damaged blobs count as missing from then on.
 func (s *Store) Verify(ctx context.Context, job wire.JobID) {
 	s.mu.Lock()
-	held := slices.Collect(maps.Keys(s.holdingOf(job).blobs))
+	held := slices.Collect(maps.Keys(s.jobStateOf(job).blobs))
 	s.mu.Unlock()
 	var buf []byte
 	for _, d := range held {
@@ -47,21 +47,21 @@ func (s *Store) expectWhole(ctx context.Context, job wire.JobID, f *wire.File, p
 	}
 	name := cacheName(filePrefix, f.Chunks)
 	s.mu.Lock()
-	h, whole := s.holdingOf(job), s.findFile(name)
-	if whole != nil {
-		h.addFile(name, whole)
+	h, fileSegment := s.jobStateOf(job), s.findFile(name)
+	if fileSegment != nil {
+		h.addFile(name, fileSegment)
 	}
 	s.mu.Unlock()
-	if whole != nil || s.Cache != nil && s.takeCachedFile(ctx, h, name, f) {
+	if fileSegment != nil || s.Cache != nil && s.takeCachedFile(ctx, h, name, f) {
 		return nil, nil
 	}
-	begun, err := s.await(h, name, f, private)
+	shared, err := s.reserveFile(h, name, f, private)
 	if err != nil {
-		return nil, s.failed(err)
+		return nil, s.wrapError(err)
 	}
 	var buf []byte
-	if begun != nil {
-		for d, at := range begun.extents() {
+	if shared != nil {
+		for d, at := range shared.extents() {
 			if ctx.Err() == nil && at.has(d, &buf) {
 				s.arrived(h, d, at)
 			}
@@ -93,16 +93,16 @@ func (s *Store) findFile(name string) *segment {
 }
 
 // addFile records a complete whole file.
-func (h *holding) addFile(name string, seg *segment) {
+func (h *jobState) addFile(name string, seg *segment) {
 	h.files[name] = seg
 	for d, at := range seg.extents() {
 		h.add(d, at)
 	}
 }
 
-// await reserves a segment for a whole file, unless the job has one. It returns the new segment if another
+// reserveFile reserves a segment for a whole file, unless the job has one. It returns the new segment if another
 // store has written to it.
-func (s *Store) await(h *holding, name string, f *wire.File, private bool) (begun *segment, err error) {
+func (s *Store) reserveFile(h *jobState, name string, f *wire.File, private bool) (shared *segment, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if old := h.files[name]; old == nil || old.damaged && old.missing == 0 {
@@ -128,7 +128,7 @@ func (s *Store) await(h *holding, name string, f *wire.File, private bool) (begu
 }
 
 // putInFiles writes a verified chunk to its places in whole files. Two fetches may do that at once.
-func (s *Store) putInFiles(h *holding, d wire.Digest, data []byte, parts []extent) error {
+func (s *Store) putInFiles(h *jobState, d wire.Digest, data []byte, parts []extent) error {
 	for _, at := range parts {
 		if at.size != int64(len(data)) {
 			return fmt.Errorf("%w: chunk %s is listed with two different sizes", wire.ErrInvalid, d)
@@ -142,7 +142,7 @@ func (s *Store) putInFiles(h *holding, d wire.Digest, data []byte, parts []exten
 }
 
 // arrived records that a chunk has been written to a part of a whole file.
-func (s *Store) arrived(h *holding, d wire.Digest, at extent) {
+func (s *Store) arrived(h *jobState, d wire.Digest, at extent) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	rest := h.awaited[d]
@@ -184,12 +184,12 @@ func (s *Store) LinkTo(path string, f *wire.File) bool {
 // it is large enough. A grouped file needs a [SmallReader] instead. If the store's copy is damaged, the error matches
 // [ErrWrongBytes] or [ErrNotHeld], and the caller should fetch the file again.
 func (s *Store) CopyTo(out *os.File, f *wire.File, buf []byte) error {
-	whole := s.useFile(f)
-	if whole == nil {
+	fileSegment := s.useFile(f)
+	if fileSegment == nil {
 		return s.copyChunks(out, f, buf)
 	}
-	defer s.done(whole)
-	return whole.copyTo(out)
+	defer s.done(fileSegment)
+	return fileSegment.copyTo(out)
 }
 
 // useFile returns the segment that holds a large file, or nil. The segment is not removed until done is
@@ -209,10 +209,10 @@ func (s *Store) useFile(f *wire.File) *segment {
 	known := seg.stamp
 	s.mu.Unlock()
 	now := stampOf(seg.path)
-	right := now == known || now.size == seg.size && seg.intact()
+	valid := now == known || now.size == seg.size && seg.intact()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	seg.damaged = seg.damaged || !right
+	seg.damaged = seg.damaged || !valid
 	if seg.damaged {
 		s.release(seg) //nolint:errcheck // Close tries again and reports the error
 		return nil

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// The holder of a lock updates the file's modification time every renewEvery. The others stop
+	// The holder of a lock updates the file's modification time every renewInterval. The others stop
 	// waiting for a holder that has not done so for lockTimeout.
-	renewEvery  = 2 * time.Second
-	lockTimeout = 30 * time.Second
+	renewInterval = 2 * time.Second
+	lockTimeout   = 30 * time.Second
 )
 
 // lockBackoff paces the attempts to take a lock.
@@ -29,8 +29,8 @@ func awaitLock(ctx context.Context, path string, mode filelock.Mode) *os.File {
 		return nil // on Windows, stores share no files, because open files cannot be removed
 	}
 	var renewed time.Time // the lock's last renewal, by the holder's clock
-	heard := time.Now()
-	for pause := lockBackoff.First; time.Since(heard) < lockTimeout; pause = lockBackoff.Next(pause) {
+	lastActive := time.Now()
+	for pause := lockBackoff.First; time.Since(lastActive) < lockTimeout; pause = lockBackoff.Next(pause) {
 		f, err := filelock.TryPath(path, mode)
 		info, _ := os.Stat(path)
 		switch {
@@ -42,7 +42,7 @@ func awaitLock(ctx context.Context, path string, mode filelock.Mode) *os.File {
 		case !errors.Is(err, filelock.ErrLocked):
 			return f
 		case info != nil && !info.ModTime().Equal(renewed):
-			renewed, heard = info.ModTime(), time.Now()
+			renewed, lastActive = info.ModTime(), time.Now()
 		}
 		if !backoff.Sleep(ctx, pause) {
 			return nil
@@ -51,10 +51,10 @@ func awaitLock(ctx context.Context, path string, mode filelock.Mode) *os.File {
 	return nil
 }
 
-// oneFirst runs work in one process at a time until it has succeeded once. All other processes then run it
+// runFirstExclusively runs work in one process at a time until it has succeeded once. All other processes then run it
 // concurrently, and find it already done. The lock only avoids duplicate effort, so work must also be
 // correct without it.
-func oneFirst(ctx context.Context, path string, work func() error) error {
+func runFirstExclusively(ctx context.Context, path string, work func() error) error {
 	f := awaitLock(ctx, path, filelock.Exclusive)
 	if f == nil {
 		return work()
@@ -67,7 +67,7 @@ func oneFirst(ctx context.Context, path string, work func() error) error {
 	renewing.Go(func() {
 		for {
 			select {
-			case now := <-time.After(renewEvery):
+			case now := <-time.After(renewInterval):
 				os.Chtimes(path, now, now) //nolint:errcheck // on failure other processes only duplicate the work
 			case <-over:
 				return

@@ -14,13 +14,13 @@ func TestWaitForLiveHolderOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		waits := func(path string, want time.Duration) {
 			began := time.Now()
-			oneFirst(t.Context(), path, func() error { return nil })
+			runFirstExclusively(t.Context(), path, func() error { return nil })
 			if got := time.Since(began); (got - want).Abs() > time.Second {
 				t.Errorf("waited %v for %s, want %v", got, path, want)
 			}
 		}
 		slow, stopped := t.TempDir()+"/slow", t.TempDir()+"/stopped"
-		go oneFirst(t.Context(), slow, func() error { time.Sleep(3 * lockTimeout); return nil }) //nolint:forbidigo // it advances the fake clock
+		go runFirstExclusively(t.Context(), slow, func() error { time.Sleep(3 * lockTimeout); return nil }) //nolint:forbidigo // it advances the fake clock
 		synctest.Wait()
 		waits(slow, 3*lockTimeout)
 

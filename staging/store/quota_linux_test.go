@@ -42,7 +42,7 @@ func failing(t *testing.T, call uint32, errno unix.Errno, do func() error) error
 
 // A write fails after 60% of a file is stored. The failed chunk still counts as missing, and the rest of
 // the file can be stored later.
-func TestDiskRefuses(t *testing.T) {
+func TestPutResumesAfterDiskError(t *testing.T) {
 	for name, c := range map[string]struct {
 		call  uint32
 		errno unix.Errno

@@ -18,7 +18,7 @@ func (s *Store) AddToCache(job wire.JobID) error {
 	}
 	fresh, err := s.seal(job)
 	if err != nil || len(fresh) == 0 {
-		return s.failed(err)
+		return s.wrapError(err)
 	}
 	err = disk.SafeDir(s.Cache.Dir)
 	for name, seg := range fresh {
@@ -43,7 +43,7 @@ func (s *Store) AddToCache(job wire.JobID) error {
 func (s *Store) seal(job wire.JobID) (map[string]*segment, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	h := s.holdingOf(job)
+	h := s.jobStateOf(job)
 	if err := h.flush(); err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (s *Store) seal(job wire.JobID) (map[string]*segment, error) {
 
 // link hard-links a segment of the cache into the store for a job, without verifying it. It returns nil if
 // the cache has no usable segment of that name.
-func (s *Store) link(h *holding, name string) *segment {
+func (s *Store) link(h *jobState, name string) *segment {
 	s.mu.Lock()
 	seg := s.newSegment()
 	s.mu.Unlock()
@@ -87,7 +87,7 @@ func (s *Store) link(h *holding, name string) *segment {
 
 // takeCachedFile adds a whole file from the cache to a job. It reports whether the cache has an undamaged
 // copy.
-func (s *Store) takeCachedFile(ctx context.Context, h *holding, name string, f *wire.File) bool {
+func (s *Store) takeCachedFile(ctx context.Context, h *jobState, name string, f *wire.File) bool {
 	seg := s.link(h, name)
 	if seg == nil {
 		return false
@@ -140,7 +140,7 @@ func (v *cacheView) load(c *Cache) {
 }
 
 // takeCachedBlob adds a blob from the cache to a job. It reports whether the cache has an undamaged copy.
-func (s *Store) takeCachedBlob(h *holding, d wire.Digest) bool {
+func (s *Store) takeCachedBlob(h *jobState, d wire.Digest) bool {
 	s.mu.Lock()
 	if h.cached == nil {
 		h.cached = new(cacheView)

@@ -47,16 +47,16 @@ type Store struct {
 	limit func() int64 // bytes that the store may hold now
 
 	mu      sync.Mutex
-	jobs    map[wire.JobID]*holding
+	jobs    map[wire.JobID]*jobState
 	singles map[wire.Digest]*segment // segments of one blob, from [Refs.Put]
 	used    int64                    // bytes written or reserved
-	made    uint64                   // segments created so far
+	created uint64                   // segments created so far
 	hasDir  bool
 	closed  bool
 }
 
-// A holding is the state of one job in a store.
-type holding struct {
+// A jobState is the state of one job in a store.
+type jobState struct {
 	*Refs
 	awaited map[wire.Digest][]extent // parts of whole files whose chunks have not arrived
 	files   map[string]*segment      // whole files, complete or not, by their names in a cache
@@ -77,11 +77,11 @@ func Open(dir string, maxBytes int64) (*Store, error) {
 	}
 	s := newStore(dir, func() int64 { return maxBytes })
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return nil, s.failed(err)
+		return nil, s.wrapError(err)
 	}
 	s.hasDir = true
 	if err := s.removeSegments(); err != nil {
-		return nil, s.failed(err)
+		return nil, s.wrapError(err)
 	}
 	return s, nil
 }
@@ -103,7 +103,7 @@ func newStore(dir string, limit func() int64) *Store {
 	return &Store{
 		dir:     dir,
 		limit:   limit,
-		jobs:    make(map[wire.JobID]*holding),
+		jobs:    make(map[wire.JobID]*jobState),
 		singles: make(map[wire.Digest]*segment),
 	}
 }
@@ -121,8 +121,8 @@ func (s *Store) makeDir() error {
 	return err
 }
 
-// failed adds the store's directory to an error. It returns nil for nil.
-func (s *Store) failed(err error) error {
+// wrapError adds the store's directory to an error. It returns nil for nil.
+func (s *Store) wrapError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -144,11 +144,11 @@ func (s *Store) removeSegments() error {
 	return err
 }
 
-// holdingOf returns the state of a job, creating it if necessary. The mutex is held.
-func (s *Store) holdingOf(job wire.JobID) *holding {
+// jobStateOf returns the state of a job, creating it if necessary. The mutex is held.
+func (s *Store) jobStateOf(job wire.JobID) *jobState {
 	h := s.jobs[job]
 	if h == nil {
-		h = &holding{
+		h = &jobState{
 			Refs:    s.NewRefs(),
 			awaited: make(map[wire.Digest][]extent),
 			files:   make(map[string]*segment),
@@ -160,8 +160,8 @@ func (s *Store) holdingOf(job wire.JobID) *holding {
 
 // newSegment returns a segment that has no file yet. The mutex is held.
 func (s *Store) newSegment() *segment {
-	s.made++
-	return &segment{path: filepath.Join(s.dir, segmentPrefix+strconv.FormatUint(s.made, 36))}
+	s.created++
+	return &segment{path: filepath.Join(s.dir, segmentPrefix+strconv.FormatUint(s.created, 36))}
 }
 
 // reserve counts bytes that will be written to a segment against the limit. The mutex is held.
@@ -193,7 +193,7 @@ func (s *Store) find(d wire.Digest) (extent, bool) {
 // Hold adds a job's reference to a blob if the store or its cache has it, and reports whether it does.
 func (s *Store) Hold(job wire.JobID, d wire.Digest) bool {
 	s.mu.Lock()
-	h := s.holdingOf(job)
+	h := s.jobStateOf(job)
 	ok := h.hold(d)
 	s.mu.Unlock()
 	return ok || s.Cache != nil && s.takeCachedBlob(h, d)
@@ -207,18 +207,18 @@ func (s *Store) Put(job wire.JobID, d wire.Digest, data []byte) error {
 		return fmt.Errorf("chunk %s: %w", d, ErrWrongBytes)
 	}
 	s.mu.Lock()
-	h := s.holdingOf(job)
+	h := s.jobStateOf(job)
 	parts := slices.Clone(h.awaited[d])
 	if len(parts) == 0 {
 		defer s.mu.Unlock()
-		return s.failed(s.putInPack(h, d, data))
+		return s.wrapError(s.putInPack(h, d, data))
 	}
 	s.mu.Unlock()
-	return s.failed(s.putInFiles(h, d, data, parts))
+	return s.wrapError(s.putInFiles(h, d, data, parts))
 }
 
 // putInPack appends a blob to a job's pack, unless the store has it. The mutex is held.
-func (s *Store) putInPack(h *holding, d wire.Digest, data []byte) (err error) {
+func (s *Store) putInPack(h *jobState, d wire.Digest, data []byte) (err error) {
 	if h.hold(d) {
 		return nil
 	}
@@ -275,10 +275,10 @@ func (s *Store) putSingle(d wire.Digest, data []byte) (extent, error) {
 func (s *Store) Flush(job wire.JobID) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.failed(s.holdingOf(job).flush())
+	return s.wrapError(s.jobStateOf(job).flush())
 }
 
-func (h *holding) flush() error {
+func (h *jobState) flush() error {
 	h.cached = nil
 	if h.pack == nil {
 		return nil
@@ -335,7 +335,7 @@ func (s *Store) readFrom(find func(wire.Digest) (extent, bool), d wire.Digest, b
 			}
 		}
 	}
-	return buf, s.failed(err)
+	return buf, s.wrapError(err)
 }
 
 // done ends a reader's use of a segment.
@@ -374,12 +374,12 @@ func (s *Store) Used() int64 {
 // for the job must have returned.
 func (s *Store) Drop(job wire.JobID) error {
 	s.mu.Lock()
-	h := s.holdingOf(job)
+	h := s.jobStateOf(job)
 	err := h.release()
 	delete(s.jobs, job)
 	common := h.common
 	s.mu.Unlock()
-	return s.failed(cmp.Or(err, common.leave(), disk.Remove(s.ownTree(job))))
+	return s.wrapError(cmp.Or(err, common.leave(), disk.Remove(s.ownTree(job))))
 }
 
 // Close removes all blobs, and the directory if nothing else is in it. Afterwards the store
@@ -397,5 +397,5 @@ func (s *Store) Close() error {
 	if !hadDir {
 		return nil
 	}
-	return s.failed(errors.Join(s.removeSegments(), os.Remove(s.dir)))
+	return s.wrapError(errors.Join(s.removeSegments(), os.Remove(s.dir)))
 }

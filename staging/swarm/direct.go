@@ -16,7 +16,7 @@ func (n *Node) ServeFetch(ctx context.Context, s staging.Stream, from Peer, look
 		return staging.Serve(ctx, s, lookup)
 	}
 	c := &countedSource{to: from, count: new(counter)}
-	defer c.turnTo(nil)
+	defer c.setJob(nil)
 	return staging.Serve(ctx, &meter{Stream: s, wrote: limit.counting(func() *counter { return c.count })}, func(id wire.JobID) (staging.Source, error) {
 		source, err := lookup(id)
 		j := n.job(id)
@@ -24,7 +24,7 @@ func (n *Node) ServeFetch(ctx context.Context, s staging.Stream, from Peer, look
 			return source, err
 		}
 		c.Source = source
-		c.turnTo(j)
+		c.setJob(j)
 		return c, nil
 	})
 }
@@ -46,8 +46,8 @@ type countedSource struct {
 	count *counter
 }
 
-// turnTo attributes the stream to job j, or to no job if j is nil.
-func (c *countedSource) turnTo(j *offeredJob) {
+// setJob attributes the stream to job j, or to no job if j is nil.
+func (c *countedSource) setJob(j *offeredJob) {
 	if j != nil {
 		c.count = j.counter("", c.to.Site)
 		j.addStreams(c.to.ID, 1)
@@ -61,12 +61,12 @@ func (c *countedSource) turnTo(j *offeredJob) {
 func (j *offeredJob) addStreams(id wire.NodeID, n int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.alone[id] == nil {
-		j.alone[id] = new(directFetch)
+	if j.direct[id] == nil {
+		j.direct[id] = new(directFetch)
 	}
-	j.alone[id].streams += n
-	if j.alone[id].streams == 0 {
-		delete(j.alone, id)
+	j.direct[id].streams += n
+	if j.direct[id].streams == 0 {
+		delete(j.direct, id)
 	}
 }
 
@@ -75,7 +75,7 @@ func (c *countedSource) Sends(d wire.Digest, size int) {
 	c.count.content.Add(int64(size))
 	c.job.mu.Lock()
 	defer c.job.mu.Unlock()
-	f := c.job.alone[c.to.ID]
+	f := c.job.direct[c.to.ID]
 	if set := c.job.sets[d]; set != nil {
 		f.root, f.missing = d, set.Payload()
 	}

@@ -59,7 +59,7 @@ func (m *Member) fetch(ctx context.Context) error {
 	for !f.picker.Done() {
 		select {
 		case <-m.rosters:
-			f.known = m.told()
+			f.known = m.currentRoster()
 			f.picker.SetRoster(f.now(), f.known)
 		case e := <-f.events:
 			if f.downloads[e.of.from.ID] == e.of {
@@ -113,15 +113,15 @@ func (f *fetch) post(ctx context.Context, d *download, do func(now time.Duration
 }
 
 func (f *fetch) ended(now time.Duration, id wire.NodeID, err error) {
-	switch lied := errors.Is(err, staging.ErrWrongBytes) || errors.Is(err, wire.ErrInvalid) || errors.Is(err, errRefused); {
-	case !lied:
+	switch invalid := errors.Is(err, staging.ErrWrongBytes) || errors.Is(err, wire.ErrInvalid) || errors.Is(err, errRefused); {
+	case !invalid:
 		f.Log.Debug("download from peer failed", "peer", id.Short(), "error", err)
 		f.picker.Failed(now, id)
 	case id == f.Origin:
 		f.leave(err)
 	default:
 		f.Log.Warn("peer sent invalid data and will not be used again", "peer", id.Short(), "error", err)
-		f.picker.Lied(now, id)
+		f.picker.Ban(now, id)
 	}
 }
 
@@ -140,7 +140,7 @@ func (f *fetch) download(ctx context.Context, d *download) error {
 	if err != nil {
 		return err
 	}
-	w := staging.Watch(ctx, s, silence)
+	w := staging.Watch(ctx, s, idleTimeout)
 	defer w.Stop()
 	far := d.from.Site != f.Site
 	var r io.Reader = bufio.NewReader(&meter{Stream: s, read: func(n int) error {

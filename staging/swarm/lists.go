@@ -19,7 +19,7 @@ const (
 // Lists implements [staging.Swarm].
 func (m *Member) Lists(ctx context.Context, digests []wire.Digest) {
 	m.Enter()
-	if !m.await(ctx, silence, func() bool { return m.roster != nil }) {
+	if !m.await(ctx, idleTimeout, func() bool { return m.roster != nil }) {
 		return
 	}
 	for len(m.failed) < listTries && ctx.Err() == nil {
@@ -38,7 +38,7 @@ func (m *Member) Lists(ctx context.Context, digests []wire.Digest) {
 
 // senior returns a senior neighbour that has not failed, preferring one at this site.
 func (m *Member) senior() (best wire.Neighbour, ok bool) {
-	for _, n := range m.told().Neighbours {
+	for _, n := range m.currentRoster().Neighbours {
 		if n.Senior && !slices.Contains(m.failed, n.ID) && (!ok || n.Site == m.Site) {
 			best, ok = n, true
 		}
@@ -59,7 +59,7 @@ func (m *Member) listsFrom(ctx context.Context, from wire.Neighbour, digests []w
 		}
 		return &meter{Stream: s, far: from.Site != m.Site, read: func(n int) error { return m.received(from, count, n) }}, nil
 	}
-	source, err := staging.OpenBlobs(staging.Request{Job: m.Job, Holders: []wire.NodeID{from.ID}, Open: open, Stall: silence, Timeout: listTimeout})
+	source, err := staging.OpenBlobs(staging.Request{Job: m.Job, Holders: []wire.NodeID{from.ID}, Open: open, Stall: idleTimeout, Timeout: listTimeout})
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ type listSource struct{ m *Member }
 
 func (s listSource) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {
 	listed := false
-	s.m.await(ctx, silence, func() bool { listed = s.m.lists[d]; return listed || s.m.pieces != nil })
+	s.m.await(ctx, idleTimeout, func() bool { listed = s.m.lists[d]; return listed || s.m.pieces != nil })
 	if !listed {
 		return nil, staging.ErrNotHeld
 	}

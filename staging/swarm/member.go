@@ -37,7 +37,7 @@ type Config struct {
 type Member struct {
 	Config
 	node    *Node
-	life    context.Context
+	ctx     context.Context
 	leave   context.CancelCauseFunc
 	entered sync.Once
 	failed  []wire.NodeID // seniors that failed to send manifests
@@ -60,7 +60,7 @@ type Member struct {
 func (n *Node) Join(ctx context.Context, c Config) *Member {
 	m := &Member{Config: c, node: n, rosters: make(chan struct{}, 1), fetched: make(chan struct{}), lists: make(map[wire.Digest]bool),
 		missing: wire.MaxBytes, changed: make(chan struct{}), traffic: make(map[string]*counter)}
-	m.life, m.leave = context.WithCancelCause(ctx)
+	m.ctx, m.leave = context.WithCancelCause(ctx)
 	return m
 }
 
@@ -71,13 +71,13 @@ func (m *Member) Enter() {
 		n, k := m.node, key{m.Job, m.Root}
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if old := n.members[k]; old != nil && old.life.Err() == nil {
+		if old := n.members[k]; old != nil && old.ctx.Err() == nil {
 			m.Leave()
 			return
 		}
 		n.members[k] = m
 		m.Go(func() {
-			m.stayTracked()
+			m.keepTrackerStream()
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			if n.members[k] == m {
@@ -92,14 +92,14 @@ func (m *Member) Leave() { m.leave(nil) }
 
 // Seed implements [staging.Swarm].
 func (m *Member) Seed(files iter.Seq[*wire.File], size int64) {
-	m.Go(func() { m.Chunks(m.life, files, size) })
+	m.Go(func() { m.Chunks(m.ctx, files, size) })
 }
 
 // Chunks implements [staging.Swarm]. If it gets all pieces, the member continues to serve its neighbours.
 func (m *Member) Chunks(ctx context.Context, files iter.Seq[*wire.File], size int64) {
 	defer close(m.fetched)
 	defer context.AfterFunc(ctx, m.Leave)()
-	pieces := cut(files, size)
+	pieces := splitPieces(files, size)
 	if len(pieces) == 0 {
 		m.Leave()
 		return
@@ -114,7 +114,7 @@ func (m *Member) Chunks(ctx context.Context, files iter.Seq[*wire.File], size in
 	}
 	m.update(func() { m.pieces, m.have, m.missing = pieces, have, missing })
 	m.Enter()
-	if err := m.fetch(m.life); err != nil {
+	if err := m.fetch(m.ctx); err != nil {
 		m.leave(err)
 		if ctx.Err() == nil {
 			m.Log.Info("downloading the remaining files directly from their origin", "job", m.Job.Short(), "reason", err)
@@ -124,8 +124,8 @@ func (m *Member) Chunks(ctx context.Context, files iter.Seq[*wire.File], size in
 
 // await waits until holds returns true or the timeout expires, and reports whether the condition was met.
 // It calls holds with m.mu held.
-func (m *Member) await(ctx context.Context, most time.Duration, holds func() bool) bool {
-	ctx, cancel := context.WithTimeout(ctx, most)
+func (m *Member) await(ctx context.Context, timeout time.Duration, holds func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		m.mu.Lock()
@@ -138,7 +138,7 @@ func (m *Member) await(ctx context.Context, most time.Duration, holds func() boo
 		case <-changed:
 		case <-ctx.Done():
 			return false
-		case <-m.life.Done():
+		case <-m.ctx.Done():
 			return false
 		}
 	}
@@ -159,8 +159,8 @@ func (m *Member) held() (picker.Bits, <-chan struct{}) {
 	return m.have, m.changed
 }
 
-// told returns the newest roster, or nil.
-func (m *Member) told() *wire.Roster {
+// currentRoster returns the newest roster, or nil.
+func (m *Member) currentRoster() *wire.Roster {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.roster
@@ -178,7 +178,7 @@ func neighbour(r *wire.Roster, id wire.NodeID) (wire.Neighbour, bool) {
 
 // serve serves a client if the tracker has listed it as a neighbour.
 func (m *Member) serve(ctx context.Context, s staging.Stream, client Peer, join *wire.SwarmJoin) error {
-	defer context.AfterFunc(m.life, func() { s.Close() })()
+	defer context.AfterFunc(m.ctx, func() { s.Close() })()
 	named := func(r *wire.Roster) bool { _, ok := neighbour(r, client.ID); return ok }
 	if !m.await(ctx, rosterWait, func() bool { return named(m.roster) }) {
 		return staging.ErrNotHeld
@@ -190,12 +190,12 @@ func (m *Member) serve(ctx context.Context, s staging.Stream, client Peer, join 
 	if join.Fetch {
 		return staging.Serve(ctx, limited, func(wire.JobID) (staging.Source, error) { return listSource{m}, nil })
 	}
-	if !m.await(ctx, silence, func() bool { return m.pieces != nil }) {
+	if !m.await(ctx, idleTimeout, func() bool { return m.pieces != nil }) {
 		return staging.ErrNotHeld
 	}
 	u := upload{buffers: m.node.sending, pieces: m.pieces, source: m.Store.Of(m.Job), count: new(counter), have: m.held,
-		choose: func(asked wire.PieceWanted) int { return asked.Piece }, allowed: func() bool { return named(m.told()) }}
-	u.theirs = func() picker.Bits {
+		choose: func(asked wire.PieceWanted) int { return asked.Piece }, allowed: func() bool { return named(m.currentRoster()) }}
+	u.clientPieces = func() picker.Bits {
 		claimed, _ := m.claimed.Load(client.ID)
 		bits, _ := claimed.(picker.Bits)
 		return bits
@@ -203,15 +203,15 @@ func (m *Member) serve(ctx context.Context, s staging.Stream, client Peer, join 
 	return u.run(ctx, limited, join.Compress)
 }
 
-// stayTracked maintains a stream to the tracker until the member leaves. While there is no stream, the
+// keepTrackerStream maintains a stream to the tracker until the member leaves. While there is no stream, the
 // last roster remains in effect.
-func (m *Member) stayTracked() {
-	retry := backoff.Policy{First: statusEvery, Max: silence}
+func (m *Member) keepTrackerStream() {
+	retry := backoff.Policy{First: statusInterval, Max: idleTimeout}
 	for pause := retry.First; ; pause = retry.Next(pause) {
-		if err := m.track(m.life); m.roster == nil && (errors.Is(err, errRefused) || pause > 2*statusEvery) {
+		if err := m.track(m.ctx); m.roster == nil && (errors.Is(err, errRefused) || pause > 2*statusInterval) {
 			m.leave(err)
 		}
-		if !backoff.Sleep(m.life, pause) {
+		if !backoff.Sleep(m.ctx, pause) {
 			return
 		}
 	}
@@ -223,7 +223,7 @@ func (m *Member) track(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w := staging.Watch(ctx, s, silence)
+	w := staging.Watch(ctx, s, idleTimeout)
 	defer w.Stop()
 	g.Go(func() error { return m.report(ctx, s) })
 	g.Go(func() error {
@@ -243,7 +243,7 @@ func (m *Member) setRoster(r *wire.Roster) {
 	m.update(func() {
 		if m.roster == nil { // no piece is transferred before the first roster
 			limits := throttle.Limits{Bandwidth: r.Rate}
-			m.in, m.out = throttle.New(limits, m.life.Done()), throttle.New(limits, m.life.Done())
+			m.in, m.out = throttle.New(limits, m.ctx.Done()), throttle.New(limits, m.ctx.Done())
 		}
 		m.roster = r
 	})
@@ -263,7 +263,7 @@ func (m *Member) report(ctx context.Context, s staging.Stream) error {
 			return err
 		}
 		select {
-		case <-time.After(statusEvery):
+		case <-time.After(statusInterval):
 		case <-m.fetched:
 			return wire.WriteFrame(s, m.status())
 		case <-ctx.Done():

@@ -37,7 +37,7 @@ func BenchmarkLists(b *testing.B) {
 				if _, err := store.Expect(b.Context(), wire.JobID{1}, f, false); err != nil {
 					b.Fatal(err)
 				}
-				pieces := cut(slices.Values([]*wire.File{f}), size)
+				pieces := splitPieces(slices.Values([]*wire.File{f}), size)
 				b.ReportMetric(heap()-before, "MiB")
 				runtime.KeepAlive(pieces)
 				store.Close()

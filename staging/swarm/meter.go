@@ -53,13 +53,13 @@ type counter struct{ content, bytes atomic.Int64 }
 // A limit bounds the rate at which the origin sends to a site.
 type limit struct {
 	wire.SiteRate
-	site, home *throttle.Throttle
+	site, total *throttle.Throttle
 }
 
 // counting returns a callback for a meter that counts bytes and applies the limit.
 func (l limit) counting(count func() *counter) func(int) error {
 	return func(n int) error {
 		count().bytes.Add(int64(n))
-		return cmp.Or(l.site.Take(n), l.home.Take(n))
+		return cmp.Or(l.site.Take(n), l.total.Take(n))
 	}
 }

@@ -15,11 +15,11 @@ import (
 
 // Timeouts and intervals.
 const (
-	beatEvery    = 5 * time.Second  // heartbeat interval of an idle source
-	silence      = 30 * time.Second // a source that sends nothing for this long is abandoned
-	rosterWait   = 5 * time.Second  // how long a source waits for a roster that lists a new client; the client may get its roster first
-	pieceTimeout = 2 * time.Minute  // a member leaves the swarm after this long without a piece
-	statusEvery  = time.Second
+	heartbeatInterval = 5 * time.Second  // heartbeat interval of an idle source
+	idleTimeout       = 30 * time.Second // a source that sends nothing for this long is abandoned
+	rosterWait        = 5 * time.Second  // how long a source waits for a roster that lists a new client; the client may get its roster first
+	pieceTimeout      = 2 * time.Minute  // a member leaves the swarm after this long without a piece
+	statusInterval    = time.Second
 )
 
 // maxFrame is the size limit of a swarm's messages, in bytes.
@@ -84,7 +84,7 @@ func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted f
 	if o == nil {
 		return staging.ErrNotHeld
 	}
-	defer context.AfterFunc(job.life, func() { s.Close() })()
+	defer context.AfterFunc(job.ctx, func() { s.Close() })()
 	if join.Tracker {
 		return o.track(ctx, s, wire.Neighbour{ID: from.ID, Site: from.Site, Hub: join.Hub}, allowed)
 	}

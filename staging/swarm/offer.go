@@ -49,7 +49,7 @@ func (n *Node) AddSites(ctx context.Context, sites []wire.SiteRate) {
 
 // An offeredJob is the origin's state for the file sets of one job.
 type offeredJob struct {
-	life   context.Context
+	ctx    context.Context
 	end    context.CancelFunc
 	sites  map[string]limit
 	export atomic.Pointer[staging.Set] // set served without a grant; if nil, a grant is needed
@@ -59,7 +59,7 @@ type offeredJob struct {
 	sets    map[wire.Digest]*staging.Set
 	origins map[wire.Digest]*origin // created for a set when the first pilot joins its swarm
 	links   map[[2]string]*counter  // traffic by source site and destination site
-	alone   map[wire.NodeID]*directFetch
+	direct  map[wire.NodeID]*directFetch
 }
 
 // Offer makes this node the origin of a set of a job, until [Node.Withdraw].
@@ -67,8 +67,8 @@ func (n *Node) Offer(job wire.JobID, set *staging.Set) {
 	n.mu.Lock()
 	j := n.jobs[job]
 	if j == nil {
-		j = &offeredJob{sites: n.limits, alone: make(map[wire.NodeID]*directFetch), sets: make(map[wire.Digest]*staging.Set), origins: make(map[wire.Digest]*origin), links: make(map[[2]string]*counter)}
-		j.life, j.end = context.WithCancel(context.Background())
+		j = &offeredJob{sites: n.limits, direct: make(map[wire.NodeID]*directFetch), sets: make(map[wire.Digest]*staging.Set), origins: make(map[wire.Digest]*origin), links: make(map[[2]string]*counter)}
+		j.ctx, j.end = context.WithCancel(context.Background())
 		n.jobs[job] = j
 	}
 	n.mu.Unlock()
@@ -156,7 +156,7 @@ func (n *Node) Progress(job wire.JobID) (p Progress) {
 	for _, o := range j.origins {
 		o.addMissing(missing)
 	}
-	for id, f := range j.alone {
+	for id, f := range j.direct {
 		if o := j.origins[f.root]; f.missing > 0 && (o == nil || !o.tracks(id)) {
 			missing[id] += f.missing
 		}

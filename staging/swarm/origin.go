@@ -33,7 +33,7 @@ type tracked struct {
 }
 
 func newOrigin(j *offeredJob, set *staging.Set) *origin {
-	pieces := cut(set.All(), set.Size())
+	pieces := splitPieces(set.All(), set.Size())
 	var sites []wire.SiteRate
 	for _, l := range j.sites {
 		sites = append(sites, l.SiteRate)
@@ -57,12 +57,12 @@ func (o *origin) choose(site string, asked wire.PieceWanted) int {
 }
 
 // track sends a member its rosters, and receives its progress reports.
-func (o *origin) track(ctx context.Context, s staging.Stream, who wire.Neighbour, granted func() bool) error {
+func (o *origin) track(ctx context.Context, s staging.Stream, member wire.Neighbour, granted func() bool) error {
 	t := &tracked{stream: s, changed: make(chan struct{}, 1)}
-	o.join(who, t)
-	defer o.leave(who.ID, t)
+	o.join(member, t)
+	defer o.leave(member.ID, t)
 	g, ctx := errgroup.WithContext(ctx)
-	w := staging.Watch(ctx, s, silence)
+	w := staging.Watch(ctx, s, idleTimeout)
 	defer w.Stop()
 	g.Go(func() error {
 		for {
@@ -70,7 +70,7 @@ func (o *origin) track(ctx context.Context, s staging.Stream, who wire.Neighbour
 			if err != nil {
 				return err
 			}
-			o.count(who.Site, status.From)
+			o.count(member.Site, status.From)
 			t.missing.Store(min(status.Missing, o.set.Size()))
 			switch {
 			case status.Missing == 0: // the member remains a source, but sends no more reports
@@ -89,7 +89,7 @@ func (o *origin) track(ctx context.Context, s staging.Stream, who wire.Neighbour
 			case <-ctx.Done():
 			}
 			o.mu.Lock()
-			roster := o.tracker.Roster(who.ID)
+			roster := o.tracker.Roster(member.ID)
 			o.mu.Unlock()
 			if ctx.Err() != nil { // send no roster, so that members keep their neighbours when the origin leaves
 				return ctx.Err()
@@ -112,14 +112,14 @@ func (o *origin) count(to string, from []wire.Traffic) {
 	}
 }
 
-func (o *origin) join(who wire.Neighbour, t *tracked) {
+func (o *origin) join(member wire.Neighbour, t *tracked) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if old := o.members[who.ID]; old != nil {
+	if old := o.members[member.ID]; old != nil {
 		old.stream.Close()
 	}
-	o.members[who.ID] = t
-	o.tracker.Join(who)
+	o.members[member.ID] = t
+	o.tracker.Join(member)
 	o.notify()
 }
 

@@ -17,10 +17,10 @@ type piece struct {
 	size   int64
 }
 
-// cut divides the content of a set into pieces, with the same result on every node. Each distinct chunk is
+// splitPieces divides the content of a set into pieces, with the same result on every node. Each distinct chunk is
 // in exactly one piece. It returns nil if the set is too large for a swarm.
-func cut(files iter.Seq[*wire.File], total int64) (pieces []piece) {
-	most := wire.ChunkSize(total)
+func splitPieces(files iter.Seq[*wire.File], total int64) (pieces []piece) {
+	maxSize := wire.ChunkSize(total)
 	seen := make(map[wire.Digest]bool)
 	for f := range files {
 		for _, c := range f.Chunks {
@@ -28,7 +28,7 @@ func cut(files iter.Seq[*wire.File], total int64) (pieces []piece) {
 				continue
 			}
 			seen[c.Digest] = true
-			if n := len(pieces); n == 0 || pieces[n-1].size+int64(c.Size) > most {
+			if n := len(pieces); n == 0 || pieces[n-1].size+int64(c.Size) > maxSize {
 				if n == wire.MaxPieces {
 					return nil
 				}

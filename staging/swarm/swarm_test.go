@@ -17,7 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
 )
 
-func TestOnceIntoEachSite(t *testing.T) {
+func TestEachSiteReceivesOneCopy(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.swarm(w.node("a"), w.node("a"), w.node("a"), w.node("b"), w.node("b"), w.node("c"))
 		w.swarm(w.node("c")) // joins late
@@ -26,7 +26,7 @@ func TestOnceIntoEachSite(t *testing.T) {
 				w.Errorf("%.2f copies entered site %s, want about 1", n, site)
 			}
 		}
-		if n := w.copies(fromHome); n > 1.5 {
+		if n := w.copies(fromOrigin); n > 1.5 {
 			w.Errorf("the origin sent %.2f copies, want at most 1.5", n)
 		}
 	})
@@ -36,24 +36,24 @@ func TestLongManifestsComeFromSeniors(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.large = 1
 		w.swarm(w.node("a"), w.node("a"), w.node("a"), w.node("a"))
-		if n := w.copies(fromHome); n != 1 {
+		if n := w.copies(fromOrigin); n != 1 {
 			w.Errorf("the origin sent %v copies, want each chunk and manifest once", n)
 		}
 	})
 }
 
-func TestSeniorLiesAboutManifests(t *testing.T) {
+func TestSeniorSendsCorruptManifest(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.large = 1
-		bad, lied := w.node("a"), false
+		bad, tampered := w.node("a"), false
 		bad.tamper = func(_ int, p []byte) ([]byte, error) {
 			if i := bytes.Index(p, []byte("text7")); i >= 0 {
-				p[i], lied = 'n', true
+				p[i], tampered = 'n', true
 			}
 			return p, nil
 		}
 		w.swarm(bad)
-		if w.swarm(w.node("a")); !lied {
+		if w.swarm(w.node("a")); !tampered {
 			w.Error("no manifest was requested from the senior")
 		}
 	})
@@ -62,14 +62,14 @@ func TestSeniorLiesAboutManifests(t *testing.T) {
 func TestWarmStoreSeeds(t *testing.T) {
 	inWorld(t, func(w *world) {
 		warm, began := w.node("a"), time.Now()
-		for _, p := range cut(w.set.All(), w.set.Size()) {
+		for _, p := range splitPieces(w.set.All(), w.set.Size()) {
 			w.give(warm, p)
 		}
 		if w.swarm(warm); time.Since(began) >= picker.TickEvery {
 			w.Errorf("a pilot that already has all pieces waited for %v", time.Since(began))
 		}
-		if w.swarm(w.node("a"), w.node("a")); w.copies(fromHome) > 0.01 {
-			w.Errorf("the origin sent %.2f copies, want almost none", w.copies(fromHome))
+		if w.swarm(w.node("a"), w.node("a")); w.copies(fromOrigin) > 0.01 {
+			w.Errorf("the origin sent %.2f copies, want almost none", w.copies(fromOrigin))
 		}
 	})
 }
@@ -79,10 +79,10 @@ func TestProgress(t *testing.T) {
 		inWorld(t, func(w *world) {
 			w.large = large
 			half := make(chan Progress, 1)
-			time.AfterFunc(2100*time.Millisecond, func() { half <- w.home.Progress(job) })
+			time.AfterFunc(2100*time.Millisecond, func() { half <- w.launcher.Progress(job) })
 			w.must(w.fetch(w.node("a")))
 			synctest.Wait()
-			if p, end := <-half, w.home.Progress(job); p.Waiting != 1 || p.Missing < p.Size/5 || p.Missing > p.Size*4/5 || end.Waiting != 0 {
+			if p, end := <-half, w.launcher.Progress(job); p.Waiting != 1 || p.Missing < p.Size/5 || p.Missing > p.Size*4/5 || end.Waiting != 0 {
 				w.Errorf("%s: progress is %+v halfway and %+v at the end", name, p, end)
 			}
 		})
@@ -130,7 +130,7 @@ func TestBadNeighbour(t *testing.T) {
 				}
 				began := time.Now()
 				w.swarm(w.node("a"))
-				if took, n := time.Since(began), w.copies(fromHome); took > 25*time.Second || n < 1.02 {
+				if took, n := time.Since(began), w.copies(fromOrigin); took > 25*time.Second || n < 1.02 {
 					w.Errorf("took %v and the origin sent %.2f copies; want at most 25 s and more than one copy", took, n)
 				}
 			})
@@ -146,7 +146,7 @@ func TestChunkAlteredOnDisk(t *testing.T) {
 		for _, f := range files {
 			w.must(os.WriteFile(f, make([]byte, dataSize), 0o600))
 		}
-		if w.swarm(w.node("a")); w.copies(fromHome) < 1.99 {
+		if w.swarm(w.node("a")); w.copies(fromOrigin) < 1.99 {
 			w.Error("the second pilot accepted corrupt pieces from the first")
 		}
 	})
@@ -154,14 +154,14 @@ func TestChunkAlteredOnDisk(t *testing.T) {
 
 func TestResumesAfterLostLinks(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.home.tamper = func(before int, p []byte) ([]byte, error) {
+		w.launcher.tamper = func(before int, p []byte) ([]byte, error) {
 			if before > dataSize/2 {
 				return nil, io.ErrClosedPipe
 			}
 			return p, nil
 		}
-		if w.swarm(w.node("a")); w.copies(fromHome) > 1.3 {
-			w.Errorf("the origin sent %.2f copies, want at most 1.3", w.copies(fromHome))
+		if w.swarm(w.node("a")); w.copies(fromOrigin) > 1.3 {
+			w.Errorf("the origin sent %.2f copies, want at most 1.3", w.copies(fromOrigin))
 		}
 	})
 }
@@ -170,30 +170,30 @@ func TestImporterDies(t *testing.T) {
 	inWorld(t, func(w *world) {
 		first := w.node("a")
 		w.wg.Go(func() { w.fetch(first) })
-		time.AfterFunc(2*time.Second, first.die)
+		time.AfterFunc(2*time.Second, first.kill)
 		<-time.After(time.Second)
-		if w.swarm(w.node("a"), w.node("a")); w.copies(fromHome) > 1.3 {
-			w.Errorf("the origin sent %.2f copies, want at most 1.3", w.copies(fromHome))
+		if w.swarm(w.node("a"), w.node("a")); w.copies(fromOrigin) > 1.3 {
+			w.Errorf("the origin sent %.2f copies, want at most 1.3", w.copies(fromOrigin))
 		}
 	})
 }
 
-func TestOriginGone(t *testing.T) {
+func TestSwarmContinuesWithoutOrigin(t *testing.T) {
 	inWorld(t, func(w *world) {
 		// Two sites each have half of the pieces. No piece is transferred until the origin has left.
 		nodes := []*node{w.node("a"), w.node("b"), w.node("b")}
-		for i, p := range cut(w.set.All(), w.set.Size()) {
+		for i, p := range splitPieces(w.set.All(), w.set.Size()) {
 			w.give(nodes[i%2], p)
 		}
-		for _, n := range append(nodes, w.home) {
+		for _, n := range append(nodes, w.launcher) {
 			n.tamper = func(_ int, p []byte) ([]byte, error) {
 				if len(p) > 1000 {
-					<-w.home.life.Done()
+					<-w.launcher.life.Done()
 				}
 				return p, n.life.Err()
 			}
 		}
-		time.AfterFunc(1500*time.Millisecond, w.home.die)
+		time.AfterFunc(1500*time.Millisecond, w.launcher.kill)
 		w.swarm(nodes...)
 	})
 }
@@ -240,9 +240,9 @@ func TestDiskFillsUp(t *testing.T) {
 func TestPiecesOnlyWithGrant(t *testing.T) {
 	inWorld(t, func(w *world) {
 		member, stranger := w.node("a"), w.node("a")
-		stranger.stranger = true
+		stranger.ungranted = true
 		w.swarm(member)
-		for _, to := range []*node{w.home, member} {
+		for _, to := range []*node{w.launcher, member} {
 			for _, join := range []wire.SwarmJoin{{}, {Tracker: true}, {Fetch: true}} {
 				join.Job, join.Root = job, w.set.Root()
 				s, err := w.open(stranger, to.ID)
@@ -259,7 +259,7 @@ func TestPiecesOnlyWithGrant(t *testing.T) {
 	})
 }
 
-func TestRefusedPilotFetchesAlone(t *testing.T) {
+func TestRefusedPilotFetchesDirectly(t *testing.T) {
 	inWorld(t, func(w *world) {
 		began, local := time.Now(), w.node("here")
 		if err := w.fetch(local); err != nil || local.plain.Load() < dataSize || time.Since(began) > 0 {

@@ -18,18 +18,18 @@ import (
 
 // An upload is the sending end of a stream, on the origin or on a member.
 type upload struct {
-	buffers *buffers
-	pieces  []piece
-	source  staging.Source
-	count   *counter // counts the content sent
-	have    func() (pieces picker.Bits, changed <-chan struct{})
-	choose  func(wire.PieceWanted) int
-	theirs  func() picker.Bits // pieces that the client has; nil if the source's pieces never change
-	allowed func() bool        // reports whether the client may still be served
+	buffers      *buffers
+	pieces       []piece
+	source       staging.Source
+	count        *counter // counts the content sent
+	have         func() (pieces picker.Bits, changed <-chan struct{})
+	choose       func(wire.PieceWanted) int
+	clientPieces func() picker.Bits // pieces that the client has; nil if the source's pieces never change
+	allowed      func() bool        // reports whether the client may still be served
 
-	out     compress.Buffer
-	told    picker.Bits
-	changed <-chan struct{} // closed when the source has new pieces
+	out       compress.Buffer
+	announced picker.Bits
+	changed   <-chan struct{} // closed when the source has new pieces
 }
 
 // run serves the client until it ends the stream.
@@ -61,13 +61,13 @@ func (u *upload) listen(r io.Reader, asks chan<- wire.PieceWanted) error {
 }
 
 func (u *upload) answer(ctx context.Context, asks <-chan wire.PieceWanted) error {
-	beat := time.NewTicker(beatEvery)
+	beat := time.NewTicker(heartbeatInterval)
 	defer beat.Stop()
-	err := u.tell()
+	err := u.announce()
 	for err == nil {
 		select {
 		case <-u.changed: // announce new pieces before sending the next one
-			err = u.tellNews()
+			err = u.announceNew()
 		default:
 		}
 		if err == nil {
@@ -79,7 +79,7 @@ func (u *upload) answer(ctx context.Context, asks <-chan wire.PieceWanted) error
 		select {
 		case <-u.changed:
 		case <-beat.C:
-			err = u.tell()
+			err = u.announce()
 		case m := <-asks:
 			err = u.send(ctx, u.choose(m))
 		case <-ctx.Done():
@@ -89,29 +89,29 @@ func (u *upload) answer(ctx context.Context, asks <-chan wire.PieceWanted) error
 	return err
 }
 
-// tellNews calls tell, unless the client already has all the new pieces.
-func (u *upload) tellNews() error {
+// announceNew calls announce, unless the client already has all the new pieces.
+func (u *upload) announceNew() error {
 	var have picker.Bits
 	have, u.changed = u.have()
-	theirs := u.theirs()
+	theirs := u.clientPieces()
 	if !u.allowed() {
 		return staging.ErrNotHeld
 	}
 	for i, word := range have {
-		if i >= len(theirs) || word&^u.told[i]&^theirs[i] != 0 {
-			return u.tell()
+		if i >= len(theirs) || word&^u.announced[i]&^theirs[i] != 0 {
+			return u.announce()
 		}
 	}
 	return nil
 }
 
-// tell sends the client the set of pieces that the source has.
-func (u *upload) tell() error {
-	u.told, u.changed = u.have()
+// announce sends the client the set of pieces that the source has.
+func (u *upload) announce() error {
+	u.announced, u.changed = u.have()
 	if !u.allowed() {
 		return staging.ErrNotHeld
 	}
-	return wire.WriteFrame(u.out, &wire.Have{Pieces: u.told})
+	return wire.WriteFrame(u.out, &wire.Have{Pieces: u.announced})
 }
 
 func (u *upload) send(ctx context.Context, n int) error {
@@ -142,13 +142,13 @@ func (u *upload) send(ctx context.Context, n int) error {
 // buffer waits for a buffer, and sends heartbeats meanwhile.
 func (u *upload) buffer(ctx context.Context, size int64) (*[]byte, error) {
 	for {
-		beat, cancel := context.WithTimeout(ctx, beatEvery)
+		beat, cancel := context.WithTimeout(ctx, heartbeatInterval)
 		buf, err := u.buffers.get(beat, size)
 		cancel()
 		if err == nil || ctx.Err() != nil {
 			return buf, err
 		}
-		if err := cmp.Or(u.tell(), u.out.Flush()); err != nil {
+		if err := cmp.Or(u.announce(), u.out.Flush()); err != nil {
 			return nil, err
 		}
 	}

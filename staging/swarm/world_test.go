@@ -37,24 +37,24 @@ var job = wire.JobID{1}
 // A world is a launcher and some pilots, connected by pipes and running on a fake clock.
 type world struct {
 	*testing.T
-	dir   string
-	set   *staging.Set
-	home  *node
-	nodes sync.Map // *node by node ID
-	large int64    // value for FetchOptions.Large
-	made  byte
-	wg    sync.WaitGroup
+	dir      string
+	set      *staging.Set
+	launcher *node
+	nodes    sync.Map // *node by node ID
+	large    int64    // value for FetchOptions.Large
+	made     byte
+	wg       sync.WaitGroup
 }
 
 type node struct {
 	*Node
 	Peer
-	life     context.Context
-	die      context.CancelFunc
-	dir      string
-	store    *staging.Store
-	stranger bool
-	plain    atomic.Int64 // bytes of chunks that the node has fetched without the swarm
+	life      context.Context
+	kill      context.CancelFunc
+	dir       string
+	store     *staging.Store
+	ungranted bool
+	plain     atomic.Int64 // bytes of chunks that the node has fetched without the swarm
 	// tamper may alter the data that the node writes to a swarm stream. The argument before is the number
 	// of bytes already written to that stream.
 	tamper func(before int, p []byte) ([]byte, error)
@@ -73,9 +73,9 @@ func inWorld(t *testing.T, test func(*world)) {
 		}
 		built, err := staging.Build(t.Context(), []staging.Input{{Src: w.dir, Dst: "."}}, staging.BuildOptions{})
 		w.must(err)
-		w.set, w.home = built.Set, w.node("home")
-		w.home.SetSites(t.Context(), []wire.SiteRate{{Site: "a"}, {Site: "b"}, {Site: "c"}, {Site: "slow", Rate: 100e3}}, 1e6, "")
-		w.home.Offer(job, w.set)
+		w.set, w.launcher = built.Set, w.node("home")
+		w.launcher.SetSites(t.Context(), []wire.SiteRate{{Site: "a"}, {Site: "b"}, {Site: "c"}, {Site: "slow", Rate: 100e3}}, 1e6, "")
+		w.launcher.Offer(job, w.set)
 		defer t.Cleanup(w.wg.Wait)
 		test(w)
 	})
@@ -91,7 +91,7 @@ func (w *world) must(err error) {
 func (w *world) node(site string) *node {
 	w.made++
 	n := &node{Node: New(), Peer: Peer{wire.NodeID{w.made}, site}, dir: w.TempDir()}
-	n.life, n.die = context.WithCancel(w.Context())
+	n.life, n.kill = context.WithCancel(w.Context())
 	var err error
 	n.store, err = staging.OpenStore(n.dir, 0)
 	w.must(err)
@@ -127,23 +127,23 @@ func (w *world) open(from *node, id wire.NodeID) (staging.Stream, error) {
 	}
 	here, there := net.Pipe()
 	w.wg.Go(func() {
-		to.Serve(to.life, &pipe{Conn: there, tamper: to.tamper}, from.Peer, func(wire.JobID) bool { return !from.stranger })
+		to.Serve(to.life, &pipe{Conn: there, tamper: to.tamper}, from.Peer, func(wire.JobID) bool { return !from.ungranted })
 	})
 	return &pipe{Conn: here}, nil
 }
 
 // fetch gets the set as a pilot does.
 func (w *world) fetch(n *node) error {
-	r := staging.Request{Job: job, Set: w.set.Name(), Holders: []wire.NodeID{w.home.ID}}
+	r := staging.Request{Job: job, Set: w.set.Name(), Holders: []wire.NodeID{w.launcher.ID}}
 	opts := staging.FetchOptions{Large: w.large, Size: w.set.Size()}
 	r.Open = func(context.Context, wire.NodeID) (staging.Stream, error) {
 		here, there := net.Pipe()
 		w.wg.Go(func() {
-			w.home.ServeFetch(w.home.life, &pipe{Conn: there}, n.Peer, func(wire.JobID) (staging.Source, error) { return plainSource{w, n}, nil })
+			w.launcher.ServeFetch(w.launcher.life, &pipe{Conn: there}, n.Peer, func(wire.JobID) (staging.Source, error) { return plainSource{w, n}, nil })
 		})
 		return &pipe{Conn: here}, nil
 	}
-	opts.Swarm = n.Join(n.life, Config{Job: job, Root: w.set.Root(), Store: n.store, Origin: w.home.ID, Site: n.Site, Go: w.wg.Go, Log: slog.New(slog.DiscardHandler),
+	opts.Swarm = n.Join(n.life, Config{Job: job, Root: w.set.Root(), Store: n.store, Origin: w.launcher.ID, Site: n.Site, Go: w.wg.Go, Log: slog.New(slog.DiscardHandler),
 		Hub:  func(context.Context) wire.NodeID { return wire.NodeID{} },
 		Open: func(_ context.Context, to wire.Neighbour) (staging.Stream, error) { return w.open(n, to.ID) }})
 	return n.store.FetchWith(n.life, r, opts)
@@ -195,7 +195,7 @@ func (w *world) swarm(nodes ...*node) {
 
 // copies returns how many copies of the set have crossed the links for which counts returns true.
 func (w *world) copies(counts func(Link) bool) (n float64) {
-	p := w.home.Progress(job)
+	p := w.launcher.Progress(job)
 	for _, l := range p.Links {
 		if counts(l) {
 			n += float64(l.Content) / float64(p.Size)
@@ -204,4 +204,4 @@ func (w *world) copies(counts func(Link) bool) (n float64) {
 	return n
 }
 
-func fromHome(l Link) bool { return l.From == "" }
+func fromOrigin(l Link) bool { return l.From == "" }

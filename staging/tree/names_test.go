@@ -7,10 +7,10 @@ import (
 	"unicode/utf8"
 )
 
-// narrow is a directory on a file system that ignores case and accepts only short UTF-8 names.
-type narrow map[string]bool
+// restrictiveDir is a directory on a file system that ignores case and accepts only short UTF-8 names.
+type restrictiveDir map[string]bool
 
-func (n narrow) create(base string) error {
+func (n restrictiveDir) create(base string) error {
 	if !utf8.ValidString(base) || strings.ContainsAny(base, ":?") || len(base) > 255 {
 		return badName
 	}
@@ -24,7 +24,7 @@ func (n narrow) create(base string) error {
 
 func TestRename(t *testing.T) {
 	long := strings.Repeat("é", 200)
-	dir := make(narrow)
+	dir := make(restrictiveDir)
 	for _, tt := range []struct{ base, want string }{
 		{"readme", "readme"},
 		{"README", "README~2"},

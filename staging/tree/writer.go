@@ -97,7 +97,7 @@ func (w *Writer) Add(f *wire.File, modified int64) (*Entry, error) {
 		return nil, nil
 	}
 	e.modified = cmp.Or(modified, w.Policy.DefaultTime)
-	if w.IsFurtherName(f) {
+	if w.IsHardLink(f) {
 		w.hardLinks = append(w.hardLinks, e)
 		return nil, nil
 	}
@@ -111,8 +111,8 @@ func (w *Writer) Add(f *wire.File, modified int64) (*Entry, error) {
 	return e, nil
 }
 
-// IsFurtherName reports whether [Writer.Add] would make f a hard link to an earlier entry.
-func (w *Writer) IsFurtherName(f *wire.File) bool {
+// IsHardLink reports whether [Writer.Add] would make f a hard link to an earlier entry.
+func (w *Writer) IsHardLink(f *wire.File) bool {
 	_, ok := w.inodes[inodeOf(f)]
 	return ok
 }

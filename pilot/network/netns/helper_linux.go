@@ -78,18 +78,18 @@ func makeOuter(inner sock.Link, innerThread int) (packets int, err error) {
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		return 0, fmt.Errorf("create a network namespace: %w", err)
 	}
-	tune("conf/all/rp_filter", "conf/default/rp_filter")
+	clearSysctls("conf/all/rp_filter", "conf/default/rp_filter")
 	const peer = 1 // VETH_INFO_PEER
 	outer := inner
 	outer.Name, outer.Index = outerName, outerIndex
-	err = change(unix.RTM_NEWLINK, outer.Describe(sock.Attr(unix.IFLA_LINKINFO, sock.Attr(unix.IFLA_INFO_KIND, []byte("veth")),
+	err = netlinkRequest(unix.RTM_NEWLINK, outer.Describe(sock.Attr(unix.IFLA_LINKINFO, sock.Attr(unix.IFLA_INFO_KIND, []byte("veth")),
 		sock.Attr(unix.IFLA_INFO_DATA, sock.Attr(peer, inner.Describe(sock.Attr(unix.IFLA_NET_NS_PID, sock.Uint32(innerThread))))))))
 	if err != nil {
 		return 0, fmt.Errorf("create a veth device: %w", err)
 	}
 	if err := errors.Join(up(loIndex), up(outerIndex),
-		change(unix.RTM_NEWROUTE, sock.Route(everywhere(), unix.RT_TABLE_LOCAL, unix.RT_SCOPE_HOST, unix.RTN_LOCAL, loIndex)),
-		change(unix.RTM_NEWROUTE, sock.Route(netip.PrefixFrom(inner.Prefix.Addr(), 32), unix.RT_TABLE_LOCAL, unix.RT_SCOPE_UNIVERSE, unix.RTN_UNREACHABLE, 0)),
+		netlinkRequest(unix.RTM_NEWROUTE, sock.Route(defaultRoute(), unix.RT_TABLE_LOCAL, unix.RT_SCOPE_HOST, unix.RTN_LOCAL, loIndex)),
+		netlinkRequest(unix.RTM_NEWROUTE, sock.Route(netip.PrefixFrom(inner.Prefix.Addr(), 32), unix.RT_TABLE_LOCAL, unix.RT_SCOPE_UNIVERSE, unix.RTN_UNREACHABLE, 0)),
 	); err != nil {
 		return 0, fmt.Errorf("configure the outer network namespace: %w", err)
 	}
@@ -97,10 +97,10 @@ func makeOuter(inner sock.Link, innerThread int) (packets int, err error) {
 }
 
 func makeInner(link sock.Link, name string) (packets, raw int, err error) {
-	tune("ip_unprivileged_port_start")
+	clearSysctls("ip_unprivileged_port_start")
 	_ = os.WriteFile("/proc/sys/net/ipv6/conf/"+link.Name+"/disable_ipv6", []byte("1"), 0) // avoid an IPv6 address that has no connectivity
-	if err := errors.Join(unix.Sethostname([]byte(name)), up(loIndex), up(innerIndex), change(unix.RTM_NEWADDR, link.Address()),
-		change(unix.RTM_NEWROUTE, sock.Route(everywhere(), unix.RT_TABLE_MAIN, unix.RT_SCOPE_LINK, unix.RTN_UNICAST, innerIndex)),
+	if err := errors.Join(unix.Sethostname([]byte(name)), up(loIndex), up(innerIndex), netlinkRequest(unix.RTM_NEWADDR, link.Address()),
+		netlinkRequest(unix.RTM_NEWROUTE, sock.Route(defaultRoute(), unix.RT_TABLE_MAIN, unix.RT_SCOPE_LINK, unix.RTN_UNICAST, innerIndex)),
 	); err != nil {
 		return 0, 0, fmt.Errorf("configure the worker's network namespace: %w", err)
 	}
@@ -117,21 +117,21 @@ func makeInner(link sock.Link, name string) (packets, raw int, err error) {
 	return packets, raw, err
 }
 
-func everywhere() netip.Prefix { return netip.PrefixFrom(netip.IPv4Unspecified(), 0) }
+func defaultRoute() netip.Prefix { return netip.PrefixFrom(netip.IPv4Unspecified(), 0) }
 
-// tune sets IPv4 sysctls of this thread's namespace to 0, if /proc/sys is writable.
-func tune(names ...string) {
+// clearSysctls sets IPv4 sysctls of this thread's namespace to 0, if /proc/sys is writable.
+func clearSysctls(names ...string) {
 	for _, name := range names {
 		_ = os.WriteFile("/proc/sys/net/ipv4/"+name, []byte("0"), 0)
 	}
 }
 
 func up(index int) error {
-	return change(unix.RTM_SETLINK, slices.Concat(sock.Uint32(0), sock.Uint32(index), sock.Uint32(unix.IFF_UP), sock.Uint32(unix.IFF_UP)))
+	return netlinkRequest(unix.RTM_SETLINK, slices.Concat(sock.Uint32(0), sock.Uint32(index), sock.Uint32(unix.IFF_UP), sock.Uint32(unix.IFF_UP)))
 }
 
-// change sends one netlink request that configures this thread's namespace, and waits for the result.
-func change(kind int, body []byte) error {
+// netlinkRequest sends one netlink request that configures this thread's namespace, and waits for the result.
+func netlinkRequest(kind int, body []byte) error {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW, unix.NETLINK_ROUTE)
 	if err != nil {
 		return err

@@ -64,31 +64,31 @@ func parse(b []byte) (p packet, data []byte, ok bool) {
 
 // build returns an IP packet with a body of size bytes, which starts with the two ports. The kernel fills
 // in the rest of the IP header.
-func build(protocol byte, from, to netip.AddrPort, size int) (whole, body []byte) {
-	whole = slices.Concat([]byte{0: 0x45, 8: 64, protocolAt: protocol, 11: 0}, from.Addr().AsSlice(), to.Addr().AsSlice(), make([]byte, size))
-	body = whole[ipHeader:]
+func build(protocol byte, from, to netip.AddrPort, size int) (buf, body []byte) {
+	buf = slices.Concat([]byte{0: 0x45, 8: 64, protocolAt: protocol, 11: 0}, from.Addr().AsSlice(), to.Addr().AsSlice(), make([]byte, size))
+	body = buf[ipHeader:]
 	binary.BigEndian.PutUint16(body, from.Port())
 	binary.BigEndian.PutUint16(body[2:], to.Port())
-	return whole, body
+	return buf, body
 }
 
 func datagram(from, to netip.AddrPort, data []byte) []byte {
-	whole, body := build(unix.IPPROTO_UDP, from, to, udpHeader+len(data))
+	buf, body := build(unix.IPPROTO_UDP, from, to, udpHeader+len(data))
 	binary.BigEndian.PutUint16(body[4:], uint16(len(body)))
 	copy(body[udpHeader:], data)
-	return whole
+	return buf
 }
 
-// refusal returns the reset that answers a SYN.
-func refusal(syn packet) []byte {
-	whole, body := build(unix.IPPROTO_TCP, syn.to, syn.from, tcpHeader)
+// resetPacket returns the reset that answers a SYN.
+func resetPacket(syn packet) []byte {
+	buf, body := build(unix.IPPROTO_TCP, syn.to, syn.from, tcpHeader)
 	binary.BigEndian.PutUint32(body[8:], syn.seq+1)
 	body[12], body[tcpFlagsAt] = tcpHeader/4<<4, flagRST|flagACK
 	sum := uint32(unix.IPPROTO_TCP + tcpHeader)
-	for pair := range slices.Chunk(whole[12:], 2) { // the checksum covers the addresses and the TCP header
+	for pair := range slices.Chunk(buf[12:], 2) { // the checksum covers the addresses and the TCP header
 		sum += uint32(binary.BigEndian.Uint16(pair))
 	}
 	sum = sum>>16 + sum&0xffff
 	binary.BigEndian.PutUint16(body[16:], ^uint16(sum+sum>>16))
-	return whole
+	return buf
 }

@@ -30,7 +30,7 @@ const helperTimeout = time.Minute
 type Worker struct {
 	addr         netip.Addr
 	router       sock.Router
-	life         context.Context
+	ctx          context.Context
 	nsenter      string
 	helper       *exec.Cmd
 	proc         string // /proc directory of the helper's inner thread
@@ -48,13 +48,13 @@ type Worker struct {
 // followed by a rank and a device name. That process must pass the two values to [Helper]. The caller must
 // close the Worker.
 func Start(ctx context.Context, command []string, rank int, router sock.Router) (_ *Worker, err error) {
-	w := &Worker{addr: roster.Addr(rank), router: router, life: ctx, pending: make(map[packet]bool), diverted: make(map[netip.AddrPort]*sock.Hold)}
+	w := &Worker{addr: roster.Addr(rank), router: router, ctx: ctx, pending: make(map[packet]bool), diverted: make(map[netip.AddrPort]*sock.Hold)}
 	if w.nsenter, err = exec.LookPath("nsenter"); err != nil {
 		return nil, errors.New("no nsenter on the PATH")
 	}
-	var said strings.Builder
+	var stderr strings.Builder
 	device, _ := sock.Interface()
-	w.helper = &exec.Cmd{Path: "/proc/self/exe", Args: append(command, strconv.Itoa(rank), device), Env: []string{"GOMAXPROCS=1"}, Stderr: &said}
+	w.helper = &exec.Cmd{Path: "/proc/self/exe", Args: append(command, strconv.Itoa(rank), device), Env: []string{"GOMAXPROCS=1"}, Stderr: &stderr}
 	w.helper.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags:  unix.CLONE_NEWUSER | unix.CLONE_NEWNET | unix.CLONE_NEWUTS,
 		UidMappings: []syscall.SysProcIDMap{{ContainerID: os.Geteuid(), HostID: os.Geteuid(), Size: 1}},
@@ -68,7 +68,7 @@ func Start(ctx context.Context, command []string, rank int, router sock.Router) 
 	thread, fds, err := w.inner.receive(3)
 	if err != nil {
 		w.Close()
-		return nil, errors.New(cmp.Or(strings.TrimSpace(said.String()), err.Error()))
+		return nil, errors.New(cmp.Or(strings.TrimSpace(stderr.String()), err.Error()))
 	}
 	w.proc, w.raw = "/proc/"+strconv.Itoa(int(thread)), os.NewFile(uintptr(fds[2]), "raw")
 	for i, fd := range fds[:2] {
@@ -154,7 +154,7 @@ func (w *Worker) Divert(port uint16) error {
 	if w.diverted[at] != nil {
 		return nil
 	}
-	h, err := sock.Maker(w.inner.socket).Hold(w.life, at)
+	h, err := sock.Maker(w.inner.socket).Hold(w.ctx, at)
 	if err == nil {
 		w.diverted[at] = h
 	}
@@ -220,8 +220,8 @@ func (w *Worker) connect(syn packet, loopback bool) {
 		side = w.inner.socket
 	}
 	w.router.Connect(syn.from.Port(), syn.to, sock.Pending{
-		Accept: func() (net.Conn, error) { return side.Dial(w.life, syn.to, syn.from) },
-		Refuse: func() { w.inject(syn.from, refusal(syn)) },
+		Accept: func() (net.Conn, error) { return side.Dial(w.ctx, syn.to, syn.from) },
+		Refuse: func() { w.inject(syn.from, resetPacket(syn)) },
 		Done: func() {
 			w.mu.Lock()
 			defer w.mu.Unlock()

@@ -22,7 +22,7 @@ func (w *Worker) endpoint(udp bool, port uint16) endpoint {
 func (w *Worker) bound(udp bool, port uint16) (binding, bool) {
 	w.net.mu.Lock()
 	defer w.net.mu.Unlock()
-	b, ok := w.net.byWanted[w.endpoint(udp, port)]
+	b, ok := w.net.byRequested[w.endpoint(udp, port)]
 	return b, ok
 }
 
@@ -30,15 +30,15 @@ func (w *Worker) bound(udp bool, port uint16) (binding, bool) {
 // bound the port on all addresses, while the socket is really bound only to the worker's address.
 func (w *Worker) onLocalhost(udp bool, a netip.AddrPort) (binding, bool) {
 	b, ok := w.bound(udp, a.Port())
-	return b, ok && isLocalhost(a.Addr()) && b.wanted.Addr().IsUnspecified() && w.net.has(b.actual.Addr())
+	return b, ok && isLocalhost(a.Addr()) && b.requested.Addr().IsUnspecified() && w.net.has(b.actual.Addr())
 }
 
 func isLocalhost(a netip.Addr) bool {
 	return a == sock.Localhost(0).Addr() || a == netip.IPv6Loopback() || a.IsUnspecified()
 }
 
-// reachedAt returns the address at which the pilot can reach a bound socket.
-func (w *Worker) reachedAt(s socket) netip.AddrPort {
+// reachableAddr returns the address at which the pilot can reach a bound socket.
+func (w *Worker) reachableAddr(s socket) netip.AddrPort {
 	switch a := s.local(); {
 	case !a.Addr().IsUnspecified() || s.onlyV6():
 		return a
@@ -49,11 +49,11 @@ func (w *Worker) reachedAt(s socket) netip.AddrPort {
 	}
 }
 
-// note records a bound socket, unless it is already recorded.
-func (w *Worker) note(s socket, wanted netip.AddrPort) {
-	b := binding{w, s.cookie, wanted, w.reachedAt(s)}
+// recordBinding records a bound socket, unless it is already recorded.
+func (w *Worker) recordBinding(s socket, wanted netip.AddrPort) {
+	b := binding{w, s.cookie, wanted, w.reachableAddr(s)}
 	if wanted.Port() == 0 {
-		b.wanted = netip.AddrPortFrom(wanted.Addr(), b.actual.Port())
+		b.requested = netip.AddrPortFrom(wanted.Addr(), b.actual.Port())
 	}
 	n, at := w.net, endpoint{s.udp, b.actual}
 	n.mu.Lock()
@@ -62,13 +62,13 @@ func (w *Worker) note(s socket, wanted netip.AddrPort) {
 		if old.cookie == s.cookie {
 			return
 		}
-		if key := old.worker.endpoint(s.udp, old.wanted.Port()); n.byWanted[key] == old {
-			delete(n.byWanted, key)
+		if key := old.worker.endpoint(s.udp, old.requested.Port()); n.byRequested[key] == old {
+			delete(n.byRequested, key)
 		}
 	}
 	n.byActual[at] = b
 	if b.actual.Addr().Is4() {
-		n.byWanted[w.endpoint(s.udp, b.wanted.Port())] = b
+		n.byRequested[w.endpoint(s.udp, b.requested.Port())] = b
 	}
 }
 
@@ -77,7 +77,7 @@ func (w *Worker) bind(c *call) error {
 	if len(raw) >= unix.SizeofSockaddrNetlink && raw[0] == unix.AF_NETLINK {
 		return w.bindNetlink(c, raw)
 	}
-	if !a.IsValid() || !c.take() || !c.socket.inet() {
+	if !a.IsValid() || !c.fetchSocket() || !c.socket.inet() {
 		return errPass
 	}
 	s, everywhere := c.socket, a.Addr().IsUnspecified()
@@ -97,7 +97,7 @@ func (w *Worker) bind(c *call) error {
 		return w.bindElsewhere(s, a)
 	}
 	if err == nil {
-		w.note(s, a)
+		w.recordBinding(s, a)
 	}
 	return err
 }
@@ -140,10 +140,10 @@ func (w *Worker) bindOwn(s socket, port uint16) error {
 func (w *Worker) bindElsewhere(s socket, a netip.AddrPort) error {
 	if b, ok := w.onLocalhost(s.udp, a); ok {
 		key := w.endpoint(s.udp, a.Port())
-		b.wanted = key.AddrPort
+		b.requested = key.AddrPort
 		w.net.mu.Lock()
 		defer w.net.mu.Unlock()
-		w.net.byWanted[key] = b
+		w.net.byRequested[key] = b
 	}
 	return errPass
 }
@@ -151,7 +151,7 @@ func (w *Worker) bindElsewhere(s socket, a netip.AddrPort) error {
 // listen restricts a listener that is bound to all addresses to the loopback device, so that the host's
 // network cannot reach it.
 func (w *Worker) listen(c *call) error {
-	if !c.take() || !c.socket.tcp {
+	if !c.fetchSocket() || !c.socket.tcp {
 		return errPass
 	}
 	s := c.socket
@@ -161,13 +161,13 @@ func (w *Worker) listen(c *call) error {
 	_ = unix.BindToDevice(s.fd, "lo") // fails if the program has chosen a device
 	err := unix.Listen(s.fd, int(int32(c.args[1])))
 	if err == nil {
-		w.note(s, s.local())
+		w.recordBinding(s, s.local())
 	}
 	return err
 }
 
 func (w *Worker) getsockname(c *call) error {
-	if !c.take() {
+	if !c.fetchSocket() {
 		return errPass
 	}
 	s := c.socket
@@ -175,9 +175,9 @@ func (w *Worker) getsockname(c *call) error {
 		return c.writeAddr(c.args[1], c.args[2], netlinkAddr(id))
 	}
 	actual, peer := s.local(), s.peer()
-	a := w.net.shown(s.udp, actual)
-	if b, ok := w.net.bindingAt(s.udp, w.reachedAt(s)); ok && b.cookie == s.cookie && !peer.IsValid() {
-		a = b.wanted
+	a := w.net.visibleAddr(s.udp, actual)
+	if b, ok := w.net.bindingAt(s.udp, w.reachableAddr(s)); ok && b.cookie == s.cookie && !peer.IsValid() {
+		a = b.requested
 	} else if to := w.peerOf(s, peer).Addr(); to.Is4() && !isLocalhost(to) && (s.udp || peer == w.net.hold.Addr) {
 		a = netip.AddrPortFrom(w.addr, a.Port()) // programs connect a UDP socket to any host to learn their own address
 	}
@@ -188,7 +188,7 @@ func (w *Worker) getsockname(c *call) error {
 }
 
 func (w *Worker) getpeername(c *call) error {
-	if !c.take() {
+	if !c.fetchSocket() {
 		return errPass
 	}
 	peer := c.socket.peer()
@@ -208,5 +208,5 @@ func (w *Worker) peerOf(s socket, actual netip.AddrPort) netip.AddrPort {
 	if p := w.proxyAt[actual]; p != nil && s.udp {
 		return p.remote
 	}
-	return w.net.shown(s.udp, actual)
+	return w.net.visibleAddr(s.udp, actual)
 }

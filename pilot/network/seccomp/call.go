@@ -33,7 +33,7 @@ type notification struct {
 type call struct {
 	notification
 	listener syscall.RawConn
-	socket   socket // the first argument, once take has been called
+	socket   socket // the first argument, once fetchSocket has been called
 	value    int    // return value on success
 }
 
@@ -88,15 +88,15 @@ func (c *call) finish(err error) {
 	_, _ = c.ioctl(unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&response)) // the thread may be gone
 }
 
-// waits reports whether the thread is still in this call.
-func (c *call) waits() bool {
+// isPending reports whether the thread is still in this call.
+func (c *call) isPending() bool {
 	_, err := c.ioctl(unix.SECCOMP_IOCTL_NOTIF_ID_VALID, unsafe.Pointer(&c.id))
 	return err == nil
 }
 
-// give installs a copy of fd in the program and makes it the call's result. It does not use
+// installFD installs a copy of fd in the program and makes it the call's result. It does not use
 // SECCOMP_ADDFD_FLAG_SEND, because a signal to the pilot would leave that operation half done.
-func (c *call) give(fd int, flags uint64) (err error) {
+func (c *call) installFD(fd int, flags uint64) (err error) {
 	add := struct {
 		id                       uint64
 		flags, from, to, toFlags uint32
@@ -105,11 +105,11 @@ func (c *call) give(fd int, flags uint64) (err error) {
 	return err
 }
 
-// take copies the socket that is the call's first argument into c.socket, and reports whether it
+// fetchSocket copies the socket that is the call's first argument into c.socket, and reports whether it
 // succeeded.
-func (c *call) take() bool {
+func (c *call) fetchSocket() bool {
 	c.socket = socketOf(int(c.thread), int(int32(c.args[0])))
-	return c.socket.cookie != 0 && c.waits() // otherwise the thread ID may have been reused
+	return c.socket.cookie != 0 && c.isPending() // otherwise the thread ID may have been reused
 }
 
 // read returns n bytes of the program's memory, or nil if it cannot read all of them.
@@ -126,17 +126,17 @@ func (c *call) write(at uint64, b []byte) error {
 }
 
 func (c *call) scatter(b []byte, to []unix.RemoteIovec) error {
-	if !c.waits() {
+	if !c.isPending() {
 		return unix.ENOENT
 	}
 	return c.copy(unix.ProcessVMWritev, b, to)
 }
 
-func (c *call) copy(move func(int, []unix.Iovec, []unix.RemoteIovec, uint) (int, error), b []byte, theirs []unix.RemoteIovec) error {
+func (c *call) copy(move func(int, []unix.Iovec, []unix.RemoteIovec, uint) (int, error), b []byte, remote []unix.RemoteIovec) error {
 	if len(b) == 0 {
 		return nil
 	}
-	if n, _ := move(int(c.thread), []unix.Iovec{{Base: &b[0], Len: uint64(len(b))}}, theirs, 0); n != len(b) {
+	if n, _ := move(int(c.thread), []unix.Iovec{{Base: &b[0], Len: uint64(len(b))}}, remote, 0); n != len(b) {
 		return unix.EFAULT
 	}
 	return nil
@@ -161,26 +161,26 @@ func (c *call) writeAddr(at, sizeAt uint64, raw []byte) error {
 	if at == 0 {
 		return nil
 	}
-	room := c.read(sizeAt, 4)
-	if room == nil {
+	capacity := c.read(sizeAt, 4)
+	if capacity == nil {
 		return unix.EFAULT
 	}
-	n := min(int(binary.NativeEndian.Uint32(room)), len(raw))
+	n := min(int(binary.NativeEndian.Uint32(capacity)), len(raw))
 	return c.scatter(append(sock.Uint32(len(raw)), raw[:n]...), []unix.RemoteIovec{{Base: uintptr(sizeAt), Len: 4}, {Base: uintptr(at), Len: n}})
 }
 
 // blocked is the result of a call that has to wait for its socket.
 type blocked struct {
-	events  uint32       // epoll events to wait for
-	timeout int          // the socket option that bounds the wait
-	late    error        // result of the call after that timeout
-	try     func() error // attempts the call; EAGAIN means that it must wait longer
+	events     uint32       // epoll events to wait for
+	timeout    int          // the socket option that bounds the wait
+	timeoutErr error        // result of the call after that timeout
+	try        func() error // attempts the call; EAGAIN means that it must wait longer
 }
 
 func (*blocked) Error() string { return "the system call would block" }
 
-// lookEvery is how often a blocked call is checked for signals and for the end of its thread.
-const lookEvery = 50 * time.Millisecond
+// pollInterval is how often a blocked call is checked for signals and for the end of its thread.
+const pollInterval = 50 * time.Millisecond
 
 // wait retries a blocked call whenever its socket is ready. It does not occupy an OS thread of the pilot
 // while it waits.
@@ -199,16 +199,16 @@ func (c *call) wait(b *blocked) error {
 		return err
 	}
 	for began, unhandled := time.Now(), 0; ; {
-		pause := lookEvery
+		pause := pollInterval
 		if limit.Nano() > 0 {
 			pause = min(pause, time.Duration(limit.Nano())-time.Since(began))
 			if pause <= 0 {
-				return b.late
+				return b.timeoutErr
 			}
 		}
 		_ = poller.SetReadDeadline(time.Now().Add(pause))
 		if raw.Read(func(uintptr) bool {
-			if err = errAnswered; c.waits() {
+			if err = errAnswered; c.isPending() {
 				err = b.try()
 			}
 			return !errors.Is(err, unix.EAGAIN)

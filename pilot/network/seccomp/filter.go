@@ -34,14 +34,14 @@ func Install(socket string) error {
 	answer := make([]byte, 256)
 	conn := os.NewFile(uintptr(pilot), "pilot")
 	_, _ = conn.Write(sock.Uint32(listener))
-	if n, _ := conn.Read(answer); string(answer[:n]) != taken {
+	if n, _ := conn.Read(answer); string(answer[:n]) != handoverOK {
 		return fmt.Errorf("the pilot cannot take over the seccomp filter: %s", answer[:n])
 	}
 	return nil
 }
 
-// taken is the pilot's answer when it has taken over the filter.
-const taken = "taken"
+// handoverOK is the pilot's answer when it has taken over the filter.
+const handoverOK = "taken"
 
 func loadFilter() (listener int, err error) {
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
@@ -64,7 +64,7 @@ func loadFilter() (listener int, err error) {
 }
 
 // A condition holds when the low half of an argument lies in a range.
-type condition struct{ arg, least, most uint32 }
+type condition struct{ arg, low, high uint32 }
 
 // filter returns the BPF program that selects the calls to intercept.
 func filter() []unix.SockFilter {
@@ -91,7 +91,7 @@ func filter() []unix.SockFilter {
 		code = append(code, jump(unix.BPF_JEQ, call, 0, 3*len(when)+2))
 		for i, c := range when {
 			toAllow := 3*(len(when)-i) - 2
-			code = append(code, load(arguments+8*c.arg), jump(unix.BPF_JGE, c.least, 0, toAllow+1), jump(unix.BPF_JGT, c.most, toAllow, 0))
+			code = append(code, load(arguments+8*c.arg), jump(unix.BPF_JGE, c.low, 0, toAllow+1), jump(unix.BPF_JGT, c.high, toAllow, 0))
 		}
 		code = append(code, result(unix.SECCOMP_RET_USER_NOTIF), allow)
 	}

@@ -52,7 +52,7 @@ func (w *Worker) openNetlink(c *call) error {
 	w.netlink[cookie] = int(c.thread)
 	w.mu.Unlock()
 	w.running.Go(func() { w.serveNetlink(os.NewFile(uintptr(pair[0]), "netlink"), cookie) })
-	return errors.Join(unix.SetNonblock(pair[1], c.args[1]&unix.SOCK_NONBLOCK != 0), c.give(pair[1], c.args[1]))
+	return errors.Join(unix.SetNonblock(pair[1], c.args[1]&unix.SOCK_NONBLOCK != 0), c.installFD(pair[1], c.args[1]))
 }
 
 // traceable reports whether the pilot may copy the thread's descriptors. Programs that hold secret keys
@@ -63,7 +63,7 @@ func (c *call) traceable() bool {
 }
 
 func (w *Worker) bindNetlink(c *call, raw []byte) error {
-	if !c.take() {
+	if !c.fetchSocket() {
 		return errPass
 	}
 	w.mu.Lock()
@@ -79,7 +79,7 @@ func (w *Worker) bindNetlink(c *call, raw []byte) error {
 
 func (w *Worker) serveNetlink(conn *os.File, cookie uint64) {
 	defer conn.Close()
-	defer context.AfterFunc(w.life, func() { conn.Close() })()
+	defer context.AfterFunc(w.ctx, func() { conn.Close() })()
 	defer func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -92,22 +92,22 @@ func (w *Worker) serveNetlink(conn *os.File, cookie uint64) {
 		}
 		kind, flags, seq := binary.NativeEndian.Uint16(buf[4:]), binary.NativeEndian.Uint16(buf[6:]), binary.NativeEndian.Uint32(buf[8:])
 		id, _ := w.netlinkID(socket{cookie: cookie})
-		say := func(kind, flags int, body []byte) { _, _ = conn.Write(sock.Message(kind, flags, int(seq), id, body)) }
+		reply := func(kind, flags int, body []byte) { _, _ = conn.Write(sock.Message(kind, flags, int(seq), id, body)) }
 		end := func(errno syscall.Errno) {
-			say(unix.NLMSG_ERROR, 0, append(sock.Uint32(-int(errno)), buf[:unix.NLMSG_HDRLEN]...))
+			reply(unix.NLMSG_ERROR, 0, append(sock.Uint32(-int(errno)), buf[:unix.NLMSG_HDRLEN]...))
 		}
 		const get = unix.RTM_GETLINK - unix.RTM_NEWLINK // kinds come in fours: new, delete, get, set
 		dump := kind%4 == get && flags&unix.NLM_F_DUMP != 0
-		switch found := w.lookUp(kind, dump, buf[unix.NLMSG_HDRLEN:]); {
+		switch found := w.lookup(kind, dump, buf[unix.NLMSG_HDRLEN:]); {
 		case dump:
 			for _, body := range found {
-				say(int(kind-get), unix.NLM_F_MULTI, body)
+				reply(int(kind-get), unix.NLM_F_MULTI, body)
 			}
-			say(unix.NLMSG_DONE, unix.NLM_F_MULTI, sock.Uint32(0))
+			reply(unix.NLMSG_DONE, unix.NLM_F_MULTI, sock.Uint32(0))
 		case found == nil:
 			end(unix.EOPNOTSUPP)
 		default:
-			say(int(kind-get), 0, found[0])
+			reply(int(kind-get), 0, found[0])
 			if flags&unix.NLM_F_ACK != 0 {
 				end(0)
 			}
@@ -115,8 +115,8 @@ func (w *Worker) serveNetlink(conn *os.File, cookie uint64) {
 	}
 }
 
-// lookUp returns the links, addresses or routes that a request asks for.
-func (w *Worker) lookUp(kind uint16, dump bool, request []byte) (found [][]byte) {
+// lookup returns the links, addresses or routes that a request asks for.
+func (w *Worker) lookup(kind uint16, dump bool, request []byte) (found [][]byte) {
 	const operational = 6 // IF_OPER_UP
 	lo, own := w.links()
 	switch family := request[0]; {
@@ -192,8 +192,8 @@ func (w *Worker) listInterfaces(c *call) error {
 		copy(list[i*sizeofIfreq:], l.Name)
 		copy(list[i*sizeofIfreq+unix.IFNAMSIZ:], inet(l.Prefix.Addr()))
 	}
-	if room, at := int(binary.NativeEndian.Uint32(conf)), binary.NativeEndian.Uint64(conf[8:]); at != 0 {
-		list = list[:min(len(list), room-room%sizeofIfreq)]
+	if capacity, at := int(binary.NativeEndian.Uint32(conf)), binary.NativeEndian.Uint64(conf[8:]); at != 0 {
+		list = list[:min(len(list), capacity-capacity%sizeofIfreq)]
 		if err := c.write(at, list); err != nil {
 			return err
 		}

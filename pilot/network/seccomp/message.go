@@ -33,7 +33,7 @@ type message struct {
 	data                 []unix.RemoteIovec
 	size                 int // total size of the data, at most maxMessage
 	flags                int
-	several              bool
+	multiple             bool
 }
 
 // message reads the arguments, and reports whether they name an address.
@@ -49,8 +49,8 @@ func (c *call) message() (m message, ok bool) {
 		return m, false
 	}
 	m = message{header: c.args[1], name: field(nameAt), nameSize: field(nameSizeAt), control: field(controlAt), controlSize: field(controlSizeAt), flags: int(int32(c.args[2]))}
-	m.several = c.number == unix.SYS_SENDMMSG || c.number == unix.SYS_RECVMMSG
-	if m.several {
+	m.multiple = c.number == unix.SYS_SENDMMSG || c.number == unix.SYS_RECVMMSG
+	if m.multiple {
 		m.flags = int(int32(c.args[3])) &^ unix.MSG_WAITFORONE
 	}
 	if c.number == unix.SYS_RECVMSG || c.number == unix.SYS_RECVMMSG {
@@ -60,7 +60,7 @@ func (c *call) message() (m message, ok bool) {
 	for v := vector; len(v) > 0; v = v[unix.SizeofIovec:] {
 		m.add(binary.NativeEndian.Uint64(v), binary.NativeEndian.Uint64(v[8:]))
 	}
-	return m, vector != nil && (!m.several || uint32(c.args[2]) > 0)
+	return m, vector != nil && (!m.multiple || uint32(c.args[2]) > 0)
 }
 
 func (m *message) add(at, size uint64) {
@@ -69,10 +69,10 @@ func (m *message) add(at, size uint64) {
 	m.size += n
 }
 
-// moved sets the call's result for a message of n bytes.
-func (c *call) moved(m message, n int) error {
+// setTransferred sets the call's result for a message of n bytes.
+func (c *call) setTransferred(m message, n int) error {
 	c.value = n
-	if !m.several {
+	if !m.multiple {
 		return nil
 	}
 	c.value = 1
@@ -85,7 +85,7 @@ func (w *Worker) send(c *call) error {
 		return errPass
 	}
 	_, to := c.readAddr(m.name, m.nameSize)
-	if !to.IsValid() || !c.take() || !c.socket.udp || c.socket.onlyV6() {
+	if !to.IsValid() || !c.fetchSocket() || !c.socket.udp || c.socket.onlyV6() {
 		return errPass
 	}
 	at, err := w.datagramTarget(c.socket, to)
@@ -99,12 +99,12 @@ func (w *Worker) send(c *call) error {
 	if err := unix.Sendto(c.socket.fd, data, m.flags|unix.MSG_DONTWAIT, sock.Sockaddr(at)); err != nil { // sending on loopback never blocks
 		return err
 	}
-	return c.moved(m, m.size)
+	return c.setTransferred(m, m.size)
 }
 
 func (w *Worker) receive(c *call) error {
 	m, ok := c.message()
-	if !ok || m.flags&unix.MSG_ERRQUEUE != 0 || !c.take() {
+	if !ok || m.flags&unix.MSG_ERRQUEUE != 0 || !c.fetchSocket() {
 		return errPass
 	}
 	if _, netlink := w.netlinkID(c.socket); !netlink && (!c.socket.udp || c.socket.onlyV6()) {
@@ -132,5 +132,5 @@ func (w *Worker) tryReceive(c *call, m message, data []byte) error {
 		sizeAndFlags := append(binary.NativeEndian.AppendUint64(nil, uint64(controlSize)), sock.Uint32(flags)...)
 		err = errors.Join(c.write(m.control, control[:controlSize]), c.write(m.header+controlSizeAt, sizeAndFlags))
 	}
-	return errors.Join(err, c.scatter(data[:min(n, len(data))], m.data), c.writeAddr(m.name, m.nameSize, name), c.moved(m, n))
+	return errors.Join(err, c.scatter(data[:min(n, len(data))], m.data), c.writeAddr(m.name, m.nameSize, name), c.setTransferred(m, n))
 }

@@ -31,10 +31,10 @@ type Network struct {
 	hold       *sock.Hold
 	link       sock.Link // template for each worker's interface, without the addresses
 
-	mu       sync.Mutex
-	workers  map[netip.Addr]*Worker
-	byWanted map[endpoint]binding // by the worker's address and the port that the program sees
-	byActual map[endpoint]binding
+	mu          sync.Mutex
+	workers     map[netip.Addr]*Worker
+	byRequested map[endpoint]binding // by the worker's address and the port that the program sees
+	byActual    map[endpoint]binding
 }
 
 type endpoint struct {
@@ -44,16 +44,16 @@ type endpoint struct {
 
 // A binding is a port that a worker has bound. It remains after the socket is closed.
 type binding struct {
-	worker *Worker
-	cookie uint64
-	wanted netip.AddrPort // address that the program requested, possibly 0.0.0.0
-	actual netip.AddrPort // address at which the socket is really reached
+	worker    *Worker
+	cookie    uint64
+	requested netip.AddrPort // address that the program requested, possibly 0.0.0.0
+	actual    netip.AddrPort // address at which the socket is really reached
 }
 
 // New reserves loopback addresses for a job with the given number of workers. It fails if other jobs on
 // this host have left no free range. The caller must close the Network.
 func New(ctx context.Context, workers int) (n *Network, err error) {
-	n = &Network{workers: make(map[netip.Addr]*Worker), byWanted: make(map[endpoint]binding), byActual: make(map[endpoint]binding)}
+	n = &Network{workers: make(map[netip.Addr]*Worker), byRequested: make(map[endpoint]binding), byActual: make(map[endpoint]binding)}
 	n.link.Name, n.link.Index = sock.Interface()
 	if !n.lock((number(roster.Addr(workers-1))-privateBase)/blockSize + 1) {
 		return nil, errors.New("no free range of loopback addresses on this host")
@@ -116,14 +116,14 @@ func (n *Network) pilot(port uint16) netip.AddrPort {
 // closedPort returns an address at which every connection is refused.
 func (n *Network) closedPort() netip.AddrPort { return n.pilot(0) }
 
-// shown translates an address from the kernel into the address that programs should see.
-func (n *Network) shown(udp bool, a netip.AddrPort) netip.AddrPort {
+// visibleAddr translates an address from the kernel into the address that programs should see.
+func (n *Network) visibleAddr(udp bool, a netip.AddrPort) netip.AddrPort {
 	if !n.has(a.Addr()) {
 		return a
 	}
 	port := a.Port()
 	if b, ok := n.bindingAt(udp, a); ok {
-		port = b.wanted.Port()
+		port = b.requested.Port()
 	}
 	return netip.AddrPortFrom(address(number(a.Addr())-n.base+privateBase), port)
 }

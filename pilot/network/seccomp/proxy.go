@@ -39,7 +39,7 @@ func (w *Worker) datagramTarget(s socket, to netip.AddrPort) (netip.AddrPort, er
 		}
 	}
 	if !confined {
-		w.note(s, s.local())
+		w.recordBinding(s, s.local())
 	}
 	p, err := w.proxy(to)
 	if err != nil {
@@ -61,7 +61,7 @@ func (w *Worker) Deliver(from netip.AddrPort, port uint16, data []byte) {
 func (w *Worker) proxy(remote netip.AddrPort) (*proxy, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.life.Err() != nil {
+	if w.ctx.Err() != nil {
 		return nil, unix.ENETDOWN
 	}
 	p := w.proxies[remote]
@@ -133,9 +133,9 @@ func (w *Worker) forwardOne(p *proxy, fd int) bool {
 	p.used = time.Now()
 	w.mu.Unlock()
 	if _, own := w.bound(true, p.remote.Port()); own && isLocalhost(p.remote.Addr()) {
-		w.Deliver(sock.Localhost(b.wanted.Port()), p.remote.Port(), data)
+		w.Deliver(sock.Localhost(b.requested.Port()), p.remote.Port(), data)
 	} else {
-		w.router.Send(b.wanted.Port(), p.remote, data)
+		w.router.Send(b.requested.Port(), p.remote, data)
 	}
 	return true
 }

@@ -70,7 +70,7 @@ func (w *Worker) connect(c *call) error {
 	if !to.IsValid() && bytes.Contains(raw, []byte("/io.systemd.Resolve\x00")) {
 		return unix.ECONNREFUSED // systemd-resolved knows no workers; the C library falls back to DNS
 	}
-	if !to.IsValid() || !c.take() || c.socket.onlyV6() {
+	if !to.IsValid() || !c.fetchSocket() || c.socket.onlyV6() {
 		return errPass
 	}
 	s := c.socket
@@ -122,20 +122,20 @@ func (w *Worker) route(c *call, to netip.AddrPort) {
 	w.mu.Lock()
 	w.peers[cookie], w.waiting[from] = &to, &to
 	w.mu.Unlock()
-	accept := func() (net.Conn, error) { return sock.Maker(sock.Host).Dial(w.life, w.net.hold.Addr, from) }
+	accept := func() (net.Conn, error) { return sock.Maker(sock.Host).Dial(w.ctx, w.net.hold.Addr, from) }
 	target := to
 	if isLocalhost(to.Addr()) {
 		target = sock.Localhost(to.Port())
 	}
-	w.router.Connect(w.net.shown(false, from).Port(), target, sock.Pending{
+	w.router.Connect(w.net.visibleAddr(false, from).Port(), target, sock.Pending{
 		Accept: func() (net.Conn, error) {
-			if !w.stillWaits(from, &to) {
+			if !w.claimPending(from, &to) {
 				return nil, unix.ECONNABORTED
 			}
 			return accept()
 		},
 		Refuse: func() {
-			if !w.stillWaits(from, &to) || w.refuse(socketOf(thread, number), cookie) {
+			if !w.claimPending(from, &to) || w.refuse(socketOf(thread, number), cookie) {
 				return
 			}
 			if conn, err := accept(); err == nil { // the socket has another descriptor number by now
@@ -152,10 +152,10 @@ func (w *Worker) route(c *call, to netip.AddrPort) {
 	})
 }
 
-// stillWaits reports whether a connect is the newest one from its address, and if so removes it from
+// claimPending reports whether a connect is the newest one from its address, and if so removes it from
 // w.waiting. The program may have abandoned the connect, and its port may now belong to a connect to
 // another worker.
-func (w *Worker) stillWaits(from netip.AddrPort, to *netip.AddrPort) bool {
+func (w *Worker) claimPending(from netip.AddrPort, to *netip.AddrPort) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.waiting[from] != to {
@@ -183,7 +183,7 @@ func (w *Worker) refuse(s socket, cookie uint64) bool {
 }
 
 func (w *Worker) accept(c *call) error {
-	if !c.take() || !c.socket.tcp || !w.net.has(w.reachedAt(c.socket).Addr()) {
+	if !c.fetchSocket() || !c.socket.tcp || !w.net.has(w.reachableAddr(c.socket).Addr()) {
 		return errPass
 	}
 	try := func() error { return w.tryAccept(c) }
@@ -209,8 +209,8 @@ func (w *Worker) tryAccept(c *call) (err error) {
 			return err
 		}
 	}
-	if err = c.writeAddr(c.args[1], c.args[2], s.encode(w.net.shown(false, sock.AddrPort(a.peer)))); err == nil {
-		err = c.give(a.fd, flags)
+	if err = c.writeAddr(c.args[1], c.args[2], s.encode(w.net.visibleAddr(false, sock.AddrPort(a.peer)))); err == nil {
+		err = c.installFD(a.fd, flags)
 	}
 	if err != nil {
 		w.unclaimed[s.cookie] = a

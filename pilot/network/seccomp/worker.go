@@ -32,7 +32,7 @@ type Worker struct {
 	addr    netip.Addr
 	router  sock.Router
 	entry   *net.UnixListener // socket through which processes hand over their filters
-	life    context.Context
+	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
@@ -62,11 +62,11 @@ func (n *Network) Add(ctx context.Context, rank int, router sock.Router) (*Worke
 		peers: make(map[uint64]*netip.AddrPort), diverted: make(map[uint16]bool), netlink: make(map[uint64]int),
 		proxies: make(map[netip.AddrPort]*proxy), proxyAt: make(map[netip.AddrPort]*proxy), reserved: make(map[uint16]net.Listener),
 	}
-	w.life, w.cancel = context.WithCancel(ctx)
+	w.ctx, w.cancel = context.WithCancel(ctx)
 	n.mu.Lock()
 	n.workers[w.addr] = w
 	n.mu.Unlock()
-	w.running.Go(w.admit)
+	w.running.Go(w.acceptFilters)
 	return w, nil
 }
 
@@ -89,21 +89,21 @@ func (w *Worker) Close() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	own := func(_ endpoint, b binding) bool { return b.worker == w }
-	maps.DeleteFunc(n.byWanted, own)
+	maps.DeleteFunc(n.byRequested, own)
 	maps.DeleteFunc(n.byActual, own)
 	if n.workers[w.addr] == w {
 		delete(n.workers, w.addr)
 	}
 }
 
-// admit accepts filters from the processes of this user.
-func (w *Worker) admit() {
+// acceptFilters accepts filters from the processes of this user.
+func (w *Worker) acceptFilters() {
 	for {
 		conn, err := w.entry.AcceptUnix()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		} else if err != nil { // no descriptor is free
-			time.Sleep(lookEvery) //nolint:forbidigo // no event reports that a descriptor is free again
+			time.Sleep(pollInterval) //nolint:forbidigo // no event reports that a descriptor is free again
 			continue
 		}
 		var peer *unix.Ucred
@@ -115,8 +115,8 @@ func (w *Worker) admit() {
 		}
 		w.running.Go(func() {
 			defer conn.Close()
-			defer context.AfterFunc(w.life, func() { conn.Close() })()
-			answer := taken
+			defer context.AfterFunc(w.ctx, func() { conn.Close() })()
+			answer := handoverOK
 			if err := w.takeFilter(conn, int(peer.Pid)); err != nil {
 				answer = err.Error()
 			}
@@ -144,16 +144,16 @@ func (w *Worker) takeFilter(conn net.Conn, pid int) error {
 // serve answers the calls of one filter until no process uses the filter any more.
 func (w *Worker) serve(listener *os.File) {
 	defer listener.Close()
-	defer context.AfterFunc(w.life, func() { listener.Close() })()
+	defer context.AfterFunc(w.ctx, func() { listener.Close() })()
 	raw, _ := listener.SyscallConn()
-	for w.life.Err() == nil {
+	for w.ctx.Err() == nil {
 		var events int16
 		err := raw.Read(func(fd uintptr) bool {
 			events = ready(int(fd), unix.POLLIN, 0)
 			return events != 0
 		})
 		if err != nil { // a signal makes the listener report an error, and Go's poller remembers that until the next event
-			_ = raw.Control(func(fd uintptr) { events = ready(int(fd), unix.POLLIN, int(lookEvery.Milliseconds())) })
+			_ = raw.Control(func(fd uintptr) { events = ready(int(fd), unix.POLLIN, int(pollInterval.Milliseconds())) })
 		}
 		if events&unix.POLLHUP != 0 {
 			return

@@ -76,11 +76,11 @@ func (m Maker) Dial(ctx context.Context, from, to netip.AddrPort) (net.Conn, err
 	}
 	_ = f.SetWriteDeadline(time.Now().Add(connectTimeout))
 	defer context.AfterFunc(ctx, func() { _ = f.SetWriteDeadline(time.Now()) })()
-	late := raw.Write(func(uintptr) bool {
+	waitErr := raw.Write(func(uintptr) bool {
 		err = unix.Connect(fd, Sockaddr(to)) // a repeated call returns the outcome of the first
 		return !InProgress(err)
 	})
-	if err := errors.Join(late, err); err != nil {
+	if err := errors.Join(waitErr, err); err != nil {
 		return nil, err
 	}
 	return net.FileConn(f)

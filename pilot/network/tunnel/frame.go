@@ -33,22 +33,22 @@ func (f frame) cost() int { return len(f) + 64 }
 
 // Limits on buffered frames, in bytes.
 const (
-	ackAfter  = 16 << 10  // delivered bytes that trigger an acknowledgement
-	reserved  = 32 << 10  // bytes that a tunnel may retain regardless of other tunnels
-	minWindow = 512 << 10 // per tunnel
-	maxWindow = 64 << 20
-	maxKept   = 128 << 20 // unacknowledged frames of all tunnels
-	maxQueued = 1 << 30   // undelivered frames of all tunnels; peers that obey their windows stay far below
+	ackAfter   = 16 << 10  // delivered bytes that trigger an acknowledgement
+	reserved   = 32 << 10  // bytes that a tunnel may retain regardless of other tunnels
+	minWindow  = 512 << 10 // per tunnel
+	maxWindow  = 64 << 20
+	maxUnacked = 128 << 20 // unacknowledged frames of all tunnels
+	maxQueued  = 1 << 30   // undelivered frames of all tunnels; peers that obey their windows stay far below
 )
 
 // Buffers is the memory that the tunnels of one pilot share. The zero value is ready to use.
 type Buffers struct {
-	kept, queued atomic.Int64
-	large        sync.Pool // of *[largeFrame]byte
+	unacked, queued atomic.Int64
+	large           sync.Pool // of *[largeFrame]byte
 }
 
 // Held returns the number of bytes buffered in all tunnels.
-func (b *Buffers) Held() int64 { return b.kept.Load() + b.queued.Load() }
+func (b *Buffers) Held() int64 { return b.unacked.Load() + b.queued.Load() }
 
 func (b *Buffers) get(size int) frame {
 	if size < largeFrame/4 {

@@ -19,8 +19,8 @@ type Stream interface {
 // connection for the stream.
 func Cancel(s Stream) {
 	if _, err := s.Write(append(header(kindStart, 0), header(kindReset, 0)...)); err == nil {
-		late := time.AfterFunc(Patience, s.Reset)
-		defer late.Stop()
+		timer := time.AfterFunc(ResumeTimeout, s.Reset)
+		defer timer.Stop()
 		_, _ = io.Copy(io.Discard, s)
 	}
 	s.Close()
@@ -31,7 +31,7 @@ func Cancel(s Stream) {
 func (t *Tunnel) Carry(s Stream, setup time.Duration) (ended bool) {
 	t.mu.Lock()
 	t.setStream(s)
-	t.giveUp.Stop()
+	t.resumeTimer.Stop()
 	t.window.period = min(max(2*setup, 5*time.Millisecond), 2*time.Second)
 	t.mu.Unlock()
 
@@ -76,13 +76,13 @@ func (t *Tunnel) release(s Stream) {
 	}
 	t.setStream(nil)
 	if !t.closed {
-		t.giveUp.Reset(Patience)
+		t.resumeTimer.Reset(ResumeTimeout)
 	}
 }
 
 // finished reports whether all work is done, except possibly a last acknowledgement.
 func (t *Tunnel) finished() bool {
-	return t.got == kindReset || len(t.kept) == 0 && (t.last == kindReset || t.last == kindEnd && t.got == kindEnd)
+	return t.lastDelivered == kindReset || len(t.unacked) == 0 && (t.lastRead == kindReset || t.lastRead == kindEnd && t.lastDelivered == kindEnd)
 }
 
 func (t *Tunnel) send(s Stream) {
@@ -99,14 +99,14 @@ func (t *Tunnel) send(s Stream) {
 		}
 		switch {
 		case f != nil:
-		case t.untold >= ackAfter:
-			f, t.untold = header(kindAck, t.delivered), 0
+		case t.pendingAck >= ackAfter:
+			f, t.pendingAck = header(kindAck, t.delivered), 0
 		case t.finished():
 			return
 		case ahead < 0: // an earlier stream has already delivered these frames
 			f, next = header(kindStart, t.acked), t.acked
-		case ahead < len(t.kept):
-			f = t.kept[ahead]
+		case ahead < len(t.unacked):
+			f = t.unacked[ahead]
 			sent = append(sent, f)
 			next++
 		default:
@@ -153,21 +153,21 @@ func (t *Tunnel) acknowledged(upTo uint32) (valid bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := upTo - t.acked
-	if t.closed || n > uint32(len(t.kept)) {
+	if t.closed || n > uint32(len(t.unacked)) {
 		return false
 	}
 	cost := 0
-	for _, f := range t.kept[:n] {
+	for _, f := range t.unacked[:n] {
 		cost += f.cost()
 	}
-	clear(t.kept[:n])
-	t.kept, t.acked = t.kept[n:], upTo
-	t.keptCost -= cost
-	t.buffers.kept.Add(-int64(cost))
+	clear(t.unacked[:n])
+	t.unacked, t.acked = t.unacked[n:], upTo
+	t.unackedCost -= cost
+	t.buffers.unacked.Add(-int64(cost))
 	t.window.acknowledged(time.Now(), cost)
-	if len(t.kept) == 0 {
+	if len(t.unacked) == 0 {
 		t.maySend.Signal()
-		if t.last > kindData {
+		if t.lastRead > kindData {
 			t.flush.Do(func() { close(t.flushed) })
 		}
 	}

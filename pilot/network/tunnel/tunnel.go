@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Patience is how long a tunnel waits for a new stream before it resets its connection.
-const Patience = time.Minute
+// ResumeTimeout is how long a tunnel waits for a new stream before it resets its connection.
+const ResumeTimeout = time.Minute
 
 // A Tunnel is one end of a connection. It is safe for concurrent use.
 type Tunnel struct {
@@ -22,22 +22,22 @@ type Tunnel struct {
 	mu                         sync.Mutex
 	mayRead, maySend, mayWrite sync.Cond
 	stream                     Stream // the current stream, or nil
-	giveUp                     *time.Timer
+	resumeTimer                *time.Timer
 	closed                     bool
 	broken                     bool // a write to the socket has failed
 
-	kept     []frame // unacknowledged frames
-	keptCost int
-	acked    uint32 // number of frames acknowledged so far
-	last     byte   // kind of the newest frame read from the socket
-	window   window
+	unacked     []frame // unacknowledged frames
+	unackedCost int
+	acked       uint32 // number of frames acknowledged so far
+	lastRead    byte   // kind of the newest frame read from the socket
+	window      window
 
-	queue      []frame // received frames not yet written to the socket
-	queuedCost int
-	received   uint32
-	delivered  uint32
-	untold     int  // cost of the frames delivered but not yet acknowledged
-	got        byte // the kind of the last delivered frame
+	queue         []frame // received frames not yet written to the socket
+	queuedCost    int
+	received      uint32
+	delivered     uint32
+	pendingAck    int  // cost of the frames delivered but not yet acknowledged
+	lastDelivered byte // the kind of the last delivered frame
 }
 
 // New returns a tunnel for a worker's connection, and closes the connection when the tunnel ends. The
@@ -47,7 +47,7 @@ func New(local net.Conn, b *Buffers) *Tunnel {
 	t.mayRead.L, t.maySend.L, t.mayWrite.L = &t.mu, &t.mu, &t.mu
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.giveUp = time.AfterFunc(Patience, t.Abort)
+	t.resumeTimer = time.AfterFunc(ResumeTimeout, t.Abort)
 	go t.readLocal() // both end when the socket is closed
 	go t.writeLocal()
 	return t
@@ -73,14 +73,14 @@ func (t *Tunnel) close() {
 		return
 	}
 	t.closed = true
-	t.giveUp.Stop()
+	t.resumeTimer.Stop()
 	t.setStream(nil)
-	if t.got == kindEnd {
+	if t.lastDelivered == kindEnd {
 		t.local.Close()
 	} else {
 		Reset(t.local)
 	}
-	t.buffers.kept.Add(-int64(t.keptCost))
+	t.buffers.unacked.Add(-int64(t.unackedCost))
 	t.buffers.queued.Add(-int64(t.queuedCost))
 	t.mayRead.Signal()
 	t.mayWrite.Signal()
@@ -124,12 +124,12 @@ func (t *Tunnel) readLocal() {
 		copy(f, header(kindData, uint32(n)))
 		t.mu.Lock()
 		if n > 0 {
-			t.keep(f)
+			t.retain(f)
 		}
 		if err == io.EOF && !t.broken {
-			t.keep(header(kindEnd, 0))
+			t.retain(header(kindEnd, 0))
 		} else if err != nil {
-			t.keep(header(kindReset, 0))
+			t.retain(header(kindReset, 0))
 		}
 		t.mu.Unlock()
 		if err != nil {
@@ -144,22 +144,22 @@ func (t *Tunnel) awaitRoom() int {
 	defer t.mu.Unlock()
 	for {
 		switch {
-		case t.keptCost < t.window.size() && t.buffers.kept.Load() < maxKept:
+		case t.unackedCost < t.window.size() && t.buffers.unacked.Load() < maxUnacked:
 			return largeFrame
-		case t.keptCost < reserved || t.closed || t.broken: // a broken socket has little data left
+		case t.unackedCost < reserved || t.closed || t.broken: // a broken socket has little data left
 			return ackAfter
 		}
 		t.mayRead.Wait()
 	}
 }
 
-func (t *Tunnel) keep(f frame) {
+func (t *Tunnel) retain(f frame) {
 	if t.closed {
 		return
 	}
-	t.kept, t.last = append(t.kept, f), f.kind()
-	t.keptCost += f.cost()
-	t.buffers.kept.Add(int64(f.cost()))
+	t.unacked, t.lastRead = append(t.unacked, f), f.kind()
+	t.unackedCost += f.cost()
+	t.buffers.unacked.Add(int64(f.cost()))
 	t.maySend.Signal()
 }
 
@@ -193,20 +193,20 @@ func (t *Tunnel) written(f frame, err error) {
 	t.queuedCost -= f.cost()
 	t.buffers.queued.Add(-int64(f.cost()))
 	t.delivered++
-	t.untold += f.cost()
-	t.got = f.kind()
-	if t.got != kindData {
-		t.untold = ackAfter
+	t.pendingAck += f.cost()
+	t.lastDelivered = f.kind()
+	if t.lastDelivered != kindData {
+		t.pendingAck = ackAfter
 	}
-	if t.untold >= ackAfter {
+	if t.pendingAck >= ackAfter {
 		t.maySend.Signal()
 	}
 	t.buffers.put(f)
 	if err != nil && !t.broken {
 		t.broken = true
 		t.mayRead.Signal() // readLocal sends the remaining data, and then the reset
-		if t.last == kindEnd {
-			t.keep(header(kindReset, 0))
+		if t.lastRead == kindEnd {
+			t.retain(header(kindReset, 0))
 		}
 	}
 }

@@ -11,15 +11,15 @@ import (
 	"time"
 )
 
-// A line is a stream that breaks after a given number of bytes have been written.
-type line struct {
+// A limitedStream is a stream that breaks after a given number of bytes have been written.
+type limitedStream struct {
 	net.Conn
 	left int
 }
 
-func (l *line) Reset() { l.Close() }
+func (l *limitedStream) Reset() { l.Close() }
 
-func (l *line) Write(p []byte) (int, error) {
+func (l *limitedStream) Write(p []byte) (int, error) {
 	n, err := l.Conn.Write(p[:min(len(p), l.left)])
 	if l.left -= n; n < len(p) {
 		l.Close()
@@ -46,11 +46,11 @@ func newPair(t *testing.T) *pair {
 
 func (p *pair) carry(bytes int) (ended bool) {
 	a, b := net.Pipe()
-	go p.ends[1].Carry(&line{b, bytes}, 0)
-	return p.ends[0].Carry(&line{a, bytes}, 0)
+	go p.ends[1].Carry(&limitedStream{b, bytes}, 0)
+	return p.ends[0].Carry(&limitedStream{a, bytes}, 0)
 }
 
-func TestStreamsBreak(t *testing.T) {
+func TestDataSurvivesBrokenStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)
 		go func() {
@@ -77,17 +77,17 @@ func TestStreamsBreak(t *testing.T) {
 		if n := p.buffers.Held(); n != 0 {
 			t.Errorf("%d bytes are still buffered after the connection ended", n)
 		}
-		time.Sleep(Patience) //nolint:forbidigo // it advances the fake clock
+		time.Sleep(ResumeTimeout) //nolint:forbidigo // it advances the fake clock
 	})
 }
 
-func TestNoStreamForEver(t *testing.T) {
+func TestResetAfterResumeTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, began := newPair(t), time.Now()
 		p.carry(3)
 		for _, w := range p.workers {
-			if _, err := w.Read(make([]byte, 1)); err == nil || time.Since(began) != Patience {
-				t.Errorf("Read returned after %v with %v, want an error after %v", time.Since(began), err, Patience)
+			if _, err := w.Read(make([]byte, 1)); err == nil || time.Since(began) != ResumeTimeout {
+				t.Errorf("Read returned after %v with %v, want an error after %v", time.Since(began), err, ResumeTimeout)
 			}
 		}
 	})
@@ -111,7 +111,7 @@ func TestSlowReader(t *testing.T) {
 }
 
 func TestHostilePeer(t *testing.T) {
-	for name, says := range map[string][]byte{
+	for name, frames := range map[string][]byte{
 		"invalid frame kind":   header(99, 0),
 		"huge frame":           header(kindData, 1<<31),
 		"ack of unsent frames": header(kindAck, 7),
@@ -121,11 +121,11 @@ func TestHostilePeer(t *testing.T) {
 		a, b := net.Pipe()
 		go func() {
 			for range 1000 {
-				b.Write(says)
+				b.Write(frames)
 			}
 			b.Close()
 		}()
-		if !newPair(t).ends[0].Carry(&line{a, 1 << 30}, 0) {
+		if !newPair(t).ends[0].Carry(&limitedStream{a, 1 << 30}, 0) {
 			t.Errorf("%s: the connection was not aborted", name)
 		}
 	}

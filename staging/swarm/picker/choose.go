@@ -14,7 +14,7 @@ func (p *Picker) assign(now time.Duration) {
 	var atSite, atSeniorSites wire.Quarters // quarters that working neighbours there will provide
 	for _, s := range p.peers {
 		switch {
-		case !s.works(now):
+		case !s.isWorking(now):
 		case s.near && s.senior:
 			atSite = wire.AllQuarters
 		case s.near:
@@ -39,14 +39,14 @@ func (p *Picker) assign(now time.Duration) {
 // awaitsSenior reports whether it is too early to request the first piece from another site, because a
 // senior at this site may have all pieces.
 func (p *Picker) awaitsSenior(now time.Duration) bool {
-	return p.far == 0 && slices.ContainsFunc(p.peers, func(s *source) bool { return s.near && s.senior && s.state == opening && s.works(now) })
+	return p.far == 0 && slices.ContainsFunc(p.peers, func(s *source) bool { return s.near && s.senior && s.state == opening && s.isWorking(now) })
 }
 
 // opensLater reports whether opening the stream to a source can wait until the first piece has arrived.
 // That is so for a junior at this site, which gets its own pieces from members such as this one. The
 // streams that bring the first pieces then open sooner.
 func (p *Picker) opensLater(now time.Duration, s *source) bool {
-	return s.near && !s.senior && s.imports == 0 && p.near == 0 && p.far == 0 && now-p.began < lateLeast
+	return s.near && !s.senior && s.imports == 0 && p.near == 0 && p.far == 0 && now-p.began < minLateTime
 }
 
 // fill asks a source for as many pieces as its window has room for.

@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	leastSeniors = 2   // fewest seniors that a vertex should have
-	spareEdges   = 4   // edges beyond the degree that are allowed for giving a vertex its seniors
-	draws        = 128 // random draws in the search for a vertex's neighbours
+	minSeniors = 2   // fewest seniors that a vertex should have
+	spareEdges = 4   // edges beyond the degree that are allowed for giving a vertex its seniors
+	draws      = 128 // random draws in the search for a vertex's neighbours
 )
 
 // A mesh is a random graph in which every vertex but the first has seniors, that is, older neighbours. All
@@ -67,7 +67,7 @@ func (g *mesh[T]) connect(v *vertex[T]) {
 		case len(a.edges) < g.degree:
 			g.link(v, a)
 		case len(v.edges)+2 <= g.degree:
-			if b := a.edges[g.rand.IntN(len(a.edges))]; !slices.Contains(v.edges, b) && canPart(a, b) {
+			if b := a.edges[g.rand.IntN(len(a.edges))]; !slices.Contains(v.edges, b) && canUnlink(a, b) {
 				a.forget(b)
 				b.forget(a)
 				g.link(v, a)
@@ -75,7 +75,7 @@ func (g *mesh[T]) connect(v *vertex[T]) {
 			}
 		}
 	}
-	for try := 0; try < draws && v.seniors() < min(leastSeniors, len(older)); try++ {
+	for try := 0; try < draws && v.seniors() < min(minSeniors, len(older)); try++ {
 		if a := older[g.rand.IntN(len(older))]; !slices.Contains(v.edges, a) && max(len(a.edges), len(v.edges)) < g.degree+spareEdges {
 			g.link(v, a)
 		}
@@ -100,10 +100,10 @@ func (v *vertex[T]) seniors() (n int) {
 	return n
 }
 
-// canPart reports whether the younger of two neighbours has enough seniors without the other.
-func canPart[T any](a, b *vertex[T]) bool {
+// canUnlink reports whether the younger of two neighbours has enough seniors without the other.
+func canUnlink[T any](a, b *vertex[T]) bool {
 	if a.joined < b.joined {
 		a = b
 	}
-	return a.seniors() > leastSeniors
+	return a.seniors() > minSeniors
 }

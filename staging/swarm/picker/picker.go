@@ -42,12 +42,12 @@ type Picker struct {
 	wanted  Bits // missing pieces that are not requested from a source that is on time
 	missing int
 
-	peers   []*source
-	origin  *source
-	liars   []wire.NodeID
-	listed  bool // a roster has arrived
-	feeds   bool
-	imports wire.Quarters
+	peers     []*source
+	origin    *source
+	bannedIDs []wire.NodeID
+	listed    bool // a roster has arrived
+	feeds     bool
+	imports   wire.Quarters
 
 	began     time.Duration
 	fresh     bool          // the origin may have pieces that no member has
@@ -94,7 +94,7 @@ func (p *Picker) SetRoster(now time.Duration, r *wire.Roster) {
 		s := p.source(n.ID)
 		if s == nil {
 			s = &source{id: n.ID, near: n.Site == p.site}
-			if slices.Contains(p.liars, n.ID) {
+			if slices.Contains(p.bannedIDs, n.ID) {
 				s.state = banned
 			}
 			p.peers = append(p.peers, s)
@@ -119,7 +119,7 @@ func (p *Picker) Has(now time.Duration, id wire.NodeID, has Bits) {
 	switch s := p.source(id); {
 	case s == nil || s.state != open && s.state != late:
 	case len(has) != len(p.have):
-		p.Lied(now, id)
+		p.Ban(now, id)
 	default:
 		s.has = has
 		p.fill(now, s)
@@ -134,7 +134,7 @@ func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 		return
 	}
 	if len(s.asks) == 0 || s.asks[0] != piece && s.asks[0] != wire.AnyPiece {
-		p.Lied(now, id)
+		p.Ban(now, id)
 		return
 	}
 	isNew := piece != wire.AnyPiece && !p.have.Has(piece)
@@ -146,7 +146,7 @@ func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 		p.paceOf(s).add(now - s.since)
 		s.recent = append(s.recent, now)
 	}
-	s.asks, s.since, s.fails = slices.Delete(s.asks, 0, 1), now, 0
+	s.asks, s.since, s.failures = slices.Delete(s.asks, 0, 1), now, 0
 	if s.state == late {
 		s.state = open
 		p.expect(s)
@@ -163,18 +163,18 @@ func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 func (p *Picker) Failed(now time.Duration, id wire.NodeID) {
 	if s := p.source(id); s != nil && s.state != banned {
 		p.close(s)
-		s.retry = now + sourceBackoff.Delay(s.fails)
-		s.fails++
+		s.retry = now + sourceBackoff.Delay(s.failures)
+		s.failures++
 		p.Tick(now)
 	}
 }
 
-// Lied records that a source has sent wrong bytes, or lacks a piece that it claimed to have. The source is
+// Ban records that a source has sent wrong bytes, or lacks a piece that it claimed to have. The source is
 // never used again.
-func (p *Picker) Lied(now time.Duration, id wire.NodeID) {
+func (p *Picker) Ban(now time.Duration, id wire.NodeID) {
 	if s := p.source(id); s != nil && s.state != banned {
 		p.close(s)
-		s.state, p.liars = banned, append(p.liars, id)
+		s.state, p.bannedIDs = banned, append(p.bannedIDs, id)
 		p.Tick(now)
 	}
 }

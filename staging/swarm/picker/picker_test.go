@@ -26,7 +26,7 @@ func ask(source wire.NodeID, piece int) picker.Ask {
 	return picker.Ask{Source: source, PieceWanted: wire.PieceWanted{Piece: piece}}
 }
 
-func TestSeniorsAreCalledFirst(t *testing.T) {
+func TestSeniorsAreOpenedFirst(t *testing.T) {
 	p := pickerSince(0, 8)
 	if got := p.Ready().Opens; !slices.Equal(got, []wire.NodeID{senior}) {
 		t.Errorf("streams opened at the start: %v, want only the senior", got)
@@ -49,7 +49,7 @@ func TestRarestFirst(t *testing.T) {
 	}
 }
 
-func TestLatePieceIsAskedForOnceMore(t *testing.T) {
+func TestLatePieceIsRequestedAgain(t *testing.T) {
 	p := newPicker(2)
 	p.Opened(0, senior, 0, picker.All(2))
 	p.Opened(0, junior, 0, picker.All(2))
@@ -68,7 +68,7 @@ func TestLatePieceIsAskedForOnceMore(t *testing.T) {
 
 func TestOriginWithoutSenior(t *testing.T) {
 	for name, lose := range map[string]func(*picker.Picker){
-		"is banned":                  func(p *picker.Picker) { p.Lied(0, senior) },
+		"is banned":                  func(p *picker.Picker) { p.Ban(0, senior) },
 		"sends an unrequested piece": func(p *picker.Picker) { p.Got(0, senior, 3) },
 		"announces a different set":  func(p *picker.Picker) { p.Opened(0, senior, 0, picker.All(1000)) },
 		"times out":                  func(p *picker.Picker) { p.Tick(time.Minute) },
@@ -86,15 +86,15 @@ func TestOriginWithoutSenior(t *testing.T) {
 }
 
 func TestFirstImportsForAFailedImporter(t *testing.T) {
-	for lies, want := range map[bool]wire.Quarters{false: 0b1110, true: wire.AllQuarters} {
+	for banned, want := range map[bool]wire.Quarters{false: 0b1110, true: wire.AllQuarters} {
 		p := newPicker(8)
 		p.SetRoster(0, &wire.Roster{Imports: 0b1110, Neighbours: []wire.Neighbour{{ID: junior, Site: "a", Imports: 0b0001}}})
-		if lies {
-			p.Lied(0, junior)
+		if banned {
+			p.Ban(0, junior)
 		}
 		p.Opened(0, origin, 0, picker.All(8))
 		if got := p.Ready().Asks[0].Among; got != want {
-			t.Errorf("other importer banned: %v; requested the quarters %04b, want %04b", lies, got, want)
+			t.Errorf("other importer banned: %v; requested the quarters %04b, want %04b", banned, got, want)
 		}
 	}
 }
@@ -123,26 +123,26 @@ func TestSeederSendsEachOnce(t *testing.T) {
 // TestRosters checks the invariants of the rosters while members join and leave at random.
 func TestRosters(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	tracker, told := picker.NewTracker(r, 2000, wire.SiteRate{Site: "0", Rate: 1e6}), make(map[wire.NodeID]*wire.Roster)
+	tracker, rosters := picker.NewTracker(r, 2000, wire.SiteRate{Site: "0", Rate: 1e6}), make(map[wire.NodeID]*wire.Roster)
 	siteOf := func(id wire.NodeID) string { return fmt.Sprint(id[0] % 12) }
 	for step := range 1000 {
 		if id := (wire.NodeID{byte(r.IntN(200))}); r.IntN(3) == 0 {
 			tracker.Leave(id)
-			delete(told, id)
+			delete(rosters, id)
 		} else {
 			tracker.Join(wire.Neighbour{ID: id, Site: siteOf(id)})
 		}
 		for _, id := range tracker.Changed() {
-			told[id] = tracker.Roster(id)
+			rosters[id] = tracker.Roster(id)
 		}
 		imported, firsts := make(map[string]wire.Quarters), make(map[string]int)
-		for id, roster := range told {
+		for id, roster := range rosters {
 			site, relies, seen := siteOf(id), false, roster.Imports
 			for _, n := range roster.Neighbours {
 				if n.Site == site {
 					relies, seen = relies || n.Senior, seen|n.Imports
 				}
-				if other := told[n.ID]; other == nil || !slices.Contains(other.Neighbours, wire.Neighbour{ID: id, Site: site, Senior: !n.Senior, Imports: roster.Imports}) {
+				if other := rosters[n.ID]; other == nil || !slices.Contains(other.Neighbours, wire.Neighbour{ID: id, Site: site, Senior: !n.Senior, Imports: roster.Imports}) {
 					t.Fatalf("step %d: member %d is missing from the roster of its neighbour %d", step, id[0], n.ID[0])
 				}
 			}

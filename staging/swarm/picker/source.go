@@ -13,10 +13,10 @@ const MaxAsks = 128
 
 // How long a picker waits for a source.
 const (
-	lateFactor = 6                    // a piece is late after this multiple of the usual time
-	lateLeast  = 2 * time.Second      // shortest time after which a piece is late
-	stallTime  = 15 * time.Second     // a senior that is late for this long is no longer relied on
-	leastRTT   = 2 * time.Millisecond // lower bound on the round-trip time: the response time of a busy host
+	lateFactor  = 6                    // a piece is late after this multiple of the usual time
+	minLateTime = 2 * time.Second      // shortest time after which a piece is late
+	stallTime   = 15 * time.Second     // a senior that is late for this long is no longer relied on
+	minRTT      = 2 * time.Millisecond // lower bound on the round-trip time: the response time of a busy host
 )
 
 // sourceBackoff is how long a source is not used after its stream has failed.
@@ -34,38 +34,38 @@ const (
 
 // A source is a neighbour or the origin, as a picker sees it.
 type source struct {
-	id      wire.NodeID
-	state   state
-	near    bool // at the same site
-	senior  bool
-	imports wire.Quarters // quarters that the source imports into its site
-	use     wire.Quarters // quarters that may currently be requested from the source
-	has     Bits
-	asks    []int           // outstanding requests, oldest first
-	since   time.Duration   // when the wait for the next answer began
-	recent  []time.Duration // arrival times of the latest pieces
-	rtt     time.Duration
-	fails   int // stream failures since the last piece
-	retry   time.Duration
+	id       wire.NodeID
+	state    state
+	near     bool // at the same site
+	senior   bool
+	imports  wire.Quarters // quarters that the source imports into its site
+	use      wire.Quarters // quarters that may currently be requested from the source
+	has      Bits
+	asks     []int           // outstanding requests, oldest first
+	since    time.Duration   // when the wait for the next answer began
+	recent   []time.Duration // arrival times of the latest pieces
+	rtt      time.Duration
+	failures int // stream failures since the last piece
+	retry    time.Duration
 }
 
-// works reports whether pieces can be expected from the source. A single failure of its stream is
+// isWorking reports whether pieces can be expected from the source. A single failure of its stream is
 // tolerated.
-func (s *source) works(now time.Duration) bool {
+func (s *source) isWorking(now time.Duration) bool {
 	switch s.state {
 	case banned:
 		return false
 	case late, opening:
-		return s.fails < 2 && now-s.since < stallTime
+		return s.failures < 2 && now-s.since < stallTime
 	}
-	return s.fails < 2 || s.state == open && len(s.asks) == 0
+	return s.failures < 2 || s.state == open && len(s.asks) == 0
 }
 
 // window returns how many requests may be outstanding at the source. It is the number of pieces that the
 // source sent in the last two round trips, plus one. The window therefore grows until the path is
 // saturated. A larger window would tie pieces to this source that another could send sooner.
 func (s *source) window(now time.Duration) int {
-	old, _ := slices.BinarySearch(s.recent, now-2*max(s.rtt, leastRTT))
+	old, _ := slices.BinarySearch(s.recent, now-2*max(s.rtt, minRTT))
 	s.recent = slices.Delete(s.recent, 0, old)
 	return min(max(len(s.recent), 1)+1, MaxAsks)
 }
@@ -86,5 +86,5 @@ func (p pace) limit() time.Duration {
 	if p == 0 {
 		return stallTime
 	}
-	return max(lateFactor*time.Duration(p), lateLeast)
+	return max(lateFactor*time.Duration(p), minLateTime)
 }

@@ -14,7 +14,7 @@ func run(t *testing.T, c Config) Result {
 	return r
 }
 
-func TestNearTheBound(t *testing.T) {
+func TestTimeIsNearLowerBound(t *testing.T) {
 	for _, c := range []Config{
 		{Nodes: 20, Sites: 5, Size: 32e6, WAN: 0.01},
 		{Nodes: 60, Sites: 5, Size: 512e6, WAN: 1},
@@ -49,7 +49,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-func TestShare(t *testing.T) {
+func TestFlowsShareLinksFairly(t *testing.T) {
 	wide, narrow := &link{capacity: 10}, &link{capacity: 2}
 	slow, fast := &flow{path: []*link{wide, narrow}, left: 100}, &flow{path: []*link{wide}, left: 100}
 	advanceFlows(1, []*flow{slow, fast})

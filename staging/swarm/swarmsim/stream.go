@@ -15,7 +15,7 @@ const openTrips = 3
 type stream struct {
 	source, client *node
 	delay          int  // one-way delay, in steps
-	untold         bool // the source has new pieces that it has not announced
+	unannounced    bool // the source has new pieces that it has not announced
 	busy, closed   bool
 	asks           []wire.PieceWanted // requests that have reached the source
 	piece          int                // the piece being sent, while busy
@@ -76,7 +76,7 @@ func (n *node) streamFrom(source *node) *stream {
 }
 
 func (w *world) post(m message) {
-	box := &w.mail[(w.step+m.stream.delay)%len(w.mail)]
+	box := &w.inFlight[(w.step+m.stream.delay)%len(w.inFlight)]
 	*box = append(*box, m)
 }
 
@@ -91,8 +91,8 @@ func (w *world) deliver(m message) {
 		return
 	case m.kind == wire.KindHave:
 		s.client.picker.Has(w.now(), s.source.id, m.have)
-	case s.source.lies:
-		s.client.picker.Lied(w.now(), s.source.id)
+	case s.source.corrupt:
+		s.client.picker.Ban(w.now(), s.source.id)
 	default:
 		w.got(s.client, s.source, m.piece)
 	}
@@ -105,8 +105,8 @@ func (w *world) serve(s *stream) {
 	if s.busy || s.source.dead {
 		return
 	}
-	if s.untold {
-		s.untold = false
+	if s.unannounced {
+		s.unannounced = false
 		w.post(message{stream: s, kind: wire.KindHave, have: s.source.have})
 	}
 	for len(s.asks) > 0 && !s.busy && !s.source.stalls {

@@ -22,11 +22,11 @@ type world struct {
 	tracker *picker.Tracker
 	seeder  *picker.Seeder
 
-	step    int
-	plans   map[int][]func()        // scheduled actions, by step
-	mail    [farSteps + 1][]message // ring of messages in flight, by step of arrival
-	sending []*stream
-	flows   []*flow
+	step     int
+	plans    map[int][]func()        // scheduled actions, by step
+	inFlight [farSteps + 1][]message // ring of messages in flight, by step of arrival
+	sending  []*stream
+	flows    []*flow
 
 	waiting    int         // live or not yet joined nodes that lack pieces
 	out        picker.Bits // pieces that members have received from the origin
@@ -48,7 +48,7 @@ type node struct {
 	have             picker.Bits
 	sources, clients []*stream
 	dead             bool
-	lies, stalls     bool
+	corrupt, stalls  bool
 }
 
 func newWorld(c Config) *world {
@@ -72,7 +72,7 @@ func newWorld(c Config) *world {
 			case 1:
 				w.after(sometime, func() { w.kill(n) })
 			case 2:
-				w.after(sometime, func() { n.lies = true })
+				w.after(sometime, func() { n.corrupt = true })
 			case 3:
 				w.after(sometime, func() { n.stalls = true })
 			}
@@ -109,7 +109,7 @@ func (w *world) advance() {
 		do()
 	}
 	delete(w.plans, w.step)
-	box := &w.mail[w.step%len(w.mail)]
+	box := &w.inFlight[w.step%len(w.inFlight)]
 	for _, m := range *box {
 		w.deliver(m)
 	}
@@ -181,7 +181,7 @@ func (w *world) got(n, from *node, piece int) {
 	w.digest = (w.digest ^ uint64(w.step)<<40 ^ uint64(piece)<<24 ^ binary.LittleEndian.Uint64(n.id[:])) * 0x100000001b3
 	n.have = n.picker.Have()
 	for _, s := range n.clients {
-		s.untold = true
+		s.unannounced = true
 		w.serve(s)
 	}
 	if n.picker.Done() {

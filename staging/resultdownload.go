@@ -20,9 +20,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// An arrival fetches a set of results and feeds it to a [tree.Writer]. It checks the set against
+// A resultDownload fetches a set of results and feeds it to a [tree.Writer]. It checks the set against
 // the request, and remembers its progress so that it can resume after an error.
-type arrival struct {
+type resultDownload struct {
 	attempt uint32
 	set     Name
 	topName func(string) string // see [tree.Policy.TopName]
@@ -32,24 +32,24 @@ type arrival struct {
 	wanted  glob.List      // parsed from the request
 	writer  tree.Writer
 	budget  budget
-	list    *listing      // nil until the root manifest has been read
-	leaf    *arrivingLeaf // nil between two manifests
+	list    *listing     // nil until the root manifest has been read
+	leaf    *pendingLeaf // nil between two manifests
 
-	mu          sync.Mutex // guards the following, and leaf.targets and leaf.left, while chunks arrive
+	mu          sync.Mutex // guards the following, and leaf.targets and leaf.remaining, while chunks arrive
 	out         Arrived
 	done, total int64 // bytes of content
 }
 
-// errUnasked means that a set contains a file that matches none of the job's output globs.
-var errUnasked = fmt.Errorf("%w: the file matches no --output pattern", wire.ErrInvalid)
+// errNotRequested means that a set contains a file that matches none of the job's output globs.
+var errNotRequested = fmt.Errorf("%w: the file matches no --output pattern", wire.ErrInvalid)
 
-// An arrivingLeaf is the manifest whose files are being fetched.
-type arrivingLeaf struct {
+// A pendingLeaf is the manifest whose files are being fetched.
+type pendingLeaf struct {
 	*leaf
-	added   int                           // entries that have been passed to the writer
-	entries []*tree.Entry                 // by index in files; nil if there is no content to write
-	left    []int32                       // by index in files: chunks that have not been written
-	targets map[wire.Digest][]chunkTarget // where each missing chunk belongs
+	added     int                           // entries that have been passed to the writer
+	entries   []*tree.Entry                 // by index in files; nil if there is no content to write
+	remaining []int32                       // by index in files: chunks that have not been written
+	targets   map[wire.Digest][]chunkTarget // where each missing chunk belongs
 }
 
 type chunkTarget struct {
@@ -59,7 +59,7 @@ type chunkTarget struct {
 }
 
 // fetch downloads the missing part of the set and writes it below root.
-func (a *arrival) fetch(ctx context.Context, r *ResultRequest, root *os.Root) error {
+func (a *resultDownload) fetch(ctx context.Context, r *ResultRequest, root *os.Root) error {
 	f := newFetcher(&r.Request)
 	defer f.close()
 	defer a.writer.Close()
@@ -90,7 +90,7 @@ func (a *arrival) fetch(ctx context.Context, r *ResultRequest, root *os.Root) er
 
 // resume applies a new request. It reads the root manifest if necessary, and reserves room for the
 // chunks that an earlier call did not get.
-func (a *arrival) resume(ctx context.Context, r *ResultRequest, root *os.Root, f *fetcher) (err error) {
+func (a *resultDownload) resume(ctx context.Context, r *ResultRequest, root *os.Root, f *fetcher) (err error) {
 	a.request = r
 	a.writer.Root = root
 	a.writer.Policy = tree.Policy{
@@ -128,12 +128,12 @@ func (a *arrival) resume(ctx context.Context, r *ResultRequest, root *os.Root, f
 }
 
 // begin makes next the current manifest.
-func (a *arrival) begin(next *leaf) {
-	a.leaf = &arrivingLeaf{
-		leaf:    next,
-		entries: make([]*tree.Entry, len(next.files)),
-		left:    make([]int32, len(next.files)),
-		targets: make(map[wire.Digest][]chunkTarget),
+func (a *resultDownload) begin(next *leaf) {
+	a.leaf = &pendingLeaf{
+		leaf:      next,
+		entries:   make([]*tree.Entry, len(next.files)),
+		remaining: make([]int32, len(next.files)),
+		targets:   make(map[wire.Digest][]chunkTarget),
 	}
 	for i := range next.files {
 		a.total -= next.files[i].Size - storedBytes(&next.files[i]) // holes are not sent
@@ -141,7 +141,7 @@ func (a *arrival) begin(next *leaf) {
 }
 
 // fetchLeaf writes the missing entries of the current manifest.
-func (a *arrival) fetchLeaf(ctx context.Context, f *fetcher) error {
+func (a *resultDownload) fetchLeaf(ctx context.Context, f *fetcher) error {
 	l := a.leaf
 	a.reportProgress()
 	for ; l.added < len(l.files); l.added++ {
@@ -150,11 +150,11 @@ func (a *arrival) fetchLeaf(ctx context.Context, f *fetcher) error {
 		}
 	}
 	for i, e := range l.entries {
-		if err := a.prepare(e, l.left[i]); err != nil {
+		if err := a.prepare(e, l.remaining[i]); err != nil {
 			return writeError(e.File, err)
 		}
 	}
-	if err := a.request.Seen.get(ctx, f, l.missing(), a.take); err != nil {
+	if err := a.request.Seen.get(ctx, f, l.missing(), a.storeChunk); err != nil {
 		return err
 	}
 	if err := a.writer.Flush(a.writeCopy); err != nil {
@@ -168,11 +168,11 @@ func writeError(f *wire.File, err error) error {
 }
 
 // add checks entry i of the current manifest and passes it to the writer.
-func (a *arrival) add(i int) error {
+func (a *resultDownload) add(i int) error {
 	f := &a.leaf.files[i]
-	further := a.writer.IsFurtherName(f)
+	isHardLink := a.writer.IsHardLink(f)
 	before := a.budget
-	if err := a.charge(f, further); err != nil {
+	if err := a.charge(f, isHardLink); err != nil {
 		return fmt.Errorf("%.200q: %w", f.Path, err)
 	}
 	switch {
@@ -180,8 +180,8 @@ func (a *arrival) add(i int) error {
 		a.out.skip(f, f.Absent)
 		return nil
 	case !a.isWanted(f):
-		return fmt.Errorf("%q: %w", f.Path, errUnasked)
-	case f.Mode&wire.ModeLink != 0 && a.nested && !a.staysInTask(f):
+		return fmt.Errorf("%q: %w", f.Path, errNotRequested)
+	case f.Mode&wire.ModeLink != 0 && a.nested && !a.isLinkInsideTask(f):
 		a.out.skip(f, wire.AbsentLink)
 		return nil
 	}
@@ -190,7 +190,7 @@ func (a *arrival) add(i int) error {
 	case err != nil:
 		a.budget = before // the next call charges the entry again
 		return writeError(f, err)
-	case further:
+	case isHardLink:
 		a.total -= storedBytes(f)
 		a.out.Files++
 	case e != nil:
@@ -203,37 +203,37 @@ func (a *arrival) add(i int) error {
 }
 
 // charge counts an entry against the budget. A hard link to an earlier file needs no space for content.
-func (a *arrival) charge(f *wire.File, further bool) error {
-	if further && !a.isOutput(f) {
+func (a *resultDownload) charge(f *wire.File, isHardLink bool) error {
+	if isHardLink && !a.isOutput(f) {
 		f = &wire.File{Path: f.Path}
 	}
 	return a.budget.take(f, a.isOutput(f))
 }
 
-func (a *arrival) isWanted(f *wire.File) bool {
+func (a *resultDownload) isWanted(f *wire.File) bool {
 	return f.Mode&wire.ModeDir != 0 || len(a.wanted) == 0 || isChanges(f.Path) || a.wanted.Match(f.Path)
 }
 
 // isOutput reports whether an entry is the stdout or stderr of a task. The launcher prints these
 // files, so their holes count as content, and they must not be links to other files.
-func (a *arrival) isOutput(f *wire.File) bool {
+func (a *resultDownload) isOutput(f *wire.File) bool {
 	_, name, _ := strings.Cut(f.Path, "/")
 	return a.nested && (name == "stdout" || name == "stderr")
 }
 
-// staysInTask reports whether a symbolic link of a nested set points inside the directory of its task.
-func (a *arrival) staysInTask(f *wire.File) bool {
+// isLinkInsideTask reports whether a symbolic link of a nested set points inside the directory of its task.
+func (a *resultDownload) isLinkInsideTask(f *wire.File) bool {
 	_, name, _ := strings.Cut(f.Path, "/")
 	return name != "" && !a.isOutput(f) && tree.IsInnerLink(name, f.Link)
 }
 
 // expect records where the chunks of entry i belong.
-func (l *arrivingLeaf) expect(i int, e *tree.Entry) {
+func (l *pendingLeaf) expect(i int, e *tree.Entry) {
 	l.entries[i] = e
 	var off int64
 	for _, c := range e.File.Chunks {
 		if !c.IsHole() {
-			l.left[i]++
+			l.remaining[i]++
 			l.targets[c.Digest] = append(l.targets[c.Digest], chunkTarget{int32(i), c.Size, off})
 		}
 		off += int64(c.Size)
@@ -242,7 +242,7 @@ func (l *arrivingLeaf) expect(i int, e *tree.Entry) {
 
 // missing returns the chunks that have not arrived. They are in the order of the files, so that
 // the files are completed one after the other.
-func (l *arrivingLeaf) missing() []wire.Chunk {
+func (l *pendingLeaf) missing() []wire.Chunk {
 	chunks := make([]wire.Chunk, 0, len(l.targets))
 	for d, at := range l.targets {
 		chunks = append(chunks, wire.Chunk{Digest: d, Size: at[0].size})
@@ -256,7 +256,7 @@ func (l *arrivingLeaf) missing() []wire.Chunk {
 
 // prepare creates a file that waits for the given number of chunks. A file of one chunk is not
 // created until that chunk arrives, so that it is opened only once.
-func (a *arrival) prepare(e *tree.Entry, chunks int32) error {
+func (a *resultDownload) prepare(e *tree.Entry, chunks int32) error {
 	switch {
 	case e == nil || e.Name != "" || isOneChunk(e.File):
 		return nil
@@ -268,9 +268,9 @@ func (a *arrival) prepare(e *tree.Entry, chunks int32) error {
 	return a.writer.Allocate(e)
 }
 
-// take verifies a chunk and writes it to all its targets. It is called from several goroutines,
+// storeChunk verifies a chunk and writes it to all its targets. It is called from several goroutines,
 // but only once for each chunk.
-func (a *arrival) take(c wire.Chunk, data []byte) error {
+func (a *resultDownload) storeChunk(c wire.Chunk, data []byte) error {
 	if wire.Digest(blake3.Sum256(data)) != c.Digest {
 		return fmt.Errorf("chunk %s: %w", c.Digest, ErrWrongBytes)
 	}
@@ -286,7 +286,7 @@ func (a *arrival) take(c wire.Chunk, data []byte) error {
 		if err := a.write(e, at, data); err != nil {
 			return writeError(e.File, err)
 		}
-		if r := a.request; r.Seen != nil && at.size >= leastSeen {
+		if r := a.request; r.Seen != nil && at.size >= minSeenSize {
 			current := filepath.Join(a.writer.Root.Name(), e.Name)
 			r.Seen.Add(wire.Chunk{Digest: c.Digest, Size: at.size}, at.off, current, r.Place(e.Name))
 		}
@@ -304,34 +304,34 @@ func (a *arrival) take(c wire.Chunk, data []byte) error {
 }
 
 // write writes a chunk to one target, and completes the file if that was its last chunk.
-func (a *arrival) write(e *tree.Entry, at chunkTarget, data []byte) error {
+func (a *resultDownload) write(e *tree.Entry, at chunkTarget, data []byte) error {
 	if isOneChunk(e.File) {
 		return a.writer.WriteBytes(e, data)
 	}
 	if err := a.writer.WriteAt(e, data, at.off); err != nil {
 		return err
 	}
-	if a.addLeft(at.entry, -1) > 0 {
+	if a.addRemaining(at.entry, -1) > 0 {
 		return nil
 	}
 	if err := a.writer.Complete(e); err != nil {
-		a.addLeft(at.entry, 1) // the next call writes the chunk again
+		a.addRemaining(at.entry, 1) // the next call writes the chunk again
 		return err
 	}
 	return nil
 }
 
-// addLeft changes the number of chunks that a file waits for, and returns the new number.
-func (a *arrival) addLeft(entry, delta int32) int32 {
+// addRemaining changes the number of chunks that a file waits for, and returns the new number.
+func (a *resultDownload) addRemaining(entry, delta int32) int32 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.leaf.left[entry] += delta
-	return a.leaf.left[entry]
+	a.leaf.remaining[entry] += delta
+	return a.leaf.remaining[entry]
 }
 
 // writeCopy writes a copy of a file where a hard link cannot be created. Unlike the link, the copy needs
 // disk space.
-func (a *arrival) writeCopy(e *tree.Entry, original string) error {
+func (a *resultDownload) writeCopy(e *tree.Entry, original string) error {
 	if err := a.budget.reserve(e.File.Size); err != nil {
 		return err
 	}
@@ -343,7 +343,7 @@ func (a *arrival) writeCopy(e *tree.Entry, original string) error {
 	return a.writer.Write(e, func(out *os.File) error { return disk.CopyRange(out, 0, in, 0, e.File.Size) })
 }
 
-func (a *arrival) reportProgress() {
+func (a *resultDownload) reportProgress() {
 	if a.request.Progress == nil {
 		return
 	}
@@ -353,7 +353,7 @@ func (a *arrival) reportProgress() {
 }
 
 // reportIfLimited calls [ResultRequest.Limited] if the umask removes a permission of a regular file.
-func (a *arrival) reportIfLimited(f *wire.File) {
+func (a *resultDownload) reportIfLimited(f *wire.File) {
 	r, mode := a.request, fs.FileMode(f.Mode).Perm()
 	if r.Limited != nil && r.Umask.Limit(mode) != mode {
 		r.Limited(f.Path, mode)
@@ -362,7 +362,7 @@ func (a *arrival) reportIfLimited(f *wire.File) {
 
 // reportIfChanged adds an entry to [Arrived.Changed] if its local name or mode differs from the
 // manifest's.
-func (a *arrival) reportIfChanged(e *tree.Entry) {
+func (a *resultDownload) reportIfChanged(e *tree.Entry) {
 	f := e.File
 	same := path.Base(e.Name) == path.Base(f.Path)
 	switch {

@@ -15,8 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
-// ways returns the drivers in order of preference.
-func ways() []way { return []way{{"seccomp", openSeccomp}, {"namespaces", openNamespaces}} }
+// drivers returns the drivers in order of preference.
+func drivers() []driver { return []driver{{"seccomp", openSeccomp}, {"namespaces", openNamespaces}} }
 
 func openSeccomp(ctx context.Context, size int) (attachFunc, error) {
 	n, err := seccomp.New(ctx, size)
@@ -40,7 +40,7 @@ func openNamespaces(context.Context, int) (attachFunc, error) {
 	}, nil
 }
 
-func wayMain(args []string) error {
+func driverMain(args []string) error {
 	if args[0] == "helper" && len(args) == 3 {
 		if rank, err := strconv.Atoi(args[1]); err == nil {
 			return netns.Helper(rank, args[2])

@@ -20,7 +20,7 @@ import (
 )
 
 // A driver is a mechanism that intercepts the network traffic of a worker's programs.
-type way struct {
+type driver struct {
 	name string
 	// open prepares the driver for a job with size workers. Its resources are freed when ctx ends.
 	open func(ctx context.Context, size int) (attachFunc, error)
@@ -44,8 +44,8 @@ const tryTimeout = 20 * time.Second
 // try returns the name of the driver that works on this host, or an error if none does. The first call
 // tests the drivers with a real process and a real connection.
 func (n *Node) try() (string, error) {
-	way, err := n.chosen()
-	return way.name, err
+	driver, err := n.chosen()
+	return driver.name, err
 }
 
 // TryAhead starts to test in the background whether this host supports private networks. The returned
@@ -69,9 +69,9 @@ func Allowed() string {
 	return "private networks are supported, using " + name
 }
 
-func (n *Node) choose() (way, error) {
+func (n *Node) choose() (driver, error) {
 	var reasons []string
-	for _, w := range n.ways {
+	for _, w := range n.drivers {
 		err := w.try()
 		if err == nil {
 			return w, nil
@@ -79,10 +79,10 @@ func (n *Node) choose() (way, error) {
 		reasons = append(reasons, w.name+": "+strings.Join(strings.Fields(err.Error()), " "))
 		n.log.Info("network driver does not work on this host", "driver", w.name, "error", err)
 	}
-	return way{}, errors.New(cmp.Or(strings.Join(reasons, "; "), "private networks need Linux on amd64 or arm64, but this host runs "+runtime.GOOS+"/"+runtime.GOARCH))
+	return driver{}, errors.New(cmp.Or(strings.Join(reasons, "; "), "private networks need Linux on amd64 or arm64, but this host runs "+runtime.GOOS+"/"+runtime.GOARCH))
 }
 
-func (w way) try() error {
+func (w driver) try() error {
 	ctx, cancel := context.WithTimeout(context.Background(), tryTimeout)
 	defer cancel()
 	attach, err := w.open(ctx, 2)
@@ -141,7 +141,7 @@ func Main(args []string) (status int) {
 	case args[0] == "trial":
 		err = trial()
 	default:
-		err = wayMain(args)
+		err = driverMain(args)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, enter.ErrorPrefix+err.Error())

@@ -69,7 +69,7 @@ func (w *world) relays(to string) string {
 		w.t.Cleanup(func() { l.Close() })
 		go func() {
 			for c, err := l.Accept(); err == nil; c, err = l.Accept() {
-				join(w.t.Context(), c, dial())
+				proxyConns(w.t.Context(), c, dial())
 			}
 		}()
 		return l.Addr().String()
@@ -79,9 +79,9 @@ func (w *world) relays(to string) string {
 }
 
 func BenchmarkNear(b *testing.B) {
-	for _, way := range ways() {
-		b.Run(way.name, func(b *testing.B) {
-			w := newWorld(b, way)
+	for _, driver := range drivers() {
+		b.Run(driver.name, func(b *testing.B) {
+			w := newWorld(b, driver)
 			p, q := w.pilot(), w.pilot()
 			w.link(q, p)
 			server, host := w.receiver(w.worker(p, 0), "worker-0:9"), w.receiver(nil, "127.0.0.1:0")
@@ -99,9 +99,9 @@ func BenchmarkNear(b *testing.B) {
 // BenchmarkStart measures how much the network delays the start of a worker. The test binary plays the
 // role of the pilot binary, which is built with CGO_ENABLED=0.
 func BenchmarkStart(b *testing.B) {
-	for _, way := range ways() {
-		b.Run(way.name, func(b *testing.B) {
-			w := newWorld(b, way)
+	for _, driver := range drivers() {
+		b.Run(driver.name, func(b *testing.B) {
+			w := newWorld(b, driver)
 			p := w.pilot()
 			self := w.worker(p, 0).self
 			start := func(join bool) float64 {
@@ -127,7 +127,7 @@ func BenchmarkFar(b *testing.B) {
 	far, line := wan.Sites[0], testbed.Line{Delay: 50 * time.Millisecond, Rate: 200e6}
 	wan.SetPath(wan.Home, far, line)
 	wan.SetPath(far, wan.Home, line)
-	w := newWorld(b, ways()[0])
+	w := newWorld(b, drivers()[0])
 	p, q := w.pilot(), w.pilot()
 	must(0, far.Head.InNetwork(func() error {
 		go p.ep.Serve(b.Context(), must(net.Listen("tcp", ":4711")), transport.TCP)
