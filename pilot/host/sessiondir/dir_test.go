@@ -240,8 +240,8 @@ func TestHostileBase(t *testing.T) {
 	}{
 		"symlink":      {func(base string) error { return os.Symlink(real, base) }, "not a directory"},
 		"file":         {func(base string) error { return os.WriteFile(base, nil, 0o600) }, "not a directory"},
-		"group writes": {func(base string) error { os.Mkdir(base, 0o700); return os.Chmod(base, 0o770) }, "open to others"},
-		"others look":  {func(base string) error { os.Mkdir(base, 0o700); return os.Chmod(base, 0o701) }, "open to others"},
+		"group writes": {func(base string) error { os.Mkdir(base, 0o700); return os.Chmod(base, 0o770) }, "0770"},
+		"others look":  {func(base string) error { os.Mkdir(base, 0o700); return os.Chmod(base, 0o701) }, "0701"},
 		"other user": {func(base string) error {
 			os.Mkdir(base, 0o700)
 			return os.Chown(base, 12345, -1)

@@ -52,7 +52,7 @@ func TestFindBase(t *testing.T) {
 	bad := []struct{ dir, why string }{
 		{"/no/such/dir", "/no/such/dir: no such file or directory"},
 		{file, file + ": not a directory"},
-		{open, open + ": others may rename what is in it"},
+		{open, disk.CheckParent(open).Error()},
 	}
 	if os.Getuid() != 0 {
 		closed := dir()
