@@ -98,7 +98,7 @@ func (d *daemon) runNode(ctx context.Context) error {
 func (n *node) open(ctx context.Context) (err error) {
 	n.networks = network.New(n.agent.Rosters(), n.log)
 	if n.boot.JobNetwork {
-		n.noNetwork = n.networks.TryAhead()
+		n.noNetwork = n.networks.StartProbe()
 	}
 	n.replicas = replica.New(n.dir.Own("versions"))
 	n.replicas.Needed = func(d time.Duration) {
@@ -131,7 +131,7 @@ func (n *node) open(ctx context.Context) (err error) {
 	maps.Copy(cfg.Handlers, n.service.Handlers())
 	cfg.Handlers[wire.StreamLog] = transport.Handle(n.serveLog)
 	cfg.Handlers[wire.StreamNetwork] = transport.HandleStream(n.networks.Serve)
-	n.replicas.Handle(cfg.Handlers, n.replicas.Orders)
+	n.replicas.Handle(cfg.Handlers, n.replicas.HandleRequest)
 
 	n.ep, err = transport.New(cfg)
 	if err != nil {

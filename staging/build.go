@@ -51,12 +51,12 @@ type BuildOptions struct {
 	// HardLinks preserves hard links between files at the destination. Otherwise the files arrive as
 	// separate copies.
 	HardLinks bool
-	// LeaveOut reports whether a directory or symbolic link, given by its local path, is excluded. If it
+	// Exclude reports whether a directory or symbolic link, given by its local path, is excluded. If it
 	// is nil, none is excluded.
-	LeaveOut func(dir string) bool
-	// Instead maps a local file to another file whose content is sent in its place. The keys are absolute
+	Exclude func(dir string) bool
+	// Replacements maps a local file to another file whose content is sent in its place. The keys are absolute
 	// paths without symbolic links.
-	Instead map[string]string
+	Replacements map[string]string
 	// Digests, if not nil, caches the digests of files, so that later builds need not read unchanged
 	// files. A value can be used for only one build. Files that are copied to Snapshot are read in any
 	// case.
@@ -100,7 +100,7 @@ func (b *Built) Sources() iter.Seq2[string, fs.FileMode] {
 func (b *builder) source(input uint32, f *wire.File) (string, fs.FileMode) {
 	t := &b.inputs[input]
 	if !t.info.IsDir() {
-		file, _ := Real(t.name) // empty if the file no longer exists
+		file, _ := RealPath(t.name) // empty if the file no longer exists
 		return file, 0
 	}
 	file := filepath.Join(t.src, filepath.FromSlash(f.Path[min(len(t.dst), len(f.Path)):]))
@@ -120,7 +120,7 @@ func (b *builder) source(input uint32, f *wire.File) (string, fs.FileMode) {
 // or have the same content. Two different files with one destination cause an error that names both. A
 // named pipe is an error too. If a file changes while it is read, the error matches [ErrChanged].
 func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) {
-	b := &builder{ctx: ctx, snapshots: o.Snapshot != nil, exclude: o.LeaveOut, replacements: o.Instead, out: new(Built)}
+	b := &builder{ctx: ctx, snapshots: o.Snapshot != nil, exclude: o.Exclude, replacements: o.Replacements, out: new(Built)}
 	for i := range inputs {
 		if err := b.addInput(&inputs[i]); err != nil {
 			return nil, err
@@ -190,13 +190,13 @@ func (b *builder) addInput(in *Input) error {
 	t := resolvedInput{src: in.Src, name: in.Src, dst: dst, info: fi, part: in.Part}
 	switch {
 	case fi.IsDir(): // resolve links, so that the directory itself is walked
-		if t.src, err = Real(in.Src); err != nil {
+		if t.src, err = RealPath(in.Src); err != nil {
 			return fmt.Errorf("input %s: %w", in.Src, err)
 		}
 	case !fi.Mode().IsRegular():
 		return fmt.Errorf("input %s is a %s, which cannot be sent to workers", in.Src, absenceOf(fi.Mode()))
 	case len(b.replacements) > 0:
-		if t.src, err = Real(in.Src); err == nil && b.replacements[t.src] != "" {
+		if t.src, err = RealPath(in.Src); err == nil && b.replacements[t.src] != "" {
 			t.src = b.replacements[t.src]
 			t.info, err = os.Stat(t.src)
 		}
@@ -219,8 +219,8 @@ func (b *builder) local(input uint32, at string) string {
 	return cmp.Or(b.replacements[file], file)
 }
 
-// Real returns the absolute path of a file, with symbolic links resolved.
-func Real(file string) (string, error) {
+// RealPath returns the absolute path of a file, with symbolic links resolved.
+func RealPath(file string) (string, error) {
 	file, err := filepath.Abs(file)
 	if err != nil {
 		return "", err

@@ -166,7 +166,7 @@ func TestBuildExcludesEntries(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	s, err := staging.Build(t.Context(), []staging.Input{{Src: dir, Dst: "."}}, staging.BuildOptions{LeaveOut: func(d string) bool { return strings.HasPrefix(filepath.Base(d), "zorilla-") }})
+	s, err := staging.Build(t.Context(), []staging.Input{{Src: dir, Dst: "."}}, staging.BuildOptions{Exclude: func(d string) bool { return strings.HasPrefix(filepath.Base(d), "zorilla-") }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -309,11 +309,11 @@ func TestBuildReplacesFiles(t *testing.T) {
 	for name, text := range map[string]string{"in/a/run.sh": "one\r\n", "in/b": "b", "fixed": "one\n"} {
 		write(t, filepath.Join(dir, name), []byte(text), 0o644)
 	}
-	script, err := staging.Real(filepath.Join(dir, "in/a/run.sh"))
+	script, err := staging.RealPath(filepath.Join(dir, "in/a/run.sh"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := staging.BuildOptions{Instead: map[string]string{script: filepath.Join(dir, "fixed")}}
+	o := staging.BuildOptions{Replacements: map[string]string{script: filepath.Join(dir, "fixed")}}
 	want, err := staging.Build(t.Context(), []staging.Input{{Src: filepath.Join(dir, "fixed"), Dst: "a/run.sh"}}, staging.BuildOptions{})
 	if err != nil {
 		t.Fatal(err)

@@ -35,7 +35,7 @@ const (
 
 func newCachedProject(t *testing.T) *cachedProject {
 	p := &cachedProject{t: t, dir: t.TempDir(), files: make(map[string][]byte),
-		cache: &store.Cache{Dir: t.TempDir() + "/cache", Most: 1 << 30, Lease: time.Hour}}
+		cache: &store.Cache{Dir: t.TempDir() + "/cache", MaxBytes: 1 << 30, Lease: time.Hour}}
 	p.put("large", append(random(3<<20), make([]byte, 1<<20)...))
 	p.put("middle", random(100<<10))
 	for i := range 50 {
@@ -190,7 +190,7 @@ func TestCacheIsNotTrusted(t *testing.T) {
 
 func TestCacheBounds(t *testing.T) {
 	p := newCachedProject(t)
-	p.cache.Most = 5 << 20
+	p.cache.MaxBytes = 5 << 20
 	p.run(projectBytes)
 	p.put("large", random(3<<20))
 	p.run(3 << 20)

@@ -125,7 +125,7 @@ func TestTaskRemovesItsOwnInput(t *testing.T) {
 	space, slot := workspace(t, t.TempDir())
 	own, to := t.TempDir(), t.TempDir()
 	shell(t, own, "mkdir in; touch in/1")
-	if err := space.Lend(t.Context(), own); err != nil {
+	if err := space.AddTaskInputs(t.Context(), own); err != nil {
 		t.Fatal(err)
 	}
 	shell(t, slot, "rm in/1")

@@ -77,7 +77,7 @@ func TestGroupAlteredOnDisk(t *testing.T) {
 // A file that changes between the walk and the reading of its group is read again individually.
 func TestGroupedFileChanges(t *testing.T) {
 	p := newGroupedProject(t)
-	p.options.LeaveOut = func(dir string) bool {
+	p.options.Exclude = func(dir string) bool {
 		if filepath.Base(dir) == "6" {
 			p.put("g/0/7", random(10))
 			delete(p.files, "g/0/14")

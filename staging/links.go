@@ -71,7 +71,7 @@ func (b *builder) destinationOf(file string) (at string, ok bool) {
 		b.bySource = make(map[string][]*resolvedInput)
 		for i := range b.inputs {
 			t := &b.inputs[i]
-			if src, err := Real(t.name); err == nil {
+			if src, err := RealPath(t.name); err == nil {
 				b.bySource[src] = append(b.bySource[src], t)
 			}
 		}

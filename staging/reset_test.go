@@ -100,7 +100,7 @@ func TestWorkspaceReset(t *testing.T) {
 				for name, text := range c.lend {
 					write(t, from+"/"+name, []byte(text), 0o600)
 				}
-				if err := w.Lend(t.Context(), from); err != nil {
+				if err := w.AddTaskInputs(t.Context(), from); err != nil {
 					t.Fatal(err)
 				}
 			}

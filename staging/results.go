@@ -58,9 +58,9 @@ type ResultRequest struct {
 	// returns the final path of a file of the set.
 	Seen  *Seen
 	Place func(name string) string
-	// Whole, if not nil, is called by [Results.Fetch] when all files have arrived, before they are
+	// Downloaded, if not nil, is called by [Results.Fetch] when all files have arrived, before they are
 	// moved into the worker's directory.
-	Whole func() error
+	Downloaded func() error
 }
 
 // Arrived describes a set of results that has been fetched.
@@ -141,7 +141,7 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 	}
 	defer worker.Close()
 	if r.Set.Root.IsZero() {
-		return new(Arrived), k.clear(worker, attempt, r.Whole)
+		return new(Arrived), k.clear(worker, attempt, r.Downloaded)
 	}
 	if k.download == nil {
 		if err := h.dir.Mkdir(part, 0o700); err != nil {
@@ -157,7 +157,7 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 	if err := k.download.fetch(ctx, &r, root); err != nil {
 		return nil, err
 	}
-	if err := k.clear(worker, attempt, r.Whole); err != nil {
+	if err := k.clear(worker, attempt, r.Downloaded); err != nil {
 		return nil, err
 	}
 	if err := k.install(h.dir, root, worker, part, workerName(rank)); err != nil {

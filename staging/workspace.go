@@ -74,9 +74,9 @@ func (w *Workspace) Close() {
 	}
 }
 
-// Lend moves the contents of the directory from into the workspace, for the next program only. Both
+// AddTaskInputs moves the contents of the directory from into the workspace, for the next program only. Both
 // directories must be on the same file system.
-func (w *Workspace) Lend(ctx context.Context, from string) error {
+func (w *Workspace) AddTaskInputs(ctx context.Context, from string) error {
 	src, err := os.OpenRoot(from)
 	if err != nil {
 		return err
@@ -118,19 +118,19 @@ func (w *Workspace) path(name string) string { return filepath.Join(w.dir, filep
 // directories are removed, unless a glob names them.
 //
 // After an error the workspace cannot be used.
-func (w *Workspace) Reset(ctx context.Context, to string) (Taken, error) {
+func (w *Workspace) Reset(ctx context.Context, to string) (ResetResult, error) {
 	r := &reset{Workspace: w, resultsDir: to, toRestore: make(map[string]bool), outputs: newOutputGlobs(w.globs)}
 	if err := r.run(ctx); err != nil {
-		return Taken{}, fmt.Errorf("reset the task directory %s: %w", w.dir, disk.Error(err))
+		return ResetResult{}, fmt.Errorf("reset the task directory %s: %w", w.dir, disk.Error(err))
 	}
-	return Taken{
+	return ResetResult{
 		Any:       len(r.toMove)+len(r.createdDirs)+len(r.changes.list) > 0,
 		Unmatched: r.outputs.unmatched(),
 	}, nil
 }
 
-// Taken describes what [Workspace.Reset] has moved.
-type Taken struct {
+// ResetResult describes the files that [Workspace.Reset] has moved.
+type ResetResult struct {
 	Any       bool     // at least one file or directory was moved or created among the results
 	Unmatched []string // the globs that matched nothing
 }

@@ -44,7 +44,7 @@ func runSwarm(c *cli.Context, stdout io.Writer) error {
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(300)) // see the comment in run
 	r, err := swarmsim.Run(swarmsim.Config{Nodes: c.Int("nodes"), Sites: c.Int("sites"), Size: size, WAN: c.Float64("wan"),
-		Apart: c.Bool("apart"), Faults: c.Bool("faults"), Seed: c.Uint64("seed")})
+		AllIsolated: c.Bool("apart"), Faults: c.Bool("faults"), Seed: c.Uint64("seed")})
 	if err != nil {
 		return err
 	}
@@ -52,6 +52,6 @@ func runSwarm(c *cli.Context, stdout io.Writer) error {
 		return json.NewEncoder(stdout).Encode(r)
 	}
 	_, err = fmt.Fprintf(stdout, "seed %d: %.1f s, %.2f times the lower bound; copies: at most %.2f into a site and %.2f out of one, %.2f out of the launcher\n",
-		r.Seed, r.Time, r.Time/r.Bound, r.Copies, r.OutCopies, r.HomeCopies)
+		r.Seed, r.Time, r.Time/r.Bound, r.Copies, r.OutCopies, r.OriginCopies)
 	return err
 }

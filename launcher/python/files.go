@@ -61,7 +61,7 @@ func listFiles(ofProject []staging.Input, given []workload.Input) (list []byte, 
 		}
 	}
 	walk := func(kind string, in staging.Input) {
-		src, err := staging.Real(in.Src)
+		src, err := staging.RealPath(in.Src)
 		if err != nil {
 			return
 		}

@@ -284,7 +284,7 @@ func (o *Outputs) files(ctx context.Context, c core.Collect, request staging.Res
 	}
 	defer site.(*semaphore.Weighted).Release(1)
 	o.live.Ended(c.Key.Rank)
-	request.Whole = func() error { return o.live.Clear(c.Key.Rank) }
+	request.Downloaded = func() error { return o.live.Clear(c.Key.Rank) }
 	request.Wanted = o.cfg.Wanted
 	request.Place = func(name string) string {
 		return filepath.Join(o.cfg.Out.Path, record.WorkerName(int(c.Key.Rank)), name)

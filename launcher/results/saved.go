@@ -187,9 +187,9 @@ func (v *Saves) Close() {
 	for rank, sets := range v.sets {
 		last := sets[len(sets)-1]
 		request := staging.ResultRequest{
-			Request: v.request(ctx, last),
-			Umask:   v.cfg.Out.Umask,
-			Whole:   func() error { return v.outputs.live.Clear(rank) },
+			Request:    v.request(ctx, last),
+			Umask:      v.cfg.Out.Umask,
+			Downloaded: func() error { return v.outputs.live.Clear(rank) },
 		}
 		_, err := v.outputs.sets.Fetch(ctx, request, rank, last.attempt)
 		switch {

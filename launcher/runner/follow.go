@@ -69,11 +69,11 @@ func (j *jobRun) follow() error {
 	if len(j.job.Live)+len(j.job.Checkpoint) == 0 {
 		return nil
 	}
-	allows, err := snapshot.Previewed(j.job.Live, j.job.Outputs, j.job.Checkpoint)
+	allows, err := snapshot.PreviewFilter(j.job.Live, j.job.Outputs, j.job.Checkpoint)
 	if err != nil {
 		return err
 	}
-	liveGlobs, _ := glob.ParseList(j.job.Live) // Previewed has validated them
+	liveGlobs, _ := glob.ParseList(j.job.Live) // PreviewFilter has validated them
 	if len(liveGlobs) > 0 {
 		j.preview = j.inPlace.Preview()
 	}

@@ -98,7 +98,7 @@ func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 	}
 	// A sweep reports which files have changed since its last run, so it needs a digest of each file and
 	// cannot group them.
-	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Snapshot: j.snapshot, Group: j.sweep == nil, HardLinks: true, LeaveOut: j.leaveOut(), Instead: mended, Digests: j.digests()})
+	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Snapshot: j.snapshot, Group: j.sweep == nil, HardLinks: true, Exclude: j.leaveOut(), Replacements: mended, Digests: j.digests()})
 	if err != nil {
 		return nil, &usageError{err}
 	}
@@ -123,7 +123,7 @@ func (j *jobRun) mended() (map[string]string, error) {
 	if j.job.Mend == "" {
 		return nil, nil
 	}
-	script, err := staging.Real(j.job.Mend)
+	script, err := staging.RealPath(j.job.Mend)
 	if err != nil {
 		return nil, &usageError{err}
 	}

@@ -37,7 +37,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 		return nil, err
 	}
 	pilots := j.pilotsOfItsOwn()
-	set, err := staging.Build(ctx, j.inputs(), staging.BuildOptions{LeaveOut: job.Project.LeavesOut})
+	set, err := staging.Build(ctx, j.inputs(), staging.BuildOptions{Exclude: job.Project.LeavesOut})
 	if err != nil {
 		return nil, err
 	}

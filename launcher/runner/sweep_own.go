@@ -140,7 +140,7 @@ func (s *sweepRun) warnOfUncopied(values []string) {
 // copyGroup copies the files of a group of --each values into the snapshot. It sets Entries for each value
 // whose files were all copied.
 func (s *sweepRun) copyGroup(ctx context.Context, group []*ownCopy, leaveOut func(string) bool) error {
-	lists, err := readOwn(ctx, group, staging.BuildOptions{Snapshot: s.j.snapshot, LeaveOut: leaveOut})
+	lists, err := readOwn(ctx, group, staging.BuildOptions{Snapshot: s.j.snapshot, Exclude: leaveOut})
 	for i, list := range lists {
 		if !slices.ContainsFunc(list, func(e staging.Entry) bool { return !e.InSnapshot() }) {
 			group[i].Entries = list
@@ -233,7 +233,7 @@ func (s *sweepRun) ownEntries(ctx context.Context, index int) (entries []staging
 		return c.Entries, ""
 	}
 	leaveOut := s.j.leaveOut()
-	lists, err := readOwn(ctx, []*ownCopy{c}, staging.BuildOptions{LeaveOut: leaveOut, Digests: s.j.digests()})
+	lists, err := readOwn(ctx, []*ownCopy{c}, staging.BuildOptions{Exclude: leaveOut, Digests: s.j.digests()})
 	// Compare the stamp after reading the files. The digests of the chunks detect any later change.
 	if stamp, _ := stampOf(c.Inputs, leaveOut); stamp != c.Stamp {
 		return nil, value + " has changed since the run began, and there was no room for a copy" + hint

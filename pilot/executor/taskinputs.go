@@ -86,7 +86,7 @@ func (in *taskInputs) lend(ctx context.Context, index uint32, space *staging.Wor
 	if reason, err := os.ReadFile(filepath.Join(dir, sweep.RefusalName)); err == nil {
 		return refusal(reason)
 	}
-	err := space.Lend(ctx, dir)
+	err := space.AddTaskInputs(ctx, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // the task has no inputs of its own
 	}

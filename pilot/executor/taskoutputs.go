@@ -86,7 +86,7 @@ func (o *taskOutputs) open() error {
 
 // take returns the output of a task that has ended, whose files are in the directory. The caller
 // moves the directory of the result away.
-func (o *taskOutputs) take(k task, files staging.Taken) (taskResult, error) {
+func (o *taskOutputs) take(k task, files staging.ResetResult) (taskResult, error) {
 	var result taskResult
 	if files.Any || o.stdout.file != nil || o.stderr.file != nil {
 		result.dir = o.dir

@@ -208,14 +208,14 @@ func (t *attempt) discardTaskOutput(slot *taskSlot) {
 
 // resetSlot moves the files that a task has written to its results, and restores the directory for
 // the next task. It does so even if ctx has ended.
-func (l *launch) resetSlot(ctx context.Context) (staging.Taken, error) {
+func (l *launch) resetSlot(ctx context.Context) (staging.ResetResult, error) {
 	slot := l.slot
 	if err := slot.temp.clear(); err != nil {
-		return staging.Taken{}, fmt.Errorf("directory for temporary files: %w", err)
+		return staging.ResetResult{}, fmt.Errorf("directory for temporary files: %w", err)
 	}
 	if l.program.Stdin != "" {
 		if err := l.dir.Renew(); err != nil {
-			return staging.Taken{}, err
+			return staging.ResetResult{}, err
 		}
 	}
 	return slot.space.Reset(context.WithoutCancel(ctx), slot.outputs.dir)

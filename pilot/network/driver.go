@@ -48,9 +48,9 @@ func (n *Node) try() (string, error) {
 	return driver.name, err
 }
 
-// TryAhead starts to test in the background whether this host supports private networks. The returned
+// StartProbe starts to test in the background whether this host supports private networks. The returned
 // function waits for the test. It returns "" on success, and otherwise the reason for the failure.
-func (n *Node) TryAhead() (wait func() string) {
+func (n *Node) StartProbe() (wait func() string) {
 	go n.try() //nolint:errcheck // the result is cached, and wait returns it
 	return func() string {
 		if _, err := n.try(); err != nil {

@@ -160,7 +160,7 @@ func (f *Follower) depositAt(ctx context.Context, hub wire.Address, depots *wire
 	if len(hub.Hubs) > 0 {
 		f.node.Endpoint.SetHubs(hub.ID, hub.Hubs)
 	}
-	if _, err := f.node.Order(ctx, hub.ID, d, probeTimeout); err != nil { // probe first: the route may lead through the launcher
+	if _, err := f.node.Request(ctx, hub.ID, d, probeTimeout); err != nil { // probe first: the route may lead through the launcher
 		return err
 	}
 	v, err := f.node.encrypt(ctx, m.Version.Ticket, depots.Key)
@@ -172,7 +172,7 @@ func (f *Follower) depositAt(ctx context.Context, hub wire.Address, depots *wire
 	note := Note{*m, d.Version}
 	note.Checkpoint.Warning = ""
 	d.Note = note.Seal(depots.NoteKey)
-	_, err = f.node.Order(ctx, hub.ID, d, TransferTimeout)
+	_, err = f.node.Request(ctx, hub.ID, d, TransferTimeout)
 	return err
 }
 

@@ -106,7 +106,7 @@ func (n *Node) Follow(p Program) (f *Follower, err error) {
 
 // watchOtherFiles watches the live files, and the result files that are not part of the checkpoint.
 func watchOtherFiles(cfg snapshot.Config, p Program) (*snapshot.Live, error) {
-	matches, err := snapshot.Previewed(p.Live, p.Outputs, p.Checkpoint)
+	matches, err := snapshot.PreviewFilter(p.Live, p.Outputs, p.Checkpoint)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ func TestHostileReplies(t *testing.T) {
 	peer, n := hostile.NewPeer(t), New(t.TempDir())
 	n.Endpoint = peer.Victim
 	peer.Refuses(t, func() error {
-		_, err := n.Order(t.Context(), peer.ID, hostile.Message[*wire.Replicate](t), time.Minute)
+		_, err := n.Request(t.Context(), peer.ID, hostile.Message[*wire.Replicate](t), time.Minute)
 		return err
 	}, wire.KindVersionReply)
 }

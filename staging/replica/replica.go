@@ -131,8 +131,8 @@ func (n *Node) encrypt(ctx context.Context, t wire.Ticket, key wire.Secret) (*sn
 	return nil, staging.ErrNotHeld
 }
 
-// Obey carries out a launcher's order to drop, encrypt or fetch versions, or to manage a depot.
-func (n *Node) Obey(ctx context.Context, m *wire.Replicate) (reply wire.VersionReply, err error) {
+// Execute carries out a launcher's order to drop, encrypt or fetch versions, or to manage a depot.
+func (n *Node) Execute(ctx context.Context, m *wire.Replicate) (reply wire.VersionReply, err error) {
 	for _, t := range m.Drop {
 		n.Drop(t)
 	}
@@ -159,8 +159,8 @@ var ErrUnknownAttempt = errors.New("the node is not known to run this attempt")
 // An AnswerFunc answers one message of a peer.
 type AnswerFunc func(ctx context.Context, from transport.Peer, m wire.Message) (wire.VersionReply, error)
 
-// Orders is the [AnswerFunc] of pilots and hubs.
-func (n *Node) Orders(ctx context.Context, from transport.Peer, m wire.Message) (wire.VersionReply, error) {
+// HandleRequest is the [AnswerFunc] of pilots and hubs.
+func (n *Node) HandleRequest(ctx context.Context, from transport.Peer, m wire.Message) (wire.VersionReply, error) {
 	if d, ok := m.(*wire.Deposit); ok {
 		return n.takeDeposit(ctx, from, d)
 	}
@@ -168,7 +168,7 @@ func (n *Node) Orders(ctx context.Context, from transport.Peer, m wire.Message) 
 	if !ok || from.Role != wire.RoleLauncher {
 		return wire.VersionReply{}, errors.New("only a launcher may send replication requests")
 	}
-	return n.Obey(ctx, order)
+	return n.Execute(ctx, order)
 }
 
 // Handle adds the node's streams to the handlers of an endpoint.
@@ -218,9 +218,9 @@ func (n *Node) call(ctx context.Context, to wire.NodeID, m wire.Message, timeout
 	return transport.Call[wire.VersionReply](ctx, n.Endpoint, to, wire.StreamVersions, m)
 }
 
-// Order sends a message to a node and waits up to timeout for the reply. It also returns an error if the
+// Request sends a message to a node and waits up to timeout for the reply. It also returns an error if the
 // node refuses the request.
-func (n *Node) Order(ctx context.Context, to wire.NodeID, m wire.Message, timeout time.Duration) (*wire.VersionReply, error) {
+func (n *Node) Request(ctx context.Context, to wire.NodeID, m wire.Message, timeout time.Duration) (*wire.VersionReply, error) {
 	reply, err := n.call(ctx, to, m, timeout)
 	if err == nil && reply.Error != "" {
 		err = errors.New(reply.Error)

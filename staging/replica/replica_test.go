@@ -22,7 +22,7 @@ func TestStrangers(t *testing.T) {
 	for _, role := range []wire.Role{wire.RolePilot, wire.RoleHub, wire.RoleLauncher} {
 		var from transport.Peer
 		from.Role = role
-		_, err := n.Orders(t.Context(), from, &wire.Replicate{Drop: []wire.Ticket{held}})
+		_, err := n.HandleRequest(t.Context(), from, &wire.Replicate{Drop: []wire.Ticket{held}})
 		if dropped := n.Held(held) == nil; dropped != (role == wire.RoleLauncher) || dropped != (err == nil) {
 			t.Errorf("drop request from a %v: dropped %v, error %v; want only a launcher to succeed", role, dropped, err)
 		}
@@ -53,12 +53,12 @@ func TestDepotEvictsAndListsDeposits(t *testing.T) {
 		}
 	}
 	checkList(0, 0)
-	if _, err := n.Orders(t.Context(), pilot, &wire.Deposit{Depot: wire.Ticket{2}}); !errors.Is(err, errNoDepot) {
+	if _, err := n.HandleRequest(t.Context(), pilot, &wire.Deposit{Depot: wire.Ticket{2}}); !errors.Is(err, errNoDepot) {
 		t.Errorf("deposit with a wrong ticket: got %v, want errNoDepot", err)
 	}
 	addDeposits(pilot, 5)
 	addDeposits(other, 4) // a pilot cannot evict or withdraw the deposits of another pilot
-	n.Orders(t.Context(), other, &wire.Deposit{Depot: ticket, Done: true})
+	n.HandleRequest(t.Context(), other, &wire.Deposit{Depot: ticket, Done: true})
 	checkList(0, 3, 3, 4, 5)
 	addDeposits(pilot, 1)
 	checkList(0, 4, 3, 4, 5, 10) // listed deposits are not evicted, because the launcher may rely on them

@@ -50,10 +50,10 @@ func NewFinal(cfg Config, matches func(name string) bool) (l *Live, err error) {
 	return &Live{scanner: t, open: make(map[string]time.Time)}, err
 }
 
-// Previewed returns a function that reports whether a pilot may send a path before an attempt has a
+// PreviewFilter returns a function that reports whether a pilot may send a path before an attempt has a
 // result. It allows the live files. In a job with checkpoints, it also allows the result files that are
 // not part of a checkpoint. If outputs is empty, all files are result files.
-func Previewed(live, outputs, checkpoint []string) (func(name string) bool, error) {
+func PreviewFilter(live, outputs, checkpoint []string) (func(name string) bool, error) {
 	liveGlobs, err1 := glob.ParseList(live)
 	outputGlobs, err2 := glob.ParseList(outputs)
 	stateGlobs, err3 := glob.ParseList(checkpoint)

@@ -26,9 +26,9 @@ import (
 // DIGEST is the digest of the index. A segment's modification time is the time of its last use. The
 // directory is used only if the user owns it and other users have no access.
 type Cache struct {
-	Dir   string
-	Most  int64         // size limit in bytes; the least recently used segments are removed first
-	Lease time.Duration // a segment unused for this long is ignored, and removed by the next Prune
+	Dir      string
+	MaxBytes int64         // size limit in bytes; the least recently used segments are removed first
+	Lease    time.Duration // a segment unused for this long is ignored, and removed by the next Prune
 }
 
 const (
@@ -142,7 +142,7 @@ func (c *Cache) list() (within []cached, over []string) {
 	var bytes, indexed int64
 	packs := 0
 	for _, s := range all {
-		if c.expired(s) || !s.Mode().IsRegular() || bytes+s.Size()+s.indexed > c.Most || len(within) == maxSegments ||
+		if c.expired(s) || !s.Mode().IsRegular() || bytes+s.Size()+s.indexed > c.MaxBytes || len(within) == maxSegments ||
 			indexed+s.indexed > int64(maxIndexed*indexRecord) || isPack(s.Name()) && packs == maxPacks {
 			over = append(over, s.Name())
 			continue

@@ -215,10 +215,10 @@ func (k *Tracker) copied(rank uint32, u *unit, p *point, to place, name wire.Fil
 
 func (k *Tracker) order(ctx context.Context, node wire.NodeID, m *wire.Replicate, within time.Duration) (*wire.VersionReply, error) {
 	if node == k.self().ID {
-		reply, err := k.Node.Obey(ctx, m)
+		reply, err := k.Node.Execute(ctx, m)
 		return &reply, err
 	}
-	return k.Node.Order(ctx, node, m, within)
+	return k.Node.Request(ctx, node, m, within)
 }
 
 // addresses returns the addresses at which other nodes reach the holders. It skips zero holders.

@@ -25,5 +25,5 @@ func Files(base string, most int64) *store.Cache {
 	if free, err := disk.Free(base); err == nil {
 		most = min(most, free/2)
 	}
-	return &store.Cache{Dir: filepath.Join(base, FilesName), Most: most, Lease: filesLease}
+	return &store.Cache{Dir: filepath.Join(base, FilesName), MaxBytes: most, Lease: filesLease}
 }

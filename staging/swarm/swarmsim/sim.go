@@ -30,7 +30,7 @@ type Config struct {
 	Nodes, Sites int
 	Size         int64   // size of the single file, in bytes
 	WAN          float64 // speed of a site's link, relative to that of a network card
-	Apart        bool    // no site can reach another; all reach the launcher
+	AllIsolated  bool    // no site can reach another; all reach the launcher
 	Isolated     int     // number of sites that reach only the launcher; the others reach each other
 	Faults       bool    // four faults each affect 1 in 20 nodes: joining late, dying, sending corrupt data and stalling
 	OriginLeaves bool    // the origin and tracker leave once the members together have all pieces
@@ -40,17 +40,17 @@ type Config struct {
 // Result holds the measurements of a run. Times are in virtual seconds. Copies are bytes divided by the
 // file's size.
 type Result struct {
-	Seed       uint64  `json:"seed"`
-	Nodes      int     `json:"nodes"`
-	Sites      int     `json:"sites"`
-	Pieces     int     `json:"pieces"`
-	Time       float64 `json:"time"`                    // time until the last node has the whole file
-	Bound      float64 `json:"bound"`                   // lower bound on Time, given the capacity of the links
-	Copies     float64 `json:"max_copies_per_wan_link"` // most copies into one site, from the launcher and all other sites
-	HomeCopies float64 `json:"copies_from_home"`        // copies from the launcher to all sites together
-	OutCopies  float64 `json:"max_copies_from_a_site"`  // most copies from one site to all other sites together
-	Duplicates float64 `json:"duplicates"`              // fraction of all pieces that reached a node which already had them
-	Digest     string  `json:"digest"`                  // hash of which node got which piece when
+	Seed         uint64  `json:"seed"`
+	Nodes        int     `json:"nodes"`
+	Sites        int     `json:"sites"`
+	Pieces       int     `json:"pieces"`
+	Time         float64 `json:"time"`                    // time until the last node has the whole file
+	Bound        float64 `json:"bound"`                   // lower bound on Time, given the capacity of the links
+	Copies       float64 `json:"max_copies_per_wan_link"` // most copies into one site, from the launcher and all other sites
+	OriginCopies float64 `json:"copies_from_home"`        // copies from the launcher to all sites together
+	OutCopies    float64 `json:"max_copies_from_a_site"`  // most copies from one site to all other sites together
+	Duplicates   float64 `json:"duplicates"`              // fraction of all pieces that reached a node which already had them
+	Digest       string  `json:"digest"`                  // hash of which node got which piece when
 }
 
 // bound returns the lower bound on the distribution time in seconds: max(F/up, F/down, NF/sum of up) over
@@ -58,7 +58,7 @@ type Result struct {
 // matters only where the launcher alone can send to a site.
 func (c Config) bound() float64 {
 	once := float64(c.Size) / (cardRate * min(c.WAN, 1))
-	if c.Apart {
+	if c.AllIsolated {
 		return once * float64(c.Sites)
 	}
 	return once * float64(min(c.Isolated+1, c.Sites))
@@ -83,7 +83,7 @@ func Run(c Config) (Result, error) {
 	}
 	size := float64(c.Size)
 	r := Result{Seed: c.Seed, Nodes: c.Nodes, Sites: c.Sites, Pieces: w.pieces, Time: w.now().Seconds(), Bound: c.bound(),
-		HomeCopies: w.origin.site.up.carried / size, Duplicates: float64(w.duplicates) / float64(w.pieces*c.Nodes), Digest: fmt.Sprintf("%016x", w.digest)}
+		OriginCopies: w.origin.site.up.carried / size, Duplicates: float64(w.duplicates) / float64(w.pieces*c.Nodes), Digest: fmt.Sprintf("%016x", w.digest)}
 	for _, s := range w.sites {
 		r.Copies, r.OutCopies = max(r.Copies, s.down.carried/size), max(r.OutCopies, s.up.carried/size)
 	}

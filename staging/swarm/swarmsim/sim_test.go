@@ -19,7 +19,7 @@ func TestTimeIsNearLowerBound(t *testing.T) {
 		{Nodes: 20, Sites: 5, Size: 32e6, WAN: 0.01},
 		{Nodes: 60, Sites: 5, Size: 512e6, WAN: 1},
 		{Nodes: 50, Sites: 50, Size: 512e6, WAN: 0.25},
-		{Nodes: 12, Sites: 3, Size: 64e6, WAN: 0.25, Apart: true},
+		{Nodes: 12, Sites: 3, Size: 64e6, WAN: 0.25, AllIsolated: true},
 		{Nodes: 20, Sites: 5, Size: 32e6, WAN: 0.01, Isolated: 1},
 		{Nodes: 20, Sites: 5, Size: 32e6, WAN: 0.01, OriginLeaves: true},
 	} {
@@ -27,7 +27,7 @@ func TestTimeIsNearLowerBound(t *testing.T) {
 			continue
 		}
 		r := run(t, c)
-		if r.Time < r.Bound || r.Time > 1.2*r.Bound || r.Copies < 0.999 || r.Copies > 1.05 || !c.Apart && r.HomeCopies > 1.05*float64(1+c.Isolated) {
+		if r.Time < r.Bound || r.Time > 1.2*r.Bound || r.Copies < 0.999 || r.Copies > 1.05 || !c.AllIsolated && r.OriginCopies > 1.05*float64(1+c.Isolated) {
 			t.Errorf("%+v: %+v", c, r)
 		}
 	}

@@ -59,7 +59,7 @@ func newWorld(c Config) *world {
 	w.origin = w.addNode(&site{"home", line, line, false})
 	w.origin.have = picker.All(w.pieces)
 	for i := range c.Sites {
-		w.sites = append(w.sites, &site{strconv.Itoa(i), line, line, c.Apart || i < c.Isolated})
+		w.sites = append(w.sites, &site{strconv.Itoa(i), line, line, c.AllIsolated || i < c.Isolated})
 	}
 	for i := range c.Nodes {
 		n := w.addNode(w.sites[i%c.Sites])
