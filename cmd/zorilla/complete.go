@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/backends/all"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/docs"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -253,6 +254,10 @@ func argumentsOf(c *cli.Command, number int) (found candidates) {
 		}
 		for _, r := range runs {
 			found.add(stateOf(r)+": "+terminal.CutTo(shellquote.JoinReadable(r.Begun.Command), 60), r.Begun.Run)
+		}
+	case "help":
+		if number == 0 {
+			found.add("a topic of the guide", docs.Topics()...)
 		}
 	case "completion":
 		if number == 0 {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -12,15 +11,16 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/docs"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // A class is a kind of difference from a local run that Zorilla may cause if it reports it.
-// Each class is a row of a table in the README.
+// Each class is a row of the table in docs/differences.md.
 type class struct {
-	name    string // the first column
-	message string // the last column: a part of the line that must name the file
+	name    string // the first column of that table
+	message string // a part of the line that must name the file
 	covers  func(d difference) bool
 }
 
@@ -50,7 +50,7 @@ var permitted = []class{
 		return same(d.got, d.before) && sameContent(d.want, d.beside)
 	}},
 	{"directory in place of such a file", "a file here has the name of this directory", difference.withheld},
-	{"directory with files that stay", "the directory has files that stay", difference.withheld},
+	{"removed directory that is not empty", "the directory has files that stay", difference.withheld},
 	{"code from another machine", "must be named with --output", difference.withheld},
 	{"settings removed on another machine", "only if --output names them", difference.withheld},
 	{"files that other programs obey", "commands from there", difference.withheld},
@@ -82,23 +82,19 @@ func mayLeadOutside(name, target string) bool {
 		strings.Contains(strings.TrimLeft(target, "./"), "..")
 }
 
-// TestDifferencesAreDocumented checks that the table in the README lists exactly the permitted classes.
+// TestDifferencesAreDocumented checks that the table in the guide lists exactly the permitted classes.
 func TestDifferencesAreDocumented(t *testing.T) {
-	readme, err := os.ReadFile("../../README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, _ := strings.Cut(string(readme), "\n## Differences from a local run\n")
-	section, _, _ = strings.Cut(section, "\n## ")
+	page, _ := docs.Page("differences")
+	_, table, _ := strings.Cut(page, "\n|---")
 	var got, want []string
-	for _, row := range regexp.MustCompile("(?m)^\\| ([^|]+) \\|.*\\| `([^|]+)` \\|$").FindAllStringSubmatch(section, -1) {
-		got = append(got, row[1]+": "+row[2])
+	for _, row := range regexp.MustCompile(`(?m)^\| ([^|]+) \|`).FindAllStringSubmatch(table, -1) {
+		got = append(got, row[1])
 	}
 	for _, c := range permitted {
-		want = append(want, c.name+": "+c.message)
+		want = append(want, c.name)
 	}
-	if rows := strings.Count(section, "\n| ") - 1; rows != len(want) || !slices.Equal(got, want) {
-		t.Errorf("the README has %d rows:\n%s\n\nthe test permits:\n%s", rows, strings.Join(got, "\n"), strings.Join(want, "\n"))
+	if !slices.Equal(got, want) {
+		t.Errorf("the guide lists:\n%s\n\nthe test permits:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }
 

@@ -11,8 +11,16 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
 )
 
-// TestHelp holds the help of every command to what users count on: what it does, how
-// it ends, an example where there is something to choose, and lines that fit.
+// The help of run has the most flags. It must remain short enough to read at once.
+func TestRunHelpIsShort(t *testing.T) {
+	text := help.Of("zorilla run", newApp(os.Stdout, os.Stderr).Command("run"), 80)
+	if lines := strings.Count(text, "\n"); lines > 82 {
+		t.Errorf("run --help has %d lines; move details to the guide:\n%s", lines, text)
+	}
+}
+
+// TestHelp checks that the help of every command fits the terminal and gives the exit statuses, and that it
+// has an example if the command has flags or takes a run.
 func TestHelp(t *testing.T) {
 	var look func(name string, c *cli.Command)
 	look = func(name string, c *cli.Command) {

@@ -126,6 +126,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 		shellCommand(stdout, stderr),
 		gcCommand(stderr),
 		quits(receiptCommand(stdout)),
+		quits(helpCommand(stdout, stderr)),
 		quits(completionCommand(stdout)),
 		quits(manCommand(stdout)),
 		quits(versionCommand(stdout)),
@@ -141,7 +142,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 	}
 	return &cli.App{
 		Name:                      "zorilla",
-		Usage:                     "one computer of all the machines you can log in to",
+		Usage:                     "run a command on every machine you can log in to",
 		HideVersion:               true,
 		HideHelpCommand:           true,
 		DisableSliceFlagSeparator: true, // a comma belongs to the value
@@ -151,16 +152,12 @@ func newApp(stdout, stderr *os.File) *cli.App {
 		Writer:                    stdout,
 		ErrWriter:                 stderr,
 		CustomAppHelpTemplate:     appHelp,
-		Flags:                     []cli.Flag{&cli.BoolFlag{Name: "version", Usage: "show the version of this program"}},
+		Flags:                     []cli.Flag{cli.HelpFlag, &cli.BoolFlag{Name: "version", Usage: "show the version of this program"}},
 		Action: func(c *cli.Context) error {
 			word := c.Args().First()
 			switch {
 			case c.Bool("version"):
 				return printVersion(stdout)
-			case word == "help" && c.NArg() > 1 && c.App.Command(c.Args().Get(1)) != nil:
-				return cli.ShowCommandHelp(c, c.Args().Get(1))
-			case word == "help":
-				return cli.ShowAppHelp(c)
 			case word != "":
 				return usage("zorilla", "unknown command %q%s", word, help.UnknownCommand(word, commands))
 			}
@@ -178,7 +175,8 @@ Usage:
 Commands:{{range .VisibleCommands}}
    {{printf "%-10s" .Name}} {{.Usage}}{{end}}
 
-Each command tells more with --help. RUN may be zorilla-last, the newest run.
+"zorilla COMMAND --help" shows the flags of a command, and "zorilla help" lists
+the topics of the guide. If you are new to Zorilla, run "zorilla help tutorial".
 `
 
 // noArguments refuses arguments of a command that takes none.

@@ -19,148 +19,29 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-const runHelp = `COMMAND is what you would type without zorilla: a file here (a program, a script, a
-jar), or a program that each site has on its PATH, such as python3. Flags come before
-it: all that follows belongs to it. One word with spaces that names no file is a line
-for the shell, such as 'sort in.txt | ./count > out.txt'.
+const runHelp = `Examples:
+   zorilla run python3 sim.py                    # on your sites, or here
+   zorilla run --site lab --array 1-300 python3 sim.py --seed {}
+   zorilla run --each 'data/*.fq' --out . ./count {}
+   zorilla run --site das mpirun -np 32 ./solve
+   zorilla run --gpus 1 train.slurm              # a job script, on any site
 
-The directory that you are in goes along when a program of yours or an interpreter runs,
-or when a word of COMMAND names something in it, and workers start in their own copy.
-Other files that words name are sent too, with their index files, and so are the targets
-of links. Files that git ignores, and .env, stay here unless they are named; the run lists
-them. The file .zorillaignore has more such rules, and with ! takes back. Variables of
-your terminal reach other sites only with --env.
+Exit status: 0, or the program's own; 2 for a mistake in the command; 3 if sites
+failed or results are missing; 4 if one of your limits was reached; 130 if
+interrupted.
 
-Packages go along too: those of uv.lock, pylock.toml, requirements.txt or
-package-lock.json, else of the script's own list or the active environment. Each host
-installs them once. --packages also takes an archive of conda-pack or pixi-pack, and none
-for what each site has.
-
---array, --each and --grid run COMMAND once for each of many values, which stand in it
-as {}, {#} (the task's number) or {NAME}: as many tasks at once as there is room for. -n
-starts one parallel program instead, all of its workers at once. The output directory has
-task-NUMBER/ for each task, and tasks.csv with values, exit status, time, host and last
-line of all; "zorilla rerun" runs again what failed. A task finds its number in
-ZORILLA_TASK, as in SLURM_ARRAY_TASK_ID, SGE_TASK_ID and PBS_ARRAY_INDEX.
-
-A script with #SBATCH, #PBS, #$ or #BSUB lines runs as it is at any site, a worker a node:
-its lines stand for the flags that you do not give. It finds its scheduler's variables and
-srun; "zorilla plan SCRIPT" tells what becomes of each line.
-
-mpirun or mpiexec under -n runs once and starts a rank for each worker, with --cores
-threads; --once does that for a script. The ranks of a host share the directory of its
-lowest worker. When a worker is lost the job ends, or with --retries starts again as a whole.
-Other commands find RANK, WORLD_SIZE, MASTER_ADDR and what else PyTorch reads.
-
-Standard input that is a file (< FILE) is given to each worker, as is the file that
---stdin names; a pipe is with --stdin -.
-
-Each worker finds its rank, from 0, in ZORILLA_RANK and their number in
-ZORILLA_SIZE. With -n 2 or more, HTTP at ZORILLA_POOL tells who joins, leaves
-and dies. What the workers write to their standard output goes to ours;
-everything else is told on standard error. Files and a report are in the output
-directory: worker-RANK/stdout, worker-RANK/stderr, worker-RANK/ with the files
-that the worker made or changed in its directory, and report.json. What cannot
-come home stays where it is for three days; report.json has the command that
-fetches it, and the exit status is not 0.
-
-Inputs that the program removed are listed in .zorilla-changes beside its stdout.
-
-With --out . these files go where the program would have put them had it run here, when
-all workers or tasks have ended. Files that are replaced or removed go to replaced/ in the
-output directory. A path about which tasks disagree is not changed. A file that you have
-edited since the start, or that was not sent along, stays: the new one lies beside it, as
-NAME.zorilla-RUN. Nothing is written below .git or to your settings. Scripts and programs
-from another machine stay in the output directory unless --output names them. No list of
-file types is complete, so --out . trusts the sites with the files that it puts in place.
-
---live brings files to where the end would put them, within seconds: whole when the program
-has closed or renamed them, and as they are once they have been open for 5 seconds, as logs
-are. They go when another attempt begins anew. With --out . scripts, programs and names
-that several workers have wait for the end.
-
---checkpoint names the files in which the program saves its state. A worker or task that
-starts again finds the newest complete set. A file counts once it was renamed into place, or
-closed by a program that goes on or was told to stop. For files that belong together, write
-the number of the step to a file and rename that to $ZORILLA_CHECKPOINT: then all ranks go
-on from the newest step that each of them has, and find it there. Copies are made while this
-machine is reachable; "zorilla ps" tells which step is safe. What is not done at the end
-has its last one in checkpoints/ of the output directory. The flag trusts the sites with
-these files: they are restored at any site, though they replace inputs only at their own.
-The logs and other files of the start before are kept in replaced/worker-0.start-1.
-
---on-end runs once, for at most 10 minutes, also when the terminal was closed; after a
-crash "zorilla gc" runs it. It finds ZORILLA_RUN, ZORILLA_OUTCOME, ZORILLA_EXIT,
-ZORILLA_SECONDS, ZORILLA_OUT, and the numbers of tasks or workers in ZORILLA_TOTAL,
-ZORILLA_DONE and ZORILLA_FAILED. It may hold a token: no site and no report gets it.
-
-What goes along is read when the run begins: you can go on editing. Results of
-earlier runs do not go along.
-
---site lab is a site of the file below, or a host as ssh knows it: where that has sbatch or
-qsub the workers go through the queue. --site ssh://lab is the host itself, and needs no
-file either. Of a host that others use only what is free is taken.
-
-Without --site and --sites it runs in the session that is up, if there is one: see "zorilla up".
-Otherwise the sites come from --sites, else ./sites.toml, if nobody else can write it, else
-zorilla/sites.toml in your configuration directory. Without any the program runs on
-this machine. A file:
-
-   [site.das]
-   url = "ssh://me@head.example.org"
-   hosts = ["node[01-16]"]            # reached through head
-   memory = "16GB"                    # of each pilot
-
-   [site.big]
-   url = "slurm+ssh://me@cluster.example.org"   # or sge+ssh, pbs+ssh, prun+ssh
-   pilots = 40                        # jobs in its queue
-   cores = 16                         # of each
-
-   [site.cloud]
-   url = "ec2://eu-west-1"            # when others stay full; needs --max-cost
-
-   [site.grid]                        # Globus; needs "public" at another site
-   url = "gram://grid.example.org/jobmanager-slurm"
-
-   [site.here]
-   url = "local:"
-
-A worker that its site's wall time ends, or whose machine is taken back, gets SIGTERM
-first. What it has changed by then comes home, and its next start at the same site has
-its directory as it was, but for links that lead out of it. At another site it has only
-what --checkpoint names. What is not home by then waits with the hub on the site's head
-node for three days, if it gets there in time: "stop_before" of a site gives more time.
-Without a hub (hub = "none") it is lost.
-
-"zorilla plan" tells what run would do; "zorilla sites check" what works where.
-
-Ctrl-C stops the workers, collects their files and cleans up; a second one only
-cleans up. A closed terminal stops nothing: "zorilla attach" follows the run. A sweep
-goes on at its sites while this machine sleeps, and attach takes it over if run was killed.
-
-Examples:
-   zorilla run python3 sim.py --seed 1                        here
-   zorilla run --site ssh://lab --array 1-300 python3 sim.py --seed {}
-   zorilla run -n 4 --output 'result-*' ./simulate --steps 1000
-   zorilla run -n 32 mpirun ./solve
-   zorilla run --sites sites.toml -n 40 --min 10 model.jar data
-
-Exit status:
-   the program's own when all failures agree, 1 when they differ, 128+n for a
-   signal; 0 when all went well; 2 for a mistake on the command line or in the
-   sites file; 3 when no site gave resources, or results are not all here; 4
-   when a limit of yours ended it; 130 when you did. "outcome" in report.json
-   tells them apart: ok, app, usage, sites, limit, interrupted.`
+For details, run "zorilla help TOPIC": tutorial, hosts, clusters, sweeps, files,
+packages, job-scripts, mpi, checkpoints, runs, laptop, troubleshooting.`
 
 func runCommand(stdout, stderr *os.File) *cli.Command {
 	var r workload.Request
 	flags := slices.Concat(jobFlags(&r), viewFlags(&r))
 	return &cli.Command{
 		Name:        "run",
-		Usage:       "get machines, run a program on them, bring its results home, leave nothing",
+		Usage:       "run a command on your machines and collect its results",
 		UsageText:   "[flags] COMMAND [ARG...]",
 		Description: runHelp,
-		Flags:       flags.definitions(&cli.BoolFlag{Name: "dry-run", DisableDefaultText: true, Usage: "only tell what would be done, as zorilla plan does"}),
+		Flags:       flags.definitions(&cli.BoolFlag{Name: "dry-run", Category: groupOther, DisableDefaultText: true, Usage: "show what would be done, like zorilla plan"}),
 		Action: func(c *cli.Context) error {
 			r.Spec.Command = c.Args().Slice()
 			err := flags.apply(c)

@@ -1,8 +1,10 @@
-// Package help formats --help, the manual page, and the hints for a mistyped command or flag.
+// Package help formats --help, the pages of the guide, the manual page, and the hints for a mistyped command
+// or flag.
 package help
 
 import (
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -14,42 +16,81 @@ import (
 
 const (
 	helpWidth = 80 // maximum width of the help text, in columns
-	flagWidth = 24 // width of the column for a flag and its value
+	flagWidth = 21 // width of the column for a flag and its value
 )
+
+// OtherFlags is the last group of flags. It contains --help, and the flags without a category.
+const OtherFlags = "Other flags"
+
+// Width returns the width of help text on stdout, in columns.
+func Width(stdout *os.File) int {
+	if w := terminal.WidthOf(stdout); w > 0 {
+		return max(min(w, helpWidth), 20)
+	}
+	return helpWidth
+}
 
 // Set installs the help text of c and its subcommands, wrapped to the width of stdout. The argument above
 // is the full name of the parent command.
 func Set(c *cli.Command, above string, stdout *os.File) {
 	name := above + " " + c.Name
-	width := helpWidth
-	if w := terminal.WidthOf(stdout); w > 0 {
-		width = max(min(w, helpWidth), 20)
-	}
 	// The cli library requires a template, so use one that is a single string constant.
-	c.CustomHelpTemplate = "{{" + strconv.Quote(Of(name, c, width)) + "}}"
+	c.CustomHelpTemplate = "{{" + strconv.Quote(Of(name, c, Width(stdout))) + "}}"
 	for _, s := range c.Subcommands {
 		Set(s, name, stdout)
 	}
 }
 
-// Of returns the --help text of a command. Lines are wrapped at width columns where possible.
+// Of returns the --help text of a command: its usage, examples, flags and description, in that order. The
+// examples are the paragraph of c.Description that starts with "Examples:". Lines are wrapped at width
+// columns where possible.
 func Of(name string, c *cli.Command, width int) string {
 	var b strings.Builder
 	Wrap(&b, name+" - "+c.Usage, "", "   ", width)
 	b.WriteString("\nUsage:\n")
 	Wrap(&b, strings.TrimSpace(name+" "+c.UsageText), "   ", "      ", width)
-	b.WriteString("\nFlags:\n")
-	for _, f := range c.VisibleFlags() {
-		if d, ok := f.(cli.DocGenerationFlag); ok && f.Names()[0] != "help" {
-			writeFlag(&b, flagHead(f.Names(), d), flagText(d), width)
-		}
+	paragraphs := strings.Split(c.Description, "\n\n")
+	if i := slices.IndexFunc(paragraphs, func(p string) bool { return strings.HasPrefix(p, "Examples:\n") }); i >= 0 {
+		b.WriteString("\n" + paragraphs[i] + "\n")
+		paragraphs = slices.Delete(paragraphs, i, i+1)
 	}
-	writeFlag(&b, "--help, -h", "show this", width)
-	if c.Description != "" {
+	writeFlags(&b, c, width)
+	if text := strings.Join(paragraphs, "\n\n"); text != "" {
 		b.WriteString("\n")
-		writeText(&b, c.Description, width)
+		writeText(&b, text, width)
 	}
 	return b.String()
+}
+
+// writeFlags writes the flags of a command, grouped by their categories in the order of first appearance.
+func writeFlags(b *strings.Builder, c *cli.Command, width int) {
+	var groups []string
+	flags := make(map[string][]cli.DocGenerationFlag)
+	for _, f := range c.VisibleFlags() {
+		d, ok := f.(cli.DocGenerationFlag)
+		if !ok || f.Names()[0] == "help" {
+			continue
+		}
+		group := OtherFlags
+		if c, ok := f.(cli.CategorizableFlag); ok && c.GetCategory() != "" {
+			group = c.GetCategory()
+		}
+		if group != OtherFlags && flags[group] == nil {
+			groups = append(groups, group)
+		}
+		flags[group] = append(flags[group], d)
+	}
+	for _, group := range append(groups, OtherFlags) {
+		heading := group
+		if len(groups) == 0 {
+			heading = "Flags"
+		}
+		b.WriteString("\n" + heading + ":\n")
+		for _, d := range flags[group] {
+			writeFlag(b, flagHead(d.Names(), d), flagText(d), width)
+		}
+	}
+	writeFlag(b, "--help, -h", "show this help", width)
 }
 
 // flagHead returns the names of a flag followed by the placeholder for its value.
@@ -73,10 +114,12 @@ func dashed(name string) string {
 	return "--" + name
 }
 
-// flagText returns the description of a flag, including its default value.
+// flagText returns the description of a flag. It includes the default value, unless that is zero or the first
+// of a list of choices in the description.
 func flagText(d cli.DocGenerationFlag) string {
 	_, text := flagWords(d)
-	if def := strings.Trim(d.GetDefaultText(), `"`); def != "" && d.TakesValue() {
+	def := strings.Trim(d.GetDefaultText(), `"`)
+	if d.TakesValue() && def != "" && def != "0" && !strings.Contains(text, ": "+def+",") {
 		text += " (default: " + def + ")"
 	}
 	return text

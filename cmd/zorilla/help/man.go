@@ -31,42 +31,17 @@ func WriteMan(out io.Writer, app *cli.App, version string) error {
 			}
 		}
 	}
-	line(".SH ENVIRONMENT")
-	for _, e := range environment {
-		line(".TP\n.B %s", roff(e[0]))
-		line("%s", roff(e[1]))
-	}
-	line(".SH FILES")
-	for _, f := range manFiles {
-		line(".TP\n.I %s", roff(f[0]))
-		line("%s", roff(f[1]))
-	}
 	line(".SH SEE ALSO\n.BR ssh (1),\n.BR ssh_config (5),\n.BR sbatch (1),\n.BR qsub (1)")
 	_, err := io.WriteString(out, b.String())
 	return err
 }
 
-const manIntroduction = `Zorilla makes one computer of all the machines you can log in to, for as long as
-one experiment lasts. It brings a small agent, the pilot, to each machine, connects the
-pilots to each other, runs a program on them, brings its results home, and leaves
-nothing behind.`
+const manIntroduction = `Zorilla runs a command on every machine you can log in to. It starts a small agent,
+the pilot, on each machine, sends your files, runs the command, returns the results,
+and removes the pilots afterwards.
 
-// environment lists the environment variables that the manual page describes.
-var environment = [...][2]string{
-	{"XDG_STATE_HOME", "Below it zorilla keeps what it knows of its runs. Default: ~/.local/state."},
-	{"XDG_CONFIG_HOME", "Below it zorilla/sites.toml is the sites file when there is none in the working directory. Default: ~/.config."},
-	{"ZORILLA_PILOT", "The pilot binary to bring to the sites, as --pilot."},
-	{"SSH_AUTH_SOCK", "The agent that holds keys."},
-	{"NO_COLOR", "When set and not empty, the live view has no colours."},
-	{"TERM", "When dumb or not set, there is no live view."},
-}
-
-// manFiles lists the files that the manual page describes.
-var manFiles = [...][2]string{
-	{"./sites.toml", "The sites, when --sites does not name another file."},
-	{"./zorilla-runs/RUN/", "What a run brings home: worker-RANK/stdout, worker-RANK/stderr, what it made or changed, and report.json."},
-	{"~/.local/state/zorilla/runs/RUN/", "What is known of a run: ledger.jsonl is the record of everything that was made anywhere, written before it is made."},
-}
+This page describes the commands. For the guide, run "zorilla help". Its topics
+"environment" and "output" list the variables and files that Zorilla uses.`
 
 // manOf writes the subsection for one command.
 func manOf(b *strings.Builder, name string, c *cli.Command) {

@@ -1,0 +1,96 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/docs"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+)
+
+func helpCommand(stdout, stderr *os.File) *cli.Command {
+	return &cli.Command{
+		Name:      "help",
+		Usage:     "read the guide",
+		UsageText: "[TOPIC | COMMAND]",
+		Description: `Without an argument, help lists the topics of the guide. On a terminal, a page is shown
+with $PAGER, or with less.
+
+Examples:
+   zorilla help
+   zorilla help sweeps
+   zorilla help sites add
+
+Exit status: 0; 2 if there is no such topic or command.`,
+		Action: func(c *cli.Context) error {
+			text, err := helpText(c.App, c.Args().Slice(), help.Width(stdout))
+			if err != nil {
+				return &usageError{err: err}
+			}
+			return showPaged(c.Context, text, stdout, stderr)
+		},
+	}
+}
+
+// helpText returns the help of the command that args name, or else the page of that topic.
+func helpText(app *cli.App, args []string, width int) (string, error) {
+	name := cmp.Or(strings.Join(args, " "), docs.Index)
+	if c := findCommand(app, args); c != nil {
+		return help.Of("zorilla "+name, c, width), nil
+	}
+	page, ok := docs.Page(strings.ReplaceAll(name, " ", "-"))
+	if !ok {
+		err := fmt.Errorf("unknown help topic %q%s", name, format.DidYouMean(name, docs.Topics()))
+		return "", hint.Errorf(err, "run zorilla help to list the topics")
+	}
+	if name == docs.Index {
+		for _, topic := range docs.Topics() {
+			page = strings.ReplaceAll(page, "["+topic+"]("+topic+".md)", topic) // the page itself explains how to read one
+		}
+	}
+	return help.Page(page, width), nil
+}
+
+// findCommand returns the command or subcommand with the given names, or nil.
+func findCommand(app *cli.App, names []string) (c *cli.Command) {
+	commands := app.Commands
+	for _, name := range names {
+		if c = commandOf(commands, name); c == nil {
+			return nil
+		}
+		commands = c.Subcommands
+	}
+	return c
+}
+
+// showPaged writes text to stdout, through the user's pager if stdout is a terminal.
+func showPaged(ctx context.Context, text string, stdout, stderr *os.File) error {
+	pager, isSet := os.LookupEnv("PAGER")
+	if !isSet {
+		pager = "less -FX" // exits at once if the text fits on the screen
+	}
+	if argv := strings.Fields(pager); len(argv) > 0 && terminal.WidthOf(stdout) > 0 {
+		cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+		cmd.Stdin = strings.NewReader(text)
+		cmd.Stdout = stdout
+		cmd.Stderr = stderr
+		if cmd.Start() == nil {
+			signal.Ignore(os.Interrupt) // the pager handles Ctrl-C, and must restore the terminal
+			_ = cmd.Wait()              // a pager that is quit early reports a broken pipe
+			return nil
+		}
+	}
+	_, err := io.WriteString(stdout, text)
+	return err
+}
