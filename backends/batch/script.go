@@ -29,7 +29,7 @@ const (
 // exitReasons maps those exit statuses to messages for the user. They become part of a job's Reason,
 // which is a single line, so they have no separate hint.
 var exitReasons = map[int]string{
-	exitNodes: "ssh between the job's nodes needs a password, so its files can reach them only with --set shared=DIR or --set shape=array",
+	exitNodes:     "ssh between the job's nodes needs a password, so its files can reach them only with --set shared=DIR or --set shape=array",
 	exitDir:       "the job's working directory does not exist on the node",
 	exitFile:      "the node cannot unpack the job's files: its disk is full, or it lacks gzip or a base64 decoder (base64, openssl, perl or python3)",
 	exitNoScratch: "the node has no directory for the job's files: none of $TMPDIR, /local, /scratch, /var/tmp, /tmp and /dev/shm is writable, has free space and allows programs to run",
