@@ -51,13 +51,13 @@ type Operation struct {
 	// SHA-256.
 	Detail string
 
-	Jobs     []JobID       // the jobs that the operation submitted or refers to
-	Up, Down int64         // payload bytes sent to and received from the site, if known
-	At       time.Time     // start time
-	Took     time.Duration // 0 while Going
-	Going    bool          // the operation is in progress, and is reported again when it ends
-	Told     bool          // the operation has ended, and was reported earlier with Going set
-	Err      error
+	Jobs          []JobID       // the jobs that the operation submitted or refers to
+	Up, Down      int64         // payload bytes sent to and received from the site, if known
+	At            time.Time     // start time
+	Took          time.Duration // 0 while InProgress
+	InProgress    bool          // the operation is in progress, and is reported again when it ends
+	StartReported bool          // the operation has ended, and was reported earlier with InProgress set
+	Err           error
 }
 
 // MaxDetail is the longest Operation.Detail, in bytes.
@@ -109,7 +109,7 @@ func (s *Site) observe(r *route, op Op, detail string) *observation {
 func (o *observation) reportStart() {
 	if o != nil {
 		begun := o.op
-		begun.Going, o.op.Told = true, true
+		begun.InProgress, o.op.StartReported = true, true
 		o.report(begun)
 	}
 }

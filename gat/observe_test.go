@@ -69,8 +69,8 @@ func TestObserve(t *testing.T) {
 		const das, node, at, there = "das", "das/node1", "mem://me@a", "mem://node1"
 		want := []gat.Operation{
 			{Site: das, URL: at, Op: gat.OpLogIn},
-			{Site: das, URL: at, Op: gat.OpRun, Detail: `KEY=... /bin/cat 'it'\''s'`, Going: true},
-			{Site: das, URL: at, Op: gat.OpRun, Detail: `KEY=... /bin/cat 'it'\''s'`, Up: 6, Down: 6, Told: true},
+			{Site: das, URL: at, Op: gat.OpRun, Detail: `KEY=... /bin/cat 'it'\''s'`, InProgress: true},
+			{Site: das, URL: at, Op: gat.OpRun, Detail: `KEY=... /bin/cat 'it'\''s'`, Up: 6, Down: 6, StartReported: true},
 			{Site: das, URL: at, Op: gat.OpSubmit, Detail: "zorilla: 2 x /bin/exit 3", Jobs: ids, Up: 6},
 			{Site: das, URL: at, Op: gat.OpPut, Detail: "/home/file", Up: 7},
 			{Site: das, URL: at, Op: gat.OpGet, Detail: "/home/file", Down: 3},
@@ -79,8 +79,8 @@ func TestObserve(t *testing.T) {
 			{Site: das, URL: at, Op: gat.OpCancel, Jobs: ids[:1], Err: cmpopts.AnyError},
 			{Site: das, URL: at, Op: gat.OpCancel, Jobs: ids[:1]},
 			{Site: node, URL: there, Op: gat.OpLogIn},
-			{Site: node, URL: there, Op: gat.OpRun, Detail: "/bin/exit 4", Going: true},
-			{Site: node, URL: there, Op: gat.OpRun, Detail: "/bin/exit 4", Told: true, Err: cmpopts.AnyError},
+			{Site: node, URL: there, Op: gat.OpRun, Detail: "/bin/exit 4", InProgress: true},
+			{Site: node, URL: there, Op: gat.OpRun, Detail: "/bin/exit 4", StartReported: true, Err: cmpopts.AnyError},
 		}
 		if diff := cmp.Diff(want, n.all, cmpopts.EquateErrors(), cmpopts.IgnoreFields(gat.Operation{}, "At", "Took")); diff != "" {
 			t.Errorf("operations (-want +got):\n%s", diff)

@@ -80,7 +80,7 @@ type SiteConfig struct {
 	Logins Semaphore
 
 	// Observe, if not nil, is called at the end of each attempt of each operation. For a long-running
-	// operation it is also called at the start (see Operation.Going). It may be called from any goroutine
+	// operation it is also called at the start (see Operation.InProgress). It may be called from any goroutine
 	// and must not block.
 	Observe func(Operation)
 

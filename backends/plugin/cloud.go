@@ -45,7 +45,7 @@ func (c cloud) Admit(ctx context.Context, f iaas.Firewall) (iaas.Firewall, error
 func (c cloud) Launch(ctx context.Context, o iaas.Order) (iaas.Answer, error) {
 	a, err := callCloud[iaas.Answer](ctx, c, "launch", o)
 	a.Refusal.Text = shell.Printable(a.Refusal.Text)
-	return a, errors.Join(err, checkResources(a.Made))
+	return a, errors.Join(err, checkResources(a.Created))
 }
 
 func (c cloud) Explain(ctx context.Context, fleet string) (iaas.Refusal, error) {
@@ -60,11 +60,11 @@ func (c cloud) List(ctx context.Context, f iaas.Filter) (iaas.Listing, error) {
 		err = fmt.Errorf("%s did not report the provider's time", c.name)
 	}
 	l.Account = shell.Printable(l.Account)
-	return l, errors.Join(err, checkResources(l.Things))
+	return l, errors.Join(err, checkResources(l.Resources))
 }
 
-func (c cloud) Remove(ctx context.Context, things []iaas.Thing) error {
-	_, err := callCloud[bool](ctx, c, "destroy", things)
+func (c cloud) Remove(ctx context.Context, resources []iaas.Resource) error {
+	_, err := callCloud[bool](ctx, c, "destroy", resources)
 	return err
 }
 
@@ -73,9 +73,9 @@ var resourceID = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
 
 // checkResources rejects unsafe IDs and makes tags printable, because other users of the account can write
 // them.
-func checkResources(things []iaas.Thing) error {
-	for i := range things {
-		t := &things[i]
+func checkResources(resources []iaas.Resource) error {
+	for i := range resources {
+		t := &resources[i]
 		if !resourceID.MatchString(t.ID) {
 			return fmt.Errorf("invalid resource ID %q", truncate(t.ID))
 		}
@@ -134,7 +134,9 @@ func serveCloud(ctx context.Context, c iaas.Cloud, q request) answer {
 	case "list":
 		return serveCall(ctx, q, c.List)
 	case "destroy":
-		return serveCall(ctx, q, func(ctx context.Context, things []iaas.Thing) (bool, error) { return true, c.Remove(ctx, things) })
+		return serveCall(ctx, q, func(ctx context.Context, resources []iaas.Resource) (bool, error) {
+			return true, c.Remove(ctx, resources)
+		})
 	}
 	return answer{ID: q.ID, Error: faultOf(fmt.Errorf("a cloud plugin does not support the request %q", q.Do))}
 }

@@ -21,18 +21,18 @@ func TestCloud(t *testing.T, open func() iaas.Cloud, q iaas.Query, f iaas.Firewa
 			t.Fatalf("%s: %v", what, err)
 		}
 	}
-	await := func(site string, kind iaas.Kind, want int) []iaas.Thing {
+	await := func(site string, kind iaas.Kind, want int) []iaas.Resource {
 		for t.Helper(); ; {
 			l, err := second.List(ctx, iaas.Filter{Run: f.Run, Site: site, All: true})
 			must("list", err)
-			things := slices.DeleteFunc(l.Things, func(t iaas.Thing) bool { return t.Kind != kind || t.State == iaas.Gone })
-			if len(things) == want {
-				return things
+			resources := slices.DeleteFunc(l.Resources, func(t iaas.Resource) bool { return t.Kind != kind || t.State == iaas.Gone })
+			if len(resources) == want {
+				return resources
 			}
 			select {
 			case <-time.After(time.Second):
 			case <-ctx.Done():
-				t.Fatalf("site %s has %+v, want %d of kind %s", site, things, want, kind)
+				t.Fatalf("site %s has %+v, want %d of kind %s", site, resources, want, kind)
 			}
 		}
 	}
@@ -66,13 +66,13 @@ func TestCloud(t *testing.T, open func() iaas.Cloud, q iaas.Query, f iaas.Firewa
 		kind  iaas.Kind
 		count int
 	}{{iaas.KindInstance, 2}, {iaas.KindFleet, fleets}, {iaas.KindTemplate, fleets}, {iaas.KindDisk, 0}, {iaas.KindFirewall, 1}} {
-		things := await(f.Site, want.kind, want.count)
-		for _, thing := range things {
-			if thing.Owner != f.Owner || thing.Expires.Unix() != f.Expires.Unix() {
-				t.Errorf("%+v lacks the tags %+v", thing, f.Tags)
+		resources := await(f.Site, want.kind, want.count)
+		for _, resource := range resources {
+			if resource.Owner != f.Owner || resource.Expires.Unix() != f.Expires.Unix() {
+				t.Errorf("%+v lacks the tags %+v", resource, f.Tags)
 			}
 		}
-		must("remove", second.Remove(ctx, things))
+		must("remove", second.Remove(ctx, resources))
 		await(f.Site, want.kind, 0)
 	}
 }

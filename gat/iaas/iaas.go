@@ -45,7 +45,7 @@ type Cloud interface {
 	// Remove removes resources, which must all be of the same kind. Removing a fleet also removes its
 	// instances. If the provider does not know some of the resources, Remove removes the others and
 	// returns an error of class NotFound.
-	Remove(ctx context.Context, things []Thing) error
+	Remove(ctx context.Context, resources []Resource) error
 }
 
 // Priced is the ability of a backend to list instance types and prices without a login.
@@ -160,8 +160,8 @@ func (o Order) Validate() error {
 
 // An Answer is the result of an order.
 type Answer struct {
-	Made    []Thing `json:"made,omitempty"` // created resources; may be set even after a refusal
-	Refusal Refusal `json:"refusal,omitzero"`
+	Created []Resource `json:"made,omitempty"` // created resources; may be set even after a refusal
+	Refusal Refusal    `json:"refusal,omitzero"`
 }
 
 // A Refusal is the reason why a provider does not start instances. The zero value means no refusal.
@@ -190,14 +190,14 @@ type Filter struct {
 
 // A Listing is a snapshot of resources at a provider.
 type Listing struct {
-	Now    time.Time `json:"now"`
-	Things []Thing   `json:"things"`
+	Now       time.Time  `json:"now"`
+	Resources []Resource `json:"things"`
 
 	// Account is the account that owns the resources. It is empty if the provider does not report it.
 	Account string `json:"account,omitempty"`
 }
 
-// Kind is the kind of a [Thing].
+// Kind is the kind of a [Resource].
 type Kind string
 
 // The kinds, in the order in which they can be removed.
@@ -209,8 +209,8 @@ const (
 	KindFirewall Kind = "security group"
 )
 
-// A Thing is a resource that a run has created at a provider.
-type Thing struct {
+// A Resource is an instance or other object that a run has created at a provider.
+type Resource struct {
 	Tags
 	Kind  Kind   `json:"kind"`
 	ID    string `json:"id"`
@@ -222,7 +222,7 @@ type Thing struct {
 	Private netip.Addr `json:"private,omitzero"`
 }
 
-// State is the lifecycle state of a [Thing].
+// State is the lifecycle state of a [Resource].
 type State string
 
 // The states.

@@ -144,14 +144,14 @@ func (o *operations) take(key operationKey, op gat.Operation) {
 // add counts one operation: when it begins, when it ends, or both at once.
 func (c *OperationCount) add(op gat.Operation) {
 	c.Last = op.At.UTC()
-	if !op.Told {
+	if !op.StartReported {
 		c.Count++
 	}
-	if op.Going {
+	if op.InProgress {
 		c.Open++
 		return
 	}
-	if op.Told {
+	if op.StartReported {
 		c.Open--
 	}
 	c.Up, c.Down, c.Took = c.Up+op.Up, c.Down+op.Down, c.Took+op.Took.Seconds()

@@ -26,7 +26,7 @@ func TestOperationsAreCounted(t *testing.T) {
 	}
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	url, inner := "slurm+ssh://me@das", "ssh://node1"
-	bridge := gat.Operation{Site: "das/head", URL: url, Op: gat.OpRun, Detail: "zorilla-pilot attach", At: at, Going: true}
+	bridge := gat.Operation{Site: "das/head", URL: url, Op: gat.OpRun, Detail: "zorilla-pilot attach", At: at, InProgress: true}
 	book.Observe(bridge)
 	book.Observe(gat.Operation{Site: "das", URL: url, Op: gat.OpSubmit, Detail: "pilot", Jobs: []gat.JobID{"7", "8"}, At: at, Took: time.Second, Up: 100})
 	for i := range 3 {
@@ -37,9 +37,9 @@ func TestOperationsAreCounted(t *testing.T) {
 		book.Observe(op)
 	}
 	book.Listen("das", "", "10.0.0.1:4000")
-	bridge.Going, bridge.Told, bridge.Up, bridge.Down, bridge.Took = false, true, 10, 20, time.Minute
+	bridge.InProgress, bridge.StartReported, bridge.Up, bridge.Down, bridge.Took = false, true, 10, 20, time.Minute
 	book.Observe(gat.Operation{Site: "das/node1", URL: inner, Op: gat.OpLogIn, Detail: "key id_ed25519", At: at})
-	book.Observe(gat.Operation{Site: "das/node1", URL: inner, Op: gat.OpRun, Detail: "ls", At: at, Going: true})
+	book.Observe(gat.Operation{Site: "das/node1", URL: inner, Op: gat.OpRun, Detail: "ls", At: at, InProgress: true})
 
 	want := []OperationCount{
 		{Number: 1, Site: "das", URL: url, Op: gat.OpRun, Detail: "zorilla-pilot attach", Count: 1, Open: 1, First: at, Last: at},

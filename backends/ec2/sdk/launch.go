@@ -23,7 +23,7 @@ func (c *Client) Launch(ctx context.Context, o iaas.Order) (a iaas.Answer, err e
 		return iaas.Answer{Refusal: c.refusal(err)}, nil
 	}
 	made := func(kind iaas.Kind, id *string) {
-		a.Made = append(a.Made, iaas.Thing{Tags: o.Tags, Kind: kind, ID: aws.ToString(id)})
+		a.Created = append(a.Created, iaas.Resource{Tags: o.Tags, Kind: kind, ID: aws.ToString(id)})
 	}
 	if o.Fleet {
 		switch out, err := c.api.CreateLaunchTemplate(ctx, templateInput(o)); {

@@ -42,12 +42,12 @@ func tagged(t iaas.Tags, kinds ...types.ResourceType) (list []types.TagSpecifica
 	return list
 }
 
-func thingOf(kind iaas.Kind, id *string, state string, tags []types.Tag) iaas.Thing {
+func resourceOf(kind iaas.Kind, id *string, state string, tags []types.Tag) iaas.Resource {
 	values := make(map[string]string)
 	for _, tag := range tags {
 		values[aws.ToString(tag.Key)] = aws.ToString(tag.Value)
 	}
-	t := iaas.Thing{Kind: kind, ID: aws.ToString(id), Tags: iaas.Tags{Run: values[tagRun], Site: values[tagSite], Owner: values[tagOwner]}}
+	t := iaas.Resource{Kind: kind, ID: aws.ToString(id), Tags: iaas.Tags{Run: values[tagRun], Site: values[tagSite], Owner: values[tagOwner]}}
 	t.Order, _ = strconv.Atoi(values[tagOrder])
 	t.Expires, _ = time.Parse(time.RFC3339, values[tagExpires])
 	switch state {
@@ -68,16 +68,16 @@ func (c *Client) List(ctx context.Context, f iaas.Filter) (l iaas.Listing, err e
 	if f.Run != "" {
 		ours = []types.Filter{filter("tag:"+tagRun, f.Run)}
 	}
-	add := func(t iaas.Thing) { // listed resources may be deleted, so recheck the provider's filter
+	add := func(t iaas.Resource) { // listed resources may be deleted, so recheck the provider's filter
 		if t.Run != "" && (f.Run == "" || t.Run == f.Run && t.Site == f.Site) {
-			l.Things = append(l.Things, t)
+			l.Resources = append(l.Resources, t)
 		}
 	}
 	err = pages(ctx, api.NewDescribeInstancesPaginator(c.api, &api.DescribeInstancesInput{Filters: ours}), func(p *api.DescribeInstancesOutput) {
 		l.Now, _ = middleware.GetServerTime(p.ResultMetadata)
 		for _, r := range p.Reservations {
 			for _, i := range r.Instances {
-				t := thingOf(iaas.KindInstance, i.InstanceId, string(cmp.Or(i.State, new(types.InstanceState)).Name), i.Tags)
+				t := resourceOf(iaas.KindInstance, i.InstanceId, string(cmp.Or(i.State, new(types.InstanceState)).Name), i.Tags)
 				t.Type = string(i.InstanceType)
 				t.Public, _ = netip.ParseAddr(aws.ToString(i.PublicIpAddress))
 				t.Private, _ = netip.ParseAddr(aws.ToString(i.PrivateIpAddress))
@@ -94,22 +94,22 @@ func (c *Client) List(ctx context.Context, f iaas.Filter) (l iaas.Listing, err e
 	errs := []error{
 		pages(ctx, api.NewDescribeFleetsPaginator(c.api, &api.DescribeFleetsInput{Filters: []types.Filter{filter("type", "request")}}), func(p *api.DescribeFleetsOutput) {
 			for _, f := range p.Fleets {
-				add(thingOf(iaas.KindFleet, f.FleetId, string(f.FleetState), f.Tags))
+				add(resourceOf(iaas.KindFleet, f.FleetId, string(f.FleetState), f.Tags))
 			}
 		}),
 		pages(ctx, api.NewDescribeLaunchTemplatesPaginator(c.api, &api.DescribeLaunchTemplatesInput{Filters: ours}), func(p *api.DescribeLaunchTemplatesOutput) {
 			for _, t := range p.LaunchTemplates {
-				add(thingOf(iaas.KindTemplate, t.LaunchTemplateId, "", t.Tags))
+				add(resourceOf(iaas.KindTemplate, t.LaunchTemplateId, "", t.Tags))
 			}
 		}),
 		pages(ctx, api.NewDescribeVolumesPaginator(c.api, &api.DescribeVolumesInput{Filters: ours}), func(p *api.DescribeVolumesOutput) {
 			for _, v := range p.Volumes {
-				add(thingOf(iaas.KindDisk, v.VolumeId, string(v.State), v.Tags))
+				add(resourceOf(iaas.KindDisk, v.VolumeId, string(v.State), v.Tags))
 			}
 		}),
 		pages(ctx, api.NewDescribeSecurityGroupsPaginator(c.api, &api.DescribeSecurityGroupsInput{Filters: ours}), func(p *api.DescribeSecurityGroupsOutput) {
 			for _, g := range p.SecurityGroups {
-				add(thingOf(iaas.KindFirewall, g.GroupId, "", g.Tags))
+				add(resourceOf(iaas.KindFirewall, g.GroupId, "", g.Tags))
 			}
 		}),
 	}
@@ -117,10 +117,10 @@ func (c *Client) List(ctx context.Context, f iaas.Filter) (l iaas.Listing, err e
 }
 
 // Remove implements [iaas.Cloud].
-func (c *Client) Remove(ctx context.Context, things []iaas.Thing) error {
-	if len(things) > 1 && things[0].Kind == iaas.KindInstance {
+func (c *Client) Remove(ctx context.Context, resources []iaas.Resource) error {
+	if len(resources) > 1 && resources[0].Kind == iaas.KindInstance {
 		in := new(api.TerminateInstancesInput)
-		for _, t := range things {
+		for _, t := range resources {
 			in.InstanceIds = append(in.InstanceIds, t.ID)
 		}
 		// A single unknown or protected instance fails the whole call.
@@ -129,7 +129,7 @@ func (c *Client) Remove(ctx context.Context, things []iaas.Thing) error {
 		}
 	}
 	var failed, unknown error
-	for _, t := range things {
+	for _, t := range resources {
 		if err := c.remove(ctx, t); has(err, "NotFound") {
 			unknown = err
 		} else {
@@ -139,7 +139,7 @@ func (c *Client) Remove(ctx context.Context, things []iaas.Thing) error {
 	return c.classify(cmp.Or(failed, unknown))
 }
 
-func (c *Client) remove(ctx context.Context, t iaas.Thing) (err error) {
+func (c *Client) remove(ctx context.Context, t iaas.Resource) (err error) {
 	switch t.Kind {
 	case iaas.KindFleet:
 		out, err := c.api.DeleteFleets(ctx, &api.DeleteFleetsInput{FleetIds: []string{t.ID}, TerminateInstances: aws.Bool(true)})

@@ -28,7 +28,7 @@ type bench struct {
 	refuse   func(*budget.Order) iaas.Cause
 	hidden   bool // listings are empty
 	noBoot   bool
-	things   []iaas.Thing
+	things   []iaas.Resource
 	orders   []*budget.Order
 	finished []string
 }
@@ -54,7 +54,7 @@ func (b *bench) pass(d time.Duration) {
 		}
 		for _, in := range fx.Terminate {
 			b.Sealed(in.ID, 0, 0)
-			b.things[slices.IndexFunc(b.things, func(t iaas.Thing) bool { return t.ID == in.ID })].State = iaas.Gone
+			b.things[slices.IndexFunc(b.things, func(t iaas.Resource) bool { return t.ID == in.ID })].State = iaas.Gone
 		}
 		b.Terminated(fx.Terminate)
 		for _, o := range fx.Close {
@@ -66,12 +66,12 @@ func (b *bench) pass(d time.Duration) {
 			b.Launched(b.now, o, iaas.Refusal{Cause: cause, Text: string(cause)})
 			for i := 0; i < o.Count && cause == ""; i++ {
 				at := netip.IPv6Loopback()
-				b.things = append(b.things, iaas.Thing{Tags: iaas.Tags{Order: o.Number}, Kind: iaas.KindInstance, ID: fmt.Sprint(len(b.things)), Type: o.Types[0].Name, Public: at, Private: at})
+				b.things = append(b.things, iaas.Resource{Tags: iaas.Tags{Order: o.Number}, Kind: iaas.KindInstance, ID: fmt.Sprint(len(b.things)), Type: o.Types[0].Name, Public: at, Private: at})
 			}
 		}
 		if l := (iaas.Listing{Now: b.now}); fx.List {
 			if !b.hidden {
-				l.Things = b.things
+				l.Resources = b.things
 			}
 			b.Listed(l)
 		}
@@ -92,7 +92,7 @@ func (b *bench) want(t *testing.T, orders string, alive int) {
 	for _, o := range b.orders {
 		got = append(got, fmt.Sprint(o.Count, " ", o.Types[0].Name, map[bool]string{true: " spot"}[o.Spot]))
 	}
-	n := len(slices.DeleteFunc(slices.Clone(b.things), func(t iaas.Thing) bool { return t.State == iaas.Gone }))
+	n := len(slices.DeleteFunc(slices.Clone(b.things), func(t iaas.Resource) bool { return t.State == iaas.Gone }))
 	if strings.Join(got, ", ") != orders || n != alive {
 		t.Fatalf("orders %q and %d instances, want %q and %d (%v)", got, n, orders, alive, b.Err())
 	}

@@ -22,9 +22,9 @@ const (
 
 // An Instance is a cloud instance that has appeared in a listing.
 type Instance struct {
-	iaas.Thing // its entry in the latest listing
-	Order      *Order
-	Cost       iaas.Money // upper bound; the reserved amount until the instance is gone
+	iaas.Resource // its entry in the latest listing
+	Order         *Order
+	Cost          iaas.Money // upper bound; the reserved amount until the instance is gone
 
 	state   state
 	since   time.Time  // start of the state; while serving, when it last had work
@@ -39,7 +39,7 @@ type Instance struct {
 
 // Listed updates the planner with a listing of the site's instances.
 func (s *Planner) Listed(l iaas.Listing) {
-	for _, t := range l.Things {
+	for _, t := range l.Resources {
 		if t.Kind == iaas.KindInstance && t.Order >= 1 && t.Order <= len(s.orders) {
 			s.see(l.Now, t)
 		}
@@ -57,7 +57,7 @@ func (s *Planner) Listed(l iaas.Listing) {
 	s.listed, s.doubt = l.Now, false
 }
 
-func (s *Planner) see(now time.Time, t iaas.Thing) {
+func (s *Planner) see(now time.Time, t iaas.Resource) {
 	in := s.byID[t.ID]
 	if in == nil {
 		o := s.orders[t.Order-1]
@@ -70,7 +70,7 @@ func (s *Planner) see(now time.Time, t iaas.Thing) {
 	if in.state == gone {
 		return
 	}
-	in.Thing = t
+	in.Resource = t
 	if t.State != iaas.Alive && in.state < ending {
 		switch {
 		case now.Sub(s.listed) >= LoginTimeout: // its timers ended it while the launcher was away

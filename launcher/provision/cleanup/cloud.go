@@ -72,7 +72,7 @@ func reap(ctx context.Context, o Options, site *sites.Site) (texts []string, err
 		texts = append(texts, fmt.Sprintf("site %s: run %s of %s was past its lifetime: removed %s", site.Name, things[0].Run, things[0].Owner, cloud.Describe(things)))
 	}
 	for _, things := range byRun(others) {
-		last := slices.MaxFunc(things, func(a, b iaas.Thing) int { return a.Expires.Compare(b.Expires) })
+		last := slices.MaxFunc(things, func(a, b iaas.Resource) int { return a.Expires.Compare(b.Expires) })
 		until := "with no expiry in their tags"
 		if !last.Expires.IsZero() {
 			until = "until " + last.Expires.Local().Format("Jan 2 15:04")
@@ -82,8 +82,8 @@ func reap(ctx context.Context, o Options, site *sites.Site) (texts []string, err
 	return texts, err
 }
 
-func byRun(things []iaas.Thing) (groups [][]iaas.Thing) {
-	of := make(map[string][]iaas.Thing)
+func byRun(things []iaas.Resource) (groups [][]iaas.Resource) {
+	of := make(map[string][]iaas.Resource)
 	for _, t := range things {
 		of[t.Run] = append(of[t.Run], t)
 	}

@@ -27,23 +27,23 @@ const (
 // A removal is the state of removing cloud resources until the provider confirms that they are gone.
 type removal struct {
 	filter iaas.Filter
-	choose func(iaas.Listing) []iaas.Thing // selects the resources to remove; nil means all
+	choose func(iaas.Listing) []iaas.Resource // selects the resources to remove; nil means all
 
 	// young holds the resources that are known to exist but may be too new to be listed. Until an entry's
 	// deadline, its absence from a listing does not prove that it is gone.
 	young   map[string]youngThing
-	removed map[string]iaas.Thing
+	removed map[string]iaas.Resource
 }
 
 type youngThing struct {
-	iaas.Thing
+	iaas.Resource
 	until time.Time // deadline on this machine's clock
 }
 
 func (c *Client) removeAll(ctx context.Context, w *removal) error {
 	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()
-	w.filter.All, w.removed = true, make(map[string]iaas.Thing)
+	w.filter.All, w.removed = true, make(map[string]iaas.Resource)
 	poll := backoff.Policy{First: 250 * time.Millisecond, Max: 10 * time.Second}
 	for wait, failures := poll.First, 0; ; wait = poll.Next(wait) {
 		l, listErr := call(ctx, c, iaas.Cloud.List, w.filter)
@@ -65,12 +65,12 @@ func (c *Client) removeAll(ctx context.Context, w *removal) error {
 }
 
 // left returns the resources that still have to be removed.
-func (w *removal) left(l iaas.Listing) (left []iaas.Thing) {
+func (w *removal) left(l iaas.Listing) (left []iaas.Resource) {
 	if w.choose != nil && !l.Now.IsZero() {
-		l.Things = w.choose(l)
+		l.Resources = w.choose(l)
 	}
 	listed := make(map[string]bool)
-	for _, t := range l.Things {
+	for _, t := range l.Resources {
 		listed[t.ID] = true
 		if t.State == iaas.Gone || t.Kind != iaas.KindInstance {
 			delete(w.young, t.ID) // an instance counts as gone only once it is listed as terminated
@@ -81,7 +81,7 @@ func (w *removal) left(l iaas.Listing) (left []iaas.Thing) {
 	}
 	for id, t := range w.young {
 		if !listed[id] && (l.Now.IsZero() || time.Now().Before(t.until)) {
-			left = append(left, t.Thing)
+			left = append(left, t.Resource)
 		}
 	}
 	return left
@@ -90,10 +90,10 @@ func (w *removal) left(l iaas.Listing) (left []iaas.Thing) {
 // removeRound removes the resources that can be removed now. Disks and firewalls must wait until the
 // instances are gone. A provider removes a firewall only when no instance uses it, and starts no instance
 // without it. Removing the firewall therefore also rules out instances that no listing shows yet.
-func (c *Client) removeRound(ctx context.Context, w *removal, left []iaas.Thing) (failed error) {
-	running := slices.ContainsFunc(left, func(t iaas.Thing) bool { return t.Kind == iaas.KindInstance })
+func (c *Client) removeRound(ctx context.Context, w *removal, left []iaas.Resource) (failed error) {
+	running := slices.ContainsFunc(left, func(t iaas.Resource) bool { return t.Kind == iaas.KindInstance })
 	for _, kind := range []iaas.Kind{iaas.KindFleet, iaas.KindInstance, iaas.KindTemplate, iaas.KindDisk, iaas.KindFirewall} {
-		things := slices.DeleteFunc(slices.Clone(left), func(t iaas.Thing) bool { return t.Kind != kind || t.State == iaas.Ending })
+		things := slices.DeleteFunc(slices.Clone(left), func(t iaas.Resource) bool { return t.Kind != kind || t.State == iaas.Ending })
 		if len(things) == 0 || running && (kind == iaas.KindDisk || kind == iaas.KindFirewall) {
 			continue
 		}
@@ -118,7 +118,7 @@ func (c *Client) removeRound(ctx context.Context, w *removal, left []iaas.Thing)
 }
 
 // Describe returns a text with the number of resources of each kind.
-func Describe(things []iaas.Thing) string {
+func Describe(things []iaas.Resource) string {
 	counts := make(map[iaas.Kind]int)
 	for _, t := range things {
 		counts[t.Kind]++
@@ -144,11 +144,11 @@ func (c *Client) Clean(ctx context.Context, run *record.Dir) error {
 	return c.clean(ctx, run, nil)
 }
 
-func (c *Client) clean(ctx context.Context, run *record.Dir, see func(iaas.Listing) []iaas.Thing) error {
+func (c *Client) clean(ctx context.Context, run *record.Dir, see func(iaas.Listing) []iaas.Resource) error {
 	w := &removal{filter: iaas.Filter{Run: run.Name, Site: c.target.Site}, choose: see, young: make(map[string]youngThing)}
 	for _, m := range run.Ledger.Open() {
 		if m.Site == c.target.Site && m.Kind == record.KindRented {
-			w.young[m.What.ID] = youngThing{iaas.Thing{Kind: iaas.Kind(m.What.Name), ID: m.What.ID}, time.Now().Add(min(iaas.Lag, iaas.Lag-time.Since(m.Time)))}
+			w.young[m.What.ID] = youngThing{iaas.Resource{Kind: iaas.Kind(m.What.Name), ID: m.What.ID}, time.Now().Add(min(iaas.Lag, iaas.Lag-time.Since(m.Time)))}
 		}
 	}
 	err := c.removeAll(ctx, w)
@@ -162,13 +162,13 @@ func (c *Client) clean(ctx context.Context, run *record.Dir, see func(iaas.Listi
 
 // Reap removes the resources that are past their lifetime, regardless of their owner. It returns the
 // removed resources and the remaining ones, which may belong to a colleague who shares the account.
-func (c *Client) Reap(ctx context.Context) (removed, others []iaas.Thing, err error) {
-	w := &removal{choose: func(l iaas.Listing) (expired []iaas.Thing) {
-		things := slices.DeleteFunc(l.Things, func(t iaas.Thing) bool { return t.State == iaas.Gone })
-		over := func(t iaas.Thing) bool { return !t.Expires.IsZero() && l.Now.After(t.Expires) }
+func (c *Client) Reap(ctx context.Context) (removed, others []iaas.Resource, err error) {
+	w := &removal{choose: func(l iaas.Listing) (expired []iaas.Resource) {
+		things := slices.DeleteFunc(l.Resources, func(t iaas.Resource) bool { return t.State == iaas.Gone })
+		over := func(t iaas.Resource) bool { return !t.Expires.IsZero() && l.Now.After(t.Expires) }
 		others = nil
 		for _, t := range things {
-			inUse := t.Kind == iaas.KindFirewall && slices.ContainsFunc(things, func(o iaas.Thing) bool { return o.Run == t.Run && o.Site == t.Site && !over(o) })
+			inUse := t.Kind == iaas.KindFirewall && slices.ContainsFunc(things, func(o iaas.Resource) bool { return o.Run == t.Run && o.Site == t.Site && !over(o) })
 			if over(t) && !inUse {
 				expired = append(expired, t)
 			} else {

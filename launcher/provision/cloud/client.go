@@ -98,8 +98,8 @@ func call[With, Result any](ctx context.Context, c *Client, method func(iaas.Clo
 	return r, err
 }
 
-func (c *Client) remove(ctx context.Context, things []iaas.Thing) error {
-	_, err := call(ctx, c, func(p iaas.Cloud, ctx context.Context, things []iaas.Thing) (any, error) {
+func (c *Client) remove(ctx context.Context, things []iaas.Resource) error {
+	_, err := call(ctx, c, func(p iaas.Cloud, ctx context.Context, things []iaas.Resource) (any, error) {
 		return nil, p.Remove(ctx, things)
 	}, things)
 	return err

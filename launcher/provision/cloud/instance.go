@@ -25,7 +25,7 @@ const (
 
 // An instance is a cloud instance that the launcher logs in to.
 type instance struct {
-	iaas.Thing
+	iaas.Resource
 	s      *Renter
 	order  *budget.Order
 	login  *guest.Login
@@ -55,7 +55,7 @@ func (s *Renter) connect(ctx context.Context, in *budget.Instance) {
 		fail(err)
 		return
 	}
-	x := &instance{Thing: in.Thing, s: s, order: in.Order, login: login, wake: make(chan struct{}, 1)}
+	x := &instance{Resource: in.Resource, s: s, order: in.Order, login: login, wake: make(chan struct{}, 1)}
 	ctx, x.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	s.instances[id] = x
 	s.wg.Go(func() {

@@ -24,7 +24,7 @@ type order struct {
 	sent  iaas.Order
 	boot  guest.Boot
 	entry int // number of its ledger entry
-	made  []iaas.Thing
+	made  []iaas.Resource
 }
 
 // Loop rents and releases instances until ctx ends. Start must have succeeded.
@@ -125,12 +125,12 @@ func (s *Renter) listed(l iaas.Listing) {
 		s.epoch = l.Now.Add(-clock.Now())
 		s.plan.Listed(l)
 	})
-	s.record(l.Things...)
+	s.record(l.Resources...)
 }
 
 // record adds resources to the ledger once their IDs are known. Unrecorded resources can still be found by
 // their tags.
-func (s *Renter) record(things ...iaas.Thing) {
+func (s *Renter) record(things ...iaas.Resource) {
 	for _, t := range things {
 		if s.entries[t.ID] != 0 {
 			continue
@@ -157,9 +157,9 @@ func (s *Renter) bury(list []*budget.Instance) {
 
 func (s *Renter) terminate(ctx context.Context, list []*budget.Instance) {
 	var ids []string
-	var things []iaas.Thing
+	var things []iaas.Resource
 	for _, in := range list {
-		ids, things = append(ids, in.ID), append(things, in.Thing)
+		ids, things = append(ids, in.ID), append(things, in.Resource)
 	}
 	s.release(ids)
 	if len(list) == 0 {
@@ -195,7 +195,7 @@ func (s *Renter) admit(ctx context.Context, expires time.Time) error {
 		s.note("this machine's address has changed: the instances now let in %v", got.Allow)
 	}
 	s.firewall = got
-	s.record(iaas.Thing{Kind: iaas.KindFirewall, ID: got.ID})
+	s.record(iaas.Resource{Kind: iaas.KindFirewall, ID: got.ID})
 	return nil
 }
 
@@ -261,8 +261,8 @@ func (s *Renter) launch(ctx context.Context, o *budget.Order) {
 		s.tell(func(time.Time) { s.plan.Unanswered(o) })
 		return
 	}
-	kept.made = append(kept.made, a.Made...)
-	s.record(a.Made...)
+	kept.made = append(kept.made, a.Created...)
+	s.record(a.Created...)
 	if a.Refusal.Cause == iaas.Busy {
 		s.failed(errors.New(a.Refusal.Text))
 	}
@@ -294,17 +294,17 @@ func (s *Renter) close(ctx context.Context, o *budget.Order) error {
 	}
 	old := o.Lifetime-s.left(o) > 2*iaas.Lag
 	done := make(map[string]bool)
-	for _, t := range slices.Concat(l.Things, kept.made) {
+	for _, t := range slices.Concat(l.Resources, kept.made) {
 		if t.Order != o.Number || done[t.ID] || t.Kind != iaas.KindFleet && t.Kind != iaas.KindTemplate {
 			continue
 		}
 		done[t.ID] = true
 		if t.State != iaas.Gone {
-			if err := s.client.remove(ctx, []iaas.Thing{t}); err != nil && (!old || gat.ClassOf(err) != gat.NotFound) {
+			if err := s.client.remove(ctx, []iaas.Resource{t}); err != nil && (!old || gat.ClassOf(err) != gat.NotFound) {
 				return err
 			}
 		}
-		kept.made = slices.DeleteFunc(kept.made, func(m iaas.Thing) bool { return m.ID == t.ID })
+		kept.made = slices.DeleteFunc(kept.made, func(m iaas.Resource) bool { return m.ID == t.ID })
 		s.failed(s.strike(func(m record.Made) bool { return m.What.ID == t.ID }))
 	}
 	return nil

@@ -255,7 +255,7 @@ func (c *Client) Check(ctx context.Context, site *sites.Site) (notes []string, e
 	if !cat.Fleets {
 		notes = append(notes, "it has no fleets, so "+withoutFleets)
 	}
-	if n := len(slices.DeleteFunc(l.Things, func(t iaas.Thing) bool { return t.Kind != iaas.KindInstance || t.State == iaas.Gone })); n > 0 {
+	if n := len(slices.DeleteFunc(l.Resources, func(t iaas.Resource) bool { return t.Kind != iaas.KindInstance || t.State == iaas.Gone })); n > 0 {
 		notes = append(notes, fmt.Sprintf(`runs have %d %s there now; "zorilla gc" tells whose`, n, format.Plural(n, "instance")))
 	}
 	return notes, nil

@@ -265,9 +265,9 @@ func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err er
 	s.locked(func(time.Time) { s.plan.Shut() })
 	s.release(slices.Collect(maps.Keys(s.instances)))
 	s.wg.Wait()
-	err = s.client.clean(context.WithoutCancel(ctx), s.Run, func(l iaas.Listing) []iaas.Thing {
+	err = s.client.clean(context.WithoutCancel(ctx), s.Run, func(l iaas.Listing) []iaas.Resource {
 		s.listed(l)
-		return l.Things
+		return l.Resources
 	})
 	var fx budget.Effects
 	var spent iaas.Money

@@ -22,7 +22,7 @@ type provider struct {
 
 // A guest is the true state of a simulated instance.
 type guest struct {
-	iaas.Thing
+	iaas.Resource
 	order *budget.Order
 	kind  budget.Type
 
@@ -87,7 +87,7 @@ func (p *provider) start(o *budget.Order, at time.Time) {
 		order: o, kind: o.Types[p.rand.IntN(len(o.Types))], start: at, shown: at, end: never, cut: never,
 		boots: at.Add(p.upTo(90 * time.Second)), leaves: o.Expires.Add(-2 * time.Minute), clocks: !p.cfg.Fleets || !p.fault(0.5),
 	}
-	g.Thing = iaas.Thing{Tags: iaas.Tags{Order: o.Number}, Kind: iaas.KindInstance, ID: fmt.Sprintf("i-%x", p.rand.Uint64()), Type: g.kind.Name, Public: address, Private: address}
+	g.Resource = iaas.Resource{Tags: iaas.Tags{Order: o.Number}, Kind: iaas.KindInstance, ID: fmt.Sprintf("i-%x", p.rand.Uint64()), Type: g.kind.Name, Public: address, Private: address}
 	if p.fault(1) {
 		g.shown = at.Add(p.upTo(iaas.Lag))
 	}
@@ -132,11 +132,11 @@ func (p *provider) list() iaas.Listing {
 	l := iaas.Listing{Now: p.now.Truncate(time.Second)}
 	for _, g := range p.guests {
 		stale := p.now.Sub(g.start) < iaas.Lag && p.fault(0.5)
-		if t := g.Thing; g.start.Before(g.end) && !p.now.Before(g.shown) && p.now.Sub(g.end) < time.Hour && !stale {
+		if t := g.Resource; g.start.Before(g.end) && !p.now.Before(g.shown) && p.now.Sub(g.end) < time.Hour && !stale {
 			if !p.now.Before(g.end) {
 				t.State = iaas.Gone
 			}
-			l.Things = append(l.Things, t)
+			l.Resources = append(l.Resources, t)
 		}
 	}
 	return l
