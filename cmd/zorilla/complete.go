@@ -70,7 +70,7 @@ func complete(commands []*cli.Command, words []string) candidates {
 		case wants != nil:
 			values[wants.Names()[0]] = w
 			wants = nil
-		case at != nil && arguments == 0 && strings.HasPrefix(w, "-") && w != "-":
+		case takesFlag(at, arguments) && strings.HasPrefix(w, "-") && w != "-":
 			name, value, has := strings.Cut(strings.TrimLeft(w, "-"), "=")
 			switch f := flagOf(at, name); {
 			case f == nil || !takesValue(f):
@@ -90,7 +90,7 @@ func complete(commands []*cli.Command, words []string) candidates {
 	switch {
 	case wants != nil:
 		return valuesOf(wants, values, typed).begin(typed)
-	case at != nil && arguments == 0 && strings.HasPrefix(typed, "-"):
+	case takesFlag(at, arguments) && strings.HasPrefix(typed, "-"):
 		return flagsOf(at).begin(typed)
 	case arguments == 0 && (at == nil || len(commands) > 0):
 		return names(commands).begin(typed)
@@ -100,6 +100,11 @@ func complete(commands []*cli.Command, words []string) candidates {
 		found.add("a program of this machine", programs(typed)...)
 	}
 	return found.begin(typed)
+}
+
+// takesFlag reports whether a command accepts a flag after that many arguments. The command may be nil.
+func takesFlag(c *cli.Command, arguments int) bool {
+	return c != nil && (arguments == 0 || c.Name == "add")
 }
 
 // programs returns the programs in PATH whose names start with typed.
@@ -258,6 +263,10 @@ func argumentsOf(c *cli.Command, number int) (found candidates) {
 	case "help":
 		if number == 0 {
 			found.add("a topic of the guide", docs.Topics()...)
+		}
+	case "add":
+		if number < 2 {
+			found.add("a host of ~/.ssh/config", all.Hosts()...)
 		}
 	case "completion":
 		if number == 0 {

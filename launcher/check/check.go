@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,7 +15,9 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -24,8 +27,8 @@ import (
 var (
 	//go:embed check.sh
 	checkScript string
-	//go:embed check_java.sh
-	checkJavaScript string
+	//go:embed check_runtimes.sh
+	checkRuntimesScript string
 	//go:embed check_network.sh
 	checkNetworkScript string
 )
@@ -38,7 +41,7 @@ func glanceScript() string {
 		return "echo '== " + name + "'\n(\nset -- " + args + "\n" + text + "\n)\n"
 	}
 	return "# Looks at a host for zorilla sites check; leaves nothing.\n" +
-		part("around", `"$2"`, checkNetworkScript+checkScript) + part("host", `- "$1" 0 ""`, host.ProbeScript) + part("java", `"$3"`, "shell=$(command -v bash) || shell=/bin/sh # as for the pilots\nexec \"$shell\" -c "+shellquote.Word(checkJavaScript)+" sh \"$@\"")
+		part("around", `"$2"`, checkNetworkScript+checkScript) + part("host", `- "$1" 0 ""`, host.ProbeScript) + part("java", `"$3"`, "shell=$(command -v bash) || shell=/bin/sh # as for the pilots\nexec \"$shell\" -c "+shellquote.Word(checkRuntimesScript)+" sh \"$@\"")
 }
 
 // Concurrency limits and timeouts of site checks.
@@ -58,6 +61,12 @@ type SiteCheck struct {
 	Usable bool     `json:"usable"`
 	Wrong  []string `json:"wrong,omitempty"` // reasons why the site is not usable
 	Notes  []string `json:"notes,omitempty"` // further information for the user, one sentence each
+
+	// Warnings are those Notes that the user may have to act on. The other notes are details.
+	Warnings []string `json:"warnings,omitempty"`
+
+	// Scheduler is the name of the site's scheduler as URLs have it, such as "slurm". It may be empty.
+	Scheduler string `json:"scheduler,omitempty"`
 
 	URL      string  `json:"url,omitempty"`      // the URL that worked
 	By       string  `json:"login_by,omitempty"` // authentication method, such as "key ~/.ssh/id_ed25519"; see [gat.Described]
@@ -92,6 +101,7 @@ type SiteCheck struct {
 	// Policy describes the limits that the host's administrator has set. It is empty if there are none.
 	Policy string `json:"policy,omitempty"`
 
+	Python      string      `json:"python,omitempty"` // version of python3, such as "3.12.3"
 	Java        []JavaCheck `json:"java,omitempty"`
 	JavaModules []string    `json:"java_modules,omitempty"` // environment modules that provide Java
 
@@ -150,6 +160,13 @@ type Options struct {
 	// passed the other checks.
 	Probe func(ctx context.Context, site *sites.Site) ProbeCheck
 
+	// Binaries, if set, is asked for the pilot program of each site. A site without one is not usable.
+	Binaries provision.Binaries
+
+	// Complete, if set, is called with the description of a site's scheduler, and may prompt the user. The
+	// site that it returns is checked against that scheduler in place of the original.
+	Complete func(*sites.Site, *QueueCheck) (*sites.Site, error)
+
 	config gat.SiteConfig // settings that all sites share
 }
 
@@ -171,10 +188,13 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 				checks[i].wrong("%v", err)
 			}
 			traits := provision.TraitsOf(site)
+			if o.Binaries != nil && traits.Remote {
+				checks[i].findPilots(ctx, o.Binaries)
+			}
 			if o.Probe != nil && traits.NeedsPublicHub {
-				checks[i].note("no job was sent: the site cannot run one without another site's hub")
+				checks[i].warn("no job was sent: the site cannot run one without another site's hub")
 			} else if o.Probe != nil && traits.Paid {
-				checks[i].note("no job was sent: that would cost money")
+				checks[i].warn("no job was sent: that would cost money")
 			} else if checks[i].Usable && o.Probe != nil {
 				probes <- struct{}{}
 				defer func() { <-probes }()
@@ -198,11 +218,55 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 // wrong marks the site as unusable and records the reason.
 func (c *SiteCheck) wrong(format string, args ...any) {
 	c.Usable = false
-	c.Wrong = append(c.Wrong, strings.Join(strings.Fields(fmt.Sprintf(format, args...)), " "))
+	c.Wrong = append(c.Wrong, flatten(fmt.Sprintf(format, args...)))
 }
 
+// note records a detail.
 func (c *SiteCheck) note(format string, args ...any) {
-	c.Notes = append(c.Notes, strings.Join(strings.Fields(fmt.Sprintf(format, args...)), " "))
+	c.Notes = append(c.Notes, flatten(fmt.Sprintf(format, args...)))
+}
+
+// warn records a note that the user may have to act on.
+func (c *SiteCheck) warn(format string, args ...any) {
+	c.note(format, args...)
+	c.Warnings = append(c.Warnings, c.Notes[len(c.Notes)-1])
+}
+
+// flatten joins the lines of a message, except that each hint remains on a line of its own.
+func flatten(message string) string {
+	text, hints := hint.Split(message)
+	text = strings.Join(strings.Fields(text), " ")
+	for _, h := range hints {
+		text = hint.Add(text, strings.Join(strings.Fields(h), " "))
+	}
+	return text
+}
+
+// pilotPlatforms are the platforms of remote hosts on which pilots run.
+var pilotPlatforms = []string{"linux/amd64", "linux/arm64"}
+
+// maxPilotError limits the length of the message about a missing pilot, which may quote a failed build.
+const maxPilotError = 300
+
+// findPilots marks the site as unusable if the pilot program for one of its hosts is missing.
+func (c *SiteCheck) findPilots(ctx context.Context, binaries provision.Binaries) {
+	if c.URL == "" { // the login has failed
+		return
+	}
+	needed := []string{cmp.Or(c.Platform, host.UsualPlatform)}
+	for _, h := range c.Behind {
+		needed = append(needed, h.Platform)
+	}
+	for _, platform := range pilotPlatforms {
+		if !slices.Contains(needed, platform) {
+			continue
+		}
+		if _, err := binaries.Find(ctx, platform); err != nil {
+			text, hints := hint.Split(err.Error())
+			text = format.Shortened(strings.ReplaceAll(text, "\n", "; "), maxPilotError)
+			c.wrong("%s", hint.Add(text, strings.Join(hints, "; ")))
+		}
+	}
 }
 
 // siteOf returns a [gat.Site] without retries for checking site. The duration of its login is stored in
@@ -248,18 +312,22 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 			return c
 		}
 		c.URL, traits = site.URLs[0].Redacted(), provision.TraitsOf(site)
+		for _, text := range site.Skipped {
+			c.warn("%s", text)
+		}
 		if traits.Scheduler != "" {
 			c.note("it has %s, so pilots go through its queue; ssh://%s means the host itself", traits.Scheduler, site.URLs[0].Host)
 		}
 	} else if traits.Remote && traits.LoginRunsPilots {
 		defer c.unqueued(ctx, g, site)
 	}
+	c.Scheduler = traits.Scheduler
 
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	if !traits.Shell {
 		info, err := g.Describe(ctx)
-		c.queue(site, info, err, host.Facts{}, surroundings{})
+		c.queue(site, o, info, err, host.Facts{}, surroundings{})
 		return c
 	}
 	ctx, watchdog := host.WithWatchdog(ctx, checkSilence, checkWork)
@@ -292,7 +360,7 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	if c.Forwarding == "no" {
 		c.note("the server does not forward connections; what is behind it is reached through a hub or a command there")
 	}
-	c.Java, c.JavaModules = saw.javas, saw.modules
+	c.Python, c.Java, c.JavaModules = saw.python, saw.javas, saw.modules
 	if sawErr == nil {
 		c.java(site, saw.javaErr)
 	}
@@ -302,12 +370,12 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	case errors.Is(public, syscall.ECONNREFUSED):
 		c.note("public: connections get to %s, where a hub will listen", site.Public)
 	case public == nil:
-		c.note("public: something listens at %s already: a hub of a run of yours, or another program, for which the hub needs another port", site.Public)
+		c.warn("public: something listens at %s already: a hub of a run of yours, or another program, for which the hub needs another port", site.Public)
 	default:
-		c.note("public: %v", public)
+		c.warn("public: %v", public)
 	}
 	if traits.Scheduler != "" {
-		c.queue(site, info, queueErr, saw.facts, saw.around)
+		site = c.queue(site, o, info, queueErr, saw.facts, saw.around)
 		if _, err := provision.Render(o.Backends, site, provision.SampleJob(site)); err != nil {
 			c.wrong("%v", err)
 		}
@@ -324,7 +392,7 @@ func (c *SiteCheck) unqueued(ctx context.Context, g *gat.Site, site *sites.Site)
 	}
 	u := *site.URLs[0]
 	u.Scheme = name + "+" + u.Scheme
-	c.note("it has %s, and workers would run on this host itself, which may be a login node for all; to go through the queue write %s", name, u.Redacted())
+	c.warn("%s", hint.Add("the host has "+name+", but workers would run on the host itself, which may be a shared login node", "to go through the queue write "+u.Redacted()))
 }
 
 // forwarding tests whether a server forwards connections. It returns a value for SiteCheck.Forwarding.
@@ -368,21 +436,21 @@ func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 		} else {
 			c.Policy = f.Policy.Bounds()
 			if c.Policy != "" {
-				c.note("its administrator allows %s", c.Policy)
+				c.warn("its administrator allows %s", c.Policy)
 			}
 		}
 	}
 	if err != nil {
 		text := gat.TrimSite(site.Name, err.Error())
 		if traits.Scheduler != "" { // pilots and their scratch space are on other nodes
-			c.note("on its own host: %s", text)
+			c.warn("on its own host: %s", text)
 			return
 		}
 		c.wrong("%s", text)
 		return
 	}
 	c.Scratch, c.Free, c.Kind = f.Base, f.Free, f.FS
-	if traits.Remote && f.Platform != "linux/amd64" && f.Platform != "linux/arm64" {
+	if traits.Remote && !slices.Contains(pilotPlatforms, f.Platform) {
 		c.wrong("it is %s; pilots run on linux/amd64 and linux/arm64: name hosts of these in hosts = [...], or leave the site out", f.Platform)
 	}
 	for _, r := range f.Refused {
@@ -436,13 +504,13 @@ func (c *SiteCheck) behind() {
 		c.Behind[i].Error = strings.Join(strings.Fields(h.Error), " ")
 		bad++
 		if bad <= 3 {
-			c.note("host %s: %s", h.Host, h.Error)
+			c.warn("host %s: %s", h.Host, h.Error)
 		}
 	}
 	switch {
 	case bad > 0 && bad == len(c.Behind):
 		c.wrong("none of the %d hosts can be used", bad)
 	case bad > 3:
-		c.note("%d more hosts cannot be used", bad-3)
+		c.warn("%d more hosts cannot be used", bad-3)
 	}
 }

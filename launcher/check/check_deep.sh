@@ -1,6 +1,6 @@
 #!/bin/sh
 # Looks around where a worker runs; its own directory is in scratch. It makes nothing.
-# check_network.sh and check_java.sh follow.
+# check_network.sh and check_runtimes.sh follow.
 echo "host $(uname -n)"
 echo "platform $(uname -s | tr 'A-Z' 'a-z')/$(uname -m)"
 echo "cores $(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN 2>/dev/null || echo 0)"

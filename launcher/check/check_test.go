@@ -165,7 +165,7 @@ func TestCheckSitesQueue(t *testing.T) {
 		{"no queue at all", sites.Site{}, shut, nil, "none of the queues takes jobs of yours", ""},
 		{"too long", sites.Site{Walltime: 2 * time.Hour}, info, nil, "walltime is 2h, the queue short ends jobs after 1h", ""},
 		{"too wide", sites.Site{Shape: gat.Multi, Pilots: 5}, info, nil, "a job of 5 nodes is asked for, the queue short has 4", ""},
-		{"no account", sites.Site{}, strict, nil, `jobs need an account; write account = "physics"`, ""},
+		{"no account", sites.Site{}, strict, nil, "--set big.account=", ""},
 		{"account", sites.Site{Account: "chem"}, strict, nil, "", ""},
 		{"another's account", sites.Site{Account: "math"}, strict, nil, `the account "math" is not one of yours: physics, chem`, ""},
 		{"scheduler down", sites.Site{}, info, errors.New("slurm_load_partitions: Unable to contact slurm controller"), "Unable to contact slurm controller", ""},

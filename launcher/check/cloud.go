@@ -2,6 +2,7 @@ package check
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
@@ -21,5 +22,6 @@ func (c *SiteCheck) cloud(ctx context.Context, site *sites.Site, o Options) {
 		c.wrong("%v", err)
 		return
 	}
+	c.Warnings = slices.Clone(c.Notes) // they are about prices and running instances
 	c.URL, c.Login = site.URLs[0].Scheme+"://"+site.URLs[0].Host, time.Since(began).Seconds()
 }

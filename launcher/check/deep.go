@@ -39,6 +39,7 @@ type ProbeCheck struct {
 	Scratch  string      `json:"scratch,omitempty"`  // directory of the worker
 	Free     int64       `json:"free,omitempty"`     // free bytes in Scratch
 	Network  string      `json:"network,omitempty"`  // as in [SiteCheck]
+	Python   string      `json:"python,omitempty"`
 	Java     []JavaCheck `json:"java,omitempty"`
 	Link     string      `json:"link,omitempty"` // type of the pilot's connection: direct, ssh, routed...; see [record.OverlayLink]
 	Hub      bool        `json:"hub,omitempty"`  // Link leads to a hub
@@ -75,7 +76,7 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 	}
 	defer disk.Remove(dir) //nolint:errcheck // a leftover temporary directory does not change the result
 	app := filepath.Join(dir, "probe.sh")
-	if err := os.WriteFile(app, []byte(checkDeepScript+checkNetworkScript+checkJavaScript), 0o700); err != nil {
+	if err := os.WriteFile(app, []byte(checkDeepScript+checkNetworkScript+checkRuntimesScript), 0o700); err != nil {
 		return ProbeCheck{Error: err.Error()}
 	}
 	cfg := runner.Config{
@@ -254,6 +255,8 @@ func (p *probe) conclude(r runner.Result, wait time.Duration) ProbeCheck {
 			c.Free = kib << 10
 		case "scratch":
 			c.Scratch, _, _ = strings.Cut(value, "/s-"+r.Run) // the user's base directory on the node
+		case "python":
+			c.Python = value
 		case "java":
 			version, path, _ := strings.Cut(value, " ")
 			c.Java = append(c.Java, JavaCheck{version, path})

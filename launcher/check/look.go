@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -40,12 +41,14 @@ func (c *SiteCheck) inUse(site *sites.Site, s surroundings) {
 	if !traits.Remote || !traits.LoginRunsPilots {
 		return
 	}
-	left := `; runs leave them to others, use = "all" takes them`
+	left := hint.Add(", and runs leave them to other users", "to use them, add --set "+site.Name+".use=all")
+	report := c.warn
 	if site.UseAll {
-		left = `; use = "all" takes them nevertheless`
+		report = c.note
+		left = `, but runs use them too because use is "all"`
 	}
 	if cores := min((s.busy+500)/1000, c.Cores); cores > 0 {
-		c.note("%d of %d cores are in use%s", cores, c.Cores, left)
+		report("%d of %d cores are in use%s", cores, c.Cores, left)
 	}
 	for _, number := range slices.Sorted(maps.Keys(s.gpus)) {
 		if s.gpus[number] {
@@ -53,7 +56,7 @@ func (c *SiteCheck) inUse(site *sites.Site, s surroundings) {
 		}
 	}
 	if n := len(c.BusyGPUs); n > 0 {
-		c.note("%d of %d GPUs are in use: %s%s", n, len(s.gpus), strings.Join(c.BusyGPUs, ", "), left)
+		report("%d of %d GPUs are in use: %s%s", n, len(s.gpus), strings.Join(c.BusyGPUs, ", "), left)
 	}
 }
 
@@ -128,6 +131,7 @@ type glance struct {
 	facts    host.Facts
 	factsErr error // why no pilot can run on the host
 	around   surroundings
+	python   string
 	javas    []JavaCheck
 	modules  []string
 	javaErr  error
@@ -155,11 +159,22 @@ func look(ctx context.Context, h *host.Host, site *sites.Site) (g glance, err er
 	if g.factsErr != nil {
 		g.factsErr = fmt.Errorf("look at the host: %w", g.factsErr)
 	}
+	g.python = parsePython(java)
 	g.javas, g.modules, g.javaErr = parseJava(java, asked, err)
 	return g, nil
 }
 
-// parseJava parses the output of check_java.sh. The argument asked reports whether that script was
+// parsePython returns the version of Python in the output of check_runtimes.sh, or "".
+func parsePython(out string) string {
+	for line := range strings.Lines(out) {
+		if version, ok := strings.CutPrefix(line, "python "); ok {
+			return strings.TrimSpace(version)
+		}
+	}
+	return ""
+}
+
+// parseJava parses the output of check_runtimes.sh. The argument asked reports whether that script was
 // reached, and err is the error of the whole command. The returned error is the reason why the search for
 // Java failed.
 func parseJava(out string, asked bool, err error) (found []JavaCheck, modules []string, _ error) {
@@ -197,9 +212,9 @@ func (c *SiteCheck) java(site *sites.Site, err error) {
 	case failed && provision.TraitsOf(site).LoginRunsPilots:
 		c.wrong("%v", err)
 	case failed:
-		c.note("%v; where the pilots run it may work", err)
+		c.warn("%v; where the pilots run it may work", err)
 	case err != nil:
-		c.note("look for java: %v", err)
+		c.warn("look for java: %v", err)
 	case len(c.Java) > 0:
 	default:
 		text := "java: none in JAVA_HOME, PATH and /usr/lib/jvm, and no module that brings it"

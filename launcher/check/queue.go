@@ -8,27 +8,37 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// queue records the description of a queueing system and checks the site's settings against it.
-func (c *SiteCheck) queue(site *sites.Site, info gat.QueueInfo, err error, f host.Facts, about surroundings) {
+// queue records the description of a queueing system and checks the site's settings against it. It returns
+// the site as changed by [Options.Complete].
+func (c *SiteCheck) queue(site *sites.Site, o Options, info gat.QueueInfo, err error, f host.Facts, about surroundings) *sites.Site {
 	switch {
 	case errors.Is(err, gat.ErrCannot):
-		c.Queue = &QueueCheck{Scheduler: provision.TraitsOf(site).Scheduler}
+		info = gat.QueueInfo{Scheduler: provision.TraitsOf(site).Scheduler}
 		c.note("the queueing system cannot be asked about itself; a job tells")
 	case err != nil:
 		c.wrong("%s", gat.TrimSite(site.Name, err.Error()))
-		return
-	default:
-		c.Queue = queueOf(info)
-		c.Notes = append(c.Notes, info.Notes...)
-		c.choice(site, info)
+		return site
 	}
+	c.Queue = queueOf(info)
+	c.Notes = append(c.Notes, info.Notes...)
+	if o.Complete != nil {
+		completed, err := o.Complete(site, c.Queue)
+		if err != nil {
+			c.wrong("%v", err)
+			return site
+		}
+		site = completed
+	}
+	c.choice(site, info)
 	c.shared(site, f, about)
+	return site
 }
 
 func queueOf(info gat.QueueInfo) *QueueCheck {
@@ -43,11 +53,11 @@ func queueOf(info gat.QueueInfo) *QueueCheck {
 // choice checks that the site's queue, account and wall time are acceptable to the scheduler.
 func (c *SiteCheck) choice(site *sites.Site, info gat.QueueInfo) {
 	if info.AccountNeeded && site.Account == "" {
-		hint := `account = "..."`
+		advice := "add --set " + site.Name + ".account=NAME"
 		if len(info.Accounts) > 0 {
-			hint = `account = "` + info.Accounts[0] + `"`
+			advice += "; your accounts there: " + strings.Join(info.Accounts, ", ")
 		}
-		c.wrong("jobs need an account; write %s", hint)
+		c.wrong("%s", hint.Add("jobs need an account", advice))
 	}
 	if site.Account != "" && len(info.Accounts) > 0 && !slices.Contains(info.Accounts, site.Account) {
 		c.wrong("the account %q is not one of yours: %s", site.Account, strings.Join(info.Accounts, ", "))

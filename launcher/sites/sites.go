@@ -174,21 +174,30 @@ func Find(dir, flag string) (path string, err error) {
 	if flag != "" {
 		return format.PathIn(dir, flag), nil
 	}
-	const name = "sites.toml"
-	here := format.PathIn(dir, name)
+	here := format.PathIn(dir, fileName)
 	if _, err := os.Lstat(here); err == nil {
 		if err := CheckOwnership(here); err != nil {
 			return "", fmt.Errorf("%s was not read, because it has commands that would run as you: %w; if you trust it, write --sites %s", here, err, here)
 		}
 		return here, nil
 	}
-	if config, err := os.UserConfigDir(); err == nil {
-		path := filepath.Join(config, "zorilla", name)
+	if path, err := UserFile(); err == nil {
 		if _, err := os.Lstat(path); err == nil {
 			return path, nil
 		}
 	}
 	return "", nil
+}
+
+const fileName = "sites.toml"
+
+// UserFile returns the path of the sites file in the user's configuration directory. The file may not exist.
+func UserFile() (string, error) {
+	config, err := os.UserConfigDir()
+	if err != nil {
+		return "", fmt.Errorf("find the sites file: %w", err)
+	}
+	return filepath.Join(config, "zorilla", fileName), nil
 }
 
 // Select returns the sites with the given names, in the order of the file. It returns all sites if names

@@ -10,6 +10,7 @@ _zorilla() {
 		*) COMPREPLY+=("${line%%$'\t'*}") ;;
 		esac
 	done < <("${COMP_WORDS[0]}" __complete "${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null)
+	[[ ${COMPREPLY[0]-} != *= ]] || compopt -o nospace 2>/dev/null
 	if [ -n "$files" ]; then
 		compopt -o filenames 2>/dev/null
 		while IFS= read -r line; do

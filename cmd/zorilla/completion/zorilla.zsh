@@ -10,7 +10,11 @@ _zorilla() {
 		*) found+=("${${line%%$'\t'*}//:/\\:}:${line#*$'\t'}") ;;
 		esac
 	done < <("${words[1]}" __complete "${(@)words[2,CURRENT]}" 2>/dev/null)
-	(( ${#found} )) && _describe zorilla found
+	(( ${#found} )) && if [[ ${words[CURRENT-1]} == --set && ${words[CURRENT]} != *=* ]]; then
+		_describe zorilla found -S ''
+	else
+		_describe zorilla found
+	fi
 	[[ -n $files ]] && _files
 }
 

@@ -1,5 +1,5 @@
-# Looks for Java as a pilot would, after the site's lines of setup, and for modules
-# that bring it. It makes nothing.
+# Finds Python, Java and the modules that provide Java, after running the site's setup
+# lines as a pilot would. It creates no files.
 # Arguments: the lines of setup (may be empty).
 
 # The command module is a function; where the login shell does not pass it on it is
@@ -19,6 +19,8 @@ if [ -n "$1" ]; then
 	set +e
 	trap - 0
 fi
+
+python3 -V 2>/dev/null </dev/null | sed -n '1s/^Python \([0-9][0-9.]*\).*/python \1/p'
 
 # version PROGRAM: what the release file of a Java says, or Java itself.
 version() {

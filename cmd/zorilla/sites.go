@@ -1,0 +1,95 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+const sitesHelp = `A site is a source of machines, such as an ssh host, a cluster or a cloud. The sites file lists
+your sites. It is sites.toml in the current directory, or else zorilla/sites.toml in your
+configuration directory.
+
+Commands:
+   add     log in to a site and add it to the sites file
+   list    show the sites file and its sites
+   check   log in to each site and report whether it is usable`
+
+func sitesCommand(stdout, stderr *os.File) *cli.Command {
+	return &cli.Command{
+		Name:        "sites",
+		Usage:       "add, list and check your sites",
+		UsageText:   "add|list|check [flags]",
+		Description: sitesHelp,
+		Subcommands: []*cli.Command{
+			addSiteCommand(stdout, stderr),
+			quits(listSitesCommand(stdout)),
+			checkCommand(stdout, stderr),
+		},
+		Action: func(c *cli.Context) error {
+			if c.Args().Present() {
+				return usage("zorilla sites", "unknown command %q; the commands are add, list and check", c.Args().First())
+			}
+			return usage("zorilla sites", "missing command: add, list or check")
+		},
+	}
+}
+
+// sitesFileFlag returns the definition of --sites for the subcommands of sites.
+func sitesFileFlag() cli.Flag {
+	return &cli.StringFlag{Name: "sites", Usage: "use `FILE` as the sites file", DefaultText: "as for run"}
+}
+
+func listSitesCommand(stdout *os.File) *cli.Command {
+	return &cli.Command{
+		Name:      "list",
+		Usage:     "show the sites file and its sites",
+		UsageText: "[flags]",
+		Description: `Prints the path of the sites file that zorilla run uses in this directory, and each site's URL and
+keys. It does not log in.
+
+Examples:
+   zorilla sites list
+
+Exit status: 0, also if there is no sites file; 2 if the file is invalid.`,
+		Flags: []cli.Flag{sitesFileFlag()},
+		Action: func(c *cli.Context) error {
+			if err := noArguments(c); err != nil {
+				return err
+			}
+			return listSites(c.String("sites"), terminal.PlainFile{File: stdout})
+		},
+	}
+}
+
+func listSites(flag string, out terminal.PlainFile) error {
+	path, err := sites.Find("", flag)
+	if err != nil {
+		return &usageError{err: err}
+	}
+	if path == "" {
+		fmt.Fprintln(out, hint.Add("there is no sites file, so zorilla run uses this machine", "add an ssh host or a cluster with: zorilla sites add HOST"))
+		return nil
+	}
+	file, err := sites.Read(path, provision.RulesOf(newCatalog()))
+	if err != nil {
+		return &usageError{err: err}
+	}
+	fmt.Fprintf(out, "sites file: %s\n\n", path)
+	table := terminal.NewTable(out, "SITE", "URL", "KEYS")
+	for _, site := range file.List {
+		var urls []string
+		for _, u := range site.URLs {
+			urls = append(urls, u.Redacted())
+		}
+		table.Row(site.Name, strings.Join(urls, ", "), dash(strings.Join(file.Settings(site), " ")))
+	}
+	return table.Flush()
+}

@@ -1,0 +1,321 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+	"golang.org/x/term"
+
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/check"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+const addSiteHelp = `Logs in, finds the scheduler, queues, accounts and cores, and appends a commented entry to the
+sites file. If there is no sites file, it creates one in your configuration directory. From then
+on, zorilla run without --site uses all sites of that file instead of this machine.
+
+HOST is what you would give to ssh, such as lab or me@head.example.org. If the host has a
+scheduler, jobs are submitted to it. A URL says exactly what to use: ssh://HOST is the host itself,
+slurm+ssh://HOST is its Slurm, and local: is this machine. NAME defaults to the host's name.
+
+On a terminal it asks for the queue and the account if there is a choice. Otherwise it uses the
+flags and the scheduler's defaults.
+
+Examples:
+   zorilla sites add lab
+   zorilla sites add das me@head.example.org --queue long --account physics
+   zorilla sites add here local: --set slots=4
+
+Exit status: 0 if the site was added; 1 if it is not usable or the file cannot be written; 2 for a
+mistake on the command line or in the sites file, or if the name is taken.`
+
+// maxAnswers is how often a question is asked before an invalid answer becomes an error.
+const maxAnswers = 3
+
+func addSiteCommand(stdout, stderr *os.File) *cli.Command {
+	set := setFlag()
+	set.Usage = "write `KEY=VALUE` into the entry, such as cores=16; may be repeated"
+	return &cli.Command{
+		Name:        "add",
+		Usage:       "log in to a site and add it to the sites file",
+		UsageText:   "[NAME] HOST|URL [flags]",
+		Description: addSiteHelp,
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "queue", Aliases: []string{"partition"}, Usage: "submit to `QUEUE`"},
+			&cli.StringFlag{Name: "account", Usage: "charge jobs to `ACCOUNT`"},
+			set,
+			sitesFileFlag(),
+			&cli.BoolFlag{Name: "no-check", DisableDefaultText: true, Usage: "add a URL without logging in"},
+		},
+		Action: func(c *cli.Context) error {
+			args, err := argumentsBetweenFlags(c)
+			if errors.Is(err, flag.ErrHelp) {
+				return cli.ShowCommandHelp(c.Lineage()[1], c.Command.Name)
+			}
+			if err != nil {
+				return usage(c.Command.HelpName, "%s", help.FlagMistake(c, err))
+			}
+			entry, err := entryOf(c, args)
+			if err != nil {
+				return err
+			}
+			return addSite(c, entry, stdout, stderr)
+		},
+	}
+}
+
+// argumentsBetweenFlags returns the arguments of a command, and stores the flags that follow them in c. The
+// cli library stops parsing flags at the first argument.
+func argumentsBetweenFlags(c *cli.Context) ([]string, error) {
+	flags := flag.NewFlagSet(c.Command.Name, flag.ContinueOnError)
+	flags.SetOutput(io.Discard)
+	for _, f := range c.Command.Flags {
+		define := flags.BoolFunc
+		if takesValue(f) {
+			define = flags.Func
+		}
+		for _, name := range f.Names() {
+			if f != cli.HelpFlag {
+				define(name, "", func(value string) error { return c.Set(f.Names()[0], value) })
+			}
+		}
+	}
+	var args []string
+	for rest := c.Args().Slice(); len(rest) > 0; rest = flags.Args() {
+		args = append(args, rest[0])
+		if err := flags.Parse(rest[1:]); err != nil {
+			return nil, err
+		}
+	}
+	return args, nil
+}
+
+// entryOf returns the entry that the command line describes.
+func entryOf(c *cli.Context, args []string) (*sites.Entry, error) {
+	var name, address string
+	switch len(args) {
+	case 1:
+		address = args[0]
+	case 2:
+		name, address = args[0], args[1]
+	default:
+		return nil, usage(c.Command.HelpName, "want a HOST or URL, optionally after a NAME")
+	}
+	if address == "local" && !newCatalog().IsHost(address) {
+		address = "local:"
+	}
+	path, err := sites.Find("", c.String("sites"))
+	if err == nil && path == "" {
+		path, err = sites.UserFile()
+	}
+	if err != nil {
+		return nil, &usageError{err: err}
+	}
+	entry, err := sites.NewEntry(path, name, address)
+	if err != nil {
+		return nil, &usageError{err: err}
+	}
+	if entry.Look && c.Bool("no-check") {
+		err := fmt.Errorf("--no-check needs a URL, because only a login shows whether %s has a scheduler", address)
+		return nil, &usageError{err: hint.Errorf(err, "write %s or slurm+%[1]s", entry.URL)}
+	}
+	entry.Settings = c.StringSlice("set")
+	for _, key := range []string{"queue", "account"} {
+		if c.IsSet(key) {
+			entry.Settings = append(entry.Settings, key+"="+c.String(key))
+		}
+	}
+	return entry, nil
+}
+
+func addSite(c *cli.Context, entry *sites.Entry, stdout, stderr *os.File) error {
+	catalog := newCatalog()
+	site, err := entry.Site(provision.RulesOf(catalog))
+	if err != nil {
+		return &usageError{err: err}
+	}
+	screen := terminal.NewScreen(stdout, stderr, false)
+	asker := terminal.NewAsker(screen)
+	defer asker.Close()
+	ctx, stop := interruptible(c.Context, screen, asker, "the site was not added")
+	defer stop()
+	out := terminal.PlainFile{File: stdout}
+
+	if !c.Bool("no-check") {
+		v := &interview{entry: entry, out: out}
+		if term.IsTerminal(int(os.Stdin.Fd())) && terminal.HaveTerminal() {
+			v.ask = asker.Ask
+		}
+		screen.Printf("checking %s", site.URLs[0].Redacted())
+		found := check.Sites(ctx, []*sites.Site{site}, check.Options{
+			Access:   sites.Access{Backends: catalog.Backends(), Ask: asker.Ask, Notify: func(text string) { screen.Printf("%s", text) }},
+			Complete: func(site *sites.Site, q *check.QueueCheck) (*sites.Site, error) { return v.complete(ctx, site, q) },
+		})[0]
+		if ctx.Err() != nil {
+			return exitStatus(record.ExitInterrupted)
+		}
+		if !found.Usable {
+			return &failure{fmt.Errorf("site %s was not added: %s", entry.Name, strings.Join(found.Wrong, "\n")), exitUnusable}
+		}
+		for _, text := range found.Warnings {
+			screen.Printf("warning: %s", text)
+		}
+		entry.Look, entry.Comments = false, factsOf(found, time.Now())
+		printWrapped(out, "", "found "+summaryOf(found))
+	}
+
+	text, err := entry.Append(ctx, provision.RulesOf(newCatalog()))
+	if err != nil {
+		return &failure{fmt.Errorf("site %s was not added: %w", entry.Name, err), exitUnusable}
+	}
+	printAdded(out, entry, text)
+	return nil
+}
+
+// An interview completes the entry of a site that has a scheduler.
+type interview struct {
+	entry *sites.Entry
+	out   io.Writer
+	ask   gat.Asker // nil if there is no terminal
+}
+
+// complete implements [check.Options.Complete]. It records the scheduler in the entry, and chooses the
+// queue and the account unless they are set.
+func (v *interview) complete(ctx context.Context, site *sites.Site, q *check.QueueCheck) (*sites.Site, error) {
+	if v.entry.Look {
+		v.entry.URL, v.entry.Look = site.URLs[0].String(), false
+	}
+	if len(q.Queues) > 0 {
+		printWrapped(v.out, "", schedulerOf(q)+" has these queues:")
+		printQueues(v.out, q.Queues)
+	}
+	for _, question := range check.Questions(site, q) {
+		answer, err := v.answer(ctx, question)
+		if err != nil {
+			return nil, err
+		}
+		if answer != "" {
+			v.entry.Settings = append(v.entry.Settings, question.Key+"="+answer)
+		}
+	}
+	return v.entry.Site(provision.RulesOf(newCatalog()))
+}
+
+// answer returns the value for the key of a question, or "" for the scheduler's default.
+func (v *interview) answer(ctx context.Context, q check.Question) (string, error) {
+	choices := format.Shortened(strings.Join(q.Choices, ", "), reportWidth*2)
+	switch {
+	case q.Required && len(q.Choices) == 1:
+		return q.Choices[0], nil
+	case q.Required && v.ask == nil:
+		err := fmt.Errorf("the scheduler has no default %s for you", q.Key)
+		if choices == "" {
+			return "", hint.Errorf(err, "add --%s NAME", q.Key)
+		}
+		return "", hint.Errorf(err, "add --%s with one of: %s", q.Key, choices)
+	case v.ask == nil:
+		return "", nil
+	}
+	prompt := "Which " + q.Key + " should jobs use"
+	if choices != "" {
+		prompt += " (" + choices + ")"
+	}
+	prompt += "?"
+	if !q.Required {
+		prompt += " [" + cmp.Or(q.Default, "the scheduler's default") + "]"
+	}
+	for range maxAnswers {
+		answer, err := v.ask(ctx, "", terminal.Plain(prompt), false)
+		if err != nil {
+			return "", fmt.Errorf("ask for the %s: %w", q.Key, err)
+		}
+		answer = strings.TrimSpace(answer)
+		if answer == "" && !q.Required || answer != "" && (choices == "" || slices.Contains(q.Choices, answer)) {
+			return answer, nil
+		}
+		fmt.Fprintf(v.out, "%q is not a valid %s\n", answer, q.Key)
+	}
+	return "", fmt.Errorf("no valid %s was chosen", q.Key)
+}
+
+// summaryOf describes a checked site in one phrase.
+func summaryOf(s check.SiteCheck) string {
+	var parts []string
+	if s.Queue != nil {
+		parts = append(parts, schedulerOf(s.Queue))
+	}
+	if s.Platform != "" {
+		host := "a host"
+		if s.Queue != nil {
+			host = "a login node"
+		}
+		parts = append(parts, fmt.Sprintf("%s with %s, %d %s and %s of memory", host, s.Platform, s.Cores, format.Plural(s.Cores, "core"), size(s.Memory)))
+	}
+	return cmp.Or(strings.Join(parts, " and "), s.URL)
+}
+
+// factsOf returns the comments for the entry of a checked site.
+func factsOf(s check.SiteCheck, now time.Time) []string {
+	facts := []string{fmt.Sprintf("Found on %s: %s.", now.Format(time.DateOnly), summaryOf(s))}
+	if s.Queue == nil {
+		return facts
+	}
+	var queues []string
+	for _, q := range s.Queue.Queues {
+		if q.Usable {
+			queues = append(queues, fmt.Sprintf("%s (time limit: %s)", q.Name, limitOf(q)))
+		}
+	}
+	if len(queues) > 0 {
+		facts = append(facts, "Your queues: "+strings.Join(queues, ", ")+".")
+	}
+	if len(s.Queue.Accounts) > 0 {
+		facts = append(facts, "Your accounts: "+strings.Join(s.Queue.Accounts, ", ")+".")
+	}
+	return facts
+}
+
+// printAdded prints the keys of a new entry, and explains how it changes later commands.
+func printAdded(out io.Writer, entry *sites.Entry, text string) {
+	fmt.Fprintf(out, "added site %s to %s:\n", entry.Name, entry.Path)
+	for line := range strings.Lines(text) {
+		if line != "\n" && !strings.HasPrefix(line, "#") {
+			fmt.Fprint(out, "  "+line)
+		}
+	}
+	try := []string{"zorilla", "run", "--site", entry.Name, "hostname"}
+	if isDefaultSitesFile(entry.Path) {
+		fmt.Fprintln(out, `zorilla run without --site now uses all sites of this file; "--site local:" selects this machine`)
+	} else {
+		try = slices.Insert(try, 2, "--sites", entry.Path)
+	}
+	fmt.Fprintln(out, "try it with:", shellquote.JoinReadable(try))
+}
+
+// isDefaultSitesFile reports whether commands in the current directory use the file at path without --sites.
+func isDefaultSitesFile(path string) bool {
+	found, err := sites.Find("", "")
+	if err != nil {
+		return false
+	}
+	a, errA := os.Stat(found)
+	b, errB := os.Stat(path)
+	return errA == nil && errB == nil && os.SameFile(a, b)
+}
