@@ -14,6 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
@@ -27,7 +28,7 @@ type Backend struct {
 	users map[gsi.Paths]*gsi.User
 }
 
-// New returns a backend that has read no key yet.
+// New returns a Backend. It reads the user's key at the first login.
 func New() *Backend {
 	return &Backend{getenv: os.Getenv, now: time.Now, timeout: time.Minute,
 		lock: make(chan struct{}, 1), users: make(map[gsi.Paths]*gsi.User)}
@@ -58,15 +59,17 @@ var plainName = lazyregexp.New(`^\w[\w.-]*$`)
 func parseURL(u *url.URL) (service, error) {
 	s := service{host: u.Hostname(), port: cmp.Or(u.Port(), "2119"), name: cmp.Or(strings.Trim(u.Path, "/"), "jobmanager")}
 	if port, err := strconv.ParseUint(s.port, 10, 16); err != nil || port == 0 || s.host == "" || !plainName.MatchString(s.name) || u.Fragment != "" {
-		return s, errors.New("write gram://HOST[:PORT]/SERVICE, such as gram://grid.example.org/jobmanager-slurm")
+		return s, hint.Errorf(errors.New("invalid GRAM URL"), "write gram://HOST[:PORT]/SERVICE, such as gram://grid.example.org/jobmanager-slurm")
 	}
 	if u.User != nil {
-		return s, errors.New("your certificate says who you are: remove the user from the URL")
+		err := errors.New("a GRAM URL cannot contain a user name, because your certificate identifies you")
+		return s, hint.Errorf(err, "write gram://%s%s", u.Host, u.EscapedPath())
 	}
 	if u.RawQuery != "" {
 		var ok bool
 		if s.pe, ok = strings.CutPrefix(u.RawQuery, "pe="); !ok || !plainName.MatchString(s.pe) {
-			return s, errors.New("the only option is ?pe=NAME, Grid Engine's parallel environment for the cores of one node")
+			err := fmt.Errorf("invalid option %q in the GRAM URL", u.RawQuery)
+			return s, hint.Errorf(err, "write ?pe=NAME to select a parallel environment of Grid Engine; there are no other options")
 		}
 	} else if strings.Contains(s.name, "sge") {
 		s.pe = "smp"
@@ -74,7 +77,8 @@ func parseURL(u *url.URL) (service, error) {
 	return s, nil
 }
 
-// Open checks that the gatekeeper knows the user and the service. It starts nothing there.
+// Open checks that the gatekeeper accepts the user's certificate and offers the service. It starts no
+// process at the site.
 func (b *Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	s, err := parseURL(t.URL)
 	if err != nil {
@@ -98,11 +102,11 @@ func (b *Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	if l.owner, err = l.trust.Owner(proxy.Chain, b.now()); err != nil {
 		return nil, err
 	}
-	l.how = fmt.Sprintf("certificate %q", gsi.Subject(l.owner))
+	l.authInfo = fmt.Sprintf("certificate %q", gsi.Subject(l.owner))
 	if paths.Proxy != "" {
-		l.how += ", proxy " + paths.Proxy
+		l.authInfo += ", proxy " + paths.Proxy
 	}
-	l.life, l.end = context.WithCancel(context.Background())
+	l.ctx, l.cancel = context.WithCancel(context.Background())
 	if err := l.ping(ctx, proxy); err != nil {
 		defer l.Close()
 		if errors.Is(err, errRejected) {

@@ -11,14 +11,15 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 )
 
-// BenchmarkGRAMSubmit compares submissions to Slurm with those of globusrun, and times 40 at once.
-// It takes many rounds: the gatekeeper makes an RSA key for each job, in a time that varies widely.
+// BenchmarkGRAMSubmit compares the time of a submission to Slurm with that of globusrun, and times 40
+// concurrent submissions. It needs many rounds, because the gatekeeper generates an RSA key for each job
+// and the time for that varies widely.
 func BenchmarkGRAMSubmit(b *testing.B) {
 	const rounds = 30
 	s := realSite(b, testbed.Slurm)
 	s.useProxy(time.Hour)
 	client := s.grid.Plain
-	gatekeeper.Start(b, client, s.ca) // for its CA directory
+	gatekeeper.Start(b, client, s.ca) // creates the CA directory that globusrun needs
 	proxy, err := os.ReadFile(s.env["X509_USER_PROXY"])
 	s.check(err)
 	s.check(client.WriteFile("/tmp/x509up_u0", proxy, 0o600))
@@ -26,7 +27,7 @@ func BenchmarkGRAMSubmit(b *testing.B) {
 		_, err := client.Exec(b.Context(), append([]string{"GLOBUS_HOSTNAME=" + client.Addr, "X509_USER_PROXY=/tmp/x509up_u0"}, argv...)...)
 		s.check(err)
 	}
-	globus("rm", "/etc/grid-security/hostcert.pem", "/etc/grid-security/hostkey.pem") // root would use these
+	globus("rm", "/etc/grid-security/hostcert.pem", "/etc/grid-security/hostkey.pem") // globusrun would use the host's credentials, because it runs as root
 	connections := s.countConnections()
 	l := s.open()
 	spec := gat.JobSpec{Argv: []string{"/bin/true"}, Files: []gat.JobFile{host.Program{}.File()}, Resources: gat.Resources{Queue: "down"}}

@@ -24,10 +24,10 @@ const (
 )
 
 func (c Code) Error() string {
-	return fmt.Sprintf("GRAM error %d: %s", int(c), cmp.Or(meanings[c], "its meaning is not known"))
+	return fmt.Sprintf("GRAM error %d: %s", int(c), cmp.Or(descriptions[c], "unknown error code"))
 }
 
-const fullDisk = "a disk may be full there, or your home directory over its quota"
+const diskFullHint = "check that the site's disks have free space and that your home directory there is below its quota"
 
 // explain returns the code as an error with a class and a hint. The detail may be text from the site.
 func (c Code) explain(detail string) error {
@@ -41,49 +41,49 @@ func (c Code) explain(detail string) error {
 	case 6, 7, 162, 164, 165, 167:
 		e.Class = gat.Denied
 	case 131:
-		e.Class, e.Hint = gat.Denied, "run grid-proxy-init; if the proxy is new, compare this machine's clock with the site's"
+		e.Class, e.Hint = gat.Denied, "run grid-proxy-init; if the proxy is new, compare the output of `date -u` here and at the site"
 	case 93:
-		e.Class, e.Hint = gat.NotFound, "usual names are jobmanager-slurm, jobmanager-sge and jobmanager-fork"
+		e.Class, e.Hint = gat.NotFound, "end the URL with the name of the site's job manager, such as /jobmanager-slurm, /jobmanager-sge or /jobmanager-fork"
 	case 1, 36, 48, 134, 138, 147, 148:
-		e.Class, e.Hint = gat.Invalid, `check the site's "native"`
+		e.Class, e.Hint = gat.Invalid, "correct the RSL attributes with --set native=NAME=VALUE"
 	case 14, 35, 37, 38, 87, 102:
 		e.Class = gat.Invalid
 	case 17, 24:
-		e.Hint = "check the site's queue, account, cores, memory and walltime; else " + fullDisk
+		e.Hint = "check the queue, account, cores, memory and walltime that the job requests; also " + diskFullHint
 	case 22, 28, 29, 30, 47, 75, 76, 123, 158:
-		e.Hint = fullDisk
+		e.Hint = diskFullHint
 	}
 	return e
 }
 
-var meanings = map[Code]string{
+var descriptions = map[Code]string{
 	1:   "the job manager does not know an attribute of the job",
 	2:   "the request is invalid",
-	3:   "the site lacks the resources",
+	3:   "the site has too few resources",
 	4:   "the job's directory does not exist",
 	5:   "the job's program does not exist",
 	6:   "the account has too little credit",
 	7:   "the site does not authorize you",
 	8:   "you cancelled the job",
 	9:   "the site cancelled the job",
-	10:  "a message was not transferred",
+	10:  "the transfer of a message failed",
 	11:  "the job's input file does not exist",
 	12:  "the connection failed",
 	13:  "the job's max_time is invalid",
 	14:  "the job's count is invalid",
 	15:  "the job's description is empty",
 	16:  "the job manager cannot listen on a port",
-	17:  "the scheduler refused the job, or could not start it",
+	17:  "the scheduler rejected the job, or could not start it",
 	18:  "the job's paradyn is invalid",
 	19:  "the job's job_type is invalid",
 	20:  "the job's gram_my_job is invalid",
 	21:  "the scheduler's adapter cannot find its arguments",
 	22:  "the job manager cannot create its files",
 	23:  "the job has an invalid state",
-	24:  "the scheduler refused the job, or its adapter gave an invalid answer",
-	25:  "the scheduler's adapter gave an invalid status",
+	24:  "the scheduler rejected the job, or its adapter returned an invalid response",
+	25:  "the scheduler's adapter returned an invalid status",
 	26:  "the job manager does not support this job_type",
-	27:  "the job manager does not implement this",
+	27:  "the job manager does not implement the request",
 	28:  "the job manager cannot write the job's script",
 	29:  "the job manager cannot find your proxy",
 	30:  "the job manager cannot open your proxy",
@@ -105,7 +105,7 @@ var meanings = map[Code]string{
 	46:  "the job manager got invalid arguments",
 	47:  "the gatekeeper cannot run the job manager",
 	48:  "the RSL cannot be parsed",
-	49:  "the site speaks another version of GRAM",
+	49:  "the site uses a different version of the GRAM protocol",
 	50:  "the job's arguments cannot be evaluated",
 	51:  "the job's count cannot be evaluated",
 	52:  "the job's directory cannot be evaluated",
@@ -165,9 +165,9 @@ var meanings = map[Code]string{
 	106: "the scheduler's adapter is not executable",
 	107: "the signal did not reach the job",
 	108: "the job manager does not know the signal",
-	109: "the scheduler gave no job identifier",
-	110: "the job manager waits for the commit",
-	111: "the commit did not come in time",
+	109: "the scheduler returned no job ID",
+	110: "the job manager is waiting for the commit signal",
+	111: "the job manager timed out waiting for the commit signal",
 	112: "the job's save_state cannot be evaluated",
 	113: "the job's restart cannot be evaluated",
 	114: "the job's two_phase cannot be evaluated",
@@ -180,14 +180,14 @@ var meanings = map[Code]string{
 	121: "the job has no state file",
 	122: "the job manager cannot read the job's state file",
 	123: "the job manager cannot write the job's state file",
-	124: "the job's old manager still runs",
-	125: "the job manager's lifetime is over",
+	124: "the job's previous job manager is still running",
+	125: "the job manager reached its time limit",
 	126: "the job manager does not know whether the job was submitted",
 	127: "the job's remote_io_url cannot be evaluated",
 	128: "the job manager cannot write the file for remote_io_url",
-	129: "standard output or error has another size",
-	130: "the job manager was stopped, and the job goes on",
-	131: "your proxy has expired, or does so within ten minutes",
+	129: "the size of standard output or standard error differs from the expected size",
+	130: "the job manager was stopped, but the job is still running",
+	131: "your proxy certificate has expired, or expires within ten minutes",
 	132: "the old job manager did not submit the job",
 	133: "the job manager expects no commit",
 	134: "an attribute for the scheduler cannot be evaluated",

@@ -20,10 +20,10 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// These tests need servers that misbehave as no real one can be told to.
+// These tests use fake servers, because a real gatekeeper cannot be made to misbehave in these ways.
 
-// serve answers connections to an address under an identity.
-func (s *site) serve(address string, as gatekeeper.Identity, talk func(net.Conn)) {
+// serve starts a TLS server with the given identity, and routes the site's connections to address there.
+func (s *site) serve(address string, as gatekeeper.Identity, handle func(net.Conn)) {
 	config := &tls.Config{ClientAuth: tls.RequireAnyClientCert, Certificates: []tls.Certificate{{Certificate: [][]byte{as.Cert.Raw}, PrivateKey: as.Key}}}
 	listener, err := tls.Listen("tcp", "127.0.0.1:0", config)
 	s.check(err)
@@ -36,7 +36,7 @@ func (s *site) serve(address string, as gatekeeper.Identity, talk func(net.Conn)
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
 			wg.Go(func() {
 				defer conn.Close()
-				talk(conn)
+				handle(conn)
 				io.Copy(io.Discard, conn)
 			})
 		}
@@ -58,7 +58,7 @@ func response(fields string) string {
 	return fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 }
 
-// answering returns a site whose gatekeeper gives one answer to all submissions.
+// answering returns a site whose gatekeeper sends the same response to every submission.
 func answering(t *testing.T, answer string) *site {
 	s := newSite(t, "grid", "fork")
 	s.useProxy(time.Hour)
@@ -81,32 +81,35 @@ func TestGatekeeperHangs(t *testing.T) {
 	s.useProxy(time.Hour)
 	s.serve("grid:2119", s.ca.Issue(t, "host/grid"), func(c net.Conn) { c.Write([]byte{0}) })
 	s.backend = gram.NewWith(s.env, time.Now, 200*time.Millisecond)
-	s.refused(gat.Transient, "no answer within 200ms")
+	s.wantIs(s.refused(gat.Transient, "200ms"), gram.ErrTimeout)
 }
 
 func TestGatekeeperSendsGarbage(t *testing.T) {
-	for name, c := range map[string]struct{ answer, says string }{
-		"no HTTP":      {"\x1b[2Jwelcome", "not GRAM"},
-		"no status":    {response("\x1b[2J"), "not GRAM"},
-		"no contact":   {response("status: 110"), "job contact"},
-		"bad contact":  {response("status: 110\r\njob-manager-url: file:///etc/passwd"), "job contact"},
-		"endless head": {"HTTP/1.1 200 OK\r\n" + strings.Repeat("x", 1<<20), "lost"},
-		"endless body": {response(strings.Repeat("x", 1<<20)), "lost"},
-		"redirect":     {"HTTP/1.1 307 Go\r\nLocation: https://elsewhere/\r\n\r\n", "HTTP status 307"},
-		"unknown code": {response("status: 999\r\ngt3-failure-message: \x1b[2J"), "GRAM error 999"},
+	for name, c := range map[string]struct {
+		answer string
+		want   error
+	}{
+		"no HTTP":      {"\x1b[2Jwelcome", gram.ErrNotGRAM},
+		"no status":    {response("\x1b[2J"), gram.ErrNotGRAM},
+		"no contact":   {response("status: 110"), gram.ErrNotGRAM},
+		"bad contact":  {response("status: 110\r\njob-manager-url: file:///etc/passwd"), gram.ErrNotGRAM},
+		"endless head": {"HTTP/1.1 200 OK\r\n" + strings.Repeat("x", 1<<20), gram.ErrResponseLost},
+		"endless body": {response(strings.Repeat("x", 1<<20)), gram.ErrResponseLost},
+		"redirect":     {"HTTP/1.1 307 Go\r\nLocation: https://elsewhere/\r\n\r\n", gram.Code(47)},
+		"unknown code": {response("status: 999\r\ngt3-failure-message: \x1b[2J"), gram.Code(999)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := answering(t, c.answer)
 			ids, err := s.open().Submit(t.Context(), script("true"))
-			s.wantError(err, c.says)
+			s.wantIs(err, c.want)
 			if text := fmt.Sprint(err); len(ids) > 0 || len(text) > 500 || strings.Contains(text, "\x1b") {
-				t.Errorf("got %q and the error %.600q", ids, text)
+				t.Errorf("got the jobs %q and the error %.600q; want no jobs and a short, printable error", ids, text)
 			}
 		})
 	}
 }
 
-// contact names the gatekeeper's host as only its own site does.
+// contact is a response whose job contact has a host name that resolves only inside the site.
 const contact = "status: 110\r\njob-manager-url: https://inner:4000/1/2/"
 
 func TestContactOfAnotherIdentity(t *testing.T) {
@@ -114,22 +117,22 @@ func TestContactOfAnotherIdentity(t *testing.T) {
 		s := answering(t, response(contact))
 		s.serve("grid:4000", s.ca.Issue(t, name), func(c net.Conn) {
 			if n, _ := c.Read(make([]byte, 1)); n > 0 {
-				t.Errorf("%s got a request", name)
+				t.Errorf("the server with the identity %s received a request", name)
 			}
 		})
 		_, err := s.open().Submit(t.Context(), script("true"))
-		s.wantError(err, name, "not for you")
+		checkMessage(t, name, err)
 	}
 }
 
 func TestContactUnreachable(t *testing.T) {
 	s := answering(t, response(contact))
 	_, err := s.open().Submit(t.Context(), script("true"))
-	s.wantError(err, "inner:4000", "firewalls")
+	s.wantError(err, "inner:4000", "GLOBUS_TCP_PORT_RANGE")
 }
 
-// A job whose commit is never answered may run, so the caller must get it.
-func TestCommitUnanswered(t *testing.T) {
+// A job may run even if its commit gets no reply, so Submit must return its ID.
+func TestUnansweredCommitReturnsJob(t *testing.T) {
 	s := answering(t, response(contact))
 	s.serve("grid:4000", s.user, func(c net.Conn) {
 		http.ReadRequest(bufio.NewReader(c))
@@ -138,7 +141,7 @@ func TestCommitUnanswered(t *testing.T) {
 	s.submit(s.open(), script("true"))
 }
 
-func TestFewConnections(t *testing.T) {
+func TestConnectionLimit(t *testing.T) {
 	s := answering(t, response("status: 3"))
 	most := s.countConnections()
 	l := s.open()
@@ -147,6 +150,6 @@ func TestFewConnections(t *testing.T) {
 		wg.Go(func() { l.Submit(t.Context(), script("true")) })
 	}
 	if wg.Wait(); *most > 4 {
-		t.Errorf("%d connections at a time, want at most 4", *most)
+		t.Errorf("%d concurrent connections, want at most 4", *most)
 	}
 }

@@ -35,9 +35,9 @@ const (
 )
 
 const (
-	maxJobs    = 4 * gat.MaxCount // maximum number of jobs that a login caches
-	endTime    = 10 * time.Second // timeout for the commit of a job's end
-	stopBefore = 10 * time.Minute // a job manager stops this long before its proxy expires
+	maxJobs          = 4 * gat.MaxCount // maximum number of jobs that a login caches
+	endCommitTimeout = 10 * time.Second // timeout for the commit of a job's end
+	stopBefore       = 10 * time.Minute // a job manager stops this long before its proxy expires
 )
 
 // contactForm matches a job contact and captures its address and path.
@@ -51,11 +51,11 @@ type job struct {
 	contact gat.JobID // current contact; a restarted job manager has another port
 	expires time.Time // expiry of the job's proxy; zero if another login submitted the job
 	status  gat.JobStatus
-	over    bool // the job has ended, or the site does not know it
+	ended   bool // the job has ended, or the site does not know it
 }
 
-// with calls f with the job locked. It does nothing if id is not a GRAM job contact.
-func (l *login) with(ctx context.Context, id gat.JobID, f func(*job) error) error {
+// withJob calls f with the job locked. It does nothing if id is not a GRAM job contact.
+func (l *login) withJob(ctx context.Context, id gat.JobID, f func(*job) error) error {
 	if !contactForm.MatchString(string(id)) {
 		return nil
 	}
@@ -80,10 +80,10 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 	all := make([]gat.JobStatus, len(ids))
 	err := each(ctx, len(ids), func(i int) error {
 		all[i] = gat.JobStatus{ID: ids[i], Exit: -1}
-		return l.with(ctx, ids[i], func(j *job) error {
+		return l.withJob(ctx, ids[i], func(j *job) error {
 			err := j.update(ctx, queryStatus)
 			all[i] = j.status
-			if err == nil && !j.over {
+			if err == nil && !j.ended {
 				j.renew(ctx)
 			}
 			return err
@@ -99,7 +99,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 	errs := make([]error, len(ids))
 	err := each(ctx, len(ids), func(i int) error {
-		errs[i] = l.with(ctx, ids[i], func(j *job) error { return j.cancel(ctx) })
+		errs[i] = l.withJob(ctx, ids[i], func(j *job) error { return j.cancel(ctx) })
 		return nil
 	})
 	return cmp.Or(append(errs, err)...)
@@ -111,7 +111,7 @@ func (j *job) cancel(ctx context.Context) error {
 		return refusal
 	}
 	// The job may have ended by itself.
-	if err := j.update(ctx, queryStatus); err != nil || j.over {
+	if err := j.update(ctx, queryStatus); err != nil || j.ended {
 		return err
 	}
 	if errors.Is(refusal, codeWrongState) && j.restart(ctx) == nil { // the job's manager had stopped
@@ -127,7 +127,7 @@ func (j *job) request(query string) *request {
 
 // update sends a query and records the job's state. It restarts the job manager if that is unreachable.
 func (j *job) update(ctx context.Context, query string) error {
-	if j.over {
+	if j.ended {
 		return nil
 	}
 	r := j.request(query)
@@ -139,20 +139,20 @@ func (j *job) update(ctx context.Context, query string) error {
 	}
 	switch {
 	case errors.Is(err, codeNoStateFile), answer.failure == codeNoJob:
-		j.status.State, j.status.Reason, j.over = gat.Unknown, "", true
+		j.status.State, j.status.Reason, j.ended = gat.Unknown, "", true
 	case err != nil:
 		return err
 	case answer.failure != 0:
 		return answer.failure.explain(answer.detail)
 	default:
-		j.note(ctx, answer)
+		j.recordState(ctx, answer)
 	}
 	return nil
 }
 
-// note records the job's state from answer. If the job has ended, note commits the end so that the site
+// recordState records the job's state from answer. If the job has ended, note commits the end so that the site
 // can remove the job.
-func (j *job) note(ctx context.Context, answer reply) {
+func (j *job) recordState(ctx context.Context, answer reply) {
 	st := gat.JobStatus{ID: j.status.ID, Exit: -1}
 	switch answer.status {
 	case stateUnsubmitted, stateStageIn, statePending:
@@ -176,10 +176,10 @@ func (j *job) note(ctx context.Context, answer reply) {
 	default:
 		st.State, st.Reason = gat.Held, fmt.Sprintf("unknown GRAM state %d", answer.status)
 	}
-	j.status, j.over = st, st.State.Final()
-	if j.over {
-		// If this fails the site removes the job after commitTime.
-		j.repeat(ctx, queryCommitEnd, endTime, func(r reply) bool { return r.failure == codeWrongState })
+	j.status, j.ended = st, st.State.Final()
+	if j.ended {
+		// If this fails the site removes the job after commitTimeout.
+		j.pollWhile(ctx, queryCommitEnd, endCommitTimeout, func(r reply) bool { return r.failure == codeWrongState })
 	}
 }
 

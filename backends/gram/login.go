@@ -23,25 +23,25 @@ type login struct {
 	dial    gat.DialFunc
 	slots   chan struct{} // a semaphore for connections
 
-	user  *gsi.User
-	owner *x509.Certificate // the user's certificate
-	trust *gsi.Trust
-	how   string
+	user     *gsi.User
+	owner    *x509.Certificate // the user's certificate
+	trust    *gsi.Trust
+	authInfo string
 
-	life context.Context // cancelled by Close
-	end  context.CancelFunc
+	ctx    context.Context // cancelled by Close
+	cancel context.CancelFunc
 
 	mu   sync.Mutex
 	jobs map[gat.JobID]*job
 }
 
-func (l *login) Done() <-chan struct{}    { return l.life.Done() }
+func (l *login) Done() <-chan struct{}    { return l.ctx.Done() }
 func (l *login) Err() error               { return nil }
-func (l *login) How() string              { return l.how }
+func (l *login) How() string              { return l.authInfo }
 func (l *login) PollEvery() time.Duration { return time.Minute }
 
 func (l *login) Close() error {
-	l.end()
+	l.cancel()
 	return nil
 }
 
@@ -73,8 +73,8 @@ func (l *login) checkClock(ctx context.Context) error {
 		}
 	}
 	about := strings.TrimSuffix(high.Round(2*gsi.Backdate).String(), "0s")
-	return &gat.Error{Class: gat.Denied, Err: fmt.Errorf("this machine's clock is about %s ahead of the gatekeeper's", about),
-		Hint: `if "date -u" is wrong here, set the clock; else tell the site`}
+	return &gat.Error{Class: gat.Denied, Err: fmt.Errorf("this machine's clock is about %s ahead of the gatekeeper's clock", about),
+		Hint: "run `date -u`: if the time is wrong, set this machine's clock, otherwise contact the site's administrator"}
 }
 
 var (

@@ -49,14 +49,14 @@ func message(head, value string) string {
 }
 
 var (
-	errGarbage = errors.New("the answer is not GRAM")
-	errSilent  = errors.New("no answer")
+	errNotGRAM = errors.New("the server's response is not valid GRAM")
+	errTimeout = errors.New("the server did not respond")
 )
 
 // send sends a request and returns the reply. Requests to a job manager are retried if the reply is lost,
 // because they are idempotent and a commit cannot wait for the caller's retry.
 func (l *login) send(ctx context.Context, r *request) (_ reply, err error) {
-	if l.life.Err() != nil {
+	if l.ctx.Err() != nil {
 		return reply{}, gat.ErrClosed
 	}
 	if r.proxy == nil {
@@ -68,9 +68,9 @@ func (l *login) send(ctx context.Context, r *request) (_ reply, err error) {
 		return reply{}, err
 	}
 	defer func() { <-l.slots }()
-	ctx, cancel := context.WithTimeoutCause(ctx, l.backend.timeout, fmt.Errorf("%w within %v", errSilent, l.backend.timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, l.backend.timeout, fmt.Errorf("%w within %v", errTimeout, l.backend.timeout))
 	defer cancel()
-	defer context.AfterFunc(l.life, cancel)()
+	defer context.AfterFunc(l.ctx, cancel)()
 
 	client := &retryablehttp.Client{
 		HTTPClient: &http.Client{
@@ -95,7 +95,7 @@ func (l *login) send(ctx context.Context, r *request) (_ reply, err error) {
 		return reply{}, r.classify(err)
 	}
 	defer response.Body.Close()
-	if err := l.refusal(response.StatusCode); err != nil || r.kind == pinging {
+	if err := l.statusError(response.StatusCode); err != nil || r.kind == pinging {
 		return reply{}, err
 	}
 	body, _ := io.ReadAll(response.Body) // the body is already in memory
@@ -116,14 +116,15 @@ func (r *request) classify(err error) error {
 	case ok:
 		e = *known
 	case errors.Is(err, errRejected):
-		e.Class, e.Hint = gat.Denied, "the site may not trust your authority, or its clock differs from this machine's"
-	case errors.Is(err, errGarbage):
-		e.Class, e.Hint = gat.Permanent, "check the host and the port"
-	case errors.Is(err, errSilent) && r.sent && r.kind == submitting:
+		e.Class, e.Hint = gat.Denied, "check this machine's clock with `date -u`, and ask the site whether it trusts your certificate authority"
+	case errors.Is(err, errNotGRAM):
+		e.Class, e.Hint = gat.Permanent, "check the host and the port in the URL"
+	case errors.Is(err, errTimeout) && r.sent && r.kind == submitting:
 		// A job manager that cannot write its files hangs, and each retry would start another one.
-		e.Class, e.Hint = gat.Permanent, "the job manager does not start: "+fullDisk
+		e.Class, e.Hint = gat.Permanent, diskFullHint
+		e.Err = fmt.Errorf("the job manager did not start: %w", err)
 	case !r.sent && !r.kind.toGatekeeper():
-		e.Hint = "firewalls must let you reach the site's GLOBUS_TCP_PORT_RANGE too"
+		e.Hint = "ask the site to open the ports of its GLOBUS_TCP_PORT_RANGE in its firewalls"
 	}
 	if !r.kind.toGatekeeper() {
 		e.Err = fmt.Errorf("job manager at %s: %w", r.address, e.Err)
@@ -131,8 +132,8 @@ func (r *request) classify(err error) error {
 	return &e
 }
 
-// refusal returns the error for an HTTP status, or nil for 200.
-func (l *login) refusal(status int) error {
+// statusError returns the error for an HTTP status, or nil for 200.
+func (l *login) statusError(status int) error {
 	switch status {
 	case http.StatusOK:
 		return nil
@@ -173,7 +174,7 @@ func parseReply(body string) (reply, error) {
 	r := reply{number("status", -1), Code(number("failure-code", 0)), Code(number("job-failure-code", 0)), number("exit-code", -1),
 		fields["job-manager-url"], fields["gt3-failure-message"]}
 	if fields["protocol-version"] != "2" || r.status < 0 {
-		return r, fmt.Errorf("%w: %.60q", errGarbage, body)
+		return r, fmt.Errorf("%w: %.60q", errNotGRAM, body)
 	}
 	return r, nil
 }

@@ -13,11 +13,12 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/sge"
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
-// commitTime is how long a site waits for a commit, and how long it remembers a job that has
+// commitTimeout is how long a site waits for a commit, and how long it remembers a job that has
 // ended. It is longer than the time between two polls.
-const commitTime = 150 * time.Second
+const commitTimeout = 150 * time.Second
 
 // One-line shell commands.
 const (
@@ -67,11 +68,13 @@ func quote(values ...string) string {
 func (s service) describe(want gat.Resources, script string) (rsl, error) {
 	switch {
 	case want.Shape == gat.Multi:
-		return nil, errors.New(`a GRAM job has one node: remove shape = "multi"`)
+		return nil, hint.Errorf(errors.New("GRAM does not support jobs with several nodes"), "remove the site's setting shape=multi")
 	case want.Constraint != "" || want.Exclusive:
-		return nil, errors.New(`GRAM cannot ask for "constraint" or "exclusive": choose a queue, or write the site's own attributes as native = ["NAME=VALUE"]`)
+		return nil, hint.Errorf(errors.New("GRAM cannot request a node constraint or exclusive nodes"),
+			"remove that setting, and use --set queue=NAME or pass the site's own RSL attribute with --set native=NAME=VALUE")
 	case want.GPUs > 0 && want.Queue == "" && len(want.Native) == 0:
-		return nil, errors.New(`GRAM cannot ask for GPUs: choose a queue that gives them, or write the site's own attribute as native = ["NAME=VALUE"]`)
+		return nil, hint.Errorf(errors.New("GRAM cannot request GPUs"),
+			"choose a GPU queue with --set queue=NAME, or pass the site's own RSL attribute with --set native=NAME=VALUE")
 	}
 	cores, memory := int64(max(1, want.Cores)), want.Memory
 	command, jobType, env := unpack, "single", "("+quote("GAT_SCRIPT", oneLine(script))+")"
@@ -102,14 +105,14 @@ func (s service) describe(want gat.Resources, script string) (rsl, error) {
 		r.add("project", want.Account)
 	}
 	r.add("save_state", "yes")
-	number("two_phase", int64(commitTime), int64(time.Second))
+	number("two_phase", int64(commitTimeout), int64(time.Second))
 	for _, attribute := range want.Native {
 		name, value, ok := strings.Cut(attribute, "=")
 		if !ok || !plainName.MatchString(name) {
-			return nil, fmt.Errorf("native %q: GRAM takes attributes of RSL, as NAME=VALUE", attribute)
+			return nil, fmt.Errorf("the native option %q is not an RSL attribute of the form NAME=VALUE", attribute)
 		}
 		if r.has(name) {
-			return nil, fmt.Errorf("native %q: the job has that attribute already", attribute)
+			return nil, fmt.Errorf("the native option %q sets an RSL attribute that is already set", attribute)
 		}
 		r.add(name, value)
 	}

@@ -3,10 +3,13 @@ package gram_test
 import (
 	"context"
 	"crypto/x509"
+	"errors"
+	"fmt"
 	"net"
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +23,8 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
+	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }
@@ -30,17 +35,17 @@ func long(t *testing.T) {
 	}
 }
 
-// site is a gatekeeper and a user who may submit to it.
+// A site is a gatekeeper and a user who may submit jobs to it.
 type site struct {
 	testing.TB
 	gat.Target
 	ca      *gatekeeper.CA
 	user    gatekeeper.Identity
 	env     map[string]string
-	ahead   time.Duration // the user's clock
+	ahead   time.Duration // how far the user's clock is ahead of the real time
 	backend *gram.Backend
 
-	grid *testbed.Grid // nil without daemons
+	grid *testbed.Grid // nil if the gatekeeper is a fake
 	host *testbed.Host
 }
 
@@ -55,7 +60,8 @@ func newSite(t testing.TB, host, service string) *site {
 
 const fork testbed.System = "fork"
 
-// realSite starts a real gatekeeper, with a cluster of one node behind it unless the system is fork.
+// realSite starts a real gatekeeper. Unless system is fork, the gatekeeper submits to a cluster with one
+// node.
 func realSite(t testing.TB, system testbed.System) *site {
 	var grid *testbed.Grid
 	var host *testbed.Host
@@ -87,17 +93,37 @@ func (s *site) open() gat.Login {
 	return l
 }
 
-func (s *site) refused(class gat.Class, says ...string) {
+// refused checks that a login fails with an error of the class that contains all the substrings.
+func (s *site) refused(class gat.Class, substrings ...string) error {
 	s.Helper()
-	s.Log(gattest.Refused(s, s.backend, s.Target, class, says...))
+	return gattest.Refused(s, s.backend, s.Target, class, substrings...)
 }
 
-func (s *site) wantError(err error, says ...string) {
+func (s *site) wantIs(err, want error) {
+	s.Helper()
+	if !errors.Is(err, want) {
+		s.Errorf("got error %v, want %v", err, want)
+	}
+}
+
+var timestamp = regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d UTC`)
+
+// checkMessage compares the cause and the hint of err with the golden file. Times become $TIME.
+func checkMessage(t testing.TB, label string, err error) {
+	t.Helper()
+	text := fmt.Sprint(err)
+	if e, ok := errors.AsType[*gat.Error](err); ok {
+		text = hint.Add(e.Err.Error(), e.Hint)
+	}
+	golden.Check(t, label, timestamp.ReplaceAllLiteralString(text, "$TIME"))
+}
+
+func (s *site) wantError(err error, substrings ...string) {
 	s.Helper()
 	s.Log(err)
-	for _, text := range says {
+	for _, text := range substrings {
 		if err == nil || !strings.Contains(err.Error(), text) {
-			s.Errorf("error %v, want one that says %q", err, text)
+			s.Errorf("got error %v, want one that contains %q", err, text)
 		}
 	}
 }
@@ -110,15 +136,15 @@ func (s *site) sh(script string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// script is a job whose output goes to what [site.output] reads.
+// script returns a job that runs a shell script. [site.output] returns the job's output.
 func script(text string) gat.JobSpec {
 	return gat.JobSpec{Argv: []string{"/bin/sh", "-c", text}, Stderr: "/home/alice/out"}
 }
 
-// output waits until jobs have written something.
+// output waits until a job has written output, and returns it.
 func (s *site) output() (text string) {
 	s.Helper()
-	s.eventually("a job writes", func() bool {
+	s.eventually("a job has written output", func() bool {
 		text = s.sh("cat /home/alice/out; true")
 		return text != ""
 	})
@@ -130,7 +156,7 @@ func (s *site) submit(l gat.Jobs, spec gat.JobSpec) gat.JobID {
 	ids, err := l.Submit(s.Context(), spec)
 	s.check(err)
 	if len(ids) != max(1, spec.Count) {
-		s.Fatalf("submitted %q", ids)
+		s.Fatalf("Submit returned the wrong number of jobs: %q", ids)
 	}
 	return ids[0]
 }
@@ -154,7 +180,7 @@ func (s *site) eventually(what string, holds func() bool) {
 		select {
 		case <-time.After(500 * time.Millisecond):
 		case <-late:
-			s.Fatalf("waited in vain until %s", what)
+			s.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
@@ -164,7 +190,7 @@ func (s *site) awaitNoJobs() {
 	s.eventually("the site has removed all jobs", func() bool { return len(gatekeeper.Jobs(s, s.host)) == 0 })
 }
 
-// useProxy writes a proxy that expires after some time, and names it in X509_USER_PROXY.
+// useProxy writes a proxy certificate that expires after left, and sets X509_USER_PROXY to its path.
 func (s *site) useProxy(left time.Duration) {
 	own := gsi.Credential{Chain: []*x509.Certificate{s.user.Cert}, Key: s.user.Key}
 	c, err := own.Proxy(s.user.Key, time.Now().Add(s.ahead-time.Hour), time.Now().Add(s.ahead+left))
@@ -174,7 +200,7 @@ func (s *site) useProxy(left time.Duration) {
 	s.env["X509_USER_PROXY"] = path
 }
 
-// wrapConnections passes the connections of later logins through a function.
+// wrapConnections applies wrap to every connection of later logins.
 func (s *site) wrapConnections(wrap func(net.Conn) net.Conn) {
 	dial := s.Dial
 	s.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -186,7 +212,7 @@ func (s *site) wrapConnections(wrap func(net.Conn) net.Conn) {
 	}
 }
 
-// countConnections returns a place that has the most connections that were open at a time.
+// countConnections returns a pointer to the highest number of connections that were open at the same time.
 func (s *site) countConnections() (most *int) {
 	var mu sync.Mutex
 	open, most := 0, new(int)

@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 )
 
-// handOverTime is how long a submission waits for the scheduler to accept or reject the job.
-const handOverTime = 20 * time.Second
+// schedulerTimeout is how long a submission waits for the scheduler to accept or reject the job.
+const schedulerTimeout = 20 * time.Second
 
 // Submit creates one GRAM job for each job of spec. Even with an error it returns the ID of every job that
 // may run, so the outcome is never uncertain.
@@ -23,7 +23,7 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 	}
 	r, err := l.service.describe(spec.Resources, dialect().Script(spec))
 	if size := len(jobMessage(r, "")); size >= maxMessage {
-		err = fmt.Errorf("the job has %d bytes with its files and input, and GRAM takes %d", size, maxMessage)
+		err = fmt.Errorf("the job is too large for GRAM: %d bytes including its files and input, and the limit is %d", size, maxMessage)
 	}
 	if err != nil {
 		return nil, &gat.Error{Class: gat.Invalid, Err: err}
@@ -39,11 +39,11 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 // each runs call for 0 to n-1, at most maxConnections at a time. After an error it starts no further
 // calls.
 func each(ctx context.Context, n int, call func(i int) error) error {
-	group, going := errgroup.WithContext(ctx)
+	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(maxConnections)
 	for i := range n {
 		group.Go(func() error {
-			if err := going.Err(); err != nil {
+			if err := groupCtx.Err(); err != nil {
 				return err
 			}
 			return call(i)
@@ -57,7 +57,7 @@ func (l *login) submit(ctx context.Context, r rsl) (gat.JobID, error) {
 	if err != nil {
 		return "", err
 	}
-	err = l.with(ctx, id, func(j *job) error {
+	err = l.withJob(ctx, id, func(j *job) error {
 		j.expires = expires
 		commit := j.request(queryCommit)
 		answer, err := l.send(ctx, commit)
@@ -93,31 +93,31 @@ func (l *login) propose(ctx context.Context, body string) (contact gat.JobID, ex
 	case code != 0 && code != codeAwaitsCommit:
 		err = code.explain(answer.detail)
 	case !contactForm.MatchString(answer.contact):
-		err = post.classify(fmt.Errorf("%w: job contact %.100q", errGarbage, answer.contact))
+		err = post.classify(fmt.Errorf("%w: invalid job contact %.100q", errNotGRAM, answer.contact))
 	}
 	return gat.JobID(answer.contact), post.delegated, err
 }
 
-// awaitScheduler returns an error if the scheduler refuses a job that was just committed.
-// Without an answer the job counts as submitted.
+// awaitScheduler returns an error if the scheduler rejects a job that was just committed. If no verdict
+// arrives in time, the job counts as submitted.
 func (j *job) awaitScheduler(ctx context.Context) error {
 	// A second commit has no effect. Unlike a status query, it never reports a failure without its code.
-	answer := j.repeat(ctx, queryCommit, handOverTime, func(r reply) bool { return r.status == stateUnsubmitted })
+	answer := j.pollWhile(ctx, queryCommit, schedulerTimeout, func(r reply) bool { return r.status == stateUnsubmitted })
 	if answer.status != stateFailed || answer.jobFailure == 0 {
 		return nil
 	}
-	j.note(ctx, answer)
+	j.recordState(ctx, answer)
 	return answer.jobFailure.explain(answer.detail)
 }
 
-// repeat sends a query with backoff for as long as early accepts the reply, up to limit. It returns the
-// zero reply after an error or when the limit is reached.
-func (j *job) repeat(ctx context.Context, query string, limit time.Duration, early func(reply) bool) reply {
+// pollWhile sends a query with backoff while pending returns true for the reply, for at most limit. It returns
+// the zero reply after an error or when the limit is reached.
+func (j *job) pollWhile(ctx context.Context, query string, limit time.Duration, pending func(reply) bool) reply {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	retry := backoff.Policy{First: 10 * time.Millisecond, Max: limit, Factor: 1.5}
 	for wait := retry.First; ; wait = retry.Next(wait) {
-		if answer, err := j.l.send(ctx, j.request(query)); err != nil || !early(answer) {
+		if answer, err := j.l.send(ctx, j.request(query)); err != nil || !pending(answer) {
 			return answer
 		}
 		if !backoff.Sleep(ctx, wait) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -22,9 +23,9 @@ import (
 
 const awkward = "a\"b'c\\d $(HOME) `id` )(x=y)\n#$ -q no\n\\n\\c%s é\xff"
 
-// A job gets its arguments and files unchanged, no process keeps the script, and the site
-// forgets the job.
-func TestJob(t *testing.T) {
+// A job receives its arguments and files unchanged, no process has the script in its environment, and the
+// site removes the job after it has ended.
+func TestJobGetsArgumentsAndFiles(t *testing.T) {
 	t.Parallel()
 	s := realSite(t, fork)
 	l := s.open()
@@ -33,7 +34,7 @@ func TestJob(t *testing.T) {
 	spec.Files = []gat.JobFile{{Name: "file", Mode: 0o600, Data: []byte("content")}}
 	id := s.submit(l, spec)
 	if len(gatekeeper.Jobs(t, s.host)) == 0 {
-		t.Error("the site keeps no state of the job")
+		t.Error("the site has no state files for the job")
 	}
 	s.await(l, id, gat.Done)
 	if got, want := s.output(), fmt.Sprintf("%s|content|%s||", awkward, id); got != want {
@@ -45,7 +46,8 @@ func TestJob(t *testing.T) {
 
 	spec.Resources.Native = []string{"no_such=1"}
 	_, err := l.Submit(t.Context(), spec)
-	s.wantError(err, "GRAM error 1:", "native")
+	s.wantIs(err, gram.Code(1))
+	s.wantError(err, "native=")
 }
 
 func TestGatekeeperRefuses(t *testing.T) {
@@ -54,37 +56,38 @@ func TestGatekeeperRefuses(t *testing.T) {
 	for name, test := range map[string]func(*site){
 		"not in the grid-mapfile": func(s *site) {
 			s.ca.Install(s, s.Home, s.ca.Issue(s, "Mallory"))
-			s.refused(gat.Denied, "GRAM error 7:", `add "/O=Testbed/CN=Mallory" to its grid-mapfile`)
+			s.wantIs(s.refused(gat.Denied, "/O=Testbed/CN=Mallory", "grid-mapfile"), gram.Code(7))
 		},
 		"unknown job manager": func(s *site) {
 			s.URL.Path = "/jobmanager-lsf"
-			s.refused(gat.NotFound, "GRAM error 93:", "jobmanager-lsf", "jobmanager-slurm")
+			s.wantIs(s.refused(gat.NotFound, "jobmanager-lsf", "jobmanager-slurm"), gram.Code(93))
 		},
-		"authority unknown there": func(s *site) {
+		"authority not trusted by the site": func(s *site) {
 			other := gatekeeper.NewCA(s, "other")
 			other.Install(s, s.Home, other.Issue(s, gatekeeper.User))
-			s.refused(gat.Denied, "may not trust your authority")
+			s.wantIs(s.refused(gat.Denied), gram.ErrRejected)
 		},
 		"another host's certificate": func(s *site) {
 			s.URL.Host = real.host.Addr
-			s.refused(gat.Denied, "certificate of another host", "host/plain")
+			s.refused(gat.Denied, real.host.Addr, "host/plain")
 		},
 		"clock two hours ahead": func(s *site) {
 			s.ahead = 2 * time.Hour
-			s.refused(gat.Denied, "clock is about 2h0m ahead")
+			s.refused(gat.Denied, "2h0m")
 			s.useProxy(time.Hour)
-			s.refused(gat.Denied, "clock differs")
+			s.wantIs(s.refused(gat.Denied, "date -u"), gram.ErrRejected)
 		},
 		"clock two hours behind": func(s *site) {
 			s.ahead = -2 * time.Hour
-			s.open() // our proxies last long enough
+			s.open() // proxies that the backend creates are valid for long enough
 			s.useProxy(time.Hour)
-			s.refused(gat.Denied, "clock differs")
+			s.wantIs(s.refused(gat.Denied, "date -u"), gram.ErrRejected)
 		},
 		"proxy about to expire": func(s *site) {
 			s.useProxy(9 * time.Minute)
 			_, err := s.open().Submit(s.Context(), script("true"))
-			s.wantError(err, "GRAM error 131:", "grid-proxy-init")
+			s.wantIs(err, gram.Code(131))
+			s.wantError(err, "grid-proxy-init")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -96,7 +99,8 @@ func TestGatekeeperRefuses(t *testing.T) {
 	}
 }
 
-// lossy loses what comes after so many writes. It waits for that first.
+// lossy is a connection that loses all responses after a number of writes. A read waits for the response,
+// discards it, and fails.
 type lossy struct {
 	net.Conn
 	writes int
@@ -118,8 +122,8 @@ func (c *lossy) Read(p []byte) (int, error) {
 	return 0, io.ErrUnexpectedEOF
 }
 
-// The answers to a submission and to a commit are lost. One job runs.
-func TestLostReplies(t *testing.T) {
+// If the replies to a submission and to a commit are lost, only one job runs.
+func TestLostRepliesRunOneJob(t *testing.T) {
 	t.Parallel()
 	s := realSite(t, fork)
 	connections, lost := 0, 0
@@ -127,7 +131,7 @@ func TestLostReplies(t *testing.T) {
 		switch connections++; connections {
 		case 2: // after the ping: two writes for TLS, two for the proxy, the request
 			return &lossy{c, 5, &lost}
-		case 4: // after the second submission
+		case 4: // the commit of the second submission
 			return &lossy{c, 3, &lost}
 		}
 		return c
@@ -135,19 +139,19 @@ func TestLostReplies(t *testing.T) {
 	l := s.open()
 	ids, err := l.Submit(t.Context(), script("echo first"))
 	if len(ids) > 0 || gat.ClassOf(err) != gat.Transient || len(gatekeeper.Jobs(t, s.host)) == 0 {
-		t.Fatalf("got %q and %v; want a transient error about a job that the site has", ids, err)
+		t.Fatalf("got %q and %v; want no jobs, a transient error, and an uncommitted job at the site", ids, err)
 	}
 	s.await(l, s.submit(l, script("echo second")), gat.Done)
 	if got := s.output(); got != "second" || lost != 2 {
-		t.Errorf("jobs printed %q after %d lost answers, want the second job once after 2", got, lost)
+		t.Errorf("jobs printed %q after %d lost replies; want the output of only the second job, after 2", got, lost)
 	}
-	t.Run("the site drops the first", func(t *testing.T) {
+	t.Run("the site removes the uncommitted job", func(t *testing.T) {
 		long(t)
-		<-time.After(290 * time.Second) // it waits for the commit, then as long for the commit of the end
+		<-time.After(290 * time.Second) // the site waits for the commit, and then equally long for the commit of the job's end
 		s.TB = t
 		s.awaitNoJobs()
 		if got := s.output(); got != "second" {
-			t.Errorf("jobs printed %q", got)
+			t.Errorf("jobs printed %q, want the output of only the second job", got)
 		}
 	})
 }
@@ -176,18 +180,18 @@ func TestJobManagerDies(t *testing.T) {
 	s.killManager()
 	s.await(l, id, gat.Running)
 
-	later := s.open() // it knows only the old port
+	later := s.open() // this login knows only the old job manager's port
 	s.check(later.Cancel(t.Context(), id))
 	s.await(later, id, gat.Cancelled)
 	s.awaitNoProcess("sleep 1000")
 	s.awaitNoJobs()
 	s.await(s.open(), id, gat.Unknown)
 	if got := s.output(); got != "started" {
-		t.Errorf("the job printed %q, want one start", got)
+		t.Errorf("the job printed %q, want it to start only once", got)
 	}
 }
 
-// jobProxy returns the proxy of the site's one job.
+// jobProxy returns the proxy certificate of the site's only job.
 func (s *site) jobProxy() *x509.Certificate {
 	s.Helper()
 	file := []byte(s.sh("cat /home/alice/.globus/job/*/*/x509_user_proxy"))
@@ -209,7 +213,7 @@ func TestProxyRenewed(t *testing.T) {
 	s.ahead = 0
 	s.await(l, id, gat.Running)
 	if after := s.jobProxy().NotAfter; after.Sub(before) < 7*time.Hour {
-		t.Errorf("the job's proxy ended at %v, and eight hours later it ends at %v", before, after)
+		t.Errorf("the job's proxy expired at %v before the renewal and at %v after it, want at least 7 hours later", before, after)
 	}
 }
 
@@ -218,24 +222,24 @@ func TestProxyExpiresWhileJobWaits(t *testing.T) {
 	t.Parallel()
 	s := realSite(t, testbed.Slurm)
 	free := s.grid.Clusters[0].Fill(t, time.Hour)
-	s.useProxy(10*time.Minute + load.Stretch(5*time.Second)) // a job manager stops ten minutes early
+	s.useProxy(10*time.Minute + load.Stretch(5*time.Second)) // a job manager stops ten minutes before its proxy expires
 	l := s.open()
 	id := s.submit(l, script("echo started"))
 	s.awaitNoProcess("globus-job-manager -conf")
 	s.useProxy(-time.Second)
 	_, err := l.Status(t.Context(), id)
-	s.wantError(err, "expired", "grid-proxy-init")
+	s.wantError(err, s.env["X509_USER_PROXY"], "grid-proxy-init")
 
 	s.useProxy(12 * time.Hour)
 	s.await(l, id, gat.Queued)
 	if end := s.jobProxy().NotAfter; time.Until(end) < 11*time.Hour {
-		t.Errorf("the job's proxy ends at %v", end)
+		t.Errorf("the job's proxy expires at %v, want at least 11 hours from now", end)
 	}
 	free()
 	s.await(l, id, gat.Done)
 	s.awaitNoJobs()
 	if got := s.output(); got != "started" {
-		t.Errorf("the job printed %q, want one start", got)
+		t.Errorf("the job printed %q, want it to start only once", got)
 	}
 }
 
@@ -245,15 +249,15 @@ func TestFullDisk(t *testing.T) {
 		t.Run(dir, func(t *testing.T) {
 			s := realSite(t, fork)
 			limits := "size=4k,nr_inodes=2"
-			if strings.HasSuffix(dir, "state") { // with room for empty files the job manager hangs
+			if strings.HasSuffix(dir, "state") { // the job manager hangs if it can create empty files but cannot write to them
 				long(t)
 				limits, s.backend = "size=4k", gram.NewWith(s.env, time.Now, 30*time.Second)
 			}
 			l := s.open()
 			s.sh(fmt.Sprintf("mount -t tmpfs -o %s full %s && head -c 4096 /dev/zero >%[2]s/full", limits, dir))
 			ids, err := l.Submit(t.Context(), script("true"))
-			if s.wantError(err, "disk may be full"); len(ids) > 0 {
-				t.Errorf("submitted %q", ids)
+			if s.wantError(err, gram.DiskFullHint); len(ids) > 0 {
+				t.Errorf("Submit returned the jobs %q, want none", ids)
 			}
 		})
 	}
@@ -277,7 +281,7 @@ func TestSchedulers(t *testing.T) {
 			if t.Logf("seconds left: %s", left); !ok || len(left) != len("1200|") {
 				t.Errorf("the job printed %q, want %q and the time left", s.output(), want)
 			}
-			waiting := s.submit(l, spec) // the first one has both cores
+			waiting := s.submit(l, spec) // the first job occupies both cores
 			s.killManager()
 			s.await(l, waiting, gat.Queued)
 			s.check(l.Cancel(t.Context(), waiting, running))
@@ -288,7 +292,9 @@ func TestSchedulers(t *testing.T) {
 
 			spec.Resources.Queue = "nosuch"
 			_, err := l.Submit(t.Context(), spec)
-			s.wantError(err, "the scheduler refused the job", "queue")
+			if !errors.Is(err, gram.Code(17)) && !errors.Is(err, gram.Code(24)) {
+				t.Errorf("a job for an unknown queue: got error %v, want GRAM code 17 or 24", err)
+			}
 			s.awaitNoJobs()
 		})
 	}

@@ -17,7 +17,10 @@ import (
 
 const dialTimeout = 15 * time.Second
 
-var errRejected = errors.New("the gatekeeper rejects your proxy")
+var (
+	errRejected     = errors.New("the gatekeeper rejected your proxy certificate")
+	errResponseLost = errors.New("cannot read the server's response")
+)
 
 // transport sends a request over its own connection. The transport of package http cannot be used, because
 // GRAM exchanges proxies before and after the request and accepts headers in only one order.
@@ -44,7 +47,7 @@ func (t transport) RoundTrip(post *http.Request) (*http.Response, error) {
 	defer conn.Close()
 	s := stream{bufio.NewReader(io.LimitReader(conn, 2*maxMessage)), conn}
 	if t.kind.toGatekeeper() {
-		err = t.greet(conn, s)
+		err = t.handshake(conn, s)
 	} else {
 		err = conn.Handshake()
 	}
@@ -55,7 +58,7 @@ func (t transport) RoundTrip(post *http.Request) (*http.Response, error) {
 	_, err = fmt.Fprintf(s, "POST %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/x-globus-gram\r\nContent-Length: %d\r\n\r\n%s",
 		t.path, post.URL.Hostname(), len(t.body), t.body)
 	if err == nil && t.kind == renewing {
-		err = t.delegateAgain(s, post)
+		err = t.delegateRenewal(s, post)
 	}
 	if err != nil {
 		return nil, err
@@ -80,7 +83,8 @@ func (t transport) config() *tls.Config {
 		DynamicRecordSizingDisabled: true, // Globus reads a certificate from one record
 		GetClientCertificate:        func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return t.proxy.TLS(), nil },
 
-		// Package tls knows neither proxies nor signing policies, so we verify the peer.
+		// Package tls supports neither proxy certificates nor signing policies, so VerifyConnection
+		// verifies the peer instead.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(c tls.ConnectionState) error {
 			if t.kind.toGatekeeper() {
@@ -91,22 +95,22 @@ func (t transport) config() *tls.Config {
 	}
 }
 
-// greet performs the handshake and the delegation exchange that a gatekeeper expects before a request.
-func (t transport) greet(conn *tls.Conn, s stream) error {
+// handshake performs the handshake and the delegation exchange that a gatekeeper expects before a request.
+func (t transport) handshake(conn *tls.Conn, s stream) error {
 	err := conn.Handshake()
 	if err == nil && conn.ConnectionState().Version >= tls.VersionTLS13 {
 		// The gatekeeper sends a zero byte when it has accepted the client's certificate.
 		var b byte
 		if b, err = s.ReadByte(); b != 0 {
-			return errGarbage
+			return errNotGRAM
 		}
 	}
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "remote error" {
 		return fmt.Errorf("%w: %w", errRejected, e.Err)
 	} else if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
-		return errGarbage
+		return errNotGRAM
 	} else if err != nil {
-		return fmt.Errorf("handshake: %w", err)
+		return fmt.Errorf("TLS handshake: %w", err)
 	}
 	if t.kind == submitting {
 		return t.delegate(s)
@@ -125,7 +129,7 @@ func (t transport) delegate(s stream) error {
 		return fmt.Errorf("delegate a proxy: %w", err)
 	}
 	if head[0] != 0x30 || head[1] != 0x82 { // DER: a sequence with two bytes of length
-		return errGarbage
+		return errNotGRAM
 	}
 	proxy, err := t.sign(s, 4+uint32(binary.BigEndian.Uint16(head[2:])))
 	if err == nil {
@@ -134,9 +138,9 @@ func (t transport) delegate(s stream) error {
 	return err
 }
 
-// delegateAgain sends a proxy and its chain to a job manager, between two responses. In this exchange each
+// delegateRenewal sends a proxy and its chain to a job manager, between two responses. In this exchange each
 // part is prefixed with its length.
-func (t transport) delegateAgain(s stream, post *http.Request) error {
+func (t transport) delegateRenewal(s stream, post *http.Request) error {
 	ready, err := readResponse(s, post)
 	if err != nil {
 		return err
@@ -164,7 +168,7 @@ func (t transport) delegateAgain(s stream, post *http.Request) error {
 // sign reads a certificate request and returns a limited proxy for it.
 func (t transport) sign(s stream, size uint32) ([]byte, error) {
 	if size > maxMessage {
-		return nil, errGarbage
+		return nil, errNotGRAM
 	}
 	request := make([]byte, size)
 	if _, err := io.ReadFull(s, request); err != nil {
@@ -180,11 +184,11 @@ func (t transport) sign(s stream, size uint32) ([]byte, error) {
 
 // readResponse reads a whole response into memory.
 func readResponse(s stream, post *http.Request) (*http.Response, error) {
-	lost := func(err error) error { return fmt.Errorf("the answer was lost: %.100q", err.Error()) }
+	lost := func(err error) error { return fmt.Errorf("%w: %.100q", errResponseLost, err.Error()) }
 	if start, err := s.Peek(len("HTTP/")); err != nil {
 		return nil, lost(err)
 	} else if string(start) != "HTTP/" {
-		return nil, errGarbage
+		return nil, errNotGRAM
 	}
 	response, err := http.ReadResponse(s.Reader, post)
 	if err != nil {

@@ -1,13 +1,14 @@
 package openssh
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"net/url"
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // An address is a parsed openssh URL. All other settings come from ssh's configuration.
@@ -46,33 +47,36 @@ func (a address) args() []string {
 // command returns the command with which the user can log in manually.
 func (a address) command() string { return "ssh " + strings.Join(a.args(), " ") }
 
-// parseURL parses an openssh URL. Its errors say what to write instead.
+// parseURL parses and validates an openssh URL.
 func parseURL(u *url.URL) (address, error) {
-	const form = "write openssh://[user@]alias[:port]"
+	invalid := func(format string, args ...any) error {
+		return hint.Errorf(fmt.Errorf(format, args...), "write openssh://[user@]alias[:port]")
+	}
 	var a address
 	switch {
 	case u == nil:
-		return a, errors.New("there is no URL: " + form)
+		return a, invalid("the URL is missing")
 	case u.Scheme != "openssh":
-		return a, fmt.Errorf("the scheme is %q, not openssh: %s", u.Scheme, form)
+		return a, invalid("the URL's scheme is %q, not openssh", u.Scheme)
 	case u.Opaque != "" || u.Host == "":
-		return a, errors.New("the host is missing: " + form)
+		return a, invalid("the URL has no host")
 	case u.Path != "" && u.Path != "/":
-		return a, fmt.Errorf("a path (%s) has no meaning here: %s", u.Path, form)
+		return a, invalid("the URL must not have a path (%s)", u.Path)
 	case u.RawQuery != "" || u.ForceQuery:
-		return a, fmt.Errorf("options (?%s) have no meaning here: put them into ~/.ssh/config under Host %s", u.RawQuery, u.Hostname())
+		err := fmt.Errorf("an openssh URL must not have options (?%s)", u.RawQuery)
+		return a, hint.Errorf(err, "put the options in ~/.ssh/config under `Host %s`", u.Hostname())
 	case u.Fragment != "":
-		return a, fmt.Errorf("a fragment (#%s) has no meaning here: %s", u.Fragment, form)
+		return a, invalid("the URL must not have a fragment (#%s)", u.Fragment)
 	case strings.HasSuffix(u.Host, ":"):
-		return a, errors.New("the port after : is missing: " + form)
+		return a, invalid("the URL has no port after the colon")
 	}
 	if u.User != nil {
 		if _, has := u.User.Password(); has {
-			return a, errors.New("a password has no place in a URL: ssh asks for it, and " + form)
+			return a, invalid("the URL must not contain a password")
 		}
 		a.user = u.User.Username()
 		if a.user == "" {
-			return a, errors.New("the user before @ is empty: " + form)
+			return a, invalid("the URL has no user name before the @")
 		}
 	}
 	a.alias, a.port = u.Hostname(), u.Port()
@@ -84,7 +88,7 @@ func parseURL(u *url.URL) (address, error) {
 	if strings.HasPrefix(a.user, "-") || strings.IndexFunc(a.user, func(r rune) bool {
 		return unicode.IsSpace(r) || unicode.IsControl(r) || strings.ContainsRune(`'"\$;&|<>()*?!`+"`", r)
 	}) >= 0 {
-		return a, fmt.Errorf("the user %q has characters no user name has", a.user)
+		return a, fmt.Errorf("the user name %q contains invalid characters", a.user)
 	}
 	if _, err := netip.ParseAddr(a.alias); err == nil {
 		return a, nil
@@ -92,7 +96,7 @@ func parseURL(u *url.URL) (address, error) {
 	if strings.HasPrefix(a.alias, "-") || len(a.alias) > 253 || strings.IndexFunc(a.alias, func(r rune) bool {
 		return r != '.' && r != '-' && r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r)
 	}) >= 0 {
-		return a, fmt.Errorf("the host %q is neither a name nor an address", a.alias)
+		return a, fmt.Errorf("%q is not a valid host name or IP address", a.alias)
 	}
 	return a, nil
 }

@@ -15,45 +15,45 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// maxAsking is the maximum number of concurrent askpass helpers: one for each host that a login passes
+// maxHelpers is the maximum number of concurrent askpass helpers: one for each host that a login passes
 // through, and one for a notice.
-const maxAsking = 8
+const maxHelpers = 8
 
-// asks passes the prompts of one master to the user, one at a time.
-type asks struct {
+// prompter passes the prompts of one master to the user, one at a time.
+type prompter struct {
 	listener  net.Listener
 	site      string
 	ask       gat.Asker
-	tell      func()          // called after an answer that cannot be replayed
+	notify    func()          // called after an answer that cannot be replayed
 	ctx       context.Context // ends with the login
 	cancel    context.CancelFunc
 	semaphore chan struct{}
 	asking    sync.Mutex
 
-	mu   sync.Mutex
-	open int  // number of prompts that are waiting for an answer
-	need bool // the login needed an answer that cannot be replayed
-	err  error
+	mu          sync.Mutex
+	open        int  // number of prompts that are waiting for an answer
+	interactive bool // the login needed an answer that cannot be replayed
+	err         error
 }
 
-// newAsks listens for prompts on a socket in dir. Pending prompts are cancelled when ctx ends.
-func newAsks(ctx context.Context, dir string, t gat.Target) (*asks, error) {
+// newPrompter listens for prompts on a socket in dir. Pending prompts are cancelled when ctx ends.
+func newPrompter(ctx context.Context, dir string, t gat.Target) (*prompter, error) {
 	listener, err := net.Listen("unix", filepath.Join(dir, "a"))
 	if err != nil {
-		return nil, fmt.Errorf("listen for the prompts of ssh: %w", err)
+		return nil, fmt.Errorf("create a socket for ssh's prompts: %w", err)
 	}
-	a := &asks{listener: listener, site: t.Site, ask: t.Ask, semaphore: make(chan struct{}, maxAsking)}
+	a := &prompter{listener: listener, site: t.Site, ask: t.Ask, semaphore: make(chan struct{}, maxHelpers)}
 	a.ctx, a.cancel = context.WithCancel(ctx)
-	a.tell = func() {
+	a.notify = func() {
 		if t.Prompted != nil {
 			t.Prompted(ctx)
 		}
 	}
-	go a.serve() // ends with the listener
+	go a.serve() // exits when the listener is closed
 	return a, nil
 }
 
-func (a *asks) serve() {
+func (a *prompter) serve() {
 	for {
 		conn, err := a.listener.Accept()
 		if err != nil {
@@ -61,7 +61,7 @@ func (a *asks) serve() {
 		}
 		select {
 		case a.semaphore <- struct{}{}:
-			go func() { // ends with the connection or the login
+			go func() { // exits when the connection or the login is closed
 				defer func() { <-a.semaphore }()
 				defer conn.Close()
 				a.answer(conn)
@@ -73,7 +73,7 @@ func (a *asks) serve() {
 }
 
 // answer reads one prompt and writes the user's answer.
-func (a *asks) answer(conn net.Conn) {
+func (a *prompter) answer(conn net.Conn) {
 	defer context.AfterFunc(a.ctx, func() { conn.Close() })()
 	var head [5]byte
 	if _, err := io.ReadFull(conn, head[:]); err != nil {
@@ -89,14 +89,14 @@ func (a *asks) answer(conn net.Conn) {
 		_, _ = io.Copy(io.Discard, conn)
 		cancel()
 	}()
-	answer, err := a.put(ctx, head[0], strings.Join(shell.Lines(string(prompt)), "\n"))
+	answer, err := a.showPrompt(ctx, head[0], strings.Join(shell.Lines(string(prompt)), "\n"))
 	if err == nil {
 		_, _ = conn.Write(append([]byte{'y'}, answer...)) // ssh may have withdrawn the prompt
 	}
 }
 
-// put prompts the user, after all earlier prompts of this login have ended.
-func (a *asks) put(ctx context.Context, kind byte, prompt string) (string, error) {
+// showPrompt prompts the user, after all earlier prompts of this login have ended.
+func (a *prompter) showPrompt(ctx context.Context, kind byte, prompt string) (string, error) {
 	a.count(1)
 	defer a.count(-1)
 	a.asking.Lock()
@@ -106,7 +106,7 @@ func (a *asks) put(ctx context.Context, kind byte, prompt string) (string, error
 	}
 	host := isHostKey(prompt)
 	if !host && shell.Expired(prompt) {
-		err := errors.New("the password has expired: the server asks for a new one")
+		err := errors.New("the password has expired, and the server asks for a new one")
 		a.fail(problem(gat.Denied, shell.HintExpired, err))
 		return "", err
 	}
@@ -123,12 +123,12 @@ func (a *asks) put(ctx context.Context, kind byte, prompt string) (string, error
 		if e, ok := errors.AsType[*gat.Error](err); ok {
 			class, hint, cause = e.Class, e.Hint, e.Err
 		}
-		a.fail(problem(class, hint, fmt.Errorf("ask %q: %w", lastLine(prompt), cause)))
+		a.fail(problem(class, hint, fmt.Errorf("cannot get an answer to ssh's prompt %q: %w", lastLine(prompt), cause)))
 		return "", err
 	case kind == kindConfirm:
 		a.prompted()
 		if !strings.EqualFold(strings.TrimSpace(answer), "yes") {
-			return "", errors.New("not confirmed")
+			return "", errors.New("the user did not confirm")
 		}
 		return "", nil
 	}
@@ -144,21 +144,21 @@ func isHostKey(prompt string) bool {
 	return strings.Contains(prompt, "(yes/no") || strings.HasPrefix(prompt, "Please type 'yes'")
 }
 
-func (a *asks) count(n int) {
+func (a *prompter) count(n int) {
 	a.mu.Lock()
 	a.open += n
 	a.mu.Unlock()
 }
 
 // waiting reports whether the user is being asked.
-func (a *asks) waiting() bool {
+func (a *prompter) waiting() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.open > 0
 }
 
 // fail records why the login is abandoned. No further prompts are shown.
-func (a *asks) fail(err error) {
+func (a *prompter) fail(err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.err == nil {
@@ -167,26 +167,26 @@ func (a *asks) fail(err error) {
 }
 
 // prompted records that the login needed an answer that cannot be replayed.
-func (a *asks) prompted() {
+func (a *prompter) prompted() {
 	a.mu.Lock()
-	a.need = true
+	a.interactive = true
 	a.mu.Unlock()
-	a.tell()
+	a.notify()
 }
 
-func (a *asks) needed() bool {
+func (a *prompter) wasInteractive() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.need
+	return a.interactive
 }
 
-func (a *asks) failed() error {
+func (a *prompter) failed() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.err
 }
 
-func (a *asks) close() {
+func (a *prompter) close() {
 	a.cancel()
 	a.listener.Close()
 }

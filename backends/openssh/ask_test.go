@@ -15,15 +15,16 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/openssh"
+	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
-// A user answers questions by a part of them, and notes what he was asked.
+// A user is a fake user who answers prompts and records them.
 type user struct {
-	answers map[string]string // by what the question says
-	err     error             // in place of answers
+	answers map[string]string // answers by a substring of the prompt
+	err     error             // if set, returned instead of an answer
 
 	mu       sync.Mutex
 	asked    []string
@@ -44,10 +45,10 @@ func (u *user) ask(_ context.Context, site, question string, secret bool) (strin
 			return answer, nil
 		}
 	}
-	return "", errors.New("a question nobody expects")
+	return "", errors.New("unexpected prompt")
 }
 
-// at makes a target whose questions go to the user.
+// at returns a copy of the target whose prompts go to u.
 func (u *user) at(to gat.Target) gat.Target {
 	to.Ask = u.ask
 	to.Prompted = func(context.Context) {
@@ -58,7 +59,8 @@ func (u *user) at(to gat.Target) gat.Target {
 	return to
 }
 
-// expect checks what the user was asked, by parts of the questions in order.
+// expect checks that the prompts contained parts, in order, and that Target.Prompted was called prompted
+// times.
 func (u *user) expect(t *testing.T, prompted int, parts ...string) {
 	t.Helper()
 	if len(u.asked) != len(parts) {
@@ -71,11 +73,11 @@ func (u *user) expect(t *testing.T, prompted int, parts ...string) {
 		}
 	}
 	if u.prompted != prompted {
-		t.Errorf("%d answers were told of that cannot be given again, want %d", u.prompted, prompted)
+		t.Errorf("Target.Prompted was called %d times, want %d", u.prompted, prompted)
 	}
 }
 
-// locked writes a copy of the farm's key that has a passphrase.
+// locked writes a copy of the farm's key that is encrypted with passphrase, and returns its path.
 func locked(t *testing.T, f *testbed.Farm, passphrase string) string {
 	t.Helper()
 	data, err := os.ReadFile(f.Key)
@@ -97,26 +99,26 @@ func TestPassphrase(t *testing.T) {
 	key := locked(t, f, "open sesame")
 	b := client(t, f)
 	to := target("mine", home(t, f, hostOf("mine", f.Bastion, "IdentityFile "+key, "IdentityFile none", "BatchMode no")))
-	// The farm's own key must not do.
-	to.Home = alone(t, f, hostOf("mine", f.Bastion, "IdentityFile "+key))
+	// The farm's unencrypted key must not be available.
+	to.Home = isolatedHome(t, f, hostOf("mine", f.Bastion, "IdentityFile "+key))
 
 	right := &user{answers: map[string]string{"passphrase": "open sesame"}}
 	l := open(t, b, right.at(to))
 	gattest.Output(t, l, "true")
 	right.expect(t, 1, "Enter passphrase for key '"+key+"'")
-	if how := l.(gat.Described).How(); how != "publickey, by the system's ssh" {
-		t.Errorf("logged in by %q", how)
+	if how := l.(gat.Described).How(); !strings.HasPrefix(how, "publickey,") {
+		t.Errorf("How() = %q, want the method publickey", how)
 	}
 	if !right.secret[0] {
-		t.Error("the passphrase is echoed")
+		t.Error("the passphrase prompt is not marked as secret")
 	}
 
 	wrong := &user{answers: map[string]string{"passphrase": "open barley"}}
 	gattest.Refused(t, b, wrong.at(to), gat.Denied, "Permission denied")
 	wrong.expect(t, 3, "passphrase", "passphrase", "passphrase")
 
-	gone := &user{err: errors.New("nobody answered within 5m0s")}
-	gattest.Refused(t, b, gone.at(to), gat.Denied, "nobody answered", "passphrase")
+	gone := &user{err: errors.New("fake prompt failure")}
+	gattest.Refused(t, b, gone.at(to), gat.Denied, gone.err.Error(), "passphrase")
 	gone.expect(t, 0, "passphrase")
 
 	gattest.Refused(t, b, to, gat.Denied, "Permission denied", "ssh mine")
@@ -126,8 +128,8 @@ func TestPassphrase(t *testing.T) {
 	none.expect(t, 0)
 }
 
-// alone makes a home whose ssh knows nothing but what is said, and the farm's host keys.
-func alone(t *testing.T, f *testbed.Farm, config ...string) string {
+// isolatedHome creates a home directory with only the given ssh configuration and the farm's host keys.
+func isolatedHome(t *testing.T, f *testbed.Farm, config ...string) string {
 	t.Helper()
 	dir := t.TempDir()
 	own := filepath.Join(dir, ".ssh")
@@ -157,23 +159,23 @@ func TestHostKey(t *testing.T) {
 		}
 		return target("mine", dir)
 	}
-	to := forget(alone(t, f, config))
-	gattest.Refused(t, b, to, gat.Denied, "host key is unknown", "ssh mine", "fingerprint")
+	to := forget(isolatedHome(t, f, config))
+	gattest.Refused(t, b, to, gat.Denied, "Host key verification failed", "ssh mine")
 	no := &user{answers: map[string]string{"fingerprint": "no"}}
-	gattest.Refused(t, b, no.at(to), gat.Denied, "host key is unknown")
+	gattest.Refused(t, b, no.at(to), gat.Denied, "Host key verification failed")
 	no.expect(t, 0, "SHA256:")
 	yes := &user{answers: map[string]string{"fingerprint": "yes"}}
 	gattest.Output(t, open(t, b, yes.at(to)), "true")
 	yes.expect(t, 0, "SHA256:")
 	if yes.secret[0] {
-		t.Error("the question whether to trust a host key is not echoed")
+		t.Error("the prompt for a host key is marked as secret")
 	}
-	// Now it is known.
+	// ssh has saved the key, so there is no second prompt.
 	again := &user{}
 	gattest.Output(t, open(t, b, again.at(to)), "true")
 	again.expect(t, 0)
 
-	changed := alone(t, f, config)
+	changed := isolatedHome(t, f, config)
 	public, err := os.ReadFile(f.Key + ".pub")
 	if err != nil {
 		t.Fatal(err)
@@ -182,14 +184,17 @@ func TestHostKey(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(changed, ".ssh", "known_hosts"), []byte(known), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	gattest.Refused(t, b, target("mine", changed), gat.Denied, "host key has changed", "SHA256:", "ssh-keygen -f", "known_hosts")
+	gattest.Refused(t, b, target("mine", changed), gat.Denied, "SHA256:", "ssh-keygen -f", "known_hosts")
 	if err := os.WriteFile(filepath.Join(changed, ".ssh", "known_hosts"), []byte("@revoked * "+hostKey(t, f, f.Bastion)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	gattest.Refused(t, b, target("mine", changed), gat.Denied, "revoked")
+	err = gattest.Refused(t, b, target("mine", changed), gat.Denied)
+	if !strings.Contains(strings.ToUpper(err.Error()), "REVOKED") { // OpenSSH versions differ in the case
+		t.Errorf("got error %v, want ssh's message about a revoked key", err)
+	}
 }
 
-// hostKey is a host's public key.
+// hostKey returns a host's public key from the farm's known_hosts file.
 func hostKey(t *testing.T, f *testbed.Farm, h *testbed.Host) string {
 	t.Helper()
 	known, err := os.ReadFile(f.KnownHosts)
@@ -201,18 +206,18 @@ func hostKey(t *testing.T, f *testbed.Farm, h *testbed.Host) string {
 			return key
 		}
 	}
-	t.Fatalf("%s is not known", h.Name)
+	t.Fatalf("%s is not in known_hosts", h.Name)
 	return ""
 }
 
-// One code, typed once, for everything that is done over the login; and a login
-// over the connection that the user has opened needs none.
+// The user types one code for all operations of a login. A login through the user's own open master needs
+// no code.
 func TestSecondFactor(t *testing.T) {
 	odd := testbed.OddHosts(t, testbed.Factor{Code: "123456"}.Oddity("factor"), testbed.Factor{Code: "123456", Expired: true}.Oddity("expired"))
 	f := &testbed.Farm{Net: odd.Net}
 	b := client(t, f)
 	host := odd.Host("factor")
-	to := target("mine", alone(t, f, hostOf("mine", host, "IdentityFile "+f.Key)))
+	to := target("mine", isolatedHome(t, f, hostOf("mine", host, "IdentityFile "+f.Key)))
 
 	right := &user{answers: map[string]string{"assword": "123456", "ode": "123456"}}
 	l := open(t, b, right.at(to))
@@ -226,37 +231,37 @@ func TestSecondFactor(t *testing.T) {
 	}
 	wg.Wait()
 	if len(right.asked) != 1 || right.prompted != 1 {
-		t.Errorf("the user was asked %q, and %d answers told of", right.asked, right.prompted)
+		t.Errorf("got the prompts %q and %d calls of Target.Prompted, want one of each", right.asked, right.prompted)
 	}
 	path, _ := openssh.Socket(l)
-	opened := target("mine", alone(t, f, hostOf("mine", host, "IdentityFile "+f.Key, "ControlPath "+path)))
+	opened := target("mine", isolatedHome(t, f, hostOf("mine", host, "IdentityFile "+f.Key, "ControlPath "+path)))
 	silent := &user{}
 	beside := open(t, b, silent.at(opened))
 	gattest.Output(t, beside, "true")
-	silent.expect(t, 1) // the code is told of, and not asked for
+	silent.expect(t, 1) // Target.Prompted is called, but there is no prompt
 	beside.Close()
 	gattest.Output(t, l, "true")
 	if n, err := host.LoginCount(t.Context()); err != nil || n != 1 {
-		t.Errorf("%d logins at the server (%v)", n, err)
+		t.Errorf("the server counted %d logins (%v), want 1", n, err)
 	}
 
 	wrong := &user{answers: map[string]string{"assword": "000000", "ode": "000000"}}
 	gattest.Refused(t, b, wrong.at(to), gat.Denied, "Permission denied", "keyboard-interactive")
-	gattest.Refused(t, b, to, gat.Denied, "somebody must be there", "ControlMaster")
+	gattest.Refused(t, b, to, gat.Denied, "ControlMaster")
 
-	expired := target("mine", alone(t, f, hostOf("mine", odd.Host("expired"), "IdentityFile "+f.Key)))
+	expired := target("mine", isolatedHome(t, f, hostOf("mine", odd.Host("expired"), "IdentityFile "+f.Key)))
 	change := &user{answers: map[string]string{"assword": "123456", "ode": "123456"}}
-	gattest.Refused(t, b, change.at(expired), gat.Denied, "the password has expired", "log in with ssh")
+	gattest.Refused(t, b, change.at(expired), gat.Denied, shell.HintExpired)
 	if len(change.asked) != 1 {
 		t.Errorf("the user was asked %q, want the code only", change.asked)
 	}
 }
 
-// A question that is open when the login is given up is withdrawn.
-func TestWithdrawn(t *testing.T) {
+// Cancelling a login cancels its open prompt.
+func TestCancelWithdrawsPrompt(t *testing.T) {
 	f := testbed.Shared(t)
 	key := locked(t, f, "open sesame")
-	to := target("mine", alone(t, f, hostOf("mine", f.Bastion, "IdentityFile "+key)))
+	to := target("mine", isolatedHome(t, f, hostOf("mine", f.Bastion, "IdentityFile "+key)))
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	asked := make(chan struct{})
@@ -278,8 +283,8 @@ func TestWithdrawn(t *testing.T) {
 	for _, step := range []chan struct{}{asked, withdrawn} {
 		select {
 		case <-step:
-		case <-time.After(patience):
-			t.Fatal("not asked, or not withdrawn")
+		case <-time.After(waitTimeout):
+			t.Fatal("the prompt was not shown, or was not cancelled")
 		}
 		cancel()
 	}

@@ -76,7 +76,7 @@ func (b Backend) open(ctx context.Context, t gat.Target, to address) (gat.Login,
 	if err != nil {
 		return nil, err
 	}
-	if b.Single || !shares {
+	if b.Single || !canMultiplex {
 		return b.openSingle(ctx, p, t, to)
 	}
 	c := &connector{b: b, p: p, t: t, to: to}
@@ -101,13 +101,13 @@ type connector struct {
 	user string // the user name that ssh logs in with
 }
 
-// connect finds a connection that is open, or makes one.
+// connect uses the user's open master if there is one, and otherwise starts a new master.
 func (c *connector) connect(ctx context.Context) (*line, error) {
 	dir, err := newDir()
 	if err != nil {
 		return nil, err
 	}
-	m := &master{dir: dir, to: c.to, said: &text{}, done: make(chan struct{})}
+	m := &master{dir: dir, to: c.to, stderr: &tailBuffer{}, done: make(chan struct{})}
 	n, err := c.connectIn(ctx, m)
 	if err != nil || n.own == nil {
 		m.end()
@@ -125,20 +125,20 @@ func (c *connector) connectIn(ctx context.Context, m *master) (*line, error) {
 		return nil, err
 	}
 	c.user = s["user"]
-	if path := s.has("controlpath"); path != "" && !c.fresh {
+	if path := s.value("controlpath"); path != "" && !c.fresh {
 		if n := c.borrow(ctx, path); n != nil {
 			n.port = s["port"]
 			return n, nil
 		}
 	}
 	if c.t.Ask != nil && c.b.Self != "" {
-		if m.asks, err = newAsks(ctx, m.dir, c.t); err != nil {
+		if m.prompter, err = newPrompter(ctx, m.dir, c.t); err != nil {
 			return nil, err
 		}
-		env = c.p.environment(c.b.Self, m.asks.listener.Addr().String())
+		env = c.p.environment(c.b.Self, m.prompter.listener.Addr().String())
 	}
 	args := append(c.options, "-N", "-S", escaped(m.socket()), "-o", "ControlMaster=yes", "-o", "ControlPersist=no")
-	args = append(args, c.b.options(s, m.asks != nil, "VERBOSE")...)
+	args = append(args, c.b.options(s, m.prompter != nil, "VERBOSE")...)
 	var r *relayer
 	if dial := c.dialer(s); dial != nil {
 		if r, err = newRelayer(ctx, m.dir, dial, s["hostname"], s["port"]); err != nil {
@@ -157,25 +157,25 @@ func (c *connector) connectIn(ctx context.Context, m *master) (*line, error) {
 		}
 		return nil, err
 	}
-	if m.asks != nil {
-		m.asks.close()
+	if m.prompter != nil {
+		m.prompter.close()
 	}
-	again := c.again
+	connectSpare := c.connectSpare
 	if m.prompted() {
-		again = nil // another connection would prompt the user again
+		connectSpare = nil // another connection would prompt the user again
 	}
-	return newLine(m.socket(), w, m, c.b.Sessions, again), nil
+	return newLine(m.socket(), w, m, c.b.Sessions, connectSpare), nil
 }
 
-// again makes another connection like the first, without prompting the user.
-func (c *connector) again(ctx context.Context) (*line, error) {
+// connectSpare makes another connection like the first, without prompting the user.
+func (c *connector) connectSpare(ctx context.Context) (*line, error) {
 	more := *c
 	more.t.Ask, more.options, more.fresh = nil, nil, true
 	return more.connect(ctx)
 }
 
-// findConfig sets the options that name the configuration, when the user's .ssh
-// is not where ssh looks for it.
+// findConfig sets the options that select the configuration file, if the user's .ssh directory is not in
+// the default location.
 func (c *connector) findConfig(dir string) error {
 	if c.t.Home == "" || c.options != nil {
 		return nil
@@ -199,7 +199,7 @@ func (c *connector) borrow(ctx context.Context, path string) *line {
 	}
 	if w.alive() == nil {
 		n := newLine(path, w, nil, 0, nil)
-		if n.answers(ctx, c.b.Timeout) {
+		if n.serverResponds(ctx, c.b.Timeout) {
 			// Opening the master may have needed a password or a code, which only the user can enter
 			// again.
 			if c.t.Prompted != nil {
@@ -212,16 +212,16 @@ func (c *connector) borrow(ctx context.Context, path string) *line {
 	return nil
 }
 
-// answers reports whether the server responds to a trivial command within limit. A refusal to open another
+// serverResponds reports whether the server responds to a trivial command within limit. A refusal to open another
 // session also counts as a response.
-func (n *line) answers(ctx context.Context, limit time.Duration) bool {
+func (n *line) serverResponds(ctx context.Context, limit time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	m, err := dialMux(ctx, n.path)
 	if err != nil {
 		return false
 	}
-	s := &session{ctx: ctx, line: n, mux: m, over: make(chan struct{})}
+	s := &session{ctx: ctx, line: n, mux: m, done: make(chan struct{})}
 	defer s.Close()
 	defer context.AfterFunc(ctx, func() { s.Close() })()
 	if err := s.Exec("exit", false); err != nil {
@@ -234,12 +234,12 @@ func (n *line) answers(ctx context.Context, limit time.Duration) bool {
 // dialer returns the function that dials the connection for ssh, or nil if ssh dials it. A ProxyCommand or
 // ProxyJump in the configuration takes precedence over the caller's dialer.
 func (c *connector) dialer(s settings) gat.DialFunc {
-	if c.dial != nil || c.b.Self == "" || s.has("proxycommand") != "" || s.has("proxyjump") != "" {
+	if c.dial != nil || c.b.Self == "" || s.value("proxycommand") != "" || s.value("proxyjump") != "" {
 		return c.dial
 	}
 	return c.t.Dial
 }
 
-var errNoSelf = fmt.Errorf("%w: nothing here can connect ssh to it", gat.ErrCannot)
+var errNoSelf = fmt.Errorf("%w: no helper program is configured to relay ssh's connection", gat.ErrCannot)
 
 var _ gat.Backend = Backend{}

@@ -18,11 +18,11 @@ import (
 
 const bulk = 256 << 20 // bytes
 
-// ways are the two backends, and the system's ssh by hand: with a connection for each
-// command, and over an open one. Compare them in one run:
+// compareClients runs a benchmark with both ssh backends, and with the system's ssh called directly: once with a
+// connection for each command, and once through this package's master. Compare them in one run:
 //
 //	ZORILLA_TESTBED=install go test -run - -bench . ./backends/openssh
-func ways(b *testing.B, do func(b *testing.B, l gat.Login), byHand func(b *testing.B, cmd func(argv ...string) *exec.Cmd)) {
+func compareClients(b *testing.B, do func(b *testing.B, l gat.Login), direct func(b *testing.B, cmd func(argv ...string) *exec.Cmd)) {
 	f := testbed.Shared(b)
 	dir := home(b, f)
 	f.InstallKeys(b, dir)
@@ -40,21 +40,21 @@ func ways(b *testing.B, do func(b *testing.B, l gat.Login), byHand func(b *testi
 		defer l.Close()
 		do(b, l)
 	})
-	b.Run("by hand", func(b *testing.B) {
-		byHand(b, func(argv ...string) *exec.Cmd {
+	b.Run("direct", func(b *testing.B) {
+		direct(b, func(argv ...string) *exec.Cmd {
 			return f.Command(b.Context(), append([]string{"ssh", "-F", f.SSHConfig, f.Bastion.Name}, argv...)...)
 		})
 	})
 	path, _ := openssh.Socket(shared)
-	b.Run("by hand over ours", func(b *testing.B) {
-		byHand(b, func(argv ...string) *exec.Cmd {
+	b.Run("direct through our master", func(b *testing.B) {
+		direct(b, func(argv ...string) *exec.Cmd {
 			return exec.CommandContext(b.Context(), "ssh", append([]string{"-F", "/dev/null", "-S", path, "x"}, argv...)...)
 		})
 	})
 }
 
 func BenchmarkTrue(b *testing.B) {
-	ways(b, func(b *testing.B, l gat.Login) {
+	compareClients(b, func(b *testing.B, l gat.Login) {
 		for b.Loop() {
 			if _, _, code := gattest.Output(b, l, "true"); code != 0 {
 				b.Fatal(code)
@@ -71,7 +71,7 @@ func BenchmarkTrue(b *testing.B) {
 
 func BenchmarkCat(b *testing.B) {
 	argv := []string{"head", "-c", strconv.Itoa(bulk), "/dev/zero"}
-	ways(b, func(b *testing.B, l gat.Login) {
+	compareClients(b, func(b *testing.B, l gat.Login) {
 		b.SetBytes(bulk)
 		for b.Loop() {
 			p, err := l.(gat.Runner).Run(b.Context(), gat.Command{Argv: argv})

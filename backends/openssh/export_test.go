@@ -7,14 +7,18 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Socket is where the master of a login listens, and whether it is one of ours.
+// ErrHung matches the error for an ssh that did not exit in time.
+var ErrHung = errHung
+
+// Socket returns the control socket of a login's master, and reports whether this package started that
+// master.
 func Socket(l gat.Login) (path string, own bool) {
 	n := l.(*login).line
 	return n.path, n.own != nil
 }
 
-// Explain is explain for a destination.
-func Explain(said, destination string, asked bool) error {
+// Explain calls explain for a destination of the form [user@]alias[:port].
+func Explain(output, destination string, canPrompt bool) error {
 	u, err := url.Parse("openssh://" + destination)
 	if err != nil {
 		return err
@@ -23,10 +27,10 @@ func Explain(said, destination string, asked bool) error {
 	if err != nil {
 		return err
 	}
-	return explain(said, to, asked)
+	return explain(output, to, canPrompt)
 }
 
-// Talk has a whole conversation with a master, for the fuzzer.
+// Talk performs a complete exchange with the master at path. It is for the fuzzer.
 func Talk(ctx context.Context, path string) error {
 	m, err := dialMux(ctx, path)
 	if err != nil {

@@ -6,11 +6,13 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"net"
 	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +22,8 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
+	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 func TestCheck(t *testing.T) {
@@ -33,38 +37,50 @@ func TestCheck(t *testing.T) {
 			t.Errorf("%s: %v", good, err)
 		}
 	}
-	for bad, says := range map[string]string{
-		"ssh://h":                               "scheme",
-		"openssh:h":                             "host is missing",
-		"openssh://":                            "host is missing",
-		"openssh://@h":                          "user before @ is empty",
-		"openssh://me:secret@h":                 "password has no place",
-		"openssh://h:0":                         "port",
-		"openssh://h:":                          "port after :",
-		"openssh://h/path":                      "path",
-		"openssh://h?jump=x":                    "~/.ssh/config under Host h",
-		"openssh://h#x":                         "fragment",
-		"openssh://-oProxyCommand":              "neither a name nor an address",
-		"openssh://h%20x":                       "",
-		"openssh://-x@h":                        "user",
-		"openssh://a%3Bb@h":                     "user",
-		"openssh://" + strings.Repeat("h", 300): "neither",
+	longName := strings.Repeat("h", 300)
+	for _, bad := range []string{
+		"ssh://h",
+		"openssh:h",
+		"openssh://",
+		"openssh://@h",
+		"openssh://me:secret@h",
+		"openssh://h:0",
+		"openssh://h:",
+		"openssh://h/path",
+		"openssh://h?jump=x",
+		"openssh://h#x",
+		"openssh://-oProxyCommand",
+		"openssh://h%20x",
+		"openssh://-x@h",
+		"openssh://a%3Bb@h",
+		"openssh://" + longName,
 	} {
 		u, err := url.Parse(bad)
 		if err != nil {
-			continue // such a URL does not come this far
+			continue // url.Parse rejects it before the backend sees it
 		}
 		err = (openssh.Backend{}).Check(u)
-		if gat.ClassOf(err) != gat.Invalid || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "secret") {
-			t.Errorf("%s: %v, want %q", bad, err, says)
+		if gat.ClassOf(err) != gat.Invalid || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%s: got %v, want an error of class Invalid that shows no password", bad, err)
 		}
+		checkMessage(t, strings.Replace(bad, longName, "$LONG", 1), err, longName, "$LONG")
 	}
 	if err := (openssh.Backend{}).Check(nil); gat.ClassOf(err) != gat.Invalid {
-		t.Errorf("no URL: %v", err)
+		t.Errorf("Check(nil) = %v, want an error of class Invalid", err)
 	}
 }
 
-// script writes a program in the place of ssh.
+// checkMessage compares the cause and the hint of err with the golden file.
+func checkMessage(t testing.TB, label string, err error, oldnew ...string) {
+	t.Helper()
+	text := fmt.Sprint(err)
+	if e, ok := errors.AsType[*gat.Error](err); ok {
+		text = hint.Add(e.Err.Error(), e.Hint)
+	}
+	golden.Check(t, label, text, oldnew...)
+}
+
+// script writes a shell script that replaces ssh, and returns its path.
 func script(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "ssh")
@@ -74,38 +90,44 @@ func script(t *testing.T, text string) string {
 	return path
 }
 
-// A program that is not there, is something else, or does not do what ssh does.
-func TestProgram(t *testing.T) {
+// The ssh program is missing, is not OpenSSH, or misbehaves.
+func TestBrokenSSHProgram(t *testing.T) {
 	t.Parallel()
 	const hello = `[ "$1" = -V ] && { echo OpenSSH_9.2p1 >&2; exit; }` + "\n"
 	for name, c := range map[string]struct {
 		program string
 		class   gat.Class
-		says    []string
 	}{
-		"missing":          {filepath.Join(t.TempDir(), "none"), gat.Permanent, []string{"find the ssh program", "ssh:// in place of openssh://"}},
-		"dropbear":         {script(t, `echo "Dropbear v2022.83" >&2; exit 1`), gat.Permanent, []string{"version"}},
-		"something else":   {script(t, `echo "Sun_SSH_1.1.4" >&2`), gat.Permanent, []string{"is not OpenSSH's", "Sun_SSH"}},
-		"old":              {script(t, `echo "OpenSSH_5.3p1, OpenSSL 1.0.1e-fips" >&2`), gat.Permanent, []string{"OpenSSH 5.3, older than 6.8"}},
-		"hangs":            {script(t, `sleep 1000`), gat.Transient, []string{"does not end", "version"}},
-		"its config hangs": {script(t, hello+`sleep 1000`), gat.Transient, []string{"does not end", "Match exec"}},
-		"bad config":       {script(t, hello+`echo "/home/me/.ssh/config line 3: Bad configuration option: frobnicate" >&2; exit 255`), gat.Invalid, []string{"line 3", "ssh_config"}},
-		"never logs in":    {script(t, hello+`[ "$1" = -G ] && exit; echo "just a moment" >&2; sleep 1000`), gat.Transient, []string{"not logged in within", "just a moment"}},
-		"without a word":   {script(t, hello+`[ "$1" = -G ] && exit; exit 1`), gat.Transient, []string{"without a word", "ssh h"}},
+		"missing":        {filepath.Join(t.TempDir(), "none"), gat.Permanent},
+		"dropbear":       {script(t, `echo "Dropbear v2022.83" >&2; exit 1`), gat.Permanent},
+		"not OpenSSH":    {script(t, `echo "Sun_SSH_1.1.4" >&2`), gat.Permanent},
+		"old":            {script(t, `echo "OpenSSH_5.3p1, OpenSSL 1.0.1e-fips" >&2`), gat.Permanent},
+		"hangs":          {script(t, `sleep 1000`), gat.Transient},
+		"config hangs":   {script(t, hello+`sleep 1000`), gat.Transient},
+		"bad config":     {script(t, hello+`echo "/home/me/.ssh/config line 3: Bad configuration option: frobnicate" >&2; exit 255`), gat.Invalid},
+		"never logs in":  {script(t, hello+`[ "$1" = -G ] && exit; echo "just a moment" >&2; sleep 1000`), gat.Transient},
+		"exits silently": {script(t, hello+`[ "$1" = -G ] && exit; exit 1`), gat.Transient},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			began := time.Now()
-			gattest.Refused(t, openssh.Backend{Program: c.program, Limits: shell.Limits{Timeout: timeoutFor(strings.Contains(name, "hangs") || name == "never logs in")}}, target("h", ""), c.class, c.says...)
+			hangs := strings.Contains(name, "hangs")
+			b := openssh.Backend{Program: c.program, Limits: shell.Limits{Timeout: timeoutFor(hangs || name == "never logs in")}}
+			err := gattest.Refused(t, b, target("h", ""), c.class)
+			if !hangs {
+				checkMessage(t, "", err)
+			} else if !errors.Is(err, openssh.ErrHung) { // on a busy machine, an earlier step may time out
+				t.Errorf("got error %v, want %v", err, openssh.ErrHung)
+			}
 			if took := time.Since(began); took > load.Stretch(30*time.Second) {
-				t.Errorf("it takes %v to fail", took)
+				t.Errorf("the login failed only after %v", took)
 			}
 		})
 	}
 }
 
-// An old ssh asks when it has a display and no terminal.
-func TestOldAsks(t *testing.T) {
+// ssh before 8.4 uses SSH_ASKPASS only if it has a display and no terminal.
+func TestOldSSHUsesAskpass(t *testing.T) {
 	t.Setenv("DISPLAY", "")
 	program := script(t, `case $1 in
 -V) echo OpenSSH_7.4p1 >&2; exit ;;
@@ -121,11 +143,11 @@ exit 255`)
 	u.expect(t, 1, "me@h's password:")
 }
 
-// real is a home for the system's ssh with this configuration.
+// real returns a target whose home directory has the given configuration for the system's ssh.
 func real(t *testing.T, config ...string) gat.Target {
 	t.Helper()
 	if _, err := exec.LookPath("ssh"); err != nil {
-		t.Skip("there is no ssh program")
+		t.Skip("ssh is not installed")
 	}
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, ".ssh"), 0o700); err != nil {
@@ -138,8 +160,8 @@ func real(t *testing.T, config ...string) gat.Target {
 	return target("h", dir)
 }
 
-// listen serves connections on this machine until the test ends, and returns the
-// configuration of a host that is reached there.
+// listen serves connections on this machine until the test ends. It returns the ssh configuration of a
+// host with that address.
 func listen(t *testing.T, serve func(net.Conn)) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -147,31 +169,31 @@ func listen(t *testing.T, serve func(net.Conn)) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close() })
-	go func() { // ends with the listener
+	go func() { // exits when the listener is closed
 		for {
 			c, err := l.Accept()
 			if err != nil {
 				return
 			}
 			t.Cleanup(func() { c.Close() })
-			go serve(c) // ends with the connection
+			go serve(c) // exits when the connection is closed
 		}
 	}()
 	_, port, _ := net.SplitHostPort(l.Addr().String())
 	return "Host h\nHostName 127.0.0.1\nPort " + port
 }
 
-// What the system's ssh meets before it has authenticated.
-func TestServers(t *testing.T) {
+// Failures of the system's ssh before authentication have the right class and include ssh's message.
+func TestFailureBeforeAuthentication(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		config string
 		class  gat.Class
-		says   []string
+		want   []string
 	}{
-		"unknown name":    {"Host h\nHostName no-such-host.invalid", gat.NotFound, []string{"Could not resolve hostname", "spelling"}},
-		"nothing listens": {"Host h\nHostName 127.0.0.1\nPort 1", gat.Transient, []string{"Connection refused", "right port"}},
-		"garbage":         {listen(t, func(c net.Conn) { c.Write([]byte(strings.Repeat("HTTP/1.1 400 Bad Request\r\n\x00\xff\r\n", 200))) }), gat.Permanent, []string{"no SSH server", "right port"}},
+		"unknown name":    {"Host h\nHostName no-such-host.invalid", gat.NotFound, []string{"Could not resolve hostname"}},
+		"nothing listens": {"Host h\nHostName 127.0.0.1\nPort 1", gat.Transient, []string{"Connection refused"}},
+		"garbage":         {listen(t, func(c net.Conn) { c.Write([]byte(strings.Repeat("HTTP/1.1 400 Bad Request\r\n\x00\xff\r\n", 200))) }), gat.Permanent, nil},
 		"closes":          {listen(t, func(c net.Conn) { c.Close() }), gat.Transient, []string{"MaxStartups"}},
 		"half a banner":   {listen(t, func(c net.Conn) { c.Write([]byte("SSH-2.0-Open")) }), gat.Transient, []string{"timed out"}},
 		"silent":          {listen(t, func(net.Conn) {}), gat.Transient, []string{"timed out"}},
@@ -181,20 +203,20 @@ func TestServers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			err := gattest.Refused(t, openssh.Backend{Limits: shell.Limits{Timeout: timeoutFor(c.says[0] == "timed out" || name == "garbage")}}, real(t, c.config), c.class)
-			for _, s := range c.says {
+			err := gattest.Refused(t, openssh.Backend{Limits: shell.Limits{Timeout: timeoutFor(slices.Contains(c.want, "timed out") || name == "garbage")}}, real(t, c.config), c.class)
+			for _, s := range c.want {
 				if !strings.Contains(strings.ToLower(err.Error()), strings.ToLower(s)) {
-					t.Errorf("the error does not say %q:\n%v", s, err)
+					t.Errorf("the error does not contain %q:\n%v", s, err)
 				}
 			}
 		})
 	}
-	t.Run("given up", func(t *testing.T) {
+	t.Run("cancelled", func(t *testing.T) {
 		t.Parallel()
 		shut := filepath.Join(t.TempDir(), "shut")
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go func() { // ends with the login
+		go func() { // exits when the login is cancelled
 			tick := time.NewTicker(10 * time.Millisecond)
 			defer tick.Stop()
 			for ctx.Err() == nil {
@@ -211,30 +233,32 @@ func TestServers(t *testing.T) {
 	})
 }
 
-// What ssh programs of other years say.
+// Messages of various OpenSSH versions get the right class and hint.
 func TestExplain(t *testing.T) {
 	t.Parallel()
-	for said, c := range map[string]struct {
-		class gat.Class
-		says  string
-	}{
-		"me@h: Permission denied (publickey,gssapi-with-mic).\r\n":                                                                                   {gat.Denied, "`ssh -l me -p 2222 h`"},
-		"Received disconnect from 192.0.2.1 port 22:2: Too many authentication failures\r\nDisconnected\r\n":                                         {gat.Denied, "IdentitiesOnly"},
-		"ssh: Could not resolve hostname h: Temporary failure in name resolution\r\n":                                                                {gat.Transient, "name server"},
-		"ssh: Could not resolve hostname h: nodename nor servname provided, or not known\r\n":                                                        {gat.NotFound, "spelling"},
-		"channel 0: open failed: administratively prohibited: open failed\r\nstdio forwarding failed\r\nConnection closed by UNKNOWN port 65535\r\n": {gat.Denied, "in between allows logins but not forwarding"},
-		"channel 0: open failed: connect failed: No route to host\r\nstdio forwarding failed\r\n":                                                    {gat.Transient, "No route to host"},
-		"Unable to negotiate with 192.0.2.1 port 22: no matching host key type found. Their offer: ssh-rsa\r\n":                                      {gat.Permanent, "ssh-rsa"},
-		"Timeout, server h not responding.\r\n":                                                                                                      {gat.Transient, "not responding"},
-		"client_loop: send disconnect: Broken pipe\r\n":                                                                                              {gat.Transient, "Broken pipe"},
-		"Connection to h closed by remote host.\r\n":                                                                                                 {gat.Transient, "closed by remote host"},
-		"":                             {gat.Transient, "without a word"},
-		"\x1b[31mwhat\x07 is this\x00": {gat.Transient, "?[31mwhat? is this?"},
+	for output, class := range map[string]gat.Class{
+		"Host key verification failed.\r\n":                                                                                                          gat.Denied,
+		"@@@ WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! @@@\r\nSHA256:abc.\r\n":                                                                gat.Denied,
+		"kex_exchange_identification: banner line contains invalid characters\r\n":                                                                   gat.Permanent,
+		"ssh: connect to host h port 2222: Connection refused\r\n":                                                                                   gat.Transient,
+		"me@h: Permission denied (publickey,gssapi-with-mic).\r\n":                                                                                   gat.Denied,
+		"Received disconnect from 192.0.2.1 port 22:2: Too many authentication failures\r\nDisconnected\r\n":                                         gat.Denied,
+		"ssh: Could not resolve hostname h: Temporary failure in name resolution\r\n":                                                                gat.Transient,
+		"ssh: Could not resolve hostname h: nodename nor servname provided, or not known\r\n":                                                        gat.NotFound,
+		"channel 0: open failed: administratively prohibited: open failed\r\nstdio forwarding failed\r\nConnection closed by UNKNOWN port 65535\r\n": gat.Denied,
+		"channel 0: open failed: connect failed: No route to host\r\nstdio forwarding failed\r\n":                                                    gat.Transient,
+		"Unable to negotiate with 192.0.2.1 port 22: no matching host key type found. Their offer: ssh-rsa\r\n":                                      gat.Permanent,
+		"Timeout, server h not responding.\r\n":                                                                                                      gat.Transient,
+		"client_loop: send disconnect: Broken pipe\r\n":                                                                                              gat.Transient,
+		"Connection to h closed by remote host.\r\n":                                                                                                 gat.Transient,
+		"":                             gat.Transient,
+		"\x1b[31mwhat\x07 is this\x00": gat.Transient,
 	} {
-		err := shell.Classified(gat.OpLogIn, "", openssh.Explain(said, "me@h:2222", true))
-		if gat.ClassOf(err) != c.class || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%q: class %v, %v; want %v, %q", said, gat.ClassOf(err), err, c.class, c.says)
+		err := shell.Classified(gat.OpLogIn, "", openssh.Explain(output, "me@h:2222", true))
+		if gat.ClassOf(err) != class {
+			t.Errorf("%q: got class %v, want %v: %v", output, gat.ClassOf(err), class, err)
 		}
+		checkMessage(t, fmt.Sprintf("%q", output), err)
 	}
 }
 
@@ -242,15 +266,16 @@ func FuzzExplain(f *testing.F) {
 	f.Add("Host key verification failed.\r\n")
 	f.Add("@@@ WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! @@@\nssh-keygen -f \"/x\" -R \"h\"")
 	f.Add("ssh: connect to host h port 22: \nConnection closed by UNKNOWN port 65535")
-	f.Fuzz(func(t *testing.T, said string) {
-		err := openssh.Explain(said, "h", false)
+	f.Fuzz(func(t *testing.T, output string) {
+		err := openssh.Explain(output, "h", false)
 		if err == nil || strings.ContainsAny(err.Error(), "\r\n\x1b\x00") {
-			t.Errorf("%q becomes %q", said, err)
+			t.Errorf("Explain(%q) = %q, want an error without control characters", output, err)
 		}
 	})
 }
 
-// FuzzMaster talks to a master that says anything: it ends and does not panic.
+// FuzzMaster checks that an exchange with a master that sends arbitrary bytes terminates and does not
+// panic.
 func FuzzMaster(f *testing.F) {
 	packet := func(values ...uint32) []byte {
 		b := binary.BigEndian.AppendUint32(nil, uint32(4*len(values)))
@@ -266,7 +291,7 @@ func FuzzMaster(f *testing.F) {
 	f.Add(append(append(hello, alive...), packet(0x80000003, 0, 0xffffffff)...))
 	f.Add(packet(1, 5))
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff})
-	f.Fuzz(func(t *testing.T, says []byte) {
+	f.Fuzz(func(t *testing.T, want []byte) {
 		dir, err := os.MkdirTemp("", "mux") //nolint:usetesting // t.TempDir is too long for a socket path
 		if err != nil {
 			t.Fatal(err)
@@ -277,10 +302,10 @@ func FuzzMaster(f *testing.F) {
 			t.Fatal(err)
 		}
 		defer l.Close()
-		go func() { // ends with the listener or the connection
+		go func() { // exits when the listener or the connection is closed
 			c, err := l.Accept()
 			if err == nil {
-				c.Write(says)
+				c.Write(want)
 				c.(*net.UnixConn).CloseWrite()
 				c.Read(make([]byte, 1<<10))
 				c.Close()
@@ -290,8 +315,8 @@ func FuzzMaster(f *testing.F) {
 	})
 }
 
-// timeoutFor returns the limit of a login. It is short only where the test waits for it to pass, and
-// even there the steps before must fit in on a busy machine.
+// timeoutFor returns the timeout for a login. It is short only if the test waits for it to expire. Even
+// then, it must leave time for the earlier steps on a busy machine.
 func timeoutFor(hang bool) time.Duration {
 	if hang {
 		return 2 * time.Second

@@ -19,34 +19,34 @@ type line struct {
 	port  string // the server's port
 	watch *mux   // idle control connection that ends with the master
 	own   *master
-	life  context.Context // ends when the line is cut
+	ctx   context.Context // ends when the line is cut
 	cut   context.CancelFunc
 	once  sync.Once
 
 	spares *shell.Spares[*line]
 
-	mu   sync.Mutex
-	over bool
-	wg   sync.WaitGroup // counts the spare lines
+	mu     sync.Mutex
+	closed bool
+	wg     sync.WaitGroup // counts the spare lines
 }
 
-// newLine returns a line that uses the master at path. The function again makes spare lines; it is nil if
+// newLine returns a line that uses the master at path. The function connect makes spare lines; it is nil if
 // none may be made.
-func newLine(path string, watch *mux, own *master, most int, again func(context.Context) (*line, error)) *line {
+func newLine(path string, watch *mux, own *master, maxSpares int, connect func(context.Context) (*line, error)) *line {
 	n := &line{path: path, watch: watch, own: own}
-	n.life, n.cut = context.WithCancel(context.Background())
+	n.ctx, n.cut = context.WithCancel(context.Background())
 	var spare func(context.Context) (*line, error)
-	if again != nil {
-		spare = func(ctx context.Context) (*line, error) { return n.further(ctx, again) }
+	if connect != nil {
+		spare = func(ctx context.Context) (*line, error) { return n.newSpare(ctx, connect) }
 	}
-	n.spares = shell.NewSpares(most, spare, (*line).Cut)
+	n.spares = shell.NewSpares(maxSpares, spare, (*line).Cut)
 	return n
 }
 
-// further makes a spare line that ends with n.
-func (n *line) further(ctx context.Context, again func(context.Context) (*line, error)) (*line, error) {
+// newSpare makes a spare line that ends with n.
+func (n *line) newSpare(ctx context.Context, connect func(context.Context) (*line, error)) (*line, error) {
 	n.mu.Lock()
-	if n.over {
+	if n.closed {
 		n.mu.Unlock()
 		return nil, shell.ErrBroken
 	}
@@ -54,13 +54,13 @@ func (n *line) further(ctx context.Context, again func(context.Context) (*line, 
 	n.mu.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(n.life, cancel)()
-	more, err := again(ctx)
+	defer context.AfterFunc(n.ctx, cancel)()
+	more, err := connect(ctx)
 	if err != nil {
 		n.wg.Done()
 		return nil, err
 	}
-	go func() { // ends with the connection, which Wait waits for
+	go func() { // exits when the spare connection is closed; line.Wait waits for it
 		defer n.wg.Done()
 		_ = more.Wait()
 	}()
@@ -73,14 +73,14 @@ func (n *line) Wait() error {
 	_, _ = io.Copy(io.Discard, n.watch.conn)
 	n.Cut()
 	n.mu.Lock()
-	n.over = true
+	n.closed = true
 	n.mu.Unlock()
 	n.wg.Wait()
 	if n.own == nil {
-		return errors.New("the ControlMaster that was open has ended")
+		return errors.New("your ControlMaster connection was closed")
 	}
 	n.own.end()
-	return n.own.why()
+	return n.own.exitError()
 }
 
 // Cut implements [shell.Line].
@@ -101,7 +101,7 @@ func (n *line) Open(ctx context.Context) (shell.Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &session{ctx: ctx, line: n, mux: m, over: make(chan struct{})}, nil
+	return &session{ctx: ctx, line: n, mux: m, done: make(chan struct{})}, nil
 }
 
 // dial opens another control connection to the master. If the master refuses, the line is unusable and
@@ -122,7 +122,7 @@ func (n *line) dial(ctx context.Context) (*mux, error) {
 type session struct {
 	ctx  context.Context // context of the Open call; the session outlives it
 	line *line
-	over chan struct{} // closed when the session has ended or has failed to start
+	done chan struct{} // closed when the session has ended or has failed to start
 
 	finished sync.Once
 
@@ -155,13 +155,13 @@ func (s *session) begin(command string, subsystem uint32) error {
 			return s.request(m, command, subsystem)
 		})
 	} else if errors.Is(err, shell.ErrBroken) {
-		s.line.Cut() // in case the master is still there
+		s.line.Cut() // the master may still be running
 	}
 	if err != nil {
 		s.abandon()
 		return err
 	}
-	go s.follow(m) // ends with the conversation
+	go s.readStatus(m) // exits when the control connection is closed
 	return nil
 }
 
@@ -192,7 +192,7 @@ func (s *session) request(m *mux, command string, subsystem uint32) error {
 	case !ok:
 		return fmt.Errorf("%w: %w", shell.ErrBroken, err)
 	case r.denied:
-		return shell.Problem(gat.Denied, "its owner was asked, by ControlMaster ask in the configuration", fmt.Errorf("the open connection may not be used: %w", r))
+		return shell.Problem(gat.Denied, "confirm the request in ssh's dialog, or remove `ControlMaster ask` from ~/.ssh/config", fmt.Errorf("your ControlMaster denied the use of its connection: %w", r))
 	}
 	return fmt.Errorf("%w: %w", shell.ErrRefused, r)
 }
@@ -226,18 +226,18 @@ func (s *session) isClosed() bool {
 	return s.closed
 }
 
-// abandon ends a session that could not begin.
+// abandon closes a session that failed to start.
 func (s *session) abandon() {
 	s.Close()
 	s.finish()
 }
 
-// finish notes that the session is over.
-func (s *session) finish() { s.finished.Do(func() { close(s.over) }) }
+// finish marks the session as ended.
+func (s *session) finish() { s.finished.Do(func() { close(s.done) }) }
 
-// follow reads the master's messages until the control connection ends, and records the command's exit
+// readStatus reads the master's messages until the control connection ends, and records the command's exit
 // status.
-func (s *session) follow(m *mux) {
+func (s *session) readStatus(m *mux) {
 	defer s.finish()
 	defer m.conn.Close()
 	for {
@@ -255,7 +255,7 @@ func (s *session) follow(m *mux) {
 }
 
 // Wait implements [shell.Session].
-func (s *session) Wait() { <-s.over }
+func (s *session) Wait() { <-s.done }
 
 // Status implements [shell.Session].
 func (s *session) Status() (int, bool) {

@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	maxSocket = 86 // maximum bytes in a socket's path; ssh temporarily adds 17, and macOS allows 104
-	pollTime  = 5 * time.Millisecond
-	endTime   = 2 * time.Second        // time for a master to exit before it is killed
-	wordsTime = 200 * time.Millisecond // wait for a master's last message after cancellation
-	keptText  = 16 << 10               // bytes of ssh's messages that are retained
+	maxSocket      = 86 // maximum bytes in a socket's path; ssh temporarily adds 17, and macOS allows 104
+	pollInterval   = 5 * time.Millisecond
+	exitTimeout    = 2 * time.Second        // time for a master to exit before it is killed
+	lastOutputWait = 200 * time.Millisecond // wait for a master's last message after cancellation
+	maxStderr      = 16 << 10               // bytes of ssh's messages that are retained
 )
 
 // watchdogScript runs a process and ends it when a pipe from this process is closed.
@@ -32,14 +32,14 @@ var watchdogScript string
 // A master is an ssh process, started by this package, that makes a connection and shares it through a
 // socket. It never outlives this process, however this process ends.
 type master struct {
-	dir  string // private directory, removed with the master
-	to   address
-	said *text // ssh's standard error
-	asks *asks // nil if the user cannot be prompted
-	life io.Closer
-	cmd  *exec.Cmd
-	done chan struct{} // closed when the master has ended
-	once sync.Once
+	dir      string // private directory, removed with the master
+	to       address
+	stderr   *tailBuffer // ssh's standard error
+	prompter *prompter   // nil if the user cannot be prompted
+	stdin    io.Closer
+	cmd      *exec.Cmd
+	done     chan struct{} // closed when the master has ended
+	once     sync.Once
 }
 
 // newDir makes a directory for sockets, with a path short enough for them.
@@ -50,7 +50,7 @@ func newDir() (string, error) {
 		dir, err = os.MkdirTemp("/tmp", "zorilla-ssh-")
 	}
 	if err != nil {
-		return "", fmt.Errorf("make a directory for the connection's socket: %w", err)
+		return "", fmt.Errorf("create a directory for ssh's control socket: %w", err)
 	}
 	return dir, nil
 }
@@ -70,8 +70,8 @@ func (m *master) socket() string { return filepath.Join(m.dir, "m") }
 func (m *master) start(program string, args, env []string) error {
 	argv := append([]string{"-c", watchdogScript, "zorilla-ssh-watchdog", m.dir, program}, args...)
 	m.cmd = exec.Command("/bin/sh", argv...)
-	m.cmd.Env, m.cmd.Stderr, m.cmd.WaitDelay = env, m.said, endTime
-	apart(m.cmd)
+	m.cmd.Env, m.cmd.Stderr, m.cmd.WaitDelay = env, m.stderr, exitTimeout
+	detach(m.cmd)
 	life, err := m.cmd.StdinPipe()
 	if err == nil {
 		err = m.cmd.Start()
@@ -79,8 +79,8 @@ func (m *master) start(program string, args, env []string) error {
 	if err != nil {
 		return fmt.Errorf("start %s: %w", program, err)
 	}
-	m.life = life
-	go func() { // ends with the master
+	m.stdin = life
+	go func() { // exits when the master exits
 		_ = m.cmd.Wait()
 		close(m.done)
 	}()
@@ -90,17 +90,17 @@ func (m *master) start(program string, args, env []string) error {
 // await waits up to limit for the master to connect. Time spent waiting for the user's answer to a prompt
 // does not count.
 func (m *master) await(ctx context.Context, limit time.Duration) (*mux, error) {
-	tick := time.NewTicker(pollTime)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for left := limit; left > 0; {
 		select {
 		case <-m.done:
-			return nil, m.why()
+			return nil, m.exitError()
 		case <-ctx.Done():
-			for late := time.Now().Add(wordsTime); m.lastSaid() == "" && time.Now().Before(late); {
+			for late := time.Now().Add(lastOutputWait); m.lastOutput() == "" && time.Now().Before(late); {
 				<-tick.C // ssh's output may not have been read yet
 			}
-			return nil, fmt.Errorf("ssh has not logged in%s: %w", m.lastSaid(), context.Cause(ctx))
+			return nil, fmt.Errorf("ssh did not finish logging in%s: %w", m.lastOutput(), context.Cause(ctx))
 		case <-tick.C:
 		}
 		if _, err := os.Lstat(m.socket()); err == nil {
@@ -108,48 +108,48 @@ func (m *master) await(ctx context.Context, limit time.Duration) (*mux, error) {
 				return w, nil
 			}
 		}
-		if m.asks != nil {
-			if err := m.asks.failed(); err != nil {
+		if m.prompter != nil {
+			if err := m.prompter.failed(); err != nil {
 				return nil, err
 			}
-			if m.asks.waiting() {
+			if m.prompter.waiting() {
 				continue
 			}
 		}
-		left -= pollTime
+		left -= pollInterval
 	}
-	return nil, problem(gat.Transient, "is the host up, and does a command of the configuration (ProxyCommand, Match exec) hang?",
-		fmt.Errorf("ssh has not logged in within %v%s", limit, m.lastSaid()))
+	return nil, problem(gat.Transient, "check that the host is up, and that no ProxyCommand or Match exec in ~/.ssh/config hangs",
+		fmt.Errorf("ssh did not log in within %v%s", limit, m.lastOutput()))
 }
 
-// why returns the reason why the master exited.
-func (m *master) why() error {
-	if m.asks != nil {
-		if err := m.asks.failed(); err != nil {
+// exitError returns the reason why the master exited.
+func (m *master) exitError() error {
+	if m.prompter != nil {
+		if err := m.prompter.failed(); err != nil {
 			return err
 		}
 	}
-	return explain(m.said.String(), m.to, m.asks != nil)
+	return explain(m.stderr.String(), m.to, m.prompter != nil)
 }
 
-func (m *master) lastSaid() string {
-	if s := lastLine(m.said.String()); s != "" {
-		return fmt.Sprintf(" (the last it said: %q)", s)
+func (m *master) lastOutput() string {
+	if s := lastLine(m.stderr.String()); s != "" {
+		return fmt.Sprintf(" (last output: %q)", s)
 	}
 	return ""
 }
 
 // prompted reports whether the user was prompted for anything other than a host key.
-func (m *master) prompted() bool { return m.asks != nil && m.asks.needed() }
+func (m *master) prompted() bool { return m.prompter != nil && m.prompter.wasInteractive() }
 
 // stop asks the master to exit. It does not wait.
 func (m *master) stop() {
 	m.once.Do(func() {
-		if m.life != nil {
-			m.life.Close()
+		if m.stdin != nil {
+			m.stdin.Close()
 		}
-		if m.asks != nil {
-			m.asks.close()
+		if m.prompter != nil {
+			m.prompter.close()
 		}
 	})
 }
@@ -158,7 +158,7 @@ func (m *master) stop() {
 func (m *master) end() {
 	m.stop()
 	if m.cmd != nil && m.cmd.Process != nil {
-		timer := time.NewTimer(endTime)
+		timer := time.NewTimer(exitTimeout)
 		defer timer.Stop()
 		select {
 		case <-m.done:
@@ -170,42 +170,42 @@ func (m *master) end() {
 	removeDir(m.dir)
 }
 
-// A text is a writer that retains the last keptText bytes.
-type text struct {
+// A tailBuffer is a writer that retains the last maxStderr bytes.
+type tailBuffer struct {
 	mu    sync.Mutex
-	kept  []byte
+	buf   []byte
 	total int // bytes written so far
 }
 
-func (t *text) Write(p []byte) (int, error) {
+func (t *tailBuffer) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.total += len(p)
-	t.kept = append(t.kept, p...)
-	if over := len(t.kept) - keptText; over > 0 {
-		t.kept = bytes.Clone(t.kept[over:])
+	t.buf = append(t.buf, p...)
+	if over := len(t.buf) - maxStderr; over > 0 {
+		t.buf = bytes.Clone(t.buf[over:])
 	}
 	return len(p), nil
 }
 
-func (t *text) String() string {
+func (t *tailBuffer) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return string(t.kept)
+	return string(t.buf)
 }
 
 // mark returns the current position, for use with since.
-func (t *text) mark() int {
+func (t *tailBuffer) mark() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.total
 }
 
 // since returns the retained text that was written after mark.
-func (t *text) since(mark int) string {
+func (t *tailBuffer) since(mark int) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return string(t.kept[max(0, len(t.kept)-(t.total-mark)):])
+	return string(t.buf[max(0, len(t.buf)-(t.total-mark)):])
 }
 
 // lastLine returns the last non-blank line of text, made printable.

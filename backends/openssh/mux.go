@@ -30,12 +30,12 @@ const (
 	// PORT_STREAMLOCAL).
 	muxUnix = 0xfffffffe
 
-	maxPacket = 256 << 10       // maximum bytes in a message
-	localTime = 5 * time.Second // timeout for a reply from a local process
+	maxPacket  = 256 << 10       // maximum bytes in a message
+	muxTimeout = 5 * time.Second // timeout for a reply from a local process
 )
 
 // errMuxGone is the error for a master that does not respond, or responds in another protocol.
-var errMuxGone = errors.New("the shared connection's socket does not answer")
+var errMuxGone = errors.New("ssh's control socket sent no valid response")
 
 // A refusal is the error for a request that the master or the server rejected.
 type refusal struct {
@@ -50,21 +50,21 @@ type mux struct {
 	conn *net.UnixConn
 }
 
-// dialMux connects to a master and greets it.
+// dialMux connects to a master and exchanges hello messages with it.
 func dialMux(ctx context.Context, path string) (*mux, error) {
-	conn, err := (&net.Dialer{Timeout: localTime}).DialContext(ctx, "unix", path)
+	conn, err := (&net.Dialer{Timeout: muxTimeout}).DialContext(ctx, "unix", path)
 	if err != nil {
 		return nil, err
 	}
 	m := &mux{conn.(*net.UnixConn)}
-	m.conn.SetDeadline(time.Now().Add(localTime))
+	m.conn.SetDeadline(time.Now().Add(muxTimeout))
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	if err = m.send(muxHello, uint32(muxVersion)); err == nil {
 		var kind uint32
 		var body fields
 		if kind, body, err = m.receive(); err == nil {
 			if version := body.number(); kind != muxHello || version != muxVersion {
-				err = fmt.Errorf("%w in version %d of the protocol", errMuxGone, muxVersion)
+				err = fmt.Errorf("%w in protocol version %d", errMuxGone, muxVersion)
 			}
 		}
 	}
@@ -78,7 +78,7 @@ func dialMux(ctx context.Context, path string) (*mux, error) {
 
 // alive checks that the master responds.
 func (m *mux) alive() error {
-	m.conn.SetDeadline(time.Now().Add(localTime))
+	m.conn.SetDeadline(time.Now().Add(muxTimeout))
 	defer m.conn.SetDeadline(time.Time{})
 	if err := m.send(muxAliveCheck, uint32(1)); err != nil {
 		return err

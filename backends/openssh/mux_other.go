@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// shares is true if this system's ssh lets several processes use one connection.
-const shares = false
+// canMultiplex is true if this system's ssh lets several processes use one connection.
+const canMultiplex = false
 
 func (m *mux) pass(...*os.File) error { return errors.ErrUnsupported }

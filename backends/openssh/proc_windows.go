@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// apart makes cmd start in its own process group, so that an interrupt of this process does not reach it.
-func apart(cmd *exec.Cmd) {
+// detach makes cmd start in its own process group, so that an interrupt of this process does not reach it.
+func detach(cmd *exec.Cmd) {
 	const newProcessGroup = 0x200
 	cmd.SysProcAttr = &syscall.SysProcAttr{CreationFlags: newProcessGroup}
 }

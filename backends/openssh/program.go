@@ -23,9 +23,9 @@ import (
 type version struct{ major, minor int }
 
 var (
-	oldest   = version{6, 8} // first version with ssh -G
-	requires = version{8, 4} // first version with SSH_ASKPASS_REQUIRE
-	sockets  = version{9, 4} // first version that forwards to a unix socket without a listener
+	minVersion            = version{6, 8} // first version with ssh -G
+	askpassRequireVersion = version{8, 4} // first version with SSH_ASKPASS_REQUIRE
+	socketForwardVersion  = version{9, 4} // first version that forwards to a unix socket without a listener
 )
 
 func (v version) before(w version) bool {
@@ -43,7 +43,7 @@ type program struct {
 	limit   time.Duration // timeout for ssh to print its version or configuration
 }
 
-// find looks for ssh and asks it for its version.
+// find locates the ssh program and checks its version.
 func find(ctx context.Context, name string, limit time.Duration) (program, error) {
 	if name == "" {
 		name = "ssh"
@@ -51,41 +51,41 @@ func find(ctx context.Context, name string, limit time.Duration) (program, error
 	p := program{limit: limit}
 	path, err := exec.LookPath(name)
 	if err != nil {
-		return p, problem(gat.Permanent, "install OpenSSH's client, or write ssh:// in place of openssh://", fmt.Errorf("find the ssh program: %w", err))
+		return p, problem(gat.Permanent, "install the OpenSSH client, or use ssh:// instead of openssh://", fmt.Errorf("find the ssh program: %w", err))
 	}
 	p.path = path
 	out, errs, err := p.run(ctx, nil, "-V")
 	if err != nil {
-		return p, fmt.Errorf("ask %s for its version: %w", path, err)
+		return p, fmt.Errorf("get the version of %s: %w", path, err)
 	}
 	m := versionForm.FindStringSubmatch(out + errs)
 	if m == nil {
-		return p, problem(gat.Permanent, "write ssh:// in place of openssh://", fmt.Errorf("%s is not OpenSSH's: it says %q", path, lastLine(out+errs)))
+		return p, problem(gat.Permanent, "use ssh:// instead of openssh://", fmt.Errorf("%s is not OpenSSH: it reports the version %q", path, lastLine(out+errs)))
 	}
 	p.version.major, _ = strconv.Atoi(m[1])
 	p.version.minor, _ = strconv.Atoi(m[2])
-	if p.version.before(oldest) {
-		return p, problem(gat.Permanent, "write ssh:// in place of openssh://", fmt.Errorf("%s is OpenSSH %v, older than %v", path, p.version, oldest))
+	if p.version.before(minVersion) {
+		return p, problem(gat.Permanent, "use ssh:// instead of openssh://", fmt.Errorf("%s is OpenSSH %v, but version %v or later is required", path, p.version, minVersion))
 	}
 	return p, nil
 }
 
 // errHung is the error for an ssh that did not exit in time.
-var errHung = errors.New("it does not end")
+var errHung = errors.New("ssh did not exit")
 
-// run runs ssh to its end and returns what it prints.
+// run runs ssh, waits for it to exit, and returns its standard output and standard error.
 func (p program) run(ctx context.Context, env []string, args ...string) (out, errs string, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, p.limit, errHung)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, p.path, args...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr, cmd.Env, cmd.WaitDelay = &stdout, &stderr, env, time.Second
-	apart(cmd)
+	detach(cmd)
 	cmd.Cancel = func() error { killAll(cmd); return nil }
 	err = cmd.Run()
 	switch cause := context.Cause(ctx); {
 	case err != nil && errors.Is(cause, errHung):
-		err = problem(gat.Transient, "does a command of its configuration (Match exec) hang?", fmt.Errorf("%w within %v", cause, p.limit))
+		err = problem(gat.Transient, "check that no Match exec command in ~/.ssh/config hangs", fmt.Errorf("%w within %v", cause, p.limit))
 	case err != nil && cause != nil:
 		err = cause
 	}
@@ -96,8 +96,8 @@ func (p program) run(ctx context.Context, env []string, args ...string) (out, er
 // first value is used.
 type settings map[string]string
 
-// has returns the value of key, or "" if it is unset, "none" or "0".
-func (s settings) has(key string) string {
+// value returns the value of key, or "" if it is unset, "none" or "0".
+func (s settings) value(key string) string {
 	if v := s[key]; v != "none" && v != "0" {
 		return v
 	}
@@ -110,9 +110,9 @@ func (p program) resolve(ctx context.Context, env, options []string, to address)
 	out, errs, err := p.run(ctx, env, args...)
 	if err != nil {
 		if _, ok := errors.AsType[*exec.ExitError](err); ok {
-			return nil, problem(gat.Invalid, "ssh reads ~/.ssh/config and /etc/ssh/ssh_config", fmt.Errorf("ssh does not take its configuration: %s", strings.Join(shell.Lines(errs), "; ")))
+			return nil, problem(gat.Invalid, "correct ~/.ssh/config or /etc/ssh/ssh_config", fmt.Errorf("ssh rejected its configuration: %s", strings.Join(shell.Lines(errs), "; ")))
 		}
-		return nil, fmt.Errorf("ask ssh for its configuration: %w", err)
+		return nil, fmt.Errorf("get the ssh configuration with ssh -G: %w", err)
 	}
 	s := settings{}
 	for line := range strings.Lines(out) {
@@ -124,8 +124,8 @@ func (p program) resolve(ctx context.Context, env, options []string, to address)
 	return s, nil
 }
 
-// configFile writes the configuration of a user whose .ssh is not where ssh looks,
-// and returns its path.
+// configFile writes a configuration for a user whose .ssh directory is not in the default location, and
+// returns the file's path.
 func configFile(dir, home string) (string, error) {
 	own := filepath.Join(home, ".ssh")
 	var b strings.Builder
@@ -166,16 +166,16 @@ func exists(path string) bool {
 //	LogLevel                VERBOSE for a master, to learn how it authenticated; otherwise INFO
 //	ServerAliveInterval     unless the user has set it
 //	ConnectTimeout          unless the user has set it
-func (b Backend) options(s settings, asks bool, level string) []string {
+func (b Backend) options(s settings, canPrompt bool, level string) []string {
 	o := []string{"-T", "-a", "-x", "-e", "none",
 		"-o", "ClearAllForwardings=yes", "-o", "PermitLocalCommand=no", "-o", "LogLevel=" + level}
-	if !asks {
+	if !canPrompt {
 		o = append(o, "-o", "BatchMode=yes")
 	}
-	if alive := s.has("serveraliveinterval"); alive == "" || alive == "300" && s.has("batchmode") == "yes" { // Debian's default in batch mode
+	if alive := s.value("serveraliveinterval"); alive == "" || alive == "300" && s.value("batchmode") == "yes" { // Debian's default in batch mode
 		o = append(o, "-o", fmt.Sprintf("ServerAliveInterval=%d", seconds(b.KeepAlive)), "-o", fmt.Sprintf("ServerAliveCountMax=%d", aliveMisses))
 	}
-	if s.has("connecttimeout") == "" {
+	if s.value("connecttimeout") == "" {
 		o = append(o, "-o", fmt.Sprintf("ConnectTimeout=%d", seconds(b.Timeout)))
 	}
 	return o
@@ -195,7 +195,7 @@ func (p program) environment(self, socket string) []string {
 		return append(env, "SSH_ASKPASS_REQUIRE=never")
 	}
 	env = append(env, "SSH_ASKPASS="+self, "SSH_ASKPASS_REQUIRE=force", askVariable+"="+socket)
-	if p.version.before(requires) && os.Getenv("DISPLAY") == "" {
+	if p.version.before(askpassRequireVersion) && os.Getenv("DISPLAY") == "" {
 		// Older versions use SSH_ASKPASS only if there is no terminal, which is already the case, and
 		// DISPLAY is set. The display is never used.
 		env = append(env, "DISPLAY=:")

@@ -27,7 +27,7 @@ const maxPrompt = 4 << 10 // maximum bytes in a prompt or an answer
 // Role runs the helper for which ssh starts the program named by [Backend.Self]. The helper either passes
 // on one of ssh's prompts or relays ssh's connection. Role returns the exit status and reports whether
 // this process was started as such a helper. Call it before anything else.
-func Role() (status int, played bool) {
+func Role() (status int, isHelper bool) {
 	if path := os.Getenv(relayVariable); path != "" && len(os.Args) == 1 {
 		return exit(relay(path, os.Stdin, os.Stdout)), true
 	}
@@ -69,7 +69,7 @@ func askOver(path string, kind byte, prompt string, out io.Writer) error {
 	}
 	answer, err := io.ReadAll(io.LimitReader(conn, maxPrompt))
 	if err != nil || len(answer) == 0 || answer[0] != 'y' {
-		return fmt.Errorf("no answer: %w", err)
+		return fmt.Errorf("the prompt was not answered: %w", err)
 	}
 	_, err = out.Write(append(answer[1:], '\n'))
 	return err
@@ -82,7 +82,7 @@ func relay(path string, in io.Reader, out io.Writer) error {
 		return err
 	}
 	defer conn.Close()
-	go func() { // ends with the process
+	go func() { // exits with the process
 		_, _ = io.Copy(conn, in)
 		_ = conn.(*net.UnixConn).CloseWrite()
 	}()

@@ -74,7 +74,7 @@ func (n *singleLine) login(ctx context.Context, b Backend, t gat.Target) (gat.Lo
 		err = first.Why()
 	}
 	if !unwatch() {
-		err = fmt.Errorf("ssh has not logged in: %w", context.Cause(ctx))
+		err = fmt.Errorf("ssh did not finish logging in: %w", context.Cause(ctx))
 	}
 	if err != nil {
 		return nil, err
@@ -103,21 +103,21 @@ func (n *singleLine) Open(context.Context) (shell.Session, error) {
 }
 
 func (n *singleLine) session() *singleSession {
-	return &singleSession{line: n, over: make(chan struct{}), log: filepath.Join(n.dir, "log"+strconv.FormatInt(n.logs.Add(1), 10))}
+	return &singleSession{line: n, done: make(chan struct{}), log: filepath.Join(n.dir, "log"+strconv.FormatInt(n.logs.Add(1), 10))}
 }
 
 // A singleSession is an ssh process.
 type singleSession struct {
 	line *singleLine
 	log  string // file to which ssh writes its own messages
-	over chan struct{}
+	done chan struct{}
 
 	streams
 
-	mu     sync.Mutex
-	cmd    *exec.Cmd
-	closed bool
-	said   string // contents of log, set when ssh has exited
+	mu      sync.Mutex
+	cmd     *exec.Cmd
+	closed  bool
+	logText string // contents of log, set when ssh has exited
 }
 
 // Exec implements [shell.Session].
@@ -136,7 +136,7 @@ func (s *singleSession) begin(command string, flags ...string) error {
 	args := slices.Concat(s.line.options, flags, []string{"-E", s.log}, s.line.to.args(), []string{command})
 	cmd := exec.Command(s.line.p.path, args...)
 	cmd.Env = s.line.env
-	apart(cmd)
+	detach(cmd)
 	ours, theirs, err := newStreams()
 	if err == nil {
 		cmd.Stdin, cmd.Stdout, cmd.Stderr = theirs[0], theirs[1], theirs[2]
@@ -146,29 +146,29 @@ func (s *singleSession) begin(command string, flags ...string) error {
 		closeAll(theirs)
 	}
 	if err != nil {
-		close(s.over)
+		close(s.done)
 		return fmt.Errorf("start %s: %w", s.line.p.path, err)
 	}
 	s.streams, s.cmd, s.closed = ours, cmd, false
-	go func() { // ends with ssh
+	go func() { // exits when ssh exits
 		_ = cmd.Wait()
-		said, _ := os.ReadFile(s.log)
+		logData, _ := os.ReadFile(s.log)
 		os.Remove(s.log)
 		s.mu.Lock()
-		s.said = string(said[max(0, len(said)-keptText):])
+		s.logText = string(logData[max(0, len(logData)-maxStderr):])
 		s.mu.Unlock()
-		close(s.over)
+		close(s.done)
 	}()
 	return nil
 }
 
 // Wait implements [shell.Session].
-func (s *singleSession) Wait() { <-s.over }
+func (s *singleSession) Wait() { <-s.done }
 
 // Status implements [shell.Session].
 func (s *singleSession) Status() (int, bool) {
 	select {
-	case <-s.over:
+	case <-s.done:
 	default:
 		return 0, false
 	}
@@ -178,16 +178,16 @@ func (s *singleSession) Status() (int, bool) {
 		return 0, false
 	}
 	status := s.cmd.ProcessState.ExitCode()
-	return status, status >= 0 && (status != failStatus || s.said == "")
+	return status, status >= 0 && (status != failStatus || s.logText == "")
 }
 
 // Why implements [shell.Session].
 func (s *singleSession) Why() error {
-	<-s.over
-	if _, ok := s.Status(); ok || s.cmd == nil || s.said == "" {
+	<-s.done
+	if _, ok := s.Status(); ok || s.cmd == nil || s.logText == "" {
 		return nil
 	}
-	return explain(s.said, s.line.to, false)
+	return explain(s.logText, s.line.to, false)
 }
 
 // Kill implements [shell.Session]. It returns false, because ssh does not forward signals.
@@ -202,7 +202,7 @@ func (s *singleSession) Close() error {
 	}
 	s.closed = true
 	if s.cmd == nil {
-		close(s.over)
+		close(s.done)
 		return nil
 	}
 	s.streams.close()

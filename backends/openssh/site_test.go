@@ -20,7 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
-// site is one with URLs in this order, both ways of ssh among its backends.
+// site returns a site with the given URLs, in order, and with both the ssh and the openssh backend.
 func site(t *testing.T, f *testbed.Farm, b openssh.Backend, home string, urls ...string) *gat.Site {
 	t.Helper()
 	cfg := gat.SiteConfig{Name: "x", Backends: []gat.Backend{ssh.Backend{Agent: "none"}, b}, Dial: f.Dial, Home: home,
@@ -40,7 +40,7 @@ func site(t *testing.T, f *testbed.Farm, b openssh.Backend, home string, urls ..
 	return s
 }
 
-// hostname asks the host that a site leads to for its name.
+// hostname runs hostname at the site and returns its output.
 func hostname(t *testing.T, s *gat.Site) string {
 	t.Helper()
 	p, err := s.Run(t.Context(), gat.Command{Argv: []string{"hostname"}})
@@ -58,9 +58,9 @@ func hostname(t *testing.T, s *gat.Site) string {
 	return strings.TrimSpace(string(out))
 }
 
-// Where one of the two ways of ssh does not lead to the host the other does, whatever
-// their order, for each operation.
-func TestFallBack(t *testing.T) {
+// If one of the two ssh backends cannot reach the host, the site uses the other one. This holds for either
+// order of the URLs and for every operation.
+func TestFallbackBetweenBackends(t *testing.T) {
 	f := testbed.Shared(t)
 	old := openssh.Backend{Program: script(t, "echo OpenSSH_5.3p1 >&2")}
 	config, path := master(t, f, "mine", f.Bastion)
@@ -70,11 +70,11 @@ func TestFallBack(t *testing.T) {
 	}
 	plain := "ssh://" + f.Bastion.User + "@" + f.Bastion.Addr
 
-	t.Run("only the system's", func(t *testing.T) {
-		// No key is there, but a connection is open.
-		s := site(t, f, client(t, f), alone(t, f, config), plain, "openssh://mine")
+	t.Run("only openssh works", func(t *testing.T) {
+		// There is no key, but the user has an open master.
+		s := site(t, f, client(t, f), isolatedHome(t, f, config), plain, "openssh://mine")
 		if got := hostname(t, s); got != f.Bastion.Name || s.Via() != "openssh://mine" {
-			t.Errorf("logged in to %q by %s", got, s.Via())
+			t.Errorf("logged in to %q through %s", got, s.Via())
 		}
 		dir := f.Bastion.TempDir(t)
 		if err := s.Put(t.Context(), dir+"/file", 0o600, strings.NewReader("data")); err != nil {
@@ -85,34 +85,34 @@ func TestFallBack(t *testing.T) {
 			t.Errorf("%q, %v", got.String(), err)
 		}
 	})
-	t.Run("only our own", func(t *testing.T) {
-		home := alone(t, f)
+	t.Run("only ssh works", func(t *testing.T) {
+		home := isolatedHome(t, f)
 		if err := os.WriteFile(filepath.Join(home, ".ssh", "id_ed25519"), key, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		s := site(t, f, old, home, "openssh://mine", plain)
 		if got := hostname(t, s); got != f.Bastion.Name || s.Via() != plain {
-			t.Errorf("logged in to %q by %s", got, s.Via())
+			t.Errorf("logged in to %q through %s", got, s.Via())
 		}
 	})
 	t.Run("neither", func(t *testing.T) {
-		s := site(t, f, old, alone(t, f), plain, "openssh://mine")
+		s := site(t, f, old, isolatedHome(t, f), plain, "openssh://mine")
 		_, err := s.Run(t.Context(), gat.Command{Argv: []string{"hostname"}})
-		for _, says := range []string{"no key", "OpenSSH 5.3"} {
-			if err == nil || !strings.Contains(err.Error(), says) {
-				t.Errorf("%v, want %q", err, says)
+		for _, want := range []string{plain, "id_ed25519", "openssh://mine", "OpenSSH 5.3"} {
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("got error %v, want one that contains %q", err, want)
 			}
 		}
 	})
-	t.Run("one that ends", func(t *testing.T) {
-		home := alone(t, f, config)
+	t.Run("the master exits", func(t *testing.T) {
+		home := isolatedHome(t, f, config)
 		if err := os.WriteFile(filepath.Join(home, ".ssh", "id_ed25519"), key, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		s := site(t, f, client(t, f), home, "openssh://mine", plain)
 		ids, err := s.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/sleep", "1000"}})
 		if err != nil || s.Via() != "openssh://mine" {
-			t.Fatalf("%v, by %s", err, s.Via())
+			t.Fatalf("Submit through %[2]s: %[1]v", err, s.Via())
 		}
 		broken := s.Broken()
 		if err := endMaster(f, path); err != nil {
@@ -120,12 +120,13 @@ func TestFallBack(t *testing.T) {
 		}
 		select {
 		case <-broken:
-		case <-time.After(patience):
-			t.Fatal("the end of the connection goes unnoticed")
+		case <-time.After(waitTimeout):
+			t.Fatal("the site did not detect that the connection was closed")
 		}
-		// The open connection is not replaced silently, and the job is the other's too.
+		// The user's master is not replaced silently. The other backend takes over, and can cancel the
+		// job.
 		if got := hostname(t, s); got != f.Bastion.Name || s.Via() != plain {
-			t.Errorf("logged in to %q by %s", got, s.Via())
+			t.Errorf("logged in to %q through %s", got, s.Via())
 		}
 		if err := s.Cancel(context.Background(), ids...); err != nil {
 			t.Error(err)
@@ -133,16 +134,16 @@ func TestFallBack(t *testing.T) {
 		if err := s.Close(); err != nil {
 			t.Error(err)
 		}
-		lonely := site(t, f, client(t, f), alone(t, f, config), "openssh://mine")
-		if err := lonely.Login(t.Context()); gat.ClassOf(err) != gat.Denied || errors.Is(err, gat.ErrDetached) {
-			t.Errorf("without the connection and a key: %v", err)
+		masterOnly := site(t, f, client(t, f), isolatedHome(t, f, config), "openssh://mine")
+		if err := masterOnly.Login(t.Context()); gat.ClassOf(err) != gat.Denied || errors.Is(err, gat.ErrDetached) {
+			t.Errorf("login without a master or a key: got %v, want an error of class Denied", err)
 		}
 	})
 }
 
-// A server that allows one session at a time gets further connections, for which
-// nobody is asked anything; where somebody would be, the error says what is wrong.
-func TestSessions(t *testing.T) {
+// If a server allows only one session per connection, the backend makes further connections without
+// prompting. If another connection would need a prompt, the error names the limit.
+func TestSessionLimit(t *testing.T) {
 	limit := "MaxSessions 1\n"
 	factor := testbed.Factor{Code: "123456"}.Oddity("factor")
 	factor.SSHD += limit
@@ -157,8 +158,8 @@ func TestSessions(t *testing.T) {
 		}
 		t.Cleanup(func() { p.Close() })
 	}
-	dir := alone(t, f, hostOf("one", odd.Host("one"), "IdentityFile "+f.Key), hostOf("factor", odd.Host("factor"), "IdentityFile "+f.Key))
-	t.Run("by key", func(t *testing.T) {
+	dir := isolatedHome(t, f, hostOf("one", odd.Host("one"), "IdentityFile "+f.Key), hostOf("factor", odd.Host("factor"), "IdentityFile "+f.Key))
+	t.Run("with a key", func(t *testing.T) {
 		l := open(t, b, target("one", dir))
 		hold(t, l)
 		for range 2 {
@@ -171,17 +172,17 @@ func TestSessions(t *testing.T) {
 			t.Error(err)
 		}
 		if n, err := odd.Host("one").LoginCount(t.Context()); err != nil || n < 2 || n > 3 {
-			t.Errorf("%d logins for a command, others one after the other, and files (%v)", n, err)
+			t.Errorf("the server counted %d logins (%v), want 2 or 3", n, err)
 		}
 		path, _ := openssh.Socket(l)
 		all, err := filepath.Glob(filepath.Join(filepath.Dir(filepath.Dir(path)), "zorilla-ssh-*", "m"))
 		if err != nil || len(all) < 2 {
-			t.Errorf("connections at %q, %v", all, err)
+			t.Errorf("found the control sockets %q (%v), want at least 2", all, err)
 		}
 		l.Close()
 		for _, path := range all {
 			if _, err := os.Stat(path); err == nil {
-				t.Errorf("after Close there is %s", path)
+				t.Errorf("%s still exists after Close", path)
 			}
 		}
 	})
@@ -190,7 +191,7 @@ func TestSessions(t *testing.T) {
 		l := open(t, b, u.at(target("factor", dir)))
 		hold(t, l)
 		_, err := l.(gat.Runner).Run(t.Context(), gat.Command{Argv: []string{"true"}})
-		if gat.ClassOf(err) != gat.Transient || err == nil || !strings.Contains(err.Error(), "MaxSessions may be 1") {
+		if gat.ClassOf(err) != gat.Transient || err == nil || !strings.Contains(err.Error(), "MaxSessions") {
 			t.Errorf("%v", err)
 		}
 		if len(u.asked) != 1 {

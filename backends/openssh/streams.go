@@ -35,13 +35,13 @@ func closeAll(files []*os.File) {
 	}
 }
 
-func (s *streams) Read(p []byte) (int, error) { return end(s.out.Read(p)) }
+func (s *streams) Read(p []byte) (int, error) { return closedAsEOF(s.out.Read(p)) }
 
 func (s *streams) Stderr() io.Reader { return stderr{s} }
 
 type stderr struct{ s *streams }
 
-func (r stderr) Read(p []byte) (int, error) { return end(r.s.errs.Read(p)) }
+func (r stderr) Read(p []byte) (int, error) { return closedAsEOF(r.s.errs.Read(p)) }
 
 func (s *streams) Write(p []byte) (int, error) {
 	n, err := s.in.Write(p)
@@ -58,8 +58,8 @@ func (s *streams) CloseWrite() error {
 	return nil
 }
 
-// end converts the error of reading a closed pipe to io.EOF.
-func end(n int, err error) (int, error) {
+// closedAsEOF converts the error of reading a closed pipe to io.EOF.
+func closedAsEOF(n int, err error) (int, error) {
 	if errors.Is(err, os.ErrClosed) {
 		err = io.EOF
 	}

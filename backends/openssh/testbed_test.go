@@ -26,13 +26,13 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if status, played := openssh.Role(); played {
+	if status, isHelper := openssh.Role(); isHelper {
 		os.Exit(status)
 	}
 	os.Exit(testbed.Main(m))
 }
 
-// self is the path of this program, which plays the role.
+// self returns the path of the test binary, which also acts as ssh's helper. See TestMain.
 func self(t testing.TB) string {
 	t.Helper()
 	path, err := os.Executable()
@@ -42,23 +42,23 @@ func self(t testing.TB) string {
 	return path
 }
 
-// client is the backend with the ssh of a farm's client.
+// client returns a backend that runs ssh in the network of the farm's client.
 func client(t testing.TB, f *testbed.Farm) openssh.Backend {
 	t.Helper()
-	var words []string
+	var args []string
 	for _, w := range f.Command(t.Context(), "ssh").Args {
-		words = append(words, shellquote.Word(w))
+		args = append(args, shellquote.Word(w))
 	}
 	path := filepath.Join(t.TempDir(), "ssh")
-	script := "#!/bin/sh\nexec " + strings.Join(words, " ") + ` "$@"` + "\n"
+	script := "#!/bin/sh\nexec " + strings.Join(args, " ") + ` "$@"` + "\n"
 	if err := gattest.WriteProgram(path, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	return openssh.Backend{Program: path, Self: self(t)}
 }
 
-// home makes a home directory whose ssh knows the farm's hosts by name. What more
-// is said counts before that.
+// home creates a home directory whose ssh configuration lists the farm's hosts. The lines in config take
+// precedence.
 func home(t testing.TB, f *testbed.Farm, config ...string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -106,8 +106,8 @@ func TestConformance(t *testing.T) {
 	})
 }
 
-// Without a shared connection a command is a login, but what it does is the same.
-func TestSingle(t *testing.T) {
+// Without connection sharing, each command logs in separately but has the same result.
+func TestWithoutConnectionSharing(t *testing.T) {
 	f := testbed.Shared(t)
 	b := client(t, f)
 	b.Single = true
@@ -117,33 +117,33 @@ func TestSingle(t *testing.T) {
 		t.Errorf("output %q, status %d", out, code)
 	}
 	if _, _, code := gattest.Output(t, l, "/bin/sh", "-c", "kill -9 $$"); code != 128+9 {
-		t.Errorf("a command that is killed ends with %d", code)
+		t.Errorf("a killed command exited with status %d, want 137", code)
 	}
 	name := f.Bastion.TempDir(t) + "/file"
 	data := bytes.Repeat([]byte("data"), 100_000)
-	for _, mode := range []os.FileMode{0o644, 0o600} { // by sftp and by commands
+	for _, mode := range []os.FileMode{0o644, 0o600} { // the first mode uses sftp, the second uses shell commands
 		if err := l.(gat.Files).Put(t.Context(), name, mode, bytes.NewReader(data)); err != nil {
 			t.Fatal(err)
 		}
 		var got bytes.Buffer
 		if err := l.(gat.Files).Get(t.Context(), name, &got, -1); err != nil || !bytes.Equal(got.Bytes(), data) {
-			t.Errorf("mode %v: %d bytes come back (%v)", mode, got.Len(), err)
+			t.Errorf("mode %v: Get returned %d bytes that differ from the file (%v)", mode, got.Len(), err)
 		}
 	}
 	if _, ok := l.(gat.Inward); ok {
-		t.Error("it claims to log in further")
+		t.Error("the login implements gat.Inward, which needs a shared connection")
 	}
-	nobody := to
-	nobody.URL = &url.URL{Scheme: "openssh", User: url.User("mallory"), Host: f.Bastion.Name}
-	gattest.Refused(t, b, nobody, gat.Denied, "Permission denied", "ssh -l mallory bastion")
+	wrongUser := to
+	wrongUser.URL = &url.URL{Scheme: "openssh", User: url.User("mallory"), Host: f.Bastion.Name}
+	gattest.Refused(t, b, wrongUser, gat.Denied, "Permission denied", "ssh -l mallory bastion")
 }
 
-// hostOf is the configuration of a host that goes by another name, with what more is said of it.
+// hostOf returns the ssh configuration for h under the name alias, followed by lines.
 func hostOf(alias string, h *testbed.Host, lines ...string) string {
 	return "Host " + alias + "\nHostName " + h.Addr + "\nUser " + h.User + "\nHostKeyAlias " + h.Name + "\n" + strings.Join(lines, "\n") + "\n"
 }
 
-// master opens a connection as a user does, and returns its configuration.
+// master opens a ControlMaster as a user would, and returns the ssh configuration for it and its socket.
 func master(t testing.TB, f *testbed.Farm, alias string, h *testbed.Host) (config, path string) {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "cm") //nolint:usetesting // t.TempDir is too long for a socket path
@@ -164,14 +164,13 @@ func master(t testing.TB, f *testbed.Farm, alias string, h *testbed.Host) (confi
 	return hostOf(alias, h, "ControlMaster auto", "ControlPath "+found[0], "PubkeyAuthentication no"), found[0]
 }
 
-// endMaster ends a connection as its owner can.
+// endMaster makes the master at path exit, with ssh -O exit.
 func endMaster(f *testbed.Farm, path string) error {
 	return f.Command(context.Background(), "ssh", "-F", "/dev/null", "-S", path, "-O", "exit", "x").Run()
 }
 
-// The connection that the user has opened is used, needs no key and no answer, and
-// is left open.
-func TestOpenMaster(t *testing.T) {
+// A login uses the user's open master, needs no key and no prompt, and leaves the master open.
+func TestUsesOpenMaster(t *testing.T) {
 	f := testbed.Shared(t)
 	config, path := master(t, f, "mine", f.Bastion)
 	before, err := f.Bastion.LoginCount(t.Context())
@@ -182,7 +181,7 @@ func TestOpenMaster(t *testing.T) {
 	prompted := 0
 	to.Prompted = func(context.Context) { prompted++ }
 	to.Ask = func(_ context.Context, _, question string, _ bool) (string, error) {
-		t.Errorf("the user is asked %q", question)
+		t.Errorf("unexpected prompt %q", question)
 		return "", errors.New("no")
 	}
 	b := client(t, f)
@@ -191,10 +190,10 @@ func TestOpenMaster(t *testing.T) {
 		t.Errorf("logged in to %q", out)
 	}
 	if used, own := openssh.Socket(l); own || used != path {
-		t.Errorf("the connection is at %s, ours: %v; want %s", used, own, path)
+		t.Errorf("the login uses the socket %s (started by the backend: %v), want the user's socket %s", used, own, path)
 	}
 	if prompted != 1 {
-		t.Error("a login that cannot be made again silently was not told of")
+		t.Error("Target.Prompted was not called exactly once")
 	}
 	in, err := l.(gat.Inward).Inner(t.Context(), f.Inner1.Name, nil)
 	if err != nil {
@@ -204,22 +203,22 @@ func TestOpenMaster(t *testing.T) {
 		t.Errorf("logged in to %q", out)
 	}
 	in.Close()
-	// The master does not say why a host is not connected to.
+	// The user's master does not report why a forwarded connection failed.
 	if _, err := l.(gat.Forwarder).Forward(t.Context(), "tcp", "localhost:9"); gat.ClassOf(err) != gat.Transient || errors.Is(err, gat.ErrForwarding) {
-		t.Errorf("nothing listens: class %v, %v", gat.ClassOf(err), err)
+		t.Errorf("forwarding to a closed port: got class %v, %v", gat.ClassOf(err), err)
 	}
 	l.Close()
 	if after, err := f.Bastion.LoginCount(t.Context()); err != nil || after != before {
-		t.Errorf("%d logins at the server (%v)", after-before, err)
+		t.Errorf("the server counted %d new logins (%v), want 0", after-before, err)
 	}
 	again := open(t, b, to)
 	if err := endMaster(f, path); err != nil {
-		t.Fatalf("the user's connection is gone with ours: %v", err)
+		t.Fatalf("closing the login also closed the user's master: %v", err)
 	}
 	select {
 	case <-again.Done():
-	case <-time.After(patience):
-		t.Fatal("the end of the user's connection goes unnoticed")
+	case <-time.After(waitTimeout):
+		t.Fatal("the login did not detect that the user's master exited")
 	}
 	if err := again.Err(); gat.ClassOf(err) != gat.Transient || !strings.Contains(err.Error(), "ControlMaster") {
 		t.Errorf("%v", err)
@@ -227,15 +226,15 @@ func TestOpenMaster(t *testing.T) {
 	strict, _ := master(t, f, "strict", f.NoForward)
 	no := open(t, b, target("strict", home(t, f, strict)))
 	if _, err := no.(gat.Forwarder).Forward(t.Context(), "tcp", f.Inner3.Addr+":22"); !errors.Is(err, gat.ErrForwarding) {
-		t.Errorf("%v is no ErrForwarding", err)
+		t.Errorf("got %v, want ErrForwarding", err)
 	}
-	// Now there is no key to log in with.
+	// The master is gone, and the configuration disables keys.
 	to.Ask = nil
 	gattest.Refused(t, b, to, gat.Denied, "Permission denied", "ssh mine")
 }
 
-// A socket that nobody answers on is no connection: one of our own is made.
-func TestDeafMaster(t *testing.T) {
+// If no master responds at the configured ControlPath, the backend starts its own.
+func TestUnresponsiveMasterIsIgnored(t *testing.T) {
 	f := testbed.Shared(t)
 	dir, err := os.MkdirTemp("", "cm") //nolint:usetesting // t.TempDir is too long for a socket path
 	if err != nil {
@@ -243,14 +242,14 @@ func TestDeafMaster(t *testing.T) {
 	}
 	defer os.RemoveAll(dir)
 	dead := filepath.Join(dir, "dead")
-	deaf, err := net.Listen("unix", filepath.Join(dir, "deaf"))
+	notMaster, err := net.Listen("unix", filepath.Join(dir, "deaf"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer deaf.Close()
-	go func() { // ends with the listener
+	defer notMaster.Close()
+	go func() { // exits when the listener is closed
 		for {
-			c, err := deaf.Accept()
+			c, err := notMaster.Accept()
 			if err != nil {
 				return
 			}
@@ -260,17 +259,17 @@ func TestDeafMaster(t *testing.T) {
 	if err := os.WriteFile(dead, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, path := range []string{dead, deaf.Addr().String(), filepath.Join(dir, "none")} {
+	for _, path := range []string{dead, notMaster.Addr().String(), filepath.Join(dir, "none")} {
 		l := open(t, client(t, f), target("bastion", home(t, f, "Host bastion", "ControlPath "+path)))
 		if _, own := openssh.Socket(l); !own {
-			t.Errorf("%s passes for a connection", path)
+			t.Errorf("the backend used %s as a master", path)
 		}
 		gattest.Output(t, l, "true")
 	}
 }
 
-// Whatever ends the process that logged in, its connection ends with it.
-func TestKilled(t *testing.T) {
+// The master exits when the process that logged in is killed.
+func TestMasterExitsWithKilledProcess(t *testing.T) {
 	const role = "ZORILLA_OPENSSH_KILLED"
 	if where := os.Getenv(role); where != "" {
 		program, rest, _ := strings.Cut(where, "\n")
@@ -285,7 +284,7 @@ func TestKilled(t *testing.T) {
 	}
 	f := testbed.Shared(t)
 	b := client(t, f)
-	cmd := exec.CommandContext(t.Context(), self(t), "-test.run=^TestKilled$")
+	cmd := exec.CommandContext(t.Context(), self(t), "-test.run=^TestMasterExitsWithKilledProcess$")
 	cmd.Env = append(os.Environ(), role+"="+b.Program+"\nbastion\n"+home(t, f))
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -300,26 +299,26 @@ func TestKilled(t *testing.T) {
 		t.Fatalf("%q, %v", line, err)
 	}
 	if len(gattest.Processes(path)) == 0 {
-		t.Fatal("no process has the socket in its arguments: this test sees nothing")
+		t.Fatal("no process has the socket in its arguments, so this test cannot find the master")
 	}
 	cmd.Process.Kill()
 	cmd.Wait()
-	eventually(t, "the connection and its directory are gone", func() bool {
+	eventually(t, "the master has exited and its directory is removed", func() bool {
 		_, err := os.Stat(filepath.Dir(path))
 		return os.IsNotExist(err) && len(gattest.Processes(path)) == 0
 	})
 }
 
-// patience is how long a test waits for what must happen.
-const patience = 30 * time.Second
+// waitTimeout is how long a test waits for an expected event.
+const waitTimeout = 30 * time.Second
 
 func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(patience); !holds(); <-tick.C {
+	for end := time.Now().Add(waitTimeout); !holds(); <-tick.C {
 		if time.Now().After(end) {
-			t.Fatalf("%s: not so after %v", what, patience)
+			t.Fatalf("%s: still not true after %v", what, waitTimeout)
 		}
 	}
 }
@@ -329,16 +328,16 @@ func TestClose(t *testing.T) {
 	l := open(t, client(t, f), target("bastion", home(t, f)))
 	path, _ := openssh.Socket(l)
 	if info, err := os.Stat(filepath.Dir(path)); err != nil || info.Mode().Perm() != 0o700 {
-		t.Errorf("the directory is %v, %v", info.Mode(), err)
+		t.Errorf("the socket's directory has mode %v (%v), want 0700", info.Mode(), err)
 	}
 	if err := l.Close(); err != nil {
 		t.Error(err)
 	}
 	if _, err := os.Stat(filepath.Dir(path)); !os.IsNotExist(err) {
-		t.Errorf("after Close the directory is there: %v", err)
+		t.Errorf("the socket's directory still exists after Close: %v", err)
 	}
 	if left := gattest.Processes(path); len(left) > 0 {
-		t.Errorf("after Close there is %q", left)
+		t.Errorf("processes still run after Close: %q", left)
 	}
 }
 
@@ -346,7 +345,7 @@ func TestForward(t *testing.T) {
 	f := testbed.Shared(t)
 	b := client(t, f)
 	l := open(t, b, target("bastion", home(t, f)))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	conn, err := l.(gat.Forwarder).Forward(ctx, "tcp", f.Inner1.Addr+":22")
 	if err != nil {
@@ -358,7 +357,7 @@ func TestForward(t *testing.T) {
 	}
 	conn.SetReadDeadline(time.Now().Add(time.Millisecond))
 	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("a deadline: %v", err)
+		t.Errorf("Read after the deadline: got %v, want ErrDeadlineExceeded", err)
 	}
 
 	socket := f.Bastion.TempDir(t) + "/socket"
@@ -404,12 +403,12 @@ c.sendall(data.upper())
 	}
 	no := open(t, b, target("noforward", home(t, f)))
 	if _, err := no.(gat.Forwarder).Forward(ctx, "tcp", f.Inner3.Addr+":22"); !errors.Is(err, gat.ErrForwarding) {
-		t.Errorf("%v is no ErrForwarding", err)
+		t.Errorf("got %v, want ErrForwarding", err)
 	}
 	if _, err := no.(gat.Inward).Inner(ctx, "inner3", nil); !errors.Is(err, gat.ErrForwarding) {
-		t.Errorf("%v is no ErrForwarding", err)
+		t.Errorf("got %v, want ErrForwarding", err)
 	}
-	// A command at the host makes the connection instead.
+	// A relay command on the host makes the connection instead.
 	in, err := no.(gat.Inward).Inner(ctx, "inner3", gattest.Relay(no))
 	if err != nil {
 		t.Fatal(err)
@@ -420,8 +419,8 @@ c.sendall(data.upper())
 	}
 }
 
-// A command that is given up while the server does not answer takes nothing else with it.
-func TestImpatience(t *testing.T) {
+// Cancelling an operation while the server is unreachable does not break the login.
+func TestCancelledOperationKeepsLogin(t *testing.T) {
 	f := testbed.SSH(t)
 	l := open(t, client(t, f), target("plain", home(t, f)))
 	gattest.Output(t, l, "true")
@@ -444,8 +443,8 @@ func TestImpatience(t *testing.T) {
 	}
 }
 
-// A cut network is noticed, and the job goes on.
-func TestCut(t *testing.T) {
+// The login detects a network outage, and the job continues to run.
+func TestNetworkOutage(t *testing.T) {
 	f := testbed.SSH(t)
 	b := client(t, f)
 	b.KeepAlive = time.Second
@@ -464,14 +463,14 @@ func TestCut(t *testing.T) {
 	}
 	select {
 	case <-l.Done():
-	case <-time.After(patience):
-		t.Fatal("a cut connection goes unnoticed")
+	case <-time.After(waitTimeout):
+		t.Fatal("the login did not detect the network outage")
 	}
 	if err := l.Err(); gat.ClassOf(err) != gat.Transient || !strings.Contains(err.Error(), "not responding") {
 		t.Errorf("%v", err)
 	}
 	if code, err := p.Wait(); code != -1 || gat.ClassOf(err) != gat.Transient {
-		t.Errorf("the process over the cut connection ended with %d, %v", code, err)
+		t.Errorf("Wait after the outage returned %d, %v; want -1 and a transient error", code, err)
 	}
 	gattest.Refused(t, b, to, gat.Transient, "timed out")
 	if err := f.Plain.Restore(); err != nil {
@@ -479,7 +478,7 @@ func TestCut(t *testing.T) {
 	}
 	l = open(t, client(t, f), to)
 	if all, err := l.Status(t.Context(), ids...); err != nil || all[0].State != gat.Running {
-		t.Errorf("after the cut the job is %v, %v", all, err)
+		t.Errorf("after the outage the job is %v, %v; want it to be running", all, err)
 	}
 	if err := l.Cancel(t.Context(), ids...); err != nil {
 		t.Error(err)

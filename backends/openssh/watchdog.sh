@@ -1,5 +1,5 @@
-# watchdog DIR COMMAND...: runs a command as long as somebody holds the other end of
-# standard input, and removes a directory when it has ended.
+# watchdog DIR COMMAND...: runs COMMAND, and kills it when standard input is closed.
+# It removes DIR after COMMAND has exited.
 dir=$1
 shift
 exec 3<&0

@@ -1,7 +1,6 @@
 package ssh
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -10,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // maxJumps bounds the chain of jump hosts in a URL.
@@ -43,51 +44,63 @@ type address struct {
 	identity string // path of a key; empty means as configured
 }
 
-// parseURL parses an ssh URL. Its errors say what to write instead.
+// Hints that show the syntax of an address.
+const (
+	urlSyntax      = "write ssh://[user@]host[:port]"
+	endpointSyntax = "write [user@]host[:port]"
+	ipv6Syntax     = "write [address]:port"
+	optionSyntax   = "write ?jump=HOST&identity=/PATH; there are no other options"
+)
+
+// syntaxErrorf returns an error with a hint that shows the correct syntax.
+func syntaxErrorf(syntax, format string, args ...any) error {
+	return hint.Errorf(fmt.Errorf(format, args...), "%s", syntax)
+}
+
+// parseURL parses and validates an ssh URL.
 func parseURL(u *url.URL) (address, error) {
-	const form = "write ssh://[user@]host[:port]"
 	var a address
 	if u == nil {
-		return a, errors.New("there is no URL: " + form)
+		return a, syntaxErrorf(urlSyntax, "the URL is missing")
 	}
 	if u.Scheme != "ssh" {
-		return a, fmt.Errorf("the scheme is %q, not ssh: %s", u.Scheme, form)
+		return a, syntaxErrorf(urlSyntax, "the URL's scheme is %q, not ssh", u.Scheme)
 	}
 	if u.Opaque != "" || u.Host == "" {
-		return a, errors.New("the host is missing: " + form)
+		return a, syntaxErrorf(urlSyntax, "the URL has no host")
 	}
 	if u.User != nil {
 		if _, has := u.User.Password(); has {
-			return a, errors.New("a password has no place in a URL: use a key or the agent, and " + form)
+			return a, syntaxErrorf(urlSyntax, "the URL must not contain a password")
 		}
 	}
 	if u.Path != "" && u.Path != "/" {
-		return a, fmt.Errorf("a path (%s) has no meaning here: %s", u.Path, form)
+		return a, syntaxErrorf(urlSyntax, "the URL must not have a path (%s)", u.Path)
 	}
 	if u.Fragment != "" {
-		return a, fmt.Errorf("a fragment (#%s) has no meaning here: %s", u.Fragment, form)
+		return a, syntaxErrorf(urlSyntax, "the URL must not have a fragment (#%s)", u.Fragment)
 	}
 	var err error
 	name := ""
 	if u.User != nil {
 		name = u.User.Username()
 		if name == "" {
-			return a, errors.New("the user before @ is empty: " + form)
+			return a, syntaxErrorf(urlSyntax, "the URL has no user name before the @")
 		}
 	}
 	if a.endpoint, err = makeEndpoint(name, u.Hostname(), u.Port()); err != nil {
 		return a, err
 	}
 	if strings.HasSuffix(u.Host, ":") {
-		return a, errors.New("the port after : is missing: " + form)
+		return a, syntaxErrorf(urlSyntax, "the URL has no port after the colon")
 	}
 	q, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
-		return a, fmt.Errorf("the options after ? are malformed: %w: write ?jump=HOST&identity=/PATH", err)
+		return a, syntaxErrorf(optionSyntax, "the URL's options are malformed: %w", err)
 	}
 	for k, v := range q {
 		if len(v) > 1 {
-			return a, fmt.Errorf("the option %s is given twice: write it once", k)
+			return a, fmt.Errorf("the URL has the option %s more than once", k)
 		}
 		switch k {
 		case "jump":
@@ -99,46 +112,46 @@ func parseURL(u *url.URL) (address, error) {
 				a.jumps = append(a.jumps, e)
 			}
 			if len(a.jumps) > maxJumps {
-				return a, fmt.Errorf("%d jump hosts are more than %d", len(a.jumps), maxJumps)
+				return a, fmt.Errorf("the URL has %d jump hosts, and the limit is %d", len(a.jumps), maxJumps)
 			}
 		case "identity":
 			a.identity = v[0]
 			if !path.IsAbs(a.identity) && !strings.HasPrefix(a.identity, "~/") {
-				return a, fmt.Errorf("the identity %q is not an absolute path: write identity=/PATH or identity=~/PATH", v[0])
+				return a, syntaxErrorf("write identity=/PATH or identity=~/PATH", "the identity %q is not an absolute path", v[0])
 			}
 		default:
-			return a, fmt.Errorf("unknown option %q: the options are jump and identity", k)
+			return a, syntaxErrorf(optionSyntax, "unknown option %q in the URL", k)
 		}
 	}
 	return a, nil
 }
 
-// parseEndpoint reads "[user@]host[:port]".
+// parseEndpoint parses "[user@]host[:port]".
 func parseEndpoint(s string) (endpoint, error) {
 	name, rest, ok := cutLast(s, "@")
 	if !ok {
 		name, rest = "", s
 	} else if name == "" {
-		return endpoint{}, errors.New("the user before @ is empty: write [user@]host[:port]")
+		return endpoint{}, syntaxErrorf(endpointSyntax, "the user name before the @ is missing")
 	}
 	host, port := rest, ""
 	switch {
 	case strings.HasPrefix(rest, "["):
 		end := strings.IndexByte(rest, ']')
 		if end < 0 {
-			return endpoint{}, errors.New("the bracket [ is not closed: write [address]:port")
+			return endpoint{}, syntaxErrorf(ipv6Syntax, "the closing bracket ] is missing")
 		}
 		host = rest[1:end]
 		if tail := rest[end+1:]; tail != "" {
 			port = strings.TrimPrefix(tail, ":")
 			if port == tail || port == "" {
-				return endpoint{}, errors.New("after the bracket ] a port must follow: write [address]:port")
+				return endpoint{}, syntaxErrorf(ipv6Syntax, "only a colon and a port may follow the bracket ]")
 			}
 		}
 	case strings.Count(rest, ":") == 1:
 		host, port, _ = strings.Cut(rest, ":")
 		if port == "" {
-			return endpoint{}, errors.New("the port after : is missing: write [user@]host[:port]")
+			return endpoint{}, syntaxErrorf(endpointSyntax, "the port after the colon is missing")
 		}
 	}
 	return makeEndpoint(name, host, port)
@@ -153,17 +166,17 @@ func makeEndpoint(name, host, port string) (endpoint, error) {
 	if strings.IndexFunc(name, func(r rune) bool {
 		return unicode.IsSpace(r) || unicode.IsControl(r) || strings.ContainsRune(`'"\$;&|<>()*?!`+"`", r)
 	}) >= 0 || strings.HasPrefix(name, "-") {
-		return endpoint{}, fmt.Errorf("the user %q has characters no user name has", name)
+		return endpoint{}, fmt.Errorf("the user name %q contains invalid characters", name)
 	}
 	if host == "" {
-		return endpoint{}, errors.New("the host is missing: write [user@]host[:port]")
+		return endpoint{}, syntaxErrorf(endpointSyntax, "the host name is missing")
 	}
 	ok := func(r rune) bool {
 		return r == '.' || r == '-' || r == '_' || unicode.IsLetter(r) || unicode.IsDigit(r)
 	}
 	if ip, err := netip.ParseAddr(host); err != nil || strings.IndexFunc(ip.Zone(), func(r rune) bool { return !ok(r) }) >= 0 {
 		if strings.IndexFunc(host, func(r rune) bool { return !ok(r) }) >= 0 || strings.HasPrefix(host, "-") || len(host) > 253 {
-			return endpoint{}, fmt.Errorf("the host %q is neither a name nor an address", host)
+			return endpoint{}, fmt.Errorf("%q is not a valid host name or IP address", host)
 		}
 	}
 	return endpoint{user: name, host: host, port: port}, nil
@@ -177,7 +190,7 @@ func cutLast(s, sep string) (before, after string, ok bool) {
 	return s[:i], s[i+len(sep):], true
 }
 
-// redact formats a URL for messages. It hides any password and leaves the options in.
+// redact formats a URL for messages, with any password hidden.
 func redact(u *url.URL) string {
 	if u == nil {
 		return ""
@@ -185,7 +198,7 @@ func redact(u *url.URL) string {
 	return u.Redacted()
 }
 
-// shellHost renders the arguments ssh(1) takes to reach e.
+// shellHost returns the arguments with which ssh(1) connects to e.
 func (e endpoint) shellHost() string {
 	var b []string
 	if e.port != "22" && e.port != "" {

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	agentTime = 2 * time.Second  // timeout to connect to the agent and list its keys
-	touchTime = 60 * time.Second // timeout to sign; the user may have to confirm or touch a device
+	agentTimeout     = 2 * time.Second  // timeout to connect to the agent and list its keys
+	agentSignTimeout = 60 * time.Second // timeout to sign; the user may have to confirm or touch a device
 )
 
 // agentKeys returns the keys of the agent at path, or nil if there is no agent. An agent that does not
@@ -25,22 +25,22 @@ func agentKeys(path string) ([]*key, []error) {
 	if path == "" || path == "none" {
 		return nil, nil
 	}
-	conn, err := net.DialTimeout("unix", path, agentTime)
+	conn, err := net.DialTimeout("unix", path, agentTimeout)
 	if err != nil {
-		return nil, []error{fmt.Errorf("the agent: %w", err)}
+		return nil, []error{fmt.Errorf("connect to ssh-agent: %w", err)}
 	}
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(agentTime))
+	conn.SetDeadline(time.Now().Add(agentTimeout))
 	list, err := agent.NewClient(conn).List()
 	if err != nil {
-		return nil, []error{fmt.Errorf("the agent at %s: %w", path, err)}
+		return nil, []error{fmt.Errorf("list the keys of ssh-agent at %s: %w", path, err)}
 	}
 	var keys []*key
 	var errs []error
 	for _, held := range list {
 		pub, err := gossh.ParsePublicKey(held.Blob)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("the agent's key %s: %w", printable(held.Comment), err))
+			errs = append(errs, fmt.Errorf("parse the key %s from ssh-agent: %w", printable(held.Comment), err))
 			continue
 		}
 		name := "agent key"
@@ -54,9 +54,9 @@ func agentKeys(path string) ([]*key, []error) {
 
 // agentSign asks the agent to sign data. The user may have to confirm.
 func (k *key) agentSign(ctx context.Context, data []byte, algorithm string) (*gossh.Signature, error) {
-	ctx, cancel := context.WithTimeout(ctx, touchTime)
+	ctx, cancel := context.WithTimeout(ctx, agentSignTimeout)
 	defer cancel()
-	conn, err := (&net.Dialer{Timeout: agentTime}).DialContext(ctx, "unix", k.agent)
+	conn, err := (&net.Dialer{Timeout: agentTimeout}).DialContext(ctx, "unix", k.agent)
 	if err != nil {
 		return nil, err
 	}

@@ -45,9 +45,9 @@ func algorithms(config *gossh.ClientConfig, host sshconfig.Host) {
 	}
 }
 
-// allowing returns a hint on how to enable an algorithm that the server requires and that is supported but
+// algorithmHint returns a hint on how to enable an algorithm that the server requires and that is supported but
 // not offered by default.
-func allowing(host string, neg *gossh.AlgorithmNegotiationError) string {
+func algorithmHint(host string, neg *gossh.AlgorithmNegotiationError) string {
 	old := gossh.InsecureAlgorithms()
 	keyword, known := "Ciphers", old.Ciphers
 	switch {
@@ -60,8 +60,8 @@ func allowing(host string, neg *gossh.AlgorithmNegotiationError) string {
 	}
 	for _, a := range neg.RequestedAlgorithms {
 		if slices.Contains(known, a) {
-			return fmt.Sprintf("the server is old; to use it all the same write `Host %s` and `%s +%s` into ~/.ssh/config", host, keyword, a)
+			return fmt.Sprintf("to allow the server's outdated algorithm, add `Host %s` and `%s +%s` to ~/.ssh/config", host, keyword, a)
 		}
 	}
-	return "the server is too old or too restricted"
+	return "use openssh:// for this host, or ask its administrator to enable current SSH algorithms"
 }

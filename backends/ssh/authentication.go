@@ -1,6 +1,7 @@
 package ssh
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -19,25 +20,26 @@ const manyKeys = 5
 
 // An authentication offers each key once, one by one, and then lets the user answer the server's prompts.
 type authentication struct {
-	ctx   context.Context // derived from call; also ends when the server disconnects
-	call  context.Context // the caller's context, for unlocking keys, which is useful even after a disconnect
-	ring  *keyring
-	end   endpoint
-	clock *alarm
+	ctx    context.Context // derived from call; also ends when the server disconnects
+	call   context.Context // the caller's context, for unlocking keys, which is useful even after a disconnect
+	ring   *keyring
+	server endpoint
+	clock  *stepTimer
 
-	at      int      // index of the next key
-	tried   []string // the outcome for each key
-	allowed []string // methods that the server would accept
-	partial bool     // the server accepted a key and requires another method
-	signed  *key     // the key that signed last; nil if none has
+	keyIndex    int      // index of the next key
+	tried       []string // the outcome for each key
+	allowed     []string // methods that the server would accept
+	partial     bool     // the server accepted a key and requires another method
+	signed      *key     // the key that signed last; nil if none has
+	stillLocked *key     // the last encrypted key that could not be unlocked; nil if there is none
 	factors
 }
 
-func (r *keyring) authentication(ctx context.Context, e endpoint, clock *alarm) *authentication {
-	return &authentication{ctx: ctx, call: ctx, ring: r, end: e, clock: clock}
+func (r *keyring) authentication(ctx context.Context, e endpoint, clock *stepTimer) *authentication {
+	return &authentication{ctx: ctx, call: ctx, ring: r, server: e, clock: clock}
 }
 
-// next picks what to try next; the SSH library calls it.
+// next returns the next authentication method to try. The SSH library calls it.
 func (t *authentication) next(c *gossh.ClientAuthContext) (gossh.AuthMethod, error) {
 	t.allowed = c.AllowedMethods
 	t.partial = len(c.PartialSuccessMethods) > 0
@@ -52,17 +54,18 @@ func (t *authentication) next(c *gossh.ClientAuthContext) (gossh.AuthMethod, err
 	return t.factor(c)
 }
 
-// nextKey offers the next key; nil when all have been.
+// nextKey returns a method that offers the next key, or nil if all keys have been offered.
 func (t *authentication) nextKey() gossh.AuthMethod {
 	keys, _ := t.ring.list()
-	for t.at < len(keys) {
-		k := keys[t.at]
-		t.at++
+	for t.keyIndex < len(keys) {
+		k := keys[t.keyIndex]
+		t.keyIndex++
 		pub := k.public()
 		if pub == nil {
 			signer, err := k.unlock(t.call, t.ring, t.clock)
 			if err != nil {
 				t.tried = append(t.tried, err.Error())
+				t.stillLocked = k
 				continue
 			}
 			pub = signer.PublicKey()
@@ -91,17 +94,20 @@ func (o *offer) Sign(rand io.Reader, data []byte) (*gossh.Signature, error) {
 func (o *offer) SignWithAlgorithm(rand io.Reader, data []byte, algorithm string) (*gossh.Signature, error) {
 	sig, err := o.k.signWith(o.t.call, o.t.ring, o.t.clock, rand, data, algorithm)
 	if err != nil {
-		o.t.tried[o.at] += ": taken by the server, but it does not sign: " + err.Error()
+		o.t.tried[o.at] += ": the server accepts this key, but signing failed: " + err.Error()
+		if file := cmp.Or(o.k.private, o.k); file.promptMu != nil {
+			o.t.stillLocked = file
+		}
 		return nil, err
 	}
-	o.t.tried[o.at] += ": taken by the server, but its signature was refused"
+	o.t.tried[o.at] += ": the server accepts this key, but rejected the signature"
 	o.t.signed = o.k
 	return sig, nil
 }
 
 // failure returns the error that explains why authentication failed.
 func (t *authentication) failure(ctx context.Context, timedOut bool, err error) error {
-	at := "authenticate as " + t.end.user + " at " + t.end.addr()
+	at := "authenticate as " + t.server.user + " at " + t.server.addr()
 	if ctx.Err() != nil {
 		return fmt.Errorf("%s: %w", at, context.Cause(ctx))
 	}
@@ -111,49 +117,53 @@ func (t *authentication) failure(ctx context.Context, timedOut bool, err error) 
 	text := err.Error()
 	switch { // never Transient after the user has typed, because a retry would prompt again
 	case t.typed > 0 && strings.Contains(text, "unexpected message type 60"): // SSH_MSG_USERAUTH_PASSWD_CHANGEREQ
-		return fmt.Errorf("%s: %w", at, expiry())
+		return fmt.Errorf("%s: %w", at, expiredPasswordError())
 	case t.answered && timedOut:
-		return problem(gat.Denied, "was the login confirmed on the telephone?", fmt.Errorf("%s: the server says neither yes nor no: %w", at, errTimeout))
+		return problem(gat.Denied, "try again, and confirm the login on your phone if the server sends a request to it", fmt.Errorf("%s: the server neither accepted nor rejected your answer: %w", at, errTimeout))
 	case t.typed > 0:
 		refusal := fmt.Errorf("%s: permission denied: %s not accepted", at, counted(t.typed, "answer was", "answers were"))
 		if !strings.Contains(text, "unable to authenticate") {
-			refusal = fmt.Errorf("%w: the server ends the login: %s", refusal, disconnectReason(text))
+			refusal = fmt.Errorf("%w: the server ended the login: %s", refusal, disconnectReason(text))
 		}
-		return problem(gat.Denied, hintWrong, refusal)
+		return problem(gat.Denied, hintWrongAnswer, refusal)
 	case t.answered && broken(err):
-		return problem(gat.Denied, "", fmt.Errorf("%s: the server took the answer and closed the connection: %w", at, err))
+		return problem(gat.Denied, "", fmt.Errorf("%s: the server closed the connection after your answer: %w", at, err))
 	case timedOut:
-		return problem(gat.Transient, "the server may be overloaded or its directory of users slow", fmt.Errorf("%s: %w", at, errTimeout))
+		return problem(gat.Transient, "try again later, because the server or its user directory may be overloaded", fmt.Errorf("%s: %w", at, errTimeout))
 	}
 	tried := t.offered()
-	const tooMany = "the server may allow fewer keys than were offered: name the right one, in the URL as ?identity=/path or in ~/.ssh/config by IdentityFile and IdentitiesOnly yes"
-	key := "is " + t.end.user + " the right user name there, and is one of these keys in its ~/.ssh/authorized_keys?"
+	const tooMany = "offer fewer keys: add ?identity=/PATH to the URL, or set IdentityFile and `IdentitiesOnly yes` in ~/.ssh/config"
+	key := "check that " + t.server.user + " is your user name on the host, and that one of these keys is in ~/.ssh/authorized_keys there"
 	switch {
 	case strings.Contains(text, "ssh: disconnect"):
 		return problem(gat.Denied, tooMany, fmt.Errorf("%s: %s: %w", at, tried, err))
 	case broken(err) && len(t.tried) >= manyKeys && t.signed == nil:
 		return problem(gat.Denied, tooMany, fmt.Errorf("%s: the connection was closed after %d keys: %s: %w", at, len(t.tried), tried, err))
 	case broken(err) || !strings.Contains(text, "unable to authenticate") && len(t.allowed) == 0:
-		return problem(gat.Transient, "the server may refuse this user or be overloaded", fmt.Errorf("%s: the connection was closed: %s: %w", at, tried, err))
+		return problem(gat.Transient, "check the user name, or try again later", fmt.Errorf("%s: the connection was closed: %s: %w", at, tried, err))
 	case t.partial:
-		return problem(gat.Denied, "openssh:// may know how: it uses the system's ssh",
-			fmt.Errorf("%s: the server took a key and wants also: %s", at, strings.Join(t.allowed, ", ")))
+		return problem(gat.Denied, "use openssh:// for this host: the system's ssh supports more authentication methods",
+			fmt.Errorf("%s: the server accepted a key, but also requires an unsupported method: %s", at, strings.Join(t.allowed, ", ")))
 	case len(t.tried) == 0 && !slices.Contains(t.allowed, "publickey") && len(t.allowed) > 0:
-		return problem(gat.Denied, "openssh:// may know how: it uses the system's ssh",
-			fmt.Errorf("%s: the server takes no keys, only: %s", at, strings.Join(t.allowed, ", ")))
+		return problem(gat.Denied, "use openssh:// for this host: the system's ssh supports more authentication methods",
+			fmt.Errorf("%s: the server accepts no keys, only these methods: %s", at, strings.Join(t.allowed, ", ")))
+	case t.stillLocked != nil:
+		key = "run `ssh-add " + t.stillLocked.name + "` to load the key into ssh-agent"
+	case t.ring.securityKey != nil:
+		key = "run `ssh-add " + t.ring.securityKey.name + "` to load the key into ssh-agent, or use openssh:// for this host"
 	case len(t.tried) == 0:
-		key = "make a key with ssh-keygen, and have it added to ~/.ssh/authorized_keys there"
+		key = "create a key with ssh-keygen, and add its .pub file to ~/.ssh/authorized_keys on the host"
 	}
 	return problem(gat.Denied, key, fmt.Errorf("%s: permission denied: %s", at, tried))
 }
 
-// farewell matches the SSH library's error text for a server's disconnect message (RFC 4253, section
+// disconnectPattern matches the SSH library's error text for a server's disconnect message (RFC 4253, section
 // 11.1).
-var farewell = lazyregexp.New(`ssh: disconnect, reason \d+: "?(.*?)"?$`)
+var disconnectPattern = lazyregexp.New(`ssh: disconnect, reason \d+: "?(.*?)"?$`)
 
 // disconnectReason extracts the server's disconnect message from the library's error text.
 func disconnectReason(text string) string {
-	if m := farewell.FindStringSubmatch(text); m != nil {
+	if m := disconnectPattern.FindStringSubmatch(text); m != nil {
 		text = m[1]
 	}
 	return printable(text)
@@ -162,9 +172,9 @@ func disconnectReason(text string) string {
 // offered describes which keys were tried and which could not be used.
 func (t *authentication) offered() string {
 	_, notes := t.ring.list()
-	tried := "no key was found (the agent, ~/.ssh/id_rsa, id_ecdsa, id_ed25519)"
-	if !t.ring.config.UsualIdentities {
-		tried = "no key was found of those in the ssh configuration"
+	tried := "no key found in ssh-agent or in ~/.ssh (id_rsa, id_ecdsa, id_ed25519)"
+	if !t.ring.config.DefaultIdentities {
+		tried = "no usable key in the ssh configuration"
 	}
 	if t.ring.identity != "" {
 		tried = "the key " + t.ring.identity + " could not be used"
@@ -178,8 +188,8 @@ func (t *authentication) offered() string {
 	return tried
 }
 
-// how briefly describes how the login was authenticated.
-func (t *authentication) how(h *hop, k *verifier) string {
+// describe briefly describes how the login was authenticated.
+func (t *authentication) describe(h *hop, k *verifier) string {
 	var parts []string
 	switch {
 	case t.signed == nil:
@@ -192,9 +202,9 @@ func (t *authentication) how(h *hop, k *verifier) string {
 		parts = append(parts, "password or code")
 	}
 	if len(parts) == 0 {
-		parts = append(parts, "nothing asked")
+		parts = append(parts, "no authentication")
 	}
-	text := strings.Join(parts, " and ") + ", by " + h.config.Source
+	text := strings.Join(parts, " and ") + ", from " + h.config.Source
 	if k.note != "" {
 		text += "; " + k.note
 	}

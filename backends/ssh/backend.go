@@ -44,8 +44,8 @@ func (Backend) Check(u *url.URL) error {
 	return nil
 }
 
-// Open logs in to t.URL, through its jump hosts if it names any. The login has
-// the abilities [gat.Runner], [gat.Files] and [gat.Inward].
+// Open logs in to t.URL, through its jump hosts if it has any. The login implements [gat.Runner],
+// [gat.Files], [gat.Forwarder] and [gat.Inward].
 func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	if err := b.Check(t.URL); err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (b Backend) open(ctx context.Context, t gat.Target, a address) (*login, err
 	if home == "" {
 		h, err := os.UserHomeDir()
 		if err != nil {
-			return nil, fmt.Errorf("find the home directory that holds .ssh: %w", err)
+			return nil, fmt.Errorf("find the home directory that contains .ssh: %w", err)
 		}
 		home = h
 	}
@@ -86,7 +86,7 @@ func (b Backend) open(ctx context.Context, t gat.Target, a address) (*login, err
 		if err != nil {
 			closeLinks(links)
 			if n := len(links); n > 0 {
-				err = through(h, links[n-1].end, err)
+				err = through(h, links[n-1].server, err)
 			}
 			return nil, err
 		}
@@ -99,7 +99,7 @@ func (b Backend) open(ctx context.Context, t gat.Target, a address) (*login, err
 // through wraps the error of a login to h through last, a jump host at which the login succeeded.
 func through(h *hop, last endpoint, err error) error {
 	if errors.Is(err, gat.ErrForwarding) {
-		return fmt.Errorf("%s: %s lets us in, but not through: %w", h, last, err)
+		return fmt.Errorf("%s: the jump host %s accepted the login, but not the forwarding: %w", h, last, err)
 	}
 	return fmt.Errorf("%s (through %s): %w", h, last, err)
 }

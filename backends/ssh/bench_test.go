@@ -14,7 +14,7 @@ import (
 
 const bulk = 256 << 20 // bytes
 
-// The pairs compare with the system's ssh at its defaults:
+// These benchmarks compare the backend with the system's ssh in its default configuration:
 //
 //	ZORILLA_TESTBED=install go test -run - -bench . ./backends/ssh
 func BenchmarkCat(b *testing.B) {
@@ -80,7 +80,7 @@ func BenchmarkTrue(b *testing.B) {
 	})
 }
 
-// system is the system's ssh to the bastion.
+// system returns a command that runs argv on the bastion with the system's ssh.
 func system(b *testing.B, f *testbed.Farm, argv []string) *exec.Cmd {
 	return f.Command(b.Context(), append([]string{"ssh", "-F", f.SSHConfig, f.Bastion.Name}, argv...)...)
 }

@@ -26,9 +26,10 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
-// configure writes the ssh configuration of a home.
+// configure writes home/.ssh/config.
 func configure(t testing.TB, home, format string, args ...any) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(home, ".ssh", "config"), fmt.Appendf(nil, format, args...), 0o600); err != nil {
@@ -40,7 +41,7 @@ func how(t testing.TB, l gat.Login) string {
 	t.Helper()
 	d, ok := l.(gat.Described)
 	if !ok {
-		t.Fatal("the login does not say how it was made")
+		t.Fatal("the login does not implement gat.Described")
 	}
 	return d.How()
 }
@@ -64,48 +65,49 @@ Host DAS5
 	l := login(t, ssh.Backend{}, target(t, "ssh://DAS5", home, s))
 	st := s.state()
 	if diff := cmp.Diff([]string{want}, slices.Compact(st.offered)); diff != "" || st.user != "bob" {
-		t.Errorf("logged in as %q, offering (-want +got):\n%s", st.user, diff)
+		t.Errorf("logged in as %q, want bob; keys offered (-want +got):\n%s", st.user, diff)
 	}
-	if got := how(t, l); !strings.Contains(got, "key ~/.ssh/grid, by ") {
-		t.Errorf("the login was made by %q", got)
+	if got := how(t, l); !strings.Contains(got, "~/.ssh/grid") {
+		t.Errorf("How() = %q, want the key ~/.ssh/grid", got)
 	}
 
-	// The URL wins.
-	s.takes(nobody)
+	// The URL overrides the configuration.
+	s.accept(noKey)
 	tg := target(t, "ssh://alice@DAS5:2222?identity=~/.ssh/id_ed25519", home, s)
-	refused(t, ssh.Backend{}, tg, gat.Denied, "as alice at login.example.org:2222", "~/.ssh/id_ed25519")
+	refused(t, ssh.Backend{}, tg, gat.Denied, "alice", "login.example.org:2222", "~/.ssh/id_ed25519")
 	if slices.Contains(s.state().offered, want) {
-		t.Error("the configured key was offered in spite of the URL")
+		t.Error("the configured key was offered although the URL names another key")
 	}
 	refused(t, ssh.Backend{}, target(t, "ssh://DAS5:22", home, s), gat.NotFound, "login.example.org")
 
-	// What is configured and not there is told when nothing else helps.
+	// If authentication fails, the error names configured keys that do not exist.
 	refused(t, ssh.Backend{}, target(t, "ssh://DAS5", home, s), gat.Denied, "das_missing", "~/.ssh/grid")
 }
 
-func TestConfigurationMistakes(t *testing.T) {
+func TestInvalidConfiguration(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		config string
-		says   []string
+		config  string
+		wantErr []string
 	}{
-		"keyword":         {"Host h\n  Colour red\n", []string{"config: line 2: Bad configuration option: colour", "ssh -G h"}},
-		"host name":       {"HostName x;y\n", []string{"neither a name nor an address", "~/.ssh/config"}},
-		"user":            {"User \"a b\"\n", []string{"no user name has"}},
-		"jump":            {"ProxyJump a,b:c:d@e@\n", []string{"ProxyJump"}},
-		"fdpass":          {"ProxyCommand x\nProxyUseFdpass yes\n", []string{"ProxyUseFdpass", "openssh://"}},
-		"jump in circles": {"Host h\n  ProxyJump a\nHost a\n  ProxyJump b\nHost b\n  ProxyJump a\n", []string{"ProxyJump", "itself"}},
-		"many jumps":      {"Host h\n  ProxyJump a,b,c,d,e,f,g,h1,i\n", []string{"more than 8"}},
-		"mistake in jump": {"Host h\n  ProxyJump a\nHost a\n  IdentityFile ~/%Q\n", []string{"jump host a", "unknown token %Q"}},
+		"keyword":              {"Host h\n  Colour red\n", []string{"config: line 2: Bad configuration option: colour", "ssh -G h"}},
+		"host name":            {"HostName x;y\n", []string{"x;y", "~/.ssh/config"}},
+		"user":                 {"User \"a b\"\n", []string{`"a b"`}},
+		"jump":                 {"ProxyJump a,b:c:d@e@\n", []string{"ProxyJump"}},
+		"fdpass":               {"ProxyCommand x\nProxyUseFdpass yes\n", []string{"ProxyUseFdpass", "openssh://"}},
+		"jump cycle":           {"Host h\n  ProxyJump a\nHost a\n  ProxyJump b\nHost b\n  ProxyJump a\n", []string{"ProxyJump", "Host * !"}},
+		"many jumps":           {"Host h\n  ProxyJump a,b,c,d,e,f,g,h1,i\n", []string{" 9 ", " 8"}},
+		"error in a jump host": {"Host h\n  ProxyJump a\nHost a\n  IdentityFile ~/%Q\n", []string{" a: ", "%Q"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			_, tg := setup(t, "h")
 			configure(t, tg.Home, "%s", c.config)
 			tg.URL.User = nil
-			err := refused(t, ssh.Backend{}, tg, gat.Permanent, c.says...)
-			if strings.Contains(err.Error(), "\n") {
-				t.Errorf("more than one line: %v", err)
+			err := refused(t, ssh.Backend{}, tg, gat.Permanent, c.wantErr...)
+			message, hints := hint.Split(err.Error())
+			if strings.Contains(message, "\n") || len(hints) > 1 {
+				t.Errorf("want a message of one line and at most one hint, got %v", err)
 			}
 		})
 	}
@@ -114,14 +116,14 @@ func TestConfigurationMistakes(t *testing.T) {
 		_, tg := setup(t, "h")
 		configure(t, tg.Home, "Match exec \"sleep 1000\"\n  User x\n")
 		began := time.Now()
-		refused(t, ssh.Backend{Config: sshconfig.Resolver{Limit: 300 * time.Millisecond}}, tg, gat.Permanent, "did not end within 300ms", "Match exec")
+		refused(t, ssh.Backend{Config: sshconfig.Resolver{Limit: 300 * time.Millisecond}}, tg, gat.Permanent, "300ms", "Match exec")
 		if d := time.Since(began); d > load.Stretch(10*time.Second) {
-			t.Errorf("it took %v", d)
+			t.Errorf("the login failed only after %v", d)
 		}
 	})
 }
 
-// Servers of old are reached when the user's configuration allows what they need.
+// An old server can be used if the user's configuration allows its algorithms.
 func TestOldServer(t *testing.T) {
 	t.Parallel()
 	rs := newKey(t, "rsa")
@@ -131,7 +133,7 @@ func TestOldServer(t *testing.T) {
 	}
 	s := &server{name: "h", hostKeys: []gossh.Signer{sha1}, old: true}
 	home := newHome(t)
-	know(t, home, s)
+	addKnownHosts(t, home, s)
 	writeKey(t, home, "id_rsa", newRawKey(t, "rsa"), "")
 	tg := target(t, "ssh://me@h", home, s)
 	config := "Host h\n"
@@ -152,7 +154,7 @@ func TestConfiguredJumps(t *testing.T) {
 	last, tg := setup(t, "last.inner:2222")
 	mid := &server{name: "mid.inner", hostKeys: []gossh.Signer{newKey(t, "ecdsa")}, routes: map[string]*server{"last.inner:2222": last}}
 	first := &server{name: "first", hostKeys: []gossh.Signer{newKey(t, "rsa")}, routes: map[string]*server{"mid.inner:22": mid, "last.inner:2222": last}}
-	know(t, tg.Home, first, mid)
+	addKnownHosts(t, tg.Home, first, mid)
 	own := writeKey(t, tg.Home, "bastion", newRawKey(t, "ed25519"), "")
 	configure(t, tg.Home, `
 Host last
@@ -178,29 +180,29 @@ Host first
 		}
 	}
 	if got := first.state().offered; !slices.Contains(got, own) || len(slices.Compact(got)) != 1 {
-		t.Errorf("the jump host was offered %q, want its own key %s", got, own)
+		t.Errorf("the jump host was offered %q, want only its configured key %s", got, own)
 	}
 
-	// Jump hosts in the URL take the place of the configured ones.
+	// Jump hosts in the URL replace the configured ones.
 	login(t, ssh.Backend{}, target(t, "ssh://last?jump=first", tg.Home, first))
 	if n := mid.state().conns; n != 1 {
-		t.Errorf("the configured jump host has been used %d times", n)
+		t.Errorf("the configured jump host has %d connections, want only the earlier one", n)
 	}
 
-	// One that lets us in but not through is named.
+	// The error names a jump host that accepts the login but refuses to forward.
 	mid.routes = nil
-	refused(t, ssh.Backend{}, target(t, "ssh://last", tg.Home, first), gat.Denied, "mia@mid.inner lets us in, but not through", "AllowTcpForwarding")
+	wantIs(t, refused(t, ssh.Backend{}, target(t, "ssh://last", tg.Home, first), gat.Denied, "mia@mid.inner", "AllowTcpForwarding"), gat.ErrForwarding)
 }
 
 func TestIdentityOfJumpHosts(t *testing.T) {
 	t.Parallel()
 	s, tg := setup(t, "h")
 	jump := &server{name: "jump", hostKeys: s.hostKeys, routes: map[string]*server{"h:22": s}}
-	know(t, tg.Home, jump)
+	addKnownHosts(t, tg.Home, jump)
 	named := writeKey(t, tg.Home, "named", newRawKey(t, "ed25519"), "")
 	own := writeKey(t, tg.Home, "own", newRawKey(t, "ed25519"), "")
 	configure(t, tg.Home, "Host jump\n  IdentityFile ~/.ssh/own\nHost *\n  IdentityFile ~/.ssh/id_ed25519\n")
-	jump.takes(func(_ string, k gossh.PublicKey) bool { return gossh.FingerprintSHA256(k) == own })
+	jump.accept(func(_ string, k gossh.PublicKey) bool { return gossh.FingerprintSHA256(k) == own })
 	login(t, ssh.Backend{}, target(t, "ssh://me@h?jump=jump&identity=~/.ssh/named", tg.Home, jump))
 	if got := slices.Compact(s.state().offered); !slices.Equal(got, []string{named}) {
 		t.Errorf("the host was offered %q", got)
@@ -215,7 +217,7 @@ func TestConfiguredInnerHost(t *testing.T) {
 	s, tg := setup(t, "h")
 	inner := &server{name: "node7.cluster:2022", hostKeys: []gossh.Signer{newKey(t, "ed25519")}}
 	s.routes = map[string]*server{"node7.cluster:2022": inner}
-	know(t, tg.Home, inner)
+	addKnownHosts(t, tg.Home, inner)
 	configure(t, tg.Home, "Host node*\n  HostName %%h.cluster\n  Port 2022\n  ProxyJump nowhere\nHost node7\n  ConnectTimeout 9\n")
 	l := login(t, ssh.Backend{}, tg)
 	for host, user := range map[string]string{"node7": "me", "you@node7": "you"} {
@@ -239,8 +241,8 @@ func TestConfiguredInnerHost(t *testing.T) {
 	}
 }
 
-// TestProxyHelper is no test: it is the program that a ProxyCommand runs. It connects its
-// streams to a socket if it is called for the right host.
+// TestProxyHelper is not a test, but the program that a ProxyCommand runs. If its arguments name the
+// expected host, it connects its standard input and output to a socket.
 func TestProxyHelper(t *testing.T) {
 	socket := os.Getenv("PROXY_HELPER_SOCKET")
 	if socket == "" {
@@ -267,13 +269,15 @@ func TestProxyCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, tg := setup(t, "h")
-	tg.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, fmt.Errorf("a plain connection") }
+	tg.Dial = func(context.Context, string, string) (net.Conn, error) {
+		return nil, fmt.Errorf("unexpected direct connection")
+	}
 	gone := make(chan struct{}, 2)
 	socket := serveAgent(t, func(c net.Conn) {
 		s.serve(c)
 		gone <- struct{}{}
 	})
-	// The user's shell sees the command, so that it may be more than a program.
+	// The user's shell interprets the command, so it may use shell syntax.
 	configure(t, tg.Home, "ProxyCommand env PROXY_HELPER_SOCKET=%s %s -test.run='^TestProxyHelper$' -- %%h %%p %%r \"$(echo 100%%%%)\"\n", socket, program)
 	l := login(t, ssh.Backend{}, tg)
 	if out, _, _ := gattest.Output(t, l, "echo", "hello"); out != "hello\n" {
@@ -283,12 +287,12 @@ func TestProxyCommand(t *testing.T) {
 	select {
 	case <-gone:
 	case <-time.After(20 * time.Second):
-		t.Error("the command outlives the login")
+		t.Error("the ProxyCommand still runs after the login was closed")
 	}
 
-	// It may lead to the first of the jump hosts.
+	// The ProxyCommand can connect to the first jump host.
 	last := &server{name: "last", hostKeys: s.hostKeys}
-	know(t, tg.Home, last)
+	addKnownHosts(t, tg.Home, last)
 	s.routes = map[string]*server{"last:22": last}
 	data, err := os.ReadFile(filepath.Join(tg.Home, ".ssh", "config"))
 	if err != nil {
@@ -302,7 +306,7 @@ func TestProxyCommand(t *testing.T) {
 	}
 	l.Close()
 
-	// With ?jump= the configured command is not used.
+	// With ?jump=, the ProxyCommand is run for the jump host and not for the host itself.
 	tg.URL.RawQuery = "jump=j"
 	refused(t, ssh.Backend{}, tg, gat.Transient, "called with", "\"j 22 ")
 }
@@ -312,15 +316,15 @@ func TestProxyCommandFails(t *testing.T) {
 	for name, c := range map[string]struct {
 		command string
 		class   gat.Class
-		says    []string
+		wantErr []string
 	}{
-		"ends":        {"sh -c 'echo no route to the moon >&2; echo and back >&2; exit 3'", gat.Transient, []string{"status 3", "no route to the moon; and back"}},
-		"ends well":   {"true", gat.Transient, []string{"closed the connection"}},
-		"not there":   {"/no/such/program", gat.Permanent, []string{"status 127", "/no/such/program", "installed"}},
-		"hangs":       {"sh -c 'echo waiting for Godot >&2; sleep 1000; exit 0'", gat.Transient, []string{"no SSH greeting", "waiting for Godot", "no terminal"}},
-		"prints":      {"sh -c 'read greeting; printf \"%%05000d\" 1'", gat.Permanent, []string{"no SSH server"}},
-		"says a lot":  {"sh -c 'head -c 3000000 /dev/zero | tr \"\\\\000\" x >&2; echo the end >&2; exit 1'", gat.Transient, []string{"status 1", "the end"}},
-		"half closes": {"sh -c 'exec >&-; sleep 1000'", gat.Transient, []string{"closed the connection"}},
+		"ends":                {"sh -c 'echo no route to the moon >&2; echo and back >&2; exit 3'", gat.Transient, []string{" 3 ", "no route to the moon; and back"}},
+		"exits with status 0": {"true", gat.Transient, nil},
+		"not installed":       {"/no/such/program", gat.Permanent, []string{" 127", "/no/such/program"}},
+		"hangs":               {"sh -c 'echo waiting for Godot >&2; sleep 1000; exit 0'", gat.Transient, []string{" 1s", "waiting for Godot", ssh.ErrTimeout.Error()}},
+		"prints":              {"sh -c 'read greeting; printf \"%%05000d\" 1'", gat.Permanent, []string{"overflow reading version string"}},
+		"long error output":   {"sh -c 'head -c 3000000 /dev/zero | tr \"\\\\000\" x >&2; echo the end >&2; exit 1'", gat.Transient, []string{" 1 ", "the end"}},
+		"closes its output":   {"sh -c 'exec >&-; sleep 1000'", gat.Transient, []string{"EOF"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -331,12 +335,12 @@ func TestProxyCommandFails(t *testing.T) {
 			if name == "hangs" {
 				timeout = time.Second
 			}
-			err := refused(t, ssh.Backend{Limits: shell.Limits{Timeout: timeout}}, tg, c.class, append(c.says, "ProxyCommand")...)
+			err := refused(t, ssh.Backend{Limits: shell.Limits{Timeout: timeout}}, tg, c.class, append(c.wantErr, "ProxyCommand")...)
 			if d := time.Since(began); d > load.Stretch(15*time.Second) {
-				t.Errorf("it took %v", d)
+				t.Errorf("the login failed only after %v", d)
 			}
 			if len(err.Error()) > 8<<10 {
-				t.Errorf("an error of %d bytes", len(err.Error()))
+				t.Errorf("the error has %d bytes, want at most 8 KiB", len(err.Error()))
 			}
 		})
 	}
@@ -354,7 +358,7 @@ func TestAddressFamily(t *testing.T) {
 		}
 		login(t, ssh.Backend{}, tg)
 		if used != want {
-			t.Errorf("AddressFamily %s: connected by %s, want %s", value, used, want)
+			t.Errorf("AddressFamily %s: dialed the network %s, want %s", value, used, want)
 		}
 	}
 }
@@ -374,14 +378,14 @@ func TestIdentitiesOnly(t *testing.T) {
 	}
 	path := serveAgent(t, func(c net.Conn) { agent.ServeAgent(ring, c); c.Close() })
 	file := writeKey(t, tg.Home, "file", newRawKey(t, "ed25519"), "")
-	// A public half is enough to name a key of the agent's.
+	// A public key file is enough to select a key in the agent.
 	pub := gossh.MarshalAuthorizedKey(signerOf(t, raws[5]).PublicKey())
 	if err := os.WriteFile(filepath.Join(tg.Home, ".ssh", "five.pub"), pub, 0o644); err != nil {
 		t.Fatal(err)
 	}
 
-	// A server that allows six tries never sees the key in the file.
-	s.takes(func(_ string, k gossh.PublicKey) bool { return gossh.FingerprintSHA256(k) == file })
+	// A server that allows six attempts disconnects before the key file is offered.
+	s.accept(func(_ string, k gossh.PublicKey) bool { return gossh.FingerprintSHA256(k) == file })
 	configure(t, tg.Home, "IdentityFile ~/.ssh/file\nIdentityAgent %s\n", path)
 	backend := ssh.Backend{Agent: path}
 	refused(t, backend, tg, gat.Denied, "IdentitiesOnly", "?identity=", held[0])
@@ -391,21 +395,22 @@ func TestIdentitiesOnly(t *testing.T) {
 	configure(t, tg.Home, "IdentityFile ~/.ssh/file\nIdentitiesOnly yes\n")
 	login(t, backend, tg)
 
-	// The agent's keys that are configured come first, and alone when so said.
+	// Configured keys in the agent are offered first. With IdentitiesOnly, the agent's other keys are not
+	// offered.
 	for _, name := range []string{"five.pub", "five"} {
 		for _, only := range []string{"yes", "no"} {
-			s.takes(func(_ string, k gossh.PublicKey) bool { return gossh.FingerprintSHA256(k) == held[5] })
+			s.accept(func(_ string, k gossh.PublicKey) bool { return gossh.FingerprintSHA256(k) == held[5] })
 			configure(t, tg.Home, "IdentityFile ~/.ssh/file\nIdentityFile ~/.ssh/%s\nIdentitiesOnly %s\n", name, only)
 			l := login(t, backend, tg)
 			if got := s.state().offered; got[0] != held[5] {
 				t.Errorf("%s, IdentitiesOnly %s: offered %q, want %s first", name, only, got, held[5])
 			}
-			if got := how(t, l); !strings.HasPrefix(got, "agent key key 5, by ") {
-				t.Errorf("logged in by %q", got)
+			if got := how(t, l); !strings.Contains(got, "key 5") {
+				t.Errorf("How() = %q, want the agent's key 5", got)
 			}
 		}
 	}
-	// Of a key in hardware there is a file that says which, and the agent may have it.
+	// A hardware key has a file that identifies it, but can be used only through the agent.
 	hardware := `sk-ssh-ed25519@openssh.com AAAAGnNrLXNzaC1lZDI1NTE5QG9wZW5zc2guY29tAAAAIKdlGsC5eITvlzVIlPK0MqMpk4YM4aRPbHmQo+lyTS/qAAAABHNzaDo= token`
 	for name, text := range map[string]string{"id_sk": "no key that we know", "id_sk.pub": hardware} {
 		if err := os.WriteFile(filepath.Join(tg.Home, ".ssh", name), []byte(text), 0o600); err != nil {
@@ -413,10 +418,10 @@ func TestIdentitiesOnly(t *testing.T) {
 		}
 	}
 	configure(t, tg.Home, "IdentityFile ~/.ssh/five\nIdentityFile ~/.ssh/id_sk\n")
-	refused(t, ssh.Backend{Agent: "none"}, tg, gat.Denied, "id_sk is in a security key", "openssh://", "five.pub has its secret half neither there nor in the agent")
+	checkMessage(t, "", refused(t, ssh.Backend{Agent: "none"}, tg, gat.Denied))
 }
 
-// IdentityAgent is the agent unless ours is told of another.
+// IdentityAgent selects the agent, unless Backend.Agent is set.
 func TestIdentityAgent(t *testing.T) {
 	t.Parallel()
 	s, tg := setup(t, "h")
@@ -438,7 +443,7 @@ func TestIdentityAgent(t *testing.T) {
 	}
 }
 
-// An agent that lists its keys and never signs is bounded by the caller at the latest.
+// If an agent lists its keys but never signs, the login ends with the caller's context.
 func TestAgentNeverSigns(t *testing.T) {
 	t.Parallel()
 	_, tg := setup(t, "h")
@@ -454,9 +459,9 @@ func TestAgentNeverSigns(t *testing.T) {
 	defer cancel()
 	if l, err := (ssh.Backend{Agent: path}).Open(ctx, tg); err == nil {
 		l.Close()
-		t.Error("no error")
+		t.Error("the login succeeded")
 	} else if ctx.Err() == nil {
-		t.Errorf("it ended before its time: %v", err)
+		t.Errorf("the login failed before the deadline: %v", err)
 	}
 }
 
@@ -478,7 +483,7 @@ func (m mute) SignWithFlags(gossh.PublicKey, []byte, agent.SignatureFlags) (*gos
 
 func (m mute) Extension(string, []byte) ([]byte, error) { return nil, agent.ErrExtensionUnsupported }
 
-// BenchmarkLogin shows what asking the installed ssh adds to a login over no distance.
+// BenchmarkLogin measures the time that ssh -G adds to a login without network latency.
 func BenchmarkLogin(b *testing.B) {
 	_, tg := setup(b, "h")
 	for name, program := range map[string]string{"ssh": "", "files": "none"} {

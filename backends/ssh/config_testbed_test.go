@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
-// A host that only its ssh configuration knows how to reach.
+// A login reaches a host whose address, key and jump host are only in the ssh configuration.
 func TestFarmConfiguration(t *testing.T) {
 	f := testbed.Shared(t)
 	home := newHome(t)
@@ -32,15 +32,15 @@ func TestFarmConfiguration(t *testing.T) {
 		t.Errorf("logged in to %q, want %s", out, f.Inner1.Name)
 	}
 	if got := how(t, l); !strings.Contains(got, f.Key) {
-		t.Errorf("logged in by %q, want the key %s", got, f.Key)
+		t.Errorf("How() = %q, want the key %s", got, f.Key)
 	}
 
-	// A jump host that lets us in but not through is named.
+	// The error names a jump host that accepts the login but refuses to forward.
 	tg.URL.RawQuery = "jump=" + f.NoForward.Name
-	refused(t, ssh.Backend{}, tg, gat.Denied, f.NoForward.Addr+" lets us in, but not through", "AllowTcpForwarding")
+	wantIs(t, refused(t, ssh.Backend{}, tg, gat.Denied, f.NoForward.Addr, "AllowTcpForwarding"), gat.ErrForwarding)
 }
 
-// What the real server makes of few tries and of certificates, its own and users'.
+// Host certificates, user certificates and a low MaxAuthTries work with a real OpenSSH server.
 func TestFarmCertificates(t *testing.T) {
 	testbed.Require(t)
 	ca := newKey(t, "ed25519")
@@ -75,20 +75,20 @@ echo '` + authority + `' > /etc/ssh/user_ca.pub`
 		return tg
 	}
 	configure(t, home, "%s  IdentityFile ~/.ssh/mine\n", config.String()+"Host *\n")
-	if got := how(t, login(t, ssh.Backend{}, at("good"))); !strings.HasPrefix(got, "certificate ~/.ssh/mine-cert.pub") {
-		t.Errorf("logged in by %q", got)
+	if got := how(t, login(t, ssh.Backend{}, at("good"))); !strings.Contains(got, "~/.ssh/mine-cert.pub") {
+		t.Errorf("How() = %q, want the certificate", got)
 	}
-	refused(t, ssh.Backend{}, at("other"), gat.Denied, "not for this name but for: another")
+	refused(t, ssh.Backend{}, at("other"), gat.Denied, ": another", "HostKeyAlias")
 	refused(t, ssh.Backend{}, at("stale"), gat.Denied, "expired")
 
-	// Two keys that are of no use, and the server hangs up.
+	// The server disconnects after two keys that it does not accept.
 	for _, name := range []string{"a", "b", "c"} {
 		writeKey(t, home, name, newRawKey(t, "ed25519"), "")
 	}
 	configure(t, home, "%s  IdentityFile ~/.ssh/a\n  IdentityFile ~/.ssh/b\n  IdentityFile ~/.ssh/c\n  IdentityFile ~/.ssh/mine\n", config.String()+"Host *\n")
 	refused(t, ssh.Backend{}, at("good"), gat.Denied, "Too many authentication failures", "IdentitiesOnly", "?identity=")
 
-	// The same name without its authority, and then with a revoked one.
+	// First the host's authority is no longer trusted, and then it is both trusted and revoked.
 	known := filepath.Join(home, ".ssh", "known_hosts")
 	data, err := os.ReadFile(known)
 	if err != nil {
@@ -97,7 +97,7 @@ echo '` + authority + `' > /etc/ssh/user_ca.pub`
 	if err := os.WriteFile(known, []byte(strings.ReplaceAll(string(data), "@cert-authority", "@revoked")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	refused(t, ssh.Backend{}, at("good"), gat.Denied, "unknown")
+	wantUnknownHost(t, refused(t, ssh.Backend{}, at("good"), gat.Denied))
 	addLine(t, home, strings.SplitN(string(data), "\n", 2)[0])
-	refused(t, ssh.Backend{}, at("good"), gat.Denied, "authority", "revoked", "known_hosts:1")
+	refused(t, ssh.Backend{}, at("good"), gat.Denied, "ssh-keygen", "known_hosts:1")
 }

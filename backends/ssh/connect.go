@@ -31,11 +31,11 @@ type connector struct {
 
 // A link is one authenticated connection to an SSH server.
 type link struct {
-	end    endpoint
-	how    string // describes how the login was authenticated
-	client *gossh.Client
-	wire   *wire
-	again  func(context.Context) (*link, error) // makes another link; nil if the user had to answer a server's prompt
+	server    endpoint
+	authInfo  string // describes how the login was authenticated
+	client    *gossh.Client
+	conn      *bufferedConn
+	reconnect func(context.Context) (*link, error) // makes another link; nil if the user had to answer a server's prompt
 }
 
 // dial opens a connection from the server to address.
@@ -45,7 +45,7 @@ func (k *link) dial(ctx context.Context, network, address string) (net.Conn, err
 
 // close closes the connection without notifying the server. It never blocks.
 func (k *link) close() {
-	k.wire.Close()
+	k.conn.Close()
 }
 
 // closeLinks closes links in the reverse of the order they were made in.
@@ -55,8 +55,8 @@ func closeLinks(links []*link) {
 	}
 }
 
-// A wire is a network connection with a read buffer and a count of received bytes.
-type wire struct {
+// A bufferedConn is a network connection with a read buffer and a count of received bytes.
+type bufferedConn struct {
 	net.Conn
 	r        *bufio.Reader
 	received atomic.Uint64 // bytes
@@ -65,21 +65,21 @@ type wire struct {
 	err      error
 }
 
-func newWire(c net.Conn, ended func()) *wire {
-	w := &wire{Conn: c, ended: ended}
+func newBufferedConn(c net.Conn, ended func()) *bufferedConn {
+	w := &bufferedConn{Conn: c, ended: ended}
 	w.r = bufio.NewReaderSize(counter{w}, readAhead)
 	return w
 }
 
-func (w *wire) Read(p []byte) (int, error) { return w.r.Read(p) }
+func (w *bufferedConn) Read(p []byte) (int, error) { return w.r.Read(p) }
 
 // Close closes the connection once.
-func (w *wire) Close() error {
+func (w *bufferedConn) Close() error {
 	w.once.Do(func() { w.err = w.Conn.Close() })
 	return w.err
 }
 
-type counter struct{ w *wire }
+type counter struct{ w *bufferedConn }
 
 func (c counter) Read(p []byte) (int, error) {
 	n, err := c.w.Conn.Read(p)
@@ -90,20 +90,20 @@ func (c counter) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// An alarm closes a connection when a step exceeds its timeout. It is paused while the user is being
+// A stepTimer closes a connection when a step exceeds its timeout. It is paused while the user is being
 // prompted.
-type alarm struct {
-	mu    sync.Mutex
-	timer *time.Timer
-	end   time.Time
-	rang  bool
+type stepTimer struct {
+	mu       sync.Mutex
+	timer    *time.Timer
+	deadline time.Time
+	fired    bool
 }
 
-func newAlarm(d time.Duration, ring func()) *alarm {
-	a := &alarm{end: time.Now().Add(d)}
+func newStepTimer(d time.Duration, ring func()) *stepTimer {
+	a := &stepTimer{deadline: time.Now().Add(d)}
 	a.timer = time.AfterFunc(d, func() {
 		a.mu.Lock()
-		a.rang = true
+		a.fired = true
 		a.mu.Unlock()
 		ring()
 	})
@@ -111,37 +111,37 @@ func newAlarm(d time.Duration, ring func()) *alarm {
 }
 
 // set starts a new step of length d.
-func (a *alarm) set(d time.Duration) {
+func (a *stepTimer) set(d time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.timer.Stop() {
-		a.end = time.Now().Add(d)
+		a.deadline = time.Now().Add(d)
 		a.timer.Reset(d)
 	}
 }
 
 // pause stops the clock until resume is called.
-func (a *alarm) pause() (resume func()) {
+func (a *stepTimer) pause() (resume func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !a.timer.Stop() {
 		return func() {}
 	}
-	left := max(time.Until(a.end), time.Second)
+	left := max(time.Until(a.deadline), time.Second)
 	return func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		a.end = time.Now().Add(left)
+		a.deadline = time.Now().Add(left)
 		a.timer.Reset(left)
 	}
 }
 
-// stop cancels the alarm and reports whether it had fired.
-func (a *alarm) stop() bool {
+// stop cancels the timer and reports whether it had fired.
+func (a *stepTimer) stop() bool {
 	a.timer.Stop()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.rang
+	return a.fired
 }
 
 // connect connects to a server, exchanges keys and authenticates. It dials and authenticates only once,
@@ -152,7 +152,7 @@ func (c *connector) connect(ctx context.Context, h *hop, dial gat.DialFunc) (*li
 		return nil, err
 	}
 	k, err := c.handshake(ctx, h, dial)
-	d.release(errors.Is(err, errNotGreeted))
+	d.release(errors.Is(err, errClosedInHandshake))
 	return k, err
 }
 
@@ -173,8 +173,8 @@ func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*
 	// Prompts are cancelled when the server disconnects.
 	asking, hungUp := context.WithCancelCause(ctx)
 	defer hungUp(nil)
-	w := newWire(conn, func() { hungUp(errHungUp) })
-	clock := newAlarm(h.timeout, func() { w.Close() })
+	w := newBufferedConn(conn, func() { hungUp(errHungUp) })
+	clock := newStepTimer(h.timeout, func() { w.Close() })
 	unwatch := context.AfterFunc(ctx, func() { w.Close() })
 
 	// The state that the callbacks record shows at which step a handshake failed.
@@ -205,16 +205,16 @@ func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*
 	sc, chans, reqs, err := gossh.NewClientConn(w, h.addr(), config)
 	timedOut := clock.stop()
 	if err != nil {
-		err = &foreign{err}
+		err = &untrustedError{err}
 	}
 	if !unwatch() && err == nil {
 		sc.Close()
 		err = context.Cause(ctx)
 	}
 	if err == nil {
-		k := &link{end: h.endpoint, how: try.how(h, verifier), client: gossh.NewClient(sc, chans, reqs), wire: w}
+		k := &link{server: h.endpoint, authInfo: try.describe(h, verifier), client: gossh.NewClient(sc, chans, reqs), conn: w}
 		if !try.answered && try.rounds == 0 {
-			k.again = func(ctx context.Context) (*link, error) { return c.connect(ctx, h, dial) }
+			k.reconnect = func(ctx context.Context) (*link, error) { return c.connect(ctx, h, dial) }
 		}
 		return k, nil
 	}
@@ -227,17 +227,17 @@ func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*
 	}
 	if neg, ok := errors.AsType[*gossh.AlgorithmNegotiationError](err); ok && neg.What == "host key" {
 		if f := verifier.known.noCommonKey(h, neg); f != nil {
-			return nil, fmt.Errorf("greet %s: %w", h.addr(), f)
+			return nil, fmt.Errorf("SSH handshake with %s: %w", h.addr(), f)
 		}
 	}
 	if p, ok := conn.(*proxyConn); ok && ctx.Err() == nil {
 		return nil, p.failure(h, timedOut, err)
 	}
-	return nil, greetError(ctx, h, timedOut, err)
+	return nil, handshakeError(ctx, h, timedOut, err)
 }
 
-// foreign wraps an error that contains text from a server, and makes that text safe to display.
-type foreign struct{ error }
+// untrustedError wraps an error that contains text from a server, and makes that text safe to display.
+type untrustedError struct{ error }
 
-func (f *foreign) Error() string { return strings.Join(lines(f.error.Error()), " ") }
-func (f *foreign) Unwrap() error { return f.error }
+func (f *untrustedError) Error() string { return strings.Join(lines(f.error.Error()), " ") }
+func (f *untrustedError) Unwrap() error { return f.error }

@@ -37,13 +37,13 @@ func dialError(ctx context.Context, e endpoint, err error) error {
 		return fmt.Errorf("connect to %s: %w", e.addr(), context.Cause(ctx))
 	}
 	at := "connect to " + e.addr()
-	port := fmt.Sprintf("is %s the right port, and does an SSH server run there?", e.port)
+	port := fmt.Sprintf("check that an SSH server is running on port %s of the host", e.port)
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {
 		if dns.IsNotFound {
-			return problem(gat.NotFound, "check the spelling of the host's name",
-				worded{fmt.Sprintf("%s: the name %s does not resolve", at, e.host), err})
+			return problem(gat.NotFound, "check the spelling of the host name",
+				rewordedError{fmt.Sprintf("%s: the host name %s does not resolve", at, e.host), err})
 		}
-		return problem(gat.Transient, "the name server did not answer", fmt.Errorf("%s: %w", at, err))
+		return problem(gat.Transient, "check this machine's network connection and DNS server", fmt.Errorf("%s: %w", at, err))
 	}
 	if open, ok := errors.AsType[*gossh.OpenChannelError](err); ok {
 		return forwardError(e, open)
@@ -54,24 +54,24 @@ func dialError(ctx context.Context, e endpoint, err error) error {
 	}
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return problem(gat.Transient, port, worded{at + ": connection refused", err})
+		return problem(gat.Transient, port, rewordedError{at + ": connection refused", err})
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
-		return problem(gat.Transient, "is this machine on the right network or VPN?", worded{at + ": no route to the host", err})
+		return problem(gat.Transient, "check this machine's network connection and VPN", rewordedError{at + ": no route to the host", err})
 	case timeout:
-		return problem(gat.Transient, "is the host up, and does a firewall drop port "+e.port+"?", fmt.Errorf("%s: %w: %w", at, errTimeout, err))
+		return problem(gat.Transient, "check that the host is up and that no firewall blocks port "+e.port, fmt.Errorf("%s: %w: %w", at, errTimeout, err))
 	}
 	return problem(gat.Transient, "", fmt.Errorf("%s: %w", at, err))
 }
 
-// worded is an error whose message replaces that of its cause, because it already contains the same
+// rewordedError is an error whose message replaces that of its cause, because it already contains the same
 // information.
-type worded struct {
+type rewordedError struct {
 	text  string
 	cause error
 }
 
-func (w worded) Error() string { return w.text }
-func (w worded) Unwrap() error { return w.cause }
+func (w rewordedError) Error() string { return w.text }
+func (w rewordedError) Unwrap() error { return w.cause }
 
 // forwardError classifies a server's refusal to forward a connection to e.
 func forwardError(e endpoint, err *gossh.OpenChannelError) error {
@@ -79,44 +79,44 @@ func forwardError(e endpoint, err *gossh.OpenChannelError) error {
 	at := "connect to " + e.addr()
 	switch {
 	case err.Reason == gossh.Prohibited || err.Reason == gossh.UnknownChannelType:
-		return problem(gat.Denied, "its sshd_config says AllowTcpForwarding no or PermitOpen",
+		return problem(gat.Denied, "ask the jump host's administrator to allow forwarding (AllowTcpForwarding and PermitOpen in sshd_config)",
 			fmt.Errorf("%s: %w: %w", at, gat.ErrForwarding, err))
 	case strings.Contains(msg, "not known") || strings.Contains(msg, "no address") || strings.Contains(msg, "resolve"):
-		return problem(gat.NotFound, "the name must be known on the host in between",
-			fmt.Errorf("the name %s does not resolve there: %w", e.host, err))
+		return problem(gat.NotFound, "use a host name that the jump host can resolve",
+			fmt.Errorf("the jump host cannot resolve the host name %s: %w", e.host, err))
 	case strings.Contains(msg, "name resolution"):
-		return problem(gat.Transient, "the name must be known on the host in between, whose name server did not answer",
-			fmt.Errorf("the name %s does not resolve there: %w", e.host, err))
+		return problem(gat.Transient, "use the host's IP address, or try again when the jump host's DNS server responds",
+			fmt.Errorf("the jump host cannot resolve the host name %s: %w", e.host, err))
 	case strings.Contains(msg, "refused"):
-		return problem(gat.Transient, fmt.Sprintf("is %s the right port, and does an SSH server run there?", e.port),
+		return problem(gat.Transient, fmt.Sprintf("check that an SSH server is running on port %s of the host", e.port),
 			fmt.Errorf("%s: connection refused: %w", at, err))
 	}
 	return problem(gat.Transient, "", fmt.Errorf("%s: %w", at, err))
 }
 
-// greetError classifies a failure of the greeting or the key exchange on an open connection.
-func greetError(ctx context.Context, h *hop, timedOut bool, err error) error {
-	at := "greet " + h.addr()
+// handshakeError classifies a failure of the greeting or the key exchange on an open connection.
+func handshakeError(ctx context.Context, h *hop, timedOut bool, err error) error {
+	at := "SSH handshake with " + h.addr()
 	if ctx.Err() != nil {
 		return fmt.Errorf("%s: %w", at, context.Cause(ctx))
 	}
 	if timedOut {
-		return problem(gat.Transient, "something accepts connections there and says nothing: the host may be overloaded, or it is no SSH server",
-			fmt.Errorf("%s: no SSH greeting and key exchange in time: %w", at, errTimeout))
+		return problem(gat.Transient, "check that an SSH server is running on this port, or try again later if the host is overloaded",
+			fmt.Errorf("%s: the server accepted the connection, but did not complete the handshake: %w", at, errTimeout))
 	}
 	if neg, ok := errors.AsType[*gossh.AlgorithmNegotiationError](err); ok {
-		return problem(gat.Permanent, allowing(h.written.host, neg), fmt.Errorf("%s: %w", at, err))
+		return problem(gat.Permanent, algorithmHint(h.written.host, neg), fmt.Errorf("%s: %w", at, err))
 	}
 	msg := err.Error()
 	switch {
 	case strings.Contains(msg, "overflow reading version string"), strings.Contains(msg, "invalid characters in version"),
 		strings.Contains(msg, "first packet should be msgKexInit"), strings.Contains(msg, "max packet length"), strings.Contains(msg, "invalid packet length"):
-		return problem(gat.Permanent, fmt.Sprintf("is %s the right port?", h.port), fmt.Errorf("%s: what answers is no SSH server: %w", at, err))
+		return problem(gat.Permanent, fmt.Sprintf("check that %s is the host's SSH port", h.port), fmt.Errorf("%s: the response is not from an SSH server: %w", at, err))
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.ErrClosedPipe):
-		return problem(gat.Transient, "the server may limit connections (MaxStartups) or refuse this address", fmt.Errorf("%s: %w: %w", at, errNotGreeted, err))
+		return problem(gat.Transient, "try again later, or ask the host's administrator whether the server limits connections (MaxStartups) or blocks your address", fmt.Errorf("%s: %w: %w", at, errClosedInHandshake, err))
 	}
 	return problem(gat.Transient, "", fmt.Errorf("%s: %w", at, err))
 }
 
-// errNotGreeted is the error for a server that disconnected before its greeting.
-var errNotGreeted = errors.New("the connection was closed")
+// errClosedInHandshake is the error for a server that disconnected before its greeting.
+var errClosedInHandshake = errors.New("the server closed the connection")

@@ -2,12 +2,25 @@ package ssh
 
 import (
 	"context"
+	"errors"
 
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// FailureAfterPassword is what a login says whose server took a password and then
-// ended it with err.
+// Errors that tests match.
+var (
+	ErrTimeout           = errTimeout
+	ErrHungUp            = errHungUp
+	ErrClosedInHandshake = errClosedInHandshake
+)
+
+// IsUnknownHost reports whether err is the error for a host that has no known key.
+func IsUnknownHost(err error) bool {
+	_, ok := errors.AsType[*unknownHost](err)
+	return ok
+}
+
+// FailureAfterPassword returns the error of a login that failed with err after the user typed a password.
 func FailureAfterPassword(err error) error {
 	t := new(keyring).authentication(context.Background(), endpoint{user: "me", host: "h", port: "22"}, nil)
 	t.typed, t.answered = 1, true

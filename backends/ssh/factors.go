@@ -17,57 +17,57 @@ import (
 // Limits on a server's prompts during one login. Servers have their own limits: OpenSSH's sshd allows six
 // wrong answers and two minutes.
 const (
-	maxWrong     = 6               // attempts to answer one question, including the first
-	maxRounds    = 32              // keyboard-interactive requests, including those without a question
-	maxQuestions = 8               // questions in one request
-	maxSaid      = 24              // lines of server text shown with one question
-	confirmTime  = 2 * time.Minute // timeout for the server's verdict; the user may have to confirm on a phone
+	maxAnswers     = 6               // attempts to answer one question, including the first
+	maxRounds      = 32              // keyboard-interactive requests, including those without a question
+	maxQuestions   = 8               // questions in one request
+	maxServerLines = 24              // lines of server text shown with one question
+	confirmTimeout = 2 * time.Minute // timeout for the server's verdict; the user may have to confirm on a phone
 )
 
 // errHungUp is the cause of a prompt that is cancelled because the server disconnected.
 var errHungUp = errors.New("the server closed the connection while it waited for an answer")
 
 const (
-	hintNobody = "type the command in a terminal, have a key added that the server takes without a question, or use openssh:// with a connection that ssh keeps open (ControlMaster)"
-	hintWrong  = "codes are good for a few seconds and once; some servers lock an account after several wrong answers: log in with ssh first"
+	hintCannotPrompt = "run the command in a terminal, add a key that the server accepts without a prompt, or use openssh:// with an open ControlMaster connection"
+	hintWrongAnswer  = "test the login with ssh and a new code before you retry, because some servers lock an account after several wrong answers"
 )
 
 // factors is the state of the authentication methods other than keys during one login.
 type factors struct {
-	stage int  // number of methods that the server has accepted
-	tries int  // keyboard-interactive exchanges in this stage
-	asked bool // the current exchange had a question
-	mute  bool // the server failed keyboard-interactive without asking a question
-	gave  int  // number of passwords typed
-	typed int  // answers in this stage, none of them accepted so far
+	stage     int  // number of methods that the server has accepted
+	tries     int  // keyboard-interactive exchanges in this stage
+	asked     bool // the current exchange had a question
+	noPrompts bool // the server failed keyboard-interactive without asking a question
+	passwords int  // number of passwords typed
+	typed     int  // answers in this stage, none of them accepted so far
 
-	answered bool // the user has typed something
-	rounds   int
-	said     []string // server text to show with the next question
-	stopped  error    // why this side gave up
+	answered   bool // the user has typed something
+	rounds     int
+	serverText []string // server text to show with the next question
+	stopped    error    // why this side gave up
 }
 
 // factor returns the next interactive method, or nil if none is left to try.
 func (t *authentication) factor(c *gossh.ClientAuthContext) (gossh.AuthMethod, error) {
 	f := &t.factors
 	if n := len(c.PartialSuccessMethods); n > f.stage {
-		*f = factors{stage: n, answered: f.answered, rounds: f.rounds, said: f.said}
+		*f = factors{stage: n, answered: f.answered, rounds: f.rounds, serverText: f.serverText}
 	}
 	if f.tries > 0 && !f.asked {
-		f.mute = true
+		f.noPrompts = true
 	}
 	switch {
-	case slices.Contains(c.AllowedMethods, "keyboard-interactive") && !f.mute:
-		if f.tries >= maxWrong {
+	case slices.Contains(c.AllowedMethods, "keyboard-interactive") && !f.noPrompts:
+		if f.tries >= maxAnswers {
 			return nil, nil
 		}
 		f.tries++
 		f.asked = false
 		return gossh.KeyboardInteractive(t.challenge), nil
-	case slices.Contains(c.AllowedMethods, "password") && f.gave == 0:
+	case slices.Contains(c.AllowedMethods, "password") && f.passwords == 0:
 		// Retries happen inside the method, so that an error other than a rejection, such as a demand for
 		// a new password, ends the login.
-		return gossh.RetryableAuthMethod(gossh.PasswordCallback(t.password), maxWrong), nil
+		return gossh.RetryableAuthMethod(gossh.PasswordCallback(t.password), maxAnswers), nil
 	}
 	return nil, nil
 }
@@ -80,18 +80,18 @@ func (t *authentication) challenge(name, instruction string, questions []string,
 	t.prompted()
 	f.rounds++
 	if f.rounds > maxRounds || len(questions) > maxQuestions {
-		return nil, t.stop(problem(gat.Denied, "", errors.New("the server asks without end")))
+		return nil, t.stop(problem(gat.Denied, "", errors.New("the server sent too many prompts")))
 	}
 	if expired(append([]string{name, instruction}, questions...)...) {
-		return nil, t.stop(expiry())
+		return nil, t.stop(expiredPasswordError())
 	}
-	f.said = append(f.said, lines(name)...)
-	f.said = append(f.said, lines(instruction)...)
+	f.serverText = append(f.serverText, lines(name)...)
+	f.serverText = append(f.serverText, lines(instruction)...)
 	answers := make([]string, len(questions))
 	for i, q := range questions {
 		again := f.tries > 1 && !f.asked
 		f.asked = true
-		answer, err := t.put(q, !echos[i], again)
+		answer, err := t.prompt(q, !echos[i], again)
 		if err != nil {
 			return nil, t.stop(err)
 		}
@@ -100,21 +100,21 @@ func (t *authentication) challenge(name, instruction string, questions []string,
 	if len(questions) > 0 {
 		f.typed, f.answered = f.typed+1, true
 	}
-	t.clock.set(confirmTime)
+	t.clock.set(confirmTimeout)
 	return answers, nil
 }
 
-// password asks for the user's password, for the SSH library.
+// password prompts for the user's password. The SSH library calls it.
 func (t *authentication) password() (string, error) {
 	f := &t.factors
 	t.prompted()
-	f.gave++
-	answer, err := t.put("password:", true, f.gave > 1)
+	f.passwords++
+	answer, err := t.prompt("password:", true, f.passwords > 1)
 	if err != nil {
 		return "", t.stop(err)
 	}
 	f.typed, f.answered = f.typed+1, true
-	t.clock.set(confirmTime)
+	t.clock.set(confirmTimeout)
 	return answer, nil
 }
 
@@ -125,28 +125,28 @@ func (t *authentication) prompted() {
 	}
 }
 
-// put asks the user one of the server's questions. The server's lines are marked and the question carries
+// prompt asks the user one of the server's questions. The server's lines are marked and the question carries
 // the server's name, so that a server cannot imitate one of this program's own prompts.
-func (t *authentication) put(question string, secret, again bool) (string, error) {
-	words := lines(question)
-	if len(words) == 0 {
-		words = []string{"(an empty question):"}
+func (t *authentication) prompt(question string, secret, again bool) (string, error) {
+	questionLines := lines(question)
+	if len(questionLines) == 0 {
+		questionLines = []string{"(empty prompt):"}
 	}
-	said := append(t.said, words[:len(words)-1]...)
-	t.said = nil
-	if n := len(said) - maxSaid; n > 0 {
-		said = append(said[:maxSaid:maxSaid], fmt.Sprintf("(%d more lines)", n))
+	shown := append(t.serverText, questionLines[:len(questionLines)-1]...)
+	t.serverText = nil
+	if n := len(shown) - maxServerLines; n > 0 {
+		shown = append(shown[:maxServerLines:maxServerLines], fmt.Sprintf("(%d more lines)", n))
 	}
-	at := t.end.String()
-	text := "(" + at + ") " + words[len(words)-1]
-	if len(said) > 0 {
-		text = at + " says:\n  | " + strings.Join(said, "\n  | ") + "\n" + text
+	at := t.server.String()
+	text := "(" + at + ") " + questionLines[len(questionLines)-1]
+	if len(shown) > 0 {
+		text = at + " says:\n  | " + strings.Join(shown, "\n  | ") + "\n" + text
 	}
 	if again {
-		text = "not accepted, again: " + text
+		text = "not accepted, try again: " + text
 	}
 	if t.ring.ask == nil {
-		return "", t.nobody(errors.New("nobody can be asked"))
+		return "", t.cannotPromptError(errors.New("cannot prompt for an answer"))
 	}
 	resume := t.clock.pause()
 	defer resume()
@@ -169,16 +169,16 @@ func (t *authentication) put(question string, secret, again bool) (string, error
 	case classified:
 		err = refused.Err
 	}
-	return "", t.nobody(err)
+	return "", t.cannotPromptError(err)
 }
 
-// nobody returns the error for a question that the user could not be asked.
-func (t *authentication) nobody(err error) error {
+// cannotPromptError returns the error for a question that the user could not be asked.
+func (t *authentication) cannotPromptError(err error) error {
 	wants := "the server asks for a password or a code"
 	if tried := t.offered(); tried != "" && t.stage == 0 {
 		wants = tried + "; then " + wants
 	}
-	return problem(gat.Denied, hintNobody, fmt.Errorf("%s: %w", wants, err))
+	return problem(gat.Denied, hintCannotPrompt, fmt.Errorf("%s: %w", wants, err))
 }
 
 // stop abandons the login with err, unless it was already abandoned. It returns the first such error.
@@ -189,8 +189,8 @@ func (t *authentication) stop(err error) error {
 	return t.stopped
 }
 
-func expiry() error {
-	return problem(gat.Denied, shell.HintExpired, errors.New("the password has expired: the server asks for a new one"))
+func expiredPasswordError() error {
+	return problem(gat.Denied, shell.HintExpired, errors.New("the password has expired, and the server asks for a new one"))
 }
 
 // expired reports whether a server's messages demand a new password.

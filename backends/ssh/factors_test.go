@@ -19,18 +19,21 @@ import (
 	"github.com/google/go-cmp/cmp"
 	gossh "golang.org/x/crypto/ssh"
 
+	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/backends/ssh"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 )
 
-// user answers questions in turn and notes them. The last answer is for all that follow.
+// A user is a fake user who answers prompts in order and records them. The last answer is repeated for all
+// later prompts.
 type user struct {
 	answers []string
-	err     error // instead of an answer, if set
+	err     error // if set, returned instead of an answer
 
 	mu       sync.Mutex
-	asked    []string // "secret: " or "shown: ", and the question
+	asked    []string // each prompt, prefixed with "secret: " or "shown: "
 	prompted int
 }
 
@@ -55,10 +58,10 @@ func (u *user) ask(_ context.Context, site, question string, secret bool) (strin
 	return a, nil
 }
 
-// challenge is a server's side of keyboard-interactive.
+// challenge is the server's side of keyboard-interactive authentication.
 type challenge = func(gossh.ConnMetadata, gossh.KeyboardInteractiveChallenge) (*gossh.Permissions, error)
 
-// code wants a code.
+// code returns a challenge that asks for a code and accepts only right.
 func code(right string) challenge {
 	return func(_ gossh.ConnMetadata, ask gossh.KeyboardInteractiveChallenge) (*gossh.Permissions, error) {
 		answers, err := ask("", "", []string{"Verification code: "}, []bool{false})
@@ -69,8 +72,8 @@ func code(right string) challenge {
 	}
 }
 
-// behindKey is a server that takes a key and then wants more.
-func behindKey(more gossh.ServerAuthCallbacks) func(*gossh.ServerConfig) {
+// afterKey configures a server to accept any key and then require the methods in more.
+func afterKey(more gossh.ServerAuthCallbacks) func(*gossh.ServerConfig) {
 	return func(c *gossh.ServerConfig) {
 		c.PublicKeyCallback = func(gossh.ConnMetadata, gossh.PublicKey) (*gossh.Permissions, error) {
 			return nil, &gossh.PartialSuccessError{Next: more}
@@ -78,7 +81,7 @@ func behindKey(more gossh.ServerAuthCallbacks) func(*gossh.ServerConfig) {
 	}
 }
 
-// insteadOfKey is a server that takes no key.
+// insteadOfKey configures a server to accept no keys, only the methods in more.
 func insteadOfKey(more gossh.ServerAuthCallbacks) func(*gossh.ServerConfig) {
 	return func(c *gossh.ServerConfig) {
 		c.PublicKeyCallback = nil
@@ -86,7 +89,7 @@ func insteadOfKey(more gossh.ServerAuthCallbacks) func(*gossh.ServerConfig) {
 	}
 }
 
-// asking is a server that authenticates in its own way, and a user who answers.
+// asking returns a server that is configured by auth, a target for it, and a user who gives the answers.
 func asking(t testing.TB, auth func(*gossh.ServerConfig), answers ...string) (*server, gat.Target, *user) {
 	t.Helper()
 	s, tg := setup(t, "h")
@@ -129,72 +132,60 @@ func TestSecondFactor(t *testing.T) {
 	for name, c := range map[string]struct {
 		auth    func(*gossh.ServerConfig)
 		answers []string
-		asked   []string
 	}{
-		"rounds": {behindKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: rounds}), []string{"2", "mine", "123456"}, []string{
-			"shown: me@h says:\n  | Two factors\n  | Welcome\n  | to head\n  | Choose\n  | 1. Push\n  | 2. Code\n(me@h) Which (1-2):",
-			"secret: (me@h) Phone:",
-			"secret: (me@h) Code:",
-		}},
-		"code instead of a key": {insteadOfKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("7")}), []string{"7"}, []string{
-			"secret: (me@h) Verification code:"}},
-		"wrong twice": {behindKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("7")}), []string{"5", "6", "7"}, []string{
-			"secret: (me@h) Verification code:", "secret: not accepted, again: (me@h) Verification code:", "secret: not accepted, again: (me@h) Verification code:"}},
-		"password": {insteadOfKey(gossh.ServerAuthCallbacks{PasswordCallback: password}), []string{"open", "sesame"}, []string{
-			"secret: (me@h) password:", "secret: not accepted, again: (me@h) password:"}},
-		"password after a key": {behindKey(gossh.ServerAuthCallbacks{PasswordCallback: password}), []string{"sesame"}, []string{
-			"secret: (me@h) password:"}},
+		"rounds":                {afterKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: rounds}), []string{"2", "mine", "123456"}},
+		"code instead of a key": {insteadOfKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("7")}), []string{"7"}},
+		"wrong twice":           {afterKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("7")}), []string{"5", "6", "7"}},
+		"password":              {insteadOfKey(gossh.ServerAuthCallbacks{PasswordCallback: password}), []string{"open", "sesame"}},
+		"password after a key":  {afterKey(gossh.ServerAuthCallbacks{PasswordCallback: password}), []string{"sesame"}},
 		"password, then code": {insteadOfKey(gossh.ServerAuthCallbacks{PasswordCallback: func(gossh.ConnMetadata, []byte) (*gossh.Permissions, error) {
 			return nil, &gossh.PartialSuccessError{Next: gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("7")}}
-		}}), []string{"sesame", "6", "7"}, []string{
-			"secret: (me@h) password:", "secret: (me@h) Verification code:", "secret: not accepted, again: (me@h) Verification code:"}},
-		"one that asks nothing goes to the password": {insteadOfKey(gossh.ServerAuthCallbacks{PasswordCallback: password,
+		}}), []string{"sesame", "6", "7"}},
+		"password after keyboard-interactive without a prompt": {insteadOfKey(gossh.ServerAuthCallbacks{PasswordCallback: password,
 			KeyboardInteractiveCallback: func(gossh.ConnMetadata, gossh.KeyboardInteractiveChallenge) (*gossh.Permissions, error) {
 				return nil, errors.New("not for you")
-			}}), []string{"sesame"}, []string{"secret: (me@h) password:"}},
+			}}), []string{"sesame"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, tg, u := asking(t, c.auth, c.answers...)
 			l := login(t, ssh.Backend{}, tg)
-			for range 3 { // one login for all
+			for range 3 { // all commands use the same login
 				if out, _, _ := gattest.Output(t, l, "echo", "in"); out != "in\n" {
 					t.Errorf("out %q", out)
 				}
 			}
-			if diff := cmp.Diff(c.asked, u.asked); diff != "" {
-				t.Errorf("asked (-want +got):\n%s", diff)
-			}
+			golden.Check(t, "", strings.Join(u.asked, "\n"))
 			if n := s.state().conns; n != 1 {
 				t.Errorf("%d connections, want one", n)
 			}
 			if u.prompted == 0 {
-				t.Error("the login does not say that it needed the user")
+				t.Error("Target.Prompted was not called")
 			}
 		})
 	}
-	t.Run("a key alone needs nobody", func(t *testing.T) {
+	t.Run("a key alone needs no prompt", func(t *testing.T) {
 		t.Parallel()
 		_, tg, u := asking(t, nil)
 		login(t, ssh.Backend{}, tg)
 		if u.prompted != 0 || len(u.asked) != 0 {
-			t.Errorf("prompted %d times, asked %q", u.prompted, u.asked)
+			t.Errorf("got %d calls of Target.Prompted and the prompts %q, want none", u.prompted, u.asked)
 		}
 	})
 }
 
-// TestFactorOnTheWay: each host of a way may want a code, and the question says which.
-func TestFactorOnTheWay(t *testing.T) {
+// Each host on a route may ask for a code, and each prompt names its host.
+func TestSecondFactorOnEachHop(t *testing.T) {
 	t.Parallel()
-	gate, tg, u := asking(t, behindKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("1")}), "1", "2", "3")
-	mid := &server{name: "mid", hostKeys: gate.hostKeys, auth: behindKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("2")})}
-	inner := &server{name: "inner", hostKeys: gate.hostKeys, auth: behindKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("3")})}
+	gate, tg, u := asking(t, afterKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("1")}), "1", "2", "3")
+	mid := &server{name: "mid", hostKeys: gate.hostKeys, auth: afterKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("2")})}
+	inner := &server{name: "inner", hostKeys: gate.hostKeys, auth: afterKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("3")})}
 	gate.routes, mid.routes = map[string]*server{"mid:22": mid}, map[string]*server{"inner:22": inner}
-	know(t, tg.Home, mid)
-	know(t, tg.Home, inner)
+	addKnownHosts(t, tg.Home, mid)
+	addKnownHosts(t, tg.Home, inner)
 	tg.URL, _ = url.Parse("ssh://me@mid?jump=me@h")
 	type key struct{}
-	var whose []any // the calls that needed the user
+	var whose []any // identifies the context of each call of Target.Prompted
 	tg.Prompted = func(ctx context.Context) { whose = append(whose, ctx.Value(key{})) }
 	l, err := (ssh.Backend{Agent: "none"}).Open(context.WithValue(t.Context(), key{}, "outer"), tg)
 	if err != nil {
@@ -217,7 +208,7 @@ func TestFactorOnTheWay(t *testing.T) {
 
 func TestSecondFactorRefused(t *testing.T) {
 	t.Parallel()
-	says := func(questions ...string) challenge {
+	prompts := func(questions ...string) challenge {
 		return func(_ gossh.ConnMetadata, ask gossh.KeyboardInteractiveChallenge) (*gossh.Permissions, error) {
 			if _, err := ask("", questions[0], questions[1:], make([]bool, len(questions)-1)); err != nil {
 				return nil, err
@@ -229,57 +220,54 @@ func TestSecondFactorRefused(t *testing.T) {
 		auth  challenge
 		err   error
 		asked int
-		says  []string
 	}{
-		"wrong as often as the server allows": {auth: code("7"), asked: 6, says: []string{"permission denied", "6 answers were not accepted: the server ends the login: too many authentication failures (", "lock an account"}},
-		"no terminal":                         {auth: code("7"), err: errors.New("there is no terminal to ask on"), asked: 1, says: []string{"no terminal", "ControlMaster", "key added"}},
-		"nobody answered": {auth: code("7"), err: &gat.Error{Class: gat.Denied, Err: fmt.Errorf("%w within 5m0s", gat.ErrUnanswered), Hint: "start again"}, asked: 1,
-			says: []string{gat.ErrUnanswered.Error(), "start again"}},
-		"expired": {auth: says("", "You are required to change your password immediately (administrator enforced).\r\nCurrent password: "),
-			says: []string{"password has expired", "asks for a new one", "log in with ssh in a terminal"}},
-		"expired, only the new one": {auth: says("", "New password: "), says: []string{"password has expired"}},
-		"new PIN":                   {auth: says("", "Enter a new PIN having from 4 to 8 digits:"), says: []string{"password has expired"}},
-		"expired, said before":      {auth: says("Your password has expired.", "Old password: "), says: []string{"password has expired"}},
-		"without end": {auth: func(_ gossh.ConnMetadata, ask gossh.KeyboardInteractiveChallenge) (*gossh.Permissions, error) {
+		"wrong until the server disconnects": {auth: code("7"), asked: 6},
+		"no terminal":                        {auth: code("7"), err: errors.New("there is no terminal to ask on"), asked: 1},
+		"prompt times out":                   {auth: code("7"), err: &gat.Error{Class: gat.Denied, Err: fmt.Errorf("%w within 5m0s", gat.ErrUnanswered), Hint: "start again"}, asked: 1},
+		"expired":                            {auth: prompts("", "You are required to change your password immediately (administrator enforced).\r\nCurrent password: ")},
+		"only asks for a new password":       {auth: prompts("", "New password: ")},
+		"new PIN":                            {auth: prompts("", "Enter a new PIN having from 4 to 8 digits:")},
+		"expiry in the instruction":          {auth: prompts("Your password has expired.", "Old password: ")},
+		"endless prompts": {auth: func(_ gossh.ConnMetadata, ask gossh.KeyboardInteractiveChallenge) (*gossh.Permissions, error) {
 			for {
 				if _, err := ask("", "wait", nil, nil); err != nil {
 					return nil, err
 				}
 			}
-		}, says: []string{"asks without end"}},
-		"too much at once": {auth: says(strings.Split(strings.Repeat("?,", 20), ",")...), says: []string{"asks without end"}},
+		}},
+		"too many prompts at once": {auth: prompts(strings.Split(strings.Repeat("?,", 20), ",")...)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s, tg, u := asking(t, behindKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: c.auth}), "0")
+			s, tg, u := asking(t, afterKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: c.auth}), "0")
 			u.err = c.err
-			err := refused(t, ssh.Backend{}, tg, gat.Denied, append(c.says, "me at h:22")...)
+			err := refused(t, ssh.Backend{}, tg, gat.Denied)
 			if len(u.asked) != c.asked {
-				t.Errorf("asked %q, want %d questions", u.asked, c.asked)
+				t.Errorf("got the prompts %q, want %d", u.asked, c.asked)
 			}
 			if n := s.state().conns; n != 1 {
 				t.Errorf("%d connections, want one", n)
 			}
-			t.Log(err)
+			checkMessage(t, "", err, gat.ErrUnanswered.Error(), "$UNANSWERED")
 		})
 	}
-	t.Run("nobody to ask", func(t *testing.T) {
+	t.Run("no prompt function", func(t *testing.T) {
 		t.Parallel()
 		_, tg, _ := asking(t, insteadOfKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("7")}))
 		tg.Ask, tg.Prompted = nil, nil
-		refused(t, ssh.Backend{}, tg, gat.Denied, "nobody can be asked", "ControlMaster")
+		checkMessage(t, "", refused(t, ssh.Backend{}, tg, gat.Denied))
 	})
-	t.Run("no terminal, and none of the keys is right", func(t *testing.T) {
+	t.Run("no terminal and no accepted key", func(t *testing.T) {
 		t.Parallel()
 		s, tg, u := asking(t, func(c *gossh.ServerConfig) { c.KeyboardInteractiveCallback = code("7") })
-		s.takes(nobody)
+		s.accept(noKey)
 		u.err = errors.New("there is no terminal to ask on")
-		refused(t, ssh.Backend{}, tg, gat.Denied, "tried ", "id_ed25519", "no terminal")
+		checkMessage(t, "", refused(t, ssh.Backend{}, tg, gat.Denied))
 	})
 }
 
-// A warning of an end to come and a question for a new code are no wish for a new password.
-func TestNotExpired(t *testing.T) {
+// A warning that the password will expire, or a prompt for a new code, is not a demand for a new password.
+func TestWarningIsNotPasswordExpiry(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{
 		"Warning: your password will expire in 5 days.\r\nPassword: ",
@@ -293,13 +281,13 @@ func TestNotExpired(t *testing.T) {
 			}}), "7")
 		login(t, ssh.Backend{}, tg)
 		if len(u.asked) != 1 {
-			t.Errorf("%q: asked %q", text, u.asked)
+			t.Errorf("%q: got the prompts %q, want one", text, u.asked)
 		}
 	}
 }
 
-// What a server says cannot move the cursor, fill the screen or pass for a question of ours.
-func TestHostileWords(t *testing.T) {
+// A server's text cannot move the cursor, fill the screen, or imitate one of this program's prompts.
+func TestServerTextIsSanitized(t *testing.T) {
 	t.Parallel()
 	flood := strings.Repeat("line\n", 5000)
 	for name, question := range map[string]string{
@@ -319,35 +307,35 @@ func TestHostileWords(t *testing.T) {
 				}}), "7")
 			login(t, ssh.Backend{}, tg)
 			if len(u.asked) != 1 {
-				t.Fatalf("asked %d times", len(u.asked))
+				t.Fatalf("got %d prompts, want 1", len(u.asked))
 			}
 			got := strings.TrimPrefix(u.asked[0], "secret: ")
 			if n := len(got); n > 16<<10 {
-				t.Errorf("%d bytes are shown", n)
+				t.Errorf("the prompt has %d bytes, want at most 16 KiB", n)
 			}
 			all := strings.Split(got, "\n")
 			if len(all) > 30 {
-				t.Errorf("%d lines are shown", len(all))
+				t.Errorf("the prompt has %d lines, want at most 30", len(all))
 			}
 			for i, l := range all {
 				if strings.ContainsFunc(l, func(r rune) bool { return !unicode.IsPrint(r) }) {
-					t.Errorf("line %q moves something", l)
+					t.Errorf("line %q contains unprintable characters", l)
 				}
-				ours := i == 0 && l == "me@h says:" || i == len(all)-1 && strings.HasPrefix(l, "(me@h) ")
+				ours := i == 0 && strings.HasPrefix(l, "me@h ") && len(strings.Fields(l)) == 2 || i == len(all)-1 && strings.HasPrefix(l, "(me@h) ")
 				if !ours && !strings.HasPrefix(l, "  | ") {
-					t.Errorf("line %q does not show whose it is", l)
+					t.Errorf("line %q is not marked as text from the server", l)
 				}
 			}
 		})
 	}
 }
 
-// TestServerHangsUpWhileAsking: a question is withdrawn when its server has gone, and
-// nobody is asked again by itself.
-func TestServerHangsUpWhileAsking(t *testing.T) {
+// A prompt is cancelled when its server disconnects. The error is not Transient, so no retry prompts the
+// user again.
+func TestDisconnectDuringPrompt(t *testing.T) {
 	t.Parallel()
 	s, tg, _ := asking(t, nil)
-	s.auth = behindKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("7")})
+	s.auth = afterKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("7")})
 	var conn net.Conn
 	dial := tg.Dial
 	tg.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -362,19 +350,19 @@ func TestServerHangsUpWhileAsking(t *testing.T) {
 		close(withdrawn)
 		return "", ctx.Err()
 	}
-	refused(t, ssh.Backend{}, tg, gat.Denied, "closed the connection while it waited for an answer")
+	wantIs(t, refused(t, ssh.Backend{}, tg, gat.Denied), ssh.ErrHungUp)
 	<-withdrawn
-	// One that nobody saw is as good as not asked.
+	// If the prompt was never shown, the login may be retried.
 	tg.Ask = func(ctx context.Context, _, _ string, _ bool) (string, error) {
 		conn.Close()
 		<-ctx.Done()
 		return "", &gat.Error{Class: gat.Transient, Err: errors.New("withdrawn")}
 	}
-	refused(t, ssh.Backend{}, tg, gat.Transient, "closed the connection")
+	wantIs(t, refused(t, ssh.Backend{}, tg, gat.Transient), ssh.ErrHungUp)
 }
 
-// TestSlowFactor: neither a slow user nor a slow telephone trips a bound; a server that
-// says nothing does.
+// Neither a slow user nor a slow confirmation on a phone causes a timeout. A server that never gives its
+// verdict does.
 func TestSlowFactor(t *testing.T) {
 	wait := func(d time.Duration) (challenge, chan struct{}) {
 		over := make(chan struct{})
@@ -393,7 +381,7 @@ func TestSlowFactor(t *testing.T) {
 	}{{time.Minute, true}, {time.Hour, false}} {
 		synctest.Test(t, func(t *testing.T) {
 			push, over := wait(c.telephone)
-			_, tg, u := asking(t, behindKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: push}), "1")
+			_, tg, u := asking(t, afterKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: push}), "1")
 			tg.Ask = func(ctx context.Context, site, question string, secret bool) (string, error) {
 				select {
 				case <-time.After(4 * time.Minute):
@@ -405,16 +393,16 @@ func TestSlowFactor(t *testing.T) {
 				login(t, ssh.Backend{}, tg).Close()
 				return
 			}
-			refused(t, ssh.Backend{}, tg, gat.Denied, "timed out", "telephone")
+			wantIs(t, refused(t, ssh.Backend{}, tg, gat.Denied), ssh.ErrTimeout)
 			close(over)
 		})
 	}
 }
 
-// Ctrl-C ends the call; the question goes with it.
-func TestInterruptedWhileAsking(t *testing.T) {
+// Cancelling the login, as Ctrl-C does, also cancels its prompt.
+func TestCancelDuringPrompt(t *testing.T) {
 	t.Parallel()
-	_, tg, _ := asking(t, behindKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("7")}))
+	_, tg, _ := asking(t, afterKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("7")}))
 	ctx, cancel := context.WithCancel(t.Context())
 	tg.Ask = func(ctx context.Context, _, _ string, _ bool) (string, error) {
 		cancel()
@@ -426,11 +414,11 @@ func TestInterruptedWhileAsking(t *testing.T) {
 	}
 }
 
-// A server may answer a password with the wish for another one (RFC 4252, section 8).
-func TestPasswordChangeWanted(t *testing.T) {
+// A server may respond to a password with a demand for a new one (RFC 4252, section 8).
+func TestPasswordChangeRequest(t *testing.T) {
 	t.Parallel()
 	err := ssh.FailureAfterPassword(errors.New("ssh: handshake failed: ssh: unexpected message type 60 (expected 52)"))
-	if gat.ClassOf(err) != gat.Denied || !strings.Contains(err.Error(), "password has expired") {
-		t.Errorf("got %v", err)
+	if gat.ClassOf(err) != gat.Denied || !strings.Contains(err.Error(), shell.HintExpired) {
+		t.Errorf("got %v, want an error of class Denied with the hint for an expired password", err)
 	}
 }

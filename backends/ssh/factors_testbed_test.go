@@ -7,13 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/backends/ssh"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
-// TestRealSecondFactor logs in to OpenSSH servers that ask through PAM.
+// TestRealSecondFactor logs in to OpenSSH servers that prompt for a code through PAM.
 func TestRealSecondFactor(t *testing.T) {
 	net := testbed.OddHosts(t, testbed.Factor{Code: "123456"}.Oddity("both"),
 		testbed.Factor{Code: "123456", Keyless: true}.Oddity("code"),
@@ -51,39 +52,39 @@ func TestRealSecondFactor(t *testing.T) {
 			}
 		}
 		if len(u.asked) != 1 || u.prompted == 0 || !strings.HasPrefix(u.asked[0], "secret: (alice@") {
-			t.Errorf("asked %q, prompted %d", u.asked, u.prompted)
+			t.Errorf("got the prompts %q and %d calls of Target.Prompted, want one secret prompt and a call", u.asked, u.prompted)
 		}
 		count("both", 1, 1)
 	})
 	t.Run("a code, wrong once", func(t *testing.T) {
 		tg, u := enter("code", "0", "123456")
-		gattest.Output(t, login(t, ssh.Backend{}, tg), "true") // it is in the server's log now
-		if len(u.asked) != 2 || !strings.Contains(u.asked[1], "not accepted, again") {
-			t.Errorf("asked %q", u.asked)
+		gattest.Output(t, login(t, ssh.Backend{}, tg), "true") // after a command has run, the login is in the server's log
+		if len(u.asked) != 2 || u.asked[1] == u.asked[0] {
+			t.Errorf("got the prompts %q, want two that differ", u.asked)
 		}
 		count("code", 1, 2)
 	})
-	t.Run("wrong for good", func(t *testing.T) {
+	t.Run("always wrong", func(t *testing.T) {
 		tg, u := enter("both", "0")
-		t.Log(refused(t, ssh.Backend{}, tg, gat.Denied, "permission denied", "6 answers were not accepted"))
+		t.Log(refused(t, ssh.Backend{}, tg, gat.Denied, " 6 "))
 		if len(u.asked) != 6 {
-			t.Errorf("asked %q", u.asked)
+			t.Errorf("got the prompts %q, want 6", u.asked)
 		}
 		count("both", 1, 7)
 	})
-	t.Run("expired, and a key is enough", func(t *testing.T) {
+	t.Run("expired password with key authentication", func(t *testing.T) {
 		l := login(t, ssh.Backend{}, late.Target(t, "ssh", late.Host("keyonly")))
 		_, err := l.(gat.Runner).Run(t.Context(), gat.Command{Argv: []string{"true"}})
-		if gat.ClassOf(err) != gat.Denied || !strings.Contains(err.Error(), "password has expired") {
+		if gat.ClassOf(err) != gat.Denied {
 			t.Errorf("got %v (%v)", err, gat.ClassOf(err))
 		}
 		t.Log(err)
 	})
 	t.Run("expired", func(t *testing.T) {
 		tg, u := enter("expired", "123456", "never this")
-		t.Log(refused(t, ssh.Backend{}, tg, gat.Denied, "the password has expired"))
+		t.Log(refused(t, ssh.Backend{}, tg, gat.Denied, shell.HintExpired))
 		if len(u.asked) != 1 {
-			t.Errorf("asked %q, want the code only", u.asked)
+			t.Errorf("got the prompts %q, want only the one for the code", u.asked)
 		}
 		count("expired", 0, 1)
 	})

@@ -18,10 +18,11 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// TestFilesEveryWay moves files by sftp, without it, and where start files spoil it.
-func TestFilesEveryWay(t *testing.T) {
+// Files are transferred with sftp, without sftp, and when output from the shell's startup files corrupts
+// the sftp session.
+func TestFileTransferMethods(t *testing.T) {
 	t.Parallel()
-	for name, how := range map[string]string{"sftp": "", "no sftp": "none", "spoilt": "Welcome to this fine host!\nToday is a good day.\n"} {
+	for name, how := range map[string]string{"sftp": "", "no sftp": "none", "corrupted sftp": "Welcome to this fine host!\nToday is a good day.\n"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, tg := setup(t, "h")
@@ -33,7 +34,7 @@ func TestFilesEveryWay(t *testing.T) {
 			rand.Read(data)
 			for _, mode := range []fs.FileMode{0o755, 0o600, 0o444} {
 				path := filepath.Join(dir, "a 'file'"+mode.String())
-				for range 2 { // the second replaces the first
+				for range 2 { // the second Put replaces the file
 					if err := f.Put(t.Context(), path, mode, bytes.NewReader(data)); err != nil {
 						t.Fatal(err)
 					}
@@ -57,15 +58,15 @@ func TestFilesEveryWay(t *testing.T) {
 			for _, mode := range []fs.FileMode{0o644, 0o600} {
 				err := f.Put(t.Context(), filepath.Join(dir, "broken"), mode, io.MultiReader(bytes.NewReader(data), errReader{boom}))
 				if !errors.Is(err, boom) {
-					t.Errorf("a source that breaks: %v", err)
+					t.Errorf("Put from a failing reader: got %v, want the reader's error", err)
 				}
 				ctx, cancel := context.WithCancel(t.Context())
 				err = f.Put(ctx, filepath.Join(dir, "broken"), mode, io.MultiReader(bytes.NewReader(data), funcReader(func([]byte) (int, error) { cancel(); return 0, nil })))
 				if !errors.Is(err, context.Canceled) {
-					t.Errorf("a context that ends: %v", err)
+					t.Errorf("Put with a cancelled context: got %v, want context.Canceled", err)
 				}
 				if err := f.Put(t.Context(), dir, mode, bytes.NewReader(data)); err == nil {
-					t.Error("a file replaced a directory")
+					t.Error("Put replaced a directory")
 				}
 				if err := f.Put(t.Context(), filepath.Join(dir, "no", "such"), mode, bytes.NewReader(data)); gat.ClassOf(err) != gat.NotFound {
 					t.Errorf("put into a missing directory: %v", err)
@@ -75,7 +76,7 @@ func TestFilesEveryWay(t *testing.T) {
 				t.Errorf("get a missing file: %v", err)
 			}
 			if err := f.Get(t.Context(), dir, io.Discard, -1); err == nil {
-				t.Error("a directory was read as a file")
+				t.Error("Get of a directory succeeded")
 			}
 			entries, err := os.ReadDir(dir)
 			if err != nil {
@@ -84,7 +85,7 @@ func TestFilesEveryWay(t *testing.T) {
 			var paths []string
 			for _, e := range entries {
 				if strings.HasPrefix(e.Name(), ".") || e.Name() == "broken" {
-					t.Errorf("left behind: %s", e.Name())
+					t.Errorf("a failed Put left the file %s", e.Name())
 				}
 				paths = append(paths, filepath.Join(dir, e.Name()))
 			}
@@ -92,10 +93,10 @@ func TestFilesEveryWay(t *testing.T) {
 				t.Error(err)
 			}
 			if entries, _ := os.ReadDir(dir); len(entries) > 0 {
-				t.Errorf("%d files are left", len(entries))
+				t.Errorf("%d files remain after Remove", len(entries))
 			}
 			if err := f.Remove(t.Context(), dir); err == nil {
-				t.Error("a directory was removed")
+				t.Error("Remove deleted a directory")
 			}
 		})
 	}

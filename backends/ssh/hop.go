@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/ssh/sshconfig"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // A hop is an SSH server together with the user's configuration for it. Its endpoint is complete: the host
@@ -52,19 +53,19 @@ func (c *connector) resolve(ctx context.Context, e endpoint) (*hop, error) {
 		if ctx.Err() != nil {
 			return nil, err
 		}
-		hint := ""
-		if told, ok := errors.AsType[*sshconfig.Error](err); ok {
-			hint = told.Hint
+		advice := ""
+		if configErr, ok := errors.AsType[*sshconfig.Error](err); ok {
+			advice = configErr.Hint
 		}
-		return nil, problem(gat.Permanent, hint, err)
+		return nil, problem(gat.Permanent, advice, err)
 	}
 	h := &hop{written: e, config: config, timeout: c.backend.Timeout, network: "tcp"}
 	// Configured values appear in hints and messages too, so they are validated like typed ones.
 	if h.endpoint, err = makeEndpoint(config.User, config.HostName, config.Port); err != nil {
-		return nil, problem(gat.Permanent, "mend ~/.ssh/config", fmt.Errorf("the ssh configuration of %s: %w", e.host, err))
+		return nil, configError("the ssh configuration of "+e.host, err)
 	}
 	if config.Value("proxyusefdpass") == "yes" {
-		return nil, problem(gat.Permanent, "use openssh:// for this host", fmt.Errorf("the ssh configuration of %s: ProxyUseFdpass is not possible here", e.host))
+		return nil, problem(gat.Permanent, "use openssh:// for this host", fmt.Errorf("the ssh configuration of %s uses ProxyUseFdpass, which ssh:// does not support", e.host))
 	}
 	if config.ConnectTimeout > 0 {
 		h.timeout = config.ConnectTimeout
@@ -77,6 +78,13 @@ func (c *connector) resolve(ctx context.Context, e endpoint) (*hop, error) {
 	}
 	h.ring = c.keyring(h)
 	return h, nil
+}
+
+// configError returns the error for an invalid address in the user's ssh configuration. It replaces any
+// hint of err with one that names the file.
+func configError(setting string, err error) error {
+	reason, _ := hint.Split(err.Error())
+	return problem(gat.Permanent, "correct ~/.ssh/config", fmt.Errorf("%s: %s", setting, reason))
 }
 
 // route returns the servers on the way to a host, with the host itself last. Jump hosts in the URL replace
@@ -102,8 +110,8 @@ func (c *connector) route(ctx context.Context, a address) ([]*hop, error) {
 // holds the hosts whose routes are being expanded, to detect cycles.
 func (c *connector) expand(ctx context.Context, end *hop, jumps []endpoint, within []*hop) ([]*hop, error) {
 	if i := slices.IndexFunc(within, func(h *hop) bool { return h.endpoint == end.endpoint }); i >= 0 {
-		return nil, problem(gat.Permanent, "mend ProxyJump in ~/.ssh/config, for instance by `Host * !"+end.written.host+"`",
-			fmt.Errorf("the ssh configuration leads from %s to itself through ProxyJump", end))
+		return nil, problem(gat.Permanent, "exclude the jump host from ProxyJump in ~/.ssh/config, for example with `Host * !"+end.written.host+"`",
+			fmt.Errorf("ProxyJump in the ssh configuration forms a cycle: %s is its own jump host", end))
 	}
 	within = append(within, end)
 	if len(jumps) == 0 {
@@ -114,7 +122,7 @@ func (c *connector) expand(ctx context.Context, end *hop, jumps []endpoint, with
 		for _, text := range end.config.ProxyJump {
 			e, err := parseEndpoint(text)
 			if err != nil {
-				return nil, problem(gat.Permanent, "mend ~/.ssh/config", fmt.Errorf("the ProxyJump of %s, %q: %w", end.written.host, text, err))
+				return nil, configError(fmt.Sprintf("ProxyJump %q of %s", text, end.written.host), err)
 			}
 			jumps = append(jumps, e)
 		}
@@ -123,7 +131,7 @@ func (c *connector) expand(ctx context.Context, end *hop, jumps []endpoint, with
 	for i, e := range jumps {
 		h, err := c.resolve(ctx, e)
 		if err != nil {
-			return nil, fmt.Errorf("the jump host %s: %w", e, err)
+			return nil, fmt.Errorf("jump host %s: %w", e, err)
 		}
 		if i == 0 {
 			if hops, err = c.expand(ctx, h, nil, within); err != nil {
@@ -135,7 +143,7 @@ func (c *connector) expand(ctx context.Context, end *hop, jumps []endpoint, with
 		hops = append(hops, h)
 	}
 	if len(hops) > maxJumps {
-		return nil, problem(gat.Permanent, "", fmt.Errorf("%d jump hosts on the way to %s are more than %d", len(hops), end, maxJumps))
+		return nil, problem(gat.Permanent, "", fmt.Errorf("the route has %d jump hosts before %s, and the limit is %d", len(hops), end, maxJumps))
 	}
 	return append(hops, end), nil
 }

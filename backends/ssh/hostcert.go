@@ -21,7 +21,7 @@ var hostCertOrder = [...]string{
 // checkCertificate handles a host certificate that was rejected with the error why. As in ssh(1), the key
 // in the certificate is then checked as a plain host key.
 func (k *knownHosts) checkCertificate(h *hop, cert *gossh.Certificate, why error) error {
-	if re, ok := errors.AsType[*knownhosts.RevokedError](k.look(h, cert.SignatureKey)); ok {
+	if re, ok := errors.AsType[*knownhosts.RevokedError](k.lookup(h, cert.SignatureKey)); ok {
 		return k.revoked(h, "authority", cert.SignatureKey, re)
 	}
 	err := k.check(h, cert.Key)
@@ -29,27 +29,27 @@ func (k *knownHosts) checkCertificate(h *hop, cert *gossh.Certificate, why error
 		return err
 	}
 	var known []string
-	for _, w := range k.want(h) {
+	for _, w := range k.keysOf(h) {
 		if k.authority(w) {
 			known = append(known, fmt.Sprintf("%s %s at %s:%d", w.Key.Type(), gossh.FingerprintSHA256(w.Key), w.Filename, w.Line))
 		}
 	}
-	at := fmt.Sprintf("the host certificate of %s, by the authority %s %s", h.addr(), cert.SignatureKey.Type(), gossh.FingerprintSHA256(cert.SignatureKey))
+	at := fmt.Sprintf("the host certificate of %s, signed by the authority %s %s", h.addr(), cert.SignatureKey.Type(), gossh.FingerprintSHA256(cert.SignatureKey))
 	bad := func(hint, format string, args ...any) error {
 		return problem(gat.Denied, hint, &unknownHost{text: at + fmt.Sprintf(format, args...), bad: true})
 	}
 	switch reason := why.Error(); {
 	case noAuthority(why):
 		// An authority listed for a pattern (*) need not have signed every matching host.
-		return problem(gat.Denied, "somebody may be listening in; if the host's administrator confirms the authority, add it to the @cert-authority lines",
-			&unknownHost{text: fmt.Sprintf("%s: the authority is not known for this host: known is %s", at, strings.Join(known, ", "))})
+		return problem(gat.Denied, "if the host's administrator confirms this authority, add it to known_hosts as a @cert-authority line",
+			&unknownHost{text: fmt.Sprintf("%s: this authority is not trusted for the host, so someone may be intercepting the connection; trusted: %s", at, strings.Join(known, ", "))})
 	case strings.Contains(reason, "principal"):
 		return bad("use one of these names in the URL, or set HostKeyAlias to it in ~/.ssh/config",
-			", is not for this name but for: %s", printable(strings.Join(cert.ValidPrincipals, ", ")))
+			", is valid only for other host names: %s", printable(strings.Join(cert.ValidPrincipals, ", ")))
 	case strings.Contains(reason, "expired"), strings.Contains(reason, "not yet valid"):
-		return bad("the host's administrator must renew it; is the clock of this machine right?", ": %v", why)
+		return bad("check this machine's clock with `date -u`; if it is right, ask the host's administrator to renew the certificate", ": %v", why)
 	default:
-		return bad("the host's administrator must make a new one", ": %v", &foreign{why})
+		return bad("ask the host's administrator for a new certificate", ": %v", &untrustedError{why})
 	}
 }
 

@@ -16,9 +16,9 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
-// A job is its process and not its number: another start time or another boot
-// is another job, which neither runs nor is killed.
-func TestReusedNumber(t *testing.T) {
+// A job ID identifies a process, not only its PID. An ID with the same PID but another start time or boot
+// is unknown, and cancelling it kills nothing.
+func TestReusedPID(t *testing.T) {
 	t.Parallel()
 	_, tg := setup(t, "h")
 	l := login(t, ssh.Backend{}, tg)
@@ -29,7 +29,7 @@ func TestReusedNumber(t *testing.T) {
 	defer l.Cancel(context.Background(), ids...)
 	part := strings.Split(string(ids[0]), ".")
 	if len(part) != 3 {
-		t.Fatalf("identifier %q", ids[0])
+		t.Fatalf("job ID %q does not have three parts", ids[0])
 	}
 	others := []gat.JobID{
 		gat.JobID(part[0] + ".1." + part[2]),
@@ -49,12 +49,12 @@ func TestReusedNumber(t *testing.T) {
 		}
 	}
 	if st := all[len(others)]; st.State != gat.Running {
-		t.Errorf("the job itself is %v", st.State)
+		t.Errorf("the real job is %v, want it to be running", st.State)
 	}
 }
 
-// A job that ignores the polite signal is killed, with what it started.
-func TestCancelStubborn(t *testing.T) {
+// Cancel kills a job that ignores SIGTERM, and its child processes.
+func TestCancelKillsJobIgnoringSIGTERM(t *testing.T) {
 	t.Parallel()
 	_, tg := setup(t, "h")
 	l := login(t, ssh.Backend{}, tg)
@@ -68,7 +68,7 @@ func TestCancelStubborn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, err := os.Open(fifo) // when the job opens it too
+	f, err := os.Open(fifo) // blocks until the job opens the FIFO
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestCancelStubborn(t *testing.T) {
 	}
 	f.SetReadDeadline(time.Now().Add(30 * time.Second))
 	if _, err := f.Read(make([]byte, 1)); err != io.EOF {
-		t.Errorf("after cancel something of the job lives on: %v", err)
+		t.Errorf("a process of the job still runs after Cancel: %v", err)
 	}
 }
 
@@ -92,18 +92,18 @@ func TestSubmitRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct {
-		spec  gat.JobSpec
-		class gat.Class
-		says  string
+		spec    gat.JobSpec
+		class   gat.Class
+		wantErr string
 	}{
 		"no program":     {gat.JobSpec{Argv: []string{dir + "/none"}}, gat.NotFound, dir + "/none"},
-		"not executable": {gat.JobSpec{Argv: []string{plain}}, gat.Permanent, "not executable"},
-		"a directory":    {gat.JobSpec{Argv: []string{dir}}, gat.Permanent, "not executable"},
+		"not executable": {gat.JobSpec{Argv: []string{plain}}, gat.Permanent, plain},
+		"a directory":    {gat.JobSpec{Argv: []string{dir}}, gat.Permanent, dir},
 		"no directory":   {gat.JobSpec{Argv: []string{"/bin/sh"}, Dir: dir + "/none"}, gat.NotFound, dir + "/none"},
-		"no output":      {gat.JobSpec{Argv: []string{"/bin/sh"}, Stderr: dir + "/none/out"}, gat.Permanent, "output"},
+		"no output":      {gat.JobSpec{Argv: []string{"/bin/sh"}, Stderr: dir + "/none/out"}, gat.Permanent, "/bin/sh"},
 	} {
 		ids, err := l.Submit(t.Context(), c.spec)
-		if gat.ClassOf(err) != c.class || err == nil || !strings.Contains(err.Error(), c.says) || len(ids) > 0 {
+		if gat.ClassOf(err) != c.class || err == nil || !strings.Contains(err.Error(), c.wantErr) || len(ids) > 0 {
 			t.Errorf("%s: %q, %v (class %v)", name, ids, err, gat.ClassOf(err))
 		}
 	}

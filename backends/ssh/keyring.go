@@ -37,9 +37,11 @@ type keyring struct {
 	loaded bool
 	keys   []*key
 	notes  []string // why certain keys could not be used
+
+	securityKey *key // a configured hardware key that is not in the agent; nil if there is none
 }
 
-// keyring makes the keyring for a server.
+// keyring returns a new keyring for the server h.
 func (c *connector) keyring(h *hop) *keyring {
 	r := &keyring{site: c.target.Site, home: c.home, identity: c.identity, agent: c.backend.Agent, config: h.config, shared: c.shared,
 		ask: c.target.Ask, prompted: c.target.Prompted, pause: c.target.Pause}
@@ -70,7 +72,7 @@ func (r *keyring) list() ([]*key, []string) {
 // default).
 func (r *keyring) load() {
 	if v := r.config.Value("pubkeyauthentication"); (v == "no" || v == "false") && r.identity == "" {
-		r.notes = append(r.notes, "no keys are used, for the ssh configuration says PubkeyAuthentication no")
+		r.notes = append(r.notes, "keys are disabled by `PubkeyAuthentication no` in the ssh configuration")
 		return
 	}
 	held, errs := agentKeys(r.agent)
@@ -104,15 +106,18 @@ func (r *keyring) load() {
 		}
 	}
 	for _, k := range files {
-		if k.secret() {
+		if k.canSign() {
 			r.add(k)
 		} else if !slices.ContainsFunc(held, func(h *key) bool { return h.is(k.public()) }) {
-			r.notes = append(r.notes, k.absent().Error())
+			r.notes = append(r.notes, k.missingError().Error())
+			if k.inHardware() && !strings.HasSuffix(k.name, ".pub") {
+				r.securityKey = k
+			}
 		}
 	}
 }
 
-// add adds a key that is not there yet.
+// add adds k, unless the keyring already has the same key or is full.
 func (r *keyring) add(k *key) {
 	pub := k.public()
 	if len(r.keys) < maxKeys && !slices.ContainsFunc(r.keys, func(o *key) bool { return o == k || o.is(pub) }) {
@@ -122,7 +127,7 @@ func (r *keyring) add(k *key) {
 
 // files reads the key files that exist, and reports whether the agent's other keys must be left out.
 func (r *keyring) files() (keys []*key, only bool) {
-	paths, usual, only := r.config.IdentityFiles, r.config.UsualIdentities, r.config.IdentitiesOnly
+	paths, usual, only := r.config.IdentityFiles, r.config.DefaultIdentities, r.config.IdentitiesOnly
 	if r.identity != "" {
 		path := r.identity
 		if rest, ok := strings.CutPrefix(path, "~/"); ok {
@@ -141,15 +146,15 @@ func (r *keyring) files() (keys []*key, only bool) {
 			keys = append(keys, k)
 		case errors.Is(err, fs.ErrNotExist) && readPublic(path+".pub") != nil:
 			keys = append(keys, &key{name: r.short(path) + ".pub", path: path, pub: readPublic(path + ".pub")})
-		case !errors.Is(err, fs.ErrNotExist) || !usual && !slices.Contains(usualNames, filepath.Base(path)):
+		case !errors.Is(err, fs.ErrNotExist) || !usual && !slices.Contains(defaultKeyNames, filepath.Base(path)):
 			r.notes = append(r.notes, err.Error())
 		}
 	}
 	return keys, only
 }
 
-// usualNames are the default key files, whose absence is not reported.
-var usualNames = []string{"id_rsa", "id_ecdsa", "id_ecdsa_sk", "id_ed25519", "id_ed25519_sk", "id_xmss", "id_dsa"}
+// defaultKeyNames are the default key files, whose absence is not reported.
+var defaultKeyNames = []string{"id_rsa", "id_ecdsa", "id_ecdsa_sk", "id_ed25519", "id_ed25519_sk", "id_xmss", "id_dsa"}
 
 // short abbreviates the home directory in path to ~, for messages.
 func (r *keyring) short(path string) string {
@@ -159,7 +164,7 @@ func (r *keyring) short(path string) string {
 	return path
 }
 
-// withCertificates adds to each key file the certificate beside it, KEY-cert.pub.
+// withCertificates returns files with each key followed by its certificate KEY-cert.pub, if that exists.
 func (r *keyring) withCertificates(files, have []*key) []*key {
 	var all []*key
 	for _, k := range files {
@@ -175,23 +180,23 @@ func (r *keyring) withCertificates(files, have []*key) []*key {
 	return all
 }
 
-// certificate reads a user's certificate, whose key is one of have.
+// certificate reads a user certificate. Its private key must be among have.
 func (r *keyring) certificate(path string, have []*key) (*key, error) {
 	name := r.short(path)
 	text, err := readFile(path, maxKey)
 	if err != nil {
-		return nil, fmt.Errorf("the certificate: %w", err)
+		return nil, fmt.Errorf("read certificate: %w", err)
 	}
 	cert, ok := parsePublic(text).(*gossh.Certificate)
 	if !ok || cert.CertType != gossh.UserCert {
-		return nil, fmt.Errorf("%s is no certificate of a user", name)
+		return nil, fmt.Errorf("%s is not a user certificate", name)
 	}
 	if i := slices.IndexFunc(have, func(k *key) bool { return k.is(cert) }); i >= 0 {
 		return have[i], nil // the agent has the certificate
 	}
-	i := slices.IndexFunc(have, func(k *key) bool { return k.is(cert.Key) && k.secret() })
+	i := slices.IndexFunc(have, func(k *key) bool { return k.is(cert.Key) && k.canSign() })
 	if i < 0 {
-		return nil, fmt.Errorf("the certificate %s: its key is neither configured nor in the agent", name)
+		return nil, fmt.Errorf("the key of the certificate %s is neither configured nor in ssh-agent", name)
 	}
-	return &key{name: "certificate " + name, pub: cert, of: have[i]}, nil
+	return &key{name: "certificate " + name, pub: cert, private: have[i]}, nil
 }

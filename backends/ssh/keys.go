@@ -26,19 +26,19 @@ const (
 // A key is one key or certificate to offer. Its private part is unlocked when a server accepts it.
 // Encrypted keys are shared by the logins of a session.
 type key struct {
-	name  string // the key's origin, for messages
-	path  string // path of the key file, without .pub
-	agent string // the socket of the agent that holds it, or empty
-	of    *key   // for a certificate, the key that holds its private part
+	name    string // the key's origin, for messages
+	path    string // path of the key file, without .pub
+	agent   string // the socket of the agent that holds it, or empty
+	private *key   // for a certificate, the key that holds its private part
 
-	asking mutex // held by the login that asks for the passphrase
+	promptMu mutex // held by the login that asks for the passphrase
 
-	mu      sync.Mutex
-	pub     gossh.PublicKey // nil until unlocked, for an encrypted file without .pub
-	signer  gossh.Signer    // nil while locked
-	pem     []byte          // contents of the encrypted file
-	locked  error           // why the key could not be unlocked
-	refused time.Time       // time of that failure
+	mu        sync.Mutex
+	pub       gossh.PublicKey // nil until unlocked, for an encrypted file without .pub
+	signer    gossh.Signer    // nil while locked
+	pem       []byte          // contents of the encrypted file
+	unlockErr error           // why the key could not be unlocked
+	failedAt  time.Time       // time of that failure
 }
 
 // public returns the public key, or nil if it is not known until the key is unlocked.
@@ -48,7 +48,7 @@ func (k *key) public() gossh.PublicKey {
 	return k.pub
 }
 
-// is reports whether k is the same key or certificate as another.
+// is reports whether pub is the public key or certificate of k.
 func (k *key) is(pub gossh.PublicKey) bool {
 	own := k.public()
 	return own != nil && pub != nil && bytes.Equal(own.Marshal(), pub.Marshal())
@@ -56,9 +56,9 @@ func (k *key) is(pub gossh.PublicKey) bool {
 
 // signWith signs data for one authentication. The user may be prompted for the passphrase, or by the agent
 // for a confirmation.
-func (k *key) signWith(ctx context.Context, r *keyring, clock *alarm, rand io.Reader, data []byte, algorithm string) (*gossh.Signature, error) {
-	if k.of != nil {
-		return k.of.signWith(ctx, r, clock, rand, data, algorithm)
+func (k *key) signWith(ctx context.Context, r *keyring, clock *stepTimer, rand io.Reader, data []byte, algorithm string) (*gossh.Signature, error) {
+	if k.private != nil {
+		return k.private.signWith(ctx, r, clock, rand, data, algorithm)
 	}
 	if k.agent != "" {
 		defer clock.pause()()
@@ -79,7 +79,7 @@ func (k *key) signWith(ctx context.Context, r *keyring, clock *alarm, rand io.Re
 func (s *Shared) readKey(path, name string) (*key, error) {
 	data, err := readFile(path, maxKey)
 	if err != nil {
-		return nil, fmt.Errorf("the key: %w", err)
+		return nil, fmt.Errorf("read key: %w", err)
 	}
 	k := &key{name: name, path: path}
 	signer, err := gossh.ParsePrivateKey(data)
@@ -96,7 +96,7 @@ func (s *Shared) readKey(path, name string) (*key, error) {
 		k.pub = readPublic(path + ".pub")
 	}
 	if k.pub == nil {
-		return nil, fmt.Errorf("the key %s: %w", name, err)
+		return nil, fmt.Errorf("parse key %s: %w", name, err)
 	}
 	return k, nil
 }
@@ -104,7 +104,7 @@ func (s *Shared) readKey(path, name string) (*key, error) {
 // lockedKey returns the key of an encrypted file.
 func (s *Shared) lockedKey(path, name string, data []byte, pub gossh.PublicKey) *key {
 	k := s.locked(path, data, func() *key {
-		return &key{name: name, path: path, pem: data, pub: pub, asking: newMutex()}
+		return &key{name: name, path: path, pem: data, pub: pub, promptMu: newMutex()}
 	})
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -114,7 +114,7 @@ func (s *Shared) lockedKey(path, name string, data []byte, pub gossh.PublicKey) 
 	return k
 }
 
-// readPublic reads the public half of a key from a file of its own; nil if there is none.
+// readPublic reads a public key file. It returns nil if the file is missing or invalid.
 func readPublic(path string) gossh.PublicKey {
 	text, err := readFile(path, maxKey)
 	if err != nil {
@@ -131,46 +131,52 @@ func parsePublic(text []byte) gossh.PublicKey {
 	return pub
 }
 
-// secret reports whether the key can sign, as far as is known.
-func (k *key) secret() bool {
+// canSign reports whether the key can sign, as far as is known.
+func (k *key) canSign() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.of != nil || k.agent != "" || k.signer != nil || k.asking != nil
+	return k.private != nil || k.agent != "" || k.signer != nil || k.promptMu != nil
 }
 
-// absent returns the error for a key whose private part is not available.
-func (k *key) absent() error {
-	if pub := k.public(); pub != nil && strings.HasPrefix(pub.Type(), "sk-") {
-		return fmt.Errorf("the key %s is in a security key and not in the agent: ssh-add it, or use openssh://", k.name)
+// inHardware reports whether the private key is stored on a hardware security key (FIDO).
+func (k *key) inHardware() bool {
+	pub := k.public()
+	return pub != nil && strings.HasPrefix(pub.Type(), "sk-")
+}
+
+// missingError returns the error for a key whose private part is not available.
+func (k *key) missingError() error {
+	if k.inHardware() {
+		return fmt.Errorf("the key %s is stored on a hardware security key and is not in ssh-agent", k.name)
 	}
-	return fmt.Errorf("the key %s has its secret half neither there nor in the agent", k.name)
+	return fmt.Errorf("the private key for %s is neither in a file nor in ssh-agent", k.name)
 }
 
 // unlock returns a signer for the key, and prompts for the passphrase if the key is locked. All logins
-// that share the key share one prompt, whatever its outcome. A failure is cached for refusalTime.
-func (k *key) unlock(ctx context.Context, r *keyring, clock *alarm) (gossh.Signer, error) {
+// that share the key share one prompt, whatever its outcome. A failure is cached for refusalCacheTime.
+func (k *key) unlock(ctx context.Context, r *keyring, clock *stepTimer) (gossh.Signer, error) {
 	ready := func() (gossh.Signer, error, bool) {
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		if k.locked != nil && time.Since(k.refused) < refusalTime {
-			return nil, k.locked, true
+		if k.unlockErr != nil && time.Since(k.failedAt) < refusalCacheTime {
+			return nil, k.unlockErr, true
 		}
 		return k.signer, nil, k.signer != nil
 	}
 	if signer, err, ok := ready(); ok {
 		return signer, err
 	}
-	locked := func(err error) error { return fmt.Errorf("the key %s is locked: %w", k.name, err) }
-	if k.asking == nil {
-		return nil, k.absent()
+	locked := func(err error) error { return fmt.Errorf("cannot unlock the key %s: %w", k.name, err) }
+	if k.promptMu == nil {
+		return nil, k.missingError()
 	}
 	if r.ask == nil {
-		return nil, locked(errors.New("its passphrase is needed and nobody can be asked: ssh-add it to the agent"))
+		return nil, locked(errors.New("cannot prompt for its passphrase"))
 	}
-	if err := k.asking.lock(ctx, clock, r.pause); err != nil {
+	if err := k.promptMu.lock(ctx, clock, r.pause); err != nil {
 		return nil, fmt.Errorf("wait for the passphrase of %s: %w", k.name, err)
 	}
-	defer k.asking.unlock()
+	defer k.promptMu.unlock()
 	if signer, err, ok := ready(); ok { // another login has prompted in the meantime
 		return signer, err
 	}
@@ -179,16 +185,16 @@ func (k *key) unlock(ctx context.Context, r *keyring, clock *alarm) (gossh.Signe
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if err == nil && k.pub != nil && !bytes.Equal(k.pub.Marshal(), signer.PublicKey().Marshal()) {
-		err = fmt.Errorf("%s.pub is the public half of another key", k.name)
+		err = fmt.Errorf("%s.pub does not match the private key", k.name)
 	}
 	if err != nil {
 		err = locked(err)
 		if again, ok := errors.AsType[*gat.Error](err); ctx.Err() == nil && !(ok && again.Class == gat.Transient) {
-			k.locked, k.refused = err, time.Now()
+			k.unlockErr, k.failedAt = err, time.Now()
 		} // otherwise the prompt was never shown, so the next login may ask
 		return nil, err
 	}
-	k.signer, k.pub, k.pem, k.locked = signer, signer.PublicKey(), nil, nil
+	k.signer, k.pub, k.pem, k.unlockErr = signer, signer.PublicKey(), nil, nil
 	return signer, nil
 }
 
@@ -201,11 +207,11 @@ func (k *key) open(ctx context.Context, r *keyring) (gossh.Signer, error) {
 			if ctx.Err() != nil {
 				err = context.Cause(ctx)
 			}
-			return nil, fmt.Errorf("ask for its passphrase (ssh-add gives it to the agent): %w", plainly(err))
+			return nil, fmt.Errorf("prompt for its passphrase: %w", promptCause(err))
 		}
 		raw, err := gossh.ParseRawPrivateKeyWithPassphrase(k.pem, []byte(answer))
-		if errors.Is(err, x509.IncorrectPasswordError) || err != nil && unchecked(k.pem) {
-			question = "wrong, again: passphrase of " + k.name + ":"
+		if errors.Is(err, x509.IncorrectPasswordError) || err != nil && isLegacyPEM(k.pem) {
+			question = "wrong, try again: passphrase of " + k.name + ":"
 			continue
 		}
 		if err != nil {
@@ -213,21 +219,21 @@ func (k *key) open(ctx context.Context, r *keyring) (gossh.Signer, error) {
 		}
 		return newSigner(raw)
 	}
-	return nil, fmt.Errorf("wrong passphrase, %d times", maxTries)
+	return nil, fmt.Errorf("the passphrase was wrong %d times", maxTries)
 }
 
-// plainly returns the cause of a failed prompt without its [gat.Error] wrapper. A Transient error is
+// promptCause returns the cause of a failed prompt without its [gat.Error] wrapper. A Transient error is
 // returned unchanged, because the prompt may be retried.
-func plainly(err error) error {
+func promptCause(err error) error {
 	if e, ok := errors.AsType[*gat.Error](err); ok && e.Class != gat.Transient {
 		return e.Err
 	}
 	return err
 }
 
-// unchecked reports whether an encrypted key has the old format (RFC 1421), which cannot verify the
+// isLegacyPEM reports whether an encrypted key has the old format (RFC 1421), which cannot verify the
 // passphrase. One wrong passphrase in a few hundred decrypts to garbage and is not detected as wrong.
-func unchecked(key []byte) bool {
+func isLegacyPEM(key []byte) bool {
 	block, _ := pem.Decode(key)
 	return block != nil && block.Headers["DEK-Info"] != ""
 }

@@ -45,7 +45,7 @@ type knownHosts struct {
 	home     string // the directory that contains .ssh
 	standard bool   // home is where ssh and ssh-keygen look by default
 	callback gossh.HostKeyCallback
-	lines    map[string][][]byte // by file
+	lines    map[string][][]byte // the lines of each file, by path
 }
 
 // readKnownHosts reads the user's and the machine's known_hosts files for a server. Missing files count as
@@ -83,13 +83,13 @@ func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		} else if err != nil {
-			return nil, problem(gat.Denied, "the file must be readable, for it says which hosts to trust", fmt.Errorf("read the known host keys: %w", err))
+			return nil, problem(gat.Denied, "make the known_hosts file readable", fmt.Errorf("read the known host keys: %w", err))
 		}
 		lines := bytes.Split(data, []byte("\n"))
 		k.lines[name] = lines
 		kept := make([][]byte, len(lines))
 		for i, line := range lines {
-			if understood(line) {
+			if validKnownHostsLine(line) {
 				kept[i] = line
 			}
 		}
@@ -102,7 +102,7 @@ func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
 	}
 	callback, err := knownhosts.New(copies...)
 	if err != nil {
-		return nil, problem(gat.Denied, "mend the line or remove it", fmt.Errorf("read the known host keys: %w", err))
+		return nil, problem(gat.Denied, "correct or remove that line", fmt.Errorf("read the known host keys: %w", err))
 	}
 	k.callback = func(host string, remote net.Addr, key gossh.PublicKey) error {
 		err := callback(host, remote, key)
@@ -119,8 +119,8 @@ func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
 	return k, nil
 }
 
-// understood reports whether the library can read the line.
-func understood(line []byte) bool {
+// validKnownHostsLine reports whether the library can read the line.
+func validKnownHostsLine(line []byte) bool {
 	line = bytes.TrimSpace(line)
 	if len(line) == 0 || line[0] == '#' {
 		return false
@@ -156,35 +156,35 @@ func readFile(name string, limit int64) ([]byte, error) {
 	return data, err
 }
 
-// want lists the keys known for h.
-func (k *knownHosts) want(h *hop) []knownhosts.KnownKey {
+// keysOf returns the known keys and authorities of h.
+func (k *knownHosts) keysOf(h *hop) []knownhosts.KnownKey {
 	for _, name := range h.names() {
-		if list := k.wantAs(name); len(list) > 0 {
+		if list := k.keysByName(name); len(list) > 0 {
 			return list
 		}
 	}
 	return nil
 }
 
-// wantAs lists the keys, and authorities, that are known by a name.
-func (k *knownHosts) wantAs(name string) []knownhosts.KnownKey {
+// keysByName returns the keys and authorities that are stored under name.
+func (k *knownHosts) keysByName(name string) []knownhosts.KnownKey {
 	// Looking up a key that no host has makes the library list the keys that it would accept.
 	probe, err := gossh.NewPublicKey(ed25519.PublicKey(make([]byte, ed25519.PublicKeySize)))
 	if err != nil {
 		return nil
 	}
-	ke, _ := errors.AsType[*knownhosts.KeyError](k.callback(name, named(name), probe))
+	ke, _ := errors.AsType[*knownhosts.KeyError](k.callback(name, hostAddr(name), probe))
 	if ke == nil {
 		return nil
 	}
 	return ke.Want
 }
 
-// look looks up a key or certificate of h.
-func (k *knownHosts) look(h *hop, key gossh.PublicKey) error {
+// lookup checks a key or certificate of h against the entries for each of its names.
+func (k *knownHosts) lookup(h *hop, key gossh.PublicKey) error {
 	var first error
 	for i, name := range h.names() {
-		err := k.lookAs(name, key)
+		err := k.lookupName(name, key)
 		ke, ok := errors.AsType[*knownhosts.KeyError](err)
 		if _, cert := key.(*gossh.Certificate); cert && noAuthority(err) {
 			ke, ok = nil, true
@@ -204,15 +204,15 @@ func (k *knownHosts) look(h *hop, key gossh.PublicKey) error {
 	return first
 }
 
-// lookAs looks up a key or certificate under one name. It never uses the host's IP address.
-func (k *knownHosts) lookAs(name string, key gossh.PublicKey) error {
-	err := k.callback(name, named(name), key)
+// lookupName looks up a key or certificate under one name. It never uses the host's IP address.
+func (k *knownHosts) lookupName(name string, key gossh.PublicKey) error {
+	err := k.callback(name, hostAddr(name), key)
 	if _, cert := key.(*gossh.Certificate); err != nil || cert {
 		return err
 	}
 	// The library would accept an authority's own key as the plain host key of any host that the authority
 	// covers.
-	list := k.wantAs(name)
+	list := k.keysByName(name)
 	if slices.ContainsFunc(list, func(w knownhosts.KnownKey) bool {
 		return !k.authority(w) && bytes.Equal(w.Key.Marshal(), key.Marshal())
 	}) {
@@ -225,7 +225,7 @@ func (k *knownHosts) lookAs(name string, key gossh.PublicKey) error {
 // that a server with several keys presents a known one.
 func (k *knownHosts) algorithms(h *hop) []string {
 	var first []string
-	for _, w := range k.want(h) {
+	for _, w := range k.keysOf(h) {
 		if k.authority(w) {
 			first = append(first, hostCertOrder[:]...)
 			continue
@@ -257,14 +257,14 @@ func (k *knownHosts) authority(w knownhosts.KnownKey) bool {
 
 // check returns nil if key is a known key of h. If h has no known key, the error is an [unknownHost].
 func (k *knownHosts) check(h *hop, key gossh.PublicKey) error {
-	err := k.look(h, key)
+	err := k.lookup(h, key)
 	if err == nil {
 		return nil
 	}
 	if cert, ok := key.(*gossh.Certificate); ok {
 		return k.checkCertificate(h, cert, err)
 	}
-	print := gossh.FingerprintSHA256(key)
+	fingerprint := gossh.FingerprintSHA256(key)
 	if re, ok := errors.AsType[*knownhosts.RevokedError](err); ok {
 		return k.revoked(h, "host key", key, re)
 	}
@@ -287,36 +287,36 @@ func (k *knownHosts) check(h *hop, key gossh.PublicKey) error {
 	if len(have) == 0 {
 		why := ""
 		if authority {
-			why = ", and no certificate by the authority that is known for it"
+			why = " and no certificate from its known authority"
 		}
 		return problem(gat.Denied,
-			fmt.Sprintf("log in once with `%s` and say yes only if it shows the fingerprint the host's administrator gives, now %s", k.ssh(h), print),
-			&unknownHost{text: fmt.Sprintf("the host key of %s is unknown: the host shows %s %s%s", h.addr(), key.Type(), print, why)})
+			fmt.Sprintf("log in once with `%s`, and answer yes only if the host's administrator confirms the fingerprint %s", k.ssh(h), fingerprint),
+			&unknownHost{text: fmt.Sprintf("the host key of %s is unknown: the host presented %s %s%s", h.addr(), key.Type(), fingerprint, why)})
 	}
-	var cures []string
+	var removeCommands []string
 	for _, f := range files {
-		cures = append(cures, "`"+k.keygen(h, f)+"`")
+		removeCommands = append(removeCommands, "`"+k.keygen(h, f)+"`")
 	}
 	return problem(gat.Denied,
-		fmt.Sprintf("somebody may be listening in; if the host's administrator confirms the new key, run %s, then log in once with `%s`",
-			strings.Join(cures, " and "), k.ssh(h)),
-		fmt.Errorf("the host key of %s has changed: the host shows %s %s, known is %s", h.addr(), key.Type(), print, strings.Join(have, ", ")))
+		fmt.Sprintf("if the host's administrator confirms the new key, run %s, then log in once with `%s`",
+			strings.Join(removeCommands, " and "), k.ssh(h)),
+		fmt.Errorf("the host key of %s has changed, so someone may be intercepting the connection: the host presented %s %s, but the known key is %s", h.addr(), key.Type(), fingerprint, strings.Join(have, ", ")))
 }
 
 // noCommonKey returns the error for a server that has no host key of an accepted type.
 func (k *knownHosts) noCommonKey(h *hop, neg *gossh.AlgorithmNegotiationError) error {
-	hint := allowing(h.written.host, neg)
-	want := k.want(h)
+	hint := algorithmHint(h.written.host, neg)
+	want := k.keysOf(h)
 	for _, w := range want {
 		if slices.Contains(neg.RequestedAlgorithms, w.Key.Type()) { // the known key type, but with a signature algorithm that is not accepted
-			return problem(gat.Permanent, hint, fmt.Errorf("the server signs with its host keys by %s only", strings.Join(neg.RequestedAlgorithms, ", ")))
+			return problem(gat.Permanent, hint, fmt.Errorf("the server supports only these host key algorithms: %s", strings.Join(neg.RequestedAlgorithms, ", ")))
 		}
 	}
 	if len(want) > 0 {
-		hint = fmt.Sprintf("known is a %s key at %s:%d; if the host's administrator confirms a new key, run `%s`, then log in once with `%s`",
+		hint = fmt.Sprintf("if the host's administrator confirms that the %s key at %s:%d was replaced, run `%s`, then log in once with `%s`",
 			want[0].Key.Type(), want[0].Filename, want[0].Line, k.keygen(h, want[0].Filename), k.ssh(h))
 	}
-	return problem(gat.Denied, hint, fmt.Errorf("the server has host keys of the kinds %s only", strings.Join(neg.RequestedAlgorithms, ", ")))
+	return problem(gat.Denied, hint, fmt.Errorf("the server has only these types of host key: %s", strings.Join(neg.RequestedAlgorithms, ", ")))
 }
 
 // ssh returns the command with which the user can log in to h manually.
@@ -338,7 +338,7 @@ func (k *knownHosts) ssh(h *hop) string {
 	return command + h.written.shellHost()
 }
 
-// keygen renders the command that removes h's keys from a file.
+// keygen returns the ssh-keygen command that removes h's keys from file.
 func (k *knownHosts) keygen(h *hop, file string) string {
 	name := shellquote.Readable(knownhosts.Normalize(h.name()))
 	if h, err := os.UserHomeDir(); k.standard && err == nil && file == filepath.Join(h, ".ssh", "known_hosts") || file == "" {
@@ -347,8 +347,8 @@ func (k *knownHosts) keygen(h *hop, file string) string {
 	return "ssh-keygen -f " + shellquote.Readable(file) + " -R " + name
 }
 
-// named is the name a host is known by, as a network address.
-type named string
+// hostAddr is a [net.Addr] that holds the name under which a host's keys are stored.
+type hostAddr string
 
-func (named) Network() string  { return "tcp" }
-func (a named) String() string { return string(a) }
+func (hostAddr) Network() string  { return "tcp" }
+func (a hostAddr) String() string { return string(a) }

@@ -23,12 +23,12 @@ type login struct {
 	link *link
 }
 
-// newLogin makes a login over the last of hops, the others being jump hosts.
+// newLogin returns a login on the last of hops. The other hops are jump hosts.
 func newLogin(c *connector, url string, hops []*link) *login {
 	last := hops[len(hops)-1]
 	l := &login{c: c, link: last}
-	spares := shell.NewSpares(c.backend.Sessions, last.again, (*link).close)
-	l.Login = shell.New(&line{hops, spares}, shell.Config{URL: url, Host: last.end.String(), Sessions: c.backend.Sessions, Signals: true})
+	spares := shell.NewSpares(c.backend.Sessions, last.reconnect, (*link).close)
+	l.Login = shell.New(&line{hops, spares}, shell.Config{URL: url, Host: last.server.String(), Sessions: c.backend.Sessions, Signals: true})
 	l.Spawn(l.watch)
 	return l
 }
@@ -41,7 +41,7 @@ func (l *login) watch() {
 	defer tick.Stop()
 	answer := make(chan struct{}, 1)
 	asked, missed := false, 0
-	seen := l.link.wire.received.Load()
+	seen := l.link.conn.received.Load()
 	for {
 		select {
 		case <-l.Done():
@@ -51,18 +51,18 @@ func (l *login) watch() {
 			continue
 		case <-tick.C:
 		}
-		if now := l.link.wire.received.Load(); now != seen {
+		if now := l.link.conn.received.Load(); now != seen {
 			seen, missed = now, 0
 		} else if asked {
 			missed++
 		}
 		if missed >= aliveMisses {
-			l.Fail(problem(gat.Transient, "", fmt.Errorf("the connection to %s is dead: no answer for %v", l.link.end, aliveMisses*every)))
+			l.Fail(problem(gat.Transient, "", fmt.Errorf("lost the connection to %s: no response for %v", l.link.server, aliveMisses*every)))
 			return
 		}
 		if !asked {
 			asked = true
-			l.Spawn(func() { // ends with the connection at the latest
+			l.Spawn(func() { // exits when the connection is closed, at the latest
 				if _, _, err := l.link.client.SendRequest("keepalive@openssh.com", true, nil); err == nil {
 					answer <- struct{}{}
 				}
@@ -116,7 +116,7 @@ func openSession(ctx context.Context, client *gossh.Client) (shell.Session, erro
 		err error
 	}
 	got, abandoned := make(chan result), make(chan struct{})
-	go func() { // ends with the connection at the latest
+	go func() { // exits when the connection is closed, at the latest
 		ch, reqs, err := client.OpenChannel("session", nil)
 		r := result{err: err}
 		if err == nil {
@@ -144,14 +144,14 @@ func openSession(ctx context.Context, client *gossh.Client) (shell.Session, erro
 		return nil, fmt.Errorf("%w: %w", shell.ErrRefused, refused)
 	case <-ctx.Done():
 		close(abandoned)
-		return nil, fmt.Errorf("no answer to the request for a session: %w", context.Cause(ctx))
+		return nil, fmt.Errorf("the server did not respond to the request for a session: %w", context.Cause(ctx))
 	}
 }
 
 // A session is one session channel.
 type session struct {
 	gossh.Channel
-	over chan struct{} // closed when the channel is closed
+	done chan struct{} // closed when the channel is closed
 
 	mu     sync.Mutex
 	status int
@@ -159,13 +159,13 @@ type session struct {
 }
 
 func newSession(ch gossh.Channel, reqs <-chan *gossh.Request) *session {
-	s := &session{Channel: ch, over: make(chan struct{})}
-	go s.follow(reqs) // ends with the channel
+	s := &session{Channel: ch, done: make(chan struct{})}
+	go s.readStatus(reqs) // exits when the channel is closed
 	return s
 }
 
-// follow handles the channel's requests until it is closed, and records the command's exit status.
-func (s *session) follow(reqs <-chan *gossh.Request) {
+// readStatus handles the channel's requests until it is closed, and records the command's exit status.
+func (s *session) readStatus(reqs <-chan *gossh.Request) {
 	for r := range reqs {
 		s.mu.Lock()
 		switch r.Type {
@@ -191,7 +191,7 @@ func (s *session) follow(reqs <-chan *gossh.Request) {
 		}
 	}
 	s.Close()
-	close(s.over)
+	close(s.done)
 }
 
 // Exec implements [shell.Session].
@@ -219,7 +219,7 @@ func (s *session) Kill() bool {
 }
 
 // Wait implements [shell.Session].
-func (s *session) Wait() { <-s.over }
+func (s *session) Wait() { <-s.done }
 
 // Status implements [shell.Session].
 func (s *session) Status() (int, bool) {
@@ -234,7 +234,7 @@ func (s *session) Why() error { return nil }
 // Stderr implements [shell.Session].
 func (s *session) Stderr() io.Reader { return s.Channel.Stderr() }
 
-// signalNumber is Linux's number of a signal named as in RFC 4254, or 0.
+// signalNumber returns Linux's number for a signal name of RFC 4254, or 0 if the name is unknown.
 func signalNumber(name string) int {
 	switch name {
 	case "HUP":

@@ -30,44 +30,45 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/ssh"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 )
 
 func TestCheck(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]string{
-		"ssh://host":                                 "",
-		"ssh://me@host:2222/":                        "",
-		"ssh://me@[2001:db8::1]:22":                  "",
-		"ssh://me@host?jump=you@bastion:2200,second": "",
-		"ssh://host?jump=you@[2001:db8::1]:2200":     "",
-		"ssh://host?identity=/k&jump=b":              "",
-		"ssh://host?identity=~/.ssh/k":               "",
-		"http://host":                                "write ssh://",
-		"ssh:host":                                   "host is missing",
-		"ssh://":                                     "host is missing",
-		"ssh://me@:22":                               "host is missing",
-		"ssh://@host":                                "user before @ is empty",
-		"ssh://me:secret@host":                       "password has no place",
-		"ssh://host:":                                "port after : is missing",
-		"ssh://host:0":                               "1 to 65535",
-		"ssh://host:70000":                           "1 to 65535",
-		"ssh://host/path":                            "no meaning here",
-		"ssh://host#x":                               "no meaning here",
-		"ssh://host?colour=red":                      "options are jump and identity",
-		"ssh://host?jump=a&jump=b":                   "twice",
-		"ssh://host?jump=":                           "host is missing",
-		"ssh://host?jump=a,,b":                       "host is missing",
-		"ssh://host?jump=@a":                         "user before @ is empty",
-		"ssh://host?jump=a:":                         "port after : is missing",
-		"ssh://host?jump=[::1":                       "not closed",
-		"ssh://host?jump=[::1]x":                     "must follow",
-		"ssh://host?jump=a:b":                        "1 to 65535",
-		"ssh://host?jump=a,a,a,a,a,a,a,a,a":          "more than 8",
-		"ssh://host?identity=key":                    "absolute",
-		"ssh://ho!st":                                "neither a name nor an address",
-		"ssh://-oProxyCommand=x":                     "neither a name nor an address",
-		"ssh://me%3Brm@host":                         "no user name has",
-		"ssh://host?identity=/a%zz":                  "malformed",
+	for text, valid := range map[string]bool{
+		"ssh://host":                                 true,
+		"ssh://me@host:2222/":                        true,
+		"ssh://me@[2001:db8::1]:22":                  true,
+		"ssh://me@host?jump=you@bastion:2200,second": true,
+		"ssh://host?jump=you@[2001:db8::1]:2200":     true,
+		"ssh://host?identity=/k&jump=b":              true,
+		"ssh://host?identity=~/.ssh/k":               true,
+		"http://host":                                false,
+		"ssh:host":                                   false,
+		"ssh://":                                     false,
+		"ssh://me@:22":                               false,
+		"ssh://@host":                                false,
+		"ssh://me:secret@host":                       false,
+		"ssh://host:":                                false,
+		"ssh://host:0":                               false,
+		"ssh://host:70000":                           false,
+		"ssh://host/path":                            false,
+		"ssh://host#x":                               false,
+		"ssh://host?colour=red":                      false,
+		"ssh://host?jump=a&jump=b":                   false,
+		"ssh://host?jump=":                           false,
+		"ssh://host?jump=a,,b":                       false,
+		"ssh://host?jump=@a":                         false,
+		"ssh://host?jump=a:":                         false,
+		"ssh://host?jump=[::1":                       false,
+		"ssh://host?jump=[::1]x":                     false,
+		"ssh://host?jump=a:b":                        false,
+		"ssh://host?jump=a,a,a,a,a,a,a,a,a":          false,
+		"ssh://host?identity=key":                    false,
+		"ssh://ho!st":                                false,
+		"ssh://-oProxyCommand=x":                     false,
+		"ssh://me%3Brm@host":                         false,
+		"ssh://host?identity=/a%zz":                  false,
 	} {
 		u, err := url.Parse(text)
 		if err != nil {
@@ -76,18 +77,19 @@ func TestCheck(t *testing.T) {
 		}
 		err = ssh.Backend{}.Check(u)
 		switch {
-		case want == "" && err != nil:
+		case valid && err != nil:
 			t.Errorf("%s: %v", text, err)
-		case want != "" && (err == nil || !strings.Contains(err.Error(), want)):
-			t.Errorf("%s: %v, want %q", text, err, want)
-		case want != "" && gat.ClassOf(err) != gat.Invalid:
-			t.Errorf("%s: class %v", text, gat.ClassOf(err))
-		case err != nil && strings.Contains(err.Error(), "secret"):
+		case valid:
+		case gat.ClassOf(err) != gat.Invalid:
+			t.Errorf("%s: got %v, want an error of class Invalid", text, err)
+		case strings.Contains(err.Error(), "secret"):
 			t.Errorf("%s: the error shows the password: %v", text, err)
+		default:
+			checkMessage(t, text, err)
 		}
 	}
 	if err := (ssh.Backend{}).Check(nil); err == nil {
-		t.Error("no URL: no error")
+		t.Error("Check(nil) returned no error")
 	}
 }
 
@@ -97,31 +99,31 @@ func TestKnownHosts(t *testing.T) {
 	all := []gossh.Signer{rs, ec, ed}
 	line := func(host string, k gossh.Signer) string { return knownhosts.Line([]string{host}, k.PublicKey()) }
 	for name, c := range map[string]struct {
-		at    string
-		keys  []gossh.Signer
-		lines []string
-		alg   string   // negotiated
-		says  []string // of the error
+		at      string
+		keys    []gossh.Signer
+		lines   []string
+		alg     string   // the expected host key algorithm
+		wantErr []string // substrings of the error; nil if the login succeeds
 	}{
-		"plain":         {at: "h", keys: all, lines: []string{line("h", ed)}, alg: gossh.KeyAlgoED25519},
-		"only rsa":      {at: "h", keys: all, lines: []string{line("h", rs)}, alg: gossh.KeyAlgoRSASHA512},
-		"only ecdsa":    {at: "h", keys: all, lines: []string{line("h", ec)}, alg: gossh.KeyAlgoECDSA256},
-		"upper case":    {at: "H.Example", keys: all, lines: []string{line("h.example", ec)}, alg: gossh.KeyAlgoECDSA256},
-		"port":          {at: "h:2222", keys: all, lines: []string{line("[h]:2222", ec), line("h", other)}, alg: gossh.KeyAlgoECDSA256},
-		"hashed":        {at: "h", keys: all, lines: []string{line(knownhosts.HashHostname("h"), rs)}, alg: gossh.KeyAlgoRSASHA512},
-		"hashed port":   {at: "h:2222", keys: all, lines: []string{line(knownhosts.HashHostname("[h]:2222"), rs)}, alg: gossh.KeyAlgoRSASHA512},
-		"pattern":       {at: "n3.grid", keys: all, lines: []string{line("*.grid,!n4.grid", ec)}, alg: gossh.KeyAlgoECDSA256},
-		"bad lines":     {at: "h", keys: all, lines: []string{"rubbish", "h ssh-ed25519 AAAA", "|1|x h ssh-ed25519 x", "", "# x", "h ssh-new AAAACHNzaC1uZXc=", line("h", ec)}, alg: gossh.KeyAlgoECDSA256},
-		"two for one":   {at: "h", keys: []gossh.Signer{ed}, lines: []string{line("h", other), line("h", ed)}, alg: gossh.KeyAlgoED25519},
-		"unknown":       {at: "h", keys: all, says: []string{"unknown", gossh.FingerprintSHA256(ed.PublicKey()), "ssh -o UserKnownHostsFile=", " me@h`"}},
-		"unknown port":  {at: "h:2222", keys: all, lines: []string{line("h", other)}, says: []string{"unknown", "-p 2222 me@h`"}},
-		"changed":       {at: "h", keys: all, lines: []string{"# one", line("h", other)}, says: []string{"changed", gossh.FingerprintSHA256(ed.PublicKey()), gossh.FingerprintSHA256(other.PublicKey()), "known_hosts:2", "ssh-keygen -f ", " -R h`"}},
-		"changed port":  {at: "h:2222", keys: all, lines: []string{line("[h]:2222", other)}, says: []string{"changed", "-R '[h]:2222'"}},
-		"kind is gone":  {at: "h", keys: []gossh.Signer{rs}, lines: []string{line("h", ed)}, says: []string{"changed", gossh.FingerprintSHA256(rs.PublicKey())}},
-		"revoked":       {at: "h", keys: []gossh.Signer{ed}, lines: []string{line("h", ed), "@revoked " + line("*", ed)}, says: []string{"revoked", "known_hosts:2"}},
-		"only the host": {at: "h:2222", keys: all, lines: []string{line("h", ec)}, alg: gossh.KeyAlgoECDSA256},
-		"another at 22": {at: "h:2222", keys: all, lines: []string{line("h", ec), line("[h]:2222", other)}, says: []string{"changed", "-R '[h]:2222'"}},
-		"excluded host": {at: "n4.grid", keys: all, lines: []string{line("*.grid,!n4.grid", ec)}, says: []string{"unknown"}},
+		"plain":                    {at: "h", keys: all, lines: []string{line("h", ed)}, alg: gossh.KeyAlgoED25519},
+		"only rsa":                 {at: "h", keys: all, lines: []string{line("h", rs)}, alg: gossh.KeyAlgoRSASHA512},
+		"only ecdsa":               {at: "h", keys: all, lines: []string{line("h", ec)}, alg: gossh.KeyAlgoECDSA256},
+		"upper case":               {at: "H.Example", keys: all, lines: []string{line("h.example", ec)}, alg: gossh.KeyAlgoECDSA256},
+		"port":                     {at: "h:2222", keys: all, lines: []string{line("[h]:2222", ec), line("h", other)}, alg: gossh.KeyAlgoECDSA256},
+		"hashed":                   {at: "h", keys: all, lines: []string{line(knownhosts.HashHostname("h"), rs)}, alg: gossh.KeyAlgoRSASHA512},
+		"hashed port":              {at: "h:2222", keys: all, lines: []string{line(knownhosts.HashHostname("[h]:2222"), rs)}, alg: gossh.KeyAlgoRSASHA512},
+		"pattern":                  {at: "n3.grid", keys: all, lines: []string{line("*.grid,!n4.grid", ec)}, alg: gossh.KeyAlgoECDSA256},
+		"bad lines":                {at: "h", keys: all, lines: []string{"rubbish", "h ssh-ed25519 AAAA", "|1|x h ssh-ed25519 x", "", "# x", "h ssh-new AAAACHNzaC1uZXc=", line("h", ec)}, alg: gossh.KeyAlgoECDSA256},
+		"two keys for one host":    {at: "h", keys: []gossh.Signer{ed}, lines: []string{line("h", other), line("h", ed)}, alg: gossh.KeyAlgoED25519},
+		"unknown":                  {at: "h", keys: all, wantErr: []string{gossh.FingerprintSHA256(ed.PublicKey()), "ssh -o UserKnownHostsFile=", " me@h`"}},
+		"unknown port":             {at: "h:2222", keys: all, lines: []string{line("h", other)}, wantErr: []string{"-p 2222 me@h`"}},
+		"changed":                  {at: "h", keys: all, lines: []string{"# one", line("h", other)}, wantErr: []string{gossh.FingerprintSHA256(ed.PublicKey()), gossh.FingerprintSHA256(other.PublicKey()), "known_hosts:2", "ssh-keygen -f ", " -R h`"}},
+		"changed port":             {at: "h:2222", keys: all, lines: []string{line("[h]:2222", other)}, wantErr: []string{"-R '[h]:2222'"}},
+		"key type removed":         {at: "h", keys: []gossh.Signer{rs}, lines: []string{line("h", ed)}, wantErr: []string{gossh.FingerprintSHA256(rs.PublicKey())}},
+		"revoked":                  {at: "h", keys: []gossh.Signer{ed}, lines: []string{line("h", ed), "@revoked " + line("*", ed)}, wantErr: []string{"known_hosts:2"}},
+		"entry without the port":   {at: "h:2222", keys: all, lines: []string{line("h", ec)}, alg: gossh.KeyAlgoECDSA256},
+		"entry with the port wins": {at: "h:2222", keys: all, lines: []string{line("h", ec), line("[h]:2222", other)}, wantErr: []string{"-R '[h]:2222'"}},
+		"excluded host":            {at: "n4.grid", keys: all, lines: []string{line("*.grid,!n4.grid", ec)}, wantErr: []string{"n4.grid"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -133,10 +135,10 @@ func TestKnownHosts(t *testing.T) {
 			}
 			before, _ := os.ReadFile(filepath.Join(home, ".ssh", "known_hosts"))
 			tg := target(t, "ssh://me@"+c.at, home, s)
-			if c.says != nil {
-				refused(t, ssh.Backend{}, tg, gat.Denied, c.says...)
+			if c.wantErr != nil {
+				checkMessage(t, "", refused(t, ssh.Backend{}, tg, gat.Denied, c.wantErr...))
 				if n := len(s.state().offered); n > 0 {
-					t.Errorf("%d keys were offered to a host that is not trusted", n)
+					t.Errorf("%d keys were offered to an untrusted host", n)
 				}
 			} else {
 				login(t, ssh.Backend{}, tg)
@@ -176,7 +178,7 @@ func TestHostCertificate(t *testing.T) {
 	}
 }
 
-// serveAgent serves keys as an agent does and returns the socket's path.
+// serveAgent calls handle for each connection to a new agent socket, and returns the socket's path.
 func serveAgent(t *testing.T, handle func(net.Conn)) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "agent") //nolint:usetesting // t.TempDir is too long for a socket path
@@ -192,7 +194,7 @@ func serveAgent(t *testing.T, handle func(net.Conn)) string {
 		ln.Close()
 		os.RemoveAll(dir)
 	})
-	go func() { // ends with the listener
+	go func() { // exits when the listener is closed
 		for {
 			c, err := ln.Accept()
 			if err != nil {
@@ -215,33 +217,34 @@ func TestKeyOrder(t *testing.T) {
 		}
 	}
 	path := serveAgent(t, func(c net.Conn) { agent.ServeAgent(ring, c); c.Close() })
-	// The agent's keys come first, those that have a file too before the others.
+	// The agent's keys are offered first. Among them, keys that also have a file come first.
 	want := []string{gossh.FingerprintSHA256(signerOf(t, both).PublicKey()), gossh.FingerprintSHA256(signerOf(t, held).PublicKey())}
-	writeKey(t, tg.Home, "id_ed25519", both, "") // offered once
+	writeKey(t, tg.Home, "id_ed25519", both, "") // offered only once
 	want = append(want, writeKey(t, tg.Home, "id_rsa", newRawKey(t, "rsa"), ""))
 	want = append(want, writeKey(t, tg.Home, "id_ecdsa", newRawKey(t, "ecdsa"), ""))
 
-	s.takes(nobody)
-	err := refused(t, ssh.Backend{Agent: path}, tg, gat.Denied, append(want, "permission denied", "authenticate as me at h:22", "right user name")...)
+	s.accept(noKey)
+	err := refused(t, ssh.Backend{Agent: path}, tg, gat.Denied, want...)
+	checkMessage(t, "", err)
 	if diff := cmp.Diff(want, s.state().offered); diff != "" {
 		t.Errorf("keys offered (-want +got):\n%s\n%v", diff, err)
 	}
 
-	// Each of them is enough, the agent's RSA key with SHA-2 included.
+	// Each of the keys is sufficient, including the agent's RSA key, which signs with SHA-2.
 	for _, fp := range want {
-		s.takes(func(user string, k gossh.PublicKey) bool { return user == "me" && gossh.FingerprintSHA256(k) == fp })
+		s.accept(func(user string, k gossh.PublicKey) bool { return user == "me" && gossh.FingerprintSHA256(k) == fp })
 		login(t, ssh.Backend{Agent: path}, tg)
 	}
 
-	// An identity is the only key offered, and the agent may hold it.
-	s.takes(nil)
+	// An identity in the URL is the only key that is offered. The agent may hold that key.
+	s.accept(nil)
 	tg.URL.RawQuery = "identity=~/.ssh/id_ecdsa"
 	login(t, ssh.Backend{Agent: path}, tg)
 	tg.URL.RawQuery = "identity=" + filepath.Join(tg.Home, ".ssh", "id_ed25519")
 	login(t, ssh.Backend{Agent: path}, tg)
 	for _, fp := range s.state().offered {
 		if fp != want[0] && fp != want[3] {
-			t.Errorf("%s was offered too", fp)
+			t.Errorf("the key %s was offered although the URL names another key", fp)
 		}
 	}
 	tg.URL.RawQuery = "identity=/no/such/key"
@@ -254,11 +257,11 @@ func TestAgentStalls(t *testing.T) {
 	stop := make(chan struct{})
 	defer close(stop)
 	path := serveAgent(t, func(c net.Conn) { <-stop; c.Close() })
-	login(t, ssh.Backend{Agent: path}, tg) // by the key in the file
+	login(t, ssh.Backend{Agent: path}, tg) // uses the key file
 	login(t, ssh.Backend{Agent: filepath.Join(tg.Home, "no-such-agent")}, tg)
 }
 
-// questions is an Asker that gives answers in turn and notes the questions.
+// questions is a fake user who answers secret prompts in order and records them.
 type questions struct {
 	answers []string
 	asked   []string
@@ -267,7 +270,7 @@ type questions struct {
 func (q *questions) ask(_ context.Context, site, question string, secret bool) (string, error) {
 	q.asked = append(q.asked, question)
 	if site != "test" || !secret {
-		return "", errors.New("asked the wrong way")
+		return "", errors.New("unexpected prompt")
 	}
 	if len(q.answers) == 0 {
 		return "", errors.New("no terminal")
@@ -284,8 +287,8 @@ func writePEM(t testing.TB, path string, block *pem.Block) {
 	}
 }
 
-// lockKey writes a key in the old format, which is quick to unlock, under a
-// passphrase, with its public half beside it or not.
+// lockKey writes a key that is encrypted with passphrase. It uses the old PEM format, which is quick to
+// decrypt. If withPub is set, it also writes the .pub file.
 func lockKey(t testing.TB, home, passphrase string, withPub bool) (fingerprint string) {
 	t.Helper()
 	raw := newRawKey(t, "ecdsa").(*ecdsa.PrivateKey)
@@ -324,7 +327,7 @@ func TestPassphrase(t *testing.T) {
 	t.Run("once for all logins", func(t *testing.T) {
 		s, tg, q, fp := lock(t, true, "wrong", "open sesame")
 		inner := &server{name: "inner", hostKeys: s.hostKeys}
-		know(t, tg.Home, inner)
+		addKnownHosts(t, tg.Home, inner)
 		s.routes = map[string]*server{"inner:22": inner}
 		l := login(t, ssh.Backend{}, tg)
 		in, err := l.(gat.Inward).Inner(t.Context(), "inner", nil)
@@ -332,21 +335,19 @@ func TestPassphrase(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer in.Close()
-		if len(q.asked) != 2 || !strings.Contains(q.asked[0], "id_ecdsa") || !strings.Contains(q.asked[1], "wrong") {
-			t.Errorf("asked %q", q.asked)
-		}
+		golden.Check(t, "", strings.Join(q.asked, "\n"))
 		if got := inner.state().offered; len(got) == 0 || got[0] != fp {
 			t.Errorf("the inner host was offered %q", got)
 		}
 	})
-	t.Run("thrice wrong", func(t *testing.T) {
+	t.Run("wrong three times", func(t *testing.T) {
 		_, tg, q, _ := lock(t, true, "a", "b", "c", "open sesame")
-		refused(t, ssh.Backend{}, tg, gat.Denied, "wrong passphrase, 3 times")
+		checkMessage(t, "", refused(t, ssh.Backend{}, tg, gat.Denied))
 		if len(q.asked) != 3 {
 			t.Errorf("asked %q", q.asked)
 		}
 	})
-	t.Run("another key helps", func(t *testing.T) {
+	t.Run("another key works", func(t *testing.T) {
 		_, tg, q, _ := lock(t, true)
 		writeKey(t, tg.Home, "id_ed25519", newRawKey(t, "ed25519"), "")
 		login(t, ssh.Backend{}, tg)
@@ -354,43 +355,43 @@ func TestPassphrase(t *testing.T) {
 			t.Errorf("asked %q", q.asked)
 		}
 	})
-	t.Run("not wanted by the server", func(t *testing.T) {
+	t.Run("key not accepted by the server", func(t *testing.T) {
 		s, tg, q, fp := lock(t, true, "open sesame")
-		s.takes(nobody)
-		refused(t, ssh.Backend{}, tg, gat.Denied, "permission denied", fp)
+		s.accept(noKey)
+		refused(t, ssh.Backend{}, tg, gat.Denied, fp)
 		if len(q.asked) != 0 {
-			t.Errorf("asked %q for a key the server does not take", q.asked)
+			t.Errorf("got the prompts %q for a key that the server does not accept", q.asked)
 		}
 	})
-	t.Run("public half hidden", func(t *testing.T) {
+	t.Run("no public key file", func(t *testing.T) {
 		s, tg, q, fp := lock(t, false, "open sesame")
-		s.takes(nobody)
-		refused(t, ssh.Backend{}, tg, gat.Denied, "permission denied", fp)
+		s.accept(noKey)
+		refused(t, ssh.Backend{}, tg, gat.Denied, fp)
 		if len(q.asked) != 1 {
 			t.Errorf("asked %q", q.asked)
 		}
 	})
-	t.Run("nobody to ask", func(t *testing.T) {
+	t.Run("no prompt function", func(t *testing.T) {
 		_, tg, _, _ := lock(t, true)
 		tg.Ask = nil
-		refused(t, ssh.Backend{}, tg, gat.Denied, "nobody can be asked")
+		checkMessage(t, "", refused(t, ssh.Backend{}, tg, gat.Denied, "ssh-add ~/.ssh/id_ecdsa"))
 	})
 	t.Run("new format", func(t *testing.T) {
-		// Its public half is in the file, so the server is asked first.
+		// The file contains the public key unencrypted, so the key is offered before any prompt.
 		s, tg, q, _ := lock(t, true)
 		fp := writeKey(t, tg.Home, "id_ecdsa", newRawKey(t, "ed25519"), "pw")
-		s.takes(nobody)
+		s.accept(noKey)
 		refused(t, ssh.Backend{}, tg, gat.Denied, fp)
 		if len(q.asked) != 0 {
 			t.Errorf("asked %q", q.asked)
 		}
-		s.takes(nil)
+		s.accept(nil)
 		q.answers = []string{"pw"}
 		login(t, ssh.Backend{}, tg)
 	})
 }
 
-// The user may take longer than every bound but the context's.
+// Time spent at a prompt counts against no timeout except the deadline of the caller's context.
 func TestSlowUser(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, tg := setup(t, "h")
@@ -411,7 +412,7 @@ func TestSlowUser(t *testing.T) {
 			return "", ctx.Err()
 		}
 		if _, err := (ssh.Backend{Agent: "none"}).Open(ctx, tg); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("after the deadline: %v", err)
+			t.Errorf("got %v, want context.DeadlineExceeded", err)
 		}
 	})
 }
@@ -423,36 +424,36 @@ func TestUnreachable(t *testing.T) {
 	for name, c := range map[string]struct {
 		err   error
 		class gat.Class
-		says  string
 	}{
-		"no name":  {op(&net.DNSError{Err: "no such host", Name: "h", IsNotFound: true}), gat.NotFound, "does not resolve"},
-		"no dns":   {op(&net.DNSError{Err: "i/o timeout", Name: "h", IsTimeout: true}), gat.Transient, "name server"},
-		"refused":  {op(os.NewSyscallError("connect", syscall.ECONNREFUSED)), gat.Transient, "right port"},
-		"no route": {op(os.NewSyscallError("connect", syscall.EHOSTUNREACH)), gat.Transient, "no route"},
-		"timeout":  {op(os.ErrDeadlineExceeded), gat.Transient, "timed out"},
+		"no name":  {op(&net.DNSError{Err: "no such host", Name: "h", IsNotFound: true}), gat.NotFound},
+		"no dns":   {op(&net.DNSError{Err: "i/o timeout", Name: "h", IsTimeout: true}), gat.Transient},
+		"refused":  {op(os.NewSyscallError("connect", syscall.ECONNREFUSED)), gat.Transient},
+		"no route": {op(os.NewSyscallError("connect", syscall.EHOSTUNREACH)), gat.Transient},
+		"timeout":  {op(os.ErrDeadlineExceeded), gat.Transient},
 	} {
 		tg.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, c.err }
-		err := refused(t, ssh.Backend{}, tg, c.class, c.says, "h:22")
+		err := refused(t, ssh.Backend{}, tg, c.class)
+		checkMessage(t, name, err)
 		if !errors.Is(err, c.err) {
-			t.Errorf("%s: the cause is lost: %v", name, err)
+			t.Errorf("%s: the error does not wrap the dial error: %v", name, err)
 		}
 	}
 }
 
-// TestGreeting is what happens when no SSH server answers, or none that works.
-func TestGreeting(t *testing.T) {
+// TestHandshakeFailures checks the errors for a peer that is not a working SSH server.
+func TestHandshakeFailures(t *testing.T) {
 	for name, c := range map[string]struct {
 		greet func(net.Conn)
 		class gat.Class
-		says  string
+		cause error // nil if the error has no sentinel
 		after time.Duration
 	}{
-		"silent": {func(net.Conn) {}, gat.Transient, "no SSH greeting", 10 * time.Second},
+		"silent": {func(net.Conn) {}, gat.Transient, ssh.ErrTimeout, 10 * time.Second},
 		"web": {func(c net.Conn) {
 			io.WriteString(c, "HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n")
 			c.Close()
-		}, gat.Transient, "closed", 0},
-		"long line": {func(c net.Conn) { io.WriteString(c, strings.Repeat("x", 9000)) }, gat.Permanent, "no SSH server", 0},
+		}, gat.Transient, ssh.ErrClosedInHandshake, 0},
+		"long line": {func(c net.Conn) { io.WriteString(c, strings.Repeat("x", 9000)) }, gat.Permanent, nil, 0},
 		"never ends": {func(c net.Conn) {
 			for {
 				if _, err := io.WriteString(c, "welcome to this fine host\r\n"); err != nil {
@@ -460,14 +461,14 @@ func TestGreeting(t *testing.T) {
 				}
 				advance(time.Second)
 			}
-		}, gat.Transient, "no SSH greeting", 10 * time.Second},
-		"then garbage": {func(c net.Conn) { io.WriteString(c, "SSH-2.0-x\r\n"+strings.Repeat("garbage ", 9000)) }, gat.Permanent, "no SSH server", 0},
-		"then silent":  {func(c net.Conn) { io.WriteString(c, "SSH-2.0-x\r\n") }, gat.Transient, "timed out", 10 * time.Second},
-		"closes":       {func(c net.Conn) { c.Close() }, gat.Transient, "closed", 0},
+		}, gat.Transient, ssh.ErrTimeout, 10 * time.Second},
+		"then garbage": {func(c net.Conn) { io.WriteString(c, "SSH-2.0-x\r\n"+strings.Repeat("garbage ", 9000)) }, gat.Permanent, nil, 0},
+		"then silent":  {func(c net.Conn) { io.WriteString(c, "SSH-2.0-x\r\n") }, gat.Transient, ssh.ErrTimeout, 10 * time.Second},
+		"closes":       {func(c net.Conn) { c.Close() }, gat.Transient, ssh.ErrClosedInHandshake, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var wg sync.WaitGroup // ends with the connection
+				var wg sync.WaitGroup // the goroutines exit when the connection is closed
 				_, tg := setup(t, "h")
 				tg.Dial = func(context.Context, string, string) (net.Conn, error) {
 					a, b := memPipe()
@@ -476,7 +477,12 @@ func TestGreeting(t *testing.T) {
 					return a, nil
 				}
 				began := time.Now()
-				refused(t, ssh.Backend{}, tg, c.class, c.says)
+				err := refused(t, ssh.Backend{}, tg, c.class)
+				if c.cause != nil {
+					wantIs(t, err, c.cause)
+				} else {
+					checkMessage(t, "", err)
+				}
 				if d := time.Since(began); d != c.after {
 					t.Errorf("took %v, want %v", d, c.after)
 				}
@@ -486,7 +492,7 @@ func TestGreeting(t *testing.T) {
 	}
 }
 
-// stallable is a connection whose reader can be held up.
+// stallable is a connection whose reads can be made to block until it is closed.
 type stallable struct {
 	net.Conn
 	stalled atomic.Bool
@@ -524,23 +530,24 @@ func TestKeepAlive(t *testing.T) {
 		}
 		l := login(t, ssh.Backend{}, tg)
 		defer l.Close()
-		advance(10 * time.Minute) // quiet, but the server answers
+		advance(10 * time.Minute) // the login is idle, but the server answers keepalives
 		select {
 		case <-l.Done():
-			t.Fatalf("a quiet login died: %v", l.Err())
+			t.Fatalf("an idle login failed: %v", l.Err())
 		default:
 		}
 		began := time.Now()
 		conn.stalled.Store(true)
 		<-l.Done()
 		if d := time.Since(began); d < 45*time.Second || d > 75*time.Second {
-			t.Errorf("a stalled connection was given up after %v", d)
+			t.Errorf("a stalled connection was detected after %v, want 45 to 75 s", d)
 		}
-		if err := l.Err(); err == nil || !strings.Contains(err.Error(), "dead") || gat.ClassOf(err) != gat.Transient {
-			t.Errorf("Err is %v", err)
+		const silence = "45s" // three keepalive intervals
+		if err := l.Err(); gat.ClassOf(err) != gat.Transient || !strings.Contains(err.Error(), silence) {
+			t.Errorf("Err() = %v, want an error of class Transient that contains %s", err, silence)
 		}
-		if _, err := l.Status(t.Context(), "1.1.a"); err == nil || !strings.Contains(err.Error(), "dead") {
-			t.Errorf("status over a dead login: %v", err)
+		if _, err := l.Status(t.Context(), "1.1.a"); err == nil || !strings.Contains(err.Error(), silence) {
+			t.Errorf("Status on a failed login returned %v, want the login's error", err)
 		}
 	})
 }
@@ -550,7 +557,7 @@ func TestJump(t *testing.T) {
 	last, tg := setup(t, "last.inner:2222")
 	mid := &server{name: "mid", hostKeys: []gossh.Signer{newKey(t, "ecdsa")}, routes: map[string]*server{"last.inner:2222": last}}
 	first := &server{name: "first", hostKeys: []gossh.Signer{newKey(t, "rsa")}, routes: map[string]*server{"mid:22": mid}}
-	know(t, tg.Home, first, mid)
+	addKnownHosts(t, tg.Home, first, mid)
 	tg = target(t, "ssh://me@last.inner:2222?jump=you@first,mid", tg.Home, first)
 	l := login(t, ssh.Backend{}, tg)
 	if out, _, _ := gattest.Output(t, l, "echo", "hello"); out != "hello\n" {
@@ -564,11 +571,11 @@ func TestJump(t *testing.T) {
 	l.Close()
 
 	tg.URL.RawQuery = "jump=first,nowhere"
-	refused(t, ssh.Backend{}, tg, gat.NotFound, "nowhere", "through", "first")
+	refused(t, ssh.Backend{}, tg, gat.NotFound, "nowhere", "first")
 	first.routes = nil
 	tg.URL.RawQuery = "jump=first,mid"
 	if err := refused(t, ssh.Backend{}, tg, gat.Denied, "AllowTcpForwarding"); !errors.Is(err, gat.ErrForwarding) {
-		t.Errorf("%v is no ErrForwarding", err)
+		t.Errorf("got %v, want ErrForwarding", err)
 	}
 }
 
@@ -580,12 +587,12 @@ func TestInner(t *testing.T) {
 	if _, err := l.Inner(t.Context(), "inner", nil); !errors.Is(err, gat.ErrForwarding) || gat.ClassOf(err) != gat.Denied {
 		t.Errorf("a host that forbids forwarding: %v", err)
 	}
-	// By a connection of the caller's, the inner host is still known by its own name.
+	// If the caller dials the connection, the host key is still looked up under the inner host's name.
 	dial := func(_ context.Context, _, addr string) (net.Conn, error) { return inner.connect(), nil }
-	if _, err := l.Inner(t.Context(), "inner", dial); err == nil || !strings.Contains(err.Error(), "host key of inner:22 is unknown") {
+	if _, err := l.Inner(t.Context(), "inner", dial); !ssh.IsUnknownHost(err) || !strings.Contains(err.Error(), "inner:22") {
 		t.Errorf("an unknown inner host: %v", err)
 	}
-	know(t, tg.Home, inner)
+	addKnownHosts(t, tg.Home, inner)
 	l = login(t, ssh.Backend{}, tg).(gat.Inward)
 	in, err := l.Inner(t.Context(), "inner", dial)
 	if err != nil {
@@ -599,11 +606,11 @@ func TestInner(t *testing.T) {
 		t.Errorf("output %q", out)
 	}
 	if _, err := l.Inner(t.Context(), "bad host", nil); gat.ClassOf(err) != gat.Invalid {
-		t.Errorf("a bad name: %v", err)
+		t.Errorf("an invalid host name: %v", err)
 	}
 }
 
-// advance lets d pass on the fake clock of a synctest bubble.
+// advance advances the fake clock of a synctest bubble by d.
 func advance(d time.Duration) {
 	time.Sleep(d) //nolint:forbidigo // no real time passes
 }

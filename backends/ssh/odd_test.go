@@ -10,15 +10,15 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
-// oddHosts lack what most have, or have another. Whole runs meet many more: see
-// package launcher.
+// oddHosts lack common programs or have unusual ones. The end-to-end tests of the launcher cover many more
+// such hosts.
 var oddHosts = []testbed.Oddity{
 	{Name: "busyboxassh", Setup: "ln -sf busybox /bin/sh"},
 	{Name: "bare", Setup: "rm -f /usr/bin/setsid /usr/bin/perl*\nsed -i /Subsystem/d /etc/ssh/sshd_config"},
 	{Name: "onesession", SSHD: "MaxSessions 1\n"},
 }
 
-// TestOddHosts runs the suite on each of them.
+// TestOddHosts runs the conformance suite on each of oddHosts.
 func TestOddHosts(t *testing.T) {
 	t.Parallel()
 	net := testbed.OddHosts(t, oddHosts...)

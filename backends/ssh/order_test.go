@@ -3,12 +3,14 @@
 package ssh_test
 
 import (
+	"bytes"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,7 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/ssh"
 )
 
-// listen has the server listen on this machine.
+// listen makes the server listen on a TCP port of this machine, and returns its address.
 func (s *server) listen(t *testing.T) (addr string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -28,7 +30,7 @@ func (s *server) listen(t *testing.T) (addr string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { ln.Close() })
-	go func() { // ends with the listener
+	go func() { // exits when the listener is closed
 		for {
 			c, err := ln.Accept()
 			if err != nil {
@@ -40,31 +42,30 @@ func (s *server) listen(t *testing.T) (addr string) {
 	return ln.Addr().String()
 }
 
-// bySSH has the installed ssh log in to h, by the configuration in a home, and returns why
-// it cannot.
-func bySSH(t *testing.T, program, home string) string {
+// failWithOpenSSH makes the installed ssh log in to h with the configuration in home. The login must fail. failWithOpenSSH
+// returns ssh's output.
+func failWithOpenSSH(t *testing.T, program, home string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program, "-F", filepath.Join(home, ".ssh", "config"), "-o", "BatchMode=yes", "-o", "PreferredAuthentications=publickey", "-T", "me@h", "true")
 	cmd.WaitDelay = 10 * time.Second
 	out, err := cmd.CombinedOutput()
 	if err == nil {
-		t.Fatal("ssh logged in")
+		t.Fatal("ssh logged in, but must fail")
 	}
 	return string(out)
 }
 
-// TestOrderAsSSH compares the keys that a server is offered with those that the
-// installed ssh offers it, one by one.
-func TestOrderAsSSH(t *testing.T) {
+// The backend offers the same keys, in the same order, as the installed ssh.
+func TestKeyOrderMatchesOpenSSH(t *testing.T) {
 	t.Parallel()
 	program, err := exec.LookPath("ssh")
 	if err != nil {
-		t.Skip("there is no ssh in PATH")
+		t.Skip("ssh is not installed")
 	}
 	ca := newKey(t, "ed25519")
 	home := newHome(t)
 	at := func(name string) string { return filepath.Join(home, ".ssh", name) }
-	names := map[string]string{} // of keys, by fingerprint
+	names := map[string]string{} // key names by fingerprint
 	raws := map[string]any{}
 	ring := agent.NewKeyring()
 	for _, name := range []string{"held", "both", "certified", "loose", "file", "other"} {
@@ -89,26 +90,26 @@ func TestOrderAsSSH(t *testing.T) {
 	socket := serveAgent(t, func(c net.Conn) { agent.ServeAgent(ring, c); c.Close() })
 
 	for name, lines := range map[string][]string{
-		"configured":             {"IdentityFile FILE", "IdentityFile BOTH"},
-		"one of the agent's":     {"IdentityFile FILE", "IdentityFile BOTH", "IdentitiesOnly yes"},
-		"public half":            {"IdentityFile LOOSE.pub", "IdentityFile FILE", "IdentitiesOnly yes"},
-		"certificate beside":     {"IdentityFile CERTIFIED", "IdentityFile OTHER"},
-		"certificates":           {"IdentityFile FILE", "CertificateFile FOR-FILE.pub", "CertificateFile FOR-HELD.pub"},
-		"certificates only":      {"IdentityFile FILE", "CertificateFile FOR-FILE.pub", "IdentitiesOnly yes"},
-		"certificates turn off":  {"IdentityFile CERTIFIED", "IdentityFile FILE", "CertificateFile FOR-FILE.pub", "IdentitiesOnly yes"},
-		"no agent":               {"IdentityAgent none", "IdentityFile CERTIFIED", "IdentityFile BOTH"},
-		"none":                   {"IdentityFile none"},
-		"not there":              {"IdentityFile NOWHERE", "IdentityFile OTHER", "IdentitiesOnly yes"},
-		"twice":                  {"IdentityFile OTHER", "IdentityFile OTHER", "IdentitiesOnly yes"},
-		"the agent's and others": {"IdentityFile OTHER", "IdentityFile BOTH", "IdentityFile FILE"},
+		"configured":                  {"IdentityFile FILE", "IdentityFile BOTH"},
+		"only a configured agent key": {"IdentityFile FILE", "IdentityFile BOTH", "IdentitiesOnly yes"},
+		"public key file":             {"IdentityFile LOOSE.pub", "IdentityFile FILE", "IdentitiesOnly yes"},
+		"certificate next to the key": {"IdentityFile CERTIFIED", "IdentityFile OTHER"},
+		"certificates":                {"IdentityFile FILE", "CertificateFile FOR-FILE.pub", "CertificateFile FOR-HELD.pub"},
+		"certificates only":           {"IdentityFile FILE", "CertificateFile FOR-FILE.pub", "IdentitiesOnly yes"},
+		"CertificateFile disables the default certificate": {"IdentityFile CERTIFIED", "IdentityFile FILE", "CertificateFile FOR-FILE.pub", "IdentitiesOnly yes"},
+		"no agent":             {"IdentityAgent none", "IdentityFile CERTIFIED", "IdentityFile BOTH"},
+		"none":                 {"IdentityFile none"},
+		"missing file":         {"IdentityFile NOWHERE", "IdentityFile OTHER", "IdentitiesOnly yes"},
+		"twice":                {"IdentityFile OTHER", "IdentityFile OTHER", "IdentitiesOnly yes"},
+		"agent keys and files": {"IdentityFile OTHER", "IdentityFile BOTH", "IdentityFile FILE"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := &server{name: "h", hostKeys: []gossh.Signer{newKey(t, "ed25519")}, tries: 20}
-			s.takes(nobody)
+			s.accept(noKey)
 			addr := s.listen(t)
 			host, port, _ := net.SplitHostPort(addr)
-			// ssh finds ~ by the account and not by $HOME, so paths are whole.
+			// ssh expands ~ to the account's home directory and not to $HOME, so the paths are absolute.
 			text := strings.Join(lines, "\n") + "\n"
 			for _, name := range []string{"held", "both", "certified", "loose", "file", "other", "nowhere", "for-file", "for-held"} {
 				text = strings.ReplaceAll(text, " "+strings.ToUpper(name), " "+at(name))
@@ -122,36 +123,35 @@ func TestOrderAsSSH(t *testing.T) {
 				for _, fp := range s.state().offered {
 					list = append(list, names[fp])
 				}
-				s.takes(nobody)
+				s.accept(noKey)
 				return list
 			}
-			if out := bySSH(t, program, dir); !strings.Contains(out, "denied") {
-				t.Fatalf("ssh says %s", out)
+			if out := failWithOpenSSH(t, program, dir); !strings.Contains(out, "denied") {
+				t.Fatalf("unexpected output of ssh: %s", out)
 			}
 			want := offered()
 			tg := target(t, "ssh://me@h", dir)
 			tg.Dial = nil
 			if l, err := (ssh.Backend{}).Open(t.Context(), tg); err == nil {
 				l.Close()
-				t.Fatal("logged in")
+				t.Fatal("the login succeeded, but must fail")
 			}
 			if diff := cmp.Diff(want, offered()); diff != "" {
 				t.Errorf("keys offered (-ssh +ours):\n%s", diff)
 			}
 			if slices.Contains(want, "") {
-				t.Errorf("ssh offers a key that is none of the test's: %q", want)
+				t.Errorf("ssh offered a key that this test did not create: %q", want)
 			}
 		})
 	}
 }
 
-// TestTrustAsSSH compares which host keys are trusted with what the installed ssh
-// makes of the same files.
-func TestTrustAsSSH(t *testing.T) {
+// The backend trusts the same host keys as the installed ssh, given the same files.
+func TestHostKeyTrustMatchesOpenSSH(t *testing.T) {
 	t.Parallel()
 	program, err := exec.LookPath("ssh")
 	if err != nil {
-		t.Skip("there is no ssh in PATH")
+		t.Skip("ssh is not installed")
 	}
 	ca, key, other, rs := newKey(t, "ed25519"), newKey(t, "ed25519"), newKey(t, "ed25519"), newKey(t, "rsa")
 	line := func(marker, name string, k gossh.Signer) string {
@@ -159,47 +159,55 @@ func TestTrustAsSSH(t *testing.T) {
 	}
 	good := hostCert(t, key, ca, nil)
 	stale := hostCert(t, key, ca, func(c *gossh.Certificate) { c.ValidBefore = 1 })
-	strange := hostCert(t, key, ca, func(c *gossh.Certificate) { c.ValidPrincipals = []string{"g"} })
-	nobodys := hostCert(t, key, ca, func(c *gossh.Certificate) { c.ValidPrincipals = nil })
+	wrongName := hostCert(t, key, ca, func(c *gossh.Certificate) { c.ValidPrincipals = []string{"g"} })
+	noPrincipals := hostCert(t, key, ca, func(c *gossh.Certificate) { c.ValidPrincipals = nil })
 	foreign := hostCert(t, key, other, nil)
 	hashed := knownhosts.HashHostname("h")
 	for name, c := range map[string]struct {
 		shows []gossh.Signer
 		known []string
-		alias string // "none" for the address
+		alias string // "none" means no HostKeyAlias, so keys are looked up by address
 	}{
-		"known":                    {[]gossh.Signer{key}, []string{line("", "h", key)}, ""},
-		"unknown":                  {[]gossh.Signer{key}, []string{line("", "g", key)}, ""},
-		"changed":                  {[]gossh.Signer{key}, []string{line("", "h", other)}, ""},
-		"one of two":               {[]gossh.Signer{key}, []string{line("", "h", other), line("", "h", key)}, ""},
-		"another kind":             {[]gossh.Signer{rs, key}, []string{line("", "h", rs)}, ""},
-		"only another kind":        {[]gossh.Signer{key}, []string{line("", "h", rs)}, ""},
-		"hashed":                   {[]gossh.Signer{key}, []string{line("", hashed, key)}, ""},
-		"hashed and changed":       {[]gossh.Signer{key}, []string{line("", hashed, other)}, ""},
-		"pattern":                  {[]gossh.Signer{key}, []string{line("", "g,?", key)}, ""},
-		"excluded":                 {[]gossh.Signer{key}, []string{line("", "*,!h", key)}, ""},
-		"revoked":                  {[]gossh.Signer{key}, []string{line("", "h", key), line("@revoked", "*", key)}, ""},
-		"mistaken lines":           {[]gossh.Signer{key}, []string{"# x", "", "h", "h ssh-ed25519 AAAA", "@what h ssh-ed25519 AAAA", line("", "h", key)}, ""},
-		"by the host, not port":    {[]gossh.Signer{key}, []string{line("", "127.0.0.1", key)}, "none"},
-		"changed by the host":      {[]gossh.Signer{key}, []string{line("", "127.0.0.1", other)}, "none"},
-		"certificate":              {[]gossh.Signer{key, good}, []string{line("@cert-authority", "h", ca)}, ""},
-		"certificate by pattern":   {[]gossh.Signer{key, good}, []string{line("@cert-authority", "*", ca)}, ""},
-		"certificate of another":   {[]gossh.Signer{key, foreign}, []string{line("@cert-authority", "h", ca)}, ""},
-		"certificate for another":  {[]gossh.Signer{key, strange}, []string{line("@cert-authority", "h", ca)}, ""},
-		"certificate for nobody":   {[]gossh.Signer{key, nobodys}, []string{line("@cert-authority", "h", ca)}, ""},
-		"stale certificate":        {[]gossh.Signer{key, stale}, []string{line("@cert-authority", "h", ca)}, ""},
-		"stale, key known":         {[]gossh.Signer{key, stale}, []string{line("@cert-authority", "h", ca), line("", "h", key)}, ""},
-		"stale, key changed":       {[]gossh.Signer{key, stale}, []string{line("@cert-authority", "h", ca), line("", "h", other)}, ""},
-		"revoked authority":        {[]gossh.Signer{key, good}, []string{line("@cert-authority", "h", ca), line("@revoked", "h", ca)}, ""},
-		"revoked certified key":    {[]gossh.Signer{key, good}, []string{line("@cert-authority", "h", ca), line("@revoked", "h", key)}, ""},
-		"no certificate":           {[]gossh.Signer{key}, []string{line("@cert-authority", "h", ca)}, ""},
-		"the authority as a key":   {[]gossh.Signer{ca}, []string{line("@cert-authority", "h", ca)}, ""},
-		"certificate, other's key": {[]gossh.Signer{key, good}, []string{line("@cert-authority", "g", ca), line("", "h", key)}, ""},
+		"known":                                {[]gossh.Signer{key}, []string{line("", "h", key)}, ""},
+		"unknown":                              {[]gossh.Signer{key}, []string{line("", "g", key)}, ""},
+		"changed":                              {[]gossh.Signer{key}, []string{line("", "h", other)}, ""},
+		"one of two":                           {[]gossh.Signer{key}, []string{line("", "h", other), line("", "h", key)}, ""},
+		"another key type":                     {[]gossh.Signer{rs, key}, []string{line("", "h", rs)}, ""},
+		"only another key type":                {[]gossh.Signer{key}, []string{line("", "h", rs)}, ""},
+		"hashed":                               {[]gossh.Signer{key}, []string{line("", hashed, key)}, ""},
+		"hashed and changed":                   {[]gossh.Signer{key}, []string{line("", hashed, other)}, ""},
+		"pattern":                              {[]gossh.Signer{key}, []string{line("", "g,?", key)}, ""},
+		"excluded":                             {[]gossh.Signer{key}, []string{line("", "*,!h", key)}, ""},
+		"revoked":                              {[]gossh.Signer{key}, []string{line("", "h", key), line("@revoked", "*", key)}, ""},
+		"invalid lines":                        {[]gossh.Signer{key}, []string{"# x", "", "h", "h ssh-ed25519 AAAA", "@what h ssh-ed25519 AAAA", line("", "h", key)}, ""},
+		"entry without the port":               {[]gossh.Signer{key}, []string{line("", "127.0.0.1", key)}, "none"},
+		"changed entry without the port":       {[]gossh.Signer{key}, []string{line("", "127.0.0.1", other)}, "none"},
+		"certificate":                          {[]gossh.Signer{key, good}, []string{line("@cert-authority", "h", ca)}, ""},
+		"certificate by pattern":               {[]gossh.Signer{key, good}, []string{line("@cert-authority", "*", ca)}, ""},
+		"certificate from another authority":   {[]gossh.Signer{key, foreign}, []string{line("@cert-authority", "h", ca)}, ""},
+		"certificate for another host":         {[]gossh.Signer{key, wrongName}, []string{line("@cert-authority", "h", ca)}, ""},
+		"certificate without principals":       {[]gossh.Signer{key, noPrincipals}, []string{line("@cert-authority", "h", ca)}, ""},
+		"expired certificate":                  {[]gossh.Signer{key, stale}, []string{line("@cert-authority", "h", ca)}, ""},
+		"expired certificate, key known":       {[]gossh.Signer{key, stale}, []string{line("@cert-authority", "h", ca), line("", "h", key)}, ""},
+		"expired certificate, key changed":     {[]gossh.Signer{key, stale}, []string{line("@cert-authority", "h", ca), line("", "h", other)}, ""},
+		"revoked authority":                    {[]gossh.Signer{key, good}, []string{line("@cert-authority", "h", ca), line("@revoked", "h", ca)}, ""},
+		"revoked certified key":                {[]gossh.Signer{key, good}, []string{line("@cert-authority", "h", ca), line("@revoked", "h", key)}, ""},
+		"no certificate":                       {[]gossh.Signer{key}, []string{line("@cert-authority", "h", ca)}, ""},
+		"the authority as a key":               {[]gossh.Signer{ca}, []string{line("@cert-authority", "h", ca)}, ""},
+		"authority of another host, key known": {[]gossh.Signer{key, good}, []string{line("@cert-authority", "g", ca), line("", "h", key)}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			var authenticating atomic.Bool // a client starts to authenticate only if it trusts the host
 			s := &server{name: "h", hostKeys: c.shows}
-			s.takes(nobody)
+			s.auth = func(config *gossh.ServerConfig) {
+				config.AuthLogCallback = func(conn gossh.ConnMetadata, _ string, _ error) {
+					if bytes.Contains(conn.ClientVersion(), []byte("Zorilla")) {
+						authenticating.Store(true)
+					}
+				}
+			}
+			s.accept(noKey)
 			host, port, _ := net.SplitHostPort(s.listen(t))
 			dir := newHome(t)
 			alias := "HostKeyAlias h"
@@ -211,20 +219,21 @@ func TestTrustAsSSH(t *testing.T) {
 			for _, l := range c.known {
 				addLine(t, dir, l)
 			}
-			out := bySSH(t, program, dir)
+			out := failWithOpenSSH(t, program, dir)
 			trusts, fails := strings.Contains(out, "denied"), strings.Contains(out, "verification failed")
 			if trusts == fails {
-				t.Fatalf("ssh says %s", out)
+				t.Fatalf("unexpected output of ssh: %s", out)
 			}
 			tg := target(t, "ssh://me@h", dir)
 			tg.Dial = nil
 			l, err := ssh.Backend{}.Open(t.Context(), tg)
 			if err == nil {
 				l.Close()
-				t.Fatal("logged in")
+				t.Fatal("the login succeeded, but must fail")
 			}
-			if got := strings.Contains(err.Error(), "authenticate as me"); got != trusts {
-				t.Errorf("trusted: %v, ssh: %v\n%v\n%s", got, trusts, err, out)
+			got := authenticating.Load()
+			if got != trusts {
+				t.Errorf("the backend trusts the host: %v, ssh trusts it: %v\n%v\n%s", got, trusts, err, out)
 			}
 		})
 	}

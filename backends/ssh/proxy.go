@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	maxProxySaid = 4 << 10     // bytes retained from the end of a ProxyCommand's standard error
-	proxyEnd     = time.Second // time for a command whose connection broke to exit and print the reason
+	maxProxyStderr   = 4 << 10     // bytes retained from the end of a ProxyCommand's standard error
+	proxyExitTimeout = time.Second // time for a command whose connection broke to exit and print the reason
 )
 
 // A proxyConn is a connection over the standard input and output of the user's ProxyCommand. The command
@@ -29,9 +29,9 @@ type proxyConn struct {
 	once    sync.Once
 	ended   chan struct{} // closed when the command has exited
 
-	mu   sync.Mutex
-	said []byte
-	err  error // result of cmd.Wait; valid once ended is closed
+	mu     sync.Mutex
+	stderr []byte
+	err    error // result of cmd.Wait; valid once ended is closed
 }
 
 // startProxy starts a ProxyCommand as ssh does: with the user's shell, as `exec COMMAND`. This text, which
@@ -52,16 +52,16 @@ func startProxy(command string) (*proxyConn, error) {
 	}
 	p.Reader, p.cmd.Stdout = r, w
 	p.cmd.Stderr = (*proxyStderr)(p)
-	p.cmd.WaitDelay = proxyEnd
+	p.cmd.WaitDelay = proxyExitTimeout
 	err = p.cmd.Start()
 	w.Close()
 	if err != nil {
 		r.Close()
 		return fail(err)
 	}
-	go func() { // ends when the command is killed at the latest
+	go func() { // exits when the command is killed, at the latest
 		err := p.cmd.Wait()
-		killGroup(p.cmd) // its background processes
+		killGroup(p.cmd) // kills the command's background processes
 		p.mu.Lock()
 		p.err = err
 		close(p.ended)
@@ -88,22 +88,22 @@ func (p *proxyConn) Close() error {
 
 // failure returns the error for an SSH handshake that failed over the command's connection.
 func (p *proxyConn) failure(h *hop, timedOut bool, err error) error {
-	at := fmt.Sprintf("greet %s through its ProxyCommand `%s`", h.addr(), printable(p.command))
-	said := func() string {
+	at := fmt.Sprintf("SSH handshake with %s through the ProxyCommand `%s`", h.addr(), printable(p.command))
+	output := func() string {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if s := strings.Join(lines(string(p.said)), "; "); s != "" {
-			return ", and said: " + s
+		if s := strings.Join(lines(string(p.stderr)), "; "); s != "" {
+			return " (its output: " + s + ")"
 		}
 		return ""
 	}
 	if timedOut {
-		return problem(gat.Transient, "does the command end when it is typed in a terminal? It must not ask anything: it has no terminal",
-			fmt.Errorf("%s: no SSH greeting and key exchange within %v%s: %w", at, h.timeout, said(), errTimeout))
+		return problem(gat.Transient, "run the command yourself, and check that it connects without prompting: as a ProxyCommand it has no terminal",
+			fmt.Errorf("%s: the command did not complete the handshake within %v%s: %w", at, h.timeout, output(), errTimeout))
 	}
 	select {
 	case <-p.ended:
-	case <-time.After(proxyEnd):
+	case <-time.After(proxyExitTimeout):
 	}
 	p.mu.Lock()
 	end := p.err
@@ -111,26 +111,26 @@ func (p *proxyConn) failure(h *hop, timedOut bool, err error) error {
 	exit, ok := errors.AsType[*exec.ExitError](end)
 	switch {
 	case ok && exit.ExitCode() >= 0:
-		class, hint := gat.Transient, "type the command in a terminal to see more"
+		class, hint := gat.Transient, "run the command in a terminal to see the details"
 		if code := exit.ExitCode(); code == 126 || code == 127 {
-			class, hint = gat.Permanent, "is the command installed?"
+			class, hint = gat.Permanent, "check that the command is installed and executable"
 		}
-		return problem(class, hint, fmt.Errorf("%s: it ended with status %d%s: %w", at, exit.ExitCode(), said(), err))
+		return problem(class, hint, fmt.Errorf("%s: the command exited with status %d%s: %w", at, exit.ExitCode(), output(), err))
 	case broken(err) || errors.Is(err, os.ErrClosed):
-		return problem(gat.Transient, "type the command in a terminal to see more", fmt.Errorf("%s: it closed the connection%s: %w", at, said(), err))
+		return problem(gat.Transient, "run the command in a terminal to see the details", fmt.Errorf("%s: the command closed the connection%s: %w", at, output(), err))
 	}
-	return problem(gat.Permanent, "the command must connect to an SSH server and print nothing of its own", fmt.Errorf("%s: what answers is no SSH server%s: %w", at, said(), err))
+	return problem(gat.Permanent, "check that the command connects to an SSH server and prints nothing else to standard output", fmt.Errorf("%s: the command's response is not from an SSH server%s: %w", at, output(), err))
 }
 
-// proxyStderr keeps the end of what a ProxyCommand prints on standard error.
+// proxyStderr is a writer that retains the end of a ProxyCommand's standard error.
 type proxyStderr proxyConn
 
 func (p *proxyStderr) Write(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.said = append(p.said, b...)
-	if over := len(p.said) - maxProxySaid; over > 0 {
-		p.said = append(p.said[:0], p.said[over:]...)
+	p.stderr = append(p.stderr, b...)
+	if over := len(p.stderr) - maxProxyStderr; over > 0 {
+		p.stderr = append(p.stderr[:0], p.stderr[over:]...)
 	}
 	return len(b), nil
 }
@@ -138,7 +138,7 @@ func (p *proxyStderr) Write(b []byte) (int, error) {
 func (p *proxyConn) LocalAddr() net.Addr  { return proxyAddr{} }
 func (p *proxyConn) RemoteAddr() net.Addr { return proxyAddr{} }
 
-var errNoDeadlines = errors.New("a ProxyCommand has no deadlines")
+var errNoDeadlines = errors.New("a ProxyCommand connection does not support deadlines")
 
 func (p *proxyConn) SetDeadline(time.Time) error      { return errNoDeadlines }
 func (p *proxyConn) SetReadDeadline(time.Time) error  { return errNoDeadlines }

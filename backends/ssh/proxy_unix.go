@@ -22,4 +22,4 @@ func shellCommand(command string) *exec.Cmd {
 }
 
 // killGroup kills the process group of a started command.
-func killGroup(cmd *exec.Cmd) { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // it may have ended
+func killGroup(cmd *exec.Cmd) { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // the group may have exited

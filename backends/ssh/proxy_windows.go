@@ -20,4 +20,4 @@ func shellCommand(command string) *exec.Cmd {
 }
 
 // killGroup kills a started command. Its child processes are left to exit when their input ends.
-func killGroup(cmd *exec.Cmd) { _ = cmd.Process.Kill() } // it may have ended
+func killGroup(cmd *exec.Cmd) { _ = cmd.Process.Kill() } // the process may have exited

@@ -27,7 +27,8 @@ import (
 
 func TestExec(t *testing.T) {
 	t.Parallel()
-	// Every shell must read it the same way: no change here without the test below.
+	// Every login shell must parse this line in the same way. After a change, run TestLoginShells with all
+	// shells installed.
 	want := `exec /bin/sh -c 'eval "$(dd iflag=fullblock bs=1234 count=1 2>/dev/null || dd bs=1 count=1234 2>/dev/null)"'`
 	if got := shell.Exec(1234); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
@@ -36,7 +37,7 @@ func TestExec(t *testing.T) {
 
 var execForm = regexp.MustCompile(`^exec /bin/sh -c 'eval "\$\(dd iflag=fullblock bs=[0-9]+ count=1 2>/dev/null \|\| dd bs=1 count=[0-9]+ 2>/dev/null\)"'$`)
 
-// TestLoginShells runs a command through each login shell there is.
+// TestLoginShells runs a command through each installed login shell.
 func TestLoginShells(t *testing.T) {
 	t.Parallel()
 	var every []byte
@@ -65,19 +66,19 @@ func TestLoginShells(t *testing.T) {
 			}
 			for _, line := range s.state().lines {
 				if !execForm.MatchString(line) {
-					t.Errorf("executed %q", line)
+					t.Errorf("the login shell received the unexpected command line %q", line)
 				}
 			}
 		})
 	}
 }
 
-// noisy makes a login shell that does something before it does what it is told.
+// noisy returns a login shell that runs the script before, and then the requested command.
 func noisy(before string) func(string) []string {
 	return func(line string) []string { return []string{"/bin/sh", "-c", before + "\n" + line} }
 }
 
-func TestNoise(t *testing.T) {
+func TestStartupFileOutput(t *testing.T) {
 	t.Parallel()
 	for name, before := range map[string]string{
 		"text":       `echo welcome; echo stty: not a typewriter >&2; printf 'no newline'`,
@@ -104,13 +105,13 @@ func TestNoise(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer p.Close()
-			go func() { // ends with the process
+			go func() { // exits when the process exits
 				p.Stdin().Write(data)
 				p.Stdin().Close()
 			}()
 			out, err := io.ReadAll(p.Stdout())
 			if err != nil || !bytes.Equal(out, data) {
-				t.Errorf("%d bytes come back as %d others (%v)", len(data), len(out), err)
+				t.Errorf("sent %d bytes through cat, and received %d bytes that differ (%v)", len(data), len(out), err)
 			}
 			if code, err := p.Wait(); code != 0 || err != nil {
 				t.Errorf("status %d, %v", code, err)
@@ -119,15 +120,15 @@ func TestNoise(t *testing.T) {
 	}
 }
 
-func TestNoCommand(t *testing.T) {
+func TestCommandDoesNotStart(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		before string
-		says   []string
+		before  string
+		wantErr []string
 	}{
-		"endless noise":        {`while :; do echo 'noise noise noise noise noise noise noise noise noise noise'; done`, []string{"more than", "bashrc"}},
-		"endless noise on err": {`while :; do echo 'noise noise noise noise noise noise noise noise noise noise' >&2; done`, []string{"more than", "bashrc"}},
-		"no shell":             {`echo This account is not available.; exit 1`, []string{"not available", "login shell"}},
+		"endless noise":        {`while :; do echo 'noise noise noise noise noise noise noise noise noise noise'; done`, []string{"bashrc"}},
+		"endless noise on err": {`while :; do echo 'noise noise noise noise noise noise noise noise noise noise' >&2; done`, []string{"bashrc"}},
+		"no shell":             {`echo This account is not available.; exit 1`, []string{"This account is not available"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -135,9 +136,9 @@ func TestNoCommand(t *testing.T) {
 			s.shell = noisy(c.before)
 			l := login(t, ssh.Backend{}, tg)
 			_, err := l.(gat.Runner).Run(t.Context(), gat.Command{Argv: []string{"true"}})
-			for _, w := range c.says {
+			for _, w := range c.wantErr {
 				if err == nil || !strings.Contains(err.Error(), w) {
-					t.Errorf("%v, want %q", err, w)
+					t.Errorf("got error %v, want one that contains %q", err, w)
 				}
 			}
 		})
@@ -147,7 +148,7 @@ func TestNoCommand(t *testing.T) {
 		s, tg := setup(t, "h")
 		s.shell = noisy(`echo waiting for the quota server; exec sleep 1000`)
 		l := login(t, ssh.Backend{}, tg)
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // the shell must get to its first line
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // long enough for the shell to print its first line
 		defer cancel()
 		_, err := l.(gat.Runner).Run(ctx, gat.Command{Argv: []string{"true"}})
 		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "quota server") {
@@ -163,7 +164,7 @@ func TestNoCommand(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 	})
-	t.Run("cut off", func(t *testing.T) { // as by a connection that breaks, before the login knows
+	t.Run("session dropped", func(t *testing.T) { // a broken connection looks like this before the login detects it
 		t.Parallel()
 		s, tg := setup(t, "h")
 		s.drops = true
@@ -183,17 +184,17 @@ func TestNoCommand(t *testing.T) {
 	})
 }
 
-// A server that passes no signals on: the command is killed by its number.
+// If the server does not forward signals, Close kills the command by its PID.
 func TestCloseKillsWithoutSignals(t *testing.T) {
 	t.Parallel()
-	t.Run("process", func(t *testing.T) { testDeaf(t, func(_ gat.Login, p gat.Process) { p.Close() }) })
-	t.Run("login", func(t *testing.T) { testDeaf(t, func(l gat.Login, _ gat.Process) { l.Close() }) })
+	t.Run("process", func(t *testing.T) { testWithoutSignals(t, func(_ gat.Login, p gat.Process) { p.Close() }) })
+	t.Run("login", func(t *testing.T) { testWithoutSignals(t, func(l gat.Login, _ gat.Process) { l.Close() }) })
 }
 
-func testDeaf(t *testing.T, closeIt func(gat.Login, gat.Process)) {
+func testWithoutSignals(t *testing.T, closeIt func(gat.Login, gat.Process)) {
 	t.Parallel()
 	s, tg := setup(t, "h")
-	s.deaf = true
+	s.noSignals = true
 	l := login(t, ssh.Backend{}, tg)
 	fifo := filepath.Join(t.TempDir(), "alive")
 	if out, errs, code := gattest.Output(t, l, "mkfifo", fifo); code != 0 {
@@ -203,22 +204,22 @@ func testDeaf(t *testing.T, closeIt func(gat.Login, gat.Process)) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, err := os.Open(fifo) // when the command opens it too
+	f, err := os.Open(fifo) // blocks until the command opens the FIFO
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
 	closeIt(l, p)
 	if code, err := p.Wait(); err == nil {
-		t.Errorf("a closed process ended with %d and no error", code)
+		t.Errorf("Wait on a closed process returned %d and no error", code)
 	}
 	f.SetReadDeadline(time.Now().Add(20 * time.Second))
 	if _, err := f.Read(make([]byte, 1)); err != io.EOF {
-		t.Errorf("the command's children live on: %v", err)
+		t.Errorf("the command's child processes still run: %v", err)
 	}
 }
 
-func TestSessions(t *testing.T) {
+func TestSessionLimit(t *testing.T) {
 	t.Parallel()
 	hold := func(t *testing.T, l gat.Login) gat.Process {
 		t.Helper()
@@ -229,7 +230,7 @@ func TestSessions(t *testing.T) {
 		t.Cleanup(func() { p.Close() })
 		return p
 	}
-	t.Run("ours", func(t *testing.T) {
+	t.Run("client limit", func(t *testing.T) {
 		t.Parallel()
 		_, tg := setup(t, "h")
 		l := login(t, ssh.Backend{Limits: shell.Limits{Sessions: 2}}, tg)
@@ -237,15 +238,15 @@ func TestSessions(t *testing.T) {
 		hold(t, l)
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		if _, err := l.(gat.Runner).Run(ctx, gat.Command{Argv: []string{"true"}}); err == nil || !strings.Contains(err.Error(), "all 2 sessions") || gat.ClassOf(err) != gat.Transient {
+		if _, err := l.(gat.Runner).Run(ctx, gat.Command{Argv: []string{"true"}}); err == nil || !strings.Contains(err.Error(), " 2 ") || gat.ClassOf(err) != gat.Transient {
 			t.Errorf("a third session: %v", err)
 		}
-		first.Stdin().Close() // makes room for one that waits
+		first.Stdin().Close() // frees a session for the next command
 		hold(t, l)
 	})
-	// A server that allows one session on a connection is given more connections,
-	// when it has to be.
-	t.Run("the server's", func(t *testing.T) {
+	// If the server allows one session per connection, the backend opens further connections, but only
+	// when needed.
+	t.Run("server limit", func(t *testing.T) {
 		t.Parallel()
 		s, tg := setup(t, "h")
 		s.sessions = 1
@@ -259,7 +260,7 @@ func TestSessions(t *testing.T) {
 			gattest.Output(t, l, "true")
 		}
 		if n := conns(); n != 1 {
-			t.Errorf("commands one after the other take %d connections", n)
+			t.Errorf("sequential commands used %d connections, want 1", n)
 		}
 		first, second := hold(t, l), hold(t, l)
 		for range 3 {
@@ -268,19 +269,19 @@ func TestSessions(t *testing.T) {
 			}
 		}
 		if n := conns(); n != 3 {
-			t.Errorf("three commands at once take %d connections", n)
+			t.Errorf("three concurrent commands used %d connections, want 3", n)
 		}
 		second.Stdin().Close()
 		if code, err := second.Wait(); code != 0 || err != nil {
-			t.Errorf("a command over a further connection ended with %d, %v", code, err)
+			t.Errorf("a command on a spare connection exited with %d, %v", code, err)
 		}
 		l.Close()
 		if _, err := first.Wait(); err == nil {
-			t.Error("a command outlives the login")
+			t.Error("a command survived the closing of its login")
 		}
 	})
-	// Nobody is asked for a password again for that.
-	t.Run("the server's, with a password", func(t *testing.T) {
+	// The user is not prompted for the password again to open a further connection.
+	t.Run("server limit with a password", func(t *testing.T) {
 		t.Parallel()
 		s, tg, u := asking(t, insteadOfKey(gossh.ServerAuthCallbacks{
 			PasswordCallback: func(gossh.ConnMetadata, []byte) (*gossh.Permissions, error) { return nil, nil }}), "sesame")
@@ -288,7 +289,7 @@ func TestSessions(t *testing.T) {
 		l := login(t, ssh.Backend{}, tg)
 		first := hold(t, l)
 		_, err := l.(gat.Runner).Run(t.Context(), gat.Command{Argv: []string{"true"}})
-		if err == nil || !strings.Contains(err.Error(), "MaxSessions may be 1") || gat.ClassOf(err) != gat.Transient {
+		if err == nil || !strings.Contains(err.Error(), "MaxSessions") || gat.ClassOf(err) != gat.Transient {
 			t.Errorf("a second session: %v", err)
 		}
 		if len(u.asked) != 1 {
@@ -301,10 +302,10 @@ func TestSessions(t *testing.T) {
 	})
 }
 
-// TestNothingBegins logs in to a host that takes commands and begins none, and does not end their
-// sessions either, as one does whose disks hang. Whatever is done there ends soon after its
-// context, and closing the login ends the rest.
-func TestNothingBegins(t *testing.T) {
+// TestHungHostRespectsContext uses a host that accepts commands, but neither starts them nor closes their sessions,
+// like a host whose disks hang. Every operation must return soon after its context ends, and closing the
+// login must release everything else.
+func TestHungHostRespectsContext(t *testing.T) {
 	t.Parallel()
 	s, tg := setup(t, "h")
 	s.stuck = true
@@ -329,7 +330,7 @@ func TestNothingBegins(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 			defer cancel()
 			if err := do(ctx); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("%s: error %v, want one that says that the time was up", name, err)
+				t.Errorf("%s: got error %v, want context.DeadlineExceeded", name, err)
 			}
 		})
 	}

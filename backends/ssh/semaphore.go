@@ -6,18 +6,17 @@ import (
 	"sync"
 )
 
-// mostGreeted is the maximum number of concurrent handshakes with one server. Servers drop new connections
+// maxHandshakes is the maximum number of concurrent handshakes with one server. Servers drop new connections
 // while many others have not yet authenticated. OpenSSH starts to drop about one in three when ten are
 // pending (MaxStartups 10:30:100).
-const mostGreeted = 4
+const maxHandshakes = 4
 
-// A semaphore bounds the logins that a session makes to one server at a time. It is
-// safe for concurrent use.
+// A semaphore limits a session's concurrent handshakes with one server. It is safe for concurrent use.
 type semaphore struct {
-	mu   sync.Mutex
-	room int
-	used int
-	left chan struct{} // closed and replaced at each release
+	mu       sync.Mutex
+	limit    int
+	used     int
+	released chan struct{} // closed and replaced at each release
 }
 
 // server returns the semaphore of a server.
@@ -26,22 +25,22 @@ func (s *Shared) server(addr string) *semaphore {
 	defer s.mu.Unlock()
 	d := s.servers[addr]
 	if d == nil {
-		d = &semaphore{room: mostGreeted, left: make(chan struct{})}
+		d = &semaphore{limit: maxHandshakes, released: make(chan struct{})}
 		s.servers[addr] = d
 	}
 	return d
 }
 
-// acquire waits until one more login may be made. The wait is done by pause, unless that is nil.
+// acquire waits until another handshake may start. If pause is not nil, the wait runs inside it.
 func (d *semaphore) acquire(ctx context.Context, pause func(context.Context, func())) error {
 	for {
 		d.mu.Lock()
-		if d.used < d.room {
+		if d.used < d.limit {
 			d.used++
 			d.mu.Unlock()
 			return nil
 		}
-		left := d.left
+		left := d.released
 		d.mu.Unlock()
 		wait := func() {
 			select {
@@ -55,7 +54,7 @@ func (d *semaphore) acquire(ctx context.Context, pause func(context.Context, fun
 			wait()
 		}
 		if ctx.Err() != nil {
-			return fmt.Errorf("wait for other logins: %w", context.Cause(ctx))
+			return fmt.Errorf("wait for other logins to the same server: %w", context.Cause(ctx))
 		}
 	}
 }
@@ -66,9 +65,9 @@ func (d *semaphore) release(hungUp bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if hungUp {
-		d.room = 1
+		d.limit = 1
 	}
 	d.used--
-	close(d.left)
-	d.left = make(chan struct{})
+	close(d.released)
+	d.released = make(chan struct{})
 }

@@ -14,15 +14,15 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// TestLoginsAtOnce has many logins to one server at once, which is greeted by few of them at a
-// time, and by one when it has hung up on somebody.
-func TestLoginsAtOnce(t *testing.T) {
+// Concurrent logins to one server perform only a few handshakes at a time. After the server has dropped a
+// connection, they perform one at a time.
+func TestConcurrentHandshakeLimit(t *testing.T) {
 	t.Parallel()
 	s, tg := setup(t, "h")
 	dial := tg.Dial
 	var mu sync.Mutex
 	var inside, most int
-	rude := true // hangs up on those who are not alone
+	dropsConcurrent := true // the server drops a connection while another handshake is in progress
 	s.auth = func(c *gossh.ServerConfig) {
 		c.AuthLogCallback = func(_ gossh.ConnMetadata, method string, err error) {
 			if method == "publickey" && err == nil {
@@ -36,7 +36,7 @@ func TestLoginsAtOnce(t *testing.T) {
 		conn, err := dial(ctx, network, addr)
 		mu.Lock()
 		defer mu.Unlock()
-		if rude && inside > 0 {
+		if dropsConcurrent && inside > 0 {
 			conn.Close()
 			return conn, err
 		}
@@ -66,13 +66,13 @@ func TestLoginsAtOnce(t *testing.T) {
 		return refused
 	}
 	if refused := all(); refused == 0 || refused > 8 {
-		t.Errorf("%d of 12 logins were refused; want the first few", refused)
+		t.Errorf("%d of 12 logins were refused, want 1 to 8", refused)
 	}
 	if refused := all(); refused > 0 {
-		t.Errorf("after that %d were refused; want none", refused)
+		t.Errorf("%d logins of the second round were refused, want none", refused)
 	}
-	rude, most, b.Shared = false, 0, ssh.NewShared()
+	dropsConcurrent, most, b.Shared = false, 0, ssh.NewShared()
 	if refused := all(); refused > 0 || most < 2 || most > 4 {
-		t.Errorf("at a polite server %d were refused and up to %d made at once; want 0 and 4", refused, most)
+		t.Errorf("a server without a limit refused %d logins and saw up to %d concurrent handshakes; want 0, and 2 to 4", refused, most)
 	}
 }

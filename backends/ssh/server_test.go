@@ -18,6 +18,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -29,38 +30,40 @@ import (
 	gossh "golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/knownhosts"
 
+	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/backends/ssh"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
+	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
-// server is an SSH server in this process. What it is asked to execute is
-// executed on this machine.
+// server is an SSH server in this process. It runs commands on this machine.
 type server struct {
-	name     string // host:port that it is reached by
-	hostKeys []gossh.Signer
-	allow    func(user string, key gossh.PublicKey) bool // nil means everybody
-	shell    func(line string) []string                  // nil means sh -c line
-	routes   map[string]*server                          // where direct-tcpip leads; nil forbids it
-	sessions int                                         // allowed at once on a connection; 0 means all
-	deaf     bool                                        // passes no signals on
-	noExec   bool                                        // refuses to execute anything
-	stuck    bool                                        // takes what it is to execute, begins nothing and ends no session
-	drops    bool                                        // ends a session without a word when it has got its script
-	sftp     string                                      // "", "none" or noise before it
-	tries    int                                         // of a login; 0 means 6
-	old      bool                                        // knows only what was common in 2010
-	auth     func(*gossh.ServerConfig)                   // changes how clients authenticate, nil for not at all
+	name      string // the server's address, as host or host:port
+	hostKeys  []gossh.Signer
+	allow     func(user string, key gossh.PublicKey) bool // nil accepts every key
+	shell     func(line string) []string                  // nil means sh -c line
+	routes    map[string]*server                          // destinations of direct-tcpip, by address; nil forbids forwarding
+	sessions  int                                         // maximum concurrent sessions per connection; 0 means no limit
+	noSignals bool                                        // does not forward signals
+	noExec    bool                                        // refuses all exec requests
+	stuck     bool                                        // accepts exec requests, but starts nothing and never closes the session
+	drops     bool                                        // closes a session without an exit status once the script arrives
+	sftp      string                                      // "" for normal sftp, "none" for no sftp, or text to send before the sftp protocol
+	tries     int                                         // maximum authentication attempts; 0 means 6
+	old       bool                                        // supports only algorithms that were common in 2010
+	auth      func(*gossh.ServerConfig)                   // changes the authentication settings; may be nil
 
 	mu      sync.Mutex
 	offered []string // fingerprints of the keys offered, in order
 	conns   int      // connections so far
-	user    string   // the last to authenticate
-	lines   []string // what was executed
+	user    string   // the user who last offered a key
+	lines   []string // the command lines received
 	hostAlg string   // host key algorithm of the last connection
 }
 
-// serve talks to one client. It returns when the connection ends.
+// serve serves one client. It returns when the connection is closed.
 func (s *server) serve(conn net.Conn) {
 	defer conn.Close()
 	s.mu.Lock()
@@ -152,16 +155,16 @@ func (s *server) serve(conn net.Conn) {
 	}
 }
 
-// connect returns a client's end of a new connection.
+// connect returns the client's end of a new in-memory connection to the server.
 func (s *server) connect() net.Conn {
 	a, b := memPipe()
-	go s.serve(b) // ends with the connection
+	go s.serve(b) // exits when the connection is closed
 	return a
 }
 
 func (s *server) session(ch gossh.Channel, reqs <-chan *gossh.Request) {
 	if s.stuck {
-		go io.Copy(io.Discard, ch) // ends with the connection
+		go io.Copy(io.Discard, ch) // exits when the connection is closed
 		for r := range reqs {
 			r.Reply(r.Type == "exec", nil)
 		}
@@ -192,7 +195,7 @@ func (s *server) session(ch gossh.Channel, reqs <-chan *gossh.Request) {
 			return
 		case r, ok := <-reqs:
 			if !ok {
-				if cmd != nil && !s.deaf {
+				if cmd != nil && !s.noSignals {
 					syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 				}
 				if cmd != nil {
@@ -229,16 +232,16 @@ func (s *server) session(ch gossh.Channel, reqs <-chan *gossh.Request) {
 				if err != nil {
 					return
 				}
-				go func() { // ends with the channel
+				go func() { // exits when the channel is closed
 					io.Copy(in, ch)
 					in.Close()
 				}()
 				go func() { ended <- cmd.Wait() }()
 			case "signal":
-				if cmd != nil && !s.deaf {
+				if cmd != nil && !s.noSignals {
 					syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 				}
-				r.Reply(cmd != nil && !s.deaf, nil)
+				r.Reply(cmd != nil && !s.noSignals, nil)
 			case "subsystem":
 				r.Reply(s.sftp != "none", nil)
 				if s.sftp == "none" {
@@ -246,7 +249,7 @@ func (s *server) session(ch gossh.Channel, reqs <-chan *gossh.Request) {
 				}
 				io.WriteString(ch, s.sftp)
 				if srv, err := sftp.NewServer(ch); err == nil {
-					go func() { // ends with the channel
+					go func() { // exits when the channel is closed
 						srv.Serve()
 						ch.Close()
 					}()
@@ -258,7 +261,7 @@ func (s *server) session(ch gossh.Channel, reqs <-chan *gossh.Request) {
 	}
 }
 
-// state is what a server has seen so far.
+// state is a snapshot of a server's records.
 type state struct {
 	offered []string
 	lines   []string
@@ -273,26 +276,27 @@ func (s *server) state() state {
 	return state{slices.Clone(s.offered), slices.Clone(s.lines), s.conns, s.user, s.hostAlg}
 }
 
-// takes sets which keys the server takes from now on.
-func (s *server) takes(allow func(user string, key gossh.PublicKey) bool) {
+// accept sets which keys the server accepts, and clears the record of offered keys.
+func (s *server) accept(allow func(user string, key gossh.PublicKey) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.allow, s.offered = allow, nil
 }
 
-func nobody(string, gossh.PublicKey) bool { return false }
+func noKey(string, gossh.PublicKey) bool { return false }
 
-// setup makes a server, a home that knows it and has a key, and a target.
+// setup returns a server and a target for it. The target's home directory has a key and lists the server
+// in known_hosts.
 func setup(t testing.TB, name string) (*server, gat.Target) {
 	t.Helper()
 	s := &server{name: name, hostKeys: []gossh.Signer{newKey(t, "ed25519")}}
 	home := newHome(t)
-	know(t, home, s)
+	addKnownHosts(t, home, s)
 	writeKey(t, home, "id_ed25519", newRawKey(t, "ed25519"), "")
 	return s, target(t, "ssh://me@"+name, home, s)
 }
 
-// target is where s is, reached through memory.
+// target returns a target for the URL text that connects to servers in memory.
 func target(t testing.TB, text, home string, servers ...*server) gat.Target {
 	t.Helper()
 	u, err := url.Parse(text)
@@ -330,13 +334,41 @@ func login(t testing.TB, b ssh.Backend, target gat.Target) gat.Login {
 	return l
 }
 
-// refused opens a login that must fail.
-func refused(t testing.TB, b ssh.Backend, target gat.Target, class gat.Class, says ...string) error {
+// refused checks that a login fails with an error of the class that contains all the substrings, and
+// returns that error.
+func refused(t testing.TB, b ssh.Backend, target gat.Target, class gat.Class, substrings ...string) error {
 	t.Helper()
 	if b.Agent == "" {
 		b.Agent = "none"
 	}
-	return gattest.Refused(t, b, target, class, says...)
+	return gattest.Refused(t, b, target, class, substrings...)
+}
+
+func wantIs(t testing.TB, err, want error) {
+	t.Helper()
+	if !errors.Is(err, want) {
+		t.Errorf("got error %v, want %v", err, want)
+	}
+}
+
+func wantUnknownHost(t testing.TB, err error) {
+	t.Helper()
+	if !ssh.IsUnknownHost(err) {
+		t.Errorf("got error %v, want the error for an unknown host key", err)
+	}
+}
+
+var fingerprintPattern = regexp.MustCompile(`SHA256:[A-Za-z0-9+/]{43}`)
+
+// checkMessage compares the cause and the hint of err with the golden file. Fingerprints become $KEY.
+func checkMessage(t testing.TB, label string, err error, oldnew ...string) {
+	t.Helper()
+	text := fmt.Sprint(err)
+	if e, ok := errors.AsType[*gat.Error](err); ok {
+		text = hint.Add(e.Err.Error(), e.Hint)
+	}
+	text = fingerprintPattern.ReplaceAllLiteralString(text, "$KEY")
+	golden.Check(t, label, text, append(oldnew, shell.HintExpired, "$HINT_EXPIRED")...)
 }
 
 func newHome(t testing.TB) string {
@@ -348,8 +380,8 @@ func newHome(t testing.TB) string {
 	return home
 }
 
-// know adds the keys of servers to a home's known_hosts.
-func know(t testing.TB, home string, servers ...*server) {
+// addKnownHosts adds the servers' host keys to the known_hosts file in home.
+func addKnownHosts(t testing.TB, home string, servers ...*server) {
 	t.Helper()
 	for _, s := range servers {
 		for _, k := range s.hostKeys {
@@ -399,7 +431,7 @@ func signerOf(t testing.TB, raw any) gossh.Signer {
 	return s
 }
 
-// writeKey writes a key file into a home and returns the key's fingerprint.
+// writeKey writes a key file to home/.ssh and returns the key's fingerprint.
 func writeKey(t testing.TB, home, name string, raw any, passphrase string) string {
 	t.Helper()
 	block, err := gossh.MarshalPrivateKey(raw, "test")
@@ -413,8 +445,8 @@ func writeKey(t testing.TB, home, name string, raw any, passphrase string) strin
 	return gossh.FingerprintSHA256(signerOf(t, raw).PublicKey())
 }
 
-// memPipe is a connection in memory whose ends have buffers, for both sides of
-// SSH speak first.
+// memPipe returns a buffered in-memory connection. net.Pipe would deadlock, because both sides of SSH
+// write first.
 func memPipe() (net.Conn, net.Conn) {
 	ab, ba := newQueue(), newQueue()
 	return &memConn{ba, ab}, &memConn{ab, ba}

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// refusalTime is how long the result of a failed or declined prompt is cached. Other logins that need the
+// refusalCacheTime is how long the result of a failed or declined prompt is cached. Other logins that need the
 // same answer get that result and do not prompt again.
-const refusalTime = time.Minute
+const refusalCacheTime = time.Minute
 
 // Shared is the state that the logins of one session share across all sites. It holds the keys that the
 // user has unlocked and the user's decisions on host keys, so that the user is asked about each only once.
@@ -27,7 +27,8 @@ func NewShared() *Shared {
 	return &Shared{keys: make(map[string]*key), hosts: make(map[string]*decision), servers: make(map[string]*semaphore)}
 }
 
-// locked returns the key of an encrypted file, the same one for all logins.
+// locked returns the shared key for an encrypted file. It calls read only for the first login that uses
+// the file.
 func (s *Shared) locked(path string, text []byte, read func() *key) *key {
 	sum := sha256.Sum256(text)
 	id := string(sum[:]) + path
@@ -69,7 +70,7 @@ func newMutex() mutex { return make(mutex, 1) }
 
 // lock waits for the mutex until ctx ends. The wait counts as waiting for the user, so timeouts are
 // paused.
-func (t mutex) lock(ctx context.Context, clock *alarm, pause func(context.Context, func())) error {
+func (t mutex) lock(ctx context.Context, clock *stepTimer, pause func(context.Context, func())) error {
 	select {
 	case t <- struct{}{}:
 		return nil

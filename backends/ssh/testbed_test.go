@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -27,7 +28,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }
 
-// farmHome makes a home whose .ssh has the farm's key and known hosts.
+// farmHome creates a home directory with the farm's key and known_hosts file.
 func farmHome(t testing.TB, f *testbed.Farm) string {
 	t.Helper()
 	home := t.TempDir()
@@ -35,7 +36,7 @@ func farmHome(t testing.TB, f *testbed.Farm) string {
 	return home
 }
 
-// farmTarget is a target for a host of the farm, as its user.
+// farmTarget returns a target that logs in to a host of the farm as that host's user.
 func farmTarget(t testing.TB, f *testbed.Farm, h *testbed.Host, home string) gat.Target {
 	return gat.Target{
 		Site: "test",
@@ -109,9 +110,9 @@ func TestFarmForbidsForwarding(t *testing.T) {
 	l := open(t, farmTarget(t, f, f.NoForward, farmHome(t, f)))
 	_, err := l.(gat.Inward).Inner(t.Context(), f.Inner3.Addr, nil)
 	if !errors.Is(err, gat.ErrForwarding) {
-		t.Fatalf("%v is no ErrForwarding", err)
+		t.Fatalf("got %v, want ErrForwarding", err)
 	}
-	// A command at the host makes the connection instead.
+	// A relay command on the host makes the connection instead.
 	dial := gattest.Relay(l)
 	in, err := l.(gat.Inward).Inner(t.Context(), f.Inner3.Addr, dial)
 	if err != nil {
@@ -128,12 +129,12 @@ func TestFarmDenied(t *testing.T) {
 	t.Run("wrong key", func(t *testing.T) {
 		home := farmHome(t, f)
 		fp := writeKey(t, home, "id_ed25519", newRawKey(t, "ed25519"), "")
-		refused(t, ssh.Backend{}, farmTarget(t, f, f.Plain, home), gat.Denied, "permission denied", fp)
+		refused(t, ssh.Backend{}, farmTarget(t, f, f.Plain, home), gat.Denied, fp)
 	})
 	t.Run("wrong user", func(t *testing.T) {
 		target := farmTarget(t, f, f.Plain, farmHome(t, f))
 		target.URL.User = url.User("mallory")
-		refused(t, ssh.Backend{}, target, gat.Denied, "mallory", "right user name")
+		refused(t, ssh.Backend{}, target, gat.Denied, "mallory", "authorized_keys")
 	})
 	t.Run("too many keys", func(t *testing.T) {
 		ring := agent.NewKeyring()
@@ -145,7 +146,7 @@ func TestFarmDenied(t *testing.T) {
 		path := serveAgent(t, func(c net.Conn) { agent.ServeAgent(ring, c); c.Close() })
 		home := farmHome(t, f)
 		target := farmTarget(t, f, f.Plain, home)
-		refused(t, ssh.Backend{Agent: path}, target, gat.Denied, "fewer keys", "?identity=", "IdentitiesOnly")
+		refused(t, ssh.Backend{Agent: path}, target, gat.Denied, "?identity=", "IdentitiesOnly")
 		target.URL.RawQuery = "identity=~/.ssh/id_ed25519"
 		login(t, ssh.Backend{Agent: path}, target)
 	})
@@ -155,16 +156,16 @@ func TestFarmDenied(t *testing.T) {
 			t.Fatal(err)
 		}
 		addLine(t, home, knownhosts.Line([]string{f.Plain.Addr}, newKey(t, "ed25519").PublicKey()))
-		refused(t, ssh.Backend{}, farmTarget(t, f, f.Plain, home), gat.Denied, "changed", "known_hosts:1", "ssh-keygen -f")
+		refused(t, ssh.Backend{}, farmTarget(t, f, f.Plain, home), gat.Denied, "known_hosts:1", "ssh-keygen -f")
 	})
 	t.Run("nothing listens", func(t *testing.T) {
 		target := farmTarget(t, f, f.Plain, farmHome(t, f))
 		target.URL.Host += ":23"
-		refused(t, ssh.Backend{}, target, gat.Transient, "connection refused", "is 23 the right port")
+		wantIs(t, refused(t, ssh.Backend{}, target, gat.Transient, ":23"), syscall.ECONNREFUSED)
 	})
 }
 
-func TestFarmCut(t *testing.T) {
+func TestFarmNetworkOutage(t *testing.T) {
 	f := testbed.SSH(t)
 	target := farmTarget(t, f, f.Plain, farmHome(t, f))
 	b := ssh.Backend{Limits: shell.Limits{KeepAlive: time.Second, Timeout: 4 * time.Second}}
@@ -183,18 +184,18 @@ func TestFarmCut(t *testing.T) {
 	select {
 	case <-l.Done():
 	case <-time.After(30 * time.Second):
-		t.Fatal("a cut connection goes unnoticed")
+		t.Fatal("the login did not detect the network outage")
 	}
 	if code, err := p.Wait(); code != -1 || gat.ClassOf(err) != gat.Transient {
-		t.Errorf("the process over the cut connection ended with %d, %v", code, err)
+		t.Errorf("Wait after the outage returned %d, %v; want -1 and a transient error", code, err)
 	}
-	refused(t, b, target, gat.Transient, "timed out", "22")
+	wantIs(t, refused(t, b, target, gat.Transient, ":22"), ssh.ErrTimeout)
 	if err := f.Plain.Restore(); err != nil {
 		t.Fatal(err)
 	}
 	l = login(t, ssh.Backend{}, target)
 	if all, err := l.Status(t.Context(), ids...); err != nil || all[0].State != gat.Running {
-		t.Errorf("after the cut the job is %v, %v", all, err)
+		t.Errorf("after the outage the job is %v, %v; want it to be running", all, err)
 	}
 	if err := l.Cancel(t.Context(), ids...); err != nil {
 		t.Error(err)
@@ -206,13 +207,13 @@ func TestFarmDiskFull(t *testing.T) {
 	f.Bastion.Scratch(t, "/full", 1<<20, false)
 	home := farmHome(t, f)
 	l := open(t, farmTarget(t, f, f.Bastion, home))
-	for _, mode := range []os.FileMode{0o644, 0o600} { // by sftp and by the shell
+	for _, mode := range []os.FileMode{0o644, 0o600} { // the first mode uses sftp, the second uses shell commands
 		err := l.(gat.Files).Put(t.Context(), "/full/file", mode, bytes.NewReader(make([]byte, 3<<20)))
 		if err == nil || gat.ClassOf(err) != gat.Permanent || !strings.Contains(err.Error(), "full") {
 			t.Errorf("mode %v: %v", mode, err)
 		}
 		if out, _, _ := gattest.Output(t, l, "ls", "-A", "/full"); out != "" {
-			t.Errorf("mode %v leaves %q", mode, out)
+			t.Errorf("mode %v: the failed Put left the files %q", mode, out)
 		}
 	}
 }

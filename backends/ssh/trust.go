@@ -25,7 +25,7 @@ type verifier struct {
 	c     *connector
 	h     *hop
 	ctx   context.Context
-	clock *alarm
+	clock *stepTimer
 	known *knownHosts
 
 	trusted bool
@@ -33,7 +33,7 @@ type verifier struct {
 	note    string // a remark for the user on how the key was accepted
 }
 
-func (c *connector) verifier(ctx context.Context, h *hop, clock *alarm) (*verifier, error) {
+func (c *connector) verifier(ctx context.Context, h *hop, clock *stepTimer) (*verifier, error) {
 	known, err := readKnownHosts(c.home, h.config)
 	if err != nil {
 		return nil, err
@@ -48,14 +48,14 @@ func (k *verifier) check(key gossh.PublicKey) error {
 		if cert, ok := key.(*gossh.Certificate); ok {
 			key = cert.Key
 		}
-		k.err = k.first(key, unknown, k.err)
+		k.err = k.checkUnknown(key, unknown, k.err)
 	}
 	k.trusted = k.err == nil
 	return k.err
 }
 
-// first decides about the key of an unknown host. The error refusal is returned if the key is rejected.
-func (k *verifier) first(key gossh.PublicKey, unknown *unknownHost, refusal error) error {
+// checkUnknown decides about the key of an unknown host. The error refusal is returned if the key is rejected.
+func (k *verifier) checkUnknown(key gossh.PublicKey, unknown *unknownHost, refusal error) error {
 	ask := k.c.target.Ask
 	strict := k.h.config.StrictHostKeyChecking
 	d := k.c.shared.host(k.h.name(), string(key.Marshal()))
@@ -74,12 +74,12 @@ func (k *verifier) first(key gossh.PublicKey, unknown *unknownHost, refusal erro
 		return nil
 	case strict == sshconfig.Yes, strict == sshconfig.Ask && ask == nil, strict != sshconfig.Ask && unknown.bad:
 		return refusal
-	case strict == sshconfig.Ask && d.refused != nil && time.Since(d.at) < refusalTime:
+	case strict == sshconfig.Ask && d.refused != nil && time.Since(d.at) < refusalCacheTime:
 		return fmt.Errorf("%w: %w", refusal, d.refused)
 	case strict == sshconfig.Ask:
 		if err := k.ask(key, unknown); err != nil {
 			if k.ctx.Err() != nil {
-				return fmt.Errorf("ask about the host key of %s: %w", k.h.addr(), context.Cause(k.ctx))
+				return fmt.Errorf("prompt for the host key of %s: %w", k.h.addr(), context.Cause(k.ctx))
 			}
 			if again, ok := errors.AsType[*gat.Error](err); ok && again.Class == gat.Transient {
 				return problem(gat.Transient, again.Hint, again.Err) // the prompt was never shown
@@ -88,21 +88,21 @@ func (k *verifier) first(key gossh.PublicKey, unknown *unknownHost, refusal erro
 			return fmt.Errorf("%w: %w", refusal, err)
 		}
 	default:
-		k.note = "its new host key taken unasked"
+		k.note = "accepted a new host key without a prompt"
 		if strict == sshconfig.No {
-			k.note += " (StrictHostKeyChecking no counts as accept-new)"
+			k.note += " (StrictHostKeyChecking no is treated as accept-new)"
 		}
 	}
 	d.trusted = true
-	if err := k.remember(key); err != nil {
-		k.note = strings.TrimPrefix(k.note+"; host key not written down: "+err.Error(), "; ")
+	if err := k.save(key); err != nil {
+		k.note = strings.TrimPrefix(k.note+"; could not save the host key: "+err.Error(), "; ")
 	}
 	return nil
 }
 
 // ask prompts the user to trust the key. Like ssh, it accepts yes, no or the fingerprint.
 func (k *verifier) ask(key gossh.PublicKey, unknown *unknownHost) error {
-	print := gossh.FingerprintSHA256(key)
+	fingerprint := gossh.FingerprintSHA256(key)
 	at := k.h.addr()
 	if k.h.port == "22" {
 		at = k.h.host
@@ -110,7 +110,7 @@ func (k *verifier) ask(key gossh.PublicKey, unknown *unknownHost) error {
 	if k.h.written.host != k.h.host {
 		at = k.h.written.host + " (" + at + ")"
 	}
-	question := fmt.Sprintf("the host key of %s is unknown: it shows %s %s. Trust it, if its administrator gives the same? (yes/no)", at, strings.TrimPrefix(key.Type(), "ssh-"), print)
+	question := fmt.Sprintf("the host key of %s is unknown: the host presented %s %s. Compare it with the fingerprint from the host's administrator. Trust this key? (yes/no)", at, strings.TrimPrefix(key.Type(), "ssh-"), fingerprint)
 	if unknown.bad {
 		question = unknown.text + "\n" + question
 	}
@@ -118,22 +118,22 @@ func (k *verifier) ask(key gossh.PublicKey, unknown *unknownHost) error {
 	for range maxTries {
 		answer, err := k.c.target.Ask(k.ctx, k.c.target.Site, question, false)
 		if err != nil {
-			return plainly(err)
+			return promptCause(err)
 		}
 		answer = strings.TrimSpace(answer)
 		switch {
-		case strings.EqualFold(answer, "yes") || answer == print:
+		case strings.EqualFold(answer, "yes") || answer == fingerprint:
 			return nil
 		case strings.EqualFold(answer, "no") || answer == "":
-			return errors.New("the answer was no")
+			return errors.New("you did not accept the key")
 		}
-		question = "write yes, no or the fingerprint: trust " + print + " of " + at + "? (yes/no)"
+		question = "type yes, no or the fingerprint: trust the key " + fingerprint + " of " + at + "? (yes/no)"
 	}
-	return errors.New("the answer was neither yes nor no")
+	return errors.New("your answer was neither yes nor no")
 }
 
-// remember appends the host's key to the user's known_hosts.
-func (k *verifier) remember(key gossh.PublicKey) error {
+// save appends the host's key to the user's known_hosts.
+func (k *verifier) save(key gossh.PublicKey) error {
 	file := k.known.file
 	if file == "" {
 		return nil
@@ -150,7 +150,7 @@ func (k *verifier) remember(key gossh.PublicKey) error {
 		return err
 	}
 	defer filelock.Release(f)
-	// Go on without the lock if it takes too long or the file system has none. The line is appended
+	// Continue without the lock if it takes too long or the file system has no locks. The line is appended
 	// in one write, which is all that ssh itself relies on.
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()

@@ -21,9 +21,10 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/ssh"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 )
 
-// decider answers questions about host keys and counts them.
+// decider is a fake user who answers prompts about host keys in order and records them.
 type decider struct {
 	answers []string
 
@@ -36,15 +37,16 @@ func (d *decider) ask(_ context.Context, site, question string, secret bool) (st
 	defer d.mu.Unlock()
 	d.asked = append(d.asked, question)
 	if site != "test" || secret || len(d.answers) == 0 {
-		return "", errors.New("asked the wrong way")
+		return "", errors.New("unexpected prompt")
 	}
 	a := d.answers[0]
 	d.answers = d.answers[1:]
 	return a, nil
 }
 
-// strange makes a server that the home knows nothing of.
-func strange(t *testing.T, config string, answers ...string) (*server, gat.Target, *decider, string) {
+// unknownServer returns a server whose host key is unknown, a target for it, the user who answers, and the path
+// of known_hosts.
+func unknownServer(t *testing.T, config string, answers ...string) (*server, gat.Target, *decider, string) {
 	t.Helper()
 	s, tg := setup(t, "h:2222")
 	known := filepath.Join(tg.Home, ".ssh", "known_hosts")
@@ -59,7 +61,7 @@ func strange(t *testing.T, config string, answers ...string) (*server, gat.Targe
 	return s, tg, d, known
 }
 
-func TestFirstContact(t *testing.T) {
+func TestUnknownHostKey(t *testing.T) {
 	t.Parallel()
 	lines := func(t *testing.T, name string) []string {
 		t.Helper()
@@ -73,11 +75,11 @@ func TestFirstContact(t *testing.T) {
 	}
 	t.Run("yes", func(t *testing.T) {
 		t.Parallel()
-		s, tg, d, known := strange(t, "", "what?", " Yes ")
+		s, tg, d, known := unknownServer(t, "", "what?", " Yes ")
 		login(t, ssh.Backend{}, tg)
 		login(t, ssh.Backend{}, tg)
-		print := gossh.FingerprintSHA256(s.hostKeys[0].PublicKey())
-		if len(d.asked) != 2 || !strings.Contains(d.asked[0], print) || !strings.Contains(d.asked[0], "ed25519") || !strings.Contains(d.asked[0], "h:2222") || !strings.Contains(d.asked[1], print) {
+		fingerprint := gossh.FingerprintSHA256(s.hostKeys[0].PublicKey())
+		if len(d.asked) != 2 || !strings.Contains(d.asked[0], fingerprint) || !strings.Contains(d.asked[0], "ed25519") || !strings.Contains(d.asked[0], "h:2222") || !strings.Contains(d.asked[1], fingerprint) {
 			t.Errorf("asked %q", d.asked)
 		}
 		if got := lines(t, known); len(got) != 1 || !strings.HasPrefix(got[0], "[h]:2222 ssh-ed25519 ") {
@@ -86,16 +88,16 @@ func TestFirstContact(t *testing.T) {
 		if fi, err := os.Stat(known); err != nil || fi.Mode().Perm() != 0o600 {
 			t.Errorf("known_hosts is %v, %v", fi.Mode(), err)
 		}
-		// The key that was trusted is the one that counts from now on.
+		// From now on, only the accepted key is trusted.
 		s.hostKeys = []gossh.Signer{newKey(t, "ed25519")}
-		refused(t, ssh.Backend{}, tg, gat.Denied, "has changed", "ssh-keygen")
+		refused(t, ssh.Backend{}, tg, gat.Denied, "known_hosts:1", "ssh-keygen")
 		if len(d.asked) != 2 {
-			t.Errorf("a changed key was asked about: %q", d.asked)
+			t.Errorf("the user was prompted for a changed key: %q", d.asked)
 		}
 	})
 	t.Run("the fingerprint", func(t *testing.T) {
 		t.Parallel()
-		s, tg, d, known := strange(t, "HashKnownHosts yes\n")
+		s, tg, d, known := unknownServer(t, "HashKnownHosts yes\n")
 		if err := os.WriteFile(known, []byte("# no end of the line"), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -108,79 +110,78 @@ func TestFirstContact(t *testing.T) {
 	})
 	t.Run("no", func(t *testing.T) {
 		t.Parallel()
-		s, tg, d, known := strange(t, "", "no", "yes")
+		s, tg, d, known := unknownServer(t, "", "no", "yes")
 		shared := ssh.NewShared()
-		refused(t, ssh.Backend{Shared: shared}, tg, gat.Denied, "unknown", "the answer was no", "administrator")
-		refused(t, ssh.Backend{Shared: shared}, tg, gat.Denied, "the answer was no") // without another question
+		checkMessage(t, "", refused(t, ssh.Backend{Shared: shared}, tg, gat.Denied))
+		checkMessage(t, "", refused(t, ssh.Backend{Shared: shared}, tg, gat.Denied)) // there is no second prompt
 		if got := lines(t, known); got != nil || len(d.asked) != 1 || len(s.state().offered) > 0 {
 			t.Errorf("asked %q, known_hosts is %q", d.asked, got)
 		}
 		login(t, ssh.Backend{Shared: ssh.NewShared()}, tg)
 	})
-	t.Run("no sense", func(t *testing.T) {
+	t.Run("invalid answers", func(t *testing.T) {
 		t.Parallel()
-		_, tg, _, _ := strange(t, "", "maybe", "SHA256:x", "y", "yes")
-		refused(t, ssh.Backend{}, tg, gat.Denied, "neither yes nor no")
+		_, tg, _, _ := unknownServer(t, "", "maybe", "SHA256:x", "y", "yes")
+		checkMessage(t, "", refused(t, ssh.Backend{}, tg, gat.Denied))
 	})
-	t.Run("nobody", func(t *testing.T) {
+	t.Run("cannot prompt", func(t *testing.T) {
 		t.Parallel()
-		_, tg, _, known := strange(t, "")
-		refused(t, ssh.Backend{}, tg, gat.Denied, "asked the wrong way", "log in once with `ssh -o UserKnownHostsFile=")
+		_, tg, _, known := unknownServer(t, "")
+		refused(t, ssh.Backend{}, tg, gat.Denied, "unexpected prompt", "`ssh -o UserKnownHostsFile=")
 		tg.Ask = func(context.Context, string, string, bool) (string, error) {
 			return "", &gat.Error{Class: gat.Denied, Err: errors.New("no terminal")}
 		}
-		refused(t, ssh.Backend{}, tg, gat.Denied, "unknown", ": no terminal (log in once with")
+		checkMessage(t, "", refused(t, ssh.Backend{}, tg, gat.Denied))
 		tg.Ask = nil
-		refused(t, ssh.Backend{}, tg, gat.Denied, "unknown", "log in once with `ssh -o UserKnownHostsFile="+known+" -p 2222 me@h`")
+		refused(t, ssh.Backend{}, tg, gat.Denied, "`ssh -o UserKnownHostsFile="+known+" -p 2222 me@h`")
 		tg.URL.RawQuery = "jump=j:22"
 		refused(t, ssh.Backend{}, tg, gat.NotFound)
 	})
 	t.Run("strict", func(t *testing.T) {
 		t.Parallel()
-		_, tg, d, known := strange(t, "StrictHostKeyChecking yes\n", "yes")
-		refused(t, ssh.Backend{}, tg, gat.Denied, "unknown")
+		_, tg, d, known := unknownServer(t, "StrictHostKeyChecking yes\n", "yes")
+		wantUnknownHost(t, refused(t, ssh.Backend{}, tg, gat.Denied))
 		if len(d.asked) > 0 || lines(t, known) != nil {
 			t.Errorf("asked %q", d.asked)
 		}
 	})
 	for _, value := range []string{"accept-new", "no"} {
-		t.Run(value, func(t *testing.T) {
+		t.Run("StrictHostKeyChecking "+value, func(t *testing.T) {
 			t.Parallel()
-			s, tg, d, known := strange(t, "StrictHostKeyChecking "+value+"\nUserKnownHostsFile ~/.ssh/other ~/.ssh/known_hosts\n")
+			s, tg, d, known := unknownServer(t, "StrictHostKeyChecking "+value+"\nUserKnownHostsFile ~/.ssh/other ~/.ssh/known_hosts\n")
 			l := login(t, ssh.Backend{}, tg)
-			if got := how(t, l); !strings.Contains(got, "taken unasked") || (value == "no") != strings.Contains(got, "counts as accept-new") {
-				t.Errorf("how: %q", got)
-			}
+			_, note, _ := strings.Cut(how(t, l), "; ")
+			golden.Check(t, "", note)
 			if got := lines(t, filepath.Join(tg.Home, ".ssh", "other")); len(got) != 1 || len(d.asked) > 0 || lines(t, known) != nil {
 				t.Errorf("asked %q, the file is %q", d.asked, got)
 			}
-			if got := how(t, login(t, ssh.Backend{}, tg)); strings.Contains(got, "unasked") {
-				t.Errorf("how: %q", got)
+			if got := how(t, login(t, ssh.Backend{}, tg)); strings.Contains(got, note) {
+				t.Errorf("How() of the second login = %q, want no note about a new key", got)
 			}
 			s.hostKeys = []gossh.Signer{newKey(t, "ed25519")}
-			refused(t, ssh.Backend{}, tg, gat.Denied, "has changed")
+			refused(t, ssh.Backend{}, tg, gat.Denied, "other:1", "ssh-keygen")
 		})
 	}
-	t.Run("by an alias", func(t *testing.T) {
+	t.Run("with an alias", func(t *testing.T) {
 		t.Parallel()
-		_, tg, d, known := strange(t, "HostKeyAlias the-cluster\n", "yes")
+		_, tg, d, known := unknownServer(t, "HostKeyAlias the-cluster\n", "yes")
 		login(t, ssh.Backend{}, tg)
 		if got := lines(t, known); len(got) != 1 || !strings.HasPrefix(got[0], "the-cluster ssh-ed25519") || len(d.asked) != 1 {
 			t.Errorf("known_hosts is %q", got)
 		}
 		login(t, ssh.Backend{}, tg)
 	})
-	t.Run("all at once", func(t *testing.T) {
+	t.Run("concurrent logins", func(t *testing.T) {
 		t.Parallel()
-		_, tg, d, known := strange(t, "", "yes", "yes", "yes")
+		_, tg, d, known := unknownServer(t, "", "yes", "yes", "yes")
 		waits := make(chan struct{}, 8)
 		ask := tg.Ask
 		tg.Ask = func(ctx context.Context, site, question string, secret bool) (string, error) {
-			for range 3 { // the others wait for this one
+			for range 3 { // wait until the other three logins are waiting for this prompt
 				select {
 				case <-waits:
 				case <-time.After(20 * time.Second):
-					return "", errors.New("nobody waits")
+					return "", errors.New("the other logins are not waiting")
 				}
 			}
 			return ask(ctx, site, question, secret)
@@ -206,9 +207,9 @@ func TestFirstContact(t *testing.T) {
 			t.Errorf("asked %q, known_hosts is %q", d.asked, got)
 		}
 	})
-	t.Run("the server does not wait", func(t *testing.T) {
+	t.Run("server disconnects during the prompt", func(t *testing.T) {
 		t.Parallel()
-		_, tg, d, _ := strange(t, "", "yes")
+		_, tg, d, _ := unknownServer(t, "", "yes")
 		var conn net.Conn
 		dial, ask := tg.Dial, tg.Ask
 		tg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -220,15 +221,15 @@ func TestFirstContact(t *testing.T) {
 			conn.Close()
 			return ask(ctx, site, question, secret)
 		}
-		refused(t, ssh.Backend{}, tg, gat.Transient, "closed")
-		login(t, ssh.Backend{}, tg) // the answer was good
+		refused(t, ssh.Backend{}, tg, gat.Transient)
+		login(t, ssh.Backend{}, tg) // the answer was saved
 		if len(d.asked) != 1 {
 			t.Errorf("asked %q", d.asked)
 		}
 	})
-	t.Run("the caller does not wait", func(t *testing.T) {
+	t.Run("caller cancels during the prompt", func(t *testing.T) {
 		t.Parallel()
-		_, tg, _, known := strange(t, "")
+		_, tg, _, known := unknownServer(t, "")
 		ctx, cancel := context.WithCancel(t.Context())
 		tg.Ask = func(ctx context.Context, _, _ string, _ bool) (string, error) {
 			cancel()
@@ -237,7 +238,7 @@ func TestFirstContact(t *testing.T) {
 		}
 		if l, err := (ssh.Backend{Agent: "none"}).Open(ctx, tg); err == nil {
 			l.Close()
-			t.Error("no error")
+			t.Error("the login succeeded")
 		} else if !errors.Is(err, context.Canceled) || gat.ClassOf(err) == gat.Denied {
 			t.Errorf("%v: %v", gat.ClassOf(err), err)
 		}
@@ -245,14 +246,14 @@ func TestFirstContact(t *testing.T) {
 			t.Errorf("known_hosts is %q", got)
 		}
 	})
-	t.Run("nowhere to write", func(t *testing.T) {
+	t.Run("no writable known_hosts", func(t *testing.T) {
 		t.Parallel()
-		_, tg, d, _ := strange(t, "UserKnownHostsFile ~/.ssh/dir/file\n", "yes", "yes")
+		_, tg, d, _ := unknownServer(t, "UserKnownHostsFile ~/.ssh/dir/file\n", "yes", "yes")
 		if err := os.WriteFile(filepath.Join(tg.Home, ".ssh", "dir"), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		// A file in the place of a directory cannot be read either.
-		refused(t, ssh.Backend{}, tg, gat.Denied, "read the known host keys")
+		// known_hosts cannot be read either, because a file is in the place of its directory.
+		refused(t, ssh.Backend{}, tg, gat.Denied, ".ssh/dir/file")
 		configure(t, tg.Home, "UserKnownHostsFile none\n")
 		shared := ssh.NewShared()
 		login(t, ssh.Backend{Shared: shared}, tg)
@@ -263,7 +264,8 @@ func TestFirstContact(t *testing.T) {
 	})
 }
 
-// hostCert makes a host certificate for a key.
+// hostCert returns a host certificate for key, signed by ca. If change is not nil, it modifies the
+// certificate before signing.
 func hostCert(t *testing.T, key, ca gossh.Signer, change func(*gossh.Certificate)) gossh.Signer {
 	t.Helper()
 	cert := &gossh.Certificate{Key: key.PublicKey(), CertType: gossh.HostCert, ValidPrincipals: []string{"h"}, ValidBefore: gossh.CertTimeInfinity}
@@ -286,22 +288,22 @@ func TestHostCertificates(t *testing.T) {
 	authority := "@cert-authority " + knownhosts.Line([]string{"h", "*.grid"}, ca.PublicKey())
 	now := time.Now().Unix()
 	for name, c := range map[string]struct {
-		by     gossh.Signer // nil means ca
-		change func(*gossh.Certificate)
-		plain  bool // the server shows no certificate
-		lines  []string
-		says   []string // nothing means that the login is made
+		by      gossh.Signer // nil means ca
+		change  func(*gossh.Certificate)
+		plain   bool // the server presents no certificate
+		lines   []string
+		wantErr []string // substrings of the error; nil if the login succeeds
 	}{
 		"good":                {},
-		"unknown authority":   {by: other, says: []string{"host certificate of h:22", gossh.FingerprintSHA256(other.PublicKey()), "not known for this host", gossh.FingerprintSHA256(ca.PublicKey()), "known_hosts:1"}},
-		"expired":             {change: func(c *gossh.Certificate) { c.ValidBefore = uint64(now - 3600) }, says: []string{"expired", "renew"}},
-		"not yet valid":       {change: func(c *gossh.Certificate) { c.ValidAfter = uint64(now + 3600) }, says: []string{"not yet valid", "clock"}},
-		"wrong principal":     {change: func(c *gossh.Certificate) { c.ValidPrincipals = []string{"h.grid", "g"} }, says: []string{"h.grid, g", "HostKeyAlias"}},
-		"of a user":           {change: func(c *gossh.Certificate) { c.CertType = gossh.UserCert }, says: []string{"host certificate of h"}},
-		"revoked authority":   {lines: []string{"@revoked " + knownhosts.Line([]string{"*"}, ca.PublicKey())}, says: []string{"authority", "revoked", "known_hosts:2"}},
-		"revoked key":         {lines: []string{"@revoked " + knownhosts.Line([]string{"*"}, key.PublicKey())}, says: []string{"host key", "revoked", "known_hosts:2", "ask the host's administrator"}},
+		"unknown authority":   {by: other, wantErr: []string{gossh.FingerprintSHA256(other.PublicKey()), gossh.FingerprintSHA256(ca.PublicKey()), "known_hosts:1"}},
+		"expired":             {change: func(c *gossh.Certificate) { c.ValidBefore = uint64(now - 3600) }, wantErr: []string{"cert has expired"}},
+		"not yet valid":       {change: func(c *gossh.Certificate) { c.ValidAfter = uint64(now + 3600) }, wantErr: []string{"not yet valid"}},
+		"wrong principal":     {change: func(c *gossh.Certificate) { c.ValidPrincipals = []string{"h.grid", "g"} }, wantErr: []string{"h.grid, g", "HostKeyAlias"}},
+		"user certificate":    {change: func(c *gossh.Certificate) { c.CertType = gossh.UserCert }, wantErr: []string{"h:22"}},
+		"revoked authority":   {lines: []string{"@revoked " + knownhosts.Line([]string{"*"}, ca.PublicKey())}, wantErr: []string{"known_hosts:2"}},
+		"revoked key":         {lines: []string{"@revoked " + knownhosts.Line([]string{"*"}, key.PublicKey())}, wantErr: []string{"known_hosts:2"}},
 		"bad, but known key":  {change: func(c *gossh.Certificate) { c.ValidBefore = uint64(now - 3600) }, lines: []string{knownhosts.Line([]string{"h"}, key.PublicKey())}},
-		"none":                {plain: true, says: []string{"unknown", "no certificate by the authority"}},
+		"none":                {plain: true, wantErr: []string{"h:22"}},
 		"none, but known key": {plain: true, lines: []string{knownhosts.Line([]string{"h"}, key.PublicKey())}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -321,21 +323,20 @@ func TestHostCertificates(t *testing.T) {
 			for _, l := range append([]string{authority}, c.lines...) {
 				addLine(t, tg.Home, l)
 			}
-			if c.says == nil {
+			if c.wantErr == nil {
 				login(t, ssh.Backend{}, tg)
 				return
 			}
-			refused(t, ssh.Backend{}, tg, gat.Denied, c.says...)
+			checkMessage(t, "", refused(t, ssh.Backend{}, tg, gat.Denied, c.wantErr...))
 			if n := len(s.state().offered); n > 0 {
-				t.Errorf("%d keys were offered to a host that is not trusted", n)
+				t.Errorf("%d keys were offered to an untrusted host", n)
 			}
 		})
 	}
 }
 
-// With a certificate that is not valid the host is one without: unknown, and
-// the user's decision.
-func TestBadHostCertificateIsAskedAbout(t *testing.T) {
+// A host with an invalid certificate is treated like an unknown host, so the user decides.
+func TestInvalidHostCertificatePrompts(t *testing.T) {
 	t.Parallel()
 	ca, key := newKey(t, "ed25519"), newKey(t, "ed25519")
 	for _, c := range []struct {
@@ -343,21 +344,21 @@ func TestBadHostCertificateIsAskedAbout(t *testing.T) {
 		change       func(*gossh.Certificate)
 		by           gossh.Signer
 		answers      []string
-		asked        string // part of the question
-		says         string
+		asked        string // a substring of the prompt
+		wantErr      string
 	}{
 		{"expired", "", func(c *gossh.Certificate) { c.ValidBefore = 1 }, ca, []string{"yes"}, "expired", ""},
-		{"expired and unasked", "StrictHostKeyChecking accept-new\n", func(c *gossh.Certificate) { c.ValidBefore = 1 }, ca, nil, "", "expired"},
-		{"unknown authority", "", nil, newKey(t, "ed25519"), []string{"yes"}, "unknown", ""},
-		{"unknown authority and unasked", "StrictHostKeyChecking accept-new\n", nil, newKey(t, "ed25519"), nil, "", ""},
+		{"expired with accept-new", "StrictHostKeyChecking accept-new\n", func(c *gossh.Certificate) { c.ValidBefore = 1 }, ca, nil, "", "expired"},
+		{"unknown authority", "", nil, newKey(t, "ed25519"), []string{"yes"}, "h:2222", ""},
+		{"unknown authority with accept-new", "StrictHostKeyChecking accept-new\n", nil, newKey(t, "ed25519"), nil, "", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			s, tg, d, _ := strange(t, c.config, c.answers...)
+			s, tg, d, _ := unknownServer(t, c.config, c.answers...)
 			s.hostKeys = []gossh.Signer{key, hostCert(t, key, c.by, c.change)}
 			addLine(t, tg.Home, "@cert-authority "+knownhosts.Line([]string{"*"}, ca.PublicKey()))
-			if c.says != "" {
-				refused(t, ssh.Backend{}, tg, gat.Denied, c.says)
+			if c.wantErr != "" {
+				refused(t, ssh.Backend{}, tg, gat.Denied, c.wantErr)
 				return
 			}
 			login(t, ssh.Backend{}, tg)
@@ -366,12 +367,12 @@ func TestBadHostCertificateIsAskedAbout(t *testing.T) {
 				t.Errorf("asked %q", d.asked)
 			}
 			s.hostKeys = []gossh.Signer{newKey(t, "ed25519")}
-			refused(t, ssh.Backend{}, tg, gat.Denied, "changed")
+			refused(t, ssh.Backend{}, tg, gat.Denied, "known_hosts:2", "ssh-keygen")
 		})
 	}
 }
 
-// userCert writes a certificate for a key into a home.
+// userCert writes a certificate for pub to home/.ssh, and returns its fingerprint.
 func userCert(t *testing.T, home, name string, pub gossh.PublicKey, ca gossh.Signer, kind uint32, user string) string {
 	t.Helper()
 	cert := &gossh.Certificate{Key: pub, CertType: kind, ValidPrincipals: []string{user}, ValidBefore: gossh.CertTimeInfinity}
@@ -387,31 +388,31 @@ func userCert(t *testing.T, home, name string, pub gossh.PublicKey, ca gossh.Sig
 func TestUserCertificates(t *testing.T) {
 	t.Parallel()
 	ca := newKey(t, "ed25519")
-	// The server takes certificates of its authority alone.
+	// The server accepts only certificates from its authority.
 	certified := func(user string, key gossh.PublicKey) bool {
 		checker := gossh.CertChecker{IsUserAuthority: func(k gossh.PublicKey) bool { return string(k.Marshal()) == string(ca.PublicKey().Marshal()) }}
 		cert, ok := key.(*gossh.Certificate)
 		return ok && checker.IsUserAuthority(cert.SignatureKey) && checker.CheckCert(user, cert) == nil
 	}
 	for _, kind := range []string{"ed25519", "ecdsa", "rsa"} {
-		t.Run("beside the key, "+kind, func(t *testing.T) {
+		t.Run("next to the key, "+kind, func(t *testing.T) {
 			t.Parallel()
 			s, tg := setup(t, "h")
-			s.takes(certified)
+			s.accept(certified)
 			raw := newRawKey(t, kind)
 			writeKey(t, tg.Home, "id_"+kind, raw, "")
-			refused(t, ssh.Backend{}, tg, gat.Denied, "permission denied")
+			refused(t, ssh.Backend{}, tg, gat.Denied, "~/.ssh/id_"+kind)
 			userCert(t, tg.Home, "id_"+kind+"-cert.pub", signerOf(t, raw).PublicKey(), ca, gossh.UserCert, "me")
 			l := login(t, ssh.Backend{}, tg)
-			if got := how(t, l); !strings.HasPrefix(got, "certificate ~/.ssh/id_"+kind+"-cert.pub, by ") {
-				t.Errorf("logged in by %q", got)
+			if got := how(t, l); !strings.Contains(got, "~/.ssh/id_"+kind+"-cert.pub") {
+				t.Errorf("How() = %q, want the certificate", got)
 			}
 		})
 	}
 	t.Run("encrypted key", func(t *testing.T) {
 		t.Parallel()
 		s, tg := setup(t, "h")
-		s.takes(certified)
+		s.accept(certified)
 		raw := newRawKey(t, "ed25519")
 		writeKey(t, tg.Home, "id_ed25519", raw, "pw")
 		userCert(t, tg.Home, "id_ed25519-cert.pub", signerOf(t, raw).PublicKey(), ca, gossh.UserCert, "me")
@@ -431,28 +432,26 @@ func TestUserCertificates(t *testing.T) {
 			t.Fatal(err)
 		}
 		path := serveAgent(t, func(c net.Conn) { agent.ServeAgent(ring, c); c.Close() })
-		print := userCert(t, tg.Home, "mine.pub", signerOf(t, raw).PublicKey(), ca, gossh.UserCert, "me")
+		fingerprint := userCert(t, tg.Home, "mine.pub", signerOf(t, raw).PublicKey(), ca, gossh.UserCert, "me")
 		configure(t, tg.Home, "CertificateFile ~/.ssh/mine.pub\n")
-		s.takes(certified)
+		s.accept(certified)
 		login(t, ssh.Backend{Agent: path}, tg)
-		if got := s.state().offered; got[0] != print {
-			t.Errorf("offered %q, want the certificate %s first", got, print)
+		if got := s.state().offered; got[0] != fingerprint {
+			t.Errorf("offered %q, want the certificate %s first", got, fingerprint)
 		}
 	})
 	t.Run("not usable", func(t *testing.T) {
 		t.Parallel()
 		s, tg := setup(t, "h")
-		s.takes(certified)
-		userCert(t, tg.Home, "strange.pub", newKey(t, "ed25519").PublicKey(), ca, gossh.UserCert, "me")
+		s.accept(certified)
+		userCert(t, tg.Home, "orphan.pub", newKey(t, "ed25519").PublicKey(), ca, gossh.UserCert, "me")
 		userCert(t, tg.Home, "host.pub", newKey(t, "ed25519").PublicKey(), ca, gossh.HostCert, "me")
-		configure(t, tg.Home, "CertificateFile ~/.ssh/strange.pub\nCertificateFile ~/.ssh/host.pub\nCertificateFile ~/.ssh/missing.pub\n")
-		refused(t, ssh.Backend{}, tg, gat.Denied, "strange.pub: its key is neither configured nor in the agent",
-			"host.pub is no certificate of a user", "missing.pub")
+		configure(t, tg.Home, "CertificateFile ~/.ssh/orphan.pub\nCertificateFile ~/.ssh/host.pub\nCertificateFile ~/.ssh/missing.pub\n")
+		checkMessage(t, "", refused(t, ssh.Backend{}, tg, gat.Denied))
 	})
 }
 
-// An encrypted key is unlocked once for all sites of a session, however many
-// log in at once.
+// An encrypted key is unlocked once for all sites of a session, even if they log in concurrently.
 func TestPassphraseShared(t *testing.T) {
 	t.Parallel()
 	_, tg := setup(t, "h")
@@ -471,7 +470,7 @@ func TestPassphraseShared(t *testing.T) {
 			select {
 			case <-waits:
 			case <-time.After(20 * time.Second):
-				return "", errors.New("nobody waits")
+				return "", errors.New("the other logins are not waiting")
 			}
 		}
 		return "open sesame", nil
@@ -495,10 +494,10 @@ func TestPassphraseShared(t *testing.T) {
 	wg.Wait()
 	login(t, b, tg)
 	if asked != 1 {
-		t.Errorf("asked %d times", asked)
+		t.Errorf("prompted %d times, want 1", asked)
 	}
 
-	// The answer is good also when the server did not wait for it.
+	// The key remains unlocked even if the server disconnects during the prompt.
 	b.Shared = ssh.NewShared()
 	var conn net.Conn
 	tg2 := tg
@@ -511,11 +510,11 @@ func TestPassphraseShared(t *testing.T) {
 		conn.Close()
 		return "open sesame", nil
 	}
-	refused(t, b, tg2, gat.Transient, "the connection was closed")
+	refused(t, b, tg2, gat.Transient)
 	tg2.Ask = nil
 	login(t, b, tg2)
 
-	// A login that gives up does not take the answer from the others.
+	// Cancelling a login that waits for a prompt does not affect the login that shows the prompt.
 	b.Shared = ssh.NewShared()
 	asking, answer := make(chan struct{}), make(chan struct{})
 	tg.Ask = func(ctx context.Context, _, _ string, _ bool) (string, error) {
@@ -541,9 +540,9 @@ func TestPassphraseShared(t *testing.T) {
 	defer cancel()
 	if l, err := b.Open(ctx, tg); err == nil {
 		l.Close()
-		t.Error("a login in spite of a locked key")
+		t.Error("a login succeeded although the key is locked")
 	} else if !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("the login that gave up: %v", err)
+		t.Errorf("the cancelled login returned %v, want context.DeadlineExceeded", err)
 	}
 	close(answer)
 	wg.Wait()

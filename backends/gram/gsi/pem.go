@@ -36,7 +36,7 @@ func parseChain(path string, data []byte) (chain []*x509.Certificate, err error)
 		chain = append(chain, c)
 	}
 	if len(chain) == 0 {
-		return nil, fmt.Errorf("%s holds no certificate in PEM format", path)
+		return nil, fmt.Errorf("%s contains no certificate in PEM format", path)
 	}
 	return chain, nil
 }
@@ -51,7 +51,7 @@ func readPrivate(path string) (data []byte, err error) {
 		data, err = os.ReadFile(path)
 	}
 	if err != nil {
-		return nil, denied(fmt.Errorf("read your key: %w", err), "X509_USER_KEY names a key, X509_USER_PROXY a proxy")
+		return nil, denied(fmt.Errorf("read your grid key: %w", err), "set X509_USER_KEY to the path of your key, or X509_USER_PROXY to the path of a proxy certificate")
 	}
 	return data, nil
 }
@@ -64,7 +64,7 @@ func unlock(path string, data []byte, ask Prompt) (crypto.Signer, error) {
 	}
 	switch {
 	case block == nil:
-		return nil, denied(fmt.Errorf("%s holds no key in PEM format", path), "")
+		return nil, denied(fmt.Errorf("%s contains no private key in PEM format", path), "")
 	case block.Type != "ENCRYPTED PRIVATE KEY" && block.Headers["DEK-Info"] == "":
 		key, err := parseKey(block, nil)
 		if err != nil {
@@ -72,7 +72,7 @@ func unlock(path string, data []byte, ask Prompt) (crypto.Signer, error) {
 		}
 		return key, nil
 	case ask == nil:
-		return nil, denied(fmt.Errorf("the key %s has a passphrase, and nobody can be asked", path), "use a terminal, or run grid-proxy-init first")
+		return nil, denied(fmt.Errorf("cannot prompt for the passphrase of the key %s", path), "run the command in a terminal, or run grid-proxy-init first")
 	}
 	for try := 1; ; try++ {
 		passphrase, err := ask("Passphrase for " + path + ": ")
@@ -84,7 +84,7 @@ func unlock(path string, data []byte, ask Prompt) (crypto.Signer, error) {
 			return key, nil
 		}
 		if try == passphraseTries {
-			return nil, denied(fmt.Errorf("the passphrase does not open %s: %w", path, err), "")
+			return nil, denied(fmt.Errorf("wrong passphrase for the key %s: %w", path, err), "")
 		}
 	}
 }
@@ -110,13 +110,13 @@ func parseKey(block *pem.Block, passphrase []byte) (_ crypto.Signer, err error) 
 	}
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return nil, errors.New("the key cannot sign")
+		return nil, errors.New("this type of key cannot create signatures")
 	}
 	return signer, nil
 }
 
-// fits reports whether the key belongs to the first certificate.
-func (c *Credential) fits() bool {
+// keyMatches reports whether the key belongs to the first certificate.
+func (c *Credential) keyMatches() bool {
 	key, ok := c.Key.Public().(interface{ Equal(crypto.PublicKey) bool })
 	return ok && key.Equal(c.Chain[0].PublicKey)
 }

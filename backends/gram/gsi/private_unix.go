@@ -11,10 +11,10 @@ import (
 
 func checkPrivate(path string, info fs.FileInfo) error {
 	if s, ok := info.Sys().(*syscall.Stat_t); ok && int(s.Uid) != os.Getuid() {
-		return denied(fmt.Errorf("%s belongs to another user", path), "")
+		return denied(fmt.Errorf("the key file %s belongs to another user", path), "")
 	}
 	if info.Mode().Perm()&0o077 != 0 {
-		return denied(fmt.Errorf("others can read or change %s", path), "chmod 600 "+path)
+		return denied(fmt.Errorf("other users can read or change the key file %s", path), "run chmod 600 "+path)
 	}
 	return nil
 }

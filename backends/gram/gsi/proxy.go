@@ -85,7 +85,7 @@ func (c *Credential) Delegate(request []byte, now time.Time) (*x509.Certificate,
 		err = r.CheckSignature()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the site's request for a proxy: %w", err)
+		return nil, fmt.Errorf("the site sent an invalid certificate request: %w", err)
 	}
 	return c.sign(r.PublicKey, oidLimited, now.Add(-Backdate), now.Add(Lifetime))
 }
@@ -155,16 +155,16 @@ func stripProxies(chain []*x509.Certificate, now time.Time) ([]*x509.Certificate
 		sameBytes := func(a, b asn1.RawValue) bool { return bytes.Equal(a.FullBytes, b.FullBytes) }
 		switch language := info.Policy.Language; {
 		case !language.Equal(oidFull) && !language.Equal(oidLimited), info.MaxBelow >= 0 && i > info.MaxBelow, c.IsCA, issuer.IsCA:
-			return nil, fmt.Errorf("the proxy %q may not act for its issuer", Subject(c))
+			return nil, fmt.Errorf("the proxy certificate %q is not allowed to act for its issuer", Subject(c))
 		case len(name) == 0, !slices.EqualFunc(name[:len(name)-1], nameParts(issuer), sameBytes),
 			issuer.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) != nil:
-			return nil, fmt.Errorf("the proxy %q is not from %q", Subject(c), Subject(issuer))
+			return nil, fmt.Errorf("the proxy certificate %q was not issued by %q", Subject(c), Subject(issuer))
 		}
 		if err := checkTime(c, now); err != nil {
-			return nil, fmt.Errorf("the proxy %q %w", Subject(c), err)
+			return nil, fmt.Errorf("the proxy certificate %q %w", Subject(c), err)
 		}
 	}
-	return nil, errors.New("the chain lacks the certificate of its owner")
+	return nil, errors.New("the certificate chain lacks the certificate of its owner")
 }
 
 // checkTime returns an error if c is not valid at now. The error's text completes a sentence that starts
@@ -175,7 +175,7 @@ func checkTime(c *x509.Certificate, now time.Time) error {
 	case now.After(c.NotAfter):
 		return fmt.Errorf("expired on %s", c.NotAfter.Format(layout))
 	case now.Before(c.NotBefore):
-		return fmt.Errorf("is valid only from %s, and this machine's clock says %s", c.NotBefore.Format(layout), now.UTC().Format(layout))
+		return fmt.Errorf("is not valid before %s, and this machine's clock shows %s", c.NotBefore.Format(layout), now.UTC().Format(layout))
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ import (
 type Trust struct {
 	dir           string
 	roots, others *x509.CertPool
-	files         map[string]string // path without extension, by certificate
+	files         map[string]string // the path of each authority's files without the extension, by DER certificate
 }
 
 var authorityFile = lazyregexp.New(`^[0-9a-f]{8}\.[0-9]$`)
@@ -49,8 +49,8 @@ func ReadTrust(dir string) (*Trust, error) {
 		t.files[string(ca.Raw)] = strings.TrimSuffix(path, filepath.Ext(path))
 	}
 	if len(t.files) == 0 {
-		return nil, denied(fmt.Errorf("no trusted authorities: %w", cmp.Or(err, fmt.Errorf("%s has no file HASH.0", dir))),
-			"put your grid's CA files into ~/.globus/certificates, or name their directory in X509_CERT_DIR")
+		return nil, denied(fmt.Errorf("no trusted certificate authorities found: %w", cmp.Or(err, fmt.Errorf("%s contains no certificate file named HASH.0", dir))),
+			"copy your grid's CA files to ~/.globus/certificates, or set X509_CERT_DIR to their directory")
 	}
 	return t, nil
 }
@@ -71,7 +71,7 @@ func (t *Trust) Owner(chain []*x509.Certificate, now time.Time) (*x509.Certifica
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	if err != nil {
 		return nil, denied(fmt.Errorf("the certificate %q is not trusted: %w", Subject(owner), err),
-			fmt.Sprintf("if you trust %q, put its files into %s", owner.Issuer.CommonName, t.dir))
+			fmt.Sprintf("if you trust the authority %q, copy its CA files to %s", owner.Issuer.CommonName, t.dir))
 	}
 	path := paths[0]
 	for i, ca := range path[1:] {
@@ -96,15 +96,15 @@ func (t *Trust) VerifyHost(chain []*x509.Certificate, host string, now time.Time
 	} else if strings.EqualFold(strings.TrimPrefix(c.Subject.CommonName, "host/"), strings.TrimSuffix(host, ".")) {
 		return nil
 	}
-	return denied(fmt.Errorf("%s shows the certificate of another host, %q", host, Subject(c)),
-		"if that is the host you mean, write its name in the URL")
+	return denied(fmt.Errorf("%s presented the certificate of another host, %q", host, Subject(c)),
+		"if the certificate names the right host, use that name in the URL")
 }
 
-// VerifySame verifies that a chain acts for the holder of a certificate.
+// VerifySame verifies that chain acts for the subject of the certificate as.
 func (t *Trust) VerifySame(chain []*x509.Certificate, as *x509.Certificate, now time.Time) error {
 	c, err := t.Owner(chain, now)
 	if err == nil && !bytes.Equal(c.RawSubject, as.RawSubject) {
-		return denied(fmt.Errorf("it acts for %q, not for you", Subject(c)), "")
+		return denied(fmt.Errorf("the server's certificate acts for %q, not for you", Subject(c)), "")
 	}
 	return err
 }
@@ -114,32 +114,32 @@ var (
 	policyName = lazyregexp.New(`"([^"]*)"|([^"\s][^"]*)`)
 )
 
-// checkPolicy checks that an authority may sign a certificate's name.
+// checkPolicy checks that the signing policy of ca allows it to sign the subject of c.
 func (t *Trust) checkPolicy(ca, c *x509.Certificate) error {
 	path := t.files[string(ca.Raw)] + ".signing_policy"
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return fmt.Errorf("the authority %q has no signing policy: %w", Subject(ca), err)
+		return fmt.Errorf("the certificate authority %q has no signing policy: %w", Subject(ca), err)
 	}
 	applies := false
 	for _, line := range policyLine.FindAllStringSubmatch(string(text), -1) {
 		value := cmp.Or(line[2:]...)
 		if line[1] == "access_id_CA" {
-			applies = normal(value) == normal(Subject(ca))
+			applies = canonicalName(value) == canonicalName(Subject(ca))
 			continue
 		}
 		for _, name := range policyName.FindAllStringSubmatch(value, -1) {
-			pattern := strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(normal(cmp.Or(name[1:]...))))
-			if ok, _ := regexp.MatchString("^"+pattern+"$", normal(Subject(c))); ok && applies {
+			pattern := strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(canonicalName(cmp.Or(name[1:]...))))
+			if ok, _ := regexp.MatchString("^"+pattern+"$", canonicalName(Subject(c))); ok && applies {
 				return nil
 			}
 		}
 	}
-	return fmt.Errorf("%s does not let %q sign for %q", path, Subject(ca), Subject(c))
+	return fmt.Errorf("the signing policy %s does not allow %q to sign certificates for %q", path, Subject(ca), Subject(c))
 }
 
-// normal returns the canonical spelling of a distinguished name.
-func normal(name string) string {
+// canonicalName returns the canonical spelling of a distinguished name.
+func canonicalName(name string) string {
 	return strings.NewReplacer("/emailaddress=", "/email=", "/e=", "/email=", "/userid=", "/uid=").Replace(strings.ToLower(name))
 }
 

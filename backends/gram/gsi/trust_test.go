@@ -58,14 +58,14 @@ func TestVerifySame(t *testing.T) {
 	forger := gatekeeper.NewCA(t, "forger").Identity
 	forger.Cert.RawSubject = alice.Cert.RawSubject
 	for name, c := range map[string]chain{
-		"good":           {proxy(alice, time.Hour), alice.Cert},
-		"expired":        {proxy(alice, -time.Minute), alice.Cert},
-		"forged":         {proxy(forger, time.Hour), alice.Cert},
-		"another name":   {proxy(bob, time.Hour), alice.Cert},
-		"another owner":  {proxy(bob, time.Hour), bob.Cert},
-		"owner appended": {bob.Cert, alice.Cert},
-		"no owner":       {proxy(alice, time.Hour)},
-		"empty":          {},
+		"good":              {proxy(alice, time.Hour), alice.Cert},
+		"expired":           {proxy(alice, -time.Minute), alice.Cert},
+		"forged":            {proxy(forger, time.Hour), alice.Cert},
+		"wrong issuer name": {proxy(bob, time.Hour), alice.Cert},
+		"wrong owner":       {proxy(bob, time.Hour), bob.Cert},
+		"owner appended":    {bob.Cert, alice.Cert},
+		"no owner":          {proxy(alice, time.Hour)},
+		"empty":             {},
 	} {
 		if err := trust.VerifySame(c, alice.Cert, now); (err == nil) != (name == "good") {
 			t.Errorf("%s: %v", name, err)
@@ -89,7 +89,7 @@ func TestSigningPolicy(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := trust.Owner(chain{alice.Cert}, time.Now()); (err == nil) != ok {
-			t.Errorf("%s\ngives %v", policy, err)
+			t.Errorf("with the policy\n%s\nOwner returned %v", policy, err)
 		}
 	}
 }

@@ -26,9 +26,9 @@ func Locate(getenv func(string) string, home string, now time.Time) Paths {
 	p := Paths{getenv("X509_USER_PROXY"), getenv("X509_USER_CERT"), getenv("X509_USER_KEY"), getenv("X509_CERT_DIR")}
 	if home == "" {
 		home, _ = os.UserHomeDir() // on failure, a later error names the missing files
-		usual := fmt.Sprintf("/tmp/x509up_u%d", os.Getuid())
-		if c, err := readProxy(usual, now); err == nil && p.Proxy+p.Cert == "" && c.Expires().Sub(now) > time.Hour {
-			p.Proxy = usual
+		defaultProxy := fmt.Sprintf("/tmp/x509up_u%d", os.Getuid())
+		if c, err := readProxy(defaultProxy, now); err == nil && p.Proxy+p.Cert == "" && c.Expires().Sub(now) > time.Hour {
+			p.Proxy = defaultProxy
 		}
 	}
 	dir := filepath.Join(home, ".globus")
@@ -60,8 +60,8 @@ func Load(p Paths, ask Prompt, now time.Time) (*User, error) {
 	}
 	chain, err := readChain(p.Cert)
 	if err != nil {
-		return nil, denied(fmt.Errorf("read your certificate: %w", err),
-			"name its PEM files in X509_USER_CERT and X509_USER_KEY, or a proxy in X509_USER_PROXY")
+		return nil, denied(fmt.Errorf("read your grid certificate: %w", err),
+			"set X509_USER_CERT and X509_USER_KEY to the paths of your PEM files, or X509_USER_PROXY to the path of a proxy certificate")
 	}
 	u := &User{paths: p, own: &Credential{Chain: chain}}
 	if err := u.checkTime(now); err != nil {
@@ -74,8 +74,8 @@ func Load(p Paths, ask Prompt, now time.Time) (*User, error) {
 	if u.own.Key, err = unlock(p.Key, data, ask); err != nil {
 		return nil, err
 	}
-	if !u.own.fits() {
-		return nil, denied(fmt.Errorf("the key %s does not fit the certificate %s", p.Key, p.Cert), "a renewed certificate often has a new key")
+	if !u.own.keyMatches() {
+		return nil, denied(fmt.Errorf("the key %s does not match the certificate %s", p.Key, p.Cert), "set X509_USER_KEY to the key that was issued with this certificate")
 	}
 	u.key, err = rsa.GenerateKey(rand.Reader, 2048)
 	return u, err
@@ -84,7 +84,7 @@ func Load(p Paths, ask Prompt, now time.Time) (*User, error) {
 func (u *User) checkTime(now time.Time) error {
 	err := checkTime(u.own.Chain[0], now)
 	if err != nil {
-		return denied(fmt.Errorf("your certificate %s %w", u.paths.Cert, err), "if the clock is right, ask your authority for a new one")
+		return denied(fmt.Errorf("your certificate %s %w", u.paths.Cert, err), "check this machine's clock with `date -u`; if it is right, ask your certificate authority for a new certificate")
 	}
 	return nil
 }
@@ -111,28 +111,28 @@ func (u *User) Backdated(now time.Time, by time.Duration) (*Credential, error) {
 }
 
 func readProxy(path string, now time.Time) (*Credential, error) {
-	const cure = "run grid-proxy-init, or unset X509_USER_PROXY to use your certificate"
+	const renewHint = "run grid-proxy-init, or unset X509_USER_PROXY to use your certificate"
 	data, err := readPrivate(path)
 	if err != nil {
 		return nil, err
 	}
 	c := &Credential{}
 	if c.Chain, err = parseChain(path, data); err != nil {
-		return nil, denied(err, cure)
+		return nil, denied(err, renewHint)
 	}
 	if c.Key, err = unlock(path, data, nil); err != nil {
 		return nil, err
 	}
 	switch err = checkTime(c.Chain[0], now); {
 	case err != nil:
-	case !c.fits():
-		err = errors.New("has a key that does not fit")
+	case !c.keyMatches():
+		err = errors.New("contains a key that does not match its certificate")
 	case Limited(c.Chain):
-		err = errors.New("is limited, and gatekeepers refuse those")
+		err = errors.New("is a limited proxy, which gatekeepers do not accept")
 	default:
 		return c, nil
 	}
-	return nil, denied(fmt.Errorf("your proxy %s %w", path, err), cure)
+	return nil, denied(fmt.Errorf("your proxy certificate %s %w", path, err), renewHint)
 }
 
 func denied(err error, hint string) error {

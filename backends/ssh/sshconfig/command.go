@@ -13,21 +13,21 @@ import (
 )
 
 // errTooOld is the error for an ssh without -G, which is older than OpenSSH 6.8 or is not OpenSSH.
-var errTooOld = errors.New("this ssh does not tell its configuration")
+var errTooOld = errors.New("this ssh does not support -G")
 
-// ignorant reports whether complaint is ssh's error for an unknown option.
-func ignorant(complaint string) bool {
-	complaint = strings.ToLower(complaint)
+// isUnknownOption reports whether complaint is ssh's error for an unknown option.
+func isUnknownOption(stderr string) bool {
+	stderr = strings.ToLower(stderr)
 	for _, s := range []string{"option -- g", "option -- 'g'", "unknown argument", "unknown option", "usage:"} {
-		if strings.Contains(complaint, s) {
+		if strings.Contains(stderr, s) {
 			return true
 		}
 	}
 	return false
 }
 
-// ask resolves the query with ssh -G.
-func (q query) ask(ctx context.Context, program string, limit time.Duration) (Host, error) {
+// runSSH resolves the query with ssh -G.
+func (q query) runSSH(ctx context.Context, program string, limit time.Duration) (Host, error) {
 	args := []string{"-G", "-T"}
 	if !q.own {
 		name := q.config()
@@ -47,33 +47,33 @@ func (q query) ask(ctx context.Context, program string, limit time.Duration) (Ho
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	cmd := exec.CommandContext(limited, program, args...)
-	alone(cmd)
+	detach(cmd)
 	cmd.WaitDelay = time.Second
-	out, complaint := capped{limit: maxOutput}, capped{limit: maxComplaint}
-	cmd.Stdout, cmd.Stderr = &out, &complaint
+	out, stderr := capped{limit: maxOutput}, capped{limit: maxStderr}
+	cmd.Stdout, cmd.Stderr = &out, &stderr
 	err := cmd.Run()
 	if errors.Is(err, exec.ErrWaitDelay) && limited.Err() == nil {
 		err = nil // ssh succeeded; a process left by Match exec holds its output open
 	}
-	doing := "resolve the ssh configuration of " + q.host
-	said := oneLine(string(complaint.text))
+	operation := "resolve the ssh configuration of " + q.host
+	message := oneLine(string(stderr.text))
 	switch {
 	case ctx.Err() != nil:
-		return Host{}, &Error{Err: fmt.Errorf("%s: %w", doing, context.Cause(ctx))}
+		return Host{}, &Error{Err: fmt.Errorf("%s: %w", operation, context.Cause(ctx))}
 	case limited.Err() != nil:
-		if said != "" {
-			said = ": " + said
+		if message != "" {
+			message = ": " + message
 		}
-		return Host{}, &Error{Hint: "a Match exec command or a name lookup hangs: see `ssh -v -G " + q.host + "`",
-			Err: fmt.Errorf("%s: ssh -G did not end within %v%s", doing, limit, said)}
-	case err != nil && ignorant(said):
+		return Host{}, &Error{Hint: "run `ssh -v -G " + q.host + "` to find the Match exec command or name lookup that hangs",
+			Err: fmt.Errorf("%s: ssh -G did not exit within %v%s", operation, limit, message)}
+	case err != nil && isUnknownOption(message):
 		return Host{}, errTooOld
-	case err != nil && said != "":
-		return Host{}, &Error{Hint: "mend the file; `ssh -G " + q.host + "` must work", Err: fmt.Errorf("%s: %s", doing, said)}
+	case err != nil && message != "":
+		return Host{}, &Error{Hint: "correct the file, then test it with `ssh -G " + q.host + "`", Err: fmt.Errorf("%s: %s", operation, message)}
 	case err != nil:
-		return Host{}, &Error{Hint: "`ssh -G " + q.host + "` must work", Err: fmt.Errorf("%s: ssh -G: %w", doing, err)}
-	case out.more:
-		return Host{}, &Error{Err: fmt.Errorf("%s: ssh -G prints more than %d bytes", doing, maxOutput)}
+		return Host{}, &Error{Hint: "run `ssh -G " + q.host + "` to see the details", Err: fmt.Errorf("%s: ssh -G: %w", operation, err)}
+	case out.truncated:
+		return Host{}, &Error{Err: fmt.Errorf("%s: ssh -G printed more than %d bytes", operation, maxOutput)}
 	}
 	v := parse(out.text)
 	if v.one("hostname") == "" {
@@ -84,13 +84,13 @@ func (q query) ask(ctx context.Context, program string, limit time.Duration) (Ho
 	}
 	h, err := v.host(q)
 	if err != nil {
-		return Host{}, &Error{Hint: "mend ~/.ssh/config", Err: fmt.Errorf("%s: %w", doing, err)}
+		return Host{}, &Error{Hint: "correct ~/.ssh/config", Err: fmt.Errorf("%s: %w", operation, err)}
 	}
 	h.Source = "ssh -G " + q.host
 	return h, nil
 }
 
-// parse reads lines of a keyword and a value.
+// parse parses the output of ssh -G, in which each line has a keyword and a value.
 func parse(text []byte) values {
 	v := values{}
 	for line := range strings.Lines(string(text)) {
@@ -101,8 +101,8 @@ func parse(text []byte) values {
 	return v
 }
 
-// rehome changes paths below the home directory from to lie below to. ssh has already expanded ~ in some
-// paths, using the account's home directory.
+// rehome moves the paths that are inside the directory from to the directory to. This is needed because
+// ssh has already expanded ~ in some paths, using the account's home directory.
 func (v values) rehome(from, to string) {
 	below := func(p, dir string) (string, bool) {
 		return strings.CutPrefix(p, strings.TrimSuffix(dir, string(filepath.Separator))+string(filepath.Separator))
@@ -141,16 +141,16 @@ func oneLine(s string) string {
 	return strings.Join(lines, "; ")
 }
 
-// capped keeps the first bytes written to it and drops the rest.
+// capped is a writer that retains the first limit bytes and discards the rest.
 type capped struct {
-	text  []byte
-	limit int
-	more  bool // something was dropped
+	text      []byte
+	limit     int
+	truncated bool // some bytes were discarded
 }
 
 func (c *capped) Write(p []byte) (int, error) {
 	keep := min(len(p), c.limit-len(c.text))
 	c.text = append(c.text, p[:keep]...)
-	c.more = c.more || keep < len(p)
+	c.truncated = c.truncated || keep < len(p)
 	return len(p), nil
 }

@@ -1,6 +1,6 @@
 package sshconfig
 
-// Parsed makes a Host of what ssh -G printed.
+// Parsed returns the Host for the given output of ssh -G.
 func Parsed(text []byte, home, host string) (Host, error) {
 	v := parse(text)
 	v.rehome("/home/account", home)

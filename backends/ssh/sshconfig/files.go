@@ -25,8 +25,8 @@ var (
 	multiple = [...]string{"identityfile", "certificatefile"}
 )
 
-// read resolves the query without ssh. The user's file comes first and the
-// machine's second; for each keyword the first value counts.
+// read resolves the query without ssh. It reads the user's file first and the machine's file second. For
+// each keyword, the first value is used.
 func (q query) read() (Host, error) {
 	v := values{}
 	var sources []string
@@ -43,7 +43,7 @@ func (q query) read() (Host, error) {
 			err = v.add(c, q.host)
 		}
 		if err != nil {
-			return Host{}, &Error{Hint: "install OpenSSH's ssh, which understands every line, or move what is not understood out of the file",
+			return Host{}, &Error{Hint: "install the OpenSSH client, which supports every keyword, or remove the unsupported lines from the file",
 				Err: fmt.Errorf("read the ssh configuration %s: %w", name, err)}
 		}
 		sources = append(sources, name)
@@ -55,13 +55,13 @@ func (q query) read() (Host, error) {
 		v["port"] = []string{q.port}
 	}
 	for _, k := range []string{"userknownhostsfile", "globalknownhostsfile"} {
-		v[k] = words(v[k])
+		v[k] = splitQuoted(v[k])
 	}
 	if name := v.one("hostname"); name != "" {
 		t := tokens{of: map[byte]string{'%': "%", 'h': q.host}}
 		name, err := t.percent(name, "%h")
 		if err != nil {
-			return Host{}, &Error{Hint: "mend ~/.ssh/config", Err: fmt.Errorf("the HostName of %s: %w", q.host, err)}
+			return Host{}, &Error{Hint: "correct ~/.ssh/config", Err: fmt.Errorf("the HostName of %s: %w", q.host, err)}
 		}
 		v["hostname"] = []string{name}
 	}
@@ -73,7 +73,7 @@ func (q query) read() (Host, error) {
 	}
 	h, err := v.host(q)
 	if err != nil {
-		return Host{}, &Error{Hint: "mend ~/.ssh/config", Err: fmt.Errorf("the ssh configuration of %s: %w", q.host, err)}
+		return Host{}, &Error{Hint: "correct ~/.ssh/config", Err: fmt.Errorf("the ssh configuration of %s: %w", q.host, err)}
 	}
 	h.Source = strings.Join(sources, ", ")
 	if h.Source == "" {
@@ -115,18 +115,18 @@ func decode(name string) (c *ssh_config.Config, err error) {
 		return nil, err
 	}
 	if len(data) > maxOutput {
-		return nil, fmt.Errorf("it is larger than %d bytes", maxOutput)
+		return nil, fmt.Errorf("the file is larger than %d bytes", maxOutput)
 	}
 	defer func() { // the library's parser panics on some unexpected input
 		if r := recover(); r != nil {
-			c, err = nil, fmt.Errorf("it is not understood: %v", r)
+			c, err = nil, fmt.Errorf("cannot parse the file: %v", r)
 		}
 	}()
 	return ssh_config.DecodeBytes(data)
 }
 
-// words splits values at spaces outside of double quotes, which are taken off.
-func words(lines []string) []string {
+// splitQuoted splits lines at spaces that are outside double quotes, and removes the quotes.
+func splitQuoted(lines []string) []string {
 	var all []string
 	for _, line := range lines {
 		for i, part := range strings.Split(line, `"`) {

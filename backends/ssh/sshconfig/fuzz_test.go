@@ -10,8 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/ssh/sshconfig"
 )
 
-// FuzzOutput: whatever calls itself ssh and prints, a Host has a name, a port and
-// absolute paths, or there is an error.
+// FuzzOutput checks that any output of ssh -G gives either an error or a Host with a name, a port and
+// absolute paths.
 func FuzzOutput(f *testing.F) {
 	for _, text := range []string{
 		"", "host h\nuser u\nhostname H.example\nport 22\nidentityfile ~/.ssh/id_rsa\nuserknownhostsfile /home/account/.ssh/known hosts /x\nproxyjump a,b\n",

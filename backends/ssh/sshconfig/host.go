@@ -10,20 +10,20 @@ import (
 	"time"
 )
 
-// Host is how ssh would reach one host. Paths are absolute.
+// Host holds the settings with which ssh would connect to one host. Paths are absolute.
 type Host struct {
 	Alias  string // the name that was resolved
 	Source string // origin of the values, for messages: "ssh -G node1", "no configuration"
 
-	HostName string // where to connect to, in lower case
+	HostName string // the name or address to connect to, in lower case
 	User     string
 	Port     string
 
-	IdentityFiles    []string // private keys, in order
-	UsualIdentities  bool     // IdentityFiles are ssh's defaults
-	IdentitiesOnly   bool     // use only those of the agent's keys that are in IdentityFiles
-	CertificateFiles []string
-	IdentityAgent    string // path of a socket, "none", or "" for $SSH_AUTH_SOCK
+	IdentityFiles     []string // private keys, in order
+	DefaultIdentities bool     // IdentityFiles are ssh's defaults
+	IdentitiesOnly    bool     // use only those of the agent's keys that are in IdentityFiles
+	CertificateFiles  []string
+	IdentityAgent     string // path of a socket, "none", or "" for $SSH_AUTH_SOCK
 
 	ProxyJump    []string // "[user@]host[:port]" each, the first hop first; nil means none
 	ProxyCommand string   // expanded command line for the user's shell; "" means none
@@ -92,7 +92,7 @@ func (v values) one(keyword string) string {
 	return ""
 }
 
-// host makes a Host of the values that apply to it.
+// host builds the Host for q from v.
 func (v values) host(q query) (Host, error) {
 	h := Host{Alias: q.host, values: v, User: v.one("user"), Port: v.one("port"), AddressFamily: v.one("addressfamily")}
 	h.HostName = strings.ToLower(v.one("hostname"))
@@ -129,7 +129,7 @@ func (v values) host(q query) (Host, error) {
 	case "no", "off", "false":
 		h.StrictHostKeyChecking = No
 	default:
-		return h, fmt.Errorf("StrictHostKeyChecking %q is none of yes, no, ask, accept-new", s)
+		return h, fmt.Errorf("StrictHostKeyChecking is %q, but must be yes, no, ask or accept-new", s)
 	}
 	if s := v.one("connecttimeout"); s != "" {
 		d, err := seconds(s)
@@ -158,10 +158,10 @@ func (v values) expand(h *Host, q query) error {
 	}
 	identities := v.all("identityfile")
 	if len(v["identityfile"]) == 0 {
-		identities = usual[:]
+		identities = defaultIdentities[:]
 	}
-	h.UsualIdentities = len(identities) > 0 && !slices.ContainsFunc(identities, func(s string) bool {
-		return !slices.Contains(usual[:], s) && s != "~/.ssh/id_dsa" && s != "~/.ssh/id_xmss"
+	h.DefaultIdentities = len(identities) > 0 && !slices.ContainsFunc(identities, func(s string) bool {
+		return !slices.Contains(defaultIdentities[:], s) && s != "~/.ssh/id_dsa" && s != "~/.ssh/id_xmss"
 	})
 	h.IdentityFiles = files("IdentityFile", identities)
 	h.CertificateFiles = files("CertificateFile", v.all("certificatefile"))
@@ -185,12 +185,12 @@ func (v values) expand(h *Host, q query) error {
 	return nil
 }
 
-// usual lists the keys ssh looks for when none is configured.
-var usual = [...]string{"~/.ssh/id_rsa", "~/.ssh/id_ecdsa", "~/.ssh/id_ecdsa_sk", "~/.ssh/id_ed25519", "~/.ssh/id_ed25519_sk"}
+// defaultIdentities lists the key files that ssh uses if none is configured.
+var defaultIdentities = [...]string{"~/.ssh/id_rsa", "~/.ssh/id_ecdsa", "~/.ssh/id_ecdsa_sk", "~/.ssh/id_ed25519", "~/.ssh/id_ed25519_sk"}
 
 func yes(s string) bool { s = strings.ToLower(s); return s == "yes" || s == "true" }
 
-// seconds reads a time of ssh_config(5), TIME FORMATS in sshd_config(5): "10", "1m30s".
+// seconds parses a duration such as "10" or "1m30s". See TIME FORMATS in sshd_config(5).
 func seconds(s string) (time.Duration, error) {
 	if n, err := strconv.ParseUint(s, 10, 31); err == nil {
 		return time.Duration(n) * time.Second, nil
@@ -204,12 +204,12 @@ func seconds(s string) (time.Duration, error) {
 		}
 		unit, ok := map[rune]time.Duration{'s': time.Second, 'm': time.Minute, 'h': time.Hour, 'd': 24 * time.Hour, 'w': 7 * 24 * time.Hour}[r]
 		if !ok || !digits || n > 1<<16 {
-			return 0, errors.New("not a time such as 10 or 1m30s")
+			return 0, errors.New("not a duration such as 10 or 1m30s")
 		}
 		sum, n, digits = sum+n*unit, 0, false
 	}
 	if digits {
-		return 0, errors.New("not a time such as 10 or 1m30s")
+		return 0, errors.New("not a duration such as 10 or 1m30s")
 	}
 	return sum, nil
 }

@@ -49,7 +49,7 @@ func namesOf(file, home string, seen map[string]bool, all *[]string) {
 		if end < 0 || line[0] == '#' {
 			continue
 		}
-		values := words([]string{strings.TrimLeft(line[end:], " \t=")})
+		values := splitQuoted([]string{strings.TrimLeft(line[end:], " \t=")})
 		switch strings.ToLower(line[:end]) {
 		case "host":
 			*all = append(*all, values...)

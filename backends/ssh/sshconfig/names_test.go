@@ -13,11 +13,11 @@ func TestNames(t *testing.T) {
 	t.Parallel()
 	home := t.TempDir()
 	if got := sshconfig.Names(home); got != nil {
-		t.Errorf("without a configuration: %q", got)
+		t.Errorf("Names without a configuration = %q, want nil", got)
 	}
 	for name, text := range map[string]string{
 		"config":        "# Host no\nHost lab \"das 5\"\n  HostName x\nInclude more.d/*.conf ~/.ssh/own missing\nhost=gpu[1]\nMatch host q\nHost * !bad\n",
-		"more.d/a.conf": "HOST\tnode*\nInclude ../config\n", // a circle ends
+		"more.d/a.conf": "HOST\tnode*\nInclude ../config\n", // an Include cycle must not loop
 		"own":           "Host own\n",
 	} {
 		file := filepath.Join(home, ".ssh", name)

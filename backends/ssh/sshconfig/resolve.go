@@ -15,7 +15,7 @@ import (
 const (
 	defaultLimit = 10 * time.Second
 	maxOutput    = 1 << 20 // maximum bytes in the output of ssh -G and in a configuration file
-	maxComplaint = 4 << 10 // bytes of ssh's standard error that are retained
+	maxStderr    = 4 << 10 // bytes of ssh's standard error that are retained
 )
 
 // A Resolver resolves configurations. The zero value is ready to use. A Resolver
@@ -30,17 +30,17 @@ type Resolver struct {
 	Limit time.Duration
 }
 
-// Resolve says how ssh would reach host, with home as the directory that holds the
-// user's .ssh; an empty one means $HOME. A user or port that is not empty wins
-// over the configuration, as on ssh's command line.
+// Resolve returns the settings with which ssh would connect to host. Home is the directory that contains
+// the user's .ssh; empty means $HOME. A non-empty user or port overrides the configuration, as on ssh's
+// command line.
 //
-// When home is not the one the user's account has, only its own .ssh/config is read and
-// the machine's configuration is not, as with `ssh -F`. Errors are of type [*Error].
+// If home is not the home directory of the user's account, Resolve reads only home/.ssh/config and not the
+// machine's configuration, like `ssh -F`. Errors are of type [*Error].
 func (r Resolver) Resolve(ctx context.Context, home, host, user, port string) (Host, error) {
 	if home == "" {
 		h, err := os.UserHomeDir()
 		if err != nil {
-			return Host{}, &Error{Err: fmt.Errorf("find the home directory that holds .ssh: %w", err)}
+			return Host{}, &Error{Err: fmt.Errorf("find the home directory that contains .ssh: %w", err)}
 		}
 		home = h
 	}
@@ -57,7 +57,7 @@ func (r Resolver) Resolve(ctx context.Context, home, host, user, port string) (H
 		program, _ = exec.LookPath("ssh")
 	}
 	if program != "" && program != "none" {
-		h, err := q.ask(ctx, program, r.Limit)
+		h, err := q.runSSH(ctx, program, r.Limit)
 		if !errors.Is(err, errTooOld) {
 			return h, err
 		}
@@ -84,11 +84,11 @@ func (q query) check() error {
 		if strings.HasPrefix(s, "-") || len(s) > 1024 || strings.IndexFunc(s, func(r rune) bool {
 			return unicode.IsSpace(r) || unicode.IsControl(r) || strings.ContainsRune("'`\"$\\;&<>|(){}*?!~#", r)
 		}) >= 0 {
-			return fmt.Errorf("the %s %q has characters no %s has", what, s, what)
+			return fmt.Errorf("the %s name %q contains invalid characters", what, s)
 		}
 	}
 	if q.host == "" {
-		return errors.New("the host is missing")
+		return errors.New("the host name is missing")
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
-// home makes a home with a configuration.
+// home creates a home directory with the given ssh configuration.
 func home(t *testing.T, config string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -40,12 +40,12 @@ func write(t *testing.T, name, text string) {
 	}
 }
 
-// both runs a test by the installed ssh and by the library.
+// both runs a test twice: with the installed ssh, and with the library that reads the files.
 func both(t *testing.T, f func(t *testing.T, r sshconfig.Resolver)) {
 	t.Run("ssh", func(t *testing.T) {
 		t.Parallel()
 		if _, err := exec.LookPath("ssh"); err != nil {
-			t.Skip("there is no ssh in PATH")
+			t.Skip("ssh is not installed")
 		}
 		f(t, sshconfig.Resolver{})
 	})
@@ -115,10 +115,10 @@ func TestResolve(t *testing.T) {
 				StrictHostKeyChecking: sshconfig.No, AddressFamily: "any",
 			}},
 			{"matched", "", "", sshconfig.Host{
-				HostName: "matched", User: "mat", Port: "2200", IdentityFiles: usual, UsualIdentities: true,
+				HostName: "matched", User: "mat", Port: "2200", IdentityFiles: usual, DefaultIdentities: true,
 				UserKnownHostsFiles: known, GlobalKnownHostsFiles: system, AddressFamily: "any",
 			}},
-			// Patterns see the name as it was typed.
+			// Host patterns match the name as it was typed.
 			{"Alias", "", "22", sshconfig.Host{
 				HostName: "alias.example.org", User: "bob", Port: "22",
 				IdentityFiles: []string{path("my keys/alias.example.org_bob"), path(".ssh/k")}, IdentitiesOnly: true,
@@ -137,7 +137,7 @@ func TestResolve(t *testing.T) {
 			if r.Program == "none" {
 				c.want.Source = path(".ssh/config")
 			}
-			// Old versions of ssh look for keys of kinds that are gone.
+			// Old versions of ssh also list default keys of obsolete types.
 			if len(got.IdentityFiles) > len(usual) {
 				got.IdentityFiles = got.IdentityFiles[:len(usual)]
 			}
@@ -155,7 +155,7 @@ func TestNoConfiguration(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if h.HostName != "host.example" || h.Port != "22" || h.User != sshconfig.LocalUser() || !h.UsualIdentities || h.StrictHostKeyChecking != sshconfig.Ask {
+		if h.HostName != "host.example" || h.Port != "22" || h.User != sshconfig.LocalUser() || !h.DefaultIdentities || h.StrictHostKeyChecking != sshconfig.Ask {
 			t.Errorf("got %+v", h)
 		}
 		if h.IdentityAgent != "" || h.ProxyCommand != "" || h.ProxyJump != nil || h.Value("hostname") == "x" || h.Value("no such") != "" {
@@ -164,25 +164,25 @@ func TestNoConfiguration(t *testing.T) {
 	})
 }
 
-// What a configuration says wrongly is told with where it says it.
-func TestMistakes(t *testing.T) {
+// The error for an invalid configuration names the line or the invalid value.
+func TestInvalidConfiguration(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		config string
-		ssh    string // what the error says by ssh
-		files  string // and by the library; empty means no error
+		ssh    string // a substring of the error if ssh resolves the configuration; empty means no error
+		files  string // the same if the library resolves it
 	}{
 		"keyword":        {"Host h\n  Hostname x\n  Colour red\n", ".ssh/config: line 3: Bad configuration option: colour", ""},
 		"argument":       {"Host h\n  Port many\n", ".ssh/config line 2:", "many"},
 		"host key check": {"StrictHostKeyChecking maybe\n", ".ssh/config line 1:", "maybe"},
-		"token":          {"IdentityFile ~/%Q\n", "unknown token %Q", "unknown token %Q"},
-		"proxy token":    {"ProxyCommand nc %d\n", "unknown token %d", "unknown token %d"},
-		"single percent": {"IdentityFile ~/x%\n", "single %", "single %"},
-		"variable":       {"IdentityFile ${NO_SUCH_VARIABLE}/x\n", "no NO_SUCH_VARIABLE", "no NO_SUCH_VARIABLE"},
-		"open variable":  {"IdentityFile ${HOME/x\n", "not closed", "not closed"},
+		"token":          {"IdentityFile ~/%Q\n", "%Q", "%Q"},
+		"proxy token":    {"ProxyCommand nc %d\n", "%d", "%d"},
+		"single percent": {"IdentityFile ~/x%\n", `"~/x%"`, `"~/x%"`},
+		"variable":       {"IdentityFile ${NO_SUCH_VARIABLE}/x\n", "NO_SUCH_VARIABLE", "NO_SUCH_VARIABLE"},
+		"open variable":  {"IdentityFile ${HOME/x\n", "${HOME/x", "${HOME/x"},
 		"user":           {"IdentityFile ~nobody.of.this.name/x\n", "nobody.of.this.name", "nobody.of.this.name"},
 		"exec":           {"Match exec true\n  User x\n", "", "Exec is not supported"},
-		"huge":           {"#" + strings.Repeat("x", 2<<20), "", "larger than"},
+		"huge":           {"#" + strings.Repeat("x", 2<<20), "", "1048576"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -194,7 +194,7 @@ func TestMistakes(t *testing.T) {
 				h := home(t, c.config)
 				_, err := r.Resolve(t.Context(), h, "h", "", "")
 				if name == "huge" && r.Program == "" {
-					return // as ssh likes it
+					return // the result depends on the version of ssh
 				}
 				if want == "" {
 					if err != nil {
@@ -214,7 +214,7 @@ func TestMistakes(t *testing.T) {
 	}
 }
 
-// Names that would be options or shell text are refused before anything runs.
+// Names that look like options or contain shell syntax are rejected before any program runs.
 func TestHostileNames(t *testing.T) {
 	t.Parallel()
 	dir := home(t, "ProxyCommand touch "+filepath.Join(t.TempDir(), "x")+" %h\n")
@@ -232,7 +232,7 @@ func TestHostileNames(t *testing.T) {
 	})
 }
 
-// fake makes a program that stands in for ssh.
+// fake returns a Resolver that runs a shell script instead of ssh.
 func fake(t *testing.T, script string) sshconfig.Resolver {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "ssh")
@@ -242,18 +242,18 @@ func fake(t *testing.T, script string) sshconfig.Resolver {
 	return sshconfig.Resolver{Program: name}
 }
 
-// A Match exec that hangs is given up and ended, with all it started.
+// A Match exec command that hangs is killed after the timeout, with its child processes.
 func TestMatchExecHangs(t *testing.T) {
 	t.Parallel()
 	program, err := exec.LookPath("ssh")
 	if err != nil {
-		t.Skip("there is no ssh in PATH")
+		t.Skip("ssh is not installed")
 	}
 	fifo := filepath.Join(t.TempDir(), "fifo")
 	if out, err := exec.Command("mkfifo", fifo).CombinedOutput(); err != nil {
 		t.Skipf("mkfifo: %v: %s", err, out)
 	}
-	// The command holds the fifo open for as long as it lives.
+	// The command holds the FIFO open until it exits.
 	h := home(t, fmt.Sprintf("Match exec \"exec 3>%s; sleep 1000\"\n  User x\n", fifo))
 	gone := make(chan error, 1)
 	go func() {
@@ -261,7 +261,7 @@ func TestMatchExecHangs(t *testing.T) {
 		gone <- err
 	}()
 	_, err = sshconfig.Resolver{Program: program, Limit: 2 * time.Second}.Resolve(t.Context(), h, "h", "", "")
-	if err == nil || !strings.Contains(err.Error(), "did not end within 2s") {
+	if err == nil || !strings.Contains(err.Error(), " 2s") {
 		t.Errorf("error %v", err)
 	}
 	if e, ok := errors.AsType[*sshconfig.Error](err); !ok || !strings.Contains(e.Hint, "Match exec") {
@@ -273,25 +273,25 @@ func TestMatchExecHangs(t *testing.T) {
 			t.Error(err)
 		}
 	case <-time.After(20 * time.Second):
-		t.Error("the command outlives the question")
+		t.Error("the Match exec command still runs after Resolve returned")
 	}
 }
 
-func TestPrograms(t *testing.T) {
+func TestUnusualSSHPrograms(t *testing.T) {
 	t.Parallel()
 	dir := home(t, "User configured\n")
 	t.Run("too old", func(t *testing.T) {
 		t.Parallel()
-		for _, says := range []string{"unknown option -- G", "ssh: illegal option -- G", "WARNING: Ignoring unknown argument '-G'", "Usage: ssh [options] [user@]host"} {
-			h, err := fake(t, `echo "`+says+`" >&2; exit 255`).Resolve(t.Context(), dir, "h", "", "")
+		for _, message := range []string{"unknown option -- G", "ssh: illegal option -- G", "WARNING: Ignoring unknown argument '-G'", "Usage: ssh [options] [user@]host"} {
+			h, err := fake(t, `echo "`+message+`" >&2; exit 255`).Resolve(t.Context(), dir, "h", "", "")
 			if err != nil || h.User != "configured" || !strings.HasSuffix(h.Source, "config") {
-				t.Errorf("%s: got %+v, %v", says, h, err)
+				t.Errorf("%s: got %+v, %v", message, h, err)
 			}
 		}
 	})
-	t.Run("prints without end", func(t *testing.T) {
+	t.Run("too much output", func(t *testing.T) {
 		t.Parallel()
-		if _, err := fake(t, `head -c 3000000 /dev/zero; exit 0`).Resolve(t.Context(), dir, "h", "", ""); err == nil || !strings.Contains(err.Error(), "more than") {
+		if _, err := fake(t, `head -c 3000000 /dev/zero; exit 0`).Resolve(t.Context(), dir, "h", "", ""); err == nil || !strings.Contains(err.Error(), "1048576") {
 			t.Errorf("error %v", err)
 		}
 	})
@@ -312,7 +312,7 @@ func TestPrograms(t *testing.T) {
 			t.Errorf("error %v", err)
 		}
 	})
-	t.Run("fails without a word", func(t *testing.T) {
+	t.Run("fails silently", func(t *testing.T) {
 		t.Parallel()
 		if _, err := fake(t, `exit 3`).Resolve(t.Context(), dir, "h", "", ""); err == nil || !strings.Contains(err.Error(), "exit status 3") {
 			t.Errorf("error %v", err)
@@ -326,11 +326,11 @@ func TestPrograms(t *testing.T) {
 			t.Errorf("error %v", err)
 		}
 	})
-	t.Run("what is asked", func(t *testing.T) {
+	t.Run("arguments", func(t *testing.T) {
 		t.Parallel()
 		h, err := fake(t, `echo hostname h; echo "user $*"`).Resolve(t.Context(), dir, "h", "u", "7")
 		if want := "-G -T -F " + filepath.Join(dir, ".ssh", "config") + " -l u -p 7 -- h"; err != nil || h.User != want {
-			t.Errorf("asked %q, want %q, %v", h.User, want, err)
+			t.Errorf("ssh got the arguments %q, want %q (%v)", h.User, want, err)
 		}
 	})
 }

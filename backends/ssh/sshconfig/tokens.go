@@ -63,7 +63,7 @@ func (t tokens) percent(s, only string) (string, error) {
 		}
 		i++
 		if i == len(s) {
-			return "", errors.New("it ends in a single %")
+			return "", errors.New("the value ends with a single %")
 		}
 		v, ok := t.of[s[i]]
 		if !ok || !strings.Contains(only, s[i:i+1]) {
@@ -82,7 +82,7 @@ func (t tokens) path(s string) (string, error) {
 	if name, ok := strings.CutPrefix(s, "$"); ok && !strings.ContainsAny(name, "{/") {
 		v := os.Getenv(name)
 		if v == "" {
-			return "", fmt.Errorf("the environment has no %s", name)
+			return "", fmt.Errorf("the environment variable %s is not set", name)
 		}
 		return v, nil
 	}
@@ -95,11 +95,11 @@ func (t tokens) path(s string) (string, error) {
 		}
 		name, after, ok := strings.Cut(rest, "}")
 		if !ok {
-			return "", errors.New("${ is not closed")
+			return "", errors.New("${ has no closing brace")
 		}
 		v, ok := os.LookupEnv(name)
 		if !ok {
-			return "", fmt.Errorf("the environment has no %s", name)
+			return "", fmt.Errorf("the environment variable %s is not set", name)
 		}
 		// Values from the environment are not expanded again.
 		b.WriteString(strings.ReplaceAll(v, "%", "%%"))
@@ -119,7 +119,7 @@ func (t tokens) path(s string) (string, error) {
 		name, rest, _ := strings.Cut(s[1:], "/")
 		u, err := user.Lookup(name)
 		if err != nil {
-			return "", fmt.Errorf("whose home ~%s is: %w", name, err)
+			return "", fmt.Errorf("find the home directory ~%s: %w", name, err)
 		}
 		return filepath.Join(u.HomeDir, rest), nil
 	}

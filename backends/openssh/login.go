@@ -16,6 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
@@ -34,14 +35,14 @@ func newLogin(c *connector, url string, n *line) *login {
 // How implements [gat.Described].
 func (l *login) How() string {
 	if l.line.own == nil {
-		return "the open ControlMaster"
+		return "your open ControlMaster"
 	}
 	// The last match is for the destination; earlier ones are for jump hosts.
-	all := authenticated.FindAllStringSubmatch(l.line.own.said.String(), -1)
+	all := authenticated.FindAllStringSubmatch(l.line.own.stderr.String(), -1)
 	if len(all) == 0 {
 		return "the system's ssh"
 	}
-	return all[len(all)-1][1] + ", by the system's ssh"
+	return all[len(all)-1][1] + ", using the system's ssh"
 }
 
 // authenticated matches the line in which ssh reports its authentication method.
@@ -63,8 +64,8 @@ func (l *login) forward(ctx context.Context, network, address string) (net.Conn,
 	host, port := address, uint32(muxUnix)
 	switch network {
 	case "unix":
-		if l.c.p.version.before(sockets) {
-			return nil, problem(gat.Permanent, "", fmt.Errorf("connect to %s: %w: OpenSSH %v connects to no sockets, %v does", address, gat.ErrCannot, l.c.p.version, sockets))
+		if l.c.p.version.before(socketForwardVersion) {
+			return nil, problem(gat.Permanent, "", fmt.Errorf("connect to %s: %w: OpenSSH %v cannot forward to a Unix socket, which needs version %v", address, gat.ErrCannot, l.c.p.version, socketForwardVersion))
 		}
 	case "tcp":
 		h, p, err := net.SplitHostPort(address)
@@ -83,7 +84,7 @@ func (l *login) forward(ctx context.Context, network, address string) (net.Conn,
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", address, err)
 	}
-	conn.far = address
+	conn.remote = address
 	return conn, nil
 }
 
@@ -95,7 +96,7 @@ func (n *line) forward(ctx context.Context, host string, port uint32) (*pipes, e
 	}
 	mark := 0
 	if n.own != nil {
-		mark = n.own.said.mark()
+		mark = n.own.stderr.mark()
 	}
 	theirIn, ourOut, err := os.Pipe()
 	if err != nil {
@@ -140,30 +141,30 @@ func (n *line) forward(ctx context.Context, host string, port uint32) (*pipes, e
 // refused returns the error for a connection that the remote host refused to forward. The server sends the
 // reason to the master, which logs it. That log is available only if this package started the master.
 func (n *line) refused(ctx context.Context, mark int, r *refusal) error {
-	said := ""
+	logged := ""
 	if n.own != nil {
 		const failed = "open failed: "
-		tick := time.NewTicker(pollTime)
+		tick := time.NewTicker(pollInterval)
 		defer tick.Stop()
-		for end := time.Now().Add(time.Second); said == "" && ctx.Err() == nil && time.Now().Before(end); <-tick.C {
-			if _, after, ok := strings.Cut(n.own.said.since(mark), failed); ok {
-				said, _, _ = strings.Cut(after, "\n")
+		for end := time.Now().Add(time.Second); logged == "" && ctx.Err() == nil && time.Now().Before(end); <-tick.C {
+			if _, after, ok := strings.Cut(n.own.stderr.since(mark), failed); ok {
+				logged, _, _ = strings.Cut(after, "\n")
 			}
 		}
 	}
-	lower := strings.ToLower(said)
-	err := fmt.Errorf("%w: %s", r, printable(strings.TrimSpace(said)))
+	lower := strings.ToLower(logged)
+	err := fmt.Errorf("%w: %s", r, printable(strings.TrimSpace(logged)))
 	switch {
-	case said == "" && n.forwards(ctx):
-		return problem(gat.Transient, "is it the right name and port, and does a server run there?", r)
-	case said == "":
-		return problem(gat.Denied, "its sshd_config may say AllowTcpForwarding no or PermitOpen", fmt.Errorf("%w: %w", gat.ErrForwarding, r))
+	case logged == "" && n.forwards(ctx):
+		return problem(gat.Transient, "check the host name and the port, and that a server is listening there", r)
+	case logged == "":
+		return problem(gat.Denied, "ask the host's administrator whether forwarding is allowed (AllowTcpForwarding and PermitOpen in sshd_config)", fmt.Errorf("%w: %w", gat.ErrForwarding, r))
 	case strings.Contains(lower, "prohibited"), strings.Contains(lower, "unknown channel type"):
-		return problem(gat.Denied, "its sshd_config says AllowTcpForwarding no or PermitOpen", fmt.Errorf("%w: %w", gat.ErrForwarding, err))
+		return problem(gat.Denied, "ask the host's administrator to allow forwarding (AllowTcpForwarding and PermitOpen in sshd_config)", fmt.Errorf("%w: %w", gat.ErrForwarding, err))
 	case strings.Contains(lower, "not known"), strings.Contains(lower, "no address"):
-		return problem(gat.NotFound, "the name must be known on the host in between", err)
+		return problem(gat.NotFound, "use a host name that the jump host can resolve", err)
 	case strings.Contains(lower, "refused"):
-		return problem(gat.Transient, "is it the right port, and does a server run there?", err)
+		return problem(gat.Transient, "check the port, and that a server is listening on it", err)
 	}
 	return problem(gat.Transient, "", err)
 }
@@ -177,14 +178,14 @@ func (n *line) forwards(ctx context.Context) bool {
 	}
 	defer m.conn.Close()
 	defer context.AfterFunc(ctx, func() { m.conn.Close() })()
-	nothing, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+	devNull, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
 		return false
 	}
-	defer nothing.Close()
+	defer devNull.Close()
 	port, _ := strconv.ParseUint(n.port, 10, 16)
 	if err = m.send(muxNewStdio, uint32(0), "", "localhost", uint32(port)); err == nil {
-		err = m.pass(nothing, nothing)
+		err = m.pass(devNull, devNull)
 	}
 	return err == nil && m.opened() == nil
 }
@@ -215,7 +216,8 @@ func (l *login) inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 		to, err = parseURL(u)
 	}
 	if err != nil {
-		return nil, problem(gat.Invalid, "write name or user@name:port", fmt.Errorf("inner host %q: %w", host, err))
+		reason, _ := hint.Split(err.Error()) // parseURL's hint describes a complete URL
+		return nil, problem(gat.Invalid, "write [user@]host[:port]", fmt.Errorf("inner host %q: %s", host, reason))
 	}
 	if to.user == "" {
 		to.user = l.c.user
@@ -243,31 +245,31 @@ type relayer struct {
 func newRelayer(ctx context.Context, dir string, dial gat.DialFunc, host, port string) (*relayer, error) {
 	listener, err := net.Listen("unix", filepath.Join(dir, "r"))
 	if err != nil {
-		return nil, fmt.Errorf("listen for ssh: %w", err)
+		return nil, fmt.Errorf("create a socket for ssh's connection: %w", err)
 	}
 	r := &relayer{listener: listener}
-	go func() { // ends with the listener, or with the connection
+	go func() { // exits when the listener or the connection is closed
 		conn, err := listener.Accept()
 		if err != nil {
 			return
 		}
 		defer conn.Close()
-		far, err := dial(ctx, "tcp", net.JoinHostPort(host, port))
+		upstream, err := dial(ctx, "tcp", net.JoinHostPort(host, port))
 		if err != nil {
 			r.mu.Lock()
 			r.err = err
 			r.mu.Unlock()
 			return
 		}
-		defer far.Close()
+		defer upstream.Close()
 		back := make(chan struct{})
 		go func() {
 			defer close(back)
-			_, _ = io.Copy(conn, far)
+			_, _ = io.Copy(conn, upstream)
 			conn.Close()
 		}()
-		_, _ = io.Copy(far, conn)
-		far.Close()
+		_, _ = io.Copy(upstream, conn)
+		upstream.Close()
 		<-back
 	}()
 	return r, nil
@@ -292,24 +294,24 @@ func (r *relayer) close() { r.listener.Close() }
 type pipes struct {
 	mux     *mux
 	in, out *os.File
-	far     string
+	remote  string
 }
 
 func (p *pipes) Read(b []byte) (int, error)  { return p.in.Read(b) }
 func (p *pipes) Write(b []byte) (int, error) { return p.out.Write(b) }
 
-// CloseWrite ends the outgoing half.
+// CloseWrite closes the sending side of the connection.
 func (p *pipes) CloseWrite() error { return p.out.Close() }
 
-// Close ends both halves.
+// Close closes the connection in both directions.
 func (p *pipes) Close() error {
 	p.mux.conn.Close()
 	p.out.Close()
 	return p.in.Close()
 }
 
-func (p *pipes) LocalAddr() net.Addr  { return farAddr("ssh") }
-func (p *pipes) RemoteAddr() net.Addr { return farAddr(p.far) }
+func (p *pipes) LocalAddr() net.Addr  { return remoteAddr("ssh") }
+func (p *pipes) RemoteAddr() net.Addr { return remoteAddr(p.remote) }
 
 func (p *pipes) SetDeadline(t time.Time) error {
 	return errors.Join(p.in.SetReadDeadline(t), p.out.SetWriteDeadline(t))
@@ -317,11 +319,11 @@ func (p *pipes) SetDeadline(t time.Time) error {
 func (p *pipes) SetReadDeadline(t time.Time) error  { return p.in.SetReadDeadline(t) }
 func (p *pipes) SetWriteDeadline(t time.Time) error { return p.out.SetWriteDeadline(t) }
 
-// farAddr is an address as seen from the remote host.
-type farAddr string
+// remoteAddr is an address as seen from the remote host.
+type remoteAddr string
 
-func (farAddr) Network() string  { return "ssh" }
-func (a farAddr) String() string { return string(a) }
+func (remoteAddr) Network() string  { return "ssh" }
+func (a remoteAddr) String() string { return string(a) }
 
 var (
 	_ gat.Login     = (*login)(nil)

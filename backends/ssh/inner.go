@@ -22,14 +22,14 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 		return nil, l.Fault(gat.OpLogIn, problem(gat.Invalid, "", fmt.Errorf("inner host %q: %w", host, err)))
 	}
 	h, err := l.c.resolve(ctx, e)
-	if err == nil && e.user == "" && h.user == sshconfig.LocalUser() && h.user != l.link.end.user {
-		e.user = l.link.end.user
+	if err == nil && e.user == "" && h.user == sshconfig.LocalUser() && h.user != l.link.server.user {
+		e.user = l.link.server.user
 		h, err = l.c.resolve(ctx, e)
 	}
 	if err != nil {
 		return nil, l.Fault(gat.OpLogIn, fmt.Errorf("%s: %w", e, err))
 	}
-	h.jumps = []endpoint{l.link.end}
+	h.jumps = []endpoint{l.link.server}
 	if dial == nil {
 		dial = l.link.dial
 	}
@@ -40,22 +40,22 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 			err = l.Gone()
 		default:
 		}
-		return nil, l.Fault(gat.OpLogIn, through(h, l.link.end, err))
+		return nil, l.Fault(gat.OpLogIn, through(h, l.link.server, err))
 	}
 	return newLogin(l.c, "ssh://"+h.String(), []*link{k}), nil
 }
 
 // How implements [gat.Described].
-func (l *login) How() string { return l.link.how }
+func (l *login) How() string { return l.link.authInfo }
 
-// Forward implements [gat.Forwarder]: by direct-tcpip (RFC 4254, section 7.2) or,
-// for unix sockets, OpenSSH's direct-streamlocal (its PROTOCOL file, section 2.4).
+// Forward implements [gat.Forwarder]. It uses a direct-tcpip channel (RFC 4254, section 7.2), or for a
+// Unix socket OpenSSH's direct-streamlocal channel (OpenSSH's PROTOCOL file, section 2.4).
 func (l *login) Forward(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := l.link.dial(ctx, network, address)
 	if err != nil {
 		if refused, ok := errors.AsType[*gossh.OpenChannelError](err); ok &&
 			(refused.Reason == gossh.Prohibited || refused.Reason == gossh.UnknownChannelType) {
-			err = problem(gat.Denied, "its sshd_config forbids forwarding", fmt.Errorf("%w: %w", gat.ErrForwarding, err))
+			err = problem(gat.Denied, "ask the host's administrator to allow forwarding in sshd_config", fmt.Errorf("%w: %w", gat.ErrForwarding, err))
 		}
 		return nil, l.Fault(gat.OpForward, fmt.Errorf("connect to %s: %w", address, err))
 	}

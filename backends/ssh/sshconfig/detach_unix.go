@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// alone gives cmd its own session, so that it has no terminal to prompt on and cancelling it kills its
+// detach gives cmd its own session, so that it has no terminal to prompt on and cancelling it kills its
 // whole process group.
-func alone(cmd *exec.Cmd) {
+func detach(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 }
