@@ -16,12 +16,11 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// maxClusters is what fits into a [subnet] beside the client.
+// maxClusters is the number of clusters that fit in a [subnet] together with the client.
 const maxClusters = int(segments)
 
-// Grid is a running [Net] of clusters: heads that can be logged in to, and
-// nodes behind each that reach their head and each other and nothing else, and
-// on them a queueing system's own daemons.
+// Grid is a running [Net] of clusters, each with the real daemons of a scheduler. The client can log in to
+// each cluster's head node. Compute nodes can reach only their head node and each other.
 //
 //	client ─┬─ plain
 //	        ├─ tulip ───┬─ tulip1
@@ -29,17 +28,16 @@ const maxClusters = int(segments)
 //	        └─ poppy ───┬─ poppy1 …
 type Grid struct {
 	*Net
-	// Plain is a host without a queueing system, for comparison.
+	// Plain is a host without a scheduler, for comparison.
 	Plain *Host
-	// Clusters are in the order they were asked for.
+	// Clusters are in the order of their specs.
 	Clusters []*Cluster
 
 	clientPort port
 	machine    *machine
 }
 
-// Cluster is one of the clusters of a [Grid]. Its methods may be called by
-// several goroutines at once.
+// Cluster is one of the clusters of a [Grid]. Its methods are safe for concurrent use.
 type Cluster struct {
 	*Net
 	Spec  Spec
@@ -50,39 +48,38 @@ type Cluster struct {
 	system system
 }
 
-// system is what a cluster has to know of its queueing system.
+// system is the scheduler-specific part of a cluster.
 type system interface {
-	// packages are the Debian packages with the daemons.
+	// packages returns the Debian packages that contain the daemons.
 	packages() []string
-	// disks are directories of the head's that a reboot leaves as they were.
+	// disks returns the directories of the head node that survive a reboot.
 	disks() []string
-	// shares are such directories that all hosts have.
+	// shares returns the directories that survive a reboot and that all hosts share.
 	shares() []string
-	// prepare makes what hosts have in common; it comes before all else.
+	// prepare creates the data that all hosts need. It is called before any host starts.
 	prepare() error
-	// files are a host's own settings.
+	// files returns the configuration files of a host.
 	files(h *Host) []hostFile
-	// start starts a host's daemons, which may find no controller yet.
+	// start starts a host's daemons. The controller may not be running yet.
 	start(ctx context.Context, h *Host) error
-	// ready tells whether every node takes jobs.
+	// ready reports whether every node accepts jobs.
 	ready(ctx context.Context) (bool, error)
-	// controller ends or starts the controller on the head.
+	// controller starts or stops the controller on the head node.
 	controller(ctx context.Context, run bool) error
-	// jobs describes the jobs in the queue, one line each, its number first.
+	// jobs returns one line for each job in the queue, starting with the job's ID.
 	jobs(ctx context.Context) ([]string, error)
-	// fill submits, as bob, what runs a command for sh on all there is, and
-	// returns how many times that is on each node.
+	// fill submits jobs as bob that occupy the whole cluster with a shell command. It returns how many
+	// copies of the command run on each node.
 	fill(ctx context.Context, command string) (int, error)
 	// remove cancels all jobs of a user.
 	remove(ctx context.Context, user string) error
-	// logs are paths of the daemons' logs on a host.
+	// logs returns the paths of the daemons' logs on a host.
 	logs(h *Host) []string
 }
 
-// Clusters starts a grid for one test and ends it when the test does. It skips
-// or fails the test as [Require] does, and installs and needs the daemons'
-// packages besides. Starting takes some seconds; tests that can share a cluster
-// had better use [SharedCluster].
+// Clusters starts a grid and closes it when the test ends. It skips or fails the test as [Require] does,
+// and also requires the schedulers' packages. Starting takes a few seconds, so tests that can share a
+// cluster should use [SharedCluster].
 func Clusters(t testing.TB, specs ...Spec) *Grid {
 	t.Helper()
 	g, err := newGrid(specs)
@@ -91,13 +88,13 @@ func Clusters(t testing.TB, specs ...Spec) *Grid {
 	}
 	requirePBS(t, specs...)
 	require(t, g.packages()...)
-	return during(t, func(ctx context.Context) (*Grid, error) { return g, g.start(ctx) })
+	return startForTest(t, func(ctx context.Context) (*Grid, error) { return g, g.start(ctx) })
 }
 
-// newGrid lays out a grid, and starts nothing.
+// newGrid defines the hosts and networks of a grid, without starting anything.
 func newGrid(specs []Spec) (*Grid, error) {
 	if len(specs) > maxClusters {
-		return nil, fmt.Errorf("%d clusters, at most %d are possible", len(specs), maxClusters)
+		return nil, fmt.Errorf("%d clusters requested, and the limit is %d", len(specs), maxClusters)
 	}
 	g := &Grid{Net: newNet()}
 	s := newSubnet()
@@ -111,7 +108,7 @@ func newGrid(specs []Spec) (*Grid, error) {
 			return nil, fmt.Errorf("cluster %q: %w", spec.Name, err)
 		}
 		if slices.Contains(names, spec.Name) {
-			return nil, fmt.Errorf("two hosts are called %s", spec.Name)
+			return nil, fmt.Errorf("duplicate host name %s", spec.Name)
 		}
 		names = append(names, spec.Name)
 		c := &Cluster{Net: g.Net, Spec: spec, grid: g}
@@ -125,7 +122,7 @@ func newGrid(specs []Spec) (*Grid, error) {
 	return g, nil
 }
 
-// layOut names the hosts of the cluster of that number and connects them.
+// layOut defines the hosts and network ports of the cluster with the given index.
 func (c *Cluster) layOut(s subnet, number int) {
 	in := segment(number + 1)
 	add := func(name string, ports ...port) *Host {
@@ -140,11 +137,11 @@ func (c *Cluster) layOut(s subnet, number int) {
 		h.jump = c.Head
 		c.Nodes = append(c.Nodes, h)
 	}
-	c.equip()
+	c.configureHosts()
 }
 
-// equip gives the hosts the files, disks and daemons of the queueing system.
-func (c *Cluster) equip() {
+// configureHosts assigns the scheduler's files, disks and daemons to the hosts.
+func (c *Cluster) configureHosts() {
 	switch c.Spec.System {
 	case Slurm:
 		c.system = &slurm{Cluster: c}
@@ -172,8 +169,8 @@ func (c *Cluster) equip() {
 	}
 }
 
-// SharedDir is a directory that head and nodes share and alice can write to;
-// empty if there is none.
+// SharedDir returns a directory that the head node and the compute nodes share and that alice can write
+// to. It returns "" if there is none.
 func (c *Cluster) SharedDir() string {
 	if c.Spec.Shared == "/home" {
 		return "/home/alice"
@@ -181,10 +178,10 @@ func (c *Cluster) SharedDir() string {
 	return c.Spec.Shared
 }
 
-// Hosts are the cluster's hosts, the head first.
+// Hosts returns the cluster's hosts, starting with the head node.
 func (c *Cluster) Hosts() []*Host { return append([]*Host{c.Head}, c.Nodes...) }
 
-// hostsFile is /etc/hosts within the cluster: all names mean inner addresses.
+// hostsFile returns the cluster's /etc/hosts, in which every name resolves to an inner address.
 func (c *Cluster) hostsFile() []byte {
 	var b strings.Builder
 	b.WriteString("127.0.0.1 localhost\n")
@@ -194,7 +191,7 @@ func (c *Cluster) hostsFile() []byte {
 	return []byte(b.String())
 }
 
-// innerAddr is the host's address in the innermost of its networks.
+// innerAddr returns the host's address in its innermost network.
 func (h *Host) innerAddr() netip.Addr { return h.ports[len(h.ports)-1].addr.Addr() }
 
 func (g *Grid) packages() []string {
@@ -208,7 +205,7 @@ func (g *Grid) packages() []string {
 
 // start starts the hosts and then the daemons.
 func (g *Grid) start(ctx context.Context) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, startTime)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	defer func() {
 		if err != nil {
@@ -255,7 +252,7 @@ func (g *Grid) startDaemons(ctx context.Context) error {
 	return wait.Wait()
 }
 
-// connect makes a network for the client and one for each cluster.
+// connect creates one network for the client and one for each cluster.
 func (g *Grid) connect(ctx context.Context) error {
 	var w wiring
 	for i := range 1 + len(g.Clusters) {
@@ -273,14 +270,14 @@ func (g *Grid) connect(ctx context.Context) error {
 		if !c.Spec.Walled {
 			continue
 		}
-		if err := runIn(ctx, c.Head.net, wallRules(), "nft", "-f", "-"); err != nil {
-			return fmt.Errorf("wall of %s: %w", c.Spec.Name, err)
+		if err := runIn(ctx, c.Head.net, firewallRules(), "nft", "-f", "-"); err != nil {
+			return fmt.Errorf("set up the firewall of %s: %w", c.Spec.Name, err)
 		}
 	}
 	return nil
 }
 
-// prepare makes the cluster's disks.
+// prepare creates the cluster's disks.
 func (c *Cluster) prepare() error {
 	for _, h := range c.Hosts() {
 		for _, d := range h.disks {
@@ -320,8 +317,7 @@ func (c *Cluster) startDaemons(ctx context.Context) error {
 	return nil
 }
 
-// readyPoll is how often a cluster is asked whether it is ready: an answer
-// costs some processes.
+// readyPoll is the interval at which a cluster is polled. Each poll starts several processes.
 const readyPoll = 100 * time.Millisecond
 
 func (c *Cluster) awaitReady(ctx context.Context) error {
@@ -337,7 +333,7 @@ func (c *Cluster) awaitReady(ctx context.Context) error {
 	return nil
 }
 
-// logTails returns the ends of the daemons' logs.
+// logTails returns the last 2 KiB of each daemon's log.
 func (c *Cluster) logTails() string {
 	const most = 2048
 	var b strings.Builder
@@ -354,8 +350,7 @@ func (c *Cluster) logTails() string {
 	return b.String()
 }
 
-// logSSHD writes the ends of sshd's and the daemons' logs to the log of a
-// failed test.
+// logSSHD writes the last lines of the logs of sshd and the scheduler to the test's log.
 func (g *Grid) logSSHD(t testing.TB) {
 	g.Net.logSSHD(t)
 	for _, c := range g.Clusters {
@@ -363,5 +358,5 @@ func (g *Grid) logSSHD(t testing.TB) {
 	}
 }
 
-// Grid is what the cluster is part of.
+// Grid returns the grid that the cluster belongs to.
 func (c *Cluster) Grid() *Grid { return c.grid }

@@ -14,18 +14,17 @@ import (
 	"time"
 )
 
-// Kill ends one of the cluster's hosts; it is [Host.Kill].
+// Kill calls [Host.Kill] on one of the cluster's hosts.
 func (c *Cluster) Kill(h *Host) error { return h.Kill() }
 
-// Start starts a host of the cluster that was killed, with its home and the
-// queueing system's spool as they were and everything else as new, and returns
-// when all nodes take jobs. Where there is no controller it cannot wait for
-// that, and returns when the daemons have started.
+// Start restarts a killed host of the cluster. The host's home directories and the scheduler's spool are
+// preserved, and all other files are reset. Start returns when all nodes accept jobs. It times out if the
+// controller is stopped.
 func (c *Cluster) Start(ctx context.Context, h *Host) error {
 	if h.up() {
-		return fmt.Errorf("start %s: it runs", h.Name)
+		return fmt.Errorf("start %s: the host is already running", h.Name)
 	}
-	ctx, cancel := context.WithTimeout(ctx, startTime)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err := h.boot(ctx, c.reader, c.grid.machine); err != nil {
 		return fmt.Errorf("start %s: %w", h.Name, err)
@@ -42,9 +41,8 @@ func (c *Cluster) Start(ctx context.Context, h *Host) error {
 	return h.renewBaseline()
 }
 
-// Reboot ends a host as an administrator does, the controller in good order if
-// it is there, and starts it again. Killed without warning, Slurm's controller
-// forgets the jobs of the last few seconds.
+// Reboot stops a host and starts it again. On the head node it first stops the controller cleanly, because
+// a killed Slurm controller loses the jobs of the last few seconds.
 func (c *Cluster) Reboot(ctx context.Context, h *Host) error {
 	if h == c.Head {
 		if err := c.StopController(ctx); err != nil {
@@ -57,8 +55,8 @@ func (c *Cluster) Reboot(ctx context.Context, h *Host) error {
 	return c.Start(ctx, h)
 }
 
-// StopController ends the daemon on the head that holds the queue: commands
-// fail, and what runs goes on.
+// StopController stops the scheduler's controller on the head node. The scheduler's commands then fail,
+// and running jobs continue.
 func (c *Cluster) StopController(ctx context.Context) error {
 	if err := c.system.controller(ctx, false); err != nil {
 		return fmt.Errorf("stop the controller of %s: %w", c.Spec.Name, err)
@@ -66,20 +64,19 @@ func (c *Cluster) StopController(ctx context.Context) error {
 	return nil
 }
 
-// StartController undoes [Cluster.StopController] and returns when all nodes
-// take jobs.
+// StartController undoes [Cluster.StopController] and returns when all nodes accept jobs.
 func (c *Cluster) StartController(ctx context.Context) error {
 	if err := c.system.controller(ctx, true); err != nil {
 		return fmt.Errorf("start the controller of %s: %w", c.Spec.Name, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, startTime)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	return c.awaitReady(ctx)
 }
 
-// endDaemon ends the process whose number is in a file of the host.
+// endDaemon sends SIGTERM to the process whose PID is in pidFile, and waits for it to exit.
 func (h *Host) endDaemon(ctx context.Context, pidFile string) error {
-	ctx, cancel := context.WithTimeout(ctx, linkTime)
+	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
 	defer cancel()
 	b, err := h.readFile(pidFile)
 	if err != nil {
@@ -103,8 +100,8 @@ func (h *Host) endDaemon(ctx context.Context, pidFile string) error {
 	})
 }
 
-// Fill occupies everything there is in the cluster, as bob, for so long or
-// until the test ends or free is called. It returns when all of it is occupied.
+// Fill occupies the whole cluster with jobs of bob for the duration d, or until the test ends or free is
+// called. It returns when all nodes are occupied.
 func (c *Cluster) Fill(t testing.TB, d time.Duration) (free func()) {
 	t.Helper()
 	until := fmt.Sprintf("until=%d", time.Now().Add(d).Unix())
@@ -113,14 +110,14 @@ func (c *Cluster) Fill(t testing.TB, d time.Duration) (free func()) {
 		t.Fatalf("fill %s: %v", c.Spec.Name, err)
 	}
 	free = func() {
-		ctx, cancel := context.WithTimeout(context.Background(), linkTime)
+		ctx, cancel := context.WithTimeout(context.Background(), hostTimeout)
 		defer cancel()
 		if err := c.system.remove(ctx, "bob"); err != nil {
 			t.Errorf("free %s: %v", c.Spec.Name, err)
 		}
 	}
 	t.Cleanup(free)
-	ctx, cancel := context.WithTimeout(t.Context(), startTime)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	err = poll(ctx, readyPoll, func() (bool, error) {
 		for _, h := range c.Nodes {
@@ -137,9 +134,9 @@ func (c *Cluster) Fill(t testing.TB, d time.Duration) (free func()) {
 	return free
 }
 
-// Wrap puts a script for sh before a program of a host, until the test ends or
-// undo is called: whoever runs the program by its name, as root or a user, gets
-// the script. In it, "$real" is the program's own path.
+// Wrap installs a shell script that runs instead of a program on a host, until the test ends or undo is
+// called. It affects every user who runs the program through PATH. In the script, "$real" is the path of
+// the real program.
 func (c *Cluster) Wrap(t testing.TB, h *Host, program, script string) (undo func()) {
 	t.Helper()
 	out, err := h.Exec(t.Context(), "sh", "-c", `PATH=/usr/bin:/bin:/usr/sbin:/sbin command -v -- "$0"`, program)
@@ -151,7 +148,7 @@ func (c *Cluster) Wrap(t testing.TB, h *Host, program, script string) (undo func
 	if err := h.WriteFile(wrapper+".new", []byte(text), 0o755); err != nil {
 		t.Fatalf("wrap %s: %v", program, err)
 	}
-	// Never half a script, and never one that is open for writing.
+	// The rename ensures that no caller runs a script that is incomplete or still open for writing.
 	if _, err := h.Exec(t.Context(), "mv", wrapper+".new", wrapper); err != nil {
 		t.Fatalf("wrap %s: %v", program, err)
 	}
@@ -167,17 +164,17 @@ func (c *Cluster) Wrap(t testing.TB, h *Host, program, script string) (undo func
 	return undo
 }
 
-// Configure has the daemons of a Slurm cluster, of which all hosts run, work with
-// a line of slurm.conf that they do not have otherwise, until the test ends.
+// Configure adds a line to slurm.conf and reconfigures the daemons, until the test ends. The cluster must
+// use Slurm, and all its hosts must be running.
 func (c *Cluster) Configure(t testing.TB, line string) {
 	t.Helper()
 	s, ok := c.system.(*slurm)
 	if !ok {
-		t.Fatalf("configure %s: it runs %s", c.Spec.Name, c.Spec.System)
+		t.Fatalf("configure %s: the cluster runs %s, not Slurm", c.Spec.Name, c.Spec.System)
 	}
 	t.Cleanup(func() {
 		if err := s.set(context.Background()); err != nil {
-			t.Errorf("configure %s as it was: %v", c.Spec.Name, err)
+			t.Errorf("restore the configuration of %s: %v", c.Spec.Name, err)
 		}
 	})
 	if err := s.set(t.Context(), line); err != nil {
@@ -185,8 +182,8 @@ func (c *Cluster) Configure(t testing.TB, line string) {
 	}
 }
 
-// QuotaFull makes the home directory of alice on a host one that takes not a
-// byte more, until the test ends. What was in it but its .ssh is not seen meanwhile.
+// QuotaFull replaces alice's home directory on a host with a full file system, until the test ends. Of the
+// original contents, only .ssh is visible during that time.
 func (c *Cluster) QuotaFull(t testing.TB, h *Host) {
 	t.Helper()
 	a, _ := accountOf("alice")
@@ -203,7 +200,7 @@ cat /dev/zero >"$2/data" 2>&- || true`
 	before, err := h.expectAll(a.home)
 	t.Cleanup(func() {
 		if _, err := h.Exec(context.Background(), "umount", "-l", a.home); err != nil {
-			t.Errorf("empty %s: %v", a.home, err)
+			t.Errorf("unmount %s: %v", a.home, err)
 		}
 		h.mu.Lock()
 		defer h.mu.Unlock()
@@ -214,15 +211,15 @@ cat /dev/zero >"$2/data" 2>&- || true`
 	}
 }
 
-// Jobs describes the jobs that are in the queue, of all users, one line each.
+// Jobs returns one line for each job in the queue, for all users.
 func (c *Cluster) Jobs(ctx context.Context) ([]string, error) { return c.system.jobs(ctx) }
 
-// NoLeftovers fails the test if there are jobs in the queue, or leftovers on
-// any running host of the cluster, for longer than 2 minutes; see [Host.Leftovers].
-// What does not belong to alice or bob is the daemons'.
+// NoLeftovers fails the test if jobs remain in the queue, or leftovers remain on a running host of the
+// cluster, for longer than 2 minutes. See [Host.Leftovers]. Only the processes and files of alice and bob
+// count.
 func (c *Cluster) NoLeftovers(t testing.TB) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), schedulerTime)
+	ctx, cancel := context.WithTimeout(context.Background(), clusterLeftoverTimeout)
 	defer cancel()
 	var left []string
 	err := poll(ctx, readyPoll, func() (bool, error) {
@@ -235,9 +232,9 @@ func (c *Cluster) NoLeftovers(t testing.TB) {
 	})
 	switch {
 	case len(left) > 0:
-		t.Errorf("left in the queue of %s after %v:\n\t%s", c.Spec.Name, schedulerTime, strings.Join(left, "\n\t"))
+		t.Errorf("jobs remain in the queue of %s after %v:\n\t%s", c.Spec.Name, clusterLeftoverTimeout, strings.Join(left, "\n\t"))
 	case err != nil:
-		t.Errorf("left in the queue of %s: %v", c.Spec.Name, err)
+		t.Errorf("list the jobs in the queue of %s: %v", c.Spec.Name, err)
 	}
 	for _, h := range c.Hosts() {
 		if h.up() {

@@ -7,50 +7,54 @@ import (
 	"slices"
 )
 
-// System is a kind of queueing system, by the name that it has in addresses of
-// sites.
+// System is a kind of scheduler. Its value is the scheduler's name in site URLs.
 type System string
 
 const (
-	// Slurm 22.05, with accounting disabled. Nodes have two cores; the last has
-	// two GPUs as well, which are files. Partitions: "batch" is the default;
-	// "short" has the first two nodes, two minutes and one node a job at most;
-	// "members" is for the account "physics", which nobody has; "down" starts no
-	// jobs. What asks for more than a partition's limits waits for ever. The first
-	// two nodes have the feature "old", the others "new".
+	// Slurm is Slurm 22.05 with accounting disabled. Each node has two cores, and the last node also has
+	// two fake GPUs. The first two nodes have the feature "old", and the others "new". A job that exceeds
+	// its partition's limits stays pending forever. The partitions are:
+	//   - "batch", the default;
+	//   - "short", with the first two nodes and at most two minutes and one node per job;
+	//   - "members", for the account "physics", which no user has;
+	//   - "down", which starts no jobs.
 	Slurm System = "slurm"
-	// SGE is Son of Grid Engine 8.1.9. Nodes have two slots in the queue "all.q"
-	// and, when these are taken, two in "short.q", which warns jobs with SIGUSR1
-	// after 50 s and ends them after a minute. Parallel environments: "mpi" takes
-	// slots of nodes in turn, "onepernode" one of each, "smp" all of one; qrsh
-	// -inherit starts what runs on other nodes. What asks for more than there is
-	// waits for ever.
+	// SGE is Son of Grid Engine 8.1.9. Each node has two slots in the queue "all.q", and two in "short.q"
+	// that are used when the first are taken. Jobs in "short.q" get SIGUSR1 after 50 s and are killed
+	// after a minute. A job that requests more than the cluster has stays pending forever. Commands on a
+	// job's other nodes are started with qrsh -inherit. The parallel environments are:
+	//   - "mpi", which allocates slots round-robin;
+	//   - "onepernode", which allocates one slot per node;
+	//   - "smp", which allocates all slots on one node.
 	SGE System = "sge"
-	// PBS is OpenPBS, of any version, in /opt/pbs: no package has it. Without it tests
-	// are skipped, which is no failure of CI. Nodes have two cores and 1000 MB; the last
-	// has two GPUs as well, by name only. Queues: "workq" is the default; "short" ends
-	// jobs after two minutes at most; "members" is for the group "physics"; "down"
-	// starts no jobs, "closed" takes none. What asks for more than there is waits for ever.
+	// PBS is any version of OpenPBS that is installed in /opt/pbs. Debian has no package for it, so tests
+	// are skipped if it is missing, also in CI. Each node has two cores and 1000 MB, and the last node
+	// also has two fake GPUs. A job that requests more than the cluster has stays pending forever. The
+	// queues are:
+	//   - "workq", the default;
+	//   - "short", with at most two minutes per job;
+	//   - "members", for the group "physics";
+	//   - "down", which starts no jobs;
+	//   - "closed", which accepts no jobs.
 	PBS System = "pbs"
 )
 
-// Spec is what a cluster is to be.
+// Spec describes a cluster to start.
 type Spec struct {
-	// Name is the head's name: at most eight lower-case letters. Nodes have it
-	// with a number after it, from 1.
+	// Name is the head node's name: at most eight lower-case letters. Compute nodes are named Name1,
+	// Name2, and so on.
 	Name string
-	// System is what runs the queue.
+	// System is the scheduler.
 	System System
-	// Nodes is how many nodes there are, at most 16.
+	// Nodes is the number of compute nodes, from 1 to 16.
 	Nodes int
-	// Shared is the path of a directory that head and nodes share and all users
-	// can write to, or of a home directory of that kind: "/home". Empty, they
-	// share nothing.
+	// Shared is the path of a directory that all hosts share and all users can write to. The value "/home"
+	// shares the home directories. If Shared is empty, the hosts share nothing.
 	Shared string
-	// Walled keeps nodes from making connections to the head, other than to the
-	// scheduler: what they send to all other ports vanishes. Slurm only.
+	// Walled adds a firewall that drops connections from compute nodes to the head node, except those to
+	// the scheduler's ports. It works only with Slurm.
 	Walled bool
-	// Prun gives the head the command prun of the DAS clusters, on top of Slurm.
+	// Prun installs on the head node an imitation of the DAS clusters' prun command, which uses Slurm.
 	Prun bool
 }
 
@@ -61,18 +65,18 @@ func (s Spec) check() error {
 	case s.Nodes < 1 || s.Nodes > 16:
 		return fmt.Errorf("%d nodes, want 1 to 16", s.Nodes)
 	case s.Shared != "" && (!path.IsAbs(s.Shared) || path.Clean(s.Shared) != s.Shared):
-		return fmt.Errorf("shared directory %q is no clean absolute path", s.Shared)
+		return fmt.Errorf("the shared directory %q is not a clean absolute path", s.Shared)
 	case s.System != Slurm && s.System != SGE && s.System != PBS:
-		return fmt.Errorf("unknown queueing system %q", s.System)
+		return fmt.Errorf("unknown scheduler %q", s.System)
 	case s.Walled && s.System != Slurm && s.System != SGE:
-		return fmt.Errorf("no wall for %s: its nodes answer from any port", s.System)
+		return fmt.Errorf("a firewall is not supported for %s, because its nodes use arbitrary ports", s.System)
 	}
 	return nil
 }
 
-// wallRules lets nodes connect to the scheduler's own ports of their head, and
-// makes what they send elsewhere vanish. Answers come through.
-func wallRules() string {
+// firewallRules returns nftables rules that let compute nodes connect only to the scheduler's ports on their
+// head node. Packets of established connections pass, and all others are dropped.
+func firewallRules() string {
 	return fmt.Sprintf(`table inet wall {
 chain input {
 type filter hook input priority filter; policy accept;

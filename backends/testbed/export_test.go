@@ -2,10 +2,10 @@ package testbed
 
 import "context"
 
-// Start starts a farm without a test to end it.
+// Start starts a farm that the caller must close.
 var Start = start
 
-// StartWAN starts a WAN without a test to end it.
+// StartWAN starts a WAN that the caller must close.
 func StartWAN(ctx context.Context, places []Place) (*WAN, error) {
 	w := &WAN{Net: newNet()}
 	if err := w.layOut(places); err != nil {
@@ -14,5 +14,5 @@ func StartWAN(ctx context.Context, places []Place) (*WAN, error) {
 	return w.start(ctx)
 }
 
-// NoLeftoversWithin is NoLeftovers for tests that expect it to fail.
+// NoLeftoversWithin is NoLeftovers with a custom timeout, for tests that expect it to fail.
 var NoLeftoversWithin = (*Host).noLeftoversWithin

@@ -9,22 +9,21 @@ import (
 	"strings"
 )
 
-// factorLog is where a host with a second factor notes each code that is typed.
+// factorLog is the file in which a host with a second factor logs each attempt to enter a code.
 const factorLog = "/var/log/factor"
 
-// Factor is what a host wants besides a key: a code, which a module of PAM hands to
-// a program to judge (pam_exec), as token servers are commonly asked.
+// Factor describes a second authentication factor: a code that PAM passes to a program for checking
+// (pam_exec). Token servers are commonly integrated in this way.
 type Factor struct {
-	// Code is the one that is right. It is good for ever: plain letters and digits.
+	// Code is the correct code, of letters and digits. It never expires.
 	Code string
-	// Keyless says that no key is wanted before the code.
+	// Keyless makes the host ask for the code without requiring a key first.
 	Keyless bool
-	// Expired says that alice's password has expired: whoever has typed the
-	// right code is to choose a new one.
+	// Expired marks alice's password as expired. After the correct code, the host asks for a new password.
 	Expired bool
 }
 
-// Oddity is a host of that name with the second factor. Its sshd asks by
+// Oddity returns a host with the given name that requires the second factor. Its sshd prompts with
 // keyboard-interactive, through PAM.
 func (f Factor) Oddity(name string) Oddity {
 	methods := "publickey,keyboard-interactive"
@@ -59,8 +58,7 @@ AGE
 	}
 }
 
-// Install makes a host want the second factor from now on. Sessions that are open
-// stay open.
+// Install makes a running host require the second factor. Open sessions are not affected.
 func (f Factor) Install(ctx context.Context, h *Host) error {
 	odd := f.Oddity(h.Name)
 	if _, err := h.Exec(ctx, "/bin/sh", "-ec", odd.Setup); err != nil {
@@ -76,8 +74,8 @@ func (f Factor) Install(ctx context.Context, h *Host) error {
 	return h.RestartSSHD()
 }
 
-// CodeCount returns how many codes have been typed at a host with a [Factor]
-// since it started.
+// CodeCount returns the number of codes that were entered on a host with a [Factor] since the host
+// started.
 func (h *Host) CodeCount(ctx context.Context) (int, error) {
 	if err := ctx.Err(); err != nil {
 		return 0, err

@@ -22,58 +22,57 @@ import (
 const (
 	// searchPath is PATH for programs on a host.
 	searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-	// linkTime bounds a change to a host's network or life.
-	linkTime = 20 * time.Second
+	// hostTimeout is the timeout for changing a host's network, or for stopping a host or daemon.
+	hostTimeout = 20 * time.Second
 )
 
-// Host is one machine of a [Net], with an sshd on port 22 that serves sftp.
-// Its users are alice, bob and root; sshd lets in alice and bob. Its methods
-// may be called by several goroutines at once.
+// Host is one machine of a [Net]. It runs sshd on port 22, with sftp. Its users are alice, bob and root,
+// of whom only alice and bob can log in. Its methods are safe for concurrent use.
 type Host struct {
 	// Name is the host's name: lower case, one word.
 	Name string
-	// Addr is the IPv4 address: the one that the client reaches, or for an
-	// inner host the one in the network behind the head.
+	// Addr is the host's IPv4 address in the client's network or, for an inner host, in the network behind
+	// its head node.
 	Addr string
 	// InnerAddr is the address in the network behind this host, or empty.
 	InnerAddr string
-	// User is who logs in: alice.
+	// User is the default user for logins: alice.
 	User string
 
-	jump     *Host // through which one logs in, or nil
-	noise    bool  // its .bashrc is noisy
-	forbids  bool  // its sshd forbids all forwarding
-	odd      Oddity
-	ports    []port
-	gateway  netip.Addr // to all other networks; zero without one
-	net      *os.File   // network namespace
-	switches *os.File   // network namespace with the bridges it is plugged into
+	jump         *Host // the jump host for logins, or nil
+	noise        bool  // the host's .bashrc prints text
+	noForwarding bool  // the host's sshd forbids all forwarding
+	odd          Oddity
+	ports        []port
+	gateway      netip.Addr // default gateway; zero if there is none
+	net          *os.File   // network namespace
+	switches     *os.File   // network namespace of the bridges that the host is connected to
 
-	disks   []disk                      // what outlives a [Cluster.Reboot]
-	files   func() []hostFile           // what populate writes besides its own, or nil
-	daemons func(context.Context) error // starts what the host runs besides sshd, or nil
+	disks   []disk                      // directories that survive [Cluster.Reboot]
+	files   func() []hostFile           // returns additional files for populate to write; may be nil
+	daemons func(context.Context) error // starts the host's daemons other than sshd; may be nil
 
-	life atomic.Pointer[life] // since the last start; nil before the first
+	run atomic.Pointer[hostRun] // the most recent boot; nil before the first
 
 	mu       sync.Mutex
-	baseline map[string]fileState // what is no leftover, by path
+	baseline map[string]fileState // files that do not count as leftovers, by path
 }
 
-// life is a host between a start and an end.
-type life struct {
+// hostRun is the state of a host from one boot until it stops.
+type hostRun struct {
 	init  *exec.Cmd     // process 1
-	pidfd *os.File      // of process 1
-	ended chan struct{} // closed when process 1 and all others are gone
+	pidfd *os.File      // refers to process 1
+	ended chan struct{} // closed when all of the host's processes have exited
 }
 
-// disk is a directory of the machine that is mounted on a host: it is there
-// again when the host comes back, and several hosts may have the same one.
+// disk is a directory of the machine that is mounted on a host. It survives a reboot, and several hosts
+// may mount the same one.
 type disk struct {
 	dir, at string
 	shared  bool
 }
 
-// hostFile is a file that a host has from the start.
+// hostFile is a file that is written before a host starts.
 type hostFile struct {
 	path    string
 	content []byte
@@ -81,7 +80,7 @@ type hostFile struct {
 	owner   string // root if empty
 }
 
-// boot starts the host and its sshd, and notes what is there.
+// boot starts the host and its sshd, and records the baseline for leftovers.
 func (h *Host) boot(ctx context.Context, lifeline *os.File, m *machine) error {
 	stdout, w, err := os.Pipe()
 	if err != nil {
@@ -95,7 +94,7 @@ func (h *Host) boot(ctx context.Context, lifeline *os.File, m *machine) error {
 	if err != nil {
 		return err
 	}
-	l := &life{init: init, ended: make(chan struct{})}
+	l := &hostRun{init: init, ended: make(chan struct{})}
 	go func() {
 		_ = init.Wait()
 		close(l.ended)
@@ -105,7 +104,7 @@ func (h *Host) boot(ctx context.Context, lifeline *os.File, m *machine) error {
 		<-l.ended
 		return err
 	}
-	if last := h.life.Swap(l); last != nil {
+	if last := h.run.Swap(l); last != nil {
 		last.pidfd.Close()
 	}
 	if deadline, ok := ctx.Deadline(); ok {
@@ -114,7 +113,7 @@ func (h *Host) boot(ctx context.Context, lifeline *os.File, m *machine) error {
 	if line, _ := bufio.NewReader(stdout).ReadString('\n'); line != "up\n" {
 		_ = init.Process.Kill()
 		<-l.ended
-		return fmt.Errorf("process 1 ended: %s", strings.TrimSpace(stderr.String()))
+		return fmt.Errorf("process 1 exited: %s", strings.TrimSpace(stderr.String()))
 	}
 	if err := h.makeOdd(ctx); err != nil {
 		return err
@@ -122,15 +121,15 @@ func (h *Host) boot(ctx context.Context, lifeline *os.File, m *machine) error {
 	if err := h.startSSHD(ctx); err != nil {
 		return err
 	}
-	if h.daemons == nil { // otherwise they have yet to start
+	if h.daemons == nil { // otherwise the baseline is recorded after the daemons have started
 		return h.takeBaseline()
 	}
 	return nil
 }
 
-// up tells whether the host has been started and not ended.
+// up reports whether the host is running.
 func (h *Host) up() bool {
-	l := h.life.Load()
+	l := h.run.Load()
 	if l == nil {
 		return false
 	}
@@ -142,14 +141,14 @@ func (h *Host) up() bool {
 	}
 }
 
-// release waits until the host is gone and gives back what it used.
+// release waits until the host has stopped, and closes its file descriptors.
 func (h *Host) release() error {
-	if l := h.life.Load(); l != nil {
+	if l := h.run.Load(); l != nil {
 		select {
 		case <-l.ended:
 			l.pidfd.Close()
-		case <-time.After(closeTime):
-			return fmt.Errorf("host %s is still there after %v", h.Name, closeTime)
+		case <-time.After(closeTimeout):
+			return fmt.Errorf("host %s is still running after %v", h.Name, closeTimeout)
 		}
 	}
 	if h.net != nil {
@@ -158,20 +157,19 @@ func (h *Host) release() error {
 	return nil
 }
 
-// environment is what a program of a host finds.
+// environment returns the environment for programs on a host.
 func environment(user, home string) []string {
 	return []string{"PATH=" + searchPath, "HOME=" + home, "USER=" + user, "LOGNAME=" + user, "LC_ALL=C.UTF-8"}
 }
 
-// Exec runs a program on the host as root and returns its standard output.
-// An error has what it wrote to standard error. When ctx ends, the program is
-// killed; what it started is not.
+// Exec runs a program on the host as root and returns its standard output. An error includes the program's
+// standard error. When ctx ends, the program is killed, but its child processes are not.
 func (h *Host) Exec(ctx context.Context, argv ...string) ([]byte, error) {
 	return h.ExecAs(ctx, "root", argv...)
 }
 
-// ExecAs is [Host.Exec] as another user, in that user's home directory. It is
-// no login: sshd has no part in it.
+// ExecAs is like [Host.Exec], but runs the program as user, in that user's home directory. It does not use
+// sshd.
 func (h *Host) ExecAs(ctx context.Context, user string, argv ...string) ([]byte, error) {
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, "/usr/bin/env", append([]string{"--"}, argv...)...)
@@ -187,9 +185,8 @@ func (h *Host) ExecAs(ctx context.Context, user string, argv ...string) ([]byte,
 	return stdout.Bytes(), nil
 }
 
-// Start starts a command on the host as a user, in that user's home directory
-// and environment. Path is the host's. The caller waits for it; what still runs
-// when the host ends is killed.
+// Start starts cmd on the host as user, with that user's home directory and environment. cmd.Path is a
+// path on the host. The caller must wait for cmd. It is killed when the host stops.
 func (h *Host) Start(user string, cmd *exec.Cmd) error {
 	a, ok := accountOf(user)
 	if !ok {
@@ -207,7 +204,7 @@ func (h *Host) WriteFile(name string, data []byte, mode os.FileMode) error {
 	return h.inside(func() error { return os.WriteFile(name, data, mode) })
 }
 
-// TempDir makes an empty directory of the host's user, until the test ends.
+// TempDir creates an empty directory that belongs to the host's user, and removes it when the test ends.
 func (h *Host) TempDir(t testing.TB) string {
 	t.Helper()
 	dir := "/home/" + h.User + "/gattest-" + rand.Text()
@@ -222,9 +219,9 @@ func (h *Host) TempDir(t testing.TB) string {
 	return dir
 }
 
-// InNetwork runs fn on a thread that is in the host's network, and returns what
-// fn returns. Sockets that fn makes in its own goroutine are the host's, and may
-// be used anywhere afterwards; its files stay the machine's.
+// InNetwork runs fn on a thread in the host's network namespace, and returns fn's result. Sockets that fn
+// creates in its own goroutine belong to the host, and any goroutine may use them afterwards. fn still
+// sees the machine's files.
 func (h *Host) InNetwork(fn func() error) error {
 	if !h.up() {
 		return fmt.Errorf("host %s is down", h.Name)
@@ -232,12 +229,12 @@ func (h *Host) InNetwork(fn func() error) error {
 	return inNetwork(h.net, fn)
 }
 
-// inside runs fn on a thread that is in the host.
+// inside runs fn on a thread in all of the host's namespaces.
 func (h *Host) inside(fn func() error) error {
 	if !h.up() {
 		return fmt.Errorf("host %s is down", h.Name)
 	}
-	return inHost(h.life.Load().pidfd, fn)
+	return inHost(h.run.Load().pidfd, fn)
 }
 
 // readFile reads a file of the host.
@@ -255,19 +252,18 @@ func (h *Host) readFile(name string) ([]byte, error) {
 	return b, err
 }
 
-// Cut makes all networks of the host lose what it sends and what is sent to
-// it, silently: no connection is reset, no link goes down.
+// Cut silently drops all packets to and from the host. No connection is reset, and no link goes down.
 func (h *Host) Cut() error { return h.setPorts("disabled", 0) }
 
-// Restore undoes [Host.Cut]. Connections that have not timed out go on.
+// Restore undoes [Host.Cut]. Connections that have not timed out continue.
 func (h *Host) Restore() error { return h.setPorts("forwarding", 3) }
 
-// setPorts sets the spanning-tree state of the bridge ports the host is at.
+// setPorts sets the spanning-tree state of the bridge ports that the host is connected to.
 func (h *Host) setPorts(name string, state int) error {
 	if !h.up() {
 		return fmt.Errorf("set network of %s: host is down", h.Name)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), linkTime)
+	ctx, cancel := context.WithTimeout(context.Background(), hostTimeout)
 	defer cancel()
 	var lines strings.Builder
 	for _, p := range h.ports {
@@ -279,31 +275,29 @@ func (h *Host) setPorts(name string, state int) error {
 	return nil
 }
 
-// Kill ends the host as a power cut does: its network goes first, so nobody is
-// told, and then all its processes at once. It does not come back by itself;
-// a host of a cluster does by [Cluster.Start].
+// Kill stops the host like a power failure. It cuts the network first, so that no peer is notified, and
+// then kills all processes at once. Only a cluster's host can be started again, with [Cluster.Start].
 func (h *Host) Kill() error {
 	if err := h.Cut(); err != nil {
 		return err
 	}
-	l := h.life.Load()
+	l := h.run.Load()
 	if err := l.init.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("kill %s: %w", h.Name, err)
 	}
-	timeout := time.NewTimer(linkTime)
+	timeout := time.NewTimer(hostTimeout)
 	defer timeout.Stop()
 	select {
 	case <-l.ended:
 		return nil
 	case <-timeout.C:
-		return fmt.Errorf("kill %s: processes are still there after %v", h.Name, linkTime)
+		return fmt.Errorf("kill %s: processes are still running after %v", h.Name, hostTimeout)
 	}
 }
 
-// Scratch mounts an empty file system of size bytes on the host at an absolute
-// path, until the test ends: for tests with a full disk, or with one that runs
-// no programs. All users may write there. The mount point itself counts as no
-// leftover; what is in it does.
+// Scratch mounts an empty file system of size bytes at the absolute path dir on the host, until the test
+// ends. It is for tests that need a full disk or a noexec mount. All users may write to it. Its contents
+// count as leftovers, but the mount point does not.
 func (h *Host) Scratch(t testing.TB, dir string, size int64, noexec bool) {
 	t.Helper()
 	dir = path.Clean(dir)

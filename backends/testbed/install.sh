@@ -1,5 +1,5 @@
 # Install the Debian packages given as arguments without starting any daemon.
-# While apt-get works, policy-rc.d forbids that; afterwards it is as it was.
+# A temporary policy-rc.d prevents daemons from starting. The original is restored afterwards.
 policy=/usr/sbin/policy-rc.d
 saved=$policy.zorilla-testbed
 
@@ -11,7 +11,7 @@ restore() {
 	fi
 }
 
-restore # what a crash of the machine may have left
+restore # in case the machine crashed during an earlier installation
 trap restore EXIT
 trap 'exit 1' TERM INT HUP
 if [ -e "$policy" ]; then
@@ -20,8 +20,8 @@ fi
 printf '#!/bin/sh\n# zorilla-testbed: no daemon starts while packages are installed\nexit 101\n' >"$policy" &&
 	chmod 755 "$policy" || exit 1
 
-# Grid Engine would set up a cluster of its own for this machine's name, and fail
-# where that does not resolve.
+# By default, Grid Engine's package sets up a cluster for this machine's host name, and
+# fails if that name does not resolve.
 case " $* " in
 *" gridengine-"*) echo "gridengine-common shared/gridengineconfig boolean false" | debconf-set-selections || exit 1 ;;
 esac

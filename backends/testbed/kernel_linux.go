@@ -11,19 +11,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hostNamespaces are the kinds of namespace a host has of its own.
+// hostNamespaces are the kinds of namespace that each host has for itself.
 const hostNamespaces = unix.CLONE_NEWNS | unix.CLONE_NEWNET | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC | unix.CLONE_NEWPID
 
-// onThread runs fn on an operating-system thread of its own, and returns what
-// fn returns. fn may move that thread to other namespaces: the thread ends
-// with it and no other goroutine ever runs there.
+// onThread runs fn on a dedicated operating-system thread, and returns fn's result. fn may move the thread
+// to other namespaces, because the thread exits afterwards and never runs another goroutine.
 func onThread(fn func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread()
 		if unix.Gettid() == unix.Getpid() {
-			// The main thread cannot end, and /proc/self speaks of it. While
-			// this goroutine occupies it, the next one gets another.
+			// The main thread cannot exit, and /proc/self refers to it. While this goroutine occupies it,
+			// the next goroutine gets a different thread.
 			defer runtime.UnlockOSThread()
 			done <- onThread(fn)
 			return
@@ -33,17 +32,17 @@ func onThread(fn func() error) error {
 	return <-done
 }
 
-// newNetwork makes a network namespace that lives as long as the file is open
-// or a process is in it.
+// newNetwork creates a network namespace, which exists as long as the returned file is open or a process
+// is in it.
 func newNetwork() (*os.File, error) {
 	var ns *os.File
 	err := onThread(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("make network namespace: %w", err)
+			return fmt.Errorf("create network namespace: %w", err)
 		}
-		// New namespaces inherit this from the machine.
+		// A new namespace inherits the machine's value of this setting.
 		if err := os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("0"), 0); err != nil {
-			return fmt.Errorf("forbid routing in network namespace: %w", err)
+			return fmt.Errorf("disable IP forwarding in network namespace: %w", err)
 		}
 		var err error
 		ns, err = os.Open("/proc/thread-self/ns/net")
@@ -52,8 +51,8 @@ func newNetwork() (*os.File, error) {
 	return ns, err
 }
 
-// inNetwork runs fn on a thread that is in the network namespace ns. Sockets
-// made and programs started by fn stay there.
+// inNetwork runs fn on a thread in the network namespace ns. Sockets that fn creates and programs that it
+// starts remain in that namespace.
 func inNetwork(ns *os.File, fn func() error) error {
 	return onThread(func() error {
 		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
@@ -63,8 +62,8 @@ func inNetwork(ns *os.File, fn func() error) error {
 	})
 }
 
-// inHost runs fn on a thread that is in all namespaces of the process of
-// pidfd: files that fn opens and programs that fn starts are the host's.
+// inHost runs fn on a thread in all namespaces of the process that pidfd refers to. fn therefore opens the
+// host's files and starts programs on the host.
 func inHost(pidfd *os.File, fn func() error) error {
 	return onThread(func() error {
 		if err := unix.Unshare(unix.CLONE_FS); err != nil {
@@ -78,24 +77,24 @@ func inHost(pidfd *os.File, fn func() error) error {
 	})
 }
 
-// initScript is process 1 of a host: it reaps orphans, and ends, and with it
-// all processes of the host, when nobody writes to its descriptor 3 any more.
+// initScript is process 1 of a host. It reaps orphans. It exits when the last writer closes the pipe on
+// its descriptor 3, and the kernel then kills all other processes of the host.
 const initScript = `mount -t proc -o nosuid,nodev,noexec proc /proc || exit 1
 echo up
 exec >/dev/null 2>&1
 cat <&3 &
 wait $!`
 
-// startInit builds the root file system of a host on the empty directory dir,
-// with disks in it, calls populate with that root in place, and starts process 1 there. The
-// machine's mount namespace sees nothing of it.
+// startInit builds a host's root file system on the empty directory dir, and mounts the disks in it. With
+// that root in place, it calls populate and starts process 1. None of the mounts is visible in the
+// machine's mount namespace.
 func startInit(net *os.File, dir, name string, disks []disk, init *exec.Cmd, populate func() error) error {
 	init.Path = "/bin/sh"
 	init.Args = []string{"init", "-c", initScript}
 	init.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Cloneflags: unix.CLONE_NEWPID}
 	return inNetwork(net, func() error {
 		if err := unix.Unshare(unix.CLONE_FS | unix.CLONE_NEWNS | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC); err != nil {
-			return fmt.Errorf("make namespaces: %w", err)
+			return fmt.Errorf("create namespaces: %w", err)
 		}
 		unix.Umask(0o022)
 		if err := unix.Sethostname([]byte(name)); err != nil {
@@ -119,8 +118,8 @@ func openPidfd(pid int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), "pidfd"), nil
 }
 
-// makeRoot makes an overlay on the machine's root the root of the calling
-// thread, which must be in a mount namespace of its own.
+// makeRoot changes the calling thread's root to an overlay on the machine's root. The thread must have its
+// own mount namespace.
 func makeRoot(dir string, disks []disk) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)
@@ -181,8 +180,8 @@ func makeRoot(dir string, disks []disk) error {
 	return os.Chdir("/")
 }
 
-// hideMachine covers the directories of the machine's root that hold neither
-// programs nor their settings.
+// hideMachine mounts empty file systems over the machine's top-level directories that contain neither
+// programs nor configuration.
 func hideMachine(root string) error {
 	system := map[string]bool{"bin": true, "sbin": true, "lib": true, "lib32": true, "lib64": true, "libx32": true,
 		"usr": true, "etc": true, "var": true, "opt": true,
@@ -202,8 +201,8 @@ func hideMachine(root string) error {
 	return nil
 }
 
-// makeDev fills a host's /dev. Device nodes are the machine's own, bound,
-// because a container may not make nodes.
+// makeDev populates a host's /dev. It bind-mounts the machine's device nodes, because a container may not
+// be allowed to create new ones.
 func makeDev(dev string) error {
 	for _, name := range []string{"null", "zero", "full", "random", "urandom", "tty"} {
 		node := filepath.Join(dev, name)

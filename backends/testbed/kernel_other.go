@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// Require ends every test before it gets here.
-var errLinuxOnly = errors.New("the testbed is made of Linux namespaces")
+// errLinuxOnly is not reached in practice, because Require skips or fails the test first.
+var errLinuxOnly = errors.New("the testbed requires Linux namespaces")
 
 func newNetwork() (*os.File, error)                           { return nil, errLinuxOnly }
 func inNetwork(*os.File, func() error) error                  { return errLinuxOnly }
@@ -26,17 +26,17 @@ func ownerOf(fs.FileInfo) uint32                              { return 0 }
 
 func startInit(*os.File, string, string, []disk, *exec.Cmd, func() error) error { return errLinuxOnly }
 
-// Linux310 returns an ordinary host, which cannot be started either.
+// Linux310 returns an ordinary host. No host can be started on this system.
 func Linux310(name string) Oddity { return Oddity{Name: name} }
 
-// Linux418 is as [Linux310].
+// Linux418 is like [Linux310].
 func Linux418(name string) Oddity { return Oddity{Name: name} }
 
-// AArch64 skips or fails the test: it needs Linux.
+// AArch64 skips or fails the test, because the testbed requires Linux.
 func AArch64(t testing.TB, _ string) Oddity {
 	t.Helper()
 	Require(t)
 	return Oddity{}
 }
 
-func tune(*os.File, map[string]string) error { return errLinuxOnly }
+func setSysctls(*os.File, map[string]string) error { return errLinuxOnly }

@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	// leftoverTime is how long NoLeftovers waits for a host to become clean.
-	leftoverTime = 30 * time.Second
-	// schedulerTime is the same for a cluster: there the scheduler's daemons end
-	// jobs, when they next look.
-	schedulerTime = 2 * time.Minute
-	// leftoverLines bounds what NoLeftovers reports.
+	// leftoverTimeout is how long NoLeftovers waits for a host to become clean.
+	leftoverTimeout = 30 * time.Second
+	// clusterLeftoverTimeout replaces leftoverTimeout on a cluster, where the scheduler's daemons end jobs only at
+	// their next poll.
+	clusterLeftoverTimeout = 2 * time.Minute
+	// leftoverLines is the maximum number of leftovers that NoLeftovers reports.
 	leftoverLines = 50
 )
 
-// writable are the places where users of the host can write.
+// writable returns the directories to which the host's users can write.
 func (h *Host) writable() []string {
 	places := []string{"/tmp", "/var/tmp", "/dev/shm", "/run", "/home"}
 	for _, d := range h.disks {
@@ -35,7 +35,7 @@ func (h *Host) writable() []string {
 	return places
 }
 
-// fileState is what changes when a file does.
+// fileState holds the attributes that show whether a file has changed.
 type fileState struct {
 	mode fs.FileMode
 	uid  uint32
@@ -45,14 +45,14 @@ type fileState struct {
 
 func stateOf(info fs.FileInfo) fileState {
 	s := fileState{mode: info.Mode(), uid: ownerOf(info)}
-	if !info.IsDir() { // what is in a directory is looked at by itself
+	if !info.IsDir() { // a directory's entries are compared individually
 		s.size, s.mod = info.Size(), info.ModTime()
 	}
 	return s
 }
 
-// snapshot lists the files in places. It runs inside the host. Files that
-// vanish meanwhile are left out.
+// snapshot lists the files in the given directories. It must run inside the host. It skips files that are
+// deleted during the walk.
 func snapshot(places []string) (map[string]fileState, error) {
 	files := make(map[string]fileState)
 	for _, top := range places {
@@ -85,8 +85,8 @@ func (h *Host) takeBaseline() error {
 	})
 }
 
-// renewBaseline is takeBaseline for a host that has come back: what is on its
-// disks is what it was before.
+// renewBaseline is takeBaseline for a host that was restarted. Files on the host's disks retain their old
+// baseline.
 func (h *Host) renewBaseline() error {
 	return h.inside(func() error {
 		files, err := snapshot(h.writable())
@@ -105,8 +105,8 @@ func (h *Host) renewBaseline() error {
 	})
 }
 
-// expectAll makes dir and what is in it, as it is now, no leftover, and returns
-// the baseline before that.
+// expectAll adds dir and its current contents to the baseline, so that they do not count as leftovers. It
+// returns the previous baseline.
 func (h *Host) expectAll(dir string) (before map[string]fileState, err error) {
 	err = h.inside(func() error {
 		files, err := snapshot(h.writable())
@@ -122,7 +122,7 @@ func (h *Host) expectAll(dir string) (before map[string]fileState, err error) {
 	return before, err
 }
 
-// expect makes name, as it is now, no leftover.
+// expect adds the file name, in its current state, to the baseline.
 func (h *Host) expect(name string) error {
 	return h.inside(func() error {
 		info, err := os.Lstat(name)
@@ -136,16 +136,14 @@ func (h *Host) expect(name string) error {
 	})
 }
 
-// Leftovers says what there is on the host that was not there when it started,
-// one line each:
+// Leftovers returns one line for each of these things that has appeared on the host since it started:
 //
 //   - processes of alice and bob, except sshd's own;
-//   - files of any kind that were made or changed in /tmp, /var/tmp, /dev/shm,
-//     /run and /home;
+//   - files of any kind that were created or changed in /tmp, /var/tmp, /dev/shm, /run and /home;
 //   - listening TCP and Unix sockets and bound UDP sockets, except sshd's.
 //
-// A session that is open runs processes, which count. On a host of a cluster,
-// only what belongs to alice or bob counts: all else is the daemons'.
+// The processes of an open session count. On a cluster's host, only the processes, files and sockets of
+// alice and bob count, because all others belong to the daemons.
 func (h *Host) Leftovers(ctx context.Context) ([]string, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -171,12 +169,12 @@ func (h *Host) Leftovers(ctx context.Context) ([]string, error) {
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("look for leftovers on %s: %w", h.Name, err)
+		return nil, fmt.Errorf("list leftovers on %s: %w", h.Name, err)
 	}
 	return left, nil
 }
 
-// newFiles compares the writable places with the baseline, inside the host.
+// newFiles compares the writable directories with the baseline. It must run inside the host.
 func (h *Host) newFiles() ([]string, error) {
 	files, err := snapshot(h.writable())
 	if err != nil {
@@ -199,7 +197,7 @@ func (h *Host) newFiles() ([]string, error) {
 	return left, nil
 }
 
-// mayOwn tells whether what belongs to a user may be a leftover.
+// mayOwn reports whether the files and sockets of user can count as leftovers.
 func (h *Host) mayOwn(user string) bool {
 	a, ok := accountOf(user)
 	return h.daemons == nil || ok && a.login
@@ -231,13 +229,13 @@ func userName(uid uint32) string {
 	return fmt.Sprintf("uid %d", uid)
 }
 
-// NoLeftovers fails the test if [Host.Leftovers] is not empty within 30 s, on
-// a host of a cluster 2 minutes: processes may take a moment to end.
+// NoLeftovers fails the test unless [Host.Leftovers] becomes empty within 30 s, or within 2 minutes on a
+// cluster's host. It waits because processes may take some time to exit.
 func (h *Host) NoLeftovers(t testing.TB) {
 	t.Helper()
-	limit := leftoverTime
+	limit := leftoverTimeout
 	if h.daemons != nil {
-		limit = schedulerTime
+		limit = clusterLeftoverTimeout
 	}
 	h.noLeftoversWithin(t, limit)
 }
@@ -262,8 +260,8 @@ func (h *Host) noLeftoversWithin(t testing.TB, limit time.Duration) {
 			more = fmt.Sprintf("\n\tand %d more", len(left)-leftoverLines)
 			left = left[:leftoverLines]
 		}
-		t.Errorf("left behind on %s after %v:\n\t%s%s", h.Name, limit, strings.Join(left, "\n\t"), more)
+		t.Errorf("leftovers on %s after %v:\n\t%s%s", h.Name, limit, strings.Join(left, "\n\t"), more)
 	case err != nil:
-		t.Errorf("left behind on %s: %v", h.Name, err)
+		t.Errorf("check %s for leftovers: %v", h.Name, err)
 	}
 }

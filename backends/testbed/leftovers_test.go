@@ -25,12 +25,12 @@ setsid perl -MSocket -e 'socket(A,AF_INET,SOCK_STREAM,0); bind(A,sockaddr_in(444
 	}
 	want := []string{
 		"alice: sshd 1001", "sshd 1002", "alice: perl",
-		"file /tmp/file of alice, 5 bytes", "directory /tmp/dir of alice", "pipe /tmp/pipe", "link /tmp/link",
-		"socket /tmp/socket", "file /home/alice/.bashrc of alice, changed", "/dev/shm/x", "/var/tmp/y",
-		"listening tcp 127.0.0.1:4444, process", "listening udp 0.0.0.0:5555", "listening unix /tmp/socket",
+		"/tmp/file", "/tmp/dir", "/tmp/pipe", "/tmp/link",
+		"socket /tmp/socket", "/home/alice/.bashrc", "/dev/shm/x", "/var/tmp/y",
+		"tcp 127.0.0.1:4444", "udp 0.0.0.0:5555", "unix /tmp/socket",
 	}
 	var got []string
-	eventually(t, "everything planted is found", func() bool {
+	eventually(t, "all planted leftovers are found", func() bool {
 		var err error
 		if got, err = f.Plain.Leftovers(t.Context()); err != nil {
 			t.Fatal(err)
@@ -59,8 +59,8 @@ setsid perl -MSocket -e 'socket(A,AF_INET,SOCK_STREAM,0); bind(A,sockaddr_in(444
 		t.Fatal(err)
 	}
 	testbed.NoLeftoversWithin(f.Bastion, r, 100*time.Millisecond)
-	if !strings.Contains(r.said, "file /tmp/of-bob of bob, 5 bytes") {
-		t.Errorf("NoLeftovers said %q", r.said)
+	if !strings.Contains(r.reported, "/tmp/of-bob") {
+		t.Errorf("NoLeftovers reported %q, want bob's file", r.reported)
 	}
 	if _, err := f.Bastion.Exec(t.Context(), "rm", "/tmp/of-bob"); err != nil {
 		t.Fatal(err)
@@ -68,12 +68,12 @@ setsid perl -MSocket -e 'socket(A,AF_INET,SOCK_STREAM,0); bind(A,sockaddr_in(444
 	f.Bastion.NoLeftovers(t)
 }
 
-// A session that is open is not sshd's, but its sshd is.
+// The processes of an open session count as leftovers, but its sshd process does not.
 func TestLeftoversOfSession(t *testing.T) {
 	f := testbed.SSH(t)
 	c := client(t, f, f.Bastion, "alice")
 	if left, err := f.Bastion.Leftovers(t.Context()); err != nil || len(left) != 0 {
-		t.Errorf("an open connection left %q, %v", left, err)
+		t.Errorf("an idle connection counts as the leftovers %q, %v", left, err)
 	}
 	s, err := c.NewSession()
 	if err != nil {
@@ -103,7 +103,7 @@ func TestScratch(t *testing.T) {
 			t.Errorf("disk is not full: %v", err)
 		}
 		if _, err := f.Inner2.ExecAs(t.Context(), "alice", "sh", "-c", "cp /bin/true noexec && noexec/true"); err == nil || !strings.Contains(err.Error(), "Permission denied") {
-			t.Errorf("program runs: %v", err)
+			t.Errorf("a program ran from a noexec mount: %v", err)
 		}
 		left, err := f.Inner2.Leftovers(t.Context())
 		if err != nil || len(left) != 2 {
@@ -113,16 +113,16 @@ func TestScratch(t *testing.T) {
 	f.Inner2.NoLeftovers(t)
 }
 
-// recorder takes what a helper says about a failure.
+// recorder records the string arguments of Errorf instead of failing the test.
 type recorder struct {
 	testing.TB
-	said string
+	reported string
 }
 
 func (r *recorder) Errorf(format string, args ...any) {
 	for _, a := range args {
 		if s, ok := a.(string); ok {
-			r.said += s
+			r.reported += s
 		}
 	}
 }

@@ -16,16 +16,16 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 )
 
-// traces are what must be gone when a farm is.
+// traces identifies the resources that must be released when a network is closed.
 type traces struct {
 	Dir  string
-	Nets []string // of the client and the hosts, as /proc names them
+	Nets []string // network namespaces of the client and the hosts, as named in /proc
 
-	held map[string]bool // links to this process's own hold on them
+	held map[string]bool // /proc paths of this process's own descriptors for those namespaces
 }
 
-// hold keeps the names of the namespaces from being given to new ones, of
-// other tests, before the search for them has ended.
+// hold opens the namespaces until the test ends. Otherwise the kernel could reuse their names for the
+// namespaces of other tests during the search.
 func (tr *traces) hold(t *testing.T) {
 	t.Helper()
 	tr.held = make(map[string]bool)
@@ -43,7 +43,7 @@ func (tr *traces) hold(t *testing.T) {
 		}
 		f, err := os.Open(link)
 		if err != nil {
-			continue // it ended meanwhile
+			continue // the process has exited
 		}
 		t.Cleanup(func() { f.Close() })
 		own := fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), f.Fd())
@@ -53,7 +53,7 @@ func (tr *traces) hold(t *testing.T) {
 		}
 	}
 	if len(wanted) > 0 {
-		t.Errorf("no process is in %v", wanted)
+		t.Errorf("no process is in the namespaces %v", wanted)
 	}
 }
 
@@ -75,8 +75,8 @@ func tracesOf(t *testing.T, f *testbed.Net) traces {
 	return tr
 }
 
-// find lists what there still is, by looking at every thread, open file and
-// mount table of the machine.
+// find lists the traces that still exist. It examines every thread, open file and mount table of the
+// machine.
 func (tr traces) find(t *testing.T) []string {
 	t.Helper()
 	var found []string
@@ -91,7 +91,7 @@ func (tr traces) find(t *testing.T) []string {
 		for _, link := range links {
 			target, err := os.Readlink(link)
 			if err != nil {
-				continue // it ended meanwhile
+				continue // the process has exited
 			}
 			for _, net := range tr.Nets {
 				if target == net && !tr.held[link] {
@@ -116,16 +116,16 @@ func (tr traces) gone(t *testing.T) {
 	t.Helper()
 	var found []string
 	deadline := time.Now().Add(15 * time.Second)
-	eventually(t, "network is gone", func() bool {
+	eventually(t, "the network's resources are released", func() bool {
 		found = tr.find(t)
 		if len(found) > 0 && time.Now().After(deadline.Add(-time.Second)) {
-			t.Fatalf("still there:\n%s", strings.Join(found, "\n"))
+			t.Fatalf("resources still exist:\n%s", strings.Join(found, "\n"))
 		}
 		return len(found) == 0
 	})
 }
 
-// interfaces is what farms must not touch.
+// interfaces returns the machine's network configuration, which a farm must not change.
 func interfaces(t *testing.T) string {
 	t.Helper()
 	out, err := exec.Command("sh", "-c", "ip -o link; ip -o addr; ip route; ip netns").CombinedOutput()
@@ -140,10 +140,10 @@ func TestTwoFarmsAndClose(t *testing.T) {
 	before := interfaces(t)
 	started := time.Now()
 	a := testbed.SSH(t)
-	t.Logf("a farm is up after %v", time.Since(started))
+	t.Logf("starting a farm took %v", time.Since(started))
 	b := testbed.SSH(t)
 	if after := interfaces(t); after != before {
-		t.Errorf("the machine's network was\n%s\nand is\n%s", before, after)
+		t.Errorf("the machine's network changed from\n%s\nto\n%s", before, after)
 	}
 	for i, f := range []*testbed.Farm{a, b} {
 		mark := fmt.Sprintf("farm-%d", i)
@@ -161,9 +161,9 @@ func TestTwoFarmsAndClose(t *testing.T) {
 	ofA.hold(t)
 	ofB.hold(t)
 	if len(ofA.find(t)) == 0 {
-		t.Fatal("the search does not find a network that runs")
+		t.Fatal("find reports no traces of a running network")
 	}
-	// The last of them have hardly begun when the farm ends.
+	// The last of these commands are still starting when the farm is closed.
 	var stragglers []*exec.Cmd
 	for range 8 {
 		cmd := a.Command(within(t, time.Minute), "sleep", "1004")
@@ -176,7 +176,7 @@ func TestTwoFarmsAndClose(t *testing.T) {
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("and gone after %v", time.Since(started))
+	t.Logf("closing it took %v", time.Since(started))
 	closed := time.Now()
 	for _, cmd := range stragglers {
 		cmd.Wait()
@@ -224,7 +224,7 @@ func TestChild(t *testing.T) {
 		t.Fatal(err)
 	}
 	fmt.Printf("\ntraces %s\n", b)
-	<-t.Context().Done() // the time limit of the test process ends this
+	<-t.Context().Done() // blocks until the process is killed or its timeout expires
 }
 
 func TestKilledProcess(t *testing.T) {
@@ -234,7 +234,7 @@ func TestKilledProcess(t *testing.T) {
 	}
 }
 
-// killProcess kills a test process that has a network.
+// killProcess kills a test process that has started a network, and checks that the network is removed.
 func killProcess(t *testing.T, of string) {
 	self, err := os.Executable()
 	if err != nil {
@@ -262,7 +262,7 @@ func killProcess(t *testing.T, of string) {
 	if tr.Dir != "" {
 		tr.hold(t)
 		if len(tr.find(t)) == 0 {
-			t.Error("the search does not find a network that runs")
+			t.Error("find reports no traces of a running network")
 		}
 	}
 	child.Process.Kill()
@@ -272,11 +272,11 @@ func killProcess(t *testing.T, of string) {
 	}
 	killed := time.Now()
 	tr.gone(t)
-	t.Logf("gone %v after the kill", time.Since(killed))
+	t.Logf("the network was removed %v after the kill", time.Since(killed))
 }
 
-// A start that is cut off, at whatever moment, leaves nothing.
-func TestStartCutOff(t *testing.T) {
+// A start that is cancelled at any moment leaves no files or mounts behind.
+func TestCancelledStartLeavesNothing(t *testing.T) {
 	testbed.Require(t)
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
@@ -291,11 +291,11 @@ func TestStartCutOff(t *testing.T) {
 			t.Errorf("close after a start within %v: %v", d, err)
 		}
 		if left, err := os.ReadDir(tmp); err != nil || len(left) != 0 {
-			t.Errorf("start cut off after %v left %v, %v", d, left, err)
+			t.Errorf("a start that was cancelled after %v left %v, %v", d, left, err)
 		}
 	}
 	if failed == 0 {
-		t.Error("no start was cut off, not even after no time at all")
+		t.Error("no start failed, not even with a zero timeout")
 	}
 	tables, err := filepath.Glob("/proc/[0-9]*/mountinfo")
 	if err != nil {

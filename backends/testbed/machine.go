@@ -18,7 +18,7 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// account is a user of every host. The group has the same number and name.
+// account is a user that exists on every host. Its group has the same ID and name.
 type account struct {
 	name, home string
 	uid        uint32
@@ -42,17 +42,17 @@ func accountOf(user string) (account, bool) {
 	return all[i], true
 }
 
-// machine is what the hosts of a network have in common.
+// machine holds the data that all hosts of a network share.
 type machine struct {
 	mountpoint     string // empty directory; each host mounts on it in its own namespace
 	authorized     []byte // public key of the user, as in authorized_keys
 	hosts          []byte // /etc/hosts
 	passwd, shadow []byte
 	group          []byte
-	hostKeys       map[string][]byte // private, by host name
+	hostKeys       map[string][]byte // private host keys, by host name
 }
 
-// makeFiles makes the keys and the client's files.
+// makeFiles generates the keys and writes the client's files.
 func (n *Net) makeFiles() (*machine, error) {
 	m := &machine{mountpoint: filepath.Join(n.dir, "host"), hostKeys: make(map[string][]byte)}
 	for _, dir := range []string{n.dir, m.mountpoint} {
@@ -67,7 +67,7 @@ func (n *Net) makeFiles() (*machine, error) {
 	m.authorized = public
 	var known bytes.Buffer
 	hosts := bytes.NewBufferString("127.0.0.1 localhost\n")
-	holders := make(map[netip.Addr]int) // private addresses may be many hosts'
+	holders := make(map[netip.Addr]int) // counts hosts per address; several hosts may have the same private address
 	for _, h := range n.hosts {
 		for _, p := range h.ports {
 			holders[p.addr.Addr()]++
@@ -103,24 +103,24 @@ func (n *Net) makeFiles() (*machine, error) {
 	return m, nil
 }
 
-// newKey makes an ed25519 key pair in OpenSSH's formats.
+// newKey generates an ed25519 key pair in OpenSSH's formats.
 func newKey(comment string) (private, public []byte, err error) {
 	pub, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make key: %w", err)
+		return nil, nil, fmt.Errorf("generate key: %w", err)
 	}
 	block, err := ssh.MarshalPrivateKey(key, comment)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make key: %w", err)
+		return nil, nil, fmt.Errorf("encode private key: %w", err)
 	}
 	sshPub, err := ssh.NewPublicKey(pub)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make key: %w", err)
+		return nil, nil, fmt.Errorf("encode public key: %w", err)
 	}
 	return pem.EncodeToMemory(block), ssh.MarshalAuthorizedKey(sshPub), nil
 }
 
-// sshConfig is the client's configuration of OpenSSH.
+// sshConfig returns the client's OpenSSH configuration.
 func (n *Net) sshConfig() []byte {
 	var b bytes.Buffer
 	for _, h := range n.hosts {
@@ -143,8 +143,8 @@ func (n *Net) sshConfig() []byte {
 	return b.Bytes()
 }
 
-// addAccounts takes the machine's accounts, which its programs need, and adds
-// those of the hosts. "*" is no password and, other than "!", no locked account.
+// addAccounts copies the machine's account databases, which its programs need, and adds alice and bob.
+// Their password field is "*", which allows no password but, unlike "!", does not lock the account.
 func (m *machine) addAccounts() error {
 	for _, db := range []struct {
 		path string
@@ -179,15 +179,15 @@ func (m *machine) addAccounts() error {
 	return nil
 }
 
-// noise is what a user who likes to see it put into .bashrc. bash reads the
-// file whenever sshd starts it, also to run a command.
+// noise is a .bashrc that prints messages, as many users have. bash reads that file whenever sshd starts
+// it, even to run a single command.
 const noise = `echo "*** welcome to $HOSTNAME, quota 93% used ***"
 echo "warning: module load failed" >&2
 `
 
-// populate writes the files of a host. It runs with the host's root as root.
+// populate writes the files of a host. It runs with the host's root directory as /.
 func (m *machine) populate(h *Host) error {
-	// The machine's may be a link to somewhere.
+	// The machine's resolv.conf may be a symbolic link.
 	if err := os.RemoveAll("/etc/resolv.conf"); err != nil {
 		return err
 	}
@@ -218,7 +218,7 @@ func (m *machine) populate(h *Host) error {
 			continue
 		}
 		if err := os.Mkdir(a.home, 0o755); errors.Is(err, os.ErrExist) {
-			continue // it is on a disk
+			continue // the home directory is on a disk and already exists
 		} else if err != nil {
 			return err
 		}
@@ -246,7 +246,7 @@ func (m *machine) populate(h *Host) error {
 	return nil
 }
 
-// write makes the file, and the directory that it is in.
+// write creates the file and its parent directories.
 func (f hostFile) write() error {
 	if err := os.MkdirAll(filepath.Dir(f.path), 0o755); err != nil {
 		return err

@@ -9,29 +9,28 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/router"
 )
 
-// Way is how the inner hosts of a site get out of it.
+// Way specifies how the inner hosts of a site reach other sites.
 type Way int
 
 const (
-	// NoWay: inner hosts reach their head and each other, and nothing else.
+	// NoWay lets inner hosts reach only their head node and each other.
 	NoWay Way = iota
-	// Masquerade: a NAT that keeps the port a connection comes from if it is
-	// free. All of an inner socket's connections then have one outer port
-	// (endpoint-independent mapping, RFC 4787, as long as ports do not
-	// collide), but only who was spoken to can answer from the same port
-	// (address and port-dependent filtering).
+	// Masquerade is a NAT that preserves a connection's source port if that port is free. Unless ports
+	// collide, all connections of an inner socket then have the same external port (endpoint-independent
+	// mapping, RFC 4787). Only the address and port that the socket has contacted can reply (address and
+	// port-dependent filtering).
 	Masquerade
-	// RandomPorts: a NAT that picks an unforeseeable port for each connection
-	// (address and port-dependent mapping and filtering).
+	// RandomPorts is a NAT that picks a random external port for each connection (address and
+	// port-dependent mapping and filtering).
 	RandomPorts
-	// Routed: inner hosts have public addresses.
+	// Routed gives inner hosts public addresses.
 	Routed
 )
 
 func (w Way) String() string {
 	switch w {
 	case NoWay:
-		return "no way out"
+		return "no outbound route"
 	case Masquerade:
 		return "masquerade"
 	case RandomPorts:
@@ -42,17 +41,16 @@ func (w Way) String() string {
 	return fmt.Sprintf("way %d", int(w))
 }
 
-// Inbound is which connections from elsewhere a site lets in, to hosts with
-// public addresses. What belongs to a connection from inside always comes in;
-// all else vanishes without an answer.
+// Inbound specifies which incoming connections a site's firewall allows to hosts with public addresses.
+// Packets of outgoing connections are always allowed. All other packets are dropped silently.
 type Inbound int
 
 const (
-	// OnlySSH lets in connections to port 22 of the head.
+	// OnlySSH allows connections to port 22 of the head node.
 	OnlySSH Inbound = iota
-	// Anything lets in everything.
+	// Anything allows all connections.
 	Anything
-	// Nothing lets in nothing, which includes the client's logins.
+	// Nothing allows no connections, not even the client's logins.
 	Nothing
 )
 
@@ -68,10 +66,10 @@ func (i Inbound) String() string {
 	return fmt.Sprintf("inbound %d", int(i))
 }
 
-// rules is the configuration of a site's border. It has two bridges: br0 with
-// public addresses, and br1 with private ones, led outside by NAT or not at all.
-// Packets from the WAN to the router itself vanish, as at most home routers:
-// an answer would tell a dialler on the other side of two NATs to give up.
+// rules returns the nftables rules of a site's border router. The router has two bridges: br0 with public
+// addresses, and br1 with private addresses that reach other sites through NAT or not at all. Packets from
+// the WAN to the router itself are dropped, as on most home routers. A rejection would abort a
+// simultaneous open through two NATs.
 func (p Place) rules() string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
@@ -85,7 +83,7 @@ func (p Place) rules() string {
 		line("meta l4proto udp drop")
 	}
 	line("ct state established,related accept")
-	line("iifname br0 oifname br1 drop") // a head has a way of its own to the inner hosts, or none
+	line("iifname br0 oifname br1 drop") // a head node reaches the inner hosts through its own interface, or not at all
 	line("iifname != %s accept", router.Device)
 	switch p.Inbound {
 	case OnlySSH:
@@ -108,10 +106,10 @@ func (p Place) rules() string {
 	return b.String()
 }
 
-// guard gives a border its rules.
-func (p Place) guard(ctx context.Context, ns *os.File) error {
+// installFirewall installs the site's firewall rules in the border router's namespace.
+func (p Place) installFirewall(ctx context.Context, ns *os.File) error {
 	if err := runIn(ctx, ns, p.rules(), "nft", "-f", "-"); err != nil {
-		return fmt.Errorf("rules of the border of %s: %w", p.Name, err)
+		return fmt.Errorf("set up the firewall of %s: %w", p.Name, err)
 	}
 	return nil
 }

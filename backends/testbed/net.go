@@ -22,34 +22,34 @@ import (
 )
 
 const (
-	startTime = 60 * time.Second // to start a network, on a machine with much else to do
-	closeTime = 20 * time.Second // to end one
+	startTimeout = 60 * time.Second // timeout to start a network, even on a busy machine
+	closeTimeout = 20 * time.Second // timeout to close a network
 )
 
-// Net is what a [Farm] and a [WAN] have in common: hosts, and a client that has
-// the keys to them. Its methods may be called by several goroutines at once.
+// Net is the part that all kinds of network share: hosts, and a client with the keys to log in to them.
+// Its methods are safe for concurrent use.
 type Net struct {
 	// Key is the path of the user's private key: ed25519, not encrypted, 0600.
 	// All users of all hosts accept it.
 	Key string
-	// KnownHosts is the path of a known_hosts file that has every host by
-	// name, and by address where no other host has the same.
+	// KnownHosts is the path of a known_hosts file that lists every host by name, and also by address if
+	// that address is unique.
 	KnownHosts string
-	// SSHConfig is the path of a configuration for OpenSSH's -F, in which
-	// every host goes by its name, those behind another through that one.
+	// SSHConfig is the path of a configuration file for ssh -F. It lists every host by name, with
+	// ProxyJump for inner hosts.
 	SSHConfig string
 
 	dir      string
 	hosts    []*Host
-	lifeline *os.File   // the network lives until this is closed
-	reader   *os.File   // its other end, for starting hosts only
+	lifeline *os.File   // write end of a pipe; closing it stops the network
+	reader   *os.File   // read end of that pipe, which each starting host inherits
 	client   *os.File   // network namespace
 	routers  []*os.File // network namespaces with bridges
-	keeper   *exec.Cmd
+	cleanup  *exec.Cmd
 	close    func() error
 }
 
-// newNet names the files of a network that has yet to be built.
+// newNet returns a Net with its file names set. It creates nothing.
 func newNet() *Net {
 	n := &Net{dir: filepath.Join(os.TempDir(), "zorilla-testbed-"+rand.Text())}
 	n.close = sync.OnceValue(n.shutdown)
@@ -59,13 +59,11 @@ func newNet() *Net {
 	return n
 }
 
-// Hosts returns all hosts, those that the client can reach without another's
-// help first.
+// Hosts returns all hosts. Those that the client can reach directly come first.
 func (n *Net) Hosts() []*Host { return slices.Clone(n.hosts) }
 
-// make makes the namespaces of the client, of the hosts and of so many routers,
-// still unconnected, and starts the keeper: from then on nothing is left behind
-// if this process dies.
+// make creates unconnected namespaces for the client, the hosts and the given number of routers, and
+// starts the cleanup process. After that, nothing is left behind if this process is killed.
 func (n *Net) make(routers int) (err error) {
 	if n.reader, n.lifeline, err = os.Pipe(); err != nil {
 		return err
@@ -88,13 +86,13 @@ func (n *Net) make(routers int) (err error) {
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	return n.startKeeper()
+	return n.startCleanup()
 }
 
 // boot starts all hosts.
 func (n *Net) boot(ctx context.Context, m *machine) error {
 	var g errgroup.Group
-	g.SetLimit(16) // more at once starve this process, which has to read their output in time
+	g.SetLimit(16) // more would starve this process, which must read the hosts' output in time
 	for _, h := range n.hosts {
 		g.Go(func() error {
 			if err := h.boot(ctx, n.reader, m); err != nil {
@@ -106,8 +104,8 @@ func (n *Net) boot(ctx context.Context, m *machine) error {
 	return g.Wait()
 }
 
-// during starts a network for one test and closes it when the test ends.
-func during[N interface {
+// startForTest starts a network for one test and closes it when the test ends.
+func startForTest[N interface {
 	io.Closer
 	logSSHD(t testing.TB)
 }](t testing.TB, start func(context.Context) (N, error)) N {
@@ -128,11 +126,12 @@ func during[N interface {
 	return n
 }
 
-// keeperScript ends when the lifeline on its standard input does. It then ends
-// the processes in its network namespace, which is the client's, and those that
-// are about to enter it by its path, and removes the directory. It looks for
-// the second kind first: they become the first kind and never the reverse.
-const keeperScript = `cat >/dev/null
+// cleanupScript is the cleanup process. It waits until the lifeline pipe on its standard input is closed.
+// It then kills the processes in its own network namespace, which is the client's, and the nsenter
+// processes that are about to enter it. Finally it removes the network's directory. It searches for
+// nsenter processes first, so that it does not miss one that enters the namespace between the two
+// searches.
+const cleanupScript = `cat >/dev/null
 path=/proc/$$/ns/net
 net=$(stat -Lc %i "$path")
 ours() {
@@ -151,22 +150,22 @@ for round in 1 2 3 4 5 6 7 8 9 10; do
 done
 rm -rf -- "$1"`
 
-func (n *Net) startKeeper() error {
-	keeper := exec.Command("/bin/sh", "-c", keeperScript, "zorilla-testbed-keeper", n.dir)
-	keeper.Dir = "/"
-	keeper.Stdin = n.reader
-	// Not in the group of the test process: what ends that must not end this.
-	ownSession(keeper)
-	if err := inNetwork(n.client, keeper.Start); err != nil {
-		return fmt.Errorf("start the keeper: %w", err)
+func (n *Net) startCleanup() error {
+	cmd := exec.Command("/bin/sh", "-c", cleanupScript, "zorilla-testbed-keeper", n.dir)
+	cmd.Dir = "/"
+	cmd.Stdin = n.reader
+	// The cleanup process must survive signals to the test's process group.
+	ownSession(cmd)
+	if err := inNetwork(n.client, cmd.Start); err != nil {
+		return fmt.Errorf("start the cleanup process: %w", err)
 	}
-	n.keeper = keeper
+	n.cleanup = cmd
 	return nil
 }
 
-// Close ends all hosts and all programs in the client's namespace, and removes
-// the network's files. When it returns nil, nothing is left. Later calls return
-// what the first did. Close is a courtesy: a network never outlives its process.
+// Close stops all hosts and all programs in the client's namespace, and removes the network's files. If it
+// returns nil, nothing is left behind. Later calls return the same result. Calling Close is optional,
+// because a network never outlives its process.
 func (n *Net) Close() error { return n.close() }
 
 func (n *Net) shutdown() error {
@@ -183,20 +182,20 @@ func (n *Net) shutdown() error {
 				errs = append(errs, err)
 			}
 		}
-		if n.keeper != nil {
-			if err := n.keeper.Wait(); err != nil {
-				errs = append(errs, fmt.Errorf("the keeper: %w", err))
+		if n.cleanup != nil {
+			if err := n.cleanup.Wait(); err != nil {
+				errs = append(errs, fmt.Errorf("cleanup process: %w", err))
 			}
 		}
 		ended <- errors.Join(errs...)
 	}()
-	timeout := time.NewTimer(closeTime)
+	timeout := time.NewTimer(closeTimeout)
 	defer timeout.Stop()
 	select {
 	case err := <-ended:
 		errs = append(errs, err)
 	case <-timeout.C:
-		errs = append(errs, fmt.Errorf("hosts are still there after %v", closeTime))
+		errs = append(errs, fmt.Errorf("hosts are still running after %v", closeTimeout))
 	}
 	for _, ns := range append(n.routers, n.client) {
 		if ns != nil {
@@ -206,8 +205,8 @@ func (n *Net) shutdown() error {
 	return errors.Join(errs...)
 }
 
-// Dial connects from the client to an address in the network. A host may go by
-// its name in addr. The connection is an ordinary one and may be used anywhere.
+// Dial connects from the client to an address in the network. The address may use a host's name. Any
+// goroutine may use the connection.
 func (n *Net) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -221,7 +220,7 @@ func (n *Net) Dial(ctx context.Context, network, addr string) (net.Conn, error) 
 	}
 	var conn net.Conn
 	err = inNetwork(n.client, func() error {
-		// An address needs no resolver, so the socket is made on this thread.
+		// An IP address needs no resolver, so the socket is created on this thread.
 		var err error
 		conn, err = (&net.Dialer{}).DialContext(ctx, network, net.JoinHostPort(host, port))
 		return err
@@ -229,20 +228,19 @@ func (n *Net) Dial(ctx context.Context, network, addr string) (net.Conn, error) 
 	return conn, err
 }
 
-// Command returns a command that runs argv in the client's network namespace
-// with the files, users and processes of the machine. Its environment is the
-// test's own until the caller sets cmd.Env. Names of hosts mean nothing to it,
-// except to OpenSSH with -F and [Farm.SSHConfig]. What still runs when the
-// network ends is killed.
+// Command returns a command that runs argv in the client's network namespace, with the machine's files,
+// users and processes. It has the test's environment unless the caller sets cmd.Env. Host names do not
+// resolve, except in OpenSSH with -F and [Net.SSHConfig]. The command is killed when the network is
+// closed.
 func (n *Net) Command(ctx context.Context, argv ...string) *exec.Cmd {
-	// The keeper's path for its namespace: it knows who uses that.
-	args := append([]string{fmt.Sprintf("--net=/proc/%d/ns/net", n.keeper.Process.Pid), "--"}, argv...)
+	// The cleanup process recognizes its own namespace path in the arguments of nsenter.
+	args := append([]string{fmt.Sprintf("--net=/proc/%d/ns/net", n.cleanup.Process.Pid), "--"}, argv...)
 	cmd := exec.CommandContext(ctx, "nsenter", args...)
 	cmd.WaitDelay = 5 * time.Second
 	return cmd
 }
 
-// descriptorPath names an open file of this process for other processes.
+// descriptorPath returns a path by which other processes can open a file of this process.
 func descriptorPath(file *os.File) string {
 	return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), file.Fd())
 }
@@ -258,7 +256,7 @@ func (n *Net) NoLeftovers(t testing.TB) {
 	}
 }
 
-// logSSHD writes the ends of the hosts' sshd logs to the log of a failed test.
+// logSSHD writes the last 4 KiB of each host's sshd log to the test's log.
 func (n *Net) logSSHD(t testing.TB) {
 	const most = 4096
 	for _, h := range n.hosts {
@@ -273,8 +271,8 @@ func (n *Net) logSSHD(t testing.TB) {
 
 var _ io.Closer = (*Net)(nil)
 
-// Target returns a target for a host, as its user, from the network's client.
-// Its Home has the key and the known hosts and is gone when the test ends.
+// Target returns a target that logs in from the client to a host as that host's user. Its Home contains
+// the key and known_hosts, and is removed when the test ends.
 func (n *Net) Target(t testing.TB, scheme string, h *Host) gat.Target {
 	t.Helper()
 	home := t.TempDir()
@@ -287,7 +285,7 @@ func (n *Net) Target(t testing.TB, scheme string, h *Host) gat.Target {
 	}
 }
 
-// InstallKeys puts the network's key and known hosts into the .ssh of a home directory.
+// InstallKeys copies the network's key and known_hosts file to home/.ssh.
 func (n *Net) InstallKeys(t testing.TB, home string) {
 	t.Helper()
 	dir := filepath.Join(home, ".ssh")

@@ -12,38 +12,38 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// segment is one network of a farm; its bridge is the one of that number.
+// segment is the index of one network of a farm, and of that network's bridge.
 type segment int
 
 const (
-	outer  segment = iota // the client's
+	outer  segment = iota // the client's network
 	inner                 // behind Bastion
 	sealed                // behind NoForward
 	segments
 )
 
-// subnet is the first of 256 addresses a farm has; every segment gets 64.
+// subnet is the first of a farm's 256 addresses. Each segment has 64 of them.
 type subnet netip.Addr
 
-// newSubnet picks from 10.64.0.0/10. Farms could all have the same addresses;
-// that they differ shows programs that confuse them.
+// newSubnet picks a random subnet of 10.64.0.0/10. All farms could use the same addresses, but different
+// ones expose programs that confuse two farms.
 func newSubnet() subnet {
 	var b [2]byte
 	rand.Read(b[:])
 	return subnet(netip.AddrFrom4([4]byte{10, 64 | b[0]&63, b[1], 0}))
 }
 
-// prefix returns the address of the host of that number and its network's size.
+// prefix returns the address and prefix length of a host in a segment.
 func (s subnet) prefix(in segment, host byte) netip.Prefix {
 	b := netip.Addr(s).As4()
 	b[3] = byte(in)*64 + host
 	return netip.PrefixFrom(netip.AddrFrom4(b), 26)
 }
 
-// port is a network card of a host and the cable to a bridge.
+// port is a host's network interface and the veth pair that connects it to a bridge.
 type port struct {
-	device string // within the host
-	peer   string // at the bridge
+	device string // interface name on the host
+	peer   string // interface name at the bridge
 	bridge string
 	addr   netip.Prefix
 }
@@ -53,7 +53,7 @@ func (s subnet) on(in segment, device, peer string, number byte) port {
 	return port{device: device, peer: peer, bridge: fmt.Sprintf("br%d", in), addr: s.prefix(in, number)}
 }
 
-// layOut names the hosts and says what is connected to what.
+// layOut defines the farm's hosts and their network ports.
 func (f *Farm) layOut(s subnet) {
 	host := func(name string, number byte, in ...segment) *Host {
 		h := &Host{Name: name, User: "alice"}
@@ -70,7 +70,7 @@ func (f *Farm) layOut(s subnet) {
 	f.Plain.noise = true
 	f.Bastion = host("bastion", 12, outer, inner)
 	f.NoForward = host("noforward", 13, outer, sealed)
-	f.NoForward.forbids = true
+	f.NoForward.noForwarding = true
 	f.Inner1 = host("inner1", 21, inner)
 	f.Inner2 = host("inner2", 22, inner)
 	f.Inner1.jump, f.Inner2.jump = f.Bastion, f.Bastion
@@ -79,8 +79,8 @@ func (f *Farm) layOut(s subnet) {
 	f.clientPort = s.on(outer, "eth0", "client0", 1)
 }
 
-// raise makes a network of one router with so many bridges, and starts its hosts.
-func (n *Net) raise(ctx context.Context, client port, bridges int) error {
+// build creates a network with one router and the given number of bridges, and starts its hosts.
+func (n *Net) build(ctx context.Context, client port, bridges int) error {
 	if err := n.make(1); err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (n *Net) raise(ctx context.Context, client port, bridges int) error {
 	return n.boot(ctx, machine)
 }
 
-// connect makes the bridges, plugs everything in and gives it addresses.
+// connect creates the bridges, connects the client and the hosts to them, and assigns addresses.
 func (n *Net) connect(ctx context.Context, client port, bridges int) error {
 	var w wiring
 	for i := range bridges {
@@ -108,8 +108,8 @@ func (n *Net) connect(ctx context.Context, client port, bridges int) error {
 	return w.make(ctx, n.routers[0])
 }
 
-// wiring is what one namespace with bridges has to be told, and what then the
-// namespaces that are plugged into it.
+// wiring collects ip commands: first for the namespace that has the bridges, and then for each namespace
+// that is connected to them.
 type wiring struct {
 	lines strings.Builder
 	ends  []wireEnd
@@ -124,8 +124,8 @@ func (w *wiring) bridge(name string) {
 	fmt.Fprintf(&w.lines, "link add %s type bridge\nlink set %s up\n", name, name)
 }
 
-// plug puts a namespace's ports on their bridges; its packets to elsewhere go
-// to gateway, if there is one.
+// plug adds the commands that connect a namespace's ports to their bridges. If gateway is valid, it
+// becomes the default route.
 func (w *wiring) plug(ns *os.File, gateway netip.Addr, ports ...port) {
 	lines := "link set lo up\n"
 	for _, p := range ports {
@@ -139,7 +139,7 @@ func (w *wiring) plug(ns *os.File, gateway netip.Addr, ports ...port) {
 	w.ends = append(w.ends, wireEnd{ns, lines})
 }
 
-// make does it all.
+// make runs the collected commands. The bridges are created in ns.
 func (w *wiring) make(ctx context.Context, ns *os.File) error {
 	if err := ip(ctx, ns, "link set lo up\n"+w.lines.String()); err != nil {
 		return fmt.Errorf("connect networks: %w", err)
@@ -149,7 +149,7 @@ func (w *wiring) make(ctx context.Context, ns *os.File) error {
 		g.Go(func() error { return ip(ctx, end.ns, end.lines) })
 	}
 	if err := g.Wait(); err != nil {
-		return fmt.Errorf("give addresses: %w", err)
+		return fmt.Errorf("assign addresses: %w", err)
 	}
 	return nil
 }

@@ -8,26 +8,25 @@ import (
 	"testing"
 )
 
-// Oddity says in what a host differs from others. Without more than a name it is
-// an ordinary host. [Linux310] and [AArch64] are two that are hard to describe.
+// Oddity describes how a host differs from an ordinary one. An Oddity with only a name is an ordinary
+// host. [Linux310] and [AArch64] return more complex ones.
 type Oddity struct {
 	// Name is the host's name: lower case, one word.
 	Name string
 	// Shell is the login shell of alice; empty means /bin/bash.
 	Shell string
-	// SSHD are lines of sshd_config, which come before all others.
+	// SSHD holds lines that are put at the start of sshd_config.
 	SSHD string
-	// Setup is a shell script that root runs on the host before sshd starts.
-	// What it makes is no leftover.
+	// Setup is a shell script that root runs on the host before sshd starts. The files that it creates do
+	// not count as leftovers.
 	Setup string
 
-	// start are the words before the command that starts sshd: a program that
-	// starts others on a machine of another kind.
+	// start is a prefix for the command that starts sshd, such as a program that emulates another kind of
+	// machine.
 	start []string
 }
 
-// Odd is a running [Net] of hosts that are odd, each in its own way. All are in
-// the client's network.
+// Odd is a running [Net] of hosts that each have an [Oddity]. All of them are in the client's network.
 type Odd struct {
 	*Net
 }
@@ -35,20 +34,19 @@ type Odd struct {
 // maxOdd is the number of hosts for which an [Odd] has addresses.
 const maxOdd = 50
 
-// OddHosts starts a host for each oddity, and ends them all when the test does.
-// It skips or fails the test as [Require] does. Two dozen hosts take about two
-// seconds to start.
+// OddHosts starts a host for each oddity, and stops the hosts when the test ends. It skips or fails the
+// test as [Require] does. Two dozen hosts take about two seconds to start.
 func OddHosts(t testing.TB, oddities ...Oddity) *Odd {
 	t.Helper()
 	require(t, "tcsh", "csh", "fish", "busybox-static")
-	return during(t, func(ctx context.Context) (*Odd, error) { return startOdd(ctx, oddities) })
+	return startForTest(t, func(ctx context.Context) (*Odd, error) { return startOdd(ctx, oddities) })
 }
 
 func startOdd(ctx context.Context, oddities []Oddity) (_ *Odd, err error) {
 	if len(oddities) > maxOdd {
-		return nil, fmt.Errorf("%d odd hosts, at most %d are possible", len(oddities), maxOdd)
+		return nil, fmt.Errorf("%d hosts requested, and the limit is %d", len(oddities), maxOdd)
 	}
-	ctx, cancel := context.WithTimeout(ctx, startTime)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	o := &Odd{Net: newNet()}
 	defer func() {
@@ -63,7 +61,7 @@ func startOdd(ctx context.Context, oddities []Oddity) (_ *Odd, err error) {
 		h.Addr = h.ports[0].addr.Addr().String()
 		o.hosts = append(o.hosts, h)
 	}
-	if err := o.raise(ctx, s.on(outer, "eth0", "client0", 1), 1); err != nil {
+	if err := o.build(ctx, s.on(outer, "eth0", "client0", 1), 1); err != nil {
 		return nil, err
 	}
 	return o, nil
@@ -79,7 +77,7 @@ func (n *Net) Host(name string) *Host {
 	return nil
 }
 
-// makeOdd runs the script that makes the host odd.
+// makeOdd runs the Setup script of the host's Oddity.
 func (h *Host) makeOdd(ctx context.Context) error {
 	if h.odd.Setup == "" {
 		return nil
@@ -88,7 +86,7 @@ func (h *Host) makeOdd(ctx context.Context) error {
 	return err
 }
 
-// passwd is the host's database of users.
+// passwd returns db, the contents of /etc/passwd, with alice's login shell replaced.
 func (o Oddity) passwd(db []byte) []byte {
 	if o.Shell == "" {
 		return db

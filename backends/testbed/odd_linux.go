@@ -13,13 +13,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Linux310 returns a host of that name on which all that alice runs finds itself
-// on Linux 3.10, the oldest that is still met: that of RHEL 7. System calls and
-// socket options that came later fail as they do there, by a filter (seccomp) that
-// her login shell installs. What the kernel calls itself stays.
+// Linux310 returns a host on which alice's programs see the system calls of Linux 3.10. That is the kernel
+// of RHEL 7, and the oldest one still in use. Her login shell installs a seccomp filter that makes newer
+// system calls and socket options fail as they do on that kernel. The version that uname reports is
+// unchanged.
 func Linux310(name string) Oddity { return oldKernel(name, unix.SYS_FINIT_MODULE) }
 
-// Linux418 is [Linux310] with the system calls of Linux 4.18, that of RHEL 8.
+// Linux418 is like [Linux310], but with the system calls of Linux 4.18, the kernel of RHEL 8.
 func Linux418(name string) Oddity { return oldKernel(name, unix.SYS_RSEQ) }
 
 func oldKernel(name string, lastCall uint32) Oddity {
@@ -27,10 +27,10 @@ func oldKernel(name string, lastCall uint32) Oddity {
 	return Oddity{Name: name, Shell: shell, Setup: fmt.Sprintf("cat >%s <<'E'\n%sE\nchmod 755 %[1]s", shell, filteredShell(lastCall))}
 }
 
-// filteredShell is a program that becomes bash after it has installed the
-// filter. Perl is on every Debian.
+// filteredShell returns a program that installs the filter and then executes bash. It is written in Perl,
+// which every Debian system has.
 func filteredShell(lastCall uint32) string {
-	program := laterCalls(lastCall)
+	program := seccompFilter(lastCall)
 	var b strings.Builder
 	for _, i := range program {
 		fmt.Fprintf(&b, "%x", binary.LittleEndian.AppendUint32([]byte{byte(i.Code), byte(i.Code >> 8), i.Jt, i.Jf}, i.K))
@@ -51,8 +51,8 @@ const (
 	offArg2 = 16 + 16
 )
 
-// laterCalls is a filter that has what came after a kernel's last system call fail.
-func laterCalls(lastCall uint32) []unix.SockFilter {
+// seccompFilter returns a seccomp filter that makes system calls newer than lastCall fail.
+func seccompFilter(lastCall uint32) []unix.SockFilter {
 	load := func(off uint32) unix.SockFilter {
 		return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: off}
 	}
@@ -63,9 +63,9 @@ func laterCalls(lastCall uint32) []unix.SockFilter {
 	fails := func(e syscall.Errno) unix.SockFilter { return ret(unix.SECCOMP_RET_ERRNO | uint32(e)) }
 	return []unix.SockFilter{
 		load(offArch),
-		jump(unix.BPF_JEQ, auditArch, 0, 5), // another architecture's calls pass
+		jump(unix.BPF_JEQ, auditArch, 0, 5), // calls of other architectures are allowed
 		load(offCall),
-		// Calls are numbered in the order in which they came to the kernel.
+		// System calls are numbered in the order in which they were added to the kernel.
 		jump(unix.BPF_JGT, lastCall, 4, 0),
 		jump(unix.BPF_JEQ, unix.SYS_SETSOCKOPT, 0, 2),
 		load(offArg1),
@@ -73,7 +73,7 @@ func laterCalls(lastCall uint32) []unix.SockFilter {
 		ret(unix.SECCOMP_RET_ALLOW),
 		fails(unix.ENOSYS),
 		load(offArg2),
-		jump(unix.BPF_JEQ, unix.TCP_NOTSENT_LOWAT, 0, 1), // of 3.12
+		jump(unix.BPF_JEQ, unix.TCP_NOTSENT_LOWAT, 0, 1), // added in Linux 3.12
 		fails(unix.ENOPROTOOPT),
 		ret(unix.SECCOMP_RET_ALLOW),
 	}
@@ -81,10 +81,10 @@ func laterCalls(lastCall uint32) []unix.SockFilter {
 
 const emulator = "/usr/bin/qemu-aarch64-static"
 
-// emulate runs a command in a user namespace in which everybody is who they are
-// outside and programs for Linux on aarch64 are run by the emulator, which the kernel
-// opens at once (F): see its admin-guide/binfmt-misc. Since Linux 6.7 each user
-// namespace has formats of its own, so the machine does not get to know this one.
+// emulate runs a command in a user namespace with an identity mapping of IDs, in which the emulator runs
+// aarch64 programs. The flag F makes the kernel open the emulator immediately; see admin-guide/binfmt-misc
+// in the kernel's documentation. Since Linux 6.7, each user namespace has its own binfmt_misc table, so
+// the machine is not affected.
 const emulate = `unshare --user --mount /bin/sh -c '
 	until grep -qs 65536 /proc/self/uid_map && grep -qs 65536 /proc/self/gid_map; do sleep 0.01; done
 	exec /bin/sh -ec "$0" "$@"' '
@@ -103,10 +103,9 @@ wait $!`
 const formatAArch64 = `:qemu-aarch64:M::\x7f\x45\x4c\x46\x02\x01\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00\xb7\x00:` +
 	`\xff\xff\xff\xff\xff\xff\xff\x00\xff\xff\xff\xff\xff\xff\xff\xff\xfe\xff\xff\xff:` + emulator + `:F`
 
-// AArch64 returns a host whose users find themselves on a machine with 64-bit
-// ARM processors. Programs for those run there in an emulator; those of the
-// host itself run as ever. It skips the test where the emulator, or the kernel's
-// help, is not to be had.
+// AArch64 returns a host that appears to its users to have 64-bit ARM processors. ARM programs run in an
+// emulator, and the host's own programs run natively. It skips the test if the emulator or the kernel
+// support is missing.
 func AArch64(t testing.TB, name string) Oddity {
 	t.Helper()
 	if os.Getenv(Env) == "install" {
@@ -115,10 +114,10 @@ func AArch64(t testing.TB, name string) Oddity {
 		require(t)
 	}
 	if _, err := os.Stat(emulator); err != nil {
-		t.Skipf("needs an emulator: %v; the Debian package qemu-user-static has it", err)
+		t.Skipf("needs the emulator from the Debian package qemu-user-static: %v", err)
 	}
-	if said, err := exec.CommandContext(t.Context(), "/bin/sh", "-c", emulate, formatAArch64, "true").CombinedOutput(); err != nil {
-		t.Skipf("needs a Linux that has binfmt_misc in user namespaces, as since 6.7: %v: %s", err, said)
+	if out, err := exec.CommandContext(t.Context(), "/bin/sh", "-c", emulate, formatAArch64, "true").CombinedOutput(); err != nil {
+		t.Skipf("needs binfmt_misc in user namespaces (Linux 6.7 or later): %v: %s", err, out)
 	}
 	return Oddity{
 		Name: name,

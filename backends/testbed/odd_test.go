@@ -13,11 +13,11 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 )
 
-// TestOdd logs in to odd hosts and looks whether they are.
-func TestOdd(t *testing.T) {
+// TestOdditiesTakeEffect logs in to hosts with oddities and checks that each oddity is in effect.
+func TestOdditiesTakeEffect(t *testing.T) {
 	net := testbed.OddHosts(t, testbed.Oddity{Name: "plain"}, testbed.Linux310("old"),
 		testbed.Oddity{Name: "fish", Shell: "/usr/bin/fish", SSHD: "SetEnv ODD=yes\n", Setup: "echo made >/etc/odd"})
-	// What asks for a descriptor of a process, as since Linux 5.3, and prints the error's number.
+	// This command calls pidfd_open, which was added in Linux 5.3, and prints the error number.
 	call := "perl -e 'print syscall(" + strconv.Itoa(unix.SYS_PIDFD_OPEN) + ", 0+$$, 0) < 0 ? 0+$! : 0'"
 	for _, c := range []struct{ host, line, want string }{
 		{"plain", call, "0"},
@@ -31,6 +31,6 @@ func TestOdd(t *testing.T) {
 		}
 	}
 	if net.Host("none") != nil || net.Host("old").Name != "old" {
-		t.Error("hosts are not found by their names")
+		t.Error("Net.Host returned the wrong host for a name")
 	}
 }

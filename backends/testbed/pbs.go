@@ -10,24 +10,24 @@ import (
 	"time"
 )
 
-// Where OpenPBS is, and where a host's daemons keep what they know.
+// Paths of the OpenPBS installation, its daemons' state, and the setup script.
 const (
 	pbsRoot  = "/opt/pbs"
 	pbsHome  = "/var/spool/pbs"
 	pbsMaker = "/usr/local/sbin/make-pbs"
 
-	// pbsLastQuery begins the names of empty files that qstat leaves in /tmp.
+	// pbsLastQuery is the name prefix of empty files that qstat leaves in /tmp.
 	pbsLastQuery = ".pbs_last_query_"
 )
 
 //go:embed pbs.sh
 var pbsScript string
 
-// pbs is a [Cluster]'s OpenPBS.
+// pbs implements system for OpenPBS.
 type pbs struct{ *Cluster }
 
-// requirePBS skips a test that wants OpenPBS where there is none: no package of Debian
-// has it, so nobody can be asked to install it.
+// requirePBS skips the test if a spec needs OpenPBS and it is not installed. Debian has no package for it,
+// so it cannot be installed automatically.
 func requirePBS(t testing.TB, specs ...Spec) {
 	t.Helper()
 	for _, s := range specs {
@@ -40,7 +40,7 @@ func requirePBS(t testing.TB, specs ...Spec) {
 	}
 }
 
-func (s *pbs) packages() []string { return []string{"postgresql"} } // the server's database
+func (s *pbs) packages() []string { return []string{"postgresql"} } // for the server's database
 
 func (s *pbs) disks() []string { return []string{pbsHome} }
 
@@ -108,7 +108,7 @@ func (s *pbs) jobs(ctx context.Context) ([]string, error) {
 func (s *pbs) fill(ctx context.Context, command string) (int, error) {
 	array := []string{"-J", fmt.Sprintf("1-%d", len(s.Nodes))}
 	if len(s.Nodes) == 1 {
-		array = nil // an array has two tasks at least
+		array = nil // an array needs at least two tasks
 	}
 	_, err := s.Head.ExecAs(ctx, "bob", append([]string{"sh", "-c", `command=$1; shift
 echo "exec sh -c '$command'" | ` + pbsRoot + `/bin/qsub -f -N fill -j oe -o localhost:/dev/null -l select=1:ncpus=2 "$@"`, "sh", command}, array...)...)

@@ -1,5 +1,5 @@
-# Starts OpenPBS on a host of a test's cluster, as root. The first time it makes the
-# daemons' home, and on the head the queues. Arguments: the head, the nodes.
+# Starts OpenPBS on a host of a test cluster, as root. The first run creates PBS_HOME
+# and, on the head node, the queues. Arguments: HEAD NODE...
 set -e
 head=$1
 shift
@@ -9,18 +9,18 @@ export PATH
 
 # Grid Engine has commands of the same names, which come first in any user's PATH.
 for c in $pbs/bin/*; do rm -f "/usr/bin/${c##*/}"; done
-# Users of the head find them there; jobs on the nodes have to look for them.
+# The commands are on the PATH only on the head node. Jobs must search for them.
 [ "$(hostname)" != "$head" ] || ln -s $pbs/bin/* /usr/bin/
 first=
 if [ ! -e $home/pbs_version ]; then
 	first=yes
-	# The database's server keeps its socket there.
+	# PostgreSQL creates its socket in this directory.
 	install -d -m 2775 -o postgres -g postgres /run/postgresql
 	$pbs/libexec/pbs_habitat >/var/log/pbs_habitat 2>&1 || { cat /var/log/pbs_habitat >&2; exit 1; }
 fi
 
 if [ "$(hostname)" != "$head" ]; then
-	# Nodes look at their jobs every few seconds, and copy nothing to itself.
+	# Poll jobs every few seconds, and use cp instead of scp for shared directories.
 	cat >$home/mom_priv/config <<-EOF
 		\$clienthost $head
 		\$usecp *:/home /home
@@ -40,7 +40,7 @@ pbs_server
 [ -n "$first" ] || exit 0
 i=0
 until qstat -B >/dev/null 2>&1; do
-	[ $((i += 1)) -lt 300 ] || { echo "the server does not answer" >&2; exit 1; }
+	[ $((i += 1)) -lt 300 ] || { echo "pbs_server does not respond" >&2; exit 1; }
 	sleep 0.1
 done
 {

@@ -14,7 +14,7 @@ import (
 
 // Process is a process of a host.
 type Process struct {
-	PID     int    // within the host
+	PID     int    // in the host's PID namespace
 	User    string // effective user
 	Command string // command line, arguments separated by spaces
 
@@ -22,7 +22,7 @@ type Process struct {
 	sockets []string // inode numbers
 }
 
-// String is the process for people: one line, not too long.
+// String describes the process in one line, with the command truncated to 160 bytes.
 func (p Process) String() string {
 	const most = 160
 	command := strings.Join(strings.Fields(p.Command), " ")
@@ -32,9 +32,8 @@ func (p Process) String() string {
 	return fmt.Sprintf("%d of %s: %s", p.PID, p.User, command)
 }
 
-// Processes returns the processes of the host, of all users, whose command
-// line contains the substring, by number. Dead ones that wait for their
-// parents are left out.
+// Processes returns the host's processes, of all users, whose command line contains substring. It omits
+// zombies.
 func (h *Host) Processes(ctx context.Context, substring string) ([]Process, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -73,7 +72,7 @@ func processes() ([]Process, error) {
 		}
 		p, err := readProcess(pid, sshd)
 		if errors.Is(err, errDead) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH) {
-			continue // it ended meanwhile
+			continue // the process has exited
 		}
 		if err != nil {
 			return nil, err
@@ -83,7 +82,7 @@ func processes() ([]Process, error) {
 	return all, nil
 }
 
-var errDead = errors.New("process is dead")
+var errDead = errors.New("the process is a zombie")
 
 func readProcess(pid int, sshd os.FileInfo) (Process, error) {
 	p := Process{PID: pid}
@@ -122,7 +121,7 @@ func readProcess(pid int, sshd os.FileInfo) (Process, error) {
 	if p.Command == "" {
 		p.Command = "[" + name + "]"
 	}
-	// A program can call itself sshd; the file it runs does not lie.
+	// Any program can name itself sshd, so compare the executable file instead.
 	exe, err := os.Stat(filepath.Join(dir, "exe"))
 	if err != nil {
 		return p, err

@@ -1,8 +1,8 @@
 #!/bin/sh
-# prun as users of the DAS clusters know it, on top of Slurm: it reserves whole
-# nodes, blocks until it has them, starts one process on each, blocks until the
-# last has ended, and gives everything back when it is interrupted. What it does
-# not have of the real one it refuses.
+# An imitation of the DAS clusters' prun, implemented with Slurm. It reserves whole
+# nodes, waits for them, starts one process on each, and waits for all processes to
+# exit. It releases the nodes when it is interrupted. It rejects options of the real
+# prun that it does not implement.
 say() { echo "prun: $*" >&2; }
 usage() {
 	cat >&2 <<-EOF
@@ -43,7 +43,7 @@ steps=
 interrupted() {
 	trap '' INT TERM HUP
 	if [ -n "$steps" ]; then
-		scancel --signal=TERM "$job" # and at the end of the job KILL
+		scancel --signal=TERM "$job" # cancelling the job then sends KILL
 		sleep 1
 	fi
 	[ -z "$job" ] || scancel "$job"
@@ -51,7 +51,7 @@ interrupted() {
 	exit 130
 }
 trap interrupted INT TERM HUP
-# The reservation is a job of its own that does nothing.
+# The reservation is a separate job that only sleeps.
 job=$(sbatch --parsable -J prun -D / -o /dev/null -N "$nodes" --exclusive --no-requeue -t $(((seconds + 59) / 60)) \
 	${queue:+-p "$queue"} $native --wrap "exec sleep $seconds") || exit 1
 [ -z "$verbose" ] || say "reservation number $job: $nodes hosts for $seconds seconds"

@@ -8,49 +8,52 @@ import (
 	"testing"
 )
 
-// condaRoot holds the environments of [Conda]. They stay for later tests, as Debian's packages do.
+// condaRoot contains the environments of [Conda]. Like Debian packages, they remain installed for later
+// tests.
 const condaRoot = "/opt/zorilla-testbed"
 
-// Conda returns the directory of an environment with packages of conda-forge, which micromamba
-// makes if it is not there. It is for programs that Debian has not, or that would change every
-// login on the machine. Hosts that start afterwards see it.
+// Conda returns the directory of an environment with the given conda-forge packages, and creates it with
+// micromamba if it is missing. It is for programs that Debian lacks, or whose Debian packages would affect
+// every login on the machine. Hosts that start afterwards can use the environment.
 func Conda(t testing.TB, name string, packages ...string) string {
 	t.Helper()
-	return madeBy(t, name, `micromamba create -y -q -p "$0" -c conda-forge "$@"`, packages...)
+	return ensureDir(t, name, `micromamba create -y -q -p "$0" -c conda-forge "$@"`, packages...)
 }
 
-// madeBy returns a directory, which a line of sh makes at $0 if it is not there.
-func madeBy(t testing.TB, name, line string, args ...string) string {
+// ensureDir returns the directory for name in condaRoot. If it is missing, ensureDir creates it by running the
+// shell command line with the directory as $0.
+func ensureDir(t testing.TB, name, line string, args ...string) string {
 	t.Helper()
 	Require(t)
 	dir := filepath.Join(condaRoot, name)
-	whole := filepath.Join(dir, ".whole")
-	if _, err := os.Stat(whole); err == nil {
+	marker := filepath.Join(dir, ".whole")
+	if _, err := os.Stat(marker); err == nil {
 		return dir
 	}
 	if os.Getenv(Env) != "install" {
-		t.Fatalf("%s is missing; %s=install makes it", dir, Env)
+		t.Fatalf("%s is missing; set %s=install to create it", dir, Env)
 	}
 	out, err := exec.CommandContext(t.Context(), "sh", append([]string{"-c", line, dir}, args...)...).CombinedOutput()
 	if err == nil {
-		err = os.WriteFile(whole, nil, 0o644)
+		err = os.WriteFile(marker, nil, 0o644)
 	}
 	if err != nil {
-		t.Fatalf("make %s: %v\n%s", dir, err, out)
+		t.Fatalf("create %s: %v\n%s", dir, err, out)
 	}
 	return dir
 }
 
-// Venv is [Conda] for a virtual environment of the system's Python, with packages that pip installs.
+// Venv is like [Conda], but creates a virtual environment of the system's Python and installs the packages
+// with pip.
 func Venv(t testing.TB, name string, packages ...string) string {
 	t.Helper()
-	return madeBy(t, name, `/usr/bin/python3 -m venv --without-pip "$0" && python3 -m pip --python "$0/bin/python" install -q pip "$@"`, packages...)
+	return ensureDir(t, name, `/usr/bin/python3 -m venv --without-pip "$0" && python3 -m pip --python "$0/bin/python" install -q pip "$@"`, packages...)
 }
 
-// Maven is [Conda] for a directory with the jars of an artefact and of all that it needs.
+// Maven is like [Conda], but returns a directory with the jars of an artifact and its dependencies.
 func Maven(t testing.TB, group, artefact, version string) string {
 	t.Helper()
 	pom := fmt.Sprintf(`<project><modelVersion>4.0.0</modelVersion><groupId>test</groupId><artifactId>test</artifactId><version>1</version>
 <dependencies><dependency><groupId>%s</groupId><artifactId>%s</artifactId><version>%s</version></dependency></dependencies></project>`, group, artefact, version)
-	return madeBy(t, artefact, `mkdir -p "$0" && cd "$0" && echo "$1" >pom.xml && mvn -q -B dependency:copy-dependencies -DoutputDirectory=.`, pom)
+	return ensureDir(t, artefact, `mkdir -p "$0" && cd "$0" && echo "$1" >pom.xml && mvn -q -B dependency:copy-dependencies -DoutputDirectory=.`, pom)
 }

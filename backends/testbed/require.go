@@ -21,12 +21,11 @@ import (
 const Env = "ZORILLA_TESTBED"
 
 const (
-	// installTime bounds one installation, and also the wait for another test
-	// process that is installing. It leaves room within go test's ten minutes.
-	installTime = 8 * time.Minute
-	// lockDir is locked with flock while installing. It is a directory that is
-	// always there, so no lock file is left behind; dpkg itself locks files in
-	// it and never the directory.
+	// installTimeout is the timeout for one installation, including the wait for another test process that is
+	// installing. It is less than go test's default timeout of ten minutes.
+	installTimeout = 8 * time.Minute
+	// lockDir is locked with flock during an installation. It is a directory that always exists, so no
+	// lock file is left behind. dpkg itself locks only files in it, never the directory.
 	lockDir = "/var/lib/dpkg"
 )
 
@@ -35,17 +34,16 @@ func packages() []string {
 	return []string{"openssh-server", "openssh-client", "openjdk-17-jdk-headless", "iproute2", "nftables", "procps", "iperf3"}
 }
 
-// Require makes sure that the testbed can be used, or ends the test: it skips
-// the test when ZORILLA_TESTBED is unset, and fails it when the variable is
-// set and the testbed cannot be had. With "install", missing Debian packages
-// are installed; no daemon of theirs is started. Test processes that install
-// at the same time wait for each other.
+// Require checks that the testbed and the Debian packages in more are available. It skips the test if
+// ZORILLA_TESTBED is unset, and fails the test if the variable is set but the testbed is unavailable. With
+// "install", it installs missing packages without starting their daemons. Test processes that install at
+// the same time wait for each other.
 func Require(t testing.TB, more ...string) {
 	t.Helper()
 	require(t, more...)
 }
 
-// require is [Require] for a test that needs more packages.
+// require implements [Require].
 func require(t testing.TB, more ...string) {
 	t.Helper()
 	wanted := append(packages(), more...)
@@ -55,28 +53,28 @@ func require(t testing.TB, more ...string) {
 		t.Skipf("needs real daemons: set %s=install (installs Debian packages, as root) or %s=use", Env, Env)
 	case "install", "use":
 	default:
-		t.Fatalf("%s=%q: want install, use or nothing", Env, mode)
+		t.Fatalf("%s=%q: want install, use or an empty value", Env, mode)
 	}
 	if runtime.GOOS != "linux" {
-		t.Fatalf("%s=%s: the testbed is made of Linux namespaces and cannot run on %s", Env, mode, runtime.GOOS)
+		t.Fatalf("%s=%s: the testbed requires Linux namespaces and cannot run on %s", Env, mode, runtime.GOOS)
 	}
 	if os.Geteuid() != 0 {
-		t.Fatalf("%s=%s: only root can make namespaces and mounts; run the tests as root or unset %s", Env, mode, Env)
+		t.Fatalf("%s=%s: only root can create namespaces and mounts; run the tests as root or unset %s", Env, mode, Env)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), installTime)
+	ctx, cancel := context.WithTimeout(t.Context(), installTimeout)
 	defer cancel()
-	gone, err := missing(ctx, wanted)
-	if err == nil && len(gone) > 0 && mode == "install" {
+	absent, err := missing(ctx, wanted)
+	if err == nil && len(absent) > 0 && mode == "install" {
 		err = install(ctx, wanted)
 		if err == nil {
-			gone, err = missing(ctx, wanted)
+			absent, err = missing(ctx, wanted)
 		}
 	}
 	if err != nil {
 		t.Fatalf("%s=%s: %v", Env, mode, err)
 	}
-	if len(gone) > 0 {
-		t.Fatalf("%s=%s: missing Debian packages: %s", Env, mode, strings.Join(gone, " "))
+	if len(absent) > 0 {
+		t.Fatalf("%s=%s: missing Debian packages: %s", Env, mode, strings.Join(absent, " "))
 	}
 }
 
@@ -84,9 +82,9 @@ func require(t testing.TB, more ...string) {
 func missing(ctx context.Context, wanted []string) ([]string, error) {
 	args := append([]string{"-W", "-f", "${Package} ${db:Status-Abbrev}\n"}, wanted...)
 	out, err := exec.CommandContext(ctx, "dpkg-query", args...).Output()
-	// Status 1 says that some package is unknown, which is an answer.
+	// Status 1 only means that one of the packages is unknown.
 	if exit, ok := errors.AsType[*exec.ExitError](err); err != nil && (!ok || exit.ExitCode() != 1) {
-		return nil, fmt.Errorf("ask dpkg-query for installed packages (the testbed needs Debian): %w", err)
+		return nil, fmt.Errorf("list installed packages with dpkg-query (the testbed needs Debian): %w", err)
 	}
 	installed := make(map[string]bool)
 	for line := range strings.Lines(string(out)) {
@@ -97,13 +95,13 @@ func missing(ctx context.Context, wanted []string) ([]string, error) {
 	return slices.DeleteFunc(slices.Clone(wanted), func(p string) bool { return installed[p] }), nil
 }
 
-// installScript outlives a test process that dies: dpkg is never cut off in
-// the middle, policy-rc.d is put back, and the lock is held until then.
+// installScript continues to run if the test process is killed. dpkg is therefore never interrupted,
+// policy-rc.d is restored, and the lock is held until the end.
 //
 //go:embed install.sh
 var installScript string
 
-// install installs what is missing, unless another process just did.
+// install installs the wanted packages that are still missing after it has acquired the lock.
 func install(ctx context.Context, wanted []string) error {
 	lock, err := os.Open(lockDir)
 	if err != nil {
@@ -113,18 +111,18 @@ func install(ctx context.Context, wanted []string) error {
 	if err := filelock.Wait(ctx, lock, filelock.Exclusive); err != nil {
 		return fmt.Errorf("wait for another installation: %w", err)
 	}
-	gone, err := missing(ctx, wanted)
-	if err != nil || len(gone) == 0 {
+	absent, err := missing(ctx, wanted)
+	if err != nil || len(absent) == 0 {
 		return err
 	}
 	log, err := os.CreateTemp("", "zorilla-testbed-install-*")
 	if err != nil {
-		return fmt.Errorf("install %s: %w", strings.Join(gone, " "), err)
+		return fmt.Errorf("install %s: %w", strings.Join(absent, " "), err)
 	}
 	defer log.Close()
-	os.Remove(log.Name()) // the open file is all that is needed
+	os.Remove(log.Name()) // only the open file is needed
 
-	cmd := exec.CommandContext(ctx, "/bin/sh", append([]string{"-c", installScript, "install"}, gone...)...)
+	cmd := exec.CommandContext(ctx, "/bin/sh", append([]string{"-c", installScript, "install"}, absent...)...)
 	cmd.Env = append(os.Environ(), "DEBIAN_FRONTEND=noninteractive", "LC_ALL=C")
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.ExtraFiles = []*os.File{lock} // the script holds the lock too
@@ -132,7 +130,7 @@ func install(ctx context.Context, wanted []string) error {
 	cmd.Cancel = func() error { return terminateGroup(cmd.Process.Pid) }
 	cmd.WaitDelay = 30 * time.Second
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("install %s: %w\n%s", strings.Join(gone, " "), err, tail(log, 4096))
+		return fmt.Errorf("install %s: %w\n%s", strings.Join(absent, " "), err, tail(log, 4096))
 	}
 	return nil
 }
@@ -148,7 +146,7 @@ func tail(f *os.File, n int64) []byte {
 	return b[:read]
 }
 
-// poll calls done every interval until it says true, fails, or ctx ends.
+// poll calls done at every interval until it returns true or an error, or ctx ends.
 func poll(ctx context.Context, interval time.Duration, done func() (bool, error)) error {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()

@@ -14,19 +14,19 @@ const (
 	sgeSpool    = "/var/spool/gridengine"
 	sgeLog      = "/var/spool/gridengine/qmaster/messages"
 	sgeQueues   = 2
-	sgePerQueue = 2 // slots of a node
+	sgePerQueue = 2 // slots per node in each queue
 	sgeMaker    = "/usr/local/sbin/make-cell"
 )
 
 //go:embed sge.sh
 var sgeScript string
 
-// sge is a [Cluster]'s Grid Engine. All hosts have the cell of the head, as they
-// have elsewhere by NFS.
+// sge implements system for Grid Engine. All hosts share the head node's cell directory, as real clusters
+// do with NFS.
 type sge struct{ *Cluster }
 
 func (s *sge) packages() []string {
-	// mailutils, because what gridengine-common takes instead wants a mail server.
+	// Without mailutils, gridengine-common pulls in an alternative that needs a mail server.
 	return []string{"mailutils", "gridengine-common", "gridengine-master", "gridengine-exec", "gridengine-client"}
 }
 
@@ -58,8 +58,8 @@ func (s *sge) start(ctx context.Context, h *Host) error {
 	return err
 }
 
-// instance is a line of qstat -f: a queue on a host. One in a bad state has that
-// behind the architecture.
+// instance matches a healthy queue instance in the output of qstat -f. An unhealthy one has its state
+// after the architecture.
 var instance = regexp.MustCompile(`(?m)^[a-z]+\.q@\S+ .* lx-\S+ *$`)
 
 func (s *sge) ready(ctx context.Context) (bool, error) {
@@ -86,7 +86,7 @@ func (s *sge) jobs(ctx context.Context) ([]string, error) {
 func (s *sge) fill(ctx context.Context, command string) (int, error) {
 	each := sgeQueues * sgePerQueue
 	_, err := s.Head.ExecAs(ctx, "bob", "sh", "-c", `echo "exec sh -c '$1'" | qsub -terse -N fill -j y -o /dev/null -t "1-$2"`, "sh",
-		command, fmt.Sprint(2*each*len(s.Nodes))) // as many again, for those that a queue ends early
+		command, fmt.Sprint(2*each*len(s.Nodes))) // twice the number of slots, to replace jobs that short.q ends early
 	return each, err
 }
 

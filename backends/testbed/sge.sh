@@ -1,4 +1,4 @@
-# Makes a cell of SGE for tests on a head, as root. Its arguments are the nodes.
+# Creates a Grid Engine cell on a head node, as root. The arguments are the compute nodes.
 # Called again with no arguments, it only starts the controller.
 set -e
 export SGE_ROOT=/var/lib/gridengine SGE_CELL=default
@@ -6,7 +6,7 @@ common=$SGE_ROOT/$SGE_CELL/common spool=/var/spool/gridengine lib=/usr/lib/gride
 as() { runuser -u sgeadmin -- "$@"; }
 
 install -d -o sgeadmin -g sgeadmin /run/gridengine
-# Every command asks a long script what this machine is.
+# Every command runs a long script to detect the architecture. Replace it with its result.
 arch=$("$SGE_ROOT/util/arch")
 printf '#!/bin/sh\necho %s\n' "$arch" >"$SGE_ROOT/util/arch"
 if [ $# -gt 0 ]; then
@@ -14,7 +14,7 @@ if [ $# -gt 0 ]; then
 		"$spool/qmaster" "$spool/qmaster/job_scripts" "$spool/spooldb"
 	install -m 644 -o sgeadmin -g sgeadmin /usr/share/gridengine/default-bootstrap "$common/bootstrap"
 	hostname | as tee "$common/act_qmaster" >/dev/null
-	# What takes minutes elsewhere takes seconds here.
+	# Shorten the intervals and timeouts from minutes to seconds.
 	sed -e 's/^load_report_time .*/load_report_time 00:00:03/' \
 		-e 's/^max_unheard .*/max_unheard 00:00:12/' \
 		-e 's/^reschedule_unknown .*/reschedule_unknown 00:00:08/' \
@@ -33,7 +33,7 @@ env -i PATH="$PATH" SGE_ROOT=$SGE_ROOT SGE_CELL=$SGE_CELL SGE_QMASTER_PIDFILE=/r
 [ $# -gt 0 ] || exit 0
 i=0
 until as $lib/qconf -sh >/dev/null 2>&1; do
-	[ $((i += 1)) -lt 100 ] || { echo "the controller does not answer" >&2; exit 1; }
+	[ $((i += 1)) -lt 100 ] || { echo "sge_qmaster does not respond" >&2; exit 1; }
 	sleep 0.1
 done
 

@@ -15,7 +15,7 @@ func poppy() testbed.Spec {
 func TestSGE(t *testing.T) {
 	started := time.Now()
 	c := testbed.SharedCluster(t, poppy())
-	t.Logf("a cluster is up after %v", time.Since(started))
+	t.Logf("starting the cluster took %v", time.Since(started))
 	c.NoLeftovers(t)
 	t.Run("queues", func(t *testing.T) {
 		if got := must(t, c.Head, "qconf -sql; qconf -spl; qconf -sel"); got != "all.q\nshort.q\nmpi\nonepernode\nsmp\npoppy1\npoppy2\npoppy3" {
@@ -23,7 +23,7 @@ func TestSGE(t *testing.T) {
 		}
 	})
 	t.Run("a job on all nodes", func(t *testing.T) {
-		// Its output is on the node that the script runs on.
+		// The job's output is on the node that runs the script.
 		must(t, c.Head, `cat >script <<'EOF'
 #!/bin/sh
 for h in $(cut -d" " -f1 $PE_HOSTFILE); do
@@ -39,7 +39,7 @@ EOF
 		}
 		for _, h := range c.Nodes {
 			if !strings.Contains(found, h.Name) {
-				t.Errorf("no word from %s in %q", h.Name, found)
+				t.Errorf("no output from %s in %q", h.Name, found)
 			}
 		}
 		c.NoLeftovers(t)
@@ -60,7 +60,7 @@ EOF
 	})
 }
 
-// What the daemons do when hosts die and come back is tested with the backends.
+// Crashes and restarts of hosts are tested with the backends, in package queuetest.
 func TestSGEFull(t *testing.T) {
 	c := testbed.SharedCluster(t, poppy())
 	state := func(want string) {

@@ -12,28 +12,26 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 )
 
-// shared is the farm and the clusters of this test process. A process-wide farm is
-// process-wide state by its nature; keeping it here, behind one lock, spares every
-// package that wants one a variable of its own.
+// shared holds the farm and the clusters that the tests of this process share. It is a package-level
+// variable so that each test package does not need its own.
 var shared struct {
 	sync.Mutex
 	started bool
 	farm    *Farm
 	err     error
-	grids   []*Grid             // with a cluster each
-	idle    map[Spec][]*Cluster // that no test has
-	failed  map[Spec]error      // why none could be started
+	grids   []*Grid             // each has one cluster
+	idle    map[Spec][]*Cluster // clusters that no test is using
+	failed  map[Spec]error      // the error of a failed start
 }
 
-// Shared returns the one farm that all tests of this process share, and starts
-// it for the first that asks. It skips or fails the test as [Require] does.
+// Shared returns the farm that all tests of this process share, and starts it on the first call. It skips
+// or fails the test as [Require] does.
 //
-// Tests that share a farm leave it as they found it: they restore what they
-// cut, and kill no host. Leftovers cannot be told apart by test, so tests that
-// look for them do not run in parallel with others on the same hosts.
+// Tests must leave the farm as they found it: they must restore any network that they cut, and must not
+// kill a host. Leftovers cannot be attributed to a test, so a test that checks for them must not run in
+// parallel with other tests on the same hosts.
 //
-// [Main] closes the farm. Without it the farm ends with the process, a moment
-// later than go test reports.
+// [Main] closes the farm. Without Main, the farm stops shortly after the process has exited.
 func Shared(t testing.TB) *Farm {
 	t.Helper()
 	Require(t)
@@ -41,7 +39,7 @@ func Shared(t testing.TB) *Farm {
 	defer shared.Unlock()
 	if !shared.started {
 		shared.started = true
-		// Not the test's context: the farm is to outlive the test.
+		// The farm outlives the test, so it must not use the test's context.
 		shared.farm, shared.err = start(context.Background())
 	}
 	if shared.err != nil {
@@ -50,14 +48,12 @@ func Shared(t testing.TB) *Farm {
 	return shared.farm
 }
 
-// SharedCluster returns a cluster of that kind, with a [Grid] of its own, which the
-// test has to itself until it ends. A test that ends well leaves the cluster to the
-// next one that asks, so that few have to be started: one where tests run one after
-// the other, and as many as run at once where they are parallel. It skips or fails the
-// test as [Clusters] does.
+// SharedCluster returns a cluster with the given spec, in its own [Grid], for the test's exclusive use.
+// When the test passes, the cluster is reused for a later test. The process therefore starts only as many
+// clusters as there are concurrent tests. SharedCluster skips or fails the test as [Clusters] does.
 //
-// Tests leave the cluster as they found it; they may kill a host if they start it
-// again. That of a test that has failed is closed.
+// Tests must leave the cluster as they found it. They may kill a host if they start it again. The cluster
+// of a failed test is closed.
 func SharedCluster(t testing.TB, spec Spec) *Cluster {
 	t.Helper()
 	g, err := newGrid([]Spec{spec})
@@ -88,12 +84,12 @@ func SharedCluster(t testing.TB, spec Spec) *Cluster {
 	return c
 }
 
-// takeCluster returns a cluster that no test has, or starts the grid.
+// takeCluster returns an idle cluster. If there is none, it starts g and returns its cluster.
 func takeCluster(spec Spec, g *Grid) (*Cluster, error) {
 	if c, err := idleCluster(spec); c != nil || err != nil {
 		return c, err
 	}
-	// Not the test's context: the cluster is to outlive the test.
+	// The cluster outlives the test, so it must not use the test's context.
 	err := g.start(context.Background())
 	shared.Lock()
 	defer shared.Unlock()
@@ -105,8 +101,8 @@ func takeCluster(spec Spec, g *Grid) (*Cluster, error) {
 	return g.Clusters[0], nil
 }
 
-// idleCluster returns a cluster that no test has, nil if there is none, or why there
-// will not be any.
+// idleCluster returns a cluster that no test is using, or nil if there is none. If there is none and an
+// earlier start with this spec failed, it returns that error.
 func idleCluster(spec Spec) (*Cluster, error) {
 	shared.Lock()
 	defer shared.Unlock()
@@ -122,12 +118,12 @@ func idleCluster(spec Spec) (*Cluster, error) {
 	return idle[last], nil
 }
 
-// Main runs the tests of a package and closes what they shared, if anything.
-// It returns the exit code, which is not 0 if something could not be closed:
+// Main runs the tests of a package, and closes the shared farm and clusters. It returns the exit code,
+// which is also non-zero if closing failed:
 //
 //	func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }
 //
-// It calls [load.Oversubscribe], because these tests wait for daemons and timeouts more than they work.
+// It calls [load.Oversubscribe], because these tests mostly wait for daemons and timeouts.
 func Main(m *testing.M) int {
 	load.Oversubscribe()
 	code := m.Run()
@@ -138,8 +134,8 @@ func Main(m *testing.M) int {
 	return code
 }
 
-// closeShared closes the shared farm and clusters, if there are any; [Main] calls it.
-// The next call of [Shared] or [SharedCluster] starts others.
+// closeShared closes the shared farm and clusters, if there are any. The next call of [Shared] or
+// [SharedCluster] starts new ones.
 func closeShared() error {
 	shared.Lock()
 	defer shared.Unlock()

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Ports of Slurm. Those for srun are fixed so that a wall can have doors.
+// Slurm's ports. The range for srun is fixed so that a firewall can allow it.
 const (
 	slurmctldPort = 6817
 	srunFirst     = 61000
@@ -27,10 +27,10 @@ const (
 //go:embed prun.sh
 var prunScript string
 
-// slurm is a [Cluster]'s Slurm.
+// slurm implements system for Slurm.
 type slurm struct {
 	*Cluster
-	key      []byte   // of munge, by which hosts know each other's users
+	key      []byte   // the munge key, with which hosts authenticate each other's users
 	settings []string // lines at the end of slurm.conf
 }
 
@@ -46,15 +46,15 @@ func (s *slurm) prepare() error {
 	return nil
 }
 
-// conf is slurm.conf. What takes minutes elsewhere takes seconds here.
-// Processes of a job are found by their parents: hosts have no control groups.
+// conf returns slurm.conf. Its intervals and timeouts are seconds instead of the usual minutes. A job's
+// processes are tracked by parent PID, because hosts have no cgroups.
 func (s *slurm) conf() []byte {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("ClusterName=%s", s.Spec.Name)
 	line("SlurmctldHost=%s(%s)", s.Head.Name, s.Head.InnerAddr)
 	line("SlurmUser=slurm\nAuthType=auth/munge")
-	line("AuthInfo=cred_expire=15") // so long a job that is requeued waits
+	line("AuthInfo=cred_expire=15") // a requeued job waits this many seconds
 	line("SlurmctldPort=%d\nSrunPortRange=%d-%d", slurmctldPort, srunFirst, srunLast)
 	line("StateSaveLocation=%[1]s/slurmctld\nSlurmdSpoolDir=%[1]s/slurmd", slurmState)
 	line("SlurmctldPidFile=%s\nSlurmdPidFile=/run/slurmd.pid", slurmctldPid)
@@ -96,13 +96,13 @@ func (s *slurm) files(h *Host) []hostFile {
 	return append(more, []hostFile{
 		{path: "/etc/munge/munge.key", content: s.key, mode: 0o400, owner: "munge"},
 		{path: slurmConf, content: s.conf(), mode: 0o644},
-		// Nothing is mounted there, and slurmd does not start without a word on it.
+		// No cgroups are mounted, but slurmd does not start without this setting.
 		{path: "/etc/slurm/cgroup.conf", content: []byte("CgroupPlugin=cgroup/v1\n"), mode: 0o644},
 		{path: "/etc/slurm/gres.conf", content: fmt.Appendf(nil, "NodeName=%s Name=gpu File=/dev/fakegpu[0-1]\n", s.Nodes[len(s.Nodes)-1].Name), mode: 0o644},
 	}...)
 }
 
-// slurmDirs makes what the daemons do not make themselves.
+// slurmDirs creates the directories and devices that the daemons do not create themselves.
 const slurmDirs = `set -e
 install -d -o munge -g munge /run/munge /var/lib/munge /var/log/munge
 install -d -o slurm -g slurm /var/log/slurm /var/lib/slurm /var/lib/slurm/slurmctld
@@ -148,7 +148,7 @@ func (s *slurm) ready(ctx context.Context) (bool, error) {
 	for line := range strings.Lines(string(out)) {
 		var some int
 		var state string
-		// A star says that the node does not answer.
+		// An asterisk marks a node that does not respond.
 		if _, err := fmt.Sscan(line, &some, &state); err == nil && !strings.HasSuffix(state, "*") {
 			n += some
 		}

@@ -12,14 +12,14 @@ func tulip() testbed.Spec {
 	return testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 4}
 }
 
-// as runs a script for sh on a host as alice.
+// as runs a shell script on a host as alice.
 func as(t *testing.T, h *testbed.Host, script string) (string, error) {
 	t.Helper()
 	out, err := h.ExecAs(within(t, time.Minute), "alice", "sh", "-c", script)
 	return strings.TrimSpace(string(out)), err
 }
 
-// must is as for a script that succeeds.
+// must is like as, but fails the test if the script fails.
 func must(t *testing.T, h *testbed.Host, script string) string {
 	t.Helper()
 	out, err := as(t, h, script)
@@ -32,13 +32,13 @@ func must(t *testing.T, h *testbed.Host, script string) string {
 func TestSlurm(t *testing.T) {
 	started := time.Now()
 	c := testbed.SharedCluster(t, tulip())
-	t.Logf("a cluster is up after %v", time.Since(started))
+	t.Logf("starting the cluster took %v", time.Since(started))
 
 	t.Run("a job on all nodes", func(t *testing.T) {
 		out := must(t, c.Head, `srun -N4 -l sh -c 'echo $(hostname) $(id -un)' | sort`)
 		for _, h := range c.Nodes {
 			if !strings.Contains(out, h.Name+" alice") {
-				t.Errorf("no word from %s in %q", h.Name, out)
+				t.Errorf("no output from %s in %q", h.Name, out)
 			}
 		}
 		c.NoLeftovers(t)
@@ -47,13 +47,13 @@ func TestSlurm(t *testing.T) {
 		connect := `for a in ` + c.Head.InnerAddr + ` ` + c.Head.Addr + ` ` + c.Grid().Plain.Addr + `; do
 			timeout 3 bash -c "exec 3<>/dev/tcp/$a/22" 2>/dev/null && printf yes || printf no; done`
 		if got := must(t, c.Nodes[0], connect); got != "yesnono" {
-			t.Errorf("head inside, head outside, elsewhere: %s, want yesnono", got)
+			t.Errorf("connections to the head's inner address, its outer address and another host: got %s, want yesnono", got)
 		}
 	})
 	t.Run("home is not shared", func(t *testing.T) {
 		must(t, c.Head, "touch mark")
 		if out := must(t, c.Nodes[0], "ls"); out != "" {
-			t.Errorf("a node's home has %q", out)
+			t.Errorf("the node's home directory contains %q, want nothing", out)
 		}
 		must(t, c.Head, "rm mark")
 	})
@@ -88,7 +88,7 @@ func TestSlurm(t *testing.T) {
 	})
 }
 
-// What the daemons do when hosts die and come back is tested with the backends.
+// Crashes and restarts of hosts are tested with the backends, in package queuetest.
 func TestSlurmFaults(t *testing.T) {
 	c := testbed.SharedCluster(t, tulip())
 	t.Run("full", func(t *testing.T) {
@@ -109,18 +109,18 @@ func TestSlurmFaults(t *testing.T) {
 	t.Run("wrapper", func(t *testing.T) {
 		undo := c.Wrap(t, c.Head, "squeue", `echo "*** maintenance on Monday ***"; exec "$real" "$@"`)
 		if out := must(t, c.Head, "squeue -h"); out != "*** maintenance on Monday ***" {
-			t.Errorf("the wrapped command says %q", out)
+			t.Errorf("the wrapped command printed %q, want the banner", out)
 		}
 		undo()
 		if out := must(t, c.Head, "squeue -h"); out != "" {
-			t.Errorf("the command says %q", out)
+			t.Errorf("the unwrapped command printed %q, want nothing", out)
 		}
 	})
 	t.Run("quota", func(t *testing.T) {
 		t.Cleanup(func() { c.NoLeftovers(t) })
 		c.QuotaFull(t, c.Head)
 		if out, err := as(t, c.Head, "echo x >file"); err == nil {
-			t.Errorf("a file in a full home: %s", out)
+			t.Errorf("writing to a full home directory succeeded: %s", out)
 		}
 	})
 }
@@ -128,7 +128,7 @@ func TestSlurmFaults(t *testing.T) {
 func TestWalledAndShared(t *testing.T) {
 	c := testbed.SharedCluster(t, testbed.Spec{Name: "iris", System: testbed.Slurm, Nodes: 2, Walled: true, Shared: "/shared"})
 	if out, err := as(t, c.Nodes[0], "timeout 1 bash -c 'exec 3<>/dev/tcp/"+c.Head.InnerAddr+"/22'"); err == nil {
-		t.Errorf("a node reaches its head: %s", out)
+		t.Errorf("a node connected to its head node through the firewall: %s", out)
 	}
 	must(t, c.Head, `cat >/shared/job <<'EOF'
 #!/bin/sh
@@ -143,7 +143,7 @@ EOF
 		out, _ := as(t, c.Head, "cat /shared/out")
 		return out == "from "+c.Nodes[0].Name
 	})
-	// The scheduler's own channel is a way through the wall.
+	// srun's own connections pass through the firewall.
 	id := must(t, c.Head, "squeue -h -o %i")
 	if out := must(t, c.Head, "echo hello | srun --overlap --jobid "+id+" -N1 -n1 sh -c 'cat; hostname'"); out != "hello\n"+c.Nodes[0].Name {
 		t.Errorf("inside the job: %q", out)

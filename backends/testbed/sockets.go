@@ -12,11 +12,11 @@ import (
 	"strings"
 )
 
-// listening describes the sockets of a host that wait for somebody, except
-// those of sshd and of users that may own none. It runs inside the host.
+// listening describes a host's listening sockets, except those of sshd and of users that mayOwn rejects.
+// It must run inside the host.
 func listening(procs []Process, mayOwn func(user string) bool) ([]string, error) {
 	var left []string
-	// Not /proc/net: that is of the reader, who has no number in the host.
+	// /proc/net does not work here: it refers to the calling process, which has no PID on the host.
 	for _, protocol := range []string{"tcp", "tcp6", "udp", "udp6", "unix"} {
 		table, err := os.ReadFile("/proc/1/net/" + protocol)
 		if os.IsNotExist(err) {
@@ -47,7 +47,7 @@ func listening(procs []Process, mayOwn func(user string) bool) ([]string, error)
 	return left, nil
 }
 
-// internetSocket reads a row of /proc/net/tcp and its kin.
+// internetSocket parses a row of /proc/net/tcp, tcp6, udp or udp6.
 func internetSocket(protocol string, f []string) (name, inode string, ok bool) {
 	const listen, unconnected = "0A", "07"
 	if len(f) < 10 {
@@ -62,13 +62,13 @@ func internetSocket(protocol string, f []string) (name, inode string, ok bool) {
 	}
 	addr, err := parseAddr(f[1])
 	if err != nil {
-		return f[1], f[9], true // odd, but there
+		return f[1], f[9], true // report the socket with its unparsed address
 	}
 	return addr.String(), f[9], true
 }
 
-// parseAddr reads "0100007F:1F90": 32-bit words in the byte order of the
-// machine, which is taken to be little-endian, and the port.
+// parseAddr parses an address such as "0100007F:1F90". The IP address consists of 32-bit words in the
+// machine's byte order, which is assumed to be little-endian.
 func parseAddr(s string) (netip.AddrPort, error) {
 	host, port, _ := strings.Cut(s, ":")
 	b, err := hex.DecodeString(host)
@@ -80,13 +80,13 @@ func parseAddr(s string) (netip.AddrPort, error) {
 	}
 	addr, ok := netip.AddrFromSlice(b)
 	if !ok {
-		return netip.AddrPort{}, fmt.Errorf("address of %d bytes", len(b))
+		return netip.AddrPort{}, fmt.Errorf("invalid IP address of %d bytes", len(b))
 	}
 	n, err := strconv.ParseUint(port, 16, 16)
 	return netip.AddrPortFrom(addr, uint16(n)), err
 }
 
-// unixSocket reads a row of /proc/net/unix.
+// unixSocket parses a row of /proc/net/unix.
 func unixSocket(_ string, f []string) (name, inode string, ok bool) {
 	const accepting = 0x10000
 	if len(f) < 7 {
@@ -96,7 +96,7 @@ func unixSocket(_ string, f []string) (name, inode string, ok bool) {
 	if err != nil || flags&accepting == 0 {
 		return "", "", false
 	}
-	name = "without a name"
+	name = "(unnamed)"
 	if len(f) > 7 {
 		name = f[7]
 	}

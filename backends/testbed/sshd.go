@@ -19,14 +19,14 @@ const (
 	sshdLog     = "/var/log/sshd.log"
 	sshdPid     = "/run/sshd.pid"
 	sshdPort    = 22
-	// sshdTime bounds a start or stop of sshd.
-	sshdTime = 20 * time.Second
+	// sshdTimeout is the timeout for starting or stopping sshd.
+	sshdTimeout = 20 * time.Second
 )
 
-// sshdConfig is the configuration of the host's sshd.
+// sshdConfig returns the host's sshd_config.
 func (h *Host) sshdConfig() []byte {
 	var b bytes.Buffer
-	// The first value of a setting counts, but for MaxStartups.
+	// sshd uses the first value of each setting, except for MaxStartups.
 	fmt.Fprintf(&b, `MaxStartups 200:30:400
 %sPort %d
 HostKey %s
@@ -41,7 +41,7 @@ AllowUsers alice bob
 PrintMotd no
 Subsystem sftp /usr/lib/openssh/sftp-server
 `, h.odd.SSHD, sshdPort, sshdKey, sshdPid)
-	if h.forbids {
+	if h.noForwarding {
 		b.WriteString(`AllowTcpForwarding no
 AllowStreamLocalForwarding no
 GatewayPorts no
@@ -53,14 +53,14 @@ PermitTunnel no
 
 // startSSHD starts sshd and returns when it listens.
 func (h *Host) startSSHD(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, sshdTime)
+	ctx, cancel := context.WithTimeout(ctx, sshdTimeout)
 	defer cancel()
-	// All that ever runs over a login is started by sshd, and so on its machine.
+	// sshd starts every command of a login, so the commands inherit the emulation that odd.start sets up.
 	if _, err := h.Exec(ctx, append(slices.Clone(h.odd.start), sshdProgram, "-E", sshdLog)...); err != nil {
 		return err
 	}
 	err := poll(ctx, 5*time.Millisecond, func() (bool, error) {
-		// sshd writes its number down after it has begun to listen.
+		// sshd writes its PID file after it has started to listen.
 		_, err := h.sshdPid()
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, strconv.ErrSyntax) {
 			return false, nil
@@ -74,7 +74,7 @@ func (h *Host) startSSHD(ctx context.Context) error {
 	return nil
 }
 
-// sshdPid returns the number of the sshd that listens, within the host.
+// sshdPid returns the PID of the listening sshd, in the host's PID namespace.
 func (h *Host) sshdPid() (int, error) {
 	b, err := h.readFile(sshdPid)
 	if err != nil {
@@ -83,10 +83,10 @@ func (h *Host) sshdPid() (int, error) {
 	return strconv.Atoi(string(bytes.TrimSpace(b)))
 }
 
-// RestartSSHD stops the sshd that listens and starts another. Sessions that
-// are open stay open, as they do when an administrator restarts sshd.
+// RestartSSHD stops the listening sshd and starts a new one. Open sessions remain open, as they do when an
+// administrator restarts sshd.
 func (h *Host) RestartSSHD() error {
-	ctx, cancel := context.WithTimeout(context.Background(), sshdTime)
+	ctx, cancel := context.WithTimeout(context.Background(), sshdTimeout)
 	defer cancel()
 	pid, err := h.sshdPid()
 	if err != nil {
@@ -96,7 +96,7 @@ func (h *Host) RestartSSHD() error {
 		return fmt.Errorf("restart sshd: %w", err)
 	}
 	err = poll(ctx, 5*time.Millisecond, func() (bool, error) {
-		// It removes the file when it has stopped listening.
+		// sshd removes its PID file after it has stopped listening.
 		_, err := h.readFile(sshdPid)
 		if errors.Is(err, os.ErrNotExist) {
 			return true, nil
@@ -120,7 +120,7 @@ func (h *Host) LoginCount(ctx context.Context) (int, error) {
 	}
 	n := 0
 	for line := range bytes.Lines(log) {
-		// "Accepted key" and "Partial" are only steps on the way.
+		// Lines with "Accepted key" and "Partial" are intermediate steps, not logins.
 		method, found := bytes.CutPrefix(line, []byte("Accepted "))
 		if _, rest, _ := bytes.Cut(method, []byte(" ")); found && bytes.HasPrefix(rest, []byte("for ")) {
 			n++

@@ -9,8 +9,7 @@ import (
 	"syscall"
 )
 
-// ownSession makes the command start in a session, and so a process group, of
-// its own.
+// ownSession makes cmd start in its own session and process group.
 func ownSession(cmd *exec.Cmd) {
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = new(syscall.SysProcAttr)
@@ -18,7 +17,7 @@ func ownSession(cmd *exec.Cmd) {
 	cmd.SysProcAttr.Setsid = true
 }
 
-// asUser makes the command start as another user, in the group of that number.
+// asUser makes cmd start with uid as both its user ID and its group ID.
 func asUser(cmd *exec.Cmd, uid uint32) {
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = new(syscall.SysProcAttr)
@@ -26,7 +25,7 @@ func asUser(cmd *exec.Cmd, uid uint32) {
 	cmd.SysProcAttr.Credential = &syscall.Credential{Uid: uid, Gid: uid}
 }
 
-// terminateGroup asks the process group of a command with [ownSession] to end.
+// terminateGroup sends SIGTERM to the process group of a command that was prepared with [ownSession].
 func terminateGroup(pid int) error { return syscall.Kill(-pid, syscall.SIGTERM) }
 
 func ownerOf(info fs.FileInfo) uint32 {
@@ -37,9 +36,8 @@ func ownerOf(info fs.FileInfo) uint32 {
 	return stat.Uid
 }
 
-// tune writes settings below /proc/sys of a network namespace. One for a part
-// of the kernel that is not there is left out.
-func tune(ns *os.File, settings map[string]string) error {
+// setSysctls sets sysctl values in a network namespace. It skips bridge settings that the kernel does not have.
+func setSysctls(ns *os.File, settings map[string]string) error {
 	return inNetwork(ns, func() error {
 		for name, value := range settings {
 			err := os.WriteFile("/proc/sys/"+name, []byte(value), 0)

@@ -27,7 +27,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// eventually waits until ok, which is called every few milliseconds.
+// eventually polls ok until it returns true, and fails the test after 15 s.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.NewTimer(15 * time.Second)
@@ -38,7 +38,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 		select {
 		case <-tick.C:
 		case <-deadline.C:
-			t.Fatalf("not within 15 s: %s", what)
+			t.Fatalf("timed out after 15 s waiting until %s", what)
 		}
 	}
 }
@@ -52,7 +52,7 @@ func openssh(ctx context.Context, f *testbed.Farm, args ...string) (stdout, stde
 	return out.String(), errs.String(), err
 }
 
-// login logs in through conn, which it takes over.
+// login logs in over conn, and takes ownership of conn.
 func login(t *testing.T, f *testbed.Farm, h *testbed.Host, user string, conn net.Conn) (*ssh.Client, error) {
 	t.Helper()
 	pem, err := os.ReadFile(f.Key)
@@ -110,7 +110,7 @@ func TestOpenSSH(t *testing.T) {
 	f := testbed.Shared(t)
 	for _, h := range f.Hosts() {
 		if h == f.Inner3 {
-			continue // no way there without help from NoForward
+			continue // unreachable, because NoForward forbids forwarding
 		}
 		t.Run(h.Name, func(t *testing.T) {
 			before, err := h.LoginCount(t.Context())
@@ -123,7 +123,7 @@ func TestOpenSSH(t *testing.T) {
 			}
 			for _, want := range []string{h.Name + "\n", "alice\n", "openjdk version \"17"} {
 				if !strings.Contains(out, want) {
-					t.Errorf("output %q has no %q", out, want)
+					t.Errorf("output %q does not contain %q", out, want)
 				}
 			}
 			noisy := strings.Contains(out, "welcome to") && strings.Contains(errs, "warning: ")
@@ -181,7 +181,7 @@ func TestInnerHosts(t *testing.T) {
 		t.Errorf("inner1 sees connection %q, want it to come from %s", got, want)
 	}
 	if out, errs, err := openssh(within(t, 10*time.Second), f, "-o", "ProxyJump=none", "inner1", "true"); err == nil {
-		t.Errorf("ssh without jump got through: %q %q", out, errs)
+		t.Errorf("ssh reached an inner host without the jump host: %q %q", out, errs)
 	}
 }
 
@@ -199,9 +199,9 @@ func TestNoForward(t *testing.T) {
 	if _, err := c.Dial("unix", "/run/some.socket"); err == nil {
 		t.Error("socket forwarding is allowed")
 	}
-	// What a program on the head can do all the same.
+	// A program on the host can still connect to the inner host.
 	if got := output(t, c, "exec 3<>/dev/tcp/"+f.Inner3.Addr+"/22; head -c 7 <&3"); got != "SSH-2.0" {
-		t.Errorf("inner3 seen from noforward: %q", got)
+		t.Errorf("noforward read %q from inner3, want an SSH greeting", got)
 	}
 }
 
@@ -235,22 +235,22 @@ func TestExec(t *testing.T) {
 		}
 	}
 	if _, err := f.Plain.Exec(t.Context(), "sh", "-c", "echo why >&2; exit 3"); err == nil || !strings.Contains(err.Error(), "why") {
-		t.Errorf("error does not say why: %v", err)
+		t.Errorf("got %v, want an error that contains the program's standard error", err)
 	}
 	if _, err := f.Plain.ExecAs(t.Context(), "mallory", "true"); err == nil {
-		t.Error("exec as a user that is not there")
+		t.Error("ExecAs succeeded for an unknown user")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	if _, err := f.Plain.Exec(ctx, "sleep", "1000.5"); err == nil {
-		t.Error("exec goes on after its context")
+		t.Error("Exec succeeded although its context expired")
 	}
 	if p, err := f.Plain.Processes(t.Context(), "sleep 1000.5"); err != nil || len(p) != 0 {
-		t.Errorf("after exec: %v, %v", p, err)
+		t.Errorf("processes remain after Exec was cancelled: %v, %v", p, err)
 	}
 }
 
-// A host is isolated from the machine, and process 1 reaps.
+// A host is isolated from the machine, and its process 1 reaps orphans.
 func TestIsolation(t *testing.T) {
 	f := testbed.Shared(t)
 	file := t.TempDir() + "/on-the-machine"
@@ -268,7 +268,7 @@ ls -l /dev/fd/ >/dev/null; echo x >/dev/null; head -c1 /dev/urandom >/dev/null; 
 	if _, err := f.Plain.Exec(t.Context(), "sh", "-c", script); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "no zombies", func() bool {
+	eventually(t, "there are no zombies", func() bool {
 		out, err := f.Plain.Exec(t.Context(), "ps", "-eo", "stat=,comm=")
 		if err != nil {
 			t.Fatal(err)
@@ -295,11 +295,11 @@ func TestCutAndRestore(t *testing.T) {
 		}
 		if conn, err := f.Dial(within(t, 500*time.Millisecond), "tcp", h.Addr+":22"); err == nil {
 			conn.Close()
-			t.Errorf("%s can be dialed though cut", h.Name)
+			t.Errorf("%s accepted a connection after Cut", h.Name)
 		}
 		if h == f.Bastion {
 			if _, err := f.Inner1.Exec(within(t, 10*time.Second), "timeout", "0.5", "bash", "-c", "</dev/tcp/"+h.InnerAddr+"/22"); err == nil {
-				t.Error("inner1 reaches a bastion that is cut")
+				t.Error("inner1 reached the bastion after Cut")
 			}
 		}
 		echo := make(chan string, 1)
@@ -320,7 +320,7 @@ func TestCutAndRestore(t *testing.T) {
 				t.Errorf("after Restore, %s echoed %q", h.Name, got)
 			}
 		case <-time.After(20 * time.Second):
-			t.Errorf("the connection to %s does not go on", h.Name)
+			t.Errorf("the connection to %s did not resume after Restore", h.Name)
 		}
 	}
 }
@@ -338,11 +338,11 @@ func TestKill(t *testing.T) {
 	}
 	if conn, err := f.Dial(within(t, 500*time.Millisecond), "tcp", f.Bastion.Addr+":22"); err == nil {
 		conn.Close()
-		t.Error("killed host can be dialed")
+		t.Error("a killed host accepted a connection")
 	}
 	select {
 	case err := <-closed:
-		t.Errorf("the connection ended (%v): a crash tells nobody", err)
+		t.Errorf("the connection was closed (%v), but a crash must not notify peers", err)
 	default:
 	}
 	if _, err := f.Inner1.Exec(t.Context(), "true"); err != nil {

@@ -16,62 +16,60 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/router"
 )
 
-// Place is what a site of a [WAN] is to be. The zero value, given a name, is
-// one head that can be logged in to and nothing else.
+// Place describes a site of a [WAN]. A Place with only a name is a single head node that accepts only SSH
+// connections.
 type Place struct {
-	// Name is the site's name and its head's: at most twelve lower-case letters.
-	// Inner hosts have it with a number after it, from 1.
+	// Name is the name of the site and of its head node: at most twelve lower-case letters. Inner hosts
+	// are named Name1, Name2, and so on.
 	Name string
-	// Inner is how many hosts there are behind the head, at most 64.
+	// Inner is the number of hosts behind the head node, at most 64.
 	Inner int
-	// Way is how these get out.
+	// Way is how the inner hosts reach other sites.
 	Way Way
-	// HeadOutside keeps the head out of the inner hosts' network: these reach it
-	// at its public address, by the way they have out, and it does not reach them.
+	// HeadOutside puts the head node outside the inner hosts' network. They reach it at its public
+	// address, as they reach other sites, and it cannot reach them.
 	HeadOutside bool
-	// Inbound is what gets in.
+	// Inbound is which incoming connections the firewall allows.
 	Inbound Inbound
-	// NoUDP makes the border pass on no UDP.
+	// NoUDP makes the border router drop all UDP packets.
 	NoUDP bool
-	// Up and Down are the site's own lines to the rest and from there.
+	// Up and Down are the site's uplink and downlink.
 	Up, Down Line
-	// Cluster, if it has a System, makes the inner hosts the nodes of a queueing
-	// system on the head. Its Name and Nodes are those of the place.
+	// Cluster, if its System is set, runs a scheduler on the head node with the inner hosts as compute
+	// nodes. Its Name and Nodes are taken from the Place.
 	Cluster Spec
 
 	number int
 }
 
-// maxInner and maxPlaces keep names and addresses apart.
+// These limits keep names and addresses unique.
 const (
 	maxInner  = 64
 	maxPlaces = 200
 	maxName   = 12
 )
 
-// WAN is a running [Net] of sites that are apart from each other. A site has a
-// border, a head with a public address, and inner hosts behind it; the client
-// is an inner host without a head, at a site called home. A user-space router
-// joins the borders:
+// WAN is a running [Net] of distant sites. A site has a border router, a head node with a public address,
+// and inner hosts. The client is the only host of a site called home. A user-space router connects the
+// border routers:
 //
 //	client ── border ═ Up ═╗                ╔═ Down ═ border ─┬─ head
 //	        (home, NAT)    ╠═ Path ═ Path ══╣       (NAT, …)  └─ inner hosts
 //	                       ╚ …              ╚ …
 //
-// Every ═ is a [Line] in each direction. What has to be measured closely is
-// best measured as a median: the router is a thread of the test process, and
-// comes as late as the machine lets it.
+// Every ═ is a [Line] in each direction. Use the median for precise measurements, because the router is
+// a thread of the test process and may be scheduled late.
 //
-// Private addresses are the same at all sites, as they are in the world.
+// All sites use the same private addresses, as real sites often do.
 type WAN struct {
 	*Net
-	// Home is where the client is. Its border is a NAT that lets nothing in.
+	// Home is the client's site. Its border router is a NAT that allows no incoming connections.
 	Home *Site
-	// Sites are the others, in the order they were given in.
+	// Sites are the other sites, in the order of their Places.
 	Sites []*Site
 
 	clientPort port
-	clusters   *Grid // has no hosts of its own
+	clusters   *Grid // holds the sites' clusters; it has no hosts of its own
 	router     *router.Router
 	cards      *router.Cards
 }
@@ -79,22 +77,22 @@ type WAN struct {
 // Site is one of the sites of a [WAN].
 type Site struct {
 	Name string
-	// Outer is the IPv4 address that inner hosts have outside, behind a NAT.
+	// Outer is the external IPv4 address of the site's NAT.
 	Outer string
-	// Head is reachable from outside as far as Inbound allows, and from the
-	// inner hosts. Home has none.
+	// Head is reachable from the inner hosts, and from other sites as Inbound allows. It is nil for the
+	// client's site.
 	Head  *Host
 	Inner []*Host
-	// Cluster is nil unless the place has asked for one.
+	// Cluster is nil unless the Place specifies one.
 	Cluster *Cluster
 
 	place Place
 	wan   *WAN
 }
 
-// WideArea starts a WAN for one test and ends it when the test does. It skips
-// or fails the test as [Require] does. Sites are without delay or limit until
-// [WAN.SetPath], [WAN.SetRTT] or [Site.SetLines] say otherwise, or their Up and Down.
+// WideArea starts a WAN and closes it when the test ends. It skips or fails the test as [Require] does.
+// Lines have no delay or rate limit unless they are set in Place.Up and Place.Down, or with [WAN.SetPath],
+// [WAN.SetRTT] or [Site.SetLines].
 func WideArea(t testing.TB, places ...Place) *WAN {
 	t.Helper()
 	w := &WAN{Net: newNet()}
@@ -105,11 +103,11 @@ func WideArea(t testing.TB, places ...Place) *WAN {
 		requirePBS(t, c.Spec)
 		require(t, c.system.packages()...)
 	}
-	return during(t, w.start)
+	return startForTest(t, w.start)
 }
 
 func (w *WAN) start(ctx context.Context) (_ *WAN, err error) {
-	ctx, cancel := context.WithTimeout(ctx, startTime*time.Duration(1+len(w.clusters.Clusters)))
+	ctx, cancel := context.WithTimeout(ctx, startTimeout*time.Duration(1+len(w.clusters.Clusters)))
 	defer cancel()
 	defer func() {
 		if err != nil {
@@ -148,7 +146,7 @@ func (w *WAN) start(ctx context.Context) (_ *WAN, err error) {
 	return w, w.clusters.startDaemons(ctx)
 }
 
-// Close is [Net.Close], and ends the router.
+// Close calls [Net.Close] and stops the router.
 func (w *WAN) Close() error {
 	err := w.Net.Close()
 	if w.cards != nil {
@@ -159,14 +157,14 @@ func (w *WAN) Close() error {
 
 func (w *WAN) all() []*Site { return append([]*Site{w.Home}, w.Sites...) }
 
-// The addresses. Public ones are from the block for benchmarks (RFC 2544),
-// which no program takes for private.
+// The last byte of each address. Public addresses are from the block for benchmarks (RFC 2544), which
+// programs do not treat as private.
 const (
-	borderNumber = 1   // of the border, on each of its bridges
-	headNumber   = 2   // of the head
-	clientNumber = 10  // of the client at home
-	innerNumber  = 11  // of the first inner host
-	outerNumber  = 254 // of the border's card to the WAN
+	borderNumber = 1   // the border router, on each of its bridges
+	headNumber   = 2   // the head node
+	clientNumber = 10  // the client
+	innerNumber  = 11  // the first inner host
+	outerNumber  = 254 // the border router's WAN interface
 )
 
 // lan is the private network of every site.
@@ -182,10 +180,10 @@ func privateAddr(number byte) netip.Addr {
 	return netip.AddrFrom4(a)
 }
 
-// layOut names the hosts and gives them their places.
+// layOut defines the sites and their hosts, without starting anything.
 func (w *WAN) layOut(places []Place) error {
 	if len(places) > maxPlaces {
-		return fmt.Errorf("%d sites, at most %d are possible", len(places), maxPlaces)
+		return fmt.Errorf("%d sites requested, and the limit is %d", len(places), maxPlaces)
 	}
 	w.Home = &Site{Name: "home", place: Place{Name: "home", Way: Masquerade, Inbound: Nothing}, Outer: publicAddr(0, outerNumber).String(), wan: w}
 	w.clientPort = port{device: "eth0", peer: "client", bridge: "br1", addr: netip.PrefixFrom(privateAddr(clientNumber), 24)}
@@ -198,9 +196,9 @@ func (w *WAN) layOut(places []Place) error {
 		case p.Name == "" || len(p.Name) > maxName || slices.ContainsFunc([]byte(p.Name), func(c byte) bool { return c < 'a' || c > 'z' }):
 			return fmt.Errorf("site name %q: want up to %d lower-case letters", p.Name, maxName)
 		case slices.Contains(names, p.Name):
-			return fmt.Errorf("two sites are called %s", p.Name)
+			return fmt.Errorf("duplicate site name %s", p.Name)
 		case p.HeadOutside && p.Way == NoWay:
-			return fmt.Errorf("site %s: its inner hosts reach nothing, not even the head", p.Name)
+			return fmt.Errorf("site %s: with HeadOutside and NoWay, the inner hosts cannot reach the head node", p.Name)
 		case p.Inner < 0 || p.Inner > maxInner:
 			return fmt.Errorf("site %s: %d inner hosts, want 0 to %d", p.Name, p.Inner, maxInner)
 		}
@@ -240,31 +238,31 @@ func (w *WAN) layOut(places []Place) error {
 	return nil
 }
 
-// addCluster gives the site the queueing system that its place asks for, if any.
+// addCluster adds the scheduler that the site's Place specifies, if any.
 func (s *Site) addCluster() error {
 	spec, g := s.place.Cluster, s.wan.clusters
 	if spec.System == "" {
 		return nil
 	}
 	if spec.Walled || s.Head.InnerAddr == "" {
-		return errors.New("want the head in the private network of the nodes, without a wall")
+		return errors.New("the head node must be in the nodes' private network, and Walled must be false")
 	}
 	spec.Name, spec.Nodes = s.Name, len(s.Inner)
 	if err := spec.check(); err != nil {
 		return err
 	}
 	s.Cluster = &Cluster{Net: g.Net, Spec: spec, Head: s.Head, Nodes: s.Inner, grid: g}
-	s.Cluster.equip()
+	s.Cluster.configureHosts()
 	g.Clusters = append(g.Clusters, s.Cluster)
 	return nil
 }
 
-// public is a port on a site's bridge with public addresses.
+// public returns a port on the site's bridge with public addresses.
 func (p Place) public(host, device string, number byte) port {
 	return port{device: device, peer: host + "p", bridge: "br0", addr: netip.PrefixFrom(publicAddr(p.number, number), 24)}
 }
 
-// private is a port on a site's bridge with private addresses.
+// private returns a port on a site's bridge with private addresses.
 func private(host, device string, number byte) port {
 	return port{device: device, peer: host + "q", bridge: "br1", addr: netip.PrefixFrom(privateAddr(number), 24)}
 }
@@ -307,30 +305,29 @@ func (s *Site) connect(ctx context.Context, number int) error {
 		h.switches = border
 		wires.plug(h.net, h.gateway, h.ports...)
 	}
-	if err := tune(border, map[string]string{"net/ipv4/ip_forward": "1", "net/bridge/bridge-nf-call-iptables": "0"}); err != nil {
+	if err := setSysctls(border, map[string]string{"net/ipv4/ip_forward": "1", "net/bridge/bridge-nf-call-iptables": "0"}); err != nil {
 		return err
 	}
 	for _, h := range hosts {
-		if err := tune(h.net, endHost()); err != nil {
+		if err := setSysctls(h.net, tcpSettings()); err != nil {
 			return err
 		}
 	}
 	if s.Head == nil {
-		if err := tune(s.wan.client, endHost()); err != nil {
+		if err := setSysctls(s.wan.client, tcpSettings()); err != nil {
 			return err
 		}
 	}
 	if err := wires.make(ctx, border); err != nil {
 		return err
 	}
-	return p.guard(ctx, border)
+	return p.installFirewall(ctx, border)
 }
 
-// endHost is how the hosts' TCP works, whatever the machine's does: with the
-// buffers that Linux distributions ship, without memory of how the last
-// connection went, and with the congestion control that every kernel lets every
-// namespace have.
-func endHost() map[string]string {
+// tcpSettings returns the TCP settings of hosts, which are independent of the machine's. They use the default
+// buffer sizes of Linux distributions, cache no metrics between connections, and use Reno, which every
+// kernel allows in every namespace.
+func tcpSettings() map[string]string {
 	return map[string]string{
 		"net/ipv4/tcp_congestion_control": "reno",
 		"net/ipv4/tcp_rmem":               "4096 131072 6291456",
@@ -339,7 +336,7 @@ func endHost() map[string]string {
 	}
 }
 
-// Line is one direction of a link over a distance.
+// Line describes one direction of a network link.
 type Line = router.Line
 
 // SetPath sets one direction of the path between two sites.
@@ -347,29 +344,30 @@ func (w *WAN) SetPath(from, to *Site, l Line) {
 	w.router.SetPath(from.place.number, to.place.number, l)
 }
 
-// SetRTT sets the delays of the path between two sites, half each way, and
-// leaves everything else about it.
+// SetRTT sets the round-trip time between two sites. Each direction gets half of it. The path's other
+// properties are unchanged.
 func (w *WAN) SetRTT(a, b *Site, rtt time.Duration) {
 	w.router.SetRTT(a.place.number, b.place.number, rtt)
 }
 
-// Traffic returns what there has been on the path so far. What the sites' own
-// lines lose does not count.
+// Traffic returns the counters for one direction of a path. Losses on the sites' uplinks and downlinks are
+// not included.
 func (w *WAN) Traffic(from, to *Site) router.Traffic {
 	return w.router.Traffic(from.place.number, to.place.number)
 }
 
-// RealTime has the router run before all hosts. Otherwise lines stand idle while it waits for a processor, which real
-// ones never do. It is for slow lines: fast ones would take a whole processor from the hosts.
+// RealTime gives the router real-time priority. Otherwise lines are idle while the router waits for a
+// processor, which never happens to real lines. Use it only with slow lines, because fast ones would take
+// a whole processor from the hosts.
 func (w *WAN) RealTime() error { return w.cards.RealTime() }
 
-// SetLines sets the site's own lines.
+// SetLines sets the site's uplink and downlink.
 func (s *Site) SetLines(up, down Line) {
 	s.wan.router.SetLines(s.place.number, up, down)
 }
 
-// Cut makes the site's own lines lose everything, silently. Packets that are
-// under way to it on a path are lost too.
+// Cut makes the site's uplink and downlink drop all packets silently, including packets that are already
+// on a path to the site.
 func (s *Site) Cut() { s.wan.router.SetCut(s.place.number, true) }
 
 // Restore undoes [Site.Cut].

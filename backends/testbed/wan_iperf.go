@@ -9,13 +9,12 @@ import (
 	"time"
 )
 
-// iperfTries is how often a measurement is begun: the server of iperf3 3.12
-// now and then gives up its port between the two connections of a client.
+// iperfTries is the number of attempts at a measurement. The server of iperf3 3.12 sometimes closes its
+// port between a client's two connections.
 const iperfTries = 3
 
-// IPerf measures TCP from this host to another with iperf3, for which args are
-// (-t 10, -P 8, ...), and returns the bits of payload received per second. It
-// needs a way to port 5201 of the other host.
+// IPerf measures TCP throughput from this host to another, and returns the received payload in bits per
+// second. Args are passed to iperf3, such as -t 10 or -P 8. Port 5201 of the other host must be reachable.
 func (h *Host) IPerf(ctx context.Context, to *Host, args ...string) (float64, error) {
 	var errs []error
 	for range iperfTries {

@@ -21,7 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 )
 
-// dialFrom connects from a host, and from a port of it unless that is 0.
+// dialFrom connects from a host, using the given source port unless it is 0.
 func dialFrom(ctx context.Context, h *testbed.Host, port int, addr string) (net.Conn, error) {
 	var conn net.Conn
 	err := h.InNetwork(func() (err error) {
@@ -32,7 +32,7 @@ func dialFrom(ctx context.Context, h *testbed.Host, port int, addr string) (net.
 	return conn, err
 }
 
-// reuse lets several connections come from one port.
+// reuse lets several connections use the same source port.
 func reuse(_, _ string, c syscall.RawConn) error {
 	var err error
 	if e := c.Control(func(fd uintptr) {
@@ -43,8 +43,8 @@ func reuse(_, _ string, c syscall.RawConn) error {
 	return err
 }
 
-// serveOn answers every connection on a port of a host with the address that
-// it comes from, and then with what it says.
+// serveOn listens on a port of a host. For each connection it sends the peer's address, and then echoes
+// its input.
 func serveOn(t *testing.T, h *testbed.Host, port int) {
 	t.Helper()
 	var l net.Listener
@@ -84,7 +84,7 @@ func packetsOn(t *testing.T, h *testbed.Host, port int) net.PacketConn {
 	return c
 }
 
-// seenAs says which address a server sees a connection come from.
+// seenAs returns the source address that server sees for a connection from the host and port.
 func seenAs(t *testing.T, h *testbed.Host, port int, server string) netip.AddrPort {
 	t.Helper()
 	c, err := dialFrom(within(t, 5*time.Second), h, port, server)
@@ -104,7 +104,7 @@ func seenAs(t *testing.T, h *testbed.Host, port int, server string) netip.AddrPo
 	return addr
 }
 
-// pings returns the round trip times of n bytes one after the other.
+// pings sends n bytes one at a time, and returns their round-trip times, sorted.
 func pings(t *testing.T, h *testbed.Host, server string, n int) []time.Duration {
 	t.Helper()
 	c, err := dialFrom(within(t, 10*time.Second), h, 0, server)
@@ -134,7 +134,7 @@ func pings(t *testing.T, h *testbed.Host, server string, n int) []time.Duration 
 	return took
 }
 
-// iperf measures TCP from one host to another.
+// iperf returns the TCP throughput from one host to another, in bits per second.
 func iperf(t *testing.T, from, to *testbed.Host, args ...string) float64 {
 	t.Helper()
 	rate, err := from.IPerf(within(t, time.Minute), to, args...)
@@ -148,7 +148,7 @@ func TestWANLines(t *testing.T) {
 	started := time.Now()
 	open := func(name string) testbed.Place { return testbed.Place{Name: name, Inbound: testbed.Anything} }
 	w := testbed.WideArea(t, open("east"), open("west"))
-	t.Logf("a WAN is up after %v", time.Since(started))
+	t.Logf("starting the WAN took %v", time.Since(started))
 	east, west := w.Sites[0], w.Sites[1]
 	serveOn(t, west.Head, 7000)
 	server := west.Head.Addr + ":7000"
@@ -176,7 +176,7 @@ func TestWANLines(t *testing.T) {
 		for _, rate := range []float64{10e6, 100e6} {
 			w.SetPath(east, west, testbed.Line{Rate: rate, Delay: 10 * time.Millisecond})
 			w.SetPath(west, east, testbed.Line{Delay: 10 * time.Millisecond})
-			// Of 1500 bytes, 1448 are the program's.
+			// A packet of 1500 bytes carries 1448 bytes of payload.
 			want := rate * 1448 / 1500
 			var best float64
 			for range 3 {
@@ -209,7 +209,7 @@ func TestWANLines(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			eventually(t, "all packets have come or are lost", func() bool {
+			eventually(t, "all packets have arrived or were dropped", func() bool {
 				for {
 					to.SetReadDeadline(time.Now().Add(time.Millisecond))
 					if _, _, err := to.ReadFrom(b); err != nil {
@@ -244,12 +244,12 @@ func TestWANLines(t *testing.T) {
 		west.Restore()
 		c.SetDeadline(time.Now().Add(15 * time.Second))
 		if _, err := io.ReadFull(c, make([]byte, 1)); err != nil {
-			t.Errorf("a connection does not go on after the cut: %v", err)
+			t.Errorf("the connection did not resume after Restore: %v", err)
 		}
 	})
 }
 
-// What the borders let through, found out by trying.
+// The border routers allow and translate connections as their Places specify.
 func TestWANBorders(t *testing.T) {
 	place := func(name string, way testbed.Way) testbed.Place { return testbed.Place{Name: name, Inner: 2, Way: way} }
 	w := testbed.WideArea(t,
@@ -268,7 +268,7 @@ func TestWANBorders(t *testing.T) {
 	var sites [8]*testbed.Site
 	copy(sites[:], w.Sites)
 	open, other, sealed, nat, nattwo, random, routed, strict := sites[0], sites[1], sites[2], sites[3], sites[4], sites[5], sites[6], sites[7]
-	const silence, patience = 400 * time.Millisecond, 10 * time.Second
+	const shortTimeout, longTimeout = 400 * time.Millisecond, 10 * time.Second
 	reaches := func(from *testbed.Host, addr string, limit time.Duration) error {
 		c, err := dialFrom(within(t, limit), from, 0, addr)
 		if err == nil {
@@ -276,11 +276,11 @@ func TestWANBorders(t *testing.T) {
 		}
 		return err
 	}
-	var tries sync.WaitGroup // most wait for nothing to come
+	var tries sync.WaitGroup // run concurrently, because most attempts wait for a timeout
 	want := func(from, to *testbed.Host, addr string, reached bool) {
-		limit := silence
+		limit := shortTimeout
 		if reached {
-			limit = patience
+			limit = longTimeout
 		}
 		tries.Go(func() {
 			if err := reaches(from, addr, limit); (err == nil) != reached {
@@ -304,9 +304,9 @@ func TestWANBorders(t *testing.T) {
 				want(h, open.Head, open.Head.Addr+":7000", s != sealed)
 			}
 			tries.Go(func() {
-				limit := silence
+				limit := shortTimeout
 				if s != strict {
-					limit = patience
+					limit = longTimeout
 				}
 				c, err := w.Dial(within(t, limit), "tcp", s.Name+":22")
 				if err == nil {
@@ -317,8 +317,8 @@ func TestWANBorders(t *testing.T) {
 				}
 			})
 		}
-		if err := reaches(sealed.Inner[0], open.Head.Addr+":7000", silence); !errors.Is(err, syscall.ENETUNREACH) {
-			t.Errorf("from a host without a way out: %v, want network is unreachable", err)
+		if err := reaches(sealed.Inner[0], open.Head.Addr+":7000", shortTimeout); !errors.Is(err, syscall.ENETUNREACH) {
+			t.Errorf("from a host without an outbound route: got %v, want network is unreachable", err)
 		}
 		want(routed.Inner[0], routed.Inner[1], routed.Inner[1].Addr+":7000", true)
 		tries.Wait()
@@ -336,13 +336,13 @@ func TestWANBorders(t *testing.T) {
 			}
 			switch {
 			case s == nat && (a.Port() != port || b.Port() != port):
-				t.Errorf("a NAT that keeps ports made %d into %d and %d", port, a.Port(), b.Port())
+				t.Errorf("a port-preserving NAT mapped port %d to %d and %d", port, a.Port(), b.Port())
 			case s == random && (a.Port() == b.Port() || a.Port() == port || b.Port() == port):
-				t.Errorf("a NAT with random ports made %d into %d and %d", port, a.Port(), b.Port())
+				t.Errorf("a NAT with random ports mapped port %d to %d and %d", port, a.Port(), b.Port())
 			}
-			// Another host's connection from the same port to the same server.
+			// Another host connects from the same port to the same server.
 			if c := seenAs(t, s.Inner[1], port, open.Head.Addr+":7000"); c == a {
-				t.Errorf("two hosts of %s are both %s", s.Name, c)
+				t.Errorf("two hosts of %s have the same external address %s", s.Name, c)
 			}
 		}
 	})
@@ -356,7 +356,7 @@ func TestWANBorders(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		heard := func(c net.PacketConn, limit time.Duration) (string, bool) {
+		receive := func(c net.PacketConn, limit time.Duration) (string, bool) {
 			c.SetReadDeadline(time.Now().Add(limit))
 			_, from, err := c.ReadFrom(make([]byte, 100))
 			if err != nil {
@@ -369,28 +369,28 @@ func TestWANBorders(t *testing.T) {
 			var seen []string
 			for i, site := range []*testbed.Site{open, other} {
 				send(c, site.Head.Addr+":7001")
-				from, ok := heard(servers[i], patience)
+				from, ok := receive(servers[i], longTimeout)
 				if !ok {
-					t.Fatalf("%s is not heard", s.Name)
+					t.Fatalf("the server received no packet from %s", s.Name)
 				}
 				seen = append(seen, from)
 				send(servers[i], from)
-				if _, ok := heard(c, patience); !ok {
-					t.Errorf("%s does not hear the answer", s.Name)
+				if _, ok := receive(c, longTimeout); !ok {
+					t.Errorf("%s did not receive the reply", s.Name)
 				}
 			}
 			if same := seen[0] == seen[1]; same != (s == nat) {
 				t.Errorf("one socket at %s is seen as %v", s.Name, seen)
 			}
 			send(stranger, seen[1])
-			if from, ok := heard(c, silence); ok {
-				t.Errorf("%s hears %s, to whom it never spoke", s.Name, from)
+			if from, ok := receive(c, shortTimeout); ok {
+				t.Errorf("%s received a packet from %s, which it never contacted", s.Name, from)
 			}
 		}
 		for _, h := range []*testbed.Host{strict.Head, strict.Inner[0]} {
 			send(packetsOn(t, h, 0), open.Head.Addr+":7001")
-			if from, ok := heard(servers[0], silence); ok {
-				t.Errorf("UDP of %s came through from %s", h.Name, from)
+			if from, ok := receive(servers[0], shortTimeout); ok {
+				t.Errorf("a UDP packet of %s passed the firewall, from %s", h.Name, from)
 			}
 		}
 	})
@@ -401,9 +401,9 @@ func TestWANBorders(t *testing.T) {
 			ok   bool
 		}{{nat, nattwo, true}, {nat, strict, true}, {nat, random, false}} {
 			w.SetRTT(test.a, test.b, 20*time.Millisecond)
-			limit := 3 * time.Second // some of the kernel's own tries
+			limit := 3 * time.Second // long enough for several SYN retransmissions
 			if test.ok {
-				limit = patience
+				limit = longTimeout
 			}
 			err := simultaneousOpen(within(t, limit), test.a, test.b, 6000)
 			if (err == nil) != test.ok {
@@ -413,8 +413,8 @@ func TestWANBorders(t *testing.T) {
 	})
 }
 
-// simultaneousOpen has an inner host of each of two sites dial the other's NAT
-// from one port to the same, and checks that what the one says the other hears.
+// simultaneousOpen makes an inner host of each site dial the other site's NAT, with the same source and
+// destination port. It checks that data sent by one host arrives at the other.
 func simultaneousOpen(ctx context.Context, a, b *testbed.Site, port int) error {
 	conns, errs := make([]net.Conn, 2), make([]error, 2)
 	var wg sync.WaitGroup
@@ -443,21 +443,21 @@ func simultaneousOpen(ctx context.Context, a, b *testbed.Site, port int) error {
 		return err
 	}
 	if string(got) != "hello" {
-		return fmt.Errorf("heard %q", got)
+		return fmt.Errorf("received %q, want hello", got)
 	}
 	return nil
 }
 
-// A start that fails leaves nothing, and says why.
-func TestWANRefused(t *testing.T) {
+// A failed start leaves no files behind, and its error names the cause.
+func TestFailedWANStartLeavesNothing(t *testing.T) {
 	testbed.Require(t)
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
 	for want, places := range map[string][]testbed.Place{
-		"want up to 12 lower-case letters": {{Name: "East"}},
-		"two sites are called home":        {{Name: "home"}},
-		"not even the head":                {{Name: "east", Inner: 1, HeadOutside: true}},
-		"65 inner hosts":                   {{Name: "east", Inner: 65}},
+		`"East"`:      {{Name: "East"}},
+		"home":        {{Name: "home"}},
+		"HeadOutside": {{Name: "east", Inner: 1, HeadOutside: true}},
+		"65":          {{Name: "east", Inner: 65}},
 	} {
 		w, err := testbed.StartWAN(t.Context(), places)
 		if err == nil {
@@ -479,6 +479,6 @@ func TestWANRefused(t *testing.T) {
 		}
 	}
 	if left, err := os.ReadDir(tmp); err != nil || len(left) != 0 || failed == 0 {
-		t.Errorf("%d starts that failed left %v, %v", failed, left, err)
+		t.Errorf("%d failed starts left the files %v, %v", failed, left, err)
 	}
 }

@@ -1,12 +1,12 @@
-// Package ec2test is an EC2 for tests: moto, an independent server of that API, with a proxy in
-// front that plays what moto does not, and a loop beside it that boots each instance as a host
-// of the testbed.
+// Package ec2test provides a fake EC2 for tests. It uses moto, an independent implementation of the EC2
+// API. A proxy in front of moto adds the behaviour that moto lacks, and boots each instance as a testbed
+// host.
 //
-// The proxy listens in the testbed's network, which leads nowhere else. So a program that a test
-// runs at the testbed's client cannot reach a real provider.
+// The proxy listens in the testbed's isolated network. A program that a test runs on the testbed's client
+// therefore cannot reach a real provider.
 //
-// Not played: systemd, cloud-init on each instance (see [Boot] and [BootByCloudInit]), and
-// the filtering that security groups do.
+// The package does not simulate systemd, cloud-init on each instance (see [Boot] and [BootByCloudInit]),
+// or packet filtering by security groups.
 package ec2test
 
 import (
@@ -29,10 +29,10 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 )
 
-// Region is the one that has the account's things.
+// Region is the region that contains the account's resources.
 const Region = "eu-west-1"
 
-// A Cloud is one account.
+// A Cloud is one fake EC2 account. Its methods are safe for concurrent use.
 type Cloud struct {
 	URL string
 
@@ -42,45 +42,46 @@ type Cloud struct {
 	account string
 
 	mu        sync.Mutex
-	ways      Ways
+	faults    Ways
 	calls     []url.Values
-	answers   map[string]answer // by action and token
+	answers   map[string]answer // cached responses, by action and client token
 	instances []*Instance
 	booted    int
 }
 
-// Ways are how a cloud misbehaves.
+// Ways describes the faults that a cloud injects. The zero value injects none.
 type Ways struct {
-	// Fail returns the code of the error that a call gets, [Lost], or nothing. It is called for one call at a time.
+	// Fail returns the error code for an API call, [Lost], or "" for success. It is never called
+	// concurrently.
 	Fail   func(q url.Values) string
 	NoBoot bool          // instances run nothing, not even their user-data
-	Empty  string        // fleets get no instances, for this reason
-	Lag    time.Duration // new instances are denied for so long
-	Ahead  time.Duration // of its clock
+	Empty  string        // if set, fleets get no instances, and this is the reported reason
+	Lag    time.Duration // the API reports new instances as nonexistent for this long
+	Ahead  time.Duration // how far the cloud's clock is ahead
 
-	Stranger bool // all credentials are of another account
+	Stranger bool // all credentials belong to another account
 }
 
-// Lost, in the place of a code, has a call succeed and its reply get lost.
+// Lost is a result of Ways.Fail that makes the call succeed but drops its response.
 const Lost = "lost"
 
-// An Instance is one that moto has reported.
+// An Instance is an instance that moto has reported.
 type Instance struct {
 	ID     string
 	Spot   bool
 	Host   *testbed.Host // nil if it has not booted
 	Booted time.Time
-	Ended  string // by what: "api", "poweroff" or "expiry"; empty while it runs
+	Ended  string // how the instance ended: "api", "poweroff" or "expiry"; empty while it runs
 
 	made, expires time.Time
 	group         string
 	remove        func()
 }
 
-// Start starts a cloud in a grid, until the test ends.
-func Start(t testing.TB, grid *testbed.Grid, ways Ways) *Cloud {
+// Start starts a cloud in a grid and stops it when the test ends.
+func Start(t testing.TB, grid *testbed.Grid, faults Ways) *Cloud {
 	t.Helper()
-	c := &Cloud{t: t, grid: grid, ways: ways, account: fmt.Sprint(1e11 + rand.Int64N(1e11)), answers: make(map[string]answer)}
+	c := &Cloud{t: t, grid: grid, faults: faults, account: fmt.Sprint(1e11 + rand.Int64N(1e11)), answers: make(map[string]answer)}
 	var l net.Listener
 	var err error
 	if c.moto, err = moto(); err == nil {
@@ -90,7 +91,7 @@ func Start(t testing.TB, grid *testbed.Grid, ways Ways) *Cloud {
 		t.Fatal(err)
 	}
 	c.URL = "http://" + l.Addr().String()
-	c.Ask("DescribeVpcs") // moto sets up the account
+	c.Ask("DescribeVpcs") // makes moto initialize the account
 	server := &http.Server{Handler: c, ReadHeaderTimeout: time.Minute}
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = server.Serve(l) })
@@ -109,14 +110,14 @@ func Start(t testing.TB, grid *testbed.Grid, ways Ways) *Cloud {
 	return c
 }
 
-// Set changes how the cloud misbehaves.
-func (c *Cloud) Set(ways Ways) {
+// Set replaces the faults that the cloud injects.
+func (c *Cloud) Set(faults Ways) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.ways = ways
+	c.faults = faults
 }
 
-// Instances returns all that there have been, and how many of them run.
+// Instances returns all instances that were ever created, and the number that are running.
 func (c *Cloud) Instances() (all []Instance, running int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -129,7 +130,7 @@ func (c *Cloud) Instances() (all []Instance, running int) {
 	return all, running
 }
 
-// Calls returns the calls so far of an action; "" means all.
+// Calls returns the parameters of all calls of an API action so far. An empty action selects all calls.
 func (c *Cloud) Calls(action string) []url.Values {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -155,7 +156,7 @@ func (c *Cloud) step() {
 			continue
 		case in.Host != nil && PoweredOff(in.Host):
 			in.end("poweroff")
-		case !in.expires.IsZero() && time.Now().Add(c.ways.Ahead).After(in.expires):
+		case !in.expires.IsZero() && time.Now().Add(c.faults.Ahead).After(in.expires):
 			in.end("expiry")
 		default:
 			continue
@@ -164,7 +165,7 @@ func (c *Cloud) step() {
 	}
 }
 
-// follow boots the instances that a call has made, and ends those that it has terminated.
+// follow boots the instances that the call q has created, and stops those that it has terminated.
 func (c *Cloud) follow(q url.Values) error {
 	var listed struct {
 		Instances []struct {
@@ -200,12 +201,12 @@ func (c *Cloud) boot(in *Instance, q url.Values) error {
 		"MetadataOptions.HttpTokens": "required", "IamInstanceProfile.Name": "", "IamInstanceProfile.Arn": "",
 	} {
 		if got := q.Get(prefix + key); got != want {
-			return fmt.Errorf("an instance with %s %q, want %q", key, got, want)
+			return fmt.Errorf("the instance was launched with %s=%q, want %q", key, got, want)
 		}
 	}
 	in.group = q.Get(prefix + "NetworkInterface.1.SecurityGroupId.1")
 	data, err := base64.StdEncoding.DecodeString(q.Get(prefix + "UserData"))
-	if err != nil || c.ways.NoBoot {
+	if err != nil || c.faults.NoBoot {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -218,7 +219,7 @@ func (c *Cloud) boot(in *Instance, q url.Values) error {
 	return Boot(ctx, in.Host, data)
 }
 
-// Interrupt gives an instance a spot notice, by Amazon's own mock of the metadata service.
+// Interrupt sends a spot interruption notice to an instance, using Amazon's mock of the metadata service.
 func (c *Cloud) Interrupt(in Instance) {
 	c.t.Helper()
 	const at, address = "/usr/local/bin/metadata", "169.254.169.254"

@@ -15,8 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 )
 
-// tool returns the path of a program. With ZORILLA_TESTBED=install a script installs it, below
-// $1 in the user's cache.
+// tool returns the path of a program. If the program is missing and ZORILLA_TESTBED=install is set, tool
+// runs the script install, with a directory in the user's cache as $1.
 func tool(name, install string) (string, error) {
 	if path, err := exec.LookPath(name); err == nil {
 		return path, nil
@@ -27,8 +27,8 @@ func tool(name, install string) (string, error) {
 	if _, missing := os.Stat(path); err != nil || missing == nil || os.Getenv(testbed.Env) != "install" {
 		return path, errors.Join(err, missing)
 	}
-	if said, err := exec.Command("sh", "-c", install, "install", dir).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("install %s: %w\n%s", name, err, said)
+	if out, err := exec.Command("sh", "-c", install, "install", dir).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("install %s: %w\n%s", name, err, out)
 	}
 	return path, nil
 }
@@ -37,7 +37,8 @@ var metadataMock = sync.OnceValues(func() (string, error) {
 	return tool("ec2-metadata-mock", `cd / && GOBIN=$1/bin go install github.com/aws/amazon-ec2-metadata-mock/cmd/ec2-metadata-mock@v1.13.0`)
 })
 
-// images are all that the server has. The fourth is a stranger's, with a name like Debian's.
+// images lists all of the server's images. The fourth belongs to another owner, but has a name like
+// Debian's.
 const images = `[
 {"ami_id": "ami-old", "name": "debian-12-amd64-20260901-2600", "owner_id": "136693071363", "architecture": "x86_64"},
 {"ami_id": "ami-amd64", "name": "debian-13-amd64-20260801-2500", "owner_id": "136693071363", "architecture": "x86_64"},
@@ -45,13 +46,14 @@ const images = `[
 {"ami_id": "ami-forged", "name": "debian-99-amd64-20260801-2500", "owner_id": "666666666666", "architecture": "x86_64"},
 {"ami_id": "ami-fee", "name": "windows", "owner_id": "666666666666", "architecture": "x86_64", "platform": "windows"}]`
 
-// motoScript runs the server until its standard input ends, which it does with the test process.
+// motoScript runs the server until its standard input is closed, which happens when the test process
+// exits.
 const motoScript = `MOTO_AMIS_PATH=$(mktemp) && export MOTO_AMIS_PATH && echo "$2" >"$MOTO_AMIS_PATH" || exit
 "$1" -H 127.0.0.1 -p 0 2>&1 &
 exec >/dev/null
 cat; kill $!; rm -f "$MOTO_AMIS_PATH"`
 
-// moto returns the URL of the server that all tests of a process share, each with its own account.
+// moto returns the URL of the server that all tests of a process share. Each test uses its own account.
 var moto = sync.OnceValues(func() (string, error) {
 	path, err := tool("moto_server", `python3 -m venv "$1" && "$1/bin/pip" install -q 'moto[server]==5.2.1'`)
 	if err != nil {
@@ -74,5 +76,5 @@ var moto = sync.OnceValues(func() (string, error) {
 			return url, nil
 		}
 	}
-	return "", errors.New("moto_server has not started")
+	return "", errors.New("moto_server did not start")
 })

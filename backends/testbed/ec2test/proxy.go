@@ -24,7 +24,8 @@ func refuse(code string) answer {
 	return answer{status, "<Response><Errors><Error><Code>" + code + "</Code><Message>refused</Message></Error></Errors></Response>"}
 }
 
-// Ask calls moto itself, with pairs of names and values.
+// Ask calls moto directly, bypassing the proxy, and returns the response body. Pairs holds parameter names
+// and values.
 func (c *Cloud) Ask(action string, pairs ...string) string {
 	q := url.Values{"Action": {action}, "Version": {"2016-11-15"}}
 	for pair := range slices.Chunk(pairs, 2) {
@@ -55,7 +56,7 @@ func (c *Cloud) forward(account string, q url.Values) answer {
 	return answer{reply.StatusCode, string(body)}
 }
 
-// Left names the kinds of things of runs that moto still has.
+// Left returns the kinds of resources that runs have created and not deleted, sorted.
 func (c *Cloud) Left() (left []string) {
 	for action, sign := range map[string]string{
 		"DescribeInstances": ">running<", "DescribeFleets": "<fleetState>active<", "DescribeLaunchTemplates": "zorilla-",
@@ -69,7 +70,7 @@ func (c *Cloud) Left() (left []string) {
 	return left
 }
 
-// ServeHTTP is the proxy.
+// ServeHTTP implements the proxy.
 func (c *Cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := r.ParseForm(); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
@@ -83,8 +84,8 @@ func (c *Cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer c.mu.Unlock()
 	c.calls = append(c.calls, q)
 	code := ""
-	if c.ways.Fail != nil {
-		code = c.ways.Fail(q)
+	if c.faults.Fail != nil {
+		code = c.faults.Fail(q)
 	}
 	a := refuse(code)
 	if code == "" || code == Lost {
@@ -93,7 +94,7 @@ func (c *Cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if code == Lost {
 		panic(http.ErrAbortHandler)
 	}
-	w.Header().Set("Date", time.Now().Add(c.ways.Ahead).UTC().Format(http.TimeFormat))
+	w.Header().Set("Date", time.Now().Add(c.faults.Ahead).UTC().Format(http.TimeFormat))
 	w.WriteHeader(a.status)
 	_, _ = io.WriteString(w, a.body)
 }
@@ -109,16 +110,16 @@ func (c *Cloud) answer(q url.Values) answer {
 	}
 	some := func(is func(*Instance) bool) bool { return slices.ContainsFunc(c.instances, is) }
 	switch {
-	case c.ways.Stranger:
+	case c.faults.Stranger:
 		return c.forward("999999999999", q)
 	case action == "GetProducts":
 		return answer{http.StatusOK, fmt.Sprintf(`{"PriceList": [%q]}`, product)}
-	case action == "CreateFleet" && c.ways.Empty != "":
+	case action == "CreateFleet" && c.faults.Empty != "":
 		q.Set("TargetCapacitySpecification.TotalTargetCapacity", "0")
 	case action == "DescribeFleetHistory":
 		return answer{http.StatusOK, "<DescribeFleetHistoryResponse><historyRecordSet><item><eventType>error</eventType><eventInformation><eventSubType>launchSpecUnusable</eventSubType><eventDescription>" +
-			c.ways.Empty + "</eventDescription></eventInformation></item></historyRecordSet></DescribeFleetHistoryResponse>"}
-	case action == "TerminateInstances" && some(func(in *Instance) bool { return c.denies(in) && strings.Contains(q.Encode(), in.ID) }):
+			c.faults.Empty + "</eventDescription></eventInformation></item></historyRecordSet></DescribeFleetHistoryResponse>"}
+	case action == "TerminateInstances" && some(func(in *Instance) bool { return c.hides(in) && strings.Contains(q.Encode(), in.ID) }):
 		return refuse("InvalidInstanceID.NotFound")
 	case action == "DeleteSecurityGroup" && some(func(in *Instance) bool { return in.Ended == "" && in.group == q.Get("GroupId") }):
 		return refuse("DependencyViolation")
@@ -128,7 +129,7 @@ func (c *Cloud) answer(q url.Values) answer {
 	case "DescribeInstances":
 		a.body = c.rewrite(a.body)
 	case "CreateFleet", "RunInstances", "TerminateInstances", "DeleteFleets":
-		if action == "DeleteFleets" && strings.Contains(a.body, "No instances specified") { // moto has deleted it all the same
+		if action == "DeleteFleets" && strings.Contains(a.body, "No instances specified") { // moto deleted the fleet despite the error
 			a = answer{http.StatusOK, "<DeleteFleetsResponse/>"}
 		}
 		if err := c.follow(q); err != nil {
@@ -141,15 +142,16 @@ func (c *Cloud) answer(q url.Values) answer {
 	return a
 }
 
-func (c *Cloud) denies(in *Instance) bool { return time.Since(in.made) < c.ways.Lag }
+func (c *Cloud) hides(in *Instance) bool { return time.Since(in.made) < c.faults.Lag }
 
 var addresses = regexp.MustCompile(`<(privateI|i)pAddress>[^<]*</\w+>`)
 
-// rewrite gives instances the addresses of their hosts. While one is denied the listing is empty.
+// rewrite replaces the addresses in a DescribeInstances response with those of the instances' hosts. The
+// response is empty while any instance is hidden by Ways.Lag.
 func (c *Cloud) rewrite(body string) string {
 	body = addresses.ReplaceAllString(body, "")
 	for _, in := range c.instances {
-		if c.denies(in) {
+		if c.hides(in) {
 			return "<DescribeInstancesResponse/>"
 		}
 		id, public, private := "<instanceId>"+in.ID+"</instanceId>", "192.0.2.1", "192.0.2.1"

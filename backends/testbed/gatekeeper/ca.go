@@ -27,8 +27,8 @@ type Identity struct {
 	Key  crypto.Signer
 }
 
-// All authorities share one key, and all users and hosts another: Globus wants RSA, and such keys
-// take long to make.
+// All authorities share one key, and all users and hosts share another, because Globus requires RSA keys
+// and they are slow to generate.
 var caKey, leafKey = sync.OnceValues(newKey), sync.OnceValues(newKey)
 
 func newKey() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 2048) }
@@ -40,7 +40,7 @@ func check(t testing.TB, err error) {
 	}
 }
 
-// NewCA makes an authority. Its name is one word in lower case.
+// NewCA creates an authority. The name must be one lower-case word.
 func NewCA(t testing.TB, name string) *CA {
 	t.Helper()
 	key, err := caKey()
@@ -64,7 +64,7 @@ func (id Identity) sign(t testing.TB, c *x509.Certificate, key crypto.Signer) Id
 	return Identity{c, key}
 }
 
-// Issue signs a certificate for /O=Testbed/CN=name, after any changes.
+// Issue signs a certificate for /O=Testbed/CN=name. The changes are applied before signing.
 func (ca *CA) Issue(t testing.TB, name string, changes ...func(*x509.Certificate)) Identity {
 	t.Helper()
 	key, err := leafKey()
@@ -83,11 +83,11 @@ func (id Identity) CertPEM() []byte {
 
 // KeyPEM returns the content of a key file.
 func (id Identity) KeyPEM() []byte {
-	der, _ := x509.MarshalPKCS8PrivateKey(id.Key) // it knows our kinds of keys
+	der, _ := x509.MarshalPKCS8PrivateKey(id.Key) // cannot fail for RSA keys
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})
 }
 
-// Hash is OpenSSL's hash of the authority's name, which its files are called by.
+// Hash returns OpenSSL's hash of the authority's name, which is the base name of its files.
 func (ca *CA) Hash() string {
 	name := asn1.RawValue{Tag: asn1.TagUTF8String, Bytes: []byte(ca.Cert.Subject.CommonName)}
 	der, _ := asn1.Marshal(pkix.RelativeDistinguishedNameSET{{Type: ca.Cert.Subject.Names[0].Type, Value: name}})
@@ -95,7 +95,7 @@ func (ca *CA) Hash() string {
 	return fmt.Sprintf("%08x", binary.LittleEndian.Uint32(sum[:]))
 }
 
-// files are the authority's files in a CA directory.
+// files returns the authority's files in a CA directory, by relative path.
 func (ca *CA) files() map[string][]byte {
 	const policy = "access_id_CA X509 '/CN=%s'\npos_rights globus CA:sign\ncond_subjects globus '\"/O=Testbed/*\"'\n"
 	return map[string][]byte{
@@ -104,7 +104,7 @@ func (ca *CA) files() map[string][]byte {
 	}
 }
 
-// Install makes a home directory trust the authority, and gives it a user's certificate and key.
+// Install writes the authority's files, and the user's certificate and key, to home/.globus.
 func (ca *CA) Install(t testing.TB, home string, user Identity) {
 	t.Helper()
 	check(t, os.MkdirAll(filepath.Join(home, ".globus", "certificates"), 0o700))

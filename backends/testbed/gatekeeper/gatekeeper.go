@@ -1,8 +1,8 @@
-// Package gatekeeper runs a real Globus GRAM5 gatekeeper on a host of the testbed, with a
-// certificate authority of its own.
+// Package gatekeeper runs a real Globus GRAM5 gatekeeper on a testbed host, with its own certificate
+// authority.
 //
-// The service jobmanager-fork runs jobs on the host itself. On the head of a cluster,
-// jobmanager-slurm or jobmanager-sge submits them to its queue.
+// The service jobmanager-fork runs jobs on the host itself. On the head node of a cluster,
+// jobmanager-slurm or jobmanager-sge submits them to the scheduler.
 package gatekeeper
 
 import (
@@ -20,14 +20,15 @@ const User = "Alice Grid"
 //go:embed start.sh
 var startScript string
 
-// Grid is [testbed.Clusters] with the packages that [Start] needs.
+// Grid is like [testbed.Clusters], but also requires the packages that [Start] needs.
 func Grid(t testing.TB, specs ...testbed.Spec) *testbed.Grid {
 	t.Helper()
 	Require(t, specs...)
 	return testbed.Clusters(t, specs...)
 }
 
-// Require is [testbed.Require] with the packages that [Start] needs on such clusters.
+// Require is like [testbed.Require], but also requires the packages that [Start] needs on the given
+// clusters.
 func Require(t testing.TB, specs ...testbed.Spec) {
 	t.Helper()
 	packages := []string{"globus-gatekeeper", "globus-gram-job-manager", "globus-gram-job-manager-fork-setup-poll",
@@ -43,7 +44,7 @@ func Require(t testing.TB, specs ...testbed.Spec) {
 	testbed.Require(t, packages...)
 }
 
-// Start starts a gatekeeper on port 2119 of a host. It ends with the host.
+// Start starts a gatekeeper on port 2119 of a host. The gatekeeper runs until the host stops.
 func Start(t testing.TB, h *testbed.Host, ca *CA) {
 	t.Helper()
 	const dir = "/etc/grid-security/"
@@ -63,10 +64,11 @@ func Start(t testing.TB, h *testbed.Host, ca *CA) {
 	check(t, err)
 }
 
-// Jobs lists the state files and directories that job managers keep for jobs.
+// Jobs lists the state files and directories that job managers have created for jobs.
 func Jobs(t testing.TB, h *testbed.Host) []string {
 	t.Helper()
-	// Files vanish while find looks, and the home directory has none at first.
+	// Errors of find are ignored: files may be deleted during the search, and the job directory does not
+	// exist at first.
 	out, err := h.Exec(t.Context(), "sh", "-c", `find /var/lib/globus/gram_job_state /home/alice/.globus/job -regex '.*[/.][0-9]+\.[0-9]+' -prune; true`)
 	check(t, err)
 	return strings.Fields(string(out))

@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
-// Conformance puts the backend through [gattest.Test].
+// Conformance runs [gattest.Test] on the backend.
 func Conformance(t *testing.T, h Harness) {
 	c := h.Cluster
 	dir := path.Join(c.SharedDir(), "gattest")

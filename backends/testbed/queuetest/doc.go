@@ -1,14 +1,13 @@
-// Package queuetest is what queueing systems put a backend through, as tests: a
-// dialect passes them against the real daemons of a [testbed.Cluster], or is not
-// done. Where [github.com/zorilla-grid/zorilla/gat/gattest] asks whether the
-// contract is kept on a good day, this asks what the user is told on a bad one:
-// limits that one system refuses at once and another lets wait for ever, banners
-// around identifiers, garbage from the status command, a controller that is gone,
-// a head that reboots, a node that dies.
+// Package queuetest is the test suite for scheduler backends. Every dialect must pass it against the real
+// daemons of a [testbed.Cluster]. While [github.com/zorilla-grid/zorilla/gat/gattest] checks normal
+// operation, this package also checks what the user sees when something goes wrong:
+//   - a job exceeds a limit, which one scheduler rejects and another leaves pending forever;
+//   - banners surround a job ID;
+//   - the status command prints garbage;
+//   - the controller is down, the head node reboots, or a compute node crashes.
 //
-// The one rule: after each test the queue is empty and no host of the cluster has
-// a process or a file of the user's.
+// After each test, the queue must be empty, and no host of the cluster may have a process or a file of the
+// user.
 //
-// The tests have the whole cluster for themselves and break it, so they run one
-// after another and not beside others.
+// The tests inject faults into the whole cluster, so only one test at a time runs on each cluster.
 package queuetest

@@ -15,72 +15,71 @@ import (
 )
 
 const (
-	// patience is how long what must happen may take.
-	patience = 60 * time.Second
-	// every is how often the system is asked for its jobs.
-	every = 300 * time.Millisecond
+	// waitTimeout is how long a test waits for an expected event.
+	waitTimeout = 60 * time.Second
+	// pollInterval is the interval at which the scheduler is polled.
+	pollInterval = 300 * time.Millisecond
 )
 
-// Harness is a cluster and the backend for it.
+// Harness describes a cluster and the backend to test on it.
 type Harness struct {
-	// Cluster has a directory that its hosts share.
+	// Cluster must have a directory that its hosts share.
 	Cluster *testbed.Cluster
-	// MoreClusters is how many more of its kind [Test] takes, to run tests beside each other.
+	// MoreClusters is the number of additional clusters with the same spec that [Test] uses to run tests
+	// in parallel.
 	MoreClusters int
 	// Backend serves Scheme.
 	Backend gat.Backend
 	Scheme  string
 
-	// Submit, Status and Cancel are the system's commands that do these things.
-	// Without one, tests with a bad one are skipped.
+	// Submit, Status and Cancel are the names of the scheduler's commands. If one is empty, the tests that
+	// replace it with a faulty script are skipped.
 	Submit, Status, Cancel string
 
-	// Foreign is a well-formed identifier of a job that there is not.
+	// Foreign is a well-formed ID of a job that does not exist.
 	Foreign gat.JobID
 
-	// Refused are jobs that cannot run in this cluster, by what they ask for.
+	// Refused lists, by name, requests that Submit must reject on this cluster.
 	Refused map[string]Refusal
-	// Waiting are jobs that the system takes and never starts, with the words by
-	// which their reason is known.
+	// Waiting lists, by name, requests that the scheduler accepts but never starts.
 	Waiting map[string]Refusal
 
-	// Warned is a job that the system warns within some seconds, by a signal, or
-	// once Warn, for sh on the head, has run with the job's identifier. Nil skips
-	// that test.
+	// Warned is a request for a job to which the scheduler sends a warning signal. The signal comes within
+	// a few seconds or, if Warn is set, after that shell command has run on the head node with the job's
+	// ID as its argument. If Warned is nil, the test is skipped.
 	Warned *gat.Resources
 	Warn   string
 
-	// Dead are the states that a job may be in when its node has died.
+	// Dead lists the states that a job may have after its node has crashed.
 	Dead []gat.State
-	// SlowDeath says that the system takes such a node for alive for minutes, and its
-	// job cannot be ended meanwhile: that test is skipped.
+	// SlowDeath means that the scheduler needs minutes to detect a crashed node, and cannot cancel the
+	// node's job until then. The test for a crashed node is skipped.
 	SlowDeath bool
 
-	// NoMulti, NoInside and NoFiles say what the dialect lacks.
+	// NoMulti, NoInside and NoFiles mark features that the dialect lacks.
 	NoMulti, NoInside, NoFiles bool
-	// FilesAlone says that files do not reach the further nodes of a job in this cluster.
+	// FilesAlone means that a job's files reach only its first node on this cluster.
 	FilesAlone bool
-	// Blocks says that the submit command is there as long as the job, needs the
-	// home directory, and tells neither jobs nor users anything: tests of these
-	// things are skipped.
+	// Blocks means that the submit command runs as long as the job, needs the home directory, and gives no
+	// information to jobs or users. The tests of those features are skipped.
 	Blocks bool
 }
 
-// Refusal is a job that is not to run, and what must be said about it.
+// Refusal is a request that must not run, and a substring that its error or pending reason must contain.
 type Refusal struct {
 	Ask  gat.Resources
 	Says string
 }
 
-// Test puts the backend through everything.
+// Test runs the whole suite on the backend.
 func Test(t *testing.T, h Harness) {
 	type test struct {
 		name string
 		run  func(*site)
-		skip bool // the dialect cannot, or has no such thing
+		skip bool // the dialect or the cluster lacks the feature
 	}
 	tests := []test{
-		{"what a job learns", testLearns, false},
+		{"job environment", testEnvironment, false},
 		{"files", testFiles, h.NoFiles},
 		{"several nodes", testNodes, h.NoMulti},
 		{"inside", testInside, h.NoInside},
@@ -92,7 +91,7 @@ func Test(t *testing.T, h Harness) {
 		{"banners", testBanners, h.Submit == ""},
 		{"garbage", testGarbage, h.Status == ""},
 		{"cancel refused", testCancelRefused, h.Cancel == ""},
-		{"odd accounts", testAccounts, h.Blocks},
+		{"startup files", testStartupFiles, h.Blocks},
 		{"quota", testQuota, h.Blocks},
 		{"many", testMany, h.Blocks},
 		{"description", testDescription, false},
@@ -102,11 +101,11 @@ func Test(t *testing.T, h Harness) {
 	}
 	tests = slices.DeleteFunc(tests, func(c test) bool { return c.skip })
 	next := make(chan test, len(tests))
-	for _, c := range slices.Backward(tests) { // the longest first
+	for _, c := range slices.Backward(tests) { // the slowest tests first
 		next <- c
 	}
 	close(next)
-	// The tests mostly wait for the scheduler, so some clusters share them.
+	// The tests mostly wait for the scheduler, so they are spread over several clusters.
 	clusters := []*testbed.Cluster{h.Cluster}
 	for range h.MoreClusters {
 		clusters = append(clusters, testbed.SharedCluster(t, h.Cluster.Spec))
@@ -123,7 +122,7 @@ func Test(t *testing.T, h Harness) {
 					s.login.Close()
 					h.Cluster.NoLeftovers(t)
 				}) {
-					return // the cluster may not be what it was
+					return // a failed test may have left the cluster broken
 				}
 			}
 		})
@@ -131,7 +130,7 @@ func Test(t *testing.T, h Harness) {
 	wg.Wait()
 }
 
-// site is a login in the hands of one test.
+// site holds the login and the state of one test.
 type site struct {
 	*testing.T
 	Harness
@@ -141,18 +140,18 @@ type site struct {
 
 func (h Harness) site(t *testing.T) *site {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*waitTimeout)
 	t.Cleanup(cancel)
 	s := &site{T: t, Harness: h, ctx: ctx}
 	s.login = s.open()
 	return s
 }
 
-// open logs in anew.
+// open returns a new login to the head node.
 func (s *site) open() gat.Login {
 	s.Helper()
 	target := s.Cluster.Target(s.T, s.Scheme, s.Cluster.Head)
-	target.PollEvery = every
+	target.PollEvery = pollInterval
 	l, err := s.Backend.Open(s.ctx, target)
 	if err != nil {
 		s.Fatal(err)
@@ -161,14 +160,13 @@ func (s *site) open() gat.Login {
 	return l
 }
 
-// script makes a job of a script for sh. Its output goes to a file that read
-// waits for, where head and nodes both see it.
+// script returns a job that runs a shell script, and the path of its output file in the shared directory.
 func (s *site) script(text string) (spec gat.JobSpec, out string) {
 	out = path.Join(s.Cluster.SharedDir(), "out-"+rand.Text())
 	return gat.JobSpec{Name: "queuetest", Argv: []string{"/bin/sh", "-c", text}, Stderr: out}, out
 }
 
-// sleeper is a job that does nothing for a long time and says when it begins.
+// sleeper returns a job that sleeps for a long time.
 func (s *site) sleeper() gat.JobSpec {
 	return gat.JobSpec{Name: "queuetest", Argv: []string{"/bin/sleep", "1009"}}
 }
@@ -176,7 +174,7 @@ func (s *site) sleeper() gat.JobSpec {
 func (s *site) submit(spec gat.JobSpec) []gat.JobID {
 	s.Helper()
 	ids, err := s.login.Submit(s.ctx, spec)
-	s.Cleanup(func() { // the login of then may be gone
+	s.Cleanup(func() { // uses a new login, because the test's login may be closed by then
 		if l, err := s.Backend.Open(context.Background(), s.target()); err == nil {
 			_ = l.Cancel(context.Background(), ids...)
 			l.Close()
@@ -186,18 +184,18 @@ func (s *site) submit(spec gat.JobSpec) []gat.JobID {
 		s.Fatalf("submit: %v", err)
 	}
 	if len(ids) != max(spec.Count, 1) {
-		s.Fatalf("submit gives %d identifiers, want %d", len(ids), max(spec.Count, 1))
+		s.Fatalf("Submit returned %d IDs, want %d", len(ids), max(spec.Count, 1))
 	}
 	return ids
 }
 
 func (s *site) target() gat.Target { return s.Cluster.Target(s.T, s.Scheme, s.Cluster.Head) }
 
-// until asks for the jobs' states until all of them are as wanted. An error of
-// class Transient is no answer; any other is the end.
+// until polls the jobs' states until ok accepts all of them. It retries after a Transient error, and fails
+// the test after any other error.
 func (s *site) until(what string, ids []gat.JobID, ok func(gat.JobStatus) bool) []gat.JobStatus {
 	s.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitTimeout)
 	var all []gat.JobStatus
 	for {
 		now, err := s.login.Status(s.ctx, ids...)
@@ -211,9 +209,9 @@ func (s *site) until(what string, ids []gat.JobID, ok func(gat.JobStatus) bool) 
 			s.Fatalf("status: %v", err)
 		}
 		if time.Now().After(deadline) {
-			s.Fatalf("%s: not so after %v: %v (%v)", what, patience, all, err)
+			s.Fatalf("%s: still not true after %v: %v (%v)", what, waitTimeout, all, err)
 		}
-		s.wait(every)
+		s.wait(pollInterval)
 	}
 }
 
@@ -234,7 +232,7 @@ func (s *site) ends(ids []gat.JobID) []gat.JobStatus {
 	})
 }
 
-// done waits for jobs that are to succeed.
+// done waits for the jobs to end, and checks that they succeeded.
 func (s *site) done(ids []gat.JobID) {
 	s.Helper()
 	for _, st := range s.ends(ids) {
@@ -256,7 +254,7 @@ func (s *site) cancel(ids []gat.JobID) {
 	}
 }
 
-// wait waits for a moment.
+// wait waits for d. It fails the test if the test's context ends first.
 func (s *site) wait(d time.Duration) {
 	s.Helper()
 	select {
@@ -266,7 +264,7 @@ func (s *site) wait(d time.Duration) {
 	}
 }
 
-// sh runs a script as the user on the head, which is not a login.
+// sh runs a script as the user on the head node, without using the login.
 func (s *site) sh(text string) string {
 	s.Helper()
 	out, err := s.Cluster.Head.ExecAs(s.ctx, s.Cluster.Head.User, "sh", "-c", text)
@@ -276,7 +274,7 @@ func (s *site) sh(text string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// read waits for a job's output to hold text, removes it and returns it.
+// read waits until a job's output file contains text. It removes the file and returns its contents.
 func (s *site) read(file, text string) string {
 	s.Helper()
 	out := s.await(file, text)
@@ -284,28 +282,28 @@ func (s *site) read(file, text string) string {
 	return out
 }
 
-// await is read, and leaves the file.
+// await is like read, but does not remove the file.
 func (s *site) await(file, text string) string {
 	s.Helper()
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(waitTimeout); ; {
 		out := s.sh("cat " + file + " 2>/dev/null || true")
 		if strings.Contains(out, text) {
 			return out
 		}
 		if time.Now().After(deadline) {
-			s.Fatalf("%s holds %q, want %q in it", file, out, text)
+			s.Fatalf("%s contains %q, want it to contain %q", file, out, text)
 		}
 		s.wait(100 * time.Millisecond)
 	}
 }
 
-// refused fails the test unless err is of the class and says the words.
-func (s *site) refused(err error, class gat.Class, says, of string) {
+// refused fails the test unless err has the class and contains the substring.
+func (s *site) refused(err error, class gat.Class, substring, of string) {
 	s.Helper()
 	switch {
 	case err == nil:
 		s.Errorf("%s: no error, want one of class %v", of, class)
-	case gat.ClassOf(err) != class || !strings.Contains(err.Error(), says):
-		s.Errorf("%s: error of class %v: %v; want class %v and %q", of, gat.ClassOf(err), err, class, says)
+	case gat.ClassOf(err) != class || !strings.Contains(err.Error(), substring):
+		s.Errorf("%s: error of class %v: %v; want class %v and %q", of, gat.ClassOf(err), err, class, substring)
 	}
 }

@@ -11,12 +11,12 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// turns are how often Submit takes each of both ways.
+// turns is the number of submissions that Submit makes with each of its two methods.
 const turns = 30
 
-// Submit compares submissions of jobs that are held with the bare command, given the same
-// script over the same connection, taking turns: by their best times, in
-// milliseconds, and their ratio. The flag native has the system hold a job.
+// Submit benchmarks the backend's Submit against the scheduler's bare submit command. Both send the same
+// script over the same connection, alternately. It reports their best times in milliseconds, and the
+// ratio. The scheduler flag native must hold the job, so that the job does not start.
 func Submit(b *testing.B, c *testbed.Cluster, backend gat.Backend, scheme, native string) {
 	t := c.Target(b, scheme, c.Head)
 	l, err := backend.Open(b.Context(), t)
@@ -55,7 +55,7 @@ func Submit(b *testing.B, c *testbed.Cluster, backend gat.Backend, scheme, nativ
 		}
 		ids = append(ids, got...)
 	}
-	ours() // the first asks the site about itself
+	ours() // the first submission also queries the site's properties
 	best := [2]time.Duration{time.Hour, time.Hour}
 	for b.Loop() {
 		for range turns {

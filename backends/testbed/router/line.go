@@ -5,54 +5,53 @@ import (
 	"time"
 )
 
-// Line is one direction of a link over a distance. The zero value carries
-// everything at once. Packets never overtake each other on it.
+// Line describes one direction of a network link. The zero value has no delay, rate limit or loss. A line
+// never reorders packets.
 type Line struct {
-	// Delay is how long a packet is under way when nothing else is.
+	// Delay is the propagation delay of a packet, without any queueing.
 	Delay time.Duration
-	// Jitter is by how much that differs at most, either way, evenly spread.
+	// Jitter is the maximum random deviation from Delay in either direction. It is uniformly distributed.
 	Jitter time.Duration
 	// Rate is in bits per second of IP packets, headers included; 0 is unlimited.
 	Rate float64
-	// Queue is how many bytes wait for a line with a rate before more are
-	// dropped. 0 is what the line carries in 100 ms, and at least 64 KiB.
+	// Queue is the number of bytes that may wait for a line with a Rate. Further packets are dropped. 0
+	// means as many bytes as the line carries in 100 ms, and at least 64 KiB.
 	Queue int
-	// Loss is the part of the packets that get lost, each by itself: 0 to 1.
+	// Loss is the probability that a packet is dropped, from 0 to 1. Losses are independent.
 	Loss float64
 }
 
 const (
-	// lineBurst is for how long a line with a rate may have saved up what it
-	// did not carry: the router, which other programs keep from running, comes
-	// late by about as much.
+	// lineBurst is how much unused transmission time a line with a Rate may accumulate. The router can be
+	// scheduled about this late on a busy machine.
 	lineBurst = time.Millisecond
-	// leastQueue is the least default of [Line].Queue, in bytes.
-	leastQueue = 64 << 10
+	// minQueue is the minimum of the default [Line].Queue, in bytes.
+	minQueue = 64 << 10
 )
 
-// queue returns the bound of the queue in bytes.
+// queue returns the queue's capacity in bytes.
 func (l Line) queue() int {
 	if l.Queue > 0 {
 		return l.Queue
 	}
-	return max(leastQueue, int(l.Rate/8/10))
+	return max(minQueue, int(l.Rate/8/10))
 }
 
-// lineState is a line and what is on it. Times count from a start that its user
-// chooses; the packets come in order of time.
+// lineState is a line and its current traffic. Times are relative to a start that the caller chooses.
+// Packets must be passed in chronological order.
 type lineState struct {
 	Line
 	cut  bool
-	free time.Duration // when the line has sent what it was given
+	free time.Duration // when the line will have sent all queued packets
 	last time.Duration // when the newest packet arrives
 
-	passed, lost, overflowed int64 // packets
-	bytes                    int64 // passed
+	passed, lost, overflowed int64 // packet counts
+	bytes                    int64 // total size of the passed packets
 }
 
-// pass puts a packet of n bytes on the line at some time and returns when it
-// comes out, if it does.
-func (l *lineState) pass(at time.Duration, n int, chance *rand.Rand) (time.Duration, bool) {
+// pass puts a packet of n bytes on the line at the given time. It returns the arrival time, or false if
+// the packet is dropped.
+func (l *lineState) pass(at time.Duration, n int, rng *rand.Rand) (time.Duration, bool) {
 	if l.cut {
 		l.lost++
 		return 0, false
@@ -66,13 +65,13 @@ func (l *lineState) pass(at time.Duration, n int, chance *rand.Rand) (time.Durat
 		l.free = start + time.Duration(float64(n)*8/l.Rate*float64(time.Second))
 		at = max(at, l.free)
 	}
-	if l.Loss > 0 && chance.Float64() < l.Loss {
+	if l.Loss > 0 && rng.Float64() < l.Loss {
 		l.lost++
 		return 0, false
 	}
 	at += l.Delay
 	if l.Jitter > 0 {
-		at += time.Duration(chance.Int64N(int64(2*l.Jitter)+1)) - l.Jitter
+		at += time.Duration(rng.Int64N(int64(2*l.Jitter)+1)) - l.Jitter
 	}
 	l.last = max(at, l.last)
 	l.passed++
@@ -80,12 +79,11 @@ func (l *lineState) pass(at time.Duration, n int, chance *rand.Rand) (time.Durat
 	return l.last, true
 }
 
-// Traffic tells what went over one direction of the path between two sites, or
-// did not.
+// Traffic holds the counters for one direction of the path between two sites.
 type Traffic struct {
-	Packets, Bytes int64 // IP packets that came through, and their bytes
-	Lost           int64 // packets, by chance or a cut
-	Overflowed     int64 // packets, because the queue was full
+	Packets, Bytes int64 // delivered IP packets and their total size
+	Lost           int64 // packets dropped randomly or by a cut
+	Overflowed     int64 // packets dropped because the queue was full
 }
 
 func (l *lineState) traffic() Traffic {

@@ -11,48 +11,46 @@ import (
 )
 
 const (
-	// Device is the name of a site's card.
+	// Device is the name of a site's TUN device.
 	Device = "wan0"
-	// MTU is the size of the largest packet between sites.
+	// MTU is the maximum size of a packet between sites, in bytes.
 	MTU = 1500
-	// maxUnderWay bounds the packets that are on lines; what comes on top of
-	// that is dropped.
-	maxUnderWay = 1 << 17
+	// maxInFlight is the maximum number of packets in flight. Further packets are dropped.
+	maxInFlight = 1 << 17
 	// The layout of an IPv4 header.
 	headerSize              = 20
 	sourceAt, destinationAt = 12, 16
 )
 
-// Router carries packets between the sites of a WAN: from the site's own line
-// upwards over the path of the two sites to the other one's line downwards. It
-// is the part without sockets; [Router.run] is the other.
+// Router forwards packets between the sites of a WAN. A packet crosses three lines: the sender's uplink,
+// the path between the two sites, and the receiver's downlink. Only [Router.run] does I/O.
 type Router struct {
 	mu      sync.Mutex
-	chance  *rand.Rand
+	rng     *rand.Rand
 	up      []lineState
 	down    []lineState
 	path    [][]lineState // [from][to]
 	heap    inFlight
 	seq     uint64
-	dropped int64     // for want of room or of a destination
-	free    []*packet // to be used again
+	dropped int64     // packets dropped because of maxInFlight or an invalid address
+	free    []*packet // packets for reuse
 }
 
-// packet is on its way; which line it is on follows from down.
+// packet is an IP packet in flight.
 type packet struct {
 	at       time.Duration
 	seq      uint64
 	from, to int
-	down     bool // it is on the last line
+	down     bool // the packet is on the receiver's downlink
 	size     int
 	data     [MTU]byte
 }
 
-// New returns a router whose lines carry everything at once.
+// New returns a router whose lines have no delay, rate limit or loss.
 func New(sites int, seed uint64) *Router {
 	r := &Router{
-		chance: rand.New(rand.NewPCG(seed, 0)),
-		up:     make([]lineState, sites), down: make([]lineState, sites), path: make([][]lineState, sites),
+		rng: rand.New(rand.NewPCG(seed, 0)),
+		up:  make([]lineState, sites), down: make([]lineState, sites), path: make([][]lineState, sites),
 	}
 	for i := range r.path {
 		r.path[i] = make([]lineState, sites)
@@ -67,35 +65,35 @@ func (r *Router) SetPath(from, to int, l Line) {
 	r.path[from][to].Line = l
 }
 
-// SetRTT sets the delays between two sites, half each way.
+// SetRTT sets the round-trip time between two sites. Each direction gets half of it.
 func (r *Router) SetRTT(a, b int, rtt time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.path[a][b].Delay, r.path[b][a].Delay = rtt/2, rtt/2
 }
 
-// SetLines sets a site's own lines.
+// SetLines sets a site's uplink and downlink.
 func (r *Router) SetLines(site int, up, down Line) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.up[site].Line, r.down[site].Line = up, down
 }
 
-// SetCut says whether a site's own lines lose everything.
+// SetCut sets whether a site's uplink and downlink drop all packets.
 func (r *Router) SetCut(site int, cut bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.up[site].cut, r.down[site].cut = cut, cut
 }
 
-// Traffic returns what there has been on a path so far.
+// Traffic returns the counters for one direction of a path.
 func (r *Router) Traffic(from, to int) Traffic {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.path[from][to].traffic()
 }
 
-// get returns a packet to be filled and given to send.
+// get returns an unused packet, which the caller fills and passes to send.
 func (r *Router) get() *packet {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -107,7 +105,7 @@ func (r *Router) get() *packet {
 	return new(packet)
 }
 
-// put gives a packet back.
+// put releases a packet for reuse.
 func (r *Router) put(p *packet) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -116,19 +114,19 @@ func (r *Router) put(p *packet) {
 
 func (r *Router) recycle(p *packet) { r.free = append(r.free, p) }
 
-// send takes a packet that has come from a site. Packets that claim to be of
-// another site, or are for none, are dropped, as providers do.
+// send routes a packet that came from a site. Like an Internet provider, it drops packets with a forged
+// source or an unknown destination.
 func (r *Router) send(now time.Duration, from int, p *packet) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p.from, p.down = from, false
 	var known bool
 	p.to, known = r.addressed(p)
-	at, ok := now, known && len(r.heap) < maxUnderWay
+	at, ok := now, known && len(r.heap) < maxInFlight
 	if !ok {
 		r.dropped++
 	}
-	ok = ok && then(&at, p.size, &r.up[from], r.chance) && then(&at, p.size, &r.path[from][p.to], r.chance)
+	ok = ok && cross(&at, p.size, &r.up[from], r.rng) && cross(&at, p.size, &r.path[from][p.to], r.rng)
 	if !ok {
 		r.recycle(p)
 		return
@@ -136,13 +134,14 @@ func (r *Router) send(now time.Duration, from int, p *packet) {
 	r.push(at, p)
 }
 
-// then lets a packet cross one more line.
-func then(at *time.Duration, size int, l *lineState, chance *rand.Rand) (ok bool) {
-	*at, ok = l.pass(*at, size, chance)
+// cross passes a packet through one more line and updates its arrival time. It returns false if the packet
+// is dropped.
+func cross(at *time.Duration, size int, l *lineState, rng *rand.Rand) (ok bool) {
+	*at, ok = l.pass(*at, size, rng)
 	return ok
 }
 
-// addressed returns the site that a packet is for.
+// addressed returns a packet's destination site, and reports whether the packet's addresses are valid.
 func (r *Router) addressed(p *packet) (to int, ok bool) {
 	if p.size < headerSize || p.data[0]>>4 != 4 {
 		return 0, false
@@ -152,7 +151,7 @@ func (r *Router) addressed(p *packet) (to int, ok bool) {
 	return dst, src == p.from && dst != src && dst >= 0 && dst < len(r.up)
 }
 
-// siteOf returns the site that an address is at; -1 for other addresses.
+// siteOf returns the site that an address belongs to, or -1 if there is none.
 func siteOf(a netip.Addr) int {
 	if b := a.As4(); b[0] == 198 && b[1] == 18 {
 		return int(b[2])
@@ -166,8 +165,9 @@ func (r *Router) push(at time.Duration, p *packet) {
 	heap.Push(&r.heap, p)
 }
 
-// due returns the next packet that arrives at its site by now, or nil and when
-// there may be one; a negative time is never. The caller puts it back.
+// due returns the next packet that has reached its site by now. The caller must release it with put. If
+// there is none, due returns nil and the time of the next event, which is negative if no packet is in
+// flight.
 func (r *Router) due(now time.Duration) (*packet, time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -177,9 +177,9 @@ func (r *Router) due(now time.Duration) (*packet, time.Duration) {
 			return p, 0
 		}
 		p.down = true
-		// From when it came off the path, not from now: a router that wakes up
-		// late makes no line slower.
-		if at, ok := r.down[p.to].pass(p.at, p.size, r.chance); ok {
+		// Use the time at which the packet left the path, not now. A router that wakes up late then does
+		// not slow the line down.
+		if at, ok := r.down[p.to].pass(p.at, p.size, r.rng); ok {
 			r.push(at, p)
 		} else {
 			r.recycle(p)
@@ -191,7 +191,7 @@ func (r *Router) due(now time.Duration) (*packet, time.Duration) {
 	return nil, r.heap[0].at
 }
 
-// inFlight is a heap of packets by time.
+// inFlight is a heap of packets, ordered by arrival time.
 type inFlight []*packet
 
 func (h inFlight) Len() int { return len(h) }

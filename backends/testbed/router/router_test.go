@@ -8,12 +8,12 @@ import (
 
 func TestLineRate(t *testing.T) {
 	l := lineState{Line: Line{Delay: 10 * time.Millisecond, Rate: 8e6, Queue: 10000}} // 1 byte per microsecond
-	chance := rand.New(rand.NewPCG(1, 1))
-	now := time.Second // it has saved up 1000 bytes
+	rng := rand.New(rand.NewPCG(1, 1))
+	now := time.Second // the idle line has accumulated a burst of 1000 bytes
 	var last time.Duration
 	passed := 0
 	for range 20 {
-		at, ok := l.pass(now, 1000, chance)
+		at, ok := l.pass(now, 1000, rng)
 		if !ok {
 			continue
 		}
@@ -24,25 +24,25 @@ func TestLineRate(t *testing.T) {
 		last = at
 	}
 	if passed != 11 || l.overflowed != 9 {
-		t.Errorf("%d packets passed and %d did not, want what was saved up and a full queue, 11, and the other 9", passed, l.overflowed)
+		t.Errorf("%d packets passed and %d overflowed, want 11 (the burst and a full queue) and 9", passed, l.overflowed)
 	}
 	if want := now + 20*time.Millisecond; last != want {
-		t.Errorf("the last arrives at %v, want %v", last, want)
+		t.Errorf("the last packet arrives at %v, want %v", last, want)
 	}
-	if at, ok := l.pass(now+time.Second, 1000, chance); !ok || at != now+time.Second+10*time.Millisecond {
+	if at, ok := l.pass(now+time.Second, 1000, rng); !ok || at != now+time.Second+10*time.Millisecond {
 		t.Errorf("a packet on an idle line arrives at %v, %t", at, ok)
 	}
 }
 
 func TestLineLoss(t *testing.T) {
 	l := lineState{Line: Line{Delay: time.Second, Jitter: 100 * time.Millisecond, Loss: 0.1}}
-	chance := rand.New(rand.NewPCG(2, 2))
+	rng := rand.New(rand.NewPCG(2, 2))
 	var last, least, most time.Duration
 	least = time.Hour
 	const n = 100000
 	for i := range n {
 		now := time.Duration(i) * time.Second
-		at, ok := l.pass(now, 100, chance)
+		at, ok := l.pass(now, 100, rng)
 		if !ok {
 			continue
 		}
@@ -58,12 +58,12 @@ func TestLineLoss(t *testing.T) {
 		t.Errorf("packets took %v to %v, want 900 ms to 1.1 s", least, most)
 	}
 	l.cut = true
-	if _, ok := l.pass(n*time.Second, 100, chance); ok {
+	if _, ok := l.pass(n*time.Second, 100, rng); ok {
 		t.Error("a packet passed a line that is cut")
 	}
 }
 
-// packetOf makes an IPv4 packet of n bytes.
+// packetOf returns an IPv4 packet of n bytes.
 func packetOf(r *Router, from, to int, n int) *packet {
 	p := r.get()
 	p.data[0], p.size = 4<<4|5, n
@@ -73,7 +73,7 @@ func packetOf(r *Router, from, to int, n int) *packet {
 	return p
 }
 
-// Packets of two sites share the line of a third.
+// Packets from two sites share the downlink of a third.
 func TestRouterSharesLine(t *testing.T) {
 	r := New(3, 1)
 	r.down[2].Line = Line{Rate: 8e6, Queue: 1 << 20}
@@ -108,21 +108,21 @@ func TestRouterSharesLine(t *testing.T) {
 func TestRouterDrops(t *testing.T) {
 	r := New(2, 1)
 	for what, p := range map[string]*packet{
-		"of another site":    packetOf(r, 1, 0, 100),
-		"for its own site":   packetOf(r, 0, 0, 100),
-		"for no site":        packetOf(r, 0, 2, 100),
-		"with half a header": packetOf(r, 0, 1, 10),
-		"with no header":     packetOf(r, 0, 1, 0),
+		"with a forged source": packetOf(r, 1, 0, 100),
+		"for its own site":     packetOf(r, 0, 0, 100),
+		"for an unknown site":  packetOf(r, 0, 2, 100),
+		"with half a header":   packetOf(r, 0, 1, 10),
+		"with no header":       packetOf(r, 0, 1, 0),
 	} {
 		r.send(0, 0, p)
 		if p, next := r.due(time.Hour); p != nil || next >= 0 {
-			t.Errorf("a packet %s was passed on", what)
+			t.Errorf("a packet %s was forwarded", what)
 		}
 	}
 	if r.dropped != 5 {
 		t.Errorf("%d packets were counted as dropped, want 5", r.dropped)
 	}
 	if r.send(0, 0, packetOf(r, 0, 1, 100)); r.path[0][1].traffic() != (Traffic{Packets: 1, Bytes: 100}) {
-		t.Errorf("traffic is %+v", r.path[0][1].traffic())
+		t.Errorf("traffic is %+v, want one packet of 100 bytes", r.path[0][1].traffic())
 	}
 }

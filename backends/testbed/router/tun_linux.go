@@ -11,13 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// batch is how many packets are taken from one site before the others have
-// their turn.
+// batch is the maximum number of packets that are read from one site before the next site is served.
 const batch = 64
 
-// openTUN makes the card in a network namespace. What the namespace sends
-// there is read from the descriptor, what is written arrives. The card goes
-// when the descriptor is closed.
+// openTUN creates the TUN device in a network namespace and returns its descriptor. Reads return the
+// packets that the namespace sends, and writes deliver packets to it. Closing the descriptor removes the
+// device.
 func openTUN(ns *os.File, inNetwork func(*os.File, func() error) error) (int, error) {
 	fd := -1
 	err := inNetwork(ns, func() (err error) {
@@ -31,23 +30,24 @@ func openTUN(ns *os.File, inNetwork func(*os.File, func() error) error) (int, er
 		req.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
 		if err := unix.IoctlIfreq(fd, unix.TUNSETIFF, req); err != nil {
 			unix.Close(fd)
-			return fmt.Errorf("make a TUN device: %w", err)
+			return fmt.Errorf("create a TUN device: %w", err)
 		}
 		return nil
 	})
 	return fd, err
 }
 
-// Cards are the descriptors of all sites' cards, and the one that ends the loop.
+// Cards holds the TUN devices of all sites, and the loop that forwards packets between them.
 type Cards struct {
 	fds    []int
 	stop   *os.File
 	done   chan struct{}
-	thread int    // of the loop
-	Close  func() // ends the loop, if it was started, and removes the cards
+	thread int    // ID of the loop's thread
+	Close  func() // stops the loop, if it was started, and removes the devices
 }
 
-// OpenCards makes the cards in the network namespaces of all sites. InNetwork runs a function in one.
+// OpenCards creates a TUN device in each of the network namespaces in borders. The function inNetwork must
+// run its argument in a given namespace.
 func OpenCards(borders []*os.File, inNetwork func(*os.File, func() error) error) (*Cards, error) {
 	t := &Cards{done: make(chan struct{})}
 	t.Close = sync.OnceFunc(t.end)
@@ -81,7 +81,7 @@ func (t *Cards) Start(r *Router) error {
 	return nil
 }
 
-// RealTime has the loop run before all other work of this machine, after Start.
+// RealTime gives the loop's thread real-time priority (SCHED_FIFO). Call it after Start.
 func (t *Cards) RealTime() error {
 	return unix.SchedSetAttr(t.thread, &unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: 1, Flags: unix.SCHED_FLAG_RESET_ON_FORK}, 0)
 }
@@ -96,11 +96,11 @@ func (t *Cards) end() {
 	}
 }
 
-// run moves packets between the descriptors until stop is closed at its other
-// end. It has a thread of its own that sleeps to the point: one goroutine woken
-// by another comes up to a millisecond late.
+// run forwards packets between the descriptors until the other end of the pipe stop is closed. It uses a
+// dedicated thread that sleeps in ppoll, because a goroutine that another one wakes can be up to a
+// millisecond late.
 func (r *Router) run(fds []int, stop int) {
-	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0) // it only makes the delays more exact
+	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0) // optional: it only makes the delays more exact
 	started := time.Now()
 	polls := make([]unix.PollFd, 0, len(fds)+1)
 	for _, fd := range append([]int{stop}, fds...) {
@@ -114,7 +114,7 @@ func (r *Router) run(fds []int, stop int) {
 			if p == nil {
 				break
 			}
-			// A site whose card is down, or too busy, loses it.
+			// The packet is lost if the site's device is down or busy.
 			_, _ = unix.Write(fds[p.to], p.data[:p.size])
 			r.put(p)
 		}
@@ -137,7 +137,7 @@ func (r *Router) run(fds []int, stop int) {
 	}
 }
 
-// take reads what one site sends.
+// take reads up to batch packets from one site.
 func (r *Router) take(started time.Time, site, fd int) {
 	for range batch {
 		p := r.get()

@@ -7,16 +7,16 @@ import (
 	"os"
 )
 
-// Cards exist on Linux only.
+// Cards is implemented only on Linux.
 type Cards struct{ Close func() }
 
-// OpenCards fails.
+// OpenCards returns [errors.ErrUnsupported].
 func OpenCards([]*os.File, func(*os.File, func() error) error) (*Cards, error) {
 	return nil, errors.ErrUnsupported
 }
 
-// Start fails.
+// Start returns [errors.ErrUnsupported].
 func (*Cards) Start(*Router) error { return errors.ErrUnsupported }
 
-// RealTime fails.
+// RealTime returns [errors.ErrUnsupported].
 func (*Cards) RealTime() error { return errors.ErrUnsupported }

@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// testLearns checks what a job finds in its environment.
-func testLearns(s *site) {
+// testEnvironment checks the GAT_ variables in a job's environment.
+func testEnvironment(s *site) {
 	spec, out := s.script(`env | grep ^GAT_; echo end`)
 	spec.Resources = gat.Resources{Cores: 2, Walltime: 2 * time.Minute}
 	ids := s.submit(spec)
@@ -23,14 +23,14 @@ func testLearns(s *site) {
 		got[key] = value
 	}
 	if got["GAT_JOB"] != string(ids[0]) || got["GAT_CORES"] != "2" && !s.Blocks {
-		s.Errorf("job %s with 2 cores learns %v", ids[0], got)
+		s.Errorf("job %s with 2 cores has the environment %v", ids[0], got)
 	}
 	if left, err := strconv.Atoi(got["GAT_LEFT"]); (err != nil || left < 30 || left > 120) && !s.Blocks {
-		s.Errorf("a job of two minutes has %q s left at its start", got["GAT_LEFT"])
+		s.Errorf("a job of two minutes starts with GAT_LEFT=%q, want 30 to 120", got["GAT_LEFT"])
 	}
 	s.done(ids)
 
-	// In an array, every task knows which it is.
+	// Each task of an array job has its own ID.
 	spec, out = s.script(`echo $GAT_JOB`)
 	spec.Count = 3
 	ids = s.submit(spec)
@@ -43,11 +43,11 @@ func testLearns(s *site) {
 	}
 	slices.Sort(want)
 	if !slices.Equal(lines, want) {
-		s.Errorf("tasks learn that they are %q, want %q", lines, want)
+		s.Errorf("the tasks have GAT_JOB=%q, want %q", lines, want)
 	}
 }
 
-// testFiles checks that files travel with a job and go with it.
+// testFiles checks that a job's files are sent with the job and removed after it.
 func testFiles(s *site) {
 	spec, out := s.script("")
 	spec.Files = []gat.JobFile{
@@ -58,7 +58,7 @@ func testFiles(s *site) {
 	ids := s.submit(spec)
 	got := s.read(out, "end")
 	if !strings.HasPrefix(got, "carried\ndrwx------\n") || strings.Contains(got, "\n"+s.Cluster.Head.Name+"\n") {
-		s.Errorf("with its files a job says %q", got)
+		s.Errorf("a job with files printed %q, want its data, a private directory and a compute node's name", got)
 	}
 	s.done(ids)
 	spec.Argv = []string{"./program", "slow"}
@@ -67,7 +67,7 @@ func testFiles(s *site) {
 	s.cancel(ids)
 }
 
-// testNodes checks that a job of several nodes runs its command once on each.
+// testNodes checks that a multi-node job runs its command once on each node.
 func testNodes(s *site) {
 	n := min(3, len(s.Cluster.Nodes))
 	spec, _ := s.script("")
@@ -76,7 +76,7 @@ func testNodes(s *site) {
 	text := `echo "$(hostname) $GAT_NODE $GAT_JOB" >` + dir + `/$(hostname); exec sleep 1009`
 	spec.Argv = []string{"/bin/sh", "-c", text}
 	if !s.NoFiles && !s.FilesAlone {
-		large := make([]byte, 1<<20) // as large as a program, which does not fit into pipes
+		large := make([]byte, 1<<20) // the size of a real program, which exceeds a pipe's buffer
 		rand.Read(large)
 		spec.Files = []gat.JobFile{
 			{Name: "program", Mode: 0o700, Data: []byte("#!/bin/sh\n[ $(wc -c <large) -eq 1048576 ] && " + text + "\n")},
@@ -88,10 +88,10 @@ func testNodes(s *site) {
 	spec.Resources = gat.Resources{Shape: gat.Multi, Nodes: n}
 	ids := s.submit(spec)
 	var got []string
-	for deadline := time.Now().Add(patience); len(got) < n; {
+	for deadline := time.Now().Add(waitTimeout); len(got) < n; {
 		got = strings.Split(s.sh("cat "+dir+"/* 2>/dev/null || true"), "\n")
 		if time.Now().After(deadline) {
-			s.Fatalf("a job of %d nodes says %q", n, got)
+			s.Fatalf("a job with %d nodes printed only %q", n, got)
 		}
 		s.wait(100 * time.Millisecond)
 	}
@@ -99,14 +99,14 @@ func testNodes(s *site) {
 	for _, line := range got {
 		f := strings.Fields(line)
 		if len(f) != 3 || f[2] != string(ids[0]) {
-			s.Fatalf("a node of job %s says %q", ids[0], line)
+			s.Fatalf("a node of job %s printed %q, want its name, its index and the job's ID", ids[0], line)
 		}
 		numbers = append(numbers, f[1])
 	}
 	slices.Sort(numbers)
 	for i := range n {
 		if numbers[i] != strconv.Itoa(i) {
-			s.Errorf("the nodes' numbers are %q", numbers)
+			s.Errorf("the nodes have the indexes %q, want consecutive ones from 0", numbers)
 			break
 		}
 	}
@@ -114,7 +114,7 @@ func testNodes(s *site) {
 	s.sh("rm -r " + dir)
 }
 
-// testInside checks the way to a job's nodes that is the system's own.
+// testInside checks that a command can be run inside a job, using the scheduler's own mechanism.
 func testInside(s *site) {
 	testEachNode(s)
 	spec, out := s.script(`hostname; exec sleep 1009`)
@@ -127,39 +127,39 @@ func testInside(s *site) {
 		s.Fatal(err)
 	}
 	defer p.Close()
-	talk := func(say, hear string) {
+	exchange := func(input, want string) {
 		s.Helper()
-		if say != "" {
-			if _, err := io.WriteString(p.Stdin(), say); err != nil {
+		if input != "" {
+			if _, err := io.WriteString(p.Stdin(), input); err != nil {
 				s.Fatal(err)
 			}
 		}
-		got := make([]byte, len(hear))
-		if _, err := io.ReadFull(p.Stdout(), got); err != nil || string(got) != hear {
-			s.Fatalf("to %q the command answers %q (%v), want %q", say, got, err, hear)
+		got := make([]byte, len(want))
+		if _, err := io.ReadFull(p.Stdout(), got); err != nil || string(got) != want {
+			s.Fatalf("after the input %q, the command printed %q (%v), want %q", input, got, err, want)
 		}
 	}
-	talk("", node+"\n")
-	talk("hello\n", "<hello> an 'odd' $word\n")
-	talk("byte by byte", "byte by byte") // without an end of line
+	exchange("", node+"\n")
+	exchange("hello\n", "<hello> an 'odd' $word\n")
+	exchange("byte by byte", "byte by byte") // without a newline
 	p.Stdin().Close()
 	if code, err := p.Wait(); err != nil || code != 0 {
-		s.Errorf("the command ends with %d, %v", code, err)
+		s.Errorf("the command exited with %d, %v", code, err)
 	}
 	s.runs(ids)
 	s.cancel(ids)
 	if _, err := s.login.(gat.Insider).Inside(s.ctx, ids[0], 0, gat.Command{Argv: []string{"/bin/true"}}); err == nil {
-		ctx, cancel := context.WithTimeout(s.ctx, patience)
+		ctx, cancel := context.WithTimeout(s.ctx, waitTimeout)
 		defer cancel()
 		p, _ := s.login.(gat.Insider).Inside(ctx, ids[0], 0, gat.Command{Argv: []string{"/bin/true"}})
 		if code, err := p.Wait(); code == 0 && err == nil {
-			s.Error("a command runs inside a job that has ended")
+			s.Error("a command ran inside a job that has ended")
 		}
 		p.Close()
 	}
 }
 
-// testEachNode enters a job on each of its nodes.
+// testEachNode runs a command inside a job on each of the job's nodes.
 func testEachNode(s *site) {
 	if s.NoMulti {
 		return
@@ -182,16 +182,16 @@ func testEachNode(s *site) {
 		p.Close()
 		name := strings.TrimSpace(string(out))
 		if node < n && (code != 0 || err != nil || name == s.Cluster.Head.Name || seen[name]) {
-			s.Errorf("on node %d of the job hostname says %q, status %d, %v; before were %v", node, name, code, err, seen)
+			s.Errorf("on node %d of the job, hostname printed %q with status %d, %v; earlier nodes: %v", node, name, code, err, seen)
 		} else if node == n && code == 0 {
-			s.Errorf("a job of %d nodes has another: %q", n, name)
+			s.Errorf("a job with %d nodes has an additional node %q", n, name)
 		}
 		seen[name] = true
 	}
 	s.cancel(ids)
 }
 
-// testWarning checks that the command gets the system's warning.
+// testWarning checks that the job's command receives the scheduler's warning signal.
 func testWarning(s *site) {
 	spec, out := s.script(`trap 'echo warned; exit 0' USR1 USR2 TERM XCPU; echo up; while :; do sleep 0.1; done`)
 	spec.Resources = *s.Warned
@@ -204,7 +204,7 @@ func testWarning(s *site) {
 	s.ends(ids)
 }
 
-// testNames checks names that systems are particular about.
+// testNames checks job names that some schedulers do not accept unchanged.
 func testNames(s *site) {
 	for _, name := range []string{"1st", "a-b_c.d", "a" + strings.Repeat("b", 60)} {
 		spec, out := s.script("echo end")
@@ -215,11 +215,11 @@ func testNames(s *site) {
 	}
 }
 
-// testMany counts the remote commands that many jobs take.
+// testMany checks that submitting or cancelling many jobs needs few remote commands.
 func testMany(s *site) {
 	const n = 200
 	commands := func() int {
-		// No session at all makes grep fail.
+		// grep exits with status 1 if there has been no session.
 		out, err := s.Cluster.Head.Exec(s.ctx, "sh", "-c", "grep -c '^Starting session' /var/log/sshd.log || [ $? -eq 1 ]")
 		if err != nil {
 			s.Fatal(err)
@@ -235,7 +235,7 @@ func testMany(s *site) {
 	spec.Count = n
 	ids := s.submit(spec)
 	if used := commands() - before; used > 3 {
-		s.Errorf("%d jobs take %d remote commands", n, used)
+		s.Errorf("submitting %d jobs took %d remote commands, want at most 3", n, used)
 	}
 	s.until("some jobs run", ids[:1], func(st gat.JobStatus) bool { return st.State == gat.Running })
 	before = commands()
@@ -243,16 +243,16 @@ func testMany(s *site) {
 		s.Fatal(err)
 	}
 	if used := commands() - before; used > 3 {
-		s.Errorf("to cancel %d jobs takes %d remote commands", n, used)
+		s.Errorf("cancelling %d jobs took %d remote commands, want at most 3", n, used)
 	}
 	s.ends(ids)
 }
 
-// testDescription checks what is told of the cluster.
+// testDescription checks the backend's description of the cluster.
 func testDescription(s *site) {
 	d, ok := s.login.(gat.Describer)
 	if !ok {
-		s.Skip("the dialect describes nothing")
+		s.Skip("the login does not implement gat.Describer")
 	}
 	info, err := d.Describe(s.ctx)
 	if err != nil {
@@ -266,7 +266,7 @@ func testDescription(s *site) {
 		if q := r.Ask.Queue; q != "" && r.Ask.Walltime > 0 && !slices.ContainsFunc(info.Queues, func(known gat.QueueState) bool {
 			return known.Name == q && known.MaxWalltime > 0 && known.MaxWalltime < r.Ask.Walltime
 		}) {
-			s.Errorf("no limit of %s is told, over which a job that asks for %s is", q, name)
+			s.Errorf("Describe reports no time limit for the queue %s that explains why the job %q is rejected", q, name)
 		}
 	}
 }

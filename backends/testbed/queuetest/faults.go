@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// testRefused checks that what cannot run is refused in words that name it,
-// whether the system refuses it or would let it wait for ever.
+// testRefused checks that Submit rejects a job that cannot run, with an error that names the cause. This
+// applies whether the scheduler would reject the job or leave it pending forever.
 func testRefused(s *site) {
 	for name, r := range s.Refused {
 		spec := s.sleeper()
@@ -24,7 +24,7 @@ func testRefused(s *site) {
 	}
 }
 
-// testWaiting checks that a job that will not start is Held, with the reason.
+// testWaiting checks that a job that will never start is reported as Held, with the reason.
 func testWaiting(s *site) {
 	for name, r := range s.Waiting {
 		spec := s.sleeper()
@@ -32,29 +32,30 @@ func testWaiting(s *site) {
 		ids := s.submit(spec)
 		all := s.until(name+" is held", ids, func(st gat.JobStatus) bool { return st.State == gat.Held })
 		if !strings.Contains(all[0].Reason, r.Says) {
-			s.Errorf("%s: held because of %q, want %q", name, all[0].Reason, r.Says)
+			s.Errorf("%s: held with the reason %q, want one that contains %q", name, all[0].Reason, r.Says)
 		}
 		s.cancel(ids)
 	}
 }
 
-// testFull checks that to wait for others is to be Queued.
+// testFull checks that a job that waits for other users' jobs is reported as Queued.
 func testFull(s *site) {
-	free := s.Cluster.Fill(s.T, 2*patience)
-	// Who wants to see only what runs, and logs in from a job, is no other user.
+	free := s.Cluster.Fill(s.T, 2*waitTimeout)
+	// The user's default filters for the status commands, and variables inherited from another job, must
+	// have no effect.
 	s.sh(`cp -p .bashrc .kept; echo "-s r" >.sge_qstat
 echo 'export SQUEUE_STATES=RUNNING SINFO_PARTITION=none SLURM_ARRAY_JOB_ID=1 SLURM_ARRAY_TASK_ID=7 SLURM_MEM_PER_CPU=1 SBATCH_ARRAY_INX=1-9' >.bashrc`)
 	s.login.Close()
 	s.login = s.open()
 	ids := s.submit(s.sleeper())
 	for range 5 {
-		s.until("the job waits", ids, func(st gat.JobStatus) bool {
+		s.until("the job is queued", ids, func(st gat.JobStatus) bool {
 			if st.State != gat.Queued {
 				s.Fatalf("while the cluster is full the job is %v: %s", st.State, st.Reason)
 			}
 			return true
 		})
-		s.wait(every)
+		s.wait(pollInterval)
 	}
 	free()
 	s.runs(ids)
@@ -62,7 +63,7 @@ echo 'export SQUEUE_STATES=RUNNING SINFO_PARTITION=none SLURM_ARRAY_JOB_ID=1 SLU
 	s.sh("mv .kept .bashrc; rm .sge_qstat")
 }
 
-// testBanners checks that identifiers are found among what a wrapper prints.
+// testBanners checks that job IDs are found among other output from a wrapper script.
 func testBanners(s *site) {
 	undo := s.Cluster.Wrap(s.T, s.Cluster.Head, s.Submit, `echo "*** 24 nodes are down for maintenance until 12:00 ***"
 echo "your balance: 4711 hours" >&2
@@ -76,17 +77,17 @@ exit $status`)
 	s.cancel(ids)
 }
 
-// testGarbage checks that no bad answer of the status command ends a job.
+// testGarbage checks that invalid output from the status command never makes a job appear to have ended.
 func testGarbage(s *site) {
 	ids := s.submit(s.sleeper())
 	s.runs(ids)
 	for name, script := range map[string]string{
-		"fails":       `echo "` + s.Status + `: error: something broke" >&2; exit 1`,
-		"says naught": `exit 0`,
-		"is cut off":  `"$real" "$@" | head -c 30; kill -9 $$`,
-		"is no text":  `head -c 4096 /dev/urandom`,
-		"is a page":   `echo "<html><body>503 Service Unavailable</body></html>"`,
-		"banners":     `echo "*** welcome ***"; "$real" "$@"; echo "*** bye ***"`,
+		"fails":               `echo "` + s.Status + `: error: something broke" >&2; exit 1`,
+		"prints nothing":      `exit 0`,
+		"is cut off":          `"$real" "$@" | head -c 30; kill -9 $$`,
+		"prints binary data":  `head -c 4096 /dev/urandom`,
+		"prints an HTML page": `echo "<html><body>503 Service Unavailable</body></html>"`,
+		"prints banners":      `echo "*** welcome ***"; "$real" "$@"; echo "*** bye ***"`,
 	} {
 		undo := s.Cluster.Wrap(s.T, s.Cluster.Head, s.Status, script)
 		for range 3 {
@@ -95,9 +96,9 @@ func testGarbage(s *site) {
 			case err != nil && gat.ClassOf(err) != gat.Transient:
 				s.Errorf("a status command that %s: %v", name, err)
 			case err == nil && all[0].State.Final():
-				s.Errorf("a status command that %s makes a running job %v: %s", name, all[0].State, all[0].Reason)
+				s.Errorf("with a status command that %s, a running job is reported as %v: %s", name, all[0].State, all[0].Reason)
 			}
-			s.wait(every)
+			s.wait(pollInterval)
 		}
 		undo()
 	}
@@ -105,22 +106,23 @@ func testGarbage(s *site) {
 	s.cancel(ids)
 }
 
-// testCancelRefused checks that a refusal to cancel is not taken for an end.
+// testCancelRefused checks that a job is still reported as running after the scheduler refuses to cancel
+// it.
 func testCancelRefused(s *site) {
 	ids := s.submit(s.sleeper())
 	s.runs(ids)
 	undo := s.Cluster.Wrap(s.T, s.Cluster.Head, s.Cancel, `echo "`+s.Cancel+`: you are not authorized to do that: Permission denied" >&2; exit 1`)
 	err := s.login.Cancel(s.ctx, ids...)
 	if err == nil || !strings.Contains(err.Error(), "denied") {
-		s.Errorf("a refused cancel: %v", err)
+		s.Errorf("Cancel returned %v, want the scheduler's refusal", err)
 	}
 	undo()
 	s.runs(ids)
 	s.cancel(ids)
 }
 
-// testAccounts checks users with login shells and start files of many kinds.
-func testAccounts(s *site) {
+// testStartupFiles checks that jobs work with unusual shell startup files.
+func testStartupFiles(s *site) {
 	for name, files := range map[string]string{
 		"set -e":    `printf 'set -e\nset -u\nfalse_friend() { false; }\nCDPATH=/tmp\nexport GREP_OPTIONS=--color=always\n' >.bashrc; cp .bashrc .profile`,
 		"noise":     `printf 'echo "Last login: never"\necho quota >&2\n' >.bashrc; cp .bashrc .profile`,
@@ -137,7 +139,7 @@ func testAccounts(s *site) {
 			spec.Argv = []string{"./program"}
 		}
 		if name == "umask 777" {
-			spec.Stderr, out = "", "" // who sets that can read nothing of its own
+			spec.Stderr, out = "", "" // with this umask, the user cannot read the output file
 		}
 		ids := s.submit(spec)
 		if out != "" {
@@ -146,12 +148,12 @@ func testAccounts(s *site) {
 		s.done(ids)
 		s.sh("mv .kept .bashrc; rm -f .profile")
 		if s.Failed() {
-			s.Fatalf("with %s", name)
+			s.Fatalf("failed with the startup files %q", name)
 		}
 	}
 }
 
-// testQuota checks that nothing is written to a home that is full.
+// testQuota checks that a job runs even if the home directory is full.
 func testQuota(s *site) {
 	for _, h := range s.Cluster.Hosts() {
 		s.Cluster.QuotaFull(s.T, h)
@@ -166,7 +168,8 @@ func testQuota(s *site) {
 	s.cancel(ids)
 }
 
-// testController checks that a controller that is gone is waited for.
+// testController checks that errors are Transient while the controller is stopped, and that a job survives
+// the outage.
 func testController(s *site) {
 	ids := s.submit(s.sleeper())
 	s.runs(ids)
@@ -182,7 +185,7 @@ func testController(s *site) {
 	if err := s.login.Cancel(s.ctx, ids...); err != nil {
 		s.refused(err, gat.Transient, "", "cancel without a controller")
 	} else {
-		s.Error("cancel succeeds without a controller")
+		s.Error("Cancel succeeded without a controller")
 	}
 	if err := s.Cluster.StartController(s.ctx); err != nil {
 		s.Fatal(err)
@@ -191,7 +194,7 @@ func testController(s *site) {
 	s.cancel(ids)
 }
 
-// testReboot checks that jobs are found again after the head has rebooted.
+// testReboot checks that a job is found again after the head node has rebooted.
 func testReboot(s *site) {
 	ids := s.submit(s.sleeper())
 	s.runs(ids)
@@ -204,14 +207,14 @@ func testReboot(s *site) {
 	s.cancel(ids)
 }
 
-// testDeadNode checks what is said of a job whose node has died.
+// testDeadNode checks the reported state of a job whose node has crashed.
 func testDeadNode(s *site) {
 	spec, out := s.script("hostname; exec sleep 1009")
 	ids := s.submit(spec)
 	name := s.read(out, s.Cluster.Head.Name)
 	i := slices.IndexFunc(s.Cluster.Nodes, func(h *testbed.Host) bool { return h.Name == name })
 	if i < 0 {
-		s.Fatalf("the job says that it runs on %q", name)
+		s.Fatalf("the job runs on %q, which is not a compute node", name)
 	}
 	node := s.Cluster.Nodes[i]
 	s.runs(ids)
@@ -220,7 +223,7 @@ func testDeadNode(s *site) {
 	}
 	killed := time.Now()
 	if len(s.Dead) > 0 {
-		all := s.until("the job is known to be lost", ids, func(st gat.JobStatus) bool { return slices.Contains(s.Dead, st.State) })
+		all := s.until("the job is reported as lost", ids, func(st gat.JobStatus) bool { return slices.Contains(s.Dead, st.State) })
 		s.Logf("after %v the job is %v: %s", time.Since(killed), all[0].State, all[0].Reason)
 	}
 	if err := s.Cluster.Start(s.ctx, node); err != nil {
