@@ -237,12 +237,12 @@ func (w *wide) startSites(from int) (sites []*site, agents []*pilotProcess) {
 func TestWANSimultaneousOpen(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
-		far    testbed.Way
+		far    testbed.Outbound
 		direct bool
 	}{{testbed.Masquerade, true}, {testbed.RandomPorts, false}} {
 		t.Run(test.far.String(), func(t *testing.T) {
-			w := newWide(t, nil, testbed.Place{Name: "east", Inner: 1, Way: testbed.Masquerade, HeadOutside: true},
-				testbed.Place{Name: "west", Inner: 1, Way: test.far, HeadOutside: true})
+			w := newWide(t, nil, testbed.Place{Name: "east", Inner: 1, Outbound: testbed.Masquerade, HeadOutside: true},
+				testbed.Place{Name: "west", Inner: 1, Outbound: test.far, HeadOutside: true})
 			east, west := w.net.Sites[0], w.net.Sites[1]
 			w.net.SetRTT(w.net.Home, east, 30*time.Millisecond)
 			w.net.SetRTT(w.net.Home, west, 30*time.Millisecond)

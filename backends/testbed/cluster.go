@@ -267,7 +267,7 @@ func (g *Grid) connect(ctx context.Context) error {
 		return err
 	}
 	for _, c := range g.Clusters {
-		if !c.Spec.Walled {
+		if !c.Spec.Firewalled {
 			continue
 		}
 		if err := runIn(ctx, c.Head.net, firewallRules(), "nft", "-f", "-"); err != nil {

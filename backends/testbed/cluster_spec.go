@@ -51,9 +51,9 @@ type Spec struct {
 	// Shared is the path of a directory that all hosts share and all users can write to. The value "/home"
 	// shares the home directories. If Shared is empty, the hosts share nothing.
 	Shared string
-	// Walled adds a firewall that drops connections from compute nodes to the head node, except those to
+	// Firewalled adds a firewall that drops connections from compute nodes to the head node, except those to
 	// the scheduler's ports. It works only with Slurm.
-	Walled bool
+	Firewalled bool
 	// Prun installs on the head node an imitation of the DAS clusters' prun command, which uses Slurm.
 	Prun bool
 }
@@ -68,7 +68,7 @@ func (s Spec) check() error {
 		return fmt.Errorf("the shared directory %q is not a clean absolute path", s.Shared)
 	case s.System != Slurm && s.System != SGE && s.System != PBS:
 		return fmt.Errorf("unknown scheduler %q", s.System)
-	case s.Walled && s.System != Slurm && s.System != SGE:
+	case s.Firewalled && s.System != Slurm && s.System != SGE:
 		return fmt.Errorf("a firewall is not supported for %s, because its nodes use arbitrary ports", s.System)
 	}
 	return nil

@@ -202,7 +202,7 @@ func TestChild(t *testing.T) {
 	var f *testbed.Net
 	switch os.Getenv(childEnv) {
 	case "wan":
-		f = testbed.WideArea(t, testbed.Place{Name: "east", Inner: 1, Way: testbed.Masquerade}, testbed.Place{Name: "west"}).Net
+		f = testbed.WideArea(t, testbed.Place{Name: "east", Inner: 1, Outbound: testbed.Masquerade}, testbed.Place{Name: "west"}).Net
 	case "clusters":
 		g := testbed.Clusters(t, testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 1, Shared: "/home"})
 		must(t, g.Clusters[0].Head, `sbatch -o /dev/null --wrap "trap '' TERM HUP; sleep 1005"`)

@@ -9,12 +9,12 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/router"
 )
 
-// Way specifies how the inner hosts of a site reach other sites.
-type Way int
+// Outbound specifies how the inner hosts of a site reach other sites.
+type Outbound int
 
 const (
-	// NoWay lets inner hosts reach only their head node and each other.
-	NoWay Way = iota
+	// NoOutbound lets inner hosts reach only their head node and each other.
+	NoOutbound Outbound = iota
 	// Masquerade is a NAT that preserves a connection's source port if that port is free. Unless ports
 	// collide, all connections of an inner socket then have the same external port (endpoint-independent
 	// mapping, RFC 4787). Only the address and port that the socket has contacted can reply (address and
@@ -27,9 +27,9 @@ const (
 	Routed
 )
 
-func (w Way) String() string {
+func (w Outbound) String() string {
 	switch w {
-	case NoWay:
+	case NoOutbound:
 		return "no outbound route"
 	case Masquerade:
 		return "masquerade"
@@ -38,7 +38,7 @@ func (w Way) String() string {
 	case Routed:
 		return "routed"
 	}
-	return fmt.Sprintf("way %d", int(w))
+	return fmt.Sprintf("outbound %d", int(w))
 }
 
 // Inbound specifies which incoming connections a site's firewall allows to hosts with public addresses.
@@ -93,9 +93,9 @@ func (p Place) rules() string {
 	case Nothing:
 	}
 	line("}\n}")
-	if p.Way == Masquerade || p.Way == RandomPorts {
+	if p.Outbound == Masquerade || p.Outbound == RandomPorts {
 		how := ""
-		if p.Way == RandomPorts {
+		if p.Outbound == RandomPorts {
 			how = " fully-random"
 		}
 		line("table ip nat {")

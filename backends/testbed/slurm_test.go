@@ -126,7 +126,7 @@ func TestSlurmFaults(t *testing.T) {
 }
 
 func TestWalledAndShared(t *testing.T) {
-	c := testbed.SharedCluster(t, testbed.Spec{Name: "iris", System: testbed.Slurm, Nodes: 2, Walled: true, Shared: "/shared"})
+	c := testbed.SharedCluster(t, testbed.Spec{Name: "iris", System: testbed.Slurm, Nodes: 2, Firewalled: true, Shared: "/shared"})
 	if out, err := as(t, c.Nodes[0], "timeout 1 bash -c 'exec 3<>/dev/tcp/"+c.Head.InnerAddr+"/22'"); err == nil {
 		t.Errorf("a node connected to its head node through the firewall: %s", out)
 	}

@@ -24,8 +24,8 @@ type Place struct {
 	Name string
 	// Inner is the number of hosts behind the head node, at most 64.
 	Inner int
-	// Way is how the inner hosts reach other sites.
-	Way Way
+	// Outbound is how the inner hosts reach other sites.
+	Outbound Outbound
 	// HeadOutside puts the head node outside the inner hosts' network. They reach it at its public
 	// address, as they reach other sites, and it cannot reach them.
 	HeadOutside bool
@@ -71,7 +71,7 @@ type WAN struct {
 	clientPort port
 	clusters   *Grid // holds the sites' clusters; it has no hosts of its own
 	router     *router.Router
-	cards      *router.Cards
+	devices    *router.Devices
 }
 
 // Site is one of the sites of a [WAN].
@@ -125,7 +125,7 @@ func (w *WAN) start(ctx context.Context) (_ *WAN, err error) {
 	if err := w.clusters.prepare(); err != nil {
 		return nil, err
 	}
-	if w.cards, err = router.OpenCards(w.routers, inNetwork); err != nil {
+	if w.devices, err = router.OpenDevices(w.routers, inNetwork); err != nil {
 		return nil, err
 	}
 	if err := w.connect(ctx); err != nil {
@@ -137,7 +137,7 @@ func (w *WAN) start(ctx context.Context) (_ *WAN, err error) {
 	for _, s := range w.all() {
 		s.SetLines(s.place.Up, s.place.Down)
 	}
-	if err := w.cards.Start(w.router); err != nil {
+	if err := w.devices.Start(w.router); err != nil {
 		return nil, err
 	}
 	if err := w.boot(ctx, machine); err != nil {
@@ -149,8 +149,8 @@ func (w *WAN) start(ctx context.Context) (_ *WAN, err error) {
 // Close calls [Net.Close] and stops the router.
 func (w *WAN) Close() error {
 	err := w.Net.Close()
-	if w.cards != nil {
-		w.cards.Close()
+	if w.devices != nil {
+		w.devices.Close()
 	}
 	return err
 }
@@ -185,7 +185,7 @@ func (w *WAN) layOut(places []Place) error {
 	if len(places) > maxPlaces {
 		return fmt.Errorf("%d sites requested, and the limit is %d", len(places), maxPlaces)
 	}
-	w.Home = &Site{Name: "home", place: Place{Name: "home", Way: Masquerade, Inbound: Nothing}, Outer: publicAddr(0, outerNumber).String(), wan: w}
+	w.Home = &Site{Name: "home", place: Place{Name: "home", Outbound: Masquerade, Inbound: Nothing}, Outer: publicAddr(0, outerNumber).String(), wan: w}
 	w.clientPort = port{device: "eth0", peer: "client", bridge: "br1", addr: netip.PrefixFrom(privateAddr(clientNumber), 24)}
 	w.clusters = &Grid{Net: w.Net}
 	names := []string{w.Home.Name}
@@ -197,8 +197,8 @@ func (w *WAN) layOut(places []Place) error {
 			return fmt.Errorf("site name %q: want up to %d lower-case letters", p.Name, maxName)
 		case slices.Contains(names, p.Name):
 			return fmt.Errorf("duplicate site name %s", p.Name)
-		case p.HeadOutside && p.Way == NoWay:
-			return fmt.Errorf("site %s: with HeadOutside and NoWay, the inner hosts cannot reach the head node", p.Name)
+		case p.HeadOutside && p.Outbound == NoOutbound:
+			return fmt.Errorf("site %s: with HeadOutside and NoOutbound, the inner hosts cannot reach the head node", p.Name)
 		case p.Inner < 0 || p.Inner > maxInner:
 			return fmt.Errorf("site %s: %d inner hosts, want 0 to %d", p.Name, p.Inner, maxInner)
 		}
@@ -207,7 +207,7 @@ func (w *WAN) layOut(places []Place) error {
 		s.Head = &Host{Name: p.Name, User: "alice", gateway: publicAddr(p.number, borderNumber),
 			Addr: publicAddr(p.number, headNumber).String()}
 		s.Head.ports = []port{p.public(p.Name, "eth0", headNumber)}
-		if p.Way != Routed && !p.HeadOutside {
+		if p.Outbound != Routed && !p.HeadOutside {
 			s.Head.InnerAddr = privateAddr(headNumber).String()
 			s.Head.ports = append(s.Head.ports, private(p.Name, "eth1", headNumber))
 		}
@@ -215,7 +215,7 @@ func (w *WAN) layOut(places []Place) error {
 		for j := range p.Inner {
 			h := &Host{Name: fmt.Sprintf("%s%d", p.Name, j+1), User: "alice", jump: s.Head}
 			number := byte(innerNumber + j)
-			switch p.Way {
+			switch p.Outbound {
 			case Routed:
 				h.ports = []port{p.public(h.Name, "eth0", number)}
 				h.gateway = publicAddr(p.number, borderNumber)
@@ -244,8 +244,8 @@ func (s *Site) addCluster() error {
 	if spec.System == "" {
 		return nil
 	}
-	if spec.Walled || s.Head.InnerAddr == "" {
-		return errors.New("the head node must be in the nodes' private network, and Walled must be false")
+	if spec.Firewalled || s.Head.InnerAddr == "" {
+		return errors.New("the head node must be in the nodes' private network, and Firewalled must be false")
 	}
 	spec.Name, spec.Nodes = s.Name, len(s.Inner)
 	if err := spec.check(); err != nil {
@@ -290,7 +290,7 @@ func (s *Site) connect(ctx context.Context, number int) error {
 		fmt.Fprintf(&wires.lines, "addr add %s dev %s\n", netip.PrefixFrom(a, bits), device)
 	}
 	at(publicAddr(number, borderNumber), 24, "br0")
-	if p.Way == Masquerade || p.Way == RandomPorts {
+	if p.Outbound == Masquerade || p.Outbound == RandomPorts {
 		at(privateAddr(borderNumber), 24, "br1")
 	}
 	at(publicAddr(number, outerNumber), 32, router.Device)
@@ -359,7 +359,7 @@ func (w *WAN) Traffic(from, to *Site) router.Traffic {
 // RealTime gives the router real-time priority. Otherwise lines are idle while the router waits for a
 // processor, which never happens to real lines. Use it only with slow lines, because fast ones would take
 // a whole processor from the hosts.
-func (w *WAN) RealTime() error { return w.cards.RealTime() }
+func (w *WAN) RealTime() error { return w.devices.RealTime() }
 
 // SetLines sets the site's uplink and downlink.
 func (s *Site) SetLines(up, down Line) {

@@ -251,13 +251,15 @@ func TestWANLines(t *testing.T) {
 
 // The border routers allow and translate connections as their Places specify.
 func TestWANBorders(t *testing.T) {
-	place := func(name string, way testbed.Way) testbed.Place { return testbed.Place{Name: name, Inner: 2, Way: way} }
+	place := func(name string, way testbed.Outbound) testbed.Place {
+		return testbed.Place{Name: name, Inner: 2, Outbound: way}
+	}
 	w := testbed.WideArea(t,
 		testbed.Place{Name: "open", Inbound: testbed.Anything},
 		testbed.Place{Name: "other", Inbound: testbed.Anything},
-		place("sealed", testbed.NoWay), place("nat", testbed.Masquerade), place("nattwo", testbed.Masquerade),
+		place("sealed", testbed.NoOutbound), place("nat", testbed.Masquerade), place("nattwo", testbed.Masquerade),
 		place("random", testbed.RandomPorts), place("routed", testbed.Routed),
-		testbed.Place{Name: "strict", Inner: 1, Way: testbed.Masquerade, Inbound: testbed.Nothing, NoUDP: true, HeadOutside: true},
+		testbed.Place{Name: "strict", Inner: 1, Outbound: testbed.Masquerade, Inbound: testbed.Nothing, NoUDP: true, HeadOutside: true},
 	)
 	for _, s := range w.Sites {
 		w.SetRTT(w.Home, s, 10*time.Millisecond)

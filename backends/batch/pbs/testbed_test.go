@@ -24,7 +24,7 @@ func real(t *testing.T) queuetest.Harness {
 		Scheme:  "pbs+ssh",
 		Submit:  "qsub", Status: "qstat", Cancel: "qdel",
 		Foreign: "400000.pine", NoInside: true,
-		FilesAlone: true, // the nodes cannot log in to each other
+		FilesOnFirstNode: true, // the nodes cannot log in to each other
 	}
 }
 
@@ -34,7 +34,9 @@ func TestRealGrow(t *testing.T) { queuetest.Grow(t, real(t)) }
 
 func TestRealQueue(t *testing.T) {
 	h := real(t)
-	ask := func(r gat.Resources, want string) queuetest.Refusal { return queuetest.Refusal{Ask: r, Says: want} }
+	ask := func(r gat.Resources, want string) queuetest.Refusal {
+		return queuetest.Refusal{Request: r, Substring: want}
+	}
 	h.Refused = map[string]queuetest.Refusal{
 		"queue":      ask(gat.Resources{Queue: "nope"}, "queue="),
 		"closed":     ask(gat.Resources{Queue: "closed"}, "queue="),

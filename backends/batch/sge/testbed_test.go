@@ -31,7 +31,9 @@ func TestRealConformance(t *testing.T) { queuetest.Conformance(t, real(t)) }
 
 func TestRealQueue(t *testing.T) {
 	h := real(t)
-	ask := func(r gat.Resources, want string) queuetest.Refusal { return queuetest.Refusal{Ask: r, Says: want} }
+	ask := func(r gat.Resources, want string) queuetest.Refusal {
+		return queuetest.Refusal{Request: r, Substring: want}
+	}
 	h.Refused = map[string]queuetest.Refusal{
 		"queue":      ask(gat.Resources{Queue: "nope.q"}, "queue="),
 		"account":    ask(gat.Resources{Account: "nope"}, "account="),

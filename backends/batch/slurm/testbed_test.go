@@ -33,7 +33,9 @@ func TestRealConformance(t *testing.T) { queuetest.Conformance(t, real(t)) }
 
 func TestRealQueue(t *testing.T) {
 	h := real(t)
-	ask := func(r gat.Resources, want string) queuetest.Refusal { return queuetest.Refusal{Ask: r, Says: want} }
+	ask := func(r gat.Resources, want string) queuetest.Refusal {
+		return queuetest.Refusal{Request: r, Substring: want}
+	}
 	h.Refused = map[string]queuetest.Refusal{
 		"queue":      ask(gat.Resources{Queue: "nope"}, "queue="),
 		"constraint": ask(gat.Resources{Constraint: "nope"}, "constraint="),
@@ -80,13 +82,13 @@ func TestRealPartLimits(t *testing.T) {
 				defer l.Close()
 				jobs := l.(gat.Jobs)
 				for reason, r := range map[string]queuetest.Refusal{
-					"PartitionTimeLimit: ": {Ask: gat.Resources{Queue: "short", Walltime: 10 * time.Minute}, Says: "walltime="},
-					"PartitionConfig: ":    {Ask: gat.Resources{Shape: gat.Multi, Nodes: 9}, Says: "pilots="},
+					"PartitionTimeLimit: ": {Request: gat.Resources{Queue: "short", Walltime: 10 * time.Minute}, Substring: "walltime="},
+					"PartitionConfig: ":    {Request: gat.Resources{Shape: gat.Multi, Nodes: 9}, Substring: "pilots="},
 				} {
-					ids, err := jobs.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/sleep", "1000"}, Resources: r.Ask})
+					ids, err := jobs.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/sleep", "1000"}, Resources: r.Request})
 					if !hidden || enforce == "ALL" {
-						if gat.ClassOf(err) != gat.Invalid || !strings.Contains(fmt.Sprint(err), r.Says) {
-							t.Errorf("job %q, error %v; want none, invalid: %q", ids, err, r.Says)
+						if gat.ClassOf(err) != gat.Invalid || !strings.Contains(fmt.Sprint(err), r.Substring) {
+							t.Errorf("job %q, error %v; want none, invalid: %q", ids, err, r.Substring)
 						}
 						continue
 					}

@@ -42,15 +42,15 @@ type Cloud struct {
 	account string
 
 	mu        sync.Mutex
-	faults    Ways
+	faults    Faults
 	calls     []url.Values
 	answers   map[string]answer // cached responses, by action and client token
 	instances []*Instance
 	booted    int
 }
 
-// Ways describes the faults that a cloud injects. The zero value injects none.
-type Ways struct {
+// Faults describes the faults that a cloud injects. The zero value injects none.
+type Faults struct {
 	// Fail returns the error code for an API call, [Lost], or "" for success. It is never called
 	// concurrently.
 	Fail   func(q url.Values) string
@@ -59,10 +59,10 @@ type Ways struct {
 	Lag    time.Duration // the API reports new instances as nonexistent for this long
 	Ahead  time.Duration // how far the cloud's clock is ahead
 
-	Stranger bool // all credentials belong to another account
+	OtherAccount bool // all credentials belong to another account
 }
 
-// Lost is a result of Ways.Fail that makes the call succeed but drops its response.
+// Lost is a result of Faults.Fail that makes the call succeed but drops its response.
 const Lost = "lost"
 
 // An Instance is an instance that moto has reported.
@@ -79,7 +79,7 @@ type Instance struct {
 }
 
 // Start starts a cloud in a grid and stops it when the test ends.
-func Start(t testing.TB, grid *testbed.Grid, faults Ways) *Cloud {
+func Start(t testing.TB, grid *testbed.Grid, faults Faults) *Cloud {
 	t.Helper()
 	c := &Cloud{t: t, grid: grid, faults: faults, account: fmt.Sprint(1e11 + rand.Int64N(1e11)), answers: make(map[string]answer)}
 	var l net.Listener
@@ -91,7 +91,7 @@ func Start(t testing.TB, grid *testbed.Grid, faults Ways) *Cloud {
 		t.Fatal(err)
 	}
 	c.URL = "http://" + l.Addr().String()
-	c.Ask("DescribeVpcs") // makes moto initialize the account
+	c.CallMoto("DescribeVpcs") // makes moto initialize the account
 	server := &http.Server{Handler: c, ReadHeaderTimeout: time.Minute}
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = server.Serve(l) })
@@ -111,7 +111,7 @@ func Start(t testing.TB, grid *testbed.Grid, faults Ways) *Cloud {
 }
 
 // Set replaces the faults that the cloud injects.
-func (c *Cloud) Set(faults Ways) {
+func (c *Cloud) Set(faults Faults) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.faults = faults
@@ -161,7 +161,7 @@ func (c *Cloud) step() {
 		default:
 			continue
 		}
-		c.Ask("TerminateInstances", "InstanceId.1", in.ID)
+		c.CallMoto("TerminateInstances", "InstanceId.1", in.ID)
 	}
 }
 
@@ -174,7 +174,7 @@ func (c *Cloud) follow(q url.Values) error {
 			Lifecycle string `xml:"instanceLifecycle"`
 		} `xml:"reservationSet>item>instancesSet>item"`
 	}
-	err := xml.Unmarshal([]byte(c.Ask("DescribeInstances")), &listed)
+	err := xml.Unmarshal([]byte(c.CallMoto("DescribeInstances")), &listed)
 	for _, l := range listed.Instances {
 		if i := slices.IndexFunc(c.instances, func(in *Instance) bool { return in.ID == l.ID }); i < 0 {
 			in := &Instance{ID: l.ID, Spot: l.Lifecycle == "spot", made: time.Now()}

@@ -24,9 +24,9 @@ func refuse(code string) answer {
 	return answer{status, "<Response><Errors><Error><Code>" + code + "</Code><Message>refused</Message></Error></Errors></Response>"}
 }
 
-// Ask calls moto directly, bypassing the proxy, and returns the response body. Pairs holds parameter names
+// CallMoto calls moto directly, bypassing the proxy, and returns the response body. Pairs holds parameter names
 // and values.
-func (c *Cloud) Ask(action string, pairs ...string) string {
+func (c *Cloud) CallMoto(action string, pairs ...string) string {
 	q := url.Values{"Action": {action}, "Version": {"2016-11-15"}}
 	for pair := range slices.Chunk(pairs, 2) {
 		q.Set(pair[0], pair[1])
@@ -56,13 +56,13 @@ func (c *Cloud) forward(account string, q url.Values) answer {
 	return answer{reply.StatusCode, string(body)}
 }
 
-// Left returns the kinds of resources that runs have created and not deleted, sorted.
-func (c *Cloud) Left() (left []string) {
+// Leftovers returns the kinds of resources that runs have created and not deleted, sorted.
+func (c *Cloud) Leftovers() (left []string) {
 	for action, sign := range map[string]string{
 		"DescribeInstances": ">running<", "DescribeFleets": "<fleetState>active<", "DescribeLaunchTemplates": "zorilla-",
 		"DescribeSecurityGroups": "zorilla-", "DescribeVolumes": "<volumeId>", "DescribeAddresses": "<publicIp>",
 	} {
-		if strings.Contains(c.Ask(action), sign) {
+		if strings.Contains(c.CallMoto(action), sign) {
 			left = append(left, strings.TrimPrefix(action, "Describe"))
 		}
 	}
@@ -110,7 +110,7 @@ func (c *Cloud) answer(q url.Values) answer {
 	}
 	some := func(is func(*Instance) bool) bool { return slices.ContainsFunc(c.instances, is) }
 	switch {
-	case c.faults.Stranger:
+	case c.faults.OtherAccount:
 		return c.forward("999999999999", q)
 	case action == "GetProducts":
 		return answer{http.StatusOK, fmt.Sprintf(`{"PriceList": [%q]}`, product)}
@@ -147,7 +147,7 @@ func (c *Cloud) hides(in *Instance) bool { return time.Since(in.made) < c.faults
 var addresses = regexp.MustCompile(`<(privateI|i)pAddress>[^<]*</\w+>`)
 
 // rewrite replaces the addresses in a DescribeInstances response with those of the instances' hosts. The
-// response is empty while any instance is hidden by Ways.Lag.
+// response is empty while any instance is hidden by Faults.Lag.
 func (c *Cloud) rewrite(body string) string {
 	body = addresses.ReplaceAllString(body, "")
 	for _, in := range c.instances {

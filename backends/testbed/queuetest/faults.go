@@ -14,9 +14,9 @@ import (
 func testRefused(s *site) {
 	for name, r := range s.Refused {
 		spec := s.sleeper()
-		spec.Resources = r.Ask
+		spec.Resources = r.Request
 		ids, err := s.login.Submit(s.ctx, spec)
-		s.refused(err, gat.Invalid, r.Says, name)
+		s.refused(err, gat.Invalid, r.Substring, name)
 		if len(ids) > 0 {
 			s.Errorf("%s: jobs %q are in the queue", name, ids)
 			_ = s.login.Cancel(s.ctx, ids...)
@@ -28,11 +28,11 @@ func testRefused(s *site) {
 func testWaiting(s *site) {
 	for name, r := range s.Waiting {
 		spec := s.sleeper()
-		spec.Resources = r.Ask
+		spec.Resources = r.Request
 		ids := s.submit(spec)
 		all := s.until(name+" is held", ids, func(st gat.JobStatus) bool { return st.State == gat.Held })
-		if !strings.Contains(all[0].Reason, r.Says) {
-			s.Errorf("%s: held with the reason %q, want one that contains %q", name, all[0].Reason, r.Says)
+		if !strings.Contains(all[0].Reason, r.Substring) {
+			s.Errorf("%s: held with the reason %q, want one that contains %q", name, all[0].Reason, r.Substring)
 		}
 		s.cancel(ids)
 	}

@@ -75,7 +75,7 @@ func testNodes(s *site) {
 	s.sh("mkdir " + dir)
 	text := `echo "$(hostname) $GAT_NODE $GAT_JOB" >` + dir + `/$(hostname); exec sleep 1009`
 	spec.Argv = []string{"/bin/sh", "-c", text}
-	if !s.NoFiles && !s.FilesAlone {
+	if !s.NoFiles && !s.FilesOnFirstNode {
 		large := make([]byte, 1<<20) // the size of a real program, which exceeds a pipe's buffer
 		rand.Read(large)
 		spec.Files = []gat.JobFile{
@@ -263,8 +263,8 @@ func testDescription(s *site) {
 		s.Errorf("the scheduler is %q, version %q", info.Scheduler, info.Version)
 	}
 	for name, r := range s.Refused {
-		if q := r.Ask.Queue; q != "" && r.Ask.Walltime > 0 && !slices.ContainsFunc(info.Queues, func(known gat.QueueState) bool {
-			return known.Name == q && known.MaxWalltime > 0 && known.MaxWalltime < r.Ask.Walltime
+		if q := r.Request.Queue; q != "" && r.Request.Walltime > 0 && !slices.ContainsFunc(info.Queues, func(known gat.QueueState) bool {
+			return known.Name == q && known.MaxWalltime > 0 && known.MaxWalltime < r.Request.Walltime
 		}) {
 			s.Errorf("Describe reports no time limit for the queue %s that explains why the job %q is rejected", q, name)
 		}

@@ -58,8 +58,8 @@ type Harness struct {
 
 	// NoMulti, NoInside and NoFiles mark features that the dialect lacks.
 	NoMulti, NoInside, NoFiles bool
-	// FilesAlone means that a job's files reach only its first node on this cluster.
-	FilesAlone bool
+	// FilesOnFirstNode means that a job's files reach only its first node on this cluster.
+	FilesOnFirstNode bool
 	// Blocks means that the submit command runs as long as the job, needs the home directory, and gives no
 	// information to jobs or users. The tests of those features are skipped.
 	Blocks bool
@@ -67,8 +67,8 @@ type Harness struct {
 
 // Refusal is a request that must not run, and a substring that its error or pending reason must contain.
 type Refusal struct {
-	Ask  gat.Resources
-	Says string
+	Request   gat.Resources
+	Substring string
 }
 
 // Test runs the whole suite on the backend.

@@ -37,8 +37,8 @@ func openTUN(ns *os.File, inNetwork func(*os.File, func() error) error) (int, er
 	return fd, err
 }
 
-// Cards holds the TUN devices of all sites, and the loop that forwards packets between them.
-type Cards struct {
+// Devices holds the TUN devices of all sites, and the loop that forwards packets between them.
+type Devices struct {
 	fds    []int
 	stop   *os.File
 	done   chan struct{}
@@ -46,10 +46,10 @@ type Cards struct {
 	Close  func() // stops the loop, if it was started, and removes the devices
 }
 
-// OpenCards creates a TUN device in each of the network namespaces in borders. The function inNetwork must
+// OpenDevices creates a TUN device in each of the network namespaces in borders. The function inNetwork must
 // run its argument in a given namespace.
-func OpenCards(borders []*os.File, inNetwork func(*os.File, func() error) error) (*Cards, error) {
-	t := &Cards{done: make(chan struct{})}
+func OpenDevices(borders []*os.File, inNetwork func(*os.File, func() error) error) (*Devices, error) {
+	t := &Devices{done: make(chan struct{})}
 	t.Close = sync.OnceFunc(t.end)
 	for _, ns := range borders {
 		fd, err := openTUN(ns, inNetwork)
@@ -63,7 +63,7 @@ func OpenCards(borders []*os.File, inNetwork func(*os.File, func() error) error)
 }
 
 // Start runs r until Close.
-func (t *Cards) Start(r *Router) error {
+func (t *Devices) Start(r *Router) error {
 	end, stop, err := os.Pipe()
 	if err != nil {
 		return err
@@ -82,11 +82,11 @@ func (t *Cards) Start(r *Router) error {
 }
 
 // RealTime gives the loop's thread real-time priority (SCHED_FIFO). Call it after Start.
-func (t *Cards) RealTime() error {
+func (t *Devices) RealTime() error {
 	return unix.SchedSetAttr(t.thread, &unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: 1, Flags: unix.SCHED_FLAG_RESET_ON_FORK}, 0)
 }
 
-func (t *Cards) end() {
+func (t *Devices) end() {
 	if t.stop != nil {
 		t.stop.Close()
 		<-t.done

@@ -7,16 +7,16 @@ import (
 	"os"
 )
 
-// Cards is implemented only on Linux.
-type Cards struct{ Close func() }
+// Devices is implemented only on Linux.
+type Devices struct{ Close func() }
 
-// OpenCards returns [errors.ErrUnsupported].
-func OpenCards([]*os.File, func(*os.File, func() error) error) (*Cards, error) {
+// OpenDevices returns [errors.ErrUnsupported].
+func OpenDevices([]*os.File, func(*os.File, func() error) error) (*Devices, error) {
 	return nil, errors.ErrUnsupported
 }
 
 // Start returns [errors.ErrUnsupported].
-func (*Cards) Start(*Router) error { return errors.ErrUnsupported }
+func (*Devices) Start(*Router) error { return errors.ErrUnsupported }
 
 // RealTime returns [errors.ErrUnsupported].
-func (*Cards) RealTime() error { return errors.ErrUnsupported }
+func (*Devices) RealTime() error { return errors.ErrUnsupported }

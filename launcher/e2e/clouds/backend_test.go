@@ -19,7 +19,7 @@ import (
 )
 
 func TestContract(t *testing.T) {
-	u := newUser(t, ec2test.Ways{NoBoot: true})
+	u := newUser(t, ec2test.Faults{NoBoot: true})
 	program := filepath.Join(u.dir, "backend")
 	argv := u.grid.Command(t.Context(), slices.Concat([]string{"env", "-i"}, u.env, []string{bin + "/zorilla-backend-ec2"})...).Args
 	if err := os.WriteFile(program, []byte("#!/bin/sh\nexec '"+strings.Join(argv, "' '")+"'\n"), 0o700); err != nil {
@@ -44,7 +44,7 @@ func TestContract(t *testing.T) {
 	for _, address := range []string{"203.0.113.7/32", "198.51.100.9/32"} {
 		f.Allow[0] = netip.MustParsePrefix(address)
 		made, err := open().Admit(t.Context(), f)
-		_, rules, _ := strings.Cut(u.cloud.Ask("DescribeSecurityGroups", "GroupId.1", made.ID), "<ipPermissions>")
+		_, rules, _ := strings.Cut(u.cloud.CallMoto("DescribeSecurityGroups", "GroupId.1", made.ID), "<ipPermissions>")
 		rules, _, _ = strings.Cut(rules, "</ipPermissions>")
 		if err != nil || !strings.Contains(rules, address) || strings.Count(rules, "<cidrIp>") != 1 || !strings.Contains(rules, made.ID) {
 			t.Errorf("want SSH from %s only, and the group's members: %s, %v", address, rules, err)
@@ -54,7 +54,7 @@ func TestContract(t *testing.T) {
 
 // The script for real accounts works, as far as the proxy can show that.
 func TestProveExpiry(t *testing.T) {
-	u := newUser(t, ec2test.Ways{NoBoot: true})
+	u := newUser(t, ec2test.Faults{NoBoot: true})
 	python, err := exec.Command("python3", "-c", "import sys; print(sys.executable, end='')").Output()
 	if err != nil {
 		t.Fatal(err)

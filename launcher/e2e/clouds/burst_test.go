@@ -22,7 +22,7 @@ func noise(n int) []byte {
 }
 
 func TestOneRun(t *testing.T) {
-	u := newUser(t, ec2test.Ways{})
+	u := newUser(t, ec2test.Faults{})
 	u.start("sites check").end(0, `c7i.large costs \$0.11\d an hour .* Amazon's list`, "debian-13-amd64")
 	if err := os.WriteFile(filepath.Join(u.dir, "large"), noise(10<<20), 0o600); err != nil {
 		t.Fatal(err)
@@ -31,7 +31,7 @@ func TestOneRun(t *testing.T) {
 	run := u.start("run --max-cost 5 --input large -n 4", "id -un >who; "+gated)
 	run.await(4, "working\n")
 	t.Logf("workers run %v after the command, %v after the last boot", time.Since(began), time.Since(u.running(2)[1].Booted))
-	if left := fmt.Sprint(u.cloud.Left()); left != "[Fleets Instances LaunchTemplates SecurityGroups Volumes]" {
+	if left := fmt.Sprint(u.cloud.Leftovers()); left != "[Fleets Instances LaunchTemplates SecurityGroups Volumes]" {
 		t.Errorf("a run has %s", left)
 	}
 	u.open()
@@ -50,7 +50,7 @@ func TestOneRun(t *testing.T) {
 // boot, and 10 s after the wait.
 func TestFirstWorker(t *testing.T) {
 	const after = 5 * time.Second
-	u := newUser(t, ec2test.Ways{})
+	u := newUser(t, ec2test.Faults{})
 	u.sites(fmt.Sprintf("after = %q", after))
 	for i := range 3 {
 		due := time.Now().Add(after)
@@ -68,7 +68,7 @@ func TestFirstWorker(t *testing.T) {
 
 // A cluster is full, four instances come; its two nodes become free, two instances go.
 func TestBurst(t *testing.T) {
-	u := newUser(t, ec2test.Ways{}, testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 2, Shared: "/shared"})
+	u := newUser(t, ec2test.Faults{}, testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 2, Shared: "/shared"})
 	cluster := u.grid.Clusters[0]
 	free := cluster.Fill(t, time.Hour)
 	u.sites(fmt.Sprintf("after = \"5s\"\n[site.tulip]\nurl = \"slurm+ssh://alice@%s\"\npilots = 2\ncores = 2", cluster.Head.Addr))
@@ -91,7 +91,7 @@ func TestBurst(t *testing.T) {
 }
 
 func TestSpotNotice(t *testing.T) {
-	u := newUser(t, ec2test.Ways{Fail: func(q url.Values) string {
+	u := newUser(t, ec2test.Faults{Fail: func(q url.Values) string {
 		return map[bool]string{true: "InsufficientInstanceCapacity"}[q.Has("SpotOptions.AllocationStrategy") && !strings.HasSuffix(q.Get("ClientToken"), "-2")]
 	}})
 	u.sites("spot = true\ntype = [\"c7i.large\", \"c6i.large\"]\nprice = 0.1")
@@ -116,7 +116,7 @@ func TestHeadIsLost(t *testing.T) {
 		"is cut off": (*testbed.Host).Cut,
 	} {
 		t.Run(name, func(t *testing.T) {
-			u := newUser(t, ec2test.Ways{})
+			u := newUser(t, ec2test.Faults{})
 			u.sites("spot = true") // so the first is the head
 			run := u.start("run --max-cost 5 -n 2 --cores 2", gated)
 			run.await(2, "working\n")
@@ -134,14 +134,14 @@ func TestHeadIsLost(t *testing.T) {
 }
 
 func TestLifetimeDrains(t *testing.T) {
-	u := newUser(t, ec2test.Ways{})
+	u := newUser(t, ec2test.Faults{})
 	u.sites(`lifetime = "1m"`)
 	u.start("run --max-cost 1", "test -e state && exit; trap 'echo >state; exit' TERM; "+gated).end(0)
 	u.clean(2)
 }
 
 func TestFiftyInstances(t *testing.T) {
-	u := newUser(t, ec2test.Ways{NoBoot: true})
+	u := newUser(t, ec2test.Faults{NoBoot: true})
 	run := u.start("run --max-cost 50 -n 100", gated)
 	u.running(50)
 	run.Process.Signal(os.Interrupt)
@@ -154,7 +154,7 @@ func TestFiftyInstances(t *testing.T) {
 
 // A session rents when there is work, and its runs share one instance and one cap.
 func TestSession(t *testing.T) {
-	u := newUser(t, ec2test.Ways{})
+	u := newUser(t, ec2test.Faults{})
 	u.start("up --max-cost 5").end(0, "is up, with 0 slots")
 	u.start("run true").end(0, "1 instance of")
 	u.start("run true").end(0)

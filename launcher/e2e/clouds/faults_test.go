@@ -33,7 +33,7 @@ func TestClocks(t *testing.T) {
 		u.clean(1)
 	}
 	t.Run("lifetime", func(t *testing.T) {
-		u := newUser(t, ec2test.Ways{Ahead: ahead, Fail: always("Fleet", "InvalidAction")})
+		u := newUser(t, ec2test.Faults{Ahead: ahead, Fail: always("Fleet", "InvalidAction")})
 		u.sites(u.endpoint() + `lifetime = "1m"`)
 		run := u.start("run --max-cost 1", gated)
 		run.await(1, "(?s)the cap rests on.*working\n")
@@ -42,7 +42,7 @@ func TestClocks(t *testing.T) {
 		ended(u, "poweroff")
 	})
 	t.Run("expiry", func(t *testing.T) {
-		u := newUser(t, ec2test.Ways{Ahead: ahead, NoBoot: true})
+		u := newUser(t, ec2test.Faults{Ahead: ahead, NoBoot: true})
 		u.sites(`lifetime = "1m"`)
 		run := u.start("run --max-cost 1", gated)
 		u.running(1)
@@ -56,7 +56,7 @@ func TestClocks(t *testing.T) {
 
 // With the launcher dead, the instance whose results are home ends, and the one that still has some stays.
 func TestIdleWithoutLauncher(t *testing.T) {
-	u := newUser(t, ec2test.Ways{})
+	u := newUser(t, ec2test.Faults{})
 	u.sites("idle = \"15s\"\nspot = true")
 	run := u.start("run -v --max-cost 5 -n 2 --cores 2", gated)
 	run.await(2, "working\n")
@@ -79,7 +79,7 @@ func TestThrottledLostAndLate(t *testing.T) {
 		"DescribeImages": {"RequestLimitExceeded"}, "CreateSecurityGroup": {ec2test.Lost}, "CreateLaunchTemplate": {ec2test.Lost},
 		"CreateFleet": {"RequestLimitExceeded", ec2test.Lost}, "TerminateInstances": {ec2test.Lost}, "DeleteSecurityGroup": {ec2test.Lost},
 	}
-	u := newUser(t, ec2test.Ways{Lag: 15 * time.Second, Fail: func(q url.Values) (code string) {
+	u := newUser(t, ec2test.Faults{Lag: 15 * time.Second, Fail: func(q url.Values) (code string) {
 		if list := codes[q.Get("Action")]; len(list) > 0 {
 			code, codes[q.Get("Action")] = list[0], list[1:]
 		}
@@ -90,7 +90,7 @@ func TestThrottledLostAndLate(t *testing.T) {
 }
 
 func TestInterruptedBeforeTheInstanceIsListed(t *testing.T) {
-	u := newUser(t, ec2test.Ways{NoBoot: true, Lag: 8 * time.Second, Fail: always("Fleet", "InvalidAction")})
+	u := newUser(t, ec2test.Faults{NoBoot: true, Lag: 8 * time.Second, Fail: always("Fleet", "InvalidAction")})
 	u.sites(u.endpoint())
 	run := u.start("run --max-cost 1 true")
 	u.running(1)
@@ -101,7 +101,7 @@ func TestInterruptedBeforeTheInstanceIsListed(t *testing.T) {
 
 // Two launchers that share an account are killed between their call and its reply.
 func TestKilledAndColleagues(t *testing.T) {
-	ways := ec2test.Ways{NoBoot: true, Lag: time.Hour, Fail: func(q url.Values) string {
+	ways := ec2test.Faults{NoBoot: true, Lag: time.Hour, Fail: func(q url.Values) string {
 		return always("Fleet", "InvalidAction")(q) + always("RunInstances", ec2test.Lost)(q)
 	}}
 	u := newUser(t, ways)
@@ -129,35 +129,35 @@ func TestKilledAndColleagues(t *testing.T) {
 
 // Another account has nothing of the run, which does not make the run clean.
 func TestGCWithAnotherAccount(t *testing.T) {
-	u := newUser(t, ec2test.Ways{NoBoot: true})
+	u := newUser(t, ec2test.Faults{NoBoot: true})
 	for i, more := range []string{"", u.endpoint()} {
 		u.sites(more)
 		run := u.start("run --max-cost 1 true")
 		u.running(1)
 		run.kill()
-		u.cloud.Set(ec2test.Ways{Stranger: true})
+		u.cloud.Set(ec2test.Faults{OtherAccount: true})
 		u.start("gc").end(3, "credentials are of account 999999999999")
-		u.cloud.Set(ec2test.Ways{NoBoot: true})
+		u.cloud.Set(ec2test.Faults{NoBoot: true})
 		u.start("gc").end(0, " 0 left")
 		u.clean(i + 1)
 	}
 }
 
 func TestCredentialsExpireMeanwhile(t *testing.T) {
-	u := newUser(t, ec2test.Ways{})
+	u := newUser(t, ec2test.Faults{})
 	run := u.start("run --max-cost 1", gated)
 	run.await(1, "working\n")
-	u.cloud.Set(ec2test.Ways{Fail: always("", "ExpiredToken")})
+	u.cloud.Set(ec2test.Faults{Fail: always("", "ExpiredToken")})
 	u.open()
 	run.end(0, "has not confirmed", "aws sso login", "zorilla gc")
 	u.running(0)
-	u.cloud.Set(ec2test.Ways{})
+	u.cloud.Set(ec2test.Faults{})
 	u.start("gc").end(0, " 0 left")
 	u.clean(1)
 }
 
 func TestBadInput(t *testing.T) {
-	u := newUser(t, ec2test.Ways{})
+	u := newUser(t, ec2test.Faults{})
 	const run = "run --max-cost 1 true"
 	for _, c := range []struct {
 		flags, sites, action, code, want string
@@ -179,15 +179,15 @@ func TestBadInput(t *testing.T) {
 		{run, "", "DescribeFleets", "InvalidAction", "InvalidAction"}, // at Amazon nothing starts without the third clock
 	} {
 		u.sites(c.sites)
-		u.cloud.Set(ec2test.Ways{Fail: always(c.action, c.code)})
+		u.cloud.Set(ec2test.Faults{Fail: always(c.action, c.code)})
 		u.start(c.flags).end(3, c.want)
 	}
 	if n := len(u.cloud.Calls("CreateFleet")); n != 2 {
 		t.Errorf("%d orders, want that refusals are final", n)
 	}
-	u.cloud.Set(ec2test.Ways{Fail: always("TerminateInstances", "UnauthorizedOperation")})
+	u.cloud.Set(ec2test.Faults{Fail: always("TerminateInstances", "UnauthorizedOperation")})
 	u.start("sites check").end(1, `"ec2:TerminateInstances"`)
-	u.cloud.Set(ec2test.Ways{Fail: always("GetProducts", "AccessDeniedException")})
+	u.cloud.Set(ec2test.Faults{Fail: always("GetProducts", "AccessDeniedException")})
 	u.colleague().start("sites check").end(0, "the built-in table of 20")
 	u.env = append(u.env, "AWS_ACCESS_KEY_ID=")
 	u.start(run).end(3, "no credentials in AWS_ACCESS_KEY_ID")
@@ -196,7 +196,7 @@ func TestBadInput(t *testing.T) {
 
 // A fleet takes the order, and tells only in its history why nothing comes.
 func TestFleetStaysEmpty(t *testing.T) {
-	u := newUser(t, ec2test.Ways{Empty: "VcpuLimitExceeded"})
+	u := newUser(t, ec2test.Faults{Empty: "VcpuLimitExceeded"})
 	u.start("run --max-cost 1 true").end(3, "a quota of the account")
 	u.clean(0)
 }

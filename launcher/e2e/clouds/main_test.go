@@ -67,12 +67,12 @@ func long(t *testing.T) {
 	t.Parallel()
 }
 
-func newUser(t *testing.T, ways ec2test.Ways, clusters ...testbed.Spec) *user {
+func newUser(t *testing.T, ways ec2test.Faults, clusters ...testbed.Spec) *user {
 	long(t)
 	return userIn(t, testbed.Clusters(t, clusters...), ways)
 }
 
-func userIn(t *testing.T, grid *testbed.Grid, ways ec2test.Ways) *user {
+func userIn(t *testing.T, grid *testbed.Grid, ways ec2test.Faults) *user {
 	return (&user{T: t, grid: grid, cloud: ec2test.Start(t, grid, ways)}).colleague()
 }
 
@@ -205,7 +205,7 @@ func (u *user) clean(instances int) {
 	u.Helper()
 	all, _ := u.cloud.Instances()
 	keys, _ := filepath.Glob(strings.TrimPrefix(u.env[0], "HOME=") + "/.local/state/zorilla/runs/*/keys-*")
-	if left := append(u.cloud.Left(), keys...); len(left) > 0 || len(all) != instances {
+	if left := append(u.cloud.Leftovers(), keys...); len(left) > 0 || len(all) != instances {
 		u.Errorf("%d instances, want %d; left: %v", len(all), instances, left)
 	}
 }

@@ -15,7 +15,7 @@ import (
 func TestPublicHub(t *testing.T) {
 	long(t)
 	grid := gatekeeper.Grid(t, testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 1})
-	u, head, ca := userIn(t, grid, ec2test.Ways{}), grid.Clusters[0].Head, gatekeeper.NewCA(t, "testbed")
+	u, head, ca := userIn(t, grid, ec2test.Faults{}), grid.Clusters[0].Head, gatekeeper.NewCA(t, "testbed")
 	gatekeeper.Start(t, head, ca)
 	ca.Install(t, strings.TrimPrefix(u.env[0], "HOME="), ca.Issue(t, gatekeeper.User))
 	// The node reaches hubs and nothing else, so its pilot gets no direct link.

@@ -36,7 +36,7 @@ func TestSharedDirectory(t *testing.T) {
 // TestWalledCluster runs a job on nodes that cannot reach their head: the links go
 // through the scheduler.
 func TestWalledCluster(t *testing.T) {
-	c, b := e2e.Cluster(t, testbed.Spec{Name: "iris", System: testbed.Slurm, Nodes: 2, Walled: true})
+	c, b := e2e.Cluster(t, testbed.Spec{Name: "iris", System: testbed.Slurm, Nodes: 2, Firewalled: true})
 	r, _ := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, `hub = "none"`), e2e.Often)
 	e2e.WantOK(t, r)
 	onNodes(b, c, r, 2)

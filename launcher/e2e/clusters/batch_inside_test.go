@@ -18,7 +18,7 @@ import (
 // by the first listing after the submission.
 func TestThroughTheScheduler(t *testing.T) {
 	t.Parallel()
-	iris := testbed.Spec{Name: "iris", System: testbed.Slurm, Nodes: 2, Walled: true}
+	iris := testbed.Spec{Name: "iris", System: testbed.Slurm, Nodes: 2, Firewalled: true}
 	for _, test := range []struct {
 		spec  testbed.Spec
 		shape gat.Shape
@@ -51,7 +51,7 @@ func TestThroughTheScheduler(t *testing.T) {
 
 // A pilot that has not called after a minute may be behind a firewall, or in its lines of setup.
 func TestSilentPilotBehindFirewall(t *testing.T) {
-	silentPilot(t, testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 2, Walled: true}, "true", calledInside, slowSetup)
+	silentPilot(t, testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 2, Firewalled: true}, "true", calledInside, slowSetup)
 }
 
 func TestSilentPilotWithSlowSetup(t *testing.T) {

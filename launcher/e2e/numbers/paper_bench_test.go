@@ -101,7 +101,7 @@ func placeOf(s paper.Site) testbed.Place {
 	case "prun":
 		p.Cluster = testbed.Spec{System: testbed.Slurm, Shared: "/home", Prun: true}
 	case "gram":
-		p.Cluster, p.Way, p.Inbound = testbed.Spec{System: testbed.Slurm}, testbed.Masquerade, testbed.Anything
+		p.Cluster, p.Outbound, p.Inbound = testbed.Spec{System: testbed.Slurm}, testbed.Masquerade, testbed.Anything
 	}
 	if s.Name == publicSite {
 		p.Inbound = testbed.Anything

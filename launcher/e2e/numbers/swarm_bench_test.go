@@ -39,7 +39,7 @@ func twentyHosts(b *testing.B) {
 		send  func(*fanOut) time.Duration
 	}{
 		{"zorilla", testbed.Place{}, (*fanOut).zorilla},
-		{"aria2-with-open-ports", testbed.Place{Way: testbed.Routed, Inbound: testbed.Anything}, (*fanOut).aria2},
+		{"aria2-with-open-ports", testbed.Place{Outbound: testbed.Routed, Inbound: testbed.Anything}, (*fanOut).aria2},
 		{"rsync-by-the-heads", testbed.Place{}, (*fanOut).rsync},
 		{"scp-in-a-loop", testbed.Place{}, (*fanOut).scp},
 	} {
