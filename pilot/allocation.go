@@ -59,7 +59,8 @@ func allocationOf(getenv func(string) string) allocation {
 // resources.
 func (a allocation) inJob() bool { return a.job != "" }
 
-// limit returns the agent's wall time, or 0 for no limit.
+// limit returns the agent's wall time: the shorter of the boot record's and the allocation's. It returns 0
+// if neither has a limit.
 func (a allocation) limit(b *boot.Record) time.Duration {
 	limit := time.Duration(b.Walltime)
 	if a.left > 0 && (limit == 0 || a.left < limit) {

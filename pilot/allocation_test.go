@@ -35,9 +35,9 @@ func TestGranted(t *testing.T) {
 		"nothing": {nil, allocation{}},
 		"all": {[]string{"GAT_JOB", "4711_3", "GAT_CORES", " 8\n", "GAT_MEMORY", "1073741824", "GAT_LEFT", "3600", "GAT_NODE", "2"},
 			allocation{job: "4711_3", part: 2, cores: 8, memory: 1 << 30, left: time.Hour}},
-		"nonsense": {[]string{"GAT_JOB", "a b", "GAT_CORES", "many", "GAT_MEMORY", "-1", "GAT_LEFT", "UNLIMITED", "GAT_NODE", "x"}, allocation{}},
-		"too much": {[]string{"GAT_JOB", strings.Repeat("j", 256), "GAT_CORES", "99999999", "GAT_MEMORY", "99999999999999999999", "GAT_LEFT", "9999999999"}, allocation{}},
-		"no text":  {[]string{"GAT_JOB", "1\xff"}, allocation{}},
+		"nonsense":      {[]string{"GAT_JOB", "a b", "GAT_CORES", "many", "GAT_MEMORY", "-1", "GAT_LEFT", "UNLIMITED", "GAT_NODE", "x"}, allocation{}},
+		"out of range":  {[]string{"GAT_JOB", strings.Repeat("j", 256), "GAT_CORES", "99999999", "GAT_MEMORY", "99999999999999999999", "GAT_LEFT", "9999999999"}, allocation{}},
+		"invalid UTF-8": {[]string{"GAT_JOB", "1\xff"}, allocation{}},
 	} {
 		if got := allocationOf(envOf(c.env...)); got != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
@@ -49,7 +49,7 @@ func TestLimit(t *testing.T) {
 	t.Parallel()
 	for _, c := range [][3]time.Duration{{0, 0, 0}, {time.Hour, 0, time.Hour}, {0, time.Minute, time.Minute}, {time.Hour, time.Minute, time.Minute}, {time.Minute, time.Hour, time.Minute}} {
 		if got := (allocation{left: c[1]}).limit(&boot.Record{Walltime: boot.Duration(c[0])}); got != c[2] {
-			t.Errorf("a wall time of %v with %v left is %v, want %v", c[0], c[1], got, c[2])
+			t.Errorf("limit with wall time %v and %v left = %v, want %v", c[0], c[1], got, c[2])
 		}
 	}
 }
@@ -68,20 +68,20 @@ func TestOffer(t *testing.T) {
 		gpus     int
 		want     wire.Offer
 	}{
-		"a host of our own":               {allocation{}, boot.Record{}, whole, 2, wire.Offer{Slots: 32, Cores: 32, Memory: 288 * gb, Disk: 7, GPUs: 2}},
-		"as told":                         {allocation{}, boot.Record{Slots: 64, Cores: 48, Memory: 500 * gb, Disk: 9}, whole, 0, wire.Offer{Slots: 64, Cores: 48, Memory: 500 * gb, Disk: 9}},
-		"nothing known":                   {allocation{}, boot.Record{}, process.Capacity{}, 0, wire.Offer{Slots: 1, Cores: 1}},
+		"no scheduler":                    {allocation{}, boot.Record{}, whole, 2, wire.Offer{Slots: 32, Cores: 32, Memory: 288 * gb, Disk: 7, GPUs: 2}},
+		"boot record overrides":           {allocation{}, boot.Record{Slots: 64, Cores: 48, Memory: 500 * gb, Disk: 9}, whole, 0, wire.Offer{Slots: 64, Cores: 48, Memory: 500 * gb, Disk: 9}},
+		"unknown capacity":                {allocation{}, boot.Record{}, process.Capacity{}, 0, wire.Offer{Slots: 1, Cores: 1}},
 		"granted":                         {in(8, 16*gb), boot.Record{}, whole, 1, wire.Offer{Slots: 8, Cores: 8, Memory: 16 * gb, Disk: 7, GPUs: 1}},
-		"granted more than we are let":    {in(8, 999*gb), boot.Record{}, bound, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 288 * gb, Disk: 7}},
-		"granted, and told less":          {in(8, 16*gb), boot.Record{Cores: 4, Memory: 2 * gb, Slots: 2}, whole, 0, wire.Offer{Slots: 2, Cores: 4, Memory: 2 * gb, Disk: 7}},
-		"granted, and told more":          {in(8, 16*gb), boot.Record{Cores: 16, Memory: 99 * gb}, whole, 0, wire.Offer{Slots: 8, Cores: 8, Memory: 16 * gb, Disk: 7}},
-		"in a job of which nothing is":    {in(0, 0), boot.Record{}, whole, 0, wire.Offer{Slots: 1, Cores: 1, Memory: 9 * gb, Disk: 7}},
-		"the same, asked for some":        {in(0, 0), boot.Record{Cores: 4}, whole, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 36 * gb, Disk: 7}},
-		"in a job that is bound":          {in(0, 0), boot.Record{}, bound, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 36 * gb, Disk: 7}},
-		"in a job whose memory is capped": {in(0, 0), boot.Record{}, capped, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 9 * gb}},
+		"allocation above capacity":       {in(8, 999*gb), boot.Record{}, bound, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 288 * gb, Disk: 7}},
+		"boot record below allocation":    {in(8, 16*gb), boot.Record{Cores: 4, Memory: 2 * gb, Slots: 2}, whole, 0, wire.Offer{Slots: 2, Cores: 4, Memory: 2 * gb, Disk: 7}},
+		"boot record above allocation":    {in(8, 16*gb), boot.Record{Cores: 16, Memory: 99 * gb}, whole, 0, wire.Offer{Slots: 8, Cores: 8, Memory: 16 * gb, Disk: 7}},
+		"unknown allocation":              {in(0, 0), boot.Record{}, whole, 0, wire.Offer{Slots: 1, Cores: 1, Memory: 9 * gb, Disk: 7}},
+		"unknown allocation, 4 requested": {in(0, 0), boot.Record{Cores: 4}, whole, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 36 * gb, Disk: 7}},
+		"job with CPU affinity":           {in(0, 0), boot.Record{}, bound, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 36 * gb, Disk: 7}},
+		"job with a memory limit":         {in(0, 0), boot.Record{}, capped, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 9 * gb}},
 	} {
 		got := c.given.offer(&c.boot, c.capacity, c.gpus)
-		got.Memory = got.Memory / (gb / 8) * (gb / 8) // tenths are no whole numbers
+		got.Memory = got.Memory / (gb / 8) * (gb / 8) // ignore rounding errors of the 90% share
 		c.want.Memory = c.want.Memory / (gb / 8) * (gb / 8)
 		if d := got.Memory - c.want.Memory; d < -gb/4 || d > gb/4 {
 			t.Errorf("%s: %d bytes of memory, want about %d", name, got.Memory, c.want.Memory)
@@ -110,19 +110,19 @@ func TestDevices(t *testing.T) {
 		limit int
 		want  string
 	}{
-		"of our own host":             {allocation{}, nil, 0, "0 2 10"},
-		"fewer wanted":                {allocation{}, nil, 2, "0 2"},
+		"no scheduler":                {allocation{}, nil, 0, "0 2 10"},
+		"limited to two":              {allocation{}, nil, 2, "0 2"},
 		"granted":                     {job, []string{"GAT_GPUS", "1,3", "CUDA_VISIBLE_DEVICES", "0"}, 0, "1 3"},
 		"granted none":                {job, []string{"GAT_GPUS", ""}, 4, ""},
-		"granted, in CUDA's words":    {job, []string{"CUDA_VISIBLE_DEVICES", "GPU-8932f937-d72c, MIG-GPU-1a/1/0"}, 0, "GPU-8932f937-d72c MIG-GPU-1a/1/0"},
-		"granted, in ROCm's words":    {job, []string{"ROCR_VISIBLE_DEVICES", "2"}, 0, "2"},
-		"none, in Slurm's words":      {job, []string{"CUDA_VISIBLE_DEVICES", "NoDevFiles"}, 0, ""},
-		"up to an invalid one":        {job, []string{"CUDA_VISIBLE_DEVICES", "0,-1,1"}, 0, "0"},
-		"one twice":                   {job, []string{"GAT_GPUS", "0,0,1"}, 0, "0 1"},
-		"a shell's words":             {job, []string{"GAT_GPUS", "0;rm,$(x)"}, 0, ""},
-		"in a job that says nothing":  {job, nil, 0, ""},
-		"in a job that asked for two": {job, nil, 2, "0 2"},
-		"more granted than wanted":    {job, []string{"GAT_GPUS", "0,1,2"}, 1, "0"},
+		"CUDA variable":               {job, []string{"CUDA_VISIBLE_DEVICES", "GPU-8932f937-d72c, MIG-GPU-1a/1/0"}, 0, "GPU-8932f937-d72c MIG-GPU-1a/1/0"},
+		"ROCm variable":               {job, []string{"ROCR_VISIBLE_DEVICES", "2"}, 0, "2"},
+		"Slurm's NoDevFiles":          {job, []string{"CUDA_VISIBLE_DEVICES", "NoDevFiles"}, 0, ""},
+		"invalid entry ends the list": {job, []string{"CUDA_VISIBLE_DEVICES", "0,-1,1"}, 0, "0"},
+		"duplicate":                   {job, []string{"GAT_GPUS", "0,0,1"}, 0, "0 1"},
+		"shell syntax":                {job, []string{"GAT_GPUS", "0;rm,$(x)"}, 0, ""},
+		"job without GPU variables":   {job, nil, 0, ""},
+		"job that requested two":      {job, nil, 2, "0 2"},
+		"allocation above the limit":  {job, []string{"GAT_GPUS", "0,1,2"}, 1, "0"},
 	} {
 		lookup := func(name string) (string, bool) {
 			for i := 0; i < len(c.env); i += 2 {
@@ -144,6 +144,6 @@ func TestDevices(t *testing.T) {
 		}
 	}
 	if got := parseGPUs(strings.Repeat("GPU-x,", 10) + "GPU-" + strings.Repeat("y", 200)); len(got) != 1 {
-		t.Errorf("%d devices of a list with one", len(got))
+		t.Errorf("parseGPUs returned %d devices, want 1", len(got))
 	}
 }

@@ -14,14 +14,14 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 )
 
-// Timeouts of attach for an agent that does not answer.
+// Timeouts for connecting to an agent's socket.
 const (
-	attachTimeout  = 15 * time.Second // for the socket to appear; the caller of attach waits longer for the first byte
-	refusedTimeout = time.Second      // for a missing directory, or a socket that a starting agent does not listen on yet
+	attachTimeout  = 15 * time.Second // how long to wait for the socket to appear; the launcher's own timeout is longer
+	refusedTimeout = time.Second      // how long to retry while the directory is missing or the socket refuses connections
 )
 
 // errNoAgent matches the errors that mean that no process listens on an agent's socket.
-var errNoAgent = errors.New("no agent answers")
+var errNoAgent = errors.New("no agent is listening")
 
 // attach copies data between in and out and an agent's socket. It returns when the agent closes the
 // connection. When in ends, it half-closes the connection and waits for the agent's remaining output.

@@ -26,7 +26,7 @@ func listenAt(t *testing.T, path string) *net.UnixListener {
 	return l
 }
 
-// serveOne answers the first connection with f.
+// serveOne calls f with the first connection to l.
 func serveOne(t *testing.T, l *net.UnixListener, f func(*net.UnixConn)) (done chan struct{}) {
 	done = make(chan struct{})
 	go func() {
@@ -42,7 +42,7 @@ func serveOne(t *testing.T, l *net.UnixListener, f func(*net.UnixConn)) (done ch
 	return done
 }
 
-// TestSockets has sockets with paths of any length.
+// Unix sockets work with paths that exceed the kernel's length limit.
 func TestSockets(t *testing.T) {
 	t.Parallel()
 	long := filepath.Join(t.TempDir(), strings.Repeat("long", 40))
@@ -50,7 +50,7 @@ func TestSockets(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, path := range []string{filepath.Join(t.TempDir(), "s"), filepath.Join(long, "s")} {
-		touch(t, path) // a dead socket in the way
+		touch(t, path) // a stale file at the socket's path must be replaced
 		l := listenAt(t, path)
 		if info, err := os.Lstat(path); err != nil || info.Mode().Perm() != 0o600 || info.Mode()&os.ModeSocket == 0 {
 			t.Fatalf("%d bytes: mode %v, %v; want a socket of 0600", len(path), info.Mode(), err)
@@ -70,7 +70,7 @@ func TestSockets(t *testing.T) {
 	}
 }
 
-// TestAttach passes bytes both ways, each direction until its own end.
+// attach copies both directions, and each direction ends independently.
 func TestAttach(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -108,7 +108,7 @@ func TestAttach(t *testing.T) {
 	}
 }
 
-// TestAttachHalfClosed has the agent say all before the launcher does.
+// attach returns when the agent closes its side, even if the input is still open.
 func TestAttachHalfClosed(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "s")
@@ -133,7 +133,7 @@ func TestAttachHalfClosed(t *testing.T) {
 	<-done
 }
 
-// TestAttachEarly comes before the agent listens.
+// attach waits for an agent that is not listening yet.
 func TestAttachEarly(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "s")
@@ -142,7 +142,7 @@ func TestAttachEarly(t *testing.T) {
 	go func() { ended <- attach(t.Context(), path, strings.NewReader("hello"), &out) }()
 	select {
 	case err := <-ended:
-		t.Fatalf("a bridge to a socket that is not there yet ended: %v", err)
+		t.Fatalf("attach returned before the socket existed: %v", err)
 	default:
 	}
 	done := serveOne(t, listenAt(t, path), func(c *net.UnixConn) { io.Copy(c, c) })
@@ -152,8 +152,7 @@ func TestAttachEarly(t *testing.T) {
 	<-done
 }
 
-// TestAttachNobody finds no agent: a socket that is not there at the end of
-// patience, or one that nobody listens on.
+// attach fails if the socket refuses connections, or does not appear before the context ends.
 func TestAttachNobody(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "s")
@@ -166,10 +165,10 @@ func TestAttachNobody(t *testing.T) {
 	cancel()
 	err = attach(ctx, filepath.Join(t.TempDir(), "absent"), strings.NewReader(""), io.Discard)
 	if err == nil {
-		t.Error("attached to nothing")
+		t.Error("attach to a missing socket succeeded")
 	}
 	err = attach(t.Context(), filepath.Join(path, "s"), strings.NewReader(""), io.Discard)
 	if err == nil || errors.Is(err, errNoAgent) {
-		t.Errorf("a socket in a socket: got error %v", err)
+		t.Errorf("path below a socket: got error %v, want one other than errNoAgent", err)
 	}
 }

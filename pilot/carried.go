@@ -44,10 +44,10 @@ func removeCarried(bootFile string) error {
 		return nil // the binary did not come with the job, or its path is needed to re-execute it
 	}
 	if err := os.Chdir("/"); err != nil {
-		return fmt.Errorf("leave %s: %w", dir, err)
+		return fmt.Errorf("change out of directory %s: %w", dir, err)
 	}
 	if err := os.Remove(program); err != nil && !os.IsNotExist(err) {
-		return fmt.Errorf("remove what came with the job: %w", err)
+		return fmt.Errorf("remove the pilot binary that was sent with the batch job: %w", err)
 	}
 	os.Remove(dir) // succeeds only if the directory is empty
 	return nil

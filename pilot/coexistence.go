@@ -50,13 +50,15 @@ func (c *coexistence) busyAtStart(ctx context.Context) uint32 {
 	return c.busySlots(c.meter.Start(c.first, sample, load.Load()))
 }
 
-// busySlots returns how many of the pilot's slots lack cores if other users use that many cores.
+// busySlots returns how many of the pilot's slots are unusable while other users occupy the given number
+// of cores.
 func (c *coexistence) busySlots(cores int) uint32 {
 	lacking := min(int(c.offer.Cores), max(0, int(c.offer.Cores)+cores-c.cores))
 	return uint32(lacking) * c.offer.Slots / max(1, c.offer.Cores)
 }
 
-// follow reports the cores and GPUs that other users occupy to the core, until ctx ends.
+// follow measures the cores and GPUs that other users occupy, and reports them to the node's state machine
+// (package core) until ctx ends.
 func (c *coexistence) follow(ctx context.Context, a *agent.Agent, w *workers) {
 	for backoff.Sleep(ctx, load.Every) {
 		sample, ok := load.Look()

@@ -22,8 +22,8 @@ const (
 	steady        = 10 * time.Second       // a connection that lasted this long resets the backoff
 	callTimeout   = 10 * time.Second       // timeout for connecting to a hub
 	urgentTimeout = time.Second            // replaces callTimeout after the hub stopped responding
-	urgentPause   = 300 * time.Millisecond // maximum delay between those urgent attempts
-	urgency       = 10 * time.Second       // how long attempts are urgent after the hub stopped responding
+	urgentPause   = 300 * time.Millisecond // maximum delay between attempts after the hub stopped responding
+	urgency       = 10 * time.Second       // how long urgentTimeout and urgentPause apply after the hub stopped responding
 )
 
 // isHangUp reports whether a dial error means that the node's only hub, a process on this machine, has
@@ -53,7 +53,7 @@ func (d *daemon) stayConnected(ctx context.Context) {
 					d.abandon(wire.Reason{Code: wire.ReasonLauncherGone})
 					return
 				}
-				d.log.Debug("no hub reached", "error", err)
+				d.log.Debug("cannot connect to any hub", "error", err)
 				break
 			}
 			since := time.Now()
@@ -99,7 +99,7 @@ func (d *daemon) reconnectIfUnresponsive(_ context.Context, fx core.Effects) {
 }
 
 // errSilent is the reason for replacing a connection that is open but receives nothing.
-var errSilent = errors.New("nothing comes over it")
+var errSilent = errors.New("the hub stopped responding")
 
 // connectAny connects to the first hub that answers within timeout. The channel gets a
 // value when the connection ends.

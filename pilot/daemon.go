@@ -23,9 +23,9 @@ import (
 )
 
 const (
-	minThreads      = 24             // needed by a daemon with one worker
+	minThreads      = 24             // number of threads that a daemon with one worker needs
 	lowestPriority  = 19             // the nice value on a host that is shared with other users
-	freshenInterval = 12 * time.Hour // hosts remove files from scratch that are several days old
+	freshenInterval = 12 * time.Hour // interval for updating file times, because hosts delete scratch files after several days
 )
 
 // A daemon is the pilot or hub process on a host. It owns the session directory and the log, and
@@ -61,7 +61,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	coexistence := startCoexistence(boot, given)
 	permit, err := permission(boot, policyFile)
 	if denial, ok := errors.AsType[*policy.Denial](err); ok && given.inJob() {
-		reportDenial(ctx, boot, given, denial.Host, denial) //nolint:errcheck // the exit status says it, too
+		reportDenial(ctx, boot, given, denial.Host, denial) //nolint:errcheck // the exit status also reports the failure
 	}
 	if err != nil {
 		return err
@@ -81,17 +81,17 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 		}
 		if err != nil {
 			if given.inJob() {
-				reportDenial(ctx, boot, given, "", err) //nolint:errcheck // the exit status says it, too
+				reportDenial(ctx, boot, given, "", err) //nolint:errcheck // the exit status also reports the failure
 			}
 			return err
 		}
 	}
 	nice := boot.Nice
 	if permit.cores > 0 && !given.inJob() {
-		nice = lowestPriority // the host's policy shows that the host is shared
+		nice = lowestPriority // a CPU limit in the policy implies that other users share the host
 	}
 	if nice != 0 {
-		renice(nice) //nolint:errcheck // being nice is a courtesy, not a condition
+		renice(nice) //nolint:errcheck // lowering the priority is best effort
 	}
 	found := boot.Base == ""
 	if found {
@@ -120,7 +120,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	if found {
 		if dismiss, err = sessiondir.StartReaper(program, self, dir); err != nil {
 			dismiss = func() {}
-			return fmt.Errorf("reaper: %w", err)
+			return fmt.Errorf("start the cleanup process: %w", err)
 		}
 		// Other processes find our socket through our current directory.
 		if err := os.Chdir(dir.Path); err != nil {
@@ -135,7 +135,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	defer os.Remove(mark)
 	file, err := openLog(dir.Own("log"))
 	if err != nil {
-		return fmt.Errorf("log: %w", err)
+		return fmt.Errorf("open the agent's log file: %w", err)
 	}
 	defer file.Close()
 	d := &daemon{
@@ -159,7 +159,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 
 // run runs the node and, concurrently, the host's housekeeping.
 func (d *daemon) run(ctx context.Context, policyFile string) error {
-	d.log.Info("agent starts", "version", version(), "role", d.boot.Role, "site", d.boot.Site, "session", d.boot.Session, "pid", os.Getpid(), "base", d.boot.Base, "job", d.given.job)
+	d.log.Info("agent started", "version", version(), "role", d.boot.Role, "site", d.boot.Site, "session", d.boot.Session, "pid", os.Getpid(), "base", d.boot.Base, "job", d.given.job)
 	d.agent = agent.New(nil, d.log)
 	housekeeping, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -169,7 +169,7 @@ func (d *daemon) run(ctx context.Context, policyFile string) error {
 	stop()
 	wg.Wait()
 	if err != nil {
-		d.log.Error("agent ends", "error", err)
+		d.log.Error("agent failed", "error", err)
 	}
 	return err
 }
@@ -180,7 +180,7 @@ func (d *daemon) removeStale(ctx context.Context) {
 	sessions, sessionsErr := sessiondir.RemoveStale(ctx, d.boot.Base)
 	removed := append(sessions, workers...)
 	if err := errors.Join(workersErr, sessionsErr); err != nil || len(removed) > 0 {
-		d.log.Info("swept", "removed", removed, "error", err)
+		d.log.Info("cleaned up after killed agents", "removed", removed, "error", err)
 	}
 }
 

@@ -16,8 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// A fakeQueue is a queueing system made of files: jobs are files that hold
-// their states.
+// A fakeQueue is a scheduler in a directory. Each job is a file that contains the job's state.
 type fakeQueue struct {
 	t   *testing.T
 	dir string
@@ -47,7 +46,7 @@ func (q *fakeQueue) set(id, state string) {
 	}
 }
 
-// states lists the jobs and their states, by name.
+// states lists the jobs and their states, sorted by name.
 func (q *fakeQueue) states() string {
 	q.t.Helper()
 	var list []string
@@ -71,8 +70,8 @@ func (w *world) grow(hub wire.NodeID, o *wire.GrowOrder) *wire.Grown {
 	return m.(*wire.Grown)
 }
 
-// TestGrow has a launcher give an order and fall silent: its hub replaces what
-// is missing, and when the launcher does not come back cancels what waits.
+// A launcher sends a grow order and disconnects. The hub submits the missing pilots, and cancels all jobs
+// when the launcher does not return.
 func TestGrow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -80,18 +79,18 @@ func TestGrow(t *testing.T) {
 	shared := filepath.Join(t.TempDir(), "hubs")
 	p, hub := w.publisher(8*time.Second, shared)
 	if got := w.grow(hub, &wire.GrowOrder{}); got.Seq != 0 || len(got.Jobs) > 0 {
-		t.Errorf("without an order the hub has done %+v", got)
+		t.Errorf("status without an order = %+v, want none", got)
 	}
 	q.set("1", "running")
 	q.set("2", "queued")
 	q.set("3", "done")
 	if got := w.grow(hub, q.order(2, 5, "1", "2", "3")); got.Seq != 2 || len(got.Jobs) != 3 || got.Submitted > 0 {
-		t.Errorf("an order was answered %+v", got)
+		t.Errorf("reply to an order = %+v", got)
 	}
 	if got := w.grow(hub, q.order(1, 99)); got.Seq != 2 {
-		t.Errorf("an older order was answered %+v", got)
+		t.Errorf("reply to an outdated order = %+v", got)
 	}
-	// A job that stays open, of which the hub has told a pilot.
+	// Submit a job that needs more workers than the only pilot has slots, so that more pilots are wanted.
 	token := wire.Token{Name: "pilots", Secret: []byte("0123456789abcdef"), Role: wire.RolePilot, Joins: 1, TTL: time.Hour}
 	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
 	b := w.boot(wire.RolePilot)
@@ -106,12 +105,12 @@ func TestGrow(t *testing.T) {
 		t.Errorf("the hub ended with %v: %s", p.err, said)
 	}
 	if got, want := q.states(), "1 done, 2 done, 3 done, new3 done, new4 done"; got != want {
-		t.Errorf("the launcher is gone for good and the queue is %q, want %q", got, want)
+		t.Errorf("jobs after the launcher disconnected: %q, want %q", got, want)
 	}
 }
 
-// TestGrowAfterKill kills a hub that has done something under its order. The one in its
-// place knows of it, and goes on when the launcher is away.
+// A hub is killed after it has acted on a grow order. Its replacement restores that state, and continues
+// while the launcher is offline.
 func TestGrowAfterKill(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -121,11 +120,11 @@ func TestGrowAfterKill(t *testing.T) {
 	q.set("1", "running")
 	q.set("2", "queued")
 	o := q.order(2, 5, "1", "2")
-	o.Away = 0 // the launcher is as good as away
+	o.Away = 0 // the hub treats the launcher as offline at once
 	if got := w.grow(hub, o); got.Seq != 2 {
-		t.Fatalf("an order was answered %+v", got)
+		t.Fatalf("reply to an order = %+v", got)
 	}
-	until(t, "the hub has cancelled what nobody wants", func() bool { return w.grow(hub, &wire.GrowOrder{}).Cancelled == 2 })
+	until(t, "the hub has cancelled the unneeded jobs", func() bool { return w.grow(hub, &wire.GrowOrder{}).Cancelled == 2 })
 	replace := func(old *pilotProcess) (*pilotProcess, *wire.Grown) {
 		old.cmd.Process.Kill()
 		<-old.ended
@@ -135,30 +134,30 @@ func TestGrowAfterKill(t *testing.T) {
 	}
 	second, got := replace(first)
 	if got.Seq != 2 || got.Cancelled != 2 || len(got.Jobs) != 2 || got.Jobs[0].ID != "1" || !got.Jobs[1].Cancelled {
-		t.Errorf("the next hub has done %+v", got)
+		t.Errorf("status of the second hub = %+v", got)
 	}
 	q.set("4", "queued")
 	q.set("5", "queued")
 	if got := w.grow(hub, q.order(3, 2, "4", "5")); got.Seq != 3 || got.Cancelled != 0 {
-		t.Errorf("a new order was answered %+v", got)
+		t.Errorf("reply to a new order = %+v", got)
 	}
 	third, got := replace(second)
 	if got.Seq != 3 || got.Cancelled != 0 || len(got.Jobs) != 2 {
-		t.Errorf("the third hub has done %+v", got)
+		t.Errorf("status of the third hub = %+v", got)
 	}
 	w.hangUp()
 	if said := third.end(patience); third.err != nil {
 		t.Errorf("the hub ended with %v: %s", third.err, said)
 	}
 	if got, want := q.states(), "1 done, 2 done, 4 done, 5 done"; got != want {
-		t.Errorf("the launcher is gone for good and the queue is %q, want %q", got, want)
+		t.Errorf("jobs after the launcher disconnected: %q, want %q", got, want)
 	}
 	if list := names(t, w.base); len(list) > 0 {
-		t.Errorf("left are %q", list)
+		t.Errorf("files remain: %q", list)
 	}
 }
 
-// TestGrowRefused: only launchers give orders, and not to pilots.
+// A pilot does not accept grow orders.
 func TestGrowRefused(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -26,7 +26,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// TestKeepsForItsSite: a hub keeps nothing for pilots of other sites, nor for a launcher.
+// A hub stores no results for pilots of other sites, or for a launcher.
 func TestKeepsForItsSite(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -59,11 +59,11 @@ func TestKeepsForItsSite(t *testing.T) {
 	w.clean(p)
 }
 
-// away is a site with a hub and a pilot, from which home can be cut off.
+// offlineSite is a site with a hub and a pilot, from which the test can disconnect the launcher.
 type away struct {
 	*world
 	head, pilot *pilotProcess
-	socket      string // of the hub
+	socket      string // path of the hub's socket
 	link        net.Conn
 }
 
@@ -83,7 +83,7 @@ func newAway(t *testing.T) *away {
 	return w
 }
 
-// connect links home to the hub.
+// connect connects the launcher to the hub.
 func (w *away) connect() wire.NodeID {
 	w.t.Helper()
 	conn, err := dialPatiently(w.t.Context(), w.socket)
@@ -98,7 +98,8 @@ func (w *away) connect() wire.NodeID {
 	return peer.ID
 }
 
-// leave warns the pilot of the end of its time, and kills it when its logs say what they should.
+// leave sends the pilot a wall time warning, waits until the agents' logs satisfy the condition, and kills
+// the pilot.
 func (w *away) leave(what string, said func(logs string) bool) {
 	w.t.Helper()
 	if err := w.pilot.cmd.Process.Signal(warnings()[0]); err != nil {
@@ -117,7 +118,7 @@ func (w *away) leave(what string, said func(logs string) bool) {
 	<-w.pilot.ended
 }
 
-// runs waits until a script has written its process identity to a file, and returns it.
+// runs waits until a script has written its process ID to a file, and returns the ID.
 func (w *away) runs(file string) (pid int) {
 	w.t.Helper()
 	until(w.t, "the program runs", func() bool {
@@ -128,8 +129,8 @@ func (w *away) runs(file string) (pid int) {
 	return pid
 }
 
-// TestAwayFromHome: home cannot be reached when a worker ends, nor before its pilot is killed. The
-// hub has what it left, and home takes that for the worker's when it is back.
+// The launcher is offline from before a worker exits until after its pilot is killed. The hub stores the
+// worker's results, and the launcher downloads them when it reconnects.
 func TestAwayFromHome(t *testing.T) {
 	t.Parallel()
 	w := newAway(t)
@@ -141,7 +142,7 @@ func TestAwayFromHome(t *testing.T) {
 		t.Fatal(err)
 	}
 	until(t, "the worker has ended", func() bool { return syscall.Kill(pid, 0) != nil })
-	w.leave("the hub has the results", func(logs string) bool { return strings.Contains(logs, "the hub has the results") })
+	w.leave("the hub has the results", func(logs string) bool { return strings.Contains(logs, "handed_to=") })
 	until(t, "gc would find the worker's files at the hub", func() bool {
 		links, _ := filepath.Glob(filepath.Join(w.base, sessiondir.Name(session), sessiondir.FinishedPrefix+"*"))
 		return slices.ContainsFunc(links, func(link string) bool {
@@ -155,7 +156,7 @@ func TestAwayFromHome(t *testing.T) {
 		t.Errorf("the job ended with %+v", e)
 	}
 	if out, result := w.read("worker-0/stdout"), w.read("worker-0/result"); out != "before\nafter\n" || strings.Count(result, "\n") != 1000 {
-		t.Errorf("the worker printed %q and left %d lines", out, strings.Count(result, "\n"))
+		t.Errorf("the worker printed %q and wrote %d lines", out, strings.Count(result, "\n"))
 	}
 	w.call(func(now time.Duration, n *core.Node) error {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
@@ -164,7 +165,7 @@ func TestAwayFromHome(t *testing.T) {
 	w.clean(w.head)
 }
 
-// TestTasksAwayFromHome is the same for the tasks of a sweep.
+// The hub also stores the results of a sweep's tasks while the launcher is offline.
 func TestTasksAwayFromHome(t *testing.T) {
 	t.Parallel()
 	w := newAway(t)
@@ -212,12 +213,12 @@ func TestTasksAwayFromHome(t *testing.T) {
 	if err := os.WriteFile(gate, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the pilot has the results of both tasks", func() bool { // one that is told to end before runs again
+	until(t, "the pilot has the results of both tasks", func() bool { // a task that is stopped earlier would run again
 		list, _ := filepath.Glob(filepath.Join(w.base, sessiondir.Name(session), "tasks-*", "[0-9]*", "[01]", "result"))
 		return len(list) == 2
 	})
 	w.leave("the hub has the results of both tasks", func(logs string) bool {
-		return strings.Contains(logs, "the hub has results of tasks") && !strings.Contains(logs, "tasks=1") || strings.Count(logs, "tasks=1") == 2
+		return strings.Contains(logs, "handed_to=") && !strings.Contains(logs, "tasks=1") || strings.Count(logs, "tasks=1") == 2
 	})
 	w.connect()
 	if e := wait(w.world, func(core.JobEnded) bool { return true }); e.Outcome != job.OK {
@@ -225,7 +226,7 @@ func TestTasksAwayFromHome(t *testing.T) {
 	}
 	for _, dir := range []string{"0", "1"} {
 		if out, result := w.read(dir+"/stdout"), w.read(dir+"/result"); out != "after\n" || strings.Count(result, "\n") != 1000 {
-			t.Errorf("task %s printed %q and left %d lines", dir, out, strings.Count(result, "\n"))
+			t.Errorf("task %s printed %q and wrote %d lines", dir, out, strings.Count(result, "\n"))
 		}
 	}
 	w.call(func(now time.Duration, n *core.Node) error {
@@ -235,7 +236,7 @@ func TestTasksAwayFromHome(t *testing.T) {
 	w.clean(w.head)
 }
 
-// gather brings what tasks left home.
+// gather downloads a bundle of task results, as the launcher would.
 func (w *away) gather(ctx context.Context, g core.BundleCollect) error {
 	name := fmt.Sprintf("%s-%d", g.Node.Short(), g.Bundle.Seq)
 	if err := w.out.Mkdir(name, 0o700); err != nil {

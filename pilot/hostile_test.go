@@ -4,6 +4,7 @@ package pilot
 
 import (
 	"crypto/rand"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -21,14 +23,14 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// A rogue is a member of a real session that does not keep to the rules: it has a
-// pilot's certificate, a link to everybody, and sends what it likes.
+// A rogue is a malicious member of a real session. It has a pilot's certificate and links to the other
+// nodes, and sends arbitrary messages.
 type rogue struct {
 	w      *world
 	id     *ca.Identity
 	ep     *transport.Endpoint
 	heard  chan transport.Received
-	claims int // that it was answered with
+	claims int // number of claims that it has received
 }
 
 // rogue joins a session and links to a pilot of it.
@@ -70,8 +72,8 @@ func (w *world) rogue(pilot wire.NodeID) *rogue {
 	return r
 }
 
-// say sends messages and waits until the other end has taken them, which its
-// answer to the last one tells.
+// say sends messages followed by a ping, and waits for the pong, which shows that the peer has handled
+// them.
 func (r *rogue) say(to wire.NodeID, list ...wire.Message) {
 	r.w.t.Helper()
 	var seq uint64
@@ -101,13 +103,13 @@ func (r *rogue) say(to wire.NodeID, list ...wire.Message) {
 	}
 }
 
-// sign makes the rogue the author of something, as what it likes to be.
+// sign signs a message with the rogue's key, claiming the given role and site.
 func (r *rogue) sign(w interface{ AppendSigned([]byte) []byte }, by **wire.Author, role wire.Role, site string) {
 	*by = &wire.Author{Role: role, Site: site, Proof: r.id.Proof()}
 	(*by).Signature = r.id.Sign(w.AppendSigned(nil))
 }
 
-// steal asks a node for a file of a job and returns what it gets, or why not.
+// steal requests a file of a job from a node. It returns the node's reason for refusing, or "the file".
 func (r *rogue) steal(from wire.NodeID, id wire.JobID, d wire.Digest) string {
 	r.w.t.Helper()
 	s, err := r.ep.OpenStream(r.w.t.Context(), from, wire.StreamFetch)
@@ -128,9 +130,8 @@ func (r *rogue) steal(from wire.NodeID, id wire.JobID, d wire.Digest) string {
 	return "the file"
 }
 
-// TestRogueMember has a pilot of one site turn against a job that runs at another,
-// with all that a member can send: it gets nobody to work for it, ends nothing
-// and reads nothing, and the job ends as if it were not there.
+// A pilot of one site attacks a job at another site with every message that a member can send. It must not
+// be able to run a program, stop the job or read its files, and the job must succeed.
 func TestRogueMember(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -155,7 +156,7 @@ func TestRogueMember(t *testing.T) {
 
 	r := w.rogue(pilot)
 	self := r.id.ID
-	// It wants a program of its own to run on the other machines.
+	// Try to run the rogue's own program on the other nodes.
 	touch := wire.Program{Argv: []string{"/bin/sh", "-c", "touch " + filepath.Join(dir, "owned")}}
 	var own wire.JobID
 	rand.Read(own[:])
@@ -173,7 +174,7 @@ func TestRogueMember(t *testing.T) {
 	if r.claims > 0 {
 		t.Error("a pilot offers its slots to another pilot")
 	}
-	// It wants the job to end.
+	// Try to stop the job.
 	for _, primary := range []wire.NodeID{self, home} {
 		end := &wire.Closed{Job: id, Epoch: 1, Primary: primary}
 		r.sign(end, &end.Author, wire.RoleLauncher, "home")
@@ -182,20 +183,18 @@ func TestRogueMember(t *testing.T) {
 		r.say(pilot, end, &wire.Stop{Job: id, Epoch: 1, Workers: []wire.Attempt{{Attempt: 1}}, Now: true}, &wire.Retire{Reason: wire.Reason{Code: wire.ReasonRunOver}})
 		r.say(home, end, &wire.Notices{List: []*wire.Notice{dead}}, &wire.PeersChanged{Down: []wire.NodeID{pilot}, Why: []wire.Reason{{Code: wire.ReasonKilled}}})
 	}
-	// It wants a command, a terminal or a connection in the worker.
+	// Try to open a command, a shell or a connection in the worker.
 	for _, op := range []access.Op{access.Dial, access.Shell, access.Meet, access.Command, access.Release} {
 		s, err := r.ep.OpenStream(t.Context(), pilot, wire.StreamAccess)
 		if err == nil {
 			err = access.Ask(t.Context(), s, access.Request{Op: op, Worker: wire.Key{Job: id, Attempt: 1}, Port: 22})
 		}
-		if err == nil || !strings.Contains(err.Error(), "may not ask") {
-			t.Errorf("request %d: %v", op, err)
-		}
+		golden.Check(t, fmt.Sprint(op), err)
 	}
-	// It wants the job's files.
+	// Try to download the job's files.
 	for _, from := range []wire.NodeID{home, pilot} {
 		if got := r.steal(from, id, set.Root()); !strings.Contains(got, staging.ErrNotHeld.Error()) {
-			t.Errorf("it gets %s", got)
+			t.Errorf("the rogue's download returned %s", got)
 		}
 	}
 
@@ -206,10 +205,10 @@ func TestRogueMember(t *testing.T) {
 		t.Errorf("the job ended with %+v", e)
 	}
 	if out, result := w.read("worker-0/stdout"), w.read("worker-0/result"); out != "42\n" || result != "42\n" {
-		t.Errorf("the worker printed %q and left %q", out, result)
+		t.Errorf("the worker printed %q and wrote %q", out, result)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "owned")); err == nil {
-		t.Error("its program ran")
+		t.Error("the rogue's program ran")
 	}
 	w.call(func(now time.Duration, n *core.Node) error {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
@@ -218,7 +217,7 @@ func TestRogueMember(t *testing.T) {
 	w.clean(p)
 }
 
-// TestOnlyWorkerZeroCommands: where mpirun may start processes, another member may not.
+// Only worker 0 of an MPI job may start processes in the other workers.
 func TestOnlyWorkerZeroCommands(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -232,9 +231,7 @@ func TestOnlyWorkerZeroCommands(t *testing.T) {
 	if err == nil {
 		err = access.Ask(t.Context(), s, access.Request{Op: access.Command, Worker: wire.Key{Job: id, Rank: 1, Attempt: 1}})
 	}
-	if err == nil || !strings.Contains(err.Error(), "may not ask") {
-		t.Errorf("its request for a command: %v", err)
-	}
+	golden.Check(t, "", err)
 	w.call(func(now time.Duration, n *core.Node) error {
 		n.Cancel(now, id, job.Interrupted, false)
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
@@ -243,8 +240,8 @@ func TestOnlyWorkerZeroCommands(t *testing.T) {
 	w.clean(p)
 }
 
-// TestOnlyLaunchersAsk: a hub connects, listens, submits and shows its log for a
-// launcher, and answers another member with nothing.
+// A hub dials, listens, submits, exports files and sends its log only for a launcher. It does not reply to
+// other members.
 func TestOnlyLaunchersAsk(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -51,5 +51,5 @@ func bindToCores(locks []*hostLock) {
 	for _, l := range locks {
 		mine.Set(cpus[(first+l.number)%len(cpus)])
 	}
-	eachThread(func(tid int) error { return unix.SchedSetaffinity(tid, &mine) }) //nolint:errcheck // what is offered is bounded in any case
+	eachThread(func(tid int) error { return unix.SchedSetaffinity(tid, &mine) }) //nolint:errcheck // the offer is limited even without pinning
 }

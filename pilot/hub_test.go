@@ -22,7 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
-// hub starts a hub and admits it; it returns the hub and who it is.
+// hub starts and admits a hub, and returns its process and node ID.
 func (w *world) hub() (*pilotProcess, wire.NodeID) {
 	w.t.Helper()
 	b := w.boot(wire.RoleHub)
@@ -42,7 +42,7 @@ func (w *world) hub() (*pilotProcess, wire.NodeID) {
 	return p, peer.ID
 }
 
-// ask opens a stream, says something on it and reads the answer.
+// ask opens a stream, sends m and reads the reply.
 func ask(ctx context.Context, ep *transport.Endpoint, to wire.NodeID, kind wire.StreamKind, m wire.Message) (*transport.Stream, wire.Message, error) {
 	s, err := ep.OpenStream(ctx, to, kind)
 	if err != nil {
@@ -66,15 +66,15 @@ func (w *world) listen(hub wire.NodeID, host string) *wire.Listening {
 	return m.(*wire.Listening)
 }
 
-// TestHub has a launcher use a hub, a pilot join and work through it, and the
-// pilot refused what is the launcher's.
+// A pilot joins through a hub and runs a job. The hub refuses requests of a pilot that only a launcher may
+// make.
 func TestHub(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	p, hub := w.hub()
 	listening := w.listen(hub, "127.0.0.1")
 	if listening.Error != "" || !strings.HasPrefix(listening.Address, "127.0.0.1:") {
-		t.Fatalf("the hub listens: %+v", listening)
+		t.Fatalf("reply to Listen = %+v", listening)
 	}
 	token := wire.Token{Name: "pilots", Secret: []byte("0123456789abcdef"), Role: wire.RolePilot, Joins: 2, TTL: time.Hour}
 	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
@@ -98,11 +98,11 @@ func TestHub(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(string(*log), "listening for pilots") {
+	if !strings.Contains(string(*log), listening.Address) {
 		t.Errorf("the hub's log is %q", *log)
 	}
 
-	// Another pilot, in this process.
+	// Join as a second pilot, in this process.
 	conn, err := net.Dial("tcp", listening.Address)
 	if err != nil {
 		t.Fatal(err)
@@ -140,31 +140,30 @@ func TestHub(t *testing.T) {
 	w.clean(p)
 }
 
-// TestHubListens has a hub asked for addresses that it may, cannot and must not
-// listen on.
+// A hub listens on the address of one interface, reuses its listeners, and rejects all other addresses.
 func TestHubListens(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	p, hub := w.hub()
 	first := w.listen(hub, "127.0.0.1")
 	if again := w.listen(hub, "127.0.0.1"); *again != *first {
-		t.Errorf("asked again the hub listens on %+v, before on %+v", again, first)
+		t.Errorf("second Listen = %+v, want %+v", again, first)
 	}
 	if again := w.listen(hub, first.Address); *again != *first {
-		t.Errorf("asked for %s it listens on %+v", first.Address, again)
+		t.Errorf("Listen on %s = %+v, want the same address", first.Address, again)
 	}
 	for host, want := range map[string]string{
-		"0.0.0.0":          "not the address of one interface",
-		"::":               "not the address of one interface",
-		"0.0.0.0:80":       "not the address of one interface",
-		"::ffff:0.0.0.0":   "not the address of one interface",
-		"224.0.0.1":        "not the address of one interface",
+		"0.0.0.0":          "0.0.0.0",
+		"::":               "::",
+		"0.0.0.0:80":       "0.0.0.0",
+		"::ffff:0.0.0.0":   "0.0.0.0",
+		"224.0.0.1":        "224.0.0.1",
 		"localhost":        "unable to parse",
 		"192.0.2.1":        "cannot assign",
 		"127.0.0.1:100000": "ParseAddr",
 	} {
 		if got := w.listen(hub, host); got.Address != "" || !strings.Contains(got.Error, want) {
-			t.Errorf("listen on %q: got %+v, want an error that says %q", host, got, want)
+			t.Errorf("listen on %q: got %+v, want an error that contains %q", host, got, want)
 		}
 	}
 	const maxListeners = 8
@@ -173,19 +172,18 @@ func TestHubListens(t *testing.T) {
 			t.Errorf("listener %d: %+v", i, got)
 		}
 	}
-	if got := w.listen(hub, "127.0.0.99"); !strings.Contains(got.Error, "listens on 8 addresses already") {
+	if got := w.listen(hub, "127.0.0.99"); !strings.Contains(got.Error, fmt.Sprint(maxListeners)) {
 		t.Errorf("one listener too many: %+v", got)
 	}
 	p.cmd.Process.Signal(syscall.SIGTERM)
 	w.clean(p)
 	if conn, err := net.Dial("tcp", first.Address); err == nil {
 		conn.Close()
-		t.Error("a hub that has gone is listening")
+		t.Error("the port is still open after the hub has exited")
 	}
 }
 
-// TestHubDials has a hub connect to hosts for a launcher, with each direction
-// closed for itself.
+// A hub opens TCP connections for a launcher. Each direction can be closed separately.
 func TestHubDials(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -220,7 +218,7 @@ func TestHubDials(t *testing.T) {
 	if got, err := io.ReadAll(s); err != nil || string(got) != "first" {
 		t.Errorf("got %q, %v", got, err)
 	}
-	// The host has said all; it must still hear what we say.
+	// The host has closed its side, but must still receive our data.
 	if _, err := io.WriteString(s, "second"); err != nil {
 		t.Error(err)
 	}
@@ -232,12 +230,12 @@ func TestHubDials(t *testing.T) {
 	for address, want := range map[string]string{"127.0.0.1:1": "refused", "": "missing address", "/etc/passwd": "missing port", "127.0.0.1": "missing port"} {
 		s, m, err := ask(t.Context(), w.ep, hub, wire.StreamDial, &wire.Dial{Address: address})
 		if err != nil || !strings.Contains(m.(*wire.Accepted).Error, want) {
-			t.Errorf("dial %q: %+v, %v; want an error that says %q", address, m, err, want)
+			t.Errorf("dial %q: %+v, %v; want an error that contains %q", address, m, err, want)
 		}
 		s.Close()
 	}
 	if s, m, err := ask(t.Context(), w.ep, hub, wire.StreamDial, &wire.Listen{Host: "127.0.0.1"}); err == nil {
-		t.Errorf("another question on a dial stream was answered %+v", m)
+		t.Errorf("a Listen message on a dial stream got the reply %+v", m)
 	} else {
 		s.Close()
 	}

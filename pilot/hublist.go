@@ -8,11 +8,11 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/hub"
 )
 
-// A hubList holds the addresses of the hubs to which a node can connect. It begins with those of
-// the boot record. After a reload, the addresses from the hubs' file come first.
+// A hubList holds the addresses of the hubs to which a node can connect. Initially these are the addresses
+// in the boot record. After a reload, the addresses from the hubs' file come first.
 type hubList struct {
 	initial []string
-	file    string // empty if there is none
+	file    string // path of the file in which hubs publish their addresses; empty if there is none
 
 	mu      sync.Mutex
 	current []string // nil until the list is reloaded or reordered
@@ -53,7 +53,7 @@ func (h *hubList) reload() error {
 	}
 	addresses, err := hub.ReadAddresses(h.file)
 	if err != nil {
-		return fmt.Errorf("file of hubs: %w", err)
+		return fmt.Errorf("read hub addresses: %w", err)
 	}
 	for _, address := range h.initial {
 		if !slices.Contains(addresses, address) {

@@ -17,11 +17,11 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// TestIdlePilot measures what a pilot with 50 links and nothing to do costs its
-// host. It takes half a minute and wants a calm machine.
+// TestIdlePilot measures the CPU and memory use of an idle pilot with 50 links. It takes half a minute and
+// needs an otherwise idle machine.
 func TestIdlePilot(t *testing.T) {
 	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("a measurement of half a minute: set ZORILLA_LONG")
+		t.Skip("takes half a minute; set ZORILLA_LONG to run it")
 	}
 	const links, span = 50, 20 * time.Second
 	w := newWorld(t)
@@ -29,7 +29,7 @@ func TestIdlePilot(t *testing.T) {
 	pilot := wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot }).Peer.ID
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
-	for range links - 1 { // one is the launcher's
+	for range links - 1 { // the launcher has the remaining link
 		id, err := w.authority.Identity(wire.RolePilot, "elsewhere")
 		if err != nil {
 			t.Fatal(err)
@@ -53,7 +53,7 @@ func TestIdlePilot(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	<-time.After(5 * time.Second) // for what is new to be told
+	<-time.After(5 * time.Second) // let the initial gossip finish
 	before := cpuOf(t, p.cmd.Process.Pid)
 	<-time.After(span)
 	used := cpuOf(t, p.cmd.Process.Pid) - before
@@ -64,7 +64,7 @@ func TestIdlePilot(t *testing.T) {
 	}
 }
 
-// welcome answers for a node that only is there.
+// welcome answers greetings and pings, like a node that does nothing else.
 func welcome(ep *transport.Endpoint) {
 	for e := range ep.Events() {
 		m, ok := e.(transport.Received)
@@ -91,7 +91,7 @@ func cpuOf(t *testing.T, pid int) time.Duration {
 	return p.CPU
 }
 
-// residentOf returns the bytes of memory that a process holds.
+// residentOf returns the resident memory of a process in bytes.
 func residentOf(t *testing.T, pid int) int64 {
 	t.Helper()
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))

@@ -16,6 +16,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
+var errLauncherExited = errors.New("the launcher has exited")
+
 // passive reports whether the node knows no hub, and so waits for a launcher to connect to its socket.
 func (d *daemon) passive() bool { return len(d.boot.Hubs) == 0 && d.boot.HubsFile == "" }
 
@@ -31,18 +33,18 @@ func (d *daemon) join(ctx context.Context, request ca.JoinRequest) (*ca.Identity
 	for {
 		identity, err := d.joinAny(ctx, request)
 		if err == nil {
-			d.log.Info("joined", "id", identity.ID)
+			d.log.Info("joined the session", "id", identity.ID)
 			return identity, nil, nil
 		}
-		d.log.Debug("not admitted yet", "error", err)
+		d.log.Debug("cannot join the session yet", "error", err)
 		if d.isHangUp(err) {
-			return nil, nil, fmt.Errorf("the launcher is gone: %w", err)
+			return nil, nil, fmt.Errorf("%w: %w", errLauncherExited, err)
 		}
 		if ctx.Err() == nil || last == nil {
 			last = err // an error after ctx has ended only reports the timeout
 		}
 		if ctx.Err() != nil || !backoff.Sleep(ctx, jitter(wait)) {
-			return nil, nil, fmt.Errorf("%w before that: %w", context.Cause(ctx), last)
+			return nil, nil, fmt.Errorf("%w before the agent could join: %w", context.Cause(ctx), last)
 		}
 		d.reloadHubs()
 		wait = retry.Next(wait)
@@ -52,7 +54,7 @@ func (d *daemon) join(ctx context.Context, request ca.JoinRequest) (*ca.Identity
 // reloadHubs reads the addresses of the hubs again, after none could be reached.
 func (d *daemon) reloadHubs() {
 	if err := d.hubs.reload(); err != nil {
-		d.log.Debug("hubs not known", "error", err)
+		d.log.Debug("cannot reload hub addresses", "error", err)
 	}
 }
 
@@ -60,7 +62,7 @@ func (d *daemon) reloadHubs() {
 func (d *daemon) joinAny(ctx context.Context, request ca.JoinRequest) (*ca.Identity, error) {
 	hubs := slices.Clone(d.hubs.list())
 	if len(hubs) == 0 {
-		return nil, fmt.Errorf("no hub is known yet: %s", d.boot.HubsFile)
+		return nil, fmt.Errorf("no hub has published its address in %s yet", d.boot.HubsFile)
 	}
 	var errs []error
 	for len(hubs) > 0 {

@@ -16,7 +16,7 @@ const (
 	killAfter      = 30 * time.Second // the usual time between a scheduler's SIGTERM and its SIGKILL
 )
 
-var errWalltimeEnded = errors.New("the wall time ended")
+var errWalltimeEnded = errors.New("the wall time expired")
 
 // watchForEnd makes the node leave when it gets a signal, or when its wall time is nearly over.
 // If the node is still waiting to be admitted, stopJoin ends that wait.
@@ -25,7 +25,7 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 	terminated := func(signal string, earlier int) {
 		reason := wire.Reason{Code: wire.ReasonSignal, Name: signal}
 		n.preemption.Give(reason)
-		stopJoin(errors.New("told to end by " + signal))
+		stopJoin(errors.New("received signal " + signal))
 		switch {
 		case earlier == 0 && n.given.inJob():
 			n.vacate(reason, killAfter)
@@ -36,7 +36,7 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 		}
 	}
 	warned := func(signal string) {
-		n.log.Info("warned of the end", "signal", signal)
+		n.log.Info("the scheduler warned that the wall time ends soon", "signal", signal)
 		reason := wire.Reason{Code: wire.ReasonWalltime}
 		n.preemption.Give(reason)
 		stopJoin(errWalltimeEnded)
@@ -71,8 +71,9 @@ func (d *daemon) limit() (time.Duration, wire.Reason) {
 	return walltime, wire.Reason{Code: wire.ReasonWalltime}
 }
 
-// stopTime returns after what time a node with a wall time stops its workers, and how much time is
-// left then. Margin is the site's setting for that remainder; 0 means walltimeMargin.
+// stopTime returns how long after its start a node stops its workers, and how much of its wall time is
+// left then. margin is the site's setting for that remainder; 0 means walltimeMargin. The remainder is at
+// most half of the wall time.
 func stopTime(walltime, margin time.Duration) (after, left time.Duration) {
 	left = min(cmp.Or(margin, walltimeMargin), walltime/2)
 	return walltime - left, left

@@ -20,7 +20,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
-// member joins a hub in this process, and counts what it gets in bulk.
+// member creates a node in this process and joins it to a hub. It adds the bytes that the node receives on
+// fetch streams to got.
 func (w *world) member(address string, hub wire.NodeID, token wire.Token, got *atomic.Int64) *transport.Endpoint {
 	w.t.Helper()
 	ctx := w.t.Context()
@@ -59,7 +60,8 @@ func (w *world) member(address string, hub wire.NodeID, token wire.Token, got *a
 	return ep
 }
 
-// members are nodes of a hub: some over TCP, the last one through its socket.
+// members joins one node for each counter to a hub. The last node uses the hub's Unix socket, and the
+// others use TCP.
 func (w *world) members(hub wire.NodeID, got []*atomic.Int64) (all []*transport.Endpoint) {
 	w.t.Helper()
 	token := wire.Token{Name: "pilots", Secret: []byte("0123456789abcdef"), Role: wire.RolePilot, Joins: uint32(len(got)), TTL: time.Hour}
@@ -74,7 +76,7 @@ func (w *world) members(hub wire.NodeID, got []*atomic.Int64) (all []*transport.
 	return all
 }
 
-// pour writes bulk to a node until the context ends.
+// flood sends data to a node as fast as possible until ctx ends.
 func pour(ctx context.Context, from *transport.Endpoint, to wire.NodeID) error {
 	s, err := from.OpenStream(ctx, to, wire.StreamFetch)
 	if err != nil {
@@ -91,13 +93,12 @@ func pour(ctx context.Context, from *transport.Endpoint, to wire.NodeID) error {
 	return nil
 }
 
-// TestHubKeepsToLimits has a hub, a process of its own, pass bulk on between others
-// as fast as it may: over connections that the kernel splices, and over its socket. It
-// looks at what it moves and at the processor time it takes. With ZORILLA_LONG
-// that is 1 GB, else some dozen MB.
+// A hub process relays data as fast as its limits allow, over spliced TCP connections and over its Unix
+// socket. The test measures the throughput and the hub's CPU time. It sends 1 GB with ZORILLA_LONG, and
+// otherwise a few dozen MB.
 func TestHubKeepsToLimits(t *testing.T) {
 	t.Parallel()
-	const off = 0.1 // of what is allowed
+	const off = 0.1 // tolerance, as a fraction of the limit
 	for _, c := range []struct {
 		name      string
 		cpu       uint32 // thousandths of a core
@@ -113,7 +114,7 @@ func TestHubKeepsToLimits(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			if os.Getenv("ZORILLA_LONG") == "" {
 				t.Parallel()
-				c.bandwidth /= 5 // what a busy machine can do, too
+				c.bandwidth /= 5 // low enough for a busy machine
 			}
 			w := newWorld(t)
 			w.brief = func(b *boot.Record) { b.HubCPU, b.HubBandwidth = c.cpu, c.bandwidth }
@@ -135,7 +136,8 @@ func TestHubKeepsToLimits(t *testing.T) {
 					t.Error(failed)
 				}
 			}()
-			// The buffers on the way fill first, and it takes a second to know what a byte costs.
+			// Wait until the buffers are full. The hub also needs a second to measure its CPU time per
+			// byte.
 			for began := time.Now(); got[to].Load() < 1<<20 || time.Since(began) < 1500*time.Millisecond; {
 				<-time.After(10 * time.Millisecond)
 			}
@@ -156,7 +158,7 @@ func TestHubKeepsToLimits(t *testing.T) {
 				t.Log(told)
 				least := 1 - off
 				if try > 1 {
-					least /= load.Factor() // a hub is nice: on a busy machine it gets less than it may take
+					least /= load.Factor() // the hub has a low priority, so on a busy machine it stays below its limit
 				}
 				near := func(got, limit float64) bool { return got >= limit*least && got <= limit*(1+off) }
 				good := c.bandwidth > 0 && near(rate, float64(c.bandwidth)) && (c.cpu == 0 || share <= float64(c.cpu)/1000*(1+off)) ||
@@ -166,13 +168,12 @@ func TestHubKeepsToLimits(t *testing.T) {
 				}
 				seen += "\n" + told
 			}
-			t.Errorf("the limits are %d bytes per second and %d thousandths of a core; it moved%s", c.bandwidth, c.cpu, seen)
+			t.Errorf("the limits are %d bytes per second and %d thousandths of a core; measured:%s", c.bandwidth, c.cpu, seen)
 		})
 	}
 }
 
-// TestControlBesideBulk has messages cross a hub whose limits bulk uses up: they
-// do not wait for it, however little is allowed.
+// Control messages are not delayed when transfers use up a hub's limits, even very low ones.
 func TestControlBesideBulk(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -192,7 +193,7 @@ func TestControlBesideBulk(t *testing.T) {
 	}
 	for _, ep := range []*transport.Endpoint{all[0], all[2]} {
 		began := time.Now()
-		if err := ep.Link(ctx, w.ep.ID()); err != nil { // four times over the hub, with TLS in it
+		if err := ep.Link(ctx, w.ep.ID()); err != nil { // the TLS handshake crosses the hub four times
 			t.Fatal(err)
 		}
 		if took := time.Since(began); took > load.Stretch(5*time.Second) {
@@ -201,11 +202,11 @@ func TestControlBesideBulk(t *testing.T) {
 	}
 }
 
-// TestIdleHub measures what a hub with 50 nodes and nothing to do costs its host.
-// It takes half a minute and wants a calm machine.
+// TestIdleHub measures the CPU and memory use of an idle hub with 50 nodes. It takes half a minute and
+// needs an otherwise idle machine.
 func TestIdleHub(t *testing.T) {
 	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("a measurement of half a minute: set ZORILLA_LONG")
+		t.Skip("takes half a minute; set ZORILLA_LONG to run it")
 	}
 	const nodes, span = 50, 20 * time.Second
 	w := newWorld(t)
@@ -216,7 +217,7 @@ func TestIdleHub(t *testing.T) {
 		got = append(got, new(atomic.Int64))
 	}
 	w.members(hub, got)
-	<-time.After(5 * time.Second) // for what is new to be told
+	<-time.After(5 * time.Second) // let the initial gossip finish
 	before := cpuOf(t, p.cmd.Process.Pid)
 	<-time.After(span)
 	used := cpuOf(t, p.cmd.Process.Pid) - before

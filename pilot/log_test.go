@@ -64,9 +64,9 @@ func TestLogFollowsNoLink(t *testing.T) {
 	}
 	if l, err := openLog(filepath.Join(dir, "log")); err == nil {
 		l.Close()
-		t.Error("a log was opened behind a link")
+		t.Error("openLog followed a symbolic link")
 	}
 	if b, _ := os.ReadFile(victim); string(b) != "mine" {
-		t.Errorf("the file behind a link is now %q", b)
+		t.Errorf("the link's target now contains %q", b)
 	}
 }

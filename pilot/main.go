@@ -25,12 +25,12 @@ import (
 
 const usage = `zorilla-pilot is started by zorilla on the machines it uses.
 
-usage: zorilla-pilot agent SESSION BOOTFILE   lives as a pilot or hub; "-" reads the boot record from standard input
-       zorilla-pilot attach SOCKET            connects standard input and output to an agent's socket
-       zorilla-pilot network                  tells whether a job can have a network of its own on this host
+usage: zorilla-pilot agent SESSION BOOTFILE   run as a pilot or hub; "-" reads the boot record from standard input
+       zorilla-pilot attach SOCKET            connect standard input and output to an agent's socket
+       zorilla-pilot network                  report whether this host supports private job networks
        zorilla-pilot version
 
-"zorilla gc" removes whatever a run has left behind.
+To remove the files and processes of earlier runs, use "zorilla gc".
 `
 
 // Main runs the agent program and returns its exit status. args[0] is the program's name.
@@ -132,7 +132,7 @@ func readBootFrom(name string) (*boot.Record, error) {
 	}
 	f, err := sessiondir.OpenOwn(name, 0o077)
 	if err != nil {
-		return nil, fmt.Errorf("boot file: %w", err)
+		return nil, fmt.Errorf("open boot file: %w", err)
 	}
 	defer f.Close()
 	boot, err := boot.Read(f)
@@ -140,7 +140,7 @@ func readBootFrom(name string) (*boot.Record, error) {
 		return boot, nil
 	}
 	if rerr := os.Remove(name); rerr != nil && !errors.Is(rerr, os.ErrNotExist) {
-		return nil, fmt.Errorf("boot file: %w", rerr)
+		return nil, fmt.Errorf("remove boot file: %w", rerr)
 	}
 	return boot, err
 }
@@ -165,11 +165,11 @@ func readBootSoon(pipe io.ReadCloser) (*boot.Record, error) {
 	case r := <-read:
 		return r.boot, r.err
 	case <-time.After(bootTimeout):
-		return nil, fmt.Errorf("read boot record: nothing came for %v", bootTimeout)
+		return nil, fmt.Errorf("read boot record: timed out after %v", bootTimeout)
 	}
 }
 
-// version is the version of this program, as the build recorded it.
+// version returns the module version from the build information, or "(devel)".
 func version() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok || info.Main.Version == "" {

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,8 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
-// TestMain lets the test's program be an agent, its guards and a bridge, as the
-// pilot's own program would be.
+// TestMain lets the test binary act as an agent and its helper processes, like zorilla-pilot.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 {
 		switch os.Args[1] {
@@ -29,14 +29,14 @@ func TestMain(m *testing.M) {
 	os.Exit(testbed.Main(m))
 }
 
-// noHome is in the environment of a test's agents. They ask the login shell, which is not to
-// read the start files of whoever runs the tests.
+// noHome is added to the environment of agents in tests, so that their login shell does not read the
+// startup files of the user who runs the tests.
 const noHome = "HOME=/nonexistent"
 
-// testPolicy is the variable that names a policy for the agents of a test.
+// testPolicy is the environment variable with the path of the policy file for agents in tests.
 const testPolicy = "TEST_POLICY"
 
-// keepRecord is a record that stays.
+// keepRecord is a boot record whose file the agent must not remove.
 var keepRecord = strings.Replace(record, `"v":1`, `"v":1,"keep":true`, 1)
 
 const record = `{"v":1,"session":"abcdefgh","site":"s","role":"pilot","hubs":["tcp:h:1"],"base":"/tmp","lease":"1m",` +
@@ -49,23 +49,23 @@ func TestBootFile(t *testing.T) {
 		if err := os.WriteFile(name, []byte(text), mode); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Chmod(name, mode); err != nil { // whatever the umask is
+		if err := os.Chmod(name, mode); err != nil { // override the umask
 			t.Fatal(err)
 		}
 		return name
 	}
 	for name, c := range map[string]struct {
 		make func(t *testing.T) string
-		text string // of the error; empty: none
-		left bool   // the file stays
+		text string // a pattern for the error, in which FILE is the file's path; empty means no error
+		left bool   // the file must still exist afterwards
 	}{
-		"good":            {func(t *testing.T) string { return write(t, record, 0o600) }, "", false},
-		"for others, too": {func(t *testing.T) string { return write(t, keepRecord, 0o600) }, "", true},
-		"bad record":      {func(t *testing.T) string { return write(t, "{}", 0o600) }, "boot record", false},
-		"absent":          {func(t *testing.T) string { return filepath.Join(t.TempDir(), "boot") }, "no such file", false},
-		"group reads":     {func(t *testing.T) string { return write(t, record, 0o640) }, "not a file of ours alone", true},
-		"others write":    {func(t *testing.T) string { return write(t, record, 0o602) }, "not a file of ours alone", true},
-		"directory":       {func(t *testing.T) string { return t.TempDir() }, "not a file of ours alone", true},
+		"good":                     {func(t *testing.T) string { return write(t, record, 0o600) }, "", false},
+		"shared by several agents": {func(t *testing.T) string { return write(t, keepRecord, 0o600) }, "", true},
+		"bad record":               {func(t *testing.T) string { return write(t, "{}", 0o600) }, ".", false},
+		"absent":                   {func(t *testing.T) string { return filepath.Join(t.TempDir(), "boot") }, "no such file", false},
+		"group reads":              {func(t *testing.T) string { return write(t, record, 0o640) }, "FILE.*0640", true},
+		"others write":             {func(t *testing.T) string { return write(t, record, 0o602) }, "FILE.*0602", true},
+		"directory":                {func(t *testing.T) string { return t.TempDir() }, "FILE", true},
 		"symlink": {func(t *testing.T) string {
 			link := filepath.Join(t.TempDir(), "link")
 			if err := os.Symlink(write(t, record, 0o600), link); err != nil {
@@ -79,14 +79,14 @@ func TestBootFile(t *testing.T) {
 				t.Fatal(err)
 			}
 			return name
-		}, "not a file of ours alone", true},
+		}, "FILE", true},
 		"of another user": {func(t *testing.T) string {
 			name := write(t, record, 0o600)
 			if err := os.Chown(name, 12345, -1); err != nil {
-				t.Skip("only root can give a file away")
+				t.Skip("only root can change a file's owner")
 			}
 			return name
-		}, "not a file of ours alone", true},
+		}, "FILE", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -95,11 +95,11 @@ func TestBootFile(t *testing.T) {
 			switch {
 			case c.text == "" && (err != nil || boot.Session != "abcdefgh"):
 				t.Errorf("got %+v, %v", boot, err)
-			case c.text != "" && (err == nil || !strings.Contains(err.Error(), c.text)):
-				t.Errorf("got %+v and error %v, want one that says %q", boot, err, c.text)
+			case c.text != "" && (err == nil || !regexp.MustCompile(c.text).MatchString(strings.ReplaceAll(err.Error(), name, "FILE"))):
+				t.Errorf("got %+v and error %v, want an error that matches %q", boot, err, c.text)
 			}
 			if _, err := os.Lstat(name); c.left != (err == nil) {
-				t.Errorf("the file stays: %v, want %v", err == nil, c.left)
+				t.Errorf("the file exists: %v, want %v", err == nil, c.left)
 			}
 		})
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// names lists what is in a directory; nil when it is not there.
+// names lists the entries of a directory. It returns nil if the directory does not exist.
 func names(t *testing.T, dir string) []string {
 	t.Helper()
 	entries, err := os.ReadDir(dir)

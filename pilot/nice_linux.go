@@ -80,14 +80,14 @@ func niceAs(conn *net.UnixConn) {
 	if err != nil {
 		return
 	}
-	raw.Control(func(fd uintptr) { //nolint:errcheck // being nice is a courtesy
+	raw.Control(func(fd uintptr) { //nolint:errcheck // lowering the priority is best effort
 		peer, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
 		if err != nil {
 			return
 		}
 		// The system call returns 20 minus the nice value, so that the result is never negative.
 		if n, err := unix.Getpriority(unix.PRIO_PROCESS, int(peer.Pid)); err == nil && n < 20 {
-			renice(20 - n) //nolint:errcheck // being nice is a courtesy
+			renice(20 - n) //nolint:errcheck // lowering the priority is best effort
 		}
 	})
 }

@@ -25,7 +25,7 @@ import (
 )
 
 // errLeaseEnded ends the wait for admission.
-var errLeaseEnded = errors.New("the lease ended")
+var errLeaseEnded = errors.New("the lease expired")
 
 // A service implements the role of a node. It is a [hub.Hub] or an [executor.Executor].
 type service interface {
@@ -38,7 +38,7 @@ type service interface {
 	Close() error
 }
 
-// A node is the daemon's member of the overlay.
+// A node is the part of the daemon that takes part in the session's overlay network.
 type node struct {
 	*daemon
 	request    ca.JoinRequest
@@ -171,7 +171,7 @@ func (n *node) shutdown() {
 		_ = n.ep.Close()
 	}
 
-	// Release what the handlers have used, and wait for the processes of the network trial.
+	// Release the resources of the stream handlers, and wait for the processes of the job network test.
 	_ = n.replicas.Store.Close()
 	n.noNetwork()
 }
@@ -250,7 +250,7 @@ func (n *node) coreConfig(identity *ca.Identity) core.Config {
 func (n *node) serve(ctx context.Context, l net.Listener, kind transport.CarrierKind) {
 	go func() {
 		if err := n.ep.Serve(ctx, l, kind); err != nil && ctx.Err() == nil && !errors.Is(err, net.ErrClosed) {
-			n.log.Error("listening ended", "address", l.Addr(), "error", err)
+			n.log.Error("stopped accepting connections", "address", l.Addr(), "error", err)
 		}
 	}()
 }

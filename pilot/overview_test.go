@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// Real agents, with cards that the session's CA vouches for, know one another,
-// and the launcher knows the links.
+// Real agents with certificates of the session's CA discover each other, and the launcher's overview lists
+// their links.
 func TestOverview(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -31,7 +31,7 @@ func TestOverview(t *testing.T) {
 				return nil
 			})
 		case <-deadline:
-			t.Fatalf("the launcher has heard of %d pilots: %+v", known, o)
+			t.Fatalf("the launcher knows only %d pilots: %+v", known, o)
 		}
 	}
 	self := w.ep.ID()
@@ -45,17 +45,17 @@ func TestOverview(t *testing.T) {
 	}
 	for _, n := range o.Nodes {
 		if n.Role == wire.RolePilot && (!slices.Equal(n.Hubs, []wire.NodeID{self}) || n.Name != "there" || n.Lost) {
-			t.Errorf("a pilot: %+v", n)
+			t.Errorf("unexpected pilot in the overview: %+v", n)
 		}
 	}
 	for _, e := range drain(w) {
 		if m, ok := e.(core.Misbehaved); ok {
-			t.Errorf("%s is blamed: %s", m.Peer.ID.Short(), m.Reason)
+			t.Errorf("%s was reported as misbehaving: %s", m.Peer.ID.Short(), m.Reason)
 		}
 	}
 }
 
-// drain takes the events that are there.
+// drain returns the pending events without waiting.
 func drain(w *world) (list []core.Event) {
 	for {
 		select {

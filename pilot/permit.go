@@ -80,7 +80,7 @@ func (m *permit) take(kind string, most, want int) (got int) {
 // named by what.
 func (m *permit) taken(what string) error {
 	m.release()
-	return fmt.Errorf("the administrator of %s allows the pilots of one user no more than %s, which is in use", m.host, what)
+	return fmt.Errorf("your other pilots on %s have already reached the administrator's per-user limit, %s", m.host, what)
 }
 
 // release frees the agent's reservations for other pilots of this user.
@@ -126,7 +126,7 @@ func (d *daemon) stayPermitted(ctx context.Context, path string) {
 		p, err := policy.Read(path)
 		if err == nil && p.Deny {
 			denial := policy.DenialOf(d.permit.host, p, nil)
-			d.log.Warn("not wanted any more", "reason", denial)
+			d.log.Warn("the host's policy now denies agents, leaving", "reason", denial)
 			d.drain(denial.Reason())
 			return
 		}

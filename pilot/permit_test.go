@@ -25,7 +25,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
-// under has the agents of a world obey a policy.
+// usePolicy makes agents that start later read the given policy.
 func (w *world) under(text string) {
 	w.t.Helper()
 	w.policy = filepath.Join(w.t.TempDir(), "policy.toml")
@@ -34,11 +34,10 @@ func (w *world) under(text string) {
 	}
 }
 
-// alone is for processes in a session of their own.
+// newSession returns attributes that start a process in its own session.
 func alone() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
 
-// TestDenied has hubs and pilots started where they may not run: they say so at
-// once, in one line, and leave nothing.
+// A hub or pilot that the policy denies prints the reason in one line, exits, and creates no files.
 func TestDenied(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -46,14 +45,14 @@ func TestDenied(t *testing.T) {
 		hubRuns      bool
 	}{
 		"deny":         {"deny = true\nmessage = \"maintenance until Monday\"\nmax_pilots = 3\n", "maintenance until Monday", false},
-		"no message":   {"deny = true", "deny = true in /etc/zorilla/policy.toml", false},
-		"malformed":    {"deny = perhaps", "policy.toml: line 1: deny is perhaps; write deny = true or deny = false; nothing runs there until that is mended", false},
-		"unknown key":  {"max_cpus = 4", `unknown key "max_cpus"; known are`, false},
-		"cap of 0":     {`max_cpu = "0%"`, "less than the 1% of a core", false},
-		"no pilots":    {"max_pilots = 0\nmessage = \"use cn01 to cn64\"", "no pilot may run there (max_pilots = 0); use cn01 to cn64", true},
-		"half a core":  {`max_cpu = "50%"`, "no pilot may run there (max_cpu is less than a core)", true},
-		"no text":      {"\x00\x01", "control characters", false},
-		"giant number": {"max_pilots = 99999999999999999999", "write a whole number", false},
+		"no message":   {"deny = true", "/etc/zorilla/policy.toml", false},
+		"malformed":    {"deny = perhaps", "perhaps", false},
+		"unknown key":  {"max_cpus = 4", "max_cpus", false},
+		"zero CPU":     {`max_cpu = "0%"`, "max_cpu", false},
+		"no pilots":    {"max_pilots = 0\nmessage = \"use cn01 to cn64\"", "use cn01 to cn64", true},
+		"half a core":  {`max_cpu = "50%"`, "max_cpu", true},
+		"binary data":  {"\x00\x01", "policy.toml", false},
+		"giant number": {"max_pilots = 99999999999999999999", "max_pilots", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -75,11 +74,11 @@ func TestDenied(t *testing.T) {
 				}
 				r, _ := boot.ParseFailure(said)
 				if r.Code != wire.ReasonDenied || r.Name != "there" || !strings.Contains(r.Detail, c.want) || strings.Count(said, "\n") != 1 {
-					t.Errorf("the %v said %q, want one line with a denial and %q", role, said, c.want)
+					t.Errorf("the %v printed %q, want one line with a denial and %q", role, said, c.want)
 				}
 			}
 			if _, err := os.Stat(w.base); err == nil {
-				t.Error("something was made")
+				t.Error("a denied agent created its base directory")
 			}
 			if c.hubRuns {
 				p, _ := w.hub()
@@ -93,8 +92,8 @@ func TestDenied(t *testing.T) {
 	}
 }
 
-// TestHerald has a pilot of a queueing system's job denied: nobody may read what the
-// job says, so the session hears of it from a member that leaves at once.
+// The output of a batch job may never be read. So a denied pilot in a batch job joins the session without
+// slots, and leaves with the reason.
 func TestHerald(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -109,21 +108,20 @@ func TestHerald(t *testing.T) {
 	p := w.start(b)
 	up := wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot })
 	if up.Peer.Offer != (wire.Offer{}) || up.Peer.Job != "17" || up.Peer.Name != "there" {
-		t.Errorf("a pilot that may not be is %+v", up.Peer)
+		t.Errorf("the denied pilot joined as %+v", up.Peer)
 	}
 	down := wait(w, func(e core.PeersDown) bool { return e.Peers[0].ID == up.Peer.ID })
 	if down.Reason != (wire.Reason{Code: wire.ReasonDenied, Name: "there", Detail: "nodes are for MPI"}) {
-		t.Errorf("it left because %q", down.Reason)
+		t.Errorf("the pilot left with the reason %q", down.Reason)
 	}
 	t.Log(time.Since(began))
 	p.end(patience)
 	if exit, ok := errors.AsType[*exec.ExitError](p.err); !ok || exit.ExitCode() != policy.ExitDenied {
-		t.Errorf("it ended with %v, want exit status %d", p.err, policy.ExitDenied)
+		t.Errorf("the pilot ended with %v, want exit status %d", p.err, policy.ExitDenied)
 	}
 }
 
-// TestFewPilots has more pilots started than one user may have on a host, and one
-// more when there is room again.
+// Pilots beyond the policy's max_pilots exit. A new pilot can start after another one has been killed.
 func TestFewPilots(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -142,9 +140,9 @@ func TestFewPilots(t *testing.T) {
 	for range many - 2 {
 		p := <-ends
 		delete(live, p)
-		const want = "the administrator of there allows the pilots of one user no more than max_pilots = 2, which is in use"
+		const want = "max_pilots = 2"
 		if said := p.end(patience); !strings.Contains(said, want) {
-			t.Errorf("a pilot too many said %q, want %q", said, want)
+			t.Errorf("an excess pilot printed %q, want %q", said, want)
 		}
 	}
 	for p := range live {
@@ -159,12 +157,12 @@ func TestFewPilots(t *testing.T) {
 		return nil
 	})
 	if said := p.end(patience); p.err != nil {
-		t.Errorf("the pilot in the place of a killed one ended with %v: %s", p.err, said)
+		t.Errorf("the replacement of a killed pilot ended with %v: %s", p.err, said)
 	}
 }
 
-// TestFewCores has pilots share the cores that one user's may have, however many
-// they ask for: that is what they offer, and what their workers are kept to.
+// The pilots of one user share the policy's max_cpu. It limits their offers and the CPUs of their workers,
+// regardless of the boot record.
 func TestFewCores(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -176,9 +174,9 @@ func TestFewCores(t *testing.T) {
 		t.Errorf("a pilot offers %+v where one core is allowed", up.Peer.Offer)
 	}
 	late := w.start(w.boot(wire.RolePilot))
-	const want = "allows the pilots of one user no more than max_cpu = 199%, which is in use"
+	const want = "max_cpu = 199%"
 	if said := late.end(patience); !strings.Contains(said, want) {
-		t.Errorf("a second pilot said %q, want %q", said, want)
+		t.Errorf("a second pilot printed %q, want %q", said, want)
 	}
 	w.submit(1, `nproc; ps -o ni= -p $$`)
 	wait(w, func(core.JobEnded) bool { return true })
@@ -187,7 +185,7 @@ func TestFewCores(t *testing.T) {
 	}
 }
 
-// TestShortLife has a policy bound an agent's life, beside what else does.
+// An agent runs for the shorter of its wall time and the policy's lifetime.
 func TestShortLife(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -202,13 +200,12 @@ func TestShortLife(t *testing.T) {
 	} {
 		r := &daemon{boot: &boot.Record{Walltime: boot.Duration(c.walltime)}, permit: &permit{Policy: policy.Policy{Lifetime: c.lifetime}}}
 		if d, why := r.limit(); d != c.want || d > 0 && why.Code != c.why {
-			t.Errorf("wall time %v and a policy of %v: it lives %v and says %q, want %v and %q", c.walltime, c.lifetime, d, why, c.want, c.why)
+			t.Errorf("wall time %v and lifetime %v: limit = %v, %q; want %v, %q", c.walltime, c.lifetime, d, why, c.want, c.why)
 		}
 	}
 }
 
-// TestStayPermitted has a policy written while an agent lives: it leaves within a
-// minute, and not for what makes no sense.
+// A running agent leaves within a minute after the policy starts to deny it. It ignores an invalid policy.
 func TestStayPermitted(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "policy.toml")
@@ -227,7 +224,7 @@ func TestStayPermitted(t *testing.T) {
 			synctest.Wait()
 			select {
 			case <-left:
-				t.Fatalf("it leaves because of %q", text)
+				t.Fatalf("the agent left because of the policy %q", text)
 			default:
 			}
 		}
@@ -235,12 +232,12 @@ func TestStayPermitted(t *testing.T) {
 		began := time.Now()
 		<-left
 		if took := time.Since(began); took > policyEvery {
-			t.Errorf("it leaves after %v", took)
+			t.Errorf("the agent left only after %v", took)
 		}
 	})
 }
 
-// nices are the priorities of the threads of a process.
+// nices counts the threads of a process by nice value.
 func nices(t *testing.T, pid int) map[int]int {
 	t.Helper()
 	found := make(map[int]int)
@@ -254,15 +251,15 @@ func nices(t *testing.T, pid int) map[int]int {
 	return found
 }
 
-// TestNice looks that a hub has the lowest priority in all its threads, and a low one
-// as a session, and that a bridge to it has, too.
+// All threads of a hub get the lowest priority, and its session gets a low one. The threads of an attach
+// process get the hub's priority.
 func TestNice(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.brief = func(b *boot.Record) { b.Nice = lowestPriority }
 	p, _ := w.hub()
 	if got := nices(t, p.cmd.Process.Pid); len(got) != 1 || got[lowestPriority] == 0 {
-		t.Errorf("the threads of a hub by priority: %v", got)
+		t.Errorf("thread counts of the hub by nice value: %v", got)
 	}
 	until(t, "the session of the hub has a low priority", func() bool {
 		group, err := os.ReadFile(fmt.Sprintf("/proc/%d/autogroup", p.cmd.Process.Pid))
@@ -287,7 +284,7 @@ func TestNice(t *testing.T) {
 	deadline := time.Now().Add(patience)
 	for got := nices(t, bridge.Process.Pid); len(got) != 1 || got[lowestPriority] == 0; got = nices(t, bridge.Process.Pid) {
 		if time.Now().After(deadline) {
-			t.Errorf("the threads of a bridge by priority: %v", got)
+			t.Errorf("thread counts of the attach process by nice value: %v", got)
 			break
 		}
 		<-time.After(time.Millisecond)

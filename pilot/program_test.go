@@ -15,8 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
-// TestProgramGiven has a hub give its own program to whoever names it, on the address for
-// pilots, and nothing to others.
+// A hub serves its own binary over HTTP on its address for pilots, but only under the name in its boot
+// record.
 func TestProgramGiven(t *testing.T) {
 	t.Parallel()
 	const name = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -43,19 +43,19 @@ func TestProgramGiven(t *testing.T) {
 	}
 	head, got, _ := bytes.Cut(ask("GET /"+name+" HTTP/1.1\r\nHost: hub\r\n\r\n"), []byte("\r\n\r\n"))
 	if !strings.HasPrefix(string(head), "HTTP/1.0 200 ") || !bytes.Equal(got, want) {
-		t.Errorf("the hub answers %q and gives %d bytes, want its program of %d", head, len(got), len(want))
+		t.Errorf("the hub replied %q with %d bytes, want its binary of %d", head, len(got), len(want))
 	}
 	for _, request := range []string{
 		"GET / HTTP/1.0\r\n\r\n", "GET /" + name[1:] + " HTTP/1.0\r\n\r\n", "GET /../" + name + " HTTP/1.0\r\n\r\n",
 		"GARBAGE\r\n\r\n", "GET /" + strings.Repeat("A", 2048),
 	} {
 		if answer := ask(request); len(answer) > 100 || strings.Contains(string(answer), " 200 ") {
-			t.Errorf("%.40q is answered by %d bytes: %.60q", request, len(answer), answer)
+			t.Errorf("%.40q got a reply of %d bytes: %.60q", request, len(answer), answer)
 		}
 	}
 	b := w.boot(wire.RolePilot)
 	b.Program, b.Hubs = name, []string{"tcp:" + address}
 	if _, err := b.Encode(); err == nil {
-		t.Error("a pilot is to give its program, which nobody asks it for")
+		t.Error("Encode accepted Program in the boot record of a pilot")
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// TestPublicHub has a pilot work whose only hub is the public one of another site.
+// A pilot can run a job through the public hub of another site.
 func TestPublicHub(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -36,10 +36,10 @@ func TestPublicHub(t *testing.T) {
 	}
 	for range 2 {
 		if got := listen(port); got.Error != "" || !strings.HasSuffix(got.Address, fmt.Sprintf(":%d", port)) {
-			t.Fatalf("the hub listens: %+v", got)
+			t.Fatalf("reply to Listen = %+v", got)
 		}
 	}
-	if got := listen(port + 1); !strings.Contains(got.Error, "public on port") {
+	if got := listen(port + 1); !strings.Contains(got.Error, fmt.Sprint(port)) {
 		t.Errorf("a second public port: %+v", got)
 	}
 

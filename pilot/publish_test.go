@@ -29,7 +29,7 @@ func (w *world) publisher(lease time.Duration, files ...string) (*pilotProcess, 
 	w.t.Helper()
 	b := w.boot(wire.RoleHub)
 	b.Socket, b.Publish, b.Lease = "hub.sock", files, boot.Duration(lease)
-	os.Remove(filepath.Join(w.base, sessiondir.Name(session), b.Socket)) // of one that was killed
+	os.Remove(filepath.Join(w.base, sessiondir.Name(session), b.Socket)) // the socket of a killed hub
 	p := w.start(b)
 	conn, err := dialPatiently(w.t.Context(), filepath.Join(w.base, sessiondir.Name(session), b.Socket))
 	if err != nil {
@@ -42,7 +42,7 @@ func (w *world) publisher(lease time.Duration, files ...string) (*pilotProcess, 
 	return p, peer.ID
 }
 
-// TestToward has a hub asked to listen where it would call a host from.
+// With Toward, a hub listens on the local address from which it would connect to the given host.
 func TestToward(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -64,14 +64,14 @@ func TestToward(t *testing.T) {
 	}
 	s.Close()
 	if got := m.(*wire.Listening); got.Address != "" || got.Error == "" {
-		t.Errorf("toward a host that is not there the hub listens: %+v", got)
+		t.Errorf("Listen toward an unknown host = %+v, want an error", got)
 	}
 	p.cmd.Process.Signal(syscall.SIGTERM)
 	w.clean(p)
 }
 
-// TestPublish has a pilot find its hub by a file only, lose it, and find the
-// next one.
+// A pilot finds its hub through the address file alone. When that hub is killed, the pilot finds the
+// replacement.
 func TestPublish(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -81,7 +81,7 @@ func TestPublish(t *testing.T) {
 	b.Token, b.Secret = token.Name, fmt.Sprintf("%x", token.Secret)
 	b.Hubs, b.HubsFile, b.Idle = nil, file, boot.Duration(core.Forever)
 	b.Base, b.Scratch = "", t.TempDir()
-	pilot := w.start(b) // before there is any hub
+	pilot := w.start(b) // no hub is running yet
 
 	first, hub := w.publisher(patience, file, filepath.Join(t.TempDir(), "no", "such", "directory"))
 	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
@@ -89,7 +89,7 @@ func TestPublish(t *testing.T) {
 	want := "tcp:" + at + "\n"
 	text, err := os.ReadFile(file)
 	if info, e := os.Stat(file); err != nil || e != nil || string(text) != want || info.Mode().Perm() != 0o600 {
-		t.Fatalf("the hub's file says %q, %v; want %q", text, err, want)
+		t.Fatalf("the hub's file contains %q, %v; want %q", text, err, want)
 	}
 	wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot })
 
@@ -124,11 +124,11 @@ func TestPublish(t *testing.T) {
 		}
 	}
 	if left, _ := filepath.Glob(filepath.Join(filepath.Dir(file), ".*")); len(left) > 0 {
-		t.Errorf("there is left %q", left)
+		t.Errorf("temporary files remain: %q", left)
 	}
 }
 
-// TestAbolish has a launcher vanish for good: its hub removes what it shared.
+// If the launcher never returns, the hub removes the session's shared directory, and no other.
 func TestAbolish(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -147,7 +147,7 @@ func TestAbolish(t *testing.T) {
 		t.Errorf("the hub ended with %v: %s", p.err, said)
 	}
 	if !isGone(base) {
-		t.Errorf("of what was shared there is left %q", names(t, shared))
+		t.Errorf("shared files remain: %q", names(t, shared))
 	}
 	if isGone(filepath.Join(other, "mine")) {
 		t.Error("a directory that is not the session's was removed")
@@ -176,16 +176,16 @@ func TestReadHubs(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		path string
-		want int // hubs; -1: an error
+		want int // number of addresses; -1 means an error
 	}{
 		"two":            {write("tcp:h:1\n tcp:[::1]:2 \r\n\n# x\ntcp:h:1\nunix:/x\ntcp:", 0o600), 2},
 		"empty":          {write("", 0o600), 0},
-		"no end of it":   {write(many, 0o600), 64},
+		"too many":       {write(many, 0o600), 64},
 		"one long line":  {write("tcp:h:1\n"+strings.Repeat("x", 1<<20), 0o600), 1},
 		"others write":   {write("tcp:h:1\n", 0o622), -1},
 		"a link":         {link, -1},
 		"a directory":    {t.TempDir(), -1},
-		"not there":      {"/no/such/file", -1},
+		"missing":        {"/no/such/file", -1},
 		"others read it": {write("tcp:h:1\n", 0o644), 1},
 	} {
 		got, err := hub.ReadAddresses(c.path)
@@ -195,13 +195,13 @@ func TestReadHubs(t *testing.T) {
 	}
 	h := hubList{initial: []string{"tcp:a:1", "tcp:b:2"}, file: write("tcp:c:3\ntcp:b:2\n", 0o600)}
 	if d := cmp.Diff([]string{"tcp:a:1", "tcp:b:2"}, h.list()); d != "" {
-		t.Errorf("at first (-want +got):\n%s", d)
+		t.Errorf("before reload (-want +got):\n%s", d)
 	}
 	if err := h.reload(); err != nil {
 		t.Error(err)
 	}
 	if d := cmp.Diff([]string{"tcp:c:3", "tcp:b:2", "tcp:a:1"}, h.list()); d != "" {
-		t.Errorf("after a look (-want +got):\n%s", d)
+		t.Errorf("after reload (-want +got):\n%s", d)
 	}
 	os.Remove(h.file)
 	if err := h.reload(); err == nil || len(h.list()) != 3 {

@@ -27,8 +27,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// queued is the boot record of a pilot that a scheduler starts on a host of
-// which nobody knows anything, with the directory that it will find.
+// queued returns the boot record of a pilot in a batch job, which must find its own scratch space, and the
+// directory that it will use.
 func (w *world) queued() (b boot.Record, place string) {
 	w.t.Helper()
 	b = w.boot(wire.RolePilot)
@@ -37,15 +37,14 @@ func (w *world) queued() (b boot.Record, place string) {
 	return b, place
 }
 
-// A submission is how a scheduler starts an agent: with a directory of its own
-// that holds the program and the boot file, or with those that others use too.
+// A submission is the command with which a scheduler starts an agent. The binary and the boot file are
+// either in the job's own directory or shared with other jobs.
 type submission struct {
-	dir string // that the job came with
+	dir string // directory of the files that were sent with the job
 	cmd *exec.Cmd
 }
 
-// carry puts this program and a boot record into a directory, as a job's script
-// unpacks them.
+// carry copies this binary and a boot record to a new directory, as a job script would unpack them.
 func (w *world) carry(b boot.Record, env ...string) *submission {
 	w.t.Helper()
 	dir := filepath.Join(w.t.TempDir(), "job")
@@ -87,13 +86,13 @@ func (w *world) run(s *submission) *pilotProcess {
 	w.t.Helper()
 	p := &pilotProcess{t: w.t, ended: make(chan struct{}), cmd: s.cmd}
 	p.cmd.Stderr = &p.stderr
-	p.cmd.WaitDelay = patience // whoever keeps the pipe open has not ended
+	p.cmd.WaitDelay = patience // also wait for descendants that hold the pipe open
 	for try := 0; ; try++ {
 		err := p.cmd.Start()
 		if err == nil {
 			break
 		}
-		if try == 100 { // others are forked while the program is written
+		if try == 100 { // retry after ETXTBSY: other tests fork while the binary is written
 			w.t.Fatal(err)
 		}
 		<-time.After(5 * time.Millisecond)
@@ -110,12 +109,12 @@ func (w *world) run(s *submission) *pilotProcess {
 	return p
 }
 
-// until waits for something to be so.
+// until polls a condition, and fails the test after testTimeout.
 func until(t *testing.T, what string, so func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(patience); !so(); {
 		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within %v", what, patience)
+			t.Fatalf("%s: timed out after %v", what, patience)
 		}
 		<-time.After(10 * time.Millisecond)
 	}
@@ -126,8 +125,8 @@ func isGone(path string) bool {
 	return os.IsNotExist(err)
 }
 
-// TestCarried has a pilot come with its job: what it came with is gone before it
-// works, and when it has left nothing is there.
+// A pilot that was sent with its batch job removes its binary and boot file at startup, and leaves no
+// files when it exits.
 func TestCarried(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -136,28 +135,28 @@ func TestCarried(t *testing.T) {
 	p := w.run(s)
 	up := wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot })
 	if o := up.Peer.Offer; up.Peer.Job != "4711_3" || up.Peer.Part != 1 || o.Slots == 0 || o.Slots > 2 || o.Cores > 2 || o.GPUs != 2 {
-		t.Errorf("the pilot says to be %+v", up.Peer)
+		t.Errorf("the pilot joined as %+v", up.Peer)
 	}
 	if !isGone(s.dir) {
 		left, _ := filepath.Glob(filepath.Join(s.dir, "*"))
-		t.Errorf("of what came with the job there is left %q", left)
+		t.Errorf("files that were sent with the job remain: %q", left)
 	}
 	w.submit(1, "pwd; env | grep ^GAT_; exit 0")
 	if e := wait(w, func(core.JobEnded) bool { return true }); e.Outcome != job.OK {
 		t.Errorf("the job ended with %+v", e)
 	}
 	if got := w.read("worker-0/stdout"); strings.Contains(got, "GAT_") || !strings.HasPrefix(got, filepath.Join(place, disk.BaseName(os.Getuid()))+"/") {
-		t.Errorf("the worker ran in %q, want a directory in %s and nothing of what its pilot was told", got, place)
+		t.Errorf("the worker printed %q, want a directory in %s and no GAT_ variables", got, place)
 	}
 	if said := p.end(patience); p.err != nil {
 		t.Errorf("the pilot ended with %v: %s", p.err, said)
 	}
 	if left := names(t, place); len(left) > 0 {
-		t.Errorf("there is left %q", left)
+		t.Errorf("files remain: %q", left)
 	}
 }
 
-// children returns the processes below one.
+// children returns the descendants of a process.
 func children(t *testing.T, pid int) (list []int) {
 	t.Helper()
 	all, err := procstat.List("/proc")
@@ -173,8 +172,7 @@ func children(t *testing.T, pid int) (list []int) {
 	return list
 }
 
-// TestGroupKilled kills the process group of a pilot that came with its job, as
-// schedulers do, idle and at work: nothing of it stays.
+// A scheduler kills the process group of an idle or busy pilot. No files or processes may remain.
 func TestGroupKilled(t *testing.T) {
 	t.Parallel()
 	for _, busy := range []bool{false, true} {
@@ -196,7 +194,7 @@ func TestGroupKilled(t *testing.T) {
 			}
 			for _, pid := range ran {
 				comm, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/comm")
-				if name := strings.TrimSpace(string(comm)); err == nil && name != "pilot" && name != "sleep" && !strings.HasSuffix(name, "sh") { // the login shell is asked for the environment
+				if name := strings.TrimSpace(string(comm)); err == nil && name != "pilot" && name != "sleep" && !strings.HasSuffix(name, "sh") { // the pilot runs a login shell to read the environment
 					t.Errorf("process %d is listed as %q", pid, name)
 				}
 			}
@@ -209,7 +207,7 @@ func TestGroupKilled(t *testing.T) {
 				until(t, "a process ends", func() bool { return isGone("/proc/"+strconv.Itoa(pid)) || isZombie(pid) })
 			}
 			if !isGone(s.dir) {
-				t.Error("what came with the job is still there")
+				t.Error("the files that were sent with the job still exist")
 			}
 		})
 	}
@@ -220,8 +218,8 @@ func isZombie(pid int) bool {
 	return err == nil && p.Zombie
 }
 
-// TestShared has two pilots read one boot file, with the program where it is;
-// one that is killed does not take what the other has.
+// Two pilots share one boot file and binary. The cleanup after one is killed must not remove the files of
+// the other.
 func TestShared(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -245,7 +243,7 @@ func TestShared(t *testing.T) {
 		wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot })
 	}
 	if isGone(boot) || isGone(os.Args[0]) {
-		t.Fatal("what is shared was removed")
+		t.Fatal("the shared boot file or binary was removed")
 	}
 	syscall.Kill(-ps[0].cmd.Process.Pid, syscall.SIGKILL)
 	ps[0].end(patience)
@@ -253,7 +251,7 @@ func TestShared(t *testing.T) {
 		list, _ := filepath.Glob(filepath.Join(place, "*", "s-*", "log-*"))
 		return len(list)
 	}
-	until(t, "what the dead one had is gone", func() bool { return logs() == 1 })
+	until(t, "the killed pilot's log is removed", func() bool { return logs() == 1 })
 	w.submit(1, "true")
 	if e := wait(w, func(core.JobEnded) bool { return true }); e.Outcome != job.OK {
 		t.Errorf("the job ended with %+v", e)
@@ -268,7 +266,7 @@ func TestShared(t *testing.T) {
 	until(t, "the scratch directory is empty", func() bool { return len(names(t, place)) == 0 })
 }
 
-// TestTimeLeft has a scheduler grant a pilot less than the boot record knows.
+// A pilot obeys the scheduler's remaining time if that is shorter than the boot record's wall time.
 func TestTimeLeft(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -287,11 +285,11 @@ func TestTimeLeft(t *testing.T) {
 		t.Errorf("a pilot with 12 s left took %v", took)
 	}
 	if left := names(t, place); len(left) > 0 {
-		t.Errorf("there is left %q", left)
+		t.Errorf("files remain: %q", left)
 	}
 }
 
-// TestWarned sends the warnings of schedulers, more than one.
+// A pilot leaves when it gets a scheduler's warning signal, and tolerates a repeated signal.
 func TestWarned(t *testing.T) {
 	t.Parallel()
 	for s, want := range map[syscall.Signal]wire.Reason{
@@ -318,15 +316,15 @@ func TestWarned(t *testing.T) {
 				t.Errorf("the pilot ended with %v: %s", p.err, said)
 			}
 			if left := names(t, place); len(left) > 0 {
-				t.Errorf("there is left %q", left)
+				t.Errorf("files remain: %q", left)
 			}
 		})
 	}
 }
 
-// TestTaken ends a pilot and its worker as schedulers do that signal all processes
-// of a job: the worker is lost with its pilot, whichever of them is told first and
-// however the worker takes it. One that fails without such a signal has failed.
+// A scheduler signals all processes of a job. The worker then counts as lost, regardless of which process
+// gets the signal first and how the worker exits. If the pilot gets no signal, the worker counts as
+// exited.
 func TestTaken(t *testing.T) {
 	t.Parallel()
 	const (
@@ -336,16 +334,16 @@ func TestTaken(t *testing.T) {
 	for name, c := range map[string]struct {
 		script string
 		job    string
-		tell   string // worker and pilot, in this order
+		tell   string // the order in which the worker (w) and the pilot (p) get SIGTERM
 		want   job.Change
 	}{
-		"worker first":          {dies, "1", "wp", job.Lost},
-		"worker exits first":    {exits, "1", "wp", job.Lost},
-		"pilot first":           {dies, "1", "pw", job.Lost},
-		"pilot first, it exits": {exits, "1", "pw", job.Lost},
-		"pilot first, it ends":  {`trap 'exit 0' TERM; echo $$; while :; do sleep 0.05; done`, "1", "pw", job.Lost},
-		"worker only":           {dies, "1", "w", job.Exited},
-		"no scheduler":          {dies, "", "w", job.Exited},
+		"worker first":                  {dies, "1", "wp", job.Lost},
+		"worker exits first":            {exits, "1", "wp", job.Lost},
+		"pilot first":                   {dies, "1", "pw", job.Lost},
+		"pilot first, worker exits 143": {exits, "1", "pw", job.Lost},
+		"pilot first, worker exits 0":   {`trap 'exit 0' TERM; echo $$; while :; do sleep 0.05; done`, "1", "pw", job.Lost},
+		"worker only":                   {dies, "1", "w", job.Exited},
+		"no scheduler":                  {dies, "", "w", job.Exited},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -365,7 +363,7 @@ func TestTaken(t *testing.T) {
 				pid := map[rune]int{'w': running.PID, 'p': p.cmd.Process.Pid}[who]
 				err := syscall.Kill(pid, syscall.SIGTERM)
 				if errors.Is(err, syscall.ESRCH) && i > 0 {
-					err = nil // its pilot has told it
+					err = nil // the pilot has already stopped the worker
 				}
 				if err != nil {
 					t.Fatal(err)
@@ -379,22 +377,21 @@ func TestTaken(t *testing.T) {
 				t.Errorf("the pilot ended with %v: %s", p.err, said)
 			}
 			if left := names(t, place); len(left) > 0 {
-				t.Errorf("there is left %q", left)
+				t.Errorf("files remain: %q", left)
 			}
 		})
 	}
 }
 
-// TestOwnDevices runs three workers on a pilot with four GPUs: each that asks
-// for two has two of its own, those that follow too, and one that asks for none
-// has none.
+// On a pilot with four GPUs, two workers that need two each get different GPUs, also in later attempts. A
+// worker that needs no GPU sees none.
 func TestOwnDevices(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b, _ := w.queued()
 	b.Slots, b.Idle = 4, boot.Duration(core.Forever)
 	w.run(w.carry(b, "GAT_JOB=1", "GAT_GPUS=GPU-a,GPU-b,GPU-c,GPU-d", "HIP_VISIBLE_DEVICES=0"))
-	// The second attempts of both wait for each other: they run at the same time.
+	// The second attempts wait for each other, which proves that they run at the same time.
 	met := t.TempDir()
 	script := `echo $CUDA_VISIBLE_DEVICES; test "$CUDA_VISIBLE_DEVICES" = "$ROCR_VISIBLE_DEVICES" && test -z "$HIP_VISIBLE_DEVICES"; s=$?
 [ $ZORILLA_ATTEMPT -gt 1 ] || exec kill -9 $$
@@ -420,8 +417,8 @@ exit $s`
 	}
 }
 
-// TestCalledThere has two pilots of one boot file on a host called by who finds
-// their processes, for nothing else of them is known, and their program is gone.
+// The launcher connects to two pilots on one host knowing only their process IDs. It finds their sockets
+// and their removed binary through /proc.
 func TestCalledThere(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -434,7 +431,7 @@ func TestCalledThere(t *testing.T) {
 		ps = append(ps, p)
 		proc := "/proc/" + strconv.Itoa(p.cmd.Process.Pid)
 		socket := proc + "/cwd/pilot.sock-" + strconv.Itoa(p.cmd.Process.Pid)
-		until(t, "there is a socket", func() bool { _, err := os.Stat(socket); return err == nil })
+		until(t, "the pilot's socket exists", func() bool { _, err := os.Stat(socket); return err == nil })
 		conn, err := newPipeConn(exec.Command(proc+"/exe", "attach", socket))
 		if err != nil {
 			t.Fatal(err)
@@ -445,7 +442,7 @@ func TestCalledThere(t *testing.T) {
 		}
 		up := wait(w, func(e core.PeerUp) bool { return e.Peer.ID == peer.ID })
 		if up.Peer.Job != strconv.Itoa(i) {
-			t.Errorf("at the socket of pilot %d there is that of job %q", i, up.Peer.Job)
+			t.Errorf("the socket of pilot %d belongs to job %q", i, up.Peer.Job)
 		}
 	}
 	w.submit(2, "true")
@@ -458,6 +455,6 @@ func TestCalledThere(t *testing.T) {
 		}
 	}
 	if left := names(t, place); len(left) > 0 {
-		t.Errorf("there is left %q", left)
+		t.Errorf("files remain: %q", left)
 	}
 }

@@ -13,26 +13,26 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 )
 
-// TestRace calls hubs that answer, refuse and say nothing, each after a while.
+// TestRace dials hubs that accept, refuse or never respond, each after its own delay.
 func TestRace(t *testing.T) {
 	t.Parallel()
 	const never = time.Hour
 	errNo := errors.New("refused")
 	for name, c := range map[string]struct {
-		answers []time.Duration // negative: it refuses after so long
-		first   int             // who wins; -1: nobody
+		answers []time.Duration // delay of each hub; negative means that the hub refuses after that time
+		first   int             // index of the hub that must win; -1 means none
 		after   time.Duration
 	}{
-		"one":                        {[]time.Duration{time.Second}, 0, time.Second},
-		"the first in time":          {[]time.Duration{200 * time.Millisecond, 0}, 0, 200 * time.Millisecond},
-		"the first says nothing":     {[]time.Duration{never, 10 * time.Millisecond}, 1, 260 * time.Millisecond},
-		"two say nothing":            {[]time.Duration{never, never, 10 * time.Millisecond}, 2, 510 * time.Millisecond},
-		"the first refuses":          {[]time.Duration{-10 * time.Millisecond, 10 * time.Millisecond}, 1, 20 * time.Millisecond},
-		"a late one after all":       {[]time.Duration{time.Second, never}, 0, time.Second},
-		"the second before the late": {[]time.Duration{time.Second, 100 * time.Millisecond}, 1, 350 * time.Millisecond},
-		"all refuse":                 {[]time.Duration{-10 * time.Millisecond, -10 * time.Millisecond}, -1, 20 * time.Millisecond},
-		"nobody":                     {nil, -1, 0},
-		"nobody says anything":       {[]time.Duration{never, never}, -1, 10 * time.Second},
+		"one":                      {[]time.Duration{time.Second}, 0, time.Second},
+		"the first in time":        {[]time.Duration{200 * time.Millisecond, 0}, 0, 200 * time.Millisecond},
+		"the first never responds": {[]time.Duration{never, 10 * time.Millisecond}, 1, 260 * time.Millisecond},
+		"two never respond":        {[]time.Duration{never, never, 10 * time.Millisecond}, 2, 510 * time.Millisecond},
+		"the first refuses":        {[]time.Duration{-10 * time.Millisecond, 10 * time.Millisecond}, 1, 20 * time.Millisecond},
+		"only a slow one responds": {[]time.Duration{time.Second, never}, 0, time.Second},
+		"the second is faster":     {[]time.Duration{time.Second, 100 * time.Millisecond}, 1, 350 * time.Millisecond},
+		"all refuse":               {[]time.Duration{-10 * time.Millisecond, -10 * time.Millisecond}, -1, 20 * time.Millisecond},
+		"nobody":                   {nil, -1, 0},
+		"none responds":            {[]time.Duration{never, never}, -1, 10 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -59,7 +59,7 @@ func TestRace(t *testing.T) {
 				began := time.Now()
 				got, err := race(ctx, names, dial)
 				if took := time.Since(began); took != c.after {
-					t.Errorf("it took %v, want %v", took, c.after)
+					t.Errorf("race took %v, want %v", took, c.after)
 				}
 				switch {
 				case c.first < 0 && (err == nil) != (len(names) == 0):
@@ -68,7 +68,7 @@ func TestRace(t *testing.T) {
 					t.Errorf("got %+v, %v; want %s", got, err, names[c.first])
 				}
 				if name == "all refuse" && strings.Count(err.Error(), "refused") != 2 {
-					t.Errorf("the error tells %v", err)
+					t.Errorf("got %v, want both refusals", err)
 				}
 			})
 		})
@@ -80,10 +80,10 @@ func TestPreferredHub(t *testing.T) {
 	h := hubList{initial: []string{"tcp:a:1", "tcp:b:2", "tcp:c:3"}}
 	h.prefer("tcp:c:3")
 	if got := strings.Join(h.list(), " "); got != "tcp:c:3 tcp:a:1 tcp:b:2" {
-		t.Errorf("the hubs are called in the order %s", got)
+		t.Errorf("the order of the hubs is %s", got)
 	}
 	h.prefer("tcp:x:9")
 	if got := strings.Join(h.list(), " "); got != "tcp:c:3 tcp:a:1 tcp:b:2" {
-		t.Errorf("after an unknown one they are called in the order %s", got)
+		t.Errorf("after preferring an unknown hub, the order is %s", got)
 	}
 }

@@ -44,7 +44,7 @@ func (r *renewal) run(ctx context.Context, id *ca.Identity) {
 		}
 		left := id.Expires().Sub(id.Now())
 		if err != nil {
-			r.log.Warn("certificate not renewed", "left", left.Round(time.Second), "error", err)
+			r.log.Warn("cannot renew certificate", "left", left.Round(time.Second), "error", err)
 			wait, retry = retry, renewBackoff.Next(retry)
 			if left <= 0 {
 				wait = renewEnded

@@ -36,8 +36,8 @@ func TestRenewIn(t *testing.T) {
 	}
 }
 
-// TestRenewal keeps a pilot's certificate good for a week at a hub whose own
-// is renewed every 12 hours, through a day on which the hub cannot be reached.
+// A pilot renews its certificate for a week, including one day on which the hub is unreachable. The hub's
+// own certificate is renewed every 12 hours.
 func TestRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		secret := []byte("0123456789abcdef")
@@ -57,7 +57,7 @@ func TestRenewal(t *testing.T) {
 			return transport.Join(ctx, ours, transport.TCP, r)
 		}
 		token := ca.Token{Secret: secret, Site: "das5", Joins: 1}
-		newHub := func() *ca.Signer { // as good as one that was renewed
+		newHub := func() *ca.Signer { // equivalent to a hub with a renewed certificate
 			hub := token
 			hub.Name, hub.Role = fmt.Sprint("hub", time.Now().Unix()), wire.RoleHub
 			if err := root.AddToken(hub); err != nil {
@@ -80,7 +80,7 @@ func TestRenewal(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		var mu sync.Mutex // for the race detector: the bubble's clock orders everything
+		var mu sync.Mutex // only for the race detector: the fake clock already orders all accesses
 		current, away, renewals, tries := first, false, 0, 0
 		var lastTry time.Time
 		r := &renewal{
@@ -89,13 +89,13 @@ func TestRenewal(t *testing.T) {
 				mu.Lock()
 				defer mu.Unlock()
 				if id != current {
-					t.Errorf("renews %p, the identity is %p", id, current)
+					t.Errorf("join got the identity %p, want the current one, %p", id, current)
 				}
 				if lastTry = time.Now(); id.Now().Before(id.Expires()) {
 					tries++
 				}
 				if away {
-					return nil, errors.New("the hub is away")
+					return nil, errors.New("the hub is unreachable")
 				}
 				again, _, err := join(ctx, hub, ca.JoinRequest{Token: "pilot", Renew: id})
 				return again, err
@@ -121,7 +121,7 @@ func TestRenewal(t *testing.T) {
 			}
 			left := current.Expires().Sub(current.Now())
 			if !away && hour != 96 && left < 4*time.Hour {
-				t.Errorf("after %d hours the certificate is good for %v", hour, left)
+				t.Errorf("after %d hours the certificate is valid for only %v", hour, left)
 			}
 			if hour == 72 {
 				if renewals < 72/8 || renewals > 2*72/8 {
@@ -138,7 +138,7 @@ func TestRenewal(t *testing.T) {
 			mu.Unlock()
 		}
 		if current.ID != first.ID {
-			t.Errorf("the pilot was %v and is %v", first.ID, current.ID)
+			t.Errorf("the node ID changed from %v to %v", first.ID, current.ID)
 		}
 		cancel()
 		<-over
@@ -157,10 +157,10 @@ func TestLastOrders(t *testing.T) {
 	} {
 		tell, left := stopTime(c.walltime, c.before)
 		if tell != c.tell || left != c.left {
-			t.Errorf("of a wall time of %v, %v before its end, workers are told at %v with %v left, want %v and %v", c.walltime, c.before, tell, left, c.tell, c.left)
+			t.Errorf("stopTime(%v, %v) = %v, %v; want %v, %v", c.walltime, c.before, tell, left, c.tell, c.left)
 		}
 	}
 	if drain, _ := stopTime(-time.Minute, 0); drain > 0 {
-		t.Errorf("a wall time that is over is noticed in %v", drain)
+		t.Errorf("stopTime for an expired wall time = %v, want no delay", drain)
 	}
 }

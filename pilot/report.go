@@ -34,7 +34,7 @@ func reportDenial(ctx context.Context, boot *boot.Record, given allocation, host
 		hubs: hubList{initial: boot.Hubs, file: boot.HubsFile},
 	}
 	if d.passive() {
-		return errors.New("no hub to tell")
+		return errors.New("no hub to report the failure to")
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
@@ -62,7 +62,7 @@ func reportDenial(ctx context.Context, boot *boot.Record, given allocation, host
 	defer running.Wait()
 	running.Go(func() {
 		defer cancel()
-		d.agent.Run(ctx, d.ep, node) //nolint:errcheck // why it ended does not matter any more
+		d.agent.Run(ctx, d.ep, node) //nolint:errcheck // the agent only runs to deliver the report
 	})
 	if _, _, _, err := d.connectAny(ctx, d.hubs.list(), callTimeout); err != nil {
 		cancel()

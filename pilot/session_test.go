@@ -32,26 +32,26 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
-// patience is more than anything in these tests takes on a busy machine.
+// testTimeout exceeds the duration of any step of these tests, even on a busy machine.
 const patience = 30 * time.Second
 
-// A world is a session with its primary in this process; its pilots and hubs
-// are processes of their own.
+// A world is a test session. Its primary runs in this process, and its pilots and hubs are separate
+// processes.
 type world struct {
 	t         *testing.T
-	launcher  *world // that lets a member manage jobs; nil in the launcher's own
+	launcher  *world // the launcher that authorizes this member to manage jobs; nil in the launcher itself
 	authority *ca.Authority
 	signer    *ca.Signer
 	ep        *transport.Endpoint
 	agent     *agent.Agent
-	socket    string             // that the primary listens on
-	base      string             // of the agents
-	policy    string             // file that they obey; empty means the host's
-	env       []string           // of agents that obey a policy, beside ours
-	brief     func(*boot.Record) // what hubs are told beside the usual; may be nil
+	socket    string             // path of the primary's socket
+	base      string             // base directory of the agents
+	policy    string             // path of the agents' policy file; empty means the host's
+	env       []string           // additional variables for agents that have a policy
+	brief     func(*boot.Record) // modifies the boot record of each hub; may be nil
 	out       *os.Root
 	events    chan core.Event
-	hangUp    func() // ends the primary without a word
+	hangUp    func() // stops the primary without notifying other nodes
 
 	mu    sync.Mutex
 	sink  map[wire.JobID]*spool.Sink
@@ -63,7 +63,7 @@ func newWorld(t *testing.T) *world {
 	return newLoggedWorld(t, nil)
 }
 
-// newLoggedWorld is newWorld with a log of the primary's, or nil.
+// newLoggedWorld is like newWorld, but the primary logs to log, which may be nil.
 func newLoggedWorld(t *testing.T, log *slog.Logger) *world {
 	t.Helper()
 	dir := t.TempDir()
@@ -114,7 +114,7 @@ func newLoggedWorld(t *testing.T, log *slog.Logger) *world {
 	return w
 }
 
-// Event implements [Home].
+// Event receives the events of the primary's agent.
 func (w *world) Event(e core.Event) {
 	if c, ok := e.(core.WorkerChanged); ok && c.Change == job.Granted {
 		w.sinkOf(c.Key.Job).Advance(c.Key.Rank, c.Key.Attempt)
@@ -122,7 +122,7 @@ func (w *world) Event(e core.Event) {
 	w.events <- e
 }
 
-// Collect implements [Home].
+// Collect downloads a worker's output and result files for the primary's agent.
 func (w *world) Collect(ctx context.Context, c core.Collect) error {
 	key := wire.Output{Job: c.Key.Job, Rank: c.Key.Rank, Attempt: c.Key.Attempt}
 	for fd, size := range map[uint8]int64{1: c.Result.Stdout, 2: c.Result.Stderr} {
@@ -163,7 +163,7 @@ func (w *world) sinkOf(id wire.JobID) *spool.Sink {
 	return w.sink[id]
 }
 
-// wait takes events until one is of a kind and satisfies ok.
+// wait discards events until one has the type E and satisfies ok.
 func wait[E core.Event](w *world, ok func(E) bool) E {
 	w.t.Helper()
 	timer := time.NewTimer(patience)
@@ -181,7 +181,7 @@ func wait[E core.Event](w *world, ok func(E) bool) E {
 			}
 		case <-timer.C:
 			var none E
-			w.t.Fatalf("no %T came; there were %q", none, seen)
+			w.t.Fatalf("timed out waiting for a %T; got %q", none, seen)
 		}
 	}
 }
@@ -194,14 +194,14 @@ func (w *world) call(f func(now time.Duration, n *core.Node) error) {
 	}
 }
 
-// submit starts a job of a shell script with so many workers.
+// submit starts a job that runs a shell script in the given number of workers.
 func (w *world) submit(workers int, script string, outputs ...string) wire.JobID {
 	w.t.Helper()
 	return w.submitSpec(job.Spec{Want: workers,
 		Program: wire.Program{Argv: []string{"/bin/sh", "-c", script}, WorkerOptions: wire.WorkerOptions{Outputs: outputs}, KillGrace: time.Second}})
 }
 
-// submitSpec starts any job; one without identity is given one.
+// submitSpec starts a job. It assigns a random ID if spec has none.
 func (w *world) submitSpec(spec job.Spec) wire.JobID {
 	w.t.Helper()
 	if spec.ID == (wire.JobID{}) {
@@ -220,7 +220,7 @@ func (w *world) read(name string) string {
 	return string(b)
 }
 
-// token makes a token of the session's own signer.
+// token creates a join token at the launcher's signer.
 func (w *world) token(role wire.Role, joins int) (name, secret string) {
 	w.t.Helper()
 	random := make([]byte, 32)
@@ -232,7 +232,7 @@ func (w *world) token(role wire.Role, joins int) (name, secret string) {
 	return name, hex.EncodeToString(random)
 }
 
-// boot makes the boot record of an agent with a token of its own.
+// boot returns a boot record with a new token.
 func (w *world) boot(role wire.Role) boot.Record {
 	w.t.Helper()
 	b := boot.Record{Session: session, Site: "site", Role: role, Pin: w.authority.Pin().String(),
@@ -244,7 +244,7 @@ func (w *world) boot(role wire.Role) boot.Record {
 	return b
 }
 
-// A pilotProcess is an agent that was started.
+// A pilotProcess is the process of a pilot or hub.
 type pilotProcess struct {
 	t      *testing.T
 	cmd    *exec.Cmd
@@ -264,7 +264,7 @@ func (w *world) start(b boot.Record) *pilotProcess {
 	p.cmd.Env = append(os.Environ(), noHome)
 	if w.policy != "" || b.Nice != 0 {
 		p.cmd.Env = append(append(p.cmd.Env, testPolicy+"="+w.policy), w.env...)
-		p.cmd.SysProcAttr = alone() // its session's priority is not to be ours
+		p.cmd.SysProcAttr = alone() // so that the agent does not lower the priority of the test's session
 	}
 	if err := p.cmd.Start(); err != nil {
 		w.t.Fatal(err)
@@ -280,7 +280,7 @@ func (w *world) start(b boot.Record) *pilotProcess {
 	return p
 }
 
-// end waits for the end of an agent, within a time, and for what it says.
+// end waits for the agent to exit, and returns its standard error.
 func (p *pilotProcess) end(within time.Duration) string {
 	p.t.Helper()
 	select {
@@ -291,7 +291,7 @@ func (p *pilotProcess) end(within time.Duration) string {
 	return p.stderr.String()
 }
 
-// clean checks that an agent ended well and that nothing is left of it.
+// clean checks that an agent exits successfully and leaves no files.
 func (w *world) clean(p *pilotProcess) {
 	w.t.Helper()
 	said := p.end(patience)
@@ -306,7 +306,7 @@ func (w *world) empty() {
 	if _, err := os.Lstat(w.base); !errors.Is(err, fs.ErrNotExist) {
 		var left []string
 		filepath.WalkDir(w.base, func(path string, _ fs.DirEntry, _ error) error { left = append(left, path); return nil })
-		w.t.Errorf("there is left %q, %v", left, err)
+		w.t.Errorf("files remain: %q, %v", left, err)
 	}
 }
 
@@ -331,9 +331,9 @@ func TestJobOnAPilot(t *testing.T) {
 		}
 	}
 	if _, err := w.out.Stat("worker-0/no"); err == nil {
-		t.Error("a file that nobody asked for was brought home")
+		t.Error("a file that matches no output pattern was downloaded")
 	}
-	w.clean(p) // it leaves with its last job
+	w.clean(p) // the pilot exits after its last job
 }
 
 func TestExitStatus(t *testing.T) {
@@ -355,7 +355,7 @@ func TestExitStatus(t *testing.T) {
 	w.clean(p)
 }
 
-// working directories lists what the pilots have of a job.
+// workDirs lists the working directories of a job's workers.
 func (w *world) workDirs(id wire.JobID) []string {
 	list, err := filepath.Glob(filepath.Join(w.base, "s-*", "workers-*", "*", id.Short()+"-*"))
 	if err != nil {
@@ -364,8 +364,8 @@ func (w *world) workDirs(id wire.JobID) []string {
 	return list
 }
 
-// TestKill ends a job whose worker would never end, and one that ignores all
-// polite wishes; their working directories go while the pilot stays.
+// Cancelling a job kills its worker, even one that ignores SIGTERM. The working directory is removed while
+// the pilot keeps running.
 func TestKill(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -384,7 +384,7 @@ func TestKill(t *testing.T) {
 		}
 		for deadline := time.Now().Add(patience); len(w.workDirs(id)) > 0; {
 			if time.Now().After(deadline) {
-				t.Fatalf("working directories %q stay", w.workDirs(id))
+				t.Fatalf("working directories were not removed: %q", w.workDirs(id))
 			}
 			<-time.After(10 * time.Millisecond)
 		}
@@ -393,8 +393,7 @@ func TestKill(t *testing.T) {
 	w.clean(p)
 }
 
-// TestLauncherGone has the program that a pilot belongs to die: the pilot goes at
-// once, whether it had joined or not.
+// A pilot with HangUp exits as soon as its launcher has exited, whether or not it has joined.
 func TestLauncherGone(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -408,18 +407,18 @@ func TestLauncherGone(t *testing.T) {
 	w.empty()
 
 	b.Lease = boot.Duration(time.Hour)
-	said := w.start(b).end(20 * time.Second) // its socket refuses
-	if !strings.Contains(said, "the launcher is gone") {
-		t.Errorf("a pilot that was never admitted said %q", said)
+	said := w.start(b).end(20 * time.Second) // the launcher's socket refuses connections
+	if !strings.Contains(said, errLauncherExited.Error()) {
+		t.Errorf("a pilot that was never admitted printed %q", said)
 	}
 	os.Remove(w.socket)
-	if said := w.start(b).end(20 * time.Second); !strings.Contains(said, "the launcher is gone") {
-		t.Errorf("a pilot without a socket to call said %q", said)
+	if said := w.start(b).end(20 * time.Second); !strings.Contains(said, errLauncherExited.Error()) {
+		t.Errorf("a pilot whose launcher has no socket printed %q", said)
 	}
 	w.empty()
 }
 
-// TestToldToEnd sends signals before the join, after it, and twice.
+// An agent exits cleanly after a signal before it joins, and after one or two signals later.
 func TestToldToEnd(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -435,8 +434,8 @@ func TestToldToEnd(t *testing.T) {
 		<-time.After(5 * time.Millisecond)
 	}
 	early.cmd.Process.Signal(os.Interrupt)
-	if said := early.end(20 * time.Second); !strings.Contains(said, "told to end by interrupt") {
-		t.Errorf("a hub that was ended before it joined said %q", said)
+	if said := early.end(20 * time.Second); !strings.Contains(said, os.Interrupt.String()) {
+		t.Errorf("a hub that was interrupted before it joined printed %q", said)
 	}
 	w.empty()
 
@@ -465,13 +464,14 @@ func TestWalltime(t *testing.T) {
 
 	b = w.boot(wire.RolePilot)
 	b.Hubs, b.Walltime = []string{"unix:" + filepath.Join(t.TempDir(), "nobody")}, boot.Duration(time.Second)
-	if said := w.start(b).end(20 * time.Second); !strings.Contains(said, "the wall time ended") {
-		t.Errorf("a pilot whose wall time ended before it joined said %q", said)
+	if said := w.start(b).end(20 * time.Second); !strings.Contains(said, errWalltimeEnded.Error()) {
+		t.Errorf("a pilot whose wall time ended before it joined printed %q", said)
 	}
 	w.empty()
 }
 
-// TestLease has nobody ever come to admit a pilot, and none answer its call.
+// A pilot exits when its lease expires before it has joined, both if it waits for a launcher and if it
+// dials a hub.
 func TestLease(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -483,7 +483,7 @@ func TestLease(t *testing.T) {
 	b.Lease = boot.Duration(time.Second)
 	b.Hubs = []string{"tcp:127.0.0.1:1"}
 	calling := w.start(b)
-	for p, want := range map[*pilotProcess]string{called: "no launcher came", calling: "connection refused"} {
+	for p, want := range map[*pilotProcess]string{called: errLeaseEnded.Error(), calling: "connection refused"} {
 		said := p.end(20 * time.Second)
 		if r, _ := boot.ParseFailure(said); r.Code != wire.ReasonNotAdmitted || !strings.Contains(r.Detail, want) {
 			t.Errorf("got %q, want %q", said, want)

@@ -23,9 +23,9 @@ func catchSignals() signals {
 // release restores the default handling of the signals.
 func (s signals) release() { signal.Stop(s) }
 
-// tell calls f for each of the first two termination signals, including those caught earlier. The argument
-// before is the number of previous termination signals. It calls warned for each warning signal;
-// schedulers may send several. Neither is called after stop returns.
+// tell calls f for each of the first two termination signals, including signals that were caught before
+// the call. The argument before is the number of previous termination signals. It calls warned for each
+// warning signal, of which schedulers may send several. Neither function is called after stop returns.
 func (s signals) tell(f func(name string, before int), warned func(name string)) (stop func()) {
 	quit := make(chan struct{})
 	var wg sync.WaitGroup

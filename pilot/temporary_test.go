@@ -13,8 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor"
 )
 
-// Temporary files of workers lie where they are removed, also those of a worker that is
-// killed, and a path there has room for the name of a socket.
+// A worker's temporary files are removed even if the worker is killed. Their directory's path is short
+// enough for Unix sockets.
 func TestTemporaryFiles(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -32,17 +32,17 @@ func TestTemporaryFiles(t *testing.T) {
 	}
 	said := strings.Fields(w.read("worker-0/stdout"))
 	if len(said) != 3 || filepath.Dir(said[0]) != said[1] || said[2] != said[1] || !strings.HasPrefix(said[0], place+"/") || len(said[1]) > executor.MaxTemporary {
-		t.Errorf("the worker said %q, want a temporary file in %s", said, place)
+		t.Errorf("the worker printed %q, want a temporary file in %s", said, place)
 	}
 	if said := p.end(patience); p.err != nil {
 		t.Errorf("the pilot ended with %v: %s", p.err, said)
 	}
 	if left := names(t, place); len(left) > 0 {
-		t.Errorf("there is left %q", left)
+		t.Errorf("files remain: %q", left)
 	}
 }
 
-// What a worker leaves in the host's shared memory, where we remove nothing, is told.
+// The pilot warns about files that a worker leaves in /dev/shm.
 func TestSharedMemoryTold(t *testing.T) {
 	t.Parallel()
 	f, err := os.CreateTemp("/dev/shm", "test-")
@@ -50,7 +50,7 @@ func TestSharedMemoryTold(t *testing.T) {
 		t.Skip(err)
 	}
 	f.Close()
-	os.Remove(f.Name()) // only the name is wanted
+	os.Remove(f.Name()) // only the unique name is needed
 	defer os.Remove(f.Name())
 	w := newWorld(t)
 	b, _ := w.queued()
@@ -58,7 +58,7 @@ func TestSharedMemoryTold(t *testing.T) {
 	w.submit(1, "echo x >"+f.Name())
 	e := wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Exited })
 	if told := strings.Join(e.Result.Warnings, "\n"); !strings.Contains(told, "rm "+f.Name()) {
-		t.Errorf("the user is told %q, not of %s", told, f.Name())
+		t.Errorf("the warnings %q do not name %s", told, f.Name())
 	}
 	p.end(patience)
 }

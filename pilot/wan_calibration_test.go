@@ -29,51 +29,49 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// agreement is by how much, of the larger of two figures, simulation and
-// reality may differ.
+// agreement is the allowed difference between a simulated and a real figure, as a fraction of the larger
+// one.
 const agreement = 0.15
 
-// seeds is how many simulations are compared with reality. What chance moves
-// differs among them, and reality is one more throw of the dice: it is to agree
-// with one of those that are possible, within their deviation times sure from the mean.
+// The real run is compared with several simulations that have different seeds. It is itself a random
+// sample, so it must agree with some value within the given number of standard deviations from their mean.
 const (
 	seeds = 12
 	sure  = 3
 )
 
-// tries is how often reality may try to be like the simulation: the machine may
-// have much else to do.
+// tries is the number of real runs that may be tried, because other load on the machine can disturb one.
 const tries = 2
 
-// moved are the messages by which hubs tell of new distances between them. Simulated
-// distances stay; real ones change with what else the machine has to do, so that up to
-// restless times as many are sent.
+// latencyMessages are the kinds of messages with which hubs report changed latencies. Simulated latencies
+// are constant. Real ones vary with the machine's load, so up to latencyMessageFactor times as many are
+// sent.
 var moved = []string{"linkstates", "linksheld"}
 
 const restless = 3
 
-// work is the part of a recovery, in seconds, that a busy machine stretches: processes end and
-// start. The rest is timers and distances.
+// cpuSeconds is the part of a recovery that takes longer on a busy machine: stopping and starting
+// processes. The rest is timers and network latency.
 const work = 0.25
 
-// few is a number of messages of one kind below which nothing can be said:
-// chance alone moves it by more than the agreement.
+// minMessages is the smallest count of one kind of message that is compared. Below it, random variation
+// exceeds agreement.
 const few = 100
 
-// calibrationLease is what a scenario gives its jobs when it says nothing else.
+// calibrationLease is the default lease of jobs in a scenario.
 const calibrationLease = 30 * time.Second
 
-// outcome is what came of the calibration scenario.
+// outcome holds the measurements of one run of the calibration scenario.
 type outcome struct {
-	began  time.Duration  // when the job was submitted: after the time at which pilots were up, on average
+	began  time.Duration  // time of the job's submission, counted from the average time at which the pilots were up
 	counts map[string]int // messages sent by nodes that were not killed, by kind
 	lost   int            // workers on nodes that were killed
-	seen   float64        // seconds from the kill to the last loss that was noticed
-	back   float64        // seconds from the kill until half of the lost workers run elsewhere: the last one waits for chance
+	seen   float64        // seconds from the kill until the last loss was detected
+	back   float64        // seconds from the kill until half of the lost workers run elsewhere; the time of the last one varies too much
 	slow   float64        // the greatest [load.Factor] while workers were replaced
 }
 
-// scenario is what reality has to know of the one that is played.
+// scenario holds the parts of a simulation scenario that a real run needs.
 type scenario struct {
 	text  string
 	sites []scenarioSite
@@ -83,7 +81,7 @@ type scenario struct {
 		at, runs time.Duration
 	}
 	kill    time.Duration
-	victims map[string]bool // such as delft.3
+	victims map[string]bool // names of the pilots to kill, such as delft.3
 }
 
 type scenarioSite struct {
@@ -92,8 +90,8 @@ type scenarioSite struct {
 	pilots, slots int
 }
 
-// readScenario reads the statements that the calibration has. Others than
-// those would make reality another story than the simulation: they are errors.
+// readScenario parses the statements that the calibration scenario uses. Any other statement is an error,
+// because the real run would then differ from the simulation.
 func readScenario(text string) (*scenario, error) {
 	s := &scenario{text: text, wan: make(map[[2]string]time.Duration), victims: make(map[string]bool)}
 	for line := range strings.Lines(text) {
@@ -149,17 +147,17 @@ func (s *scenario) read(w []string) (err error) {
 		}
 		at, err := time.ParseDuration(one)
 		if s.kill != 0 && s.kill != at {
-			return errors.New("killed at another time")
+			return errors.New("all kills must happen at the same time")
 		}
 		s.kill = at
 		return errors.Join(err, s.condemn(name))
 	case "end", "expect", "seed", "clocks":
 		return nil
 	}
-	return errors.New("not known here")
+	return errors.New("unsupported statement")
 }
 
-// condemn adds the pilots of a place, such as delft.* or delft.0-2, to the victims.
+// addVictims adds the pilots that a pattern such as delft.* or delft.0-2 matches to the victims.
 func (s *scenario) condemn(place string) error {
 	name, which, _ := strings.Cut(place, ".")
 	i := slices.IndexFunc(s.sites, func(at scenarioSite) bool { return at.name == name })
@@ -171,7 +169,7 @@ func (s *scenario) condemn(place string) error {
 		if n, _ := fmt.Sscanf(which, "%d-%d", &first, &last); n == 1 {
 			last = first
 		} else if n != 2 {
-			return errors.New("no such place")
+			return errors.New("invalid range of pilots")
 		}
 	}
 	for n := first; n <= last; n++ {
@@ -180,12 +178,12 @@ func (s *scenario) condemn(place string) error {
 	return nil
 }
 
-// TestWANCalibration lets one scenario happen to forty simulated nodes and to
-// forty real ones, at four sites, and compares what they send and how soon they
-// recover. It is not parallel: other tests would change the distances that nodes measure.
+// TestWANCalibration runs one scenario on forty simulated nodes and on forty real ones, at four sites. It
+// compares their message counts and recovery times. It is not parallel, because other tests would change
+// the latencies that nodes measure.
 func TestWANCalibration(t *testing.T) {
 	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("a measurement of two minutes: set ZORILLA_LONG")
+		t.Skip("takes two minutes; set ZORILLA_LONG to run it")
 	}
 	testbed.Require(t)
 	text, ok := sim.BuiltIn("calibration")
@@ -215,7 +213,7 @@ func TestWANCalibration(t *testing.T) {
 	}
 }
 
-// disagreements compares simulations and reality.
+// disagreements returns the figures in which the real run differs from the simulations.
 func disagreements(t *testing.T, simulated []outcome, real outcome) (wrong []string) {
 	agree := func(what string, of func(outcome) float64, atLeast, late float64) {
 		sum, squares, got := 0.0, 0.0, of(real)
@@ -233,7 +231,7 @@ func disagreements(t *testing.T, simulated []outcome, real outcome) (wrong []str
 			t.Logf("%-14s simulated %8.2f to %8.2f, real %8.2f: too few to compare", what, low, high, got)
 			return
 		}
-		near := min(max(got, low), high) // what it is to agree with
+		near := min(max(got, low), high) // the closest value in the simulated range
 		d := 0.0
 		if got != near {
 			d = 1 - min(near, got)/max(near, got)
@@ -254,7 +252,7 @@ func disagreements(t *testing.T, simulated []outcome, real outcome) (wrong []str
 		}
 		agree(kind, func(o outcome) float64 { return float64(o.counts[kind]) }, few, 0)
 	}
-	if simulated[0].lost == 0 || real.lost == 0 { // how many of them run where is chance
+	if simulated[0].lost == 0 || real.lost == 0 { // the exact number depends on the random placement of workers
 		wrong = append(wrong, fmt.Sprintf("%d workers lost in simulation and %d in reality, want some", simulated[0].lost, real.lost))
 	}
 	t.Logf("workers lost: simulated %d, real %d", simulated[0].lost, real.lost)
@@ -263,9 +261,9 @@ func disagreements(t *testing.T, simulated []outcome, real outcome) (wrong []str
 	return wrong
 }
 
-// from returns the scenario's text with a job that is submitted at another time, and
-// all that follows it moved alike: real nodes take their time to start, on a busy
-// machine a long one, and what they say before the job is part of what is compared.
+// from returns the scenario's text with the job submitted at the given time, and the kills shifted
+// equally. Real nodes take time to start, especially on a busy machine, and the messages that they send
+// before the job are compared too.
 func (s *scenario) from(at time.Duration) string {
 	moved := func(t time.Duration) string { return (t + at - s.job.at).Round(time.Millisecond).String() }
 	return strings.NewReplacer(
@@ -274,7 +272,7 @@ func (s *scenario) from(at time.Duration) string {
 	).Replace(s.text)
 }
 
-// simulate plays the scenario with a seed, and a job that is submitted at a time.
+// simulate runs the scenario in the simulator with the given seed and time of submission.
 func simulate(t *testing.T, story *scenario, at time.Duration, seed int) outcome {
 	s, err := sim.ParseScenario("calibration.txt", fmt.Sprintf("%s\nseed %d\n", story.from(at), seed))
 	if err != nil {
@@ -303,13 +301,13 @@ func simulate(t *testing.T, story *scenario, at time.Duration, seed int) outcome
 	for _, line := range result.Violations {
 		t.Errorf("in the simulation: %s", line)
 	}
-	for _, r := range result.Recoveries { // of one moment
+	for _, r := range result.Recoveries { // all kills happen at the same time
 		o.seen, o.back, o.lost = max(o.seen, r.Seen), max(o.back, r.Half), o.lost+r.Workers
 	}
 	return o
 }
 
-// reality lets the scenario happen to processes in namespaces.
+// runReal runs the scenario with real processes in network namespaces.
 func reality(t *testing.T, story *scenario) outcome {
 	var said syncBuffer
 	var places []testbed.Place
@@ -330,7 +328,7 @@ func reality(t *testing.T, story *scenario) outcome {
 	began := time.Now()
 	var mu sync.Mutex
 	var agents, victims []*pilotProcess
-	condemned := make(map[string]bool) // by the names that pilots give themselves
+	condemned := make(map[string]bool) // keyed by the pilot's name
 	g, ctx := errgroup.WithContext(t.Context())
 	for i, at := range w.net.Sites {
 		g.Go(func() error {
@@ -362,7 +360,7 @@ func reality(t *testing.T, story *scenario) outcome {
 	if err := g.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	up, late := 0, time.Duration(0) // late: all pilots' times added up
+	up, late := 0, time.Duration(0) // late is the sum of the pilots' startup times
 	w.await("all pilots are up", patience, func(e core.Event) bool {
 		if p, ok := e.(core.PeerUp); ok && p.Peer.Role == wire.RolePilot {
 			up++
@@ -382,7 +380,7 @@ func reality(t *testing.T, story *scenario) outcome {
 	submitted := time.Now()
 	w.call(func(now time.Duration, n *core.Node) error { return n.Submit(now, spec) })
 
-	// From here on, note what becomes of whom.
+	// From here on, record where each worker runs, and when it is lost and replaced.
 	on := make(map[wire.Key]wire.Peer)
 	kill := time.NewTimer(time.Until(submitted.Add(story.kill - story.job.at)))
 	defer kill.Stop()
@@ -420,7 +418,7 @@ func reality(t *testing.T, story *scenario) outcome {
 					if _, ok := lost[e.Key]; ok {
 						lost[e.Key] = time.Since(killed)
 					} else {
-						t.Errorf("worker %d on %s is lost, which was not killed: %s", e.Key.Rank, e.Peer.Site, e.Reason)
+						t.Errorf("worker %d at site %s was lost, but its pilot was not killed: %s", e.Key.Rank, e.Peer.Site, e.Reason)
 					}
 				}
 			case core.JobEnded:
@@ -430,7 +428,7 @@ func reality(t *testing.T, story *scenario) outcome {
 				}
 			}
 		case <-never.C:
-			t.Fatal("the job does not end")
+			t.Fatal("timed out waiting for the job to end")
 		}
 	}
 	t.Logf("the job ended after %v; %d workers were lost and %d of them replaced", time.Since(began), len(lost), len(again))
@@ -457,13 +455,13 @@ func reality(t *testing.T, story *scenario) outcome {
 		}
 	}
 	if want := len(agents) + 1; tallies != want {
-		t.Errorf("%d nodes told what they sent, want %d", tallies, want)
+		t.Errorf("%d nodes logged their message counts, want %d", tallies, want)
 	}
 	w.net.NoLeftovers(t)
 	return o
 }
 
-// tallyOf reads the line of a log in which an agent tells what it sent.
+// tallyOf parses the log line in which an agent reports how many messages of each kind it has sent.
 func tallyOf(line string) (map[string]int, bool) {
 	if !strings.Contains(line, `"messages sent"`) {
 		return nil, false
@@ -477,7 +475,7 @@ func tallyOf(line string) (map[string]int, bool) {
 	return counts, err == nil
 }
 
-// syncBuffer is a log in memory.
+// syncBuffer is a buffer that is safe for concurrent use.
 type syncBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer

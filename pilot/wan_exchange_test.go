@@ -28,7 +28,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
-// onHost is the network of a host, for a node in this process.
+// onHost lets a node in this process use the network namespace of a testbed host.
 type onHost struct {
 	host *testbed.Host
 	transport.Network
@@ -58,8 +58,8 @@ func (n onHost) Addresses() (list []netip.Prefix, err error) {
 	return list, err
 }
 
-// member starts a node in this process, without slots, whose sockets are those
-// of a host that reaches the site's hub: a primary far from the client.
+// member starts a node without slots in this process. The node uses the network of host h, which must
+// reach the site's hub. It acts as a primary that is far from the launcher.
 func (w *wide) member(s *site, h *testbed.Host) *world {
 	w.t.Helper()
 	m := &world{t: w.t, launcher: w.world, authority: w.authority, events: make(chan core.Event, 1000), sink: make(map[wire.JobID]*spool.Sink), files: make(map[wire.JobID]*staging.Results)}
@@ -118,9 +118,8 @@ func (w *wide) member(s *site, h *testbed.Host) *world {
 	return m
 }
 
-// exchange has a worker somewhere else fetch so many bytes from this node and
-// send them back, twice: as its standard output and as a file. It returns how
-// long that took.
+// exchange runs a remote worker that downloads size bytes from this node and returns them twice: as
+// standard output and as a file. It returns the elapsed time.
 func (m *world) exchange(size int) (time.Duration, error) {
 	data := make([]byte, size)
 	rand.Read(data)
@@ -132,7 +131,7 @@ func (m *world) exchange(size int) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := m.out.RemoveAll("worker-0"); err != nil { // of the exchange before
+	if err := m.out.RemoveAll("worker-0"); err != nil { // results of the previous exchange
 		return 0, err
 	}
 	var id wire.JobID
@@ -162,7 +161,7 @@ func (m *world) exchange(size int) (time.Duration, error) {
 				}
 			}
 		case <-late.C:
-			return 0, errors.New("the job does not end")
+			return 0, errors.New("timed out waiting for the job to end")
 		}
 	}
 	took := time.Since(began)
@@ -172,14 +171,14 @@ func (m *world) exchange(size int) (time.Duration, error) {
 			return 0, err
 		}
 		if !bytes.Equal(got, data) {
-			return 0, fmt.Errorf("%s has %d bytes that are not the %d that were sent", name, len(got), len(data))
+			return 0, fmt.Errorf("%s has %d bytes that differ from the %d that were sent", name, len(got), len(data))
 		}
 	}
 	return took, nil
 }
 
-// TestWANTwoHubs has an inner node of one cluster give work to a pilot on an
-// inner host of another. They reach nothing but their own heads.
+// A node inside one cluster runs a job on a pilot inside another. Each can reach only the head node of its
+// own cluster.
 func TestWANTwoHubs(t *testing.T) {
 	w := newWide(t, nil, testbed.Place{Name: "east", Inner: 1}, testbed.Place{Name: "west", Inner: 1})
 	w.net.SetRTT(w.net.Home, w.net.Sites[0], 20*time.Millisecond)
@@ -192,14 +191,14 @@ func TestWANTwoHubs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("%d MiB there and twice back in %v", size>>20, took)
+	t.Logf("%d MiB sent and returned twice in %v", size>>20, took)
 	m.hangUp()
 	w.retire(agents...)
 	w.net.NoLeftovers(t)
 }
 
-// startSites starts a hub at each site, and a pilot with one slot on each of
-// the inner hosts of the sites from a number on.
+// startSites starts a hub at each site. At the sites with an index of at least from, it also starts a
+// pilot with one slot on each inner host.
 func (w *wide) startSites(from int) (sites []*site, agents []*pilotProcess) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
@@ -232,8 +231,8 @@ func (w *wide) startSites(from int) (sites []*site, agents []*pilotProcess) {
 	return sites, agents
 }
 
-// TestWANSimultaneousOpen has nodes behind the NATs of two sites exchange files.
-// Where the NATs allow it they find a direct path; else they go on through hubs.
+// Nodes behind the NATs of two sites exchange files. They use a direct path if the NATs allow it, and hubs
+// otherwise.
 func TestWANSimultaneousOpen(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
@@ -267,14 +266,14 @@ func TestWANSimultaneousOpen(t *testing.T) {
 				}
 				t.Logf("round %d: %v, %d KiB straight from east to west; %s", round+1, took, crossed>>10, path)
 				if crossed >= size {
-					break // later rounds do no better
+					break // the path is already direct
 				}
 			}
 			switch {
 			case test.direct && (path != "simultaneous" || crossed < size):
 				t.Errorf("the path is %s and %d of %d bytes took it, want a simultaneous open", path, crossed, size)
-			case !test.direct && path != "routed": // though maybe by two hubs that found a direct path themselves
-				t.Errorf("the path is %s, want to stay routed", path)
+			case !test.direct && path != "routed": // the two hubs may still have a direct path between them
+				t.Errorf("the path is %s, want routed", path)
 			}
 			m.hangUp()
 			w.retire(agents...)

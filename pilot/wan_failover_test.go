@@ -14,13 +14,12 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// failover is within what time streams flow again when a hub on their way has
-// died and there is another way.
+// failover is the time within which new streams must work after a hub on their route has died, if another
+// route exists.
 const failover = 2 * time.Second
 
-// TestWANHubKilled kills the hub in the middle of the shorter of two ways, while
-// files go over it: what was under way comes all the same, and new streams
-// take the other way soon.
+// The hub on the shorter of two routes is killed during a file transfer. The transfer must complete, and
+// new streams must soon use the other route.
 func TestWANHubKilled(t *testing.T) {
 	t.Parallel()
 	w := newWide(t, nil, testbed.Place{Name: "east", Inner: 1}, testbed.Place{Name: "west", Inner: 1}, testbed.Place{Name: "middle"})
@@ -30,14 +29,14 @@ func TestWANHubKilled(t *testing.T) {
 	}
 	w.net.SetRTT(east, middle, 10*time.Millisecond)
 	w.net.SetRTT(west, middle, 10*time.Millisecond)
-	// The two clusters do not reach each other, however short the way may be.
+	// The two clusters cannot reach each other directly.
 	w.net.SetPath(east, west, testbed.Line{Loss: 1})
 	w.net.SetPath(west, east, testbed.Line{Loss: 1})
 	sites, agents := w.startSites(1) // no pilot in the east
 	m := w.member(sites[0], east.Inner[0])
 	pilot := w.nodeAt("west1")
 
-	// The hubs find the shorter way by themselves.
+	// Wait until the hubs have found the shorter route.
 	const probe = 256 << 10
 	for deadline := time.Now().Add(2 * patience); ; {
 		before := w.net.Traffic(east, middle).Bytes
@@ -48,7 +47,7 @@ func TestWANHubKilled(t *testing.T) {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("streams from east to west do not go by the middle")
+			t.Fatal("streams from east to west do not use the middle hub")
 		}
 	}
 
@@ -61,7 +60,7 @@ func TestWANHubKilled(t *testing.T) {
 	started := w.net.Traffic(east, middle).Bytes
 	for deadline := time.Now().Add(patience); w.net.Traffic(east, middle).Bytes < started+2<<20; <-time.After(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("no file goes by the middle")
+			t.Fatal("the transfer does not use the middle hub")
 		}
 	}
 	killed := time.Now()
@@ -72,13 +71,13 @@ func TestWANHubKilled(t *testing.T) {
 			break
 		}
 		if time.Since(killed) > patience {
-			t.Fatalf("no stream to west %v after the hub's end: %v", patience, err)
+			t.Fatalf("no stream to west %v after the hub was killed: %v", patience, err)
 		}
 	}
 	took := time.Since(killed)
-	t.Logf("a new stream is open %v after the hub's end", took)
+	t.Logf("a new stream opened %v after the hub was killed", took)
 	if took > load.Stretch(failover) {
-		t.Errorf("new streams flow %v after the hub's end, want %v", took, failover)
+		t.Errorf("a new stream opened %v after the hub was killed, want at most %v", took, failover)
 	}
 	select {
 	case err := <-exchanged:
@@ -86,19 +85,19 @@ func TestWANHubKilled(t *testing.T) {
 			t.Error(err)
 		}
 	case <-time.After(2 * patience):
-		t.Error("what was under way never came")
+		t.Error("the interrupted transfer did not complete")
 	}
 	m.hangUp()
 	w.retire(slices.DeleteFunc(agents, func(p *pilotProcess) bool { return p == sites[2].hub })...)
-	// The launcher cleans up after a hub that was killed; here it is the test.
+	// Remove the killed hub's files, as a real launcher would.
 	if _, err := middle.Head.Exec(t.Context(), "rm", "-r", w.base); err != nil {
 		t.Error(err)
 	}
 	w.net.NoLeftovers(t)
 }
 
-// reach opens a stream to a node, waiting for a second at most, and returns how
-// long that took. The two ends have then proven each other who they are.
+// reach opens an authenticated stream to a node, with a timeout of one second, and returns how long that
+// took.
 func (m *world) reach(ctx context.Context, id wire.NodeID) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -111,7 +110,7 @@ func (m *world) reach(ctx context.Context, id wire.NodeID) (time.Duration, error
 	return time.Since(began), nil
 }
 
-// nodeAt returns the node that calls itself by a host's name, of those up.
+// nodeAt returns the ID of the running pilot with the given name.
 func (w *wide) nodeAt(name string) (id wire.NodeID) {
 	w.t.Helper()
 	w.call(func(_ time.Duration, n *core.Node) error {

@@ -30,25 +30,25 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// wide is a world on a WAN: its hubs and pilots are the real program on the
-// hosts, and the primary, in this process, is at the client, from which it
-// reaches hubs over ssh.
+// wanWorld is a world on an emulated wide-area network. Its hubs and pilots are the real binary on testbed
+// hosts. The primary runs in this process, and reaches the hubs over ssh from the client host.
 type wide struct {
 	*world
 	net  *testbed.WAN
 	base string
 }
 
-// hostProgram is where the hosts have the pilot.
+// hostProgram is the path of the pilot binary on the hosts.
 const hostProgram = "/usr/local/bin/zorilla-pilot"
 
-// hostUser is what a host's user is called, and where agents live there.
+// hostUser and hostUID identify the user that runs the agents on the hosts.
 const hostUser, hostUID = "alice", 20001
 
-// newWide starts the program's build and the WAN. A nil log discards.
+// newWide creates the network and installs the pilot binary on its hosts. A nil log discards the primary's
+// messages.
 func newWide(t *testing.T, log *slog.Logger, places ...testbed.Place) *wide {
 	t.Helper()
-	net := testbed.WideArea(t, places...) // first of all: it may skip the test
+	net := testbed.WideArea(t, places...) // call this first, because it may skip the test
 	w := &wide{world: newLoggedWorld(t, log), net: net, base: filepath.Join("/tmp", disk.BaseName(hostUID))}
 	pilots := binary.New(binary.Options{})
 	defer pilots.Close()
@@ -73,7 +73,7 @@ func newWide(t *testing.T, log *slog.Logger, places ...testbed.Place) *wide {
 	return w
 }
 
-// showLogs logs the ends of the logs of the agents that live.
+// showLogs prints the last lines of the agents' logs.
 func (w *wide) showLogs() {
 	for _, h := range w.net.Hosts() {
 		out, err := h.Exec(context.Background(), "sh", "-c", "tail -n 40 "+w.base+"/s-*/log-* /tmp/kept/log-* 2>/dev/null; :")
@@ -83,12 +83,12 @@ func (w *wide) showLogs() {
 	}
 }
 
-// site is a part of the session: a hub on a head, and who may join there.
+// site is one site of the session: its hub, and the token with which its pilots join.
 type site struct {
 	*testbed.Site
 	hub     *pilotProcess
-	id      wire.NodeID // the hub's
-	address string      // that it listens on for the site's pilots
+	id      wire.NodeID // the hub's node ID
+	address string      // the address on which the hub listens for the site's pilots
 	token   wire.Token
 }
 
@@ -125,7 +125,7 @@ func (w *wide) startHub(ctx context.Context, at *testbed.Site) (*site, error) {
 	return s, err
 }
 
-// listenAt has a hub listen for its site's pilots.
+// listenAt asks a hub to listen for its site's pilots, and returns the address.
 func (w *wide) listenAt(ctx context.Context, hub wire.NodeID, host string) (string, error) {
 	s, err := w.ep.OpenStream(ctx, hub, wire.StreamListen)
 	if err != nil {
@@ -187,7 +187,7 @@ func (w *wide) startOn(h *testbed.Host, b boot.Record) (*pilotProcess, error) {
 	return p, nil
 }
 
-// await waits for an event that is ok.
+// await waits for an event that satisfies ok.
 func (w *wide) await(what string, within time.Duration, ok func(core.Event) bool) {
 	w.t.Helper()
 	timer := time.NewTimer(within)
@@ -199,7 +199,7 @@ func (w *wide) await(what string, within time.Duration, ok func(core.Event) bool
 				return
 			}
 		case <-timer.C:
-			w.t.Fatalf("%s: not within %v", what, within)
+			w.t.Fatalf("%s: timed out after %v", what, within)
 		}
 	}
 }
@@ -249,8 +249,7 @@ func (c *pipeConn) Close() error {
 	return err
 }
 
-// keepLogs keeps the logs of the agents on hosts beyond their end: it gives
-// them a second name.
+// keepLogs creates hard links to the agents' logs on the hosts, so that the logs outlive the agents.
 func (w *wide) keepLogs(hosts ...*testbed.Host) {
 	w.t.Helper()
 	for _, h := range hosts {
@@ -260,7 +259,7 @@ func (w *wide) keepLogs(hosts ...*testbed.Host) {
 	}
 }
 
-// takeLogs returns, and removes, the logs that were kept.
+// takeLogs returns and removes the logs that keepLogs has saved.
 func (w *wide) takeLogs(hosts ...*testbed.Host) string {
 	w.t.Helper()
 	var all strings.Builder

@@ -29,7 +29,7 @@ type workers struct {
 func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 	capacity, err := process.MeasureCapacity(n.dir.Path)
 	if err != nil {
-		n.log.Warn("capacity not known", "error", err)
+		n.log.Warn("cannot measure the host's capacity", "error", err)
 	}
 	gpus, _ := n.given.gpus(ctx, n.boot) // allocation.check reports the error
 	offer := n.permit.fit(n.given.offer(n.boot, capacity, len(gpus)))

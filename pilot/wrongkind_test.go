@@ -36,7 +36,7 @@ func TestWrongKinds(t *testing.T) {
 		t.Errorf("the pilot serves only the streams %v", served)
 	}
 
-	// The same on a link, from a pilot of another site.
+	// Send the same messages on a link, from a pilot of another site.
 	r := w.rogue(pilot)
 	for _, to := range []wire.NodeID{pilot, w.ep.ID()} {
 		r.say(to, hostile.Messages(t, wire.KindLeave, wire.KindPing)...)

@@ -116,8 +116,8 @@ func IsProgram(argv0 string) bool {
 	return ok && err == nil
 }
 
-// Try runs argv inside s and waits for it. It is meant to find out whether this host permits s.
-// If the command fails, the error is what the command has printed.
+// Try runs argv inside s and waits for it to exit. Use it to find out whether this host permits s. If the
+// command fails, the error contains the command's output.
 func (s Spec) Try(ctx context.Context, argv ...string) error {
 	if !supported {
 		return errUnsupported
@@ -135,7 +135,7 @@ func CheckBinds(ctx context.Context, binds ...mountns.Bind) error {
 	return Spec{Binds: binds}.Try(ctx, "/bin/sh", "-c", ":")
 }
 
-var errUnsupported = errors.New("that needs Linux")
+var errUnsupported = errors.New("namespaces and system call filters require Linux")
 
 // ErrorPrefix begins the helper's error messages. [Spec.Try] removes it.
 const ErrorPrefix = "zorilla-pilot: "

@@ -55,7 +55,8 @@ func execute(argv []string) error {
 	if err != nil && !errors.Is(err, exec.ErrDot) {
 		return err
 	}
-	// The parent has set this for our first thread only. The call cannot fail for a valid signal.
+	// The parent death signal is set only on the first thread, so set it on this one. The call cannot fail
+	// for a valid signal.
 	_ = unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0)
 	return fmt.Errorf("%s: %w", argv[0], syscall.Exec(path, argv, os.Environ()))
 }
@@ -84,7 +85,7 @@ func runInNewNamespaces(args []string) (status int, err error) {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGQUIT, unix.SIGCONT)
 	if err := child.Start(); err != nil {
-		return 0, fmt.Errorf("the host allows no user namespace: %w", cmp.Or(errors.Unwrap(err), err))
+		return 0, fmt.Errorf("this host does not allow user namespaces: %w", cmp.Or(errors.Unwrap(err), err))
 	}
 	exited := make(chan error, 1)
 	go func() { exited <- child.Wait() }()
@@ -109,7 +110,8 @@ func runInNewNamespaces(args []string) (status int, err error) {
 func dieOf(sig syscall.Signal) {
 	const sigsetBytes = 8
 	_ = unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
-	// Package signal cannot restore the default action. The call fails for SIGKILL, which has no other.
+	// Package signal cannot restore the default action. The call fails for SIGKILL, whose action cannot be
+	// changed anyway.
 	var action [4]uint64 // a struct sigaction with SIG_DFL
 	_, _, _ = unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(&action)), 0, sigsetBytes, 0, 0)
 	_ = unix.Tgkill(os.Getpid(), unix.Gettid(), sig)

@@ -81,7 +81,7 @@ func TestBinds(t *testing.T) {
 	}
 }
 
-// A program in a mount namespace is a child of the helper, which must not be noticeable.
+// A program in a mount namespace is a child of the helper, which must pass on signals and the exit status.
 func TestSignalsAndStatus(t *testing.T) {
 	needNamespaces(t)
 	spec := enter.Spec{Binds: []mountns.Bind{{Path: t.TempDir(), Real: t.TempDir()}}, Shielded: true}

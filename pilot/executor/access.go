@@ -15,12 +15,13 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// A gate admits requests from outside to a worker, from the start of its process until its exit.
+// A gate controls when requests such as shells and forwarded ports can reach a worker: from the start of
+// its process until its exit.
 type gate struct {
 	alive  context.Context // ends when the worker has exited, or has failed to start
 	close  context.CancelFunc
 	opened chan struct{} // closed when launch is set
-	launch *launch       // of the running worker; it no longer changes
+	launch *launch       // the launch of the running worker; read-only
 
 	meetings chan meeting // requests of worker 0, which arrive before the start; see meetWorkers
 }
@@ -35,7 +36,7 @@ func (g *gate) open(l *launch) {
 	close(g.opened)
 }
 
-var errNoAccess = errors.New("this node may not ask for that")
+var errNoAccess = errors.New("this node is not authorized to access the worker")
 
 // serveAccess serves a connection that carries the protocol of package access, and closes it.
 func (x *Executor) serveAccess(ctx context.Context, c net.Conn, from transport.Peer) {
@@ -103,7 +104,7 @@ func (x *Executor) liveAttempt(ctx context.Context, key wire.Key, started bool) 
 		}
 	}
 	if g.alive.Err() != nil {
-		return nil, fmt.Errorf("worker %d has ended", key.Rank)
+		return nil, fmt.Errorf("worker %d has already exited", key.Rank)
 	}
 	return t, nil
 }

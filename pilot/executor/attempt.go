@@ -35,7 +35,7 @@ type attempt struct {
 	workDir   *process.WorkDir
 	outputs   []*output // stdout and stderr
 	results   *resultSet
-	collected atomic.Bool // results is complete
+	collected atomic.Bool // set when all result files have been collected
 }
 
 // newAttempt returns an attempt and the context for its run method, which ends if the worker is
@@ -111,9 +111,9 @@ func (t *attempt) startFailure(err error) wire.Result {
 	reason := wire.ExitStartFailed
 	if t.killer.wasKilled() {
 		reason = wire.ExitKilled
-		err = errors.New("stopped before it was started")
+		err = errors.New("the worker was stopped before it started")
 	}
-	t.log.Warn("worker not started", "error", err)
+	t.log.Warn("cannot start worker", "error", err)
 	result := wire.Result{Exit: wire.Exit{Reason: reason, Why: wire.ReasonOf(err)}}
 	if u, ok := errors.AsType[unfitError](err); ok {
 		result.Unfit = u.where
@@ -121,7 +121,8 @@ func (t *attempt) startFailure(err error) wire.Result {
 	return result
 }
 
-// started lets shells and forwarded ports into the worker, and reports its start to the core.
+// started allows shells and forwarded ports to reach the worker, and reports the worker's start to the
+// core.
 func (t *attempt) started(l *launch, pid int) {
 	t.gate.open(l)
 	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, t.start.Key, pid) })
@@ -145,7 +146,7 @@ func (t *attempt) discard() {
 	os.Remove(t.x.Dir.Finished(t.start.Key))
 	if t.workDir != nil {
 		if err := t.workDir.Remove(); err != nil {
-			t.log.Warn("working directory not removed", "error", err)
+			t.log.Warn("cannot remove working directory", "error", err)
 		}
 	}
 }
@@ -159,11 +160,12 @@ func (t *attempt) handOver(h core.Handover) {
 	}
 	m := &wire.Handover{Worker: wire.Attempt{Rank: h.Key.Rank, Attempt: h.Key.Attempt}, Result: h.Result}
 	if t.results.handOver(h, m, t.outputs) {
-		t.log.Info("the hub has the results")
+		t.log.Info("worker results handed over to the hub", "handed_to", h.Hub.Short())
 	}
 }
 
-// A killer connects a request to stop a worker with the worker's current process. Either may come first.
+// A killer delivers a stop request to a worker's current process. The request may arrive before the
+// process has started.
 type killer struct {
 	cancelStart context.CancelFunc
 

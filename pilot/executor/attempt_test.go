@@ -24,16 +24,16 @@ func TestExitOf(t *testing.T) {
 		exit process.Exit
 		want wire.Exit
 	}{
-		"success":         {process.Exit{}, wire.Exit{Reason: wire.ExitProgram}},
-		"status":          {process.Exit{Code: 3}, wire.Exit{Reason: wire.ExitProgram, Code: 3}},
-		"status 255":      {process.Exit{Code: 255}, wire.Exit{Reason: wire.ExitProgram, Code: 255}},
-		"signal":          {process.Exit{Code: -1, Signal: syscall.SIGSEGV}, wire.Exit{Reason: wire.ExitProgram, Signal: 11}},
-		"real-time":       {process.Exit{Code: -1, Signal: 64}, wire.Exit{Reason: wire.ExitProgram, Signal: 64}},
-		"no such signal":  {process.Exit{Code: -1, Signal: 300}, wire.Exit{Reason: wire.ExitProgram}},
-		"killed":          {process.Exit{Code: -1, Signal: syscall.SIGKILL, Killed: true}, wire.Exit{Reason: wire.ExitKilled, Code: -1, Signal: 9}},
-		"killed politely": {process.Exit{Code: 0, Killed: true}, wire.Exit{Reason: wire.ExitKilled}},
-		"lost":            {process.Exit{Code: -1, Err: process.ErrLost}, wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(process.ErrLost)}},
-		"lost and killed": {process.Exit{Code: -1, Err: process.ErrLost, Killed: true}, wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(process.ErrLost)}},
+		"success":             {process.Exit{}, wire.Exit{Reason: wire.ExitProgram}},
+		"status":              {process.Exit{Code: 3}, wire.Exit{Reason: wire.ExitProgram, Code: 3}},
+		"status 255":          {process.Exit{Code: 255}, wire.Exit{Reason: wire.ExitProgram, Code: 255}},
+		"signal":              {process.Exit{Code: -1, Signal: syscall.SIGSEGV}, wire.Exit{Reason: wire.ExitProgram, Signal: 11}},
+		"real-time":           {process.Exit{Code: -1, Signal: 64}, wire.Exit{Reason: wire.ExitProgram, Signal: 64}},
+		"signal out of range": {process.Exit{Code: -1, Signal: 300}, wire.Exit{Reason: wire.ExitProgram}},
+		"killed":              {process.Exit{Code: -1, Signal: syscall.SIGKILL, Killed: true}, wire.Exit{Reason: wire.ExitKilled, Code: -1, Signal: 9}},
+		"exit 0 after kill":   {process.Exit{Code: 0, Killed: true}, wire.Exit{Reason: wire.ExitKilled}},
+		"lost":                {process.Exit{Code: -1, Err: process.ErrLost}, wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(process.ErrLost)}},
+		"lost and killed":     {process.Exit{Code: -1, Err: process.ErrLost, Killed: true}, wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(process.ErrLost)}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if d := cmp.Diff(c.want, exitOf(c.exit)); d != "" {
@@ -43,10 +43,12 @@ func TestExitOf(t *testing.T) {
 	}
 }
 
-const probe = 50 * time.Millisecond // of outputs under test
+const probe = 50 * time.Millisecond // probe interval for drain in these tests
 
-// deaf is a primary that cannot be reached.
-func deaf(context.Context) (staging.Stream, error) { return nil, errors.New("no way home") }
+// unreachable fails to open a stream, as if the primary were offline.
+func deaf(context.Context) (staging.Stream, error) {
+	return nil, errors.New("the launcher is unreachable")
+}
 
 func startOutput(t *testing.T, memory int) (o *output, w *os.File) {
 	t.Helper()
@@ -66,22 +68,20 @@ func startOutput(t *testing.T, memory int) (o *output, w *os.File) {
 	return o, w
 }
 
-// TestOutputHeldOpen has somebody keep a worker's output open for good: its end
-// must not be waited for.
+// drain does not wait for ever if another process holds a worker's output pipe open.
 func TestOutputHeldOpen(t *testing.T) {
 	t.Parallel()
 	o, w := startOutput(t, 0)
 	w.WriteString("last words")
 	if o.drain(t.Context(), probe) {
-		t.Error("an output that is held open came to rest by itself")
+		t.Error("drain = true for a pipe that is held open")
 	}
 	if n, ended := o.spool.Size(); n != 10 || !ended {
 		t.Errorf("%d bytes were read, ended %v; want 10 and the end", n, ended)
 	}
 }
 
-// TestOutputNotRead has more in the pipe than can be read while home is away:
-// that is waited for, and nothing of it is lost.
+// drain keeps waiting while the pipe has unread data because the launcher is unreachable.
 func TestOutputNotRead(t *testing.T) {
 	t.Parallel()
 	o, w := startOutput(t, 4<<10)
@@ -93,7 +93,7 @@ func TestOutputNotRead(t *testing.T) {
 	o.drain(ctx, probe)
 	if ctx.Err() == nil {
 		n, ended := o.spool.Size()
-		t.Errorf("the output was given up with %d of %d bytes read, ended %v", n, 12<<10, ended)
+		t.Errorf("drain returned with %d of %d bytes read, ended %v", n, 12<<10, ended)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestOutputEnds(t *testing.T) {
 	w.WriteString("all")
 	w.Close()
 	if !o.drain(t.Context(), probe) {
-		t.Error("an output that ended was taken for one that is held open")
+		t.Error("drain = false for a pipe that was closed")
 	}
 	if n, ended := o.spool.Size(); n != 3 || !ended {
 		t.Errorf("%d bytes were read, ended %v; want 3 and the end", n, ended)

@@ -101,7 +101,7 @@ func (s *bundles) awaitRoom(ctx context.Context) {
 			return
 		}
 		if !told {
-			s.log.Warn("results that wait for home fill the disk; no task begins")
+			s.log.Warn("disk is full of undelivered results, pausing new tasks")
 		}
 		if !backoff.Sleep(ctx, roomPause) {
 			return
@@ -136,9 +136,9 @@ func (s *bundles) add(end wire.TaskEnd, what taskResult) {
 	end.Warnings = what.warnings
 	if what.dir != "" {
 		if err := b.take(what.dir, end.Index); err != nil {
-			s.log.Warn("results of a task lost", "task", end.Index, "error", err)
+			s.log.Warn("cannot store task results", "task", end.Index, "error", err)
 			end.Exit = wire.Exit{Reason: wire.ExitLost, Why: wire.Reason{Code: wire.ReasonResultsNotStored, Detail: wire.Text(err.Error())}}
-			disk.Remove(what.dir) //nolint:errcheck // the worker will tell, as it wants to make it anew
+			disk.Remove(what.dir) //nolint:errcheck // the worker reports the error when it recreates the directory
 		}
 	}
 	b.Ended, b.times = append(b.Ended, end), append(b.times, now)
@@ -239,7 +239,7 @@ func (s *bundles) offer(b *bundle) {
 	if err == nil {
 		return
 	}
-	s.log.Warn("results of tasks lost", "bundle", b.Seq, "error", err)
+	s.log.Warn("cannot collect task results", "bundle", b.Seq, "error", err)
 	for i := range b.Ended {
 		if e := &b.Ended[i].Exit; e.Reason == wire.ExitProgram {
 			*e = wire.Exit{Reason: wire.ExitLost, Why: wire.Reason{Code: wire.ReasonResultsUnreadable, Detail: wire.Text(err.Error())}}
@@ -344,7 +344,7 @@ func (s *bundles) handSome() {
 		if !b.set.handOver(h, &wire.Handover{Bundle: &b.Bundle}, nil) {
 			continue
 		}
-		s.log.Info("the hub has results of tasks", "bundle", b.Seq, "tasks", len(b.Ended))
+		s.log.Info("task results handed over to the hub", "handed_to", h.Hub.Short(), "bundle", b.Seq, "tasks", len(b.Ended))
 		s.x.Agent.Do(func(now time.Duration, n *core.Node) {
 			if s.ctx.Err() == nil {
 				n.TasksHanded(now, s.job, b.Seq)
@@ -365,7 +365,7 @@ func (s *bundles) forget(seq uint64) {
 	s.mu.Unlock()
 	for _, b := range gone {
 		if err := s.remove(b); err != nil {
-			s.log.Warn("results that are at home not removed", "error", err)
+			s.log.Warn("cannot remove delivered results", "error", err)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func (c *channels) add(n int, dir string) {
 	defer c.mu.Unlock()
 	c.open += n
 	if c.open == 0 {
-		disk.Remove(dir) //nolint:errcheck // it goes with the session's directory
+		disk.Remove(dir) //nolint:errcheck // it is removed later with the session's directory
 	}
 }
 

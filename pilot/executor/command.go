@@ -53,7 +53,7 @@ func mergeEnv(lists ...[]string) []string {
 	return cmd.Environ()
 }
 
-// workerVariables returns the variables that tell a program its job, rank and directory.
+// workerVariables returns the environment variables with a worker's job, rank and directory.
 func (l *launch) workerVariables() []string {
 	start, dir := l.attempt.start, l.dir.Path()
 	env := []string{

@@ -60,7 +60,7 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 		}
 		env, err := s.shells.Environment(ctx, base)
 		if err != nil {
-			s.warnings = []string{wire.Text(fmt.Sprintf("it may lack what you have after logging in: %v", err))}
+			s.warnings = []string{wire.Text(fmt.Sprintf("cannot read the login environment, so variables and modules may be missing: %v", err))}
 		}
 		s.env = env
 		if typed {

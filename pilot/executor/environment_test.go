@@ -12,14 +12,14 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
-// Workers have the environment of a login at a site, and that of the terminal where
-// somebody sits at one.
+// Workers get the login environment of their host, or the terminal's environment if the pilot was started
+// from a terminal.
 func TestSurroundings(t *testing.T) {
 	if runtime.GOOS != "linux" {
-		t.Skip("the start files are those of Linux")
+		t.Skip("the test relies on Linux shell startup files")
 	}
 	home := t.TempDir()
-	for _, name := range []string{".profile", ".bash_profile"} { // of sh and of bash
+	for _, name := range []string{".profile", ".bash_profile"} { // for sh and for bash
 		if err := os.WriteFile(filepath.Join(home, name), []byte("WHO=login; export WHO\nif [ -n \"$BASH_VERSION\" ]; then eval 'module() { :; }; export -f module'; fi\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -33,10 +33,10 @@ func TestSurroundings(t *testing.T) {
 		inJob       bool
 		who         string
 	}{
-		{"a site", "", false, "login"},
-		{"a queue", "", true, "login"},
-		{"this machine", "1", false, "nobody"},
-		{"a queue of this machine", "1", true, "nobody"},
+		{"remote host", "", false, "login"},
+		{"remote batch job", "", true, "login"},
+		{"local pilot", "1", false, "nobody"},
+		{"local batch job", "1", true, "nobody"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Setenv(terminal, tt.typed)
@@ -51,14 +51,14 @@ func TestSurroundings(t *testing.T) {
 			}
 			for _, kv := range env {
 				if strings.HasPrefix(kv, "PMI_") || strings.HasPrefix(kv, "GAT_") {
-					t.Errorf("a worker gets the pilot's %s", kv)
+					t.Errorf("the worker inherits the pilot's variable %s", kv)
 				}
 			}
 		})
 	}
 	_, err := FindEnvironment(t.Context(), &boot.Record{Setup: []string{"true", "no-such-command"}, SetupAt: "sites.toml:7"}, false)
 	if err == nil {
-		t.Fatal("a line of setup that fails is no error")
+		t.Fatal("FindEnvironment succeeded despite a failing setup command")
 	}
 	r := wire.ReasonOf(err)
 	if r.Code != wire.ReasonSetupFailed || !strings.Contains(r.Detail, "no-such-command") || !strings.Contains(r.Detail, "sites.toml:7") {
@@ -66,7 +66,7 @@ func TestSurroundings(t *testing.T) {
 	}
 }
 
-// A pilot whose workers would not find their program says which it is.
+// Check names the program that is not on the PATH.
 func TestProgramsMissing(t *testing.T) {
 	t.Setenv(terminal, "1")
 	s, err := FindEnvironment(t.Context(), &boot.Record{}, false)
@@ -79,7 +79,7 @@ func TestProgramsMissing(t *testing.T) {
 	}
 	err = s.Check(t.Context(), []string{"sh", "no-such-program"})
 	if err == nil {
-		t.Fatal("a program that is nowhere was found")
+		t.Fatal("Check succeeded for a missing program")
 	}
 	if r := wire.ReasonOf(err); r.Code != wire.ReasonMissingProgram || r.Name != "no-such-program" {
 		t.Errorf("the reason is %v", r)

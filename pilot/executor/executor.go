@@ -41,7 +41,7 @@ type Config struct {
 	GPUs        []process.GPU
 	Environment *Environment
 	Preemption  *Preemption   // nil unless a scheduler has started the pilot
-	Shielded    bool          // see [process.Config]
+	Shielded    bool          // workers start with SIGUSR1 and SIGUSR2 ignored; see [process.Config]
 	MaxRunTime  time.Duration // the longest time that a worker can run on this pilot; 0 means no limit
 	Packages    install.Store // where the packages of jobs are installed
 	Cache       *store.Cache  // caches the files of jobs for later pilots; nil disables it
@@ -98,11 +98,11 @@ func New(cfg Config) (*Executor, error) {
 		Logger:   cfg.Log,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("workers' directory: %w", err)
+		return nil, fmt.Errorf("prepare the directory for workers: %w", err)
 	}
 	files, err := staging.OpenStore(cfg.Dir.Own("files"), max(cfg.Offer.Disk, store.DefaultBytes))
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("files' directory: %w", err), supervisor.Close())
+		return nil, errors.Join(fmt.Errorf("prepare the directory for input files: %w", err), supervisor.Close())
 	}
 	files.Cache = cfg.Cache
 	files.Common = cfg.Dir.Path
@@ -242,7 +242,7 @@ func (x *Executor) fetch(f core.Fetch, fetch func() error) {
 	text := ""
 	if err := fetch(); err != nil {
 		text = wire.Text(err.Error())
-		x.Log.Warn("staging in failed", "job", f.Job.Short(), "error", err)
+		x.Log.Warn("cannot download input files", "job", f.Job.Short(), "error", err)
 	}
 	x.Agent.Do(func(now time.Duration, n *core.Node) { n.Fetched(now, f.Job, f.Root, text) })
 }
@@ -284,13 +284,13 @@ func (x *Executor) clean() error {
 	select {
 	case <-stopped:
 	case <-time.After(closeTimeout):
-		x.Log.Warn("workers do not come to rest")
+		x.Log.Warn("timed out waiting for workers to exit")
 	}
 	x.installs.close()
 	x.Environment.End() // before the supervisor kills the login shells as strays
 	err := errors.Join(x.supervisor.Close(), x.temps.close(), disk.Remove(x.scriptsDir()), x.files.store.Close())
 	if err != nil {
-		x.Log.Warn("not everything could be removed", "error", err)
+		x.Log.Warn("cannot remove all files and processes of workers", "error", err)
 	}
 	return err
 }

@@ -88,7 +88,7 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch, open opener) error {
 	}
 	j.cacheInputs.Do(func() {
 		if err := s.store.AddToCache(f.Job); err != nil {
-			s.log.Warn("the job's files are not kept for later runs", "error", err)
+			s.log.Warn("cannot add input files to the file cache", "error", err)
 		}
 	})
 	s.mu.Lock()
@@ -142,7 +142,7 @@ func (s *fileSets) drop(job wire.JobID) (remove func()) {
 	return func() {
 		j.fetching.Wait() // a running fetch could add files after the removal
 		if err := s.store.Drop(job); err != nil {
-			s.log.Warn("forgetting a job's files", "job", job.Short(), "error", err)
+			s.log.Warn("cannot remove input files", "job", job.Short(), "error", err)
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -14,13 +14,13 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// pipeStream is a stream in memory.
+// pipeStream is an in-memory stream.
 type pipeStream struct{ net.Conn }
 
 func (s pipeStream) CloseWrite() error { return nil }
 
-// TestShelf drops a job's files while they are on their way, and fetches them
-// again for a second stay: the first one's end takes nothing from the second.
+// A job is dropped during a download, and then fetched again. The cleanup of the first download must not
+// remove the files of the second.
 func TestShelf(t *testing.T) {
 	t.Parallel()
 	src := filepath.Join(t.TempDir(), "input")
@@ -61,7 +61,7 @@ func TestShelf(t *testing.T) {
 	<-asked
 	remove := s.drop(id)
 	if remove == nil {
-		t.Fatal("dropping a job that is fetched leaves nothing to do")
+		t.Fatal("drop returned no cleanup function during a fetch")
 	}
 	second := s.expect(t.Context(), want)
 	again := make(chan error, 1)
@@ -74,16 +74,16 @@ func TestShelf(t *testing.T) {
 	}
 	select {
 	case <-asked:
-		t.Error("the second stay began before the first had ended")
+		t.Error("the second fetch began before the first was cleaned up")
 	default:
 	}
 	close(answer)
 	remove()
 	if err := <-again; err != nil {
-		t.Fatalf("the second stay: %v", err)
+		t.Fatalf("second fetch: %v", err)
 	}
 	if !s.has(id, set.Name()) {
-		t.Error("the second stay has no files")
+		t.Error("the job has no files after the second fetch")
 	}
 	if _, err := library.Lookup(id); err != nil {
 		t.Errorf("the files are not served: %v", err)
@@ -99,9 +99,9 @@ func TestShelf(t *testing.T) {
 		t.Errorf("dropped files are served: %v", err)
 	}
 	if store.Used() != 0 {
-		t.Errorf("%d bytes stay of a dropped job", store.Used())
+		t.Errorf("%d bytes of a dropped job remain in the store", store.Used())
 	}
 	if s.drop(id) != nil {
-		t.Error("dropping a job twice leaves something to do")
+		t.Error("the second drop returned a cleanup function")
 	}
 }

@@ -92,7 +92,7 @@ func (p *gpuAllocator) free() (n int) {
 	return n
 }
 
-// put frees a worker's devices.
+// put releases a worker's devices.
 func (p *gpuAllocator) put(devices []int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

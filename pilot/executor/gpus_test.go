@@ -20,7 +20,7 @@ func TestGPUPool(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := r.take(1); err == nil {
-		t.Errorf("device %v was given to two", got)
+		t.Errorf("device %v was reserved twice", got)
 	}
 	env := []string{"A=b", "CUDA_VISIBLE_DEVICES=7", "HIP_VISIBLE_DEVICES=7"}
 	if d := cmp.Diff([]string{"A=b", "CUDA_VISIBLE_DEVICES=0,1", "ROCR_VISIBLE_DEVICES="}, r.environ(append([]string(nil), env...), a)); d != "" {

@@ -21,7 +21,7 @@ func TestHostileReplies(t *testing.T) {
 	defer wg.Wait()
 	defer cancel()
 	wg.Go(func() { x.Agent.Run(ctx, peer.Victim, agent.Member(peer.Identity)) })
-	if err := x.Agent.Call(ctx, func(time.Duration, *core.Node) {}); err != nil { // the agent runs
+	if err := x.Agent.Call(ctx, func(time.Duration, *core.Node) {}); err != nil { // wait until the agent's loop runs
 		t.Fatal(err)
 	}
 

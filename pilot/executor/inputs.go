@@ -44,7 +44,7 @@ func writeInputs(ctx context.Context, l *launch) (func(), error) {
 	}
 	job, files := l.attempt.start.Key.Job, &l.x.files
 	if !files.has(job, set) {
-		return nil, errors.New("the job's files are not here")
+		return nil, errors.New("the job's input files are missing on this host")
 	}
 	if len(p.ReadOnly) == 0 {
 		return nil, staging.Materialize(ctx, set, files.store, l.dir.Root())
@@ -67,7 +67,7 @@ func readLongArguments(_ context.Context, l *launch) (func(), error) {
 		err = root.Remove(p.ArgumentsFile)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("arguments: %w", err)
+		return nil, fmt.Errorf("read the file with the long argument list: %w", err)
 	}
 	words, err := wire.DecodeArguments(data)
 	if err != nil {
@@ -100,7 +100,7 @@ func connectStdin(_ context.Context, l *launch) (func(), error) {
 		l.openStdin = func(_ context.Context, spec *process.Spec) (err error) {
 			spec.Stdin, err = l.dir.Root().Open(name)
 			if err != nil {
-				return fmt.Errorf("standard input: %w", err)
+				return fmt.Errorf("open standard input: %w", err)
 			}
 			return nil
 		}
@@ -108,7 +108,7 @@ func connectStdin(_ context.Context, l *launch) (func(), error) {
 		l.openStdin = func(ctx context.Context, spec *process.Spec) (err error) {
 			spec.Stdin, err = l.attempt.openChannel(ctx)
 			if err != nil {
-				return fmt.Errorf("channel to home: %w", err)
+				return fmt.Errorf("open a channel to the launcher: %w", err)
 			}
 			spec.Env = append(slices.Clip(spec.Env), access.ChannelDirVariable+"="+l.x.channelDir())
 			return nil

@@ -88,7 +88,7 @@ func (l *launch) pilotProgram() (string, error) {
 	switch {
 	case l.program.Once != nil || l.submitted() != nil: // the worker may get a mount namespace
 		return l.x.programFile()
-	case strings.HasPrefix(l.x.Program, "/proc/self/"): // in a worker, that is another program
+	case strings.HasPrefix(l.x.Program, "/proc/self/"): // in a worker, /proc/self refers to the worker's own process
 		return l.entry.Program(), nil
 	}
 	return l.x.Program, nil

@@ -72,7 +72,8 @@ func (l *launch) runExitHooks(o *outcome) {
 func (l *launch) start(ctx context.Context) (*process.Process, error) {
 	spec := l.spec
 	if !l.entry.Empty() {
-		// Behind the helper, a failed start would look like a failure of the program.
+		// If the helper of package enter failed to start the program, that would look like a failure of
+		// the program itself.
 		if err := process.Startable(spec.Argv[0], l.startDir(), slices.Concat(spec.Common, spec.Env)); err != nil {
 			return nil, err
 		}

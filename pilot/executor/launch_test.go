@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
-// runWorker runs one worker of a program to its end.
+// runWorker runs one worker of a program and waits for its result.
 func runWorker(t *testing.T, x *Executor, p wire.Program) (wire.Result, error) {
 	t.Helper()
 	start := core.Start{Key: wire.Key{Job: wire.JobID{1}, Rank: uint32(len(x.attempts)), Attempt: 1}, Slots: []int{0}, Size: 1, Program: &p}
@@ -51,7 +51,7 @@ func TestOfferedRuntimes(t *testing.T) {
 	}
 }
 
-// The real stages release what they hold when a later one fails.
+// If a stage fails, the earlier stages release their resources.
 func TestFailedStartReleasesGPUs(t *testing.T) {
 	x := newExecutor(t, 1)
 	x.gpus = newGPUAllocator([]process.GPU{{CUDA: "0"}})
@@ -66,7 +66,7 @@ func TestFailedStartReleasesGPUs(t *testing.T) {
 	}
 }
 
-// A shell and a task must not escape what their worker has entered.
+// Shells and tasks run with the same mounts and filters as their worker.
 func TestShellsAndTasksEnter(t *testing.T) {
 	x := newExecutor(t, 1)
 	a, ctx := newAttempt(t.Context(), x, core.Start{Slots: []int{0}, Program: &wire.Program{Argv: []string{"/bin/true"}}})
@@ -100,7 +100,7 @@ func TestShellsAndTasksEnter(t *testing.T) {
 	}
 }
 
-// A job script's warning signal is timed from the wall time that earlier attempts have left.
+// A job script's wall time excludes the time that earlier attempts have used.
 func TestJobScriptWalltime(t *testing.T) {
 	x := newExecutor(t, 1)
 	p := &wire.Program{Script: &wire.Script{Scheduler: wire.Slurm}}
@@ -111,6 +111,6 @@ func TestJobScriptWalltime(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, want := l.describeJobScript().Walltime, 59*time.Minute; got != want {
-		t.Errorf("the script has %v, want %v", got, want)
+		t.Errorf("the script's wall time is %v, want %v", got, want)
 	}
 }

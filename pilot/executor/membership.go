@@ -25,7 +25,7 @@ func newMembershipServer(a *agent.Agent) *server.Server {
 }
 
 // joinMembership gives the worker access to its job's membership service. Only jobs whose workers
-// know of each other have one.
+// communicate with each other have that service.
 func joinMembership(_ context.Context, l *launch) (func(), error) {
 	if l.peers == nil {
 		return nil, nil

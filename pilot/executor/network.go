@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 )
 
-// peers describes the other workers of a job whose workers know of each other.
+// peers describes the other workers of a job whose workers communicate with each other.
 type peers struct {
 	roster    *roster.Roster
 	table     *roster.Table // the roster when the worker started
@@ -32,7 +32,7 @@ func awaitRoster(ctx context.Context, l *launch) (func(), error) {
 	key, rosters := l.attempt.start.Key, l.x.Agent.Rosters()
 	job := rosters.Job(key.Job)
 	if job == nil {
-		return nil, errors.New("the job has ended")
+		return nil, errors.New("the job has already ended")
 	}
 	listed := func(r *roster.Table) bool { return r.Member(int(key.Rank)).Attempt >= key.Attempt }
 	if _, err := job.Wait(ctx, listed); err != nil {
@@ -47,7 +47,7 @@ func awaitRoster(ctx context.Context, l *launch) (func(), error) {
 // Stop removes the file.
 func (t *attempt) maintainHostsFile(job *roster.Roster, path string, text []byte) (stop func(), err error) {
 	if err := os.WriteFile(path, text, 0o600); err != nil {
-		return nil, fmt.Errorf("the list of hosts: %w", err)
+		return nil, fmt.Errorf("write the hosts file: %w", err)
 	}
 	ctx, stop := context.WithCancel(t.ctx)
 	t.x.running.Go(func() {
@@ -65,14 +65,15 @@ func (t *attempt) maintainHostsFile(job *roster.Roster, path string, text []byte
 				err = os.Rename(draft, path)
 			}
 			if err != nil {
-				t.log.Warn("the list of hosts is out of date", "error", err)
+				t.log.Warn("cannot update the hosts file", "error", err)
 			}
 		}
 	})
 	return stop, nil
 }
 
-// variables returns the variables that tell a program how to reach the other workers. P may be nil.
+// variables returns the environment variables with which a program finds the other workers. The receiver
+// may be nil.
 func (p *peers) variables() []string {
 	if p == nil {
 		return nil

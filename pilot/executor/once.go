@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
@@ -38,7 +39,8 @@ type once struct {
 	undo     undoList
 }
 
-// A meeting is a connection on which worker 0 tells another worker its place in the job.
+// A meeting is a connection on which worker 0 sends another worker its directory, memory and GPUs in the
+// job.
 type meeting struct {
 	conn net.Conn
 	done chan struct{} // closed when conn is no longer used
@@ -59,7 +61,7 @@ func meetWorkers(ctx context.Context, l *launch) (func(), error) {
 		return nil, nil
 	}
 	if l.peers == nil {
-		return nil, errors.New("the workers of this job do not know of each other")
+		return nil, errors.New("cannot run the command in worker 0 only: the job has no network between its workers")
 	}
 	o := &once{l: l, dir: filepath.Join(l.x.scriptsDir(), l.spec.ID)}
 	l.once = o
@@ -104,8 +106,8 @@ func (o *once) meet(ctx context.Context) error {
 	return o.attend(ctx, offer)
 }
 
-// lead holds the meeting in worker 0. It then gives the command its host files, and the agent
-// with which the command starts processes in other workers.
+// lead runs the meeting in worker 0. It then creates the command's host files, and the agent with which
+// the command starts processes in other workers.
 func (o *once) lead(ctx context.Context, offer mpi.Offer) error {
 	l := o.l
 	program, err := l.x.programFile()
@@ -250,7 +252,8 @@ func (o *once) attend(ctx context.Context, offer mpi.Offer) error {
 		}
 		o.applyPlace(place)
 		if err := o.showDirectory(ctx, mountns.Bind{Path: l.root, Real: place.Dir}); err != nil {
-			return unfit(fmt.Errorf("its directory cannot have the path of worker 0's: %w; give all sites the same scratch", err))
+			err = fmt.Errorf("cannot give the working directory the same path as in worker 0: %w", err)
+			return unfit(hint.Errorf(err, "give all sites the same scratch directory with --set scratch=DIR"))
 		}
 		return l.serveCommandsAt(o.socket())
 	})
@@ -266,7 +269,8 @@ func (o *once) firstSite() (name string, here bool) {
 // mpiMismatch returns the error for a host whose MPI is not that of worker 0.
 func (o *once) mpiMismatch(own, first string) error {
 	site, here := o.firstSite()
-	err := fmt.Errorf("it has %s, but worker 0 at %s has %s; load the same MPI by the site's setup", own, site, first)
+	err := fmt.Errorf("this host has %s, but worker 0 at site %s has %s", own, site, first)
+	err = hint.Errorf(err, "load the same MPI at every site, for example with --set '%s.setup=module load NAME'", o.l.x.Site)
 	if here {
 		return unfit(err)
 	}

@@ -38,7 +38,7 @@ func (t *attempt) streamOutput(fd uint8, pipe *os.File) *output {
 			return t.x.Agent.OpenStream(ctx, t.start.Primary, wire.StreamOutput)
 		})
 		if err != nil && t.ctx.Err() == nil && !errors.Is(err, staging.ErrSuperseded) {
-			t.log.Warn("output lost", "fd", fd, "error", err)
+			t.log.Warn("cannot send worker output to the launcher", "fd", fd, "error", err)
 		}
 	})
 	return o

@@ -91,10 +91,10 @@ func installPackages(ctx context.Context, l *launch) (func(), error) {
 	for from, to := range place.Links() {
 		_ = root.Remove(from) // the job's files may have an empty placeholder directory here
 		if err := root.MkdirAll(filepath.Dir(from), 0o777); err != nil {
-			return nil, fmt.Errorf("packages: %w", err)
+			return nil, fmt.Errorf("link packages into the working directory: %w", err)
 		}
 		if err := root.Symlink(to, from); err != nil && !errors.Is(err, fs.ErrExist) {
-			return nil, fmt.Errorf("packages: %w", err)
+			return nil, fmt.Errorf("link packages into the working directory: %w", err)
 		}
 	}
 	return nil, nil
@@ -130,7 +130,7 @@ func (t *attempt) packages(ctx context.Context) (*install.Place, error) {
 	i.asked, i.err = t.primary().Primary, nil
 	place, err := t.install(ctx, name)
 	if err != nil {
-		err = fmt.Errorf("packages: %w", err)
+		err = fmt.Errorf("install packages: %w", err)
 		if ctx.Err() == nil {
 			i.err = err
 		}
@@ -142,7 +142,7 @@ func (t *attempt) packages(ctx context.Context) (*install.Place, error) {
 
 // install installs a set of packages, unless this host has them already.
 func (t *attempt) install(ctx context.Context, name wire.Digest) (_ *install.Place, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, t.x.installs.most, fmt.Errorf("they were not installed within %v", t.x.installs.most))
+	ctx, cancel := context.WithTimeoutCause(ctx, t.x.installs.most, fmt.Errorf("timed out after %v", t.x.installs.most))
 	defer cancel()
 	platform := install.Platform()
 	place, err := t.x.installs.store.Open(ctx, name.String()[:24]+"-"+platform)
@@ -165,14 +165,14 @@ func (t *attempt) install(ctx context.Context, name wire.Digest) (_ *install.Pla
 	}
 }
 
-// installSet fetches the launcher's artefacts for this host and installs them.
+// installSet downloads the launcher's artifacts for this host and installs them.
 func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wire.PackagesWanted) error {
 	set, err := t.x.installs.ask(t, ctx, want)
 	if err != nil {
 		return err
 	}
 	lead, swarm := t.primary(), t.start.Program.Swarm
-	if lead.Primary != lead.Launcher { // only a launcher leads a swarm
+	if lead.Primary != lead.Launcher { // only a launcher can coordinate a peer-to-peer download
 		swarm = 0
 	}
 	fetch := t.x.files.expect(t.x.Agent.Context(), core.Fetch{Job: want.Job, Root: set.Root, Times: set.Times, From: []wire.NodeID{lead.Primary}, Swarm: swarm})
@@ -185,7 +185,7 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	if err != nil {
 		return err
 	}
-	defer workDir.Remove() //nolint:errcheck // the supervisor tries again, and tells
+	defer workDir.Remove() //nolint:errcheck // the supervisor retries and reports the error
 	if err := staging.Materialize(ctx, set, t.x.files.store, workDir.Root()); err != nil {
 		return err
 	}
@@ -212,8 +212,8 @@ func (t *attempt) askForPackages(ctx context.Context, want *wire.PackagesWanted)
 	return t.askForSet(ctx, wire.StreamPackages, want)
 }
 
-// askForSet asks the job's primary for a file set. While the primary builds the set, it sends
-// replies that tell the pilot to wait.
+// askForSet requests a file set from the job's primary. While the primary builds the set, it sends replies
+// with Wait set.
 func (t *attempt) askForSet(ctx context.Context, kind wire.StreamKind, request any) (staging.Name, error) {
 	var none staging.Name
 	s, err := transport.Send(ctx, t.x.Agent, t.primary().Primary, kind, request)
@@ -227,7 +227,7 @@ func (t *attempt) askForSet(ctx context.Context, kind wire.StreamKind, request a
 			return none, context.Cause(ctx)
 		}
 		if err != nil {
-			return none, fmt.Errorf("home does not answer: %w", err)
+			return none, fmt.Errorf("no reply from the launcher: %w", err)
 		}
 		switch {
 		case answer.Error != "":
@@ -241,6 +241,9 @@ func (t *attempt) askForSet(ctx context.Context, kind wire.StreamKind, request a
 // roomEvery is the interval between checks of the free disk space during an installation.
 const roomEvery = time.Second
 
+// errDiskFull stops an installation that would leave too little free disk space.
+var errDiskFull = errors.New("the disk is almost full")
+
 // runStep runs one command of a recipe in the attempt's slot. If the command fails, the error includes the
 // end of its output.
 func (t *attempt) runStep(ctx context.Context, spec process.Spec, tree string) error {
@@ -252,7 +255,7 @@ func (t *attempt) runStep(ctx context.Context, spec process.Spec, tree string) e
 	var reading sync.WaitGroup
 	for i, f := range []*os.File{p.Stdout, p.Stderr} {
 		reading.Go(func() {
-			io.Copy(&out[i], f) //nolint:errcheck // what was read counts
+			io.Copy(&out[i], f) //nolint:errcheck // partial output is enough
 			f.Close()
 		})
 	}
@@ -270,7 +273,7 @@ func (t *attempt) runStep(ctx context.Context, spec process.Spec, tree string) e
 			ended = true
 		case <-look.C:
 			if free, err := disk.Free(tree); err == nil && free < t.x.installs.room && why == nil {
-				why = fmt.Errorf("the disk of %s is full", tree)
+				why = fmt.Errorf("%w at %s", errDiskFull, tree)
 				p.Kill(0)
 			}
 		}
@@ -278,7 +281,7 @@ func (t *attempt) runStep(ctx context.Context, spec process.Spec, tree string) e
 	reading.Wait()
 	exit := p.Exit()
 	if why != nil {
-		return fmt.Errorf("%w (while it ran %s)", why, spec.Argv[0])
+		return fmt.Errorf("run %s: %w", spec.Argv[0], why)
 	}
 	if exit.Success() {
 		return nil

@@ -20,11 +20,11 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// packagesTest is a pilot whose home has packages with these steps.
+// packagesTest is an executor with a fake launcher that serves a package recipe.
 type packagesTest struct {
 	*testing.T
 	x     *Executor
-	asked []string // what the host lacked, each time
+	asked []string // the missing prerequisites in each request to the launcher
 }
 
 func newPackagesTest(t *testing.T, steps ...install.Step) *packagesTest {
@@ -56,18 +56,18 @@ func newPackagesTest(t *testing.T, steps ...install.Step) *packagesTest {
 	return p
 }
 
-// worker has a worker of the job get its packages, in a slot.
+// worker installs or finds the job's packages for a worker in the given slot.
 func (p *packagesTest) worker(slot int) (*install.Place, error) {
 	program := &wire.Program{Argv: []string{"x"}, Packages: wire.Digest{9}}
 	t, ctx := newAttempt(p.Context(), p.x, core.Start{Key: wire.Key{Job: wire.JobID{7}, Rank: uint32(slot), Attempt: 1}, Slots: []int{slot}, Program: program, Primary: wire.NodeID{1}})
 	return t.packages(ctx)
 }
 
-// gone fails the test if anything of an installation is left.
+// checkRemoved fails the test if any file of an installation remains.
 func (p *packagesTest) gone() {
 	p.Helper()
 	if left, err := os.ReadDir(p.x.installs.store.Dir); err != nil && !errors.Is(err, fs.ErrNotExist) || len(left) > 0 {
-		p.Errorf("left: %v, %v", left, err)
+		p.Errorf("files remain in the store: %v, %v", left, err)
 	}
 }
 
@@ -75,7 +75,7 @@ func shell(line string) install.Step {
 	return install.Step{Argv: []string{"sh", "-c", line, "sh", install.Tree}}
 }
 
-// The first worker installs, the next one finds it.
+// The first worker installs the packages, and the next one reuses them.
 func TestPackages(t *testing.T) {
 	p := newPackagesTest(t, shell(`echo . >"$1/file"`))
 	for slot := range 2 {
@@ -88,47 +88,50 @@ func TestPackages(t *testing.T) {
 		}
 	}
 	if len(p.asked) != 1 {
-		t.Errorf("home was asked %d times", len(p.asked))
+		t.Errorf("%d requests to the launcher, want 1", len(p.asked))
 	}
 }
 
-// An installation that does not end is ended, with all that it has started and written.
+// An installation that times out is killed, and its files are removed.
 func TestPackagesHang(t *testing.T) {
 	p := newPackagesTest(t, shell(`echo . >"$1/file"; sleep 1000 & sleep 1000`))
 	p.x.installs.most = 500 * time.Millisecond
 	began := time.Now()
-	if _, err := p.worker(0); err == nil || !strings.Contains(err.Error(), "not installed within 500ms") {
-		t.Errorf("got %v", err)
+	if _, err := p.worker(0); err == nil || !strings.Contains(err.Error(), "500ms") {
+		t.Errorf("got %v, want an error with the timeout", err)
 	}
 	if took := time.Since(began); took > 30*time.Second {
-		t.Errorf("it took %v", took)
+		t.Errorf("the installation was stopped only after %v", took)
 	}
 	p.gone()
 	if _, err := p.worker(1); err == nil || len(p.asked) != 1 {
-		t.Errorf("the next worker tries again: %v, asked %d times", err, len(p.asked))
+		t.Errorf("next worker: got %v after %d requests, want the cached error after 1", err, len(p.asked))
 	}
 }
 
-// One that fills the disk is ended before it has.
+// An installation is stopped before it fills the disk.
 func TestPackagesFillDisk(t *testing.T) {
 	p := newPackagesTest(t, shell(`head -c 1000000 /dev/zero >"$1/file"; sleep 1000`))
 	p.x.installs.room = 1 << 60
-	if _, err := p.worker(0); err == nil || !strings.Contains(err.Error(), "is full") {
-		t.Errorf("got %v", err)
+	if _, err := p.worker(0); !errors.Is(err, errDiskFull) {
+		t.Errorf("got %v, want errDiskFull", err)
 	}
 	p.gone()
 }
 
-// Home is asked once more for what a host lacks, and the reason is told in the end.
+// The pilot requests a missing prerequisite once. If the step still fails, the error has the step's
+// output.
 func TestPackagesLack(t *testing.T) {
 	step := shell(`echo "no interpreter found" >&2; exit 2`)
 	step.Lacks = "Python 3.99"
 	p := newPackagesTest(t, step)
-	if _, err := p.worker(0); err == nil || !strings.Contains(err.Error(), "there is no Python 3.99: sh: exit status 2: no interpreter found") {
-		t.Errorf("got %v", err)
+	_, err := p.worker(0)
+	lacking, ok := errors.AsType[*install.LackingError](err)
+	if !ok || lacking.What != step.Lacks || !strings.Contains(err.Error(), step.Lacks) || !strings.Contains(err.Error(), "no interpreter found") {
+		t.Errorf("got %v, want a LackingError with the step's output", err)
 	}
 	if got := strings.Join(p.asked, "|"); got != "|Python 3.99" {
-		t.Errorf("home was asked for %q", got)
+		t.Errorf("the requests named the prerequisites %q", got)
 	}
 	p.gone()
 }

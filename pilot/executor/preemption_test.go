@@ -11,14 +11,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// TestNotice has a worker end some time before or after its pilot is told to end,
-// and says what becomes of its exit, and when.
+// A worker exits shortly before or after its pilot is preempted. The test checks how explain classifies
+// the exit, and when it returns.
 func TestNotice(t *testing.T) {
 	t.Parallel()
 	const (
 		never  = time.Hour
 		moment = PreemptionTime / 10
-		ran    = time.Second // so long did the worker run
+		ran    = time.Second // the worker's run time
 	)
 	exit := func(code int32, signal uint8) wire.Exit {
 		return wire.Exit{Reason: wire.ExitProgram, Code: code, Signal: signal}
@@ -27,11 +27,11 @@ func TestNotice(t *testing.T) {
 		return wire.Exit{Reason: wire.ExitDrained, Code: code, Signal: signal, Why: wire.Reason{Code: wire.ReasonSignal}}
 	}
 	for name, c := range map[string]struct {
-		given time.Duration // after the worker's end
-		asked time.Duration // likewise
+		given time.Duration // time of the preemption, relative to the worker's exit
+		asked time.Duration // time of the call of explain, relative to the worker's exit
 		exit  wire.Exit
 		want  wire.Exit
-		at    time.Duration // of the answer
+		at    time.Duration // time at which explain must return
 	}{
 		"signal, then notice":    {moment, 0, exit(-1, 15), taken(-1, 15), moment},
 		"status, then notice":    {moment, 0, exit(143, 0), taken(143, 0), moment},
@@ -65,12 +65,12 @@ func TestNotice(t *testing.T) {
 					t.Errorf("exit (-want +got):\n%s", d)
 				}
 				if at := time.Since(ended); at != c.at {
-					t.Errorf("answered after %v, want %v", at, c.at)
+					t.Errorf("explain returned after %v, want %v", at, c.at)
 				}
 			})
 		})
 	}
-	t.Run("nobody waits", func(t *testing.T) {
+	t.Run("cancelled context", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()

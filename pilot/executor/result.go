@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -31,7 +32,7 @@ func (t *attempt) collect(l *launch, all bool, result *wire.Result) {
 		var removed bool
 		removed, err = l.follower.Complete(t.ctx)
 		if removed {
-			result.Warnings = append(result.Warnings, "a signal killed it before its newest checkpoint was complete: the one before counts")
+			result.Warnings = append(result.Warnings, "the worker was killed by a signal before its newest checkpoint was complete, so the previous checkpoint is used")
 		}
 	}
 	var found *staging.Collected
@@ -39,8 +40,8 @@ func (t *attempt) collect(l *launch, all bool, result *wire.Result) {
 		found, err = staging.Collect(t.ctx, l.dir.Root(), globs, l.baseline)
 	}
 	if err != nil {
-		t.log.Warn("outputs not collected", "error", err)
-		result.Warnings = append(result.Warnings, "outputs not collected: "+err.Error())
+		t.log.Warn("output files not collected", "error", err)
+		result.Warnings = append(result.Warnings, "output files not collected: "+err.Error())
 		result.Missing = 1
 		return
 	}
@@ -68,10 +69,11 @@ func leftShared(commands []string) string {
 	if more := len(commands) - 3; more > 0 {
 		text += fmt.Sprintf("; and %d more", more)
 	}
-	return fmt.Sprintf("while it ran something was left in the memory of %s that programs share; if no other one of yours needs that, type there: %s", host, text)
+	warning := fmt.Sprintf("shared memory objects created while the worker ran still exist on %s", host)
+	return hint.Add(warning, "unless another of your programs needs them, run on that host: "+text)
 }
 
-const memoryNotWatched = "--memory chose its place only: on this system nothing holds a worker to it"
+const memoryNotWatched = "--memory only selected the host: this operating system cannot enforce the limit"
 
 // exitWithin is like exitOf, but also reports that the program exceeded its memory limit.
 func exitWithin(p *wire.Program, e process.Exit) wire.Exit {

@@ -15,9 +15,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// A resultSet holds the output files of one worker, or of the tasks in one bundle. Both have the
-// same life: the pilot offers the set, and withdraws it when the launcher has it on its disk. Before
-// that, the set may be handed over to a hub, or parked on a host.
+// A resultSet holds the output files of one worker, or of the tasks in one bundle. The pilot offers the
+// set for download, and withdraws it when the launcher has stored it. Before that, the set may be handed
+// over to a hub, or parked: retained in a directory on a host for a later download.
 type resultSet struct {
 	x      *Executor
 	job    wire.JobID
@@ -66,7 +66,7 @@ func unsentWarning(s staging.Skipped) string {
 	if len(name) > 200 {
 		name = name[:100] + "..." + name[len(name)-80:]
 	}
-	return fmt.Sprintf("%q cannot be sent: %s %s", name, s.Reason, s.Detail)
+	return fmt.Sprintf("output file %q cannot be sent: %s %s", name, s.Reason, s.Detail)
 }
 
 // unmatchedWarning returns the warning about a pattern of --output that matches no output file.
@@ -90,7 +90,7 @@ func (r *resultSet) handOver(h core.Handover, m *wire.Handover, outputs []*outpu
 		if err == nil {
 			return true
 		}
-		r.log.Warn("the hub does not have the results yet", "error", err)
+		r.log.Warn("cannot hand over results to the hub, retrying", "error", err)
 		backoff.Sleep(r.ctx, wait)
 	}
 	return false
@@ -113,14 +113,14 @@ func (r *resultSet) tryHandOver(hub wire.NodeID, m *wire.Handover, outputs []*ou
 		return err
 	}
 	if answer.Error != "" {
-		return errors.New("the hub does not take it: " + answer.Error)
+		return errors.New("the hub rejected the results: " + answer.Error)
 	}
 	return nil
 }
 
-// park parks a result set that the launcher cannot store. A pilot in a queue gives the set to its
-// hub, because the user cannot log in to a compute node after the job has ended. The set is parked
-// on this host if the hub refuses it, or if it has files that cannot be sent.
+// park retains a result set that the launcher cannot store. A pilot in a batch job sends the set to its
+// hub, because the user cannot log in to a compute node after the job has ended. The set is retained on
+// this host if the hub refuses it, or if it has files that cannot be sent.
 func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error) {
 	var (
 		set     *resultSet
@@ -145,7 +145,7 @@ func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (
 		if err == nil {
 			return answer, nil
 		}
-		set.log.Warn("the hub does not park the results", "error", err)
+		set.log.Warn("the hub cannot retain the results", "error", err)
 	}
 	place, err := x.parked.Park(set.dir, m)
 	return wire.Retained{Dir: place}, err

@@ -13,8 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// restoreSavedFiles writes the files that an earlier attempt at this site has saved over the job's
-// files. It omits links that lead out of the worker's directory.
+// restoreSavedFiles downloads the files that an earlier attempt at this site has saved, and writes them
+// over the job's input files. It omits links that point outside the worker's directory.
 func (l *launch) restoreSavedFiles(ctx context.Context) error {
 	t, files := l.attempt, &l.x.files
 	set := staging.Name{Root: t.start.From.Root, Times: t.start.From.Times}
@@ -24,7 +24,7 @@ func (l *launch) restoreSavedFiles(ctx context.Context) error {
 	select {
 	case err := <-fetched:
 		if err != nil {
-			return fmt.Errorf("what the earlier start had changed: %w", err)
+			return fmt.Errorf("download the files saved by the previous attempt: %w", err)
 		}
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -47,7 +47,7 @@ func (l *launch) restoreSavedFiles(ctx context.Context) error {
 		dropped = append(dropped, f.Path)
 	}
 	if len(dropped) > 0 {
-		warning := wire.Text("saved links that lead out of its directory were not restored: " + strings.Join(dropped, ", "))
+		warning := wire.Text("saved symbolic links that point outside the working directory were not restored: " + strings.Join(dropped, ", "))
 		l.onExit(func(o *outcome) { o.Warnings = append(o.Warnings, warning) })
 	}
 	return nil

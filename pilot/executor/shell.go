@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/process"
@@ -47,7 +48,7 @@ func (t *attempt) serveShell(c net.Conn) error {
 		server.Stderr.Close()
 	}()
 	to, err := agent.DialUnix(ctx, l.shellSocket())
-	access.Relay(ctx, c, struct{ net.Conn }{to}, err) // hides CloseWrite, so that all ends when the user disconnects
+	access.Relay(ctx, c, struct{ net.Conn }{to}, err) // hides CloseWrite, so that the server stops when the user disconnects
 	return nil
 }
 
@@ -75,7 +76,7 @@ func reserveShellSlot(_ context.Context, l *launch) (func(), error) {
 	select {
 	case l.spec.Slot = <-l.x.shellSlots:
 	default:
-		return nil, fmt.Errorf("the worker's pilot has %d shells; close one", maxShells)
+		return nil, hint.Errorf(fmt.Errorf("the worker's pilot has reached its limit of %d open shells", maxShells), "exit one of the other shells")
 	}
 	release := func() { l.x.shellSlots <- l.spec.Slot }
 	dir, err := l.x.supervisor.NewWorkDir(l.spec.Slot, l.spec.ID)

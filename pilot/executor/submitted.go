@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
@@ -29,7 +30,7 @@ type submitPaths struct {
 func (t *attempt) fetchSubmittedInputs(ctx context.Context) (staging.Name, error) {
 	set, err := t.askForSet(ctx, wire.StreamInputs, &t.start.Key)
 	if err != nil {
-		return set, fmt.Errorf("the job's files: %w", err)
+		return set, fmt.Errorf("request the job's input files: %w", err)
 	}
 	x, p := t.x, t.start.Program
 	fetch := x.files.expect(x.Agent.Context(), core.Fetch{
@@ -62,7 +63,8 @@ func showSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 	}
 	for _, b := range binds {
 		if strings.HasPrefix(l.x.Dir.Path, b.Path+"/") {
-			return nil, unfit(fmt.Errorf("its scratch directory lies in %s, which the job's copy would cover; give the site another scratch", b.Path))
+			err := fmt.Errorf("the pilot's scratch directory is inside %s, and mounting the job's files there would hide it", b.Path)
+			return nil, unfit(hint.Errorf(err, "choose another directory with --set %s.scratch=DIR", l.x.Site))
 		}
 	}
 	paths := &l.x.submitPaths
@@ -77,9 +79,10 @@ func showSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 	case ctx.Err() != nil:
 		return nil, err
 	case l.program.Once != nil:
-		return nil, unfit(fmt.Errorf("it cannot show the project at %s: %w", s.Root, err))
+		return nil, unfit(fmt.Errorf("cannot mount the project at %s: %w", s.Root, err))
 	case !s.Link:
-		return nil, unfit(fmt.Errorf("it cannot show the project at %s: %w; zorilla slurm --link allows a symbolic link there", s.Root, err))
+		err = fmt.Errorf("cannot mount the project at %s: %w", s.Root, err)
+		return nil, unfit(hint.Errorf(err, "run zorilla slurm --link to use a symbolic link instead"))
 	}
 	undo, err := paths.link(ctx, binds)
 	return undo.run, err
@@ -123,7 +126,7 @@ func (p *submitPaths) link(ctx context.Context, binds []mountns.Bind) (undoList,
 			err = link.Err // without the worker's directory, all jobs report the same error
 		}
 		if err != nil {
-			return undo, unfit(fmt.Errorf("it allows no mount namespace, and no link at %s: %w", b.Path, err))
+			return undo, unfit(fmt.Errorf("this host allows neither a mount namespace nor a symbolic link at %s: %w", b.Path, err))
 		}
 		undo = append(undo, remove)
 	}

@@ -37,7 +37,7 @@ func (s *tasks) fetchInputs(b *wire.Batch, holders []wire.NodeID) *taskInputs {
 	x.running.Go(func() {
 		defer close(in.here)
 		if in.err = in.fetch(s.ctx, s.results, b, holders); in.err != nil {
-			s.results.log.Warn("the tasks' own files are not here", "batch", b.Seq, "error", in.err)
+			s.results.log.Warn("cannot download per-task input files", "batch", b.Seq, "error", in.err)
 		}
 	})
 	return in
@@ -49,7 +49,7 @@ func (in *taskInputs) fetch(ctx context.Context, s *bundles, b *wire.Batch, hold
 	if err := s.ready(); err != nil {
 		return err
 	}
-	at, err := os.MkdirTemp(s.dir, "inputs-") // each primary numbers its batches anew
+	at, err := os.MkdirTemp(s.dir, "inputs-") // batch numbers are not unique, because each primary restarts them
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func (in *taskInputs) fetch(ctx context.Context, s *bundles, b *wire.Batch, hold
 	return err
 }
 
-// A refusal is the launcher's reason why a task must not run. No other host would do better.
+// A refusal is the launcher's reason why a task must not run. The task would fail on any other host too.
 type refusal string
 
 func (r refusal) Error() string { return string(r) }
@@ -80,7 +80,7 @@ func (in *taskInputs) lend(ctx context.Context, index uint32, space *staging.Wor
 		return context.Cause(ctx)
 	}
 	if in.err != nil {
-		return fmt.Errorf("own files of the task: %w", in.err)
+		return fmt.Errorf("download the task's input files: %w", in.err)
 	}
 	dir := filepath.Join(in.dir, strconv.FormatUint(uint64(index), 10))
 	if reason, err := os.ReadFile(filepath.Join(dir, sweep.RefusalName)); err == nil {

@@ -64,7 +64,7 @@ func openTaskSlot(ctx context.Context, l *launch) (func(), error) {
 	return func() {
 		space.Close()
 		if err := l.dir.Renew(); err != nil {
-			t.log.Warn("the worker's directory", "error", err)
+			t.log.Warn("cannot restore the working directory", "error", err)
 		}
 		t.discardTaskOutput(l.slot)
 	}, nil
@@ -165,7 +165,7 @@ func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, err
 	}
 	end := proc.Exit()
 	if end.Left > 0 {
-		return wire.Exit{}, errors.New("processes that a task has left do not end")
+		return wire.Exit{}, errors.New("cannot kill the processes that a task left running")
 	}
 	exit := exitWithin(l.program, end)
 	if timedOut.Load() && end.Killed {
@@ -202,7 +202,7 @@ func (t *attempt) finishTask(ctx context.Context, l *launch, exit wire.Exit, too
 
 func (t *attempt) discardTaskOutput(slot *taskSlot) {
 	if err := slot.outputs.discard(); err != nil {
-		t.log.Warn("outputs of a task not removed", "error", err)
+		t.log.Warn("cannot remove task output", "error", err)
 	}
 }
 
@@ -211,7 +211,7 @@ func (t *attempt) discardTaskOutput(slot *taskSlot) {
 func (l *launch) resetSlot(ctx context.Context) (staging.ResetResult, error) {
 	slot := l.slot
 	if err := slot.temp.clear(); err != nil {
-		return staging.ResetResult{}, fmt.Errorf("directory for temporary files: %w", err)
+		return staging.ResetResult{}, fmt.Errorf("empty the directory for temporary files: %w", err)
 	}
 	if l.program.Stdin != "" {
 		if err := l.dir.Renew(); err != nil {

@@ -137,11 +137,11 @@ func (s *tasks) recall(ranges []wire.Range) (taken []task) {
 }
 
 // errOverQuota means that a worker must exit, because its job has more workers than its quota.
-var errOverQuota = errors.New("it is the turn of another job")
+var errOverQuota = errors.New("the slot was given to another job")
 
 // next waits for a task to run. It returns an error when ctx ends, and errOverQuota when the job has more
-// workers than its quota. A new worker may take one waiting task despite the quota. Otherwise jobs with
-// slow starts would only take turns and make no progress.
+// workers than its quota. A new worker may take one waiting task despite the quota. Otherwise jobs whose
+// workers start slowly would replace each other's workers without running any task.
 func (s *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 	for ctx.Err() == nil {
 		s.results.awaitRoom(ctx)
@@ -182,7 +182,7 @@ func (s *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 func (s *tasks) ended(t task, exit wire.Exit, took time.Duration, what taskResult) {
 	if t.inputs != nil {
 		if err := t.inputs.ended(); err != nil {
-			s.results.log.Warn("tasks' own files not removed", "error", err)
+			s.results.log.Warn("cannot remove per-task input files", "error", err)
 		}
 	}
 	s.results.add(wire.TaskEnd{Index: t.index, Attempt: t.attempt, Exit: exit, Took: took}, what)
@@ -198,7 +198,7 @@ func (s *tasks) open(path string) (*sweep.Table, error) {
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("table of tasks: %w", err)
+		return nil, fmt.Errorf("open the task table: %w", err)
 	}
 	info, err := f.Stat()
 	if err == nil {
@@ -209,7 +209,7 @@ func (s *tasks) open(path string) (*sweep.Table, error) {
 	}
 	if err != nil {
 		f.Close()
-		return nil, fmt.Errorf("table of tasks: %w", err)
+		return nil, fmt.Errorf("open the task table: %w", err)
 	}
 	s.file = f
 	return s.table, nil
@@ -238,7 +238,7 @@ func (x *Executor) dropTasks(job wire.JobID) {
 	x.supervisor.SetBatch(len(x.tasks) > 0)
 	x.running.Go(func() {
 		if err := s.close(); err != nil {
-			x.Log.Warn("results of tasks not removed", "job", job.Short(), "error", err)
+			x.Log.Warn("cannot remove task results", "job", job.Short(), "error", err)
 		}
 	})
 }

@@ -74,7 +74,7 @@ func newExecutor(t testing.TB, slots int) *Executor {
 	return x
 }
 
-// sweepTest has one sweep at an executor whose core and primary are the test.
+// sweepTest runs one sweep on an executor. The test takes the place of the core and the primary.
 type sweepTest struct {
 	testing.TB
 	x       *Executor
@@ -86,8 +86,8 @@ type sweepTest struct {
 	begun   time.Time
 }
 
-// newSweep starts workers for a job with files and tasks. There is one at a time in a process, as there is
-// one supervisor: so these tests are not parallel.
+// newSweep starts the workers of a sweep with the given files and tasks. A process can have only one
+// supervisor at a time, so tests that call it are not parallel.
 func newSweep(t testing.TB, slots int, files map[string]string, program wire.Program, tasks ...*sweep.Task) *sweepTest {
 	t.Helper()
 	src := t.TempDir()
@@ -147,14 +147,14 @@ func (s *sweepTest) key(slot int) wire.Key {
 	return wire.Key{Job: s.job, Rank: uint32(slot), Attempt: 1}
 }
 
-// give hands out tasks, or takes them back.
+// give sends a batch of tasks to the executor, or recalls them.
 func (s *sweepTest) give(recall bool, first, count int) {
 	s.batches++
 	b := wire.Batch{Seq: s.batches, Attempt: 1, Recall: recall, Ranges: []wire.Range{{First: uint32(first), Count: uint32(count)}}}
 	s.x.Apply(s.Context(), core.Effects{TaskBatches: []core.TaskBatch{{Job: s.job, Batch: b}}})
 }
 
-// ends waits for the ends of n tasks, in the order of their indices, and says where each left its results.
+// ends waits until n tasks have ended. It returns them sorted by index, and the result directory of each.
 func (s *sweepTest) ends(n int) (ends []wire.TaskEnd, places map[uint32]string) {
 	s.Helper()
 	places = make(map[uint32]string)
@@ -220,7 +220,7 @@ func (s *sweepTest) fetch(b wire.Bundle) string {
 	return dir
 }
 
-// exits returns how tasks ended, a word each.
+// exits formats the index, exit reason and status of each task.
 func exits(ends []wire.TaskEnd) string {
 	var list []string
 	for _, e := range ends {
@@ -229,7 +229,7 @@ func exits(ends []wire.TaskEnd) string {
 	return strings.Join(list, " ")
 }
 
-// readTree lists the files below a directory with what is in them.
+// readTree returns the contents of the files below dir, by relative path.
 func readTree(t testing.TB, dir string) map[string]string {
 	t.Helper()
 	files := make(map[string]string)
@@ -256,7 +256,7 @@ func words(list ...string) *sweep.Task {
 	return k
 }
 
-// Each task has its own arguments, variables, outputs and files, and finds nothing of the one before.
+// Each task has its own arguments, variables, output and files, and sees no files of the previous task.
 func TestTasks(t *testing.T) {
 	vars := `echo "$ZORILLA_TASK $SLURM_ARRAY_TASK_ID $SGE_TASK_ID $PBS_ARRAY_INDEX $ZORILLA_RANK $ZORILLA_SIZE $A"`
 	one, two := words(vars), words("ls -A; ls -A $TMPDIR; echo oops >&2; touch $TMPDIR/x; mkdir new; echo data > new/file; echo mine > stdout; exit 3")
@@ -271,14 +271,14 @@ func TestTasks(t *testing.T) {
 	left := map[string]string{"stdout": "", "stderr": "oops\n", "new/file": "data\n", "stdout.file": "mine\n"}
 	for i, want := range []map[string]string{{"stdout": "10 10 10 10 0 4 b c\n", "stderr": ""}, left, left, {"stdout": "left\n", "stderr": ""}} {
 		if d := gocmp.Diff(want, readTree(t, places[uint32(i)])); d != "" {
-			t.Errorf("task %d left (-want +got):\n%s", i, d)
+			t.Errorf("result files of task %d (-want +got):\n%s", i, d)
 		}
 	}
 	s.x.Apply(t.Context(), core.Effects{DroppedJobs: []wire.JobID{s.job}})
 }
 
-// Tasks that are recalled before they begin are given back, and so is the one that runs when its
-// worker is told to stop.
+// Recalled tasks that have not started are reported as drained. So is the running task when its worker is
+// killed.
 func TestTasksRecalled(t *testing.T) {
 	flag := filepath.Join(t.TempDir(), "flag")
 	long := words("echo > " + flag + "; sleep 1000")
@@ -288,7 +288,7 @@ func TestTasksRecalled(t *testing.T) {
 		if _, err := os.Stat(flag); err == nil {
 			break
 		} else if time.Now().After(deadline) {
-			t.Fatal("the first task does not begin")
+			t.Fatal("the first task did not start")
 		}
 	}
 	s.give(true, 2, 100)
@@ -317,13 +317,13 @@ func TestTasksForgotten(t *testing.T) {
 	s.ends(2)
 	s.x.tasks[s.job].results.forget(2)
 	left, err := os.ReadDir(s.x.tasks[s.job].results.dir)
-	left = slices.DeleteFunc(left, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), "of-") }) // for the next tasks
+	left = slices.DeleteFunc(left, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), "of-") }) // these directories receive the output of later tasks
 	if err != nil || len(left) > 0 {
-		t.Errorf("when all is at home there are %v, %v", left, err)
+		t.Errorf("files remain after all bundles were acknowledged: %v, %v", left, err)
 	}
 }
 
-// A command that is not there fails its tasks, not the worker.
+// A missing program makes its task fail, and the worker continues.
 func TestTasksWithoutProgram(t *testing.T) {
 	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/true"}}, &sweep.Task{Args: []sweep.Arg{{At: 0, Text: "/no/such/program"}}}, &sweep.Task{})
 	s.give(false, 0, 2)
@@ -336,7 +336,7 @@ func TestTasksWithoutProgram(t *testing.T) {
 	}
 }
 
-// Every task finds the project as it was sent, and the files that it alone gets.
+// Every task sees the unmodified project files, and its own input files.
 func TestTasksFiles(t *testing.T) {
 	script := "cat data/* log $1; echo $1 >> log; rm -f data/own"
 	s := newSweep(t, 1, map[string]string{"log": "first\n", "data/all": "all\n", "run.sh": script}, wire.Program{Argv: []string{"/bin/sh", "run.sh"}},
@@ -366,11 +366,11 @@ func TestTasksFiles(t *testing.T) {
 		{"stdout": "all\nfirst\n", "stderr": "cat: in/b: No such file or directory\n", "log": "first\nin/b\n"},
 	} {
 		if d := gocmp.Diff(want, readTree(t, places[uint32(i)])); d != "" {
-			t.Errorf("task %d left (-want +got):\n%s", i, d)
+			t.Errorf("result files of task %d (-want +got):\n%s", i, d)
 		}
 	}
 	if left, _ := filepath.Glob(s.x.tasks[s.job].results.dir + "/inputs-*"); len(left) > 0 {
-		t.Errorf("own files stay: %v", left)
+		t.Errorf("per-task input files were not removed: %v", left)
 	}
 }
 
@@ -419,7 +419,7 @@ func TestTaskWarnings(t *testing.T) {
 	}
 }
 
-// Home gets what a task has left while the next one in its slot still runs.
+// A task's results are reported while the next task in its slot is still running.
 func TestTasksToldWhileNextRuns(t *testing.T) {
 	flag := filepath.Join(t.TempDir(), "flag")
 	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, words("echo one"), words("until [ -e "+flag+" ]; do sleep 0.01; done; echo two"))
@@ -427,7 +427,7 @@ func TestTasksToldWhileNextRuns(t *testing.T) {
 	for i, want := range []string{"one\n", "two\n"} {
 		_, places := s.ends(1)
 		if d := gocmp.Diff(map[string]string{"stdout": want, "stderr": ""}, readTree(t, places[uint32(i)])); d != "" {
-			t.Errorf("task %d left (-want +got):\n%s", i, d)
+			t.Errorf("result files of task %d (-want +got):\n%s", i, d)
 		}
 		if err := os.WriteFile(flag, nil, 0o600); err != nil {
 			t.Fatal(err)
@@ -435,7 +435,7 @@ func TestTasksToldWhileNextRuns(t *testing.T) {
 	}
 }
 
-// A task that runs for too long is ended; the next one runs.
+// A task that exceeds its wall time is killed, and the next task runs.
 func TestTasksWalltime(t *testing.T) {
 	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}, WorkerOptions: wire.WorkerOptions{Walltime: 300 * time.Millisecond}}, words("echo on; exec sleep 1000"), words("echo two"))
 	s.give(false, 0, 2)
@@ -444,11 +444,12 @@ func TestTasksWalltime(t *testing.T) {
 		t.Errorf("tasks ended as %s after %v, want %s", got, ends[0].Took, want)
 	}
 	if d := gocmp.Diff(map[string]string{"stdout": "on\n", "stderr": ""}, readTree(t, places[0])); d != "" {
-		t.Errorf("the task that was ended left (-want +got):\n%s", d)
+		t.Errorf("result files of the killed task (-want +got):\n%s", d)
 	}
 }
 
-// While results fill the disk no task begins; it does when they are at home.
+// No task starts while undelivered results fill the disk. Tasks resume when the launcher has stored the
+// results.
 func TestTasksWaitForRoom(t *testing.T) {
 	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/true"}}, &sweep.Task{}, &sweep.Task{})
 	s.x.diskFree = func(string) (int64, error) { return leastRoom - 1, nil }
@@ -457,7 +458,7 @@ func TestTasksWaitForRoom(t *testing.T) {
 	s.give(false, 1, 1)
 	select {
 	case b := <-s.bundles:
-		t.Fatalf("with a full disk a task ended: %+v", b)
+		t.Fatalf("a task ran although the disk is full: %+v", b)
 	case <-time.After(roomPause / 4): // a task that is not held back ends within milliseconds
 	}
 	s.x.Apply(t.Context(), core.Effects{BundleAcks: []core.BundleAck{{Job: s.job, Bundle: 1}}})

@@ -24,12 +24,12 @@ func makeTempDir(_ context.Context, l *launch) (func(), error) {
 	temps, slot, log := l.x.temps, l.spec.Slot, l.attempt.log
 	path, err := temps.take(slot)
 	if err != nil {
-		return nil, fmt.Errorf("directory for temporary files: %w", err)
+		return nil, fmt.Errorf("create the directory for temporary files: %w", err)
 	}
 	l.tempDir = path
 	empty := sync.OnceFunc(func() {
 		if err := temps.clear(slot); err != nil {
-			log.Warn("temporary files not removed", "error", err)
+			log.Warn("cannot remove temporary files", "error", err)
 		}
 	})
 	l.onExit(func(*outcome) { empty() }) // collecting the results may need the disk space

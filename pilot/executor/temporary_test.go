@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// The next worker of a slot finds an empty directory, whatever the last one has done.
+// A slot's temporary directory is empty for the next worker, even if the previous one removed it or
+// changed its mode.
 func TestTemporariesCleared(t *testing.T) {
 	t.Parallel()
 	dir, err := os.MkdirTemp("/tmp", "z") //nolint:usetesting // the path must be short
@@ -31,7 +32,7 @@ func TestTemporariesCleared(t *testing.T) {
 			t.Fatal(err)
 		}
 		if left, err := os.ReadDir(path); err != nil || len(left) > 0 {
-			t.Errorf("a worker finds %v, %v", left, err)
+			t.Errorf("the temporary directory contains %v, %v; want it empty", left, err)
 		}
 		if err := leave(path); err != nil {
 			t.Fatal(err)

@@ -38,7 +38,7 @@ func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error)
 	}
 	for _, out := range t.outputs {
 		if !out.drain(t.ctx, holdProbe) {
-			t.log.Warn("output held open by a process that outlives the worker", "fd", out.fd)
+			t.log.Warn("another process holds the output pipe of an exited worker open", "fd", out.fd)
 		}
 	}
 	o.Stdout, _ = stdout.spool.Size()
@@ -51,8 +51,9 @@ func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error)
 	return o.Result, nil
 }
 
-// startClock starts the worker's run time. That includes the waits for the login environment and for
-// the meeting, which would recur on another pilot and so count against the pilot's wall time.
+// startClock starts to measure the worker's run time. That time includes the waits for the login
+// environment and for the other workers. These would recur on another pilot, and so count against the
+// pilot's wall time.
 func startClock(_ context.Context, l *launch) (func(), error) {
 	l.began = time.Now()
 	return nil, nil

@@ -35,7 +35,7 @@ func setPolicy(pid, policy int) {
 	for _, thread := range threads {
 		if tid, err := strconv.Atoi(thread.Name()); err == nil {
 			var priority int32                                                                                              // a struct sched_param
-			unix.RawSyscall(unix.SYS_SCHED_SETSCHEDULER, uintptr(tid), uintptr(policy), uintptr(unsafe.Pointer(&priority))) //nolint:errcheck // only speed depends on it
+			unix.RawSyscall(unix.SYS_SCHED_SETSCHEDULER, uintptr(tid), uintptr(policy), uintptr(unsafe.Pointer(&priority))) //nolint:errcheck // a failure affects only performance
 		}
 	}
 }

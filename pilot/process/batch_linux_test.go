@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestBatch: workers have the batch policy while it is on, and those after them do not.
+// Workers have the SCHED_BATCH policy only while SetBatch is on.
 func TestBatch(t *testing.T) {
 	sup := open(t, 1)
 	has := func(id string, policy int) bool {

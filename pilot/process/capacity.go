@@ -31,7 +31,7 @@ func MeasureCapacity(path string) (Capacity, error) {
 		free, err = disk.Free(filepath.Dir(path))
 	}
 	if err != nil {
-		return c, fmt.Errorf("free disk space at %s: %w", path, err)
+		return c, fmt.Errorf("measure free disk space at %s: %w", path, err)
 	}
 	c.Disk = free
 	return c, nil

@@ -15,10 +15,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// victim is a pilot in a process of its own.
+// victim is a pilot in a separate process, which a test kills.
 type victim struct {
 	*exec.Cmd
 	root           string
@@ -50,7 +51,7 @@ func newVictim(t *testing.T, parent string) *victim {
 		kind, num, _ := strings.Cut(r.Text(), " ")
 		pid, err := strconv.Atoi(num)
 		if err != nil {
-			t.Fatalf("pilot says %q", r.Text())
+			t.Fatalf("unexpected output of the pilot: %q", r.Text())
 		}
 		if kind == "guard" {
 			v.guard = append(v.guard, pid)
@@ -85,10 +86,10 @@ func gone(path string) func() bool {
 func TestPilotKilled(t *testing.T) {
 	v := newVictim(t, t.TempDir())
 	if cleaned, err := process.RemoveStale(v.root); len(cleaned) > 0 || err != nil {
-		t.Errorf("sweep beside a live pilot: %v, %v", cleaned, err)
+		t.Errorf("RemoveStale with a live pilot = %v, %v", cleaned, err)
 	}
 	if !gone(v.root)() != true || !alive(v.workers[0]) {
-		t.Error("the sweep harmed a live pilot")
+		t.Error("RemoveStale removed files or processes of a live pilot")
 	}
 	v.Process.Kill()
 	v.Wait()
@@ -97,10 +98,10 @@ func TestPilotKilled(t *testing.T) {
 	eventually(t, "control groups removed", noGroups(v.Process.Pid))
 }
 
-// When pilot and guards die at once, the next pilot's sweep does the rest.
+// If a pilot and its guards die together, RemoveStale cleans up after them.
 func TestAllKilled(t *testing.T) {
 	v := newVictim(t, t.TempDir())
-	v.Process.Signal(syscall.SIGSTOP) // or it would start to clean up
+	v.Process.Signal(syscall.SIGSTOP) // otherwise the pilot would start to clean up
 	for _, g := range v.guard {
 		syscall.Kill(g, syscall.SIGKILL)
 	}
@@ -108,20 +109,20 @@ func TestAllKilled(t *testing.T) {
 	v.Wait()
 	eventually(t, "guards gone", noneAlive(v.guard...))
 	if gone(v.root)() {
-		t.Fatal("there is nothing to sweep: the test tests nothing")
+		t.Fatal("the root was removed before RemoveStale ran")
 	}
 	cleaned, err := process.RemoveStale(filepath.Join(filepath.Dir(v.root), "mine"))
 	if err != nil || len(cleaned) != 1 || cleaned[0] != v.root {
-		t.Errorf("Sweep = %v, %v; want %s", cleaned, err, v.root)
+		t.Errorf("RemoveStale = %v, %v; want %s", cleaned, err, v.root)
 	}
 	eventually(t, "last threads of the workers gone", noneAlive(v.workers...))
 	if !gone(v.root)() {
-		t.Errorf("%s is there", v.root)
+		t.Errorf("%s still exists", v.root)
 	}
 	eventually(t, "control groups removed", noGroups(v.Process.Pid))
 }
 
-// A pilot may open the root of a dead one, which is then empty.
+// Open accepts the root of a dead pilot, and empties it.
 func TestOpenDeadRoot(t *testing.T) {
 	v := newVictim(t, t.TempDir())
 	if _, err := process.Open(process.Config{Root: v.root, Guard: guardCommand(), Slots: 1}); !errors.Is(err, process.ErrInUse) {
@@ -137,17 +138,17 @@ func TestOpenDeadRoot(t *testing.T) {
 	openWith(t, process.Config{Root: v.root, Slots: 1})
 	eventually(t, "last threads of the workers gone", noneAlive(v.workers...))
 	if left, _ := filepath.Glob(filepath.Join(v.root, "slot-*")); len(left) > 0 {
-		t.Errorf("left in the root: %v", left)
+		t.Errorf("slot directories remain in the root: %v", left)
 	}
 }
 
-// A guard dies: its worker is lost, its daemons die, the other slot does not
-// notice, and the next worker gets a new guard.
+// If a guard dies, its worker is lost and the worker's daemons are killed. Other slots are not affected,
+// and the next worker gets a new guard.
 func TestGuardKilled(t *testing.T) {
 	sup := open(t, 2)
 	bystander := start(t, sup, process.Spec{Slot: 1, ID: "by", Argv: []string{"/bin/sh", "-c", "setsid sleep 1000 & exec sleep 1000"}, Env: path})
 	other := sup.GuardPIDs()[0]
-	child := exec.Command("sleep", "1000") // of this process, not of a guard
+	child := exec.Command("sleep", "1000") // a child of the pilot, not of a guard
 	if err := child.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -172,7 +173,7 @@ func TestGuardKilled(t *testing.T) {
 		}
 		e := exit(t, p)
 		if !errors.Is(e.Err, process.ErrLost) || e.Code != -1 || e.Killed {
-			t.Errorf("exit %#v, want it lost", e)
+			t.Errorf("exit %#v, want ErrLost", e)
 		}
 		eventually(t, "last threads of worker and daemon gone", noneAlive(daemon, p.PID()))
 		drain(p)
@@ -182,7 +183,7 @@ func TestGuardKilled(t *testing.T) {
 	if e := exit(t, p); !e.Success() {
 		t.Errorf("next worker: %v", e)
 	}
-	for _, g := range sup.GuardPIDs() { // idle ones die unnoticed
+	for _, g := range sup.GuardPIDs() { // the death of an idle guard must not affect the next worker
 		if g != other {
 			syscall.Kill(g, syscall.SIGKILL)
 			eventually(t, "guard's death noticed", func() bool { return !slices.Contains(sup.GuardPIDs(), g) })
@@ -194,10 +195,10 @@ func TestGuardKilled(t *testing.T) {
 		t.Errorf("worker after an idle guard's death: %v", e)
 	}
 	if !alive(bystander.PID()) || !alive(other) {
-		t.Error("the other slot was harmed")
+		t.Error("the other slot's worker or guard was killed")
 	}
 	if !alive(child.Process.Pid) {
-		t.Error("a child of the pilot was harmed")
+		t.Error("a child of the pilot was killed")
 	}
 	bystander.Kill(0)
 	if e := exit(t, bystander); e.Signal != syscall.SIGKILL {
@@ -210,28 +211,28 @@ func TestHostileRoot(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		prep func(path string) error
-		say  string
 	}{
-		{"group", func(p string) error { return errors.Join(os.Mkdir(p, 0o700), os.Chmod(p, 0o750)) }, "mode is 0750"},
-		{"world", func(p string) error { return errors.Join(os.Mkdir(p, 0o700), os.Chmod(p, 0o701)) }, "mode is 0701"},
-		{"link", func(p string) error { return errors.Join(os.Mkdir(p+".d", 0o700), os.Symlink(p+".d", p)) }, "symbolic link"},
-		{"file", func(p string) error { return os.WriteFile(p, nil, 0o600) }, "not a directory"},
-		{"foreign", func(p string) error { return errors.Join(os.Mkdir(p, 0o700), os.Chown(p, 65534, 65534)) }, "belongs to user id 65534"},
+		{"group", func(p string) error { return errors.Join(os.Mkdir(p, 0o700), os.Chmod(p, 0o750)) }},
+		{"world", func(p string) error { return errors.Join(os.Mkdir(p, 0o700), os.Chmod(p, 0o701)) }},
+		{"link", func(p string) error { return errors.Join(os.Mkdir(p+".d", 0o700), os.Symlink(p+".d", p)) }},
+		{"file", func(p string) error { return os.WriteFile(p, nil, 0o600) }},
+		{"foreign", func(p string) error { return errors.Join(os.Mkdir(p, 0o700), os.Chown(p, 65534, 65534)) }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if tt.name == "foreign" && os.Geteuid() != 0 {
-				t.Skip("only root can give a directory away")
+				t.Skip("only root can change a directory's owner")
 			}
 			root := filepath.Join(dir, tt.name)
 			if err := tt.prep(root); err != nil {
 				t.Fatal(err)
 			}
 			_, err := process.Open(process.Config{Root: root, Guard: guardCommand(), Slots: 1})
-			if !errors.Is(err, process.ErrHostile) || !strings.Contains(err.Error(), tt.say) {
-				t.Errorf("Open = %v, want %v with %q", err, process.ErrHostile, tt.say)
+			if !errors.Is(err, process.ErrHostile) {
+				t.Errorf("Open = %v, want %v", err, process.ErrHostile)
 			}
+			golden.Check(t, "", err, dir, "DIR")
 			if cleaned, err := process.RemoveStale(root); len(cleaned) > 0 || err != nil {
-				t.Errorf("Sweep = %v, %v", cleaned, err)
+				t.Errorf("RemoveStale = %v, %v", cleaned, err)
 			}
 		})
 	}
@@ -245,8 +246,7 @@ func TestHostileRoot(t *testing.T) {
 	}
 }
 
-// What is not a supervisor's stays: unmarked directories beside it, and files of
-// others in a root.
+// RemoveStale does not remove directories without a supervisor's lock file, or unknown files in a root.
 func TestSweepLeavesOthers(t *testing.T) {
 	dir := t.TempDir()
 	precious := filepath.Join(dir, "precious")
@@ -259,19 +259,19 @@ func TestSweepLeavesOthers(t *testing.T) {
 	v.Wait()
 	eventually(t, "guards gone", noneAlive(v.guard...))
 	if cleaned, err := process.RemoveStale(v.root); err != nil || len(cleaned) > 0 {
-		t.Errorf("Sweep = %v, %v", cleaned, err)
+		t.Errorf("RemoveStale = %v, %v", cleaned, err)
 	}
 	left, _ := filepath.Glob(filepath.Join(v.root, "*"))
 	if len(left) != 1 || left[0] != mine {
 		t.Errorf("in the root: %v, want %s only", left, mine)
 	}
 	if gone(filepath.Join(precious, "slot-0"))() {
-		t.Error("the sweep removed what no supervisor has made")
+		t.Error("RemoveStale removed a directory that no supervisor created")
 	}
 }
 
-// A guard that does not answer is given up within the time for a start, or
-// when the caller gives up; one that takes no order is replaced.
+// Start gives up on an unresponsive guard after StartTimeout, or when its context ends. A guard that does
+// not read its orders is replaced.
 func TestGuardStopped(t *testing.T) {
 	const limit = time.Second
 	sup := openWith(t, process.Config{Slots: 1, StartTimeout: limit})
@@ -285,16 +285,16 @@ func TestGuardStopped(t *testing.T) {
 			return p.Exit().Err
 		}
 	}
-	long := slices.Repeat([]string{strings.Repeat("x", 100<<10)}, 15) // more than a socket holds
+	long := slices.Repeat([]string{strings.Repeat("x", 100<<10)}, 15) // larger than the socket's buffer
 	for _, tt := range []struct {
 		name  string
 		start func(context.Context) error
 		give  time.Duration
 		want  string
 	}{
-		{name: "no answer", start: run(), give: time.Hour, want: "did not answer within 1s"},
+		{name: "no reply", start: run(), give: time.Hour, want: limit.String()},
 		{name: "caller gives up", start: run(), give: 10 * time.Millisecond, want: context.DeadlineExceeded.Error()},
-		{name: "no place for the order", start: run(long...), give: time.Hour},
+		{name: "socket buffer full", start: run(long...), give: time.Hour},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			sb, err := sup.NewWorkDir(0, "w")
@@ -311,7 +311,7 @@ func TestGuardStopped(t *testing.T) {
 				t.Errorf("start = %.300v, want %q", err, tt.want)
 			}
 			if alive(stopped) {
-				t.Errorf("guard %d lives", stopped)
+				t.Errorf("guard %d is still running", stopped)
 			}
 		})
 	}

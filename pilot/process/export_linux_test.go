@@ -5,7 +5,7 @@ import (
 	"os"
 )
 
-// GuardMainOld is a guard as on a kernel without process descriptors.
+// GuardMainOld is like GuardMain, but behaves as on a kernel without pidfds.
 func GuardMainOld(args []string) int {
 	if err := guardMain(args, false); err != nil {
 		fmt.Fprintln(os.Stderr, "guard:", err)
@@ -25,7 +25,7 @@ func (sup *Supervisor) GuardPIDs() []int {
 	return pids
 }
 
-// CgroupLimits reads limits from files that are given instead of the system's.
+// CgroupLimits reads control group limits from the given files instead of the file system.
 func CgroupLimits(files map[string]string, self string) (cores float64, memory, used int64) {
 	l := cgroups(func(name string) ([]byte, error) {
 		if s, ok := files[name]; ok {
@@ -36,22 +36,22 @@ func CgroupLimits(files map[string]string, self string) (cores float64, memory, 
 	return l.cores, l.memory, l.used
 }
 
-// OnlyWatch makes the supervisor do without control groups.
+// OnlyWatch disables control groups, so that only polling enforces memory limits.
 func (sup *Supervisor) OnlyWatch() { sup.spawner.groups = &groups{} }
 
-// GroupPlace returns where control groups are made; "" if they cannot be.
+// GroupPlace returns the directory in which control groups are created, or "" if there is none.
 func GroupPlace() string { return newGroups().find() }
 
-// FindGroups is GroupPlace below another directory, for what /proc/self/cgroup would say.
+// FindGroups is like GroupPlace, for the given mount point and content of /proc/self/cgroup.
 func FindGroups(mount, self string) string { return (&groups{mount: mount, self: self}).find() }
 
-// ForkIn, MakeRoom and RemoveGroups act on groups.
+// These export functions of group_linux.go to the tests.
 var ForkIn, MakeRoom, RemoveGroups = forkIn, makeRoom, removeGroups
 
-// PilotsGroup is where MakeRoom moves processes.
+// PilotsGroup is the name of the subgroup to which MakeRoom moves processes.
 const PilotsGroup = pilotsGroup
 
-// MakeGroup makes a group below another directory than the system's.
+// MakeGroup creates a control group below the given mount point.
 func MakeGroup(mount, self string, limit int64) (dir string, end func() (peak int64, over bool)) {
 	g := (&groups{mount: mount, self: self}).make(limit)
 	if g == nil {

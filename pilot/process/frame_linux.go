@@ -31,7 +31,7 @@ const (
 	frameLeave                        // no fields; the pilot will do the cleanup itself
 	frameStarted                      // seq, pid
 	frameRefused                      // seq, errno
-	frameExited                       // seq, wait status, killed, swept, left, user ns, system ns, maxrss
+	frameExited                       // seq, wait status, killed, strays killed, strays left, user ns, system ns, maxrss
 )
 
 const (

@@ -120,7 +120,7 @@ func makeRoom(own string) bool {
 
 func move(from, to string) {
 	for pid := range strings.FieldsSeq(word(from, "cgroup.procs")) {
-		put(to, "cgroup.procs", pid) //nolint:errcheck // it may have ended
+		put(to, "cgroup.procs", pid) //nolint:errcheck // the process may have exited
 	}
 }
 
@@ -241,7 +241,7 @@ func forkIn(dir, program string, argv []string, attr *syscall.ProcAttr) (int, er
 	if unix.Access(filepath.Join(dir, "tasks"), unix.F_OK) == nil { // version 1
 		// A child starts in the group of the thread that forks it. The caller is locked to this thread.
 		if put(dir, "tasks", "0") == nil {
-			defer put(filepath.Dir(dir), "tasks", "0") //nolint:errcheck // it came from there
+			defer put(filepath.Dir(dir), "tasks", "0") //nolint:errcheck // the thread was in that group before, so this is permitted
 		}
 		return syscall.ForkExec(program, argv, attr)
 	}

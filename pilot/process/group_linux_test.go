@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// groupsOf lists the control groups that a pilot has made.
+// groupsOf lists the control groups that the pilot with the given process ID has created.
 func groupsOf(pid int) []string {
 	place := process.GroupPlace()
 	if place == "" {
@@ -25,11 +25,11 @@ func groupsOf(pid int) []string {
 
 func noGroups(pid int) func() bool { return func() bool { return len(groupsOf(pid)) == 0 } }
 
-// Where we may make control groups the kernel holds the limit. Only processes that it is ending
-// may take some more.
+// With a control group, the kernel enforces the memory limit. Only processes that are being killed may
+// exceed it.
 func TestMemoryGroup(t *testing.T) {
 	if process.GroupPlace() == "" {
-		t.Skip("this user cannot make control groups with a limit of memory here")
+		t.Skip("this user cannot create memory control groups here")
 	}
 	sup := open(t, 1)
 	for _, tt := range []struct {
@@ -39,7 +39,7 @@ func TestMemoryGroup(t *testing.T) {
 	}{
 		{"one", `"$0" memory touch - 300`, 100, true},
 		{"all together", `"$0" memory touch - 80 & "$0" memory touch - 80 & "$0" memory touch - 80 & wait`, 200, true},
-		{"a part that others survive", `setsid "$0" memory touch - 300 & sleep 1000`, 100, true},
+		{"only a child exceeds", `setsid "$0" memory touch - 300 & sleep 1000`, 100, true},
 		{"enough", `"$0" memory touch - 100`, 200, false},
 		{"files", `head -c 150000000 /dev/zero >f && cat f f >/dev/null`, 100, false},
 	} {
@@ -53,19 +53,19 @@ func TestMemoryGroup(t *testing.T) {
 				t.Errorf("%v, over %v with %d MiB of %d; it printed %q, %q", e, e.OverMemory, e.Memory/mib, tt.limit, out, serr)
 			}
 			if tt.name == "enough" && e.Memory < 100*mib {
-				t.Errorf("it had %d MiB at most, want 100 at least", e.Memory/mib)
+				t.Errorf("peak memory is %d MiB, want at least 100", e.Memory/mib)
 			}
 			if !strings.Contains(out, fmt.Sprintf("/zorilla-%d-", os.Getpid())) {
-				t.Errorf("it was not born in its group: %s", out)
+				t.Errorf("the worker did not start in its control group: %s", out)
 			}
 			if left := groupsOf(os.Getpid()); len(left) > 0 {
-				t.Errorf("left: %v", left)
+				t.Errorf("control groups remain: %v", left)
 			}
 		})
 	}
 }
 
-// In version 2 it depends on who lives where.
+// The parent directory for new groups depends on the pilot's own group, its limits and its controllers.
 func TestFindGroups(t *testing.T) {
 	const memory = "cpuset cpu memory pids"
 	for _, tt := range []struct {
@@ -73,14 +73,14 @@ func TestFindGroups(t *testing.T) {
 		files            map[string]string
 	}{
 		{"nothing", "0::/a/b", "", nil},
-		{"beside a terminal of a desktop", "0::/user/app/term", "user/app", map[string]string{
+		{"sibling of a desktop terminal", "0::/user/app/term", "user/app", map[string]string{
 			"user/app/cgroup.subtree_control": memory, "user/app/cgroup.procs": "", "user/app/term/memory.max": "max", "user/app/term/cpu.max": "max 100000"}},
-		{"not out of a limit", "0::/user/app/term", "", map[string]string{
+		{"own group has a limit", "0::/user/app/term", "", map[string]string{
 			"user/app/cgroup.subtree_control": memory, "user/app/cgroup.procs": "", "user/app/term/memory.max": "4294967296"}},
 		{"without the controller", "0::/user/app/term", "", map[string]string{
 			"user/app/cgroup.subtree_control": "cpu pids", "user/app/cgroup.procs": "", "user/app/term/memory.max": "max"}},
-		{"root of all", "0::/", ".", map[string]string{"cgroup.subtree_control": memory, "cgroup.procs": "1"}},
-		{"beyond what can be seen", "0::/../a", "", map[string]string{"a/cgroup.subtree_control": memory, "a/cgroup.procs": "1"}},
+		{"root group", "0::/", ".", map[string]string{"cgroup.subtree_control": memory, "cgroup.procs": "1"}},
+		{"outside the visible hierarchy", "0::/../a", "", map[string]string{"a/cgroup.subtree_control": memory, "a/cgroup.procs": "1"}},
 		{"version 1", "4:memory:/job\n0::/", "memory/job", map[string]string{
 			"memory/job/tasks": "", "memory/job/memory.use_hierarchy": "1\n", "memory/job/memory.oom_control": "under_oom 0\noom_kill 0\n"}},
 		{"version 1 without hierarchy", "4:memory:/job\n0::/", "", map[string]string{
@@ -108,8 +108,8 @@ func TestFindGroups(t *testing.T) {
 	}
 }
 
-// A process is born in a group of version 2, and stays in it or moves below it, as the kernel
-// has the controller there or not.
+// A process starts in a version 2 group. MakeRoom moves it to a subgroup if the memory controller is
+// available, and otherwise leaves it in place.
 func TestGroupOfVersion2(t *testing.T) {
 	dir := ""
 	for _, mount := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified"} {
@@ -125,7 +125,7 @@ func TestGroupOfVersion2(t *testing.T) {
 		process.RemoveGroups(leaf)
 		process.RemoveGroups(dir)
 		if !gone(dir)() {
-			t.Errorf("%s is there", dir)
+			t.Errorf("%s still exists", dir)
 		}
 	})
 	pid, err := process.ForkIn(dir, "/bin/sleep", []string{"sleep", "1000"}, &syscall.ProcAttr{Sys: &syscall.SysProcAttr{}})
@@ -144,20 +144,21 @@ func TestGroupOfVersion2(t *testing.T) {
 		t.Skip("this kernel does not start processes in a group")
 	}
 	if made := process.MakeRoom(dir); made != has(leaf) || made == has(dir) || made == gone(leaf)() {
-		t.Errorf("room made: %v; the process is in the group: %v, below it: %v", made, has(dir), has(leaf))
+		t.Errorf("MakeRoom = %v; the process is in the group: %v, in the subgroup: %v", made, has(dir), has(leaf))
 	}
 }
 
-// What is written to the files of a group of version 2, and what they say at the end.
+// The test checks the limits written to a version 2 group, and how its counters are interpreted at the
+// end.
 func TestFilesOfVersion2(t *testing.T) {
 	for _, tt := range []struct {
 		name, events string
 		peak         int64
 		over         bool
 	}{
-		{"enough", "max 12\noom 0\noom_kill 0", 70, false}, // 90 less 20 of files
-		{"too little", "max 40\noom 1\noom_kill 3", 100, true},
-		{"too little in the machine", "max 0\noom 0\noom_kill 3", 70, false},
+		{"enough", "max 12\noom 0\noom_kill 0", 70, false}, // a peak of 90 minus 20 of page cache
+		{"group out of memory", "max 40\noom 1\noom_kill 3", 100, true},
+		{"machine out of memory", "max 0\noom 0\noom_kill 3", 70, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			mount := t.TempDir()

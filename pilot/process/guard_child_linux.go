@@ -108,8 +108,8 @@ func (g *guardian) kill(seq uint64, grace time.Duration) {
 		g.killAt = at
 	}
 	if first && grace > 0 {
-		unix.Kill(-g.pid, unix.SIGTERM) //nolint:errcheck // dead is as good
-		unix.Kill(-g.pid, unix.SIGCONT) //nolint:errcheck // a stopped one must see it
+		unix.Kill(-g.pid, unix.SIGTERM) //nolint:errcheck // the process may have exited already
+		unix.Kill(-g.pid, unix.SIGCONT) //nolint:errcheck // a stopped process must continue to handle SIGTERM
 	}
 }
 
@@ -197,7 +197,7 @@ func (g *guardian) killChildren() int {
 			}
 			if p.Group > 1 && !stopped[p.Group] {
 				stopped[p.Group] = true
-				unix.Kill(-p.Group, unix.SIGSTOP) //nolint:errcheck // gone is as good
+				unix.Kill(-p.Group, unix.SIGSTOP) //nolint:errcheck // the process may have exited already
 			}
 			if !p.Zombie && unix.Kill(pid, unix.SIGKILL) == nil {
 				killed[keyOf(p)] = true

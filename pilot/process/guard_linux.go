@@ -48,11 +48,11 @@ func GuardMain(args []string) int {
 
 func guardMain(args []string, pidfd bool) error {
 	if len(args) != 3 {
-		return errors.New("want three arguments: this command is run by the pilot, not by hand")
+		return errors.New("expected three arguments: only the pilot should run this command")
 	}
 	slot, err := strconv.Atoi(args[1])
 	if err != nil {
-		return fmt.Errorf("slot: %w", err)
+		return fmt.Errorf("invalid slot number: %w", err)
 	}
 	// The kernel kills a worker when the thread that forked it ends.
 	runtime.LockOSThread()
@@ -74,7 +74,7 @@ func guardMain(args []string, pidfd bool) error {
 		_, err = unix.FcntlInt(guardUseLock, unix.F_DUPFD, 10) // the limit on descriptors is low
 	}
 	if err != nil {
-		return fmt.Errorf("use lock: %w", err)
+		return fmt.Errorf("duplicate the descriptor of the use lock: %w", err)
 	}
 	unix.Close(guardUseLock)
 	null, err := unix.Open(os.DevNull, unix.O_RDONLY|unix.O_CLOEXEC, 0)
@@ -122,7 +122,7 @@ func dropHandlers() {
 // SetName sets the name of this process in process listings. By default that name comes from the path by
 // which the process was started, which may not be the program's own.
 func SetName(name string) {
-	os.WriteFile("/proc/self/comm", []byte(name), 0) //nolint:errcheck // it is for people
+	os.WriteFile("/proc/self/comm", []byte(name), 0) //nolint:errcheck // the name is only informative
 }
 
 // closeOnExec marks all descriptors above 2 as close-on-exec, so that workers do not inherit any that the
@@ -174,7 +174,7 @@ type guardian struct {
 	tellAt time.Time // when to send the start report in out; zero if it has been sent
 }
 
-var errPilotGone = errors.New("pilot gone")
+var errPilotGone = errors.New("the pilot has exited")
 
 // loop serves the pilot until it leaves or dies.
 func (g *guardian) loop() error {
@@ -214,9 +214,9 @@ func (g *guardian) loop() error {
 		}
 		if !g.killAt.IsZero() && !time.Now().Before(g.killAt) {
 			g.killAt = time.Time{}
-			(&killer{list: g.descendants}).pass() //nolint:errcheck // the end of the worker sweeps again
+			(&killer{list: g.descendants}).pass() //nolint:errcheck // remaining processes are killed again when the worker exits
 			if !g.over {                          // otherwise its process ID may have been reused
-				unix.Kill(g.pid, unix.SIGKILL) //nolint:errcheck // dead is as good
+				unix.Kill(g.pid, unix.SIGKILL) //nolint:errcheck // the process may have exited already
 			}
 		}
 		ready := len(fds) > 1 && fds[1].Revents != 0
@@ -279,7 +279,7 @@ func (g *guardian) receive() error {
 	if oobn > 0 {
 		msgs, err := unix.ParseSocketControlMessage(g.oob[:oobn])
 		if err != nil {
-			return fmt.Errorf("descriptors: %w", err)
+			return fmt.Errorf("receive file descriptors from the pilot: %w", err)
 		}
 		for _, m := range msgs {
 			if fds, err := unix.ParseUnixRights(&m); err == nil {

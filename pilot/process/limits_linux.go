@@ -6,6 +6,8 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // amplyMany is a process limit so high that counting the user's processes is unnecessary.
@@ -30,7 +32,7 @@ func RoomForProcesses(need int) error {
 		return nil
 	}
 	if used := threads(os.Getuid()); used+need > int(l.Cur) {
-		return fmt.Errorf("%w: it has %d of %d, and some %d more are needed", errProcesses, used, l.Cur, need)
+		return fmt.Errorf("zorilla needs about %d more threads, and %d of %d are in use: %w", need, used, l.Cur, errProcesses)
 	}
 	return nil
 }
@@ -45,7 +47,8 @@ func RoomForAddresses() error {
 	if unix.Getrlimit(unix.RLIMIT_AS, &l) != nil || l.Cur >= leastAddresses {
 		return nil
 	}
-	return fmt.Errorf("the limit of address space is %d MB (ulimit -v), and this program needs 2 GB, most of which it never uses; raise it", l.Cur>>20)
+	err := fmt.Errorf("virtual memory is limited to %d MB, but zorilla needs to reserve 2 GB", l.Cur>>20)
+	return hint.Errorf(err, "raise the limit with ulimit -v")
 }
 
 // threads counts the visible threads of a user.

@@ -11,28 +11,28 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// A user who may start nothing more is told of the limit.
+// RoomForProcesses names the limit when too few processes can be started.
 func TestRoomForProcesses(t *testing.T) {
 	if err := process.RoomForProcesses(1); err != nil {
-		t.Errorf("here: %v", err)
+		t.Errorf("RoomForProcesses(1) = %v", err)
 	}
-	bash, err := exec.LookPath("bash") // not every sh has this limit
+	bash, err := exec.LookPath("bash") // not every sh supports ulimit -u
 	if err != nil {
 		t.Skip(err)
 	}
 	// The helper asks for 1,000. The limit also counts the threads of the user's other tests.
 	cmd := exec.Command(bash, "-c", `ulimit -u 990 && exec "$0" room`, self())
-	if os.Getuid() == 0 { // whom the limit does not bind
+	if os.Getuid() == 0 { // the limit does not apply to root
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65500, Gid: 65500}}
 		cmd.Args[3] = copyOf(t, self())
 	}
 	out, err := cmd.CombinedOutput()
-	if e, ok := errors.AsType[*exec.ExitError](err); !ok || e.ExitCode() != 7 || !strings.Contains(string(out), "limit of processes and threads (ulimit -u)") {
+	if e, ok := errors.AsType[*exec.ExitError](err); !ok || e.ExitCode() != 7 || !strings.Contains(string(out), "ulimit -u") {
 		t.Errorf("with 990 processes at most: %v, %s", err, out)
 	}
 }
 
-// copyOf is a program where everybody may start it.
+// copyOf copies a program to a path at which every user can execute it.
 func copyOf(t *testing.T, program string) string {
 	t.Helper()
 	data, err := os.ReadFile(program)
@@ -53,7 +53,7 @@ func copyOf(t *testing.T, program string) string {
 	return f.Name()
 }
 
-// What Go prints when a limit kills it is put into words.
+// Crashed recognizes the Go runtime's crash reports for resource limits.
 func TestCrashed(t *testing.T) {
 	for said, want := range map[string]string{
 		"runtime: failed to create new OS thread (have 4 already; errno=11)\nfatal error: newosproc\n": "ulimit -u",

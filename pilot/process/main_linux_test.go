@@ -17,8 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// The test binary plays all parts: the guard, a pilot that is to be killed,
-// and worker programs.
+// The test binary also acts as the guard, as a pilot that tests kill, and as worker programs.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 {
 		switch os.Args[1] {
@@ -56,8 +55,8 @@ func self() string {
 
 func guardCommand() []string { return []string{self(), "guard"} }
 
-// daemonMain makes a daemon twice removed, each in a session of its own and
-// with all standard descriptors kept, prints its pid and ends.
+// daemonMain starts a chain of processes, each in its own session and with the same stdout and stderr. The
+// last one prints its process ID and sleeps, while the others exit.
 func daemonMain(args []string) int {
 	depth := 0
 	if len(args) > 0 {
@@ -80,9 +79,8 @@ func daemonMain(args []string) int {
 	return 0
 }
 
-// pilotMain is a pilot with two slots: in each a worker with a daemon; and
-// staged files in a third. It prints the pids of guards and workers, then
-// "ready", and waits to be killed.
+// pilotMain runs a pilot with three slots. Two have a worker with a daemon, and the third has only input
+// files. It prints the process IDs of guards and workers, then "ready", and waits to be killed.
 func pilotMain(root string) int {
 	sup, err := process.Open(process.Config{Root: root, Guard: guardCommand(), Slots: 3})
 	if err != nil {
@@ -107,7 +105,7 @@ func pilotMain(root string) int {
 		}
 		fmt.Println("pid", p.PID())
 		r := bufio.NewScanner(p.Stdout)
-		for seen := 0; seen < 3 && r.Scan(); seen++ { // daemon, nohup and done, in whatever order
+		for seen := 0; seen < 3 && r.Scan(); seen++ { // the daemon's ID, nohup's ID and "done", in any order
 			if r.Text() != "done" {
 				fmt.Println("pid", r.Text())
 			}
@@ -129,8 +127,7 @@ func pilotMain(root string) int {
 	return 0
 }
 
-// eventually waits for a condition that has no channel to wait on: the state
-// of other processes.
+// eventually polls a condition, such as the state of another process, for up to 20 seconds.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
@@ -140,13 +137,13 @@ func eventually(t *testing.T, what string, ok func() bool) {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			t.Fatalf("not within 20 s: %s", what)
+			t.Fatalf("timed out after 20 s waiting for: %s", what)
 		}
 	}
 }
 
-// alive tells whether a process runs or still holds files; a zombie does not,
-// once all its threads are gone.
+// alive reports whether a process runs or still holds files. A zombie holds files until its last thread
+// has exited.
 func alive(pid int) bool {
 	p, err := procstat.Read(pid)
 	return err == nil && (!p.Zombie || p.Threads > 1)
@@ -174,7 +171,7 @@ func openWith(t *testing.T, cfg process.Config) *process.Supervisor {
 			t.Error(err)
 		}
 		if _, err := os.Lstat(cfg.Root); err == nil {
-			t.Errorf("%s is still there after Close", cfg.Root)
+			t.Errorf("%s still exists after Close", cfg.Root)
 		}
 	})
 	return sup

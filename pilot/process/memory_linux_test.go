@@ -13,7 +13,7 @@ import (
 
 const mib = 1 << 20
 
-// memoryMain takes memory of a kind, in MiB, and holds it for the duration in $HOLD.
+// memoryMain maps size MiB of the given kind of memory, and holds it for the duration in $HOLD.
 func memoryMain(kind, file, size string) int {
 	n, _ := strconv.Atoi(size)
 	n *= mib
@@ -45,8 +45,8 @@ func memoryMain(kind, file, size string) int {
 	return 0
 }
 
-// What counts is the memory that all processes of a worker have together: neither what
-// was only reserved, nor copies of files, nor twice what they share.
+// The limit applies to the total memory of a worker's processes. Untouched and file-backed pages do not
+// count, and shared pages count once.
 func TestMemory(t *testing.T) {
 	zeros := func(dir string) string {
 		name := filepath.Join(dir, fmt.Sprintf("zorilla-test-%d", os.Getpid()))

@@ -17,7 +17,7 @@ import (
 var (
 	// ErrLost is wrapped by the error of an [Exit] that could not be observed, because the guard died or
 	// the supervisor was closed while the worker ran.
-	ErrLost = errors.New("worker lost")
+	ErrLost = errors.New("lost track of the worker")
 	// ErrBusy is returned by Start for a slot whose worker has not ended.
 	ErrBusy = errors.New("slot is busy")
 	// ErrClosed is returned by a supervisor after Close.
@@ -27,7 +27,7 @@ var (
 	ErrInUse = errors.New("directory is in use by another pilot")
 	// ErrHostile is returned by Open for a directory that another user could have prepared: one that
 	// belongs to another user, is not a real directory, or is accessible to others.
-	ErrHostile = errors.New("directory cannot be trusted")
+	ErrHostile = errors.New("unsafe directory")
 )
 
 // Limits of a supervisor.
@@ -69,7 +69,7 @@ func (c Config) validate() (Config, error) {
 		return c, errors.New("open supervisor: no root directory given")
 	}
 	if c.Slots < 1 || c.Slots > MaxSlots {
-		return c, fmt.Errorf("open supervisor: %d slots, want 1 to %d", c.Slots, MaxSlots)
+		return c, fmt.Errorf("open supervisor: invalid number of slots %d: must be 1 to %d", c.Slots, MaxSlots)
 	}
 	if hasGuards && len(c.Guard) == 0 {
 		return c, errors.New("open supervisor: no guard command given")
@@ -145,7 +145,7 @@ type Exit struct {
 	OverMemory bool
 }
 
-// Success reports whether the worker ended by itself with status 0.
+// Success reports whether the worker's exit was observed and its status was 0.
 func (e Exit) Success() bool { return e.Err == nil && e.Code == 0 }
 
 func (e Exit) String() string {

@@ -17,12 +17,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
 var path = []string{"PATH=/usr/bin:/bin"}
 
-// drain reads both streams to their end.
+// drain reads the worker's stdout and stderr until EOF.
 func drain(p *process.Process) (stdout, stderr string) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -49,7 +50,7 @@ func sh(id, script string) process.Spec {
 	return process.Spec{ID: id, Argv: []string{"/bin/sh", "-c", script}, Env: path}
 }
 
-// exit waits for the end, not for ever.
+// exit waits up to 20 seconds for the worker to exit.
 func exit(t *testing.T, p *process.Process) process.Exit {
 	t.Helper()
 	select {
@@ -63,16 +64,15 @@ func exit(t *testing.T, p *process.Process) process.Exit {
 func TestExit(t *testing.T) {
 	for _, tt := range []struct {
 		script string
-		want   string
 		code   int
 		signal syscall.Signal
 	}{
-		{"exit 0", "exit status 0", 0, 0},
-		{"exit 3", "exit status 3", 3, 0},
-		{"exit 255", "exit status 255", 255, 0},
-		{"kill -KILL $$", "killed by SIGKILL", -1, syscall.SIGKILL},
-		{"kill -SEGV $$", "killed by SIGSEGV", -1, syscall.SIGSEGV},
-		{"kill -TERM $$", "killed by SIGTERM", -1, syscall.SIGTERM},
+		{"exit 0", 0, 0},
+		{"exit 3", 3, 0},
+		{"exit 255", 255, 0},
+		{"kill -KILL $$", -1, syscall.SIGKILL},
+		{"kill -SEGV $$", -1, syscall.SIGSEGV},
+		{"kill -TERM $$", -1, syscall.SIGTERM},
 	} {
 		for _, guard := range []string{"guard", "guard-old"} {
 			t.Run(guard+"/"+tt.script, func(t *testing.T) {
@@ -80,8 +80,9 @@ func TestExit(t *testing.T) {
 				p := start(t, sup, sh("w", "echo out; echo err >&2; "+tt.script))
 				out, serr := drain(p)
 				e := exit(t, p)
-				if e.String() != tt.want || e.Code != tt.code || e.Signal != tt.signal || e.Killed || e.Err != nil || e.Strays != 0 {
-					t.Errorf("exit of %q = %+v, want %s", tt.script, e, tt.want)
+				golden.Check(t, "", e)
+				if e.Code != tt.code || e.Signal != tt.signal || e.Killed || e.Err != nil || e.Strays != 0 {
+					t.Errorf("exit of %q = %+v, want status %d and signal %d", tt.script, e, tt.code, tt.signal)
 				}
 				if out != "out\n" || serr != "err\n" {
 					t.Errorf("output %q and %q", out, serr)
@@ -94,8 +95,8 @@ func TestExit(t *testing.T) {
 	}
 }
 
-// A worker sees its arguments, its environment and nothing else, its
-// directory, and no descriptor but the standard ones and the lock.
+// A worker gets exactly its arguments, environment and directory. It inherits only the standard
+// descriptors and the use lock.
 func TestWorld(t *testing.T) {
 	sup := open(t, 1)
 	sb, err := sup.NewWorkDir(0, "w")
@@ -112,7 +113,7 @@ func TestWorld(t *testing.T) {
 	p := start(t, sup, s)
 	out, serr := drain(p)
 	want := fmt.Sprintf("%s\nan argument|b c\nA=b c\nPATH=/usr/bin:/bin\n0 1 100 2 3\nSigIgn:\t0000000000000000\n", filepath.Join(sb.Path(), "sub"))
-	out = strings.Replace(out, "0 1 10 100 2 3", "0 1 100 2 3", 1) // dash keeps 10 for itself while it reads the directory
+	out = strings.Replace(out, "0 1 10 100 2 3", "0 1 100 2 3", 1) // dash uses descriptor 10 while it reads the directory
 	out = strings.Replace(out, "0 1 100 2\n", "0 1 100 2 3\n", 1)
 	if out != want || serr != "" {
 		t.Errorf("worker saw\n%s%s\nwant\n%s", out, serr, want)
@@ -155,8 +156,8 @@ func TestStdin(t *testing.T) {
 	exit(t, p)
 }
 
-// A daemon that leaves its session and keeps the output open is killed with
-// its worker, and the output ends.
+// A daemon in another session that holds the output pipe open is killed when its worker exits, so the
+// output ends.
 func TestDaemonSwept(t *testing.T) {
 	for _, guard := range []string{"guard", "guard-old"} {
 		t.Run(guard, func(t *testing.T) {
@@ -165,14 +166,14 @@ func TestDaemonSwept(t *testing.T) {
 			out, serr := drain(p)
 			e := exit(t, p)
 			if e.Code != 4 || e.Strays < 2 || e.Left != 0 {
-				t.Errorf("exit %#v, want status 4 and two swept at least; %s", e, serr)
+				t.Errorf("exit %#v, want status 4 and at least two strays; %s", e, serr)
 			}
 			pid, err := strconv.Atoi(strings.TrimSpace(out))
 			if err != nil {
 				t.Fatal(err)
 			}
 			if alive(pid) {
-				t.Errorf("daemon %d lives", pid)
+				t.Errorf("daemon %d is still running", pid)
 			}
 			p = start(t, sup, sh("next", "exit 0"))
 			drain(p)
@@ -183,7 +184,7 @@ func TestDaemonSwept(t *testing.T) {
 	}
 }
 
-// A tree that forks as fast as it can ends too.
+// Processes that fork as fast as they can are killed too.
 func TestForkerSwept(t *testing.T) {
 	sup := open(t, 1)
 	p := start(t, sup, sh("w", `f() { while :; do (sleep 0.01 &); done; }; f & f & sleep 0.3; exit 0`))
@@ -193,7 +194,7 @@ func TestForkerSwept(t *testing.T) {
 	}
 }
 
-// Daemons that go on as another process every few milliseconds are caught, all of them.
+// Daemons that fork and exit every few milliseconds are all killed.
 func TestFleeingSwept(t *testing.T) {
 	sup := open(t, 1)
 	p := start(t, sup, sh("w", `f() { if [ $1 -gt 0 ]; then { sleep 0.002; f $(($1 - 1)); } & fi; }
@@ -204,7 +205,7 @@ func TestFleeingSwept(t *testing.T) {
 	}
 }
 
-// More orphans have died than a guard collects in one step: none stays a zombie.
+// No zombie remains when more orphans have died than a guard reaps in one batch.
 func TestManyOrphansReaped(t *testing.T) {
 	sup := open(t, 1)
 	p := start(t, sup, sh("w", `n=0; while [ $n -lt 600 ]; do (: &); n=$((n + 1)); done`))
@@ -251,14 +252,14 @@ func TestKill(t *testing.T) {
 	if e := exit(t, p); e.Signal != syscall.SIGTERM || !e.Killed {
 		t.Errorf("stopped worker: %+v", e)
 	}
-	p.Kill(0) // does nothing
+	p.Kill(0) // has no effect on a worker that has exited
 
 	p = begin("whole-tree", `trap '' TERM; (trap '' TERM; while :; do sleep 0.01; done) & echo up; wait; wait`, 0)
 	p.Kill(20 * time.Millisecond)
 	if e := exit(t, p); !e.Killed {
 		t.Errorf("whole tree: %+v", e)
 	}
-	drain(p) // ends only if the child is dead
+	drain(p) // returns only if the child is dead
 }
 
 func TestCannotStart(t *testing.T) {
@@ -268,27 +269,26 @@ func TestCannotStart(t *testing.T) {
 		prep func(*os.Root) error
 		spec process.Spec
 		is   error
-		say  string
 	}{
-		{"missing", nil, process.Spec{Argv: []string{"/no/such/program"}}, fs.ErrNotExist, "no such file"},
-		{"missing here", nil, process.Spec{Argv: []string{"./app"}}, fs.ErrNotExist, "./app"},
-		{"not in path", nil, process.Spec{Argv: []string{"no-such-program"}, Env: path}, fs.ErrNotExist, "PATH of the worker"},
+		{"missing", nil, process.Spec{Argv: []string{"/no/such/program"}}, fs.ErrNotExist},
+		{"missing relative path", nil, process.Spec{Argv: []string{"./app"}}, fs.ErrNotExist},
+		{"not in path", nil, process.Spec{Argv: []string{"no-such-program"}, Env: path}, fs.ErrNotExist},
 		{"not executable", func(r *os.Root) error { return r.WriteFile("app", []byte("#!/bin/sh\n"), 0o644) },
-			process.Spec{Argv: []string{"./app"}}, fs.ErrPermission, "chmod +x"},
+			process.Spec{Argv: []string{"./app"}}, fs.ErrPermission},
 		{"directory", func(r *os.Root) error { return r.Mkdir("app", 0o755) },
-			process.Spec{Argv: []string{"./app"}}, fs.ErrPermission, "it is a directory"},
+			process.Spec{Argv: []string{"./app"}}, fs.ErrPermission},
 		{"no interpreter", func(r *os.Root) error { return r.WriteFile("app", []byte("#!/no/such/sh\n"), 0o755) },
-			process.Spec{Argv: []string{"./app"}}, fs.ErrNotExist, "names /no/such/sh, which is not on this machine"},
-		{"no format", func(r *os.Root) error { return r.WriteFile("app", []byte("hello\n"), 0o755) },
-			process.Spec{Argv: []string{"./app"}}, syscall.ENOEXEC, "exec format error"},
-		{"empty argv", nil, process.Spec{}, nil, "no command"},
-		{"zero byte", nil, process.Spec{Argv: []string{"/bin/true", "a\x00b"}}, nil, "zero byte"},
-		{"too long", nil, process.Spec{Argv: []string{"/bin/true", strings.Repeat("x", 1<<20)}}, syscall.E2BIG, "argument list too long"},
-		{"far too long", nil, process.Spec{Argv: []string{"/bin/true", strings.Repeat("x", 16<<20)}}, nil, "at most"},
-		{"dir outside", nil, process.Spec{Argv: []string{"/bin/true"}, Dir: "../.."}, nil, "escapes"},
-		{"dir missing", nil, process.Spec{Argv: []string{"/bin/true"}, Dir: "d"}, fs.ErrNotExist, "working directory"},
-		{"dir is a link out", func(r *os.Root) error { return r.Symlink("/etc", "d") },
-			process.Spec{Argv: []string{"/bin/true"}, Dir: "d"}, nil, "escapes"},
+			process.Spec{Argv: []string{"./app"}}, fs.ErrNotExist},
+		{"unknown format", func(r *os.Root) error { return r.WriteFile("app", []byte("hello\n"), 0o755) },
+			process.Spec{Argv: []string{"./app"}}, syscall.ENOEXEC},
+		{"empty argv", nil, process.Spec{}, nil},
+		{"zero byte", nil, process.Spec{Argv: []string{"/bin/true", "a\x00b"}}, nil},
+		{"too long", nil, process.Spec{Argv: []string{"/bin/true", strings.Repeat("x", 1<<20)}}, syscall.E2BIG},
+		{"far too long", nil, process.Spec{Argv: []string{"/bin/true", strings.Repeat("x", 16<<20)}}, nil},
+		{"dir outside", nil, process.Spec{Argv: []string{"/bin/true"}, Dir: "../.."}, nil},
+		{"dir missing", nil, process.Spec{Argv: []string{"/bin/true"}, Dir: "d"}, fs.ErrNotExist},
+		{"dir links outside", func(r *os.Root) error { return r.Symlink("/etc", "d") },
+			process.Spec{Argv: []string{"/bin/true"}, Dir: "d"}, nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			tt.spec.ID = "w"
@@ -303,9 +303,10 @@ func TestCannotStart(t *testing.T) {
 				}
 			}
 			_, err = sup.Start(t.Context(), tt.spec)
-			if err == nil || tt.is != nil && !errors.Is(err, tt.is) || !strings.Contains(err.Error(), tt.say) {
-				t.Errorf("Start(%.60q) = %.300v, want %v and %q", tt.spec.Argv, err, tt.is, tt.say)
+			if err == nil || tt.is != nil && !errors.Is(err, tt.is) {
+				t.Errorf("Start(%.60q) = %.300v, want %v", tt.spec.Argv, err, tt.is)
 			}
+			golden.Check(t, "", err)
 		})
 	}
 	p := start(t, sup, sh("after", "exit 0"))
@@ -319,12 +320,12 @@ func TestBadUse(t *testing.T) {
 	sup := open(t, 2)
 	for _, id := range []string{"", ".", "..", "a/b", "../x", ".hidden", "-rf", "a b", "ä", strings.Repeat("x", 200)} {
 		if _, err := sup.NewWorkDir(0, id); err == nil {
-			t.Errorf("working directory %q was made", id)
+			t.Errorf("NewWorkDir accepted the ID %q", id)
 		}
 	}
 	for _, slot := range []int{-1, 2} {
 		if _, err := sup.NewWorkDir(slot, "x"); err == nil {
-			t.Errorf("working directory in slot %d was made", slot)
+			t.Errorf("NewWorkDir accepted slot %d", slot)
 		}
 	}
 	if _, err := sup.NewWorkDir(0, "w"); err != nil {
@@ -342,11 +343,11 @@ func TestBadUse(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := sup.Start(ctx, sh("v", "exit 0")); !errors.Is(err, context.Canceled) {
-		t.Errorf("start with a dead context: %v", err)
+		t.Errorf("start with a cancelled context: %v", err)
 	}
 }
 
-// Long arguments do not fit into one buffer of anything.
+// Arguments that exceed every buffer between the pilot and the guard arrive intact.
 func TestLongArguments(t *testing.T) {
 	sup := open(t, 1)
 	s := sh("w", `echo "$#" "$20" | wc -c; printf %s "$@" | wc -c`)
@@ -362,7 +363,7 @@ func TestLongArguments(t *testing.T) {
 	exit(t, p)
 }
 
-// The output is read at full speed and arrives whole.
+// Large output arrives complete, and the pipe supports deadlines.
 func TestOutput(t *testing.T) {
 	sup := open(t, 1)
 	const size = 256 << 20
@@ -386,7 +387,8 @@ func TestOutput(t *testing.T) {
 	exit(t, p)
 }
 
-// The working directory can be removed whatever the worker has done to it.
+// The working directory can be removed even if the worker has removed permissions or created special
+// files.
 func TestRemove(t *testing.T) {
 	sup := open(t, 1)
 	p := start(t, sup, sh("w", `mkdir -p a/b/c; echo x >a/b/c/f; ln -s / a/link; mkfifo a/fifo; chmod 0 a/b/c a/b; chmod 500 a`))
@@ -396,15 +398,15 @@ func TestRemove(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := os.Lstat(p.WorkDir.Path()); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("working directory is there: %v", err)
+		t.Errorf("the working directory still exists: %v", err)
 	}
 	if _, err := sup.NewWorkDir(0, "w"); err != nil {
 		t.Errorf("same ID again: %v", err)
 	}
 }
 
-// What is left counts where the program had its directory, whether that is the one it got or
-// not, and the slot's next worker sees nothing of it.
+// After Renew, Root refers to the directory now at the worker's path, even if the program replaced it. The
+// slot's next worker sees none of those files.
 func TestRenew(t *testing.T) {
 	sup := open(t, 1)
 	for i, c := range []struct{ does, left string }{
@@ -422,7 +424,7 @@ func TestRenew(t *testing.T) {
 		}
 		names, err := fs.Glob(p.WorkDir.Root().FS(), "*")
 		if left := strings.Join(names, " "); err != nil || left != c.left {
-			t.Errorf("%s: left %q, %v; want %q", c.does, left, err, c.left)
+			t.Errorf("%s: the directory contains %q, %v; want %q", c.does, left, err, c.left)
 		}
 		if err := p.WorkDir.Remove(); err != nil {
 			t.Errorf("%s: %v", c.does, err)
@@ -432,11 +434,11 @@ func TestRenew(t *testing.T) {
 	drain(p)
 	exit(t, p)
 	if err := p.WorkDir.Renew(); err == nil {
-		t.Error("a link in the place of the directory was followed")
+		t.Error("Renew followed a symbolic link that replaced the directory")
 	}
 }
 
-// Many launches leave no descriptor and no process.
+// Many launches leak no descriptors or processes.
 func TestNoLeak(t *testing.T) {
 	sup := open(t, 1)
 	count := func() int {
@@ -465,7 +467,7 @@ func TestNoLeak(t *testing.T) {
 		if err := p.WorkDir.Remove(); err != nil {
 			t.Fatal(err)
 		}
-		sup.Start(t.Context(), process.Spec{ID: id, Argv: []string{"/no/such/program"}}) // leaks neither
+		sup.Start(t.Context(), process.Spec{ID: id, Argv: []string{"/no/such/program"}}) // a failed start must not leak either
 	}
 	once("first")
 	fds, gfds := count(), guardFDs()
@@ -503,15 +505,15 @@ func TestClose(t *testing.T) {
 		t.Errorf("exit %#v", e)
 	}
 	if line, _ := r.ReadString('\n'); line != "bye\n" {
-		t.Errorf("last words %q", line)
+		t.Errorf("last line of output = %q, want bye", line)
 	}
 	for _, g := range guards {
 		if alive(g) {
-			t.Errorf("guard %d lives", g)
+			t.Errorf("guard %d is still running", g)
 		}
 	}
 	if _, err := os.Lstat(root); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("root is there: %v", err)
+		t.Errorf("the root still exists: %v", err)
 	}
 	if _, err := sup.Start(t.Context(), sh("x", "exit 0")); !errors.Is(err, process.ErrClosed) {
 		t.Errorf("start after close: %v", err)

@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// What is left in shared memory is seen once nobody uses it.
+// New shared memory objects are reported as leftovers once no process uses them.
 func TestSharedMemory(t *testing.T) {
 	before := process.SeeSharedMemory()
 	f, err := os.CreateTemp("/dev/shm", "test-")
@@ -37,16 +37,16 @@ func TestSharedMemory(t *testing.T) {
 	defer unix.Syscall(unix.SYS_MSGCTL, queue, unix.IPC_RMID, 0)
 	file := "rm " + f.Name()
 	if slices.Contains(before.Left(), file) {
-		t.Error("a file that is open counts as left")
+		t.Error("an open file is reported as a leftover")
 	}
 	f.Close()
 	left := before.Left()
 	for _, want := range []string{file, "ipcrm -m " + strconv.Itoa(id), fmt.Sprint("ipcrm -s ", semaphores), fmt.Sprint("ipcrm -q ", queue)} {
 		if !slices.Contains(left, want) {
-			t.Errorf("left are %q, want %q too", left, want)
+			t.Errorf("the leftovers are %q, want %q among them", left, want)
 		}
 	}
 	if left := process.SeeSharedMemory().Left(); slices.Contains(left, file) {
-		t.Errorf("what was there before counts as left: %q", left)
+		t.Errorf("an object that existed before is reported as a leftover: %q", left)
 	}
 }

@@ -118,7 +118,7 @@ func (g *guard) kill(err error) {
 	if g.fault == nil {
 		g.fault = err
 	}
-	g.cmd.Process.Kill() //nolint:errcheck // gone is as good
+	g.cmd.Process.Kill() //nolint:errcheck // the process may have exited already
 }
 
 // hangUp closes the pilot's ends of the socket and the pipes.
@@ -149,7 +149,7 @@ const replyWait = 2 * time.Millisecond
 func (g *guard) awaitBriefly() {
 	rc, err := g.replies.SyscallConn()
 	if err == nil {
-		rc.Control(func(fd uintptr) { //nolint:errcheck // reading tells
+		rc.Control(func(fd uintptr) { //nolint:errcheck // the next read reports any error
 			wait([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, replyWait) //nolint:errcheck // as above
 		})
 	}
@@ -184,7 +184,7 @@ func (g *guard) read(p *Process) error {
 func (g *guard) handle(p *Process, kind frameKind, f *fields) error {
 	l := &p.link
 	if f.number() != l.seq || l.over {
-		return fmt.Errorf("%w: of a worker that does not run", errFrame)
+		return fmt.Errorf("%w: reply for a worker that is not running", errFrame)
 	}
 	switch kind {
 	case frameStarted:

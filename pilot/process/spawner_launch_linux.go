@@ -139,7 +139,7 @@ func (k *spawner) follow(g *guard, p *Process) {
 // for the next worker.
 func (k *spawner) lost(ctx context.Context, g *guard, err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		err = fmt.Errorf("guard did not answer within %v", k.sup.cfg.StartTimeout)
+		err = fmt.Errorf("the worker's guard process did not respond within %v", k.sup.cfg.StartTimeout)
 	}
 	g.end(err)
 	g.reading.Unlock()
@@ -162,7 +162,7 @@ func (k *spawner) order(ctx context.Context, p *Process, l launch, rights []byte
 			return g, nil
 		}
 		if try > 0 {
-			return nil, fmt.Errorf("talk to guard: %w", err)
+			return nil, fmt.Errorf("send the start request to the guard process: %w", err)
 		}
 		select {
 		case <-g.gone:
@@ -182,7 +182,7 @@ func (k *spawner) kill(p *Process, grace time.Duration) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.order(numbers(nil, frameKill, seq, uint64(grace)), nil) //nolint:errcheck // if the guard is gone so is the worker
+	g.order(numbers(nil, frameKill, seq, uint64(grace)), nil) //nolint:errcheck // if the guard has exited, the worker is dead too
 }
 
 // grow enlarges the pipes of a worker that is still running.
@@ -207,9 +207,9 @@ func (k *spawner) grow(p *Process, pipes []*os.File) {
 func pipe(name string) (r, w int, err error) {
 	var fd [2]int
 	if err := unix.Pipe2(fd[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
-		return -1, -1, fmt.Errorf("make %s pipe: %w", name, err)
+		return -1, -1, fmt.Errorf("create %s pipe: %w", name, err)
 	}
-	unix.FcntlInt(uintptr(fd[1]), unix.F_SETFL, 0) //nolint:errcheck // cannot fail on a descriptor of ours
+	unix.FcntlInt(uintptr(fd[1]), unix.F_SETFL, 0) //nolint:errcheck // cannot fail on a new descriptor
 	return fd[0], fd[1], nil
 }
 

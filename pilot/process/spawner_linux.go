@@ -18,7 +18,7 @@ import (
 
 const hasGuards = true
 
-// spawner starts the guards of a supervisor, talks to them and waits for their end.
+// spawner starts the guards of a supervisor, sends them orders and waits for them to exit.
 type spawner struct {
 	sup      *Supervisor
 	slots    []guardSlot
@@ -125,17 +125,17 @@ func (k *spawner) fork(slot int) (*guard, error) {
 
 // serve waits until the guard has exited, and cleans up after it.
 func (k *spawner) serve(slot int, g *guard) {
-	g.life.Read(make([]byte, 1)) //nolint:errcheck // there is nothing but an end
+	g.life.Read(make([]byte, 1)) //nolint:errcheck // the read can only return EOF
 
 	k.mu.Lock()
 	closing := k.closed
 	k.mu.Unlock()
 	if closing {
-		timer := time.AfterFunc(closeLimit, func() { g.cmd.Process.Kill() }) //nolint:errcheck // gone is as good
-		g.cmd.Wait()                                                         //nolint:errcheck // it is gone: that was the aim
+		timer := time.AfterFunc(closeLimit, func() { g.cmd.Process.Kill() }) //nolint:errcheck // the process may have exited already
+		g.cmd.Wait()                                                         //nolint:errcheck // the guard's exit status does not matter here
 		timer.Stop()
 	} else {
-		g.cmd.Process.Kill() //nolint:errcheck // gone is as good
+		g.cmd.Process.Kill() //nolint:errcheck // the process may have exited already
 		g.cmd.Wait()         //nolint:errcheck // as above
 	}
 	// Only after the wait have all the guard's children been reparented to the pilot.
@@ -156,10 +156,10 @@ func (k *spawner) serve(slot int, g *guard) {
 	g.mu.Unlock()
 	g.reading.Unlock()
 	if !closing || left > 0 {
-		k.sup.cfg.Logger.Warn("guard died", "slot", slot, "err", fault, "killed", killed, "left", left)
+		k.sup.cfg.Logger.Warn("guard process died", "slot", slot, "err", fault, "killed", killed, "left", left)
 	}
 	if p != nil {
-		lost := fmt.Errorf("%w: its guard died", ErrLost)
+		lost := fmt.Errorf("%w: its guard process died", ErrLost)
 		if closing {
 			lost = fmt.Errorf("%w: the supervisor was closed", ErrLost)
 		}
@@ -197,7 +197,7 @@ func (k *spawner) killStrays() (killed, left int) {
 	}}
 	return kl.killAll(killTimeout, func() {
 		for _, d := range dead {
-			unix.Wait4(d, nil, unix.WNOHANG, nil) //nolint:errcheck // alive yet, or gone
+			unix.Wait4(d, nil, unix.WNOHANG, nil) //nolint:errcheck // the process is still alive or already reaped
 		}
 	})
 }
@@ -213,12 +213,12 @@ func (k *spawner) close() error {
 	k.mu.Unlock()
 	for _, g := range guards {
 		g.mu.Lock()
-		g.order(numbers(nil, frameLeave), nil) //nolint:errcheck // gone is as good
+		g.order(numbers(nil, frameLeave), nil) //nolint:errcheck // the process may have exited already
 		g.mu.Unlock()
 	}
 	k.wg.Wait()
 	if _, left := k.killStrays(); left > 0 {
-		return errors.New("some processes of workers would not die: " + strconv.Itoa(left))
+		return errors.New("cannot kill " + strconv.Itoa(left) + " of the workers' processes")
 	}
 	return nil
 }

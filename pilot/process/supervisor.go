@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // Supervisor runs the workers of one pilot. It is safe for concurrent use.
@@ -127,31 +129,31 @@ func (sup *Supervisor) release() {
 // removed even if this process is killed.
 func (sup *Supervisor) NewWorkDir(slot int, id string) (*WorkDir, error) {
 	if slot < 0 || slot >= len(sup.slots) {
-		return nil, fmt.Errorf("make working directory %s: no slot %d, there are %d", id, slot, len(sup.slots))
+		return nil, fmt.Errorf("create working directory %s: slot %d does not exist (there are %d)", id, slot, len(sup.slots))
 	}
 	if err := validID(id); err != nil {
-		return nil, fmt.Errorf("make working directory: %w", err)
+		return nil, fmt.Errorf("create working directory: %w", err)
 	}
 	if err := sup.spawner.ready(slot); err != nil {
-		return nil, fmt.Errorf("make working directory %s: %w", id, ofLimit(err))
+		return nil, fmt.Errorf("create working directory %s: %w", id, ofLimit(err))
 	}
 	sup.mu.Lock()
 	defer sup.mu.Unlock()
 	switch {
 	case sup.closed:
-		return nil, fmt.Errorf("make working directory %s: %w", id, ErrClosed)
+		return nil, fmt.Errorf("create working directory %s: %w", id, ErrClosed)
 	case sup.workDirs[id] != nil:
-		return nil, fmt.Errorf("make working directory %s: %w", id, fs.ErrExist)
+		return nil, fmt.Errorf("create working directory %s: %w", id, fs.ErrExist)
 	}
 	sl := &sup.slots[slot]
 	if err := sup.makeSlot(slot); err != nil {
-		return nil, fmt.Errorf("make working directory %s: %w", id, err)
+		return nil, fmt.Errorf("create working directory %s: %w", id, err)
 	}
 	s := &WorkDir{supervisor: sup, id: id, slot: slot, parent: sl.dir, path: filepath.Join(sup.path, slotDir(slot), id)}
 	s.list = sl.spare.take(id)
 	if s.list == nil {
 		if err := sl.dir.Mkdir(id, 0o700); err != nil {
-			return nil, fmt.Errorf("make working directory %s: %w", id, err)
+			return nil, fmt.Errorf("create working directory %s: %w", id, err)
 		}
 	}
 	var err error
@@ -159,7 +161,7 @@ func (sup *Supervisor) NewWorkDir(slot int, id string) (*WorkDir, error) {
 		if s.list != nil {
 			s.list.Close()
 		}
-		return nil, fmt.Errorf("make working directory %s: %w", id, err)
+		return nil, fmt.Errorf("create working directory %s: %w", id, err)
 	}
 	sup.workDirs[id] = s
 	return s, nil
@@ -217,7 +219,7 @@ func (sup *Supervisor) start(ctx context.Context, spec Spec) (_ *Process, err er
 		}
 	}
 	if size > maxFrame/2 {
-		return nil, fmt.Errorf("arguments and environment of %d bytes, at most %d are possible", size, maxFrame/2)
+		return nil, fmt.Errorf("the arguments and environment have %d bytes, but the limit is %d", size, maxFrame/2)
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -232,12 +234,12 @@ func (sup *Supervisor) start(ctx context.Context, spec Spec) (_ *Process, err er
 		}
 		defer func() {
 			if err != nil {
-				sb.Remove() //nolint:errcheck // the start's error counts
+				sb.Remove() //nolint:errcheck // the error of the start is more important
 			}
 		}()
 	}
 	if sb.slot != spec.Slot {
-		return nil, fmt.Errorf("its working directory is in slot %d, not %d", sb.slot, spec.Slot)
+		return nil, fmt.Errorf("the worker's directory belongs to slot %d, not %d", sb.slot, spec.Slot)
 	}
 	dir := sb.path
 	if spec.Dir != "" && spec.Dir != "." {
@@ -333,7 +335,7 @@ wait:
 	}
 	sup.mu.Unlock()
 	for _, s := range left {
-		s.Remove() //nolint:errcheck // what resists is tried again, and told, below
+		s.Remove() //nolint:errcheck // cleanRoot below retries and reports the error
 	}
 	err = errors.Join(err, cleanRoot(sup.root))
 	sup.release()
@@ -364,7 +366,8 @@ func Find(name, dir string, env []string) (string, error) {
 			return full, nil
 		}
 	}
-	return "", fmt.Errorf("%s: %w in the PATH of the worker (%s); to run a file of the working directory write ./%s", name, fs.ErrNotExist, path, name)
+	err := fmt.Errorf("%s: %w in the worker's PATH (%s)", name, fs.ErrNotExist, path)
+	return "", hint.Errorf(err, "to run a file in the working directory, write ./%s", name)
 }
 
 // Startable returns an error if examining the program's file shows that it cannot be started in dir.
@@ -412,13 +415,13 @@ func explain(err error, program, dir string) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && statErr == nil:
 		if name := interpreter(full); name != "" {
-			return fmt.Errorf("%w: its first line names %s, which is not on this machine", err, name)
+			return fmt.Errorf("%w: the script's interpreter %s is not installed on this host", err, name)
 		}
-		return fmt.Errorf("%w: the file is there, so the loader that it names is missing on this machine", err)
+		return fmt.Errorf("%w: the program exists, but its dynamic loader is not installed on this host", err)
 	case errors.Is(err, fs.ErrPermission) && statErr == nil && fi.IsDir():
-		return fmt.Errorf("%w: it is a directory", err)
+		return fmt.Errorf("%w: the program is a directory", err)
 	case errors.Is(err, fs.ErrPermission) && statErr == nil && fi.Mode()&0o111 == 0:
-		return fmt.Errorf("%w: it is not executable (chmod +x)", err)
+		return hint.Errorf(fmt.Errorf("%w: the program is not executable", err), "run chmod +x %s", filepath.Base(program))
 	}
 	return ofLimit(err)
 }

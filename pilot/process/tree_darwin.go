@@ -19,8 +19,8 @@ func (t *tree) start(cmd *exec.Cmd) error {
 	return nil
 }
 
-func (t *tree) terminate() { unix.Kill(-t.pid, unix.SIGTERM) } //nolint:errcheck // dead is as good
-func (t *tree) kill()      { unix.Kill(-t.pid, unix.SIGKILL) } //nolint:errcheck // dead is as good
+func (t *tree) terminate() { unix.Kill(-t.pid, unix.SIGTERM) } //nolint:errcheck // the process may have exited already
+func (t *tree) kill()      { unix.Kill(-t.pid, unix.SIGKILL) } //nolint:errcheck // the process may have exited already
 func (t *tree) close()     {}
 
 func signalName(s syscall.Signal) string { return unix.SignalName(s) }

@@ -113,7 +113,7 @@ func (k *killer) pass() (int, error) {
 			if !stopped[keyOf(p)] {
 				stopped[keyOf(p)] = true
 				fresh = true
-				unix.Kill(p.PID, unix.SIGSTOP) //nolint:errcheck // gone is as good
+				unix.Kill(p.PID, unix.SIGSTOP) //nolint:errcheck // the process may have exited already
 			}
 		}
 		if !fresh {

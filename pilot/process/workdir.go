@@ -53,7 +53,7 @@ func (s *WorkDir) Renew() error {
 	case errors.Is(err, fs.ErrNotExist):
 		err = s.parent.Mkdir(s.id, 0o700)
 	case err == nil && !now.IsDir():
-		err = errors.New("the program has put something else in the place of its directory")
+		err = errors.New("the program replaced its working directory with a file or link")
 	case err == nil:
 		if old, err := s.dir.Stat("."); err != nil || os.SameFile(old, now) {
 			return nil // a directory without search permission is assumed to be unchanged
@@ -155,12 +155,12 @@ func removeTree(root *os.Root, name string) error {
 
 func validID(id string) error {
 	if id == "" || len(id) > maxID || id[0] == '.' || id[0] == '-' {
-		return fmt.Errorf("worker id %q: want 1 to %d bytes, the first not '.' or '-'", id, maxID)
+		return fmt.Errorf("invalid worker ID %q: must have 1 to %d bytes and not begin with '.' or '-'", id, maxID)
 	}
 	if i := strings.IndexFunc(id, func(r rune) bool {
 		return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || r == '.' || r == '_' || r == '-')
 	}); i >= 0 {
-		return fmt.Errorf("worker id %q: want only letters, digits, '.', '_' and '-'", id)
+		return fmt.Errorf("invalid worker ID %q: must contain only letters, digits, '.', '_' and '-'", id)
 	}
 	return nil
 }
@@ -180,7 +180,7 @@ func openRoot(path string) (*os.Root, error) {
 	}
 	after, err := root.Stat(".")
 	if err == nil && !os.SameFile(before, after) {
-		err = fmt.Errorf("%s: %w: it was exchanged while being opened", path, ErrHostile)
+		err = fmt.Errorf("%s: %w: it was replaced while being opened", path, ErrHostile)
 	}
 	if err != nil {
 		root.Close()
@@ -205,7 +205,7 @@ func trusted(path string) (fs.FileInfo, error) {
 		return nil, fmt.Errorf("%s: %w: it belongs to %s", path, ErrHostile, owner)
 	}
 	if hasModeBits && fi.Mode().Perm()&0o077 != 0 {
-		return nil, fmt.Errorf("%s: %w: its mode is %04o, want 0700", path, ErrHostile, fi.Mode().Perm())
+		return nil, fmt.Errorf("%s: %w: its mode is %04o, but must be 0700", path, ErrHostile, fi.Mode().Perm())
 	}
 	return fi, nil
 }
@@ -267,7 +267,7 @@ func RemoveStale(root string) ([]string, error) {
 	parent := filepath.Dir(filepath.Clean(root))
 	entries, err := os.ReadDir(parent)
 	if err != nil {
-		return nil, fmt.Errorf("sweep: %w", err)
+		return nil, fmt.Errorf("look for leftovers of dead pilots: %w", err)
 	}
 	var cleaned []string
 	var errs []error
@@ -281,7 +281,7 @@ func RemoveStale(root string) ([]string, error) {
 		}
 		ok, err := removeIfStale(path)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("sweep %s: %w", path, err))
+			errs = append(errs, fmt.Errorf("remove leftovers of a dead pilot in %s: %w", path, err))
 		}
 		if ok {
 			cleaned = append(cleaned, path)

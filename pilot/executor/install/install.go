@@ -24,21 +24,22 @@ type LackingError struct {
 	Err  error
 }
 
-func (e *LackingError) Error() string { return fmt.Sprintf("there is no %s: %v", e.What, e.Err) }
+func (e *LackingError) Error() string { return fmt.Sprintf("this host has no %s: %v", e.What, e.Err) }
 func (e *LackingError) Unwrap() error { return e.Err }
 
 // A Run runs one command to completion. If the command fails, the error includes its error output.
 type Run func(ctx context.Context, argv, env []string) error
 
-// Install builds the tree by running recipe r on the artefacts in the directory files. Afterwards the
-// place is ready, and other processes can use it too.
+// Install builds the tree by running recipe r on the artifacts in the directory files. Afterwards
+// [Place.Ready] reports true, and other processes can use the tree too. If a step with a prerequisite
+// fails, the error is a [*LackingError].
 func (p *Place) Install(ctx context.Context, r *Recipe, files string, run Run) error {
 	if err := p.begin(); err != nil {
 		return err
 	}
 	for _, name := range []string{treeName, cacheName} {
 		if err := os.Mkdir(filepath.Join(p.path, name), 0o700); err != nil {
-			return fmt.Errorf("place for packages: %w", err)
+			return fmt.Errorf("create the package directory: %w", err)
 		}
 	}
 	for _, s := range r.Steps {

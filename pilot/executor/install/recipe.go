@@ -8,20 +8,20 @@ import (
 	"strings"
 )
 
-// RecipeName is the name of the recipe's file among the artefacts.
+// RecipeName is the name of the recipe's file among the artifacts.
 const RecipeName = "recipe.json"
 
 // Placeholders for directories in the strings of a [Recipe].
 const (
 	Tree  = "{tree}"  // final location of the packages
-	Files = "{files}" // location of the artefacts during the installation
+	Files = "{files}" // location of the artifacts during the installation
 	Cache = "{cache}" // writable directory beside the tree
 )
 
 // maxSteps limits the steps of a recipe.
 const maxSteps = 64
 
-// A Recipe describes how to install packages from artefacts.
+// A Recipe describes how to install packages from artifacts.
 type Recipe struct {
 	Steps []Step `json:"steps"`
 	// Env lists variables for the workers, as K=V. {K} in V expands to the previous value of K.
@@ -33,7 +33,7 @@ type Recipe struct {
 	Links map[string]string `json:"links,omitempty"`
 }
 
-// A Step is a command that a host runs, in the directory of the artefacts.
+// A Step is a command that a host runs in the directory of the artifacts.
 type Step struct {
 	Argv []string `json:"argv"`
 	Env  []string `json:"env,omitempty"` // added to the workers' environment
@@ -42,23 +42,24 @@ type Step struct {
 	Lacks string `json:"lacks,omitempty"`
 }
 
-// ReadRecipe reads and checks a recipe.
+// ReadRecipe parses a recipe from JSON. It rejects more than 64 steps, a step without a command, and a
+// link outside the worker's directory.
 func ReadRecipe(data []byte) (*Recipe, error) {
 	r := new(Recipe)
 	if err := json.Unmarshal(data, r); err != nil {
-		return nil, fmt.Errorf("recipe of the packages: %w", err)
+		return nil, fmt.Errorf("invalid package recipe: %w", err)
 	}
 	if len(r.Steps) > maxSteps {
-		return nil, fmt.Errorf("recipe of the packages: %d steps", len(r.Steps))
+		return nil, fmt.Errorf("invalid package recipe: too many steps (%d)", len(r.Steps))
 	}
 	for _, s := range r.Steps {
 		if len(s.Argv) == 0 {
-			return nil, errors.New("recipe of the packages: a step without a command")
+			return nil, errors.New("invalid package recipe: a step has no command")
 		}
 	}
 	for from := range r.Links {
 		if !filepath.IsLocal(filepath.FromSlash(from)) {
-			return nil, fmt.Errorf("recipe of the packages: a link at %q", from)
+			return nil, fmt.Errorf("invalid package recipe: link %q is outside the working directory", from)
 		}
 	}
 	return r, nil

@@ -71,17 +71,17 @@ func (s *Store) Open(ctx context.Context, name string) (*Place, error) {
 			return p, err
 		}
 		if !backoff.Sleep(ctx, lockEvery) {
-			return nil, fmt.Errorf("packages are being installed by another pilot in %s: %w", s.Dir, context.Cause(ctx))
+			return nil, fmt.Errorf("wait for another pilot that is installing packages in %s: %w", s.Dir, context.Cause(ctx))
 		}
 	}
 }
 
 func (s *Store) make() error {
 	if err := os.MkdirAll(filepath.Dir(s.Dir), 0o700); err != nil {
-		return fmt.Errorf("place for packages: %w", err)
+		return fmt.Errorf("create the package directory: %w", err)
 	}
 	if err := disk.SafeDir(s.Dir); err != nil {
-		return fmt.Errorf("place for packages: %w", err)
+		return fmt.Errorf("create the package directory: %w", err)
 	}
 	return nil
 }
@@ -92,7 +92,7 @@ func (p *Place) tryLock() error {
 	for _, mode := range []filelock.Mode{filelock.Shared, filelock.Exclusive} {
 		f, err := filelock.TryPath(p.path+lockSuffix, mode)
 		if err != nil {
-			return fmt.Errorf("place for packages: %w", err)
+			return fmt.Errorf("lock the package directory: %w", err)
 		}
 		p.ready = p.read()
 		switch {
@@ -162,7 +162,7 @@ func (p *Place) begin() error {
 		err = disk.SafeDir(p.path)
 	}
 	if err != nil {
-		return fmt.Errorf("place for packages: %w", err)
+		return fmt.Errorf("prepare the package directory: %w", err)
 	}
 	return nil
 }

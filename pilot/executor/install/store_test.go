@@ -17,7 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
-// run runs a step as a pilot would, without its guard.
+// run returns a function that runs recipe steps in dir, without a supervisor.
 func run(dir string) install.Run {
 	return func(ctx context.Context, argv, env []string) error {
 		cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
@@ -47,13 +47,13 @@ func open(t *testing.T, s *install.Store, name string) *install.Place {
 	return p
 }
 
-// script is a recipe of one line for the shell.
+// script returns a recipe that runs one shell command.
 func script(line string) *install.Recipe {
 	return &install.Recipe{Steps: []install.Step{{Argv: []string{"sh", "-c", line, "sh", install.Tree, install.Files}}},
 		Env: []string{"PATH=" + install.Tree + "/bin:{PATH}", "GONE="}}
 }
 
-// Many want the same packages at once: one installs them, all use them.
+// Of several concurrent users of a tree, one installs it and all can use it.
 func TestInstalledOnce(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)
@@ -90,17 +90,17 @@ func TestInstalledOnce(t *testing.T) {
 	}
 	info, err := os.Stat(filepath.Join(s.Dir, "a", "tree", "bin"))
 	if err != nil || info.Mode().Perm()&0o222 != 0 {
-		t.Errorf("the tree can be written to: %v, %v", info.Mode(), err)
+		t.Errorf("the installed tree is writable: %v, %v", info.Mode(), err)
 	}
 	if removed, err := s.Clear(); err != nil || len(removed) != 1 {
 		t.Errorf("removed %v, %v", removed, err)
 	}
 	if _, err := os.Stat(s.Dir); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("something is left: %v", err)
+		t.Errorf("the store's directory still exists after Clear: %v", err)
 	}
 }
 
-// What was not finished goes, and the next one begins anew.
+// A failed installation is removed, and the next user installs again.
 func TestInstallFails(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)
@@ -110,27 +110,27 @@ func TestInstallFails(t *testing.T) {
 	r.Steps[0].Lacks = "Python 3.1"
 	err := p.Install(t.Context(), r, files, run(files))
 	if lacking, ok := errors.AsType[*install.LackingError](err); !ok || lacking.What != "Python 3.1" {
-		t.Errorf("got %v", err)
+		t.Errorf("Install = %v, want a LackingError for Python 3.1", err)
 	}
 	if err := p.Close(); err != nil {
 		t.Error(err)
 	}
 	if left, _ := os.ReadDir(s.Dir); len(left) > 0 {
-		t.Errorf("left %v", left)
+		t.Errorf("files remain after a failed installation: %v", left)
 	}
 	p = open(t, s, "a")
 	defer p.Close()
 	if p.Ready() {
-		t.Error("half of a tree is taken for whole")
+		t.Error("a partly installed tree is ready")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if _, err := s.Open(ctx, "a"); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("two install at once: %v", err)
+		t.Errorf("Open during an installation = %v, want a timeout", err)
 	}
 }
 
-// The trees that were used last stay, and those that somebody uses.
+// Prune retains the most recently used trees, and trees that are in use.
 func TestBound(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)
@@ -164,6 +164,6 @@ func TestBound(t *testing.T) {
 		names = append(names, filepath.Base(k.Path))
 	}
 	if got := strings.Join(names, " "); got != "c b used" {
-		t.Errorf("kept %s", got)
+		t.Errorf("trees after Prune: %s, want c b used", got)
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // Kind is a way to run an application.
@@ -51,7 +53,7 @@ func Lookup(name string) (Kind, error) {
 	if i := slices.Index(kinds[Native:], name); i >= 0 {
 		return Native + Kind(i), nil
 	}
-	return Auto, fmt.Errorf("%w %q; this pilot supports %s", ErrNoRuntime, name, strings.Join(Names(), ", "))
+	return Auto, fmt.Errorf("%w %q (this pilot supports %s)", ErrNoRuntime, name, strings.Join(Names(), ", "))
 }
 
 // ParseKind parses the value of --runtime: auto, command, native (which includes scripts) or jvm.
@@ -66,19 +68,19 @@ func ParseKind(s string) (Kind, error) {
 	case "command":
 		return Command, nil
 	}
-	return Auto, fmt.Errorf("runtime %q: want auto, command, native or jvm", s)
+	return Auto, fmt.Errorf("invalid runtime %q: must be auto, command, native or jvm", s)
 }
 
 // Errors for files that InspectAs rejects. InspectAs wraps them with the file name and a hint.
 var (
-	ErrMissing       = errors.New("no such application")
-	ErrDirectory     = errors.New("application is a directory")
-	ErrNotExecutable = errors.New("application is not executable")
-	ErrEmpty         = errors.New("application is empty")
-	ErrUnreadable    = errors.New("application cannot be read")
-	ErrUnknown       = errors.New("application is of no known kind")
-	ErrBadJar        = errors.New("jar is damaged")
-	ErrNoMain        = errors.New("jar has no main class")
+	ErrMissing       = errors.New("program not found")
+	ErrDirectory     = errors.New("the program is a directory")
+	ErrNotExecutable = errors.New("the program is not executable")
+	ErrEmpty         = errors.New("the program file is empty")
+	ErrUnreadable    = errors.New("cannot read the program")
+	ErrUnknown       = errors.New("cannot run this file")
+	ErrBadJar        = errors.New("the jar is damaged")
+	ErrNoMain        = errors.New("the jar has no main class")
 )
 
 // App describes an application that InspectAs has examined.
@@ -111,7 +113,7 @@ type App struct {
 func InspectAs(path string, kind Kind) (App, error) {
 	if kind == Command {
 		if path == "" || strings.ContainsAny(path, `/\`) {
-			return App{}, fmt.Errorf("%q: want the name of a program that the sites have, not a path", path)
+			return App{}, fmt.Errorf("invalid command %q: must be the name of a program on the sites' PATH, not a path", path)
 		}
 		return App{Path: path, Kind: Command}, nil
 	}
@@ -119,21 +121,21 @@ func InspectAs(path string, kind Kind) (App, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if l, lerr := os.Lstat(path); lerr == nil && l.Mode()&fs.ModeSymlink != 0 {
-			return App{}, fmt.Errorf("%s: %w: it is a symbolic link to nothing", path, ErrMissing)
+			return App{}, fmt.Errorf("%s: %w: the target of the symbolic link does not exist", path, ErrMissing)
 		}
-		return App{}, fmt.Errorf("%s: %w; APP is the path of a jar, a program or a script", path, ErrMissing)
+		return App{}, hint.Errorf(fmt.Errorf("%s: %w", path, ErrMissing), "give the path of a program, a script or a jar")
 	case err != nil:
 		return App{}, fmt.Errorf("%s: %w: %w", path, ErrUnreadable, err)
 	case fi.IsDir():
-		return App{}, fmt.Errorf("%s: %w; name the program in it, and give the directory with --input", path, ErrDirectory)
+		return App{}, hint.Errorf(fmt.Errorf("%s: %w", path, ErrDirectory), "name a program in the directory, and add --input %s", path)
 	case !fi.Mode().IsRegular():
-		return App{}, fmt.Errorf("%s: %w: it is no regular file", path, ErrUnknown)
+		return App{}, fmt.Errorf("%s: %w: not a regular file", path, ErrUnknown)
 	case fi.Size() == 0:
 		return App{}, fmt.Errorf("%s: %w", path, ErrEmpty)
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return App{}, fmt.Errorf("%s: %w: %w; chmod +r may help", path, ErrUnreadable, err)
+		return App{}, hint.Errorf(fmt.Errorf("%s: %w: %w", path, ErrUnreadable, err), "run chmod +r %s", path)
 	}
 	defer f.Close()
 	app, err := inspect(f, fi.Size(), kind, filepath.Base(path))
@@ -142,7 +144,7 @@ func InspectAs(path string, kind Kind) (App, error) {
 	}
 	app.Path = path
 	if app.Kind != JVM && runtime.GOOS != "windows" && fi.Mode()&0o111 == 0 {
-		return App{}, fmt.Errorf("%s: %w; chmod +x %s", path, ErrNotExecutable, path)
+		return App{}, hint.Errorf(fmt.Errorf("%s: %w", path, ErrNotExecutable), "run chmod +x %s", path)
 	}
 	return app, nil
 }
@@ -180,12 +182,13 @@ func inspect(r io.ReaderAt, size int64, kind Kind, name string) (App, error) {
 	case magic("MZ"):
 		app, err = inspectPE(r)
 	case strings.HasSuffix(name, ".java"):
-		err = fmt.Errorf("%w: it is Java source; compile it and make a jar: javac -d classes %s && jar --create --file app.jar --main-class %s -C classes .", //nolint:staticcheck // the dot is an argument of jar
-			ErrUnknown, name, strings.TrimSuffix(name, ".java"))
+		err = hint.Errorf(fmt.Errorf("%w: it is Java source code", ErrUnknown),
+			"build a jar with javac -d classes %s && jar --create --file app.jar --main-class %s -C classes .", name, strings.TrimSuffix(name, ".java"))
 	case kind == Auto && size > 0 && jarAtEnd(r, size):
 		return inspectJar(r, size) // a jar with other data prepended
 	default:
-		err = fmt.Errorf("%w: neither a jar, a program (ELF, Mach-O, PE) nor a script; a script must begin with a line such as #!/bin/sh", ErrUnknown)
+		err = hint.Errorf(fmt.Errorf("%w: it is not a jar, an executable (ELF, Mach-O, PE) or a script", ErrUnknown),
+			"if the file is a script, add a first line such as #!/bin/sh")
 	}
 	if kind == Native && err != nil {
 		return App{Kind: Native}, nil
@@ -200,7 +203,8 @@ func isClass(head []byte) bool {
 }
 
 func classFile() error {
-	return fmt.Errorf("%w: it is a single Java class; put it into a jar: jar --create --file app.jar --main-class CLASS -C DIR .", ErrUnknown) //nolint:staticcheck // the dot is an argument of jar
+	return hint.Errorf(fmt.Errorf("%w: it is a single Java class file", ErrUnknown),
+		"build a jar with jar --create --file app.jar --main-class CLASS -C DIR .")
 }
 
 func inspectScript(head []byte) (App, error) {
@@ -208,9 +212,9 @@ func inspectScript(head []byte) (App, error) {
 	interp := strings.TrimSpace(string(line))
 	switch {
 	case strings.HasSuffix(string(line), "\r"):
-		return App{}, fmt.Errorf("%w: the lines of the script end as on Windows, which Unix takes for a part of the interpreter's name; dos2unix mends that", ErrUnknown)
+		return App{}, hint.Errorf(fmt.Errorf("%w: the script has Windows line endings, which break its #! line", ErrUnknown), "convert the script with dos2unix")
 	case interp == "":
-		return App{}, fmt.Errorf("%w: its first line names no interpreter; write a line such as #!/bin/sh", ErrUnknown)
+		return App{}, hint.Errorf(fmt.Errorf("%w: the script's #! line names no interpreter", ErrUnknown), "use a first line such as #!/bin/sh")
 	}
 	return App{Kind: Script, Interpreter: interp}, nil
 }
@@ -222,7 +226,7 @@ func inspectELF(r io.ReaderAt) (App, error) {
 	}
 	defer f.Close()
 	if f.Type != elf.ET_EXEC && f.Type != elf.ET_DYN {
-		return App{}, fmt.Errorf("%w: it is an ELF file but no program (%v); link it", ErrUnknown, f.Type)
+		return App{}, fmt.Errorf("%w: the ELF file has type %v and is not a linked executable", ErrUnknown, f.Type)
 	}
 	app := App{Kind: Native, Format: "elf", OS: "linux", Machine: elfMachine(f)}
 	switch f.OSABI {
@@ -308,7 +312,7 @@ func inspectMachO(r io.ReaderAt) (App, error) {
 	}
 	defer f.Close()
 	if f.Type != macho.TypeExec {
-		return App{}, fmt.Errorf("%w: it is a Mach-O file but no program (%v)", ErrUnknown, f.Type)
+		return App{}, fmt.Errorf("%w: the Mach-O file has type %v and is not an executable", ErrUnknown, f.Type)
 	}
 	app.Machine = name(f.Cpu)
 	return app, nil

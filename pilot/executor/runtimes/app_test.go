@@ -16,17 +16,18 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 )
 
-// class is the head of a class file for a Java version, and some body.
+// class returns the contents of a class file for a Java version.
 func class(java int) string {
 	return "\xca\xfe\xba\xbe\x00\x00\x00" + string(rune(java+44)) + strings.Repeat("x", 100)
 }
 
 const manifest = "Manifest-Version: 1.0\r\nMain-Class: org.example.Main\r\n\r\n"
 
-// jar builds an archive of alternating names and contents.
+// jar builds an archive from pairs of a name and its contents.
 func jar(files ...string) []byte {
 	var b bytes.Buffer
 	z := zip.NewWriter(&b)
@@ -54,6 +55,28 @@ func write(t *testing.T, name string, content []byte, mode os.FileMode) string {
 	return p
 }
 
+// checkMessage compares an error about the file at path with the golden file. It omits the details that
+// the standard library adds about a damaged executable, which depend on the version of Go.
+func checkMessage(t *testing.T, label string, err error, path string) {
+	t.Helper()
+	text := strings.ReplaceAll(fmt.Sprint(err), path, "PROGRAM")
+	for _, e := range causes(err) {
+		if !errors.Is(e, runtimes.ErrUnknown) && errors.Is(err, runtimes.ErrUnknown) {
+			text = strings.ReplaceAll(text, e.Error(), "DETAIL")
+		}
+	}
+	golden.Check(t, label, text)
+}
+
+// causes returns the errors of the first error in err's chain that wraps several.
+func causes(err error) []error {
+	var multiple interface{ Unwrap() []error }
+	if errors.As(err, &multiple) {
+		return multiple.Unwrap()
+	}
+	return nil
+}
+
 func TestInspectJar(t *testing.T) {
 	long := "Main-Class: org.example." + strings.Repeat("a", 50) + "\r\n " + strings.Repeat("b", 60) + "\r\n"
 	for _, tt := range []struct {
@@ -63,7 +86,7 @@ func TestInspectJar(t *testing.T) {
 		java int
 	}{
 		{"one class", jar("META-INF/MANIFEST.MF", manifest, "org/example/Main.class", class(17)), "org.example.Main", 17},
-		{"highest counts", jar("META-INF/MANIFEST.MF", manifest, "A.class", class(11), "B.class", class(25), "C.class", class(8)), "org.example.Main", 25},
+		{"highest version wins", jar("META-INF/MANIFEST.MF", manifest, "A.class", class(11), "B.class", class(25), "C.class", class(8)), "org.example.Main", 25},
 		{"old class", jar("META-INF/MANIFEST.MF", manifest, "A.class", class(5)), "org.example.Main", 8},
 		{"newer versions of a multi-release jar", jar("META-INF/MANIFEST.MF", manifest, "A.class", class(8), "META-INF/versions/21/A.class", class(21)), "org.example.Main", 8},
 		{"module", jar("META-INF/MANIFEST.MF", manifest, "A.class", class(8), "module-info.class", class(9)), "org.example.Main", 8},
@@ -72,7 +95,7 @@ func TestInspectJar(t *testing.T) {
 		{"unix line ends", jar("META-INF/MANIFEST.MF", "Main-Class: M\n"), "M", 0},
 		{"no line end", jar("META-INF/MANIFEST.MF", "Main-Class: M"), "M", 0},
 		{"continued line", jar("META-INF/MANIFEST.MF", long), "org.example." + strings.Repeat("a", 50) + strings.Repeat("b", 60), 0},
-		{"something before it", append([]byte("some text that is not a script\n"), jar("META-INF/MANIFEST.MF", manifest, "A.class", class(17))...), "org.example.Main", 17},
+		{"prepended data", append([]byte("some text that is not a script\n"), jar("META-INF/MANIFEST.MF", manifest, "A.class", class(17))...), "org.example.Main", 17},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			p := write(t, "any.name", tt.jar, 0o644)
@@ -101,37 +124,38 @@ func TestInspectRefuses(t *testing.T) {
 		content []byte
 		mode    os.FileMode
 		is      error
-		say     string
 	}{
-		{"empty", nil, 0o755, runtimes.ErrEmpty, "empty"},
-		{"truncated jar", good[:len(good)-30], 0o644, runtimes.ErrBadJar, "copy or build it again"},
-		{"half a jar", good[:len(good)/2], 0o644, runtimes.ErrBadJar, "copy or build it again"},
-		{"jar without its middle", append(bytes.Clone(good[:60]), good[len(good)-60:]...), 0o644, runtimes.ErrBadJar, ""},
-		{"jar without main class", jar("META-INF/MANIFEST.MF", "Manifest-Version: 1.0\n"), 0o644, runtimes.ErrNoMain, "--main-class"},
-		{"main class in a later section", jar("META-INF/MANIFEST.MF", "Manifest-Version: 1.0\n\nName: x\nMain-Class: M\n"), 0o644, runtimes.ErrNoMain, "--main-class"},
-		{"no manifest", jar("readme", "x"), 0o644, runtimes.ErrNoMain, "no manifest"},
-		{"empty zip", jar(), 0o644, runtimes.ErrNoMain, "no manifest"},
-		{"option as main class", jar("META-INF/MANIFEST.MF", "Main-Class: -version\n"), 0o644, runtimes.ErrNoMain, "not the name of a class"},
-		{"giant manifest", jar("META-INF/MANIFEST.MF", strings.Repeat("X: y\n", 1<<20)), 0o644, runtimes.ErrBadJar, "longer than"},
-		{"directory longer than the file", at(good, end+12, 0xfe, 0xff, 0xff, 0x7f), 0o644, runtimes.ErrBadJar, "longer than the file"},
-		{"a class that is Java source", []byte("class A {}"), 0o644, runtimes.ErrUnknown, "#!/bin/sh"},
-		{"class file", []byte(class(17)), 0o644, runtimes.ErrUnknown, "jar --create"},
-		{"text", []byte("hello\n"), 0o755, runtimes.ErrUnknown, "#!/bin/sh"},
-		{"script without x", []byte("#!/bin/sh\n"), 0o644, runtimes.ErrNotExecutable, "chmod +x"},
-		{"script of Windows", []byte("#!/bin/sh\r\necho\r\n"), 0o755, runtimes.ErrUnknown, "dos2unix"},
-		{"script of nothing", []byte("#!\n"), 0o755, runtimes.ErrUnknown, "interpreter"},
-		{"damaged elf", []byte("\x7fELF" + strings.Repeat("\x02", 100)), 0o755, runtimes.ErrUnknown, "damaged"},
-		{"damaged pe", []byte("MZ" + strings.Repeat("\xff", 100)), 0o755, runtimes.ErrUnknown, "damaged"},
-		{"damaged mach-o", []byte("\xcf\xfa\xed\xfe" + strings.Repeat("\xff", 100)), 0o755, runtimes.ErrUnknown, "damaged"},
+		{"empty", nil, 0o755, runtimes.ErrEmpty},
+		{"truncated jar", good[:len(good)-30], 0o644, runtimes.ErrBadJar},
+		{"half a jar", good[:len(good)/2], 0o644, runtimes.ErrBadJar},
+		{"jar without its middle", append(bytes.Clone(good[:60]), good[len(good)-60:]...), 0o644, runtimes.ErrBadJar},
+		{"jar without main class", jar("META-INF/MANIFEST.MF", "Manifest-Version: 1.0\n"), 0o644, runtimes.ErrNoMain},
+		{"main class in a later section", jar("META-INF/MANIFEST.MF", "Manifest-Version: 1.0\n\nName: x\nMain-Class: M\n"), 0o644, runtimes.ErrNoMain},
+		{"no manifest", jar("readme", "x"), 0o644, runtimes.ErrNoMain},
+		{"empty zip", jar(), 0o644, runtimes.ErrNoMain},
+		{"option as main class", jar("META-INF/MANIFEST.MF", "Main-Class: -version\n"), 0o644, runtimes.ErrNoMain},
+		{"giant manifest", jar("META-INF/MANIFEST.MF", strings.Repeat("X: y\n", 1<<20)), 0o644, runtimes.ErrBadJar},
+		{"directory longer than the file", at(good, end+12, 0xfe, 0xff, 0xff, 0x7f), 0o644, runtimes.ErrBadJar},
+		{"Java source without extension", []byte("class A {}"), 0o644, runtimes.ErrUnknown},
+		{"class file", []byte(class(17)), 0o644, runtimes.ErrUnknown},
+		{"text", []byte("hello\n"), 0o755, runtimes.ErrUnknown},
+		{"script without execute permission", []byte("#!/bin/sh\n"), 0o644, runtimes.ErrNotExecutable},
+		{"Windows line endings", []byte("#!/bin/sh\r\necho\r\n"), 0o755, runtimes.ErrUnknown},
+		{"empty interpreter", []byte("#!\n"), 0o755, runtimes.ErrUnknown},
+		{"damaged elf", []byte("\x7fELF" + strings.Repeat("\x02", 100)), 0o755, runtimes.ErrUnknown},
+		{"damaged pe", []byte("MZ" + strings.Repeat("\xff", 100)), 0o755, runtimes.ErrUnknown},
+		{"damaged mach-o", []byte("\xcf\xfa\xed\xfe" + strings.Repeat("\xff", 100)), 0o755, runtimes.ErrUnknown},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if runtime.GOOS == "windows" && errors.Is(tt.is, runtimes.ErrNotExecutable) {
-				t.Skip("no such permission on Windows")
+				t.Skip("Windows has no execute permission")
 			}
-			app, err := runtimes.InspectAs(write(t, "app", tt.content, tt.mode), runtimes.Auto)
-			if !errors.Is(err, tt.is) || !strings.Contains(fmt.Sprint(err), tt.say) {
-				t.Errorf("Inspect = %+v, %v; want %v with %q", app, err, tt.is, tt.say)
+			path := write(t, "app", tt.content, tt.mode)
+			app, err := runtimes.InspectAs(path, runtimes.Auto)
+			if !errors.Is(err, tt.is) {
+				t.Errorf("InspectAs = %+v, %v; want %v", app, err, tt.is)
 			}
+			checkMessage(t, "", err, path)
 		})
 	}
 	dir := t.TempDir()
@@ -143,9 +167,11 @@ func TestInspectRefuses(t *testing.T) {
 	}
 	link := filepath.Join(dir, "link")
 	if os.Symlink("none", link) == nil {
-		if _, err := runtimes.InspectAs(link, runtimes.Auto); !errors.Is(err, runtimes.ErrMissing) || !strings.Contains(err.Error(), "symbolic link") {
+		_, err := runtimes.InspectAs(link, runtimes.Auto)
+		if !errors.Is(err, runtimes.ErrMissing) {
 			t.Errorf("dangling link: %v", err)
 		}
+		checkMessage(t, "dangling link", err, link)
 	}
 	if _, err := runtimes.InspectAs(write(t, "A.java", []byte("class A {}"), 0o644), runtimes.Auto); !errors.Is(err, runtimes.ErrUnknown) || !strings.Contains(err.Error(), "javac") {
 		t.Errorf("source: %v", err)
@@ -167,7 +193,7 @@ func TestInspectNative(t *testing.T) {
 		t.Fatal(err)
 	}
 	if app.Kind != runtimes.Native || app.OS != runtime.GOOS || app.Machine != runtime.GOARCH {
-		t.Errorf("this test is %+v", app)
+		t.Errorf("the test binary is detected as %+v", app)
 	}
 
 	script := write(t, "s", []byte("#!/usr/bin/env python3\nprint()\n"), 0o755)
@@ -176,16 +202,16 @@ func TestInspectNative(t *testing.T) {
 		t.Errorf("script is %+v, %v; want %+v", app, err, want)
 	}
 
-	// A universal Mach-O file begins like a class.
+	// A universal Mach-O file has the same magic number as a class file.
 	fat := binary.BigEndian.AppendUint32(nil, 0xcafebabe)
 	fat = append(fat, 0, 0, 0, 2)
-	if _, err := runtimes.InspectAs(write(t, "fat", append(fat, make([]byte, 60)...), 0o755), runtimes.Auto); err == nil || strings.Contains(err.Error(), "class") {
+	if _, err := runtimes.InspectAs(write(t, "fat", append(fat, make([]byte, 60)...), 0o755), runtimes.Auto); err == nil || strings.Contains(err.Error(), "--main-class") {
 		t.Errorf("universal file: %v", err)
 	}
 
 	odd := write(t, "odd", []byte("\xeb\x01some other format"), 0o755)
 	if app, err := runtimes.InspectAs(odd, runtimes.Native); err != nil || app.Kind != runtimes.Native {
-		t.Errorf("odd file by force: %+v, %v", app, err)
+		t.Errorf("unknown format with Native: %+v, %v", app, err)
 	}
 	if _, err := runtimes.InspectAs(script, runtimes.JVM); !errors.Is(err, runtimes.ErrBadJar) {
 		t.Errorf("script as a jar: %v", err)
@@ -203,7 +229,7 @@ func TestParseKind(t *testing.T) {
 	}
 }
 
-// Every prefix of a jar is refused, none with a panic.
+// Every truncation of a jar is rejected without a panic.
 func TestEveryTruncation(t *testing.T) {
 	b := jar("META-INF/MANIFEST.MF", manifest, "A.class", class(17))
 	dir := t.TempDir()

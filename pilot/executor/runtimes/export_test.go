@@ -2,7 +2,7 @@ package runtimes
 
 import "io"
 
-// InspectContent is InspectAs without the file.
+// InspectContent is like InspectAs, but reads from r instead of a file.
 func InspectContent(r io.ReaderAt, size int64, kind Kind) (App, error) {
 	return inspect(r, size, kind, "app")
 }

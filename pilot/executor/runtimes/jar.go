@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // Limits on how much of a jar is read. They keep a malicious archive from consuming much time or memory.
@@ -24,6 +26,11 @@ const (
 	newestMajor = 200 // a higher version means that the file is not a class
 )
 
+// damagedJar returns the error for an archive that is truncated or corrupt.
+func damagedJar(cause error) error {
+	return hint.Errorf(fmt.Errorf("%w: %w", ErrBadJar, cause), "copy or build the jar again")
+}
+
 // inspectJar reads the manifest and the header of every class.
 func inspectJar(r io.ReaderAt, size int64) (App, error) {
 	if err := checkDirectory(r, size); err != nil {
@@ -31,10 +38,10 @@ func inspectJar(r io.ReaderAt, size int64) (App, error) {
 	}
 	z, err := zip.NewReader(r, size)
 	if err != nil {
-		return App{}, fmt.Errorf("%w: %w; copy or build it again", ErrBadJar, err)
+		return App{}, damagedJar(err)
 	}
 	if len(z.File) > jarEntries {
-		return App{}, fmt.Errorf("%w: %d entries, at most %d are read", ErrBadJar, len(z.File), jarEntries)
+		return App{}, fmt.Errorf("%w: it has %d entries, but the limit is %d", ErrBadJar, len(z.File), jarEntries)
 	}
 	app := App{Kind: JVM}
 	manifest := false
@@ -57,10 +64,10 @@ func inspectJar(r io.ReaderAt, size int64) (App, error) {
 		}
 	}
 	if !manifest {
-		return App{}, fmt.Errorf("%w: it has no manifest; if it is one, build it with jar --create --main-class CLASS", ErrNoMain)
+		return App{}, hint.Errorf(fmt.Errorf("%w: the archive has no manifest", ErrNoMain), "build the jar with jar --create --main-class CLASS")
 	}
 	if app.MainClass == "" {
-		return App{}, fmt.Errorf("%w: its manifest has no Main-Class; add it with jar --update --main-class CLASS --file APP", ErrNoMain)
+		return App{}, hint.Errorf(fmt.Errorf("%w: its manifest has no Main-Class", ErrNoMain), "run jar --update --main-class CLASS --file JAR")
 	}
 	return app, nil
 }
@@ -119,7 +126,7 @@ func mainClass(f *zip.File) (string, error) {
 		if ok && strings.EqualFold(key, "Main-Class") {
 			name := strings.TrimSpace(value)
 			if strings.ContainsAny(name, " \t\x00/;[") || strings.HasPrefix(name, "-") {
-				return "", fmt.Errorf("%w: Main-Class %.80q is not the name of a class", ErrNoMain, name)
+				return "", fmt.Errorf("%w: Main-Class %.80q is not a valid class name", ErrNoMain, name)
 			}
 			return name, nil
 		}
@@ -133,7 +140,7 @@ func jarAtEnd(r io.ReaderAt, size int64) bool {
 	return err == nil
 }
 
-var errNoEnd = errors.New("its end is missing, as after an interrupted copy")
+var errNoEnd = errors.New("the end of the archive is missing")
 
 // endRecord returns the end-of-central-directory record and its offset.
 func endRecord(r io.ReaderAt, size int64) (end []byte, at int64, err error) {
@@ -159,7 +166,7 @@ func endRecord(r io.ReaderAt, size int64) (end []byte, at int64, err error) {
 func checkDirectory(r io.ReaderAt, size int64) error {
 	end, at, err := endRecord(r, size)
 	if errors.Is(err, errNoEnd) {
-		return fmt.Errorf("%w: %w; copy or build it again", ErrBadJar, err)
+		return damagedJar(err)
 	}
 	if err != nil {
 		return err
@@ -169,10 +176,10 @@ func checkDirectory(r io.ReaderAt, size int64) error {
 		length = l
 	}
 	if length > uint64(size) {
-		return fmt.Errorf("%w: its directory is longer than the file; copy or build it again", ErrBadJar)
+		return damagedJar(errors.New("its central directory is longer than the file"))
 	}
 	if length > jarDir {
-		return fmt.Errorf("%w: its directory has %d bytes, at most %d are read", ErrBadJar, length, jarDir)
+		return fmt.Errorf("%w: its central directory has %d bytes, but the limit is %d", ErrBadJar, length, jarDir)
 	}
 	return nil
 }

@@ -16,21 +16,23 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // ErrNoJava is wrapped by the error of Prepare when no Java runtime of the
 // machine is new enough. The error names those that were found.
-var ErrNoJava = errors.New("no suitable java")
+var ErrNoJava = errors.New("no suitable Java runtime")
 
 // javaHint is the hint appended to errors that wrap ErrNoJava.
-const javaHint = `; if the site has another, setup = ["module load java"] in the sites file brings it in`
+const javaHint = "if the site has Java as a module, add --set 'setup=module load java'"
 
 // Limits on the search for Java runtimes.
 const (
 	javaLimit   = 10 * time.Second // timeout for java -version, allowing for a slow shared file system
-	outputLimit = 64 << 10         // bytes of that command's output
-	releaseSize = 64 << 10         // bytes of a release file
-	jvmDirs     = 256              // entries of a directory such as /usr/lib/jvm
+	outputLimit = 64 << 10         // maximum bytes read from the output of java -version
+	releaseSize = 64 << 10         // maximum bytes read from a release file
+	jvmDirs     = 256              // maximum entries examined in a directory such as /usr/lib/jvm
 )
 
 // Java is one Java runtime.
@@ -88,7 +90,7 @@ func (f *Finder) none(needed int) error {
 	where := strings.Join(append([]string{"JAVA_HOME", "PATH"}, f.dirs()...), ", ")
 	all := slices.Clone(f.found)
 	if len(all) == 0 {
-		return fmt.Errorf("%w: java %d needed; found no java in %s%s", ErrNoJava, needed, where, javaHint)
+		return hint.Errorf(fmt.Errorf("%w: the program needs java %d, but there is no java in %s", ErrNoJava, needed, where), javaHint)
 	}
 	sort.SliceStable(all, func(i, j int) bool { return all[i].Version > all[j].Version })
 	const most = 4
@@ -100,7 +102,8 @@ func (f *Finder) none(needed int) error {
 		}
 		found = append(found, j.String())
 	}
-	return fmt.Errorf("%w: java %d needed; found %s; none newer in %s%s", ErrNoJava, needed, strings.Join(found, ", "), where, javaHint)
+	err := fmt.Errorf("%w: the program needs java %d, but a search of %s found only %s", ErrNoJava, needed, where, strings.Join(found, ", "))
+	return hint.Errorf(err, javaHint)
 }
 
 func (f *Finder) getenv(key string) string {

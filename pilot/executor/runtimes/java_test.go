@@ -17,8 +17,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 )
 
-// fakeJava makes a Java home whose java says its version; with a release file
-// the program is never run (it would fail).
+// fakeJava creates a Java home whose java prints the given version. If release is set, the version is in a
+// release file instead, and java fails if it is run.
 func fakeJava(t *testing.T, dir, version string, release bool) string {
 	t.Helper()
 	if runtime.GOOS == "windows" {
@@ -89,24 +89,24 @@ func TestFindJava(t *testing.T) {
 		}
 	}
 	_, err := f.Java(t.Context(), 26)
-	for _, say := range []string{"java 26 needed", "java 25 at " + j25, "java 8 at " + j8, "none newer in JAVA_HOME, PATH"} {
+	for _, say := range []string{"26", j25, j8, "JAVA_HOME, PATH"} {
 		if !errors.Is(err, runtimes.ErrNoJava) || !strings.Contains(err.Error(), say) {
 			t.Errorf("Java(26): %v; want %q in it", err, say)
 		}
 	}
-	// The result is remembered.
+	// The search result is cached.
 	os.RemoveAll(filepath.Join(dir, "jvm"))
 	if j, err := f.Java(t.Context(), 17); err != nil || j.Path != j17 {
 		t.Errorf("second search: %v, %v", j, err)
 	}
 
 	none := runtimes.Finder{Getenv: env(), Dirs: []string{}}
-	if _, err := none.Java(t.Context(), 17); !errors.Is(err, runtimes.ErrNoJava) || !strings.Contains(err.Error(), "found no java in JAVA_HOME, PATH") {
+	if _, err := none.Java(t.Context(), 17); !errors.Is(err, runtimes.ErrNoJava) || !strings.Contains(err.Error(), "JAVA_HOME, PATH") {
 		t.Errorf("without java: %v", err)
 	}
 }
 
-// A search that was cancelled is not remembered.
+// The result of a cancelled search is not cached.
 func TestSearchCancelled(t *testing.T) {
 	dir := t.TempDir()
 	fakeJava(t, dir, "21.0.1", true)
@@ -155,7 +155,7 @@ func TestPrepare(t *testing.T) {
 		}
 	}
 	if _, err := f.Prepare(t.Context(), runtimes.App{}, runtimes.Options{App: "x"}); err == nil {
-		t.Error("application of no kind accepted")
+		t.Error("Prepare accepted an application of kind Auto")
 	}
 }
 
@@ -171,7 +171,7 @@ func TestHeap(t *testing.T) {
 	}
 }
 
-// With a real JDK: a program is compiled, packed, inspected and run.
+// The test compiles, packs, inspects and runs a program with a real JDK.
 func TestRealJava(t *testing.T) {
 	javac, err := exec.LookPath("javac")
 	if err != nil {

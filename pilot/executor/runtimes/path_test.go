@@ -14,7 +14,7 @@ import (
 
 func TestFindProgram(t *testing.T) {
 	if runtime.GOOS == "windows" {
-		t.Skip("programs have no mode there")
+		t.Skip("Windows has no execute permission")
 	}
 	top := t.TempDir()
 	for name, mode := range map[string]fs.FileMode{
@@ -31,7 +31,7 @@ func TestFindProgram(t *testing.T) {
 	t.Chdir(filepath.Join(top, "old"))
 	for _, tt := range []struct{ name, path, want string }{
 		{"python", "data:both:old", "both/python3"},
-		{"python", "data:old:both", "old/python"}, // the user has put it first
+		{"python", "data:old:both", "old/python"}, // the order of the PATH takes precedence
 		{"python3", "old:both", "both/python3"},
 		{"sim", "both:old", "old/sim"},
 		{"sim", "both", ""},

@@ -31,7 +31,7 @@ func Link(b Bind) (remove func(), err error) {
 			}
 			made = append(made, dir)
 		} else if !trusted(dir, unix.Lstat) || !trusted(dir, unix.Stat) || disk.CheckParent(dir) != nil {
-			err = fmt.Errorf("other users can change %s", dir)
+			err = fmt.Errorf("directory %s is not safe, because other users can modify it", dir)
 			break
 		}
 	}

@@ -75,7 +75,7 @@ func (b Bind) mount() error {
 		} else if dir == at {
 			from = filepath.Join(covered, e.Name())
 		}
-		keep(from, filepath.Join(at, e.Name()), e.Type()) //nolint:errcheck // it has gone, or is not for this user
+		keep(from, filepath.Join(at, e.Name()), e.Type()) //nolint:errcheck // the entry was removed, or this user cannot access it
 	}
 	if err := unix.Mount("", at, "", unix.MS_PRIVATE, ""); err != nil {
 		return err

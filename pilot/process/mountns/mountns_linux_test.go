@@ -13,15 +13,15 @@ func TestLink(t *testing.T) {
 	b := Bind{filepath.Join(dir, "a/b/c"), t.TempDir()}
 	remove, err := Link(b)
 	if err != nil || !b.Holds() {
-		t.Fatalf("no link: %v", err)
+		t.Fatalf("Link did not create the link: %v", err)
 	}
 	remove()
 	os.Chmod(dir, 0o777)
 	if _, err := Link(b); err == nil {
-		t.Error("a link is made where others can replace it")
+		t.Error("Link succeeded in a directory that other users can write")
 	}
 	if left, _ := os.ReadDir(dir); len(left) > 0 {
-		t.Errorf("left: %v", left)
+		t.Errorf("files remain: %v", left)
 	}
 }
 
@@ -32,6 +32,6 @@ func TestManyHomes(t *testing.T) {
 	}
 	t.Setenv("HOME", dir+"/7")
 	if got := entriesOf(dir); len(got) != 1 || got[0].Name() != "7" {
-		t.Errorf("%d entries are kept, want the user's own", len(got))
+		t.Errorf("entriesOf returned %d entries, want only the user's home", len(got))
 	}
 }

@@ -5,4 +5,6 @@ package mountns
 import "errors"
 
 // Link fails on this system.
-func Link(Bind) (remove func(), err error) { return nil, errors.New("that needs Linux") }
+func Link(Bind) (remove func(), err error) {
+	return nil, errors.New("linking a job's directory requires Linux")
+}
