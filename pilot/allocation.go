@@ -31,9 +31,9 @@ type allocation struct {
 
 // allocationOf reads the allocation from the environment.
 func allocationOf(getenv func(string) string) allocation {
-	number := func(name string, most int64) int64 {
+	number := func(name string, limit int64) int64 {
 		n, err := strconv.ParseInt(strings.TrimSpace(getenv(name)), 10, 64)
-		if err != nil || n < 0 || n > most {
+		if err != nil || n < 0 || n > limit {
 			return 0
 		}
 		return n
@@ -165,11 +165,11 @@ func parseGPUs(list string) []process.GPU {
 			break
 		}
 		gpu := process.GPU{CUDA: id, ROCR: id}
-		twice := false
+		duplicate := false
 		for _, f := range found {
-			twice = twice || f == gpu
+			duplicate = duplicate || f == gpu
 		}
-		if !twice && len(found) < boot.MaxGPUs {
+		if !duplicate && len(found) < boot.MaxGPUs {
 			found = append(found, gpu)
 		}
 	}

@@ -26,7 +26,7 @@ func envOf(kv ...string) func(string) string {
 	}
 }
 
-func TestGranted(t *testing.T) {
+func TestAllocationFromEnvironment(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		env  []string
@@ -45,7 +45,7 @@ func TestGranted(t *testing.T) {
 	}
 }
 
-func TestLimit(t *testing.T) {
+func TestWalltimeLimit(t *testing.T) {
 	t.Parallel()
 	for _, c := range [][3]time.Duration{{0, 0, 0}, {time.Hour, 0, time.Hour}, {0, time.Minute, time.Minute}, {time.Hour, time.Minute, time.Minute}, {time.Minute, time.Hour, time.Minute}} {
 		if got := (allocation{left: c[1]}).limit(&boot.Record{Walltime: boot.Duration(c[0])}); got != c[2] {
@@ -57,7 +57,7 @@ func TestLimit(t *testing.T) {
 func TestOffer(t *testing.T) {
 	t.Parallel()
 	const gb = 1 << 30
-	whole := process.Capacity{Cores: 32, Machine: 32, Memory: 320 * gb, Disk: 7}
+	unlimited := process.Capacity{Cores: 32, Machine: 32, Memory: 320 * gb, Disk: 7}
 	bound := process.Capacity{Cores: 4, Machine: 32, Memory: 320 * gb, Disk: 7}
 	capped := process.Capacity{Cores: 4, Machine: 32, Memory: 10 * gb, MemoryLimited: true}
 	in := func(cores int, memory int64) allocation { return allocation{job: "1", cores: cores, memory: memory} }
@@ -68,15 +68,15 @@ func TestOffer(t *testing.T) {
 		gpus     int
 		want     wire.Offer
 	}{
-		"no scheduler":                    {allocation{}, boot.Record{}, whole, 2, wire.Offer{Slots: 32, Cores: 32, Memory: 288 * gb, Disk: 7, GPUs: 2}},
-		"boot record overrides":           {allocation{}, boot.Record{Slots: 64, Cores: 48, Memory: 500 * gb, Disk: 9}, whole, 0, wire.Offer{Slots: 64, Cores: 48, Memory: 500 * gb, Disk: 9}},
+		"no scheduler":                    {allocation{}, boot.Record{}, unlimited, 2, wire.Offer{Slots: 32, Cores: 32, Memory: 288 * gb, Disk: 7, GPUs: 2}},
+		"boot record overrides":           {allocation{}, boot.Record{Slots: 64, Cores: 48, Memory: 500 * gb, Disk: 9}, unlimited, 0, wire.Offer{Slots: 64, Cores: 48, Memory: 500 * gb, Disk: 9}},
 		"unknown capacity":                {allocation{}, boot.Record{}, process.Capacity{}, 0, wire.Offer{Slots: 1, Cores: 1}},
-		"granted":                         {in(8, 16*gb), boot.Record{}, whole, 1, wire.Offer{Slots: 8, Cores: 8, Memory: 16 * gb, Disk: 7, GPUs: 1}},
+		"granted":                         {in(8, 16*gb), boot.Record{}, unlimited, 1, wire.Offer{Slots: 8, Cores: 8, Memory: 16 * gb, Disk: 7, GPUs: 1}},
 		"allocation above capacity":       {in(8, 999*gb), boot.Record{}, bound, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 288 * gb, Disk: 7}},
-		"boot record below allocation":    {in(8, 16*gb), boot.Record{Cores: 4, Memory: 2 * gb, Slots: 2}, whole, 0, wire.Offer{Slots: 2, Cores: 4, Memory: 2 * gb, Disk: 7}},
-		"boot record above allocation":    {in(8, 16*gb), boot.Record{Cores: 16, Memory: 99 * gb}, whole, 0, wire.Offer{Slots: 8, Cores: 8, Memory: 16 * gb, Disk: 7}},
-		"unknown allocation":              {in(0, 0), boot.Record{}, whole, 0, wire.Offer{Slots: 1, Cores: 1, Memory: 9 * gb, Disk: 7}},
-		"unknown allocation, 4 requested": {in(0, 0), boot.Record{Cores: 4}, whole, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 36 * gb, Disk: 7}},
+		"boot record below allocation":    {in(8, 16*gb), boot.Record{Cores: 4, Memory: 2 * gb, Slots: 2}, unlimited, 0, wire.Offer{Slots: 2, Cores: 4, Memory: 2 * gb, Disk: 7}},
+		"boot record above allocation":    {in(8, 16*gb), boot.Record{Cores: 16, Memory: 99 * gb}, unlimited, 0, wire.Offer{Slots: 8, Cores: 8, Memory: 16 * gb, Disk: 7}},
+		"unknown allocation":              {in(0, 0), boot.Record{}, unlimited, 0, wire.Offer{Slots: 1, Cores: 1, Memory: 9 * gb, Disk: 7}},
+		"unknown allocation, 4 requested": {in(0, 0), boot.Record{Cores: 4}, unlimited, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 36 * gb, Disk: 7}},
 		"job with CPU affinity":           {in(0, 0), boot.Record{}, bound, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 36 * gb, Disk: 7}},
 		"job with a memory limit":         {in(0, 0), boot.Record{}, capped, 0, wire.Offer{Slots: 4, Cores: 4, Memory: 9 * gb}},
 	} {

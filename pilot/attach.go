@@ -26,12 +26,12 @@ var errNoAgent = errors.New("no agent is listening")
 // attach copies data between in and out and an agent's socket. It returns when the agent closes the
 // connection. When in ends, it half-closes the connection and waits for the agent's remaining output.
 func attach(ctx context.Context, socket string, in io.Reader, out io.Writer) error {
-	conn, err := dialPatiently(ctx, socket)
+	conn, err := dialWithRetry(ctx, socket)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	niceAs(conn)
+	matchPeerPriority(conn)
 	go func() {
 		_, err := io.CopyBuffer(struct{ io.Writer }{conn}, struct{ io.Reader }{in}, make([]byte, 256<<10))
 		if err != nil {
@@ -47,8 +47,8 @@ func attach(ctx context.Context, socket string, in io.Reader, out io.Writer) err
 	return nil
 }
 
-// dialPatiently connects to a unix socket, retrying while it does not exist or refuses connections.
-func dialPatiently(ctx context.Context, socket string) (*net.UnixConn, error) {
+// dialWithRetry connects to a unix socket, retrying while it does not exist or refuses connections.
+func dialWithRetry(ctx context.Context, socket string) (*net.UnixConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
 	retry := backoff.Policy{First: 2 * time.Millisecond, Max: 200 * time.Millisecond, Factor: 1.5}

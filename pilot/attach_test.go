@@ -134,7 +134,7 @@ func TestAttachHalfClosed(t *testing.T) {
 }
 
 // attach waits for an agent that is not listening yet.
-func TestAttachEarly(t *testing.T) {
+func TestAttachWaitsForSocket(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "s")
 	var out bytes.Buffer
@@ -153,7 +153,7 @@ func TestAttachEarly(t *testing.T) {
 }
 
 // attach fails if the socket refuses connections, or does not appear before the context ends.
-func TestAttachNobody(t *testing.T) {
+func TestAttachWithoutAgent(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "s")
 	listenAt(t, path).Close()

@@ -19,37 +19,37 @@ import (
 
 // Timing of connections to hubs.
 const (
-	steady        = 10 * time.Second       // a connection that lasted this long resets the backoff
-	callTimeout   = 10 * time.Second       // timeout for connecting to a hub
-	urgentTimeout = time.Second            // replaces callTimeout after the hub stopped responding
-	urgentPause   = 300 * time.Millisecond // maximum delay between attempts after the hub stopped responding
-	urgency       = 10 * time.Second       // how long urgentTimeout and urgentPause apply after the hub stopped responding
+	stableConnection = 10 * time.Second       // a connection that lasted this long resets the backoff
+	connectTimeout   = 10 * time.Second       // timeout for connecting to a hub
+	urgentTimeout    = time.Second            // replaces connectTimeout after the hub stopped responding
+	urgentPause      = 300 * time.Millisecond // maximum delay between attempts after the hub stopped responding
+	urgentPeriod     = 10 * time.Second       // how long urgentTimeout and urgentPause apply after the hub stopped responding
 )
 
-// isHangUp reports whether a dial error means that the node's only hub, a process on this machine, has
+// isLauncherExit reports whether a dial error means that the node's only hub, a process on this machine, has
 // exited permanently.
-func (d *daemon) isHangUp(err error) bool {
+func (d *daemon) isLauncherExit(err error) bool {
 	return d.boot.HangUp && (isRefused(err) || errors.Is(err, os.ErrNotExist))
 }
 
-// stayConnected maintains a connection to one of the hubs until ctx ends. If the hub stops responding, it
+// maintainConnection maintains a connection to one of the hubs until ctx ends. If the hub stops responding, it
 // redials at short intervals. After a network interruption, TCP can remain silent for much longer than the
 // interruption lasted, and other nodes would declare this node dead.
-func (d *daemon) stayConnected(ctx context.Context) {
+func (d *daemon) maintainConnection(ctx context.Context) {
 	redial := backoff.Policy{First: 10 * time.Millisecond, Max: 10 * time.Second}
 	wait := redial.First
-	var urgent time.Time // end of the period of fast retries
-	var silent net.Conn  // the previous connection, which may still be alive
+	var urgent time.Time  // end of the period of fast retries
+	var previous net.Conn // the previous connection, which may still be alive
 	for ctx.Err() == nil {
 		reached := false
 		for hubs := slices.Clone(d.hubs.list()); len(hubs) > 0 && ctx.Err() == nil; {
-			timeout := callTimeout
+			timeout := connectTimeout
 			if time.Now().Before(urgent) {
 				timeout = urgentTimeout
 			}
 			conn, address, closed, err := d.connectAny(ctx, hubs, timeout)
 			if err != nil {
-				if d.isHangUp(err) {
+				if d.isLauncherExit(err) {
 					d.abandon(wire.Reason{Code: wire.ReasonLauncherGone})
 					return
 				}
@@ -61,16 +61,16 @@ func (d *daemon) stayConnected(ctx context.Context) {
 			select {
 			case err = <-closed:
 			case <-d.unresponsive:
-				err = errSilent
-				if silent != nil {
-					silent.Close() // keep at most two connections
+				err = errUnresponsive
+				if previous != nil {
+					previous.Close() // keep at most two connections
 				}
-				silent = conn
-				urgent = time.Now().Add(urgency)
+				previous = conn
+				urgent = time.Now().Add(urgentPeriod)
 			case <-ctx.Done():
 				return
 			}
-			if time.Since(since) > steady {
+			if time.Since(since) > stableConnection {
 				wait = redial.First
 			}
 			d.log.Info("connection to hub ended", "hub", address, "error", err)
@@ -87,7 +87,7 @@ func (d *daemon) stayConnected(ctx context.Context) {
 	}
 }
 
-// reconnectIfUnresponsive makes stayConnected open a new connection when the core reports a silent peer.
+// reconnectIfUnresponsive makes maintainConnection open a new connection when the core reports a silent peer.
 func (d *daemon) reconnectIfUnresponsive(_ context.Context, fx core.Effects) {
 	if len(fx.Unresponsive) == 0 {
 		return
@@ -98,8 +98,8 @@ func (d *daemon) reconnectIfUnresponsive(_ context.Context, fx core.Effects) {
 	}
 }
 
-// errSilent is the reason for replacing a connection that is open but receives nothing.
-var errSilent = errors.New("the hub stopped responding")
+// errUnresponsive is the reason for replacing a connection that is open but receives nothing.
+var errUnresponsive = errors.New("the hub stopped responding")
 
 // connectAny connects to the first hub that answers within timeout. The channel gets a
 // value when the connection ends.
@@ -108,7 +108,7 @@ func (d *daemon) connectAny(ctx context.Context, hubs []string, timeout time.Dur
 	defer stop()
 	var errs []error
 	for hubs = slices.Clone(hubs); len(hubs) > 0; {
-		c, err := race(ctx, hubs, dialAddress)
+		c, err := dialFirst(ctx, hubs, dialAddress)
 		if err != nil {
 			errs = append(errs, err)
 			break

@@ -23,9 +23,9 @@ import (
 )
 
 const (
-	minThreads      = 24             // number of threads that a daemon with one worker needs
-	lowestPriority  = 19             // the nice value on a host that is shared with other users
-	freshenInterval = 12 * time.Hour // interval for updating file times, because hosts delete scratch files after several days
+	minThreads     = 24             // number of threads that a daemon with one worker needs
+	lowestPriority = 19             // the nice value on a host that is shared with other users
+	touchInterval  = 12 * time.Hour // interval for updating file times, because hosts delete scratch files after several days
 )
 
 // A daemon is the pilot or hub process on a host. It owns the session directory and the log, and
@@ -34,13 +34,13 @@ type daemon struct {
 	boot    *boot.Record
 	self    string // argv[0]
 	program string // a path by which this process can execute its own binary
-	began   time.Time
+	started time.Time
 	signals signals
 
-	given       allocation
+	allocation  allocation
 	permit      *permit
 	env         *executor.Environment // for the workers; nil on a hub
-	coexistence *coexistence          // nil unless the pilot yields to other users of the host
+	loadMonitor *loadMonitor          // nil unless the pilot yields to other users of the host
 
 	dir  *sessiondir.Dir
 	file *logFile
@@ -57,11 +57,11 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	began := time.Now()
 	signals := catchSignals()
 	defer signals.release()
-	given := allocationOf(os.Getenv)
-	coexistence := startCoexistence(boot, given)
-	permit, err := permission(boot, policyFile)
-	if denial, ok := errors.AsType[*policy.Denial](err); ok && given.inJob() {
-		reportDenial(ctx, boot, given, denial.Host, denial) //nolint:errcheck // the exit status also reports the failure
+	alloc := allocationOf(os.Getenv)
+	coexistence := startLoadMonitor(boot, alloc)
+	permit, err := acquirePermit(boot, policyFile)
+	if denial, ok := errors.AsType[*policy.Denial](err); ok && alloc.inJob() {
+		reportDenial(ctx, boot, alloc, denial.Host, denial) //nolint:errcheck // the exit status also reports the failure
 	}
 	if err != nil {
 		return err
@@ -72,22 +72,22 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	}
 	var env *executor.Environment
 	if boot.Role == wire.RolePilot {
-		env, err = executor.FindEnvironment(ctx, boot, given.inJob())
+		env, err = executor.FindEnvironment(ctx, boot, alloc.inJob())
 		if err == nil {
 			defer env.End()
-			if given.inJob() { // outside a batch job, the check runs while joining
-				err = given.check(ctx, boot, env)
+			if alloc.inJob() { // outside a batch job, the check runs while joining
+				err = alloc.check(ctx, boot, env)
 			}
 		}
 		if err != nil {
-			if given.inJob() {
-				reportDenial(ctx, boot, given, "", err) //nolint:errcheck // the exit status also reports the failure
+			if alloc.inJob() {
+				reportDenial(ctx, boot, alloc, "", err) //nolint:errcheck // the exit status also reports the failure
 			}
 			return err
 		}
 	}
 	nice := boot.Nice
-	if permit.cores > 0 && !given.inJob() {
+	if permit.cores > 0 && !alloc.inJob() {
 		nice = lowestPriority // a CPU limit in the policy implies that other users share the host
 	}
 	if nice != 0 {
@@ -112,14 +112,14 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	if err != nil {
 		return err
 	}
-	dismiss := func() {}
+	stopReaper := func() {}
 	defer func() {
 		err = errors.Join(err, dir.Leave())
-		dismiss()
+		stopReaper()
 	}()
 	if found {
-		if dismiss, err = sessiondir.StartReaper(program, self, dir); err != nil {
-			dismiss = func() {}
+		if stopReaper, err = sessiondir.StartReaper(program, self, dir); err != nil {
+			stopReaper = func() {}
 			return fmt.Errorf("start the cleanup process: %w", err)
 		}
 		// Other processes find our socket through our current directory.
@@ -142,12 +142,12 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 		boot:         boot,
 		self:         self,
 		program:      program,
-		began:        began,
+		started:      began,
 		signals:      signals,
-		given:        given,
+		allocation:   alloc,
 		permit:       permit,
 		env:          env,
-		coexistence:  coexistence,
+		loadMonitor:  coexistence,
 		dir:          dir,
 		file:         file,
 		log:          newLogger(file, boot.Verbose),
@@ -159,12 +159,12 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 
 // run runs the node and, concurrently, the host's housekeeping.
 func (d *daemon) run(ctx context.Context, policyFile string) error {
-	d.log.Info("agent started", "version", version(), "role", d.boot.Role, "site", d.boot.Site, "session", d.boot.Session, "pid", os.Getpid(), "base", d.boot.Base, "job", d.given.job)
+	d.log.Info("agent starts", "version", version(), "role", d.boot.Role, "site", d.boot.Site, "session", d.boot.Session, "pid", os.Getpid(), "base", d.boot.Base, "job", d.allocation.job)
 	d.agent = agent.New(nil, d.log)
 	housekeeping, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	wg.Go(func() { d.freshenFiles(housekeeping) })
-	wg.Go(func() { d.stayPermitted(housekeeping, policyFile) })
+	wg.Go(func() { d.touchFiles(housekeeping) })
+	wg.Go(func() { d.watchPolicy(housekeeping, policyFile) })
 	err := d.runNode(ctx)
 	stop()
 	wg.Wait()
@@ -184,10 +184,10 @@ func (d *daemon) removeStale(ctx context.Context) {
 	}
 }
 
-// freshenFiles periodically updates the times of the session's files, so that the host does not
+// touchFiles periodically updates the times of the session's files, so that the host does not
 // remove them as unused.
-func (d *daemon) freshenFiles(ctx context.Context) {
-	for backoff.Sleep(ctx, freshenInterval) {
+func (d *daemon) touchFiles(ctx context.Context) {
+	for backoff.Sleep(ctx, touchInterval) {
 		disk.Freshen(ctx, d.dir.Path)
 	}
 }

@@ -72,7 +72,7 @@ func (w *world) grow(hub wire.NodeID, o *wire.GrowOrder) *wire.Grown {
 
 // A launcher sends a grow order and disconnects. The hub submits the missing pilots, and cancels all jobs
 // when the launcher does not return.
-func TestGrow(t *testing.T) {
+func TestHubScalesWithoutLauncher(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	q := &fakeQueue{t, t.TempDir()}
@@ -100,9 +100,9 @@ func TestGrow(t *testing.T) {
 	w.start(b)
 	w.submitSpec(job.Spec{Want: 2, Min: 1, Program: wire.Program{Argv: []string{"/bin/sh", "-c", "sleep 1000"}}})
 	wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Running })
-	w.hangUp()
-	if said := p.end(patience); p.err != nil {
-		t.Errorf("the hub ended with %v: %s", p.err, said)
+	w.disconnect()
+	if stderr := p.waitExit(testTimeout); p.err != nil {
+		t.Errorf("the hub ended with %v: %s", p.err, stderr)
 	}
 	if got, want := q.states(), "1 done, 2 done, 3 done, new3 done, new4 done"; got != want {
 		t.Errorf("jobs after the launcher disconnected: %q, want %q", got, want)
@@ -111,7 +111,7 @@ func TestGrow(t *testing.T) {
 
 // A hub is killed after it has acted on a grow order. Its replacement restores that state, and continues
 // while the launcher is offline.
-func TestGrowAfterKill(t *testing.T) {
+func TestGrowOrderSurvivesHubRestart(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	q := &fakeQueue{t, t.TempDir()}
@@ -145,9 +145,9 @@ func TestGrowAfterKill(t *testing.T) {
 	if got.Seq != 3 || got.Cancelled != 0 || len(got.Jobs) != 2 {
 		t.Errorf("status of the third hub = %+v", got)
 	}
-	w.hangUp()
-	if said := third.end(patience); third.err != nil {
-		t.Errorf("the hub ended with %v: %s", third.err, said)
+	w.disconnect()
+	if stderr := third.waitExit(testTimeout); third.err != nil {
+		t.Errorf("the hub ended with %v: %s", third.err, stderr)
 	}
 	if got, want := q.states(), "1 done, 2 done, 4 done, 5 done"; got != want {
 		t.Errorf("jobs after the launcher disconnected: %q, want %q", got, want)
@@ -158,7 +158,7 @@ func TestGrowAfterKill(t *testing.T) {
 }
 
 // A pilot does not accept grow orders.
-func TestGrowRefused(t *testing.T) {
+func TestPilotRefusesGrowOrder(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b := w.boot(wire.RolePilot)

@@ -26,11 +26,11 @@ import (
 // A rogue is a malicious member of a real session. It has a pilot's certificate and links to the other
 // nodes, and sends arbitrary messages.
 type rogue struct {
-	w      *world
-	id     *ca.Identity
-	ep     *transport.Endpoint
-	heard  chan transport.Received
-	claims int // number of claims that it has received
+	w        *world
+	id       *ca.Identity
+	ep       *transport.Endpoint
+	received chan transport.Received
+	claims   int // number of claims that it has received
 }
 
 // rogue joins a session and links to a pilot of it.
@@ -40,7 +40,7 @@ func (w *world) rogue(pilot wire.NodeID) *rogue {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	r := &rogue{w: w, id: id, heard: make(chan transport.Received, 1000)}
+	r := &rogue{w: w, id: id, received: make(chan transport.Received, 1000)}
 	if r.ep, err = transport.New(transport.Config{Identity: id}); err != nil {
 		w.t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func (w *world) rogue(pilot wire.NodeID) *rogue {
 		defer close(done)
 		for e := range r.ep.Events() {
 			if m, ok := e.(transport.Received); ok {
-				r.heard <- m
+				r.received <- m
 			}
 		}
 	}()
@@ -58,23 +58,23 @@ func (w *world) rogue(pilot wire.NodeID) *rogue {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	home, err := r.ep.Connect(w.t.Context(), conn, kind, transport.Options{})
+	launcher, err := r.ep.Connect(w.t.Context(), conn, kind, transport.Options{})
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	r.ep.SetDefaultRoute(home.ID)
+	r.ep.SetDefaultRoute(launcher.ID)
 	if err := r.ep.Link(w.t.Context(), pilot); err != nil {
 		w.t.Fatal(err)
 	}
-	for _, to := range []wire.NodeID{home.ID, pilot} {
-		r.say(to, &wire.Hello{Version: wire.ProtocolVersion, Offer: wire.Offer{Slots: 4, Cores: 4}, Platform: "linux/amd64", Name: "bad"})
+	for _, to := range []wire.NodeID{launcher.ID, pilot} {
+		r.send(to, &wire.Hello{Version: wire.ProtocolVersion, Offer: wire.Offer{Slots: 4, Cores: 4}, Platform: "linux/amd64", Name: "bad"})
 	}
 	return r
 }
 
-// say sends messages followed by a ping, and waits for the pong, which shows that the peer has handled
+// send sends messages followed by a ping, and waits for the pong, which shows that the peer has handled
 // them.
-func (r *rogue) say(to wire.NodeID, list ...wire.Message) {
+func (r *rogue) send(to wire.NodeID, list ...wire.Message) {
 	r.w.t.Helper()
 	var seq uint64
 	for _, m := range append(list, &wire.Ping{Seq: 1 << 40}) {
@@ -85,10 +85,10 @@ func (r *rogue) say(to wire.NodeID, list ...wire.Message) {
 			r.w.t.Fatal(err)
 		}
 	}
-	late := time.After(patience)
+	late := time.After(testTimeout)
 	for {
 		select {
-		case m := <-r.heard:
+		case m := <-r.received:
 			switch x := m.Message.(type) {
 			case *wire.Claim:
 				r.claims++
@@ -149,8 +149,8 @@ func TestRogueMember(t *testing.T) {
 	var id wire.JobID
 	rand.Read(id[:])
 	w.agent.Library().Add(id, set)
-	home, open := w.ep.ID(), filepath.Join(dir, "open")
-	w.submitSpec(job.Spec{ID: id, Want: 1, Program: wire.Program{Root: set.Root(), Holders: []wire.NodeID{home}, WorkerOptions: wire.WorkerOptions{Outputs: []string{"result"}},
+	launcher, open := w.ep.ID(), filepath.Join(dir, "open")
+	w.submitSpec(job.Spec{ID: id, Want: 1, Program: wire.Program{Root: set.Root(), Holders: []wire.NodeID{launcher}, WorkerOptions: wire.WorkerOptions{Outputs: []string{"result"}},
 		Argv: []string{"/bin/sh", "-c", `cat secret > result; until [ -e "$0" ]; do sleep 0.05; done; cat secret`, open}}})
 	pilot := wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Running }).Peer.ID
 
@@ -165,23 +165,23 @@ func TestRogueMember(t *testing.T) {
 	for _, role := range []wire.Role{wire.RolePilot, wire.RoleLauncher} {
 		ad := &wire.Advert{Job: own, Epoch: 1, Seq: uint64(role), Primary: self, Open: 1, Lease: time.Minute, Mandate: mandate}
 		r.sign(ad, &ad.Author, role, "bad")
-		for _, to := range []wire.NodeID{pilot, home} {
-			r.say(to, ad, &wire.Welcome{Adverts: []*wire.Advert{ad}})
+		for _, to := range []wire.NodeID{pilot, launcher} {
+			r.send(to, ad, &wire.Welcome{Adverts: []*wire.Advert{ad}})
 		}
 	}
-	r.say(pilot, &wire.Grant{Job: own, Epoch: 1, Seq: 1, Lease: time.Minute, Size: 1, Workers: []wire.Attempt{{Attempt: 1}}, Program: touch},
+	r.send(pilot, &wire.Grant{Job: own, Epoch: 1, Seq: 1, Lease: time.Minute, Size: 1, Workers: []wire.Attempt{{Attempt: 1}}, Program: touch},
 		&wire.Grant{Job: id, Epoch: 2, Seq: 1, Lease: time.Minute, Size: 1, Workers: []wire.Attempt{{Attempt: 2}}, Program: touch})
 	if r.claims > 0 {
 		t.Error("a pilot offers its slots to another pilot")
 	}
 	// Try to stop the job.
-	for _, primary := range []wire.NodeID{self, home} {
+	for _, primary := range []wire.NodeID{self, launcher} {
 		end := &wire.Closed{Job: id, Epoch: 1, Primary: primary}
 		r.sign(end, &end.Author, wire.RoleLauncher, "home")
 		dead := &wire.Notice{Origin: primary, Seq: 1 << 30, Dead: []wire.NodeID{pilot}, Reason: wire.Reason{Code: wire.ReasonKilled}}
 		r.sign(dead, &dead.Author, wire.RoleHub, "bad")
-		r.say(pilot, end, &wire.Stop{Job: id, Epoch: 1, Workers: []wire.Attempt{{Attempt: 1}}, Now: true}, &wire.Retire{Reason: wire.Reason{Code: wire.ReasonRunOver}})
-		r.say(home, end, &wire.Notices{List: []*wire.Notice{dead}}, &wire.PeersChanged{Down: []wire.NodeID{pilot}, Why: []wire.Reason{{Code: wire.ReasonKilled}}})
+		r.send(pilot, end, &wire.Stop{Job: id, Epoch: 1, Workers: []wire.Attempt{{Attempt: 1}}, Now: true}, &wire.Retire{Reason: wire.Reason{Code: wire.ReasonRunOver}})
+		r.send(launcher, end, &wire.Notices{List: []*wire.Notice{dead}}, &wire.PeersChanged{Down: []wire.NodeID{pilot}, Why: []wire.Reason{{Code: wire.ReasonKilled}}})
 	}
 	// Try to open a command, a shell or a connection in the worker.
 	for _, op := range []access.Op{access.Dial, access.Shell, access.Meet, access.Command, access.Release} {
@@ -192,7 +192,7 @@ func TestRogueMember(t *testing.T) {
 		golden.Check(t, fmt.Sprint(op), err)
 	}
 	// Try to download the job's files.
-	for _, from := range []wire.NodeID{home, pilot} {
+	for _, from := range []wire.NodeID{launcher, pilot} {
 		if got := r.steal(from, id, set.Root()); !strings.Contains(got, staging.ErrNotHeld.Error()) {
 			t.Errorf("the rogue's download returned %s", got)
 		}
@@ -214,7 +214,7 @@ func TestRogueMember(t *testing.T) {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})
-	w.clean(p)
+	w.checkCleanExit(p)
 }
 
 // Only worker 0 of an MPI job may start processes in the other workers.
@@ -237,7 +237,7 @@ func TestOnlyWorkerZeroCommands(t *testing.T) {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})
-	w.clean(p)
+	w.checkCleanExit(p)
 }
 
 // A hub dials, listens, submits, exports files and sends its log only for a launcher. It does not reply to
@@ -267,7 +267,7 @@ func TestOnlyLaunchersAsk(t *testing.T) {
 			if err != nil {
 				continue // the hub reset the stream before the request was written
 			}
-			s.SetReadDeadline(time.Now().Add(patience))
+			s.SetReadDeadline(time.Now().Add(testTimeout))
 			n, _ := s.Read(make([]byte, 1))
 			if want := by == w.ep; n > 0 != want {
 				t.Errorf("stream of kind %d: answered %v, want %v", kind, n > 0, want)
@@ -279,5 +279,5 @@ func TestOnlyLaunchersAsk(t *testing.T) {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})
-	w.clean(p)
+	w.checkCleanExit(p)
 }

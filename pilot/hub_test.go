@@ -27,11 +27,11 @@ func (w *world) hub() (*pilotProcess, wire.NodeID) {
 	w.t.Helper()
 	b := w.boot(wire.RoleHub)
 	b.Socket = "hub.sock"
-	if w.brief != nil {
-		w.brief(&b)
+	if w.configureHub != nil {
+		w.configureHub(&b)
 	}
 	p := w.start(b)
-	conn, err := dialPatiently(w.t.Context(), filepath.Join(w.base, sessiondir.Name(session), b.Socket))
+	conn, err := dialWithRetry(w.t.Context(), filepath.Join(w.base, sessiondir.Name(session), b.Socket))
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func ask(ctx context.Context, ep *transport.Endpoint, to wire.NodeID, kind wire.
 	if err != nil {
 		return nil, nil, err
 	}
-	s.SetDeadline(time.Now().Add(patience))
+	s.SetDeadline(time.Now().Add(testTimeout))
 	if err := wire.WriteFrame(s, m); err != nil {
 		return s, nil, err
 	}
@@ -90,8 +90,8 @@ func TestHub(t *testing.T) {
 	if got := w.read("worker-0/stdout"); got != "through the hub\n" {
 		t.Errorf("the worker printed %q", got)
 	}
-	if said := pilot.end(patience); pilot.err != nil {
-		t.Errorf("the pilot ended with %v: %s", pilot.err, said)
+	if stderr := pilot.waitExit(testTimeout); pilot.err != nil {
+		t.Errorf("the pilot ended with %v: %s", pilot.err, stderr)
 	}
 
 	log, err := transport.Call[[]byte](t.Context(), w.ep, hub, wire.StreamLog, struct{}{})
@@ -137,7 +137,7 @@ func TestHub(t *testing.T) {
 		return nil
 	})
 	other.Close()
-	w.clean(p)
+	w.checkCleanExit(p)
 }
 
 // A hub listens on the address of one interface, reuses its listeners, and rejects all other addresses.
@@ -176,7 +176,7 @@ func TestHubListens(t *testing.T) {
 		t.Errorf("one listener too many: %+v", got)
 	}
 	p.cmd.Process.Signal(syscall.SIGTERM)
-	w.clean(p)
+	w.checkCleanExit(p)
 	if conn, err := net.Dial("tcp", first.Address); err == nil {
 		conn.Close()
 		t.Error("the port is still open after the hub has exited")
@@ -240,5 +240,5 @@ func TestHubDials(t *testing.T) {
 		s.Close()
 	}
 	p.cmd.Process.Signal(syscall.SIGTERM)
-	w.clean(p)
+	w.checkCleanExit(p)
 }

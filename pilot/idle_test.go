@@ -39,7 +39,7 @@ func TestIdlePilot(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { ep.Close() })
-		wg.Go(func() { welcome(ep) })
+		wg.Go(func() { answerPings(ep) })
 		conn, kind, err := dialAddress(t.Context(), "unix:"+w.socket)
 		if err != nil {
 			t.Fatal(err)
@@ -64,8 +64,8 @@ func TestIdlePilot(t *testing.T) {
 	}
 }
 
-// welcome answers greetings and pings, like a node that does nothing else.
-func welcome(ep *transport.Endpoint) {
+// answerPings answers greetings and pings, like a node that does nothing else.
+func answerPings(ep *transport.Endpoint) {
 	for e := range ep.Events() {
 		m, ok := e.(transport.Received)
 		if !ok {

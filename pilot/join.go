@@ -37,7 +37,7 @@ func (d *daemon) join(ctx context.Context, request ca.JoinRequest) (*ca.Identity
 			return identity, nil, nil
 		}
 		d.log.Debug("cannot join the session yet", "error", err)
-		if d.isHangUp(err) {
+		if d.isLauncherExit(err) {
 			return nil, nil, fmt.Errorf("%w: %w", errLauncherExited, err)
 		}
 		if ctx.Err() == nil || last == nil {
@@ -66,7 +66,7 @@ func (d *daemon) joinAny(ctx context.Context, request ca.JoinRequest) (*ca.Ident
 	}
 	var errs []error
 	for len(hubs) > 0 {
-		c, err := race(ctx, hubs, dialAddress)
+		c, err := dialFirst(ctx, hubs, dialAddress)
 		if err != nil {
 			errs = append(errs, err)
 			break
@@ -83,9 +83,9 @@ func (d *daemon) joinAny(ctx context.Context, request ca.JoinRequest) (*ca.Ident
 	return nil, errors.Join(errs...)
 }
 
-// stayAdmitted renews this agent's certificate, at any of its hubs.
-func (d *daemon) stayAdmitted(ctx context.Context, request ca.JoinRequest, id *ca.Identity) {
-	again := renewal{
+// renewCertificate renews this agent's certificate, at any of its hubs.
+func (d *daemon) renewCertificate(ctx context.Context, request ca.JoinRequest, id *ca.Identity) {
+	renewer := renewal{
 		log: d.log,
 		join: func(ctx context.Context, id *ca.Identity) (*ca.Identity, error) {
 			request.Renew = id
@@ -93,7 +93,7 @@ func (d *daemon) stayAdmitted(ctx context.Context, request ca.JoinRequest, id *c
 		},
 		admit: func(id *ca.Identity) error { return d.agent.Renew(d.ep, id) },
 	}
-	again.run(ctx, id)
+	renewer.run(ctx, id)
 }
 
 // requestOf builds a join request from the credentials in a boot record.

@@ -16,7 +16,7 @@ const (
 	killAfter      = 30 * time.Second // the usual time between a scheduler's SIGTERM and its SIGKILL
 )
 
-var errWalltimeEnded = errors.New("the wall time expired")
+var errWalltimeExpired = errors.New("the wall time expired")
 
 // watchForEnd makes the node leave when it gets a signal, or when its wall time is nearly over.
 // If the node is still waiting to be admitted, stopJoin ends that wait.
@@ -24,36 +24,36 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 	limit, why := n.limit()
 	terminated := func(signal string, earlier int) {
 		reason := wire.Reason{Code: wire.ReasonSignal, Name: signal}
-		n.preemption.Give(reason)
+		n.preemption.Record(reason)
 		stopJoin(errors.New("received signal " + signal))
 		switch {
-		case earlier == 0 && n.given.inJob():
-			n.vacate(reason, killAfter)
+		case earlier == 0 && n.allocation.inJob():
+			n.drainWithin(reason, killAfter)
 		case earlier == 0:
 			n.drain(reason)
-		case !n.given.inJob(): // a scheduler may repeat its signal without changing its deadline
+		case !n.allocation.inJob(): // a scheduler may repeat its signal without changing its deadline
 			n.abandon(wire.Reason{Code: wire.ReasonSecondSignal, Name: signal})
 		}
 	}
 	warned := func(signal string) {
 		n.log.Info("the scheduler warned that the wall time ends soon", "signal", signal)
 		reason := wire.Reason{Code: wire.ReasonWalltime}
-		n.preemption.Give(reason)
-		stopJoin(errWalltimeEnded)
+		n.preemption.Record(reason)
+		stopJoin(errWalltimeExpired)
 		left := walltimeMargin
 		if limit > 0 {
-			left = max(limit-time.Since(n.began), 0)
+			left = max(limit-time.Since(n.started), 0)
 		}
-		n.vacate(reason, left)
+		n.drainWithin(reason, left)
 	}
-	stopSignals := n.signals.tell(terminated, warned)
+	stopSignals := n.signals.dispatch(terminated, warned)
 	if limit == 0 {
 		return stopSignals
 	}
-	after, left := stopTime(limit-time.Since(n.began), time.Duration(n.boot.StopBefore))
+	after, left := stopTime(limit-time.Since(n.started), time.Duration(n.boot.StopBefore))
 	timer := time.AfterFunc(after, func() {
-		stopJoin(errWalltimeEnded)
-		n.vacate(why, left)
+		stopJoin(errWalltimeExpired)
+		n.drainWithin(why, left)
 	})
 	return func() {
 		timer.Stop()
@@ -64,7 +64,7 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 // limit returns how long the daemon may run, or 0 for no limit, and the reason that it reports
 // when that time is over.
 func (d *daemon) limit() (time.Duration, wire.Reason) {
-	walltime, lifetime := d.given.limit(d.boot), d.permit.Lifetime
+	walltime, lifetime := d.allocation.limit(d.boot), d.permit.Lifetime
 	if lifetime > 0 && (walltime == 0 || lifetime < walltime) {
 		return lifetime, wire.Reason{Code: wire.ReasonLifetime}
 	}
@@ -84,9 +84,9 @@ func (d *daemon) drain(reason wire.Reason) {
 	d.agent.Do(func(now time.Duration, n *core.Node) { n.Drain(now, reason, drainGrace) })
 }
 
-// vacate makes the node leave before it is killed. Its workers get half of the remaining time to
+// drainWithin makes the node leave before it is killed. Its workers get half of the remaining time to
 // save their state. Most of the other half is for delivering that state.
-func (d *daemon) vacate(reason wire.Reason, left time.Duration) {
+func (d *daemon) drainWithin(reason wire.Reason, left time.Duration) {
 	d.agent.Do(func(now time.Duration, n *core.Node) {
 		n.DrainBy(now, reason, max(left/2, time.Second), left-min(left/6, 10*time.Second))
 	})

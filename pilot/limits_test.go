@@ -48,7 +48,7 @@ func (w *world) member(address string, hub wire.NodeID, token wire.Token, got *a
 		w.t.Fatal(err)
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { welcome(ep) })
+	wg.Go(func() { answerPings(ep) })
 	w.t.Cleanup(func() { ep.Close(); wg.Wait() })
 	if conn, kind, err = dialAddress(ctx, address); err != nil {
 		w.t.Fatal(err)
@@ -77,7 +77,7 @@ func (w *world) members(hub wire.NodeID, got []*atomic.Int64) (all []*transport.
 }
 
 // flood sends data to a node as fast as possible until ctx ends.
-func pour(ctx context.Context, from *transport.Endpoint, to wire.NodeID) error {
+func flood(ctx context.Context, from *transport.Endpoint, to wire.NodeID) error {
 	s, err := from.OpenStream(ctx, to, wire.StreamFetch)
 	if err != nil {
 		return err
@@ -96,9 +96,9 @@ func pour(ctx context.Context, from *transport.Endpoint, to wire.NodeID) error {
 // A hub process relays data as fast as its limits allow, over spliced TCP connections and over its Unix
 // socket. The test measures the throughput and the hub's CPU time. It sends 1 GB with ZORILLA_LONG, and
 // otherwise a few dozen MB.
-func TestHubKeepsToLimits(t *testing.T) {
+func TestHubObeysLimits(t *testing.T) {
 	t.Parallel()
-	const off = 0.1 // tolerance, as a fraction of the limit
+	const tolerance = 0.1 // tolerance, as a fraction of the limit
 	for _, c := range []struct {
 		name      string
 		cpu       uint32 // thousandths of a core
@@ -117,7 +117,7 @@ func TestHubKeepsToLimits(t *testing.T) {
 				c.bandwidth /= 5 // low enough for a busy machine
 			}
 			w := newWorld(t)
-			w.brief = func(b *boot.Record) { b.HubCPU, b.HubBandwidth = c.cpu, c.bandwidth }
+			w.configureHub = func(b *boot.Record) { b.HubCPU, b.HubBandwidth = c.cpu, c.bandwidth }
 			p, hub := w.hub()
 			got := []*atomic.Int64{new(atomic.Int64), new(atomic.Int64), new(atomic.Int64)}
 			all := w.members(hub, got)
@@ -126,12 +126,12 @@ func TestHubKeepsToLimits(t *testing.T) {
 				to = 1
 			}
 			ctx, cancel := context.WithCancel(t.Context())
-			var pouring sync.WaitGroup
+			var senders sync.WaitGroup
 			var failed error
-			pouring.Go(func() { failed = pour(ctx, all[0], all[to].ID()) })
+			senders.Go(func() { failed = flood(ctx, all[0], all[to].ID()) })
 			defer func() {
 				cancel()
-				pouring.Wait()
+				senders.Wait()
 				if failed != nil {
 					t.Error(failed)
 				}
@@ -154,19 +154,19 @@ func TestHubKeepsToLimits(t *testing.T) {
 				took := time.Since(began).Seconds()
 				rate := float64(got[to].Load()-before) / took
 				share := (cpuOf(t, p.cmd.Process.Pid) - cpu).Seconds() / took
-				told := fmt.Sprintf("%.1f MB/s with %.2f %% of a core over %.1f s", rate/1e6, 100*share, took)
-				t.Log(told)
-				least := 1 - off
+				summary := fmt.Sprintf("%.1f MB/s with %.2f %% of a core over %.1f s", rate/1e6, 100*share, took)
+				t.Log(summary)
+				least := 1 - tolerance
 				if try > 1 {
 					least /= load.Factor() // the hub has a low priority, so on a busy machine it stays below its limit
 				}
-				near := func(got, limit float64) bool { return got >= limit*least && got <= limit*(1+off) }
-				good := c.bandwidth > 0 && near(rate, float64(c.bandwidth)) && (c.cpu == 0 || share <= float64(c.cpu)/1000*(1+off)) ||
+				near := func(got, limit float64) bool { return got >= limit*least && got <= limit*(1+tolerance) }
+				good := c.bandwidth > 0 && near(rate, float64(c.bandwidth)) && (c.cpu == 0 || share <= float64(c.cpu)/1000*(1+tolerance)) ||
 					c.bandwidth == 0 && near(share, float64(c.cpu)/1000)
 				if good {
 					return
 				}
-				seen += "\n" + told
+				seen += "\n" + summary
 			}
 			t.Errorf("the limits are %d bytes per second and %d thousandths of a core; measured:%s", c.bandwidth, c.cpu, seen)
 		})
@@ -174,19 +174,19 @@ func TestHubKeepsToLimits(t *testing.T) {
 }
 
 // Control messages are not delayed when transfers use up a hub's limits, even very low ones.
-func TestControlBesideBulk(t *testing.T) {
+func TestLimitsDoNotDelayControlMessages(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.brief = func(b *boot.Record) { b.HubCPU, b.HubBandwidth = 10, 64<<10 }
+	w.configureHub = func(b *boot.Record) { b.HubCPU, b.HubBandwidth = 10, 64<<10 }
 	_, hub := w.hub()
 	got := []*atomic.Int64{new(atomic.Int64), new(atomic.Int64), new(atomic.Int64)}
 	all := w.members(hub, got)
 	ctx, cancel := context.WithCancel(t.Context())
-	var pouring sync.WaitGroup
+	var senders sync.WaitGroup
 	for range 4 {
-		pouring.Go(func() { pour(ctx, all[0], all[1].ID()) })
+		senders.Go(func() { flood(ctx, all[0], all[1].ID()) })
 	}
-	defer pouring.Wait()
+	defer senders.Wait()
 	defer cancel()
 	for got[1].Load() < 128<<10 {
 		<-time.After(10 * time.Millisecond)
@@ -210,7 +210,7 @@ func TestIdleHub(t *testing.T) {
 	}
 	const nodes, span = 50, 20 * time.Second
 	w := newWorld(t)
-	w.brief = func(b *boot.Record) { b.HubCPU, b.HubBandwidth = 100, 10e6 }
+	w.configureHub = func(b *boot.Record) { b.HubCPU, b.HubBandwidth = 100, 10e6 }
 	p, hub := w.hub()
 	var got []*atomic.Int64
 	for range nodes {

@@ -34,7 +34,7 @@ To remove the files and processes of earlier runs, use "zorilla gc".
 `
 
 // Main runs the agent program and returns its exit status. args[0] is the program's name.
-func Main(args []string) int { return mainUnder(policy.Path, args) }
+func Main(args []string) int { return mainWithPolicy(policy.Path, args) }
 
 // Answers reports whether a binary started as argv0 should call [Main]. That is the case for zorilla-pilot
 // and for its helper commands, such as srun.
@@ -53,8 +53,8 @@ func commandNamed(argv0 string) func([]string) int {
 	return nil
 }
 
-// mainUnder is Main with the host's policy read from path. The file need not exist.
-func mainUnder(path string, args []string) int {
+// mainWithPolicy is Main with the host's policy read from path. The file need not exist.
+func mainWithPolicy(path string, args []string) int {
 	if command := commandNamed(args[0]); command != nil {
 		return command(args)
 	}
@@ -117,7 +117,7 @@ func agentMain(policy, self, session, bootFile string) error {
 		return err
 	}
 	if bootFile != "-" && !boot.Keep {
-		if err := removeCarried(bootFile); err != nil {
+		if err := removeSentFiles(bootFile); err != nil {
 			return err
 		}
 	}
@@ -128,7 +128,7 @@ func agentMain(policy, self, session, bootFile string) error {
 // access. It removes the file unless the record is marked Keep, for use by other agents.
 func readBootFrom(name string) (*boot.Record, error) {
 	if name == "-" {
-		return readBootSoon(os.Stdin)
+		return readBootPipe(os.Stdin)
 	}
 	f, err := sessiondir.OpenOwn(name, 0o077)
 	if err != nil {
@@ -148,9 +148,9 @@ func readBootFrom(name string) (*boot.Record, error) {
 // bootTimeout is how long an agent waits for its boot record on a pipe.
 const bootTimeout = time.Minute
 
-// readBootSoon reads the boot record from a pipe within bootTimeout, and closes the pipe. After an error
+// readBootPipe reads the boot record from a pipe within bootTimeout, and closes the pipe. After an error
 // the program should exit, because a read may still be blocked.
-func readBootSoon(pipe io.ReadCloser) (*boot.Record, error) {
+func readBootPipe(pipe io.ReadCloser) (*boot.Record, error) {
 	type result struct {
 		boot *boot.Record
 		err  error

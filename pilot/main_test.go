@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 {
 		switch os.Args[1] {
 		case "agent", "guard", "reaper", "attach":
-			os.Exit(mainUnder(cmp.Or(os.Getenv(testPolicy), policy.Path), os.Args))
+			os.Exit(mainWithPolicy(cmp.Or(os.Getenv(testPolicy), policy.Path), os.Args))
 		}
 	}
 	os.Exit(testbed.Main(m))
@@ -112,7 +112,7 @@ func TestBootPipe(t *testing.T) {
 		io.WriteString(w, record)
 		w.Close()
 	}()
-	boot, err := readBootSoon(r)
+	boot, err := readBootPipe(r)
 	if err != nil || boot.Token != "t" {
 		t.Errorf("got %+v, %v", boot, err)
 	}

@@ -73,9 +73,9 @@ func reniceSession(nice int) bool {
 	return !errors.Is(err, unix.EAGAIN)
 }
 
-// niceAs lowers this process's priority to that of the process at the other end of conn, if that process
+// matchPeerPriority lowers this process's priority to that of the process at the other end of conn, if that process
 // has a positive nice value.
-func niceAs(conn *net.UnixConn) {
+func matchPeerPriority(conn *net.UnixConn) {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return

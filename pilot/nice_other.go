@@ -10,7 +10,7 @@ import (
 
 func renice(int) error { return errors.New("priorities are not supported on this system") }
 
-func niceAs(*net.UnixConn) {}
+func matchPeerPriority(*net.UnixConn) {}
 
 func cpuTime() time.Duration { return 0 }
 

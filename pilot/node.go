@@ -24,8 +24,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
-// errLeaseEnded ends the wait for admission.
-var errLeaseEnded = errors.New("the lease expired")
+// errLeaseExpired ends the wait for admission.
+var errLeaseExpired = errors.New("the lease expired")
 
 // A service implements the role of a node. It is a [hub.Hub] or an [executor.Executor].
 type service interface {
@@ -192,14 +192,14 @@ func (n *node) newHub(ctx context.Context) *hub.Hub {
 // joinWithinLease waits until the node is admitted, for at most its lease. cancel must be the cancel
 // function of ctx.
 func (n *node) joinWithinLease(ctx context.Context, cancel context.CancelCauseFunc) (*ca.Identity, *ca.Signer, error) {
-	lease := time.AfterFunc(time.Duration(n.boot.Lease), func() { cancel(errLeaseEnded) })
+	lease := time.AfterFunc(time.Duration(n.boot.Lease), func() { cancel(errLeaseExpired) })
 	defer lease.Stop()
 	identity, signer, err := n.join(ctx, n.request)
 	if err == nil {
 		return identity, signer, nil
 	}
 	err = fmt.Errorf("join the session: %w", err)
-	if errors.Is(context.Cause(ctx), errLeaseEnded) {
+	if errors.Is(context.Cause(ctx), errLeaseExpired) {
 		err = boot.NotAdmitted(err)
 	}
 	return nil, nil, err
@@ -218,11 +218,11 @@ func (n *node) start(ctx context.Context, identity *ca.Identity, signer *ca.Sign
 		if err := n.ep.Admit(identity, nil); err != nil {
 			return cfg, err
 		}
-		n.background.Go(func() { n.stayConnected(ctx) })
-		n.background.Go(func() { n.stayAdmitted(ctx, n.request, identity) })
+		n.background.Go(func() { n.maintainConnection(ctx) })
+		n.background.Go(func() { n.renewCertificate(ctx, n.request, identity) })
 	}
-	if n.workers != nil && !n.given.inJob() { // a pilot in a batch job has checked before it joined
-		if err := n.given.check(ctx, n.boot, n.env); err != nil {
+	if n.workers != nil && !n.allocation.inJob() { // a pilot in a batch job has checked before it joined
+		if err := n.allocation.check(ctx, n.boot, n.env); err != nil {
 			cfg.Offer = wire.Offer{} // the node runs only to report the error
 			n.agent.Go(func() { n.leaveWith(ctx, err) })
 		}

@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	noticeEvery = time.Second
-	noticeLeft  = 100 * time.Second     // a cloud provider warns two minutes before it reclaims an instance
-	finishGrace = 1000 * 24 * time.Hour // effectively unlimited: the wall time ends first
+	noticeInterval = time.Second
+	noticeGrace    = 100 * time.Second     // a cloud provider warns two minutes before it reclaims an instance
+	finishGrace    = 1000 * 24 * time.Hour // effectively unlimited: the wall time ends first
 )
 
-// followNotices polls the boot record's StopFile and FinishFile. A reason in StopFile makes the pilot
-// leave within noticeLeft. A reason in FinishFile makes it leave once its running workers have finished.
-func (d *daemon) followNotices(ctx context.Context) {
-	for finishing := false; d.boot.StopFile+d.boot.FinishFile != "" && backoff.Sleep(ctx, noticeEvery); {
+// watchNotices polls the boot record's StopFile and FinishFile. A reason in StopFile makes the pilot
+// leave within noticeGrace. A reason in FinishFile makes it leave once its running workers have finished.
+func (d *daemon) watchNotices(ctx context.Context) {
+	for finishing := false; d.boot.StopFile+d.boot.FinishFile != "" && backoff.Sleep(ctx, noticeInterval); {
 		if reason := readNotice(d.boot.StopFile); !reason.IsZero() {
-			d.vacate(reason, noticeLeft)
+			d.drainWithin(reason, noticeGrace)
 			return
 		}
 		if reason := readNotice(d.boot.FinishFile); !reason.IsZero() && !finishing {

@@ -14,5 +14,5 @@ func isRefused(err error) bool {
 	return errors.Is(err, wsaeConnRefused)
 }
 
-func endings() []os.Signal  { return []os.Signal{syscall.SIGTERM, os.Interrupt} }
-func warnings() []os.Signal { return nil }
+func terminationSignals() []os.Signal { return []os.Signal{syscall.SIGTERM, os.Interrupt} }
+func warningSignals() []os.Signal     { return nil }

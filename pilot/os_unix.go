@@ -11,13 +11,13 @@ import (
 // isRefused reports whether err means that no process listens on the socket.
 func isRefused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
 
-// endings returns the signals that ask this process to exit. Grid Engine sends SIGUSR2 to a job that it is
+// terminationSignals returns the signals that ask this process to exit. Grid Engine sends SIGUSR2 to a job that it is
 // about to kill.
-func endings() []os.Signal {
+func terminationSignals() []os.Signal {
 	return []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGUSR2}
 }
 
-// warnings returns the signals with which schedulers warn that the wall time is nearly over.
-func warnings() []os.Signal {
+// warningSignals returns the signals with which schedulers warn that the wall time is nearly over.
+func warningSignals() []os.Signal {
 	return []os.Signal{syscall.SIGUSR1, syscall.SIGXCPU}
 }

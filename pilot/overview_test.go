@@ -22,7 +22,7 @@ func TestOverview(t *testing.T) {
 	var o core.Overview
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	deadline := time.After(patience)
+	deadline := time.After(testTimeout)
 	for known := 0; known < 2; {
 		select {
 		case <-tick.C:

@@ -26,7 +26,7 @@ import (
 )
 
 // usePolicy makes agents that start later read the given policy.
-func (w *world) under(text string) {
+func (w *world) usePolicy(text string) {
 	w.t.Helper()
 	w.policy = filepath.Join(w.t.TempDir(), "policy.toml")
 	if err := os.WriteFile(w.policy, []byte(text), 0o644); err != nil {
@@ -35,10 +35,10 @@ func (w *world) under(text string) {
 }
 
 // newSession returns attributes that start a process in its own session.
-func alone() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
+func newSession() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
 
 // A hub or pilot that the policy denies prints the reason in one line, exits, and creates no files.
-func TestDenied(t *testing.T) {
+func TestPolicyDeniesAgents(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		policy, want string
@@ -57,7 +57,7 @@ func TestDenied(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
-			w.under(c.policy)
+			w.usePolicy(c.policy)
 			roles := []wire.Role{wire.RolePilot, wire.RoleHub}
 			if c.hubRuns {
 				roles = roles[:1]
@@ -68,13 +68,13 @@ func TestDenied(t *testing.T) {
 					b.Socket = "hub.sock"
 				}
 				p := w.start(b)
-				said := p.end(patience)
+				stderr := p.waitExit(testTimeout)
 				if exit, ok := errors.AsType[*exec.ExitError](p.err); !ok || exit.ExitCode() != policy.ExitDenied {
 					t.Errorf("the %v ended with %v, want exit status %d", role, p.err, policy.ExitDenied)
 				}
-				r, _ := boot.ParseFailure(said)
-				if r.Code != wire.ReasonDenied || r.Name != "there" || !strings.Contains(r.Detail, c.want) || strings.Count(said, "\n") != 1 {
-					t.Errorf("the %v printed %q, want one line with a denial and %q", role, said, c.want)
+				r, _ := boot.ParseFailure(stderr)
+				if r.Code != wire.ReasonDenied || r.Name != "there" || !strings.Contains(r.Detail, c.want) || strings.Count(stderr, "\n") != 1 {
+					t.Errorf("the %v printed %q, want one line with a denial and %q", role, stderr, c.want)
 				}
 			}
 			if _, err := os.Stat(w.base); err == nil {
@@ -86,7 +86,7 @@ func TestDenied(t *testing.T) {
 					n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 					return nil
 				})
-				w.clean(p)
+				w.checkCleanExit(p)
 			}
 		})
 	}
@@ -94,11 +94,11 @@ func TestDenied(t *testing.T) {
 
 // The output of a batch job may never be read. So a denied pilot in a batch job joins the session without
 // slots, and leaves with the reason.
-func TestHerald(t *testing.T) {
+func TestDeniedBatchPilotReportsReason(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	_, hub := w.hub()
-	w.under("deny = true\nmessage = \"nodes are for MPI\"\n")
+	w.usePolicy("deny = true\nmessage = \"nodes are for MPI\"\n")
 	w.env = []string{"GAT_JOB=17"}
 	token := wire.Token{Name: "pilots", Secret: []byte("0123456789abcdef"), Role: wire.RolePilot, Joins: 1, TTL: time.Hour}
 	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
@@ -115,17 +115,17 @@ func TestHerald(t *testing.T) {
 		t.Errorf("the pilot left with the reason %q", down.Reason)
 	}
 	t.Log(time.Since(began))
-	p.end(patience)
+	p.waitExit(testTimeout)
 	if exit, ok := errors.AsType[*exec.ExitError](p.err); !ok || exit.ExitCode() != policy.ExitDenied {
 		t.Errorf("the pilot ended with %v, want exit status %d", p.err, policy.ExitDenied)
 	}
 }
 
 // Pilots beyond the policy's max_pilots exit. A new pilot can start after another one has been killed.
-func TestFewPilots(t *testing.T) {
+func TestPolicyLimitsPilots(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.under("max_pilots = 2\n")
+	w.usePolicy("max_pilots = 2\n")
 	const many = 4
 	ends := make(chan *pilotProcess, many)
 	live := make(map[*pilotProcess]bool)
@@ -141,8 +141,8 @@ func TestFewPilots(t *testing.T) {
 		p := <-ends
 		delete(live, p)
 		const want = "max_pilots = 2"
-		if said := p.end(patience); !strings.Contains(said, want) {
-			t.Errorf("an excess pilot printed %q, want %q", said, want)
+		if stderr := p.waitExit(testTimeout); !strings.Contains(stderr, want) {
+			t.Errorf("an excess pilot printed %q, want %q", stderr, want)
 		}
 	}
 	for p := range live {
@@ -156,17 +156,17 @@ func TestFewPilots(t *testing.T) {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})
-	if said := p.end(patience); p.err != nil {
-		t.Errorf("the replacement of a killed pilot ended with %v: %s", p.err, said)
+	if stderr := p.waitExit(testTimeout); p.err != nil {
+		t.Errorf("the replacement of a killed pilot ended with %v: %s", p.err, stderr)
 	}
 }
 
 // The pilots of one user share the policy's max_cpu. It limits their offers and the CPUs of their workers,
 // regardless of the boot record.
-func TestFewCores(t *testing.T) {
+func TestPolicyLimitsCores(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.under(`max_cpu = "199%"`)
+	w.usePolicy(`max_cpu = "199%"`)
 	b := w.boot(wire.RolePilot)
 	b.Cores, b.Slots = 8, 16
 	w.start(b)
@@ -175,8 +175,8 @@ func TestFewCores(t *testing.T) {
 	}
 	late := w.start(w.boot(wire.RolePilot))
 	const want = "max_cpu = 199%"
-	if said := late.end(patience); !strings.Contains(said, want) {
-		t.Errorf("a second pilot printed %q, want %q", said, want)
+	if stderr := late.waitExit(testTimeout); !strings.Contains(stderr, want) {
+		t.Errorf("a second pilot printed %q, want %q", stderr, want)
 	}
 	w.submit(1, `nproc; ps -o ni= -p $$`)
 	wait(w, func(core.JobEnded) bool { return true })
@@ -186,7 +186,7 @@ func TestFewCores(t *testing.T) {
 }
 
 // An agent runs for the shorter of its wall time and the policy's lifetime.
-func TestShortLife(t *testing.T) {
+func TestPolicyLimitsLifetime(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		walltime, lifetime, want time.Duration
@@ -206,7 +206,7 @@ func TestShortLife(t *testing.T) {
 }
 
 // A running agent leaves within a minute after the policy starts to deny it. It ignores an invalid policy.
-func TestStayPermitted(t *testing.T) {
+func TestAgentLeavesAfterPolicyChange(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "policy.toml")
 	write := func(text string) {
@@ -217,10 +217,10 @@ func TestStayPermitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &daemon{boot: new(boot.Record), permit: &permit{host: "there"}, agent: agent.New(nil, nil), log: slog.New(slog.DiscardHandler)}
 		left := make(chan struct{})
-		go func() { defer close(left); r.stayPermitted(t.Context(), path) }()
+		go func() { defer close(left); r.watchPolicy(t.Context(), path) }()
 		for _, text := range []string{"", "max_pilots = 0", "deny = perhaps"} {
 			write(text)
-			time.Sleep(2 * policyEvery) //nolint:forbidigo // it advances the fake clock
+			time.Sleep(2 * policyInterval) //nolint:forbidigo // it advances the fake clock
 			synctest.Wait()
 			select {
 			case <-left:
@@ -231,7 +231,7 @@ func TestStayPermitted(t *testing.T) {
 		write("deny = true")
 		began := time.Now()
 		<-left
-		if took := time.Since(began); took > policyEvery {
+		if took := time.Since(began); took > policyInterval {
 			t.Errorf("the agent left only after %v", took)
 		}
 	})
@@ -253,10 +253,10 @@ func nices(t *testing.T, pid int) map[int]int {
 
 // All threads of a hub get the lowest priority, and its session gets a low one. The threads of an attach
 // process get the hub's priority.
-func TestNice(t *testing.T) {
+func TestHubLowersPriority(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.brief = func(b *boot.Record) { b.Nice = lowestPriority }
+	w.configureHub = func(b *boot.Record) { b.Nice = lowestPriority }
 	p, _ := w.hub()
 	if got := nices(t, p.cmd.Process.Pid); len(got) != 1 || got[lowestPriority] == 0 {
 		t.Errorf("thread counts of the hub by nice value: %v", got)
@@ -266,7 +266,7 @@ func TestNice(t *testing.T) {
 		return err != nil || len(group) == 0 || strings.HasSuffix(strings.TrimSpace(string(group)), "nice 10")
 	})
 	bridge := exec.Command(os.Args[0], "attach", filepath.Join(w.base, sessiondir.Name(session), "hub.sock"))
-	bridge.SysProcAttr = alone()
+	bridge.SysProcAttr = newSession()
 	in, err := bridge.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -281,7 +281,7 @@ func TestNice(t *testing.T) {
 	defer bridge.Wait()
 	defer in.Close()
 	in.Write([]byte("no carrier begins like this"))
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(testTimeout)
 	for got := nices(t, bridge.Process.Pid); len(got) != 1 || got[lowestPriority] == 0; got = nices(t, bridge.Process.Pid) {
 		if time.Now().After(deadline) {
 			t.Errorf("thread counts of the attach process by nice value: %v", got)

@@ -17,11 +17,11 @@ import (
 
 // A hub serves its own binary over HTTP on its address for pilots, but only under the name in its boot
 // record.
-func TestProgramGiven(t *testing.T) {
+func TestHubServesBinary(t *testing.T) {
 	t.Parallel()
 	const name = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 	w := newWorld(t)
-	w.brief = func(b *boot.Record) { b.Program = name }
+	w.configureHub = func(b *boot.Record) { b.Program = name }
 	_, hub := w.hub()
 	address := w.listen(hub, "127.0.0.1").Address
 	ask := func(request string) []byte {
@@ -30,7 +30,7 @@ func TestProgramGiven(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		conn.SetDeadline(time.Now().Add(patience))
+		conn.SetDeadline(time.Now().Add(testTimeout))
 		if _, err := io.WriteString(conn, request); err != nil {
 			t.Fatal(err)
 		}

@@ -62,8 +62,8 @@ func TestPublicHub(t *testing.T) {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})
-	if said := pilot.end(patience); pilot.err != nil {
-		t.Errorf("the pilot ended with %v: %s", pilot.err, said)
+	if stderr := pilot.waitExit(testTimeout); pilot.err != nil {
+		t.Errorf("the pilot ended with %v: %s", pilot.err, stderr)
 	}
-	w.clean(p)
+	w.checkCleanExit(p)
 }

@@ -31,7 +31,7 @@ func (w *world) publisher(lease time.Duration, files ...string) (*pilotProcess, 
 	b.Socket, b.Publish, b.Lease = "hub.sock", files, boot.Duration(lease)
 	os.Remove(filepath.Join(w.base, sessiondir.Name(session), b.Socket)) // the socket of a killed hub
 	p := w.start(b)
-	conn, err := dialPatiently(w.t.Context(), filepath.Join(w.base, sessiondir.Name(session), b.Socket))
+	conn, err := dialWithRetry(w.t.Context(), filepath.Join(w.base, sessiondir.Name(session), b.Socket))
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func (w *world) publisher(lease time.Duration, files ...string) (*pilotProcess, 
 }
 
 // With Toward, a hub listens on the local address from which it would connect to the given host.
-func TestToward(t *testing.T) {
+func TestHubListensTowardHost(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	p, hub := w.hub()
@@ -67,12 +67,12 @@ func TestToward(t *testing.T) {
 		t.Errorf("Listen toward an unknown host = %+v, want an error", got)
 	}
 	p.cmd.Process.Signal(syscall.SIGTERM)
-	w.clean(p)
+	w.checkCleanExit(p)
 }
 
 // A pilot finds its hub through the address file alone. When that hub is killed, the pilot finds the
 // replacement.
-func TestPublish(t *testing.T) {
+func TestPilotFindsHubThroughFile(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	file := filepath.Join(t.TempDir(), "boot-1.hubs")
@@ -83,7 +83,7 @@ func TestPublish(t *testing.T) {
 	b.Base, b.Scratch = "", t.TempDir()
 	pilot := w.start(b) // no hub is running yet
 
-	first, hub := w.publisher(patience, file, filepath.Join(t.TempDir(), "no", "such", "directory"))
+	first, hub := w.publisher(testTimeout, file, filepath.Join(t.TempDir(), "no", "such", "directory"))
 	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
 	at := w.listen(hub, "127.0.0.1").Address
 	want := "tcp:" + at + "\n"
@@ -94,11 +94,11 @@ func TestPublish(t *testing.T) {
 	wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot })
 
 	first.cmd.Process.Kill()
-	first.end(patience)
+	first.waitExit(testTimeout)
 	if err := os.WriteFile(file, []byte("nonsense\nunix:/tmp/x\n"+want), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	second, again := w.publisher(patience, file)
+	second, again := w.publisher(testTimeout, file)
 	w.call(func(now time.Duration, n *core.Node) error {
 		n.Gone(now, hub, wire.Reason{Code: wire.ReasonKilled})
 		return nil
@@ -119,8 +119,8 @@ func TestPublish(t *testing.T) {
 		return nil
 	})
 	for _, p := range []*pilotProcess{pilot, second} {
-		if said := p.end(patience); p.err != nil {
-			t.Errorf("an agent ended with %v: %s", p.err, said)
+		if stderr := p.waitExit(testTimeout); p.err != nil {
+			t.Errorf("an agent ended with %v: %s", p.err, stderr)
 		}
 	}
 	if left, _ := filepath.Glob(filepath.Join(filepath.Dir(file), ".*")); len(left) > 0 {
@@ -129,7 +129,7 @@ func TestPublish(t *testing.T) {
 }
 
 // If the launcher never returns, the hub removes the session's shared directory, and no other.
-func TestAbolish(t *testing.T) {
+func TestHubRemovesSharedDirectory(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	base := filepath.Join(t.TempDir(), disk.BaseName(os.Getuid()))
@@ -142,9 +142,9 @@ func TestAbolish(t *testing.T) {
 	touch(t, filepath.Join(shared, "pilot"))
 	touch(t, filepath.Join(other, "mine"))
 	p, _ := w.publisher(2*time.Second, filepath.Join(shared, "boot-1.hubs"), filepath.Join(other, "x.hubs"))
-	w.hangUp()
-	if said := p.end(patience); p.err != nil {
-		t.Errorf("the hub ended with %v: %s", p.err, said)
+	w.disconnect()
+	if stderr := p.waitExit(testTimeout); p.err != nil {
+		t.Errorf("the hub ended with %v: %s", p.err, stderr)
 	}
 	if !isGone(base) {
 		t.Errorf("shared files remain: %q", names(t, shared))

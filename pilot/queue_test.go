@@ -27,9 +27,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// queued returns the boot record of a pilot in a batch job, which must find its own scratch space, and the
+// batchBoot returns the boot record of a pilot in a batch job, which must find its own scratch space, and the
 // directory that it will use.
-func (w *world) queued() (b boot.Record, place string) {
+func (w *world) batchBoot() (b boot.Record, place string) {
 	w.t.Helper()
 	b = w.boot(wire.RolePilot)
 	place = w.t.TempDir()
@@ -44,8 +44,8 @@ type submission struct {
 	cmd *exec.Cmd
 }
 
-// carry copies this binary and a boot record to a new directory, as a job script would unpack them.
-func (w *world) carry(b boot.Record, env ...string) *submission {
+// unpackJob copies this binary and a boot record to a new directory, as a job script would unpack them.
+func (w *world) unpackJob(b boot.Record, env ...string) *submission {
 	w.t.Helper()
 	dir := filepath.Join(w.t.TempDir(), "job")
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -86,7 +86,7 @@ func (w *world) run(s *submission) *pilotProcess {
 	w.t.Helper()
 	p := &pilotProcess{t: w.t, ended: make(chan struct{}), cmd: s.cmd}
 	p.cmd.Stderr = &p.stderr
-	p.cmd.WaitDelay = patience // also wait for descendants that hold the pipe open
+	p.cmd.WaitDelay = testTimeout // also wait for descendants that hold the pipe open
 	for try := 0; ; try++ {
 		err := p.cmd.Start()
 		if err == nil {
@@ -96,7 +96,7 @@ func (w *world) run(s *submission) *pilotProcess {
 			w.t.Fatal(err)
 		}
 		<-time.After(5 * time.Millisecond)
-		p.cmd = &exec.Cmd{Path: s.cmd.Path, Args: s.cmd.Args, Dir: s.cmd.Dir, Env: s.cmd.Env, SysProcAttr: s.cmd.SysProcAttr, Stderr: &p.stderr, WaitDelay: patience}
+		p.cmd = &exec.Cmd{Path: s.cmd.Path, Args: s.cmd.Args, Dir: s.cmd.Dir, Env: s.cmd.Env, SysProcAttr: s.cmd.SysProcAttr, Stderr: &p.stderr, WaitDelay: testTimeout}
 	}
 	go func() {
 		defer close(p.ended)
@@ -112,9 +112,9 @@ func (w *world) run(s *submission) *pilotProcess {
 // until polls a condition, and fails the test after testTimeout.
 func until(t *testing.T, what string, so func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !so(); {
+	for deadline := time.Now().Add(testTimeout); !so(); {
 		if time.Now().After(deadline) {
-			t.Fatalf("%s: timed out after %v", what, patience)
+			t.Fatalf("%s: timed out after %v", what, testTimeout)
 		}
 		<-time.After(10 * time.Millisecond)
 	}
@@ -127,11 +127,11 @@ func isGone(path string) bool {
 
 // A pilot that was sent with its batch job removes its binary and boot file at startup, and leaves no
 // files when it exits.
-func TestCarried(t *testing.T) {
+func TestBatchPilotRemovesSentFiles(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	b, place := w.queued()
-	s := w.carry(b, "GAT_JOB=4711_3", "GAT_CORES=2", "GAT_NODE=1", "GAT_GPUS=GPU-a,GPU-b")
+	b, place := w.batchBoot()
+	s := w.unpackJob(b, "GAT_JOB=4711_3", "GAT_CORES=2", "GAT_NODE=1", "GAT_GPUS=GPU-a,GPU-b")
 	p := w.run(s)
 	up := wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot })
 	if o := up.Peer.Offer; up.Peer.Job != "4711_3" || up.Peer.Part != 1 || o.Slots == 0 || o.Slots > 2 || o.Cores > 2 || o.GPUs != 2 {
@@ -148,8 +148,8 @@ func TestCarried(t *testing.T) {
 	if got := w.read("worker-0/stdout"); strings.Contains(got, "GAT_") || !strings.HasPrefix(got, filepath.Join(place, disk.BaseName(os.Getuid()))+"/") {
 		t.Errorf("the worker printed %q, want a directory in %s and no GAT_ variables", got, place)
 	}
-	if said := p.end(patience); p.err != nil {
-		t.Errorf("the pilot ended with %v: %s", p.err, said)
+	if stderr := p.waitExit(testTimeout); p.err != nil {
+		t.Errorf("the pilot ended with %v: %s", p.err, stderr)
 	}
 	if left := names(t, place); len(left) > 0 {
 		t.Errorf("files remain: %q", left)
@@ -179,8 +179,8 @@ func TestGroupKilled(t *testing.T) {
 		t.Run(map[bool]string{false: "idle", true: "busy"}[busy], func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
-			b, place := w.queued()
-			s := w.carry(b, "GAT_JOB=1", "GAT_CORES=2")
+			b, place := w.batchBoot()
+			s := w.unpackJob(b, "GAT_JOB=1", "GAT_CORES=2")
 			p := w.run(s)
 			if busy {
 				w.submit(1, "sleep 1000 & sleep 1000; echo $!")
@@ -201,7 +201,7 @@ func TestGroupKilled(t *testing.T) {
 			if err := syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL); err != nil {
 				t.Fatal(err)
 			}
-			p.end(patience)
+			p.waitExit(testTimeout)
 			until(t, "the scratch directory is empty", func() bool { return len(names(t, place)) == 0 })
 			for _, pid := range ran {
 				until(t, "a process ends", func() bool { return isGone("/proc/"+strconv.Itoa(pid)) || isZombie(pid) })
@@ -220,10 +220,10 @@ func isZombie(pid int) bool {
 
 // Two pilots share one boot file and binary. The cleanup after one is killed must not remove the files of
 // the other.
-func TestShared(t *testing.T) {
+func TestPilotsShareBootFile(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	b, place := w.queued()
+	b, place := w.batchBoot()
 	b.Keep, b.Slots, b.Idle = true, 1, boot.Duration(core.Forever)
 	b.Token, b.Secret = w.token(wire.RolePilot, 2)
 	data, err := b.Encode()
@@ -246,7 +246,7 @@ func TestShared(t *testing.T) {
 		t.Fatal("the shared boot file or binary was removed")
 	}
 	syscall.Kill(-ps[0].cmd.Process.Pid, syscall.SIGKILL)
-	ps[0].end(patience)
+	ps[0].waitExit(testTimeout)
 	logs := func() int {
 		list, _ := filepath.Glob(filepath.Join(place, "*", "s-*", "log-*"))
 		return len(list)
@@ -260,19 +260,19 @@ func TestShared(t *testing.T) {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})
-	if said := ps[1].end(patience); ps[1].err != nil {
-		t.Errorf("the pilot ended with %v: %s", ps[1].err, said)
+	if stderr := ps[1].waitExit(testTimeout); ps[1].err != nil {
+		t.Errorf("the pilot ended with %v: %s", ps[1].err, stderr)
 	}
 	until(t, "the scratch directory is empty", func() bool { return len(names(t, place)) == 0 })
 }
 
 // A pilot obeys the scheduler's remaining time if that is shorter than the boot record's wall time.
-func TestTimeLeft(t *testing.T) {
+func TestPilotObeysSchedulerTimeLeft(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	b, place := w.queued()
+	b, place := w.batchBoot()
 	b.Walltime = boot.Duration(time.Hour)
-	p := w.run(w.carry(b, "GAT_JOB=1", "GAT_LEFT=12"))
+	p := w.run(w.unpackJob(b, "GAT_JOB=1", "GAT_LEFT=12"))
 	began := time.Now()
 	w.submit(1, `trap '' TERM; while :; do sleep 1; done`)
 	wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Running })
@@ -280,7 +280,7 @@ func TestTimeLeft(t *testing.T) {
 	if lost.Reason.Code != wire.ReasonWalltime {
 		t.Errorf("the worker was lost for %q, want %q", lost.Reason, wire.ReasonWalltime)
 	}
-	p.end(patience)
+	p.waitExit(testTimeout)
 	if took := time.Since(began); took > load.Stretch(12*time.Second) {
 		t.Errorf("a pilot with 12 s left took %v", took)
 	}
@@ -290,7 +290,7 @@ func TestTimeLeft(t *testing.T) {
 }
 
 // A pilot leaves when it gets a scheduler's warning signal, and tolerates a repeated signal.
-func TestWarned(t *testing.T) {
+func TestPilotLeavesOnWarningSignal(t *testing.T) {
 	t.Parallel()
 	for s, want := range map[syscall.Signal]wire.Reason{
 		syscall.SIGUSR1: {Code: wire.ReasonWalltime},
@@ -300,8 +300,8 @@ func TestWarned(t *testing.T) {
 		t.Run(s.String(), func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
-			b, place := w.queued()
-			p := w.run(w.carry(b, "GAT_JOB=1"))
+			b, place := w.batchBoot()
+			p := w.run(w.unpackJob(b, "GAT_JOB=1"))
 			w.submit(1, `sleep 1000`)
 			wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Running })
 			syscall.Kill(-p.cmd.Process.Pid, s) // to all processes of the job
@@ -312,8 +312,8 @@ func TestWarned(t *testing.T) {
 			if down := wait(w, func(core.PeersDown) bool { return true }); down.Reason != want {
 				t.Errorf("the pilot left for %q, want %q", down.Reason, want)
 			}
-			if said := p.end(patience); p.err != nil {
-				t.Errorf("the pilot ended with %v: %s", p.err, said)
+			if stderr := p.waitExit(testTimeout); p.err != nil {
+				t.Errorf("the pilot ended with %v: %s", p.err, stderr)
 			}
 			if left := names(t, place); len(left) > 0 {
 				t.Errorf("files remain: %q", left)
@@ -325,7 +325,7 @@ func TestWarned(t *testing.T) {
 // A scheduler signals all processes of a job. The worker then counts as lost, regardless of which process
 // gets the signal first and how the worker exits. If the pilot gets no signal, the worker counts as
 // exited.
-func TestTaken(t *testing.T) {
+func TestPreemptedWorkerIsLost(t *testing.T) {
 	t.Parallel()
 	const (
 		dies  = `echo $$; exec sleep 1000`
@@ -334,7 +334,7 @@ func TestTaken(t *testing.T) {
 	for name, c := range map[string]struct {
 		script string
 		job    string
-		tell   string // the order in which the worker (w) and the pilot (p) get SIGTERM
+		order  string // the order in which the worker (w) and the pilot (p) get SIGTERM
 		want   job.Change
 	}{
 		"worker first":                  {dies, "1", "wp", job.Lost},
@@ -348,15 +348,15 @@ func TestTaken(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
-			b, place := w.queued()
-			p := w.run(w.carry(b, "GAT_JOB="+c.job))
+			b, place := w.batchBoot()
+			p := w.run(w.unpackJob(b, "GAT_JOB="+c.job))
 			w.submit(1, c.script)
 			running := wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Running })
 			until(t, "the program has begun", func() bool {
 				out, err := w.out.ReadFile("worker-0/stdout")
 				return err == nil && len(out) > 0
 			})
-			for i, who := range c.tell {
+			for i, who := range c.order {
 				if i > 0 {
 					<-time.After(executor.PreemptionTime / 5)
 				}
@@ -373,8 +373,8 @@ func TestTaken(t *testing.T) {
 			if e.Change != c.want {
 				t.Errorf("the worker is %s for %q, want it %s", e.Change, e.Reason, c.want)
 			}
-			if said := p.end(patience); p.err != nil {
-				t.Errorf("the pilot ended with %v: %s", p.err, said)
+			if stderr := p.waitExit(testTimeout); p.err != nil {
+				t.Errorf("the pilot ended with %v: %s", p.err, stderr)
 			}
 			if left := names(t, place); len(left) > 0 {
 				t.Errorf("files remain: %q", left)
@@ -385,12 +385,12 @@ func TestTaken(t *testing.T) {
 
 // On a pilot with four GPUs, two workers that need two each get different GPUs, also in later attempts. A
 // worker that needs no GPU sees none.
-func TestOwnDevices(t *testing.T) {
+func TestWorkersGetSeparateGPUs(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	b, _ := w.queued()
+	b, _ := w.batchBoot()
 	b.Slots, b.Idle = 4, boot.Duration(core.Forever)
-	w.run(w.carry(b, "GAT_JOB=1", "GAT_GPUS=GPU-a,GPU-b,GPU-c,GPU-d", "HIP_VISIBLE_DEVICES=0"))
+	w.run(w.unpackJob(b, "GAT_JOB=1", "GAT_GPUS=GPU-a,GPU-b,GPU-c,GPU-d", "HIP_VISIBLE_DEVICES=0"))
 	// The second attempts wait for each other, which proves that they run at the same time.
 	met := t.TempDir()
 	script := `echo $CUDA_VISIBLE_DEVICES; test "$CUDA_VISIBLE_DEVICES" = "$ROCR_VISIBLE_DEVICES" && test -z "$HIP_VISIBLE_DEVICES"; s=$?
@@ -419,15 +419,15 @@ exit $s`
 
 // The launcher connects to two pilots on one host knowing only their process IDs. It finds their sockets
 // and their removed binary through /proc.
-func TestCalledThere(t *testing.T) {
+func TestAttachThroughProc(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	b, place := w.queued()
+	b, place := w.batchBoot()
 	b.Hubs, b.Socket, b.Slots = nil, "pilot.sock", 1
 	var ps []*pilotProcess
 	for i := range 2 {
 		b.Token, b.Secret = w.token(wire.RolePilot, 1)
-		p := w.run(w.carry(b, fmt.Sprintf("GAT_JOB=%d", i)))
+		p := w.run(w.unpackJob(b, fmt.Sprintf("GAT_JOB=%d", i)))
 		ps = append(ps, p)
 		proc := "/proc/" + strconv.Itoa(p.cmd.Process.Pid)
 		socket := proc + "/cwd/pilot.sock-" + strconv.Itoa(p.cmd.Process.Pid)
@@ -450,8 +450,8 @@ func TestCalledThere(t *testing.T) {
 		t.Errorf("the job ended with %+v", e)
 	}
 	for _, p := range ps {
-		if said := p.end(patience); p.err != nil {
-			t.Errorf("a pilot ended with %v: %s", p.err, said)
+		if stderr := p.waitExit(testTimeout); p.err != nil {
+			t.Errorf("a pilot ended with %v: %s", p.err, stderr)
 		}
 	}
 	if left := names(t, place); len(left) > 0 {

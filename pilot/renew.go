@@ -13,10 +13,10 @@ import (
 // Timing of certificate renewal. A certificate issued by a hub expires with the hub's own signing
 // certificate, after at most 24 hours. A certificate issued by the CA lasts as long as the session.
 const (
-	renewMost  = 8 * time.Hour    // maximum interval between renewals of a certificate near expiry
-	renewNear  = 24 * time.Hour   // remaining validity below which a certificate is near expiry
-	renewEnded = 15 * time.Second // retry interval after expiry; short, because a returning launcher waits for our results
-	renewNap   = 5 * time.Minute  // interval between checks of the clock, which advances during suspend
+	maxRenewInterval     = 8 * time.Hour    // maximum interval between renewals of a certificate near expiry
+	nearExpiry           = 24 * time.Hour   // remaining validity below which a certificate is near expiry
+	expiredRetryInterval = 15 * time.Second // retry interval after expiry; short, because a returning launcher waits for our results
+	clockCheckInterval   = 5 * time.Minute  // interval between checks of the clock, which advances during suspend
 )
 
 // renewBackoff paces the attempts to renew a certificate.
@@ -47,7 +47,7 @@ func (r *renewal) run(ctx context.Context, id *ca.Identity) {
 			r.log.Warn("cannot renew certificate", "left", left.Round(time.Second), "error", err)
 			wait, retry = retry, renewBackoff.Next(retry)
 			if left <= 0 {
-				wait = renewEnded
+				wait = expiredRetryInterval
 			}
 			continue
 		}
@@ -61,7 +61,7 @@ func (r *renewal) run(ctx context.Context, id *ca.Identity) {
 // renewIn returns the delay before renewing a certificate that is valid for left. It waits until the
 // certificate is near expiry, and from then on for a third of the remaining time.
 func renewIn(left time.Duration) time.Duration {
-	return max(min(left/3, renewMost), left-renewNear, renewBackoff.First)
+	return max(min(left/3, maxRenewInterval), left-nearExpiry, renewBackoff.First)
 }
 
 // sleepUntil waits until the CA's clock reaches at. It returns false if ctx ends first.
@@ -71,7 +71,7 @@ func sleepUntil(ctx context.Context, id *ca.Identity, at time.Time) bool {
 		if left <= 0 {
 			return ctx.Err() == nil
 		}
-		if !backoff.Sleep(ctx, min(left, renewNap)) {
+		if !backoff.Sleep(ctx, min(left, clockCheckInterval)) {
 			return false
 		}
 	}

@@ -129,7 +129,7 @@ func TestRenewal(t *testing.T) {
 				}
 				tries = 0
 			}
-			if hour == 96 && (left > 0 || time.Since(lastTry) > 2*renewEnded) {
+			if hour == 96 && (left > 0 || time.Since(lastTry) > 2*expiredRetryInterval) {
 				t.Errorf("with %v left the last try was %v ago", left, time.Since(lastTry))
 			}
 			if hour == 96 && (tries < 4*60/15 || tries > 24*60/7) {
@@ -145,9 +145,9 @@ func TestRenewal(t *testing.T) {
 	})
 }
 
-func TestLastOrders(t *testing.T) {
+func TestStopTime(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ walltime, before, tell, left time.Duration }{
+	for _, c := range []struct{ walltime, before, after, left time.Duration }{
 		{time.Hour, 0, time.Hour - 30*time.Second, 30 * time.Second},
 		{time.Minute, 0, 30 * time.Second, 30 * time.Second},
 		{30 * time.Second, 0, 15 * time.Second, 15 * time.Second},
@@ -155,9 +155,9 @@ func TestLastOrders(t *testing.T) {
 		{4 * time.Minute, 5 * time.Minute, 2 * time.Minute, 2 * time.Minute},
 		{0, 0, 0, 0},
 	} {
-		tell, left := stopTime(c.walltime, c.before)
-		if tell != c.tell || left != c.left {
-			t.Errorf("stopTime(%v, %v) = %v, %v; want %v, %v", c.walltime, c.before, tell, left, c.tell, c.left)
+		after, left := stopTime(c.walltime, c.before)
+		if after != c.after || left != c.left {
+			t.Errorf("stopTime(%v, %v) = %v, %v; want %v, %v", c.walltime, c.before, after, left, c.after, c.left)
 		}
 	}
 	if drain, _ := stopTime(-time.Minute, 0); drain > 0 {

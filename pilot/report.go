@@ -27,7 +27,7 @@ const (
 // never be read, and the scheduler reports the job's end only minutes later. So reportDenial joins the
 // session as a node without slots, and leaves again with the reason. It creates no file and starts no
 // process.
-func reportDenial(ctx context.Context, boot *boot.Record, given allocation, host string, reason error) error {
+func reportDenial(ctx context.Context, boot *boot.Record, alloc allocation, host string, reason error) error {
 	d := &daemon{
 		boot: boot,
 		log:  slog.New(slog.DiscardHandler),
@@ -56,7 +56,7 @@ func reportDenial(ctx context.Context, boot *boot.Record, given allocation, host
 	if host == "" {
 		node.Name, _ = os.Hostname()
 	}
-	node.Job, node.Part, node.Start = given.job, given.part, boot.Start
+	node.Job, node.Part, node.Start = alloc.job, alloc.part, boot.Start
 	node.Lease = time.Duration(boot.Lease)
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -64,7 +64,7 @@ func reportDenial(ctx context.Context, boot *boot.Record, given allocation, host
 		defer cancel()
 		d.agent.Run(ctx, d.ep, node) //nolint:errcheck // the agent only runs to deliver the report
 	})
-	if _, _, _, err := d.connectAny(ctx, d.hubs.list(), callTimeout); err != nil {
+	if _, _, _, err := d.connectAny(ctx, d.hubs.list(), connectTimeout); err != nil {
 		cancel()
 		return err
 	}

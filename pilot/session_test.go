@@ -33,25 +33,25 @@ import (
 )
 
 // testTimeout exceeds the duration of any step of these tests, even on a busy machine.
-const patience = 30 * time.Second
+const testTimeout = 30 * time.Second
 
 // A world is a test session. Its primary runs in this process, and its pilots and hubs are separate
 // processes.
 type world struct {
-	t         *testing.T
-	launcher  *world // the launcher that authorizes this member to manage jobs; nil in the launcher itself
-	authority *ca.Authority
-	signer    *ca.Signer
-	ep        *transport.Endpoint
-	agent     *agent.Agent
-	socket    string             // path of the primary's socket
-	base      string             // base directory of the agents
-	policy    string             // path of the agents' policy file; empty means the host's
-	env       []string           // additional variables for agents that have a policy
-	brief     func(*boot.Record) // modifies the boot record of each hub; may be nil
-	out       *os.Root
-	events    chan core.Event
-	hangUp    func() // stops the primary without notifying other nodes
+	t            *testing.T
+	launcher     *world // the launcher that authorizes this member to manage jobs; nil in the launcher itself
+	authority    *ca.Authority
+	signer       *ca.Signer
+	ep           *transport.Endpoint
+	agent        *agent.Agent
+	socket       string             // path of the primary's socket
+	base         string             // base directory of the agents
+	policy       string             // path of the agents' policy file; empty means the host's
+	env          []string           // additional variables for agents that have a policy
+	configureHub func(*boot.Record) // modifies the boot record of each hub; may be nil
+	out          *os.Root
+	events       chan core.Event
+	disconnect   func() // stops the primary without notifying other nodes
 
 	mu    sync.Mutex
 	sink  map[wire.JobID]*spool.Sink
@@ -99,13 +99,13 @@ func newLoggedWorld(t *testing.T, log *slog.Logger) *world {
 		node.Name = "here"
 		w.agent.Run(ctx, w.ep, node)
 	})
-	w.hangUp = sync.OnceFunc(func() {
+	w.disconnect = sync.OnceFunc(func() {
 		cancel()
 		w.ep.Close()
 		wg.Wait()
 	})
 	t.Cleanup(func() {
-		w.hangUp()
+		w.disconnect()
 		for _, s := range w.sink {
 			s.Close()
 		}
@@ -166,7 +166,7 @@ func (w *world) sinkOf(id wire.JobID) *spool.Sink {
 // wait discards events until one has the type E and satisfies ok.
 func wait[E core.Event](w *world, ok func(E) bool) E {
 	w.t.Helper()
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(testTimeout)
 	defer timer.Stop()
 	var seen []string
 	for {
@@ -236,7 +236,7 @@ func (w *world) token(role wire.Role, joins int) (name, secret string) {
 func (w *world) boot(role wire.Role) boot.Record {
 	w.t.Helper()
 	b := boot.Record{Session: session, Site: "site", Role: role, Pin: w.authority.Pin().String(),
-		Base: w.base, Name: "there", Lease: boot.Duration(patience)}
+		Base: w.base, Name: "there", Lease: boot.Duration(testTimeout)}
 	b.Token, b.Secret = w.token(role, 1)
 	if role == wire.RolePilot {
 		b.Hubs, b.Slots = []string{"unix:" + w.socket}, 2
@@ -264,7 +264,7 @@ func (w *world) start(b boot.Record) *pilotProcess {
 	p.cmd.Env = append(os.Environ(), noHome)
 	if w.policy != "" || b.Nice != 0 {
 		p.cmd.Env = append(append(p.cmd.Env, testPolicy+"="+w.policy), w.env...)
-		p.cmd.SysProcAttr = alone() // so that the agent does not lower the priority of the test's session
+		p.cmd.SysProcAttr = newSession() // so that the agent does not lower the priority of the test's session
 	}
 	if err := p.cmd.Start(); err != nil {
 		w.t.Fatal(err)
@@ -280,8 +280,8 @@ func (w *world) start(b boot.Record) *pilotProcess {
 	return p
 }
 
-// end waits for the agent to exit, and returns its standard error.
-func (p *pilotProcess) end(within time.Duration) string {
+// waitExit waits for the agent to exit, and returns its standard error.
+func (p *pilotProcess) waitExit(within time.Duration) string {
 	p.t.Helper()
 	select {
 	case <-p.ended:
@@ -291,17 +291,17 @@ func (p *pilotProcess) end(within time.Duration) string {
 	return p.stderr.String()
 }
 
-// clean checks that an agent exits successfully and leaves no files.
-func (w *world) clean(p *pilotProcess) {
+// checkCleanExit checks that an agent exits successfully and leaves no files.
+func (w *world) checkCleanExit(p *pilotProcess) {
 	w.t.Helper()
-	said := p.end(patience)
+	stderr := p.waitExit(testTimeout)
 	if p.err != nil {
-		w.t.Errorf("the agent ended with %v: %s", p.err, said)
+		w.t.Errorf("the agent ended with %v: %s", p.err, stderr)
 	}
-	w.empty()
+	w.checkNoFiles()
 }
 
-func (w *world) empty() {
+func (w *world) checkNoFiles() {
 	w.t.Helper()
 	if _, err := os.Lstat(w.base); !errors.Is(err, fs.ErrNotExist) {
 		var left []string
@@ -333,7 +333,7 @@ func TestJobOnAPilot(t *testing.T) {
 	if _, err := w.out.Stat("worker-0/no"); err == nil {
 		t.Error("a file that matches no output pattern was downloaded")
 	}
-	w.clean(p) // the pilot exits after its last job
+	w.checkCleanExit(p) // the pilot exits after its last job
 }
 
 func TestExitStatus(t *testing.T) {
@@ -352,7 +352,7 @@ func TestExitStatus(t *testing.T) {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})
-	w.clean(p)
+	w.checkCleanExit(p)
 }
 
 // workDirs lists the working directories of a job's workers.
@@ -366,7 +366,7 @@ func (w *world) workDirs(id wire.JobID) []string {
 
 // Cancelling a job kills its worker, even one that ignores SIGTERM. The working directory is removed while
 // the pilot keeps running.
-func TestKill(t *testing.T) {
+func TestCancelKillsWorker(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b := w.boot(wire.RolePilot)
@@ -382,7 +382,7 @@ func TestKill(t *testing.T) {
 		if e := wait(w, func(core.JobEnded) bool { return true }); e.Outcome != job.Interrupted {
 			t.Errorf("the job ended with %+v", e)
 		}
-		for deadline := time.Now().Add(patience); len(w.workDirs(id)) > 0; {
+		for deadline := time.Now().Add(testTimeout); len(w.workDirs(id)) > 0; {
 			if time.Now().After(deadline) {
 				t.Fatalf("working directories were not removed: %q", w.workDirs(id))
 			}
@@ -390,7 +390,7 @@ func TestKill(t *testing.T) {
 		}
 	}
 	p.cmd.Process.Signal(os.Interrupt)
-	w.clean(p)
+	w.checkCleanExit(p)
 }
 
 // A pilot with HangUp exits as soon as its launcher has exited, whether or not it has joined.
@@ -402,20 +402,20 @@ func TestLauncherGone(t *testing.T) {
 	p := w.start(b)
 	w.submit(1, "sleep 1000")
 	wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Running })
-	w.hangUp()
-	p.end(20 * time.Second)
-	w.empty()
+	w.disconnect()
+	p.waitExit(20 * time.Second)
+	w.checkNoFiles()
 
 	b.Lease = boot.Duration(time.Hour)
-	said := w.start(b).end(20 * time.Second) // the launcher's socket refuses connections
-	if !strings.Contains(said, errLauncherExited.Error()) {
-		t.Errorf("a pilot that was never admitted printed %q", said)
+	stderr := w.start(b).waitExit(20 * time.Second) // the launcher's socket refuses connections
+	if !strings.Contains(stderr, errLauncherExited.Error()) {
+		t.Errorf("a pilot that was never admitted printed %q", stderr)
 	}
 	os.Remove(w.socket)
-	if said := w.start(b).end(20 * time.Second); !strings.Contains(said, errLauncherExited.Error()) {
-		t.Errorf("a pilot whose launcher has no socket printed %q", said)
+	if stderr := w.start(b).waitExit(20 * time.Second); !strings.Contains(stderr, errLauncherExited.Error()) {
+		t.Errorf("a pilot whose launcher has no socket printed %q", stderr)
 	}
-	w.empty()
+	w.checkNoFiles()
 }
 
 // An agent exits cleanly after a signal before it joins, and after one or two signals later.
@@ -425,7 +425,7 @@ func TestToldToEnd(t *testing.T) {
 	b := w.boot(wire.RoleHub)
 	b.Socket = "hub.sock"
 	early := w.start(b)
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(testTimeout); ; {
 		if _, err := os.Stat(filepath.Join(w.base, sessiondir.Name(session), b.Socket)); err == nil {
 			break
 		} else if time.Now().After(deadline) {
@@ -434,10 +434,10 @@ func TestToldToEnd(t *testing.T) {
 		<-time.After(5 * time.Millisecond)
 	}
 	early.cmd.Process.Signal(os.Interrupt)
-	if said := early.end(20 * time.Second); !strings.Contains(said, os.Interrupt.String()) {
-		t.Errorf("a hub that was interrupted before it joined printed %q", said)
+	if stderr := early.waitExit(20 * time.Second); !strings.Contains(stderr, os.Interrupt.String()) {
+		t.Errorf("a hub that was interrupted before it joined printed %q", stderr)
 	}
-	w.empty()
+	w.checkNoFiles()
 
 	p := w.start(w.boot(wire.RolePilot))
 	w.submit(1, `echo $$ > stays; trap '' TERM; while :; do sleep 1; done`)
@@ -445,7 +445,7 @@ func TestToldToEnd(t *testing.T) {
 	p.cmd.Process.Signal(os.Interrupt)
 	wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Lost || e.Change == job.Exited })
 	p.cmd.Process.Signal(os.Interrupt)
-	w.clean(p)
+	w.checkCleanExit(p)
 }
 
 func TestWalltime(t *testing.T) {
@@ -457,17 +457,17 @@ func TestWalltime(t *testing.T) {
 	p := w.start(b)
 	w.submit(1, `trap '' TERM; while :; do sleep 1; done`)
 	wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Running })
-	w.clean(p)
+	w.checkCleanExit(p)
 	if took := time.Since(began); took > load.Stretch(time.Duration(b.Walltime)) {
 		t.Errorf("a pilot with a wall time of %v took %v", time.Duration(b.Walltime), took)
 	}
 
 	b = w.boot(wire.RolePilot)
 	b.Hubs, b.Walltime = []string{"unix:" + filepath.Join(t.TempDir(), "nobody")}, boot.Duration(time.Second)
-	if said := w.start(b).end(20 * time.Second); !strings.Contains(said, errWalltimeEnded.Error()) {
-		t.Errorf("a pilot whose wall time ended before it joined printed %q", said)
+	if stderr := w.start(b).waitExit(20 * time.Second); !strings.Contains(stderr, errWalltimeExpired.Error()) {
+		t.Errorf("a pilot whose wall time ended before it joined printed %q", stderr)
 	}
-	w.empty()
+	w.checkNoFiles()
 }
 
 // A pilot exits when its lease expires before it has joined, both if it waits for a launcher and if it
@@ -483,11 +483,11 @@ func TestLease(t *testing.T) {
 	b.Lease = boot.Duration(time.Second)
 	b.Hubs = []string{"tcp:127.0.0.1:1"}
 	calling := w.start(b)
-	for p, want := range map[*pilotProcess]string{called: errLeaseEnded.Error(), calling: "connection refused"} {
-		said := p.end(20 * time.Second)
-		if r, _ := boot.ParseFailure(said); r.Code != wire.ReasonNotAdmitted || !strings.Contains(r.Detail, want) {
-			t.Errorf("got %q, want %q", said, want)
+	for p, want := range map[*pilotProcess]string{called: errLeaseExpired.Error(), calling: "connection refused"} {
+		stderr := p.waitExit(20 * time.Second)
+		if r, _ := boot.ParseFailure(stderr); r.Code != wire.ReasonNotAdmitted || !strings.Contains(r.Detail, want) {
+			t.Errorf("got %q, want %q", stderr, want)
 		}
 	}
-	w.empty()
+	w.checkNoFiles()
 }

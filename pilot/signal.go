@@ -16,24 +16,24 @@ type signals chan os.Signal
 func catchSignals() signals {
 	signal.Ignore(syscall.SIGHUP)
 	s := make(signals, 8)
-	signal.Notify(s, append(warnings(), endings()...)...)
+	signal.Notify(s, append(warningSignals(), terminationSignals()...)...)
 	return s
 }
 
 // release restores the default handling of the signals.
 func (s signals) release() { signal.Stop(s) }
 
-// tell calls f for each of the first two termination signals, including signals that were caught before
+// dispatch calls f for each of the first two termination signals, including signals that were caught before
 // the call. The argument before is the number of previous termination signals. It calls warned for each
 // warning signal, of which schedulers may send several. Neither function is called after stop returns.
-func (s signals) tell(f func(name string, before int), warned func(name string)) (stop func()) {
+func (s signals) dispatch(f func(name string, before int), warned func(name string)) (stop func()) {
 	quit := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for before := 0; before < 2; {
 			select {
 			case got := <-s:
-				if slices.Contains(warnings(), got) {
+				if slices.Contains(warningSignals(), got) {
 					warned(got.String())
 				} else {
 					f(got.String(), before)

@@ -36,8 +36,8 @@ const agreement = 0.15
 // The real run is compared with several simulations that have different seeds. It is itself a random
 // sample, so it must agree with some value within the given number of standard deviations from their mean.
 const (
-	seeds = 12
-	sure  = 3
+	seeds      = 12
+	deviations = 3
 )
 
 // tries is the number of real runs that may be tried, because other load on the machine can disturb one.
@@ -46,29 +46,29 @@ const tries = 2
 // latencyMessages are the kinds of messages with which hubs report changed latencies. Simulated latencies
 // are constant. Real ones vary with the machine's load, so up to latencyMessageFactor times as many are
 // sent.
-var moved = []string{"linkstates", "linksheld"}
+var latencyMessages = []string{"linkstates", "linksheld"}
 
-const restless = 3
+const latencyMessageFactor = 3
 
 // cpuSeconds is the part of a recovery that takes longer on a busy machine: stopping and starting
 // processes. The rest is timers and network latency.
-const work = 0.25
+const cpuSeconds = 0.25
 
 // minMessages is the smallest count of one kind of message that is compared. Below it, random variation
 // exceeds agreement.
-const few = 100
+const minMessages = 100
 
 // calibrationLease is the default lease of jobs in a scenario.
 const calibrationLease = 30 * time.Second
 
 // outcome holds the measurements of one run of the calibration scenario.
 type outcome struct {
-	began  time.Duration  // time of the job's submission, counted from the average time at which the pilots were up
-	counts map[string]int // messages sent by nodes that were not killed, by kind
-	lost   int            // workers on nodes that were killed
-	seen   float64        // seconds from the kill until the last loss was detected
-	back   float64        // seconds from the kill until half of the lost workers run elsewhere; the time of the last one varies too much
-	slow   float64        // the greatest [load.Factor] while workers were replaced
+	began    time.Duration  // time of the job's submission, counted from the average time at which the pilots were up
+	counts   map[string]int // messages sent by nodes that were not killed, by kind
+	lost     int            // workers on nodes that were killed
+	detected float64        // seconds from the kill until the last loss was detected
+	replaced float64        // seconds from the kill until half of the lost workers run elsewhere; the time of the last one varies too much
+	slow     float64        // the greatest [load.Factor] while workers were replaced
 }
 
 // scenario holds the parts of a simulation scenario that a real run needs.
@@ -150,7 +150,7 @@ func (s *scenario) read(w []string) (err error) {
 			return errors.New("all kills must happen at the same time")
 		}
 		s.kill = at
-		return errors.Join(err, s.condemn(name))
+		return errors.Join(err, s.addVictims(name))
 	case "end", "expect", "seed", "clocks":
 		return nil
 	}
@@ -158,7 +158,7 @@ func (s *scenario) read(w []string) (err error) {
 }
 
 // addVictims adds the pilots that a pattern such as delft.* or delft.0-2 matches to the victims.
-func (s *scenario) condemn(place string) error {
+func (s *scenario) addVictims(place string) error {
 	name, which, _ := strings.Cut(place, ".")
 	i := slices.IndexFunc(s.sites, func(at scenarioSite) bool { return at.name == name })
 	if i < 0 {
@@ -190,17 +190,17 @@ func TestWANCalibration(t *testing.T) {
 	if !ok {
 		t.Fatal("there is no scenario called calibration")
 	}
-	story, err := readScenario(text)
+	script, err := readScenario(text)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var wrong []string
 	for n := range tries {
 		t.Run(fmt.Sprintf("try %d", n+1), func(t *testing.T) {
-			real := reality(t, story)
+			real := runReal(t, script)
 			var simulated []outcome
 			for seed := range seeds {
-				simulated = append(simulated, simulate(t, story, real.began, seed+1))
+				simulated = append(simulated, simulate(t, script, real.began, seed+1))
 			}
 			wrong = disagreements(t, simulated, real)
 		})
@@ -222,10 +222,10 @@ func disagreements(t *testing.T, simulated []outcome, real outcome) (wrong []str
 		}
 		n := float64(len(simulated))
 		mean := sum / n
-		spread := sure * math.Sqrt(max(squares-sum*mean, 0)/(n-1))
+		spread := deviations * math.Sqrt(max(squares-sum*mean, 0)/(n-1))
 		low, high := max(mean-spread, 0), mean+spread+late
-		if slices.Contains(moved, what) {
-			high *= restless
+		if slices.Contains(latencyMessages, what) {
+			high *= latencyMessageFactor
 		}
 		if max(high, got) < atLeast {
 			t.Logf("%-14s simulated %8.2f to %8.2f, real %8.2f: too few to compare", what, low, high, got)
@@ -250,14 +250,14 @@ func disagreements(t *testing.T, simulated []outcome, real outcome) (wrong []str
 		case "leave", "retire": // how the session ends is not part of the scenario
 			continue
 		}
-		agree(kind, func(o outcome) float64 { return float64(o.counts[kind]) }, few, 0)
+		agree(kind, func(o outcome) float64 { return float64(o.counts[kind]) }, minMessages, 0)
 	}
 	if simulated[0].lost == 0 || real.lost == 0 { // the exact number depends on the random placement of workers
 		wrong = append(wrong, fmt.Sprintf("%d workers lost in simulation and %d in reality, want some", simulated[0].lost, real.lost))
 	}
 	t.Logf("workers lost: simulated %d, real %d", simulated[0].lost, real.lost)
-	agree("losses seen", func(o outcome) float64 { return o.seen }, 0, work*(real.slow-1))
-	agree("half replaced", func(o outcome) float64 { return o.back }, 0, work*(real.slow-1))
+	agree("losses seen", func(o outcome) float64 { return o.detected }, 0, cpuSeconds*(real.slow-1))
+	agree("half replaced", func(o outcome) float64 { return o.replaced }, 0, cpuSeconds*(real.slow-1))
 	return wrong
 }
 
@@ -273,8 +273,8 @@ func (s *scenario) from(at time.Duration) string {
 }
 
 // simulate runs the scenario in the simulator with the given seed and time of submission.
-func simulate(t *testing.T, story *scenario, at time.Duration, seed int) outcome {
-	s, err := sim.ParseScenario("calibration.txt", fmt.Sprintf("%s\nseed %d\n", story.from(at), seed))
+func simulate(t *testing.T, script *scenario, at time.Duration, seed int) outcome {
+	s, err := sim.ParseScenario("calibration.txt", fmt.Sprintf("%s\nseed %d\n", script.from(at), seed))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -284,7 +284,7 @@ func simulate(t *testing.T, story *scenario, at time.Duration, seed int) outcome
 	}
 	var all []sent
 	result := s.Play(nil, func(m sim.Message) {
-		if !story.victims[m.From] {
+		if !script.victims[m.From] {
 			all = append(all, sent{m.Kind, m.Time})
 		}
 	})
@@ -302,37 +302,37 @@ func simulate(t *testing.T, story *scenario, at time.Duration, seed int) outcome
 		t.Errorf("in the simulation: %s", line)
 	}
 	for _, r := range result.Recoveries { // all kills happen at the same time
-		o.seen, o.back, o.lost = max(o.seen, r.Seen), max(o.back, r.Half), o.lost+r.Workers
+		o.detected, o.replaced, o.lost = max(o.detected, r.Seen), max(o.replaced, r.Half), o.lost+r.Workers
 	}
 	return o
 }
 
 // runReal runs the scenario with real processes in network namespaces.
-func reality(t *testing.T, story *scenario) outcome {
-	var said syncBuffer
+func runReal(t *testing.T, script *scenario) outcome {
+	var logs syncBuffer
 	var places []testbed.Place
-	for _, s := range story.sites {
+	for _, s := range script.sites {
 		places = append(places, testbed.Place{Name: s.name})
 	}
-	w := newWide(t, slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{Level: slog.LevelDebug})), places...)
+	w := newWANWorld(t, slog.New(slog.NewTextHandler(&logs, &slog.HandlerOptions{Level: slog.LevelDebug})), places...)
 	var heads []*testbed.Host
 	named := make(map[string]*testbed.Site)
 	for i, s := range w.net.Sites {
 		heads = append(heads, s.Head)
 		named[s.Name] = s
-		w.net.SetRTT(w.net.Home, s, story.sites[i].home)
+		w.net.SetRTT(w.net.Home, s, script.sites[i].home)
 	}
-	for pair, rtt := range story.wan {
+	for pair, rtt := range script.wan {
 		w.net.SetRTT(named[pair[0]], named[pair[1]], rtt)
 	}
 	began := time.Now()
 	var mu sync.Mutex
 	var agents, victims []*pilotProcess
-	condemned := make(map[string]bool) // keyed by the pilot's name
+	isVictim := make(map[string]bool) // keyed by the pilot's name
 	g, ctx := errgroup.WithContext(t.Context())
 	for i, at := range w.net.Sites {
 		g.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, patience)
+			ctx, cancel := context.WithTimeout(ctx, testTimeout)
 			defer cancel()
 			s, err := w.startHub(ctx, at)
 			if err != nil {
@@ -341,15 +341,15 @@ func reality(t *testing.T, story *scenario) outcome {
 			mu.Lock()
 			defer mu.Unlock()
 			agents = append(agents, s.hub)
-			for n := range story.sites[i].pilots {
+			for n := range script.sites[i].pilots {
 				name := fmt.Sprintf("%s.%d", at.Name, n)
-				p, err := w.startPilot(s, at.Head, name, story.sites[i].slots)
+				p, err := w.startPilot(s, at.Head, name, script.sites[i].slots)
 				switch {
 				case err != nil:
 					return err
-				case story.victims[name]:
+				case script.victims[name]:
 					victims = append(victims, p)
-					condemned[name] = true
+					isVictim[name] = true
 				default:
 					agents = append(agents, p)
 				}
@@ -361,7 +361,7 @@ func reality(t *testing.T, story *scenario) outcome {
 		t.Fatal(err)
 	}
 	up, late := 0, time.Duration(0) // late is the sum of the pilots' startup times
-	w.await("all pilots are up", patience, func(e core.Event) bool {
+	w.await("all pilots are up", testTimeout, func(e core.Event) bool {
 		if p, ok := e.(core.PeerUp); ok && p.Peer.Role == wire.RolePilot {
 			up++
 			late += time.Since(began)
@@ -370,19 +370,19 @@ func reality(t *testing.T, story *scenario) outcome {
 	})
 	late /= time.Duration(up)
 	t.Logf("%d pilots are up after %v, on average after %v", up, time.Since(began), late)
-	if early := time.Until(began.Add(story.job.at)); early > 0 {
+	if early := time.Until(began.Add(script.job.at)); early > 0 {
 		<-time.After(early)
 	}
 	w.keepLogs(heads...)
-	spec := job.Spec{Want: story.job.workers, Lease: calibrationLease, GangWait: time.Minute, Program: wire.Program{
-		Argv: []string{"/bin/sh", "-c", fmt.Sprintf("exec sleep %d", int(story.job.runs.Seconds()))}, KillGrace: time.Second}}
+	spec := job.Spec{Want: script.job.workers, Lease: calibrationLease, GangWait: time.Minute, Program: wire.Program{
+		Argv: []string{"/bin/sh", "-c", fmt.Sprintf("exec sleep %d", int(script.job.runs.Seconds()))}, KillGrace: time.Second}}
 	rand.Read(spec.ID[:])
 	submitted := time.Now()
 	w.call(func(now time.Duration, n *core.Node) error { return n.Submit(now, spec) })
 
 	// From here on, record where each worker runs, and when it is lost and replaced.
 	on := make(map[wire.Key]wire.Peer)
-	kill := time.NewTimer(time.Until(submitted.Add(story.kill - story.job.at)))
+	kill := time.NewTimer(time.Until(submitted.Add(script.kill - script.job.at)))
 	defer kill.Stop()
 	never := time.NewTimer(3 * time.Minute)
 	defer never.Stop()
@@ -397,7 +397,7 @@ func reality(t *testing.T, story *scenario) outcome {
 				p.cmd.Process.Kill()
 			}
 			for key, peer := range on {
-				if condemned[peer.Name] {
+				if isVictim[peer.Name] {
 					lost[key] = -1
 				}
 			}
@@ -438,13 +438,13 @@ func reality(t *testing.T, story *scenario) outcome {
 	w.retire(agents...)
 	o := outcome{began: submitted.Sub(began) - late, counts: make(map[string]int), lost: len(lost), slow: slow}
 	for _, d := range lost {
-		o.seen = max(o.seen, d.Seconds())
+		o.detected = max(o.detected, d.Seconds())
 	}
 	if times := slices.Sorted(maps.Values(again)); len(times) > 0 {
-		o.back = times[len(times)/2].Seconds()
+		o.replaced = times[len(times)/2].Seconds()
 	}
 	tallies := 0
-	for lines := bufio.NewScanner(strings.NewReader(w.takeLogs(heads...) + said.String())); lines.Scan(); {
+	for lines := bufio.NewScanner(strings.NewReader(w.takeLogs(heads...) + logs.String())); lines.Scan(); {
 		counts, ok := tallyOf(lines.Text())
 		if !ok {
 			continue

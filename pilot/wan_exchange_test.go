@@ -60,7 +60,7 @@ func (n onHost) Addresses() (list []netip.Prefix, err error) {
 
 // member starts a node without slots in this process. The node uses the network of host h, which must
 // reach the site's hub. It acts as a primary that is far from the launcher.
-func (w *wide) member(s *site, h *testbed.Host) *world {
+func (w *wanWorld) member(s *site, h *testbed.Host) *world {
 	w.t.Helper()
 	m := &world{t: w.t, launcher: w.world, authority: w.authority, events: make(chan core.Event, 1000), sink: make(map[wire.JobID]*spool.Sink), files: make(map[wire.JobID]*staging.Results)}
 	identity, err := w.authority.Identity(wire.RolePilot, s.Name)
@@ -70,13 +70,13 @@ func (w *wide) member(s *site, h *testbed.Host) *world {
 	if m.out, err = os.OpenRoot(w.t.TempDir()); err != nil {
 		w.t.Fatal(err)
 	}
-	said := new(syncBuffer)
+	logs := new(syncBuffer)
 	w.t.Cleanup(func() {
 		if w.t.Failed() {
-			w.t.Logf("the node on %s:\n%s", h.Name, said)
+			w.t.Logf("the node on %s:\n%s", h.Name, logs)
 		}
 	})
-	log := slog.New(slog.NewTextHandler(said, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	log := slog.New(slog.NewTextHandler(logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	m.agent = agent.New(m, log)
 	network := onHost{h, transport.NewHostNetwork()}
 	cfg := transport.Config{Identity: identity, Handlers: m.agent.Handlers(), Network: network, Logger: log}
@@ -91,19 +91,19 @@ func (w *wide) member(s *site, h *testbed.Host) *world {
 		node.Name, node.Idle = h.Name, core.Forever
 		m.agent.Run(ctx, m.ep, node)
 	})
-	m.hangUp = sync.OnceFunc(func() {
+	m.disconnect = sync.OnceFunc(func() {
 		cancel()
 		m.ep.Close()
 		wg.Wait()
 	})
 	w.t.Cleanup(func() {
-		m.hangUp()
+		m.disconnect()
 		for _, s := range m.sink {
 			s.Close()
 		}
 		m.out.Close()
 	})
-	dialling, stop := context.WithTimeout(ctx, patience)
+	dialling, stop := context.WithTimeout(ctx, testTimeout)
 	defer stop()
 	dial := func(ctx context.Context) (io.ReadWriteCloser, error) {
 		return network.Dial(ctx, 0, netip.MustParseAddrPort(s.address))
@@ -150,7 +150,7 @@ func (m *world) exchange(size int) (time.Duration, error) {
 	if e := m.agent.Call(m.t.Context(), func(now time.Duration, n *core.Node) { err = n.Submit(now, spec) }); e != nil || err != nil {
 		return 0, errors.Join(e, err)
 	}
-	late := time.NewTimer(2 * patience)
+	late := time.NewTimer(2 * testTimeout)
 	defer late.Stop()
 	for over := false; !over; {
 		select {
@@ -180,7 +180,7 @@ func (m *world) exchange(size int) (time.Duration, error) {
 // A node inside one cluster runs a job on a pilot inside another. Each can reach only the head node of its
 // own cluster.
 func TestWANTwoHubs(t *testing.T) {
-	w := newWide(t, nil, testbed.Place{Name: "east", Inner: 1}, testbed.Place{Name: "west", Inner: 1})
+	w := newWANWorld(t, nil, testbed.Place{Name: "east", Inner: 1}, testbed.Place{Name: "west", Inner: 1})
 	w.net.SetRTT(w.net.Home, w.net.Sites[0], 20*time.Millisecond)
 	w.net.SetRTT(w.net.Home, w.net.Sites[1], 30*time.Millisecond)
 	w.net.SetRTT(w.net.Sites[0], w.net.Sites[1], 20*time.Millisecond)
@@ -192,16 +192,16 @@ func TestWANTwoHubs(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Logf("%d MiB sent and returned twice in %v", size>>20, took)
-	m.hangUp()
+	m.disconnect()
 	w.retire(agents...)
 	w.net.NoLeftovers(t)
 }
 
 // startSites starts a hub at each site. At the sites with an index of at least from, it also starts a
 // pilot with one slot on each inner host.
-func (w *wide) startSites(from int) (sites []*site, agents []*pilotProcess) {
+func (w *wanWorld) startSites(from int) (sites []*site, agents []*pilotProcess) {
 	w.t.Helper()
-	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(w.t.Context(), testTimeout)
 	defer cancel()
 	pilots := 0
 	for i, at := range w.net.Sites {
@@ -222,7 +222,7 @@ func (w *wide) startSites(from int) (sites []*site, agents []*pilotProcess) {
 			pilots++
 		}
 	}
-	w.await(fmt.Sprintf("%d pilots are up", pilots), patience, func(e core.Event) bool {
+	w.await(fmt.Sprintf("%d pilots are up", pilots), testTimeout, func(e core.Event) bool {
 		if p, ok := e.(core.PeerUp); ok && p.Peer.Role == wire.RolePilot {
 			pilots--
 		}
@@ -240,7 +240,7 @@ func TestWANSimultaneousOpen(t *testing.T) {
 		direct bool
 	}{{testbed.Masquerade, true}, {testbed.RandomPorts, false}} {
 		t.Run(test.far.String(), func(t *testing.T) {
-			w := newWide(t, nil, testbed.Place{Name: "east", Inner: 1, Outbound: testbed.Masquerade, HeadOutside: true},
+			w := newWANWorld(t, nil, testbed.Place{Name: "east", Inner: 1, Outbound: testbed.Masquerade, HeadOutside: true},
 				testbed.Place{Name: "west", Inner: 1, Outbound: test.far, HeadOutside: true})
 			east, west := w.net.Sites[0], w.net.Sites[1]
 			w.net.SetRTT(w.net.Home, east, 30*time.Millisecond)
@@ -275,7 +275,7 @@ func TestWANSimultaneousOpen(t *testing.T) {
 			case !test.direct && path != "routed": // the two hubs may still have a direct path between them
 				t.Errorf("the path is %s, want routed", path)
 			}
-			m.hangUp()
+			m.disconnect()
 			w.retire(agents...)
 			w.net.NoLeftovers(t)
 		})

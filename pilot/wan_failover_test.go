@@ -22,7 +22,7 @@ const failover = 2 * time.Second
 // new streams must soon use the other route.
 func TestWANHubKilled(t *testing.T) {
 	t.Parallel()
-	w := newWide(t, nil, testbed.Place{Name: "east", Inner: 1}, testbed.Place{Name: "west", Inner: 1}, testbed.Place{Name: "middle"})
+	w := newWANWorld(t, nil, testbed.Place{Name: "east", Inner: 1}, testbed.Place{Name: "west", Inner: 1}, testbed.Place{Name: "middle"})
 	home, east, west, middle := w.net.Home, w.net.Sites[0], w.net.Sites[1], w.net.Sites[2]
 	for _, s := range w.net.Sites {
 		w.net.SetRTT(home, s, 80*time.Millisecond)
@@ -38,7 +38,7 @@ func TestWANHubKilled(t *testing.T) {
 
 	// Wait until the hubs have found the shorter route.
 	const probe = 256 << 10
-	for deadline := time.Now().Add(2 * patience); ; {
+	for deadline := time.Now().Add(2 * testTimeout); ; {
 		before := w.net.Traffic(east, middle).Bytes
 		if _, err := m.exchange(probe); err != nil {
 			t.Fatal(err)
@@ -58,7 +58,7 @@ func TestWANHubKilled(t *testing.T) {
 		exchanged <- err
 	}()
 	started := w.net.Traffic(east, middle).Bytes
-	for deadline := time.Now().Add(patience); w.net.Traffic(east, middle).Bytes < started+2<<20; <-time.After(5 * time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); w.net.Traffic(east, middle).Bytes < started+2<<20; <-time.After(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the transfer does not use the middle hub")
 		}
@@ -70,8 +70,8 @@ func TestWANHubKilled(t *testing.T) {
 		if err == nil {
 			break
 		}
-		if time.Since(killed) > patience {
-			t.Fatalf("no stream to west %v after the hub was killed: %v", patience, err)
+		if time.Since(killed) > testTimeout {
+			t.Fatalf("no stream to west %v after the hub was killed: %v", testTimeout, err)
 		}
 	}
 	took := time.Since(killed)
@@ -84,10 +84,10 @@ func TestWANHubKilled(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(2 * patience):
+	case <-time.After(2 * testTimeout):
 		t.Error("the interrupted transfer did not complete")
 	}
-	m.hangUp()
+	m.disconnect()
 	w.retire(slices.DeleteFunc(agents, func(p *pilotProcess) bool { return p == sites[2].hub })...)
 	// Remove the killed hub's files, as a real launcher would.
 	if _, err := middle.Head.Exec(t.Context(), "rm", "-r", w.base); err != nil {
@@ -111,7 +111,7 @@ func (m *world) reach(ctx context.Context, id wire.NodeID) (time.Duration, error
 }
 
 // nodeAt returns the ID of the running pilot with the given name.
-func (w *wide) nodeAt(name string) (id wire.NodeID) {
+func (w *wanWorld) nodeAt(name string) (id wire.NodeID) {
 	w.t.Helper()
 	w.call(func(_ time.Duration, n *core.Node) error {
 		for _, p := range n.Peers() {

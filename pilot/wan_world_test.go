@@ -32,7 +32,7 @@ import (
 
 // wanWorld is a world on an emulated wide-area network. Its hubs and pilots are the real binary on testbed
 // hosts. The primary runs in this process, and reaches the hubs over ssh from the client host.
-type wide struct {
+type wanWorld struct {
 	*world
 	net  *testbed.WAN
 	base string
@@ -44,12 +44,12 @@ const hostProgram = "/usr/local/bin/zorilla-pilot"
 // hostUser and hostUID identify the user that runs the agents on the hosts.
 const hostUser, hostUID = "alice", 20001
 
-// newWide creates the network and installs the pilot binary on its hosts. A nil log discards the primary's
+// newWANWorld creates the network and installs the pilot binary on its hosts. A nil log discards the primary's
 // messages.
-func newWide(t *testing.T, log *slog.Logger, places ...testbed.Place) *wide {
+func newWANWorld(t *testing.T, log *slog.Logger, places ...testbed.Place) *wanWorld {
 	t.Helper()
 	net := testbed.WideArea(t, places...) // call this first, because it may skip the test
-	w := &wide{world: newLoggedWorld(t, log), net: net, base: filepath.Join("/tmp", disk.BaseName(hostUID))}
+	w := &wanWorld{world: newLoggedWorld(t, log), net: net, base: filepath.Join("/tmp", disk.BaseName(hostUID))}
 	pilots := binary.New(binary.Options{})
 	defer pilots.Close()
 	binary, err := pilots.Find(t.Context(), "linux/"+runtime.GOARCH)
@@ -74,7 +74,7 @@ func newWide(t *testing.T, log *slog.Logger, places ...testbed.Place) *wide {
 }
 
 // showLogs prints the last lines of the agents' logs.
-func (w *wide) showLogs() {
+func (w *wanWorld) showLogs() {
 	for _, h := range w.net.Hosts() {
 		out, err := h.Exec(context.Background(), "sh", "-c", "tail -n 40 "+w.base+"/s-*/log-* /tmp/kept/log-* 2>/dev/null; :")
 		if err == nil && len(out) > 0 {
@@ -93,7 +93,7 @@ type site struct {
 }
 
 // startHub starts a hub on the head of a site, and connects to it over ssh.
-func (w *wide) startHub(ctx context.Context, at *testbed.Site) (*site, error) {
+func (w *wanWorld) startHub(ctx context.Context, at *testbed.Site) (*site, error) {
 	s := &site{Site: at, token: wire.Token{Name: rand.Text(), Secret: secret(), Role: wire.RolePilot, Joins: 1000, TTL: time.Hour}}
 	admit := ca.Token{Name: rand.Text(), Secret: secret(), Role: wire.RoleHub, Site: at.Name, Joins: 1}
 	if err := w.signer.AddToken(admit); err != nil {
@@ -126,13 +126,13 @@ func (w *wide) startHub(ctx context.Context, at *testbed.Site) (*site, error) {
 }
 
 // listenAt asks a hub to listen for its site's pilots, and returns the address.
-func (w *wide) listenAt(ctx context.Context, hub wire.NodeID, host string) (string, error) {
+func (w *wanWorld) listenAt(ctx context.Context, hub wire.NodeID, host string) (string, error) {
 	s, err := w.ep.OpenStream(ctx, hub, wire.StreamListen)
 	if err != nil {
 		return "", err
 	}
 	defer s.Close()
-	s.SetDeadline(time.Now().Add(patience))
+	s.SetDeadline(time.Now().Add(testTimeout))
 	if err := wire.WriteFrame(s, &wire.Listen{Host: host}); err != nil {
 		return "", err
 	}
@@ -148,7 +148,7 @@ func (w *wide) listenAt(ctx context.Context, hub wire.NodeID, host string) (stri
 }
 
 // startPilot starts a pilot of a site on a host that reaches the site's hub.
-func (w *wide) startPilot(s *site, h *testbed.Host, name string, slots int) (*pilotProcess, error) {
+func (w *wanWorld) startPilot(s *site, h *testbed.Host, name string, slots int) (*pilotProcess, error) {
 	b := w.bootOn(h, s.Name, wire.RolePilot, s.token.Name, s.token.Secret)
 	b.Hubs, b.Name, b.Slots = []string{"tcp:" + s.address}, name, slots
 	return w.startOn(h, b)
@@ -160,13 +160,13 @@ func secret() []byte {
 	return b
 }
 
-func (w *wide) bootOn(h *testbed.Host, site string, role wire.Role, token string, secret []byte) boot.Record {
+func (w *wanWorld) bootOn(h *testbed.Host, site string, role wire.Role, token string, secret []byte) boot.Record {
 	return boot.Record{Session: session, Site: site, Role: role, Pin: w.authority.Pin().String(), Token: token,
 		Secret: hex.EncodeToString(secret), Base: w.base, Name: h.Name, Lease: boot.Duration(time.Minute), Idle: boot.Duration(core.Forever), Verbose: true}
 }
 
 // startOn starts an agent on a host.
-func (w *wide) startOn(h *testbed.Host, b boot.Record) (*pilotProcess, error) {
+func (w *wanWorld) startOn(h *testbed.Host, b boot.Record) (*pilotProcess, error) {
 	data, err := b.Encode()
 	if err != nil {
 		return nil, err
@@ -188,7 +188,7 @@ func (w *wide) startOn(h *testbed.Host, b boot.Record) (*pilotProcess, error) {
 }
 
 // await waits for an event that satisfies ok.
-func (w *wide) await(what string, within time.Duration, ok func(core.Event) bool) {
+func (w *wanWorld) await(what string, within time.Duration, ok func(core.Event) bool) {
 	w.t.Helper()
 	timer := time.NewTimer(within)
 	defer timer.Stop()
@@ -205,18 +205,18 @@ func (w *wide) await(what string, within time.Duration, ok func(core.Event) bool
 }
 
 // retire asks all agents to leave, waits until they have, and ends the primary.
-func (w *wide) retire(agents ...*pilotProcess) {
+func (w *wanWorld) retire(agents ...*pilotProcess) {
 	w.t.Helper()
 	w.call(func(now time.Duration, n *core.Node) error {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})
 	for _, p := range agents {
-		if said := p.end(patience); p.err != nil {
-			w.t.Errorf("an agent ended with %v: %s", p.err, said)
+		if stderr := p.waitExit(testTimeout); p.err != nil {
+			w.t.Errorf("an agent ended with %v: %s", p.err, stderr)
 		}
 	}
-	w.hangUp()
+	w.disconnect()
 }
 
 // pipeConn is a command's standard input and output as a connection.
@@ -250,7 +250,7 @@ func (c *pipeConn) Close() error {
 }
 
 // keepLogs creates hard links to the agents' logs on the hosts, so that the logs outlive the agents.
-func (w *wide) keepLogs(hosts ...*testbed.Host) {
+func (w *wanWorld) keepLogs(hosts ...*testbed.Host) {
 	w.t.Helper()
 	for _, h := range hosts {
 		if _, err := h.Exec(w.t.Context(), "sh", "-c", "mkdir -p /tmp/kept && ln -f "+w.base+"/s-*/log-* /tmp/kept/"); err != nil {
@@ -260,7 +260,7 @@ func (w *wide) keepLogs(hosts ...*testbed.Host) {
 }
 
 // takeLogs returns and removes the logs that keepLogs has saved.
-func (w *wide) takeLogs(hosts ...*testbed.Host) string {
+func (w *wanWorld) takeLogs(hosts ...*testbed.Host) string {
 	w.t.Helper()
 	var all strings.Builder
 	for _, h := range hosts {

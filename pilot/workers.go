@@ -31,11 +31,11 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 	if err != nil {
 		n.log.Warn("cannot measure the host's capacity", "error", err)
 	}
-	gpus, _ := n.given.gpus(ctx, n.boot) // allocation.check reports the error
-	offer := n.permit.fit(n.given.offer(n.boot, capacity, len(gpus)))
-	if n.coexistence != nil {
-		n.coexistence.cores = capacity.Cores
-		n.coexistence.offer = offer
+	gpus, _ := n.allocation.gpus(ctx, n.boot) // allocation.check reports the error
+	offer := n.permit.limitOffer(n.allocation.offer(n.boot, capacity, len(gpus)))
+	if n.loadMonitor != nil {
+		n.loadMonitor.cores = capacity.Cores
+		n.loadMonitor.offer = offer
 		if capacity.MemoryFree > 0 && n.boot.Memory == 0 {
 			offer.Memory = min(offer.Memory, capacity.MemoryFree)
 		}
@@ -50,15 +50,15 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		Offer:       offer,
 		GPUs:        gpus,
 		Environment: n.env,
-		Shielded:    n.given.notify,
+		Shielded:    n.allocation.notify,
 		Packages:    n.packageStore(),
 		Cache:       n.fileCache(),
 		Log:         n.log,
 		Site:        n.boot.Site,
-		Queue:       n.given.queue,
-		Account:     n.given.account,
+		Queue:       n.allocation.queue,
+		Account:     n.allocation.account,
 	}
-	if n.given.inJob() {
+	if n.allocation.inJob() {
 		cfg.Preemption = n.preemption
 	}
 	if limit, _ := n.limit(); limit > 0 {
@@ -77,18 +77,18 @@ func (n *node) startPilot(ctx context.Context, cfg *core.Config) {
 	w := n.workers
 	cfg.Offer = w.offer
 	cfg.Runtimes = runtimes.Names()
-	cfg.Job = n.given.job
-	cfg.Part = n.given.part
+	cfg.Job = n.allocation.job
+	cfg.Part = n.allocation.part
 	cfg.Start = n.boot.Start
 	if limit, _ := n.limit(); limit > 0 {
-		cfg.Until = clock.Now() + limit - time.Since(n.began)
+		cfg.Until = clock.Now() + limit - time.Since(n.started)
 	}
-	if c := n.coexistence; c != nil {
+	if c := n.loadMonitor; c != nil {
 		cfg.Offer.Busy = c.busyAtStart(ctx)
 		cfg.GPUsInUse = w.executor.SetBusyGPUs(load.GPUs(ctx, w.gpus))
 		n.background.Go(func() { c.follow(ctx, n.agent, w) })
 	}
-	n.background.Go(func() { n.followNotices(ctx) })
+	n.background.Go(func() { n.watchNotices(ctx) })
 }
 
 // maxPackageAge is how long packages that are cached in scratch are assumed to be complete. Hosts
@@ -99,12 +99,12 @@ const maxPackageAge = 7 * 24 * time.Hour
 func (d *daemon) packageStore() install.Store {
 	switch {
 	case d.boot.Packages != "":
-		return install.Store{Dir: d.boot.Packages, Most: install.MaxCacheBytes}
+		return install.Store{Dir: d.boot.Packages, MaxBytes: install.MaxCacheBytes}
 	case d.boot.CachePackages:
 		return install.Store{
-			Dir:  filepath.Join(d.boot.Base, "packages"),
-			Most: cmp.Or(d.boot.Cache, install.MaxCacheBytes),
-			Age:  maxPackageAge,
+			Dir:      filepath.Join(d.boot.Base, "packages"),
+			MaxBytes: cmp.Or(d.boot.Cache, install.MaxCacheBytes),
+			MaxAge:   maxPackageAge,
 		}
 	}
 	return install.Store{Dir: filepath.Join(d.dir.Path, "packages")}

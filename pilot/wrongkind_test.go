@@ -39,7 +39,7 @@ func TestWrongKinds(t *testing.T) {
 	// Send the same messages on a link, from a pilot of another site.
 	r := w.rogue(pilot)
 	for _, to := range []wire.NodeID{pilot, w.ep.ID()} {
-		r.say(to, hostile.Messages(t, wire.KindLeave, wire.KindPing)...)
+		r.send(to, hostile.Messages(t, wire.KindLeave, wire.KindPing)...)
 	}
 
 	w.submit(1, "true")
@@ -50,9 +50,9 @@ func TestWrongKinds(t *testing.T) {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})
-	p.end(patience)
+	p.waitExit(testTimeout)
 	if p.err != nil {
 		t.Errorf("the pilot ended with %v: %s", p.err, &p.stderr)
 	}
-	w.clean(head)
+	w.checkCleanExit(head)
 }

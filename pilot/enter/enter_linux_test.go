@@ -72,7 +72,7 @@ func TestBinds(t *testing.T) {
 		if _, err := os.Stat(b.Real + "/made"); err != nil {
 			t.Errorf("%s: the file is not in the real directory: %v", path, err)
 		}
-		if b.Holds() {
+		if b.InEffect() {
 			t.Errorf("%s: the mount is visible on the host", path)
 		}
 	}

@@ -45,7 +45,7 @@ func (x *Executor) serveAccess(ctx context.Context, c net.Conn, from transport.P
 	if err != nil {
 		return
 	}
-	if !x.mayAsk(ctx, from, r) {
+	if !x.isAuthorized(ctx, from, r) {
 		access.Answer(c, errNoAccess)
 		return
 	}
@@ -69,9 +69,9 @@ func (x *Executor) serveAccess(ctx context.Context, c net.Conn, from transport.P
 	}
 }
 
-// mayAsk reports whether a node may make a request. A launcher may open ports and shells. All other
+// isAuthorized reports whether a node may make a request. A launcher may open ports and shells. All other
 // requests must come from the pilot that runs the same attempt of worker 0.
-func (x *Executor) mayAsk(ctx context.Context, from transport.Peer, r access.Request) bool {
+func (x *Executor) isAuthorized(ctx context.Context, from transport.Peer, r access.Request) bool {
 	if r.Op == access.Dial || r.Op == access.Shell {
 		return from.Role == wire.RoleLauncher
 	}

@@ -46,7 +46,7 @@ func TestExitOf(t *testing.T) {
 const probe = 50 * time.Millisecond // probe interval for drain in these tests
 
 // unreachable fails to open a stream, as if the primary were offline.
-func deaf(context.Context) (staging.Stream, error) {
+func unreachable(context.Context) (staging.Stream, error) {
 	return nil, errors.New("the launcher is unreachable")
 }
 
@@ -57,14 +57,14 @@ func startOutput(t *testing.T, memory int) (o *output, w *os.File) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { w.Close() })
-	o = &output{fd: 1, pipe: r, over: make(chan struct{})}
+	o = &output{fd: 1, pipe: r, done: make(chan struct{})}
 	o.spool = spool.New(wire.Output{FD: 1}, r, spool.Options{Memory: memory})
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
-		defer close(o.over)
-		o.spool.Run(ctx, deaf)
+		defer close(o.done)
+		o.spool.Run(ctx, unreachable)
 	}()
-	t.Cleanup(func() { cancel(); <-o.over })
+	t.Cleanup(func() { cancel(); <-o.done })
 	return o, w
 }
 

@@ -32,32 +32,32 @@ type bundles struct {
 	dir string
 	log *slog.Logger
 
-	mu      sync.Mutex
-	err     error          // error from creating dir
-	made    bool           // creation of dir has been attempted
-	first   time.Time      // when the first task ended
-	filled  *bundle        // the open bundle, or nil
-	last    uint64         // number of the newest bundle
-	closed  []*bundle      // closed bundles not yet reported to the core, in order
-	telling bool           // a goroutine is running tell
-	told    []*bundle      // reported bundles that the launcher has not stored yet
-	hub     *core.Handover // the hub that receives the reported bundles, or nil
-	handing int            // number of goroutines running handSome
-	looked  time.Time      // time of the last disk check
-	full    bool           // the disk was full at the last check
+	mu            sync.Mutex
+	err           error          // error from creating dir
+	created       bool           // creation of dir has been attempted
+	first         time.Time      // when the first task ended
+	current       *bundle        // the open bundle, or nil
+	last          uint64         // number of the newest bundle
+	closed        []*bundle      // closed bundles not yet reported to the core, in order
+	reporting     bool           // a goroutine is running reportClosed
+	reported      []*bundle      // reported bundles that the launcher has not stored yet
+	hub           *core.Handover // the hub that receives the reported bundles, or nil
+	handovers     int            // number of goroutines running handOverPending
+	lastDiskCheck time.Time      // time of the last disk check
+	diskFull      bool           // the disk was full at the last check
 }
 
 // bundle holds the results of tasks that ended at about the same time.
 type bundle struct {
 	wire.Bundle
-	set    *resultSet
-	dir    string
-	made   bool        // dir exists
-	root   *os.Root    // dir, open while the set is offered
-	times  []time.Time // end time of each task
-	packed []byte      // short outputs of the tasks
-	due    *time.Timer
-	handed bool // the handover to the hub has begun
+	set             *resultSet
+	dir             string
+	created         bool        // dir exists
+	root            *os.Root    // dir, open while the set is offered
+	times           []time.Time // end time of each task
+	packed          []byte      // short outputs of the tasks
+	closeTimer      *time.Timer
+	handoverStarted bool // the handover to the hub has begun
 }
 
 func newBundles(ctx context.Context, x *Executor, job wire.JobID) *bundles {
@@ -68,42 +68,42 @@ func newBundles(ctx context.Context, x *Executor, job wire.JobID) *bundles {
 func (s *bundles) ready() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.made {
-		s.made, s.err = true, os.Mkdir(s.dir, 0o700)
+	if !s.created {
+		s.created, s.err = true, os.Mkdir(s.dir, 0o700)
 	}
 	return s.err
 }
 
-// leastRoom is the number of bytes that must remain free on the disk while results wait for the launcher.
-const leastRoom = 512 << 20
+// minFreeBytes is the number of bytes that must remain free on the disk while results wait for the launcher.
+const minFreeBytes = 512 << 20
 
-const roomPause = time.Second // interval between disk checks
+const diskCheckInterval = time.Second // interval between disk checks
 
-// awaitRoom blocks while there are undelivered results and less than leastRoom is free on the disk.
-func (s *bundles) awaitRoom(ctx context.Context) {
-	for told := false; ; told = true {
+// awaitDiskSpace blocks while there are undelivered results and less than minFreeBytes is free on the disk.
+func (s *bundles) awaitDiskSpace(ctx context.Context) {
+	for logged := false; ; logged = true {
 		s.mu.Lock()
-		look := len(s.told) > 0 && time.Since(s.looked) >= roomPause
-		if look {
-			s.looked = time.Now()
+		check := len(s.reported) > 0 && time.Since(s.lastDiskCheck) >= diskCheckInterval
+		if check {
+			s.lastDiskCheck = time.Now()
 		}
-		s.full = s.full && len(s.told) > 0
-		full := s.full
+		s.diskFull = s.diskFull && len(s.reported) > 0
+		full := s.diskFull
 		s.mu.Unlock()
-		if look {
+		if check {
 			free, err := s.x.diskFree(s.dir)
-			full = err == nil && free < leastRoom
+			full = err == nil && free < minFreeBytes
 			s.mu.Lock()
-			s.full = full
+			s.diskFull = full
 			s.mu.Unlock()
 		}
 		if !full {
 			return
 		}
-		if !told {
+		if !logged {
 			s.log.Warn("disk is full of undelivered results, pausing new tasks")
 		}
-		if !backoff.Sleep(ctx, roomPause) {
+		if !backoff.Sleep(ctx, diskCheckInterval) {
 			return
 		}
 	}
@@ -117,28 +117,28 @@ type taskResult struct {
 }
 
 // add adds an ended task and its output to the open bundle, and opens one if necessary.
-func (s *bundles) add(end wire.TaskEnd, what taskResult) {
+func (s *bundles) add(end wire.TaskEnd, result taskResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
 	if s.first.IsZero() {
 		s.first = now
 	}
-	b := s.filled
+	b := s.current
 	if b == nil {
 		s.last++
 		b = &bundle{Bundle: wire.Bundle{Seq: s.last}, dir: filepath.Join(s.dir, strconv.FormatUint(s.last, 10))}
 		b.set = s.x.newResultSet(s.ctx, s.job, s.log.With("bundle", b.Seq))
-		b.due = time.AfterFunc(sweep.BundleWait(now.Sub(s.first)), func() { s.finish(b) })
-		s.filled = b
+		b.closeTimer = time.AfterFunc(sweep.BundleWait(now.Sub(s.first)), func() { s.finish(b) })
+		s.current = b
 	}
-	b.packed = append(b.packed, what.packed...)
-	end.Warnings = what.warnings
-	if what.dir != "" {
-		if err := b.take(what.dir, end.Index); err != nil {
+	b.packed = append(b.packed, result.packed...)
+	end.Warnings = result.warnings
+	if result.dir != "" {
+		if err := b.take(result.dir, end.Index); err != nil {
 			s.log.Warn("cannot store task results", "task", end.Index, "error", err)
 			end.Exit = wire.Exit{Reason: wire.ExitLost, Why: wire.Reason{Code: wire.ReasonResultsNotStored, Detail: wire.Text(err.Error())}}
-			disk.Remove(what.dir) //nolint:errcheck // the worker reports the error when it recreates the directory
+			disk.Remove(result.dir) //nolint:errcheck // the worker reports the error when it recreates the directory
 		}
 	}
 	b.Ended, b.times = append(b.Ended, end), append(b.times, now)
@@ -147,18 +147,18 @@ func (s *bundles) add(end wire.TaskEnd, what taskResult) {
 	}
 }
 
-// make creates the bundle's directory if it does not exist yet.
-func (b *bundle) make() error {
-	if b.made {
+// createDir creates the bundle's directory if it does not exist yet.
+func (b *bundle) createDir() error {
+	if b.created {
 		return nil
 	}
 	err := os.Mkdir(b.dir, 0o700)
-	b.made = err == nil
+	b.created = err == nil
 	return err
 }
 
 func (b *bundle) take(dir string, index uint32) error {
-	if err := b.make(); err != nil {
+	if err := b.createDir(); err != nil {
 		return err
 	}
 	return syscall.Rename(dir, filepath.Join(b.dir, strconv.FormatUint(uint64(index), 10)))
@@ -169,36 +169,36 @@ func (b *bundle) take(dir string, index uint32) error {
 func (s *bundles) idle() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.filled != nil {
-		s.finishLocked(s.filled)
+	if s.current != nil {
+		s.finishLocked(s.current)
 	}
 }
 
 func (s *bundles) finish(b *bundle) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.filled == b {
+	if s.current == b {
 		s.finishLocked(b)
 	}
 }
 
 // finishLocked closes b and queues it for reporting to the core. s.mu must be held.
 func (s *bundles) finishLocked(b *bundle) {
-	b.due.Stop()
-	s.filled = nil
+	b.closeTimer.Stop()
+	s.current = nil
 	s.closed = append(s.closed, b)
-	if !s.telling {
-		s.telling = true
-		s.x.running.Go(s.tell)
+	if !s.reporting {
+		s.reporting = true
+		s.x.running.Go(s.reportClosed)
 	}
 }
 
-// tell reports all closed bundles to the core, in order.
-func (s *bundles) tell() {
+// reportClosed reports all closed bundles to the core, in order.
+func (s *bundles) reportClosed() {
 	for {
 		s.mu.Lock()
 		if len(s.closed) == 0 {
-			s.telling = false
+			s.reporting = false
 			s.mu.Unlock()
 			return
 		}
@@ -207,19 +207,19 @@ func (s *bundles) tell() {
 		s.mu.Unlock()
 		if p := s.x.Preemption; p != nil {
 			for i := range b.Ended {
-				b.Ended[i].Exit = p.explain(s.ctx, b.Ended[i].Exit, b.times[i], b.Ended[i].Took)
+				b.Ended[i].Exit = p.classify(s.ctx, b.Ended[i].Exit, b.times[i], b.Ended[i].Took)
 			}
 		}
 		s.offer(b)
 		b.Clip()
 		s.mu.Lock()
-		s.told = append(s.told, b) // from now on it may be handed over
+		s.reported = append(s.reported, b) // from now on it may be handed over
 		s.mu.Unlock()
 		if s.ctx.Err() != nil {
-			s.forget(b.Seq) // the job was dropped meanwhile
+			s.removeThrough(b.Seq) // the job was dropped meanwhile
 		}
 		s.x.tasksEnded(s.job, b.Bundle)
-		s.handMore()
+		s.startHandovers()
 	}
 }
 
@@ -228,12 +228,12 @@ func (s *bundles) tell() {
 func (s *bundles) offer(b *bundle) {
 	var err error
 	if len(b.packed) > 0 {
-		if err = b.make(); err == nil {
+		if err = b.createDir(); err == nil {
 			err = os.WriteFile(filepath.Join(b.dir, sweep.PackName), b.packed, 0o600)
 		}
 		b.packed = nil
 	}
-	if err == nil && b.made {
+	if err == nil && b.created {
 		err = b.collect()
 	}
 	if err == nil {
@@ -295,51 +295,51 @@ func (b *bundle) noteMissing(found *staging.Collected) {
 func (s *bundles) find(seq uint64) *resultSet {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	i := slices.IndexFunc(s.told, func(b *bundle) bool { return b.Seq == seq })
+	i := slices.IndexFunc(s.reported, func(b *bundle) bool { return b.Seq == seq })
 	if i < 0 {
 		return nil
 	}
-	return s.told[i].set
+	return s.reported[i].set
 }
 
-// maxHanding is the number of bundles that are sent to the hub concurrently. Time is short during a
+// maxHandovers is the number of bundles that are sent to the hub concurrently. Time is short during a
 // handover, and there may be thousands of bundles after a night without the launcher.
-const maxHanding = 8
+const maxHandovers = 8
 
 // handOver gives a hub the bundles that the launcher has not stored yet, and all later ones.
 func (s *bundles) handOver(h core.Handover) {
 	s.mu.Lock()
 	s.hub = &h
 	s.mu.Unlock()
-	s.handMore()
+	s.startHandovers()
 }
 
-// handMore starts goroutines that hand over bundles, if a handover has been requested.
-func (s *bundles) handMore() {
+// startHandovers starts goroutines that hand over bundles, if a handover has been requested.
+func (s *bundles) startHandovers() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.hub == nil {
 		return
 	}
-	for ; s.handing < maxHanding && slices.ContainsFunc(s.told, (*bundle).waits); s.handing++ {
-		s.x.running.Go(s.handSome)
+	for ; s.handovers < maxHandovers && slices.ContainsFunc(s.reported, (*bundle).awaitsHandover); s.handovers++ {
+		s.x.running.Go(s.handOverPending)
 	}
 }
 
-func (b *bundle) waits() bool { return !b.handed }
+func (b *bundle) awaitsHandover() bool { return !b.handoverStarted }
 
-// handSome hands over bundles one at a time until none is left.
-func (s *bundles) handSome() {
+// handOverPending hands over bundles one at a time until none is left.
+func (s *bundles) handOverPending() {
 	for {
 		s.mu.Lock()
-		i := slices.IndexFunc(s.told, (*bundle).waits)
+		i := slices.IndexFunc(s.reported, (*bundle).awaitsHandover)
 		if i < 0 || s.ctx.Err() != nil {
-			s.handing--
+			s.handovers--
 			s.mu.Unlock()
 			return
 		}
-		b, h := s.told[i], *s.hub
-		b.handed = true
+		b, h := s.reported[i], *s.hub
+		b.handoverStarted = true
 		s.mu.Unlock()
 		if !b.set.handOver(h, &wire.Handover{Bundle: &b.Bundle}, nil) {
 			continue
@@ -353,17 +353,17 @@ func (s *bundles) handSome() {
 	}
 }
 
-// forget removes the bundles up to and including seq, which the launcher has stored.
-func (s *bundles) forget(seq uint64) {
+// removeThrough removes the bundles up to and including seq, which the launcher has stored.
+func (s *bundles) removeThrough(seq uint64) {
 	s.mu.Lock()
-	n := slices.IndexFunc(s.told, func(b *bundle) bool { return b.Seq > seq })
+	n := slices.IndexFunc(s.reported, func(b *bundle) bool { return b.Seq > seq })
 	if n < 0 {
-		n = len(s.told)
+		n = len(s.reported)
 	}
-	gone := slices.Clone(s.told[:n])
-	s.told = slices.Delete(s.told, 0, n)
+	stored := slices.Clone(s.reported[:n])
+	s.reported = slices.Delete(s.reported, 0, n)
 	s.mu.Unlock()
-	for _, b := range gone {
+	for _, b := range stored {
 		if err := s.remove(b); err != nil {
 			s.log.Warn("cannot remove delivered results", "error", err)
 		}
@@ -375,7 +375,7 @@ func (s *bundles) remove(b *bundle) (err error) {
 	if b.root != nil {
 		err = b.root.Close()
 	}
-	if b.made {
+	if b.created {
 		err = errors.Join(err, disk.Remove(b.dir))
 	}
 	return err
@@ -384,12 +384,12 @@ func (s *bundles) remove(b *bundle) (err error) {
 // close removes all bundles and their directory.
 func (s *bundles) close() error {
 	s.mu.Lock()
-	if s.filled != nil {
-		s.filled.due.Stop()
+	if s.current != nil {
+		s.current.closeTimer.Stop()
 	}
-	made := s.made && s.err == nil
+	made := s.created && s.err == nil
 	s.mu.Unlock()
-	s.forget(s.last)
+	s.removeThrough(s.last)
 	if !made {
 		return nil
 	}

@@ -14,17 +14,17 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// terminal is the name of a variable that is set if the pilot was started from a terminal on this machine,
+// terminalVariable is the name of a variable that is set if the pilot was started from a terminal on this machine,
 // either directly or through a batch scheduler that passes the environment on. The pilot then has the
 // environment of the user's shell.
-const terminal = "GAT_TERMINAL"
+const terminalVariable = "GAT_TERMINAL"
 
 // Environment holds the base environment of a pilot's workers: the variables that a command has when the
 // user types it on this host. The variables never leave the host.
 type Environment struct {
 	shells       loginenv.Shells
 	stop         context.CancelFunc
-	known        chan struct{} // closed when the fields below are set
+	ready        chan struct{} // closed when the fields below are set
 	env          []string
 	fromTerminal bool     // env comes from the user's terminal
 	desktop      bool     // env comes from a terminal on this machine
@@ -38,14 +38,14 @@ type Environment struct {
 // an error if one fails.
 func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Environment, error) {
 	ctx, stop := context.WithCancel(ctx)
-	s := &Environment{stop: stop, known: make(chan struct{})}
-	typed := os.Getenv(terminal) != ""
+	s := &Environment{stop: stop, ready: make(chan struct{})}
+	hasTerminal := os.Getenv(terminalVariable) != ""
 	base := environ()
-	s.fromTerminal = typed
-	s.desktop = typed && !inJob
+	s.fromTerminal = hasTerminal
+	s.desktop = hasTerminal && !inJob
 	if s.desktop && len(rec.Setup) == 0 {
 		s.env = base
-		close(s.known)
+		close(s.ready)
 		return s, nil
 	}
 	// Processes that the shell's startup files leave running must end with the pilot.
@@ -53,7 +53,7 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 		return nil, err
 	}
 	find := func() {
-		defer close(s.known)
+		defer close(s.ready)
 		s.env = base
 		if s.desktop {
 			return
@@ -63,7 +63,7 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 			s.warnings = []string{wire.Text(fmt.Sprintf("cannot read the login environment, so variables and modules may be missing: %v", err))}
 		}
 		s.env = env
-		if typed {
+		if hasTerminal {
 			// The shells between the terminal and the pilot drop functions such as module.
 			s.env = append(slices.Clone(base), slices.DeleteFunc(env, func(kv string) bool { return !strings.HasPrefix(kv, "BASH_FUNC_") })...)
 		}
@@ -85,14 +85,14 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 // End cancels the search for the environment and waits for the user's shells, which may still be busy.
 func (s *Environment) End() {
 	s.stop()
-	<-s.known
+	<-s.ready
 	s.shells.Wait()
 }
 
 // get waits for the environment.
 func (s *Environment) get(ctx context.Context) ([]string, error) {
 	select {
-	case <-s.known:
+	case <-s.ready:
 		return slices.Clone(s.env), nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -117,7 +117,7 @@ func (s *Environment) Check(ctx context.Context, programs []string) error {
 
 // getenv waits for the environment and returns the value of a variable.
 func (s *Environment) getenv(name string) string {
-	<-s.known
+	<-s.ready
 	return valueOf(s.env, name)
 }
 

@@ -14,7 +14,7 @@ import (
 
 // Workers get the login environment of their host, or the terminal's environment if the pilot was started
 // from a terminal.
-func TestSurroundings(t *testing.T) {
+func TestFindEnvironment(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("the test relies on Linux shell startup files")
 	}
@@ -39,7 +39,7 @@ func TestSurroundings(t *testing.T) {
 		{"local batch job", "1", true, "nobody"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			t.Setenv(terminal, tt.typed)
+			t.Setenv(terminalVariable, tt.typed)
 			s, err := FindEnvironment(t.Context(), &boot.Record{}, tt.inJob)
 			if err != nil {
 				t.Fatal(err)
@@ -68,7 +68,7 @@ func TestSurroundings(t *testing.T) {
 
 // Check names the program that is not on the PATH.
 func TestProgramsMissing(t *testing.T) {
-	t.Setenv(terminal, "1")
+	t.Setenv(terminalVariable, "1")
 	s, err := FindEnvironment(t.Context(), &boot.Record{}, false)
 	if err != nil {
 		t.Fatal(err)

@@ -63,7 +63,7 @@ type Executor struct {
 	// Resources that the stages of all attempts share.
 	slotMemory   int64 // bytes per slot
 	gpus         *gpuAllocator
-	temps        temporaries
+	temps        tempDirs
 	files        fileSets
 	finder       *runtimes.Finder
 	installs     installs
@@ -112,7 +112,7 @@ func New(cfg Config) (*Executor, error) {
 		supervisor: supervisor,
 		slotMemory: cfg.Offer.Memory / int64(max(cfg.Offer.Slots, 1)),
 		gpus:       newGPUAllocator(cfg.GPUs),
-		temps:      temporaries{cfg.Dir.Temporary()},
+		temps:      tempDirs{cfg.Dir.Temporary()},
 		files: fileSets{
 			store:   files,
 			library: cfg.Agent.Library(),
@@ -125,10 +125,10 @@ func New(cfg Config) (*Executor, error) {
 		},
 		finder: &runtimes.Finder{Getenv: cfg.Environment.getenv},
 		installs: installs{
-			store: &cfg.Packages,
-			most:  install.MaxTime,
-			room:  install.LeastFree,
-			ask:   (*attempt).askForPackages,
+			store:   &cfg.Packages,
+			timeout: install.MaxTime,
+			minFree: install.MinFreeBytes,
+			request: (*attempt).askForPackages,
 		},
 		membership:   newMembershipServer(cfg.Agent),
 		reversePorts: access.ReversePorts{Open: cfg.Agent.OpenAccess},
@@ -178,18 +178,18 @@ func (x *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 		x.Agent.Go(func() { x.fetch(f, fetch) })
 	}
 	for _, l := range fx.PrimaryChanges {
-		x.tasksOf(ctx, l.Job).lead.Store(&l)
+		x.tasksOf(ctx, l.Job).primary.Store(&l)
 		x.reversePorts.Move(l.Job, l.Launcher)
 	}
 	for _, h := range fx.TaskBatches {
-		x.tasksOf(ctx, h.Job).hand(h, x.files.holders(h.Job))
+		x.tasksOf(ctx, h.Job).applyBatch(h, x.files.holders(h.Job))
 	}
 	for _, s := range fx.Quotas {
-		x.tasksOf(ctx, s.Job).bound(s.Workers)
+		x.tasksOf(ctx, s.Job).setQuota(s.Workers)
 	}
 	for _, f := range fx.BundleAcks {
 		if s := x.tasks[f.Job]; s != nil {
-			x.running.Go(func() { s.results.forget(f.Bundle) })
+			x.running.Go(func() { s.results.removeThrough(f.Bundle) })
 		}
 	}
 	for _, s := range fx.Starts {

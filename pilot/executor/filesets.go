@@ -21,22 +21,22 @@ type fileSets struct {
 	join    func(context.Context, swarm.Config) *swarm.Member
 	log     *slog.Logger
 
-	mu      sync.Mutex
-	jobs    map[wire.JobID]*jobFiles
-	leaving map[wire.JobID]chan struct{} // dropped jobs whose files are being removed; closed after the removal
+	mu       sync.Mutex
+	jobs     map[wire.JobID]*jobFiles
+	removing map[wire.JobID]chan struct{} // dropped jobs whose files are being removed; closed after the removal
 }
 
 // jobFiles holds the files of one job, from its first fetch until it is dropped. A dropped job may return
 // later, and then gets a new jobFiles.
 type jobFiles struct {
-	ctx         context.Context // context of the job's fetches
-	cancel      context.CancelFunc
-	fetching    sync.WaitGroup
-	before      <-chan struct{} // closed when the job's earlier files are removed; nil if there were none
-	dropped     bool
-	cacheInputs sync.Once             // caches only the first set, the inputs; later sets are of no use to other runs
-	holders     []wire.NodeID         // nodes that have the files, according to the first fetch
-	sets        map[staging.Name]bool // sets that have been fetched
+	ctx             context.Context // context of the job's fetches
+	cancel          context.CancelFunc
+	fetching        sync.WaitGroup
+	previousRemoved <-chan struct{} // closed when the job's earlier files are removed; nil if there were none
+	dropped         bool
+	cacheInputs     sync.Once             // caches only the first set, the inputs; later sets are of no use to other runs
+	holders         []wire.NodeID         // nodes that have the files, according to the first fetch
+	sets            map[staging.Name]bool // sets that have been fetched
 }
 
 // expect registers a fetch and returns a function that performs it. The function fails if the job has been
@@ -57,7 +57,7 @@ func (s *fileSets) expectOver(ctx context.Context, f core.Fetch, open opener) (f
 	}
 	j := s.jobs[f.Job]
 	if j == nil {
-		j = &jobFiles{before: s.leaving[f.Job], sets: make(map[staging.Name]bool), holders: f.From}
+		j = &jobFiles{previousRemoved: s.removing[f.Job], sets: make(map[staging.Name]bool), holders: f.From}
 		j.ctx, j.cancel = context.WithCancel(ctx)
 		s.jobs[f.Job] = j
 	}
@@ -69,9 +69,9 @@ func (s *fileSets) expectOver(ctx context.Context, f core.Fetch, open opener) (f
 }
 
 func (s *fileSets) fetch(j *jobFiles, f core.Fetch, open opener) error {
-	if j.before != nil {
+	if j.previousRemoved != nil {
 		select {
-		case <-j.before:
+		case <-j.previousRemoved:
 		case <-j.ctx.Done():
 			return j.ctx.Err()
 		}
@@ -135,10 +135,10 @@ func (s *fileSets) drop(job wire.JobID) (remove func()) {
 	j.dropped = true
 	j.cancel()
 	gone := make(chan struct{})
-	if s.leaving == nil {
-		s.leaving = make(map[wire.JobID]chan struct{})
+	if s.removing == nil {
+		s.removing = make(map[wire.JobID]chan struct{})
 	}
-	s.leaving[job] = gone
+	s.removing[job] = gone
 	return func() {
 		j.fetching.Wait() // a running fetch could add files after the removal
 		if err := s.store.Drop(job); err != nil {
@@ -147,8 +147,8 @@ func (s *fileSets) drop(job wire.JobID) (remove func()) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		close(gone)
-		if s.leaving[job] == gone {
-			delete(s.leaving, job)
+		if s.removing[job] == gone {
+			delete(s.removing, job)
 		}
 	}
 }

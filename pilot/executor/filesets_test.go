@@ -21,7 +21,7 @@ func (s pipeStream) CloseWrite() error { return nil }
 
 // A job is dropped during a download, and then fetched again. The cleanup of the first download must not
 // remove the files of the second.
-func TestShelf(t *testing.T) {
+func TestRefetchAfterDrop(t *testing.T) {
 	t.Parallel()
 	src := filepath.Join(t.TempDir(), "input")
 	if err := os.WriteFile(src, []byte("some input"), 0o600); err != nil {
@@ -32,8 +32,8 @@ func TestShelf(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := wire.JobID{1}
-	var home staging.Library
-	home.Add(id, set)
+	var origin staging.Library
+	origin.Add(id, set)
 	store, err := staging.OpenStore(filepath.Join(t.TempDir(), "store"), 0)
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func TestShelf(t *testing.T) {
 				return nil, ctx.Err()
 			}
 			ours, theirs := net.Pipe()
-			go staging.Serve(t.Context(), pipeStream{theirs}, home.Lookup)
+			go staging.Serve(t.Context(), pipeStream{theirs}, origin.Lookup)
 			return pipeStream{ours}, nil
 		}}
 	want := core.Fetch{Job: id, Root: set.Root(), From: []wire.NodeID{{1}}, Times: set.Name().Times}

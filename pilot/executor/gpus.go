@@ -17,12 +17,12 @@ func reserveGPUs(_ context.Context, l *launch) (func(), error) {
 	if p.Script != nil && p.Script.Exclusive {
 		want = max(want, allocator.free())
 	}
-	gpus, err := allocator.take(want)
+	gpus, err := allocator.reserve(want)
 	if err != nil {
 		return nil, err
 	}
 	l.gpus = gpus
-	return func() { allocator.put(gpus) }, nil
+	return func() { allocator.release(gpus) }, nil
 }
 
 // exposeGPUs sets the variables that restrict the worker to its own GPUs.
@@ -38,21 +38,21 @@ type gpuAllocator struct {
 
 	mu   sync.Mutex
 	used []bool // reserved by a worker; indexed like all
-	lent []bool // in use according to SetBusyGPUs; nil means none
+	busy []bool // in use according to SetBusyGPUs; nil means none
 }
 
 func newGPUAllocator(all []process.GPU) *gpuAllocator {
 	return &gpuAllocator{all: all, used: make([]bool, len(all))}
 }
 
-// take reserves n free devices for a worker and returns their indexes. The pilot has enough devices for
+// reserve reserves n free devices for a worker and returns their indexes. The pilot has enough devices for
 // all workers to which it has promised slots.
-func (p *gpuAllocator) take(n int) ([]int, error) {
+func (p *gpuAllocator) reserve(n int) ([]int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var got []int
 	for i, used := range p.used {
-		if len(got) < n && !used && (p.lent == nil || !p.lent[i]) {
+		if len(got) < n && !used && (p.busy == nil || !p.busy[i]) {
 			got = append(got, i)
 		}
 	}
@@ -71,7 +71,7 @@ func (x *Executor) SetBusyGPUs(inUse []bool) (n int) {
 	p := x.gpus
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.lent = inUse
+	p.busy = inUse
 	for i, is := range inUse {
 		if is && !p.used[i] {
 			n++
@@ -85,15 +85,15 @@ func (p *gpuAllocator) free() (n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, used := range p.used {
-		if !used && (p.lent == nil || !p.lent[i]) {
+		if !used && (p.busy == nil || !p.busy[i]) {
 			n++
 		}
 	}
 	return n
 }
 
-// put releases a worker's devices.
-func (p *gpuAllocator) put(devices []int) {
+// release releases a worker's devices.
+func (p *gpuAllocator) release(devices []int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, i := range devices {

@@ -11,15 +11,15 @@ import (
 func TestGPUPool(t *testing.T) {
 	t.Parallel()
 	r := newGPUAllocator([]process.GPU{{CUDA: "0"}, {CUDA: "1"}, {ROCR: "0"}})
-	a, err := r.take(2)
+	a, err := r.reserve(2)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := r.take(1)
+	b, err := r.reserve(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := r.take(1); err == nil {
+	if got, err := r.reserve(1); err == nil {
 		t.Errorf("device %v was reserved twice", got)
 	}
 	env := []string{"A=b", "CUDA_VISIBLE_DEVICES=7", "HIP_VISIBLE_DEVICES=7"}
@@ -29,8 +29,8 @@ func TestGPUPool(t *testing.T) {
 	if d := cmp.Diff([]string{"A=b", "CUDA_VISIBLE_DEVICES=", "ROCR_VISIBLE_DEVICES=0"}, r.environ(append([]string(nil), env...), b)); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
-	r.put(a)
-	if again, err := r.take(2); err != nil || cmp.Diff(a, again) != "" {
+	r.release(a)
+	if again, err := r.reserve(2); err != nil || cmp.Diff(a, again) != "" {
 		t.Errorf("the next worker has %v, %v; want %v", again, err, a)
 	}
 	if d := cmp.Diff(env, newGPUAllocator(nil).environ(env, nil)); d != "" {

@@ -69,12 +69,12 @@ func readLongArguments(_ context.Context, l *launch) (func(), error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the file with the long argument list: %w", err)
 	}
-	words, err := wire.DecodeArguments(data)
+	extra, err := wire.DecodeArguments(data)
 	if err != nil {
 		return nil, err
 	}
-	p.Argv = slices.Concat(p.Argv, words.Args)
-	p.Env = slices.Concat(p.Env, words.Env)
+	p.Argv = slices.Concat(p.Argv, extra.Args)
+	p.Env = slices.Concat(p.Env, extra.Env)
 	l.program = &p
 	return nil, nil
 }

@@ -67,7 +67,7 @@ func TestFailedStartReleasesGPUs(t *testing.T) {
 }
 
 // Shells and tasks run with the same mounts and filters as their worker.
-func TestShellsAndTasksEnter(t *testing.T) {
+func TestShellsAndTasksInheritMounts(t *testing.T) {
 	x := newExecutor(t, 1)
 	a, ctx := newAttempt(t.Context(), x, core.Start{Slots: []int{0}, Program: &wire.Program{Argv: []string{"/bin/true"}}})
 	worker := a.newLaunch()

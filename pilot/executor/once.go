@@ -114,7 +114,7 @@ func (o *once) lead(ctx context.Context, offer mpi.Offer) error {
 	if err != nil {
 		return err
 	}
-	plan, place, err := mpi.Meet(ctx, l.peers.table, offer, o.reach)
+	plan, place, err := mpi.Meet(ctx, l.peers.table, offer, o.dialMeeting)
 	if err != nil {
 		return err
 	}
@@ -144,17 +144,17 @@ func (o *once) lead(ctx context.Context, offer mpi.Offer) error {
 
 func (o *once) socket() string { return filepath.Join(o.dir, mpi.SocketName) }
 
-// reach asks a worker to meet, and retries while that worker's files are being prepared. If the
+// dialMeeting asks a worker to meet, and retries while that worker's files are being prepared. If the
 // worker is lost, the job ends the wait.
-func (o *once) reach(ctx context.Context, rank int) (net.Conn, error) {
-	heard := time.Now()
+func (o *once) dialMeeting(ctx context.Context, rank int) (net.Conn, error) {
+	lastReply := time.Now()
 	retry := backoff.Policy{First: 10 * time.Millisecond, Max: time.Second}
 	for pause := retry.First; ; pause = retry.Next(pause) {
-		c, err := o.ask(ctx, rank, access.Meet)
+		c, err := o.request(ctx, rank, access.Meet)
 		if errors.Is(err, access.ErrNotStarted) {
-			heard = time.Now()
+			lastReply = time.Now()
 		}
-		if err == nil || time.Since(heard) > access.RequestTimeout {
+		if err == nil || time.Since(lastReply) > access.RequestTimeout {
 			return c, err
 		}
 		if !backoff.Sleep(ctx, pause) {
@@ -163,8 +163,8 @@ func (o *once) reach(ctx context.Context, rank int) (net.Conn, error) {
 	}
 }
 
-// ask sends a request to the pilot of another worker.
-func (o *once) ask(ctx context.Context, rank int, op access.Op) (c net.Conn, err error) {
+// request sends a request to the pilot of another worker.
+func (o *once) request(ctx context.Context, rank int, op access.Op) (c net.Conn, err error) {
 	l := o.l
 	x, peers := l.x, l.peers
 	switch node := peers.table.Member(rank).Node; {
@@ -199,7 +199,7 @@ func (o *once) relayAgent(c net.Conn) {
 		defer cancel()
 		_, _ = job.Wait(ctx, func(r *roster.Table) bool { return r.Member(rank).State == roster.Lost }) // an error also ends the relay
 	}()
-	to, err := o.ask(ctx, rank, access.Command)
+	to, err := o.request(ctx, rank, access.Command)
 	access.Relay(ctx, c, to, err)
 }
 
@@ -251,7 +251,7 @@ func (o *once) attend(ctx context.Context, offer mpi.Offer) error {
 			return o.mpiMismatch(cmp.Or(offer.MPI.Version, "no MPI"), place.MPI)
 		}
 		o.applyPlace(place)
-		if err := o.showDirectory(ctx, mountns.Bind{Path: l.root, Real: place.Dir}); err != nil {
+		if err := o.exposeDirectory(ctx, mountns.Bind{Path: l.root, Real: place.Dir}); err != nil {
 			err = fmt.Errorf("cannot give the working directory the same path as in worker 0: %w", err)
 			return unfit(hint.Errorf(err, "give all sites the same scratch directory with --set scratch=DIR"))
 		}
@@ -301,10 +301,10 @@ func (o *once) applyPlace(place mpi.Place) {
 	l.spec.Env = mergeEnv(l.spec.Env, env)
 }
 
-// showDirectory makes the host's job directory appear at the path that it has in worker 0. It
+// exposeDirectory makes the host's job directory appear at the path that it has in worker 0. It
 // prefers a link inside the session's directory, which is removed with that directory. The
 // second choice is a mount, and the last is a link elsewhere.
-func (o *once) showDirectory(ctx context.Context, root mountns.Bind) error {
+func (o *once) exposeDirectory(ctx context.Context, root mountns.Bind) error {
 	l := o.l
 	link := func() error {
 		remove, err := mountns.Link(root)
@@ -314,10 +314,10 @@ func (o *once) showDirectory(ctx context.Context, root mountns.Bind) error {
 		return err
 	}
 	session, err := filepath.EvalSymlinks(l.x.Dir.Path)
-	if err == nil && strings.HasPrefix(root.Path, session+"/") && !root.Holds() {
+	if err == nil && strings.HasPrefix(root.Path, session+"/") && !root.InEffect() {
 		_ = link() // another worker of this host may make the link first
 	}
-	if root.Holds() {
+	if root.InEffect() {
 		return nil
 	}
 	noNamespace := enter.CheckBinds(ctx, root)
@@ -356,7 +356,7 @@ func (o *once) releaseOthers() {
 	group.SetLimit(32)
 	for rank := 1; rank < t.start.Size; rank++ {
 		group.Go(func() error {
-			c, err := o.ask(t.ctx, rank, access.Release)
+			c, err := o.request(t.ctx, rank, access.Release)
 			if err != nil {
 				return err
 			}

@@ -23,17 +23,17 @@ type output struct {
 	fd    uint8
 	pipe  *os.File
 	spool *spool.Spool
-	over  chan struct{} // closed when the spool has stopped
+	done  chan struct{} // closed when the spool has stopped
 }
 
 // streamOutput starts to send the worker's stdout or stderr to the launcher.
 func (t *attempt) streamOutput(fd uint8, pipe *os.File) *output {
 	key := t.start.Key
-	o := &output{fd: fd, pipe: pipe, over: make(chan struct{})}
+	o := &output{fd: fd, pipe: pipe, done: make(chan struct{})}
 	o.spool = spool.New(wire.Output{Job: key.Job, Rank: key.Rank, Attempt: key.Attempt, FD: fd}, pipe,
 		spool.Options{Dir: t.x.Dir.Path, Log: t.x.Log, Pause: spool.PauseFor(t.start.Size)})
 	t.x.running.Go(func() {
-		defer close(o.over)
+		defer close(o.done)
 		err := o.spool.Run(t.ctx, func(ctx context.Context) (staging.Stream, error) {
 			return t.x.Agent.OpenStream(ctx, t.start.Primary, wire.StreamOutput)
 		})
@@ -55,7 +55,7 @@ func (o *output) drain(ctx context.Context, every time.Duration) bool {
 		select {
 		case <-o.spool.Ended():
 			return held < maxHoldProbes
-		case <-o.over:
+		case <-o.done:
 			return held < maxHoldProbes
 		case <-ctx.Done():
 			return true

@@ -25,11 +25,11 @@ import (
 // installs tracks the installed packages of a pilot's jobs. The first worker of a job installs them in its
 // slot, while the other workers wait.
 type installs struct {
-	store *install.Store
-	most  time.Duration // timeout for one installation
-	room  int64         // bytes that an installation must leave free on the disk
-	// ask requests a file set from the job's primary. Outside tests it is (*attempt).askForPackages.
-	ask func(t *attempt, ctx context.Context, want *wire.PackagesWanted) (staging.Name, error)
+	store   *install.Store
+	timeout time.Duration // timeout for one installation
+	minFree int64         // bytes that an installation must leave free on the disk
+	// request requests a file set from the job's primary. Outside tests it is (*attempt).askForPackages.
+	request func(t *attempt, ctx context.Context, want *wire.PackagesWanted) (staging.Name, error)
 
 	mu   sync.Mutex
 	jobs map[wire.JobID]*installation
@@ -37,10 +37,10 @@ type installs struct {
 
 // installation is the state of one job's packages.
 type installation struct {
-	turn  chan struct{} // semaphore, held by the attempt that installs
-	place *install.Place
-	err   error       // why the packages cannot be installed on this host
-	asked wire.NodeID // the primary when err occurred; another primary may have the packages
+	lock    chan struct{} // semaphore, held by the attempt that installs
+	place   *install.Place
+	err     error       // why the packages cannot be installed on this host
+	primary wire.NodeID // the primary when err occurred; another primary may have the packages
 }
 
 func (s *installs) of(job wire.JobID) *installation {
@@ -51,7 +51,7 @@ func (s *installs) of(job wire.JobID) *installation {
 	}
 	i := s.jobs[job]
 	if i == nil {
-		i = &installation{turn: make(chan struct{}, 1)}
+		i = &installation{lock: make(chan struct{}, 1)}
 		s.jobs[job] = i
 	}
 	return i
@@ -119,15 +119,15 @@ func (t *attempt) packages(ctx context.Context) (*install.Place, error) {
 	}
 	i := t.x.installs.of(t.start.Key.Job)
 	select {
-	case i.turn <- struct{}{}:
-		defer func() { <-i.turn }()
+	case i.lock <- struct{}{}:
+		defer func() { <-i.lock }()
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	if i.place != nil || i.err != nil && i.asked == t.primary().Primary {
+	if i.place != nil || i.err != nil && i.primary == t.primary().Primary {
 		return i.place, i.err
 	}
-	i.asked, i.err = t.primary().Primary, nil
+	i.primary, i.err = t.primary().Primary, nil
 	place, err := t.install(ctx, name)
 	if err != nil {
 		err = fmt.Errorf("install packages: %w", err)
@@ -142,7 +142,7 @@ func (t *attempt) packages(ctx context.Context) (*install.Place, error) {
 
 // install installs a set of packages, unless this host has them already.
 func (t *attempt) install(ctx context.Context, name wire.Digest) (_ *install.Place, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, t.x.installs.most, fmt.Errorf("timed out after %v", t.x.installs.most))
+	ctx, cancel := context.WithTimeoutCause(ctx, t.x.installs.timeout, fmt.Errorf("timed out after %v", t.x.installs.timeout))
 	defer cancel()
 	platform := install.Platform()
 	place, err := t.x.installs.store.Open(ctx, name.String()[:24]+"-"+platform)
@@ -167,15 +167,15 @@ func (t *attempt) install(ctx context.Context, name wire.Digest) (_ *install.Pla
 
 // installSet downloads the launcher's artifacts for this host and installs them.
 func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wire.PackagesWanted) error {
-	set, err := t.x.installs.ask(t, ctx, want)
+	set, err := t.x.installs.request(t, ctx, want)
 	if err != nil {
 		return err
 	}
-	lead, swarm := t.primary(), t.start.Program.Swarm
-	if lead.Primary != lead.Launcher { // only a launcher can coordinate a peer-to-peer download
+	current, swarm := t.primary(), t.start.Program.Swarm
+	if current.Primary != current.Launcher { // only a launcher can coordinate a peer-to-peer download
 		swarm = 0
 	}
-	fetch := t.x.files.expect(t.x.Agent.Context(), core.Fetch{Job: want.Job, Root: set.Root, Times: set.Times, From: []wire.NodeID{lead.Primary}, Swarm: swarm})
+	fetch := t.x.files.expect(t.x.Agent.Context(), core.Fetch{Job: want.Job, Root: set.Root, Times: set.Times, From: []wire.NodeID{current.Primary}, Swarm: swarm})
 	if err := fetch(); err != nil {
 		return err
 	}
@@ -238,8 +238,8 @@ func (t *attempt) askForSet(ctx context.Context, kind wire.StreamKind, request a
 	}
 }
 
-// roomEvery is the interval between checks of the free disk space during an installation.
-const roomEvery = time.Second
+// installDiskCheckInterval is the interval between checks of the free disk space during an installation.
+const installDiskCheckInterval = time.Second
 
 // errDiskFull stops an installation that would leave too little free disk space.
 var errDiskFull = errors.New("the disk is almost full")
@@ -259,38 +259,38 @@ func (t *attempt) runStep(ctx context.Context, spec process.Spec, tree string) e
 			f.Close()
 		})
 	}
-	look := time.NewTicker(roomEvery)
-	defer look.Stop()
-	var why error
+	diskCheck := time.NewTicker(installDiskCheckInterval)
+	defer diskCheck.Stop()
+	var cause error
 	for ended := false; !ended; {
 		select {
 		case <-p.Done():
 			ended = true
 		case <-ctx.Done():
-			why = context.Cause(ctx)
+			cause = context.Cause(ctx)
 			p.Kill(0)
 			<-p.Done()
 			ended = true
-		case <-look.C:
-			if free, err := disk.Free(tree); err == nil && free < t.x.installs.room && why == nil {
-				why = fmt.Errorf("%w at %s", errDiskFull, tree)
+		case <-diskCheck.C:
+			if free, err := disk.Free(tree); err == nil && free < t.x.installs.minFree && cause == nil {
+				cause = fmt.Errorf("%w at %s", errDiskFull, tree)
 				p.Kill(0)
 			}
 		}
 	}
 	reading.Wait()
 	exit := p.Exit()
-	if why != nil {
-		return fmt.Errorf("run %s: %w", spec.Argv[0], why)
+	if cause != nil {
+		return fmt.Errorf("run %s: %w", spec.Argv[0], cause)
 	}
 	if exit.Success() {
 		return nil
 	}
-	said := out[1].String()
-	if said == "" {
-		said = out[0].String()
+	output := out[1].String()
+	if output == "" {
+		output = out[0].String()
 	}
-	return fmt.Errorf("%s: %v: %s", spec.Argv[0], exit, said)
+	return fmt.Errorf("%s: %v: %s", spec.Argv[0], exit, output)
 }
 
 // outputTail is a writer that retains only the end of a command's output.

@@ -41,16 +41,16 @@ func newPackagesTest(t *testing.T, steps ...install.Step) *packagesTest {
 	if err != nil {
 		t.Fatal(err)
 	}
-	home := new(staging.Library)
-	home.Add(wire.JobID{7}, set)
+	origin := new(staging.Library)
+	origin.Add(wire.JobID{7}, set)
 	p := &packagesTest{T: t, x: newExecutor(t, 2)}
-	p.x.installs.ask = func(_ *attempt, _ context.Context, want *wire.PackagesWanted) (staging.Name, error) {
+	p.x.installs.request = func(_ *attempt, _ context.Context, want *wire.PackagesWanted) (staging.Name, error) {
 		p.asked = append(p.asked, strings.Join(want.Lacks, ","))
 		return set.Name(), nil
 	}
 	p.x.files.open = func(context.Context, wire.NodeID) (staging.Stream, error) {
 		ours, theirs := net.Pipe()
-		go staging.Serve(t.Context(), pipeStream{theirs}, home.Lookup)
+		go staging.Serve(t.Context(), pipeStream{theirs}, origin.Lookup)
 		return pipeStream{ours}, nil
 	}
 	return p
@@ -64,7 +64,7 @@ func (p *packagesTest) worker(slot int) (*install.Place, error) {
 }
 
 // checkRemoved fails the test if any file of an installation remains.
-func (p *packagesTest) gone() {
+func (p *packagesTest) checkRemoved() {
 	p.Helper()
 	if left, err := os.ReadDir(p.x.installs.store.Dir); err != nil && !errors.Is(err, fs.ErrNotExist) || len(left) > 0 {
 		p.Errorf("files remain in the store: %v, %v", left, err)
@@ -93,9 +93,9 @@ func TestPackages(t *testing.T) {
 }
 
 // An installation that times out is killed, and its files are removed.
-func TestPackagesHang(t *testing.T) {
+func TestInstallTimeout(t *testing.T) {
 	p := newPackagesTest(t, shell(`echo . >"$1/file"; sleep 1000 & sleep 1000`))
-	p.x.installs.most = 500 * time.Millisecond
+	p.x.installs.timeout = 500 * time.Millisecond
 	began := time.Now()
 	if _, err := p.worker(0); err == nil || !strings.Contains(err.Error(), "500ms") {
 		t.Errorf("got %v, want an error with the timeout", err)
@@ -103,7 +103,7 @@ func TestPackagesHang(t *testing.T) {
 	if took := time.Since(began); took > 30*time.Second {
 		t.Errorf("the installation was stopped only after %v", took)
 	}
-	p.gone()
+	p.checkRemoved()
 	if _, err := p.worker(1); err == nil || len(p.asked) != 1 {
 		t.Errorf("next worker: got %v after %d requests, want the cached error after 1", err, len(p.asked))
 	}
@@ -112,16 +112,16 @@ func TestPackagesHang(t *testing.T) {
 // An installation is stopped before it fills the disk.
 func TestPackagesFillDisk(t *testing.T) {
 	p := newPackagesTest(t, shell(`head -c 1000000 /dev/zero >"$1/file"; sleep 1000`))
-	p.x.installs.room = 1 << 60
+	p.x.installs.minFree = 1 << 60
 	if _, err := p.worker(0); !errors.Is(err, errDiskFull) {
 		t.Errorf("got %v, want errDiskFull", err)
 	}
-	p.gone()
+	p.checkRemoved()
 }
 
 // The pilot requests a missing prerequisite once. If the step still fails, the error has the step's
 // output.
-func TestPackagesLack(t *testing.T) {
+func TestInstallMissingPrerequisite(t *testing.T) {
 	step := shell(`echo "no interpreter found" >&2; exit 2`)
 	step.Lacks = "Python 3.99"
 	p := newPackagesTest(t, step)
@@ -133,5 +133,5 @@ func TestPackagesLack(t *testing.T) {
 	if got := strings.Join(p.asked, "|"); got != "|Python 3.99" {
 		t.Errorf("the requests named the prerequisites %q", got)
 	}
-	p.gone()
+	p.checkRemoved()
 }

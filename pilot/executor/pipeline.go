@@ -25,7 +25,7 @@ func newPipeline() pipeline {
 		{worker | sweep, linkSiteInputs},
 		{worker | sweep, readLongArguments},
 		{worker | sweep, installPackages},
-		{worker, showSubmitPaths},
+		{worker, exposeSubmitPaths},
 		{worker, takeBaseline}, // files that later stages write count as results
 		{worker, restoreAndFollowFiles},
 
@@ -55,7 +55,7 @@ func newPipeline() pipeline {
 
 		// These run for every task, so they must be cheap.
 		{task, captureTaskOutput},
-		{task, lendTaskInputs},
+		{task, addTaskInputs},
 		{task, followTaskFiles},
 		{task, buildTaskCommand},
 	}

@@ -18,38 +18,38 @@ const PreemptionTime = 500 * time.Millisecond
 // does not handle the signal exits. That is not a failure of the program, and another worker should
 // replace it. Only a pilot that a scheduler has started has a Preemption.
 type Preemption struct {
-	once   sync.Once
-	given  chan struct{} // closed when reason is set
-	reason wire.Reason
+	once     sync.Once
+	occurred chan struct{} // closed when reason is set
+	reason   wire.Reason
 }
 
 // NewPreemption returns a Preemption that has not happened yet.
-func NewPreemption() *Preemption { return &Preemption{given: make(chan struct{})} }
+func NewPreemption() *Preemption { return &Preemption{occurred: make(chan struct{})} }
 
-// Give records the preemption and its reason. Only the first call has an effect.
-func (n *Preemption) Give(reason wire.Reason) {
+// Record records the preemption and its reason. Only the first call has an effect.
+func (n *Preemption) Record(reason wire.Reason) {
 	n.once.Do(func() {
 		n.reason = reason
-		close(n.given)
+		close(n.occurred)
 	})
 }
 
 // detectPreemption reports an exit that the scheduler has caused as a drain, not as a failure of the program.
 func detectPreemption(_ context.Context, l *launch) (func(), error) {
 	if preemption := l.x.Preemption; preemption != nil {
-		l.onExit(func(o *outcome) { o.Exit = preemption.explain(l.attempt.ctx, o.Exit, o.ended, o.ran) })
+		l.onExit(func(o *outcome) { o.Exit = preemption.classify(l.attempt.ctx, o.Exit, o.ended, o.ran) })
 	}
 	return nil, nil
 }
 
-// explain returns e, changed to [wire.ExitDrained] if the preemption caused it. The worker's process
+// classify returns e, changed to [wire.ExitDrained] if the preemption caused it. The worker's process
 // exited at time ended, after running for ran.
 //
 // An exit counts as caused by the preemption if it came after the preemption, or less than
 // [PreemptionTime] before it. The exit status does not matter, because a program that saves its state on a
-// signal exits with 0. explain blocks until that time has passed or ctx ends. After a successful exit it
+// signal exits with 0. classify blocks until that time has passed or ctx ends. After a successful exit it
 // waits at most ran/50.
-func (n *Preemption) explain(ctx context.Context, e wire.Exit, ended time.Time, ran time.Duration) wire.Exit {
+func (n *Preemption) classify(ctx context.Context, e wire.Exit, ended time.Time, ran time.Duration) wire.Exit {
 	if e.Reason != wire.ExitProgram {
 		return e
 	}
@@ -60,12 +60,12 @@ func (n *Preemption) explain(ctx context.Context, e wire.Exit, ended time.Time, 
 	late := time.NewTimer(wait - time.Since(ended))
 	defer late.Stop()
 	select {
-	case <-n.given:
+	case <-n.occurred:
 	case <-late.C:
 	case <-ctx.Done():
 	}
 	select {
-	case <-n.given:
+	case <-n.occurred:
 		e.Reason, e.Why = wire.ExitDrained, n.reason
 	default:
 	}

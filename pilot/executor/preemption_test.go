@@ -11,9 +11,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A worker exits shortly before or after its pilot is preempted. The test checks how explain classifies
+// A worker exits shortly before or after its pilot is preempted. The test checks how classify classifies
 // the exit, and when it returns.
-func TestNotice(t *testing.T) {
+func TestPreemptionClassifiesExit(t *testing.T) {
 	t.Parallel()
 	const (
 		never  = time.Hour
@@ -28,10 +28,10 @@ func TestNotice(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		given time.Duration // time of the preemption, relative to the worker's exit
-		asked time.Duration // time of the call of explain, relative to the worker's exit
+		asked time.Duration // time of the call of classify, relative to the worker's exit
 		exit  wire.Exit
 		want  wire.Exit
-		at    time.Duration // time at which explain must return
+		at    time.Duration // time at which classify must return
 	}{
 		"signal, then notice":    {moment, 0, exit(-1, 15), taken(-1, 15), moment},
 		"status, then notice":    {moment, 0, exit(143, 0), taken(143, 0), moment},
@@ -54,18 +54,18 @@ func TestNotice(t *testing.T) {
 				n := NewPreemption()
 				start := max(0, -c.given)
 				time.AfterFunc(start+c.given, func() {
-					n.Give(wire.Reason{Code: wire.ReasonSignal})
-					n.Give(wire.Reason{Code: wire.ReasonSecondSignal})
+					n.Record(wire.Reason{Code: wire.ReasonSignal})
+					n.Record(wire.Reason{Code: wire.ReasonSecondSignal})
 				})
 				time.Sleep(start) //nolint:forbidigo // it advances the fake clock
 				ended := time.Now()
 				time.Sleep(c.asked) //nolint:forbidigo // it advances the fake clock
 				synctest.Wait()
-				if d := cmp.Diff(c.want, n.explain(t.Context(), c.exit, ended, ran)); d != "" {
+				if d := cmp.Diff(c.want, n.classify(t.Context(), c.exit, ended, ran)); d != "" {
 					t.Errorf("exit (-want +got):\n%s", d)
 				}
 				if at := time.Since(ended); at != c.at {
-					t.Errorf("explain returned after %v, want %v", at, c.at)
+					t.Errorf("classify returned after %v, want %v", at, c.at)
 				}
 			})
 		})
@@ -75,7 +75,7 @@ func TestNotice(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
 			began := time.Now()
-			if e := NewPreemption().explain(ctx, exit(1, 0), began, ran); e != exit(1, 0) || time.Since(began) > 0 {
+			if e := NewPreemption().classify(ctx, exit(1, 0), began, ran); e != exit(1, 0) || time.Since(began) > 0 {
 				t.Errorf("exit %+v after %v", e, time.Since(began))
 			}
 		})

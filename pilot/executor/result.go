@@ -60,9 +60,9 @@ func (t *attempt) collect(l *launch, all bool, result *wire.Result) {
 	}
 }
 
-// leftShared returns the warning about shared memory objects that appeared while a worker ran and
+// sharedMemoryWarning returns the warning about shared memory objects that appeared while a worker ran and
 // still exist. The pilot does not remove them, because they may belong to another program of the user.
-func leftShared(commands []string) string {
+func sharedMemoryWarning(commands []string) string {
 	slices.Sort(commands)
 	host, _ := os.Hostname()
 	text := strings.Join(commands[:min(len(commands), 3)], "; ")

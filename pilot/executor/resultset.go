@@ -51,8 +51,8 @@ func (r *resultSet) withdraw() {
 	}
 }
 
-// room returns how many bytes the set takes on a hub, with its manifests.
-func (r *resultSet) room() int64 {
+// hubBytes returns how many bytes the set takes on a hub, with its manifests.
+func (r *resultSet) hubBytes() int64 {
 	if r.files == nil {
 		return 0
 	}
@@ -84,7 +84,7 @@ func (r *resultSet) handOver(h core.Handover, m *wire.Handover, outputs []*outpu
 	m.Epoch = h.Epoch
 	m.Primary = h.Primary
 	m.Lease = h.Lease
-	m.Size = r.room()
+	m.Size = r.hubBytes()
 	for wait := handoverBackoff.First; r.ctx.Err() == nil; wait = handoverBackoff.Next(wait) {
 		err := r.tryHandOver(h.Hub, m, outputs)
 		if err == nil {
@@ -140,7 +140,7 @@ func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (
 		return wire.Retained{}, errors.New("result files not found on this host")
 	}
 	if !hub.IsZero() && set.files != nil && set.files.Lost == 0 {
-		m.Size = set.room()
+		m.Size = set.hubBytes()
 		answer, err := x.Agent.RequestRetention(ctx, hub, m)
 		if err == nil {
 			return answer, nil

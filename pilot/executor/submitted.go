@@ -50,9 +50,9 @@ func (t *attempt) fetchSubmittedInputs(ctx context.Context) (staging.Name, error
 	return set, err
 }
 
-// showSubmitPaths makes a submitted job's files appear at their paths on the submitting machine.
+// exposeSubmitPaths makes a submitted job's files appear at their paths on the submitting machine.
 // It uses mounts, or symbolic links if the host forbids mounts and the user allows links.
-func showSubmitPaths(ctx context.Context, l *launch) (func(), error) {
+func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 	s := l.submitted()
 	if s == nil {
 		return nil, nil

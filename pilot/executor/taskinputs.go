@@ -19,9 +19,9 @@ import (
 // taskInputs holds the per-task input files of one batch. They are fetched while earlier tasks run, and
 // removed when the batch's tasks have ended.
 type taskInputs struct {
-	dir  string        // has a subdirectory for each task; valid once here is closed
-	here chan struct{} // closed when the fetch has finished or set err
-	err  error
+	dir     string        // has a subdirectory for each task; valid once fetched is closed
+	fetched chan struct{} // closed when the fetch has finished or set err
+	err     error
 
 	mu    sync.Mutex
 	tasks int // number of tasks that have not ended
@@ -29,13 +29,13 @@ type taskInputs struct {
 
 // fetchInputs starts to fetch the per-task inputs of b.
 func (s *tasks) fetchInputs(b *wire.Batch, holders []wire.NodeID) *taskInputs {
-	in := &taskInputs{here: make(chan struct{})}
+	in := &taskInputs{fetched: make(chan struct{})}
 	for _, r := range b.Ranges {
 		in.tasks += int(r.Count)
 	}
 	x := s.results.x
 	x.running.Go(func() {
-		defer close(in.here)
+		defer close(in.fetched)
 		if in.err = in.fetch(s.ctx, s.results, b, holders); in.err != nil {
 			s.results.log.Warn("cannot download per-task input files", "batch", b.Seq, "error", in.err)
 		}
@@ -72,10 +72,10 @@ type refusal string
 
 func (r refusal) Error() string { return string(r) }
 
-// lend puts a task's own files into its directory.
-func (in *taskInputs) lend(ctx context.Context, index uint32, space *staging.Workspace) error {
+// addTo puts a task's own files into its directory.
+func (in *taskInputs) addTo(ctx context.Context, index uint32, space *staging.Workspace) error {
 	select {
-	case <-in.here:
+	case <-in.fetched:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

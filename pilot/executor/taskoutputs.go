@@ -16,7 +16,7 @@ import (
 type taskOutputs struct {
 	dir            string
 	umask          disk.Umask // the job's umask
-	made           bool       // dir exists
+	created        bool       // dir exists
 	stdout, stderr taskStream
 }
 
@@ -75,12 +75,12 @@ func (s *taskStream) finish() ([]byte, error) {
 
 // open makes the directory for the next task, if it does not exist.
 func (o *taskOutputs) open() error {
-	if o.made {
+	if o.created {
 		return nil
 	}
 	const mode = 0o777 // it becomes task-N at the launcher; its parent is private
 	err := o.umask.Mkdir(disk.Paths{}, o.dir, mode)
-	o.made = err == nil
+	o.created = err == nil
 	return err
 }
 
@@ -90,7 +90,7 @@ func (o *taskOutputs) take(k task, files staging.ResetResult) (taskResult, error
 	var result taskResult
 	if files.Any || o.stdout.file != nil || o.stderr.file != nil {
 		result.dir = o.dir
-		o.made = false
+		o.created = false
 	}
 	for _, pattern := range files.Unmatched {
 		result.warnings = append(result.warnings, unmatchedWarning(pattern))
@@ -106,6 +106,6 @@ func (o *taskOutputs) take(k task, files staging.ResetResult) (taskResult, error
 func (o *taskOutputs) discard() error {
 	o.stdout.finish() //nolint:errcheck // the output is not wanted
 	o.stderr.finish() //nolint:errcheck // as above
-	o.made = false
+	o.created = false
 	return disk.Remove(o.dir)
 }

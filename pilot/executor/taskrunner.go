@@ -128,7 +128,7 @@ func (t *attempt) runTask(ctx context.Context, l *launch) (wire.Exit, error) {
 	began := time.Now()
 	exit, err := t.runTaskProgram(ctx, l)
 	if preemption := t.x.Preemption; preemption != nil {
-		exit = preemption.explain(t.ctx, exit, time.Now(), time.Since(began))
+		exit = preemption.classify(t.ctx, exit, time.Now(), time.Since(began))
 	}
 	stopped := t.killer.wasKilled() || exit.Reason == wire.ExitDrained || exit.Reason == wire.ExitLimit
 	l.follower.End(stopped && err == nil, exit)
@@ -229,13 +229,13 @@ func captureTaskOutput(_ context.Context, l *launch) (func(), error) {
 	return nil, outputs.open()
 }
 
-// lendTaskInputs puts a task's own input files into the directory. resetSlot removes them.
-func lendTaskInputs(ctx context.Context, l *launch) (func(), error) {
+// addTaskInputs puts a task's own input files into the directory. resetSlot removes them.
+func addTaskInputs(ctx context.Context, l *launch) (func(), error) {
 	inputs := l.task.inputs
 	if inputs == nil {
 		return nil, nil
 	}
-	err := inputs.lend(ctx, l.task.index, l.slot.space)
+	err := inputs.addTo(ctx, l.task.index, l.slot.space)
 	if _, ok := errors.AsType[refusal](err); ok {
 		return nil, taskFailure{wire.Exit{Reason: wire.ExitProgram, Code: sweep.RefusalStatus, Why: wire.ReasonOf(err)}}
 	}

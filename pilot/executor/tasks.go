@@ -21,7 +21,7 @@ type tasks struct {
 	results *bundles
 	ctx     context.Context // context for all work on these tasks
 	cancel  context.CancelFunc
-	lead    atomic.Pointer[core.PrimaryChange] // nil while the first launcher manages the sweep
+	primary atomic.Pointer[core.PrimaryChange] // nil while the first launcher manages the sweep
 
 	mu      sync.Mutex
 	waiting []waitingTasks // in the order in which they are to run
@@ -61,19 +61,19 @@ func (x *Executor) tasksOf(ctx context.Context, job wire.JobID) *tasks {
 // primary returns the nodes that currently manage the attempt's job.
 func (t *attempt) primary() core.PrimaryChange {
 	if t.tasks != nil {
-		if l := t.tasks.lead.Load(); l != nil {
+		if l := t.tasks.primary.Load(); l != nil {
 			return *l
 		}
 	}
 	return core.PrimaryChange{Job: t.start.Key.Job, Primary: t.start.Primary, Launcher: t.start.Primary}
 }
 
-// hand queues a batch or, for a recall, removes its tasks that have not started. holders are the nodes
+// applyBatch queues a batch or, for a recall, removes its tasks that have not started. holders are the nodes
 // that have the job's files.
-func (s *tasks) hand(h core.TaskBatch, holders []wire.NodeID) {
+func (s *tasks) applyBatch(h core.TaskBatch, holders []wire.NodeID) {
 	var inputs *taskInputs
 	if !h.Batch.Root.IsZero() {
-		if l := s.lead.Load(); l != nil {
+		if l := s.primary.Load(); l != nil {
 			holders = []wire.NodeID{l.Primary}
 		}
 		inputs = s.fetchInputs(&h.Batch, holders)
@@ -95,8 +95,8 @@ func (s *tasks) hand(h core.TaskBatch, holders []wire.NodeID) {
 	s.wake()
 }
 
-// bound sets the number of workers that may continue to take tasks.
-func (s *tasks) bound(workers int) {
+// setQuota sets the number of workers that may continue to take tasks.
+func (s *tasks) setQuota(workers int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.quota = workers
@@ -120,19 +120,19 @@ func (s *tasks) wake() {
 
 // recall removes the tasks in ranges from the queue and returns them.
 func (s *tasks) recall(ranges []wire.Range) (taken []task) {
-	var stay []waitingTasks
+	var remaining []waitingTasks
 	for _, w := range s.waiting {
 		for i := w.First; i < w.First+w.Count; i++ {
 			if slices.ContainsFunc(ranges, func(r wire.Range) bool { return i >= r.First && i-r.First < r.Count }) {
 				taken = append(taken, task{i, w.attempt, w.inputs})
-			} else if n := len(stay); n > 0 && stay[n-1].attempt == w.attempt && stay[n-1].inputs == w.inputs && stay[n-1].First+stay[n-1].Count == i {
-				stay[n-1].Count++
+			} else if n := len(remaining); n > 0 && remaining[n-1].attempt == w.attempt && remaining[n-1].inputs == w.inputs && remaining[n-1].First+remaining[n-1].Count == i {
+				remaining[n-1].Count++
 			} else {
-				stay = append(stay, waitingTasks{wire.Range{First: i, Count: 1}, w.attempt, w.inputs})
+				remaining = append(remaining, waitingTasks{wire.Range{First: i, Count: 1}, w.attempt, w.inputs})
 			}
 		}
 	}
-	s.waiting = stay
+	s.waiting = remaining
 	return taken
 }
 
@@ -144,7 +144,7 @@ var errOverQuota = errors.New("the slot was given to another job")
 // workers start slowly would replace each other's workers without running any task.
 func (s *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 	for ctx.Err() == nil {
-		s.results.awaitRoom(ctx)
+		s.results.awaitDiskSpace(ctx)
 		s.mu.Lock()
 		worked := s.workers[worker]
 		s.workers[worker] = worked || len(s.waiting) > 0
@@ -179,13 +179,13 @@ func (s *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 }
 
 // ended adds the exit and the results of a task to the open bundle.
-func (s *tasks) ended(t task, exit wire.Exit, took time.Duration, what taskResult) {
+func (s *tasks) ended(t task, exit wire.Exit, took time.Duration, result taskResult) {
 	if t.inputs != nil {
 		if err := t.inputs.ended(); err != nil {
 			s.results.log.Warn("cannot remove per-task input files", "error", err)
 		}
 	}
-	s.results.add(wire.TaskEnd{Index: t.index, Attempt: t.attempt, Exit: exit, Took: took}, what)
+	s.results.add(wire.TaskEnd{Index: t.index, Attempt: t.attempt, Exit: exit, Took: took}, result)
 }
 
 // open returns the table of tasks, and opens it from path on the first call. It removes the file from the

@@ -60,7 +60,7 @@ func newExecutor(t testing.TB, slots int) *Executor {
 		Name:        exe,
 		Offer:       wire.Offer{Slots: uint32(slots), Memory: 1 << 30},
 		Packages:    install.Store{Dir: filepath.Join(dir.Path, "packages")},
-		Environment: &Environment{stop: func() {}, known: known, env: []string{"PATH=/usr/bin:/bin", "ZORILLA_TASK=wrong"}},
+		Environment: &Environment{stop: func() {}, ready: known, env: []string{"PATH=/usr/bin:/bin", "ZORILLA_TASK=wrong"}},
 		Log:         slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
@@ -78,7 +78,7 @@ func newExecutor(t testing.TB, slots int) *Executor {
 type sweepTest struct {
 	testing.TB
 	x       *Executor
-	home    *staging.Library
+	library *staging.Library
 	job     wire.JobID
 	program wire.Program
 	bundles chan wire.Bundle
@@ -121,14 +121,14 @@ func newSweep(t testing.TB, slots int, files map[string]string, program wire.Pro
 		t.Fatal(err)
 	}
 	job := wire.JobID{7}
-	home := new(staging.Library)
-	home.Add(job, set)
+	origin := new(staging.Library)
+	origin.Add(job, set)
 
-	s := &sweepTest{TB: t, x: newExecutor(t, slots), home: home, job: job, program: program, bundles: make(chan wire.Bundle, 100)}
+	s := &sweepTest{TB: t, x: newExecutor(t, slots), library: origin, job: job, program: program, bundles: make(chan wire.Bundle, 100)}
 	s.x.tasksEnded = func(_ wire.JobID, b wire.Bundle) { s.bundles <- b }
 	s.x.files.open = func(context.Context, wire.NodeID) (staging.Stream, error) {
 		ours, theirs := net.Pipe()
-		go staging.Serve(t.Context(), pipeStream{theirs}, home.Lookup)
+		go staging.Serve(t.Context(), pipeStream{theirs}, origin.Lookup)
 		return pipeStream{ours}, nil
 	}
 	name := set.Name()
@@ -147,15 +147,15 @@ func (s *sweepTest) key(slot int) wire.Key {
 	return wire.Key{Job: s.job, Rank: uint32(slot), Attempt: 1}
 }
 
-// give sends a batch of tasks to the executor, or recalls them.
-func (s *sweepTest) give(recall bool, first, count int) {
+// sendBatch sends a batch of tasks to the executor, or recalls them.
+func (s *sweepTest) sendBatch(recall bool, first, count int) {
 	s.batches++
 	b := wire.Batch{Seq: s.batches, Attempt: 1, Recall: recall, Ranges: []wire.Range{{First: uint32(first), Count: uint32(count)}}}
 	s.x.Apply(s.Context(), core.Effects{TaskBatches: []core.TaskBatch{{Job: s.job, Batch: b}}})
 }
 
-// ends waits until n tasks have ended. It returns them sorted by index, and the result directory of each.
-func (s *sweepTest) ends(n int) (ends []wire.TaskEnd, places map[uint32]string) {
+// awaitEnds waits until n tasks have ended. It returns them sorted by index, and the result directory of each.
+func (s *sweepTest) awaitEnds(n int) (ends []wire.TaskEnd, places map[uint32]string) {
 	s.Helper()
 	places = make(map[uint32]string)
 	for seq := uint64(0); len(ends) < n; {
@@ -248,7 +248,7 @@ func readTree(t testing.TB, dir string) map[string]string {
 	return files
 }
 
-func words(list ...string) *sweep.Task {
+func taskWithArgs(list ...string) *sweep.Task {
 	k := &sweep.Task{Number: 10}
 	for i, w := range list {
 		k.Args = append(k.Args, sweep.Arg{At: i + 2, Text: w})
@@ -259,12 +259,12 @@ func words(list ...string) *sweep.Task {
 // Each task has its own arguments, variables, output and files, and sees no files of the previous task.
 func TestTasks(t *testing.T) {
 	vars := `echo "$ZORILLA_TASK $SLURM_ARRAY_TASK_ID $SGE_TASK_ID $PBS_ARRAY_INDEX $ZORILLA_RANK $ZORILLA_SIZE $A"`
-	one, two := words(vars), words("ls -A; ls -A $TMPDIR; echo oops >&2; touch $TMPDIR/x; mkdir new; echo data > new/file; echo mine > stdout; exit 3")
+	one, two := taskWithArgs(vars), taskWithArgs("ls -A; ls -A $TMPDIR; echo oops >&2; touch $TMPDIR/x; mkdir new; echo data > new/file; echo mine > stdout; exit 3")
 	one.Env = []string{"A=b c"}
-	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, one, two, two, words("sleep 1000 & echo left"))
-	s.give(false, 0, 3)
-	s.give(false, 3, 1)
-	ends, places := s.ends(4)
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, one, two, two, taskWithArgs("sleep 1000 & echo left"))
+	s.sendBatch(false, 0, 3)
+	s.sendBatch(false, 3, 1)
+	ends, places := s.awaitEnds(4)
 	if got, want := exits(ends), "0:exited:0 1:exited:3 2:exited:3 3:exited:0"; got != want {
 		t.Errorf("tasks ended as %s, want %s", got, want)
 	}
@@ -281,9 +281,9 @@ func TestTasks(t *testing.T) {
 // killed.
 func TestTasksRecalled(t *testing.T) {
 	flag := filepath.Join(t.TempDir(), "flag")
-	long := words("echo > " + flag + "; sleep 1000")
+	long := taskWithArgs("echo > " + flag + "; sleep 1000")
 	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, long, long, long, long)
-	s.give(false, 0, 4)
+	s.sendBatch(false, 0, 4)
 	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) { //nolint:forbidigo // it polls a file until the deadline
 		if _, err := os.Stat(flag); err == nil {
 			break
@@ -291,31 +291,31 @@ func TestTasksRecalled(t *testing.T) {
 			t.Fatal("the first task did not start")
 		}
 	}
-	s.give(true, 2, 100)
-	ends, _ := s.ends(2)
+	s.sendBatch(true, 2, 100)
+	ends, _ := s.awaitEnds(2)
 	if got, want := exits(ends), "2:drained:0 3:drained:0"; got != want {
 		t.Errorf("recalled tasks ended as %s, want %s", got, want)
 	}
 	s.x.Apply(t.Context(), core.Effects{Kills: []core.Kill{{Key: s.key(0)}}})
-	ends, places := s.ends(1)
+	ends, places := s.awaitEnds(1)
 	if got, want := exits(ends), "0:drained:0"; got != want {
 		t.Errorf("the task that ran ended as %s, want %s", got, want)
 	}
 	if _, err := os.Stat(places[0]); err == nil {
 		t.Error("a task that was stopped has results")
 	}
-	s.give(true, 0, 100)
-	if ends, _ = s.ends(1); exits(ends) != "1:drained:0" {
+	s.sendBatch(true, 0, 100)
+	if ends, _ = s.awaitEnds(1); exits(ends) != "1:drained:0" {
 		t.Errorf("the last task ended as %s", exits(ends))
 	}
 }
 
 // A pilot removes a bundle when the launcher has stored it.
-func TestTasksForgotten(t *testing.T) {
-	s := newSweep(t, 2, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, words("echo one"), words("echo two > file"))
-	s.give(false, 0, 2)
-	s.ends(2)
-	s.x.tasks[s.job].results.forget(2)
+func TestAcknowledgedBundlesRemoved(t *testing.T) {
+	s := newSweep(t, 2, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, taskWithArgs("echo one"), taskWithArgs("echo two > file"))
+	s.sendBatch(false, 0, 2)
+	s.awaitEnds(2)
+	s.x.tasks[s.job].results.removeThrough(2)
 	left, err := os.ReadDir(s.x.tasks[s.job].results.dir)
 	left = slices.DeleteFunc(left, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), "of-") }) // these directories receive the output of later tasks
 	if err != nil || len(left) > 0 {
@@ -326,8 +326,8 @@ func TestTasksForgotten(t *testing.T) {
 // A missing program makes its task fail, and the worker continues.
 func TestTasksWithoutProgram(t *testing.T) {
 	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/true"}}, &sweep.Task{Args: []sweep.Arg{{At: 0, Text: "/no/such/program"}}}, &sweep.Task{})
-	s.give(false, 0, 2)
-	ends, places := s.ends(2)
+	s.sendBatch(false, 0, 2)
+	ends, places := s.awaitEnds(2)
 	if got, want := exits(ends), "0:start-failed:0 1:exited:0"; got != want || !strings.Contains(ends[0].Exit.Why.Detail, "/no/such/program") {
 		t.Errorf("tasks ended as %s (%s), want %s", got, ends[0].Exit.Why, want)
 	}
@@ -340,7 +340,7 @@ func TestTasksWithoutProgram(t *testing.T) {
 func TestTasksFiles(t *testing.T) {
 	script := "cat data/* log $1; echo $1 >> log; rm -f data/own"
 	s := newSweep(t, 1, map[string]string{"log": "first\n", "data/all": "all\n", "run.sh": script}, wire.Program{Argv: []string{"/bin/sh", "run.sh"}},
-		words("in/a"), words("in/b"), words("in/b"))
+		taskWithArgs("in/a"), taskWithArgs("in/b"), taskWithArgs("in/b"))
 	src := t.TempDir()
 	for name, text := range map[string]string{"0/in/a": "a", "1/in/b": "b", "1/data/own": "own\n"} {
 		path := filepath.Join(src, name)
@@ -352,11 +352,11 @@ func TestTasksFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.home.Add(s.job, set)
+	s.library.Add(s.job, set)
 	own := wire.Batch{Seq: 1, Attempt: 1, Ranges: []wire.Range{{Count: 2}}, Root: set.Name().Root, Times: set.Name().Times}
 	s.x.Apply(t.Context(), core.Effects{TaskBatches: []core.TaskBatch{{Job: s.job, Batch: own}}})
-	s.give(false, 2, 1)
-	ends, places := s.ends(3)
+	s.sendBatch(false, 2, 1)
+	ends, places := s.awaitEnds(3)
 	if got, want := exits(ends), "0:exited:0 1:exited:0 2:exited:0"; got != want {
 		t.Errorf("tasks ended as %s, want %s", got, want)
 	}
@@ -387,11 +387,11 @@ func TestTaskStreams(t *testing.T) {
 	}
 	var list []*sweep.Task
 	for _, c := range scripts {
-		list = append(list, words(c.script))
+		list = append(list, taskWithArgs(c.script))
 	}
 	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, list...)
-	s.give(false, 0, len(list))
-	_, places := s.ends(len(list))
+	s.sendBatch(false, 0, len(list))
+	_, places := s.awaitEnds(len(list))
 	for i, c := range scripts {
 		if got := readTree(t, places[uint32(i)]); len(got) != 2 || got["stdout"] != c.stdout || got["stderr"] != c.stderr {
 			t.Errorf("%s: got %.40q, with %d and %d bytes", c.script, got, len(got["stdout"]), len(got["stderr"]))
@@ -401,9 +401,9 @@ func TestTaskStreams(t *testing.T) {
 
 // A task whose output cannot be stored on its host is lost, even if the program ignores the error.
 func TestTaskOutputNotStored(t *testing.T) {
-	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, words(`for d in "$ZORILLA_SCRATCH"/../../../tasks-*/of-*; do mkdir "$d/stdout"; done; head -c 100000 /dev/zero; exit 0`))
-	s.give(false, 0, 1)
-	if ends, _ := s.ends(1); ends[0].Exit.Reason != wire.ExitLost {
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, taskWithArgs(`for d in "$ZORILLA_SCRATCH"/../../../tasks-*/of-*; do mkdir "$d/stdout"; done; head -c 100000 /dev/zero; exit 0`))
+	s.sendBatch(false, 0, 1)
+	if ends, _ := s.awaitEnds(1); ends[0].Exit.Reason != wire.ExitLost {
 		t.Errorf("the task ended as %+v", ends[0].Exit)
 	}
 }
@@ -411,21 +411,21 @@ func TestTaskOutputNotStored(t *testing.T) {
 // The files that cannot be sent are reported with their task.
 func TestTaskWarnings(t *testing.T) {
 	deep := "mkdir -p " + strings.Repeat("d/", 205) + " && touch a.out " + strings.Repeat("d/", 205) + "a.out"
-	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, words("touch a.out"), words(deep))
-	s.give(false, 0, 2)
-	ends, _ := s.ends(2)
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, taskWithArgs("touch a.out"), taskWithArgs(deep))
+	s.sendBatch(false, 0, 2)
+	ends, _ := s.awaitEnds(2)
 	if ends[0].Missing != 0 || len(ends[0].Warnings) != 0 || ends[1].Missing != 1 || len(ends[1].Warnings) != 1 {
 		t.Errorf("the tasks ended as %+v, want one missing file of the second", ends)
 	}
 }
 
 // A task's results are reported while the next task in its slot is still running.
-func TestTasksToldWhileNextRuns(t *testing.T) {
+func TestTaskReportedWhileNextRuns(t *testing.T) {
 	flag := filepath.Join(t.TempDir(), "flag")
-	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, words("echo one"), words("until [ -e "+flag+" ]; do sleep 0.01; done; echo two"))
-	s.give(false, 0, 2)
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, taskWithArgs("echo one"), taskWithArgs("until [ -e "+flag+" ]; do sleep 0.01; done; echo two"))
+	s.sendBatch(false, 0, 2)
 	for i, want := range []string{"one\n", "two\n"} {
-		_, places := s.ends(1)
+		_, places := s.awaitEnds(1)
 		if d := gocmp.Diff(map[string]string{"stdout": want, "stderr": ""}, readTree(t, places[uint32(i)])); d != "" {
 			t.Errorf("result files of task %d (-want +got):\n%s", i, d)
 		}
@@ -437,9 +437,9 @@ func TestTasksToldWhileNextRuns(t *testing.T) {
 
 // A task that exceeds its wall time is killed, and the next task runs.
 func TestTasksWalltime(t *testing.T) {
-	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}, WorkerOptions: wire.WorkerOptions{Walltime: 300 * time.Millisecond}}, words("echo on; exec sleep 1000"), words("echo two"))
-	s.give(false, 0, 2)
-	ends, places := s.ends(2)
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}, WorkerOptions: wire.WorkerOptions{Walltime: 300 * time.Millisecond}}, taskWithArgs("echo on; exec sleep 1000"), taskWithArgs("echo two"))
+	s.sendBatch(false, 0, 2)
+	ends, places := s.awaitEnds(2)
 	if got, want := exits(ends), "0:limit:-1 1:exited:0"; got != want || ends[0].Took < 300*time.Millisecond {
 		t.Errorf("tasks ended as %s after %v, want %s", got, ends[0].Took, want)
 	}
@@ -450,19 +450,19 @@ func TestTasksWalltime(t *testing.T) {
 
 // No task starts while undelivered results fill the disk. Tasks resume when the launcher has stored the
 // results.
-func TestTasksWaitForRoom(t *testing.T) {
+func TestTasksWaitForDiskSpace(t *testing.T) {
 	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/true"}}, &sweep.Task{}, &sweep.Task{})
-	s.x.diskFree = func(string) (int64, error) { return leastRoom - 1, nil }
-	s.give(false, 0, 1)
-	s.ends(1)
-	s.give(false, 1, 1)
+	s.x.diskFree = func(string) (int64, error) { return minFreeBytes - 1, nil }
+	s.sendBatch(false, 0, 1)
+	s.awaitEnds(1)
+	s.sendBatch(false, 1, 1)
 	select {
 	case b := <-s.bundles:
 		t.Fatalf("a task ran although the disk is full: %+v", b)
-	case <-time.After(roomPause / 4): // a task that is not held back ends within milliseconds
+	case <-time.After(diskCheckInterval / 4): // a task that is not held back ends within milliseconds
 	}
 	s.x.Apply(t.Context(), core.Effects{BundleAcks: []core.BundleAck{{Job: s.job, Bundle: 1}}})
-	s.ends(1)
+	s.awaitEnds(1)
 }
 
 // BenchmarkTasks runs tasks that do nothing, two at a time.
@@ -473,7 +473,7 @@ func BenchmarkTasks(b *testing.B) {
 	}
 	s := newSweep(b, 2, nil, wire.Program{Argv: []string{"/bin/true"}}, list...)
 	b.ResetTimer()
-	s.give(false, 0, b.N)
+	s.sendBatch(false, 0, b.N)
 	for n := 0; n < b.N; {
 		n += len((<-s.bundles).Ended)
 	}

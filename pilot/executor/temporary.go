@@ -36,15 +36,15 @@ func makeTempDir(_ context.Context, l *launch) (func(), error) {
 	return empty, nil
 }
 
-// temporaries manages the directories for temporary files of a pilot's workers, one per slot. Programs
+// tempDirs manages the directories for temporary files of a pilot's workers, one per slot. Programs
 // that are killed leave such files behind, and nothing else would remove them.
-type temporaries struct{ dir string }
+type tempDirs struct{ dir string }
 
-func (t temporaries) of(slot int) string { return filepath.Join(t.dir, strconv.Itoa(slot)) }
+func (t tempDirs) of(slot int) string { return filepath.Join(t.dir, strconv.Itoa(slot)) }
 
 // take creates the directory of a slot if necessary, and returns its path. It returns "" if the path would
 // be longer than MaxTemporary. The worker then uses the host's default directory.
-func (t temporaries) take(slot int) (path string, err error) {
+func (t tempDirs) take(slot int) (path string, err error) {
 	path = t.of(slot)
 	if len(path) > MaxTemporary {
 		return "", nil
@@ -77,7 +77,7 @@ func tempVariables(path string, desktop bool) []string {
 
 // clear removes a slot's directory with the files that a worker has left in it. An empty directory is kept
 // for the next worker.
-func (t temporaries) clear(slot int) error {
+func (t tempDirs) clear(slot int) error {
 	path := t.of(slot)
 	if info, err := os.Lstat(path); err == nil && info.Mode() == fs.ModeDir|0o700 {
 		if left, err := os.ReadDir(path); err == nil && len(left) == 0 {
@@ -88,7 +88,7 @@ func (t temporaries) clear(slot int) error {
 }
 
 // close removes the directories of all slots.
-func (t temporaries) close() error { return disk.Remove(t.dir) }
+func (t tempDirs) close() error { return disk.Remove(t.dir) }
 
 // taskTemp is a slot's directory for temporary files, which is empty before each task. Its modification
 // time is set to the past, so that one system call can detect that a task has not used it.

@@ -9,15 +9,15 @@ import (
 
 // A slot's temporary directory is empty for the next worker, even if the previous one removed it or
 // changed its mode.
-func TestTemporariesCleared(t *testing.T) {
+func TestTempDirsCleared(t *testing.T) {
 	t.Parallel()
 	dir, err := os.MkdirTemp("/tmp", "z") //nolint:usetesting // the path must be short
 	if err != nil {
 		t.Fatal(err)
 	}
-	temps := temporaries{dir}
+	temps := tempDirs{dir}
 	defer temps.close()
-	if path, err := (temporaries{strings.Repeat("/long", 20)}).take(0); path != "" || err != nil {
+	if path, err := (tempDirs{strings.Repeat("/long", 20)}).take(0); path != "" || err != nil {
 		t.Errorf("too long for sockets: got %q, %v", path, err)
 	}
 	for _, leave := range []func(path string) error{

@@ -206,7 +206,7 @@ func TestGuardKilled(t *testing.T) {
 	}
 }
 
-func TestHostileRoot(t *testing.T) {
+func TestUnsafeRoot(t *testing.T) {
 	dir := t.TempDir()
 	for _, tt := range []struct {
 		name string
@@ -227,8 +227,8 @@ func TestHostileRoot(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, err := process.Open(process.Config{Root: root, Guard: guardCommand(), Slots: 1})
-			if !errors.Is(err, process.ErrHostile) {
-				t.Errorf("Open = %v, want %v", err, process.ErrHostile)
+			if !errors.Is(err, process.ErrUnsafeRoot) {
+				t.Errorf("Open = %v, want %v", err, process.ErrUnsafeRoot)
 			}
 			golden.Check(t, "", err, dir, "DIR")
 			if cleaned, err := process.RemoveStale(root); len(cleaned) > 0 || err != nil {
@@ -247,7 +247,7 @@ func TestHostileRoot(t *testing.T) {
 }
 
 // RemoveStale does not remove directories without a supervisor's lock file, or unknown files in a root.
-func TestSweepLeavesOthers(t *testing.T) {
+func TestRemoveStaleSkipsForeignFiles(t *testing.T) {
 	dir := t.TempDir()
 	precious := filepath.Join(dir, "precious")
 	os.Mkdir(precious, 0o700)

@@ -46,9 +46,9 @@ func GroupPlace() string { return newGroups().find() }
 func FindGroups(mount, self string) string { return (&groups{mount: mount, self: self}).find() }
 
 // These export functions of group_linux.go to the tests.
-var ForkIn, MakeRoom, RemoveGroups = forkIn, makeRoom, removeGroups
+var ForkIn, MoveToSubgroup, RemoveGroups = forkIn, moveToSubgroup, removeGroups
 
-// PilotsGroup is the name of the subgroup to which MakeRoom moves processes.
+// PilotsGroup is the name of the subgroup to which MoveToSubgroup moves processes.
 const PilotsGroup = pilotsGroup
 
 // MakeGroup creates a control group below the given mount point.

@@ -29,7 +29,7 @@ type group struct {
 const (
 	groupMount  = "/sys/fs/cgroup"
 	groupPrefix = "zorilla-"           // followed by the pilot's process ID and a number
-	pilotsGroup = groupPrefix + "main" // version 2: the group that the pilot moves to; see makeRoom
+	pilotsGroup = groupPrefix + "main" // version 2: the group that the pilot moves to; see moveToSubgroup
 	nearLimit   = 1 << 20              // bytes; more than the kernel charges at a time
 	removePause = 50 * time.Millisecond
 	moveRounds  = 10 // retries, for processes that fork while they are moved
@@ -39,11 +39,11 @@ const (
 type groups struct {
 	mount, self string // self is the content of /proc/self/cgroup
 
-	mu     sync.Mutex
-	looked bool
-	place  string // parent directory of the groups; "" if none can be created
-	v2     bool
-	made   int
+	mu       sync.Mutex
+	searched bool
+	parent   string // parent directory of the groups; "" if none can be created
+	v2       bool
+	made     int
 }
 
 func newGroups() *groups {
@@ -77,7 +77,7 @@ func (s *groups) find() string {
 	case !v2:
 		// Without use_hierarchy, a worker would escape the limits that apply to the pilot. The oom_kill
 		// counter exists from Linux 4.13 on.
-		if word(own, "memory.use_hierarchy") != "0" && writable(own, "tasks") && table(own, "memory.oom_control")["oom_kill"] != nil {
+		if readValue(own, "memory.use_hierarchy") != "0" && writable(own, "tasks") && table(own, "memory.oom_control")["oom_kill"] != nil {
 			return own
 		}
 		return ""
@@ -87,25 +87,25 @@ func (s *groups) find() string {
 		return own
 	// A sibling of the pilot's group, such as one below systemd's user@.service, works too if the pilot's
 	// group has no limits.
-	case own != s.mount && hasMemory(top, "cgroup.subtree_control") && writable(top, "cgroup.procs") && !bounded(own):
+	case own != s.mount && hasMemory(top, "cgroup.subtree_control") && writable(top, "cgroup.procs") && !hasLimits(own):
 		return top
 	// The group was delegated to a service or job (Delegate=yes, HTCondor).
-	case os.Geteuid() != 0 && hasMemory(own, "cgroup.controllers") && writable(own, "cgroup.subtree_control") && makeRoom(own):
+	case os.Geteuid() != 0 && hasMemory(own, "cgroup.controllers") && writable(own, "cgroup.subtree_control") && moveToSubgroup(own):
 		return own
 	}
 	return ""
 }
 
-// makeRoom moves the processes of a group into a new subgroup, so that the group can have subgroups with
+// moveToSubgroup moves the processes of a group into a new subgroup, so that the group can have subgroups with
 // limits. The new subgroup is removed with the service or job that owns the group.
-func makeRoom(own string) bool {
+func moveToSubgroup(own string) bool {
 	leaf := filepath.Join(own, pilotsGroup)
 	if err := os.Mkdir(leaf, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
 		return false
 	}
 	for range moveRounds {
 		move(own, leaf)
-		if put(own, "cgroup.subtree_control", "+memory") == nil {
+		if writeValue(own, "cgroup.subtree_control", "+memory") == nil {
 			return true
 		}
 	}
@@ -119,15 +119,15 @@ func makeRoom(own string) bool {
 }
 
 func move(from, to string) {
-	for pid := range strings.FieldsSeq(word(from, "cgroup.procs")) {
-		put(to, "cgroup.procs", pid) //nolint:errcheck // the process may have exited
+	for pid := range strings.FieldsSeq(readValue(from, "cgroup.procs")) {
+		writeValue(to, "cgroup.procs", pid) //nolint:errcheck // the process may have exited
 	}
 }
 
-// bounded reports whether a group has limits of its own.
-func bounded(dir string) bool {
+// hasLimits reports whether a group has limits of its own.
+func hasLimits(dir string) bool {
 	for _, name := range []string{"memory.max", "memory.high", "memory.swap.max", "cpu.max", "cpuset.cpus"} {
-		if w := word(dir, name); w != "" && !strings.HasPrefix(w, "max") {
+		if w := readValue(dir, name); w != "" && !strings.HasPrefix(w, "max") {
 			return true
 		}
 	}
@@ -138,14 +138,14 @@ func bounded(dir string) bool {
 func (s *groups) make(limit int64) *group {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.looked {
-		s.looked, s.place = true, s.find()
+	if !s.searched {
+		s.searched, s.parent = true, s.find()
 	}
-	if s.place == "" {
+	if s.parent == "" {
 		return nil
 	}
 	s.made++
-	g := &group{dir: filepath.Join(s.place, fmt.Sprintf("%s%d-%d", groupPrefix, os.Getpid(), s.made)), v2: s.v2, limit: limit}
+	g := &group{dir: filepath.Join(s.parent, fmt.Sprintf("%s%d-%d", groupPrefix, os.Getpid(), s.made)), v2: s.v2, limit: limit}
 	if os.Mkdir(g.dir, 0o755) != nil {
 		return nil
 	}
@@ -153,13 +153,13 @@ func (s *groups) make(limit int64) *group {
 	var err error
 	// Not every kernel supports swap limits or killing a group as a whole.
 	if g.v2 {
-		err = put(g.dir, "memory.max", text)
-		put(g.dir, "memory.swap.max", "0")  //nolint:errcheck // as above
-		put(g.dir, "memory.oom.group", "1") //nolint:errcheck // as above
+		err = writeValue(g.dir, "memory.max", text)
+		writeValue(g.dir, "memory.swap.max", "0")  //nolint:errcheck // as above
+		writeValue(g.dir, "memory.oom.group", "1") //nolint:errcheck // as above
 	} else {
-		err = put(g.dir, "memory.limit_in_bytes", text)
-		put(g.dir, "memory.memsw.limit_in_bytes", text) //nolint:errcheck // as above
-		put(g.dir, "memory.swappiness", "0")            //nolint:errcheck // as above
+		err = writeValue(g.dir, "memory.limit_in_bytes", text)
+		writeValue(g.dir, "memory.memsw.limit_in_bytes", text) //nolint:errcheck // as above
+		writeValue(g.dir, "memory.swappiness", "0")            //nolint:errcheck // as above
 	}
 	if err != nil {
 		removeGroups(g.dir)
@@ -191,8 +191,8 @@ func (s *groups) removeStale() {
 	removeGroups(dead...)
 }
 
-// over reports whether the kernel has killed processes because the group reached its limit.
-func (g *group) over() bool {
+// exceeded reports whether the kernel has killed processes because the group reached its limit.
+func (g *group) exceeded() bool {
 	if g == nil {
 		return false
 	}
@@ -208,7 +208,7 @@ func (g *group) over() bool {
 // cache, and whether the group exceeded its limit.
 func (g *group) end() (peak int64, over bool) {
 	defer removeGroups(g.dir)
-	if g.over() {
+	if g.exceeded() {
 		return g.limit, true
 	}
 	most, files := "memory.peak", "file"
@@ -240,8 +240,8 @@ func forkIn(dir, program string, argv []string, attr *syscall.ProcAttr) (int, er
 	}
 	if unix.Access(filepath.Join(dir, "tasks"), unix.F_OK) == nil { // version 1
 		// A child starts in the group of the thread that forks it. The caller is locked to this thread.
-		if put(dir, "tasks", "0") == nil {
-			defer put(filepath.Dir(dir), "tasks", "0") //nolint:errcheck // the thread was in that group before, so this is permitted
+		if writeValue(dir, "tasks", "0") == nil {
+			defer writeValue(filepath.Dir(dir), "tasks", "0") //nolint:errcheck // the thread was in that group before, so this is permitted
 		}
 		return syscall.ForkExec(program, argv, attr)
 	}
@@ -268,7 +268,7 @@ func (t groupTable) number(name string) int64 {
 
 func table(dir, name string) groupTable {
 	t := make(groupTable)
-	for line := range strings.Lines(word(dir, name)) {
+	for line := range strings.Lines(readValue(dir, name)) {
 		if f := bytes.Fields([]byte(line)); len(f) == 2 {
 			t[string(f[0])] = f[1]
 		}
@@ -276,8 +276,8 @@ func table(dir, name string) groupTable {
 	return t
 }
 
-// word returns the trimmed content of a group's file, or "" if the file cannot be read.
-func word(dir, name string) string {
+// readValue returns the trimmed content of a group's file, or "" if the file cannot be read.
+func readValue(dir, name string) string {
 	b, _ := os.ReadFile(filepath.Join(dir, name)) // an error yields ""
 	return strings.TrimSpace(string(b))
 }
@@ -285,11 +285,11 @@ func word(dir, name string) string {
 // number returns the number in a group's file, or 0 if there is none. For example, memory.peak exists only
 // from Linux 5.19 on.
 func number(dir, name string) int64 {
-	n, _ := strconv.ParseInt(word(dir, name), 10, 64)
+	n, _ := strconv.ParseInt(readValue(dir, name), 10, 64)
 	return n
 }
 
-func put(dir, name, text string) error {
+func writeValue(dir, name, text string) error {
 	return os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644)
 }
 
@@ -299,5 +299,5 @@ func writable(dir, name string) bool {
 
 // hasMemory reports whether a version 2 list of controllers includes the memory controller.
 func hasMemory(dir, name string) bool {
-	return has(strings.ReplaceAll(word(dir, name), " ", ","), "memory")
+	return has(strings.ReplaceAll(readValue(dir, name), " ", ","), "memory")
 }

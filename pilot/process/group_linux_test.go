@@ -108,7 +108,7 @@ func TestFindGroups(t *testing.T) {
 	}
 }
 
-// A process starts in a version 2 group. MakeRoom moves it to a subgroup if the memory controller is
+// A process starts in a version 2 group. MoveToSubgroup moves it to a subgroup if the memory controller is
 // available, and otherwise leaves it in place.
 func TestGroupOfVersion2(t *testing.T) {
 	dir := ""
@@ -143,8 +143,8 @@ func TestGroupOfVersion2(t *testing.T) {
 	if !has(dir) {
 		t.Skip("this kernel does not start processes in a group")
 	}
-	if made := process.MakeRoom(dir); made != has(leaf) || made == has(dir) || made == gone(leaf)() {
-		t.Errorf("MakeRoom = %v; the process is in the group: %v, in the subgroup: %v", made, has(dir), has(leaf))
+	if made := process.MoveToSubgroup(dir); made != has(leaf) || made == has(dir) || made == gone(leaf)() {
+		t.Errorf("MoveToSubgroup = %v; the process is in the group: %v, in the subgroup: %v", made, has(dir), has(leaf))
 	}
 }
 

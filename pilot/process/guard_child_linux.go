@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	tellAfter   = 3 * time.Millisecond // a worker that exits sooner is reported in a single write
-	lastThreads = 100                  // milliseconds to wait for the last threads of killed processes
-	idleRounds  = 50                   // rounds without a kill, 200 µs apart, after which killChildren stops
-	reapBatch   = 256                  // processes reaped before other events are checked
-	busyText    = 20                   // attempts, 5 ms apart, to start a program that is being written (ETXTBSY)
+	startReportDelay = 3 * time.Millisecond // a worker that exits sooner is reported in a single write
+	threadExitMillis = 100                  // milliseconds to wait for the last threads of killed processes
+	idleRounds       = 50                   // rounds without a kill, 200 µs apart, after which killChildren stops
+	reapBatch        = 256                  // processes reaped before other events are checked
+	textBusyTries    = 20                   // attempts, 5 ms apart, to start a program that is being written (ETXTBSY)
 )
 
-// launch forks a worker. The start is reported to the pilot after tellAfter, or together with the worker's
+// launch forks a worker. The start is reported to the pilot after startReportDelay, or together with the worker's
 // exit if that comes first. This saves waking a thread.
-func (g *guardian) launch(l launch) error {
+func (g *guardState) launch(l launch) error {
 	want := 2
 	if l.stdin {
 		want = 3
@@ -49,7 +49,7 @@ func (g *guardian) launch(l launch) error {
 	}
 	var pid int
 	var err error
-	for range busyText {
+	for range textBusyTries {
 		// Another Zorilla process may have been forked while the program was being written, and then holds
 		// the file open until its own exec.
 		l.umask.During(func() { pid, err = forkIn(l.group, l.program, l.argv, attr) })
@@ -68,19 +68,19 @@ func (g *guardian) launch(l launch) error {
 		return g.send(numbers(g.out, frameRefused, l.seq, uint64(errno)))
 	}
 	g.pid, g.seq, g.ended, g.group = pid, l.seq, fd, l.group
-	g.killed, g.killAt, g.over = false, time.Time{}, false
+	g.killed, g.killAt, g.reaped = false, time.Time{}, false
 	g.exit = exited{seq: l.seq}
 	if fd < 0 {
 		g.watch()
 	}
 	g.out = numbers(g.out, frameStarted, l.seq, uint64(pid))
-	g.tellAt = time.Now().Add(tellAfter)
+	g.reportAt = time.Now().Add(startReportDelay)
 	return nil
 }
 
 // watch creates g.ended on kernels without pidfds (before Linux 5.3). A thread waits for the worker
 // without reaping it, and then closes a pipe.
-func (g *guardian) watch() {
+func (g *guardState) watch() {
 	g.ended = -1
 	var p [2]int
 	if unix.Pipe2(p[:], unix.O_CLOEXEC) != nil {
@@ -97,7 +97,7 @@ func (g *guardian) watch() {
 
 // kill starts to stop the worker: it sends SIGTERM if there is a grace period, and schedules SIGKILL for
 // the end of it.
-func (g *guardian) kill(seq uint64, grace time.Duration) {
+func (g *guardState) kill(seq uint64, grace time.Duration) {
 	if g.pid == 0 || seq != g.seq {
 		return
 	}
@@ -115,7 +115,7 @@ func (g *guardian) kill(seq uint64, grace time.Duration) {
 
 // reap reaps dead children without blocking, and reports whether children may remain. It stops after
 // [reapBatch] processes, because daemons can die faster than a guard reaps them.
-func (g *guardian) reap() bool {
+func (g *guardState) reap() bool {
 	g.behind = false
 	for range reapBatch {
 		var ws unix.WaitStatus
@@ -134,7 +134,7 @@ func (g *guardian) reap() bool {
 		g.exit.maxRSS = max(g.exit.maxRSS, uint64(ru.Maxrss)<<10)
 		if pid == g.pid {
 			g.exit.status = uint64(ws)
-			g.over = true
+			g.reaped = true
 		}
 	}
 	g.behind = true
@@ -143,7 +143,7 @@ func (g *guardian) reap() bool {
 
 // report sends the worker's exit to the pilot. If more is set, it first kills the worker's remaining
 // processes.
-func (g *guardian) report(more bool) error {
+func (g *guardState) report(more bool) error {
 	if more {
 		g.exit.strays, g.exit.left = g.killAll()
 	}
@@ -151,22 +151,22 @@ func (g *guardian) report(more bool) error {
 		unix.Close(g.ended)
 	}
 	g.exit.killed = g.killed
-	g.pid, g.ended, g.over = 0, -1, false
-	if g.tellAt.IsZero() {
+	g.pid, g.ended, g.reaped = 0, -1, false
+	if g.reportAt.IsZero() {
 		g.out = g.out[:0]
 	}
-	g.tellAt = time.Time{}
+	g.reportAt = time.Time{}
 	return g.send(append(g.out, g.exit.append(nil)...))
 }
 
 // killAll kills all descendants of the guard.
-func (g *guardian) killAll() (killed, left uint64) {
+func (g *guardState) killAll() (killed, left uint64) {
 	quick := g.killChildren()
 	k := killer{list: g.descendants}
 	a, b := k.killAll(killTimeout, func() { g.reap() })
 	a += quick
 	// A process shows as dead while its last threads still close their files.
-	for n := 0; b == 0 && n < lastThreads && g.reap(); n++ {
+	for n := 0; b == 0 && n < threadExitMillis && g.reap(); n++ {
 		time.Sleep(time.Millisecond) //nolint:forbidigo // it polls a limited number of times
 	}
 	return uint64(a), uint64(b)
@@ -178,7 +178,7 @@ func (g *guardian) killAll() (killed, left uint64) {
 // This is fast enough for daemons that fork and exit every few milliseconds, which a scan of all processes
 // would always miss. Each child's process group is first stopped with a single signal, so that it takes no
 // CPU time from the guard.
-func (g *guardian) killChildren() int {
+func (g *guardState) killChildren() int {
 	killed := make(map[procKey]bool)
 	idle := 0
 	for end := time.Now().Add(killTimeout); idle < idleRounds && time.Now().Before(end); {
@@ -228,7 +228,7 @@ func children() (pids []int) {
 	return pids
 }
 
-func (g *guardian) descendants() ([]procstat.Process, error) {
+func (g *guardState) descendants() ([]procstat.Process, error) {
 	if !g.reap() { // without children there is no need to read all of /proc
 		return nil, nil
 	}
@@ -248,5 +248,5 @@ func (g *guardian) descendants() ([]procstat.Process, error) {
 	if err != nil {
 		return nil, err
 	}
-	return below(all, func(p procstat.Process) bool { return p.PID == self }, false), nil
+	return descendantsOf(all, func(p procstat.Process) bool { return p.PID == self }, false), nil
 }

@@ -81,7 +81,7 @@ func guardMain(args []string, pidfd bool) error {
 	if err != nil {
 		return fmt.Errorf("open %s: %w", os.DevNull, err)
 	}
-	g := &guardian{root: args[0], slot: slotPrefix + strconv.Itoa(slot), null: null, pidfd: pidfd, ended: -1,
+	g := &guardState{root: args[0], slot: slotPrefix + strconv.Itoa(slot), null: null, pidfd: pidfd, ended: -1,
 		in: make([]byte, 64<<10), oob: make([]byte, unix.CmsgSpace(16*4))}
 	err = g.loop()
 	if g.reap() { // without children there are no descendants
@@ -146,8 +146,8 @@ func closeOnExec() {
 	}
 }
 
-// guardian is the state of a guard. It is used by a single goroutine that is locked to its thread.
-type guardian struct {
+// guardState is the state of a guard. It is used by a single goroutine that is locked to its thread.
+type guardState struct {
 	root, slot string
 	null       int
 	pidfd      bool // request a pidfd for each worker
@@ -162,22 +162,22 @@ type guardian struct {
 
 	leave bool // the pilot is exiting cleanly
 
-	pid    int // the worker's process ID; 0 if none runs
-	seq    uint64
-	group  string // control group of the last worker; "" if it had none
-	ended  int    // readable when the worker has ended; -1 if none
-	killed bool
-	killAt time.Time // when to send SIGKILL; zero means never
-	exit   exited
-	over   bool      // the worker has been reaped
-	behind bool      // reap stopped at its limit, so more children may be dead
-	tellAt time.Time // when to send the start report in out; zero if it has been sent
+	pid      int // the worker's process ID; 0 if none runs
+	seq      uint64
+	group    string // control group of the last worker; "" if it had none
+	ended    int    // readable when the worker has ended; -1 if none
+	killed   bool
+	killAt   time.Time // when to send SIGKILL; zero means never
+	exit     exited
+	reaped   bool      // the worker has been reaped
+	behind   bool      // reap stopped at its limit, so more children may be dead
+	reportAt time.Time // when to send the start report in out; zero if it has been sent
 }
 
 var errPilotGone = errors.New("the pilot has exited")
 
 // loop serves the pilot until it leaves or dies.
-func (g *guardian) loop() error {
+func (g *guardState) loop() error {
 	for {
 		fds := []unix.PollFd{{Fd: guardOrders, Events: unix.POLLIN}, {Fd: int32(g.ended), Events: unix.POLLIN}}
 		var timeout time.Duration = -1
@@ -188,7 +188,7 @@ func (g *guardian) loop() error {
 			if g.behind {
 				timeout = 0
 			}
-			for _, at := range []time.Time{g.killAt, g.tellAt} {
+			for _, at := range []time.Time{g.killAt, g.reportAt} {
 				if !at.IsZero() {
 					timeout = max(0, min(timeout, time.Until(at)))
 				}
@@ -215,16 +215,16 @@ func (g *guardian) loop() error {
 		if !g.killAt.IsZero() && !time.Now().Before(g.killAt) {
 			g.killAt = time.Time{}
 			(&killer{list: g.descendants}).pass() //nolint:errcheck // remaining processes are killed again when the worker exits
-			if !g.over {                          // otherwise its process ID may have been reused
+			if !g.reaped {                        // otherwise its process ID may have been reused
 				unix.Kill(g.pid, unix.SIGKILL) //nolint:errcheck // the process may have exited already
 			}
 		}
 		ready := len(fds) > 1 && fds[1].Revents != 0
 		more := false
-		if ready || n <= 0 || g.over {
+		if ready || n <= 0 || g.reaped {
 			more = g.reap()
 		}
-		if g.over {
+		if g.reaped {
 			if err := g.report(more); err != nil {
 				return nil // the pilot has gone
 			}
@@ -234,8 +234,8 @@ func (g *guardian) loop() error {
 			g.pidfd = false
 			g.watch()
 		}
-		if !g.tellAt.IsZero() && !time.Now().Before(g.tellAt) {
-			g.tellAt = time.Time{}
+		if !g.reportAt.IsZero() && !time.Now().Before(g.reportAt) {
+			g.reportAt = time.Time{}
 			if g.send(g.out) != nil {
 				return nil // the pilot has gone
 			}
@@ -268,7 +268,7 @@ func wait(fds []unix.PollFd, timeout time.Duration) (int, error) {
 }
 
 // receive reads the available orders and handles the complete frames.
-func (g *guardian) receive() error {
+func (g *guardState) receive() error {
 	n, oobn, _, _, err := unix.Recvmsg(guardOrders, g.in[g.have:], g.oob, unix.MSG_CMSG_CLOEXEC)
 	switch {
 	case errors.Is(err, unix.EINTR):
@@ -337,7 +337,7 @@ func (g *guardian) receive() error {
 
 // clean does the cleanup for a pilot that has died. It removes the slot's working directories. The last
 // guard also removes the lock files.
-func (g *guardian) clean() error {
+func (g *guardState) clean() error {
 	root, err := os.OpenRoot(g.root)
 	if err != nil {
 		return nil // another guard was faster
@@ -352,7 +352,7 @@ func (g *guardian) clean() error {
 	return removeLocks(root)
 }
 
-func (g *guardian) send(b []byte) error {
+func (g *guardState) send(b []byte) error {
 	g.out = b
 	for len(b) > 0 {
 		n, err := unix.Write(guardReplies, b)

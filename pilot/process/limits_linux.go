@@ -10,8 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
-// amplyMany is a process limit so high that counting the user's processes is unnecessary.
-const amplyMany = 8192
+// highProcessLimit is a process limit so high that counting the user's processes is unnecessary.
+const highProcessLimit = 8192
 
 // RoomToBegin returns an error if the user has a low process limit and has nearly reached it. A program
 // should call it first, because the Go runtime crashes when it cannot create a thread.
@@ -28,7 +28,7 @@ func RoomToBegin() error {
 // them, a program would crash in the middle of its work with an obscure message. Root has no such limit.
 func RoomForProcesses(need int) error {
 	var l unix.Rlimit
-	if os.Geteuid() == 0 || unix.Getrlimit(unix.RLIMIT_NPROC, &l) != nil || l.Cur >= amplyMany {
+	if os.Geteuid() == 0 || unix.Getrlimit(unix.RLIMIT_NPROC, &l) != nil || l.Cur >= highProcessLimit {
 		return nil
 	}
 	if used := threads(os.Getuid()); used+need > int(l.Cur) {
@@ -37,14 +37,14 @@ func RoomForProcesses(need int) error {
 	return nil
 }
 
-// leastAddresses is the address space in bytes that a Zorilla program needs, including its C library and
+// minAddressSpace is the address space in bytes that a Zorilla program needs, including its C library and
 // threads. The Go runtime reserves much address space that it never uses.
-const leastAddresses = 1900 << 20
+const minAddressSpace = 1900 << 20
 
 // RoomForAddresses returns an error if the limit on address space is too low for a Zorilla program.
 func RoomForAddresses() error {
 	var l unix.Rlimit
-	if unix.Getrlimit(unix.RLIMIT_AS, &l) != nil || l.Cur >= leastAddresses {
+	if unix.Getrlimit(unix.RLIMIT_AS, &l) != nil || l.Cur >= minAddressSpace {
 		return nil
 	}
 	err := fmt.Errorf("virtual memory is limited to %d MB, but zorilla needs to reserve 2 GB", l.Cur>>20)

@@ -55,7 +55,7 @@ func copyOf(t *testing.T, program string) string {
 
 // Crashed recognizes the Go runtime's crash reports for resource limits.
 func TestCrashed(t *testing.T) {
-	for said, want := range map[string]string{
+	for output, want := range map[string]string{
 		"runtime: failed to create new OS thread (have 4 already; errno=11)\nfatal error: newosproc\n": "ulimit -u",
 		"runtime/cgo: pthread_create failed: Resource temporarily unavailable\nSIGABRT: abort\n":       "ulimit -u",
 		"fatal error: runtime: out of memory\n":                                                        "ulimit -v",
@@ -63,8 +63,8 @@ func TestCrashed(t *testing.T) {
 		"cannot allocate memory":          "",
 		"panic: out of memory in my head": "",
 	} {
-		if why, ok := process.Crashed(said); ok != (want != "") || ok && !strings.Contains(why.Error(), want) {
-			t.Errorf("%q: %v, %v", said, why, ok)
+		if why, ok := process.Crashed(output); ok != (want != "") || ok && !strings.Contains(why.Error(), want) {
+			t.Errorf("%q: %v, %v", output, why, ok)
 		}
 	}
 }

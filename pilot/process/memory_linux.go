@@ -15,11 +15,11 @@ import (
 // seldom allowed to create control groups, and a control group may kill one process of a worker and leave
 // the others.
 const (
-	growth     = 4 << 30               // assumed maximum growth of a program's memory, in bytes per second
-	leastLook  = 10 * time.Millisecond // shortest polling interval
-	mostLook   = time.Second           // longest polling interval
-	listAge    = 50 * time.Millisecond // how long a list of processes is cached, at least
-	pollFactor = 20                    // the pause after a poll is this multiple of the poll's duration
+	maxGrowthRate   = 4 << 30               // assumed maximum growth of a program's memory, in bytes per second
+	minPollInterval = 10 * time.Millisecond // shortest polling interval
+	maxPollInterval = time.Second           // longest polling interval
+	listAge         = 50 * time.Millisecond // how long a list of processes is cached, at least
+	pollFactor      = 20                    // the pause after a poll is this multiple of the poll's duration
 )
 
 // HasMemoryWatch reports whether Spec.Memory is enforced on this system.
@@ -27,14 +27,14 @@ const HasMemoryWatch = true
 
 var pageSize = int64(os.Getpagesize())
 
-// listing caches the list of the host's processes for all watches.
-type listing struct {
+// processCache caches the list of the host's processes for all watches.
+type processCache struct {
 	mu   sync.Mutex
 	all  []procstat.Process
 	next time.Time // when the list expires
 }
 
-func (l *listing) get() []procstat.Process {
+func (l *processCache) get() []procstat.Process {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if now := time.Now(); now.After(l.next) {
@@ -58,7 +58,7 @@ func (k *spawner) watch(p *Process, guard int, in *group) {
 		}
 		began := time.Now()
 		pids := []int{p.pid}
-		for _, q := range below(k.seen.get(), func(q procstat.Process) bool { return q.PID == guard }, false) {
+		for _, q := range descendantsOf(k.seen.get(), func(q procstat.Process) bool { return q.PID == guard }, false) {
 			if q.PID != p.pid {
 				pids = append(pids, q.PID)
 			}
@@ -66,15 +66,15 @@ func (k *spawner) watch(p *Process, guard int, in *group) {
 		used, files := memoryOf(pids, p.spec.Memory)
 		p.memory.mu.Lock()
 		p.memory.peak, p.memory.files = max(p.memory.peak, used), max(p.memory.files, files)
-		over := used > p.spec.Memory || in.over()
+		over := used > p.spec.Memory || in.exceeded()
 		p.memory.over = p.memory.over || over
 		p.memory.mu.Unlock()
 		if over {
 			p.Kill(0)
 			return
 		}
-		could := time.Duration(float64(p.spec.Memory-used) / growth * float64(time.Second))
-		timer.Reset(min(max(could, leastLook, pollFactor*time.Since(began)), mostLook))
+		could := time.Duration(float64(p.spec.Memory-used) / maxGrowthRate * float64(time.Second))
+		timer.Reset(min(max(could, minPollInterval, pollFactor*time.Since(began)), maxPollInterval))
 	}
 }
 

@@ -25,19 +25,19 @@ var (
 	// ErrInUse is returned by Open when another live pilot, or a process that it left behind, holds the
 	// directory's lock.
 	ErrInUse = errors.New("directory is in use by another pilot")
-	// ErrHostile is returned by Open for a directory that another user could have prepared: one that
+	// ErrUnsafeRoot is returned by Open for a directory that another user could have prepared: one that
 	// belongs to another user, is not a real directory, or is accessible to others.
-	ErrHostile = errors.New("unsafe directory")
+	ErrUnsafeRoot = errors.New("unsafe directory")
 )
 
 // Limits of a supervisor.
 const (
-	MaxSlots     = 4096             // slots of one supervisor
-	maxID        = 128              // bytes of a worker's ID
-	maxFrame     = 8 << 20          // bytes of argv and environment together, with framing
-	killTimeout  = 5 * time.Second  // timeout for killing the processes that one worker left running
-	closeLimit   = 10 * time.Second // timeout for the guards to exit after Close, in addition to the grace
-	startDefault = 30 * time.Second // default for Config.StartTimeout
+	MaxSlots            = 4096             // slots of one supervisor
+	maxID               = 128              // bytes of a worker's ID
+	maxFrame            = 8 << 20          // bytes of argv and environment together, with framing
+	killTimeout         = 5 * time.Second  // timeout for killing the processes that one worker left running
+	closeTimeout        = 10 * time.Second // timeout for the guards to exit after Close, in addition to the grace
+	defaultStartTimeout = 30 * time.Second // default for Config.StartTimeout
 )
 
 // Config configures a [Supervisor].
@@ -74,7 +74,7 @@ func (c Config) validate() (Config, error) {
 	if hasGuards && len(c.Guard) == 0 {
 		return c, errors.New("open supervisor: no guard command given")
 	}
-	c.StartTimeout = cmp.Or(c.StartTimeout, startDefault)
+	c.StartTimeout = cmp.Or(c.StartTimeout, defaultStartTimeout)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -222,20 +222,20 @@ func (p *Process) Kill(grace time.Duration) {
 // finish records the exit. Only the first call has an effect.
 func (p *Process) finish(e Exit) {
 	p.once.Do(func() {
-		p.exit = p.judge(e)
+		p.exit = p.addMemoryUse(e)
 		p.free()
 		close(p.done)
 	})
 }
 
-// shortLife is an upper bound on the memory, in bytes, that a process inherits from the process that
+// maxInheritedMemory is an upper bound on the memory, in bytes, that a process inherits from the process that
 // forked it.
-const shortLife = 64 << 20
+const maxInheritedMemory = 64 << 20
 
-// judge adds the memory measurements to e. A program may exceed its limit between the last poll and its
-// exit. judge detects that from MaxRSS, the kernel's figure for the largest process, which includes
+// addMemoryUse adds the memory measurements to e. A program may exceed its limit between the last poll and its
+// exit. addMemoryUse detects that from MaxRSS, the kernel's figure for the largest process, which includes
 // file-backed pages.
-func (p *Process) judge(e Exit) Exit {
+func (p *Process) addMemoryUse(e Exit) Exit {
 	m := &p.memory
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -247,7 +247,7 @@ func (p *Process) judge(e Exit) Exit {
 		m.peak, m.over = max(m.peak, peak), m.over || over
 	}
 	last := e.MaxRSS - m.files
-	if last > p.spec.Memory && last > shortLife && m.files < e.MaxRSS/8 {
+	if last > p.spec.Memory && last > maxInheritedMemory && m.files < e.MaxRSS/8 {
 		m.over = true
 	}
 	if !m.over {

@@ -97,7 +97,7 @@ func TestExit(t *testing.T) {
 
 // A worker gets exactly its arguments, environment and directory. It inherits only the standard
 // descriptors and the use lock.
-func TestWorld(t *testing.T) {
+func TestWorkerEnvironment(t *testing.T) {
 	sup := open(t, 1)
 	sb, err := sup.NewWorkDir(0, "w")
 	if err != nil {
@@ -158,7 +158,7 @@ func TestStdin(t *testing.T) {
 
 // A daemon in another session that holds the output pipe open is killed when its worker exits, so the
 // output ends.
-func TestDaemonSwept(t *testing.T) {
+func TestDaemonKilled(t *testing.T) {
 	for _, guard := range []string{"guard", "guard-old"} {
 		t.Run(guard, func(t *testing.T) {
 			sup := openWith(t, process.Config{Slots: 1, Guard: []string{self(), guard}})
@@ -185,7 +185,7 @@ func TestDaemonSwept(t *testing.T) {
 }
 
 // Processes that fork as fast as they can are killed too.
-func TestForkerSwept(t *testing.T) {
+func TestFastForkerKilled(t *testing.T) {
 	sup := open(t, 1)
 	p := start(t, sup, sh("w", `f() { while :; do (sleep 0.01 &); done; }; f & f & sleep 0.3; exit 0`))
 	drain(p)
@@ -195,7 +195,7 @@ func TestForkerSwept(t *testing.T) {
 }
 
 // Daemons that fork and exit every few milliseconds are all killed.
-func TestFleeingSwept(t *testing.T) {
+func TestRespawningDaemonsKilled(t *testing.T) {
 	sup := open(t, 1)
 	p := start(t, sup, sh("w", `f() { if [ $1 -gt 0 ]; then { sleep 0.002; f $(($1 - 1)); } & fi; }
 		n=0; while [ $n -lt 30 ]; do f 500 >/dev/null 2>&1; n=$((n + 1)); done`))
@@ -316,7 +316,7 @@ func TestCannotStart(t *testing.T) {
 	}
 }
 
-func TestBadUse(t *testing.T) {
+func TestInvalidArguments(t *testing.T) {
 	sup := open(t, 2)
 	for _, id := range []string{"", ".", "..", "a/b", "../x", ".hidden", "-rf", "a b", "ä", strings.Repeat("x", 200)} {
 		if _, err := sup.NewWorkDir(0, id); err == nil {

@@ -31,8 +31,8 @@ var systemV = []struct {
 // cooperating programs use them to find each other.
 type SharedMemory map[string]bool // keyed by the command that removes the object
 
-// SeeSharedMemory returns the user's current shared memory objects.
-func SeeSharedMemory() SharedMemory {
+// ListSharedMemory returns the user's current shared memory objects.
+func ListSharedMemory() SharedMemory {
 	seen := make(SharedMemory)
 	entries, _ := os.ReadDir(sharedFiles)
 	for _, e := range entries {
@@ -52,11 +52,11 @@ func SeeSharedMemory() SharedMemory {
 	return seen
 }
 
-// Left returns the commands that remove the objects that were created since s was recorded and that no
+// Leftovers returns the commands that remove the objects that were created since s was recorded and that no
 // process uses.
-func (s SharedMemory) Left() (commands []string) {
+func (s SharedMemory) Leftovers() (commands []string) {
 	var used []byte
-	for command := range SeeSharedMemory() {
+	for command := range ListSharedMemory() {
 		if s[command] {
 			continue
 		}

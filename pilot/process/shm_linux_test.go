@@ -14,7 +14,7 @@ import (
 
 // New shared memory objects are reported as leftovers once no process uses them.
 func TestSharedMemory(t *testing.T) {
-	before := process.SeeSharedMemory()
+	before := process.ListSharedMemory()
 	f, err := os.CreateTemp("/dev/shm", "test-")
 	if err != nil {
 		t.Skip(err)
@@ -36,17 +36,17 @@ func TestSharedMemory(t *testing.T) {
 	}
 	defer unix.Syscall(unix.SYS_MSGCTL, queue, unix.IPC_RMID, 0)
 	file := "rm " + f.Name()
-	if slices.Contains(before.Left(), file) {
+	if slices.Contains(before.Leftovers(), file) {
 		t.Error("an open file is reported as a leftover")
 	}
 	f.Close()
-	left := before.Left()
+	left := before.Leftovers()
 	for _, want := range []string{file, "ipcrm -m " + strconv.Itoa(id), fmt.Sprint("ipcrm -s ", semaphores), fmt.Sprint("ipcrm -q ", queue)} {
 		if !slices.Contains(left, want) {
 			t.Errorf("the leftovers are %q, want %q among them", left, want)
 		}
 	}
-	if left := process.SeeSharedMemory().Left(); slices.Contains(left, file) {
+	if left := process.ListSharedMemory().Leftovers(); slices.Contains(left, file) {
 		t.Errorf("an object that existed before is reported as a leftover: %q", left)
 	}
 }

@@ -38,7 +38,7 @@ func newGuard(limit time.Duration) (_ *guard, theirs []*os.File, err error) {
 	g := &guard{orders: -1, gone: make(chan struct{}), in: make([]byte, 0, 512)}
 	defer func() {
 		if err != nil {
-			g.hangUp()
+			g.closePipes()
 			closeAll(theirs)
 		}
 	}()
@@ -121,8 +121,8 @@ func (g *guard) kill(err error) {
 	g.cmd.Process.Kill() //nolint:errcheck // the process may have exited already
 }
 
-// hangUp closes the pilot's ends of the socket and the pipes.
-func (g *guard) hangUp() {
+// closePipes closes the pilot's ends of the socket and the pipes.
+func (g *guard) closePipes() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.orders >= 0 {
@@ -183,13 +183,13 @@ func (g *guard) read(p *Process) error {
 // handle handles one reply.
 func (g *guard) handle(p *Process, kind frameKind, f *fields) error {
 	l := &p.link
-	if f.number() != l.seq || l.over {
+	if f.number() != l.seq || l.ended {
 		return fmt.Errorf("%w: reply for a worker that is not running", errFrame)
 	}
 	switch kind {
 	case frameStarted:
 		p.pid = int(f.number())
-		l.told = true
+		l.reported = true
 		return f.err
 	case frameRefused:
 		errno := syscall.Errno(f.number())
@@ -197,7 +197,7 @@ func (g *guard) handle(p *Process, kind frameKind, f *fields) error {
 			return f.err
 		}
 		g.ended()
-		l.told, l.over = true, true
+		l.reported, l.ended = true, true
 		l.refusal = &os.PathError{Op: "exec", Path: p.spec.Argv[0], Err: errno}
 		return nil
 	case frameExited:
@@ -206,7 +206,7 @@ func (g *guard) handle(p *Process, kind frameKind, f *fields) error {
 			return f.err
 		}
 		g.ended()
-		l.told, l.over = true, true
+		l.reported, l.ended = true, true
 		if l.grow != nil {
 			l.grow.Stop()
 		}

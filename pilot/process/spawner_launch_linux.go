@@ -29,10 +29,10 @@ type link struct {
 	seq uint64
 
 	// These belong to the goroutine that reads the guard's replies.
-	told    bool // the guard has reported that the process started or was refused
-	over    bool // no further replies will arrive for the process
-	refusal error
-	grow    *time.Timer
+	reported bool // the guard has reported that the process started or was refused
+	ended    bool // no further replies will arrive for the process
+	refusal  error
+	grow     *time.Timer
 }
 
 // launch starts the process and returns once it is running or has failed to start. A process that exits
@@ -97,16 +97,16 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 	stop := context.AfterFunc(ctx, func() { g.end(ctx.Err()) })
 	g.replies.SetReadDeadline(time.Now().Add(k.sup.cfg.StartTimeout))
 	g.awaitBriefly()
-	for !p.link.told && err == nil {
+	for !p.link.reported && err == nil {
 		err = g.read(p)
 	}
-	if !stop() && err == nil && !p.link.over {
+	if !stop() && err == nil && !p.link.ended {
 		err = ctx.Err()
 	}
 	switch {
 	case err != nil:
 		return k.lost(ctx, g, err)
-	case p.link.over:
+	case p.link.ended:
 		g.reading.Unlock()
 		return p.link.refusal
 	}
@@ -126,7 +126,7 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 // follow reads the guard's replies until the process has ended.
 func (k *spawner) follow(g *guard, p *Process) {
 	g.replies.SetReadDeadline(time.Time{})
-	for !p.link.over {
+	for !p.link.ended {
 		if err := g.read(p); err != nil {
 			g.end(err)
 			break

@@ -23,7 +23,7 @@ type spawner struct {
 	sup      *Supervisor
 	slots    []guardSlot
 	pipeSize int
-	seen     listing
+	seen     processCache
 	groups   *groups
 	wg       sync.WaitGroup // goroutines of all guards and running workers
 
@@ -110,11 +110,11 @@ func (k *spawner) fork(slot int) (*guard, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.closed {
-		g.hangUp()
+		g.closePipes()
 		return nil, ErrClosed
 	}
 	if err := cmd.Start(); err != nil {
-		g.hangUp()
+		g.closePipes()
 		return nil, err
 	}
 	g.cmd = cmd
@@ -131,8 +131,8 @@ func (k *spawner) serve(slot int, g *guard) {
 	closing := k.closed
 	k.mu.Unlock()
 	if closing {
-		timer := time.AfterFunc(closeLimit, func() { g.cmd.Process.Kill() }) //nolint:errcheck // the process may have exited already
-		g.cmd.Wait()                                                         //nolint:errcheck // the guard's exit status does not matter here
+		timer := time.AfterFunc(closeTimeout, func() { g.cmd.Process.Kill() }) //nolint:errcheck // the process may have exited already
+		g.cmd.Wait()                                                           //nolint:errcheck // the guard's exit status does not matter here
 		timer.Stop()
 	} else {
 		g.cmd.Process.Kill() //nolint:errcheck // the process may have exited already
@@ -148,7 +148,7 @@ func (k *spawner) serve(slot int, g *guard) {
 	}
 
 	g.reading.Lock() // wait until the guard's last replies have been read
-	g.hangUp()
+	g.closePipes()
 	g.mu.Lock()
 	p, fault := g.cur, g.fault
 	g.cur = nil
@@ -187,7 +187,7 @@ func (k *spawner) killStrays() (killed, left int) {
 			return nil, err
 		}
 		dead = dead[:0]
-		return below(all, func(p procstat.Process) bool {
+		return descendantsOf(all, func(p procstat.Process) bool {
 			if p.Parent != pid || p.Session == self || k.guards[p.PID] != nil {
 				return false
 			}

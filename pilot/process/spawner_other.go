@@ -130,8 +130,8 @@ func (k *spawner) close() error {
 // AdoptOrphans does nothing on this system.
 func AdoptOrphans() error { return nil }
 
-// endStrays returns [ErrInUse], because it cannot identify the processes of a dead pilot on this system.
-func endStrays(*os.Root) (*os.File, error) { return nil, ErrInUse }
+// killOrphansOf returns [ErrInUse], because it cannot identify the processes of a dead pilot on this system.
+func killOrphansOf(*os.Root) (*os.File, error) { return nil, ErrInUse }
 
 // GuardMain is the main function of a guard, which this system does not have.
 func GuardMain([]string) int {

@@ -19,9 +19,9 @@ import (
 // identifies the processes of a dead pilot.
 const scratchVar = "ZORILLA_SCRATCH="
 
-// endStrays kills the processes that a dead pilot and its dead guards have left in root, and takes the use
+// killOrphansOf kills the processes that a dead pilot and its dead guards have left in root, and takes the use
 // lock. The caller holds the pilot lock, so no live pilot owns these processes.
-func endStrays(root *os.Root) (*os.File, error) {
+func killOrphansOf(root *os.Root) (*os.File, error) {
 	mark, err := root.Stat(useLock)
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func endStrays(root *os.Root) (*os.File, error) {
 			return nil, err
 		}
 		self := os.Getpid()
-		return below(all, func(p procstat.Process) bool {
+		return descendantsOf(all, func(p procstat.Process) bool {
 			return p.PID != self && !p.Zombie && marked(p.PID, mark, root.Name())
 		}, true), nil
 	}

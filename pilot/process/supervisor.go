@@ -41,7 +41,7 @@ type slot struct {
 
 // Open creates a supervisor in cfg.Root, and removes any leftovers of a dead pilot there. On Linux it
 // permanently makes the calling process a child subreaper. It returns [ErrInUse] if another pilot uses the
-// root, and [ErrHostile] if the root cannot be trusted.
+// root, and [ErrUnsafeRoot] if the root cannot be trusted.
 func Open(cfg Config) (*Supervisor, error) {
 	cfg, err := cfg.validate()
 	if err != nil {
@@ -90,7 +90,7 @@ func (sup *Supervisor) claim() (err error) {
 	}
 	sup.use, err = lockFile(sup.root, useLock, true)
 	if errors.Is(err, ErrInUse) {
-		sup.use, err = endStrays(sup.root)
+		sup.use, err = killOrphansOf(sup.root)
 	}
 	if err != nil {
 		return err
@@ -135,7 +135,7 @@ func (sup *Supervisor) NewWorkDir(slot int, id string) (*WorkDir, error) {
 		return nil, fmt.Errorf("create working directory: %w", err)
 	}
 	if err := sup.spawner.ready(slot); err != nil {
-		return nil, fmt.Errorf("create working directory %s: %w", id, ofLimit(err))
+		return nil, fmt.Errorf("create working directory %s: %w", id, explainLimit(err))
 	}
 	sup.mu.Lock()
 	defer sup.mu.Unlock()
@@ -260,7 +260,7 @@ func (sup *Supervisor) start(ctx context.Context, spec Spec) (_ *Process, err er
 	}
 
 	p := &Process{WorkDir: sb, spec: spec, done: make(chan struct{})}
-	p.free = func() { sup.vacate(spec.Slot, p) }
+	p.free = func() { sup.releaseSlot(spec.Slot, p) }
 	sup.mu.Lock()
 	switch s := &sup.slots[spec.Slot]; {
 	case sup.closed:
@@ -282,7 +282,7 @@ func (sup *Supervisor) start(ctx context.Context, spec Spec) (_ *Process, err er
 	return p, nil
 }
 
-func (sup *Supervisor) vacate(slot int, p *Process) {
+func (sup *Supervisor) releaseSlot(slot int, p *Process) {
 	sup.mu.Lock()
 	defer sup.mu.Unlock()
 	if sup.slots[slot].proc == p {
@@ -313,7 +313,7 @@ func (sup *Supervisor) Close() error {
 	}
 	sup.mu.Unlock()
 
-	timer := time.NewTimer(grace + closeLimit)
+	timer := time.NewTimer(grace + closeTimeout)
 	defer timer.Stop()
 	for _, p := range running {
 		p.Kill(-1)
@@ -423,5 +423,5 @@ func explain(err error, program, dir string) error {
 	case errors.Is(err, fs.ErrPermission) && statErr == nil && fi.Mode()&0o111 == 0:
 		return hint.Errorf(fmt.Errorf("%w: the program is not executable", err), "run chmod +x %s", filepath.Base(program))
 	}
-	return ofLimit(err)
+	return explainLimit(err)
 }

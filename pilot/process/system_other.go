@@ -27,11 +27,11 @@ func empty(*os.File) bool { return false }
 // SharedMemory is the set of a user's shared memory objects. On this system it is always empty.
 type SharedMemory struct{}
 
-// SeeSharedMemory returns an empty set on this system.
-func SeeSharedMemory() SharedMemory { return SharedMemory{} }
+// ListSharedMemory returns an empty set on this system.
+func ListSharedMemory() SharedMemory { return SharedMemory{} }
 
-// Left always returns nil on this system.
-func (SharedMemory) Left() []string { return nil }
+// Leftovers always returns nil on this system.
+func (SharedMemory) Leftovers() []string { return nil }
 
 // Family returns only the worker's main process on this system.
 func Family(pid int) []int { return []int{pid} }

@@ -23,10 +23,10 @@ func keyOf(p procstat.Process) procKey { return procKey{p.PID, p.Start} }
 // processes lists all visible processes.
 func processes() ([]procstat.Process, error) { return procstat.List("/proc") }
 
-// below returns the live descendants of the processes for which root returns true. If self is set, it
+// descendantsOf returns the live descendants of the processes for which root returns true. If self is set, it
 // includes those processes too. It omits zombies, which cannot be killed and may never be reaped by their
 // parent.
-func below(all []procstat.Process, root func(procstat.Process) bool, self bool) []procstat.Process {
+func descendantsOf(all []procstat.Process, root func(procstat.Process) bool, self bool) []procstat.Process {
 	children := make(map[int][]procstat.Process, len(all))
 	var queue, found []procstat.Process
 	for _, p := range all {
@@ -71,7 +71,7 @@ func Family(pid int) (pids []int) {
 		return pids
 	}
 	all, _ := processes() // fallback for kernels that do not list children
-	for _, p := range below(all, func(p procstat.Process) bool { return p.PID == main.Parent }, false) {
+	for _, p := range descendantsOf(all, func(p procstat.Process) bool { return p.PID == main.Parent }, false) {
 		pids = append(pids, p.PID)
 	}
 	return pids

@@ -180,7 +180,7 @@ func openRoot(path string) (*os.Root, error) {
 	}
 	after, err := root.Stat(".")
 	if err == nil && !os.SameFile(before, after) {
-		err = fmt.Errorf("%s: %w: it was replaced while being opened", path, ErrHostile)
+		err = fmt.Errorf("%s: %w: it was replaced while being opened", path, ErrUnsafeRoot)
 	}
 	if err != nil {
 		root.Close()
@@ -197,15 +197,15 @@ func trusted(path string) (fs.FileInfo, error) {
 	}
 	switch {
 	case fi.Mode()&fs.ModeSymlink != 0:
-		return nil, fmt.Errorf("%s: %w: it is a symbolic link", path, ErrHostile)
+		return nil, fmt.Errorf("%s: %w: it is a symbolic link", path, ErrUnsafeRoot)
 	case !fi.IsDir():
-		return nil, fmt.Errorf("%s: %w: it is not a directory", path, ErrHostile)
+		return nil, fmt.Errorf("%s: %w: it is not a directory", path, ErrUnsafeRoot)
 	}
 	if owner, ours := ownedByUs(fi); !ours {
-		return nil, fmt.Errorf("%s: %w: it belongs to %s", path, ErrHostile, owner)
+		return nil, fmt.Errorf("%s: %w: it belongs to %s", path, ErrUnsafeRoot, owner)
 	}
 	if hasModeBits && fi.Mode().Perm()&0o077 != 0 {
-		return nil, fmt.Errorf("%s: %w: its mode is %04o, but must be 0700", path, ErrHostile, fi.Mode().Perm())
+		return nil, fmt.Errorf("%s: %w: its mode is %04o, but must be 0700", path, ErrUnsafeRoot, fi.Mode().Perm())
 	}
 	return fi, nil
 }
@@ -309,7 +309,7 @@ func removeIfStale(path string) (bool, error) {
 	defer pilot.Close()
 	use, err := lockFile(dir, useLock, false)
 	if errors.Is(err, ErrInUse) {
-		use, err = endStrays(dir)
+		use, err = killOrphansOf(dir)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err

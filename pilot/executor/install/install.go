@@ -14,8 +14,8 @@ import (
 const (
 	// MaxTime is the timeout for one installation.
 	MaxTime = 30 * time.Minute
-	// LeastFree is the disk space in bytes that an installation must leave free.
-	LeastFree = 256 << 20
+	// MinFreeBytes is the disk space in bytes that an installation must leave free.
+	MinFreeBytes = 256 << 20
 )
 
 // A LackingError reports that a host lacks a prerequisite that the launcher can send.
@@ -43,7 +43,7 @@ func (p *Place) Install(ctx context.Context, r *Recipe, files string, run Run) e
 		}
 	}
 	for _, s := range r.Steps {
-		err := run(ctx, p.at(s.Argv, files), p.at(s.Env, files))
+		err := run(ctx, p.expand(s.Argv, files), p.expand(s.Env, files))
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
@@ -60,9 +60,9 @@ func (p *Place) Install(ctx context.Context, r *Recipe, files string, run Run) e
 	return p.finish(r, files, more)
 }
 
-// activated is a shell script that saves the environment to $1, sources the scripts in directory $3, and
+// activateScript is a shell script that saves the environment to $1, sources the scripts in directory $3, and
 // saves the environment to $2.
-const activated = `env -0 >"$1"; for script in "$3"/*.sh; do [ ! -f "$script" ] || . "$script"; done; env -0 >"$2"`
+const activateScript = `env -0 >"$1"; for script in "$3"/*.sh; do [ ! -f "$script" ] || . "$script"; done; env -0 >"$2"`
 
 // activate returns the variables that the recipe's scripts set.
 func (p *Place) activate(ctx context.Context, r *Recipe, files string, run Run) (more []string, err error) {
@@ -70,7 +70,7 @@ func (p *Place) activate(ctx context.Context, r *Recipe, files string, run Run) 
 		return nil, nil
 	}
 	before, after := filepath.Join(files, ".before"), filepath.Join(files, ".after")
-	if err := run(ctx, []string{"bash", "-c", activated, "bash", before, after, p.at([]string{r.Activate}, files)[0]}, p.at(r.Env, files)); err != nil {
+	if err := run(ctx, []string{"bash", "-c", activateScript, "bash", before, after, p.expand([]string{r.Activate}, files)[0]}, p.expand(r.Env, files)); err != nil {
 		return nil, err
 	}
 	had, err := os.ReadFile(before)

@@ -65,8 +65,8 @@ func ReadRecipe(data []byte) (*Recipe, error) {
 	return r, nil
 }
 
-// at returns a copy of texts with the placeholders expanded.
-func (p *Place) at(texts []string, files string) []string {
+// expand returns a copy of texts with the placeholders expanded.
+func (p *Place) expand(texts []string, files string) []string {
 	places := strings.NewReplacer(Tree, p.Tree(), Files, files, Cache, filepath.Join(p.path, cacheName))
 	list := make([]string, len(texts))
 	for i, s := range texts {

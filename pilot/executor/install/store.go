@@ -28,18 +28,18 @@ const (
 // five environments with PyTorch.
 const MaxCacheBytes = 20e9
 
-// lockEvery is the interval between attempts to take a lock that another process holds.
-const lockEvery = 100 * time.Millisecond
+// lockRetryInterval is the interval between attempts to take a lock that another process holds.
+const lockRetryInterval = 100 * time.Millisecond
 
 // A Store holds trees of packages in a dedicated directory.
 type Store struct {
 	Dir string
-	// Most limits the total size of all trees in bytes. A new tree evicts the least recently used ones. 0
+	// MaxBytes limits the total size of all trees in bytes. A new tree evicts the least recently used ones. 0
 	// means no limit.
-	Most int64
-	// Age is how long after its creation a tree is trusted to be complete. Some hosts remove old files
+	MaxBytes int64
+	// MaxAge is how long after its creation a tree is trusted to be complete. Some hosts remove old files
 	// from scratch space one by one. 0 means no limit.
-	Age time.Duration
+	MaxAge time.Duration
 }
 
 // ready is the content of the file that marks a tree as complete.
@@ -62,7 +62,7 @@ type Place struct {
 // Open locks and returns the place of the named tree. It waits while another process installs the tree. If
 // [Place.Ready] reports false, the caller holds an exclusive lock and should install the tree.
 func (s *Store) Open(ctx context.Context, name string) (*Place, error) {
-	if err := s.make(); err != nil {
+	if err := s.createDir(); err != nil {
 		return nil, err
 	}
 	p := &Place{store: s, path: filepath.Join(s.Dir, name)}
@@ -70,13 +70,13 @@ func (s *Store) Open(ctx context.Context, name string) (*Place, error) {
 		if err := p.tryLock(); !errors.Is(err, filelock.ErrLocked) {
 			return p, err
 		}
-		if !backoff.Sleep(ctx, lockEvery) {
+		if !backoff.Sleep(ctx, lockRetryInterval) {
 			return nil, fmt.Errorf("wait for another pilot that is installing packages in %s: %w", s.Dir, context.Cause(ctx))
 		}
 	}
 }
 
-func (s *Store) make() error {
+func (s *Store) createDir() error {
 	if err := os.MkdirAll(filepath.Dir(s.Dir), 0o700); err != nil {
 		return fmt.Errorf("create the package directory: %w", err)
 	}
@@ -117,7 +117,7 @@ func (p *Place) read() *ready {
 	}
 	data, err := os.ReadFile(filepath.Join(p.path, readyName))
 	r := new(ready)
-	if err != nil || json.Unmarshal(data, r) != nil || p.store.Age > 0 && time.Since(r.Made) > p.store.Age {
+	if err != nil || json.Unmarshal(data, r) != nil || p.store.MaxAge > 0 && time.Since(r.Made) > p.store.MaxAge {
 		return nil
 	}
 	return r
@@ -169,12 +169,12 @@ func (p *Place) begin() error {
 
 // finish makes the tree read-only, marks it as complete, and downgrades the lock to a shared one.
 func (p *Place) finish(r *Recipe, files string, more []string) error {
-	now := &ready{Env: append(p.at(r.Env, files), more...), Made: time.Now()}
+	now := &ready{Env: append(p.expand(r.Env, files), more...), Made: time.Now()}
 	for from, to := range r.Links {
 		if now.Links == nil {
 			now.Links = make(map[string]string)
 		}
-		now.Links[from] = p.at([]string{to}, files)[0]
+		now.Links[from] = p.expand([]string{to}, files)[0]
 	}
 	var err error
 	if now.Bytes, err = protect(p.Tree()); err != nil {
@@ -259,7 +259,7 @@ func (s *Store) Prune(except string) error {
 	for _, k := range s.List() {
 		p := &Place{store: s, path: k.Path}
 		total += k.Bytes
-		if k.Path == except || p.read() != nil && (s.Most == 0 || total <= s.Most) {
+		if k.Path == except || p.read() != nil && (s.MaxBytes == 0 || total <= s.MaxBytes) {
 			continue
 		}
 		gone, err := p.remove()

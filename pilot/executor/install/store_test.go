@@ -131,10 +131,10 @@ func TestInstallFails(t *testing.T) {
 }
 
 // Prune retains the most recently used trees, and trees that are in use.
-func TestBound(t *testing.T) {
+func TestPruneEvictsLeastRecentlyUsed(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)
-	s.Most = 250
+	s.MaxBytes = 250
 	files := t.TempDir()
 	install := func(name string) *install.Place {
 		p := open(t, s, name)

@@ -29,7 +29,7 @@ const javaHint = "if the site has Java as a module, add --set 'setup=module load
 
 // Limits on the search for Java runtimes.
 const (
-	javaLimit   = 10 * time.Second // timeout for java -version, allowing for a slow shared file system
+	javaTimeout = 10 * time.Second // timeout for java -version, allowing for a slow shared file system
 	outputLimit = 64 << 10         // maximum bytes read from the output of java -version
 	releaseSize = 64 << 10         // maximum bytes read from a release file
 	jvmDirs     = 256              // maximum entries examined in a directory such as /usr/lib/jvm
@@ -53,9 +53,9 @@ type Finder struct {
 	// as /usr/lib/jvm.
 	Dirs []string
 
-	mu     sync.Mutex
-	found  []Java
-	looked bool
+	mu       sync.Mutex
+	found    []Java
+	searched bool
 }
 
 // Java returns the oldest Java runtime whose version is at least needed. It prefers the oldest because an
@@ -63,17 +63,17 @@ type Finder struct {
 func (f *Finder) Java(ctx context.Context, needed int) (Java, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.looked {
-		found := f.look(ctx)
+	if !f.searched {
+		found := f.findAll(ctx)
 		if err := ctx.Err(); err != nil {
 			return Java{}, err // do not cache an incomplete search
 		}
-		f.found, f.looked = found, true
+		f.found, f.searched = found, true
 	}
 	if j, ok := choose(f.found, needed); ok {
 		return j, nil
 	}
-	return Java{}, f.none(needed)
+	return Java{}, f.notFoundError(needed)
 }
 
 func choose(all []Java, needed int) (Java, bool) {
@@ -86,7 +86,7 @@ func choose(all []Java, needed int) (Java, bool) {
 	return best, best.Version != 0
 }
 
-func (f *Finder) none(needed int) error {
+func (f *Finder) notFoundError(needed int) error {
 	where := strings.Join(append([]string{"JAVA_HOME", "PATH"}, f.dirs()...), ", ")
 	all := slices.Clone(f.found)
 	if len(all) == 0 {
@@ -125,8 +125,8 @@ func (f *Finder) dirs() []string {
 	return []string{"/usr/lib/jvm"}
 }
 
-// look searches JAVA_HOME, PATH and the JVM directories for Java runtimes.
-func (f *Finder) look(ctx context.Context) []Java {
+// findAll searches JAVA_HOME, PATH and the JVM directories for Java runtimes.
+func (f *Finder) findAll(ctx context.Context) []Java {
 	s := search{seen: make(map[string]bool)}
 	name := "java"
 	if runtime.GOOS == "windows" {
@@ -168,7 +168,7 @@ func (s *search) add(ctx context.Context, path, from string) {
 	}
 	v := releaseVersion(filepath.Dir(filepath.Dir(real)))
 	if v == 0 {
-		v = askVersion(ctx, real)
+		v = queryVersion(ctx, real)
 	}
 	if v > 0 {
 		s.found = append(s.found, Java{Path: real, Version: v, From: from})
@@ -213,9 +213,9 @@ func parseVersion(s string) int {
 	return n
 }
 
-// askVersion runs java -version and returns the major version, or 0 on failure.
-func askVersion(ctx context.Context, java string) int {
-	ctx, cancel := context.WithTimeout(ctx, javaLimit)
+// queryVersion runs java -version and returns the major version, or 0 on failure.
+func queryVersion(ctx context.Context, java string) int {
+	ctx, cancel := context.WithTimeout(ctx, javaTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, java, "-XX:-UsePerfData", "-version")
 	out, err := output(cmd)

@@ -89,9 +89,9 @@ func TestFindJava(t *testing.T) {
 		}
 	}
 	_, err := f.Java(t.Context(), 26)
-	for _, say := range []string{"26", j25, j8, "JAVA_HOME, PATH"} {
-		if !errors.Is(err, runtimes.ErrNoJava) || !strings.Contains(err.Error(), say) {
-			t.Errorf("Java(26): %v; want %q in it", err, say)
+	for _, want := range []string{"26", j25, j8, "JAVA_HOME, PATH"} {
+		if !errors.Is(err, runtimes.ErrNoJava) || !strings.Contains(err.Error(), want) {
+			t.Errorf("Java(26): %v; want %q in it", err, want)
 		}
 	}
 	// The search result is cached.

@@ -61,7 +61,7 @@ func (f *Finder) Prepare(ctx context.Context, app App, o Options) (Launch, error
 	argv := append([]string{java.Path}, jvmFlags(o)...)
 	argv = append(argv, o.JVMOpts...)
 	argv = append(argv, "-jar", o.path())
-	return Launch{Argv: append(argv, o.Args...), Env: []string{"JAVA_HOME=" + home(java.Path)}}, nil
+	return Launch{Argv: append(argv, o.Args...), Env: []string{"JAVA_HOME=" + javaHome(java.Path)}}, nil
 }
 
 // path returns the path of the application relative to the start directory.
@@ -77,7 +77,7 @@ func (o Options) path() string {
 	return "./" + rel
 }
 
-func home(java string) string { return filepath.Dir(filepath.Dir(java)) }
+func javaHome(java string) string { return filepath.Dir(filepath.Dir(java)) }
 
 // jvmFlags keep a JVM within its slot and its files within the working directory.
 func jvmFlags(o Options) []string {

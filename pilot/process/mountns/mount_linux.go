@@ -20,7 +20,7 @@ func Mount(binds []Bind) error {
 	// One bind may hide the directory of the next, so all are opened first.
 	held := slices.Clone(binds)
 	for i, b := range binds {
-		path, err := hold(b.Real)
+		path, err := openPath(b.Real)
 		if err != nil {
 			return err
 		}
@@ -34,8 +34,8 @@ func Mount(binds []Bind) error {
 	return nil
 }
 
-// hold opens dir and returns a path to it that remains valid when something is mounted over dir.
-func hold(dir string) (string, error) {
+// openPath opens dir and returns a path to it that remains valid when something is mounted over dir.
+func openPath(dir string) (string, error) {
 	fd, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", dir, err)
@@ -56,7 +56,7 @@ func (b Bind) mount() error {
 	if dir == "/" {
 		at = "/tmp" // a mount over / is invisible, so the new root is built here
 	}
-	covered, err := hold(at)
+	covered, err := openPath(at)
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (b Bind) mount() error {
 		} else if dir == at {
 			from = filepath.Join(covered, e.Name())
 		}
-		keep(from, filepath.Join(at, e.Name()), e.Type()) //nolint:errcheck // the entry was removed, or this user cannot access it
+		preserveEntry(from, filepath.Join(at, e.Name()), e.Type()) //nolint:errcheck // the entry was removed, or this user cannot access it
 	}
 	if err := unix.Mount("", at, "", unix.MS_PRIVATE, ""); err != nil {
 		return err
@@ -114,8 +114,8 @@ func entriesOf(dir string) []fs.DirEntry {
 	return slices.Collect(maps.Values(named))
 }
 
-// keep makes the entry from, of a covered directory, visible at to, in the covering directory.
-func keep(from, to string, kind fs.FileMode) (err error) {
+// preserveEntry makes the entry from, of a covered directory, visible at to, in the covering directory.
+func preserveEntry(from, to string, kind fs.FileMode) (err error) {
 	switch kind {
 	case fs.ModeSymlink:
 		target, err := os.Readlink(from)

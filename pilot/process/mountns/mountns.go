@@ -13,8 +13,8 @@ import (
 // A Bind makes the directory Real appear at Path. Both paths are absolute.
 type Bind struct{ Path, Real string }
 
-// Holds reports whether b.Path already refers to the directory b.Real.
-func (b Bind) Holds() bool {
+// InEffect reports whether b.Path already refers to the directory b.Real.
+func (b Bind) InEffect() bool {
 	here, err := os.Stat(b.Path)
 	if err != nil {
 		return false

@@ -12,7 +12,7 @@ func TestLink(t *testing.T) {
 	os.Chmod(dir, 0o700)
 	b := Bind{filepath.Join(dir, "a/b/c"), t.TempDir()}
 	remove, err := Link(b)
-	if err != nil || !b.Holds() {
+	if err != nil || !b.InEffect() {
 		t.Fatalf("Link did not create the link: %v", err)
 	}
 	remove()

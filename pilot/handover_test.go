@@ -56,20 +56,20 @@ func TestKeepsForItsSite(t *testing.T) {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})
-	w.clean(p)
+	w.checkCleanExit(p)
 }
 
 // offlineSite is a site with a hub and a pilot, from which the test can disconnect the launcher.
-type away struct {
+type offlineSite struct {
 	*world
 	head, pilot *pilotProcess
 	socket      string // path of the hub's socket
 	link        net.Conn
 }
 
-func newAway(t *testing.T) *away {
+func newOfflineSite(t *testing.T) *offlineSite {
 	t.Helper()
-	w := &away{world: newWorld(t)}
+	w := &offlineSite{world: newWorld(t)}
 	b := w.boot(wire.RoleHub)
 	b.Socket = "hub.sock"
 	w.socket = filepath.Join(w.base, sessiondir.Name(session), b.Socket)
@@ -84,9 +84,9 @@ func newAway(t *testing.T) *away {
 }
 
 // connect connects the launcher to the hub.
-func (w *away) connect() wire.NodeID {
+func (w *offlineSite) connect() wire.NodeID {
 	w.t.Helper()
-	conn, err := dialPatiently(w.t.Context(), w.socket)
+	conn, err := dialWithRetry(w.t.Context(), w.socket)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -98,11 +98,11 @@ func (w *away) connect() wire.NodeID {
 	return peer.ID
 }
 
-// leave sends the pilot a wall time warning, waits until the agents' logs satisfy the condition, and kills
+// expirePilot sends the pilot a wall time warning, waits until the agents' logs satisfy the condition, and kills
 // the pilot.
-func (w *away) leave(what string, said func(logs string) bool) {
+func (w *offlineSite) expirePilot(what string, ready func(logs string) bool) {
 	w.t.Helper()
-	if err := w.pilot.cmd.Process.Signal(warnings()[0]); err != nil {
+	if err := w.pilot.cmd.Process.Signal(warningSignals()[0]); err != nil {
 		w.t.Fatal(err)
 	}
 	until(w.t, what, func() bool {
@@ -112,14 +112,14 @@ func (w *away) leave(what string, said func(logs string) bool) {
 			text, _ := os.ReadFile(name)
 			all += string(text)
 		}
-		return said(all)
+		return ready(all)
 	})
 	w.pilot.cmd.Process.Kill()
 	<-w.pilot.ended
 }
 
-// runs waits until a script has written its process ID to a file, and returns the ID.
-func (w *away) runs(file string) (pid int) {
+// waitForPID waits until a script has written its process ID to a file, and returns the ID.
+func (w *offlineSite) waitForPID(file string) (pid int) {
 	w.t.Helper()
 	until(w.t, "the program runs", func() bool {
 		text, _ := os.ReadFile(file)
@@ -131,18 +131,18 @@ func (w *away) runs(file string) (pid int) {
 
 // The launcher is offline from before a worker exits until after its pilot is killed. The hub stores the
 // worker's results, and the launcher downloads them when it reconnects.
-func TestAwayFromHome(t *testing.T) {
+func TestHubStoresResultsWhileOffline(t *testing.T) {
 	t.Parallel()
-	w := newAway(t)
+	w := newOfflineSite(t)
 	gate := filepath.Join(t.TempDir(), "gate")
 	w.submit(1, "echo before; echo $$ >"+gate+".pid; until [ -e "+gate+" ]; do sleep 0.05; done; echo after; seq 1000 >result")
-	pid := w.runs(gate + ".pid")
+	pid := w.waitForPID(gate + ".pid")
 	w.link.Close()
 	if err := os.WriteFile(gate, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	until(t, "the worker has ended", func() bool { return syscall.Kill(pid, 0) != nil })
-	w.leave("the hub has the results", func(logs string) bool { return strings.Contains(logs, "handed_to=") })
+	w.expirePilot("the hub has the results", func(logs string) bool { return strings.Contains(logs, "handed_to=") })
 	until(t, "gc would find the worker's files at the hub", func() bool {
 		links, _ := filepath.Glob(filepath.Join(w.base, sessiondir.Name(session), sessiondir.FinishedPrefix+"*"))
 		return slices.ContainsFunc(links, func(link string) bool {
@@ -162,13 +162,13 @@ func TestAwayFromHome(t *testing.T) {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})
-	w.clean(w.head)
+	w.checkCleanExit(w.head)
 }
 
 // The hub also stores the results of a sweep's tasks while the launcher is offline.
-func TestTasksAwayFromHome(t *testing.T) {
+func TestHubStoresTaskResultsWhileOffline(t *testing.T) {
 	t.Parallel()
-	w := newAway(t)
+	w := newOfflineSite(t)
 	var table bytes.Buffer
 	tasks := sweep.NewTable(&table)
 	for i := range uint64(2) {
@@ -207,8 +207,8 @@ func TestTasksAwayFromHome(t *testing.T) {
 	script := "echo $$ >" + gate + ".$ZORILLA_TASK; until [ -e " + gate + " ]; do sleep 0.05; done; echo after; seq 1000 >result"
 	w.submitSpec(job.Spec{ID: id, Want: 2, Min: 1, Sweep: &sweep.Spec{Tasks: 2}, Program: wire.Program{Argv: []string{"/bin/sh", "-c", script},
 		Root: set.Root(), Holders: []wire.NodeID{w.ep.ID()}, Table: "tasks", KillGrace: time.Second}})
-	w.runs(gate + ".0")
-	w.runs(gate + ".1")
+	w.waitForPID(gate + ".0")
+	w.waitForPID(gate + ".1")
 	w.link.Close()
 	if err := os.WriteFile(gate, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -217,7 +217,7 @@ func TestTasksAwayFromHome(t *testing.T) {
 		list, _ := filepath.Glob(filepath.Join(w.base, sessiondir.Name(session), "tasks-*", "[0-9]*", "[01]", "result"))
 		return len(list) == 2
 	})
-	w.leave("the hub has the results of both tasks", func(logs string) bool {
+	w.expirePilot("the hub has the results of both tasks", func(logs string) bool {
 		return strings.Contains(logs, "handed_to=") && !strings.Contains(logs, "tasks=1") || strings.Count(logs, "tasks=1") == 2
 	})
 	w.connect()
@@ -233,11 +233,11 @@ func TestTasksAwayFromHome(t *testing.T) {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})
-	w.clean(w.head)
+	w.checkCleanExit(w.head)
 }
 
 // gather downloads a bundle of task results, as the launcher would.
-func (w *away) gather(ctx context.Context, g core.BundleCollect) error {
+func (w *offlineSite) gather(ctx context.Context, g core.BundleCollect) error {
 	name := fmt.Sprintf("%s-%d", g.Node.Short(), g.Bundle.Seq)
 	if err := w.out.Mkdir(name, 0o700); err != nil {
 		return err

@@ -13,8 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 )
 
-// TestRace dials hubs that accept, refuse or never respond, each after its own delay.
-func TestRace(t *testing.T) {
+// TestDialFirst dials hubs that accept, refuse or never respond, each after its own delay.
+func TestDialFirst(t *testing.T) {
 	t.Parallel()
 	const never = time.Hour
 	errNo := errors.New("refused")
@@ -57,9 +57,9 @@ func TestRace(t *testing.T) {
 				ctx, stop := context.WithTimeout(t.Context(), 10*time.Second)
 				defer stop()
 				began := time.Now()
-				got, err := race(ctx, names, dial)
+				got, err := dialFirst(ctx, names, dial)
 				if took := time.Since(began); took != c.after {
-					t.Errorf("race took %v, want %v", took, c.after)
+					t.Errorf("dialFirst took %v, want %v", took, c.after)
 				}
 				switch {
 				case c.first < 0 && (err == nil) != (len(names) == 0):

@@ -13,24 +13,24 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/load"
 )
 
-// A coexistence tracks the load of other users on a shared host, so that the pilot uses only idle
+// A loadMonitor tracks the load of other users on a shared host, so that the pilot uses only idle
 // resources. When the load rises, running workers continue and new ones wait.
-type coexistence struct {
+type loadMonitor struct {
 	first load.Sample
 	meter load.Meter
 	cores int // number of cores of the host
 	offer wire.Offer
 }
 
-// startCoexistence starts to measure other users' load. It returns nil unless the boot record requests
+// startLoadMonitor starts to measure other users' load. It returns nil unless the boot record requests
 // that and the host reports its load. It also returns nil in a batch job, where the scheduler has reserved
 // the pilot's cores.
-func startCoexistence(boot *boot.Record, given allocation) *coexistence {
-	if boot.Role != wire.RolePilot || !boot.Free || given.inJob() {
+func startLoadMonitor(boot *boot.Record, alloc allocation) *loadMonitor {
+	if boot.Role != wire.RolePilot || !boot.Free || alloc.inJob() {
 		return nil
 	}
 	if s, ok := load.Look(); ok {
-		return &coexistence{first: s}
+		return &loadMonitor{first: s}
 	}
 	return nil
 }
@@ -39,7 +39,7 @@ func startCoexistence(boot *boot.Record, given allocation) *coexistence {
 const minFirstSample = 200 * time.Millisecond
 
 // busyAtStart returns how many of the pilot's slots other users occupy when it starts.
-func (c *coexistence) busyAtStart(ctx context.Context) uint32 {
+func (c *loadMonitor) busyAtStart(ctx context.Context) uint32 {
 	if wait := c.first.At + minFirstSample - clock.Now(); wait > 0 {
 		backoff.Sleep(ctx, wait)
 	}
@@ -52,14 +52,14 @@ func (c *coexistence) busyAtStart(ctx context.Context) uint32 {
 
 // busySlots returns how many of the pilot's slots are unusable while other users occupy the given number
 // of cores.
-func (c *coexistence) busySlots(cores int) uint32 {
+func (c *loadMonitor) busySlots(cores int) uint32 {
 	lacking := min(int(c.offer.Cores), max(0, int(c.offer.Cores)+cores-c.cores))
 	return uint32(lacking) * c.offer.Slots / max(1, c.offer.Cores)
 }
 
 // follow measures the cores and GPUs that other users occupy, and reports them to the node's state machine
 // (package core) until ctx ends.
-func (c *coexistence) follow(ctx context.Context, a *agent.Agent, w *workers) {
+func (c *loadMonitor) follow(ctx context.Context, a *agent.Agent, w *workers) {
 	for backoff.Sleep(ctx, load.Every) {
 		sample, ok := load.Look()
 		if !ok {

@@ -27,10 +27,10 @@ func programPath(name string) (string, error) {
 	return os.Executable()
 }
 
-// removeCarried removes the files that were sent with the agent's batch job: this program's binary, and
+// removeSentFiles removes the files that were sent with the agent's batch job: this program's binary, and
 // its directory if that is then empty. (The boot file is removed when it is read.) None of them is then
 // left behind if the agent is killed.
-func removeCarried(bootFile string) error {
+func removeSentFiles(bootFile string) error {
 	boot, err := filepath.Abs(bootFile)
 	if err != nil {
 		return fmt.Errorf("boot file: %w", err)
