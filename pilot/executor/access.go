@@ -104,7 +104,7 @@ func (x *Executor) liveAttempt(ctx context.Context, key wire.Key, started bool) 
 		}
 	}
 	if g.alive.Err() != nil {
-		return nil, fmt.Errorf("worker %d has already exited", key.Rank)
+		return nil, fmt.Errorf("worker %d has ended", key.Rank)
 	}
 	return t, nil
 }
