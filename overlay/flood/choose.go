@@ -87,8 +87,8 @@ func (p *Place) measured(hub wire.NodeID) time.Duration {
 }
 
 // Choose returns how many workers to put at each place, want in total. It approximately minimises the mean
-// round-trip time between two workers, including the existing workers in there. It returns nil if the
-// places do not have enough room.
+// round-trip time between two workers, including the job's workers at the places in existing. It returns
+// nil if the places do not have enough room.
 //
 // It first builds a greedy solution around each place from the nearest places. It then improves the best
 // of these by moving workers, the move with the largest gain first, until no move helps.
@@ -111,8 +111,8 @@ func Choose(places []Place, there []Place, want int) []int {
 	return best
 }
 
-// centres returns the places around which the nearest want workers are the
-// closest to the centre, the best first.
+// centres returns the indexes of up to maxStarts places, best first. A place is better the closer the
+// nearest want workers and the existing workers are to it.
 func centres(places, there []Place, want int) []int {
 	type try struct {
 		at   int
@@ -145,7 +145,7 @@ func centres(places, there []Place, want int) []int {
 	return list
 }
 
-// A way is the index of a place and its distance in milliseconds.
+// A placeDistance is the index of a place and its distance in milliseconds.
 type way struct {
 	to  int
 	far float64

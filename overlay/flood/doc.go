@@ -5,7 +5,7 @@
 // The flow:
 //
 //	pilot     hub        hubs and launchers
-//	Free ──> Tables ──> Tables                       who has how much of what
+//	Free ──> Tables ──> Tables                       free slots of each hub, by class
 //
 //	primary   hub        pilot
 //	Search.Next

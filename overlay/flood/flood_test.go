@@ -25,45 +25,45 @@ func TestBoard(t *testing.T) {
 	post := func(ad *wire.Advert, want bool) {
 		t.Helper()
 		if got := b.Post(0, ad); got != want {
-			t.Errorf("advert of job %x, seq %d: news %v, want %v", ad.Job[7], ad.Seq, got, want)
+			t.Errorf("Post(job %x, seq %d) = %v, want %v", ad.Job[7], ad.Seq, got, want)
 		}
 	}
 	post(advert(2, 5), true)
-	post(advert(2, 5), false) // again
-	post(advert(2, 4), false) // overtaken
+	post(advert(2, 5), false) // duplicate
+	post(advert(2, 4), false) // outdated
 	post(advert(2, 6), true)
 	newer := advert(2, 1)
 	newer.Epoch = 2
-	post(newer, true) // another primary
+	post(newer, true) // a new epoch, as from another primary
 	post(advert(1, 1), true)
 	satisfied := advert(3, 1)
 	satisfied.Open = 0
 	post(satisfied, true)
 
 	if open := b.Open(10); len(open) != 2 || open[0].Job != jobID(1) || open[1] != newer {
-		t.Errorf("open: %v, want jobs 1 and 2, the older first", open)
+		t.Errorf("Open(10) = %v, want jobs 1 and 2, the older first", open)
 	}
 	if open := b.Open(1); len(open) != 1 || b.Len() != 3 {
-		t.Errorf("at most one open: %d of %d", len(open), b.Len())
+		t.Errorf("Open(1) returned %d of %d adverts, want 1 of 3", len(open), b.Len())
 	}
 	if o := b.NextOrder(); o != 4 {
-		t.Errorf("order of a new job %d, want 4: later than all", o)
+		t.Errorf("NextOrder() = %d, want 4", o)
 	}
 	by, other := wire.NodeID{1}, wire.NodeID{9}
 	if !b.Close(jobID(2), other) || b.Closed(jobID(2), by) || b.Advert(jobID(2)) == nil {
-		t.Error("another node than its primary has closed a job")
+		t.Error("a node other than the primary closed the job")
 	}
 	if !b.Close(jobID(2), by) || b.Close(jobID(2), by) || !b.Closed(jobID(2), by) || b.Advert(jobID(2)) != nil {
-		t.Error("closing a job is news once, and leaves a tombstone")
+		t.Error("Close must return true only once, remove the advert and store a tombstone")
 	}
 	post(advert(2, 99), false)
 
 	if next, ok := b.Next(); !ok || next != time.Minute {
-		t.Errorf("expiry at %v, want the lease", next)
+		t.Errorf("Next() = %v, want the end of the lease", next)
 	}
 	b.Post(30*time.Second, advert(1, 2))
 	if gone := b.Expire(time.Minute); len(gone) != 1 || gone[0] != satisfied || b.Advert(jobID(1)) == nil {
-		t.Errorf("expired: %v, want the one that was not renewed", gone)
+		t.Errorf("Expire returned %v, want only the advert that was not renewed", gone)
 	}
 }
 
@@ -71,7 +71,7 @@ func TestBoardBounds(t *testing.T) {
 	var b flood.Board
 	for i := range flood.MaxOwn + 1 {
 		if news := b.Post(0, advert(i, 1)); news != (i < flood.MaxOwn) {
-			t.Fatalf("advert %d of one primary is news: %v", i, news)
+			t.Fatalf("Post of advert %d of one primary = %v, want true only below MaxOwn", i, news)
 		}
 	}
 	for i := range flood.MaxOpen {
@@ -87,7 +87,7 @@ func TestBoardBounds(t *testing.T) {
 	}
 	closed := func(i int) bool { return b.Closed(jobID(i), wire.NodeID{1}) }
 	if closed(0) || !closed(1) || !closed(flood.MaxClosed) {
-		t.Error("the oldest tombstone, and only that, should have given way")
+		t.Error("want only the oldest tombstone to be evicted")
 	}
 }
 
@@ -99,20 +99,20 @@ func TestPerWorker(t *testing.T) {
 		per   int
 		ok    bool
 	}{
-		"nothing":            {full, wire.Requirements{}, 1, true},
-		"one slot's cores":   {full, wire.Requirements{Cores: 2}, 1, true},
-		"a core more":        {full, wire.Requirements{Cores: 3}, 2, true},
-		"memory decides":     {full, wire.Requirements{Cores: 1, Memory: 9 << 30}, 3, true},
-		"disk decides":       {full, wire.Requirements{Disk: 41 << 30}, 5, true},
-		"a GPU is four":      {full, wire.Requirements{GPUs: 1}, 4, true},
-		"everything":         {full, wire.Requirements{Cores: 16}, 8, true},
-		"too many cores":     {full, wire.Requirements{Cores: 17}, 0, false},
-		"too much memory":    {full, wire.Requirements{Memory: 33 << 30}, 0, false},
-		"too many GPUs":      {full, wire.Requirements{GPUs: 3}, 0, false},
-		"no slots":           {wire.Offer{Cores: 4}, wire.Requirements{}, 0, false},
-		"unknown memory":     {wire.Offer{Slots: 2}, wire.Requirements{Memory: 1 << 40}, 1, true},
-		"a core a slot":      {wire.Offer{Slots: 4}, wire.Requirements{Cores: 3}, 3, true},
-		"largest quantities": {wire.Offer{Slots: wire.MaxSlots, Memory: wire.MaxBytes}, wire.Requirements{Memory: wire.MaxBytes}, wire.MaxSlots, true},
+		"nothing":                      {full, wire.Requirements{}, 1, true},
+		"cores of a single slot":       {full, wire.Requirements{Cores: 2}, 1, true},
+		"one extra core":               {full, wire.Requirements{Cores: 3}, 2, true},
+		"limited by memory":            {full, wire.Requirements{Cores: 1, Memory: 9 << 30}, 3, true},
+		"limited by disk":              {full, wire.Requirements{Disk: 41 << 30}, 5, true},
+		"one GPU needs four slots":     {full, wire.Requirements{GPUs: 1}, 4, true},
+		"everything":                   {full, wire.Requirements{Cores: 16}, 8, true},
+		"too many cores":               {full, wire.Requirements{Cores: 17}, 0, false},
+		"too much memory":              {full, wire.Requirements{Memory: 33 << 30}, 0, false},
+		"too many GPUs":                {full, wire.Requirements{GPUs: 3}, 0, false},
+		"no slots":                     {wire.Offer{Cores: 4}, wire.Requirements{}, 0, false},
+		"unknown memory":               {wire.Offer{Slots: 2}, wire.Requirements{Memory: 1 << 40}, 1, true},
+		"one core per slot by default": {wire.Offer{Slots: 4}, wire.Requirements{Cores: 3}, 3, true},
+		"largest quantities":           {wire.Offer{Slots: wire.MaxSlots, Memory: wire.MaxBytes}, wire.Requirements{Memory: wire.MaxBytes}, wire.MaxSlots, true},
 	} {
 		per, ok := flood.NewSlots(tt.offer).PerWorker(&tt.needs)
 		if ok != tt.ok || ok && per != tt.per {
@@ -121,7 +121,7 @@ func TestPerWorker(t *testing.T) {
 	}
 }
 
-// TestClaim follows slots through a claim's whole life.
+// TestClaim checks the states of slots through the life cycle of a claim.
 func TestClaim(t *testing.T) {
 	s := flood.NewSlots(wire.Offer{Slots: 7})
 	counts := func(name string, want ...int) {
@@ -135,33 +135,33 @@ func TestClaim(t *testing.T) {
 		}
 	}
 	c := s.Offer(0, advert(1, 1), 2, 99)
-	counts("offered as many as fit", 1, 6, 0, 0)
+	counts("after Offer", 1, 6, 0, 0)
 	if c.Workers() != 3 || s.Offer(0, advert(2, 1), 2, 1) != nil {
 		t.Errorf("claim for %d workers, want 3 and no other", c.Workers())
 	}
 	s.Hold(time.Second, c, 2, time.Minute)
-	counts("held for two", 3, 0, 4, 0)
+	counts("after Hold for two workers", 3, 0, 4, 0)
 	if len(s.Expired(time.Minute)) != 0 || len(s.Expired(61*time.Second)) != 1 {
-		t.Error("a held claim lasts for its lease")
+		t.Error("a held claim did not expire at the end of its lease")
 	}
-	s.Renew(time.Minute, jobID(1), wire.NodeID{9}, time.Hour) // not whose claim it is
+	s.Renew(time.Minute, jobID(1), wire.NodeID{9}, time.Hour) // not the claim's primary
 	s.Renew(time.Minute, jobID(1), wire.NodeID{1}, time.Minute)
 	if next, _ := s.Next(); next != 2*time.Minute {
 		t.Errorf("renewed until %v, want 2m", next)
 	}
 	slots := s.Commit(c, 1)
-	counts("one is granted", 5, 0, 0, 2)
+	counts("after Commit for one worker", 5, 0, 0, 2)
 	if len(slots) != 1 || len(slots[0]) != 2 || s.Find(jobID(1), c.Seq) != nil {
-		t.Errorf("committed %v", slots)
+		t.Errorf("Commit returned %v, want two slots for one worker and the claim removed", slots)
 	}
 	s.Free(slots[0])
-	counts("and ends", 7, 0, 0, 0)
+	counts("after Free", 7, 0, 0, 0)
 	c = s.Offer(0, advert(1, 1), 1, 1)
 	if got := s.Expired(flood.OfferTime - 1); len(got) != 0 {
-		t.Error("an offer expires too early")
+		t.Error("the offer expired before OfferTime")
 	}
 	if got := s.Expired(flood.OfferTime); len(got) != 1 || got[0] != c {
-		t.Error("an offer does not expire")
+		t.Error("the offer did not expire at OfferTime")
 	}
 	s.Drop(c)
 	counts("dropped", 7, 0, 0, 0)
@@ -181,22 +181,22 @@ func TestWounded(t *testing.T) {
 		job, per, workers int
 		want              []*flood.Claim
 	}{
-		"the youngest first":      {1, 1, 1, []*flood.Claim{five}},
-		"as many as are wanted":   {1, 1, 2, []*flood.Claim{five, three}},
-		"only younger ones":       {4, 1, 9, []*flood.Claim{five}},
-		"none when it is in vain": {1, 3, 1, nil},
-		"none for the youngest":   {7, 1, 1, nil},
+		"the youngest first":          {1, 1, 1, []*flood.Claim{five}},
+		"as many as needed":           {1, 1, 2, []*flood.Claim{five, three}},
+		"only younger ones":           {4, 1, 9, []*flood.Claim{five}},
+		"none if no worker would fit": {1, 3, 1, nil},
+		"none for the youngest":       {7, 1, 1, nil},
 	} {
 		if got := s.ToWound(advert(tt.job, 1), tt.per, tt.workers); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %v, want %v", name, got, tt.want)
 		}
 	}
 	if offered.State != flood.Offered {
-		t.Error("an offer is not to be wounded")
+		t.Error("an offered claim changed its state")
 	}
 }
 
-// TestSlotsAddUp does everything at random and counts.
+// TestSlotsAddUp applies random operations and checks that each slot is always in exactly one state.
 func TestSlotsAddUp(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	s := flood.NewSlots(wire.Offer{Slots: 16})
@@ -243,7 +243,7 @@ func TestSlotsAddUp(t *testing.T) {
 		claimed := 0
 		for _, c := range s.Claims() {
 			if c.Workers() == 0 {
-				t.Fatalf("step %d: a claim without slots", step)
+				t.Fatalf("step %d: a claim has no slots", step)
 			}
 		}
 		claimed = s.Count(flood.Offered) + s.Count(flood.Held)

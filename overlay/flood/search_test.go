@@ -12,7 +12,8 @@ import (
 
 func hubID(i int) wire.NodeID { return wire.NodeID{9, byte(i >> 8), byte(i)} }
 
-// table says that a hub, which is x milliseconds to the east, has free slots.
+// table returns the table of hub i, which has the given number of free slots and is at position x, in
+// milliseconds.
 func table(i int, seq uint64, x float32, free int) *wire.Table {
 	t := &wire.Table{Hub: hubID(i), Site: hubID(i).Short(), Seq: seq, Pilots: 100,
 		Coordinate: &wire.Coordinate{Position: wire.Position{x}, Error: 0.1}}
@@ -22,7 +23,7 @@ func table(i int, seq uint64, x float32, free int) *wire.Table {
 	return t
 }
 
-// line is hubs in a row, 10 ms from one to the next, with so many free slots each.
+// line returns the tables of hubs in a row, 10 ms apart, with the given numbers of free slots.
 func line(free ...int) *flood.Tables {
 	t := new(flood.Tables)
 	for i, n := range free {
@@ -43,8 +44,8 @@ func view(t *flood.Tables) flood.View {
 	return flood.View{Tables: t, Needs: &wire.Requirements{}, From: flood.Place{Coordinate: &wire.Coordinate{Error: 0.1}}}
 }
 
-// TestAsk: where slots are known, just the hubs that are close together are
-// asked, for a little more than is needed.
+// TestAsk checks that a search with known free slots asks only hubs that are close together, for a few
+// more workers than needed.
 func TestAsk(t *testing.T) {
 	var s flood.Search
 	step := s.Next(0, 32, view(line(20, 0, 0, 0, 0, 0, 20, 20, 20)))
@@ -53,60 +54,60 @@ func TestAsk(t *testing.T) {
 		t.Errorf("asked hubs %v for %d workers, %d to spare; want two neighbours, for 34, 2 to spare", hubs, workers, step.Spare)
 	}
 	if again := s.Next(time.Second, 32, view(line())); len(again.To) > 0 || again.Flood || again.Until != step.Until {
-		t.Errorf("a new advert before the round is over asks again: %+v", again)
+		t.Errorf("Next before the end of the round = %+v, want no new requests", again)
 	}
 	for _, h := range hubs {
 		s.Claimed(hubID(h), 16)
 	}
 	if step = s.Next(time.Second, 0, view(line())); len(step.To) > 0 || step.Flood || s.Open() {
-		t.Errorf("nobody but those who were asked knows of it, nobody is to be told: %+v", step)
+		t.Errorf("Next for a satisfied job = %+v, want no messages, because the advert was never open", step)
 	}
 }
 
-// TestNotEnough: when the tables say that there is not enough, the job has its
-// place in every queue at once.
+// TestNotEnough checks that the advert is flooded at once if the tables show too few free slots.
 func TestNotEnough(t *testing.T) {
 	var s flood.Search
 	if step := s.Next(0, 32, view(line(10, 10))); !step.Flood || !s.Open() {
-		t.Errorf("%+v, want a flood", step)
+		t.Errorf("first step = %+v, want a flood", step)
 	}
 	if step := s.Next(time.Second, 12, view(line(10, 10))); !step.Flood {
-		t.Errorf("the next advert: %+v, want a flood", step)
+		t.Errorf("second step = %+v, want a flood", step)
 	}
 	if step := s.Next(2*time.Second, 0, view(line())); !step.Flood || s.Open() {
-		t.Errorf("the last advert: %+v, want a flood, and an end", step)
+		t.Errorf("last step = %+v, want a flood that closes the search", step)
 	}
 }
 
-// TestLiar: a hub that does not have what it says costs one round.
+// TestLiar checks that a hub which lacks the slots that it reports costs only one round.
 func TestLiar(t *testing.T) {
 	tables := line(1, 40, 8, 8, 8, 8, 8)
 	var s flood.Search
 	step := s.Next(0, 32, view(tables))
 	if hubs, _ := asked(step.To); !slices.Equal(hubs, []int{1}) {
-		t.Fatalf("asked %v, want the hub that says to have it all", hubs)
+		t.Fatalf("first round asked hubs %v, want only hub 1, which reports enough slots", hubs)
 	}
 	step = s.Next(step.Until, 32, view(tables))
 	if hubs, _ := asked(step.To); slices.Contains(hubs, 1) || len(hubs) < 4 {
-		t.Errorf("then asked %v, want others", hubs)
+		t.Errorf("second round asked hubs %v, want at least 4 and not hub 1", hubs)
 	}
 	if !slices.Equal(step.Liars, []wire.NodeID{hubID(1)}) {
-		t.Errorf("distrusted: %v", step.Liars)
+		t.Errorf("distrusted hubs = %v, want hub 1", step.Liars)
 	}
 	if p := tables.Places(step.Until, &wire.Requirements{}); p[1].Workers != 0 {
-		t.Errorf("the liar is still believed to have %d slots", p[1].Workers)
+		t.Errorf("the distrusted hub has room for %d workers, want 0", p[1].Workers)
 	}
 	for range 9 {
 		if tables.Distrust(0, hubID(1)) {
-			t.Error("it is news more than once")
+			t.Error("Distrust returned true for a hub that is already distrusted")
 		}
 	}
 	if p := tables.Places(24*time.Hour, &wire.Requirements{}); p[1].Workers == 0 {
-		t.Error("it is never believed again")
+		t.Error("the hub is still distrusted after 24 hours")
 	}
 }
 
-// TestUnlucky: who was overtaken by others, and says so, is not distrusted.
+// TestUnlucky checks that a hub is not distrusted if other jobs took its slots and its new table shows
+// that.
 func TestUnlucky(t *testing.T) {
 	tables := line(40, 40)
 	var s flood.Search
@@ -119,7 +120,7 @@ func TestUnlucky(t *testing.T) {
 	}
 }
 
-// TestBounded: whatever hubs say, after a few rounds the search opens.
+// TestBounded checks that the advert is flooded after a few rounds, whatever the hubs report.
 func TestBounded(t *testing.T) {
 	tables := line()
 	for i := range 200 {
@@ -133,17 +134,17 @@ func TestBounded(t *testing.T) {
 			break
 		}
 		if round > 3 || step.Until <= now {
-			t.Fatalf("round %d: %+v", round, step)
+			t.Fatalf("round %d: step = %+v, want at most 3 rounds, each with a deadline", round, step)
 		}
 		now = step.Until
 	}
 	if now > 10*time.Second {
-		t.Errorf("opened after %v", now)
+		t.Errorf("the advert was flooded after %v, want at most 10s", now)
 	}
 }
 
-// TestRings: a search without tables asks the nearest hubs first, in rings that
-// extend each other: no hub is searched twice.
+// TestRings checks that a search which ignores free slots asks the nearest hubs first, in growing rings,
+// and asks no hub twice.
 func TestRings(t *testing.T) {
 	tables := line()
 	for i := range 100 {
@@ -158,7 +159,7 @@ func TestRings(t *testing.T) {
 		step := s.Next(now, 64, v)
 		if step.Flood {
 			if ring < 4 {
-				t.Errorf("everywhere in ring %d", ring)
+				t.Errorf("the advert was flooded in ring %d, want ring 4 or later", ring)
 			}
 			break
 		}
@@ -171,7 +172,7 @@ func TestRings(t *testing.T) {
 				t.Errorf("ring %d searches hub %d again", ring, h)
 			}
 			if h != last+1 {
-				t.Errorf("ring %d goes from hub %d to %d", ring, last, h)
+				t.Errorf("ring %d skips from hub %d to hub %d", ring, last, h)
 			}
 			seen[h], last = true, h
 		}
@@ -189,11 +190,11 @@ func TestRings(t *testing.T) {
 	}
 	step = s.Next(time.Minute, 0, v)
 	if hubs, _ := asked(step.To); len(hubs) != 13 || step.Flood {
-		t.Errorf("the end is told to %d hubs, want the 13 that know of the job", len(hubs))
+		t.Errorf("the last advert goes to %d hubs, want the 13 where it is open", len(hubs))
 	}
 }
 
-// TestFewHubs: a session of a few sites is searched at once.
+// TestFewHubs checks that a session with few sites is searched all at once.
 func TestFewHubs(t *testing.T) {
 	v := view(line(0, 0, 0, 0, 0, 0, 0, 0))
 	for _, v.Blind = range []bool{false, true} {
@@ -204,41 +205,42 @@ func TestFewHubs(t *testing.T) {
 	}
 }
 
-// TestFind: a pilot's search first asks its hub, and does without an answer.
+// TestFind checks that a pilot's search first requests the tables from its hub, and continues if the hub
+// does not answer.
 func TestFind(t *testing.T) {
 	v := view(line())
 	v.Asks = true
 	var s flood.Search
 	step := s.Next(0, 3, v)
 	if !step.Find || step.Until == 0 {
-		t.Fatalf("%+v, want a question", step)
+		t.Fatalf("first step = %+v, want a request for tables", step)
 	}
 	if step := s.Next(step.Until, 3, v); !step.Flood {
-		t.Errorf("unanswered: %+v, want a flood", step)
+		t.Errorf("step after the timeout = %+v, want a flood", step)
 	}
 	s = flood.Search{}
 	s.Next(0, 3, v)
 	s.Found()
 	v.Tables = line(4, 4)
 	if step := s.Next(1, 3, v); len(step.To) != 1 {
-		t.Errorf("answered: %+v, want one hub asked", step)
+		t.Errorf("step after Found = %+v, want a request to one hub", step)
 	}
 }
 
 func TestTables(t *testing.T) {
 	tables := line(1, 2)
 	if tables.Hear(0, table(1, 1, 0, 9), 0) || !tables.Hear(0, table(1, 2, 0, 9), time.Second) || tables.Hear(0, table(5, 1, 0, 1), flood.TableLife) {
-		t.Error("news is what is newer, and not too old")
+		t.Error("Update must accept exactly the tables that are newer and younger than TableLife")
 	}
 	if rows := tables.Rows(time.Second, []wire.NodeID{hubID(1)}); len(rows) != 1 || rows[0].Age != 2*time.Second {
 		t.Errorf("rows %+v, want one, 2 s old", rows)
 	}
 	if rows := tables.Rows(0, []wire.NodeID{}); len(rows) != 0 {
-		t.Errorf("no hubs: %d rows", len(rows))
+		t.Errorf("Rows for an empty list of hubs returned %d rows, want 0", len(rows))
 	}
 	tables.Expire(flood.TableLife - time.Second)
 	if tables.Len() != 1 || tables.Get(hubID(1)) != nil {
-		t.Error("a table that is not renewed should have been forgotten, and only that")
+		t.Error("Expire must remove exactly the tables that were not refreshed")
 	}
 	for i := range flood.MaxHubs + 1 {
 		tables.Hear(0, table(i, 9, 0, 1), 0)
@@ -256,12 +258,12 @@ func TestFit(t *testing.T) {
 		needs wire.Requirements
 		want  int
 	}{
-		"anything":        {wire.Requirements{}, 31},
-		"a platform":      {wire.Requirements{Platforms: []string{"linux/arm64"}}, 5},
-		"two slots each":  {wire.Requirements{Cores: 4}, 12},
-		"a GPU":           {wire.Requirements{GPUs: 1}, 0}, // two slots each, and not all have both free
-		"memory":          {wire.Requirements{Memory: 12 << 30, Platforms: []string{"linux/amd64"}}, 8},
-		"what nobody has": {wire.Requirements{Cores: 17}, 0},
+		"anything":                  {wire.Requirements{}, 31},
+		"a platform":                {wire.Requirements{Platforms: []string{"linux/arm64"}}, 5},
+		"two slots each":            {wire.Requirements{Cores: 4}, 12},
+		"a GPU":                     {wire.Requirements{GPUs: 1}, 0}, // a worker needs two slots, and pilots have fewer free on average
+		"memory":                    {wire.Requirements{Memory: 12 << 30, Platforms: []string{"linux/amd64"}}, 8},
+		"more cores than any pilot": {wire.Requirements{Cores: 17}, 0},
 	} {
 		if got := flood.Fit(tab, &tt.needs); got != tt.want {
 			t.Errorf("%s: %d workers fit, want %d", name, got, tt.want)
@@ -273,24 +275,24 @@ func TestSeen(t *testing.T) {
 	var s flood.Seen
 	q := flood.QueryOf(advert(1, 1))
 	if !s.First(0, q) || s.First(time.Second, q) || s.First(time.Second, flood.QueryOf(advert(1, 1))) {
-		t.Error("an advert is handled once")
+		t.Error("First must return true only once for an advert")
 	}
 	newer := advert(1, 1)
 	newer.Epoch++
 	if !s.First(0, flood.QueryOf(advert(1, 2))) || !s.First(0, flood.QueryOf(advert(2, 1))) || !s.First(0, flood.QueryOf(newer)) {
-		t.Error("another job, epoch or state is another query")
+		t.Error("First returned false for a different job, epoch or sequence number")
 	}
 	for i := range 2 * flood.MaxSeen {
 		if !s.First(time.Second, flood.QueryOf(advert(3, uint64(i)))) {
-			t.Fatalf("state %d is taken for another", i)
+			t.Fatalf("First returned false for the new sequence number %d", i)
 		}
 	}
 	if s.Len() > flood.MaxSeen || !s.First(time.Second, q) {
-		t.Errorf("%d queries remembered, the first one among them; want at most %d", s.Len(), flood.MaxSeen)
+		t.Errorf("%d queries are stored, want at most %d and the oldest evicted", s.Len(), flood.MaxSeen)
 	}
 }
 
-// TestChoose compares the choice with the best there is, found by trying all.
+// TestChoose compares the result of Choose with the optimum from an exhaustive search.
 func TestChoose(t *testing.T) {
 	r := rand.New(rand.NewPCG(4, 5))
 	worst := 1.0
@@ -323,7 +325,7 @@ func TestChoose(t *testing.T) {
 		}
 		all(0, want)
 		if (got != nil) != found {
-			t.Fatalf("chosen %v, possible %v", got, found)
+			t.Fatalf("Choose = %v, but a placement exists: %v", got, found)
 		}
 		if !found {
 			continue
@@ -331,16 +333,16 @@ func TestChoose(t *testing.T) {
 		n := 0
 		for i, k := range got {
 			if n += k; k > places[i].Workers {
-				t.Fatalf("%d at a place of %d", k, places[i].Workers)
+				t.Fatalf("Choose put %d workers at a place with room for %d", k, places[i].Workers)
 			}
 		}
 		if n != want {
-			t.Fatalf("%d chosen, want %d", n, want)
+			t.Fatalf("Choose placed %d workers, want %d", n, want)
 		}
 		worst = max(worst, pairs(places, got)/best)
 	}
 	if worst > 1.05 {
-		t.Errorf("a choice has %.3f times the distance of the best, want at most 1.05", worst)
+		t.Errorf("the worst placement has %.3f times the optimal distance, want at most 1.05", worst)
 	}
 }
 
@@ -355,26 +357,26 @@ func pairs(places []flood.Place, at []int) float64 {
 	return sum
 }
 
-// TestChooseThere: what joins a job comes near to what it has.
+// TestChooseThere checks that new workers are placed near the job's existing workers.
 func TestChooseThere(t *testing.T) {
 	places := line(5, 5, 5, 5).Places(0, &wire.Requirements{})
 	there := []flood.Place{{Hub: hubID(3), Site: hubID(3).Short(), Coordinate: places[3].Coordinate, Workers: 20}}
 	if got := flood.Choose(places, there, 5); !slices.Equal(got, []int{0, 0, 0, 5}) {
-		t.Errorf("chosen %v, want the place where the job is", got)
+		t.Errorf("Choose = %v, want all at the place of the existing workers", got)
 	}
 	if flood.Choose(places, nil, 21) != nil || flood.Choose(places, nil, 0) != nil {
-		t.Error("a choice of more than there is, or of nothing")
+		t.Error("Choose must return nil for too many workers and for zero workers")
 	}
 }
 
 func TestTrim(t *testing.T) {
 	places := line(3, 3, 2, 1, 0).Places(0, &wire.Requirements{})
 	if got := flood.Trim(places, 6); !slices.Equal(got, []int{0, 0, 2, 1, 0}) {
-		t.Errorf("dropped %v, want those at the end of the line", got)
+		t.Errorf("Trim = %v, want the workers at the end of the line removed", got)
 	}
 }
 
-// BenchmarkChoose measures the work for sessions of thousands of sites.
+// BenchmarkChoose measures Choose for a session with thousands of sites.
 func BenchmarkChoose(b *testing.B) {
 	r := rand.New(rand.NewPCG(4, 5))
 	places := make([]flood.Place, flood.MaxHubs)
@@ -387,25 +389,25 @@ func BenchmarkChoose(b *testing.B) {
 	}
 }
 
-// TestMeasured: what was measured between two places counts for more than where
-// they seem to be.
+// TestMeasured checks that a measured round-trip time takes precedence over coordinates.
 func TestMeasured(t *testing.T) {
 	places := line(5, 5, 5).Places(0, &wire.Requirements{})
 	there := []flood.Place{{Hub: hubID(0), Site: hubID(0).Short(), Coordinate: places[0].Coordinate, Workers: 20}}
 	places = places[1:]
 	places[1].Links = []wire.HubLink{{ID: hubID(0), RTT: 900}, {ID: hubID(7)}}
 	if got := flood.Choose(places, there, 5); !slices.Equal(got, []int{0, 5}) {
-		t.Errorf("chosen %v, want the place that is 0.9 ms away", got)
+		t.Errorf("Choose = %v, want the place that is 0.9 ms away", got)
 	}
 }
 
-// Hubs behind firewalls talk through home, wherever they seem to be.
+// TestRelayed checks that the distance between hubs behind firewalls is that of the route through the
+// launcher, whatever their coordinates are.
 func TestRelayed(t *testing.T) {
 	places := line(5, 5, 5).Places(0, &wire.Requirements{})
 	for i, micros := range []uint32{1000, 90_000, 2000} {
 		places[i].Links = []wire.HubLink{{ID: hubID(7), RTT: micros}}
 	}
 	if got := flood.Choose(places, nil, 10); !slices.Equal(got, []int{5, 0, 5}) {
-		t.Errorf("chosen %v, want the two places near home", got)
+		t.Errorf("Choose = %v, want the two places near the launcher", got)
 	}
 }

@@ -25,7 +25,7 @@ const (
 	crowdLimit = 2
 	// Budget limits the number of unsolicited cards that are verified in a Period.
 	Budget = 32
-	// Shun is how long a peer is ignored after it has forwarded a forged card.
+	// BanTime is how long a peer is ignored after it has forwarded a forged card.
 	Shun = 5 * time.Minute
 
 	maxShunned = 64
@@ -51,7 +51,7 @@ type stamp struct {
 	at moment
 }
 
-// put stamps a peer with the current time. If the list already has most entries, the oldest is evicted.
+// put stamps a peer with the current time. If the list already has limit entries, the oldest is evicted.
 func (l *stamps) put(now time.Duration, id wire.NodeID, most int) {
 	if i := slices.IndexFunc(*l, func(x stamp) bool { return x.id == id }); i >= 0 {
 		*l = slices.Delete(*l, i, i+1)
@@ -111,7 +111,7 @@ func (g *limits) bury(now time.Duration, id wire.NodeID) { g.graves.put(now, id,
 func (g *limits) buried(now time.Duration, id wire.NodeID) bool { return g.graves.has(now, id, Expire) }
 
 // verify checks a card's signature, and returns when the card was signed and whether it is authentic. It
-// shuns a peer that forwards a forged card.
+// bans a peer that forwards a forged card.
 func (s *Sampler) verify(now time.Duration, from wire.NodeID, e wire.Entry, budget *int) (moment, bool) {
 	b := make([]byte, 0, 512)
 	for _, x := range s.view.salt {

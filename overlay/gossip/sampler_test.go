@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// signer is a node with a key, whose proof of membership is the key itself.
+// A signer is a node with a key. Its proof of membership is the public key itself.
 type signer struct {
 	id   wire.NodeID
 	pkix []byte
@@ -43,7 +43,7 @@ func (s *signer) about() wire.Card {
 	return wire.Card{ID: s.id, Role: wire.RolePilot, Site: "das5", Proof: s.pkix}
 }
 
-// card returns a new card, newer than those before.
+// card returns a signed card with the next sequence number.
 func (s *signer) card() *wire.Card {
 	s.seq++
 	c := s.about()
@@ -52,7 +52,7 @@ func (s *signer) card() *wire.Card {
 	return &c
 }
 
-// checker verifies cards and counts.
+// A checker verifies cards and counts its calls.
 type checker struct{ calls int }
 
 func (v *checker) Verify(c *wire.Card, signed []byte) bool {
@@ -62,13 +62,13 @@ func (v *checker) Verify(c *wire.Card, signed []byte) bool {
 	return err == nil && ok && wire.NodeIDOf(c.Proof) == c.ID && ed25519.Verify(pub, signed, c.Signature)
 }
 
-// desk is a Sampler under test.
+// A fixture is a Sampler under test, with its key and clock.
 type desk struct {
 	*gossip.Sampler
 	*signer
 	checker
 	now  time.Duration
-	path map[wire.NodeID]gossip.Path // routed when missing
+	path map[wire.NodeID]gossip.Path // the default is gossip.Routed
 	view int
 }
 
@@ -85,7 +85,7 @@ func newDesk(t *testing.T, view int) *desk {
 	return d
 }
 
-// push lets a peer begin an exchange and returns the answer.
+// push delivers an exchange from a peer, and returns the reply or nil.
 func (d *desk) push(from *signer, entries ...wire.Entry) *wire.ExchangeReply {
 	sends := d.Receive(d.now, from.id, &wire.Exchange{Seq: 99, Entries: entries})
 	if len(sends) == 0 {
@@ -94,7 +94,7 @@ func (d *desk) push(from *signer, entries ...wire.Entry) *wire.ExchangeReply {
 	return sends[0].Msg.(*wire.ExchangeReply)
 }
 
-// tick lets time pass until the node sends something, at most for a minute.
+// tick advances the clock until the Sampler sends a message. It fails the test after a minute.
 func (d *desk) tick(t *testing.T) gossip.Send {
 	t.Helper()
 	for end := d.now + time.Minute; d.now < end; {
@@ -103,7 +103,7 @@ func (d *desk) tick(t *testing.T) gossip.Send {
 			return sends[0]
 		}
 	}
-	t.Fatal("nothing is sent for a minute")
+	t.Fatal("the Sampler sent nothing for a minute")
 	return gossip.Send{}
 }
 
@@ -123,25 +123,25 @@ func TestAnswer(t *testing.T) {
 	a, b := newSigner(t, 2), newSigner(t, 3)
 	reply := d.push(a, wire.Entry{Card: a.card()}, wire.Entry{Card: b.card(), Age: time.Minute})
 	if reply == nil || reply.Seq != 99 || len(reply.Entries) != 1 || reply.Entries[0].Card.ID != d.id {
-		t.Fatalf("answer %+v, want one with the own card only: what was just told is not told back", reply)
+		t.Fatalf("reply = %+v, want only the node's own card and none of the received entries", reply)
 	}
 	if c := reply.Entries[0].Card; !new(checker).Verify(c, c.AppendSigned(nil)) {
-		t.Error("the own card is not signed")
+		t.Error("the node's own card has no valid signature")
 	}
 	if !d.has(a) || !d.has(b) || d.Len() != 2 {
-		t.Errorf("view %v, want both", d.Peers(d.now))
+		t.Errorf("view = %v, want a and b", d.Peers(d.now))
 	}
 	d.now += 30 * time.Second
 	reply = d.push(a, wire.Entry{Card: a.card()})
 	if len(reply.Entries) != 2 || reply.Entries[1].Card.ID != b.id || reply.Entries[1].Age != 90*time.Second {
-		t.Errorf("answer %+v, want the own card and b's, 90 s old", reply.Entries)
+		t.Errorf("reply = %+v, want the node's own card, and b's with an age of 90s", reply.Entries)
 	}
 	if err := reply.Validate(); err != nil {
 		t.Error(err)
 	}
 }
 
-// The view takes one entry for a subject, the newest, and none of the node itself.
+// The view holds only the newest entry for each subject, and none for the node itself.
 func TestOneEntryPerSubject(t *testing.T) {
 	d := newDesk(t, 8)
 	a, b := newSigner(t, 2), newSigner(t, 3)
@@ -150,18 +150,18 @@ func TestOneEntryPerSubject(t *testing.T) {
 	d.now += gossip.Period
 	d.push(a, wire.Entry{Card: old})
 	d.now += gossip.Period
-	d.push(a, wire.Entry{Card: newer}) // as if it were new
+	d.push(a, wire.Entry{Card: newer}) // the same card with an age of 0
 	list := d.Peers(d.now)
 	if len(list) != 1 || list[0].Card.Seq != newer.Seq || list[0].Age != time.Minute+2*gossip.Period {
 		t.Errorf("view %+v, want one entry with number %d, 70 s old", list, newer.Seq)
 	}
 	d.now += gossip.Expire - list[0].Age
 	if len(d.Peers(d.now)) != 0 {
-		t.Errorf("view %+v after the entry's time", d.Peers(d.now))
+		t.Errorf("view = %+v after the entry has expired, want it empty", d.Peers(d.now))
 	}
 	d.push(a, wire.Entry{Card: newer})
 	if d.has(b) {
-		t.Error("a card that has expired comes back when it is told anew")
+		t.Error("an expired card entered the view when it was received again")
 	}
 }
 
@@ -172,18 +172,18 @@ func TestForgedCard(t *testing.T) {
 	forged.Site = "elsewhere"
 	d.push(a, wire.Entry{Card: a.card()}, wire.Entry{Card: &forged}, wire.Entry{Card: c.card()})
 	if d.has(b) || d.has(c) {
-		t.Errorf("view %+v, want nothing from the forged card on", d.Peers(d.now))
+		t.Errorf("view = %+v, want neither the forged card nor later ones", d.Peers(d.now))
 	}
 	for at := d.now; d.now < at+gossip.Shun-gossip.Gap; {
 		d.now += gossip.Gap
 		d.Tick(d.now)
 		if d.push(a, wire.Entry{Card: a.card()}) != nil {
-			t.Fatalf("who passed on a forged card is answered %v later", d.now-at)
+			t.Fatalf("the sender of a forged card was answered %v later, within BanTime", d.now-at)
 		}
 	}
 	d.now += gossip.Gap
 	if d.push(a, wire.Entry{Card: a.card()}) == nil {
-		t.Error("who passed on a forged card is never heard again")
+		t.Error("the sender of a forged card is still ignored after BanTime")
 	}
 	if s := d.Stats(); s.Forged != 1 {
 		t.Errorf("%d forged cards, want 1", s.Forged)
@@ -199,12 +199,12 @@ func TestVerifiedOnce(t *testing.T) {
 		d.now += gossip.Gap
 	}
 	if d.calls != 2 {
-		t.Errorf("2 cards are verified %d times", d.calls)
+		t.Errorf("%d verifications for 2 cards, want 2", d.calls)
 	}
 }
 
-// A peer that floods is answered at its rate, takes a bounded part of the
-// view, and costs a bounded number of verifications.
+// A flooding peer is rate-limited, fills a bounded part of the view, and causes a bounded number of
+// verifications.
 func TestFloodingPeer(t *testing.T) {
 	const view = 64
 	d := newDesk(t, view)
@@ -224,11 +224,11 @@ func TestFloodingPeer(t *testing.T) {
 		d.push(from, entries(newSigners(t, 10, 30))...)
 	}
 	if d.calls > gossip.Budget {
-		t.Errorf("%d cards are verified for strangers within one period, want at most %d", d.calls, gossip.Budget)
+		t.Errorf("%d unsolicited cards were verified in one period, want at most %d", d.calls, gossip.Budget)
 	}
 }
 
-// Only the partner that was asked answers, and once.
+// A reply is accepted only from the partner of the exchange, and only once.
 func TestUnaskedReply(t *testing.T) {
 	d := newDesk(t, 8)
 	a, b, c := newSigner(t, 2), newSigner(t, 3), newSigner(t, 4)
@@ -241,16 +241,17 @@ func TestUnaskedReply(t *testing.T) {
 	reply(b, seq, c)
 	reply(a, seq+1, c)
 	if send.To != a.id || d.has(c) || d.has(b) {
-		t.Errorf("sent to %s, view %+v; an answer of somebody else, or to something else, counts", send.To.Short(), d.Peers(d.now))
+		t.Errorf("sent to %s, view %+v; want replies with the wrong sender or sequence number ignored", send.To.Short(), d.Peers(d.now))
 	}
 	reply(a, seq, b)
 	reply(a, seq, c)
 	if !d.has(b) || d.has(c) {
-		t.Errorf("view %+v, want what was answered first", d.Peers(d.now))
+		t.Errorf("view = %+v, want only the entries of the first reply", d.Peers(d.now))
 	}
 }
 
-// When a partner does not answer, one that did is tried, and the first stays in view.
+// If a partner does not answer, the Sampler tries one that has answered before. The silent partner remains
+// in the view.
 func TestFallback(t *testing.T) {
 	d := newDesk(t, 8)
 	a, b := newSigner(t, 2), newSigner(t, 3)
@@ -259,19 +260,19 @@ func TestFallback(t *testing.T) {
 	d.Receive(d.now, a.id, &wire.ExchangeReply{Seq: send.Msg.(*wire.Exchange).Seq, Entries: []wire.Entry{{Card: a.card()}, {Card: b.card(), Age: time.Minute}}})
 	send = d.tick(t) // b's card is the older one
 	if send.To != b.id {
-		t.Fatalf("partner %s, want b, who was not heard of for longer", send.To.Short())
+		t.Fatalf("partner = %s, want b, whose card is older", send.To.Short())
 	}
 	began := d.now
 	send = d.tick(t)
 	if send.To != a.id || d.now != began+gossip.Wait {
-		t.Errorf("after %v: %s, want a after %v", d.now-began, send.To.Short(), gossip.Wait)
+		t.Errorf("after %v the partner is %s, want a after %v", d.now-began, send.To.Short(), gossip.Wait)
 	}
 	if s := d.Stats(); s.Retried != 1 || !d.has(b) {
 		t.Errorf("%+v, b in view: %v; want one retry, and b", s, d.has(b))
 	}
 }
 
-// Partners are those that can be reached, over links or through their hubs.
+// Only reachable peers become partners. A message goes over a link or through the peer's hubs.
 func TestPaths(t *testing.T) {
 	d := newDesk(t, 8)
 	hub := newSigner(t, 9)
@@ -287,15 +288,15 @@ func TestPaths(t *testing.T) {
 		send := d.tick(t)
 		seen[send.To] = true
 		if want := send.To == s.id; want != slices.Equal(send.Via, []wire.NodeID{hub.id}) || want == (send.Via == nil) {
-			t.Errorf("to %s through %v", send.To.Short(), send.Via)
+			t.Errorf("the message to %s has the wrong hubs %v", send.To.Short(), send.Via)
 		}
 	}
 	if seen[gone.id] || !seen[linked.id] || !seen[s.id] {
-		t.Errorf("partners %v, want those that can be reached", seen)
+		t.Errorf("partners = %v, want exactly the reachable peers", seen)
 	}
 }
 
-// A new link is gossiped over at once.
+// A new link is used for an exchange at once.
 func TestNewLink(t *testing.T) {
 	d := newDesk(t, 8)
 	hub := newSigner(t, 2)
@@ -308,12 +309,12 @@ func TestNewLink(t *testing.T) {
 	for d.now < began+time.Minute {
 		d.now = d.Next()
 		if sends := d.Tick(d.now); len(sends) > 0 {
-			t.Fatalf("a message to %s, with nobody known and no link", sends[0].To.Short())
+			t.Fatalf("the Sampler sent a message to %s, although it has no peers and no links", sends[0].To.Short())
 		}
 	}
 }
 
-// A removed peer does not come back by hearsay.
+// Entries from other nodes do not bring a removed peer back.
 func TestRemove(t *testing.T) {
 	d := newDesk(t, 8)
 	a, b := newSigner(t, 2), newSigner(t, 3)
@@ -321,15 +322,14 @@ func TestRemove(t *testing.T) {
 	d.Remove(d.now, b.id)
 	for at := d.now; d.now < at+gossip.Expire; d.now += gossip.Period {
 		if d.has(b) {
-			t.Fatalf("b is back after %v", d.now-at)
+			t.Fatalf("b is in the view again %v after its removal", d.now-at)
 		}
 		d.Tick(d.now)
 		d.push(a, wire.Entry{Card: b.card()})
 	}
 }
 
-// The own card is signed every half minute, sooner when it changes, and not
-// for every message.
+// A node signs its own card every 30 seconds, or sooner after a change, but not for every message.
 func TestResign(t *testing.T) {
 	d := newDesk(t, 8)
 	a := newSigner(t, 2)
@@ -346,7 +346,7 @@ func TestResign(t *testing.T) {
 		{0, 0, 1, 0},
 		{10 * time.Second, 0, 1, 10 * time.Second},
 		{20 * time.Second, 0, 2, 0},
-		{gossip.Gap, 3, 2, gossip.Gap}, // too soon to tell
+		{gossip.Gap, 3, 2, gossip.Gap}, // less than a Period since the last signature
 		{gossip.Gap, 3, 3, 0},
 		{gossip.Gap, 3, 3, gossip.Gap},
 	} {
@@ -360,13 +360,13 @@ func TestResign(t *testing.T) {
 			t.Errorf("step %d: number %d, %v old, %d free; want %d, %v", i, e.Card.Seq, e.Age, e.Card.Free, step.seq, step.age)
 		}
 		if !new(checker).Verify(e.Card, e.Card.AppendSigned(nil)) {
-			t.Errorf("step %d: not signed", i)
+			t.Errorf("step %d: the card has no valid signature", i)
 		}
 	}
 }
 
-// Whatever comes, the view is within its size, without the node itself and
-// without duplicates, and messages are valid.
+// For any input, the view respects its size and has no duplicates and no entry for the node itself. All
+// messages are valid.
 func TestViewInvariants(t *testing.T) {
 	for _, view := range []int{4, 7, 32} {
 		d := newDesk(t, view)
@@ -392,7 +392,7 @@ func TestViewInvariants(t *testing.T) {
 			seen := make(map[wire.NodeID]bool)
 			for _, e := range d.Peers(d.now) {
 				if e.Card.ID == d.id || seen[e.Card.ID] || e.Age < 0 || e.Age >= gossip.Expire {
-					t.Fatalf("view of %d after %d exchanges holds %s twice, itself, or too long (%v)", view, i, e.Card.ID.Short(), e.Age)
+					t.Fatalf("view of size %d after %d exchanges: entry %s (age %v) is a duplicate, the node itself, or expired", view, i, e.Card.ID.Short(), e.Age)
 				}
 				seen[e.Card.ID] = true
 			}

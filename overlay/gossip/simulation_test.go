@@ -7,8 +7,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/sim/gossipsim"
 )
 
-// The tests here hold what gossip does for a session of 1,000 nodes or so. Their
-// numbers leave some room to what is measured, so that any seed passes.
+// The tests in this file simulate gossip in sessions of up to 1,000 nodes. Their thresholds have a margin
+// over the measured values, so that any seed passes.
 
 func world(t *testing.T, cfg gossipsim.Config) *gossipsim.World {
 	t.Helper()
@@ -29,18 +29,18 @@ func world(t *testing.T, cfg gossipsim.Config) *gossipsim.World {
 	return w
 }
 
-// wantConnected holds that the graph of views has one part, and that all but a few
-// nodes can find each other along the direction of its entries.
+// wantConnected checks that the graph of views is weakly connected, and that its largest strongly
+// connected component has at least strong nodes.
 func wantConnected(t *testing.T, w *gossipsim.World, strong int) {
 	t.Helper()
 	weak, got := w.Components()
-	t.Logf("%d parts, %d of %d nodes find each other", weak, got, w.Alive())
+	t.Logf("%d components; %d of %d nodes are strongly connected", weak, got, w.Alive())
 	if weak != 1 || got < strong {
-		t.Errorf("%d parts, %d nodes find each other; want one part and %d nodes", weak, got, strong)
+		t.Errorf("%d components, %d strongly connected nodes; want 1 component and at least %d nodes", weak, got, strong)
 	}
 }
 
-// wantBalanced holds the spread of in-degrees.
+// wantBalanced checks the distribution of in-degrees.
 func wantBalanced(t *testing.T, w *gossipsim.World, stddev float64, least, most int) {
 	t.Helper()
 	d := w.Degrees()
@@ -50,7 +50,7 @@ func wantBalanced(t *testing.T, w *gossipsim.World, stddev float64, least, most 
 	}
 }
 
-// All nodes start at once and know their hubs only.
+// All nodes start at once, and initially know only their hubs.
 func TestBalance(t *testing.T) {
 	w := world(t, gossipsim.Config{})
 	w.Run(30)
@@ -70,7 +70,7 @@ func TestHalfTheMessagesLost(t *testing.T) {
 	wantBalanced(t, w, 24, 0, 180)
 }
 
-// Four of five nodes can be reached through their hubs only.
+// Four in five nodes can be reached only through their hubs.
 func TestHiddenNodes(t *testing.T) {
 	w := world(t, gossipsim.Config{Hidden: 0.8})
 	w.Run(30)
@@ -81,8 +81,8 @@ func TestHiddenNodes(t *testing.T) {
 	wantBalanced(t, w, 24, 1, 140)
 }
 
-// TestHalfDies holds that half of the nodes, and of their hubs, can vanish:
-// the others stay together, and forget them when their entries have expired.
+// TestHalfDies kills half of the nodes, including hubs. The others must remain connected, and remove the
+// dead nodes when their entries expire.
 func TestHalfDies(t *testing.T) {
 	w := world(t, gossipsim.Config{Hidden: 0.8, Loss: 0.1})
 	w.Run(30)
@@ -91,15 +91,14 @@ func TestHalfDies(t *testing.T) {
 	wantConnected(t, w, 470)
 	const most = int(gossip.Expire/gossip.Period) + 1
 	rounds := w.Clean(most)
-	t.Logf("clean after %d rounds", rounds+1)
+	t.Logf("no dead entries after %d rounds", rounds+1)
 	if rounds < 0 {
 		t.Errorf("%d dead entries after %d rounds", w.Dead(), most)
 	}
 	wantConnected(t, w, 490)
 }
 
-// TestJoin holds that others hear of those who come later, a fifth of the
-// session at once.
+// TestJoin adds 100 nodes at once to a session of 500, and checks that they enter the views of others.
 func TestJoin(t *testing.T) {
 	w := world(t, gossipsim.Config{Nodes: 500, Hidden: 0.8})
 	w.Run(40)
@@ -114,21 +113,21 @@ func TestJoin(t *testing.T) {
 	}
 	w.Run(5)
 	if n := known(1); n < 65 {
-		t.Errorf("%d of 100 that joined are in some view after 5 rounds, want 65", n)
+		t.Errorf("%d of 100 new nodes are in some view after 5 rounds, want at least 65", n)
 	}
 	w.Run(10)
 	if n := known(1); n < 98 {
-		t.Errorf("%d of 100 that joined are in some view after 15 rounds, want 98", n)
+		t.Errorf("%d of 100 new nodes are in some view after 15 rounds, want at least 98", n)
 	}
 	w.Run(15)
 	if n := known(gossip.DefaultView / 4); n < 90 {
-		t.Errorf("%d of 100 that joined are in %d views after 30 rounds, want 90", n, gossip.DefaultView/4)
+		t.Errorf("%d of 100 new nodes are in %d views after 30 rounds, want at least 90", n, gossip.DefaultView/4)
 	}
 	t.Logf("after 30 rounds %d of 100 are in 4 views, %d in 8, %d in 16", known(4), known(8), known(16))
 }
 
-// One node of twenty sends forty exchanges in each round, full of entries of
-// all attackers, and answers with such.
+// One node in twenty is an attacker that starts forty exchanges in each round. Its exchanges and replies
+// contain only the attackers' entries.
 func TestFlood(t *testing.T) {
 	w := world(t, gossipsim.Config{Attackers: 0.05, Attack: gossipsim.Flood})
 	w.Run(40)
@@ -140,7 +139,7 @@ func TestFlood(t *testing.T) {
 	wantConnected(t, w, 930)
 }
 
-// The same with entries of nodes that do not exist.
+// TestForge is like TestFlood, but the attackers send entries of nodes that do not exist.
 func TestForge(t *testing.T) {
 	w := world(t, gossipsim.Config{Nodes: 600, Attackers: 0.05, Attack: gossipsim.Forge})
 	w.Run(25)
@@ -156,14 +155,14 @@ func TestForge(t *testing.T) {
 	wantConnected(t, w, 540)
 }
 
-// A session that was in two halves for longer than entries last is one again.
+// A session merges again after a partition that lasted longer than the lifetime of entries.
 func TestSplit(t *testing.T) {
 	w := world(t, gossipsim.Config{Nodes: 200})
 	w.Run(30)
 	w.Split(func(i int) bool { return i%2 == 0 })
 	w.Run(45)
 	if weak, _ := w.Components(); weak < 2 {
-		t.Fatalf("%d parts while the session is split", weak)
+		t.Fatalf("%d components during the partition, want at least 2", weak)
 	}
 	w.Split(nil)
 	w.Run(10)
@@ -181,9 +180,9 @@ func TestSameSeed(t *testing.T) {
 	}
 	a, b, c := run(5), run(5), run(6)
 	if a != b {
-		t.Errorf("one seed, two results:\n%+v\n%+v", a, b)
+		t.Errorf("the same seed gave different results:\n%+v\n%+v", a, b)
 	}
 	if a.Digest == c.Digest {
-		t.Errorf("two seeds, one digest %s", a.Digest)
+		t.Errorf("different seeds gave the same digest %s", a.Digest)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// unwell returns a hub that has run late until it thinks the worst of itself,
-// and the time.
+// unwell returns a hub whose timers have fired late until its health score is the worst possible. It also
+// returns the current time.
 func unwell() (*liveness.Detector, time.Duration) {
 	d := alone(2)
 	var now time.Duration
@@ -24,9 +24,9 @@ func unwell() (*liveness.Detector, time.Duration) {
 	return d, now
 }
 
-// TestClosedUnwell holds that a hub which always runs late, and thinks the
-// worst of itself, declares a pilot dead within 10 seconds of the end of its
-// connection, and not before one that merely starves would be back.
+// TestClosedUnwell checks a hub whose timers are always late and whose health score is the worst possible.
+// It must declare a pilot dead within 10 seconds after the connection closes, but not before a starving
+// pilot would have reconnected.
 func TestClosedUnwell(t *testing.T) {
 	t.Parallel()
 	for _, late := range []time.Duration{100 * time.Millisecond, 300 * time.Millisecond, 700 * time.Millisecond} {
@@ -43,13 +43,13 @@ func TestClosedUnwell(t *testing.T) {
 			}
 		}
 		if took := now - from; took < 8*time.Second || took > 10*time.Second {
-			t.Errorf("%v late each time: dead after %v, want 8 to 10 seconds", late, took)
+			t.Errorf("with timers %v late, the pilot was declared dead after %v, want 8s to 10s", late, took)
 		}
 	}
 }
 
-// TestClosedStalled holds that a hub which itself stood still after the end of
-// a connection gives the pilot time to come back before it decides.
+// TestClosedStalled checks that a hub which stalled after a connection closed gives the pilot time to
+// reconnect.
 func TestClosedStalled(t *testing.T) {
 	t.Parallel()
 	d, now := unwell()
@@ -57,7 +57,7 @@ func TestClosedStalled(t *testing.T) {
 	now += 12 * time.Second
 	d.Tick(now)
 	if fx := d.Ready(); len(fx.Deaths) > 0 {
-		t.Fatal("the first thing that it does when it runs again is to declare a pilot dead")
+		t.Fatal("the hub declared the pilot dead immediately after its own stall")
 	}
 	for end := now + 3*time.Second; now < end; {
 		now = d.Next()
@@ -67,6 +67,6 @@ func TestClosedStalled(t *testing.T) {
 	}
 	d.LinkUp(now, id(10), wire.RolePilot)
 	if fx := drive(d, &now, now+30*time.Second, id(2), id(10), id(11)); len(fx.Deaths) > 0 || len(d.Ready().Deaths) > 0 {
-		t.Errorf("a pilot that came back is dead: %v", fx.Deaths)
+		t.Errorf("the hub declared a reconnected pilot dead: %v", fx.Deaths)
 	}
 }

@@ -19,7 +19,7 @@ const (
 )
 
 // observerCount is the number of nodes that are asked about a suspected pilot, and the number of hubs that
-// watch a hub. It is K in the Rapid paper. The constant enough is the paper's threshold H, out of every 8
+// watch a hub. It is K in the Rapid paper. highWatermark is the paper's threshold H, out of every 8
 // observers.
 const (
 	observerCount = 8
@@ -81,7 +81,7 @@ type Member struct {
 	ID   wire.NodeID
 	Role wire.Role
 	Site string
-	// Home is the hub or launcher that serves a pilot and decides whether it is dead. It is zero for other
+	// Hub is the hub or launcher that serves a pilot and decides whether it is dead. It is zero for other
 	// roles.
 	Home wire.NodeID
 }

@@ -16,8 +16,7 @@ func id(n int) (id wire.NodeID) {
 	return id
 }
 
-// alone returns a hub with a launcher, another hub and some pilots on links,
-// and drives it for a while.
+// alone returns the Detector of a hub that has links to another hub and to the given number of pilots.
 func alone(pilots int) *liveness.Detector {
 	d := liveness.New(liveness.Config{ID: id(1), Role: wire.RoleHub, Site: "a"}, 0)
 	d.Join(0, liveness.Member{ID: id(2), Role: wire.RoleHub, Site: "b"})
@@ -30,8 +29,8 @@ func alone(pilots int) *liveness.Detector {
 	return d
 }
 
-// drive lets time pass, with ticks in time, while some nodes are heard. It
-// returns all effects.
+// drive advances the clock to until, and calls Tick on time. The nodes in heard send a message at every
+// tick. It returns all effects.
 func drive(d *liveness.Detector, now *time.Duration, until time.Duration, heard ...wire.NodeID) (all liveness.Effects) {
 	for {
 		next := d.Next()
@@ -53,8 +52,7 @@ func drive(d *liveness.Detector, now *time.Duration, until time.Duration, heard 
 	}
 }
 
-// TestOwnLateness holds that a node which did not run blames nobody for it,
-// and thinks less of itself.
+// TestOwnLateness checks that a stalled node worsens its own health score and suspects no other node.
 func TestOwnLateness(t *testing.T) {
 	t.Parallel()
 	for _, messagesFirst := range []bool{false, true} {
@@ -69,13 +67,13 @@ func TestOwnLateness(t *testing.T) {
 			}
 			d.Tick(now)
 			if fx := d.Ready(); len(fx.Suspected)+len(fx.Deaths) > 0 {
-				t.Errorf("after %v in which it did not run it suspects %d, and buries %d", pause, len(fx.Suspected), len(fx.Deaths))
+				t.Errorf("after a stall of %v the node suspects %d nodes and reports %d batches of deaths, want none", pause, len(fx.Suspected), len(fx.Deaths))
 			}
 		}
 		if d.Stats().Late != before.Late+3 || d.Health() == 0 {
-			t.Errorf("it was late %d times, health %d; want 3, and not 0", d.Stats().Late-before.Late, d.Health())
+			t.Errorf("the node was late %d times and has health score %d; want 3 times and a score above 0", d.Stats().Late-before.Late, d.Health())
 		}
-		// It gets well, and sees again who is silent.
+		// The node recovers, and detects silent nodes again.
 		fx := drive(d, &now, now+40*time.Second, id(2), id(10))
 		if d.Health() != 0 {
 			t.Errorf("health %d after 40 seconds without a fault", d.Health())
@@ -86,7 +84,7 @@ func TestOwnLateness(t *testing.T) {
 	}
 }
 
-// TestHealthSlows holds that the worse a node's health, the longer it takes to suspect.
+// TestHealthSlows checks that a node with a worse health score waits longer before it suspects another.
 func TestHealthSlows(t *testing.T) {
 	t.Parallel()
 	took := func(late int) time.Duration {
@@ -103,11 +101,11 @@ func TestHealthSlows(t *testing.T) {
 		return now - from
 	}
 	if well, ill := took(0), took(8); ill < well+time.Second {
-		t.Errorf("a node that is well suspects after %v, one that is not after %v", well, ill)
+		t.Errorf("a healthy node suspects after %v and an unhealthy one after %v, want at least 1s more", well, ill)
 	}
 }
 
-// TestRefute holds what clears a suspicion, and what does not.
+// TestRefute checks which events clear a suspicion.
 func TestRefute(t *testing.T) {
 	t.Parallel()
 	suspected := func() (*liveness.Detector, *time.Duration) {
@@ -116,7 +114,7 @@ func TestRefute(t *testing.T) {
 		d.LinkDown(0, id(10))
 		fx := drive(d, now, 500*time.Millisecond, id(2), id(11))
 		if len(fx.Suspected) != 1 {
-			t.Fatalf("a link has ended, %v are suspected", fx.Suspected)
+			t.Fatalf("suspects after a link has closed = %v, want one", fx.Suspected)
 		}
 		return d, now
 	}
@@ -126,25 +124,25 @@ func TestRefute(t *testing.T) {
 	}{
 		"nothing":    {func(*liveness.Detector, time.Duration) {}, true},
 		"a new link": {func(d *liveness.Detector, now time.Duration) { d.LinkUp(now, id(10), wire.RolePilot) }, false},
-		"a beat that answers nothing": {func(d *liveness.Detector, now time.Duration) {
+		"an unsolicited beat": {func(d *liveness.Detector, now time.Duration) {
 			d.Receive(now, id(10), &wire.Beat{})
 		}, true},
 		"a wrong answer": {func(d *liveness.Detector, now time.Duration) {
 			d.Receive(now, id(10), &wire.Beat{Answer: 12345})
 		}, true},
-		"its own greater incarnation": {func(d *liveness.Detector, now time.Duration) {
+		"a beat with a higher incarnation": {func(d *liveness.Detector, now time.Duration) {
 			d.Receive(now, id(10), &wire.Beat{Incarnation: 1})
 		}, false},
-		"a hub's word for it": {func(d *liveness.Detector, now time.Duration) {
+		"a notice with a higher incarnation": {func(d *liveness.Detector, now time.Duration) {
 			d.Receive(now, id(2), &wire.Notices{List: []*wire.Notice{{Origin: id(2), Seq: 1, Clears: []wire.Subject{{ID: id(10), Incarnation: 1}}}}})
 		}, false},
-		"a hub's old word for it": {func(d *liveness.Detector, now time.Duration) {
+		"a notice with an old incarnation": {func(d *liveness.Detector, now time.Duration) {
 			d.Receive(now, id(2), &wire.Notices{List: []*wire.Notice{{Origin: id(2), Seq: 1, Clears: []wire.Subject{{ID: id(10)}}}}})
 		}, true},
 		"a pilot's notice": {func(d *liveness.Detector, now time.Duration) {
 			d.Receive(now, id(11), &wire.Notices{List: []*wire.Notice{{Origin: id(2), Seq: 1, Clears: []wire.Subject{{ID: id(10), Incarnation: 1}}}}})
 		}, true},
-		"a finding that was not asked for": {func(d *liveness.Detector, now time.Duration) {
+		"an unsolicited finding": {func(d *liveness.Detector, now time.Duration) {
 			d.Receive(now, id(11), &wire.Finding{Seq: 4711, Alive: []wire.Subject{{ID: id(10), Incarnation: 1}}})
 		}, true},
 	} {
@@ -157,7 +155,7 @@ func TestRefute(t *testing.T) {
 	}
 }
 
-// TestForeignDeaths holds whose word on deaths is taken.
+// TestForeignDeaths checks which death notices of other nodes are accepted.
 func TestForeignDeaths(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -165,17 +163,17 @@ func TestForeignDeaths(t *testing.T) {
 		notice wire.Notice
 		want   int
 	}{
-		"a hub, in the names of others":  {id(2), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(4)}, By: []wire.NodeID{id(2), id(3)}}, 0},
-		"a pilot of another hub":         {id(2), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(30)}}, 1},
-		"one that nobody knows":          {id(2), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(99)}}, 1},
-		"a pilot of a third hub":         {id(2), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(31)}}, 0},
-		"this hub's own pilot":           {id(2), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(10)}}, 0},
-		"a hub that nobody accused":      {id(2), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(3)}}, 0},
-		"a hub that others accused":      {id(2), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(3)}, By: []wire.NodeID{id(2), id(4)}}, 1},
-		"of a node that nobody knows":    {id(2), wire.Notice{Origin: id(77), Dead: []wire.NodeID{id(30)}}, 0},
-		"told by a pilot":                {id(10), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(30)}}, 0},
-		"told by one without a link":     {id(3), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(30)}}, 0},
-		"a launcher, who cannot be dead": {id(2), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(5)}, By: []wire.NodeID{id(2)}}, 0},
+		"a hub, with invented accusers":     {id(2), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(4)}, By: []wire.NodeID{id(2), id(3)}}, 0},
+		"a pilot of another hub":            {id(2), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(30)}}, 1},
+		"an unknown subject":                {id(2), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(99)}}, 1},
+		"a pilot of a third hub":            {id(2), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(31)}}, 0},
+		"the receiver's own pilot":          {id(2), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(10)}}, 0},
+		"a hub without accusers":            {id(2), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(3)}}, 0},
+		"a hub that others accused":         {id(2), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(3)}, By: []wire.NodeID{id(2), id(4)}}, 1},
+		"an unknown origin":                 {id(2), wire.Notice{Origin: id(77), Dead: []wire.NodeID{id(30)}}, 0},
+		"forwarded by a pilot":              {id(10), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(30)}}, 0},
+		"forwarded without a link":          {id(3), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(30)}}, 0},
+		"launchers are never declared dead": {id(2), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(5)}, By: []wire.NodeID{id(2)}}, 0},
 	} {
 		d := alone(1)
 		d.Join(0, liveness.Member{ID: id(3), Role: wire.RoleHub, Site: "c"})
@@ -200,15 +198,15 @@ func TestForeignDeaths(t *testing.T) {
 	}
 }
 
-// TestCondemned holds that a node which others declared dead is told, by those who are asked to
-// hear it only.
+// TestCondemned checks that a node which was declared dead is notified, and that a pilot accepts this only
+// from a linked hub.
 func TestCondemned(t *testing.T) {
 	t.Parallel()
 	hub := alone(1)
 	var now time.Duration
 	hub.LinkDown(0, id(10))
 	if fx := drive(hub, &now, 6*time.Second, id(2)); len(fx.Deaths) != 1 {
-		t.Fatalf("deaths: %v", fx.Deaths)
+		t.Fatalf("deaths = %v, want one batch", fx.Deaths)
 	}
 	hub.LinkUp(now, id(10), wire.RolePilot)
 	told := false
@@ -217,7 +215,7 @@ func TestCondemned(t *testing.T) {
 		told = told || ok && b.Dead && s.To == id(10)
 	}
 	if !told {
-		t.Error("a dead node that links again is not told")
+		t.Error("a dead node that reconnected was not notified of its death")
 	}
 
 	p := liveness.New(liveness.Config{ID: id(10), Role: wire.RolePilot, Site: "a"}, 0)
@@ -226,12 +224,12 @@ func TestCondemned(t *testing.T) {
 	p.Receive(0, id(11), &wire.Beat{Dead: true})
 	p.Receive(0, id(1), &wire.Beat{Dead: true}) // not over a link
 	if p.Ready().Condemned {
-		t.Error("anybody can condemn a pilot")
+		t.Error("a pilot accepted its death from another pilot or from a hub without a link")
 	}
 	p.LinkUp(0, id(1), wire.RoleHub)
 	p.Receive(0, id(1), &wire.Beat{Dead: true})
 	if !p.Ready().Condemned {
-		t.Error("a pilot's hub cannot condemn it")
+		t.Error("a pilot did not accept its death from its linked hub")
 	}
 
 	hub.Join(now, liveness.Member{ID: id(10), Role: wire.RolePilot, Site: "a", Home: id(1)})
@@ -239,13 +237,12 @@ func TestCondemned(t *testing.T) {
 	hub.LinkUp(now, id(10), wire.RolePilot)
 	for _, s := range hub.Ready().Sends {
 		if b, ok := s.Msg.(*wire.Beat); ok && b.Dead {
-			t.Error("one that has joined again is still told that it is dead")
+			t.Error("a node that has joined again was notified of its death")
 		}
 	}
 }
 
-// TestHostile holds that numbers and amounts that make no sense are survived
-// and bounded.
+// TestHostile checks that extreme numbers and floods of messages have bounded effects.
 func TestHostile(t *testing.T) {
 	t.Parallel()
 	d := alone(3)
@@ -255,7 +252,7 @@ func TestHostile(t *testing.T) {
 	d.Receive(0, id(10), &wire.Beat{Incarnation: math.MaxUint32, Answer: math.MaxUint64})
 	for _, s := range d.Ready().Sends {
 		if b, ok := s.Msg.(*wire.Beat); ok && b.Incarnation > 10_000 {
-			t.Errorf("incarnation %d after one lie", b.Incarnation)
+			t.Errorf("incarnation = %d after messages with extreme numbers, want at most 10000", b.Incarnation)
 		}
 	}
 	var many []wire.Subject
@@ -266,12 +263,12 @@ func TestHostile(t *testing.T) {
 		d.Receive(now, id(2), &wire.Notices{List: []*wire.Notice{{Origin: id(2), Seq: uint64(i + 1), Suspects: many}}})
 		d.Receive(now, id(2), &wire.Inquiry{Seq: uint64(i), Subjects: many[:wire.MaxInquired]})
 		if sends := len(d.Ready().Sends); sends > wire.MaxInquired+8 {
-			t.Fatalf("%d messages come of one", sends)
+			t.Fatalf("one inquiry and one notice caused %d messages", sends)
 		}
 	}
 	fx := drive(d, &now, 10*time.Second, id(2), id(10), id(11), id(12))
 	if len(fx.Deaths) > 0 {
-		t.Errorf("deaths out of nothing: %v", fx.Deaths)
+		t.Errorf("deaths = %v, want none", fx.Deaths)
 	}
 	for _, s := range fx.Sends {
 		if _, err := wire.Decode(wire.Encode(s.Msg)); err != nil {
@@ -280,7 +277,7 @@ func TestHostile(t *testing.T) {
 	}
 }
 
-// TestSmall holds what a node's part costs in memory.
+// TestSmall checks the memory use of a Detector.
 func TestSmall(t *testing.T) {
 	var before, after runtime.MemStats
 	const nodes, each = 200, 50
@@ -313,8 +310,8 @@ func TestSmall(t *testing.T) {
 	runtime.KeepAlive(keep)
 }
 
-// BenchmarkIdlePilot is one second of a pilot's life: beats to two hubs and
-// from them, and 48 links to other pilots.
+// BenchmarkIdlePilot measures one second of a pilot that exchanges beats with two hubs and has links to 48
+// other pilots.
 func BenchmarkIdlePilot(b *testing.B) {
 	d := liveness.New(liveness.Config{ID: id(1000), Role: wire.RolePilot, Site: "a"}, 0)
 	for i := range 50 {
@@ -331,7 +328,7 @@ func BenchmarkIdlePilot(b *testing.B) {
 	}
 }
 
-// BenchmarkHub is one second of a hub's with 500 pilots that all beat.
+// BenchmarkHub measures one second of a hub that receives beats from 500 pilots.
 func BenchmarkHub(b *testing.B) {
 	d := alone(500)
 	beat := new(wire.Beat)
@@ -348,8 +345,7 @@ func BenchmarkHub(b *testing.B) {
 	}
 }
 
-// TestUsedToPauses holds that a node which was silent for long before it came
-// back gets more time when its connection ends.
+// TestUsedToPauses checks that a node which has recovered from a long silence gets more time to reconnect.
 func TestUsedToPauses(t *testing.T) {
 	t.Parallel()
 	took := func(pause time.Duration) time.Duration {
@@ -365,12 +361,11 @@ func TestUsedToPauses(t *testing.T) {
 		return now - from
 	}
 	if steady, pausing := took(0), took(7*time.Second); steady > 4500*time.Millisecond || pausing < 8*time.Second || pausing > 10*time.Second {
-		t.Errorf("a node that was never silent is given %v, one that was for 7 s %v", steady, pausing)
+		t.Errorf("timeout = %v without an earlier silence and %v after one of 7s; want at most 4.5s, and 8s to 10s", steady, pausing)
 	}
 }
 
-// TestSaysThatItLives holds that a pilot that was away for long says so more
-// than once.
+// TestSaysThatItLives checks that a pilot sends several beats in quick succession after a long stall.
 func TestSaysThatItLives(t *testing.T) {
 	t.Parallel()
 	d := liveness.New(liveness.Config{ID: id(10), Role: wire.RolePilot, Site: "a"}, 0)
@@ -386,8 +381,8 @@ func TestSaysThatItLives(t *testing.T) {
 	}
 }
 
-// TestOneChange holds that what dies within a moment is decided at once, and
-// not what dies later.
+// TestOneChange checks that deaths at almost the same time are decided together, and later ones
+// separately.
 func TestOneChange(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -401,7 +396,7 @@ func TestOneChange(t *testing.T) {
 		d.LinkDown(now, id(11))
 		fx := drive(d, &now, now+8*time.Second, id(2), id(12), id(13))
 		if len(fx.Deaths) != tt.batches {
-			t.Errorf("two nodes that die %v apart are %d changes, want %d", tt.apart, len(fx.Deaths), tt.batches)
+			t.Errorf("two deaths %v apart were reported in %d batches, want %d", tt.apart, len(fx.Deaths), tt.batches)
 		}
 		decisions := make(map[uint64]bool) // notices are sent until they are acknowledged
 		for _, s := range fx.Sends {
@@ -414,13 +409,13 @@ func TestOneChange(t *testing.T) {
 			}
 		}
 		if len(decisions) != tt.batches {
-			t.Errorf("two nodes that die %v apart are %d decisions, want %d", tt.apart, len(decisions), tt.batches)
+			t.Errorf("two deaths %v apart were announced in %d notices, want %d", tt.apart, len(decisions), tt.batches)
 		}
 	}
 }
 
-// FuzzReceive holds that no message makes a detector panic, declare its own
-// pilots dead, or say what cannot be encoded.
+// FuzzReceive checks that no message makes a Detector panic, declare its own pilots dead, or send a
+// message that cannot be encoded.
 func FuzzReceive(f *testing.F) {
 	for _, m := range []wire.Message{
 		&wire.Beat{Incarnation: 3, Ask: 4, Answer: 5, Suspected: 6, Dead: true, Health: 7},
@@ -453,7 +448,7 @@ func FuzzReceive(f *testing.F) {
 			for _, dead := range fx.Deaths {
 				for _, own := range []int{10, 11, 12} {
 					if slices.Contains(dead.Nodes, id(own)) {
-						t.Fatalf("%v is declared dead", own)
+						t.Fatalf("the hub's own pilot %v was declared dead", own)
 					}
 				}
 			}

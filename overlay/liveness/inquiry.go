@@ -103,7 +103,7 @@ func (d *Detector) inquire(from wire.NodeID, m *wire.Inquiry) {
 	d.scanAt = min(d.scanAt, d.time+fine)
 }
 
-// otherWay returns a linked hub or launcher other than besides, or zero if there is none.
+// otherRelay returns a linked hub or launcher other than exclude, or zero if there is none.
 func (d *Detector) otherWay(besides wire.NodeID) wire.NodeID {
 	for _, l := range d.links {
 		if l.id != besides && l.role != wire.RolePilot {
@@ -195,7 +195,7 @@ func (d *Detector) found(from wire.NodeID, f *wire.Finding) {
 	for _, s := range f.Alive {
 		m := d.member(s.ID)
 		if m == nil || m.suspect == nil || !d.decides(m) || d.time-m.spoken > hearsay {
-			continue // after the hearsay limit, a live pilot should have reconnected
+			continue // after maxIndirectTime, a live pilot should have reconnected
 		}
 		if !m.linked {
 			d.vouched(m, s.Incarnation)

@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Join adds a member, or updates its Home. If the node was declared dead, it is considered alive again.
+// Join adds a member, or updates its Hub. If the node was declared dead, it is considered alive again.
 //
 // On a hub or launcher, the caller must add all hubs and launchers, and the pilots that the node serves.
 // On a launcher it may also add other pilots. On a pilot it must add the nodes that serve the pilot.

@@ -14,7 +14,7 @@ const (
 	resends    = 10
 	maxPending = 256              // notices queued for one neighbour
 	maxLogged  = 128              // death notices stored for new neighbours
-	loggedFor  = 30 * time.Minute //
+	loggedFor  = 30 * time.Minute // how long a death notice is stored
 	maxOrigins = 2048             // origins tracked for duplicate detection
 	maxVouches = 256
 	window     = 1024 // number of an origin's latest notices tracked for duplicate detection
@@ -132,7 +132,7 @@ func (d *Detector) publish() {
 	d.pass(n, wire.NodeID{})
 }
 
-// pass queues a notice for all neighbours except but and the notice's origin.
+// pass queues a notice for all neighbours other than exclude and the notice's origin.
 func (d *Detector) pass(n *wire.Notice, but wire.NodeID) {
 	if len(n.Dead) > 0 {
 		d.flood.log = slices.DeleteFunc(d.flood.log, func(l logged) bool { return d.time-l.at > loggedFor })

@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// pilots returns those of a world that live.
+// pilots returns the live pilots.
 func (w *world) pilots() (list []*node) {
 	for _, n := range w.nodes {
 		if n.member.Role == wire.RolePilot && !n.dead {
@@ -18,7 +18,7 @@ func (w *world) pilots() (list []*node) {
 	return list
 }
 
-// TestOneDies holds how fast a death is known to the launcher.
+// TestOneDies checks how soon the launcher and the hubs learn of a pilot's death.
 func TestOneDies(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -42,23 +42,23 @@ func TestOneDies(t *testing.T) {
 				switch {
 				case n.member.Role == wire.RolePilot:
 					if len(n.batches) > 0 {
-						t.Errorf("%s, seed %d: a pilot is told", name, seed)
+						t.Errorf("%s, seed %d: a pilot reported a death", name, seed)
 					}
 				case missing > 0 || batches != 1 || took < tt.min || took > tt.max:
-					t.Errorf("%s, seed %d: %s %d is told %d times, first after %v; want once, within %v to %v", name, seed, n.member.Role, n.n, batches, took, tt.min, tt.max)
+					t.Errorf("%s, seed %d: %s %d reported the death %d times, first after %v; want once, within %v to %v", name, seed, n.member.Role, n.n, batches, took, tt.min, tt.max)
 				default:
 					worst = max(worst, took)
 				}
 			}
 			if list := w.slandered(); len(list) > 0 {
-				t.Errorf("%s, seed %d: %q", name, seed, list)
+				t.Errorf("%s, seed %d: false deaths: %q", name, seed, list)
 			}
 		}
 		t.Logf("%s: known to all hubs and the launcher after at most %v", name, worst)
 	}
 }
 
-// TestManyDie holds that nodes of several sites that die at once are one event.
+// TestManyDie checks that simultaneous deaths at several sites are reported in one batch.
 func TestManyDie(t *testing.T) {
 	t.Parallel()
 	for name, closed := range map[string]bool{"killed": true, "lost power": false} {
@@ -77,20 +77,20 @@ func TestManyDie(t *testing.T) {
 			for _, n := range append(w.hubs, w.nodes[0]) {
 				_, last, batches, missing := n.told(victims)
 				if batches != 1 || missing > 0 || last-victims[0].diedAt > 10*time.Second {
-					t.Errorf("%s, seed %d: %s %d is told in %d batches, %d are missing, the last after %v", name, seed, n.member.Role, n.n, batches, missing, last-victims[0].diedAt)
+					t.Errorf("%s, seed %d: %s %d reported %d batches, with %d deaths missing, the last after %v; want one complete batch within 10s", name, seed, n.member.Role, n.n, batches, missing, last-victims[0].diedAt)
 				}
 				worst = max(worst, last-victims[0].diedAt)
 			}
 			if list := w.slandered(); len(list) > 0 {
-				t.Errorf("%s, seed %d: %q", name, seed, list)
+				t.Errorf("%s, seed %d: false deaths: %q", name, seed, list)
 			}
 		}
 		t.Logf("%s: 11 of 40 in one batch everywhere, after at most %v", name, worst)
 	}
 }
 
-// TestHubDies holds that hubs agree on a dead hub, and that its pilots are not
-// declared dead with it.
+// TestHubDies checks that hubs agree on the death of a hub, and that its pilots are not declared dead with
+// it.
 func TestHubDies(t *testing.T) {
 	t.Parallel()
 	for name, closed := range map[string]bool{"killed": true, "lost power": false} {
@@ -111,21 +111,21 @@ func TestHubDies(t *testing.T) {
 					continue
 				}
 				if missing > 0 || batches != 1 || first-h.diedAt > limit {
-					t.Errorf("%s, seed %d: %s %d is told %d times, first after %v", name, seed, n.member.Role, n.n, batches, first-h.diedAt)
+					t.Errorf("%s, seed %d: %s %d reported the death %d times, first after %v", name, seed, n.member.Role, n.n, batches, first-h.diedAt)
 				}
 				worst = max(worst, first-h.diedAt)
 			}
 			if list := w.slandered(); len(list) > 0 {
-				t.Errorf("%s, seed %d: %q", name, seed, list)
+				t.Errorf("%s, seed %d: false deaths: %q", name, seed, list)
 			}
 		}
 		t.Logf("%s: a hub's death is known to all after at most %v", name, worst)
 	}
 }
 
-// TestStarved holds that nodes which starve are not declared dead: 50 node-hours, or
-// 1,000 when ZORILLA_DETECT_HOURS says so, with pauses of 1 to 8 seconds, late
-// timers and 1 % of all messages lost.
+// TestStarved checks that starving nodes are not declared dead. It simulates pauses of 1 to 8 seconds,
+// late timers and 1 % message loss for 50 node-hours. Set ZORILLA_DETECT_HOURS for another duration, such
+// as 1000.
 func TestStarved(t *testing.T) {
 	t.Parallel()
 	hours := 50 * time.Hour
@@ -161,8 +161,8 @@ func TestStarved(t *testing.T) {
 		nodeTime.Hours(), suspicions, late, float64(messages)/nodeTime.Seconds(), events)
 }
 
-// TestStarvedAndDead holds that among starving nodes the dead are found all
-// the same, and only they.
+// TestStarvedAndDead checks that a dead node is detected among starving nodes, and that no live node is
+// declared dead.
 func TestStarvedAndDead(t *testing.T) {
 	t.Parallel()
 	worst := time.Duration(0)
@@ -176,21 +176,21 @@ func TestStarvedAndDead(t *testing.T) {
 		w.k.Run(w.k.Now() + 3*time.Minute)
 		first, _, batches, missing := w.nodes[0].told([]*node{victim})
 		if batches != 1 || missing != 0 {
-			t.Errorf("seed %d: the launcher is told %d times", seed, batches)
+			t.Errorf("seed %d: the launcher reported the death %d times, want once", seed, batches)
 		}
 		worst = max(worst, first-victim.diedAt)
 		if list := w.slandered(); len(list) > 0 {
-			t.Errorf("seed %d: %q", seed, list)
+			t.Errorf("seed %d: false deaths: %q", seed, list)
 		}
 	}
 	if worst > 90*time.Second {
-		t.Errorf("a death among starving nodes is known after %v", worst)
+		t.Errorf("a death among starving nodes was detected after %v, want at most 90s", worst)
 	}
 	t.Logf("a death among starving nodes is known after at most %v", worst)
 }
 
-// TestRedial holds that a pilot whose connection breaks is not dead: it comes
-// back, or is heard by others.
+// TestRedial checks that a pilot whose connection breaks is not declared dead if it reconnects or another
+// hub hears it.
 func TestRedial(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(5) {
@@ -202,10 +202,10 @@ func TestRedial(t *testing.T) {
 		w.connect(p, home)
 		w.k.Run(w.k.Now() + 30*time.Second)
 		if list := w.slandered(); len(list) > 0 {
-			t.Errorf("seed %d: %q", seed, list)
+			t.Errorf("seed %d: false deaths: %q", seed, list)
 		}
 
-		// With a link to a second hub it need not even come back.
+		// A pilot with a link to a second hub need not reconnect.
 		second := w.hubs[0]
 		if second == home {
 			second = w.hubs[1]
@@ -214,19 +214,18 @@ func TestRedial(t *testing.T) {
 		w.disconnect(p, home)
 		w.k.Run(w.k.Now() + 5*time.Minute)
 		if list := w.slandered(); len(list) > 0 {
-			t.Errorf("seed %d, with a second hub: %q", seed, list)
+			t.Errorf("seed %d, with a second hub: false deaths: %q", seed, list)
 		}
 		w.kill(p, true)
 		w.k.Run(w.k.Now() + 15*time.Second)
 		if _, _, batches, _ := w.nodes[0].told([]*node{p}); batches != 1 {
-			t.Errorf("seed %d: the launcher is told %d times of the death of a pilot with a second hub", seed, batches)
+			t.Errorf("seed %d: the launcher reported the death of a pilot with a second hub %d times, want once", seed, batches)
 		}
 	}
 }
 
-// TestWitnesses holds what links between pilots are worth: those that lost
-// theirs confirm a death, and those that have one keep a pilot alive, for a
-// while.
+// TestWitnesses checks the effect of links between pilots. Pilots that have lost their link to a suspect
+// confirm its death. Pilots that still have one keep it alive for a limited time.
 func TestWitnesses(t *testing.T) {
 	t.Parallel()
 	w := build(t, 1, 1, 12)
@@ -239,7 +238,7 @@ func TestWitnesses(t *testing.T) {
 	w.kill(victim, true)
 	w.k.Run(w.k.Now() + 15*time.Second)
 	if first, _, _, _ := w.nodes[0].told([]*node{victim}); first-victim.diedAt > 3500*time.Millisecond {
-		t.Errorf("a death that others confirm is known after %v", first-victim.diedAt)
+		t.Errorf("a confirmed death was detected after %v, want at most 3.5s", first-victim.diedAt)
 	}
 
 	cut := pilots[1]
@@ -250,16 +249,16 @@ func TestWitnesses(t *testing.T) {
 	w.disconnect(cut, w.hubs[0])
 	w.k.Run(at + 30*time.Second)
 	if list := w.slandered(); len(list) > 0 {
-		t.Errorf("a pilot that others hear: %q", list)
+		t.Errorf("false deaths while other pilots hear the suspect: %q", list)
 	}
 	w.k.Run(at + 3*time.Minute)
 	if _, _, batches, _ := w.nodes[0].told([]*node{cut}); batches != 1 {
-		t.Errorf("a pilot that has no way to its hub for minutes is declared dead %d times, want once", batches)
+		t.Errorf("a pilot that was disconnected from its hub for minutes was declared dead %d times, want once", batches)
 	}
 }
 
-// TestClusterDies holds that the loss of a whole site is told twice at most:
-// its hub, and when their lease is over, all its pilots at once.
+// TestClusterDies checks that the loss of a whole site is reported in two batches: first the hub, and then
+// all pilots when their lease expires.
 func TestClusterDies(t *testing.T) {
 	t.Parallel()
 	for _, expect := range []bool{false, true} {
@@ -276,10 +275,10 @@ func TestClusterDies(t *testing.T) {
 		w.k.Run(w.k.Now() + time.Minute)
 		launcher := w.nodes[0]
 		if _, _, batches, _ := launcher.told([]*node{h}); batches != 1 {
-			t.Errorf("the hub's death is told %d times", batches)
+			t.Errorf("the hub's death was reported %d times, want once", batches)
 		}
 		if _, _, batches, _ := launcher.told(lost); batches != 0 {
-			t.Error("a hub takes its pilots along")
+			t.Error("the pilots were declared dead together with their hub")
 		}
 		if expect {
 			launcher.d.Expect(w.k.Now(), h.member.Site, 2*time.Second)
@@ -289,13 +288,13 @@ func TestClusterDies(t *testing.T) {
 			w.k.Run(w.k.Now() + 10*time.Minute)
 		}
 		if _, _, batches, missing := launcher.told(lost); batches != 1 || missing > 0 {
-			t.Errorf("expected %t: 20 pilots in %d batches, %d missing", expect, batches, missing)
+			t.Errorf("with Expect %t: the 20 pilots were reported in %d batches, with %d missing; want one complete batch", expect, batches, missing)
 		}
 	}
 }
 
-// TestMove holds that pilots of a dead hub that find another one live on, and
-// are watched by that one.
+// TestMove checks that pilots which move from a dead hub to another remain alive, and that the new hub
+// watches them.
 func TestMove(t *testing.T) {
 	t.Parallel()
 	w := build(t, 4, 5, 6)
@@ -311,17 +310,17 @@ func TestMove(t *testing.T) {
 	}
 	w.k.Run(w.k.Now() + 15*time.Minute)
 	if list := w.slandered(); len(list) > 0 {
-		t.Errorf("pilots that moved: %q", list)
+		t.Errorf("false deaths after the pilots moved: %q", list)
 	}
 	w.kill(moved[0], true)
 	w.k.Run(w.k.Now() + 6*time.Second)
 	if _, _, batches, _ := w.nodes[0].told(moved[:1]); batches != 1 {
-		t.Errorf("the death of one that moved is told %d times", batches)
+		t.Errorf("the death of a moved pilot was reported %d times, want once", batches)
 	}
 }
 
-// TestPartition holds that of a network in two parts only the greater one
-// gives the other's hubs up, and that both know of deaths in either afterwards.
+// TestPartition checks that only the majority side of a partition declares the other side's hubs dead.
+// After the partition, both sides must know of a death on the majority side.
 func TestPartition(t *testing.T) {
 	t.Parallel()
 	w := build(t, 5, 7, 3)
@@ -348,15 +347,15 @@ func TestPartition(t *testing.T) {
 	for _, h := range w.hubs {
 		_, _, batches, missing := h.told(minority)
 		if inMinority(h) && batches > 0 {
-			t.Errorf("hub %d, of the lesser part, declares hubs dead", h.n)
+			t.Errorf("hub %d of the minority declared hubs dead", h.n)
 		}
 		if !inMinority(h) && missing > 0 {
-			t.Errorf("hub %d, of the greater part, has not given up %d hubs", h.n, missing)
+			t.Errorf("hub %d of the majority has not declared %d hubs of the minority dead", h.n, missing)
 		}
 		for _, b := range h.batches {
 			for _, id := range b.nodes {
 				if x := w.byID[id]; x.member.Role == wire.RoleHub && !inMinority(x) {
-					t.Errorf("hub %d says that hub %d of the greater part is dead", h.n, x.n)
+					t.Errorf("hub %d declared hub %d of the majority dead", h.n, x.n)
 				}
 			}
 		}
@@ -373,15 +372,15 @@ func TestPartition(t *testing.T) {
 	}
 	for _, h := range minority {
 		if _, _, _, missing := h.told([]*node{kept}); missing > 0 {
-			t.Errorf("hub %d was not told afterwards of a death on the other side", h.n)
+			t.Errorf("hub %d did not learn of a death on the other side after the partition", h.n)
 		}
 		if !h.condemned {
-			t.Errorf("hub %d does not know that it was given up", h.n)
+			t.Errorf("hub %d did not learn that it was declared dead", h.n)
 		}
 	}
 }
 
-// TestRepeatable holds that the same seed gives the same run.
+// TestRepeatable checks that the same seed gives the same run.
 func TestRepeatable(t *testing.T) {
 	t.Parallel()
 	run := func(seed uint64) [3]uint64 {
@@ -398,6 +397,6 @@ func TestRepeatable(t *testing.T) {
 		return [3]uint64{w.k.Events(), uint64(sum), w.k.Digest()}
 	}
 	if a, b, c := run(1), run(1), run(2); a != b || a == c {
-		t.Errorf("seeds 1, 1, 2: %v, %v, %v", a, b, c)
+		t.Errorf("results of seeds 1, 1, 2 = %v, %v, %v; want only the first two equal", a, b, c)
 	}
 }

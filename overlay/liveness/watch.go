@@ -217,7 +217,7 @@ func (d *Detector) greet(m *member, beat *wire.Beat) {
 	switch {
 	case m.linked:
 		if m.Role == wire.RolePilot || d.cfg.Role == wire.RolePilot && d.time-m.beatenAt > 3*hubEvery {
-			every = hubEvery // to a pilot; or to a hub that is not responsible for this one
+			every = hubEvery // the member is a pilot, or a hub that is not responsible for this pilot
 		}
 		d.send(m.ID, beat)
 	case m.Role == wire.RoleHub && d.cfg.Role == wire.RoleHub && !m.unheard && m.suspect == nil:

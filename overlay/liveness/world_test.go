@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// world is a simulated session: sites of a hub and its pilots, all hubs linked
-// with some others, a launcher with a link to each hub.
+// A world is a simulated session. Each site has a hub and pilots. Each hub has links to some other hubs
+// and to the launcher.
 type world struct {
 	t       testing.TB
 	k       *sim.Kernel
@@ -21,7 +21,7 @@ type world struct {
 	byID    map[wire.NodeID]*node
 	hubs    []*node
 	loss    float64
-	apart   func(*node) bool // one part of a network in two; nil: it is whole
+	apart   func(*node) bool // returns a node's side of the partition; nil if there is no partition
 	starve  bool             // all nodes but the launcher pause from time to time
 	sent    map[wire.Kind]int
 	bytes   int
@@ -70,8 +70,8 @@ func (w *world) add(role wire.Role, site string, home wire.NodeID) *node {
 	return n
 }
 
-// build makes a session. Hubs have links to the next ones in a ring, two on
-// each side, as far as there are that many.
+// build returns a running session. The hubs form a ring, in which each has links to up to two neighbours
+// on each side.
 func build(t testing.TB, seed uint64, sites, pilots int) *world {
 	w := newWorld(t, seed)
 	launcher := w.add(wire.RoleLauncher, "", wire.NodeID{})
@@ -98,7 +98,7 @@ func build(t testing.TB, seed uint64, sites, pilots int) *world {
 	return w
 }
 
-// attach makes a hub a pilot's home.
+// attach makes h the hub that serves pilot p.
 func (w *world) attach(p, h *node) {
 	p.member.Home = h.member.ID
 	w.connect(p, h)
@@ -113,7 +113,7 @@ func (w *world) attach(p, h *node) {
 	p.do(func() { p.d.Join(w.k.Now(), h.member) })
 }
 
-// do lets a node do something: at once, or when it is awake again.
+// do runs f on the node, at once or when its pause ends.
 func (n *node) do(f func()) {
 	switch {
 	case n.dead:
@@ -133,7 +133,7 @@ func (n *node) act() {
 	}
 	for _, b := range fx.Deaths {
 		if !slices.IsSortedFunc(b.Nodes, wire.NodeID.Compare) || b.Reason.IsZero() {
-			n.w.t.Errorf("%v: batch %v", now, b)
+			n.w.t.Errorf("%v: batch %v is not sorted or has no reason", now, b)
 		}
 		n.batches = append(n.batches, batch{now, b.Nodes})
 	}
@@ -142,7 +142,7 @@ func (n *node) act() {
 	n.arm()
 }
 
-// arm sets the timer; whoever starves runs late.
+// arm sets the node's timer. The timers of starving nodes fire late.
 func (n *node) arm() {
 	next := n.d.Next()
 	if n.timer == next {
@@ -169,7 +169,7 @@ func (w *world) connect(a, b *node) {
 	}
 }
 
-// disconnect ends a link; each end learns of it.
+// disconnect closes a link and notifies both ends.
 func (w *world) disconnect(a, b *node) {
 	for _, e := range [2][2]*node{{a, b}, {b, a}} {
 		if !e[0].links[e[1].member.ID] {
@@ -182,8 +182,8 @@ func (w *world) disconnect(a, b *node) {
 	}
 }
 
-// kill ends a node. The ends of its links are seen, as when a process is
-// killed, or not, as when a host loses power.
+// kill stops a node. If closed is set, its peers see their links close, as when a process is killed.
+// Otherwise they see nothing, as when a host loses power.
 func (w *world) kill(n *node, closed bool) {
 	if n.dead {
 		return
@@ -196,8 +196,8 @@ func (w *world) kill(n *node, closed bool) {
 	}
 }
 
-// way returns the nodes that a message crosses, its receiver last; nil when
-// there is none.
+// route returns the nodes that a message crosses, ending with the receiver. It returns nil if there is no
+// route.
 func (w *world) way(from, to, relay *node) []*node {
 	if from.links[to.member.ID] && relay == nil {
 		return []*node{to}
@@ -255,8 +255,8 @@ func (w *world) send(from *node, s liveness.Send) {
 	w.hop(from, from, w.way(from, to, relay), linked, m)
 }
 
-// hop brings a message to the next node of its way; one that is paused passes
-// it on later.
+// hop delivers a message to the next node of its route. A paused node forwards the message after its
+// pause.
 func (w *world) hop(origin, from *node, way []*node, linked bool, m wire.Message) {
 	if len(way) == 0 || w.k.Chance(w.loss) || w.apart != nil && w.apart(from) != w.apart(way[0]) {
 		return
@@ -287,8 +287,8 @@ func (w *world) hop(origin, from *node, way []*node, linked bool, m wire.Message
 	})
 }
 
-// starving lets all nodes but launchers pause from now on: after some run time, for
-// 1 to 8 seconds each time.
+// starving makes all nodes except launchers pause repeatedly, for 1 to 8 seconds each time. The mean time
+// between two pauses is about run.
 func (w *world) starving(run time.Duration) {
 	w.starve = true
 	for _, n := range w.nodes {
@@ -310,7 +310,7 @@ func (w *world) pause(n *node, run time.Duration) {
 		if n.dead {
 			return
 		}
-		// What comes first is chance: the timer that is long over, or the messages.
+		// The overdue timer and the waiting messages are handled in random order.
 		if w.k.Chance(0.5) {
 			n.d.Tick(w.k.Now())
 			n.act()
@@ -320,18 +320,19 @@ func (w *world) pause(n *node, run time.Duration) {
 		}
 		n.timer = 0
 		n.arm()
-		// Long enough to act; else it would be one pause, longer than 8 seconds.
+		// Let the node run long enough to act. Otherwise two pauses would merge into one of more than 8
+		// seconds.
 		w.k.After(w.k.Between(200*time.Millisecond, 2*run), func() { w.pause(n, run) })
 	})
 }
 
-// false deaths: nodes that somebody declared dead and that live.
+// falseDeaths describes each case in which a live node was declared dead.
 func (w *world) slandered() (list []string) {
 	for _, n := range w.nodes {
 		for _, b := range n.batches {
 			for _, id := range b.nodes {
 				if x := w.byID[id]; !x.dead || x.diedAt > b.at {
-					list = append(list, fmt.Sprintf("%v: %s %d says that %s %d is dead", b.at, n.member.Role, n.n, x.member.Role, x.n))
+					list = append(list, fmt.Sprintf("%v: %s %d declared %s %d dead", b.at, n.member.Role, n.n, x.member.Role, x.n))
 				}
 			}
 		}
@@ -342,8 +343,8 @@ func (w *world) slandered() (list []string) {
 	return list
 }
 
-// told returns when a node was told of others' deaths first and last, and in how
-// many batches.
+// deathReports returns when n first and last reported the death of any of the given nodes, in how many
+// batches, and how many of the deaths it has not reported.
 func (n *node) told(of []*node) (first, last time.Duration, batches, missing int) {
 	first = -1
 	for _, b := range n.batches {

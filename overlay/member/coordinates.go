@@ -221,7 +221,7 @@ func (co *coordinates) receiveProbe(now time.Duration, l *Link, from wire.Addres
 		return
 	}
 	if !co.allowance.Take(now, probeRate, probeBurst) {
-		co.Blame(l, reasonProbes, "too many probes come over it")
+		co.Blame(l, reasonProbes, "the node sends or forwards too many probes")
 		return
 	}
 	co.start(now, nil)

@@ -86,8 +86,8 @@ func (r *router) wrap(to wire.Address, m wire.Message) *wire.Datagram {
 	return &wire.Datagram{Src: r.Config.ID, SrcHubs: r.locality.Hubs, Dst: to.ID, Hubs: to.Hubs, Hops: wire.MaxHops, Body: wire.BodyOf(m)}
 }
 
-// addLocation tells the transport which hubs relay to a node, for links and streams to
-// it.
+// addLocation passes the hubs that relay to a node to the transport, which needs them to open links and
+// streams.
 func (r *router) addLocation(at wire.Address) {
 	if at.ID != r.Config.ID && len(at.Hubs) > 0 {
 		r.fx.Locations = append(r.fx.Locations, at)
@@ -164,15 +164,15 @@ func (n *Node) receiveDatagram(now time.Duration, l *Link, m wire.Message) bool 
 	pilot := !n.routing.isRelay(l)
 	switch {
 	case pilot && !l.allowance.Take(now, pilotRate, pilotBurst):
-		n.Blame(l, reasonFlood, "it sends too many messages that nobody asked for")
+		n.Blame(l, reasonFlood, "the node sends too many unsolicited messages")
 	case !wrapped:
 		n.deliver(now, l, wire.Address{ID: l.Peer.ID}, m)
 	case pilot && d.Src != l.Peer.ID:
-		n.Blame(l, ReasonForged, "it sends what another node is said to have written")
+		n.Blame(l, ReasonForged, "the node sent a datagram with another node's source address")
 	case d.Dst == n.Config.ID:
 		body, err := d.Body.Message()
 		if err != nil {
-			n.Blame(l, reasonBody, "it passes on what is no message: "+wire.Clip(err.Error(), wire.MaxReason))
+			n.Blame(l, reasonBody, "the node forwarded a datagram with an invalid body: "+wire.Clip(err.Error(), wire.MaxReason))
 			break
 		}
 		n.deliver(now, l, wire.Address{ID: d.Src, Hubs: d.SrcHubs}, body)
@@ -184,8 +184,7 @@ func (n *Node) receiveDatagram(now time.Duration, l *Link, m wire.Message) bool 
 	return true
 }
 
-// deliver handles a message that may have come in a datagram. From is where an answer
-// goes; the link is the one that the message came over.
+// deliver handles a message that arrived over l, directly or in a datagram. Replies go to from.
 func (n *Node) deliver(now time.Duration, l *Link, from wire.Address, m wire.Message) {
 	switch m := m.(type) {
 	case *wire.Exchange, *wire.ExchangeReply:
@@ -205,8 +204,8 @@ func (r *router) hello() *wire.Hello {
 	return &wire.Hello{Version: wire.ProtocolVersion, Offer: r.Config.Offer, Platform: r.Config.Platform, Name: r.Config.Name, Hubs: r.locality.Hubs, Job: r.Config.Job, Part: r.Config.Part, Start: r.Config.Start}
 }
 
-// NextHop returns the neighbour that is next on the way to a hub. The node must be a
-// relay.
+// NextHop returns the next neighbour on the route to a hub. If there is no route, it returns the hub
+// itself and false. The node must be a relay.
 func (n *Node) NextHop(hub wire.NodeID) (wire.NodeID, bool) {
 	if way := n.routing.routes[hub]; len(way) > 0 && n.Link(way[0]) != nil {
 		return way[0], true

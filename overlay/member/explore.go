@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// How often hubs explore, and how far.
+// Interval and limits of the exploration by hubs.
 const (
 	exploreEvery  = 5 * time.Second
 	exploreLinks  = 12  // with this many direct links, a hub requests links only to nearer hubs

@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// cards is a node's part in gossip: the cards of other nodes, and its own.
+// cards holds a node's gossip state: its own card and those of other nodes.
 type cards struct {
 	*linkTable
 	routing *router
@@ -77,7 +77,7 @@ func (g *cards) receive(now time.Duration, l *Link, from wire.Address, m wire.Me
 	forged := g.sampler.Stats().Forged
 	g.send(from, g.sampler.Receive(now, from.ID, m))
 	if g.sampler.Stats().Forged > forged {
-		g.Blame(l, reasonCards, "cards come over it that are not their subjects' word, by way of "+from.ID.Short())
+		g.Blame(l, reasonCards, "the node delivered gossip cards with invalid signatures, sent by "+from.ID.Short())
 	}
 }
 

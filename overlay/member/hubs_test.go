@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// clusters are a launcher and some hubs with pilots; parent says behind whom a
-// hub is.
+// clusters returns a mesh with a launcher, and a hub with pilots for each site in parents. The value in
+// parents names the node that the site's hub is linked to.
 func clusters(t *testing.T, pilots int, parents map[string]string) *mesh {
 	w := newMesh(t)
 	w.add("L", wire.RoleLauncher, "home", nil)
@@ -35,8 +35,8 @@ func clusters(t *testing.T, pilots int, parents map[string]string) *mesh {
 	return w
 }
 
-// Hubs know the pilots that they serve, launchers all of them, also those of a
-// hub behind others; and datagrams find their way over three hubs.
+// A hub knows the pilots that it serves. A launcher knows all pilots, including those of a hub behind
+// another hub. Datagrams are routed over three hubs.
 func TestWhoKnowsWhom(t *testing.T) {
 	t.Parallel()
 	w := clusters(t, 3, map[string]string{"a": "L", "b": "L", "c": "hub-b"})
@@ -61,13 +61,13 @@ func TestWhoKnowsWhom(t *testing.T) {
 	w.run(time.Minute)
 	for _, name := range []string{"a0", "c2"} {
 		if got := w.node(name).Stats().View; got != len(w.nodes)-1 {
-			t.Errorf("%s has heard of %d of %d", name, got, len(w.nodes)-1)
+			t.Errorf("%s has %d of %d other nodes in its view", name, got, len(w.nodes)-1)
 		}
 	}
 }
 
-// A hub's end takes nobody along that has a second one: pilots get one when
-// they can, and hubs get links that do not need the launcher.
+// Pilots with a second hub survive the death of their first. Pilots connect to a second hub if they can,
+// and hubs open links that bypass the launcher.
 func TestSecondHub(t *testing.T) {
 	t.Parallel()
 	w := clusters(t, 2, map[string]string{"a": "L", "b": "L", "c": "L"})
@@ -85,10 +85,10 @@ func TestSecondHub(t *testing.T) {
 	w.run(3 * time.Minute)
 	for _, e := range w.events["L"][before:] {
 		if d, ok := e.(member.PeersDown); ok && d.Peers[0].Role == wire.RolePilot {
-			t.Errorf("%s is taken for dead (%s): its hub is", w.names[d.Peers[0].ID], d.Reason)
+			t.Errorf("%s was declared dead (%s), but only its hub died", w.names[d.Peers[0].ID], d.Reason)
 		}
 	}
-	// Both are still heard of, and found over their other hub.
+	// The dead hub's pilots are still reachable through their second hub.
 	got := 0
 	w.lose = func(_, to string, m wire.Message) bool {
 		if x, ok := m.(*wire.Placed); ok && to == "a1" && x.Seq == 77 {
@@ -101,23 +101,23 @@ func TestSecondHub(t *testing.T) {
 	}
 	w.run(3 * time.Minute)
 	if got == 0 {
-		t.Error("nothing reaches a pilot over its second hub")
+		t.Error("no message reached the pilot through its second hub")
 	}
 }
 
-// When the hub of a site is gone and pilots have no other, one that has a way
-// out, or is asked, relays for them.
+// If the hub of a site dies, a pilot with a link to another site relays for the pilots that have no other
+// hub.
 func TestSubstitute(t *testing.T) {
 	t.Parallel()
 	w := clusters(t, 4, map[string]string{"a": "L", "b": "L"})
 	w.direct = func(a, b string) (time.Duration, bool) {
 		inside := a[0] == 'a' && b[0] == 'a'
-		out := pair(a, b) == pair("a2", "hub-b") // one can reach the other site
+		out := pair(a, b) == pair("a2", "hub-b") // only a2 can reach the other site
 		return time.Millisecond, inside || out
 	}
 	w.run(time.Minute)
 	if _, ok := w.delays[pair("a2", "hub-b")]; !ok {
-		t.Fatal("the pilot that can has not made itself a second hub")
+		t.Fatal("a2 did not connect to a second hub")
 	}
 	w.kill("hub-a")
 	w.run(30 * time.Second)
@@ -131,7 +131,7 @@ func TestSubstitute(t *testing.T) {
 		}
 	}
 	if !w.node("a2").Stats().Relays || relays != 1 {
-		t.Errorf("%d relay, a2 does: %v", relays, w.node("a2").Stats().Relays)
+		t.Errorf("%d pilots relay, a2 relays: %v; want only a2", relays, w.node("a2").Stats().Relays)
 	}
 	for _, name := range []string{"a0", "a1", "a3"} {
 		if _, ok := w.path(name, "L"); !ok {
@@ -147,11 +147,11 @@ func TestSubstitute(t *testing.T) {
 	}
 	w.run(2 * time.Minute)
 	if got == 0 {
-		t.Error("nothing of a pilot without hub reaches the other site")
+		t.Error("no datagram of a pilot without a hub reached the other site")
 	}
 	for name := range w.peers {
 		if n := w.blamed(name); n != 0 {
-			t.Errorf("%s blames others %d times", name, n)
+			t.Errorf("%s reported %d protocol violations, want none", name, n)
 		}
 	}
 	// The hub's successor takes over.
@@ -162,12 +162,11 @@ func TestSubstitute(t *testing.T) {
 	}
 	w.run(time.Minute)
 	if w.node("a2").Stats().Relays {
-		t.Error("it still relays, with a hub there")
+		t.Error("a2 still relays although the site has a hub again")
 	}
 }
 
-// A hub that was cut off for so long that it was declared dead, and comes back
-// over the connections it had, is one of the session again.
+// A hub that was cut off and declared dead is a member again when its old connections recover.
 func TestHubComesBack(t *testing.T) {
 	t.Parallel()
 	w := clusters(t, 2, map[string]string{"a": "L", "b": "L", "c": "L", "d": "L"})
@@ -184,7 +183,7 @@ func TestHubComesBack(t *testing.T) {
 	}
 	w.run(13 * time.Second)
 	if !dead {
-		t.Fatal("a hub that is cut off is not declared dead")
+		t.Fatal("the hub that was cut off was not declared dead")
 	}
 	w.lose = nil
 	w.run(member.DefaultLease + time.Minute)
@@ -195,8 +194,8 @@ func TestHubComesBack(t *testing.T) {
 	}
 }
 
-// What a hub remembers of a pilot that another one serves counts for nothing:
-// it may have been cut off. The word of the one that serves it does.
+// A hub's report that a pilot has left is ignored if another hub serves the pilot, because the reporting
+// hub may have been cut off. The report of the serving hub is accepted.
 func TestRemembersTheLiving(t *testing.T) {
 	t.Parallel()
 	w := clusters(t, 1, map[string]string{"a": "L", "b": "L"})
@@ -213,7 +212,7 @@ func TestRemembersTheLiving(t *testing.T) {
 	for i, hub := range []string{"hub-b", "hub-a"} {
 		w.do("L", func(n *node) { n.receive(w.now, w.peers[hub].ID, &wire.Welcome{Down: []wire.NodeID{a0}}) })
 		if got := gone(); got != i {
-			t.Errorf("after the word of %s the launcher has taken the pilot for dead %d times, want %d", hub, got, i)
+			t.Errorf("after the report of %s, the launcher has declared the pilot dead %d times, want %d", hub, got, i)
 		}
 	}
 }

@@ -26,10 +26,10 @@ type Link struct {
 	Peer       *wire.Peer    // replaced, never modified
 	hubs       []wire.NodeID // hubs that relay to the peer, as the peer reports them
 	heard      time.Duration // when the latest message came, or the link was opened
-	testedAt   time.Duration // see test
+	testedAt   time.Duration // time of the latest probeRoutedLink
 	allowance  Bucket
-	micros     uint32 // see rtt
-	distrusted uint32 // see signedBy
+	micros     uint32 // smoothed round-trip time in microseconds; 0 if unknown
+	distrusted uint32 // second of the latest forgery, plus 1; see SignedBy
 	Met        bool   // the peer has answered our Hello
 	Routed     bool   // the link goes through hubs
 	advised    bool
@@ -67,7 +67,8 @@ func (ls *linkTable) indexLink(l *Link) {
 // Links returns all links, sorted by the peer's ID. The caller must not modify the list.
 func (ls *linkTable) Links() []*Link { return ls.list }
 
-// ToSelf returns the next message that this node has sent to itself.
+// ToSelf removes and returns the next message that this node has sent to itself, or false if there is
+// none.
 func (ls *linkTable) ToSelf() (wire.Message, bool) {
 	if len(ls.toSelf) == 0 {
 		return nil, false
@@ -130,7 +131,7 @@ func (n *Node) LinkDown(now time.Duration, id wire.NodeID) {
 	n.peers.lost(now, l)
 }
 
-// Bucket is a token bucket: it bounds how often something may happen.
+// A Bucket is a token bucket that limits the rate of an event.
 type Bucket struct {
 	tokens float32
 	at     time.Duration
@@ -139,13 +140,13 @@ type Bucket struct {
 // NewBucket returns a bucket with a number of tokens.
 func NewBucket(tokens float32, now time.Duration) Bucket { return Bucket{tokens, now} }
 
-// Full returns the number of tokens at a time. Rate is how many are added each second,
-// burst how many there can be.
+// Full returns the number of tokens at time now. The bucket gains rate tokens per second and holds at most
+// burst.
 func (b *Bucket) Full(now time.Duration, rate, burst float32) float32 {
 	return min(burst, b.tokens+rate*float32((now-b.at).Seconds()))
 }
 
-// Take takes a token, if there is one.
+// Take removes a token and reports whether there was one. For rate and burst, see [Bucket.Full].
 func (b *Bucket) Take(now time.Duration, rate, burst float32) bool {
 	b.tokens = b.Full(now, rate, burst)
 	b.at = now
@@ -176,7 +177,7 @@ const (
 	ReasonAdverts // too many adverts
 )
 
-// Blame reports that a peer breaks the rules, once for each link and reason.
+// Blame emits a [Misbehaved] event for the peer of l, at most once for each link and kind of violation.
 func (ls *linkTable) Blame(l *Link, what uint16, reason string) {
 	if l.reported&what == 0 {
 		l.reported |= what

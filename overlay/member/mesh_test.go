@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// seal signs cards in tests: whoever knows the session's key can verify.
+// A fakeSigner signs and verifies cards with an HMAC whose key is the subject's ID.
 type seal struct{}
 
 func (seal) of(id wire.NodeID, signed []byte) []byte {
@@ -30,11 +30,11 @@ func (s seal) Verify(c *wire.Card, signed []byte) bool {
 
 func nodeID(name string) (id wire.NodeID) { copy(id[:], name); return id }
 
-// pair names a link.
+// pair returns the map key of the link between a and b.
 func pair(a, b string) [2]string { return [2]string{min(a, b), max(a, b)} }
 
-// node is a member that nobody has a job for. It leaves when it is told to, but
-// for hubs, which others need for that.
+// A node is a member without jobs. A pilot exits when it receives Retire. A hub does not, because it must
+// relay that message.
 type node struct {
 	*member.Node
 	next    time.Duration
@@ -52,21 +52,21 @@ func (n *node) receive(now time.Duration, from wire.NodeID, m wire.Message) {
 	}
 }
 
-// mesh is a network of nodes in which messages take time.
+// A mesh is a simulated network with delays.
 type mesh struct {
 	t      *testing.T
 	now    time.Duration
 	nodes  map[wire.NodeID]*node
 	names  map[wire.NodeID]string
 	peers  map[string]wire.Peer
-	delays map[[2]string]time.Duration // one way, of links
+	delays map[[2]string]time.Duration // one-way delay of each link
 	events map[string][]member.Event
 	counts map[wire.Kind]int
 	todo   agenda
 	lose   func(from, to string, m wire.Message) bool
-	silent func(from, to string)                   // what a node does not hear any more; nil ignores it
-	routed map[[2]string]bool                      // links over others
-	direct func(a, b string) (time.Duration, bool) // what a wish for a direct link gets
+	silent func(from, to string)                   // called when a node reports a peer as unresponsive; may be nil
+	routed map[[2]string]bool                      // links through hubs
+	direct func(a, b string) (time.Duration, bool) // returns the delay of a requested direct link, and whether the link is possible
 }
 
 type entry struct {
@@ -118,7 +118,7 @@ func (w *mesh) add(name string, role wire.Role, site string, change func(*member
 	w.do(name, func(*node) {})
 }
 
-// do gives a node an input, and does what it wants done.
+// do applies f to a node and carries out the resulting effects.
 func (w *mesh) do(name string, f func(*node)) {
 	n := w.nodes[w.peers[name].ID]
 	if n == nil {
@@ -202,7 +202,7 @@ func (w *mesh) unlink(a, b string) {
 	}
 }
 
-// kill ends a node without a word.
+// kill stops a node without a Leave message.
 func (w *mesh) kill(name string) {
 	delete(w.nodes, w.peers[name].ID)
 	for _, other := range slices.Sorted(maps.Keys(w.peers)) {
@@ -212,7 +212,7 @@ func (w *mesh) kill(name string) {
 	}
 }
 
-// path is how long a message takes over those that relay.
+// path returns the delay of the shortest route through relays, and whether there is one.
 func (w *mesh) path(from, to string) (time.Duration, bool) {
 	best := map[string]time.Duration{from: 0}
 	for list := []string{from}; len(list) > 0; list = list[1:] {
@@ -238,7 +238,7 @@ func (w *mesh) path(from, to string) (time.Duration, bool) {
 	return d, ok && w.node(to) != nil
 }
 
-// linkOver makes a link over others, which takes a while.
+// linkOver opens a link through hubs, which takes one round trip.
 func (w *mesh) linkOver(a, b string) {
 	d, ok := w.path(a, b)
 	if !ok {
@@ -255,7 +255,7 @@ func (w *mesh) linkOver(a, b string) {
 	})
 }
 
-// run lets time pass.
+// run advances the simulation by d.
 func (w *mesh) run(d time.Duration) {
 	end := w.now + d
 	for w.todo.Len() > 0 && w.todo.list[0].at <= end {
@@ -268,7 +268,7 @@ func (w *mesh) run(d time.Duration) {
 
 func (w *mesh) node(name string) *node { return w.nodes[w.peers[name].ID] }
 
-// blamed counts what a node has said against others.
+// blamed returns the number of Misbehaved events of a node.
 func (w *mesh) blamed(name string) (n int) {
 	for _, e := range w.events[name] {
 		if _, ok := e.(member.Misbehaved); ok {
@@ -278,7 +278,7 @@ func (w *mesh) blamed(name string) (n int) {
 	return n
 }
 
-// twoSites are a launcher, and two hubs with pilots that have no other link.
+// twoSites returns a mesh with a launcher and two hubs. Each pilot has a link only to its hub.
 func twoSites(t *testing.T, pilots int) *mesh {
 	w := newMesh(t)
 	w.add("L", wire.RoleLauncher, "home", nil)
@@ -297,8 +297,8 @@ func twoSites(t *testing.T, pilots int) *mesh {
 	return w
 }
 
-// Pilots that have a link to their hub only learn of all others, and how far
-// the other site is over the hubs.
+// Pilots that have a link only to their hub learn of all other nodes, and of the distance to the other
+// site.
 func TestGossipThroughHubs(t *testing.T) {
 	t.Parallel()
 	w := twoSites(t, 4)
@@ -318,15 +318,15 @@ func TestGossipThroughHubs(t *testing.T) {
 		a, ok := w.node(pair[0]).Place()
 		b, also := w.node(pair[1]).Place()
 		if d := vivaldi.Distance(a, b); !ok || !also || d < 28*time.Millisecond || d > 54*time.Millisecond {
-			t.Errorf("%s and %s are %v apart: they should be about 40 ms", pair[0], pair[1], d)
+			t.Errorf("%s and %s are %v apart, want about 40ms", pair[0], pair[1], d)
 		}
 	}
 	if w.counts[wire.KindDatagram] == 0 {
-		t.Error("nothing went through the hubs")
+		t.Error("no datagram was sent through the hubs")
 	}
 }
 
-// A node without anything to sign with has no part in it, and bothers nobody.
+// A node without a signing key takes no part in gossip or in measurements.
 func TestWithoutGossip(t *testing.T) {
 	t.Parallel()
 	w := newMesh(t)
@@ -335,7 +335,7 @@ func TestWithoutGossip(t *testing.T) {
 	w.link("L", "P", time.Millisecond)
 	w.run(time.Minute)
 	if _, ok := w.node("P").Place(); ok || w.node("P").Stats().View != 0 {
-		t.Error("it has a place, or a view")
+		t.Error("the node without a key has a coordinate or a gossip view")
 	}
 	w.do("P", func(n *node) {
 		n.receive(w.now, w.peers["L"].ID, &wire.Probe{Seq: 1, Coordinate: wire.Coordinate{Error: 1}})
@@ -343,12 +343,11 @@ func TestWithoutGossip(t *testing.T) {
 		n.receive(w.now, w.peers["L"].ID, &wire.Placed{Coordinate: wire.Coordinate{Error: 1}})
 	})
 	if w.counts[wire.KindProbeReply] != 0 {
-		t.Error("it answers probes")
+		t.Error("the node without a key answered a probe")
 	}
 }
 
-// What a pilot sends in others' names goes no further than its hub, and what
-// it sends too much of neither.
+// A hub drops a pilot's datagrams that have a forged source or exceed the rate limit.
 func TestHostilePilot(t *testing.T) {
 	t.Parallel()
 	w := twoSites(t, 2)
@@ -357,7 +356,7 @@ func TestHostilePilot(t *testing.T) {
 		Body: wire.BodyOf(&wire.Placed{Coordinate: wire.Coordinate{Error: 1}})}
 	w.lose = func(from, _ string, m wire.Message) bool {
 		if d, ok := m.(*wire.Datagram); ok && from == "hub-a" && d.Src == forged.Src && d.Hops == forged.Hops-1 && len(d.SrcHubs) == 0 {
-			t.Error("a forged datagram is passed on")
+			t.Error("the hub forwarded a forged datagram")
 		}
 		return false
 	}
@@ -366,7 +365,7 @@ func TestHostilePilot(t *testing.T) {
 	}
 	w.run(time.Second / 4)
 	if n := w.blamed("hub-a"); n != 1 {
-		t.Errorf("the forger is named %d times", n)
+		t.Errorf("the hub reported %d violations, want 1", n)
 	}
 
 	mine := *forged
@@ -383,14 +382,14 @@ func TestHostilePilot(t *testing.T) {
 	}
 	w.run(time.Second)
 	if got < 100 || got > 300 {
-		t.Errorf("%d of 2000 datagrams at once were passed on", got)
+		t.Errorf("the hub forwarded %d of a burst of 2000 datagrams, want 100 to 300", got)
 	}
 	if n := w.blamed("hub-a"); n != 2 {
-		t.Errorf("forger and flooder are named %d times", n)
+		t.Errorf("the hub reported %d violations, want 2: forgery and flooding", n)
 	}
 }
 
-// Who passes on what nobody has signed is named once.
+// A peer that sends cards with invalid signatures is reported once.
 func TestForgedCards(t *testing.T) {
 	t.Parallel()
 	w := twoSites(t, 2)
@@ -401,14 +400,14 @@ func TestForgedCards(t *testing.T) {
 		w.run(time.Second)
 	}
 	if n := w.blamed("hub-a"); n != 1 {
-		t.Errorf("the forger is named %d times", n)
+		t.Errorf("the hub reported %d violations, want 1", n)
 	}
 	if v := w.node("hub-a").Stats().View; v > len(w.nodes)-1 {
-		t.Errorf("%d nodes are known, there are %d", v, len(w.nodes))
+		t.Errorf("the view has %d entries, but there are only %d nodes", v, len(w.nodes))
 	}
 }
 
-// A node answers only so many probes, whoever asks.
+// A node limits the rate at which it answers probes, even those of its hub.
 func TestProbesBounded(t *testing.T) {
 	t.Parallel()
 	w := twoSites(t, 1)
@@ -419,14 +418,14 @@ func TestProbesBounded(t *testing.T) {
 	}
 	w.run(time.Second / 2)
 	if n := w.counts[wire.KindProbeReply] - before; n < 100 || n > 200 {
-		t.Errorf("%d of 1000 probes at once were answered", n)
+		t.Errorf("the node answered %d of a burst of 1000 probes, want 100 to 200", n)
 	}
 	if n := w.blamed("a0"); n != 1 {
-		t.Errorf("the flood is told of %d times", n)
+		t.Errorf("the node reported %d violations, want 1", n)
 	}
 }
 
-// Datagrams end: without hops, without a way, and in a circle of lies.
+// A datagram is dropped if it has no hops left, no route, or a circular route.
 func TestDatagramsEnd(t *testing.T) {
 	t.Parallel()
 	w := twoSites(t, 1)
@@ -453,19 +452,19 @@ func TestDatagramsEnd(t *testing.T) {
 			lost += n.Stats().Lost
 		}
 		if hops := w.counts[wire.KindDatagram] - sent; lost != 1 || hops > 1+wire.MaxHops {
-			t.Errorf("%s: lost %d times after %d hops", name, lost, hops)
+			t.Errorf("%s: the datagram was dropped %d times after %d hops, want once within the hop limit", name, lost, hops)
 		}
 		w.run(10 * time.Second)
 	}
 }
 
-// Pilots that lie about where they are mislead nobody else by much, and the
-// session goes on.
+// A pilot that reports a false coordinate has little effect on the coordinates of other nodes, and gossip
+// continues.
 func TestLyingPlaces(t *testing.T) {
 	t.Parallel()
 	for name, place := range map[string]wire.Coordinate{
-		"far and sure": {Position: wire.Position{wire.MaxPosition, -wire.MaxPosition, wire.MaxPosition, 0}, Height: wire.MaxHeight, Error: wire.MinError},
-		"everywhere":   {Error: wire.MinError},
+		"distant with minimal error": {Position: wire.Position{wire.MaxPosition, -wire.MaxPosition, wire.MaxPosition, 0}, Height: wire.MaxHeight, Error: wire.MinError},
+		"everywhere":                 {Error: wire.MinError},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -500,13 +499,13 @@ func TestLyingPlaces(t *testing.T) {
 			}
 			w.run(5 * time.Minute)
 			if told < 20 {
-				t.Fatalf("only %d lies were told", told)
+				t.Fatalf("only %d coordinates were falsified, want at least 20", told)
 			}
 			for _, pair := range [][2]string{{"a0", "b1"}, {"a3", "b2"}, {"hub-a", "b3"}, {"hub-a", "hub-b"}} {
 				a, ok := w.node(pair[0]).Place()
 				b, also := w.node(pair[1]).Place()
 				if d := vivaldi.Distance(a, b); !ok || !also || d < 28*time.Millisecond || d > 54*time.Millisecond {
-					t.Errorf("%s and %s are %v apart: they should be about 40 ms", pair[0], pair[1], d)
+					t.Errorf("%s and %s are %v apart, want about 40ms", pair[0], pair[1], d)
 				}
 			}
 			if got := w.node("L").Stats().View; got != len(w.nodes)-1 {

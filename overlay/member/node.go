@@ -26,7 +26,7 @@ const (
 	pingEvery   = 3 * time.Second // maximum interval between pings; shorter for a short lease
 )
 
-// DefaultLease is the lease of a node whose Config names none.
+// DefaultLease is the default of Config.Lease.
 const DefaultLease = 10 * time.Minute
 
 // Config describes a node.
@@ -49,8 +49,8 @@ type Config struct {
 	// beyond its own machine, it is how long the launcher assumes that it is itself cut off. If Alone is
 	// 0, a pilot uses the settings of its jobs, and a launcher never assumes that.
 	Alone time.Duration
-	// Near are the sites whose pilots run on this launcher's own machine. It
-	// watches them as a hub watches its pilots.
+	// Near lists the sites whose pilots run on this launcher's own machine. The launcher watches those
+	// pilots as a hub watches its own.
 	Near []string
 
 	// Sign signs bytes with the node's key, and Verify checks the signatures of other nodes. Proof is sent
@@ -85,7 +85,7 @@ type Node struct {
 	coordinates coordinates
 	watch       watch
 	peers       peers
-	Board       flood.Board // the adverts that are open
+	Board       flood.Board // adverts of the open jobs
 
 	pingAt   time.Duration
 	helloAt  time.Duration         // when to repeat Hello; 0 if every Hello was answered
@@ -158,8 +158,8 @@ func (n *Node) AddLocation(at wire.Address) { n.routing.addLocation(at) }
 // from another hub.
 func (n *Node) HasOwnHub(l *Link) bool { return n.peers.hasOwnHub(l) }
 
-// Flood sends a message to all neighbours but the one that it came from. A pilot floods
-// only messages of its own.
+// Flood sends a message to all neighbours except from. A pilot that does not relay floods only its own
+// messages.
 func (n *Node) Flood(from wire.NodeID, m wire.Message) { n.peers.flood(from, m) }
 
 // Describe returns the description of a node. For an unknown node, only the ID is set.
@@ -169,8 +169,8 @@ func (n *Node) Describe(id wire.NodeID) wire.Peer { return n.peers.describe(id) 
 // elsewhere.
 func (n *Node) WasRequeued(id wire.NodeID) bool { return n.peers.wasRequeued(id) }
 
-// Explore lets a hub measure how near other hubs are. Known has the hubs with their
-// coordinates.
+// Explore measures the distance from this hub to the other hubs in known, and requests direct links to
+// some of them. It does nothing on other roles.
 func (n *Node) Explore(now time.Duration, known *flood.Tables) { n.coordinates.explore(now, known) }
 
 // Place returns the node's network coordinate, or false if it has none yet.
@@ -196,7 +196,7 @@ type Effects struct {
 	// Roles: all.
 	Dials []wire.Address
 
-	// Locations tell which hubs relay to which nodes.
+	// Locations lists nodes with the hubs that relay to them.
 	// Roles: all.
 	Locations []wire.Address
 

@@ -75,7 +75,7 @@ func (n *Node) Overview() Overview {
 	return o.Overview
 }
 
-// overviewer puts an overview together from sources that overlap.
+// An overviewBuilder builds an Overview from overlapping sources.
 type overviewer struct {
 	Overview
 	n    *Node
@@ -146,6 +146,7 @@ type Stats struct {
 	Relays bool   // the node relays for others
 }
 
+// Stats returns the current sizes of the node's overlay state.
 func (n *Node) Stats() Stats {
 	s := Stats{Links: len(n.list), Peers: len(n.peers.known), Lost: n.routing.lost, Relays: n.Relaying()}
 	if n.cards.sampler != nil {

@@ -59,8 +59,8 @@ func (ps *peers) lost(now time.Duration, l *Link) {
 	}
 }
 
-// linked adds the node at the other end of a link to the peers. A pilot that another hub
-// serves is left to that hub.
+// linked adds the node at the other end of a link to the peers. A hub does not add a pilot that it reaches
+// only through other hubs.
 func (ps *peers) linked(now time.Duration, l *Link) {
 	switch {
 	case !l.Routed:
@@ -89,7 +89,7 @@ func (n *Node) SitesBehind(hub wire.NodeID) (sites []string) {
 	return slices.Compact(sites)
 }
 
-// Expect sets the time by which the lost pilots of a site must be back.
+// Expect shortens the time within which the unreachable pilots of a site must reconnect.
 func (n *Node) Expect(now time.Duration, site string, within time.Duration) {
 	n.watch.detector.Expect(now, site, within)
 	for _, p := range n.peers.known {
@@ -289,7 +289,7 @@ func (ps *peers) hasOwnHub(l *Link) bool {
 	return p != nil && !p.via.IsZero() && ps.Link(p.via) != nil
 }
 
-// forget removes a node that is gone from gossip and coordinates.
+// forget removes a departed node from the gossip view and from the coordinate measurements.
 func (ps *peers) forget(now time.Duration, id wire.NodeID) {
 	if ps.cards.sampler != nil {
 		ps.cards.sampler.Remove(now, id)

@@ -15,7 +15,7 @@ type siteOrders struct {
 	reason   wire.Reason // why the nodes must leave
 }
 
-// order changes the orders of a site.
+// order applies change to the instructions for a site.
 func (n *Node) order(site string, change func(*siteOrders)) {
 	if n.orders == nil {
 		n.orders = make(map[string]siteOrders)
@@ -90,7 +90,7 @@ func (n *Node) test(now time.Duration, l *Link) {
 	l.testedAt = now
 }
 
-// servedAtHome reports whether a hub of its own site serves a pilot.
+// servedBySiteHub reports whether a pilot is served by a reachable hub of the pilot's own site.
 func (n *Node) servedAtHome(p wire.Peer) bool {
 	x := n.peers.known[p.ID]
 	if x == nil || x.via.IsZero() {

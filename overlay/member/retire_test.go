@@ -8,10 +8,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A launcher's links to two pilots cross their hub, whose machine dies; another
-// site's hub serves them. One link crosses that hub at once, the other leads
-// nowhere and nobody sees it. Both pilots leave when they are told to, and only
-// the dead link is given up.
+// A launcher's links to two pilots go through a hub whose machine dies. Another site's hub then serves the
+// pilots. One link is rerouted at once, and the other silently drops all messages. Both pilots must exit
+// on Retire, and the launcher must close only the broken link.
 func TestRetireOverDeadLink(t *testing.T) {
 	t.Parallel()
 	w := clusters(t, 2, map[string]string{"a": "L", "b": "L"})
@@ -40,16 +39,16 @@ func TestRetireOverDeadLink(t *testing.T) {
 	}
 	w.run(20 * time.Second)
 	if len(gaveUp) > 0 {
-		t.Fatalf("the launcher has given up the links to %v, which it does not need", gaveUp)
+		t.Fatalf("the launcher closed its links to %v before it needed them", gaveUp)
 	}
 	w.do("L", func(n *node) { n.Retire(w.now, "", wire.Reason{Code: wire.ReasonRunOver}) })
 	w.run(9 * time.Second)
 	for _, pilot := range []string{"a0", "a1"} {
 		if w.node(pilot) != nil {
-			t.Errorf("%s is left", pilot)
+			t.Errorf("%s did not exit", pilot)
 		}
 	}
 	if len(gaveUp) != 1 || gaveUp[0] != "a0" {
-		t.Errorf("the launcher has given up the links to %v, want a0", gaveUp)
+		t.Errorf("the launcher closed its links to %v, want only a0", gaveUp)
 	}
 }

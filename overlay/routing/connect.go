@@ -172,7 +172,7 @@ func (v view) callable(from view, near bool) (within, outside []netip.AddrPort) 
 	return within, outside
 }
 
-// in reports whether an end has an address in the same network.
+// sharesNetwork reports whether the end has an address in the network of p.
 func (v view) in(p netip.Prefix) bool {
 	return slices.ContainsFunc(v.Local, func(own netip.Prefix) bool {
 		return own.Masked() == p.Masked() && own.Bits() < own.Addr().BitLen()

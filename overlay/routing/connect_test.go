@@ -13,8 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/routing"
 )
 
-// end describes one: its addresses, then after "as" how it is seen, on port
-// 5000 of its own; "!" means that it does not listen.
+// end parses the description of an End with port 5000: its local addresses, and after "as" its observed
+// addresses. A leading "!" means that the end does not listen.
 func end(t *testing.T, text string) routing.End {
 	t.Helper()
 	e := routing.End{Port: 5000, Listens: !strings.HasPrefix(text, "!")}
@@ -47,18 +47,18 @@ func show(calls []routing.Call) string {
 	return strings.Join(all, ", ")
 }
 
-// TestCalls has every pair of kinds of ends. The first of each pair asks.
+// TestCalls covers every pair of kinds of ends. The first end of each pair requests the connection.
 func TestCalls(t *testing.T) {
 	const (
 		open   = "198.51.100.1/24 as 198.51.100.1:5000"
 		open2  = "203.0.113.2/24 as 203.0.113.2:5000"
-		cone   = "10.0.0.1/24 as 192.0.2.1:6000" // a translator with one outer port, or of whom little is known
-		cone2  = "10.9.0.1/24 as 192.0.2.2:7000" //
+		cone   = "10.0.0.1/24 as 192.0.2.1:6000" // a NAT with one external port, or with only one observation
+		cone2  = "10.9.0.1/24 as 192.0.2.2:7000"
 		dep    = "10.0.0.3/24 as 192.0.2.3:6000 192.0.2.3:6001"
 		dep2   = "10.9.0.4/24 as 192.0.2.4:7000 192.0.2.4:7001"
 		quiet  = "!10.0.0.5/24 as 192.0.2.5:6000" // a launcher
-		inner  = "10.0.0.6/24 as 10.0.0.6:5000"   // seen by its hub only
-		inner2 = "10.9.0.7/24"                    // by nobody
+		inner  = "10.0.0.6/24 as 10.0.0.6:5000"   // observed only by its hub
+		inner2 = "10.9.0.7/24"                    // not observed
 	)
 	for _, test := range []struct{ a, b, asks, answers string }{
 		{open, open2, "0 direct 203.0.113.2:5000, 700 simultaneous 203.0.113.2:5000", "300 reverse 198.51.100.1:5000, 700 simultaneous 198.51.100.1:5000"},
@@ -75,21 +75,21 @@ func TestCalls(t *testing.T) {
 		{dep, inner2, "", ""},
 		{quiet, open2, "0 direct 203.0.113.2:5000, 300 simultaneous 203.0.113.2:5000", "300 simultaneous 192.0.2.5:6000"},
 		{quiet, cone2, "0 direct 192.0.2.2:7000, 300 simultaneous 192.0.2.2:7000", "300 simultaneous 192.0.2.5:6000"},
-		{quiet, dep2, "", ""}, // the only port that could be called does not listen
+		{quiet, dep2, "", ""}, // the only end with a predictable port does not listen
 		{quiet, inner2, "", ""},
 		{inner, open2, "0 direct 203.0.113.2:5000", ""},
 		{inner, cone2, "0 direct 192.0.2.2:7000", ""},
 		{inner, dep2, "", ""},
 		{inner, inner2, "", ""},
 		{open, quiet, "400 simultaneous 192.0.2.5:6000", "0 reverse 198.51.100.1:5000, 400 simultaneous 198.51.100.1:5000"},
-		// Of one network, and of networks that only look the same.
+		// Ends in one network, and in different networks with similar addresses.
 		{inner, cone, "0 direct 10.0.0.1:5000, 100 direct 192.0.2.1:6000", "400 reverse 10.0.0.6:5000"},
 		{"10.0.0.1/24", "10.0.0.2/16", "", ""},
 		{"10.0.0.1/32", "10.0.0.1/32", "", ""},
-		// Behind one translator.
+		// Ends behind the same NAT.
 		{cone, "10.0.5.5/24 as 192.0.2.1:9000", "0 direct 10.0.5.5:5000, 100 direct 192.0.2.1:9000, 800 simultaneous 192.0.2.1:9000",
 			"400 reverse 10.0.0.1:5000, 400 reverse 192.0.2.1:6000, 800 simultaneous 192.0.2.1:6000"},
-		// Behind two, one of a provider's.
+		// Ends behind two NATs, one of them carrier-grade.
 		{"100.64.0.9/10 as 192.0.2.8:1", "100.64.0.9/24 as 192.0.2.9:1", "0 direct 192.0.2.9:1, 700 simultaneous 192.0.2.9:1", "300 reverse 192.0.2.8:1, 700 simultaneous 192.0.2.8:1"},
 	} {
 		asks, answers := routing.Calls(end(t, test.a), end(t, test.b), false)
@@ -99,11 +99,11 @@ func TestCalls(t *testing.T) {
 	}
 	asks, answers := routing.Calls(end(t, inner), end(t, inner2), true)
 	if got := show(asks) + "; " + show(answers); got != "0 direct 10.9.0.7:5000; 100 reverse 10.0.0.6:5000" {
-		t.Errorf("of one site: %s", got)
+		t.Errorf("calls within one site = %s", got)
 	}
 }
 
-// TestCallsBounded holds for ends that say far too much.
+// TestCallsBounded checks the number and timing of calls for ends with hundreds of addresses.
 func TestCallsBounded(t *testing.T) {
 	a, b := end(t, ""), end(t, "")
 	for i := range byte(200) {
@@ -114,10 +114,10 @@ func TestCallsBounded(t *testing.T) {
 	}
 	asks, answers := routing.Calls(a, b, true)
 	if len(asks) > 18 || len(answers) > 18 {
-		t.Errorf("%d and %d calls", len(asks), len(answers))
+		t.Errorf("the ends make %d and %d calls, want at most 18 each", len(asks), len(answers))
 	}
 	byTime := func(a, b routing.Call) int { return int(a.After - b.After) }
 	if !slices.IsSortedFunc(asks, byTime) || !slices.IsSortedFunc(answers, byTime) || asks[len(asks)-1].After > time.Second {
-		t.Error("not in the order of time, or too late")
+		t.Error("the calls are not in chronological order, or the last starts after more than 1s")
 	}
 }

@@ -5,9 +5,9 @@
 // statement ([wire.LinkState]). Neighbours forward a statement, and repeat it until it is
 // acknowledged:
 //
-//	A -> B  LinksHeld{what A has of whom}     both ways, when a link is new
-//	A -> B  LinkStates{what B lacks}
-//	B -> A  LinksHeld{what came}
+//	A -> B  LinksHeld{statements that A has}     in both directions, when a link is new
+//	A -> B  LinkStates{statements that B lacks}
+//	B -> A  LinksHeld{statements that arrived}
 //
 // The first change is sent to a neighbour at once. Changes within the next 100 ms are sent
 // together. If two neighbours send each other the same statement at the same time, neither

@@ -16,7 +16,7 @@ func hubPeer(n int) routing.Peer {
 	return routing.Peer{ID: nodeID(n), Role: wire.RoleHub, Site: fmt.Sprint("site", n)}
 }
 
-// state is a node's statement, its links in order.
+// state returns the statement of hub n with links to the given hubs.
 func state(n int, seq uint64, to ...int) *wire.LinkState {
 	s := &wire.LinkState{Origin: nodeID(n), Role: wire.RoleHub, Site: fmt.Sprint("site", n), Seq: seq}
 	for _, t := range to {
@@ -26,7 +26,7 @@ func state(n int, seq uint64, to ...int) *wire.LinkState {
 	return s
 }
 
-// line returns the graph of node 0 in a line of hubs 0-1-2-...-n, as told by 1.
+// line returns the graph of hub 0 in a line of hubs 0-1-2-...-n. All statements arrive from hub 1.
 func line(n int) *routing.Graph {
 	g := routing.New(routing.Config{Peer: hubPeer(0)}, 0)
 	g.LinkUp(0, hubPeer(1))
@@ -40,7 +40,7 @@ func line(n int) *routing.Graph {
 	return g
 }
 
-// tell lets neighbour 1 pass a statement on.
+// tell delivers a statement to g from neighbour 1.
 func tell(g *routing.Graph, now time.Duration, s *wire.LinkState) {
 	g.Receive(now, nodeID(1), &wire.LinkStates{States: []*wire.LinkState{s}})
 }
@@ -52,8 +52,8 @@ func ids(numbers ...int) (list []wire.NodeID) {
 	return list
 }
 
-// TestBothEnds holds that a link counts when both ends declare it, at the
-// greater of their times, and that routes are as short as they must be.
+// TestBothEnds checks that a link counts only if both ends declare it, with the greater of their
+// round-trip times. It also checks the limit on the length of routes.
 func TestBothEnds(t *testing.T) {
 	t.Parallel()
 	g := line(10)
@@ -67,17 +67,17 @@ func TestBothEnds(t *testing.T) {
 		}
 	}
 	now := 10 * time.Second
-	tell(g, now, state(5, 2, 4))        // 5 has lost its link to 6, which does not know yet
-	tell(g, now, state(12, 1, 3))       // 12 says that it has a link to 3
-	tell(g, now, state(13, 1, 12))      // and 13 does not say so,
-	tell(g, now, state(2, 2, 1, 3, 13)) // but 2 does
+	tell(g, now, state(5, 2, 4))        // 5 has withdrawn its link to 6, but 6 still declares it
+	tell(g, now, state(12, 1, 3))       // 12 declares a link to 3, but 3 declares none to 12
+	tell(g, now, state(13, 1, 12))      // 13 declares a link to 12, but none to 2
+	tell(g, now, state(2, 2, 1, 3, 13)) // 2 declares a link to 13
 	g.Tick(now + time.Second)
 	fx := g.Ready()
 	if fx.Routes == nil || fx.Routes[nodeID(6)] != nil || len(fx.Down) != 3 {
-		t.Errorf("6, 7 and 8 cannot be reached any more: %v", fx.Down)
+		t.Errorf("unreachable nodes = %v, want 6, 7 and 8", fx.Down)
 	}
 	if g.Routes()[nodeID(12)] != nil || g.Routes()[nodeID(13)] != nil {
-		t.Error("a link counts that only one end declares")
+		t.Error("a route uses a link that only one end declares")
 	}
 	s := state(3, 2, 2, 4, 12)
 	for i := range s.Links {
@@ -86,14 +86,14 @@ func TestBothEnds(t *testing.T) {
 	tell(g, now+time.Second, s)
 	g.Tick(now + 2*time.Second)
 	if g.Routes()[nodeID(12)] == nil {
-		t.Error("a link does not count that both ends declare")
+		t.Error("no route uses a link that both ends declare")
 	}
 	if rtt, ok := g.RTT(nodeID(4)); !ok || rtt < 60*time.Millisecond {
-		t.Errorf("4 is %v away, want the greater of the ends' words", rtt)
+		t.Errorf("RTT to 4 = %v, want at least 60ms from the greater of the declared times", rtt)
 	}
 }
 
-// TestFailover holds that the end of a link is answered at once.
+// TestFailover checks that routes are replaced at once when a link closes.
 func TestFailover(t *testing.T) {
 	t.Parallel()
 	g := line(4)
@@ -115,7 +115,7 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// TestLauncherLast holds that a launcher is crossed when there is no other way.
+// TestLauncherLast checks that a route crosses a launcher only if there is no other route.
 func TestLauncherLast(t *testing.T) {
 	t.Parallel()
 	g := routing.New(routing.Config{Peer: hubPeer(0)}, 0)
@@ -142,13 +142,13 @@ func TestLauncherLast(t *testing.T) {
 	}
 }
 
-// TestLies holds what a neighbour cannot do.
+// TestLies checks the defences against a hostile neighbour.
 func TestLies(t *testing.T) {
 	t.Parallel()
-	t.Run("speak for this node", func(t *testing.T) {
+	t.Run("forged statement of the receiver", func(t *testing.T) {
 		t.Parallel()
 		g := line(3)
-		tell(g, 2*time.Second, state(0, 1000)) // it has no links, says the neighbour
+		tell(g, 2*time.Second, state(0, 1000)) // the forged statement declares no links
 		g.Tick(10 * time.Second)
 		said := uint64(0)
 		for _, s := range g.Ready().Sends {
@@ -161,26 +161,26 @@ func TestLies(t *testing.T) {
 			}
 		}
 		if said <= 1000 {
-			t.Errorf("it answers with statement %d", said)
+			t.Errorf("the correction has sequence number %d, want more than 1000", said)
 		}
 		tell(g, 20*time.Second, state(0, 1<<62))
-		g.Tick(30 * time.Second) // and does not panic for want of a number
+		g.Tick(30 * time.Second) // must not overflow the sequence number
 		for _, s := range g.Ready().Sends {
 			wire.Encode(s.Msg)
 		}
 	})
-	t.Run("speak for another neighbour", func(t *testing.T) {
+	t.Run("forged statement of another neighbour", func(t *testing.T) {
 		t.Parallel()
 		g := line(3)
 		g.LinkUp(0, hubPeer(7))
 		x := state(7, 1, 0)
-		x.Role = wire.RoleLauncher // its certificate says otherwise
+		x.Role = wire.RoleLauncher // differs from the role in its certificate
 		tell(g, 2*time.Second, x)
 		if links, _ := g.Links(nodeID(7)); links != nil || g.Stats().Forged != 1 {
 			t.Errorf("links %v, %d forged", links, g.Stats().Forged)
 		}
 	})
-	t.Run("speak as a pilot for others", func(t *testing.T) {
+	t.Run("statement forwarded by a pilot", func(t *testing.T) {
 		t.Parallel()
 		g := line(3)
 		g.LinkUp(0, routing.Peer{ID: nodeID(7), Role: wire.RolePilot, Site: "site0"})
@@ -188,7 +188,7 @@ func TestLies(t *testing.T) {
 		g.Receive(0, nodeID(8), &wire.LinkStates{States: []*wire.LinkState{state(3, 9)}}) // there is no link
 		g.Tick(time.Second)
 		if links, _ := g.Links(nodeID(3)); len(links) != 1 {
-			t.Error("a pilot is believed")
+			t.Error("a statement forwarded by a pilot or without a link was accepted")
 		}
 	})
 	t.Run("flood", func(t *testing.T) {
@@ -198,16 +198,16 @@ func TestLies(t *testing.T) {
 			tell(g, 2*time.Second, state(2, uint64(2+i), 1, 3))
 		}
 		if st := g.Stats(); st.Taken > 30 || st.Limited < 900 {
-			t.Errorf("of 1000 statements of one node in a moment %d were taken", st.Taken)
+			t.Errorf("%d of a burst of 1000 statements of one node were accepted, want at most 30", st.Taken)
 		}
 		for i := range 5000 {
 			tell(g, 2*time.Second, state(100+i, 1, 2))
 		}
 		if n := g.Stats().Taken; n > routing.MaxVertices+30 {
-			t.Errorf("%d nodes are known", n)
+			t.Errorf("%d statements were accepted, want at most MaxVertices+30", n)
 		}
 	})
-	t.Run("forge signatures", func(t *testing.T) {
+	t.Run("forged signatures", func(t *testing.T) {
 		t.Parallel()
 		verified := 0
 		g := routing.New(routing.Config{Peer: hubPeer(0), Verify: func(s *wire.LinkState) bool {
@@ -225,10 +225,10 @@ func TestLies(t *testing.T) {
 			tell(g, 0, state(2+i, 1, 1))
 		}
 		if verified > 20 {
-			t.Errorf("%d of 100 forgeries of one neighbour were looked at", verified)
+			t.Errorf("%d of 100 forgeries from one neighbour were verified, want at most 20", verified)
 		}
 		if len(g.Hubs()) != 1 {
-			t.Errorf("known: %v", g.Hubs())
+			t.Errorf("Hubs() = %v, want only hub 1", g.Hubs())
 		}
 		g.Tick(time.Second)
 		signed := false
@@ -238,13 +238,13 @@ func TestLies(t *testing.T) {
 			}
 		}
 		if !signed {
-			t.Error("its own statement is not signed")
+			t.Error("the node's own statement is not signed")
 		}
 	})
 }
 
-// TestServing holds that a pilot that stands in for its hub can be reached as one, but
-// nothing crosses it, and that it can end that.
+// TestServing checks that a pilot which substitutes for its hub is reachable until it closes its graph,
+// and that no route crosses it.
 func TestServing(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
@@ -263,7 +263,7 @@ func TestServing(t *testing.T) {
 		t.Errorf("route to the pilot: %v", got)
 	}
 	if got := w.nodes[0].g.Routes()[nodeID(2)]; !slices.Equal(got, ids(4, 2)) {
-		t.Errorf("route that could be shorter across a pilot: %v", got)
+		t.Errorf("route to 2 = %v, want the longer one that avoids the pilot", got)
 	}
 	if got := p.g.Routes()[nodeID(0)]; !slices.Equal(got, ids(1, 0)) {
 		t.Errorf("the pilot's route: %v", got)
@@ -276,8 +276,8 @@ func TestServing(t *testing.T) {
 	}
 }
 
-// TestMeet holds that two parts of the network that meet know each other
-// within a few round trips, and are told nothing that they know.
+// TestMeet checks that two parts of a network learn each other's statements within a few round trips of
+// connecting, without redundant transfers.
 func TestMeet(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(8) {
@@ -300,26 +300,27 @@ func partsMeet(t *testing.T, seed uint64) {
 	w.connect(w.nodes[0], w.nodes[20], 10*time.Millisecond)
 	w.k.Run(w.k.Now() + 500*time.Millisecond)
 	if wrong, pairs, _ := w.judge(); wrong > 0 {
-		t.Errorf("%d of %d routes are wrong half a second after two parts have met", wrong, pairs)
+		t.Errorf("%d of %d routes are wrong half a second after the two parts connected", wrong, pairs)
 	}
 	w.k.Run(w.k.Now() + 10*time.Second)
-	// 20 to each of 20, both ways, and the two new ones of those that met to all.
+	// Each part's 20 statements go to the 20 nodes of the other part. The two new statements go to all
+	// nodes.
 	if n := w.states - before; n > 2*20*20+2*40+40 {
-		t.Errorf("%d statements are passed on after two parts have met", n)
+		t.Errorf("too many statements were forwarded after the two parts connected: %d", n)
 	}
 	before = w.states
 	w.cut(w.nodes[0], w.nodes[1])
 	w.k.Run(w.k.Now() + 10*time.Second)
 	w.connect(w.nodes[0], w.nodes[1], 10*time.Millisecond)
 	w.k.Run(w.k.Now() + 10*time.Second)
-	// Of four statements to all, and of all to the one whose first word may
-	// have come before the other end knew of the link.
+	// Four statements go to all nodes. All statements may go to one end, if its first message arrived
+	// before the other end knew of the link.
 	if n := w.states - before; n > 4*40+40 {
-		t.Errorf("%d statements are passed on about one link that ended and came back", n)
+		t.Errorf("too many statements were forwarded after one link closed and reopened: %d", n)
 	}
 }
 
-// TestForget holds that nodes nobody reaches leave.
+// TestForget checks that unreachable nodes are eventually removed.
 func TestForget(t *testing.T) {
 	t.Parallel()
 	g := line(6)
@@ -327,19 +328,19 @@ func TestForget(t *testing.T) {
 	g.Tick(3 * time.Second)
 	g.Tick(routing.Forget)
 	if _, known := g.Links(nodeID(5)); !known {
-		t.Error("a node is forgotten before its time")
+		t.Error("an unreachable node was removed too early")
 	}
 	g.Tick(routing.Forget + 2*time.Minute)
 	if _, known := g.Links(nodeID(5)); known {
-		t.Error("a node that nobody reaches is not forgotten")
+		t.Error("an unreachable node was not removed")
 	}
 	if len(g.Hubs()) != 3 {
 		t.Errorf("%d hubs are left, want 3", len(g.Hubs()))
 	}
 }
 
-// TestDamping holds that round-trip times that tremble are not worth a
-// statement, and that a link that comes and goes is worth few.
+// TestDamping checks that jitter in round-trip times causes no statements, and that a flapping link causes
+// few.
 func TestDamping(t *testing.T) {
 	t.Parallel()
 	g := line(2)
@@ -361,14 +362,14 @@ func TestDamping(t *testing.T) {
 		run(now + 100*time.Millisecond)
 	}
 	if n := g.Stats().Said - before; n > 0 {
-		t.Errorf("%d statements about a round trip that trembles", n)
+		t.Errorf("jitter caused %d statements, want 0", n)
 	}
 	for range 5 {
 		g.Measured(now, nodeID(1), 80*time.Millisecond)
 	}
 	run(now + 25*time.Second)
 	if n := g.Stats().Said - before; n != 1 {
-		t.Errorf("%d statements about a round trip that has grown, want 1", n)
+		t.Errorf("an increased round-trip time caused %d statements, want 1", n)
 	}
 	before = g.Stats().Said
 	for range 600 {
@@ -378,11 +379,11 @@ func TestDamping(t *testing.T) {
 		run(now + 50*time.Millisecond)
 	}
 	if n := g.Stats().Said - before; n > 45 {
-		t.Errorf("%d statements in a minute about a link that comes and goes", n)
+		t.Errorf("a flapping link caused %d statements in a minute, want at most 45", n)
 	}
 }
 
-// TestRepeatable holds that the same seed gives the same run.
+// TestRepeatable checks that the same seed gives the same run.
 func TestRepeatable(t *testing.T) {
 	t.Parallel()
 	run := func(seed uint64) [3]uint64 {
@@ -397,12 +398,11 @@ func TestRepeatable(t *testing.T) {
 		return [3]uint64{uint64(w.messages), w.k.Events(), sum}
 	}
 	if a, b, c := run(1), run(1), run(2); a != b || a == c {
-		t.Errorf("seeds 1, 1, 2: %v, %v, %v", a, b, c)
+		t.Errorf("results of seeds 1, 1, 2 = %v, %v, %v; want only the first two equal", a, b, c)
 	}
 }
 
-// BenchmarkCompute is one change of one link among 500 hubs of 8 links each: what it costs
-// every hub.
+// BenchmarkCompute measures the cost to each hub of one changed link, among 500 hubs with 8 links each.
 func BenchmarkCompute(b *testing.B) {
 	const n = 500
 	k := sim.New(1)

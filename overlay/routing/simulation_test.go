@@ -34,8 +34,8 @@ func mesh(w *world, n, degree, launchers int) {
 	}
 }
 
-// churn lets faults happen until a time: links end and come back, hubs die and others
-// come, the network falls apart and heals.
+// churn injects faults until the given time. Links close and reopen, hubs die and are replaced, and the
+// network partitions and heals.
 func churn(w *world, until time.Duration) {
 	for at := w.k.Now() + time.Second; at < until; at += w.k.Between(0, 400*time.Millisecond) {
 		w.k.At(at, func() {
@@ -67,8 +67,8 @@ func churn(w *world, until time.Duration) {
 	w.partition(nil)
 }
 
-// settled runs until all routes are right and returns when that was; they must be within
-// the limit, and stay so.
+// settled runs until all routes are correct, and returns how long that took. It fails the test if that
+// takes longer than limit.
 func settled(t *testing.T, w *world, limit time.Duration) time.Duration {
 	t.Helper()
 	from := w.k.Now()
@@ -83,15 +83,15 @@ func settled(t *testing.T, w *world, limit time.Duration) time.Duration {
 	return limit
 }
 
-// TestChurn holds that after faults all routes are right, equal to what Floyd
-// and Warshall say of the true network, within 10 seconds, at a bounded price.
-// ZORILLA_HUB_SEEDS=N makes it N seeds of larger networks.
+// TestChurn checks that all routes match the Floyd-Warshall result for the true network within 10 seconds
+// after the last fault, with a bounded number of messages. Set ZORILLA_HUB_SEEDS=N to run N seeds with
+// larger networks.
 func TestChurn(t *testing.T) {
 	t.Parallel()
 	type trial struct {
 		hubs int
 		seed uint64
-		time time.Duration // of faults
+		time time.Duration // duration of the faults
 	}
 	trials := []trial{{50, 0, 20 * time.Second}, {80, 1, 10 * time.Second}}
 	if n, err := strconv.Atoi(os.Getenv("ZORILLA_HUB_SEEDS")); err == nil {
@@ -126,13 +126,13 @@ func TestChurn(t *testing.T) {
 		}
 		wrong, pairs, long := w.judge()
 		if wrong != 0 {
-			t.Errorf("%d routes go wrong without a fault", wrong)
+			t.Errorf("%d routes became wrong without a fault", wrong)
 		}
 		if w.messages != quiet {
-			t.Errorf("%d messages in a minute in which nothing happens", w.messages-quiet)
+			t.Errorf("%d messages were sent in an idle minute, want 0", w.messages-quiet)
 		}
-		// Each statement crosses each link about once, some in both directions,
-		// and acknowledgements go together.
+		// Each statement crosses each link about once, sometimes in both directions. Acknowledgements are
+		// batched.
 		if bound := 2 * int(said) * edges; during > bound {
 			t.Errorf("%d messages, want at most %d: %d statements over %d links", during, bound, said, edges)
 		}

@@ -26,8 +26,9 @@ const (
 )
 
 // Deputies returns up to [wire.MaxDeputies] pilots of a site that can replace its hub, in the order in
-// which they are asked. Pilots with their own way out of the site come first. Otherwise the order follows
-// a hash of the site, the hub and the pilot. All nodes that know the same pilots get the same order.
+// which they are asked. Pilots with an uplink, that is, their own link to a hub or launcher, come first.
+// Otherwise the order follows a hash of the site, the hub and the pilot. All nodes that know the same
+// pilots get the same order.
 func Deputies(site string, hub wire.NodeID, pilots []wire.NodeID, wayOut func(wire.NodeID) bool) []wire.NodeID {
 	type ranked struct {
 		id   wire.NodeID
@@ -65,10 +66,10 @@ type SubstituteEffects struct {
 }
 
 // A Substitute is a pilot's side of the agreement on which pilot relays when the hub is gone. A pilot with
-// its own way out, over a second hub, needs no substitute. Any other pilot asks the deputies that its hub
+// its own uplink, to a second hub, needs no substitute. Any other pilot asks the deputies that its hub
 // named earlier, in order, until one of them relays for it.
 //
-// A deputy that has a way out relays for any pilot that asks, whether or not the deputy considers the hub
+// A deputy that has an uplink relays for any pilot that asks, whether or not the deputy considers the hub
 // dead. This also helps a pilot that has lost only its own link, and a mistake costs only a detour. All
 // pilots have the same list and ask in the same order, so they arrive at the same deputy. When that deputy
 // stops answering, the term is incremented and all pilots move on to the next. If lists differ, two

@@ -25,11 +25,11 @@ type pilot struct {
 	m     *routing.Substitute
 	out   bool
 	dead  bool
-	mute  bool // others cannot get a link to it
+	mute  bool // other pilots cannot connect to this one
 	links map[wire.NodeID]bool
 	timer time.Duration
-	now   routing.SubstituteEffects // the latest
-	turns int                       // how often it changed
+	now   routing.SubstituteEffects // the latest effects
+	turns int                       // number of effects with Changed set
 }
 
 func newSite(seed uint64, n int) *site {
@@ -100,7 +100,7 @@ func (s *site) kill(p *pilot) {
 		o := s.byID[id]
 		delete(o.links, p.id)
 	}
-	for _, o := range s.pilots { // in order
+	for _, o := range s.pilots { // iterate the slice, for a deterministic order
 		if p.links[o.id] {
 			o.do(func(now time.Duration) { o.m.LinkDown(now, p.id) })
 		}
@@ -112,14 +112,15 @@ func (s *site) setOut(p *pilot, out bool) {
 	p.do(func(now time.Duration) { p.m.WayOut(now, out) })
 }
 
-// lose ends the hub for all.
+// lose reports the loss of the hub to all pilots.
 func (s *site) lose() {
 	for _, p := range s.pilots {
 		p.do(func(now time.Duration) { p.m.HubDown(now, s.hub) })
 	}
 }
 
-// served returns whom the pilots without a way out follow, and how many follow nobody.
+// served returns the substitutes of the pilots that have no uplink, and the number of those pilots without
+// a substitute.
 func (s *site) served() (whom []wire.NodeID, lost int) {
 	for _, p := range s.pilots {
 		switch h := p.now.Hub; {
@@ -133,9 +134,8 @@ func (s *site) served() (whom []wire.NodeID, lost int) {
 	return whom, lost
 }
 
-// TestSubstitute holds that all pilots of a site whose hub is gone come to the
-// same substitute, move on together when it is gone too, and let it go when
-// there is a hub again.
+// TestSubstitute checks that all pilots of a site without a hub choose the same substitute. They must move
+// to the next one together if it dies, and release it when the site has a hub again.
 func TestSubstitute(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(20) {
@@ -158,27 +158,27 @@ func TestSubstitute(t *testing.T) {
 		s.k.Run(s.k.Now() + routing.Bereft + 3*time.Second)
 		whom, lost := s.served()
 		if lost > 0 || len(whom) != 1 || whom[0] != deputies[0] {
-			t.Errorf("seed %d: %d pilots follow nobody, the others %v", seed, lost, whom)
+			t.Errorf("seed %d: %d pilots have no substitute, and the others use %v", seed, lost, whom)
 			continue
 		}
 		if first := s.byID[whom[0]]; !first.now.Serves {
-			t.Errorf("seed %d: the substitute does not know", seed)
+			t.Errorf("seed %d: the substitute does not report that it relays", seed)
 		} else {
 			s.kill(first)
 		}
 		s.k.Run(s.k.Now() + 5*time.Second)
 		whom, lost = s.served()
 		if lost > 0 || len(whom) != 1 || whom[0] != deputies[1] {
-			t.Errorf("seed %d: after the first one's death %d pilots follow nobody, the others %v", seed, lost, whom)
+			t.Errorf("seed %d: after the first substitute died, %d pilots have none, and the others use %v", seed, lost, whom)
 			continue
 		}
-		// Its way out ends.
+		// The second substitute loses its uplink.
 		second := s.byID[whom[0]]
 		s.setOut(second, false)
 		s.k.Run(s.k.Now() + 8*time.Second)
 		whom, lost = s.served()
 		if lost > 0 || len(whom) != 1 || !s.byID[whom[0]].out {
-			t.Errorf("seed %d: after the second one has lost its way out %d pilots follow nobody, the others %v", seed, lost, whom)
+			t.Errorf("seed %d: after the second substitute lost its uplink, %d pilots have none, and the others use %v", seed, lost, whom)
 		}
 		turns := 0
 		for _, p := range s.pilots {
@@ -197,14 +197,14 @@ func TestSubstitute(t *testing.T) {
 		s.k.Run(s.k.Now() + 20*time.Second)
 		for _, p := range s.pilots {
 			if !p.dead && (!p.now.Hub.IsZero() || p.now.Serves) {
-				t.Errorf("seed %d: a pilot that has its hub follows or serves", seed)
+				t.Errorf("seed %d: a pilot with a hub still uses a substitute or is one", seed)
 			}
 		}
 	}
 }
 
-// TestSubstituteUnreachable holds that deputies who cannot be reached, or have no way out, are passed
-// over, and that a list from elsewhere does when the hub has named nobody.
+// TestSubstituteUnreachable checks that deputies are skipped if they are unreachable or have no uplink. If
+// the hub has named no deputies, the pilots from Known are used.
 func TestSubstituteUnreachable(t *testing.T) {
 	t.Parallel()
 	for _, named := range []bool{true, false} {
@@ -217,22 +217,22 @@ func TestSubstituteUnreachable(t *testing.T) {
 				p.m.Known(s.ids()...)
 			}
 			if w := p.m.Wants(); named && (len(w) != 2 || slices.Contains(w, p.id)) {
-				t.Errorf("links are wanted to %v", w)
+				t.Errorf("Wants() = %v, want two other pilots", w)
 			}
 		}
-		s.byID[deputies[0]].mute = true // and has a way out
+		s.byID[deputies[0]].mute = true // unreachable, although it has an uplink
 		s.setOut(s.byID[deputies[0]], true)
 		s.setOut(s.byID[deputies[2]], true)
 		s.lose()
 		s.k.Run(s.k.Now() + 20*time.Second)
 		if whom, lost := s.served(); lost > 0 || len(whom) != 1 || whom[0] != deputies[2] {
-			t.Errorf("named %t: %d pilots follow nobody, the others %v", named, lost, whom)
+			t.Errorf("named %t: %d pilots have no substitute, and the others use %v", named, lost, whom)
 		}
 	}
 }
 
-// TestSubstituteNobody holds that pilots without any way out ask in vain, at a
-// bounded rate, and find it when there is one.
+// TestSubstituteNobody checks that pilots retry at a bounded rate while none has an uplink, and find a
+// substitute once one has.
 func TestSubstituteNobody(t *testing.T) {
 	t.Parallel()
 	s := newSite(3, 8)
@@ -242,7 +242,7 @@ func TestSubstituteNobody(t *testing.T) {
 	s.lose()
 	s.k.Run(s.k.Now() + time.Minute)
 	if whom, lost := s.served(); lost != 8 {
-		t.Errorf("%v are followed without a way out", whom)
+		t.Errorf("pilots use the substitutes %v, which have no uplink", whom)
 	}
 	if events := s.k.Events(); events > 60*8*60 {
 		t.Errorf("%d events in a minute", events)
@@ -250,11 +250,11 @@ func TestSubstituteNobody(t *testing.T) {
 	s.setOut(s.pilots[5], true)
 	s.k.Run(s.k.Now() + 20*time.Second)
 	if whom, lost := s.served(); lost > 0 || len(whom) != 1 || whom[0] != s.pilots[5].id {
-		t.Errorf("%d pilots follow nobody, the others %v", lost, whom)
+		t.Errorf("%d pilots have no substitute, and the others use %v", lost, whom)
 	}
 }
 
-// TestChoose holds whom a node keeps links to.
+// TestChoose checks which hubs a node chooses for its links.
 func TestChoose(t *testing.T) {
 	t.Parallel()
 	ms := time.Millisecond
@@ -263,15 +263,15 @@ func TestChoose(t *testing.T) {
 		want       []wire.NodeID
 	}{
 		"nobody": {nil, nil},
-		"the own site's, though others are nearer": {[]routing.Candidate{
+		"own site before nearer hubs": {[]routing.Candidate{
 			{ID: nodeID(1), Site: "b", RTT: ms}, {ID: nodeID(2), Site: "a", RTT: 9 * ms}, {ID: nodeID(3), Site: "c", RTT: 5 * ms}}, ids(2, 1)},
-		"the nearest": {[]routing.Candidate{
+		"lowest round-trip time": {[]routing.Candidate{
 			{ID: nodeID(1), Site: "b"}, {ID: nodeID(2), Site: "c", RTT: 9 * ms}, {ID: nodeID(3), Site: "d", RTT: 5 * ms}}, ids(3, 2)},
 		"not behind the first": {[]routing.Candidate{
 			{ID: nodeID(1), Site: "a", RTT: ms}, {ID: nodeID(2), Site: "b", RTT: 2 * ms, Cuts: ids(1)}, {ID: nodeID(3), Site: "c", RTT: 90 * ms}}, ids(1, 3)},
-		"not behind the same third": {[]routing.Candidate{
+		"not behind the same third hub": {[]routing.Candidate{
 			{ID: nodeID(1), Site: "a", Cuts: ids(9)}, {ID: nodeID(2), Site: "b", RTT: 2 * ms, Cuts: ids(9)}, {ID: nodeID(3), Site: "c", RTT: 90 * ms, Cuts: ids(8)}}, ids(1, 3)},
-		"behind the same when there is no other": {[]routing.Candidate{
+		"behind the same hub as a last resort": {[]routing.Candidate{
 			{ID: nodeID(1), Site: "a", Cuts: ids(9)}, {ID: nodeID(2), Site: "b", RTT: 2 * ms, Cuts: ids(9)}}, ids(1, 2)},
 	} {
 		if got := routing.Choose("a", tt.candidates, 2); !slices.Equal(got, tt.want) {
@@ -280,12 +280,12 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-// TestAdvice holds what a hub tells its pilots: hubs that do not depend on it
-// first, and what those that do depend on.
+// TestAdvice checks a hub's advice to its pilots. Hubs that do not depend on the adviser come first, and
+// each hub lists the nodes that it depends on.
 func TestAdvice(t *testing.T) {
 	t.Parallel()
-	// A triangle 0-1-2 of hubs with more behind 2 than elsewhere; 3 and 4 are
-	// leaves of 0, 5 is one of 1, and 6-7-8 hang on 2.
+	// Hubs 0, 1 and 2 form a triangle. Hubs 3 and 4 are leaves of 0, hub 5 is a leaf of 1, and hubs 6, 7
+	// and 8 are behind 2.
 	w := newWorld(t, 1)
 	for range 9 {
 		w.add(wire.RoleHub)
@@ -315,8 +315,8 @@ func TestAdvice(t *testing.T) {
 	}
 }
 
-// FuzzReceive holds that no sequence of messages from a neighbour makes a graph panic, or
-// say what cannot be encoded.
+// FuzzReceive checks that no message from a neighbour makes a Graph or Substitute panic, or send a message
+// that cannot be encoded.
 func FuzzReceive(f *testing.F) {
 	for _, m := range []wire.Message{
 		&wire.LinkStates{States: []*wire.LinkState{state(1, 1, 0, 2), state(2, 1, 1), state(0, 7)}},

@@ -14,7 +14,7 @@ import (
 )
 
 func nodeID(n int) (id wire.NodeID) {
-	// Identities are spread as digests are.
+	// Spread the IDs uniformly, like real digests.
 	binary.BigEndian.PutUint64(id[:], uint64(n+1)*0x9e3779b97f4a7c15)
 	binary.BigEndian.PutUint32(id[12:], uint32(n+1))
 	return id
@@ -27,10 +27,10 @@ type world struct {
 	loss     float64
 	nodes    []*node
 	byID     map[wire.NodeID]*node
-	links    map[[2]int]*truth // both ways
-	group    func(n int) int   // nil: no partition
+	links    map[[2]int]*truth // one entry for both directions
+	group    func(n int) int   // returns a node's side of the partition; nil if there is no partition
 	messages int
-	states   int // statements in them
+	states   int // number of statements in those messages
 	bytes    int
 }
 
@@ -46,7 +46,7 @@ type node struct {
 type truth struct {
 	rtt  time.Duration
 	up   bool
-	life int // of the link, so that messages of an older one are lost
+	life int // incremented when the link reopens, so that messages sent earlier are lost
 	lane [2]sim.Lane
 }
 
@@ -64,7 +64,7 @@ func (w *world) add(role wire.Role) *node {
 	return n
 }
 
-// act does what a graph wants done.
+// act carries out the effects of the node's graph and sets its timer.
 func (n *node) act() {
 	fx := n.g.Ready()
 	for _, s := range fx.Sends {
@@ -86,8 +86,8 @@ func (n *node) act() {
 	}
 }
 
-// sound holds what must be true of routes at any time: they begin at a
-// neighbour, end where they should, are short, and cross nobody twice.
+// sound checks the invariants of routes: each ends at its destination, respects the hop limit, and crosses
+// no node twice.
 func (w *world) sound(n *node, routes map[wire.NodeID][]wire.NodeID) {
 	for dst, route := range routes {
 		if len(route) == 0 || len(route) > wire.MaxHops || route[len(route)-1] != dst {
@@ -95,7 +95,7 @@ func (w *world) sound(n *node, routes map[wire.NodeID][]wire.NodeID) {
 		}
 		for i, id := range route {
 			if id == n.peer.ID || slices.Contains(route[:i], id) {
-				w.t.Fatalf("%v: route to %s goes in a circle: %v", w.k.Now(), dst.Short(), route)
+				w.t.Fatalf("%v: route to %s has a loop: %v", w.k.Now(), dst.Short(), route)
 			}
 		}
 	}
@@ -138,7 +138,7 @@ func (w *world) send(from, to *node, m wire.Message) {
 	})
 }
 
-// connect makes a link; each end learns of it by itself.
+// connect opens a link. Each end is notified after its own random delay.
 func (w *world) connect(a, b *node, rtt time.Duration) {
 	key := [2]int{min(a.n, b.n), max(a.n, b.n)}
 	l := w.links[key]
@@ -163,7 +163,7 @@ func (w *world) connect(a, b *node, rtt time.Duration) {
 	}
 }
 
-// cut ends a link; each end learns of it by itself.
+// cut closes a link. Each end is notified after its own random delay.
 func (w *world) cut(a, b *node) {
 	l := w.link(a.n, b.n)
 	if l == nil || !l.up {
@@ -188,7 +188,7 @@ func (w *world) kill(n *node) {
 	n.dead = true
 }
 
-// partition ends all links between groups; nil brings them back.
+// partition closes all links between groups. A nil group reopens all closed links.
 func (w *world) partition(group func(n int) int) {
 	w.group = group
 	for i := range w.nodes {
@@ -207,7 +207,7 @@ func (w *world) partition(group func(n int) int) {
 
 const far = math.MaxInt64 / 4
 
-// cost is what the graph minimises, for a link that is up.
+// cost returns the routing cost of the link between i and j, or infinity if there is no open link.
 func (w *world) cost(i, j int) int64 {
 	l := w.link(i, j)
 	if l == nil || !l.up {
@@ -216,8 +216,8 @@ func (w *world) cost(i, j int) int64 {
 	return int64(l.rtt/time.Microsecond) + 250
 }
 
-// floyd returns the least costs without a bound on links, after Floyd and
-// Warshall, and the fewest links of such a way. Launchers are crossed as a last resort.
+// floyd returns the least cost between all pairs of nodes without a hop limit (Floyd-Warshall), and the
+// fewest links of a route with that cost. Launchers are crossed as a last resort.
 func (w *world) floyd() (cost [][]int64, hops [][]int) {
 	n := len(w.nodes)
 	cost, hops = make([][]int64, n), make([][]int, n)
@@ -247,7 +247,8 @@ func (w *world) floyd() (cost [][]int64, hops [][]int) {
 	return cost, hops
 }
 
-// judge compares all routes with the truth and returns how many are wrong.
+// judge compares all routes with the optimal ones. It returns the numbers of wrong routes, of pairs, and
+// of pairs whose optimal route exceeds the hop limit.
 func (w *world) judge() (wrong, pairs, long int) {
 	cost, hops := w.floyd()
 	for _, a := range w.nodes {
@@ -267,7 +268,7 @@ func (w *world) judge() (wrong, pairs, long int) {
 			}
 			c := cost[a.n][b.n]
 			if c < far && hops[a.n][b.n] > wire.MaxHops {
-				long++ // the best way is longer than allowed; any that holds will do
+				long++ // the optimal route has too many hops, so accept any valid one
 				if route != nil && w.along(a, route) < c {
 					wrong++
 				}
@@ -278,13 +279,13 @@ func (w *world) judge() (wrong, pairs, long int) {
 			}
 		}
 		if len(routes) != reachable {
-			wrong += len(routes) - reachable // to the dead
+			wrong += len(routes) - reachable // routes to dead nodes
 		}
 	}
 	return wrong, pairs, long
 }
 
-// along returns what a route costs in truth.
+// along returns the true cost of a route.
 func (w *world) along(from *node, route []wire.NodeID) int64 {
 	sum := int64(0)
 	at := from

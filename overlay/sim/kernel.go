@@ -94,7 +94,7 @@ const (
 	golden = 0x9e3779b97f4a7c15
 )
 
-// Trace mixes the time and some words into the digest.
+// Trace mixes the current time and the given values into the digest.
 func (k *Kernel) Trace(words ...uint64) {
 	k.mix(uint64(k.now))
 	for _, w := range words {

@@ -14,7 +14,7 @@ func TestOrder(t *testing.T) {
 	for i, at := range []time.Duration{30, 10, 20, 10} {
 		k.At(at, func() { got = append(got, i) })
 	}
-	k.At(20, func() { k.At(5, func() { got = append(got, 9) }) }) // the past is now
+	k.At(20, func() { k.At(5, func() { got = append(got, 9) }) }) // an event in the past runs now
 	k.Run(20)
 	if want := []int{1, 3, 2, 9}; !slices.Equal(got, want) || k.Now() != 20 {
 		t.Errorf("at %v: %v, want %v", k.Now(), got, want)
@@ -25,7 +25,7 @@ func TestOrder(t *testing.T) {
 	}
 }
 
-// TestHeap holds the order of many events against a sort.
+// TestHeap compares the order of many events with a sorted list.
 func TestHeap(t *testing.T) {
 	k := sim.New(2)
 	var want, got []time.Duration
@@ -57,19 +57,19 @@ func deliver(seed uint64, n int, p sim.Path) (got []int, net *sim.Network, k *si
 func TestNetwork(t *testing.T) {
 	got, _, _ := deliver(1, 500, sim.Path{Delay: 10 * time.Millisecond, Jitter: 50 * time.Millisecond})
 	if len(got) != 500 || !slices.IsSorted(got) {
-		t.Errorf("%d of 500 messages, in order: %v; a path without misfortunes keeps both", len(got), slices.IsSorted(got))
+		t.Errorf("%d of 500 messages arrived, in order: %v; want all, in order", len(got), slices.IsSorted(got))
 	}
 	got, net, _ := deliver(1, 2000, sim.Path{Delay: time.Millisecond, Loss: 0.5})
 	if len(got) < 900 || len(got) > 1100 || int(net.Lost)+len(got) != 2000 {
-		t.Errorf("%d of 2000 messages survive a loss of one half, %d are counted as lost", len(got), net.Lost)
+		t.Errorf("with 50 %% loss, %d of 2000 messages arrived and %d were counted as lost", len(got), net.Lost)
 	}
 	got, _, _ = deliver(1, 2000, sim.Path{Delay: time.Millisecond, Twice: 0.1})
 	if len(got) < 2100 || len(got) > 2300 {
-		t.Errorf("2000 messages, a tenth of them twice, are %d", len(got))
+		t.Errorf("with 10 %% duplication, 2000 messages arrived %d times, want about 2200", len(got))
 	}
 	got, _, _ = deliver(1, 2000, sim.Path{Delay: 10 * time.Millisecond, Late: 0.1})
 	if len(got) != 2000 || slices.IsSorted(got) {
-		t.Errorf("%d of 2000 messages, in order: %v; a tenth should be overtaken", len(got), slices.IsSorted(got))
+		t.Errorf("with 10 %% late messages, %d of 2000 arrived, in order: %v; want all, out of order", len(got), slices.IsSorted(got))
 	}
 }
 
@@ -78,16 +78,16 @@ func TestQueue(t *testing.T) {
 	var q sim.Queue
 	for i, want := range []time.Duration{100 * time.Millisecond, 200 * time.Millisecond} {
 		if d := q.Add(time.Second, 100, rate); d != want {
-			t.Errorf("message %d is out after %v, want %v", i, d, want)
+			t.Errorf("message %d is sent after %v, want %v", i, d, want)
 		}
 	}
 	for at, want := range map[time.Duration]int64{time.Second: 200, 1150 * time.Millisecond: 50, 2 * time.Second: 0} {
 		if n := q.Len(at, rate); n != want {
-			t.Errorf("%d bytes wait at %v, want %d", n, at, want)
+			t.Errorf("%d bytes are queued at %v, want %d", n, at, want)
 		}
 	}
 	if d := q.Add(1150*time.Millisecond, 50, rate); d != 100*time.Millisecond {
-		t.Errorf("behind 50 bytes, 50 more are out after %v, want 100ms", d)
+		t.Errorf("with a backlog of 50 bytes, 50 more are sent after %v, want 100ms", d)
 	}
 }
 
@@ -106,7 +106,7 @@ func TestCut(t *testing.T) {
 	}
 	send(0, 1)
 	k.At(5, func() { net.Cut(1) })
-	step("under way when the place is cut", 0)
+	step("in transit when the place is cut", 0)
 	send(0, 1)
 	send(1, 0)
 	send(0, 2)
@@ -121,7 +121,7 @@ func TestCut(t *testing.T) {
 	step("partition", 2)
 	net.Partition(nil)
 	send(0, 1)
-	step("whole again", 1)
+	step("after the partition", 1)
 }
 
 func TestDigest(t *testing.T) {

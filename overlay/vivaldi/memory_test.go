@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// TestSpot holds that a coordinate that is remembered stays valid and where it
-// was, at the limits too, and is no coarser when it is remembered twice.
+// TestSpot checks that a stored coordinate remains valid and accurate, even at the limits. Storing it a
+// second time must lose no further precision.
 func TestSpot(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(1, 1))
@@ -31,49 +31,47 @@ func TestSpot(t *testing.T) {
 		s := spotOf(&c)
 		got := s.coordinate()
 		if err := got.Validate(); err != nil {
-			t.Fatalf("%+v is remembered as %+v: %v", c, got, err)
+			t.Fatalf("%+v is stored as %+v: %v", c, got, err)
 		}
 		off := math.Abs(float64(got.Height - c.Height))
 		for k := range c.Position {
 			off = max(off, math.Abs(float64(got.Position[k]-c.Position[k])))
 		}
 		if off > 1.0/32 || math.Abs(float64(got.Error-c.Error)) > 1.0/40000 {
-			t.Errorf("%+v is remembered as %+v", c, got)
+			t.Errorf("%+v is stored as %+v, which is too inaccurate", c, got)
 		}
 		if again := spotOf(&got); again != s {
-			t.Errorf("%+v is remembered as %+v, and that as %+v", c, s, again)
+			t.Errorf("%+v is stored as %+v, but the second time as %+v", c, s, again)
 		}
 	}
 }
 
-// TestSpan holds how true a round trip is that is remembered, and that spans
-// are ordered as round trips are.
+// TestSpan checks the precision of a stored round-trip time, and that the encoding preserves order.
 func TestSpan(t *testing.T) {
 	t.Parallel()
 	last := span(0)
 	for ms := 2e-5; ms <= wire.MaxRTT; ms *= 1.0007 {
 		s := spanOf(ms)
 		if got := s.milliseconds(); math.Abs(got-ms) > ms/4000 {
-			t.Errorf("%g ms is remembered as %g ms", ms, got)
+			t.Errorf("%g ms is stored as %g ms", ms, got)
 		}
 		if s <= last || s >= never {
-			t.Errorf("%g ms is span %d, a little less was %d", ms, s, last)
+			t.Errorf("%g ms is encoded as %d, want more than the previous %d and less than the maximum", ms, s, last)
 		}
 		last = s
 	}
-	for _, ms := range []float64{0, 1e-30, 1e-6} { // measured, though hardly
+	for _, ms := range []float64{0, 1e-30, 1e-6} { // tiny times must still count as measured
 		if s := spanOf(ms); s == 0 || s.milliseconds() > 1e-4 {
-			t.Errorf("%g ms is remembered as %g ms", ms, s.milliseconds())
+			t.Errorf("%g ms is stored as %g ms", ms, s.milliseconds())
 		}
 	}
 	if s := span(0); s.milliseconds() != 0 {
-		t.Errorf("no span at all is %g ms", s.milliseconds())
+		t.Errorf("the zero value is %g ms, want 0", s.milliseconds())
 	}
 }
 
-// TestLocalities holds that peers are found where they said to be, however many
-// there were, that what many have in common is kept once, and that what nobody
-// has any more is forgotten.
+// TestLocalities checks that Find returns each peer's reported locality, however many peers were seen. A
+// shared locality must be stored once, and an unused one removed.
 func TestLocalities(t *testing.T) {
 	t.Parallel()
 	n, err := New(Options{Rand: rand.New(rand.NewPCG(1, 2))})
@@ -109,7 +107,7 @@ func TestLocalities(t *testing.T) {
 		}
 		found++
 		if p.At == nil || p.At.Site != want.Site || p.At.Hubs[0] != want.Hubs[0] || p.Site != want.Site {
-			t.Errorf("%s is found at %+v, said to be at %+v", id.Short(), p.At, want)
+			t.Errorf("%s has locality %+v, want %+v", id.Short(), p.At, want)
 		}
 		shared[p.At] = want.Site
 	}
@@ -119,11 +117,11 @@ func TestLocalities(t *testing.T) {
 	sites := make(map[string]bool)
 	for _, site := range shared {
 		if sites[site] {
-			t.Errorf("%s is kept twice", site)
+			t.Errorf("the locality of %s is stored twice", site)
 		}
 		sites[site] = true
 	}
 	if len(n.localities) > found+8 {
-		t.Errorf("%d localities of %d peers", len(n.localities), found)
+		t.Errorf("%d localities are stored for %d peers", len(n.localities), found)
 	}
 }

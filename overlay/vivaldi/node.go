@@ -25,7 +25,7 @@ const (
 const Every = 5 * time.Second
 
 // ErrRefused matches the errors for invalid observations.
-var ErrRefused = errors.New("refused")
+var ErrRefused = errors.New("measurement rejected")
 
 // Options holds the identity and initial position of a node.
 type Options struct {
@@ -100,7 +100,7 @@ func (n *Node) age(now time.Time, t tick) time.Duration {
 // New returns a node without peers. It returns an error if o.Rand is nil or o.Start is invalid.
 func New(o Options) (*Node, error) {
 	if o.Rand == nil {
-		return nil, errors.New("a node needs a source of chance")
+		return nil, errors.New("vivaldi: Options.Rand is nil")
 	}
 	n := &Node{id: o.ID, site: o.Site, every: o.Every, rand: o.Rand, salt: o.Rand.Uint64()}
 	if n.every <= 0 {
@@ -109,7 +109,7 @@ func New(o Options) (*Node, error) {
 	n.self = position{height: 1, error: wire.MaxError}
 	if o.Start != (wire.Coordinate{}) {
 		if err := o.Start.Validate(); err != nil {
-			return nil, fmt.Errorf("start: %w", err)
+			return nil, fmt.Errorf("invalid start coordinate: %w", err)
 		}
 		for k, x := range o.Start.Position {
 			n.self.x[k] = float64(x)
@@ -156,10 +156,10 @@ func (n *Node) here() wire.Coordinate {
 // of the node's own site are ignored. An error matches [ErrRefused] and leaves the node unchanged.
 func (n *Node) Observe(now time.Time, p Peer, rtt time.Duration) error {
 	if p.ID == n.id {
-		return fmt.Errorf("%w: %s measured itself", ErrRefused, p.ID.Short())
+		return fmt.Errorf("%w: node %s measured itself", ErrRefused, p.ID.Short())
 	}
 	if rtt <= 0 || rtt > wire.MaxRTT*time.Millisecond {
-		return fmt.Errorf("%w: round trip of %v to %s", ErrRefused, rtt, p.ID.Short())
+		return fmt.Errorf("%w: round-trip time %v to node %s is out of range", ErrRefused, rtt, p.ID.Short())
 	}
 	if err := p.Coordinate.Validate(); err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrRefused, p.ID.Short(), err)

@@ -56,9 +56,9 @@ func TestObserveRefuses(t *testing.T) {
 		rtt  time.Duration
 	}{
 		"itself":          {0, good, time.Millisecond},
-		"no time":         {2, good, 0},
+		"zero time":       {2, good, 0},
 		"negative time":   {2, good, -time.Millisecond},
-		"endless time":    {2, good, time.Hour},
+		"excessive time":  {2, good, time.Hour},
 		"NaN":             {2, nan, time.Millisecond},
 		"infinite":        {2, inf, time.Millisecond},
 		"giant":           {2, at(1e30), time.Millisecond},
@@ -68,18 +68,18 @@ func TestObserveRefuses(t *testing.T) {
 	} {
 		err := n.Observe(start, vivaldi.Peer{ID: id(tt.peer), Coordinate: tt.c}, tt.rtt)
 		if !errors.Is(err, vivaldi.ErrRefused) {
-			t.Errorf("%s: %v, want it refused", name, err)
+			t.Errorf("%s: Observe returned %v, want ErrRefused", name, err)
 		}
 	}
 	if got := n.Coordinate(); got != before {
-		t.Errorf("what was refused moved the node from %v to %v", before, got)
+		t.Errorf("rejected measurements moved the node from %v to %v", before, got)
 	}
 	if best := n.Best(10); len(best) != 1 || best[0].ID != id(1) {
 		t.Errorf("neighbours %v, want the first peer alone", best)
 	}
 }
 
-// One sample of a liar hardly moves a node that has settled.
+// One false sample hardly moves a node whose position is stable.
 func TestPoison(t *testing.T) {
 	t.Parallel()
 	n := node(t, vivaldi.Options{})
@@ -109,7 +109,7 @@ func TestLatencyFilter(t *testing.T) {
 	for i, tt := range []struct{ measured, want int }{{20, 20}, {900, 20}, {21, 21}, {22, 22}, {40, 22}, {41, 40}} {
 		observe(t, n, start, 1, at(20), time.Duration(tt.measured)*time.Millisecond)
 		if got := n.Best(1)[0].RTT; got.Round(time.Microsecond) != time.Duration(tt.want)*time.Millisecond {
-			t.Errorf("measurement %d, %d ms: believes %v, want %d ms", i, tt.measured, got, tt.want)
+			t.Errorf("after measurement %d of %d ms, the filtered time is %v, want %d ms", i, tt.measured, got, tt.want)
 		}
 	}
 }
@@ -118,10 +118,10 @@ func TestStart(t *testing.T) {
 	t.Parallel()
 	n := node(t, vivaldi.Options{Start: at(80)})
 	if c := n.Coordinate(); c.Position[0] != 80 || c.Error != wire.MaxError {
-		t.Errorf("starts at %+v, want the hub's position without its confidence", c)
+		t.Errorf("initial coordinate = %+v, want the hub's position with the maximum error", c)
 	}
 	if _, err := vivaldi.New(vivaldi.Options{Rand: rand.New(rand.NewPCG(1, 1)), Start: at(1e9)}); !errors.Is(err, wire.ErrInvalid) {
-		t.Errorf("a start far away: %v", err)
+		t.Errorf("New with a start coordinate out of range returned %v, want ErrInvalid", err)
 	}
 }
 
@@ -133,16 +133,16 @@ func TestBudget(t *testing.T) {
 	for i := range 1000 { // ten seconds
 		if p, ok := n.Next(start.Add(time.Duration(i)*10*time.Millisecond), view); ok {
 			if probes++; p == id(0) {
-				t.Error("probes itself")
+				t.Error("Next proposed the node itself")
 			}
 		}
 	}
 	if probes != 10 {
-		t.Errorf("%d probes in ten seconds", probes)
+		t.Errorf("%d probes in ten seconds, want 10", probes)
 	}
 }
 
-// The candidate that an acquaintance calls near is probed, once.
+// A candidate that a measured peer reports as near is probed exactly once.
 func TestNearCandidate(t *testing.T) {
 	t.Parallel()
 	n := node(t, vivaldi.Options{})
@@ -158,7 +158,7 @@ func TestNearCandidate(t *testing.T) {
 		now := start.Add(time.Duration(i+1) * vivaldi.Every)
 		p, ok := n.Next(now, view)
 		if !ok {
-			t.Fatalf("probe %d: nobody", i)
+			t.Fatalf("probe %d: Next returned no peer", i)
 		}
 		if p == id(50) {
 			asked++
@@ -180,15 +180,15 @@ func TestSiteMates(t *testing.T) {
 	}
 	n.Hear(start, id(2), []vivaldi.Hint{{Peer: mate}})
 	if got := n.Coordinate(); got != before || len(n.Best(9)) != 0 {
-		t.Errorf("a site mate moves the node to %v, neighbours %v", got, n.Best(9))
+		t.Errorf("a peer of the same site moved the node to %v or is among the neighbours %v", got, n.Best(9))
 	}
 	if p, ok := n.Next(start, nil); ok {
-		t.Errorf("proposes site mate %s", p)
+		t.Errorf("Next proposed %s, a peer of the same site", p)
 	}
 }
 
-// Where a peer is found goes with it: who hears of it can reach it, and knows
-// its own site's.
+// Hints carry a peer's locality, so that the recipient can reach the peer and can recognise peers of its
+// own site.
 func TestLocality(t *testing.T) {
 	t.Parallel()
 	n := node(t, vivaldi.Options{Site: "here"})
@@ -203,17 +203,17 @@ func TestLocality(t *testing.T) {
 	for i, want := range map[int]*wire.Locality{1: there, 2: there, 3: nil} {
 		p, ok := n.Find(id(i))
 		if ok != (want != nil) || p.At != want || ok && p.Site != "there" {
-			t.Errorf("%d is found: %v, at %+v", i, ok, p.At)
+			t.Errorf("Find(%d): found %v, locality %+v", i, ok, p.At)
 		}
 	}
 	hints := n.Hints(start, vivaldi.Peer{ID: id(8), Coordinate: at(0)})
 	if len(hints) != 2 || hints[0].Peer.At != there || hints[1].Peer.At != there {
-		t.Errorf("hints: %+v", hints)
+		t.Errorf("hints = %+v, want two, each with its locality", hints)
 	}
-	// Word of the same peer that does not say where it is takes nothing away.
+	// A later hint without a locality does not erase the stored one.
 	n.Hear(start.Add(time.Second), id(1), []vivaldi.Hint{{Peer: vivaldi.Peer{ID: id(2), Coordinate: at(21)}}})
 	if p, _ := n.Find(id(2)); p.At != there || p.Coordinate != at(21) {
-		t.Errorf("heard again: %+v", p)
+		t.Errorf("after the second hint the peer is %+v, want the new coordinate and the old locality", p)
 	}
 }
 
@@ -225,20 +225,20 @@ func TestTell(t *testing.T) {
 	}
 	told := n.Tell(7)
 	if len(told) != 7 {
-		t.Fatalf("tells %d, want 7", len(told))
+		t.Fatalf("TakeOutdated(7) returned %d peers, want 7", len(told))
 	}
 	rest := n.Tell(100)
 	for _, p := range told {
 		if slices.Contains(rest, p) {
-			t.Errorf("tells %s twice", p)
+			t.Errorf("TakeOutdated returned %s twice", p)
 		}
 	}
 	if again := n.Tell(100); len(again) != 0 {
-		t.Errorf("tells %d though nothing has changed", len(again))
+		t.Errorf("TakeOutdated returned %d peers although the coordinate is unchanged", len(again))
 	}
 }
 
-// Whatever is said, a node's coordinate is valid and its memory bounded.
+// For any input, a node's coordinate remains valid and its memory use bounded.
 func FuzzHostile(f *testing.F) {
 	f.Add([]byte("a few bytes of chance, enough for one observation and a hint or two"))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -251,7 +251,7 @@ func FuzzHostile(f *testing.F) {
 				Position: wire.Position{float(0), float(1), float(2), float(3)}, Height: float(4), Error: float(5)}}
 			switch rtt := time.Duration(int32(word(6))); i % 3 {
 			case 0:
-				_ = n.Observe(now, p, rtt) // refusing is right
+				_ = n.Observe(now, p, rtt) // invalid input may be rejected
 			case 1:
 				n.Hear(now, id(int(b[1])), []vivaldi.Hint{{Peer: p, Age: rtt, RTT: -rtt}, {Peer: p, RTT: rtt}})
 			default:

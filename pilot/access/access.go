@@ -160,7 +160,7 @@ func Join(ctx context.Context, a, b net.Conn) {
 		} else if err != nil {
 			time.AfterFunc(lingerTimeout, reset)
 		} else if half, ok := to.(interface{ CloseWrite() error }); ok {
-			half.CloseWrite() //nolint:errcheck // the other direction sees it
+			half.CloseWrite() //nolint:errcheck // the copy in the other direction sees the failure
 		} else {
 			to.Close()
 		}
@@ -193,14 +193,13 @@ func Reset(c net.Conn) {
 	case interface{ Reset() }:
 		c.Reset()
 	case *net.TCPConn:
-		c.SetLinger(0) //nolint:errcheck // it is closed already
+		c.SetLinger(0) //nolint:errcheck // fails only if the connection is already closed
 	}
 	c.Close()
 }
 
-// Serve calls handle for each connection of l, until l is closed. The argument most limits the number of
-// concurrent handlers; further connections wait in the listener's queue. Serve does not wait for the
-// handlers to return.
+// Serve calls handle for each connection of l, until l is closed. At most limit handlers run concurrently;
+// further connections wait in the listener's queue. Serve does not wait for the handlers to return.
 func Serve(l net.Listener, most int, handle func(net.Conn)) {
 	semaphore := make(chan struct{}, most)
 	for {
@@ -208,7 +207,7 @@ func Serve(l net.Listener, most int, handle func(net.Conn)) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // there are no descriptors left
+		if err != nil { // the process has run out of file descriptors
 			time.Sleep(100 * time.Millisecond) //nolint:forbidigo // no event reports that a descriptor is free again
 			continue
 		}

@@ -38,9 +38,9 @@ func CopyChannel(ctx context.Context, a, b ChannelConn) {
 	ended := make(chan struct{}, 2)
 	pass := func(to, from ChannelConn) {
 		if _, err := io.CopyBuffer(struct{ io.Writer }{to}, struct{ io.Reader }{from}, make([]byte, 64<<10)); err != nil {
-			defer io.Copy(io.Discard, from) //nolint:errcheck // its writer must not wait
+			defer io.Copy(io.Discard, from) //nolint:errcheck // only drains the input, so that its writer does not block
 		}
-		to.CloseWrite() //nolint:errcheck // it may be gone
+		to.CloseWrite() //nolint:errcheck // the peer may have exited
 		ended <- struct{}{}
 	}
 	go pass(a, b)

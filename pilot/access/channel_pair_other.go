@@ -5,9 +5,11 @@ package access
 import (
 	"errors"
 	"os"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // ChannelPair returns an error, because a socket cannot be used as standard input on this system.
 func ChannelPair() (ChannelConn, *os.File, error) {
-	return nil, nil, errors.New("workers on this system cannot have one; name a site that runs Linux")
+	return nil, nil, hint.Errorf(errors.New("channels to workers are not supported on this operating system"), "add --site with a site that runs Linux")
 }

@@ -45,7 +45,7 @@ type port struct {
 	closed chan struct{}
 }
 
-// Ask sends a request for a job's port to the launcher home, and returns the connection.
+// Ask sends a request for a job's port to a launcher, and returns the connection.
 func (ps *ReversePorts) Ask(ctx context.Context, home wire.NodeID, op Op, job wire.JobID, port uint16) (net.Conn, error) {
 	c, err := ps.Open(ctx, home)
 	if err == nil {
@@ -97,7 +97,7 @@ func (ps *ReversePorts) port(ctx context.Context, job wire.JobID, home wire.Node
 	return p
 }
 
-// Move directs new connections on a job's ports to home, a launcher that has taken over the job.
+// Move directs new connections on a job's ports to a launcher that has taken over the job.
 func (ps *ReversePorts) Move(job wire.JobID, home wire.NodeID) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()

@@ -14,10 +14,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-var errTaken = errors.New("something else has that port on this host")
+var errTaken = errors.New("the port is already in use on the worker's host")
 
 // A heldPort is a port of localhost that is reserved so that no other program can bind it.
 type heldPort struct {
@@ -43,7 +44,7 @@ func hold(ctx context.Context, home wire.NodeID, port uint16, served func()) (*h
 			if missed > 100 {
 				return nil, err
 			}
-			time.Sleep(10 * time.Millisecond) //nolint:forbidigo // it polls another process, which has just started or ended
+			time.Sleep(10 * time.Millisecond) //nolint:forbidigo // polls another process, which has just started or ended
 		}
 	}
 	return nil, ctx.Err()
@@ -59,7 +60,7 @@ func waitAt(ctx context.Context, c *net.UnixConn, served func()) error {
 	}
 	if _, err := c.Read(make([]byte, 1)); err == nil {
 		served()
-		io.Copy(io.Discard, c) //nolint:errcheck // any end will do
+		io.Copy(io.Discard, c) //nolint:errcheck // both EOF and an error mean that the port was released
 	}
 	return nil
 }
@@ -81,7 +82,7 @@ func bindPort(lock net.Listener, port int) (*heldPort, error) {
 	if errors.Is(errors.Join(err, err6), unix.EADDRINUSE) {
 		err = errTaken
 	} else if errors.Is(err, unix.EACCES) {
-		err = errors.New("only root may open that port on this host; use one from 1024 on")
+		err = hint.Errorf(errors.New("only root may listen on this port on the worker's host"), "use --share with a port of 1024 or higher")
 	}
 	if err != nil {
 		h.close()
@@ -91,7 +92,7 @@ func bindPort(lock net.Listener, port int) (*heldPort, error) {
 		if ownPeer(c.(*net.UnixConn)) {
 			select {
 			case <-h.announced:
-				c.Write([]byte{1}) //nolint:errcheck // it waits no longer
+				c.Write([]byte{1}) //nolint:errcheck // fails only if the other pilot has stopped waiting
 				<-h.closed
 			case <-h.closed:
 			}
@@ -121,7 +122,7 @@ func (h *heldPort) announce() { close(h.announced) }
 
 func (h *heldPort) listen(ctx context.Context) (listeners []net.Listener) {
 	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
-		return c.Control(func(fd uintptr) { unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) }) //nolint:errcheck // binding tells
+		return c.Control(func(fd uintptr) { unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) }) //nolint:errcheck // a failure makes the bind fail
 	}}
 	config.SetMultipathTCP(false)
 	for address := range h.sockets {

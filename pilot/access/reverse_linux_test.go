@@ -17,7 +17,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A home greets each connection with the name of its pilot, and keeps it open.
+// A fakeLauncher writes the name of the forwarding pilot to each connection, and leaves the connection
+// open.
 type home struct {
 	share   wire.ReversePorts
 	address string
@@ -25,7 +26,7 @@ type home struct {
 	open    atomic.Int32
 }
 
-// newHome takes a port below those that the kernel gives to others.
+// newFakeLauncher listens on a free port below the kernel's range of ephemeral ports.
 func newHome(t *testing.T) (*home, net.Listener) {
 	for port := 10000 + os.Getpid()%10000; ; port++ {
 		if l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port)); err == nil {
@@ -70,7 +71,7 @@ func await(t *testing.T, ok func() bool) {
 	t.Helper()
 	for tick, end := time.Tick(10*time.Millisecond), time.Now().Add(time.Minute); !ok(); {
 		if (<-tick).After(end) {
-			t.Fatal("waited in vain")
+			t.Fatal("the condition was not met within a minute")
 		}
 	}
 }
@@ -79,20 +80,20 @@ func TestPort(t *testing.T) {
 	h, other := newHome(t)
 	a, b, job, second := h.pilot("a"), h.pilot("b"), wire.JobID{1}, wire.JobID{2}
 	if err := a.Add(t.Context(), wire.JobID{9}, &h.share); !errors.Is(err, errTaken) {
-		t.Fatalf("a port that is taken: %v", err)
+		t.Fatalf("Add for a port in use returned %v, want errPortInUse", err)
 	}
 	if err := b.Add(t.Context(), job, &wire.ReversePorts{Ports: h.share.Ports, Localhost: Localhost()}); err != nil {
-		t.Fatalf("at home: %v", err)
+		t.Fatalf("Add on the launcher's machine: %v", err)
 	}
 	other.Close()
 	if err := errors.Join(a.Add(t.Context(), job, &h.share), a.Add(t.Context(), second, &h.share), b.Add(t.Context(), job, &h.share)); err != nil {
 		t.Fatal(err)
 	}
 	if got := h.greeting(); got != "refused" {
-		t.Fatalf("while nobody listens at home: %q", got)
+		t.Fatalf("connection while nothing listens on the launcher's machine: got %q, want it refused", got)
 	}
 	if _, err := net.Listen("tcp", h.address); err == nil {
-		t.Fatal("another program can take the port meanwhile")
+		t.Fatal("another program could bind the reserved port")
 	}
 	h.listens.Store(true)
 	a.Drop(second)
@@ -103,7 +104,8 @@ func TestPort(t *testing.T) {
 	await(t, func() bool { return h.greeting() == "refused" })
 }
 
-// Connections that are never closed take bounded room, and those that wait are served later.
+// The number of forwarded connections is limited. Further connections wait, and are served when others
+// close.
 func TestManyConnections(t *testing.T) {
 	h, l := newHome(t)
 	l.Close()
@@ -130,7 +132,7 @@ func TestManyConnections(t *testing.T) {
 func TestWhoConnects(t *testing.T) {
 	h, l := newHome(t)
 	if !SeenListening(h.share.Ports[0]) || SeenListening(1) {
-		t.Error("the table of listeners is misread")
+		t.Error("SeenListening must report the test's port and not port 1")
 	}
 	for _, uid := range []int{os.Getuid(), 54321} {
 		cmd := exec.CommandContext(t.Context(), "bash", "-c", "read </dev/tcp/127.0.0.1/$0", strconv.Itoa(int(h.share.Ports[0])))
@@ -146,11 +148,11 @@ func TestWhoConnects(t *testing.T) {
 		}
 		from, to := c.RemoteAddr().(*net.TCPAddr).AddrPort(), c.LocalAddr().(*net.TCPAddr).AddrPort()
 		if FromOwnUser(c) != (uid == os.Getuid()) {
-			t.Errorf("user %d is misjudged", uid)
+			t.Errorf("FromOwnUser returned the wrong result for user %d", uid)
 		}
 		await(t, func() bool { s, _ := findInTable(from, to); return s == socket{uid, true} }) // the table may skip a row while it changes
 		_, ok := askKernel(from, to)
-		t.Log("sock_diag answers:", ok)
+		t.Log("sock_diag is available:", ok)
 		c.Close()
 		cmd.Wait()
 	}

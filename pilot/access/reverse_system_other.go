@@ -28,7 +28,7 @@ func SeenListening(uint16) bool { return false }
 type heldPort struct{}
 
 func hold(context.Context, wire.NodeID, uint16, func()) (*heldPort, error) {
-	return nil, errors.New("a host needs Linux for that")
+	return nil, errors.New("shared ports are supported only on Linux hosts")
 }
 
 func (*heldPort) announce()                             {}

@@ -69,7 +69,7 @@ func (l *link) receive() (f frame, err error) {
 }
 
 // ErrBroken is returned if the connection ends before the command does.
-var ErrBroken = errors.New("the worker has ended, or the connection to it has broken")
+var ErrBroken = errors.New("the worker exited, or the connection to it was lost")
 
 // A ShellClient controls a command started with [StartShell].
 type ShellClient struct{ link }
@@ -82,10 +82,10 @@ func StartShell(conn net.Conn, c ShellCommand) (*ShellClient, error) {
 }
 
 // Signal sends a signal to the command.
-func (c *ShellClient) Signal(s syscall.Signal) { c.send(frame{Signal: int(s)}) } //nolint:errcheck // Wait tells
+func (c *ShellClient) Signal(s syscall.Signal) { c.send(frame{Signal: int(s)}) } //nolint:errcheck // Wait reports a broken connection
 
 // Resize changes the size of the command's terminal.
-func (c *ShellClient) Resize(s TerminalSize) { c.send(frame{Resize: &s}) } //nolint:errcheck // Wait tells
+func (c *ShellClient) Resize(s TerminalSize) { c.send(frame{Resize: &s}) } //nolint:errcheck // Wait reports a broken connection
 
 // Wait copies input and output until the command has ended, and returns its exit status as a shell
 // would. A read of stdin may still be waiting then.

@@ -30,7 +30,7 @@ func TestBytes(t *testing.T) {
 	var stdout, stderr bytes.Buffer
 	status, err := run(t, "sh", "-c", `cat; printf %s "$0" >&2; exit 3`, "\xff").Wait(bytes.NewReader(input), &stdout, &stderr)
 	if status != 3 || err != nil || !bytes.Equal(stdout.Bytes(), input) || stderr.String() != "\xff" {
-		t.Errorf("status %d, %v, %d of %d bytes, %q", status, err, stdout.Len(), len(input), &stderr)
+		t.Errorf("got status %d, error %v, %d of %d bytes, stderr %q; want status 3 and unchanged bytes", status, err, stdout.Len(), len(input), &stderr)
 	}
 }
 
@@ -40,11 +40,11 @@ func TestPathWithEqualsSign(t *testing.T) {
 		t.Fatal(err)
 	}
 	if status, err := run(t, program, "-c", "exit 3").Wait(strings.NewReader(""), io.Discard, io.Discard); status != 3 {
-		t.Errorf("status %d, %v", status, err)
+		t.Errorf("got status %d and error %v, want status 3", status, err)
 	}
 }
 
-// endless is input that calls full when it has filled the window.
+// endless is an infinite input. It calls full when the flow-control window is full.
 type endless struct {
 	reads int
 	full  func()
@@ -60,9 +60,9 @@ func (e *endless) Read(p []byte) (int, error) {
 func TestCommandThatDoesNotRead(t *testing.T) {
 	c := run(t, "sleep", "3600")
 	if status, err := c.Wait(&endless{full: func() { c.Signal(syscall.SIGKILL) }}, io.Discard, io.Discard); status != 137 {
-		t.Errorf("status %d, %v", status, err)
+		t.Errorf("got status %d and error %v, want status 137", status, err)
 	}
-	run(t, "sleep", "3600") // it ends with its connection
+	run(t, "sleep", "3600") // the server kills this command when the cleanup closes the connection
 }
 
 func TestChanges(t *testing.T) {

@@ -65,7 +65,7 @@ func (s *server) serve(conn net.Conn) {
 	} else {
 		status = p.wait(s.stopping, gone)
 	}
-	l.send(frame{Exit: &status}) //nolint:errcheck // nobody waits for it
+	l.send(frame{Exit: &status}) //nolint:errcheck // fails only if the client has disconnected
 	// Closing with unread input would reset the connection, and could lose the last frames.
 	select {
 	case <-gone:
@@ -136,7 +136,7 @@ func follow(l *link, p *child) {
 			if f.EOF {
 				p.stdin.Close()
 			} else if err == nil {
-				l.send(frame{Taken: true}) //nolint:errcheck // receiving tells
+				l.send(frame{Taken: true}) //nolint:errcheck // receive reports a broken connection
 			}
 		}
 	}()
@@ -146,7 +146,7 @@ func follow(l *link, p *child) {
 			return
 		case p == nil:
 		case f.Signal != 0:
-			p.cmd.Process.Signal(syscall.Signal(f.Signal)) //nolint:errcheck // it may have ended
+			p.cmd.Process.Signal(syscall.Signal(f.Signal)) //nolint:errcheck // the command may have exited
 		case f.Resize != nil:
 			p.terminal.resize(*f.Resize)
 		case len(input) == window: // the client exceeded the window

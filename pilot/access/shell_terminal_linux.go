@@ -15,7 +15,7 @@ import (
 func ownGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} }
 
 func signalGroup(cmd *exec.Cmd, s syscall.Signal) {
-	syscall.Kill(-cmd.Process.Pid, s) //nolint:errcheck // it may have ended
+	syscall.Kill(-cmd.Process.Pid, s) //nolint:errcheck // the command may have exited
 }
 
 // A terminal is the pseudo terminal of a command. Bytes written to it become the command's keyboard input.
@@ -43,7 +43,7 @@ func openTerminal(cmd *exec.Cmd, size TerminalSize, out io.Writer) (*terminal, e
 	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr.Setctty = t.slave, t.slave, t.slave, true
 	go func() {
 		defer close(t.copied)
-		io.Copy(out, t.master) //nolint:errcheck // a terminal ends with an error
+		io.Copy(out, t.master) //nolint:errcheck // a terminal reports the end of its output as an error
 	}()
 	return t, nil
 }
@@ -58,8 +58,8 @@ func (t *terminal) resize(s TerminalSize) {
 		return
 	}
 	if raw, err := t.master.SyscallConn(); err == nil {
-		raw.Control(func(fd uintptr) { //nolint:errcheck // it is closed
-			unix.IoctlSetWinsize(int(fd), unix.TIOCSWINSZ, &unix.Winsize{Row: s.Rows, Col: s.Columns}) //nolint:errcheck // the old size stays
+		raw.Control(func(fd uintptr) { //nolint:errcheck // fails only if the terminal is closed
+			unix.IoctlSetWinsize(int(fd), unix.TIOCSWINSZ, &unix.Winsize{Row: s.Rows, Col: s.Columns}) //nolint:errcheck // the terminal then has its old size
 		})
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"io"
 	"os/exec"
 	"syscall"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // ownGroup does nothing on this system. Without a guard process, a worker is killed through its process
@@ -14,13 +16,14 @@ import (
 func ownGroup(*exec.Cmd) {}
 
 func signalGroup(cmd *exec.Cmd, s syscall.Signal) {
-	cmd.Process.Signal(s) //nolint:errcheck // it may have ended
+	cmd.Process.Signal(s) //nolint:errcheck // the command may have exited
 }
 
 type terminal struct{ io.WriteCloser }
 
 func openTerminal(*exec.Cmd, TerminalSize, io.Writer) (*terminal, error) {
-	return nil, errors.New("only workers on Linux have terminals; this one runs on your machine: zorilla shell RUN RANK pwd | cat")
+	return nil, hint.Errorf(errors.New("terminals are supported only for workers on Linux"),
+		"the worker runs on this machine; to print its directory, run zorilla shell RUN RANK pwd | cat")
 }
 
 func (*terminal) resize(TerminalSize) {}

@@ -69,7 +69,7 @@ func (s *sweepCache) run(ctx context.Context) {
 		}
 		now := state{launcher: s.launcher()}
 		if err := s.fill(ctx); err != nil {
-			s.hub.log.Info("files for managing are missing", "job", s.job.Short(), "error", err)
+			s.hub.log.Info("cannot cache the sweep's files", "job", s.job.Short(), "error", err)
 			now.trouble, again = wire.Text(err.Error()), time.Now().Add(troublePause)
 		}
 		if s.appointment.Load().Mandate.Pilots > 0 && !s.hub.ordered.Load() && time.Since(began) < orderWait {
@@ -201,9 +201,9 @@ func (s *sweepCache) packagesFor(want *wire.PackagesWanted) (staging.Name, bool)
 
 func taskName(index uint32) string { return strconv.FormatUint(uint64(index), 10) }
 
-// missing removes the inputs of tasks that are no longer in the partition share, and returns the tasks
-// whose inputs are not cached. The list is in descending order, because the launcher dispatches from the
-// lowest index.
+// missing removes the inputs of tasks that are no longer in share, the hub's partition. It returns the
+// tasks whose inputs are not cached. The list is in descending order, because the launcher dispatches from
+// the lowest index.
 func (s *sweepCache) missing(share []wire.Range) (list []uint32, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -239,7 +239,7 @@ func (s *sweepCache) fetchTasks(ctx context.Context, tasks []uint32) error {
 	if err != nil {
 		return err
 	}
-	defer disk.Remove(part) //nolint:errcheck // it goes with the sweepCache
+	defer disk.Remove(part) //nolint:errcheck // sweepCache.remove deletes the parent directory
 	if !answer.Inputs.Root.IsZero() {
 		root, err := os.OpenRoot(part)
 		if err != nil {
@@ -304,6 +304,6 @@ func (s *sweepCache) remove() {
 		return
 	}
 	if err := disk.Remove(s.dir); err != nil {
-		s.hub.log.Warn("files for managing not removed", "error", err)
+		s.hub.log.Warn("cannot remove the sweep's file cache", "error", err)
 	}
 }

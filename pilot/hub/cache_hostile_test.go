@@ -20,7 +20,7 @@ func TestHostileLauncher(t *testing.T) {
 	defer wg.Wait()
 	defer cancel()
 	wg.Go(func() { a.Run(ctx, peer.Victim, agent.Member(peer.Identity)) })
-	if err := a.Call(ctx, func(time.Duration, *core.Node) {}); err != nil { // the agent runs
+	if err := a.Call(ctx, func(time.Duration, *core.Node) {}); err != nil { // waits until the agent runs
 		t.Fatal(err)
 	}
 	s := &sweepCache{hub: &caches{agent: a}}

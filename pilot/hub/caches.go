@@ -76,7 +76,7 @@ func (m *caches) apply(ctx context.Context, fx core.Effects) {
 	}
 }
 
-var errMissing = errors.New("the launcher went away before the hub had them")
+var errMissing = errors.New("the launcher disconnected before the hub had cached the files")
 
 func (m *caches) appoint(ctx context.Context, o core.Appointment) {
 	m.mu.Lock()

@@ -20,6 +20,6 @@ func TestEndsWithItsJob(t *testing.T) {
 	}
 	m.End = true
 	if x.serveExport(t.Context(), transport.Peer{}, m); node.Progress(m.Key).Size != 0 {
-		t.Error("the input is still served")
+		t.Error("the input is still served after its job has ended")
 	}
 }

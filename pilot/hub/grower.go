@@ -74,7 +74,7 @@ func (g *grower) serveOrder(ctx context.Context, _ transport.Peer, o *wire.GrowO
 		}
 		g.growth = grow.New(clock.Now(), *o)
 		g.save()
-		g.log.Info("grow order", "seq", o.Seq, "pilots", o.Pilots, "most", o.MaxSubmits, "jobs", len(o.Jobs))
+		g.log.Info("received a grow order", "seq", o.Seq, "pilots", o.Pilots, "max_submits", o.MaxSubmits, "jobs", len(o.Jobs))
 	}
 	if v, err := g.view(ctx); err == nil && g.growth != nil {
 		g.growth.See(*v)
@@ -145,7 +145,7 @@ func (g *grower) step(ctx context.Context) time.Duration {
 	g.growth.Ran(step, out, err)
 	g.save()
 	if step.Submit > 0 || len(step.Cancel) > 0 || err != nil {
-		g.log.Info("grow command", "submit", step.Submit, "cancel", step.Cancel, "status", len(step.Status), "error", err)
+		g.log.Info("ran a scheduler command", "submit", step.Submit, "cancel", step.Cancel, "status", len(step.Status), "error", err)
 	}
 	return order.Interval
 }
@@ -161,7 +161,7 @@ func (g *grower) cancelAll() {
 	}
 	for jobs := range slices.Chunk(g.growth.Rest(), grow.MaxBatch) {
 		if _, err := runScript(context.Background(), g.growth.Order.Cancel, jobs); err != nil {
-			g.log.Warn("jobs not cancelled", "jobs", jobs, "error", err)
+			g.log.Warn("cannot cancel batch jobs", "jobs", jobs, "error", err)
 		}
 	}
 }
@@ -177,7 +177,7 @@ func (g *grower) save() {
 		err = replaceFile(g.file, text.Bytes())
 	}
 	if err != nil {
-		g.log.Warn("grow order not saved", "error", err)
+		g.log.Warn("cannot save the grow order", "error", err)
 	}
 }
 
@@ -196,7 +196,7 @@ func (g *grower) resume() {
 		f.Close()
 	}
 	if err != nil {
-		g.log.Warn("grow order not read", "error", err)
+		g.log.Warn("cannot read the saved grow order", "error", err)
 		return
 	}
 	g.mu.Lock()
@@ -206,5 +206,5 @@ func (g *grower) resume() {
 	}
 	g.growth = old
 	g.running.Go(g.run)
-	g.log.Info("grow order of an earlier hub", "seq", old.Order.Seq, "submitted", old.Done.Submitted, "cancelled", old.Done.Cancelled)
+	g.log.Info("resuming the grow order of an earlier hub", "seq", old.Order.Seq, "submitted", old.Done.Submitted, "cancelled", old.Done.Cancelled)
 }

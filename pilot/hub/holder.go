@@ -27,6 +27,8 @@ const (
 	holdFraction   = 2   // the arriving sets may use at most 1/holdFraction of the free space
 )
 
+var errNoSpace = errors.New("not enough disk space on the hub's host")
+
 // A holder stores the results of pilots that must exit before the launcher has fetched them. The
 // results are in the hub's session directory, and so are removed when the hub exits.
 type holder struct {
@@ -87,7 +89,7 @@ func newHolder(ctx context.Context, cfg Config) *holder {
 func (k *holder) serveHandover(ctx context.Context, s *transport.Stream, h *wire.Handover) {
 	answer := new(wire.Accepted)
 	if err := k.take(ctx, s, h); err != nil {
-		k.log.Warn("results not kept", "job", h.Job.Short(), "rank", h.Worker.Rank, "error", err)
+		k.log.Warn("cannot store a pilot's results", "job", h.Job.Short(), "rank", h.Worker.Rank, "error", err)
 		answer.Error = wire.Text(err.Error())
 	}
 	transport.Reply(s, answer)
@@ -95,7 +97,7 @@ func (k *holder) serveHandover(ctx context.Context, s *transport.Stream, h *wire
 
 func (k *holder) take(ctx context.Context, s *transport.Stream, h *wire.Handover) error {
 	pilot := s.Peer().ID
-	may := errors.New("this hub leaves")
+	may := errors.New("the hub is shutting down")
 	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { may = n.MayHold(pilot, h) }); err != nil || may != nil {
 		return errors.Join(err, may)
 	}
@@ -178,7 +180,7 @@ func (k *holder) expose(j *heldJob, w *heldWorker, h *wire.Handover) {
 				err = os.Symlink(dir, k.link(wire.Key{Job: j.id, Rank: h.Worker.Rank, Attempt: h.Worker.Attempt}))
 			}
 			if err != nil {
-				k.log.Warn("gc will not find the results of a worker", "rank", h.Worker.Rank, "error", err)
+				k.log.Warn("cannot link a worker's results, so zorilla gc will not find them", "rank", h.Worker.Rank, "error", err)
 			}
 		}
 		j.users--
@@ -209,8 +211,8 @@ func (k *holder) fetch(ctx context.Context, j *heldJob, set staging.Name, pilot 
 	return j.store.Fetch(ctx, k.request(j.id, set, pilot))
 }
 
-// announce calls f on the agent's loop with the mutex held. It does not use the context of the
-// request: the pilot may be killed now, and a set that the core has accepted must stay.
+// announce calls f on the agent's loop with the mutex held. It does not use the context of the request:
+// the pilot may be killed now, and a set that the core has accepted must not be removed.
 func (k *holder) announce(f func(time.Duration, *core.Node) error) error {
 	result := make(chan error, 1)
 	err := k.agent.Call(k.ctx, func(now time.Duration, n *core.Node) {
@@ -290,7 +292,7 @@ func (k *holder) addWorker(j *heldJob, a wire.Attempt, pilot wire.NodeID) (w *he
 		return nil, false, errors.New("another handover of the worker is in progress")
 	}
 	if k.workers >= maxHeldWorkers {
-		return nil, false, fmt.Errorf("this hub keeps results of no more than %d workers", maxHeldWorkers)
+		return nil, false, fmt.Errorf("the hub already stores the results of %d workers, which is its limit", maxHeldWorkers)
 	}
 	w = &heldWorker{pilot: pilot}
 	w.ctx, w.cancel = context.WithCancel(k.ctx)
@@ -311,12 +313,12 @@ func (k *holder) fits(room int64) error {
 	}
 	k.limit = free / holdFraction
 	if room > k.limit-k.room {
-		return fmt.Errorf("they need %d MB, and %d MB are free on the hub's host", room/1e6+1, free/1e6)
+		return fmt.Errorf("%w: the results need %d MB, and the hub uses at most half of the %d MB that are free", errNoSpace, room/1e6+1, free/1e6)
 	}
 	return nil
 }
 
-// send starts to send the worker's stdout and stderr to the launcher, whose ID is home.
+// send starts to send the worker's stdout and stderr to the launcher.
 func (w *heldWorker) send(k *holder, home wire.NodeID) {
 	for _, o := range w.printed {
 		w.sending.Go(func() {
@@ -324,7 +326,7 @@ func (w *heldWorker) send(k *holder, home wire.NodeID) {
 				return k.agent.OpenStream(ctx, home, wire.StreamOutput)
 			})
 			if err != nil && w.ctx.Err() == nil && !errors.Is(err, staging.ErrSuperseded) {
-				k.log.Warn("output lost", "error", err)
+				k.log.Warn("cannot deliver a worker's output to the launcher", "error", err)
 			}
 		})
 	}
@@ -386,7 +388,7 @@ func (k *holder) removeIfUnused(j *heldJob) {
 		k.agent.Library().Remove(j.id, j.store)
 		j.store.Close()
 		if err := disk.Remove(j.dir); err != nil {
-			k.log.Warn("results not removed", "error", err)
+			k.log.Warn("cannot remove stored results", "error", err)
 		}
 		k.mu.Lock() // ensures that no request is about to use the directory
 		defer k.mu.Unlock()

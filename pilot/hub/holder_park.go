@@ -13,8 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// park parks a result set in a directory that outlives this hub. The launcher asks this for a set
-// that was handed over, and a pilot of the site for a set of its own.
+// park moves a result set to a directory that outlives this hub. The launcher requests this for a set that
+// was handed over. A pilot of the site requests it for one of its own sets.
 func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error) {
 	var none wire.Retained
 	var refused error
@@ -41,7 +41,7 @@ func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wi
 	if err != nil {
 		return none, err
 	}
-	defer disk.Remove(dir) //nolint:errcheck // it goes with the directory above
+	defer disk.Remove(dir) //nolint:errcheck // the parent directory is removed with the job's store
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return none, err

@@ -1,8 +1,7 @@
 package hub
 
 import (
-	"fmt"
-	"strings"
+	"errors"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -10,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// TestKeepsWithinRoom: results on their way to a hub take half of its free space at most, all together.
+// TestKeepsWithinRoom checks that all arriving results together use at most half of the hub's free space.
 func TestKeepsWithinRoom(t *testing.T) {
 	k := &holder{ctx: t.Context(), dir: t.TempDir(), agent: agent.New(nil, nil), jobs: make(map[wire.JobID]*heldJob)}
 	free, err := disk.Free(k.dir)
@@ -18,9 +17,9 @@ func TestKeepsWithinRoom(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, _, err := k.reserve(wire.JobID{1}, free/3); err != nil {
-		t.Errorf("a third of the free space: %v", err)
+		t.Errorf("reserve a third of the free space: %v", err)
 	}
-	if _, _, err := k.reserve(wire.JobID{2}, free/3); !strings.Contains(fmt.Sprint(err), "are free") {
-		t.Errorf("another third: %v, want a refusal", err)
+	if _, _, err := k.reserve(wire.JobID{2}, free/3); !errors.Is(err, errNoSpace) {
+		t.Errorf("reserve another third: got %v, want errNoSpace", err)
 	}
 }

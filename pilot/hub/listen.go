@@ -88,7 +88,7 @@ func (ls *listeners) listen(host string) (string, error) {
 	}
 	ip := want.Addr().Unmap()
 	if ip.IsUnspecified() || ip.IsMulticast() {
-		return "", fmt.Errorf("listen on %s: not the address of one interface", ip)
+		return "", fmt.Errorf("cannot listen on %s: the address does not belong to a single interface", ip)
 	}
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -99,7 +99,7 @@ func (ls *listeners) listen(host string) (string, error) {
 		}
 	}
 	if len(ls.site) >= maxListeners {
-		return "", fmt.Errorf("this hub listens on %d addresses already", maxListeners)
+		return "", fmt.Errorf("the hub already listens on %d addresses, which is its limit", maxListeners)
 	}
 	l, err := net.Listen("tcp", want.String())
 	if err != nil {
@@ -119,7 +119,7 @@ func (ls *listeners) listenPublicly(port uint16) (string, error) {
 	if ls.public != nil {
 		address := ls.public.Addr().(*net.TCPAddr)
 		if address.Port != int(port) {
-			return "", fmt.Errorf("this hub is public on port %d already", address.Port)
+			return "", fmt.Errorf("the hub already listens publicly on port %d", address.Port)
 		}
 		return address.String(), nil
 	}
@@ -154,5 +154,5 @@ func localAddressToward(ctx context.Context, host string) (netip.Addr, error) {
 		_ = conn.Close() // nothing was written
 		return local.Addr().Unmap(), nil
 	}
-	return netip.Addr{}, fmt.Errorf("no way to %s: %w", host, errors.Join(errs...))
+	return netip.Addr{}, fmt.Errorf("no route from the hub to %s: %w", host, errors.Join(errs...))
 }

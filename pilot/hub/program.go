@@ -51,7 +51,7 @@ func (p *programServer) serve(conn net.Conn) error {
 	}
 	if p.name == "" || subtle.ConstantTimeCompare([]byte(name), []byte(p.name)) == 0 {
 		_, err := io.WriteString(conn, "HTTP/1.0 404 Not Found\r\n\r\n")
-		return errors.Join(errors.New("a request with a wrong name"), err)
+		return errors.Join(errors.New("the download request for the pilot's binary has the wrong name"), err)
 	}
 	select {
 	case p.downloads <- struct{}{}:
@@ -84,12 +84,12 @@ func readRequest(conn io.Reader) (string, error) {
 		if first {
 			rest, ok := strings.CutPrefix(lines.Text(), "GET /")
 			if !ok {
-				return "", errors.New("neither a node of the session nor a request")
+				return "", errors.New("the client sent neither a node's handshake nor an HTTP GET request")
 			}
 			name, _, _ = strings.Cut(rest, " ")
 		} else if lines.Text() == "" {
 			return name, nil
 		}
 	}
-	return "", errors.Join(errors.New("a request that does not end"), lines.Err())
+	return "", errors.Join(errors.New("the HTTP request is incomplete or too long"), lines.Err())
 }

@@ -45,14 +45,14 @@ func (ls *listeners) publish(ctx context.Context) {
 		defer ls.publishing.Unlock()
 		for _, path := range ls.files {
 			if err := replaceFile(path, text); err != nil {
-				ls.log.Warn("addresses not published", "error", err)
+				ls.log.Warn("cannot publish the hub's addresses", "error", err)
 			}
 		}
 	}()
 	select {
 	case <-written:
 	case <-time.After(publishTimeout):
-		ls.log.Warn("publishing addresses takes long", "files", ls.files)
+		ls.log.Warn("timed out waiting for the hub's address files to be written", "files", ls.files)
 	case <-ctx.Done():
 	}
 }
@@ -115,7 +115,7 @@ func (ls *listeners) resume() {
 			if _, err := ls.listen(old.String()); err != nil {
 				ls.log.Info("cannot listen on an earlier address", "address", old, "error", err)
 				if _, err := ls.listen(old.Addr().String()); err != nil {
-					ls.log.Info("cannot listen on another port of it", "address", old.Addr(), "error", err)
+					ls.log.Info("cannot listen on any port of an earlier address", "address", old.Addr(), "error", err)
 				}
 			}
 		}
@@ -133,10 +133,10 @@ func (ls *listeners) removePublished() {
 			continue
 		}
 		if err := disk.Remove(dir); err != nil {
-			ls.log.Warn("shared files not removed", "error", err)
+			ls.log.Warn("cannot remove the session's directory on the shared file system", "error", err)
 		}
 		if base := filepath.Dir(dir); disk.IsBase(base) {
-			os.Remove(base) // fails unless it is empty
+			os.Remove(base) // succeeds only if the directory is empty
 		}
 	}
 }

@@ -18,7 +18,7 @@ const (
 	maxScriptOutput = 256 << 10 // bytes
 )
 
-var errTooMuchOutput = errors.New("it printed too much")
+var errTooMuchOutput = errors.New("the scheduler command printed too much output")
 
 // runScript runs a script with /bin/sh and returns its standard output. It kills the script and its
 // descendants after scriptTimeout, or when ctx ends.
@@ -36,7 +36,7 @@ func runScript(ctx context.Context, text string, args []string) (string, error) 
 	cancelAsGroup(cmd)
 	err := cmd.Run()
 	if err != nil && ctx.Err() != nil {
-		err = fmt.Errorf("it was ended after %v", scriptTimeout)
+		err = fmt.Errorf("the scheduler command timed out after %v", scriptTimeout)
 	}
 	if message := bytes.TrimSpace(stderr.data); err != nil && len(message) > 0 {
 		err = fmt.Errorf("%w: %s", err, message)

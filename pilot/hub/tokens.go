@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// tokens keeps the join tokens of the hub's signer in line with the launcher's list.
-// It belongs to the agent's loop.
+// tokens synchronises the join tokens of the hub's signer with the launcher's list. Only the agent's loop
+// may use it.
 type tokens struct {
 	site   string
 	log    *slog.Logger
@@ -41,7 +41,7 @@ func (ts *tokens) replace(list []wire.Token) {
 			Expires: ts.now().Add(t.TTL),
 		})
 		if err != nil {
-			ts.log.Warn("join token refused", "token", t.Name, "error", err)
+			ts.log.Warn("cannot add a join token", "token", t.Name, "error", err)
 		}
 	}
 	ts.names = names

@@ -22,10 +22,10 @@ const (
 
 const (
 	raidEvery  = gossip.Period / 4
-	raidPushes = 10 // exchanges that an attacker starts in each raid
+	raidPushes = 10 // exchanges that an attacker starts in each burst
 )
 
-// A raider is the state of one attacker.
+// An attacker holds the state of one attacking node.
 type raider struct {
 	node *node
 	kind Attack
@@ -44,7 +44,7 @@ func (w *World) enlist() {
 	}
 }
 
-// attack performs one raid and schedules the next.
+// attack sends one burst of exchanges and schedules the next.
 func (w *World) attack(n *node) {
 	if !n.alive {
 		return

@@ -24,13 +24,13 @@ type Result struct {
 	Digest        string `json:"digest"`
 }
 
-// Run runs a plan.
+// Run simulates a plan. It returns an error if a parameter is out of range.
 func Run(p Plan) (Result, error) {
 	if p.Rounds < 1 || p.Rounds > 100_000 {
-		return Result{}, fmt.Errorf("%d rounds: want 1 to 100000", p.Rounds)
+		return Result{}, fmt.Errorf("the number of rounds must be from 1 to 100000, not %d", p.Rounds)
 	}
 	if !(p.Kill >= 0 && p.Kill <= 1) {
-		return Result{}, fmt.Errorf("kill of %v: want 0 to 1", p.Kill)
+		return Result{}, fmt.Errorf("the fraction of nodes to kill must be from 0 to 1, not %v", p.Kill)
 	}
 	w, err := New(p.Config)
 	if err != nil {

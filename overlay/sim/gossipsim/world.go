@@ -25,11 +25,11 @@ type Config struct {
 
 func (c Config) validate() error {
 	if c.Nodes < 4 || c.Nodes > 100_000 {
-		return fmt.Errorf("%d nodes: want 4 to 100000", c.Nodes)
+		return fmt.Errorf("the number of nodes must be from 4 to 100000, not %d", c.Nodes)
 	}
 	for name, p := range map[string]float64{"loss": c.Loss, "hidden": c.Hidden, "attackers": c.Attackers} {
 		if !(p >= 0 && p <= 1) {
-			return fmt.Errorf("%s of %v: want 0 to 1", name, p)
+			return fmt.Errorf("%s must be a fraction from 0 to 1, not %v", name, p)
 		}
 	}
 	return nil
@@ -135,7 +135,7 @@ func (w *World) start(n *node) {
 	w.plan(n)
 }
 
-// link opens a link, unless the hub has not started: then it opens later.
+// link opens a link from n to hub h. If the hub has not started yet, link retries every second.
 func (w *World) link(n, h *node) {
 	if h.Sampler == nil {
 		w.k.After(time.Second, func() { w.link(n, h) })

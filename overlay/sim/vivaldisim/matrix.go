@@ -40,7 +40,7 @@ func Read(r io.Reader, unit time.Duration) (Matrix, error) {
 		for i, f := range fields {
 			var err error
 			if row[i], err = strconv.ParseFloat(f, 64); err != nil {
-				return nil, fmt.Errorf("read matrix: row %d: %q is no number", len(rows)+1, f)
+				return nil, fmt.Errorf("read matrix: row %d: %q is not a number", len(rows)+1, f)
 			}
 		}
 		rows = append(rows, row)
@@ -54,7 +54,7 @@ func Read(r io.Reader, unit time.Duration) (Matrix, error) {
 	m := empty(len(rows))
 	for i := range rows {
 		if len(rows[i]) != len(rows) {
-			return nil, fmt.Errorf("read matrix: row %d has %d columns of %d", i+1, len(rows[i]), len(rows))
+			return nil, fmt.Errorf("read matrix: row %d has %d columns, but the matrix has %d rows and must be square", i+1, len(rows[i]), len(rows))
 		}
 		for j := range i {
 			a, b := rows[i][j], rows[j][i]

@@ -32,8 +32,8 @@ type Options struct {
 	// Lie returns the coordinate that a node reports for a peer, which may be the node itself, and whether
 	// the node is a liar. Liars are left out of the scores. If Lie is nil, all nodes are honest.
 	Lie func(node int, about vivaldi.Peer) (claimed wire.Coordinate, liar bool)
-	// AskerOnly makes only the asker learn from a probe, as if the asked node
-	// did not time the way from its answer to the acknowledgement.
+	// AskerOnly makes only the probing node learn from a probe. The probed node then does not measure the
+	// time from its reply to the acknowledgement.
 	AskerOnly bool
 }
 
@@ -171,7 +171,7 @@ func (t *Trial) probe(i, j int) {
 	asker.Hear(t.now, b.ID, toAsker)
 }
 
-// Score judges the nodes that are present and honest.
+// Score measures the accuracy of the nodes that are present and honest.
 func (t *Trial) Score() Score {
 	s := Score{Round: t.round}
 	var errs []float64

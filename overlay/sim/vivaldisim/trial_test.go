@@ -12,18 +12,18 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// bar is what a trial must reach.
+// A target is the accuracy that a trial must reach by a round.
 type bar struct {
 	round       int
 	error, near float64
 }
 
-// long skips a trial where tests are to be short: it takes long with the race
-// detector, which has nothing to look for in one goroutine.
+// skipIfShort skips a long trial in short mode. Trials are slow under the race detector, and gain nothing
+// from it because they use one goroutine.
 func long(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("many rounds")
+		t.Skip("simulates many rounds")
 	}
 }
 
@@ -40,12 +40,12 @@ func run(t *testing.T, tr *vivaldisim.Trial, bars ...bar) {
 			t.Errorf("round %d: median error %.4f, near %.3f; want at most %.3f, at least %.2f", s.Round, s.Median, s.Near, b.error, b.near)
 		}
 		if s.Probes > 1 {
-			t.Errorf("round %d: %.3f probes of a node in a round", s.Round, s.Probes)
+			t.Errorf("round %d: %.3f probes per node and round, want at most 1", s.Round, s.Probes)
 		}
 	}
 }
 
-// TestQuality fails when coordinates get worse.
+// TestQuality checks the accuracy of coordinates on synthetic matrices.
 func TestQuality(t *testing.T) {
 	long(t)
 	t.Parallel()
@@ -55,13 +55,13 @@ func TestQuality(t *testing.T) {
 	}
 }
 
-// TestMeasured is TestQuality with times that were measured, and with the
-// figures to reach. ZORILLA_RTT names a matrix in milliseconds; after a colon,
-// another of the same nodes at a later time.
+// TestMeasured is like TestQuality, but uses measured round-trip times. ZORILLA_RTT is the path of a
+// matrix in milliseconds. An optional second path, after a colon, is a later measurement of the same
+// nodes.
 func TestMeasured(t *testing.T) {
 	t.Parallel()
 	if os.Getenv("ZORILLA_RTT") == "" {
-		t.Skip("ZORILLA_RTT names no matrix of measured times")
+		t.Skip("set ZORILLA_RTT to the path of a matrix of measured round-trip times")
 	}
 	before, after, changes := strings.Cut(os.Getenv("ZORILLA_RTT"), ":")
 	tr := vivaldisim.New(read(t, before), vivaldisim.Options{Seed: 1})
@@ -86,7 +86,7 @@ func read(t *testing.T, path string) vivaldisim.Matrix {
 	return m
 }
 
-// A third of the paths takes half as long again from some round on.
+// Coordinates adapt when the paths among a third of the nodes become 50 % longer.
 func TestChange(t *testing.T) {
 	long(t)
 	t.Parallel()
@@ -105,15 +105,15 @@ func TestChange(t *testing.T) {
 	run(t, tr, bar{180, 0.07, 0.95})
 }
 
-// Liars cost accuracy, not the session.
+// Dishonest nodes reduce the accuracy only slightly.
 func TestLiars(t *testing.T) {
 	t.Parallel()
 	nan := float32(math.NaN())
 	for name, lie := range map[string]wire.Coordinate{
-		"not a number": {Position: wire.Position{nan, nan, nan, nan}, Height: nan, Error: nan},
-		"far and sure": {Position: wire.Position{wire.MaxPosition, -wire.MaxPosition, wire.MaxPosition, 0}, Height: wire.MaxHeight, Error: wire.MinError},
-		"everywhere":   {Height: 0, Error: wire.MinError},
-		"forged error": {Position: wire.Position{300}, Error: 1e-9},
+		"not a number":               {Position: wire.Position{nan, nan, nan, nan}, Height: nan, Error: nan},
+		"distant with minimal error": {Position: wire.Position{wire.MaxPosition, -wire.MaxPosition, wire.MaxPosition, 0}, Height: wire.MaxHeight, Error: wire.MinError},
+		"everywhere":                 {Height: 0, Error: wire.MinError},
+		"forged error":               {Position: wire.Position{300}, Error: 1e-9},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -124,7 +124,7 @@ func TestLiars(t *testing.T) {
 	}
 }
 
-// A node that comes late is soon as good as the others.
+// A node that joins late soon becomes as accurate as the others.
 func TestJoin(t *testing.T) {
 	t.Parallel()
 	m := vivaldisim.Synthetic(90, 5)
@@ -133,7 +133,7 @@ func TestJoin(t *testing.T) {
 	run(t, tr, bar{60, 0.065, 0.95})
 	for _, i := range late {
 		hub := (i + 1) % 90
-		for j, rtt := range m[i] { // the nearest node that is there
+		for j, rtt := range m[i] { // find the nearest present node
 			if tr.Node(j) != nil && rtt > 0 && rtt < m[i][hub] {
 				hub = j
 			}
@@ -159,11 +159,12 @@ func TestJoin(t *testing.T) {
 		}
 	}
 	if good < len(off)*6/10 {
-		t.Errorf("20 rounds after they came, %d of %d distances of late nodes are within 12 %%", good, len(off))
+		t.Errorf("20 rounds after joining, %d of %d distances of late nodes are within 12 %%, want at least 60 %%", good, len(off))
 	}
 }
 
-// Two sites with 0.1 ms inside and 100 ms between: the label is nearness.
+// Two sites have round-trip times of 0.1 ms inside and 100 ms between them. Nodes with the same site label
+// count as near.
 func TestSites(t *testing.T) {
 	t.Parallel()
 	const nodes = 40
@@ -227,7 +228,7 @@ func TestRead(t *testing.T) {
 		"empty": "", "one row": "0\n", "not square": "0 1\n1\n", "too few rows": "0 1 2\n1 0 2\n", "words": "0 a\n1 0\n",
 	} {
 		if _, err := vivaldisim.Read(strings.NewReader(text), time.Millisecond); err == nil {
-			t.Errorf("%s: %q is taken", name, text)
+			t.Errorf("%s: Read(%q) succeeded, want an error", name, text)
 		}
 	}
 }

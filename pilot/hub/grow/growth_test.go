@@ -13,7 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// order is a grow order for some pilots, of which these jobs are known.
+// order returns a grow order with a target number of pilots, a limit on submissions, and the existing
+// batch jobs.
 func order(pilots, most uint32, jobs ...string) wire.GrowOrder {
 	return wire.GrowOrder{Seq: 1, Submit: "s", Status: "q", Cancel: "c", Pilots: pilots, MaxSubmits: most,
 		Interval: time.Minute, Away: 30 * time.Second, TTL: time.Hour, Jobs: jobs}
@@ -27,8 +28,8 @@ func view(minutes int, joined ...string) View {
 	return v
 }
 
-// TestKeptGrowth: what is kept of an order is known again, also after a reboot; what
-// is cut off is not believed.
+// TestKeptGrowth checks that a saved order is restored, even after a reboot, and that a truncated file is
+// rejected.
 func TestKeptGrowth(t *testing.T) {
 	t.Parallel()
 	g := New(time.Minute, order(3, 9, "1", "2"))
@@ -46,7 +47,7 @@ func TestKeptGrowth(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := 10*time.Second - time.Hour - time.Minute; again.given != want {
-		t.Errorf("the order is of %v, want %v", again.given, want)
+		t.Errorf("the restored order was received at %v, want %v", again.given, want)
 	}
 	want := g.Report()
 	for i := range want.Jobs {
@@ -60,45 +61,44 @@ func TestKeptGrowth(t *testing.T) {
 	if diff := cmp.Diff(g.Order, again.Order); diff != "" {
 		t.Error(diff)
 	}
-	// The first thing is to ask.
+	// A restored Growth first polls the scheduler.
 	if step := again.Next(view(1)); len(step.Status) != 3 {
-		t.Errorf("first it does %+v", step)
+		t.Errorf("first step = %+v, want the status of 3 jobs", step)
 	}
 	for n := range len(text) {
 		if _, err := Read(bytes.NewReader(text[:n]), 0, wall); err == nil {
-			t.Fatalf("the first %d of %d bytes are an order", n, len(text))
+			t.Fatalf("Read accepted the first %d of %d bytes", n, len(text))
 		}
 	}
 }
 
-// TestGrowth leads a growth through what may happen to a site: each line is a
-// minute of it.
+// TestGrowth runs a Growth through scenarios. Each turn is one minute.
 func TestGrowth(t *testing.T) {
 	t.Parallel()
 	type turn struct {
-		joined string // jobs whose pilots are there
-		want   string // what is to be done
-		out    string // what the command prints; "!" fails
+		joined string // jobs whose pilots are connected
+		want   string // the expected command
+		out    string // the command's output; "!" makes it fail
 	}
 	for name, c := range map[string]struct {
 		order wire.GrowOrder
 		turns []turn
-		left  string // to be cancelled in the end
+		left  string // jobs to cancel when the session ends
 	}{
-		"all is well": {order(2, 9, "1", "2"), []turn{
+		"no failures": {order(2, 9, "1", "2"), []turn{
 			{"1", "status 1 2", "1 running\n2 queued\n"}, {"1 2", "status 1 2", "1 running\n2 running\n"}, {"1 2", "status 1 2", "!"}}, "1 2"},
 		"a pilot is lost": {order(2, 9, "1", "2"), []turn{
 			{"1 2", "status 1 2", "1 running\n2 running\n"}, {"1", "status 1 2", "1 running\n2 done\n"}, {"1", "status 1 9", "1 running\n9 queued\n"},
 			{"1 9", "status 1 9", "1 running\n9 running\n"}}, "1 9"},
-		"a job runs again": {order(2, 9, "1", "2"), []turn{
+		"a job is requeued": {order(2, 9, "1", "2"), []turn{
 			{"1 2", "status 1 2", "1 running\n2 running\n"}, {"1", "status 1 2", "1 running\n2 queued\n"}, {"1", "status 1 2", "1 running\n2 queued\n"}}, "1 2"},
-		"too many wait": {order(2, 9, "1", "2", "3", "4"), []turn{
+		"too many jobs are queued": {order(2, 9, "1", "2", "3", "4"), []turn{
 			{"1", "status 1 2 3 4", "1 running\n2 queued\n3 queued\n4 held\n"}, {"1", "cancel 3 4", ""}, {"1", "status 1 2", "2 queued\n1 running\n"}}, "1 2"},
 		"cancelling fails": {order(1, 9, "1", "2"), []turn{
 			{"1", "status 1 2", "1 running\n2 queued\n"}, {"1", "cancel 2", "!"}, {"1", "cancel 2", ""}, {"1", "status 1", "1 running\n"}}, "1"},
-		"silence is not death": {order(1, 9, "1"), []turn{
+		"missing status does not end a job": {order(1, 9, "1"), []turn{
 			{"", "status 1", "!"}, {"", "status 1", "!"}, {"", "status 1", "!"}, {"", "status 1", ""}, {"", "status 1", "1 queued"}, {"", "status 1", ""}}, "1"},
-		"nonsense": {order(1, 9, "1"), []turn{
+		"unparsable output": {order(1, 9, "1"), []turn{
 			{"", "status 1", "Welcome to the cluster!\n1 queued\n1\n 1  \n2 running\n"}, {"", "status 1", "1 dancing"}}, "1"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -117,40 +117,40 @@ func TestGrowth(t *testing.T) {
 					got = "status " + strings.Join(s.Status, " ")
 				}
 				if got != turn.want {
-					t.Fatalf("minute %d: it wants %q, want %q", minute+1, got, turn.want)
+					t.Fatalf("minute %d: command = %q, want %q", minute+1, got, turn.want)
 				}
 				if turn.out == "!" {
 					g.Ran(s, "", errors.New("exit status 1"))
 				} else {
 					g.Ran(s, turn.out, nil)
 				}
-				// What is missing is submitted in the same minute.
+				// Missing pilots are submitted in the same minute.
 				for more := g.Next(v); more.Submit > 0; more = g.Next(v) {
 					g.Ran(more, "9\n", nil)
 				}
 			}
 			if got := strings.Join(g.Rest(), " "); got != c.left {
-				t.Errorf("there is left %q, want %q", got, c.left)
+				t.Errorf("jobs to cancel at the end = %q, want %q", got, c.left)
 			}
 		})
 	}
 }
 
-// TestGrowthBounds holds what a hub must never do.
+// TestGrowthBounds checks the limits on a hub's commands.
 func TestGrowthBounds(t *testing.T) {
 	t.Parallel()
 	g := New(0, order(4, 6))
 	if s := g.Next(View{Now: time.Minute, Quiet: 29 * time.Second, Work: true}); s.Submit+len(s.Status) > 0 {
-		t.Errorf("with its launcher there it wants %+v", s)
+		t.Errorf("step while the launcher is online = %+v, want none", s)
 	}
 	if s := g.Next(View{Now: time.Minute, Quiet: time.Hour}); s.Submit > 0 {
-		t.Errorf("without work it wants %+v", s)
+		t.Errorf("step without work = %+v, want no submission", s)
 	}
 	s := g.Next(view(1))
 	if s.Submit != 4 {
-		t.Fatalf("it wants %+v, want 4 submitted", s)
+		t.Fatalf("step = %+v, want 4 submissions", s)
 	}
-	g.Ran(s, "1\n2\n-rf\n$(x)\n3 4\n3\n4\n5\n6\n", nil) // more than it was asked for, and no names
+	g.Ran(s, "1\n2\n-rf\n$(x)\n3 4\n3\n4\n5\n6\n", nil) // more IDs than requested, and invalid ones
 	want := &wire.Grown{Seq: 1, Submitted: 4, Commands: 1, Jobs: []wire.GrowJob{{ID: "1", Ours: true}, {ID: "2", Ours: true}, {ID: "3", Ours: true}, {ID: "4", Ours: true}}}
 	if d := cmp.Diff(want, g.Report()); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
@@ -176,28 +176,28 @@ func TestGrowthBounds(t *testing.T) {
 		}
 	}
 	if got := g.Report().Submitted; got != 6 || submits != 1 {
-		t.Errorf("%d pilots were submitted by %d commands more, 6 in all are allowed", got, submits)
+		t.Errorf("%d pilots were submitted, with %d further commands; want 6 and 1", got, submits)
 	}
 
 	g = New(0, order(4, 100))
 	for minute := range 30 {
 		if s := g.Next(view(minute)); s.Submit > 0 {
 			if s.Status != nil || s.Cancel != nil {
-				t.Errorf("two things at once: %+v", s)
+				t.Errorf("step = %+v, want only one command", s)
 			}
 			g.Ran(s, "sbatch: error: no such account\n", errors.New("exit status 1"))
 		}
 	}
 	if r := g.Report(); r.Commands != growTries || r.Error != "exit status 1" {
-		t.Errorf("submissions that fail: %+v", r)
+		t.Errorf("report after failed submissions = %+v, want growTries commands and the error", r)
 	}
 	g = New(0, order(4, 100))
 	if s := g.Next(view(61)); s.Submit > 0 {
-		t.Errorf("after its time it wants %+v", s)
+		t.Errorf("step after the order has expired = %+v, want no submission", s)
 	}
 	g = New(0, order(400, 400))
 	if s := g.Next(view(1)); s.Submit != MaxBatch {
-		t.Errorf("of many it wants %d at a time, want %d", s.Submit, MaxBatch)
+		t.Errorf("one command submits %d pilots, want %d", s.Submit, MaxBatch)
 	}
 	many := make([]string, 0, 200)
 	for i := range 200 {
@@ -205,29 +205,31 @@ func TestGrowthBounds(t *testing.T) {
 	}
 	g = New(0, order(1, 1, many...))
 	if s := g.Next(View{Now: time.Hour, Quiet: time.Hour}); len(s.Cancel) != MaxBatch || !slices.Equal(s.Cancel, many[200-MaxBatch:]) {
-		t.Errorf("without work it cancels %d jobs first, want the last %d", len(s.Cancel), MaxBatch)
+		t.Errorf("without work, the first command cancels %d jobs, want the newest %d", len(s.Cancel), MaxBatch)
 	}
 }
 
-// TestMandatedPilots: a hub that manages submits as many pilots as its mandate says, and no more.
+// TestMandatedPilots checks that a hub which manages a sweep submits exactly as many pilots as its mandate
+// allows.
 func TestMandatedPilots(t *testing.T) {
 	for _, most := range []uint32{0, 9} {
 		g, v := New(0, order(3, most)), view(1)
 		v.Manages, v.Mandated = true, 2
 		if step := g.Next(v); step.Submit != 2 {
-			t.Errorf("under an order for %d it does %+v, want 2 pilots", most, step)
+			t.Errorf("with MaxSubmits %d, step = %+v, want 2 submissions", most, step)
 		}
 	}
 }
 
-// TestPilotThatCameAndWent: the launcher is not to wait for it.
+// TestPilotThatCameAndWent checks that the job of a pilot that has disconnected is reported as done, so
+// that the launcher does not wait for it.
 func TestPilotThatCameAndWent(t *testing.T) {
 	t.Parallel()
-	g := New(0, order(3, 0, "went", "stays", "waits"))
-	g.Next(view(1, "went", "stays"))
-	g.Next(view(2, "stays"))
+	g := New(0, order(3, 0, "exited", "running", "queued"))
+	g.Next(view(1, "exited", "running"))
+	g.Next(view(2, "running"))
 	for _, j := range g.Report().Jobs {
-		if (j.State == wire.GrowDone) != (j.ID == "went") {
+		if (j.State == wire.GrowDone) != (j.ID == "exited") {
 			t.Errorf("job %q is %v", j.ID, j.State)
 		}
 	}

@@ -27,7 +27,7 @@ func (g *Growth) Write(w io.Writer, now time.Duration, wall time.Time) error {
 func Read(r io.Reader, now time.Duration, wall time.Time) (*Growth, error) {
 	var given int64
 	if err := binary.Read(r, binary.BigEndian, &given); err != nil {
-		return nil, fmt.Errorf("time of the grow order: %w", err)
+		return nil, fmt.Errorf("read the time of the grow order: %w", err)
 	}
 	order, err := wire.ReadAs[*wire.GrowOrder](r, 0)
 	if err != nil {
@@ -38,7 +38,7 @@ func Read(r io.Reader, now time.Duration, wall time.Time) (*Growth, error) {
 		return nil, err
 	}
 	if order.Seq == 0 || order.Seq != done.Seq {
-		return nil, errors.New("not a grow order and what was done")
+		return nil, errors.New("the saved grow order does not match its progress record")
 	}
 	g := New(now-max(0, wall.Sub(time.Unix(0, given))), *order)
 	g.jobs = nil
