@@ -145,7 +145,7 @@
 //	pilot/core TestOnlyThePrimaryEnds
 //	pilot/core TestEndBeforeTheJob
 //	pilot/core TestDeathReportsNeedAuthority
-//	overlay/liveness TestForeignDeaths
+//	overlay/liveness TestDeathNoticesNeedAuthority
 //
 // The number of workers at a site is limited, whatever its pilots offer. The limit is the number of
 // slots that the launcher requested there. Without a request it is the number of cores found by the
@@ -218,7 +218,7 @@
 //	pilot TestRogueMember
 //	pilot TestOnlyWorkerZeroCommands
 //	launcher/runner TestServePilot
-//	pilot/access TestWhoConnects
+//	pilot/access TestFromOwnUser
 //
 // A valid message of the wrong kind ends its stream, and has no other effect.
 //

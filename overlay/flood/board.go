@@ -18,20 +18,20 @@ const (
 // Board holds the newest advert of every job that a node knows to be open, and
 // tombstones of closed ones. The zero Board is empty.
 type Board struct {
-	posts  []post // by age of the job, oldest first
-	closed []tomb // tombstones; a ring buffer once it is full
-	oldest int    // index of the oldest entry of closed, once it is full
-	order  uint64 // the latest Order seen
+	entries []boardEntry // by age of the job, oldest first
+	closed  []tombstone  // tombstones; a ring buffer once it is full
+	oldest  int          // index of the oldest entry of closed, once it is full
+	order   uint64       // the latest Order seen
 }
 
-type post struct {
+type boardEntry struct {
 	ad      *wire.Advert
 	expires time.Duration
 }
 
-// A tomb records that a primary has announced the end of a job. It includes the primary, so that a node
+// A tombstone records that a primary has announced the end of a job. It includes the primary, so that a node
 // cannot close another node's job.
-type tomb struct {
+type tombstone struct {
 	job     wire.JobID
 	primary wire.NodeID
 }
@@ -43,14 +43,14 @@ func (b *Board) Post(now time.Duration, ad *wire.Advert) bool {
 	if !b.News(ad) {
 		return false
 	}
-	p := post{ad, now + ad.Lease}
+	p := boardEntry{ad, now + ad.Lease}
 	if i := b.index(ad.Job); i >= 0 {
-		b.posts = slices.Delete(b.posts, i, i+1)
-	} else if len(b.posts) >= MaxOpen || b.of(ad.Primary) >= MaxOwn {
+		b.entries = slices.Delete(b.entries, i, i+1)
+	} else if len(b.entries) >= MaxOpen || b.countByPrimary(ad.Primary) >= MaxOwn {
 		return false
 	}
-	i, _ := slices.BinarySearchFunc(b.posts, p, func(x, y post) int { return compareAge(x.ad, y.ad) })
-	b.posts = slices.Insert(b.posts, i, p)
+	i, _ := slices.BinarySearchFunc(b.entries, p, func(x, y boardEntry) int { return compareAge(x.ad, y.ad) })
+	b.entries = slices.Insert(b.entries, i, p)
 	return true
 }
 
@@ -79,9 +79,9 @@ func (b *Board) Close(job wire.JobID, primary wire.NodeID) bool {
 	}
 	b.Withdraw(job, primary)
 	if len(b.closed) < MaxClosed {
-		b.closed = append(b.closed, tomb{job, primary})
+		b.closed = append(b.closed, tombstone{job, primary})
 	} else {
-		b.closed[b.oldest] = tomb{job, primary}
+		b.closed[b.oldest] = tombstone{job, primary}
 		b.oldest = (b.oldest + 1) % MaxClosed
 	}
 	return true
@@ -89,28 +89,28 @@ func (b *Board) Close(job wire.JobID, primary wire.NodeID) bool {
 
 // Withdraw removes the advert of a primary's job.
 func (b *Board) Withdraw(job wire.JobID, primary wire.NodeID) {
-	if i := b.index(job); i >= 0 && b.posts[i].ad.Primary == primary {
-		b.posts = slices.Delete(b.posts, i, i+1)
+	if i := b.index(job); i >= 0 && b.entries[i].ad.Primary == primary {
+		b.entries = slices.Delete(b.entries, i, i+1)
 	}
 }
 
 // Closed reports whether there is a tombstone for a primary's job.
 func (b *Board) Closed(job wire.JobID, primary wire.NodeID) bool {
-	return slices.Contains(b.closed, tomb{job, primary})
+	return slices.Contains(b.closed, tombstone{job, primary})
 }
 
 // Advert returns a job's newest advert, or nil.
 func (b *Board) Advert(job wire.JobID) *wire.Advert {
 	if i := b.index(job); i >= 0 {
-		return b.posts[i].ad
+		return b.entries[i].ad
 	}
 	return nil
 }
 
 // All returns every advert, the oldest job's first.
 func (b *Board) All() []*wire.Advert {
-	list := make([]*wire.Advert, len(b.posts))
-	for i, p := range b.posts {
+	list := make([]*wire.Advert, len(b.entries))
+	for i, p := range b.entries {
 		list[i] = p.ad
 	}
 	return list
@@ -119,7 +119,7 @@ func (b *Board) All() []*wire.Advert {
 // Open returns at most max adverts that want workers, the oldest job's first.
 func (b *Board) Open(max int) []*wire.Advert {
 	var list []*wire.Advert
-	for _, p := range b.posts {
+	for _, p := range b.entries {
 		if p.ad.Open > 0 && len(list) < max {
 			list = append(list, p.ad)
 		}
@@ -128,7 +128,7 @@ func (b *Board) Open(max int) []*wire.Advert {
 }
 
 // Len returns how many jobs are known to be open.
-func (b *Board) Len() int { return len(b.posts) }
+func (b *Board) Len() int { return len(b.entries) }
 
 // NextOrder returns the Order for a newly submitted job. It is higher than every Order that the node has
 // seen.
@@ -139,33 +139,33 @@ func (b *Board) NextOrder() uint64 {
 
 // Expire removes the adverts that were not renewed in time, and returns them.
 func (b *Board) Expire(now time.Duration) []*wire.Advert {
-	var gone []*wire.Advert
-	b.posts = slices.DeleteFunc(b.posts, func(p post) bool {
+	var expired []*wire.Advert
+	b.entries = slices.DeleteFunc(b.entries, func(p boardEntry) bool {
 		if p.expires > now {
 			return false
 		}
-		gone = append(gone, p.ad)
+		expired = append(expired, p.ad)
 		return true
 	})
-	return gone
+	return expired
 }
 
 // Next returns when Expire should be called next, or false if the board has no adverts.
 func (b *Board) Next() (time.Duration, bool) {
-	if len(b.posts) == 0 {
+	if len(b.entries) == 0 {
 		return 0, false
 	}
-	next := b.posts[0].expires
-	for _, p := range b.posts[1:] {
+	next := b.entries[0].expires
+	for _, p := range b.entries[1:] {
 		next = min(next, p.expires)
 	}
 	return next, true
 }
 
-// of counts the adverts of a primary.
-func (b *Board) of(primary wire.NodeID) int {
+// countByPrimary counts the adverts of a primary.
+func (b *Board) countByPrimary(primary wire.NodeID) int {
 	n := 0
-	for _, p := range b.posts {
+	for _, p := range b.entries {
 		if p.ad.Primary == primary {
 			n++
 		}
@@ -174,5 +174,5 @@ func (b *Board) of(primary wire.NodeID) int {
 }
 
 func (b *Board) index(job wire.JobID) int {
-	return slices.IndexFunc(b.posts, func(p post) bool { return p.ad.Job == job })
+	return slices.IndexFunc(b.entries, func(p boardEntry) bool { return p.ad.Job == job })
 }

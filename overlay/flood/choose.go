@@ -92,17 +92,17 @@ func (p *Place) measured(hub wire.NodeID) time.Duration {
 //
 // It first builds a greedy solution around each place from the nearest places. It then improves the best
 // of these by moving workers, the move with the largest gain first, until no move helps.
-func Choose(places []Place, there []Place, want int) []int {
-	room := 0
+func Choose(places []Place, existing []Place, want int) []int {
+	freeWorkers := 0
 	for i := range places {
-		room += places[i].Workers
+		freeWorkers += places[i].Workers
 	}
-	if want <= 0 || room < want {
+	if want <= 0 || freeWorkers < want {
 		return nil
 	}
 	best, cost := []int(nil), 0.0
-	for _, centre := range centres(places, there, want) {
-		s := newSet(places, there, centre, want)
+	for _, centre := range centres(places, existing, want) {
+		s := newPlacement(places, existing, centre, want)
 		s.improve()
 		if best == nil || s.cost() < cost {
 			best, cost = s.counts(len(places)), s.cost()
@@ -113,63 +113,63 @@ func Choose(places []Place, there []Place, want int) []int {
 
 // centres returns the indexes of up to maxStarts places, best first. A place is better the closer the
 // nearest want workers and the existing workers are to it.
-func centres(places, there []Place, want int) []int {
-	type try struct {
+func centres(places, existing []Place, want int) []int {
+	type candidate struct {
 		at   int
 		cost float64
 	}
 	step := max(1, (len(places)+maxCentres-1)/maxCentres)
-	var tries []try
-	order := make([]way, 0, len(places)+1)
+	var candidates []candidate
+	order := make([]placeDistance, 0, len(places)+1)
 	for c := 0; c < len(places); c += step {
 		if places[c].Workers == 0 {
 			continue
 		}
 		cost := 0.0
-		for i := range there {
-			cost += milliseconds(Between(&places[c], &there[i])) * float64(there[i].Workers)
+		for i := range existing {
+			cost += milliseconds(Between(&places[c], &existing[i])) * float64(existing[i].Workers)
 		}
 		left := want
 		for _, w := range nearest(order, places, c, min(want, len(places))) {
-			n := min(left, places[w.to].Workers)
-			cost += w.far * float64(n)
+			n := min(left, places[w.place].Workers)
+			cost += w.distance * float64(n)
 			left -= n
 		}
-		tries = append(tries, try{c, cost})
+		candidates = append(candidates, candidate{c, cost})
 	}
-	sort.SliceStable(tries, func(i, j int) bool { return tries[i].cost < tries[j].cost })
+	sort.SliceStable(candidates, func(i, j int) bool { return candidates[i].cost < candidates[j].cost })
 	var list []int
-	for _, t := range tries[:min(len(tries), maxStarts)] {
+	for _, t := range candidates[:min(len(candidates), maxStarts)] {
 		list = append(list, t.at)
 	}
 	return list
 }
 
 // A placeDistance is the index of a place and its distance in milliseconds.
-type way struct {
-	to  int
-	far float64
+type placeDistance struct {
+	place    int
+	distance float64
 }
 
 // nearest returns up to limit places that have room, sorted by distance from centre.
-func nearest(buf []way, places []Place, centre, limit int) []way {
+func nearest(buf []placeDistance, places []Place, centre, limit int) []placeDistance {
 	list := buf[:0]
 	for i := range places {
 		if places[i].Workers == 0 {
 			continue
 		}
-		w := way{i, 0}
+		w := placeDistance{i, 0}
 		if i != centre {
-			w.far = milliseconds(Between(&places[centre], &places[i]))
+			w.distance = milliseconds(Between(&places[centre], &places[i]))
 		}
 		if len(list) == limit {
-			if w.far >= list[limit-1].far {
+			if w.distance >= list[limit-1].distance {
 				continue
 			}
 			list = list[:limit-1]
 		}
-		at, _ := slices.BinarySearchFunc(list, w.far, func(x way, far float64) int {
-			if x.far <= far {
+		at, _ := slices.BinarySearchFunc(list, w.distance, func(x placeDistance, far float64) int {
+			if x.distance <= far {
 				return -1
 			}
 			return 1
@@ -179,69 +179,69 @@ func nearest(buf []way, places []Place, centre, limit int) []way {
 	return list
 }
 
-// A set is a placement of workers around a centre that is being improved.
-type set struct {
-	at    []int       // indexes of the places that the set may use
-	room  []int       // capacity of each place, in workers
-	taken []int       // workers assigned to each place
-	far   [][]float64 // distance between each pair of places, in milliseconds
-	sums  []float64   // total distance from each place to all workers, including existing ones
-	fixed []float64   // total distance from each place to the existing workers
+// A placement is a placement of workers around a centre that is being improved.
+type placement struct {
+	indexes  []int       // indexes of the places that the set may use
+	capacity []int       // capacity of each place, in workers
+	assigned []int       // workers assigned to each place
+	distance [][]float64 // distance between each pair of places, in milliseconds
+	sums     []float64   // total distance from each place to all workers, including existing ones
+	fixed    []float64   // total distance from each place to the existing workers
 }
 
-func newSet(places, there []Place, centre, want int) *set {
-	s := &set{}
-	room := 0
+func newPlacement(places, existing []Place, centre, want int) *placement {
+	s := &placement{}
+	freeWorkers := 0
 	for k, w := range nearest(nil, places, centre, min(max(want, maxNearby), len(places))) {
-		if k >= maxNearby && room >= want {
+		if k >= maxNearby && freeWorkers >= want {
 			break
 		}
-		s.at = append(s.at, w.to)
-		s.room = append(s.room, places[w.to].Workers)
-		room += places[w.to].Workers
+		s.indexes = append(s.indexes, w.place)
+		s.capacity = append(s.capacity, places[w.place].Workers)
+		freeWorkers += places[w.place].Workers
 	}
-	n := len(s.at)
-	s.taken, s.far, s.sums, s.fixed = make([]int, n), make([][]float64, n), make([]float64, n), make([]float64, n)
-	for i := range s.at {
-		s.far[i] = make([]float64, n)
+	n := len(s.indexes)
+	s.assigned, s.distance, s.sums, s.fixed = make([]int, n), make([][]float64, n), make([]float64, n), make([]float64, n)
+	for i := range s.indexes {
+		s.distance[i] = make([]float64, n)
 		for j := range i {
-			s.far[i][j] = milliseconds(Between(&places[s.at[i]], &places[s.at[j]]))
-			s.far[j][i] = s.far[i][j]
+			s.distance[i][j] = milliseconds(Between(&places[s.indexes[i]], &places[s.indexes[j]]))
+			s.distance[j][i] = s.distance[i][j]
 		}
-		s.far[i][i] = milliseconds(vivaldi.SiteDistance)
-		for j := range there {
-			s.fixed[i] += milliseconds(Between(&places[s.at[i]], &there[j])) * float64(there[j].Workers)
+		s.distance[i][i] = milliseconds(vivaldi.SiteDistance)
+		for j := range existing {
+			s.fixed[i] += milliseconds(Between(&places[s.indexes[i]], &existing[j])) * float64(existing[j].Workers)
 		}
 	}
 	copy(s.sums, s.fixed)
-	for i := range s.at {
-		k := min(want, s.room[i])
+	for i := range s.indexes {
+		k := min(want, s.capacity[i])
 		want -= k
 		s.add(i, k)
 	}
 	return s
 }
 
-func (s *set) add(i, workers int) {
-	s.taken[i] += workers
+func (s *placement) add(i, workers int) {
+	s.assigned[i] += workers
 	if workers != 0 {
-		for j, d := range s.far[i] {
+		for j, d := range s.distance[i] {
 			s.sums[j] += d * float64(workers)
 		}
 	}
 }
 
 // improve moves workers until no move gains anything.
-func (s *set) improve() {
+func (s *placement) improve() {
 	for range maxSwaps {
 		from, to, gain := -1, -1, 1e-6
-		for i, k := range s.taken {
+		for i, k := range s.assigned {
 			if k == 0 {
 				continue
 			}
-			for j := range s.at {
-				if s.taken[j] < s.room[j] && j != i {
-					if g := s.sums[i] - s.sums[j] + s.far[i][j] - s.far[i][i]; g > gain {
+			for j := range s.indexes {
+				if s.assigned[j] < s.capacity[j] && j != i {
+					if g := s.sums[i] - s.sums[j] + s.distance[i][j] - s.distance[i][i]; g > gain {
 						from, to, gain = i, j, g
 					}
 				}
@@ -256,18 +256,18 @@ func (s *set) improve() {
 }
 
 // cost returns the sum of the distances of all pairs of workers, each counted twice.
-func (s *set) cost() float64 {
+func (s *placement) cost() float64 {
 	sum := 0.0
-	for i, k := range s.taken {
+	for i, k := range s.assigned {
 		sum += float64(k) * (s.sums[i] + s.fixed[i])
 	}
 	return sum
 }
 
-func (s *set) counts(n int) []int {
+func (s *placement) counts(n int) []int {
 	out := make([]int, n)
-	for i, k := range s.taken {
-		out[s.at[i]] = k
+	for i, k := range s.assigned {
+		out[s.indexes[i]] = k
 	}
 	return out
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// TestLasts checks that a slot counts only for workers that finish before its pilot exits. If either time
-// is unknown, the slot counts for all workers.
-func TestLasts(t *testing.T) {
+// TestFitRespectsTimeLeft checks that a slot counts only for workers that finish before its pilot exits. If
+// either time is unknown, the slot counts for all workers.
+func TestFitRespectsTimeLeft(t *testing.T) {
 	t.Parallel()
 	offer := wire.Offer{Slots: 4, Cores: 4}
 	table := &wire.Table{Hub: wire.NodeID{1}, Seq: 1, Pilots: 6, Classes: []wire.Class{
@@ -24,8 +24,8 @@ func TestLasts(t *testing.T) {
 	}
 }
 
-// TestAbout checks that the rounded time is never too high, is not much too low, and rarely changes.
-func TestAbout(t *testing.T) {
+// TestRoundTimeLeft checks that the rounded time is never too high, is not much too low, and rarely changes.
+func TestRoundTimeLeft(t *testing.T) {
 	t.Parallel()
 	if got := flood.About(0); got != 0 {
 		t.Errorf("RoundTimeLeft(0) = %v, want 0", got)

@@ -121,8 +121,8 @@ func TestPerWorker(t *testing.T) {
 	}
 }
 
-// TestClaim checks the states of slots through the life cycle of a claim.
-func TestClaim(t *testing.T) {
+// TestClaimLifeCycle checks the states of slots through the life cycle of a claim.
+func TestClaimLifeCycle(t *testing.T) {
 	s := flood.NewSlots(wire.Offer{Slots: 7})
 	counts := func(name string, want ...int) {
 		t.Helper()
@@ -167,7 +167,7 @@ func TestClaim(t *testing.T) {
 	counts("dropped", 7, 0, 0, 0)
 }
 
-func TestWounded(t *testing.T) {
+func TestOlderJobWoundsYoungerClaims(t *testing.T) {
 	s := flood.NewSlots(wire.Offer{Slots: 4})
 	hold := func(job int) *flood.Claim {
 		c := s.Offer(0, advert(job, 1), 1, 1)

@@ -13,11 +13,11 @@ const (
 	RingFirst = 8  // hubs in the first ring; a session with no more is searched all at once
 	fewPilots = 64 // up to this many pilots can all be asked for each job
 
-	maxRounds = 3                       // rounds of asking hubs with known free slots before the advert is opened
-	askTime   = 1500 * time.Millisecond // timeout of a round, in addition to the longest round trip
-	ringTime  = 500 * time.Millisecond  // timeout of a ring, in addition to the longest round trip
-	findTime  = time.Second             // timeout for a pilot's hub to return its tables
-	overAsk   = 16                      // one spare worker is requested for every overAsk workers
+	maxRounds       = 3                       // rounds of asking hubs with known free slots before the advert is opened
+	roundTimeout    = 1500 * time.Millisecond // timeout of a round, in addition to the longest round trip
+	ringTimeout     = 500 * time.Millisecond  // timeout of a ring, in addition to the longest round trip
+	findTimeout     = time.Second             // timeout for a pilot's hub to return its tables
+	workersPerSpare = 16                      // one spare worker is requested for every workersPerSpare workers
 )
 
 // A Search is the state of a primary's search for one job's slots.
@@ -30,22 +30,22 @@ const (
 // the previous one, so no hub is searched twice. If the tables show that there are not enough slots, it
 // instead advertises everywhere at once, so that the job is in every pilot's queue.
 type Search struct {
-	rounds int
-	asks   []asked
-	until  time.Duration // deadline of the current round, ring or request for tables
+	rounds   int
+	requests []hubRequest
+	deadline time.Duration // deadline of the current round, ring or request for tables
 
 	found   bool // the primary is a pilot, and its hub has returned the tables
 	finding bool
 	opened  []wire.NodeID // the frontier: hubs where the advert is open, in the order reached
-	got     int           // workers claimed since the search opened
-	all     bool          // the advert is open everywhere
+	claimed int           // workers claimed since the search opened
+	flooded bool          // the advert is open everywhere
 }
 
-type asked struct {
+type hubRequest struct {
 	hub     wire.NodeID
 	site    string
 	workers int
-	got     int
+	claimed int
 }
 
 // A View is the input of a search: the node's knowledge of the session and the job.
@@ -60,9 +60,9 @@ type View struct {
 	Asks   bool                                 // the tables must be requested from the primary's hub; see Step.Find
 }
 
-// asksAll reports whether the advert should go to all nodes at once. Asking where a stale table shows free
+// shouldFlood reports whether the advert should go to all nodes at once. Asking where a stale table shows free
 // slots costs a whole round, and gains nothing when there are no places to choose among.
-func (v *View) asksAll(want int) bool {
+func (v *View) shouldFlood(want int) bool {
 	choice := v.Tables.Len() > 1 && (want > 1 || len(v.There) > 0)
 	return v.Stale && !choice && v.Tables.pilots() <= fewPilots
 }
@@ -79,106 +79,106 @@ type Step struct {
 
 // Open reports whether the advert is open anywhere, in which case its recipients must be notified of
 // changes.
-func (s *Search) Open() bool { return s.all || len(s.opened) > 0 }
+func (s *Search) Open() bool { return s.flooded || len(s.opened) > 0 }
 
 // Next returns the next step for a job that needs want more workers. Call it for every new state of the
 // job's advert.
 func (s *Search) Next(now time.Duration, want int, v View) Step {
 	var step Step
 	if want == 0 {
-		for _, a := range s.asks {
-			if a.got >= a.workers {
+		for _, a := range s.requests {
+			if a.claimed >= a.workers {
 				v.Tables.trust(a.hub)
 			}
 		}
-		step.To, step.Flood = s.frontier(), s.all
+		step.To, step.Flood = s.frontier(), s.flooded
 		*s = Search{}
 		return step
 	}
-	if s.all {
+	if s.flooded {
 		step.Flood = true
 		return step
 	}
-	if now < s.until {
-		return Step{Until: s.until}
+	if now < s.deadline {
+		return Step{Until: s.deadline}
 	}
 	if v.Asks && !s.found {
 		if !s.finding {
-			s.finding, s.until = true, now+findTime
-			return Step{Find: true, Until: s.until}
+			s.finding, s.deadline = true, now+findTimeout
+			return Step{Find: true, Until: s.deadline}
 		}
 	}
 	if len(s.opened) > 0 {
 		return s.ring(now, want, v)
 	}
-	step.Liars = s.judge(now, v)
-	if !v.Blind && !v.asksAll(want) && s.rounds < maxRounds {
+	step.Liars = s.endRound(now, v)
+	if !v.Blind && !v.shouldFlood(want) && s.rounds < maxRounds {
 		if s.ask(now, want, v, &step) {
 			return step
 		}
 	}
-	liars := step.Liars
+	distrusted := step.Liars
 	if !v.Blind || v.Tables.Len() <= RingFirst {
-		s.all = true
+		s.flooded = true
 		step = Step{Flood: true}
 	} else {
 		step = s.ring(now, want, v)
 	}
-	step.Liars = liars
+	step.Liars = distrusted
 	return step
 }
 
 // Found records that the node's hub has returned its tables.
 func (s *Search) Found() {
 	if s.finding {
-		s.found, s.finding, s.until = true, false, 0
+		s.found, s.finding, s.deadline = true, false, 0
 	}
 }
 
 // Claimed records that slots for a number of workers were claimed at a hub.
 func (s *Search) Claimed(hub wire.NodeID, workers int) {
-	s.got += workers
-	for i := range s.asks {
-		if s.asks[i].hub == hub {
-			s.asks[i].got += workers
+	s.claimed += workers
+	for i := range s.requests {
+		if s.requests[i].hub == hub {
+			s.requests[i].claimed += workers
 		}
 	}
 }
 
-// judge ends a round. It distrusts, for a while, each hub that supplied less than half of the requested
+// endRound ends a round. It distrusts, for a while, each hub that supplied less than half of the requested
 // workers but still reports room for the rest. It returns the hubs that are distrusted for the first time.
-func (s *Search) judge(now time.Duration, v View) []wire.NodeID {
-	var liars []wire.NodeID
-	for _, a := range s.asks {
+func (s *Search) endRound(now time.Duration, v View) []wire.NodeID {
+	var distrusted []wire.NodeID
+	for _, a := range s.requests {
 		t := v.Tables.Get(a.hub)
 		switch {
-		case a.got >= a.workers:
+		case a.claimed >= a.workers:
 			v.Tables.trust(a.hub)
-		case 2*a.got < a.workers && t != nil && Fit(t, v.Needs) >= a.workers-a.got:
+		case 2*a.claimed < a.workers && t != nil && Fit(t, v.Needs) >= a.workers-a.claimed:
 			if v.Tables.Distrust(now, a.hub) {
-				liars = append(liars, a.hub)
+				distrusted = append(distrusted, a.hub)
 			}
 		}
 	}
-	s.asks = nil
-	return liars
+	s.requests = nil
+	return distrusted
 }
 
 // ask requests a set of free slots that are close together. It returns false if there are not enough.
 func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 	places := v.Tables.Places(now, v.Needs)
-	room := 0
+	freeWorkers := 0
 	for i := range places {
 		if v.Links != nil {
 			places[i].Links = v.Links(places[i].Hub)
 		}
-		room += places[i].Workers
+		freeWorkers += places[i].Workers
 	}
-	if room < want {
+	if freeWorkers < want {
 		return false
 	}
-	spare := min(room-want, (want+overAsk-1)/overAsk)
-	if want < overAsk/2 {
+	spare := min(freeWorkers-want, (want+workersPerSpare-1)/workersPerSpare)
+	if want < workersPerSpare/2 {
 		spare = 0 // a missing claim costs only one more round, which no gang waits long for
 	}
 	counts := Choose(places, v.There, want+spare)
@@ -186,16 +186,16 @@ func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 		return false
 	}
 	s.rounds++
-	far := time.Duration(0)
+	maxRTT := time.Duration(0)
 	for i, n := range counts {
 		if n > 0 {
-			s.asks = append(s.asks, asked{hub: places[i].Hub, site: places[i].Site, workers: n})
+			s.requests = append(s.requests, hubRequest{hub: places[i].Hub, site: places[i].Site, workers: n})
 			step.To = append(step.To, wire.Ask{Node: places[i].Hub, Workers: uint32(n)})
-			far = max(far, Between(&v.From, &places[i]))
+			maxRTT = max(maxRTT, Between(&v.From, &places[i]))
 		}
 	}
-	s.until = now + askTime + min(2*far, 2*unknownRTT)
-	step.Spare, step.Until = spare, s.until
+	s.deadline = now + roundTimeout + min(2*maxRTT, 2*unknownRTT)
+	step.Spare, step.Until = spare, s.deadline
 	return true
 }
 
@@ -208,28 +208,28 @@ func (s *Search) ring(now time.Duration, want int, v View) Step {
 		return Between(&v.From, &places[i]) < Between(&v.From, &places[j])
 	})
 	n := max(RingFirst, len(s.opened))
-	if s.got > 0 {
-		n = min(n, max(1, (want*len(s.opened)+s.got-1)/s.got))
+	if s.claimed > 0 {
+		n = min(n, max(1, (want*len(s.opened)+s.claimed-1)/s.claimed))
 	}
 	if n >= len(places) {
-		s.all = true
+		s.flooded = true
 		return Step{Flood: true}
 	}
 	var step Step
-	far := time.Duration(0)
+	maxRTT := time.Duration(0)
 	for _, p := range places[:n] {
 		s.opened = append(s.opened, p.Hub)
 		step.To = append(step.To, wire.Ask{Node: p.Hub})
-		far = max(far, Between(&v.From, &p))
+		maxRTT = max(maxRTT, Between(&v.From, &p))
 	}
-	s.until = now + ringTime + min(2*far, 2*unknownRTT)
-	step.Until = s.until
+	s.deadline = now + ringTimeout + min(2*maxRTT, 2*unknownRTT)
+	step.Until = s.deadline
 	return step
 }
 
 // frontier returns the hubs where the advert is open, or nil if it is open everywhere.
 func (s *Search) frontier() []wire.Ask {
-	if s.all {
+	if s.flooded {
 		return nil
 	}
 	var to []wire.Ask

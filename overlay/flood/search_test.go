@@ -44,9 +44,9 @@ func view(t *flood.Tables) flood.View {
 	return flood.View{Tables: t, Needs: &wire.Requirements{}, From: flood.Place{Coordinate: &wire.Coordinate{Error: 0.1}}}
 }
 
-// TestAsk checks that a search with known free slots asks only hubs that are close together, for a few
-// more workers than needed.
-func TestAsk(t *testing.T) {
+// TestSearchAsksNearbyHubs checks that a search with known free slots asks only hubs that are close
+// together, for a few more workers than needed.
+func TestSearchAsksNearbyHubs(t *testing.T) {
 	var s flood.Search
 	step := s.Next(0, 32, view(line(20, 0, 0, 0, 0, 0, 20, 20, 20)))
 	hubs, workers := asked(step.To)
@@ -64,8 +64,9 @@ func TestAsk(t *testing.T) {
 	}
 }
 
-// TestNotEnough checks that the advert is flooded at once if the tables show too few free slots.
-func TestNotEnough(t *testing.T) {
+// TestSearchFloodsWithoutEnoughSlots checks that the advert is flooded at once if the tables show too few
+// free slots.
+func TestSearchFloodsWithoutEnoughSlots(t *testing.T) {
 	var s flood.Search
 	if step := s.Next(0, 32, view(line(10, 10))); !step.Flood || !s.Open() {
 		t.Errorf("first step = %+v, want a flood", step)
@@ -78,8 +79,8 @@ func TestNotEnough(t *testing.T) {
 	}
 }
 
-// TestLiar checks that a hub which lacks the slots that it reports costs only one round.
-func TestLiar(t *testing.T) {
+// TestSearchDistrustsFalseTable checks that a hub which lacks the slots that it reports costs only one round.
+func TestSearchDistrustsFalseTable(t *testing.T) {
 	tables := line(1, 40, 8, 8, 8, 8, 8)
 	var s flood.Search
 	step := s.Next(0, 32, view(tables))
@@ -106,9 +107,9 @@ func TestLiar(t *testing.T) {
 	}
 }
 
-// TestUnlucky checks that a hub is not distrusted if other jobs took its slots and its new table shows
-// that.
-func TestUnlucky(t *testing.T) {
+// TestSearchTrustsUpdatedTable checks that a hub is not distrusted if other jobs took its slots and its new
+// table shows that.
+func TestSearchTrustsUpdatedTable(t *testing.T) {
 	tables := line(40, 40)
 	var s flood.Search
 	step := s.Next(0, 32, view(tables))
@@ -120,8 +121,8 @@ func TestUnlucky(t *testing.T) {
 	}
 }
 
-// TestBounded checks that the advert is flooded after a few rounds, whatever the hubs report.
-func TestBounded(t *testing.T) {
+// TestSearchRoundsAreBounded checks that the advert is flooded after a few rounds, whatever the hubs report.
+func TestSearchRoundsAreBounded(t *testing.T) {
 	tables := line()
 	for i := range 200 {
 		tables.Hear(0, table(i, 1, float32(i), 90), 0)
@@ -143,9 +144,9 @@ func TestBounded(t *testing.T) {
 	}
 }
 
-// TestRings checks that a search which ignores free slots asks the nearest hubs first, in growing rings,
-// and asks no hub twice.
-func TestRings(t *testing.T) {
+// TestSearchGrowsInRings checks that a search which ignores free slots asks the nearest hubs first, in
+// growing rings, and asks no hub twice.
+func TestSearchGrowsInRings(t *testing.T) {
 	tables := line()
 	for i := range 100 {
 		tables.Hear(0, table(i, 1, float32(10*i), 50), 0)
@@ -194,8 +195,8 @@ func TestRings(t *testing.T) {
 	}
 }
 
-// TestFewHubs checks that a session with few sites is searched all at once.
-func TestFewHubs(t *testing.T) {
+// TestSearchFloodsSmallSession checks that a session with few sites is searched all at once.
+func TestSearchFloodsSmallSession(t *testing.T) {
 	v := view(line(0, 0, 0, 0, 0, 0, 0, 0))
 	for _, v.Blind = range []bool{false, true} {
 		var s flood.Search
@@ -205,9 +206,9 @@ func TestFewHubs(t *testing.T) {
 	}
 }
 
-// TestFind checks that a pilot's search first requests the tables from its hub, and continues if the hub
-// does not answer.
-func TestFind(t *testing.T) {
+// TestSearchRequestsTablesFromHub checks that a pilot's search first requests the tables from its hub, and
+// continues if the hub does not answer.
+func TestSearchRequestsTablesFromHub(t *testing.T) {
 	v := view(line())
 	v.Asks = true
 	var s flood.Search
@@ -357,11 +358,11 @@ func pairs(places []flood.Place, at []int) float64 {
 	return sum
 }
 
-// TestChooseThere checks that new workers are placed near the job's existing workers.
-func TestChooseThere(t *testing.T) {
+// TestChooseNearExistingWorkers checks that new workers are placed near the job's existing workers.
+func TestChooseNearExistingWorkers(t *testing.T) {
 	places := line(5, 5, 5, 5).Places(0, &wire.Requirements{})
-	there := []flood.Place{{Hub: hubID(3), Site: hubID(3).Short(), Coordinate: places[3].Coordinate, Workers: 20}}
-	if got := flood.Choose(places, there, 5); !slices.Equal(got, []int{0, 0, 0, 5}) {
+	existing := []flood.Place{{Hub: hubID(3), Site: hubID(3).Short(), Coordinate: places[3].Coordinate, Workers: 20}}
+	if got := flood.Choose(places, existing, 5); !slices.Equal(got, []int{0, 0, 0, 5}) {
 		t.Errorf("Choose = %v, want all at the place of the existing workers", got)
 	}
 	if flood.Choose(places, nil, 21) != nil || flood.Choose(places, nil, 0) != nil {
@@ -389,20 +390,20 @@ func BenchmarkChoose(b *testing.B) {
 	}
 }
 
-// TestMeasured checks that a measured round-trip time takes precedence over coordinates.
-func TestMeasured(t *testing.T) {
+// TestChoosePrefersMeasuredRTT checks that a measured round-trip time takes precedence over coordinates.
+func TestChoosePrefersMeasuredRTT(t *testing.T) {
 	places := line(5, 5, 5).Places(0, &wire.Requirements{})
-	there := []flood.Place{{Hub: hubID(0), Site: hubID(0).Short(), Coordinate: places[0].Coordinate, Workers: 20}}
+	existing := []flood.Place{{Hub: hubID(0), Site: hubID(0).Short(), Coordinate: places[0].Coordinate, Workers: 20}}
 	places = places[1:]
 	places[1].Links = []wire.HubLink{{ID: hubID(0), RTT: 900}, {ID: hubID(7)}}
-	if got := flood.Choose(places, there, 5); !slices.Equal(got, []int{0, 5}) {
+	if got := flood.Choose(places, existing, 5); !slices.Equal(got, []int{0, 5}) {
 		t.Errorf("Choose = %v, want the place that is 0.9 ms away", got)
 	}
 }
 
-// TestRelayed checks that the distance between hubs behind firewalls is that of the route through the
-// launcher, whatever their coordinates are.
-func TestRelayed(t *testing.T) {
+// TestChooseUsesRelayedRTT checks that the distance between hubs behind firewalls is that of the route
+// through the launcher, whatever their coordinates are.
+func TestChooseUsesRelayedRTT(t *testing.T) {
 	places := line(5, 5, 5).Places(0, &wire.Requirements{})
 	for i, micros := range []uint32{1000, 90_000, 2000} {
 		places[i].Links = []wire.HubLink{{ID: hubID(7), RTT: micros}}

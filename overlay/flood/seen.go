@@ -10,8 +10,8 @@ import (
 
 // Limits of a Seen.
 const (
-	MaxSeen  = 4096            // maximum number of adverts; the oldest are evicted
-	seenTime = 2 * time.Minute // longer than any advert is in transit
+	MaxSeen = 4096            // maximum number of adverts; the oldest are evicted
+	seenTTL = 2 * time.Minute // longer than any advert is in transit
 )
 
 // A Query is a 128-bit identifier of one state of one job's advert. All copies of that advert have the
@@ -41,7 +41,7 @@ func (s *Seen) First(now time.Duration, q Query) bool {
 	if s.at == nil {
 		s.at = make(map[Query]time.Duration)
 	}
-	if t, ok := s.at[q]; ok && now < t+seenTime {
+	if t, ok := s.at[q]; ok && now < t+seenTTL {
 		return false
 	} else if ok {
 		s.at[q] = now // the query keeps its old position in the ring, so it is evicted early

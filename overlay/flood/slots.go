@@ -48,11 +48,11 @@ func (c *Claim) Workers() int { return len(c.slots) / c.per }
 
 // Slots are the slots of one pilot.
 type Slots struct {
-	offer  wire.Offer
-	states []State
-	claims []*Claim // sorted by Seq
-	last   uint64   // Seq of the latest claim
-	keep   int      // number of slots that the machine's owner wants to keep
+	offer    wire.Offer
+	states   []State
+	claims   []*Claim // sorted by Seq
+	last     uint64   // Seq of the latest claim
+	withhold int      // number of slots that the machine's owner wants to keep
 }
 
 // NewSlots returns the slots of an offer, all free.
@@ -113,7 +113,7 @@ func (s *Slots) Last() uint64 { return s.last }
 
 // Hold reserves a claim's slots for the given number of workers until now+ttl, and frees its other slots.
 func (s *Slots) Hold(now time.Duration, c *Claim, workers int, ttl time.Duration) {
-	c.slots = s.cut(c, workers)
+	c.slots = s.shrink(c, workers)
 	for _, i := range c.slots {
 		s.states[i] = Held
 	}
@@ -142,7 +142,7 @@ func (s *Slots) Renew(now time.Duration, job wire.JobID, primary wire.NodeID, tt
 // Commit ends a claim and assigns its slots to the given number of workers. It returns the slot numbers of
 // each worker, and frees the remaining slots.
 func (s *Slots) Commit(c *Claim, workers int) [][]int {
-	keep := s.cut(c, workers)
+	keep := s.shrink(c, workers)
 	for _, i := range keep {
 		s.states[i] = Committed
 	}
@@ -151,8 +151,8 @@ func (s *Slots) Commit(c *Claim, workers int) [][]int {
 	return slices.Collect(slices.Chunk(keep, c.per))
 }
 
-// cut frees the slots of a claim that the given number of workers do not need, and returns the others.
-func (s *Slots) cut(c *Claim, workers int) []int {
+// shrink frees the slots of a claim that the given number of workers do not need, and returns the others.
+func (s *Slots) shrink(c *Claim, workers int) []int {
 	n := min(max(workers, 0)*c.per, len(c.slots))
 	for _, i := range c.slots[n:] {
 		s.release(i)
@@ -182,7 +182,7 @@ func (s *Slots) Free(slots []int) {
 // release frees a slot, or withholds it if the machine's owner wants more slots.
 func (s *Slots) release(i int) {
 	s.states[i] = Free
-	if s.Count(Withheld) < s.keep {
+	if s.Count(Withheld) < s.withhold {
 		s.states[i] = Withheld
 	}
 }
@@ -190,14 +190,14 @@ func (s *Slots) release(i int) {
 // Withhold reserves the given number of slots for the machine's owner. It takes free slots at once, and
 // others as they become free. Existing claims and workers are not affected.
 func (s *Slots) Withhold(slots int) {
-	s.keep = min(max(slots, 0), len(s.states))
+	s.withhold = min(max(slots, 0), len(s.states))
 	have := s.Count(Withheld)
 	for i, st := range s.states {
 		switch {
-		case st == Withheld && have > s.keep:
+		case st == Withheld && have > s.withhold:
 			s.states[i] = Free
 			have--
-		case st == Free && have < s.keep:
+		case st == Free && have < s.withhold:
 			s.states[i] = Withheld
 			have++
 		}

@@ -15,32 +15,32 @@ const (
 	Gap = Period / 2
 	// maxAnswers limits the number of incoming exchanges that are answered in a Period.
 	maxAnswers = 128
-	// maxTakes limits the entries of one exchange that may enter the moving half. It is a quarter of that
+	// maxAccepted limits the entries of one exchange that may enter the moving half. It is a quarter of that
 	// half at the default size. Both sides use the same limit, so the entries that one side evicts are
 	// those that the other side has accepted.
-	maxTakes = 4
-	// crowdLimit is the average number of incoming exchanges in a Period above which a flood is assumed,
+	maxAccepted = 4
+	// floodThreshold is the average number of incoming exchanges in a Period above which a flood is assumed,
 	// since each node starts one on average. During a flood, only one unsolicited entry in each Period may
 	// enter the moving half.
-	crowdLimit = 2
+	floodThreshold = 2
 	// Budget limits the number of unsolicited cards that are verified in a Period.
 	Budget = 32
 	// BanTime is how long a peer is ignored after it has forwarded a forged card.
-	Shun = 5 * time.Minute
+	BanTime = 5 * time.Minute
 
-	maxShunned = 64
-	maxBuried  = 256
+	maxBanned     = 64
+	maxTombstones = 256
 )
 
 // limits holds the rate limits that a node applies to its peers in the current round.
 type limits struct {
-	takes, verifications int     // quotas left in this round for unsolicited entries
-	served               int32   // incoming exchanges answered in this round
-	crowd                float32 // moving average of served over about eight rounds
-	callers              stamps  // peers that started an exchange within Gap
-	shunned              stamps  // peers that are ignored for Shun
-	graves               stamps  // removed peers, whose entries are refused for Expire
-	known                known
+	accepts, verifications int     // quotas left in this round for unsolicited entries
+	served                 int32   // incoming exchanges answered in this round
+	meanServed             float32 // moving average of served over about eight rounds
+	callers                stamps  // peers that started an exchange within Gap
+	banned                 stamps  // peers that are ignored for BanTime
+	tombstones             stamps  // removed peers, whose entries are refused for Expire
+	verified               cardCache
 }
 
 // stamps is a list of peers with timestamps, the newest last.
@@ -52,10 +52,10 @@ type stamp struct {
 }
 
 // put stamps a peer with the current time. If the list already has limit entries, the oldest is evicted.
-func (l *stamps) put(now time.Duration, id wire.NodeID, most int) {
+func (l *stamps) put(now time.Duration, id wire.NodeID, limit int) {
 	if i := slices.IndexFunc(*l, func(x stamp) bool { return x.id == id }); i >= 0 {
 		*l = slices.Delete(*l, i, i+1)
-	} else if len(*l) >= most {
+	} else if len(*l) >= limit {
 		*l = slices.Delete(*l, 0, 1)
 	}
 	*l = append(*l, stamp{id, momentOf(now)})
@@ -82,14 +82,14 @@ func (l *stamps) expire(now, length time.Duration) {
 
 // round resets the quotas for a new round.
 func (g *limits) round(now time.Duration) {
-	g.crowd += (float32(g.served) - g.crowd) / 8
-	g.takes, g.verifications, g.served = maxTakes, Budget, 0
-	if g.crowd > crowdLimit {
-		g.takes = 1
+	g.meanServed += (float32(g.served) - g.meanServed) / 8
+	g.accepts, g.verifications, g.served = maxAccepted, Budget, 0
+	if g.meanServed > floodThreshold {
+		g.accepts = 1
 	}
 	g.callers.expire(now, Gap)
-	g.shunned.expire(now, Shun)
-	g.graves.expire(now, Expire)
+	g.banned.expire(now, BanTime)
+	g.tombstones.expire(now, Expire)
 }
 
 // admit reports whether a peer's exchange should be answered.
@@ -102,13 +102,19 @@ func (g *limits) admit(now time.Duration, id wire.NodeID) bool {
 	return true
 }
 
-func (g *limits) shuns(now time.Duration, id wire.NodeID) bool { return g.shunned.has(now, id, Shun) }
+func (g *limits) isBanned(now time.Duration, id wire.NodeID) bool {
+	return g.banned.has(now, id, BanTime)
+}
 
-func (g *limits) shun(now time.Duration, id wire.NodeID) { g.shunned.put(now, id, maxShunned) }
+func (g *limits) ban(now time.Duration, id wire.NodeID) { g.banned.put(now, id, maxBanned) }
 
-func (g *limits) bury(now time.Duration, id wire.NodeID) { g.graves.put(now, id, maxBuried) }
+func (g *limits) addTombstone(now time.Duration, id wire.NodeID) {
+	g.tombstones.put(now, id, maxTombstones)
+}
 
-func (g *limits) buried(now time.Duration, id wire.NodeID) bool { return g.graves.has(now, id, Expire) }
+func (g *limits) hasTombstone(now time.Duration, id wire.NodeID) bool {
+	return g.tombstones.has(now, id, Expire)
+}
 
 // verify checks a card's signature, and returns when the card was signed and whether it is authentic. It
 // bans a peer that forwards a forged card.
@@ -122,7 +128,7 @@ func (s *Sampler) verify(now time.Duration, from wire.NodeID, e wire.Entry, budg
 	signed := b[salt:]
 	sum := sha256.Sum256(append(b, e.Card.Signature...))
 	digest := cardDigest(sum[:])
-	if issued, ok := s.limits.known.get(digest); ok {
+	if issued, ok := s.limits.verified.get(digest); ok {
 		return issued, true
 	}
 	if *budget <= 0 {
@@ -132,40 +138,40 @@ func (s *Sampler) verify(now time.Duration, from wire.NodeID, e wire.Entry, budg
 	s.stats.Verified++
 	if !s.verifier.Verify(e.Card, signed) {
 		s.stats.Forged++
-		s.limits.shun(now, from)
+		s.limits.ban(now, from)
 		return 0, false
 	}
 	issued := momentOf(now - e.Age)
-	s.limits.known.put(digest, issued)
+	s.limits.verified.put(digest, issued)
 	return issued, true
 }
 
-// known is a cache of verified cards, keyed by digest. It is four-way set-associative, and evicts the
+// cardCache is a cache of verified cards, keyed by digest. It is four-way set-associative, and evicts the
 // least recently used card of a set. Twice as many sets would save only one verification in fifty.
-type known struct {
-	sets *[knownSets][4]knownCard
+type cardCache struct {
+	sets *[cacheSets][4]cachedCard
 }
 
-const knownSets = 16
+const cacheSets = 16
 
-type knownCard struct {
+type cachedCard struct {
 	digest cardDigest
 	issued moment
 }
 
 // A cardDigest is a truncated digest of this node's secret salt, a card and its signature. An attacker who
 // wants a forged card to match a cached one can only guess. The chance is 1 in 2^62 for each card, and a
-// wrong guess gets the attacker shunned.
+// wrong guess gets the attacker banned.
 type cardDigest [8]byte
 
-func (k *known) set(digest cardDigest) *[4]knownCard {
+func (k *cardCache) set(digest cardDigest) *[4]cachedCard {
 	if k.sets == nil {
-		k.sets = new([knownSets][4]knownCard)
+		k.sets = new([cacheSets][4]cachedCard)
 	}
-	return &k.sets[binary.BigEndian.Uint16(digest[:])%knownSets]
+	return &k.sets[binary.BigEndian.Uint16(digest[:])%cacheSets]
 }
 
-func (k *known) get(digest cardDigest) (moment, bool) {
+func (k *cardCache) get(digest cardDigest) (moment, bool) {
 	set := k.set(digest)
 	for i, c := range set {
 		if c.digest == digest {
@@ -177,8 +183,8 @@ func (k *known) get(digest cardDigest) (moment, bool) {
 	return 0, false
 }
 
-func (k *known) put(digest cardDigest, issued moment) {
+func (k *cardCache) put(digest cardDigest, issued moment) {
 	set := k.set(digest)
 	copy(set[1:], set[:])
-	set[0] = knownCard{digest, issued}
+	set[0] = cachedCard{digest, issued}
 }

@@ -10,10 +10,10 @@ import (
 func TestMomentAge(t *testing.T) {
 	t.Parallel()
 	const (
-		round = (1 << 32) * momentLength // period after which moments wrap around
-		year  = 365 * 24 * time.Hour
+		wrap = (1 << 32) * momentLength // period after which moments wrap around
+		year = 365 * 24 * time.Hour
 	)
-	for _, now := range []time.Duration{0, 1, time.Second, round/2 - 1, round / 2, round - 1, round, round + 1, round + time.Minute, 3*round + 5*time.Millisecond, 3 * year, 30 * year} {
+	for _, now := range []time.Duration{0, 1, time.Second, wrap/2 - 1, wrap / 2, wrap - 1, wrap, wrap + 1, wrap + time.Minute, 3*wrap + 5*time.Millisecond, 3 * year, 30 * year} {
 		for _, age := range []time.Duration{0, 1, momentLength - 1, momentLength, time.Second + 3, Period, Expire - 1, Expire, Expire + 1, year} {
 			got := momentOf(now - age).age(now)
 			if got < age || got >= age+momentLength {

@@ -12,10 +12,10 @@ import (
 
 // Intervals and timeouts of the protocol.
 const (
-	Period = 5 * time.Second  // interval between a node's exchanges, with 10% jitter
-	Wait   = Period / 2       // timeout for an answer, after which a fallback partner is tried
-	Resign = 30 * time.Second // interval at which a node signs its own card again
-	Expire = 3 * time.Minute  // age at which an entry is removed
+	Period       = 5 * time.Second  // interval between a node's exchanges, with 10% jitter
+	ReplyTimeout = Period / 2       // timeout for an answer, after which a fallback partner is tried
+	SignInterval = 30 * time.Second // interval at which a node signs its own card again
+	Expire       = 3 * time.Minute  // age at which an entry is removed
 )
 
 // Sizes of the protocol.
@@ -106,23 +106,23 @@ type Sampler struct {
 	pending  []exchange
 	fallback []*wire.Card
 	links    []wire.NodeID // peers with an open link
-	met      []wire.NodeID // linked peers that this node has not gossiped with yet
+	newLinks []wire.NodeID // linked peers that this node has not gossiped with yet
 }
 
 // An exchange is an exchange that this node has started and that has no answer yet.
 type exchange struct {
-	to    wire.NodeID
-	seq   uint64
-	begun time.Duration
-	retry bool          // the exchange is a retry with a fallback partner
-	late  bool          // Wait has passed
-	sent  []wire.NodeID // subjects of the entries that were sent
+	to      wire.NodeID
+	seq     uint64
+	started time.Duration
+	retry   bool          // the exchange is a retry with a fallback partner
+	late    bool          // ReplyTimeout has passed
+	sent    []wire.NodeID // subjects of the entries that were sent
 }
 
-// Limits on the lengths of Sampler.pending and Sampler.met.
+// Limits on the lengths of Sampler.pending and Sampler.newLinks.
 const (
-	maxPending = 4
-	maxMet     = 16
+	maxPending  = 4
+	maxNewLinks = 16
 )
 
 // linkRound is the interval, in rounds, at which the partner is a peer with an open link. Attackers cannot
@@ -131,10 +131,10 @@ const linkRound = 8
 
 // New returns a Sampler with an empty view.
 func New(cfg Config, now time.Duration) *Sampler {
-	about := cfg.Card
-	s := &Sampler{self: about.ID, sign: cfg.Sign, verifier: cfg.Verify, reach: cfg.Reach, changed: &about,
+	initial := cfg.Card
+	s := &Sampler{self: initial.ID, sign: cfg.Sign, verifier: cfg.Verify, reach: cfg.Reach, changed: &initial,
 		exchange: min(max(2, cmp.Or(cfg.Exchange, DefaultExchange)), wire.MaxEntries),
-		rand:     *rand.New(rand.NewPCG(cfg.Seed, binary.BigEndian.Uint64(about.ID[:])))}
+		rand:     *rand.New(rand.NewPCG(cfg.Seed, binary.BigEndian.Uint64(initial.ID[:])))}
 	s.view = view{salt: [2]uint64{s.rand.Uint64(), s.rand.Uint64()}, half: max(4, cmp.Or(cfg.View, DefaultView)) / 2}
 	s.round = now + time.Duration(s.rand.Int64N(int64(Period)))
 	s.limits.round(now)
@@ -143,10 +143,10 @@ func New(cfg Config, now time.Duration) *Sampler {
 
 // Describe updates the node's card: its hubs, offer, free slots, coordinate and proof. The new card is
 // sent with the next exchange, but at most one card is signed in a Period.
-func (s *Sampler) Describe(about wire.Card) {
+func (s *Sampler) Describe(initial wire.Card) {
 	now := s.About()
-	about.ID, about.Role, about.Site = now.ID, now.Role, now.Site
-	s.changed = &about
+	initial.ID, initial.Role, initial.Site = now.ID, now.Role, now.Site
+	s.changed = &initial
 }
 
 // About returns the node's newest card, which may not be signed yet. The caller must not modify it.
@@ -159,8 +159,8 @@ func (s *Sampler) LinkUp(now time.Duration, id wire.NodeID) {
 		return
 	}
 	s.links = append(s.links, id)
-	if len(s.met) < maxMet {
-		s.met = append(s.met, id)
+	if len(s.newLinks) < maxNewLinks {
+		s.newLinks = append(s.newLinks, id)
 	}
 	if s.view.len() < s.view.half {
 		s.round = min(s.round, now+time.Duration(s.rand.Int64N(int64(Period/10))))
@@ -171,7 +171,7 @@ func (s *Sampler) LinkUp(now time.Duration, id wire.NodeID) {
 func (s *Sampler) LinkDown(id wire.NodeID) {
 	is := func(x wire.NodeID) bool { return x == id }
 	s.links = slices.DeleteFunc(s.links, is)
-	s.met = slices.DeleteFunc(s.met, is)
+	s.newLinks = slices.DeleteFunc(s.newLinks, is)
 }
 
 // Remove deletes a peer that has left permanently. Entries for it are refused for [Expire], which is as
@@ -180,7 +180,7 @@ func (s *Sampler) Remove(now time.Duration, id wire.NodeID) {
 	s.view.remove(id)
 	s.fallback = slices.DeleteFunc(s.fallback, func(c *wire.Card) bool { return c.ID == id })
 	s.pending = slices.DeleteFunc(s.pending, func(x exchange) bool { return x.to == id })
-	s.limits.bury(now, id)
+	s.limits.addTombstone(now, id)
 }
 
 // Next returns the time at which Tick should be called.
@@ -188,7 +188,7 @@ func (s *Sampler) Next() time.Duration {
 	next := s.round
 	for i := range s.pending {
 		if x := &s.pending[i]; !x.late {
-			next = min(next, x.begun+Wait)
+			next = min(next, x.started+ReplyTimeout)
 		}
 	}
 	return next
@@ -201,14 +201,14 @@ func (s *Sampler) Tick(now time.Duration) []Send {
 	s.view.expire(now)
 	retry := wire.NodeID{}
 	for i := range s.pending {
-		if x := &s.pending[i]; !x.late && now >= x.begun+Wait {
+		if x := &s.pending[i]; !x.late && now >= x.started+ReplyTimeout {
 			x.late = true
 			if !x.retry {
 				retry = x.to
 			}
 		}
 	}
-	s.pending = slices.DeleteFunc(s.pending, func(x exchange) bool { return now >= x.begun+2*Period })
+	s.pending = slices.DeleteFunc(s.pending, func(x exchange) bool { return now >= x.started+2*Period })
 	if len(s.pending) == 0 {
 		s.pending = nil
 	}
@@ -232,7 +232,7 @@ func (s *Sampler) Tick(now time.Duration) []Send {
 // begin starts an exchange.
 func (s *Sampler) begin(now time.Duration, to wire.NodeID, via []wire.NodeID, retry bool) Send {
 	entries := s.subset(now, to)
-	x := exchange{to: to, seq: s.rand.Uint64(), begun: now, retry: retry}
+	x := exchange{to: to, seq: s.rand.Uint64(), started: now, retry: retry}
 	for _, e := range entries[1:] {
 		x.sent = append(x.sent, e.Card.ID)
 	}
@@ -247,7 +247,7 @@ func (s *Sampler) begin(now time.Duration, to wire.NodeID, via []wire.NodeID, re
 // Receive handles a gossip message from a peer, received over a link or through hubs. It ignores other
 // kinds of message.
 func (s *Sampler) Receive(now time.Duration, from wire.NodeID, m wire.Message) []Send {
-	if from == s.self || s.limits.shuns(now, from) {
+	if from == s.self || s.limits.isBanned(now, from) {
 		return nil
 	}
 	s.view.expire(now)
@@ -263,7 +263,7 @@ func (s *Sampler) Receive(now time.Duration, from wire.NodeID, m wire.Message) [
 		for _, e := range reply[1:] {
 			given = append(given, e.Card.ID)
 		}
-		s.merge(now, from, m.Entries, given, &s.limits.takes, &s.limits.verifications)
+		s.merge(now, from, m.Entries, given, &s.limits.accepts, &s.limits.verifications)
 		return []Send{{To: from, Msg: &wire.ExchangeReply{Seq: m.Seq, Entries: reply}}}
 	case *wire.ExchangeReply:
 		i := slices.IndexFunc(s.pending, func(x exchange) bool { return x.to == from && x.seq == m.Seq })
@@ -273,22 +273,22 @@ func (s *Sampler) Receive(now time.Duration, from wire.NodeID, m wire.Message) [
 		given := s.pending[i].sent
 		s.pending = slices.Delete(s.pending, i, i+1)
 		s.stats.Answered++
-		quota, budget := maxTakes, len(m.Entries)
+		quota, budget := maxAccepted, len(m.Entries)
 		if slices.Contains(s.links, from) {
 			// Many nodes have links to the same hub. If its view were copied to all of them, some subjects
 			// would be overrepresented.
 			quota = s.view.half - len(s.view.moving)
 		}
 		s.merge(now, from, m.Entries, given, &quota, &budget)
-		s.remember(from)
+		s.addFallback(from)
 	}
 	return nil
 }
 
-// remember adds a partner that answered to the fallback cache, replacing a random entry if the cache is
+// addFallback adds a partner that answered to the fallback cache, replacing a random entry if the cache is
 // full. A partner whose card is not in the view is not cached.
-func (s *Sampler) remember(id wire.NodeID) {
-	s.met = slices.DeleteFunc(s.met, func(x wire.NodeID) bool { return x == id })
+func (s *Sampler) addFallback(id wire.NodeID) {
+	s.newLinks = slices.DeleteFunc(s.newLinks, func(x wire.NodeID) bool { return x == id })
 	h := s.view.find(id)
 	if h == nil {
 		return
@@ -322,7 +322,7 @@ func (s *Sampler) subset(now time.Duration, peer wire.NodeID) []wire.Entry {
 }
 
 // pick appends n random entries of half to list, omitting the peer's own entry.
-func (s *Sampler) pick(list []wire.Entry, now time.Duration, half []held, n int, peer wire.NodeID) []wire.Entry {
+func (s *Sampler) pick(list []wire.Entry, now time.Duration, half []viewEntry, n int, peer wire.NodeID) []wire.Entry {
 	for _, i := range s.rand.Perm(len(half))[:n] {
 		if h := &half[i]; h.card.ID != peer {
 			list = append(list, wire.Entry{Card: h.card, Age: h.issued.age(now)})
@@ -333,7 +333,7 @@ func (s *Sampler) pick(list []wire.Entry, now time.Duration, half []held, n int,
 
 // ownCard returns the node's own card, and signs a new one if that is due.
 func (s *Sampler) ownCard(now time.Duration) wire.Entry {
-	if age := now - s.signed; s.card == nil || age >= Resign || s.changed != nil && age >= Period {
+	if age := now - s.signed; s.card == nil || age >= SignInterval || s.changed != nil && age >= Period {
 		c := *s.About()
 		c.Seq = 1
 		if s.card != nil {

@@ -63,7 +63,7 @@ func (v *checker) Verify(c *wire.Card, signed []byte) bool {
 }
 
 // A fixture is a Sampler under test, with its key and clock.
-type desk struct {
+type fixture struct {
 	*gossip.Sampler
 	*signer
 	checker
@@ -72,9 +72,9 @@ type desk struct {
 	view int
 }
 
-func newDesk(t *testing.T, view int) *desk {
+func newFixture(t *testing.T, view int) *fixture {
 	t.Helper()
-	d := &desk{signer: newSigner(t, 1), path: make(map[wire.NodeID]gossip.Path), now: time.Hour, view: view}
+	d := &fixture{signer: newSigner(t, 1), path: make(map[wire.NodeID]gossip.Path), now: time.Hour, view: view}
 	d.Sampler = gossip.New(gossip.Config{Card: d.about(), Sign: d.sign, Verify: &d.checker, View: view, Seed: 7,
 		Reach: func(c *wire.Card) gossip.Path {
 			if p, ok := d.path[c.ID]; ok {
@@ -86,7 +86,7 @@ func newDesk(t *testing.T, view int) *desk {
 }
 
 // push delivers an exchange from a peer, and returns the reply or nil.
-func (d *desk) push(from *signer, entries ...wire.Entry) *wire.ExchangeReply {
+func (d *fixture) push(from *signer, entries ...wire.Entry) *wire.ExchangeReply {
 	sends := d.Receive(d.now, from.id, &wire.Exchange{Seq: 99, Entries: entries})
 	if len(sends) == 0 {
 		return nil
@@ -95,7 +95,7 @@ func (d *desk) push(from *signer, entries ...wire.Entry) *wire.ExchangeReply {
 }
 
 // tick advances the clock until the Sampler sends a message. It fails the test after a minute.
-func (d *desk) tick(t *testing.T) gossip.Send {
+func (d *fixture) tick(t *testing.T) gossip.Send {
 	t.Helper()
 	for end := d.now + time.Minute; d.now < end; {
 		d.now = max(d.now+1, d.Next())
@@ -114,12 +114,12 @@ func entries(list []*signer) (all []wire.Entry) {
 	return all
 }
 
-func (d *desk) has(s *signer) bool {
+func (d *fixture) has(s *signer) bool {
 	return slices.ContainsFunc(d.Peers(d.now), func(e wire.Entry) bool { return e.Card.ID == s.id })
 }
 
-func TestAnswer(t *testing.T) {
-	d := newDesk(t, 8)
+func TestReplyToExchange(t *testing.T) {
+	d := newFixture(t, 8)
 	a, b := newSigner(t, 2), newSigner(t, 3)
 	reply := d.push(a, wire.Entry{Card: a.card()}, wire.Entry{Card: b.card(), Age: time.Minute})
 	if reply == nil || reply.Seq != 99 || len(reply.Entries) != 1 || reply.Entries[0].Card.ID != d.id {
@@ -143,7 +143,7 @@ func TestAnswer(t *testing.T) {
 
 // The view holds only the newest entry for each subject, and none for the node itself.
 func TestOneEntryPerSubject(t *testing.T) {
-	d := newDesk(t, 8)
+	d := newFixture(t, 8)
 	a, b := newSigner(t, 2), newSigner(t, 3)
 	old, newer := b.card(), b.card()
 	d.push(a, wire.Entry{Card: d.card()}, wire.Entry{Card: newer, Age: time.Minute})
@@ -166,7 +166,7 @@ func TestOneEntryPerSubject(t *testing.T) {
 }
 
 func TestForgedCard(t *testing.T) {
-	d := newDesk(t, 8)
+	d := newFixture(t, 8)
 	a, b, c := newSigner(t, 2), newSigner(t, 3), newSigner(t, 4)
 	forged := *b.card()
 	forged.Site = "elsewhere"
@@ -174,7 +174,7 @@ func TestForgedCard(t *testing.T) {
 	if d.has(b) || d.has(c) {
 		t.Errorf("view = %+v, want neither the forged card nor later ones", d.Peers(d.now))
 	}
-	for at := d.now; d.now < at+gossip.Shun-gossip.Gap; {
+	for at := d.now; d.now < at+gossip.BanTime-gossip.Gap; {
 		d.now += gossip.Gap
 		d.Tick(d.now)
 		if d.push(a, wire.Entry{Card: a.card()}) != nil {
@@ -191,7 +191,7 @@ func TestForgedCard(t *testing.T) {
 }
 
 func TestVerifiedOnce(t *testing.T) {
-	d := newDesk(t, 8)
+	d := newFixture(t, 8)
 	a, b := newSigner(t, 2), newSigner(t, 3)
 	ca, cb := a.card(), b.card()
 	for range 10 {
@@ -207,7 +207,7 @@ func TestVerifiedOnce(t *testing.T) {
 // verifications.
 func TestFloodingPeer(t *testing.T) {
 	const view = 64
-	d := newDesk(t, view)
+	d := newFixture(t, view)
 	a := newSigner(t, 2)
 	for range 40 {
 		d.push(a, entries(newSigners(t, 10, 30))...)
@@ -219,7 +219,7 @@ func TestFloodingPeer(t *testing.T) {
 	if d.Len() > view/2 {
 		t.Errorf("one peer has %d entries in a view of %d", d.Len(), view)
 	}
-	d = newDesk(t, view)
+	d = newFixture(t, view)
 	for _, from := range newSigners(t, 100, 20) {
 		d.push(from, entries(newSigners(t, 10, 30))...)
 	}
@@ -229,8 +229,8 @@ func TestFloodingPeer(t *testing.T) {
 }
 
 // A reply is accepted only from the partner of the exchange, and only once.
-func TestUnaskedReply(t *testing.T) {
-	d := newDesk(t, 8)
+func TestUnsolicitedReplyIsIgnored(t *testing.T) {
+	d := newFixture(t, 8)
 	a, b, c := newSigner(t, 2), newSigner(t, 3), newSigner(t, 4)
 	d.push(a, wire.Entry{Card: a.card()})
 	send := d.tick(t)
@@ -253,7 +253,7 @@ func TestUnaskedReply(t *testing.T) {
 // If a partner does not answer, the Sampler tries one that has answered before. The silent partner remains
 // in the view.
 func TestFallback(t *testing.T) {
-	d := newDesk(t, 8)
+	d := newFixture(t, 8)
 	a, b := newSigner(t, 2), newSigner(t, 3)
 	d.push(a, wire.Entry{Card: a.card()})
 	send := d.tick(t)
@@ -264,8 +264,8 @@ func TestFallback(t *testing.T) {
 	}
 	began := d.now
 	send = d.tick(t)
-	if send.To != a.id || d.now != began+gossip.Wait {
-		t.Errorf("after %v the partner is %s, want a after %v", d.now-began, send.To.Short(), gossip.Wait)
+	if send.To != a.id || d.now != began+gossip.ReplyTimeout {
+		t.Errorf("after %v the partner is %s, want a after %v", d.now-began, send.To.Short(), gossip.ReplyTimeout)
 	}
 	if s := d.Stats(); s.Retried != 1 || !d.has(b) {
 		t.Errorf("%+v, b in view: %v; want one retry, and b", s, d.has(b))
@@ -273,8 +273,8 @@ func TestFallback(t *testing.T) {
 }
 
 // Only reachable peers become partners. A message goes over a link or through the peer's hubs.
-func TestPaths(t *testing.T) {
-	d := newDesk(t, 8)
+func TestPartnersAreReachable(t *testing.T) {
+	d := newFixture(t, 8)
 	hub := newSigner(t, 9)
 	gone, linked := newSigner(t, 2), newSigner(t, 3)
 	s := newSigner(t, 4)
@@ -297,8 +297,8 @@ func TestPaths(t *testing.T) {
 }
 
 // A new link is used for an exchange at once.
-func TestNewLink(t *testing.T) {
-	d := newDesk(t, 8)
+func TestNewLinkIsUsedAtOnce(t *testing.T) {
+	d := newFixture(t, 8)
 	hub := newSigner(t, 2)
 	began := d.now
 	d.LinkUp(d.now, hub.id)
@@ -316,7 +316,7 @@ func TestNewLink(t *testing.T) {
 
 // Entries from other nodes do not bring a removed peer back.
 func TestRemove(t *testing.T) {
-	d := newDesk(t, 8)
+	d := newFixture(t, 8)
 	a, b := newSigner(t, 2), newSigner(t, 3)
 	d.push(a, wire.Entry{Card: a.card()}, wire.Entry{Card: b.card()})
 	d.Remove(d.now, b.id)
@@ -330,8 +330,8 @@ func TestRemove(t *testing.T) {
 }
 
 // A node signs its own card every 30 seconds, or sooner after a change, but not for every message.
-func TestResign(t *testing.T) {
-	d := newDesk(t, 8)
+func TestOwnCardIsSignedAgain(t *testing.T) {
+	d := newFixture(t, 8)
 	a := newSigner(t, 2)
 	ask := func(after time.Duration) wire.Entry {
 		d.now += after
@@ -369,7 +369,7 @@ func TestResign(t *testing.T) {
 // messages are valid.
 func TestViewInvariants(t *testing.T) {
 	for _, view := range []int{4, 7, 32} {
-		d := newDesk(t, view)
+		d := newFixture(t, view)
 		all := newSigners(t, 2, 60)
 		for i := range 400 {
 			from := all[i*7%60]

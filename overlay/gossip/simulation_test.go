@@ -41,17 +41,17 @@ func wantConnected(t *testing.T, w *gossipsim.World, strong int) {
 }
 
 // wantBalanced checks the distribution of in-degrees.
-func wantBalanced(t *testing.T, w *gossipsim.World, stddev float64, least, most int) {
+func wantBalanced(t *testing.T, w *gossipsim.World, stddev float64, minDegree, most int) {
 	t.Helper()
 	d := w.Degrees()
 	t.Logf("in-degree %+v", d)
-	if d.Mean < gossip.DefaultView-2 || d.Stddev > stddev || d.Min < least || d.Max > most {
-		t.Errorf("in-degree %+v, want a mean of about %d, a deviation up to %v, %d to %d", d, gossip.DefaultView, stddev, least, most)
+	if d.Mean < gossip.DefaultView-2 || d.Stddev > stddev || d.Min < minDegree || d.Max > most {
+		t.Errorf("in-degree %+v, want a mean of about %d, a deviation up to %v, %d to %d", d, gossip.DefaultView, stddev, minDegree, most)
 	}
 }
 
 // All nodes start at once, and initially know only their hubs.
-func TestBalance(t *testing.T) {
+func TestInDegreesAreBalanced(t *testing.T) {
 	w := world(t, gossipsim.Config{})
 	w.Run(30)
 	wantConnected(t, w, 990)
@@ -81,9 +81,9 @@ func TestHiddenNodes(t *testing.T) {
 	wantBalanced(t, w, 24, 1, 140)
 }
 
-// TestHalfDies kills half of the nodes, including hubs. The others must remain connected, and remove the
+// TestHalfOfNodesDie kills half of the nodes, including hubs. The others must remain connected, and remove the
 // dead nodes when their entries expire.
-func TestHalfDies(t *testing.T) {
+func TestHalfOfNodesDie(t *testing.T) {
 	w := world(t, gossipsim.Config{Hidden: 0.8, Loss: 0.1})
 	w.Run(30)
 	w.Kill(0.5)
@@ -103,9 +103,9 @@ func TestJoin(t *testing.T) {
 	w := world(t, gossipsim.Config{Nodes: 500, Hidden: 0.8})
 	w.Run(40)
 	first := w.Join(100)
-	known := func(least int) (count int) {
+	known := func(minDegree int) (count int) {
 		for _, k := range w.InDegree()[first:] {
-			if k >= least {
+			if k >= minDegree {
 				count++
 			}
 		}
@@ -156,7 +156,7 @@ func TestForge(t *testing.T) {
 }
 
 // A session merges again after a partition that lasted longer than the lifetime of entries.
-func TestSplit(t *testing.T) {
+func TestPartitionHeals(t *testing.T) {
 	w := world(t, gossipsim.Config{Nodes: 200})
 	w.Run(30)
 	w.Split(func(i int) bool { return i%2 == 0 })

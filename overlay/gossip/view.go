@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// held is an entry of the view.
-type held struct {
+// viewEntry is an entry of the view.
+type viewEntry struct {
 	card   *wire.Card
 	issued moment // estimated time at which the card was signed
 	tried  moment // when this node last started an exchange with the peer; initially issued
@@ -21,21 +21,21 @@ type held struct {
 type view struct {
 	salt   [2]uint64
 	half   int // capacity of each half
-	steady []held
-	moving []held
+	steady []viewEntry
+	moving []viewEntry
 }
 
 func (v *view) len() int { return len(v.steady) + len(v.moving) }
 
 // at returns an entry by its number, the steady half first.
-func (v *view) at(i int) *held {
+func (v *view) at(i int) *viewEntry {
 	if i < len(v.steady) {
 		return &v.steady[i]
 	}
 	return &v.moving[i-len(v.steady)]
 }
 
-func (v *view) find(id wire.NodeID) *held {
+func (v *view) find(id wire.NodeID) *viewEntry {
 	for i := range v.len() {
 		if h := v.at(i); h.card.ID == id {
 			return h
@@ -45,7 +45,7 @@ func (v *view) find(id wire.NodeID) *held {
 }
 
 func (v *view) remove(id wire.NodeID) {
-	is := func(h held) bool { return h.card.ID == id }
+	is := func(h viewEntry) bool { return h.card.ID == id }
 	v.steady = slices.DeleteFunc(v.steady, is)
 	v.moving = slices.DeleteFunc(v.moving, is)
 	v.promote()
@@ -53,7 +53,7 @@ func (v *view) remove(id wire.NodeID) {
 
 // expire removes the entries that have reached the age [Expire].
 func (v *view) expire(now time.Duration) {
-	old := func(h held) bool { return h.issued.age(now) >= Expire }
+	old := func(h viewEntry) bool { return h.issued.age(now) >= Expire }
 	v.steady = slices.DeleteFunc(v.steady, old)
 	v.moving = slices.DeleteFunc(v.moving, old)
 	v.promote()
@@ -102,10 +102,10 @@ func (v *view) worst() (worst int, rank uint64) {
 	return worst, rank
 }
 
-func swapDelete(list []held, i int) []held {
+func swapDelete(list []viewEntry, i int) []viewEntry {
 	last := len(list) - 1
 	list[i] = list[last]
-	list[last] = held{}
+	list[last] = viewEntry{}
 	return list[:last]
 }
 
@@ -116,7 +116,7 @@ func (s *Sampler) merge(now time.Duration, from wire.NodeID, entries []wire.Entr
 	v := &s.view
 	for _, e := range entries {
 		c := e.Card
-		if c.ID == s.self || e.Age >= Expire || s.limits.buried(now, c.ID) {
+		if c.ID == s.self || e.Age >= Expire || s.limits.hasTombstone(now, c.ID) {
 			continue
 		}
 		h := v.find(c.ID)
@@ -129,19 +129,19 @@ func (s *Sampler) merge(now time.Duration, from wire.NodeID, entries []wire.Entr
 			continue // a linked peer is already known through its link
 		}
 		issued, ok := s.verify(now, from, e, budget)
-		if s.limits.shuns(now, from) {
+		if s.limits.isBanned(now, from) {
 			return
 		}
 		if !ok || issued.age(now) >= Expire {
 			continue
 		}
-		fresh := held{card: c, issued: issued, tried: issued}
+		fresh := viewEntry{card: c, issued: issued, tried: issued}
 		switch {
 		case h != nil:
 			h.card, h.issued = c, issued
 		case !steady:
 			*quota--
-			s.move(fresh, given)
+			s.addMoving(fresh, given)
 		case worst < 0:
 			v.steady = append(v.steady, fresh)
 		default:
@@ -154,8 +154,8 @@ func (s *Sampler) merge(now time.Duration, from wire.NodeID, entries []wire.Entr
 	}
 }
 
-// move puts an entry into the moving half.
-func (s *Sampler) move(h held, given []wire.NodeID) {
+// addMoving puts an entry into the moving half.
+func (s *Sampler) addMoving(h viewEntry, given []wire.NodeID) {
 	v := &s.view
 	if len(v.moving) < v.half {
 		v.moving = append(v.moving, h)
@@ -163,7 +163,7 @@ func (s *Sampler) move(h held, given []wire.NodeID) {
 	}
 	out := -1
 	for _, id := range given {
-		out = slices.IndexFunc(v.moving, func(h held) bool { return h.card.ID == id })
+		out = slices.IndexFunc(v.moving, func(h viewEntry) bool { return h.card.ID == id })
 		if out >= 0 {
 			break
 		}
@@ -179,11 +179,11 @@ func (s *Sampler) move(h held, given []wire.NodeID) {
 // entry before it expires. If no such peer is reachable, it tries a random peer of the moving half, then
 // an earlier partner, then any linked peer.
 func (s *Sampler) partner(now time.Duration) (wire.NodeID, []wire.NodeID, bool) {
-	if len(s.met) > 0 {
-		id := s.met[0]
-		s.met = slices.Delete(s.met, 0, 1)
-		if len(s.met) == 0 {
-			s.met = nil
+	if len(s.newLinks) > 0 {
+		id := s.newLinks[0]
+		s.newLinks = slices.Delete(s.newLinks, 0, 1)
+		if len(s.newLinks) == 0 {
+			s.newLinks = nil
 		}
 		return id, nil, true
 	}
@@ -209,13 +209,13 @@ func (s *Sampler) partner(now time.Duration) (wire.NodeID, []wire.NodeID, bool) 
 
 // stalest returns the reachable entry of the steady half that has gone longest without being refreshed or
 // tried, or nil.
-func (s *Sampler) stalest(now time.Duration) *held {
-	var best *held
+func (s *Sampler) stalest(now time.Duration) *viewEntry {
+	var best *viewEntry
 	oldest := time.Duration(-1)
 	for i := range s.view.steady {
 		h := &s.view.steady[i]
 		age := min(h.issued.age(now), h.tried.age(now))
-		if age > oldest && s.open(now, h.card) {
+		if age > oldest && s.isUsable(now, h.card) {
 			best, oldest = h, age
 		}
 	}
@@ -223,27 +223,27 @@ func (s *Sampler) stalest(now time.Duration) *held {
 }
 
 // random returns a random reachable entry of the moving half, or nil.
-func (s *Sampler) random(now time.Duration) *held {
+func (s *Sampler) random(now time.Duration) *viewEntry {
 	list := s.view.moving
 	for _, i := range s.rand.Perm(len(list)) {
-		if s.open(now, list[i].card) {
+		if s.isUsable(now, list[i].card) {
 			return &list[i]
 		}
 	}
 	return nil
 }
 
-// open reports whether a card's subject is reachable and not shunned.
-func (s *Sampler) open(now time.Duration, c *wire.Card) bool {
-	return s.reach(c) != Nowhere && !s.limits.shuns(now, c.ID)
+// isUsable reports whether a card's subject is reachable and not banned.
+func (s *Sampler) isUsable(now time.Duration, c *wire.Card) bool {
+	return s.reach(c) != Nowhere && !s.limits.isBanned(now, c.ID)
 }
 
 // fallbackPartner returns one of the latest partners that answered.
-func (s *Sampler) fallbackPartner(now time.Duration, not wire.NodeID) (wire.NodeID, []wire.NodeID, bool) {
+func (s *Sampler) fallbackPartner(now time.Duration, exclude wire.NodeID) (wire.NodeID, []wire.NodeID, bool) {
 	var best *wire.Card
 	n := 0
 	for _, c := range s.fallback {
-		if c.ID == not || !s.open(now, c) {
+		if c.ID == exclude || !s.isUsable(now, c) {
 			continue
 		}
 		n++

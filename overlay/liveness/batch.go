@@ -7,19 +7,19 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-const maxDoubtful = 4096
+const maxUndecided = 4096
 
 // batches collects deaths that happen together, so that they are reported as one.
 type batches struct {
-	dead   []wire.NodeID
-	reason wire.Reason // cause of the first death
-	since  time.Duration
-	unsure map[wire.NodeID]time.Duration // suspects that any node has announced, with the time of announcement
+	dead      []wire.NodeID
+	reason    wire.Reason // cause of the first death
+	since     time.Duration
+	undecided map[wire.NodeID]time.Duration // suspects that any node has announced, with the time of announcement
 }
 
-// decide declares members dead and announces that. They are either this node's own pilots, or hubs that
+// declareDead declares members dead and announces that. They are either this node's own pilots, or hubs that
 // enough hubs have accused.
-func (d *Detector) decide(dead, by []wire.NodeID, reason wire.Reason) {
+func (d *Detector) declareDead(dead, by []wire.NodeID, reason wire.Reason) {
 	for part := range slices.Chunk(dead, wire.MaxSubjects) {
 		d.publish()
 		d.announce(func(n *wire.Notice) {
@@ -28,11 +28,11 @@ func (d *Detector) decide(dead, by []wire.NodeID, reason wire.Reason) {
 		})
 		d.publish()
 	}
-	d.bury(dead, reason)
+	d.recordDeaths(dead, reason)
 }
 
-// told applies the deaths in another node's notice, if that node may declare them.
-func (d *Detector) told(n *wire.Notice) {
+// applyDeaths applies the deaths in another node's notice, if that node may declare them.
+func (d *Detector) applyDeaths(n *wire.Notice) {
 	var dead []wire.NodeID
 	origin := d.member(n.Origin)
 	for _, id := range n.Dead {
@@ -40,23 +40,23 @@ func (d *Detector) told(n *wire.Notice) {
 		switch {
 		case id == d.cfg.ID:
 			d.fx.Condemned = true
-		case d.gone.has(id):
+		case d.departed.has(id):
 		case m == nil:
 			dead = append(dead, id) // a pilot of another hub
 		case m.Role == wire.RoleLauncher || d.decides(m):
 		case m.Role == wire.RoleHub:
-			if d.hubs.backed(id, n.By) {
+			if d.hubs.isCorroborated(id, n.By) {
 				dead = append(dead, id)
 			}
-		case m.Home == n.Origin || origin != nil && origin.Site == m.Site || m.orphan != 0:
+		case m.Home == n.Origin || origin != nil && origin.Site == m.Site || m.orphanDeadline != 0:
 			dead = append(dead, id)
 		}
 	}
-	d.bury(dead, n.Reason)
+	d.recordDeaths(dead, n.Reason)
 }
 
-// bury removes dead members and adds them to the current batch of deaths.
-func (d *Detector) bury(dead []wire.NodeID, reason wire.Reason) {
+// recordDeaths removes dead members and adds them to the current batch of deaths.
+func (d *Detector) recordDeaths(dead []wire.NodeID, reason wire.Reason) {
 	if len(dead) == 0 {
 		return
 	}
@@ -68,11 +68,11 @@ func (d *Detector) bury(dead []wire.NodeID, reason wire.Reason) {
 		d.remove(id)
 	}
 	b.dead = append(b.dead, dead...)
-	d.tell()
+	d.reportBatch()
 }
 
-// tell reports the batch of deaths, unless it should wait briefly for a decision on other suspects.
-func (d *Detector) tell() {
+// reportBatch reports the batch of deaths, unless it should wait briefly for a decision on other suspects.
+func (d *Detector) reportBatch() {
 	b := &d.batch
 	if len(b.dead) == 0 || d.time < b.due() {
 		return
@@ -88,30 +88,30 @@ func (b *batches) due() time.Duration {
 	switch {
 	case len(b.dead) == 0:
 		return 0
-	case len(b.unsure) == 0:
+	case len(b.undecided) == 0:
 		return b.since
 	}
 	return b.since + mergeWait
 }
 
-// doubtful records that a suspicion of a node was announced.
-func (b *batches) doubtful(id wire.NodeID, now time.Duration) {
-	if b.unsure == nil {
-		b.unsure = make(map[wire.NodeID]time.Duration)
+// addUndecided records that a suspicion of a node was announced.
+func (b *batches) addUndecided(id wire.NodeID, now time.Duration) {
+	if b.undecided == nil {
+		b.undecided = make(map[wire.NodeID]time.Duration)
 	}
-	if len(b.unsure) < maxDoubtful {
-		b.unsure[id] = now
+	if len(b.undecided) < maxUndecided {
+		b.undecided[id] = now
 	}
 }
 
-// settled records that a suspect has been cleared or declared dead.
-func (b *batches) settled(id wire.NodeID) { delete(b.unsure, id) }
+// removeUndecided records that a suspect has been cleared or declared dead.
+func (b *batches) removeUndecided(id wire.NodeID) { delete(b.undecided, id) }
 
-// forget drops the suspects that were last announced before the given time.
-func (b *batches) forget(before time.Duration) {
-	for id, at := range b.unsure {
+// expireUndecided drops the suspects that were last announced before the given time.
+func (b *batches) expireUndecided(before time.Duration) {
+	for id, at := range b.undecided {
 		if at < before {
-			delete(b.unsure, id)
+			delete(b.undecided, id)
 		}
 	}
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// unwell returns a hub whose timers have fired late until its health score is the worst possible. It also
-// returns the current time.
-func unwell() (*liveness.Detector, time.Duration) {
-	d := alone(2)
+// newUnhealthyHub returns a hub whose timers have fired late until its health score is the worst possible.
+// It also returns the current time.
+func newUnhealthyHub() (*liveness.Detector, time.Duration) {
+	d := newHub(2)
 	var now time.Duration
 	for d.Health() < wire.MaxHealth {
 		now = d.Next() + 300*time.Millisecond
@@ -24,13 +24,13 @@ func unwell() (*liveness.Detector, time.Duration) {
 	return d, now
 }
 
-// TestClosedUnwell checks a hub whose timers are always late and whose health score is the worst possible.
-// It must declare a pilot dead within 10 seconds after the connection closes, but not before a starving
-// pilot would have reconnected.
-func TestClosedUnwell(t *testing.T) {
+// TestUnhealthyHubDetectsClosedLink checks a hub whose timers are always late and whose health score is the
+// worst possible. It must declare a pilot dead within 10 seconds after the connection closes, but not
+// before a starving pilot would have reconnected.
+func TestUnhealthyHubDetectsClosedLink(t *testing.T) {
 	t.Parallel()
 	for _, late := range []time.Duration{100 * time.Millisecond, 300 * time.Millisecond, 700 * time.Millisecond} {
-		d, now := unwell()
+		d, now := newUnhealthyHub()
 		d.LinkDown(now, id(10))
 		from := now
 		for {
@@ -48,11 +48,11 @@ func TestClosedUnwell(t *testing.T) {
 	}
 }
 
-// TestClosedStalled checks that a hub which stalled after a connection closed gives the pilot time to
-// reconnect.
-func TestClosedStalled(t *testing.T) {
+// TestStalledHubWaitsForReconnect checks that a hub which stalled after a connection closed gives the pilot
+// time to reconnect.
+func TestStalledHubWaitsForReconnect(t *testing.T) {
 	t.Parallel()
-	d, now := unwell()
+	d, now := newUnhealthyHub()
 	d.LinkDown(now, id(10))
 	now += 12 * time.Second
 	d.Tick(now)

@@ -23,34 +23,34 @@ const (
 // observers.
 const (
 	observerCount = 8
-	enough        = 6
+	highWatermark = 6
 )
 
 // Limits of a Detector.
 const (
-	maxMembers = 64 << 10
-	maxGone    = 1024 // departed nodes that are remembered
-	maxEnded   = 64   // closed links that are remembered
+	maxMembers     = 64 << 10
+	maxDeparted    = 1024 // departed nodes that are remembered
+	maxClosedLinks = 64   // closed links that are remembered
 )
 
 // Timing constants of the protocol that do not depend on the Config.
 const (
-	slack       = 50 * time.Millisecond  // timer lateness that is tolerated
-	unwell      = 250 * time.Millisecond // timer lateness that costs one health point
-	ill         = time.Second            // timer lateness that costs a second health point
-	healEvery   = 2 * time.Second        // time to recover one health point
-	hubEvery    = 2 * time.Second        // interval of beats from a hub to a pilot, and from a pilot to a hub other than its own
-	routedEvery = 2 * time.Second        // interval of probes to a hub without a link
-	askEvery    = time.Second            // interval of probes to a suspect
-	urgently    = 3                      // number of beats sent in quick succession after this node has stalled
-	fine        = 100 * time.Millisecond // interval of scans while there are suspects
-	gapFades    = 16                     // a subject's longest silence decays by its age divided by this
-	hearsay     = time.Minute            // how long reports from other pilots can keep a pilot alive
-	endedFor    = 30 * time.Second       // how long a closed link counts as evidence
-	closedMost  = 8 * time.Second        // how far this node's bad health can extend the timeout after a link has closed
-	stallMost   = time.Second            // how much of one stall of this node counts towards closedMost
-	batchWait   = 500 * time.Millisecond // how long a decision waits for this node's other suspects
-	mergeWait   = time.Second            // how long the report of a death waits for other hubs' decisions
+	timerTolerance       = 50 * time.Millisecond  // timer lateness that is tolerated
+	lateThreshold        = 250 * time.Millisecond // timer lateness that costs one health point
+	stallThreshold       = time.Second            // timer lateness that costs a second health point
+	recoveryInterval     = 2 * time.Second        // time to recover one health point
+	slowBeatInterval     = 2 * time.Second        // interval of beats from a hub to a pilot, and from a pilot to a hub other than its own
+	routedProbeInterval  = 2 * time.Second        // interval of probes to a hub without a link
+	suspectProbeInterval = time.Second            // interval of probes to a suspect
+	beatsAfterStall      = 3                      // number of beats sent in quick succession after this node has stalled
+	fastScanInterval     = 100 * time.Millisecond // interval of scans while there are suspects
+	gapDecay             = 16                     // a subject's longest silence decays by its age divided by this
+	maxIndirectTime      = time.Minute            // how long reports from other pilots can keep a pilot alive
+	closedLinkTTL        = 30 * time.Second       // how long a closed link counts as evidence
+	maxClosedTimeout     = 8 * time.Second        // how far this node's bad health can extend the timeout after a link has closed
+	maxCountedStall      = time.Second            // how much of one stall of this node counts towards maxClosedTimeout
+	batchWait            = 500 * time.Millisecond // how long a decision waits for this node's other suspects
+	mergeWait            = time.Second            // how long the report of a death waits for other hubs' decisions
 )
 
 // Config configures a [Detector].
@@ -133,28 +133,28 @@ type Detector struct {
 	// time is the Detector's own clock. It follows the caller's clock, but omits the periods in which this
 	// node was stalled.
 	time time.Duration
-	real time.Duration // like time, but includes up to stallMost of each stall; see closedMost
+	real time.Duration // like time, but includes up to maxCountedStall of each stall; see maxClosedTimeout
 	last time.Duration // the caller's time at the last call
 	due  time.Duration // the caller's time at which Tick is due
 
-	scanAt   time.Duration
-	healedAt time.Duration // when health was last changed
-	health   int32
-	urgent   int32 // beats still to send in quick succession, because this node was stalled
-	inc      uint32
-	asks     uint64
+	scanAt          time.Duration
+	healthChangedAt time.Duration // when health was last changed
+	health          int32
+	urgent          int32 // beats still to send in quick succession, because this node was stalled
+	inc             uint32
+	probeSeq        uint64
 
-	members  []*member               // sorted by ID
-	index    map[wire.NodeID]*member // members by ID; nil while there are few
-	watched  []*member               // sorted by ID
-	orphanAt time.Duration           // at or before the earliest expiry of an orphan's lease; 0 means never
-	links    links
-	ended    []ended
-	gone     nodeSet
+	members     []*member               // sorted by ID
+	index       map[wire.NodeID]*member // members by ID; nil while there are few
+	watched     []*member               // sorted by ID
+	orphanAt    time.Duration           // at or before the earliest expiry of an orphan's lease; 0 means never
+	links       links
+	closedLinks []closedLink
+	departed    nodeSet
 
 	checks    []check
 	inquiries []inquiry
-	hubs      council
+	hubs      hubSet
 	flood     *flood // nil for a pilot
 	batch     batches
 }
@@ -162,18 +162,18 @@ type Detector struct {
 // A member is the Detector's state for one node.
 type member struct {
 	Member
-	inc      uint32
-	linked   bool          // a link to the member is open
-	unheard  bool          // the member is a hub to which there is no route
-	expected uint16        // an orphan's timeout in seconds; 0 means the lease
-	heard    time.Duration // when the member was last heard, or when it joined
-	spoken   time.Duration // when the member was last heard over a link, not through other nodes
-	beatAt   time.Duration
-	beatenAt time.Duration // on a pilot: when the last Beat came from this hub; 0 means never
-	downAt   time.Duration // when the member's link closed; 0 if it has not
-	orphan   time.Duration // when the member is declared dead for lack of a hub; 0 if it has one
-	gap      *gap          // nil if the member was never silent for long
-	suspect  *suspicion
+	inc              uint32
+	linked           bool          // a link to the member is open
+	unreachable      bool          // the member is a hub to which there is no route
+	orphanTimeout    uint16        // an orphan's timeout in seconds; 0 means the lease
+	lastSeen         time.Duration // when the member was last heard, or when it joined
+	lastSeenDirect   time.Duration // when the member was last heard over a link, not through other nodes
+	beatAt           time.Duration
+	lastBeatReceived time.Duration // on a pilot: when the last Beat came from this hub; 0 means never
+	downAt           time.Duration // when the member's link closed; 0 if it has not
+	orphanDeadline   time.Duration // when the member is declared dead for lack of a hub; 0 if it has one
+	gap              *gap          // nil if the member was never silent for long
+	suspect          *suspicion
 }
 
 // A gap is the longest silence that a member has recovered from, and the time of the recovery.
@@ -182,27 +182,27 @@ type gap struct {
 	at      time.Duration
 }
 
-// fading returns the length of the silence, reduced according to its age.
-func (g *gap) fading(now time.Duration) time.Duration {
+// decayed returns the length of the silence, reduced according to its age.
+func (g *gap) decayed(now time.Duration) time.Duration {
 	if g == nil {
 		return 0
 	}
-	return max(g.silence-(now-g.at)/gapFades, 0)
+	return max(g.silence-(now-g.at)/gapDecay, 0)
 }
 
 // A suspicion is the state of a suspected member.
 type suspicion struct {
-	askAt     time.Duration
-	ask       uint64
-	inquired  bool
-	announced bool
-	accused   bool
-	confirmed []wire.NodeID
-	closedAt  time.Duration // when the closed link was noticed, by Detector.real; 0 if it has not closed
-	ripe      time.Duration // when the suspicion timed out; 0 if it has not
+	probeAt    time.Duration
+	probeSeq   uint64
+	inquired   bool
+	announced  bool
+	accused    bool
+	confirmed  []wire.NodeID
+	closedAt   time.Duration // when the closed link was noticed, by Detector.real; 0 if it has not closed
+	timedOutAt time.Duration // when the suspicion timed out; 0 if it has not
 }
 
-type ended struct {
+type closedLink struct {
 	id wire.NodeID
 	at time.Duration
 }
@@ -217,32 +217,32 @@ func New(cfg Config, now time.Duration) *Detector {
 	d := &Detector{
 		cfg:  cfg,
 		time: 1, real: 1, last: now, due: now,
-		asks: cfg.Seed << 16,
+		probeSeq: cfg.Seed << 16,
 	}
 	if cfg.Role != wire.RolePilot {
 		d.flood = new(flood)
 	}
 	d.scanAt = d.time + time.Duration(cfg.Seed%uint64(cfg.Period))
 	d.hubs.join(cfg.ID, cfg.Role)
-	d.settle()
+	d.finishCall()
 	return d
 }
 
-// enter advances the clocks at the start of every call. It measures how much time has passed, and for how
-// much of it this node was stalled.
-func (d *Detector) enter(now time.Duration) {
+// advanceClock advances the clocks at the start of every call. It measures how much time has passed, and
+// for how much of it this node was stalled.
+func (d *Detector) advanceClock(now time.Duration) {
 	now = max(now, d.last)
-	d.real += min(now-d.last, stallMost)
-	if late := now - d.due; late > slack {
-		d.time += max(d.due+slack-d.last, 0)
+	d.real += min(now-d.last, maxCountedStall)
+	if late := now - d.due; late > timerTolerance {
+		d.time += max(d.due+timerTolerance-d.last, 0)
 		d.due = now
 		d.stats.Late++
-		if late > unwell {
-			d.worsen(1)
+		if late > lateThreshold {
+			d.worsenHealth(1)
 		}
-		if late > ill {
-			d.worsen(1)
-			d.urgent, d.scanAt = urgently, d.time
+		if late > stallThreshold {
+			d.worsenHealth(1)
+			d.urgent, d.scanAt = beatsAfterStall, d.time
 		}
 	} else {
 		d.time += now - d.last
@@ -250,29 +250,29 @@ func (d *Detector) enter(now time.Duration) {
 	d.last = now
 }
 
-// limit returns the length of silence after which a node is dead.
-func (d *Detector) limit() time.Duration { return d.cfg.Pause + 3*d.cfg.Period }
+// deadTimeout returns the length of silence after which a node is dead.
+func (d *Detector) deadTimeout() time.Duration { return d.cfg.Pause + 3*d.cfg.Period }
 
-// begin returns the length of silence after which a healthy observer suspects a node.
-func (d *Detector) begin() time.Duration { return 6 * d.cfg.Period }
+// suspectTimeout returns the length of silence after which a healthy observer suspects a node.
+func (d *Detector) suspectTimeout() time.Duration { return 6 * d.cfg.Period }
 
-// worsen raises this node's health score. Higher is worse.
-func (d *Detector) worsen(points int32) {
+// worsenHealth raises this node's health score. Higher is worse.
+func (d *Detector) worsenHealth(points int32) {
 	d.health = min(d.health+points, wire.MaxHealth)
-	d.healedAt = d.time
+	d.healthChangedAt = d.time
 }
 
-// settle runs at the end of every call. It reports deaths, sends the notices that are due, and schedules
+// finishCall runs at the end of every call. It reports deaths, sends the notices that are due, and schedules
 // the next Tick.
-func (d *Detector) settle() {
-	d.tell()
+func (d *Detector) finishCall() {
+	d.reportBatch()
 	d.flush()
 	next := d.scanAt
 	if d.flood != nil && d.flood.wakeAt != 0 {
 		next = min(next, d.flood.wakeAt)
 	}
 	if d.flood != nil && d.flood.draft != nil {
-		next = min(next, d.flood.since+gather)
+		next = min(next, d.flood.since+gatherDelay)
 	}
 	if at := d.batch.due(); at != 0 {
 		next = min(next, at)
@@ -283,11 +283,11 @@ func (d *Detector) settle() {
 // Tick performs the work that is due. Call it at [Detector.Next]. Extra calls are harmless. A late call is
 // taken as a sign that this node is starving.
 func (d *Detector) Tick(now time.Duration) {
-	d.enter(now)
+	d.advanceClock(now)
 	if d.time >= d.scanAt {
 		d.scan()
 	}
-	d.settle()
+	d.finishCall()
 }
 
 // Next returns the time at which Tick should be called. It may change with every call to the Detector.
@@ -303,51 +303,51 @@ func (d *Detector) Ready() Effects {
 // LinkUp records a new link to a node, which need not be a member. The caller must have authenticated the
 // node's role.
 func (d *Detector) LinkUp(now time.Duration, id wire.NodeID, role wire.Role) {
-	d.enter(now)
+	d.advanceClock(now)
 	d.links.add(id, role)
-	d.ended = slices.DeleteFunc(d.ended, func(e ended) bool { return e.id == id })
-	if d.gone.has(id) {
+	d.closedLinks = slices.DeleteFunc(d.closedLinks, func(e closedLink) bool { return e.id == id })
+	if d.departed.has(id) {
 		d.send(id, &wire.Beat{Dead: true})
 	}
 	if role != wire.RolePilot && d.cfg.Role != wire.RolePilot {
-		d.meet(id)
+		d.addFloodPeer(id)
 	}
 	if m := d.member(id); m != nil {
 		m.linked = true
 		m.downAt = 0
 		m.beatAt = d.time
-		d.hear(m)
+		d.markSeen(m)
 		d.rewatch(m)
 	}
-	d.settle()
+	d.finishCall()
 }
 
 // LinkDown records that a link has closed.
 func (d *Detector) LinkDown(now time.Duration, id wire.NodeID) {
-	d.enter(now)
+	d.advanceClock(now)
 	if d.links.role(id) == 0 {
 		return
 	}
 	d.links.remove(id)
-	d.part(id)
-	if len(d.ended) >= maxEnded {
-		d.ended = slices.Delete(d.ended, 0, 1)
+	d.removeFloodPeer(id)
+	if len(d.closedLinks) >= maxClosedLinks {
+		d.closedLinks = slices.Delete(d.closedLinks, 0, 1)
 	}
-	d.ended = append(d.ended, ended{id, d.time})
+	d.closedLinks = append(d.closedLinks, closedLink{id, d.time})
 	if m := d.member(id); m != nil {
 		m.linked = false
 		m.downAt = d.time
 		d.rewatch(m)
 		d.scanAt = d.time
 	}
-	d.settle()
+	d.finishCall()
 }
 
 // Heard records that a message has arrived over the link to a node, which proves that the node is alive.
 func (d *Detector) Heard(now time.Duration, id wire.NodeID) {
-	d.enter(now)
+	d.advanceClock(now)
 	if m := d.member(id); m != nil && m.linked {
-		d.hear(m)
+		d.markSeen(m)
 	}
 }
 
@@ -356,21 +356,21 @@ func (d *Detector) Heard(now time.Duration, id wire.NodeID) {
 func (d *Detector) Receive(now time.Duration, from wire.NodeID, m wire.Message) bool {
 	switch m := m.(type) {
 	case *wire.Beat:
-		d.enter(now)
-		d.beat(from, m)
+		d.advanceClock(now)
+		d.handleBeat(from, m)
 	case *wire.Inquiry:
-		d.enter(now)
-		d.inquire(from, m)
+		d.advanceClock(now)
+		d.handleInquiry(from, m)
 	case *wire.Finding:
-		d.enter(now)
-		d.found(from, m)
+		d.advanceClock(now)
+		d.handleFinding(from, m)
 	case *wire.Notices:
-		d.enter(now)
-		d.notices(from, m)
+		d.advanceClock(now)
+		d.handleNotices(from, m)
 	default:
 		return false
 	}
-	d.settle()
+	d.finishCall()
 	return true
 }
 
@@ -388,7 +388,7 @@ func mix(id wire.NodeID, seed uint64) uint64 {
 	return x ^ x>>32
 }
 
-// A nodeSet is a set of at most maxGone nodes that evicts the oldest.
+// A nodeSet is a set of at most maxDeparted nodes that evicts the oldest.
 type nodeSet struct {
 	set  map[wire.NodeID]bool
 	list []wire.NodeID
@@ -403,7 +403,7 @@ func (s *nodeSet) add(id wire.NodeID) {
 	if s.set == nil {
 		s.set = make(map[wire.NodeID]bool)
 	}
-	if len(s.list) >= maxGone {
+	if len(s.list) >= maxDeparted {
 		delete(s.set, s.list[0])
 		s.list = slices.Delete(s.list, 0, 1)
 	}

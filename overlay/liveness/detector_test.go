@@ -16,8 +16,8 @@ func id(n int) (id wire.NodeID) {
 	return id
 }
 
-// alone returns the Detector of a hub that has links to another hub and to the given number of pilots.
-func alone(pilots int) *liveness.Detector {
+// newHub returns the Detector of a hub that has links to another hub and to the given number of pilots.
+func newHub(pilots int) *liveness.Detector {
 	d := liveness.New(liveness.Config{ID: id(1), Role: wire.RoleHub, Site: "a"}, 0)
 	d.Join(0, liveness.Member{ID: id(2), Role: wire.RoleHub, Site: "b"})
 	d.LinkUp(0, id(2), wire.RoleHub)
@@ -52,11 +52,12 @@ func drive(d *liveness.Detector, now *time.Duration, until time.Duration, heard 
 	}
 }
 
-// TestOwnLateness checks that a stalled node worsens its own health score and suspects no other node.
-func TestOwnLateness(t *testing.T) {
+// TestStalledNodeSuspectsNobody checks that a stalled node worsens its own health score and suspects no
+// other node.
+func TestStalledNodeSuspectsNobody(t *testing.T) {
 	t.Parallel()
 	for _, messagesFirst := range []bool{false, true} {
-		d := alone(10)
+		d := newHub(10)
 		var now time.Duration
 		drive(d, &now, 5*time.Second, id(2), id(10), id(11), id(12), id(13), id(14), id(15), id(16), id(17), id(18), id(19))
 		before := d.Stats()
@@ -84,11 +85,12 @@ func TestOwnLateness(t *testing.T) {
 	}
 }
 
-// TestHealthSlows checks that a node with a worse health score waits longer before it suspects another.
-func TestHealthSlows(t *testing.T) {
+// TestBadHealthDelaysSuspicion checks that a node with a worse health score waits longer before it suspects
+// another.
+func TestBadHealthDelaysSuspicion(t *testing.T) {
 	t.Parallel()
 	took := func(late int) time.Duration {
-		d := alone(1)
+		d := newHub(1)
 		var now time.Duration
 		for range late {
 			now = d.Next() + 300*time.Millisecond
@@ -100,8 +102,8 @@ func TestHealthSlows(t *testing.T) {
 		}
 		return now - from
 	}
-	if well, ill := took(0), took(8); ill < well+time.Second {
-		t.Errorf("a healthy node suspects after %v and an unhealthy one after %v, want at least 1s more", well, ill)
+	if healthy, unhealthy := took(0), took(8); unhealthy < healthy+time.Second {
+		t.Errorf("a healthy node suspects after %v and an unhealthy one after %v, want at least 1s more", healthy, unhealthy)
 	}
 }
 
@@ -109,7 +111,7 @@ func TestHealthSlows(t *testing.T) {
 func TestRefute(t *testing.T) {
 	t.Parallel()
 	suspected := func() (*liveness.Detector, *time.Duration) {
-		d := alone(2)
+		d := newHub(2)
 		now := new(time.Duration)
 		d.LinkDown(0, id(10))
 		fx := drive(d, now, 500*time.Millisecond, id(2), id(11))
@@ -155,8 +157,8 @@ func TestRefute(t *testing.T) {
 	}
 }
 
-// TestForeignDeaths checks which death notices of other nodes are accepted.
-func TestForeignDeaths(t *testing.T) {
+// TestDeathNoticesNeedAuthority checks which death notices of other nodes are accepted.
+func TestDeathNoticesNeedAuthority(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		from   wire.NodeID
@@ -175,7 +177,7 @@ func TestForeignDeaths(t *testing.T) {
 		"forwarded without a link":          {id(3), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(30)}}, 0},
 		"launchers are never declared dead": {id(2), wire.Notice{Origin: id(2), Dead: []wire.NodeID{id(5)}, By: []wire.NodeID{id(2)}}, 0},
 	} {
-		d := alone(1)
+		d := newHub(1)
 		d.Join(0, liveness.Member{ID: id(3), Role: wire.RoleHub, Site: "c"})
 		d.Join(0, liveness.Member{ID: id(4), Role: wire.RoleHub, Site: "d"})
 		d.Join(0, liveness.Member{ID: id(5), Role: wire.RoleLauncher})
@@ -198,23 +200,23 @@ func TestForeignDeaths(t *testing.T) {
 	}
 }
 
-// TestCondemned checks that a node which was declared dead is notified, and that a pilot accepts this only
-// from a linked hub.
-func TestCondemned(t *testing.T) {
+// TestDeadNodeIsNotified checks that a node which was declared dead is notified, and that a pilot accepts
+// this only from a linked hub.
+func TestDeadNodeIsNotified(t *testing.T) {
 	t.Parallel()
-	hub := alone(1)
+	hub := newHub(1)
 	var now time.Duration
 	hub.LinkDown(0, id(10))
 	if fx := drive(hub, &now, 6*time.Second, id(2)); len(fx.Deaths) != 1 {
 		t.Fatalf("deaths = %v, want one batch", fx.Deaths)
 	}
 	hub.LinkUp(now, id(10), wire.RolePilot)
-	told := false
+	notified := false
 	for _, s := range hub.Ready().Sends {
 		b, ok := s.Msg.(*wire.Beat)
-		told = told || ok && b.Dead && s.To == id(10)
+		notified = notified || ok && b.Dead && s.To == id(10)
 	}
-	if !told {
+	if !notified {
 		t.Error("a dead node that reconnected was not notified of its death")
 	}
 
@@ -242,10 +244,10 @@ func TestCondemned(t *testing.T) {
 	}
 }
 
-// TestHostile checks that extreme numbers and floods of messages have bounded effects.
-func TestHostile(t *testing.T) {
+// TestHostileMessagesAreBounded checks that extreme numbers and floods of messages have bounded effects.
+func TestHostileMessagesAreBounded(t *testing.T) {
 	t.Parallel()
-	d := alone(3)
+	d := newHub(3)
 	var now time.Duration
 	d.Receive(0, id(2), &wire.Beat{Suspected: math.MaxUint32, Ask: math.MaxUint64})
 	d.Receive(0, id(2), &wire.Notices{List: []*wire.Notice{{Origin: id(2), Seq: 1 << 62, Suspects: []wire.Subject{{ID: id(1), Incarnation: math.MaxUint32}}}}})
@@ -277,8 +279,8 @@ func TestHostile(t *testing.T) {
 	}
 }
 
-// TestSmall checks the memory use of a Detector.
-func TestSmall(t *testing.T) {
+// TestMemoryUse checks the memory use of a Detector.
+func TestMemoryUse(t *testing.T) {
 	var before, after runtime.MemStats
 	const nodes, each = 200, 50
 	keep := make([]*liveness.Detector, nodes)
@@ -298,7 +300,7 @@ func TestSmall(t *testing.T) {
 	pilot := (after.HeapAlloc - before.HeapAlloc) / nodes
 	before = after
 	for i := range keep {
-		keep[i] = alone(each)
+		keep[i] = newHub(each)
 	}
 	runtime.GC()
 	runtime.ReadMemStats(&after)
@@ -330,7 +332,7 @@ func BenchmarkIdlePilot(b *testing.B) {
 
 // BenchmarkHub measures one second of a hub that receives beats from 500 pilots.
 func BenchmarkHub(b *testing.B) {
-	d := alone(500)
+	d := newHub(500)
 	beat := new(wire.Beat)
 	var now time.Duration
 	for b.Loop() {
@@ -345,11 +347,12 @@ func BenchmarkHub(b *testing.B) {
 	}
 }
 
-// TestUsedToPauses checks that a node which has recovered from a long silence gets more time to reconnect.
-func TestUsedToPauses(t *testing.T) {
+// TestEarlierSilenceExtendsTimeout checks that a node which has recovered from a long silence gets more
+// time to reconnect.
+func TestEarlierSilenceExtendsTimeout(t *testing.T) {
 	t.Parallel()
 	took := func(pause time.Duration) time.Duration {
-		d := alone(2)
+		d := newHub(2)
 		var now time.Duration
 		drive(d, &now, 5*time.Second, id(2), id(10), id(11))
 		drive(d, &now, now+pause, id(2), id(11))
@@ -365,8 +368,8 @@ func TestUsedToPauses(t *testing.T) {
 	}
 }
 
-// TestSaysThatItLives checks that a pilot sends several beats in quick succession after a long stall.
-func TestSaysThatItLives(t *testing.T) {
+// TestBeatsAfterStall checks that a pilot sends several beats in quick succession after a long stall.
+func TestBeatsAfterStall(t *testing.T) {
 	t.Parallel()
 	d := liveness.New(liveness.Config{ID: id(10), Role: wire.RolePilot, Site: "a"}, 0)
 	d.Join(0, liveness.Member{ID: id(1), Role: wire.RoleHub, Site: "a"})
@@ -381,15 +384,15 @@ func TestSaysThatItLives(t *testing.T) {
 	}
 }
 
-// TestOneChange checks that deaths at almost the same time are decided together, and later ones
-// separately.
-func TestOneChange(t *testing.T) {
+// TestSimultaneousDeathsAreBatched checks that deaths at almost the same time are decided together, and
+// later ones separately.
+func TestSimultaneousDeathsAreBatched(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		apart   time.Duration
 		batches int
 	}{{0, 1}, {300 * time.Millisecond, 1}, {3 * time.Second, 2}} {
-		d := alone(4)
+		d := newHub(4)
 		var now time.Duration
 		d.LinkDown(0, id(10))
 		drive(d, &now, tt.apart, id(2), id(11), id(12), id(13))
@@ -431,7 +434,7 @@ func FuzzReceive(f *testing.F) {
 		if err != nil {
 			return
 		}
-		d := alone(3)
+		d := newHub(3)
 		var now time.Duration
 		sender := id(2)
 		if from%2 == 1 {

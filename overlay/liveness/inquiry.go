@@ -9,11 +9,11 @@ import (
 
 // Limits of indirect checks (SWIM, section 3.1).
 const (
-	maxInquiries = 256             // unanswered inquiries that this node has sent
-	maxChecks    = 256             // checks in progress for other nodes
-	checkFor     = time.Second     // timeout after which a node that does not answer counts as silent
-	inquireFor   = 3 * time.Second // timeout after which a missing finding counts against this node's health
-	badSign      = 3               // number of findings missing at once that costs a health point
+	maxInquiries         = 256             // unanswered inquiries that this node has sent
+	maxChecks            = 256             // checks in progress for other nodes
+	checkTimeout         = time.Second     // timeout after which a node that does not answer counts as silent
+	inquiryTimeout       = 3 * time.Second // timeout after which a missing finding counts against this node's health
+	missingFindingsLimit = 3               // number of findings missing at once that costs a health point
 )
 
 // An inquiry is a request that this node has sent to an observer.
@@ -25,13 +25,13 @@ type inquiry struct {
 
 // A check is a probe that this node performs for another node.
 type check struct {
-	client  wire.NodeID
-	seq     uint64
-	subject wire.Subject
-	ask     uint64
-	until   time.Duration
-	linked  bool // the subject was probed over a link
-	result  result
+	client   wire.NodeID
+	seq      uint64
+	subject  wire.Subject
+	probeSeq uint64
+	deadline time.Duration
+	linked   bool // the subject was probed over a link
+	result   result
 }
 
 type result uint8
@@ -40,39 +40,39 @@ const (
 	waiting result = iota
 	alive
 	silent
-	noWay
+	noRoute
 )
 
-// inquireOf asks up to K other pilots of this hub about a suspect. For the same set of pilots it always
+// sendInquiries asks up to K other pilots of this hub about a suspect. For the same set of pilots it always
 // picks the same ones.
-func (d *Detector) inquireOf(m *member) {
-	var able []*member
+func (d *Detector) sendInquiries(m *member) {
+	var candidates []*member
 	for _, o := range d.watched {
 		if o != m && o.Role == wire.RolePilot && o.suspect == nil && o.linked {
-			able = append(able, o)
+			candidates = append(candidates, o)
 		}
 	}
 	var asked []wire.NodeID
-	for ring := uint64(0); len(asked) < min(observerCount, len(able)); ring++ {
-		i := int(mix(m.ID, ring) % uint64(len(able)))
-		for slices.Contains(asked, able[i].ID) {
-			i = (i + 1) % len(able)
+	for ring := uint64(0); len(asked) < min(observerCount, len(candidates)); ring++ {
+		i := int(mix(m.ID, ring) % uint64(len(candidates)))
+		for slices.Contains(asked, candidates[i].ID) {
+			i = (i + 1) % len(candidates)
 		}
-		asked = append(asked, able[i].ID)
+		asked = append(asked, candidates[i].ID)
 	}
 	for _, id := range asked {
 		if len(d.inquiries) >= maxInquiries {
 			return
 		}
 		d.stats.Inquiries++
-		q := inquiry{d.ask(), id, d.time}
+		q := inquiry{d.nextProbeSeq(), id, d.time}
 		d.inquiries = append(d.inquiries, q)
 		d.send(id, &wire.Inquiry{Seq: q.seq, Subjects: []wire.Subject{{ID: m.ID, Incarnation: m.inc}}})
 	}
 }
 
-// inquire starts the checks that another node's inquiry requests.
-func (d *Detector) inquire(from wire.NodeID, m *wire.Inquiry) {
+// handleInquiry starts the checks that another node's inquiry requests.
+func (d *Detector) handleInquiry(from wire.NodeID, m *wire.Inquiry) {
 	if l := d.links.role(from); l == 0 || l == wire.RolePilot {
 		return
 	}
@@ -80,9 +80,9 @@ func (d *Detector) inquire(from wire.NodeID, m *wire.Inquiry) {
 		if len(d.checks) >= maxChecks {
 			break
 		}
-		p := check{client: from, seq: m.Seq, subject: s, ask: d.ask(), until: d.time + checkFor}
-		b := &wire.Beat{Incarnation: d.inc, Health: uint8(d.health), Ask: p.ask}
-		switch relay := d.otherWay(from); {
+		p := check{client: from, seq: m.Seq, subject: s, probeSeq: d.nextProbeSeq(), deadline: d.time + checkTimeout}
+		b := &wire.Beat{Incarnation: d.inc, Health: uint8(d.health), Ask: p.probeSeq}
+		switch relay := d.otherRelay(from); {
 		case s.ID == d.cfg.ID:
 			p.result = alive
 			p.subject.Incarnation = max(d.inc, s.Incarnation+1)
@@ -90,34 +90,34 @@ func (d *Detector) inquire(from wire.NodeID, m *wire.Inquiry) {
 		case d.links.role(s.ID) != 0:
 			p.linked = true
 			d.send(s.ID, b)
-		case slices.ContainsFunc(d.ended, func(e ended) bool { return e.id == s.ID && d.time-e.at < endedFor }):
+		case slices.ContainsFunc(d.closedLinks, func(e closedLink) bool { return e.id == s.ID && d.time-e.at < closedLinkTTL }):
 			p.result = silent
 		case !relay.IsZero():
 			d.fx.Sends = append(d.fx.Sends, Send{To: s.ID, Relay: relay, Msg: b})
 		default:
-			p.result = noWay
+			p.result = noRoute
 		}
 		d.checks = append(d.checks, p)
 	}
 	d.answerInquiries()
-	d.scanAt = min(d.scanAt, d.time+fine)
+	d.scanAt = min(d.scanAt, d.time+fastScanInterval)
 }
 
 // otherRelay returns a linked hub or launcher other than exclude, or zero if there is none.
-func (d *Detector) otherWay(besides wire.NodeID) wire.NodeID {
+func (d *Detector) otherRelay(exclude wire.NodeID) wire.NodeID {
 	for _, l := range d.links {
-		if l.id != besides && l.role != wire.RolePilot {
+		if l.id != exclude && l.role != wire.RolePilot {
 			return l.id
 		}
 	}
 	return wire.NodeID{}
 }
 
-// checked handles a subject's answer to a check.
-func (d *Detector) checked(from wire.NodeID, b *wire.Beat) {
+// handleCheckReply handles a subject's answer to a check.
+func (d *Detector) handleCheckReply(from wire.NodeID, b *wire.Beat) {
 	for i := range d.checks {
 		p := &d.checks[i]
-		if p.ask == b.Answer && p.subject.ID == from && p.result == waiting {
+		if p.probeSeq == b.Answer && p.subject.ID == from && p.result == waiting {
 			p.result = alive
 			p.subject.Incarnation = b.Incarnation
 			d.answerInquiries()
@@ -132,9 +132,9 @@ func (d *Detector) answerInquiries() {
 	if len(d.checks) > 0 {
 		for i := range d.checks {
 			p := &d.checks[i]
-			if p.result == waiting && d.time >= p.until {
+			if p.result == waiting && d.time >= p.deadline {
 				// An unanswered probe through hubs is no evidence about the subject.
-				p.result = noWay
+				p.result = noRoute
 				if p.linked {
 					p.result = silent
 				}
@@ -147,13 +147,13 @@ func (d *Detector) answerInquiries() {
 				i++
 				continue
 			}
-			d.report(first.client, first.seq)
+			d.sendFinding(first.client, first.seq)
 			d.checks = slices.DeleteFunc(d.checks, same)
 		}
 	}
 	missing := 0
 	d.inquiries = slices.DeleteFunc(d.inquiries, func(q inquiry) bool {
-		if d.time-q.at < inquireFor {
+		if d.time-q.at < inquiryTimeout {
 			return false
 		}
 		if m := d.member(q.observer); m != nil && m.suspect == nil && m.linked {
@@ -161,12 +161,12 @@ func (d *Detector) answerInquiries() {
 		}
 		return true
 	})
-	if missing >= badSign {
-		d.worsen(1) // healthy nodes do not answer, so the fault may be local
+	if missing >= missingFindingsLimit {
+		d.worsenHealth(1) // healthy nodes do not answer, so the fault may be local
 	}
 }
 
-func (d *Detector) report(to wire.NodeID, seq uint64) {
+func (d *Detector) sendFinding(to wire.NodeID, seq uint64) {
 	f := &wire.Finding{Seq: seq, Health: uint8(d.health)}
 	for i := range d.checks {
 		p := &d.checks[i]
@@ -178,15 +178,15 @@ func (d *Detector) report(to wire.NodeID, seq uint64) {
 			f.Alive = append(f.Alive, p.subject)
 		case silent:
 			f.Silent = append(f.Silent, p.subject.ID)
-		case noWay:
+		case noRoute:
 			f.NoRoute = append(f.NoRoute, p.subject.ID)
 		}
 	}
 	d.send(to, f)
 }
 
-// found handles an observer's answer to an inquiry.
-func (d *Detector) found(from wire.NodeID, f *wire.Finding) {
+// handleFinding handles an observer's answer to an inquiry.
+func (d *Detector) handleFinding(from wire.NodeID, f *wire.Finding) {
 	i := slices.IndexFunc(d.inquiries, func(q inquiry) bool { return q.seq == f.Seq && q.observer == from })
 	if i < 0 {
 		return
@@ -194,14 +194,14 @@ func (d *Detector) found(from wire.NodeID, f *wire.Finding) {
 	d.inquiries = slices.Delete(d.inquiries, i, i+1)
 	for _, s := range f.Alive {
 		m := d.member(s.ID)
-		if m == nil || m.suspect == nil || !d.decides(m) || d.time-m.spoken > hearsay {
+		if m == nil || m.suspect == nil || !d.decides(m) || d.time-m.lastSeenDirect > maxIndirectTime {
 			continue // after maxIndirectTime, a live pilot should have reconnected
 		}
 		if !m.linked {
-			d.vouched(m, s.Incarnation)
+			d.markSeenIndirectly(m, s.Incarnation)
 		} else {
 			// The link is open but silent, and the node is alive.
-			m.inc, m.heard = max(m.inc, s.Incarnation), d.time
+			m.inc, m.lastSeen = max(m.inc, s.Incarnation), d.time
 		}
 	}
 	for _, id := range f.Silent {

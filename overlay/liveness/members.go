@@ -14,9 +14,9 @@ import (
 // On a hub or launcher, the caller must add all hubs and launchers, and the pilots that the node serves.
 // On a launcher it may also add other pilots. On a pilot it must add the nodes that serve the pilot.
 func (d *Detector) Join(now time.Duration, x Member) {
-	d.enter(now)
+	d.advanceClock(now)
 	d.join(x)
-	d.settle()
+	d.finishCall()
 }
 
 func (d *Detector) findMember(id wire.NodeID) (int, bool) {
@@ -55,28 +55,28 @@ func (d *Detector) join(x Member) {
 	if x.ID == d.cfg.ID || x.ID.IsZero() {
 		return
 	}
-	d.gone.remove(x.ID)
+	d.departed.remove(x.ID)
 	m := d.member(x.ID)
 	if m == nil {
 		if len(d.members) >= maxMembers {
 			return
 		}
-		m = &member{Member: x, linked: d.links.role(x.ID) != 0, heard: d.time, spoken: d.time}
+		m = &member{Member: x, linked: d.links.role(x.ID) != 0, lastSeen: d.time, lastSeenDirect: d.time}
 		m.beatAt = d.time + time.Duration(mix(x.ID, d.cfg.Seed)%uint64(d.cfg.Period))
 		i, _ := d.findMember(x.ID)
 		d.members = slices.Insert(d.members, i, m)
 		d.indexMember(m)
-	} else if m.Member == x && m.orphan == 0 {
+	} else if m.Member == x && m.orphanDeadline == 0 {
 		return
 	}
 	if m.Home != x.Home {
-		m.heard, m.spoken, m.downAt = d.time, d.time, 0
-		d.clear(m)
+		m.lastSeen, m.lastSeenDirect, m.downAt = d.time, d.time, 0
+		d.clearSuspicion(m)
 	}
-	m.Member, m.orphan = x, 0
+	m.Member, m.orphanDeadline = x, 0
 	if x.Role == wire.RolePilot && x.Home != d.cfg.ID && !x.Home.IsZero() {
-		if home := d.member(x.Home); home == nil && d.gone.has(x.Home) || home != nil && home.unheard {
-			d.await(m)
+		if servingHub := d.member(x.Home); servingHub == nil && d.departed.has(x.Home) || servingHub != nil && servingHub.unreachable {
+			d.startLease(m)
 		}
 	}
 	if d.hubs.join(x.ID, x.Role) {
@@ -87,18 +87,18 @@ func (d *Detector) join(x Member) {
 
 // Leave removes nodes that are known to have exited, or have announced their departure.
 func (d *Detector) Leave(now time.Duration, ids ...wire.NodeID) {
-	d.enter(now)
+	d.advanceClock(now)
 	for _, id := range ids {
 		d.remove(id)
 	}
-	d.settle()
+	d.finishCall()
 }
 
 // remove deletes a node that has left permanently. If it was a hub, its pilots have until their lease
 // expires to reconnect.
 func (d *Detector) remove(id wire.NodeID) {
-	d.gone.add(id)
-	d.batch.settled(id)
+	d.departed.add(id)
+	d.batch.removeUndecided(id)
 	m := d.member(id)
 	if m == nil {
 		return
@@ -111,70 +111,70 @@ func (d *Detector) remove(id wire.NodeID) {
 		d.rewatchHubs()
 	}
 	if m.Role != wire.RolePilot {
-		d.bereave(id, true)
+		d.setHubLost(id, true)
 	}
 }
 
 // Reachable records whether there is a route to a hub. A hub is initially reachable. While it is
 // unreachable, its pilots have until their lease expires to reconnect.
-func (d *Detector) Reachable(now time.Duration, hub wire.NodeID, yes bool) {
-	d.enter(now)
-	if m := d.member(hub); m != nil && m.unheard == yes {
-		m.unheard = !yes
-		d.bereave(hub, !yes)
+func (d *Detector) Reachable(now time.Duration, hub wire.NodeID, reachable bool) {
+	d.advanceClock(now)
+	if m := d.member(hub); m != nil && m.unreachable == reachable {
+		m.unreachable = !reachable
+		d.setHubLost(hub, !reachable)
 	}
-	d.settle()
+	d.finishCall()
 }
 
-// bereave starts the leases of a hub's pilots if lost is set, and cancels them otherwise.
-func (d *Detector) bereave(hub wire.NodeID, lost bool) {
+// setHubLost starts the leases of a hub's pilots if lost is set, and cancels them otherwise.
+func (d *Detector) setHubLost(hub wire.NodeID, lost bool) {
 	for _, m := range d.members {
 		switch {
 		case m.Home != hub || m.Role != wire.RolePilot:
 		case !lost:
-			m.orphan = 0
-		case m.orphan == 0:
-			d.await(m)
+			m.orphanDeadline = 0
+		case m.orphanDeadline == 0:
+			d.startLease(m)
 		}
 	}
 }
 
-// await starts the lease of a pilot that has lost its hub.
-func (d *Detector) await(m *member) {
-	m.expected = 0
-	d.orphaned(m, d.time+d.cfg.Lease)
+// startLease starts the lease of a pilot that has lost its hub.
+func (d *Detector) startLease(m *member) {
+	m.orphanTimeout = 0
+	d.setOrphanDeadline(m, d.time+d.cfg.Lease)
 }
 
-// orphaned sets the deadline by which a pilot must have a hub again.
-func (d *Detector) orphaned(m *member, until time.Duration) {
-	m.orphan = max(until, 1)
-	if d.orphanAt == 0 || m.orphan < d.orphanAt {
-		d.orphanAt = m.orphan
+// setOrphanDeadline sets the deadline by which a pilot must have a hub again.
+func (d *Detector) setOrphanDeadline(m *member, deadline time.Duration) {
+	m.orphanDeadline = max(deadline, 1)
+	if d.orphanAt == 0 || m.orphanDeadline < d.orphanAt {
+		d.orphanAt = m.orphanDeadline
 	}
 }
 
 // Excuse records that this node itself is cut off. It restarts the timeout of each pilot whose hub is
 // gone. That timeout is the lease, or the time given to [Detector.Expect].
 func (d *Detector) Excuse(now time.Duration) {
-	d.enter(now)
+	d.advanceClock(now)
 	for _, m := range d.members {
-		if m.orphan != 0 {
-			patience := cmp.Or(time.Duration(m.expected)*time.Second, d.cfg.Lease)
-			d.orphaned(m, max(m.orphan, d.time+min(patience, d.cfg.Lease)))
+		if m.orphanDeadline != 0 {
+			timeout := cmp.Or(time.Duration(m.orphanTimeout)*time.Second, d.cfg.Lease)
+			d.setOrphanDeadline(m, max(m.orphanDeadline, d.time+min(timeout, d.cfg.Lease)))
 		}
 	}
-	d.settle()
+	d.finishCall()
 }
 
 // Expect shortens the timeout of a site's pilots whose hub is gone. The caller knows that they will
 // reconnect within the given time if they are alive.
 func (d *Detector) Expect(now time.Duration, site string, within time.Duration) {
-	d.enter(now)
+	d.advanceClock(now)
 	for _, m := range d.members {
-		if m.Site == site && m.orphan != 0 {
-			m.expected = uint16(min(max(within/time.Second, 1), math.MaxUint16))
-			d.orphaned(m, min(m.orphan, d.time+max(within, 0)))
+		if m.Site == site && m.orphanDeadline != 0 {
+			m.orphanTimeout = uint16(min(max(within/time.Second, 1), math.MaxUint16))
+			d.setOrphanDeadline(m, min(m.orphanDeadline, d.time+max(within, 0)))
 		}
 	}
-	d.settle()
+	d.finishCall()
 }

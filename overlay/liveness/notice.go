@@ -9,15 +9,15 @@ import (
 
 // Limits of the flooding of notices.
 const (
-	gather     = 200 * time.Millisecond // delay to combine suspicions, because links to nodes that die together do not close at the same instant
-	resend     = time.Second            // timeout after which an unacknowledged notice is sent again
-	resends    = 10
-	maxPending = 256              // notices queued for one neighbour
-	maxLogged  = 128              // death notices stored for new neighbours
-	loggedFor  = 30 * time.Minute // how long a death notice is stored
-	maxOrigins = 2048             // origins tracked for duplicate detection
-	maxVouches = 256
-	window     = 1024 // number of an origin's latest notices tracked for duplicate detection
+	gatherDelay   = 200 * time.Millisecond // delay to combine suspicions, because links to nodes that die together do not close at the same instant
+	resendTimeout = time.Second            // timeout after which an unacknowledged notice is sent again
+	maxResends    = 10
+	maxPending    = 256              // notices queued for one neighbour
+	maxLogged     = 128              // death notices stored for new neighbours
+	logTTL        = 30 * time.Minute // how long a death notice is stored
+	maxOrigins    = 2048             // origins tracked for duplicate detection
+	maxVouches    = 256
+	window        = 1024 // number of an origin's latest notices tracked for duplicate detection
 )
 
 // Notary signs the notices of a node and verifies those of others.
@@ -42,17 +42,17 @@ type flood struct {
 	seq    uint64
 	draft  *wire.Notice  // unpublished notice of this call, or of suspicions waiting to be combined
 	since  time.Duration // when the draft was begun
-	peers  []*flooded    // sorted by ID
+	peers  []*floodPeer  // sorted by ID
 	seen   map[wire.NodeID]*seen
 	log    []logged
 	wakeAt time.Duration // time of the next resend; 0 if nothing is pending
-	fresh  bool          // some notice or acknowledgement has not been sent yet
+	unsent bool          // some notice or acknowledgement has not been sent yet
 	// vouches holds the linked nodes that other nodes suspect, each with the incarnation that it must
 	// exceed to be cleared.
 	vouches map[wire.NodeID]uint32
 }
 
-type flooded struct {
+type floodPeer struct {
 	id      wire.NodeID
 	pending []pending
 	acks    []wire.Held
@@ -129,21 +129,21 @@ func (d *Detector) publish() {
 	if d.flood.notary != nil {
 		d.flood.notary.Sign(n)
 	}
-	d.pass(n, wire.NodeID{})
+	d.forward(n, wire.NodeID{})
 }
 
-// pass queues a notice for all neighbours other than exclude and the notice's origin.
-func (d *Detector) pass(n *wire.Notice, but wire.NodeID) {
+// forward queues a notice for all neighbours other than exclude and the notice's origin.
+func (d *Detector) forward(n *wire.Notice, exclude wire.NodeID) {
 	if len(n.Dead) > 0 {
-		d.flood.log = slices.DeleteFunc(d.flood.log, func(l logged) bool { return d.time-l.at > loggedFor })
+		d.flood.log = slices.DeleteFunc(d.flood.log, func(l logged) bool { return d.time-l.at > logTTL })
 		if len(d.flood.log) >= maxLogged {
 			d.flood.log = slices.Delete(d.flood.log, 0, 1)
 		}
 		d.flood.log = append(d.flood.log, logged{n, d.time})
 	}
-	d.flood.fresh = true
+	d.flood.unsent = true
 	for _, p := range d.flood.peers {
-		if p.id != but && p.id != n.Origin {
+		if p.id != exclude && p.id != n.Origin {
 			p.add(n, d.time)
 		}
 	}
@@ -151,7 +151,7 @@ func (d *Detector) pass(n *wire.Notice, but wire.NodeID) {
 
 // add queues a notice for a neighbour. If the queue is full, it drops the oldest notice, preferring one
 // without deaths.
-func (p *flooded) add(n *wire.Notice, now time.Duration) {
+func (p *floodPeer) add(n *wire.Notice, now time.Duration) {
 	if len(p.pending) >= maxPending {
 		i := max(slices.IndexFunc(p.pending, func(x pending) bool { return len(x.n.Dead) == 0 }), 0)
 		p.pending = slices.Delete(p.pending, i, i+1)
@@ -159,9 +159,10 @@ func (p *flooded) add(n *wire.Notice, now time.Duration) {
 	p.pending = append(p.pending, pending{n, now, 0})
 }
 
-// met removes a notice from a neighbour's queue, because the neighbour already has it. It reports whether
-// the notice had been sent already. In that case the two copies crossed, and no acknowledgement is needed.
-func (p *flooded) met(n *wire.Notice) bool {
+// dropPending removes a notice from a neighbour's queue, because the neighbour already has it. It reports
+// whether the notice had been sent already. In that case the two copies crossed, and no acknowledgement is
+// needed.
+func (p *floodPeer) dropPending(n *wire.Notice) bool {
 	i := slices.IndexFunc(p.pending, func(x pending) bool { return x.n.Origin == n.Origin && x.n.Seq == n.Seq })
 	if i < 0 {
 		return false
@@ -171,24 +172,24 @@ func (p *flooded) met(n *wire.Notice) bool {
 	return sent
 }
 
-// meet starts forwarding notices to a neighbour, beginning with the deaths that it may have missed.
-func (d *Detector) meet(id wire.NodeID) {
-	d.part(id)
-	p := &flooded{id: id}
+// addFloodPeer starts forwarding notices to a neighbour, beginning with the deaths that it may have missed.
+func (d *Detector) addFloodPeer(id wire.NodeID) {
+	d.removeFloodPeer(id)
+	p := &floodPeer{id: id}
 	for _, l := range d.flood.log {
 		p.add(l.n, d.time)
 	}
-	i, _ := slices.BinarySearchFunc(d.flood.peers, id, func(p *flooded, id wire.NodeID) int { return p.id.Compare(id) })
+	i, _ := slices.BinarySearchFunc(d.flood.peers, id, func(p *floodPeer, id wire.NodeID) int { return p.id.Compare(id) })
 	d.flood.peers = slices.Insert(d.flood.peers, i, p)
-	d.flood.fresh = true
+	d.flood.unsent = true
 }
 
-// part stops forwarding notices to a neighbour.
-func (d *Detector) part(id wire.NodeID) {
+// removeFloodPeer stops forwarding notices to a neighbour.
+func (d *Detector) removeFloodPeer(id wire.NodeID) {
 	if d.flood == nil {
 		return
 	}
-	d.flood.peers = slices.DeleteFunc(d.flood.peers, func(p *flooded) bool { return p.id == id })
+	d.flood.peers = slices.DeleteFunc(d.flood.peers, func(p *floodPeer) bool { return p.id == id })
 }
 
 // flush sends the notices and acknowledgements that are due.
@@ -196,13 +197,13 @@ func (d *Detector) flush() {
 	if d.flood == nil {
 		return
 	}
-	if n := d.flood.draft; n != nil && (d.time >= d.flood.since+gather || len(n.Clears)+len(n.Accuses)+len(n.Recants)+len(n.Dead) > 0) {
+	if n := d.flood.draft; n != nil && (d.time >= d.flood.since+gatherDelay || len(n.Clears)+len(n.Accuses)+len(n.Recants)+len(n.Dead) > 0) {
 		d.publish()
 	}
-	if !d.flood.fresh && (d.flood.wakeAt == 0 || d.time < d.flood.wakeAt) {
+	if !d.flood.unsent && (d.flood.wakeAt == 0 || d.time < d.flood.wakeAt) {
 		return
 	}
-	d.flood.fresh, d.flood.wakeAt = false, 0
+	d.flood.unsent, d.flood.wakeAt = false, 0
 	for _, p := range d.flood.peers {
 		if len(p.pending) == 0 && len(p.acks) == 0 {
 			continue
@@ -217,7 +218,7 @@ func (d *Detector) flush() {
 			subjects = 0
 		}
 		m.Held, p.acks = p.acks, nil
-		p.pending = slices.DeleteFunc(p.pending, func(x pending) bool { return x.tries > resends })
+		p.pending = slices.DeleteFunc(p.pending, func(x pending) bool { return x.tries > maxResends })
 		for i := range p.pending {
 			x := &p.pending[i]
 			if d.time >= x.at {
@@ -228,7 +229,7 @@ func (d *Detector) flush() {
 				m.List = append(m.List, x.n)
 				subjects += size
 				x.tries++
-				x.at = d.time + resend
+				x.at = d.time + resendTimeout
 			}
 			if d.flood.wakeAt == 0 || x.at < d.flood.wakeAt {
 				d.flood.wakeAt = x.at
@@ -238,12 +239,12 @@ func (d *Detector) flush() {
 	}
 }
 
-// notices handles the notices and acknowledgements from a neighbour.
-func (d *Detector) notices(from wire.NodeID, m *wire.Notices) {
+// handleNotices handles the notices and acknowledgements from a neighbour.
+func (d *Detector) handleNotices(from wire.NodeID, m *wire.Notices) {
 	if d.flood == nil {
 		return
 	}
-	i, found := slices.BinarySearchFunc(d.flood.peers, from, func(p *flooded, id wire.NodeID) int { return p.id.Compare(id) })
+	i, found := slices.BinarySearchFunc(d.flood.peers, from, func(p *floodPeer, id wire.NodeID) int { return p.id.Compare(id) })
 	if !found {
 		return
 	}
@@ -254,11 +255,11 @@ func (d *Detector) notices(from wire.NodeID, m *wire.Notices) {
 		})
 	}
 	for _, n := range m.List {
-		if n.Origin != d.cfg.ID && !d.knows(n.Origin) {
+		if n.Origin != d.cfg.ID && !d.knowsOrigin(n.Origin) {
 			continue // not acknowledged, so it is resent and accepted once the origin is known
 		}
-		if !p.met(n) {
-			d.flood.fresh = true
+		if !p.dropPending(n) {
+			d.flood.unsent = true
 			p.acks = append(p.acks, wire.Held{Origin: n.Origin, Seq: n.Seq})
 		}
 		if n.Origin == d.cfg.ID {
@@ -279,14 +280,14 @@ func (d *Detector) notices(from wire.NodeID, m *wire.Notices) {
 			d.flood.seen[n.Origin] = s
 		}
 		if s.mark(n.Seq) {
-			d.pass(n, from)
-			d.notice(n)
+			d.forward(n, from)
+			d.applyNotice(n)
 		}
 	}
 }
 
-// knows reports whether a node is, or was, a hub or launcher.
-func (d *Detector) knows(id wire.NodeID) bool {
+// knowsOrigin reports whether a node is, or was, a hub or launcher.
+func (d *Detector) knowsOrigin(id wire.NodeID) bool {
 	m := d.member(id)
 	return m != nil && m.Role != wire.RolePilot || d.flood.seen[id] != nil
 }
@@ -300,16 +301,16 @@ func (d *Detector) knowsHub(id wire.NodeID) bool {
 // this node. An observer without a link then probes at once, and waits no longer than the observers that
 // had a link.
 func (d *Detector) adoptSuspicion(m *member, origin wire.NodeID) {
-	if d.hubs.doubted(origin, m.ID) >= 2 && !m.linked && m.downAt == 0 && d.watches(m) {
+	if d.hubs.addSuspicion(origin, m.ID) >= 2 && !m.linked && m.downAt == 0 && d.watches(m) {
 		m.downAt = d.time
 		d.scanAt = d.time
 	}
 }
 
-// notice applies a notice from another hub or launcher.
-func (d *Detector) notice(n *wire.Notice) {
+// applyNotice applies a notice from another hub or launcher.
+func (d *Detector) applyNotice(n *wire.Notice) {
 	for _, s := range n.Suspects {
-		d.batch.doubtful(s.ID, d.time)
+		d.batch.addUndecided(s.ID, d.time)
 		if m := d.member(s.ID); m != nil && m.Role == wire.RoleHub && s.Incarnation >= m.inc && d.knowsHub(n.Origin) {
 			d.adoptSuspicion(m, n.Origin)
 		}
@@ -317,7 +318,7 @@ func (d *Detector) notice(n *wire.Notice) {
 		case s.ID == d.cfg.ID:
 			if s.Incarnation >= d.inc {
 				d.inc = min(s.Incarnation, d.inc+1000) + 1
-				d.worsen(1)
+				d.worsenHealth(1)
 			}
 			d.announce(func(n *wire.Notice) { n.Clears = append(n.Clears, wire.Subject{ID: d.cfg.ID, Incarnation: d.inc}) })
 		case d.links.role(s.ID) != 0:
@@ -325,28 +326,28 @@ func (d *Detector) notice(n *wire.Notice) {
 				d.flood.vouches = make(map[wire.NodeID]uint32)
 			}
 			d.flood.vouches[s.ID] = s.Incarnation
-			d.send(s.ID, &wire.Beat{Incarnation: d.inc, Health: uint8(d.health), Ask: d.ask(), Suspected: s.Incarnation + 1})
+			d.send(s.ID, &wire.Beat{Incarnation: d.inc, Health: uint8(d.health), Ask: d.nextProbeSeq(), Suspected: s.Incarnation + 1})
 		}
 	}
 	for _, s := range n.Clears {
-		d.batch.settled(s.ID)
-		delete(d.hubs.doubters, s.ID)
+		d.batch.removeUndecided(s.ID)
+		delete(d.hubs.suspecters, s.ID)
 		if m := d.member(s.ID); m != nil && m.suspect != nil && s.Incarnation > m.inc {
-			d.vouched(m, s.Incarnation)
+			d.markSeenIndirectly(m, s.Incarnation)
 		}
 	}
 	for _, id := range n.Recants {
-		d.hubs.recanted(n.Origin, id)
+		d.hubs.removeAccusation(n.Origin, id)
 	}
 	if len(n.Accuses) > 0 && d.knowsHub(n.Origin) {
 		for _, id := range n.Accuses {
 			if d.knowsHub(id) {
-				d.hubs.accused(n.Origin, id)
+				d.hubs.addAccusation(n.Origin, id)
 			}
 		}
-		d.count(n.Accuses)
+		d.countAccusations(n.Accuses)
 	}
-	d.told(n)
+	d.applyDeaths(n)
 }
 
 // vouch announces that a linked node, which other nodes suspect, has answered with a higher incarnation.
@@ -354,7 +355,7 @@ func (d *Detector) vouch(id wire.NodeID, inc uint32) {
 	if d.flood == nil {
 		return
 	}
-	if than, found := d.flood.vouches[id]; found && inc > than {
+	if suspected, found := d.flood.vouches[id]; found && inc > suspected {
 		delete(d.flood.vouches, id)
 		d.announce(func(n *wire.Notice) { n.Clears = append(n.Clears, wire.Subject{ID: id, Incarnation: inc}) })
 	}

@@ -18,8 +18,8 @@ func (w *world) pilots() (list []*node) {
 	return list
 }
 
-// TestOneDies checks how soon the launcher and the hubs learn of a pilot's death.
-func TestOneDies(t *testing.T) {
+// TestPilotDeathIsDetected checks how soon the launcher and the hubs learn of a pilot's death.
+func TestPilotDeathIsDetected(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		closed   bool
@@ -37,7 +37,7 @@ func TestOneDies(t *testing.T) {
 			w.kill(victim, tt.closed)
 			w.k.Run(w.k.Now() + 15*time.Second)
 			for _, n := range w.nodes {
-				first, _, batches, missing := n.told([]*node{victim})
+				first, _, batches, missing := n.deathReports([]*node{victim})
 				took := first - victim.diedAt
 				switch {
 				case n.member.Role == wire.RolePilot:
@@ -50,7 +50,7 @@ func TestOneDies(t *testing.T) {
 					worst = max(worst, took)
 				}
 			}
-			if list := w.slandered(); len(list) > 0 {
+			if list := w.falseDeaths(); len(list) > 0 {
 				t.Errorf("%s, seed %d: false deaths: %q", name, seed, list)
 			}
 		}
@@ -58,8 +58,8 @@ func TestOneDies(t *testing.T) {
 	}
 }
 
-// TestManyDie checks that simultaneous deaths at several sites are reported in one batch.
-func TestManyDie(t *testing.T) {
+// TestManyDeathsFormOneBatch checks that simultaneous deaths at several sites are reported in one batch.
+func TestManyDeathsFormOneBatch(t *testing.T) {
 	t.Parallel()
 	for name, closed := range map[string]bool{"killed": true, "lost power": false} {
 		worst := time.Duration(0)
@@ -75,13 +75,13 @@ func TestManyDie(t *testing.T) {
 			}
 			w.k.Run(w.k.Now() + 15*time.Second)
 			for _, n := range append(w.hubs, w.nodes[0]) {
-				_, last, batches, missing := n.told(victims)
+				_, last, batches, missing := n.deathReports(victims)
 				if batches != 1 || missing > 0 || last-victims[0].diedAt > 10*time.Second {
 					t.Errorf("%s, seed %d: %s %d reported %d batches, with %d deaths missing, the last after %v; want one complete batch within 10s", name, seed, n.member.Role, n.n, batches, missing, last-victims[0].diedAt)
 				}
 				worst = max(worst, last-victims[0].diedAt)
 			}
-			if list := w.slandered(); len(list) > 0 {
+			if list := w.falseDeaths(); len(list) > 0 {
 				t.Errorf("%s, seed %d: false deaths: %q", name, seed, list)
 			}
 		}
@@ -106,7 +106,7 @@ func TestHubDies(t *testing.T) {
 			w.kill(h, closed)
 			w.k.Run(w.k.Now() + time.Minute)
 			for _, n := range append(w.hubs, w.nodes[0]) {
-				first, _, batches, missing := n.told([]*node{h})
+				first, _, batches, missing := n.deathReports([]*node{h})
 				if n == h {
 					continue
 				}
@@ -115,7 +115,7 @@ func TestHubDies(t *testing.T) {
 				}
 				worst = max(worst, first-h.diedAt)
 			}
-			if list := w.slandered(); len(list) > 0 {
+			if list := w.falseDeaths(); len(list) > 0 {
 				t.Errorf("%s, seed %d: false deaths: %q", name, seed, list)
 			}
 		}
@@ -123,10 +123,10 @@ func TestHubDies(t *testing.T) {
 	}
 }
 
-// TestStarved checks that starving nodes are not declared dead. It simulates pauses of 1 to 8 seconds,
-// late timers and 1 % message loss for 50 node-hours. Set ZORILLA_DETECT_HOURS for another duration, such
-// as 1000.
-func TestStarved(t *testing.T) {
+// TestStarvingNodesSurvive checks that starving nodes are not declared dead. It simulates pauses of 1 to 8
+// seconds, late timers and 1 % message loss for 50 node-hours. Set ZORILLA_DETECT_HOURS for another
+// duration, such as 1000.
+func TestStarvingNodesSurvive(t *testing.T) {
 	t.Parallel()
 	hours := 50 * time.Hour
 	if s := os.Getenv("ZORILLA_DETECT_HOURS"); s != "" {
@@ -153,7 +153,7 @@ func TestStarved(t *testing.T) {
 			messages += c
 		}
 		events += w.k.Events()
-		if list := w.slandered(); len(list) > 0 {
+		if list := w.falseDeaths(); len(list) > 0 {
 			t.Errorf("seed %d: %d false deaths: %q", seed, len(list), list[:min(len(list), 10)])
 		}
 	}
@@ -161,9 +161,9 @@ func TestStarved(t *testing.T) {
 		nodeTime.Hours(), suspicions, late, float64(messages)/nodeTime.Seconds(), events)
 }
 
-// TestStarvedAndDead checks that a dead node is detected among starving nodes, and that no live node is
-// declared dead.
-func TestStarvedAndDead(t *testing.T) {
+// TestDeathAmongStarvingNodes checks that a dead node is detected among starving nodes, and that no live
+// node is declared dead.
+func TestDeathAmongStarvingNodes(t *testing.T) {
 	t.Parallel()
 	worst := time.Duration(0)
 	for seed := range uint64(10) {
@@ -174,12 +174,12 @@ func TestStarvedAndDead(t *testing.T) {
 		victim := w.pilots()[w.k.Rand().IntN(40)]
 		w.kill(victim, seed%2 == 0)
 		w.k.Run(w.k.Now() + 3*time.Minute)
-		first, _, batches, missing := w.nodes[0].told([]*node{victim})
+		first, _, batches, missing := w.nodes[0].deathReports([]*node{victim})
 		if batches != 1 || missing != 0 {
 			t.Errorf("seed %d: the launcher reported the death %d times, want once", seed, batches)
 		}
 		worst = max(worst, first-victim.diedAt)
-		if list := w.slandered(); len(list) > 0 {
+		if list := w.falseDeaths(); len(list) > 0 {
 			t.Errorf("seed %d: false deaths: %q", seed, list)
 		}
 	}
@@ -196,37 +196,37 @@ func TestRedial(t *testing.T) {
 	for seed := range uint64(5) {
 		w := build(t, seed, 3, 6)
 		p := w.pilots()[w.k.Rand().IntN(18)]
-		home := w.byID[p.member.Home]
-		w.disconnect(p, home)
+		firstHub := w.byID[p.member.Home]
+		w.disconnect(p, firstHub)
 		w.k.Run(w.k.Now() + 3*time.Second)
-		w.connect(p, home)
+		w.connect(p, firstHub)
 		w.k.Run(w.k.Now() + 30*time.Second)
-		if list := w.slandered(); len(list) > 0 {
+		if list := w.falseDeaths(); len(list) > 0 {
 			t.Errorf("seed %d: false deaths: %q", seed, list)
 		}
 
 		// A pilot with a link to a second hub need not reconnect.
 		second := w.hubs[0]
-		if second == home {
+		if second == firstHub {
 			second = w.hubs[1]
 		}
 		w.connect(p, second)
-		w.disconnect(p, home)
+		w.disconnect(p, firstHub)
 		w.k.Run(w.k.Now() + 5*time.Minute)
-		if list := w.slandered(); len(list) > 0 {
+		if list := w.falseDeaths(); len(list) > 0 {
 			t.Errorf("seed %d, with a second hub: false deaths: %q", seed, list)
 		}
 		w.kill(p, true)
 		w.k.Run(w.k.Now() + 15*time.Second)
-		if _, _, batches, _ := w.nodes[0].told([]*node{p}); batches != 1 {
+		if _, _, batches, _ := w.nodes[0].deathReports([]*node{p}); batches != 1 {
 			t.Errorf("seed %d: the launcher reported the death of a pilot with a second hub %d times, want once", seed, batches)
 		}
 	}
 }
 
-// TestWitnesses checks the effect of links between pilots. Pilots that have lost their link to a suspect
-// confirm its death. Pilots that still have one keep it alive for a limited time.
-func TestWitnesses(t *testing.T) {
+// TestPilotsConfirmOrRefuteSuspicion checks the effect of links between pilots. Pilots that have lost their
+// link to a suspect confirm its death. Pilots that still have one keep it alive for a limited time.
+func TestPilotsConfirmOrRefuteSuspicion(t *testing.T) {
 	t.Parallel()
 	w := build(t, 1, 1, 12)
 	pilots := w.pilots()
@@ -237,7 +237,7 @@ func TestWitnesses(t *testing.T) {
 	w.k.Run(w.k.Now() + time.Second)
 	w.kill(victim, true)
 	w.k.Run(w.k.Now() + 15*time.Second)
-	if first, _, _, _ := w.nodes[0].told([]*node{victim}); first-victim.diedAt > 3500*time.Millisecond {
+	if first, _, _, _ := w.nodes[0].deathReports([]*node{victim}); first-victim.diedAt > 3500*time.Millisecond {
 		t.Errorf("a confirmed death was detected after %v, want at most 3.5s", first-victim.diedAt)
 	}
 
@@ -248,11 +248,11 @@ func TestWitnesses(t *testing.T) {
 	at := w.k.Now()
 	w.disconnect(cut, w.hubs[0])
 	w.k.Run(at + 30*time.Second)
-	if list := w.slandered(); len(list) > 0 {
+	if list := w.falseDeaths(); len(list) > 0 {
 		t.Errorf("false deaths while other pilots hear the suspect: %q", list)
 	}
 	w.k.Run(at + 3*time.Minute)
-	if _, _, batches, _ := w.nodes[0].told([]*node{cut}); batches != 1 {
+	if _, _, batches, _ := w.nodes[0].deathReports([]*node{cut}); batches != 1 {
 		t.Errorf("a pilot that was disconnected from its hub for minutes was declared dead %d times, want once", batches)
 	}
 }
@@ -274,10 +274,10 @@ func TestClusterDies(t *testing.T) {
 		w.kill(h, true)
 		w.k.Run(w.k.Now() + time.Minute)
 		launcher := w.nodes[0]
-		if _, _, batches, _ := launcher.told([]*node{h}); batches != 1 {
+		if _, _, batches, _ := launcher.deathReports([]*node{h}); batches != 1 {
 			t.Errorf("the hub's death was reported %d times, want once", batches)
 		}
-		if _, _, batches, _ := launcher.told(lost); batches != 0 {
+		if _, _, batches, _ := launcher.deathReports(lost); batches != 0 {
 			t.Error("the pilots were declared dead together with their hub")
 		}
 		if expect {
@@ -287,15 +287,15 @@ func TestClusterDies(t *testing.T) {
 		} else {
 			w.k.Run(w.k.Now() + 10*time.Minute)
 		}
-		if _, _, batches, missing := launcher.told(lost); batches != 1 || missing > 0 {
+		if _, _, batches, missing := launcher.deathReports(lost); batches != 1 || missing > 0 {
 			t.Errorf("with Expect %t: the 20 pilots were reported in %d batches, with %d missing; want one complete batch", expect, batches, missing)
 		}
 	}
 }
 
-// TestMove checks that pilots which move from a dead hub to another remain alive, and that the new hub
-// watches them.
-func TestMove(t *testing.T) {
+// TestPilotsMoveToAnotherHub checks that pilots which move from a dead hub to another remain alive, and
+// that the new hub watches them.
+func TestPilotsMoveToAnotherHub(t *testing.T) {
 	t.Parallel()
 	w := build(t, 4, 5, 6)
 	h, other := w.hubs[1], w.hubs[3]
@@ -309,12 +309,12 @@ func TestMove(t *testing.T) {
 		}
 	}
 	w.k.Run(w.k.Now() + 15*time.Minute)
-	if list := w.slandered(); len(list) > 0 {
+	if list := w.falseDeaths(); len(list) > 0 {
 		t.Errorf("false deaths after the pilots moved: %q", list)
 	}
 	w.kill(moved[0], true)
 	w.k.Run(w.k.Now() + 6*time.Second)
-	if _, _, batches, _ := w.nodes[0].told(moved[:1]); batches != 1 {
+	if _, _, batches, _ := w.nodes[0].deathReports(moved[:1]); batches != 1 {
 		t.Errorf("the death of a moved pilot was reported %d times, want once", batches)
 	}
 }
@@ -338,14 +338,14 @@ func TestPartition(t *testing.T) {
 			}
 		}
 	}
-	w.apart = inMinority
+	w.side = inMinority
 	lost, kept := w.pilots()[0], w.pilots()[20]
 	w.k.Run(w.k.Now() + 2*time.Second)
 	w.kill(lost, true)
 	w.kill(kept, true)
 	w.k.Run(w.k.Now() + time.Minute)
 	for _, h := range w.hubs {
-		_, _, batches, missing := h.told(minority)
+		_, _, batches, missing := h.deathReports(minority)
 		if inMinority(h) && batches > 0 {
 			t.Errorf("hub %d of the minority declared hubs dead", h.n)
 		}
@@ -360,18 +360,18 @@ func TestPartition(t *testing.T) {
 			}
 		}
 	}
-	w.apart = nil
+	w.side = nil
 	for _, e := range cut {
 		w.connect(e[0], e[1])
 	}
 	w.k.Run(w.k.Now() + 30*time.Second)
 	for _, n := range append(w.hubs[3:], launcher) {
-		if _, _, _, missing := n.told([]*node{kept}); missing > 0 {
+		if _, _, _, missing := n.deathReports([]*node{kept}); missing > 0 {
 			t.Errorf("%s %d does not know of a death on its own side", n.member.Role, n.n)
 		}
 	}
 	for _, h := range minority {
-		if _, _, _, missing := h.told([]*node{kept}); missing > 0 {
+		if _, _, _, missing := h.deathReports([]*node{kept}); missing > 0 {
 			t.Errorf("hub %d did not learn of a death on the other side after the partition", h.n)
 		}
 		if !h.condemned {

@@ -31,12 +31,12 @@ func (d *Detector) decides(m *member) bool {
 // rewatch adds a member to the watched list or removes it, according to [Detector.watches].
 func (d *Detector) rewatch(m *member) {
 	i, found := slices.BinarySearchFunc(d.watched, m.ID, func(m *member, id wire.NodeID) int { return m.ID.Compare(id) })
-	switch yes := d.watches(m); {
-	case yes && !found:
+	switch watching := d.watches(m); {
+	case watching && !found:
 		d.watched = slices.Insert(d.watched, i, m)
-		m.heard = d.time // silence is counted from now
-	case !yes && found:
-		d.clear(m)
+		m.lastSeen = d.time // silence is counted from now
+	case !watching && found:
+		d.clearSuspicion(m)
 		d.watched = slices.Delete(d.watched, i, i+1)
 	}
 }
@@ -54,21 +54,21 @@ func (d *Detector) rewatchHubs() {
 	}
 }
 
-// hear records a message received directly from a member.
-func (d *Detector) hear(m *member) {
-	if silence := d.time - m.heard; silence > d.begin() {
-		m.gap = &gap{max(m.gap.fading(d.time), silence), d.time}
+// markSeen records a message received directly from a member.
+func (d *Detector) markSeen(m *member) {
+	if silence := d.time - m.lastSeen; silence > d.suspectTimeout() {
+		m.gap = &gap{max(m.gap.decayed(d.time), silence), d.time}
 	}
-	m.heard, m.spoken = d.time, d.time
+	m.lastSeen, m.lastSeenDirect = d.time, d.time
 	if m.suspect != nil && m.linked {
 		d.refute(m)
 	}
 }
 
-// vouched records a suspect's answer that arrived through other nodes.
-func (d *Detector) vouched(m *member, inc uint32) {
+// markSeenIndirectly records a suspect's answer that arrived through other nodes.
+func (d *Detector) markSeenIndirectly(m *member, inc uint32) {
 	m.inc = max(m.inc, inc)
-	m.heard = d.time
+	m.lastSeen = d.time
 	if m.suspect == nil {
 		return
 	}
@@ -76,8 +76,8 @@ func (d *Detector) vouched(m *member, inc uint32) {
 		// The pilot is alive, but remains a suspect: without a link to it, the only evidence comes from
 		// other nodes.
 		m.downAt = d.time
-		d.batch.settled(m.ID)
-		*m.suspect = suspicion{askAt: d.time + askEvery}
+		d.batch.removeUndecided(m.ID)
+		*m.suspect = suspicion{probeAt: d.time + suspectProbeInterval}
 		return
 	}
 	m.downAt = 0
@@ -90,27 +90,27 @@ func (d *Detector) refute(m *member) {
 	if m.suspect != nil {
 		d.stats.Refuted++
 		d.fx.Refuted = append(d.fx.Refuted, m.ID)
-		d.clear(m)
+		d.clearSuspicion(m)
 	}
 }
 
-// clear forgets a suspicion.
-func (d *Detector) clear(m *member) {
+// clearSuspicion forgets a suspicion.
+func (d *Detector) clearSuspicion(m *member) {
 	if m.suspect == nil {
 		return
 	}
 	if m.suspect.announced {
-		d.batch.settled(m.ID)
+		d.batch.removeUndecided(m.ID)
 		d.announce(func(n *wire.Notice) { n.Clears = append(n.Clears, wire.Subject{ID: m.ID, Incarnation: m.inc}) })
 	}
 	if m.suspect.accused {
-		d.recant(m.ID)
+		d.withdrawAccusation(m.ID)
 	}
 	m.suspect = nil
 }
 
-// suspects begins a suspicion.
-func (d *Detector) suspects(m *member) {
+// startSuspicion begins a suspicion.
+func (d *Detector) startSuspicion(m *member) {
 	if m.suspect != nil {
 		return
 	}
@@ -122,47 +122,47 @@ func (d *Detector) suspects(m *member) {
 // silent reports whether a member has been silent for too long. A pilot expects messages only from the
 // nodes that are responsible for it.
 func (d *Detector) silent(m *member) bool {
-	return d.time-m.heard >= d.doubtAfter(m) && (d.cfg.Role != wire.RolePilot || m.beatenAt != 0)
+	return d.time-m.lastSeen >= d.suspectAfter(m) && (d.cfg.Role != wire.RolePilot || m.lastBeatReceived != 0)
 }
 
-// doubtAfter returns how long a member may be silent before it is suspected.
-func (d *Detector) doubtAfter(m *member) time.Duration {
+// suspectAfter returns how long a member may be silent before it is suspected.
+func (d *Detector) suspectAfter(m *member) time.Duration {
 	switch {
 	case d.cfg.Role == wire.RolePilot:
-		return d.silentFor(3 * hubEvery)
+		return d.scaleByHealth(3 * slowBeatInterval)
 	case !m.linked && m.Role == wire.RoleHub:
-		return d.silentFor(d.begin() + 2*routedEvery)
+		return d.scaleByHealth(d.suspectTimeout() + 2*routedProbeInterval)
 	}
-	return d.silentFor(d.begin())
+	return d.scaleByHealth(d.suspectTimeout())
 }
 
-// silentFor extends a silence timeout according to this node's health score. On a healthy node it returns
+// scaleByHealth extends a silence timeout according to this node's health score. On a healthy node it returns
 // after unchanged.
-func (d *Detector) silentFor(after time.Duration) time.Duration {
-	return after + time.Duration(d.health)*d.begin()
+func (d *Detector) scaleByHealth(after time.Duration) time.Duration {
+	return after + time.Duration(d.health)*d.suspectTimeout()
 }
 
-// over returns when the suspicion of a member times out.
-func (d *Detector) over(m *member) time.Duration {
-	at := m.heard + d.silentFor(d.limit())
+// suspicionDeadline returns when the suspicion of a member times out.
+func (d *Detector) suspicionDeadline(m *member) time.Duration {
+	at := m.lastSeen + d.scaleByHealth(d.deadTimeout())
 	if !m.linked && m.Role == wire.RoleHub {
-		at += 2 * routedEvery
+		at += 2 * routedProbeInterval
 	}
 	if m.downAt == 0 || m.linked {
 		return at
 	}
 	// Allow a quarter more than the longest silence that the member has recovered from, but no more than
 	// the limit for silent nodes.
-	least := min(m.gap.fading(d.time)*5/4, d.limit())
-	slow, fast := max(d.cfg.Redial, least), max(d.cfg.Confirmed, least)
+	minTimeout := min(m.gap.decayed(d.time)*5/4, d.deadTimeout())
+	slow, fast := max(d.cfg.Redial, minTimeout), max(d.cfg.Confirmed, minTimeout)
 	const all = 3 // confirmations that give the shortest timeout
 	c := min(len(m.suspect.confirmed), all)
 	wait := slow - (slow-fast)*time.Duration(log2(c+1))/time.Duration(log2(all+1))
-	at = min(at, m.downAt+d.silentFor(wait))
+	at = min(at, m.downAt+d.scaleByHealth(wait))
 	if m.suspect.closedAt != 0 {
 		// A closed link is stronger evidence than silence, so this node's bad health extends the timeout
-		// only up to closedMost.
-		left := m.suspect.closedAt + max(wait, closedMost) - d.real
+		// only up to maxClosedTimeout.
+		left := m.suspect.closedAt + max(wait, maxClosedTimeout) - d.real
 		at = min(at, d.time+max(left, 0))
 	}
 	return at
@@ -170,59 +170,59 @@ func (d *Detector) over(m *member) time.Duration {
 
 // log2 returns the approximate base-2 logarithm of a small number, in hundredths.
 func log2(n int) int {
-	whole := bits.Len(uint(n)) - 1
-	return 100*whole + 100*(n-1<<whole)/(1<<whole)
+	exponent := bits.Len(uint(n)) - 1
+	return 100*exponent + 100*(n-1<<exponent)/(1<<exponent)
 }
 
 // scan sends the beats that are due and checks all watched members.
 func (d *Detector) scan() {
-	if d.health > 0 && d.time-d.healedAt >= healEvery {
+	if d.health > 0 && d.time-d.healthChangedAt >= recoveryInterval {
 		d.health--
-		d.healedAt = d.time
+		d.healthChangedAt = d.time
 	}
 	d.scanAt = d.time + d.cfg.Period
 	beat := &wire.Beat{Incarnation: d.inc, Health: uint8(d.health)}
 	suspects := 0
 	for _, m := range d.watched {
-		d.greet(m, beat)
+		d.sendBeat(m, beat)
 		if m.suspect == nil && (d.silent(m) || m.downAt != 0 && !m.linked) {
-			d.suspects(m)
+			d.startSuspicion(m)
 		}
 		if m.suspect != nil {
-			d.doubt(m)
-			if m.suspect.ripe == 0 || d.decides(m) {
+			d.advanceSuspicion(m)
+			if m.suspect.timedOutAt == 0 || d.decides(m) {
 				suspects++
 			}
 		}
 	}
-	d.batch.forget(d.time - d.limit())
-	d.expire()
-	d.judge()
+	d.batch.expireUndecided(d.time - d.deadTimeout())
+	d.expireOrphans()
+	d.decideTimedOut()
 	d.answerInquiries()
 	if d.urgent > 0 {
 		d.urgent--
-		d.scanAt = d.time + min(fine, d.cfg.Period)
+		d.scanAt = d.time + min(fastScanInterval, d.cfg.Period)
 	}
 	if suspects > 0 && d.cfg.Role != wire.RolePilot || len(d.checks) > 0 {
-		d.scanAt = d.time + min(fine, d.cfg.Period)
+		d.scanAt = d.time + min(fastScanInterval, d.cfg.Period)
 	}
 }
 
-// greet sends a member the beat that is due.
-func (d *Detector) greet(m *member, beat *wire.Beat) {
+// sendBeat sends a member the beat that is due.
+func (d *Detector) sendBeat(m *member, beat *wire.Beat) {
 	if d.time < m.beatAt && (d.urgent == 0 || m.Role == wire.RolePilot) {
 		return
 	}
 	every := d.cfg.Period
 	switch {
 	case m.linked:
-		if m.Role == wire.RolePilot || d.cfg.Role == wire.RolePilot && d.time-m.beatenAt > 3*hubEvery {
-			every = hubEvery // the member is a pilot, or a hub that is not responsible for this pilot
+		if m.Role == wire.RolePilot || d.cfg.Role == wire.RolePilot && d.time-m.lastBeatReceived > 3*slowBeatInterval {
+			every = slowBeatInterval // the member is a pilot, or a hub that is not responsible for this pilot
 		}
 		d.send(m.ID, beat)
-	case m.Role == wire.RoleHub && d.cfg.Role == wire.RoleHub && !m.unheard && m.suspect == nil:
-		every = routedEvery
-		d.send(m.ID, &wire.Beat{Incarnation: d.inc, Health: uint8(d.health), Ask: d.ask()})
+	case m.Role == wire.RoleHub && d.cfg.Role == wire.RoleHub && !m.unreachable && m.suspect == nil:
+		every = routedProbeInterval
+		d.send(m.ID, &wire.Beat{Incarnation: d.inc, Health: uint8(d.health), Ask: d.nextProbeSeq()})
 	}
 	m.beatAt += every
 	if m.beatAt <= d.time || m.beatAt > d.time+every {
@@ -230,44 +230,44 @@ func (d *Detector) greet(m *member, beat *wire.Beat) {
 	}
 }
 
-func (d *Detector) ask() uint64 {
-	d.asks++
-	return d.asks
+func (d *Detector) nextProbeSeq() uint64 {
+	d.probeSeq++
+	return d.probeSeq
 }
 
-// doubt performs the steps that are due for a suspect: it probes the suspect, asks other nodes about it,
-// and announces the suspicion.
-func (d *Detector) doubt(m *member) {
+// advanceSuspicion performs the steps that are due for a suspect: it probes the suspect, asks other nodes
+// about it, and announces the suspicion.
+func (d *Detector) advanceSuspicion(m *member) {
 	s := m.suspect
-	if d.time >= s.askAt {
-		s.askAt = d.time + askEvery
-		if s.ask == 0 {
-			s.ask = d.ask()
+	if d.time >= s.probeAt {
+		s.probeAt = d.time + suspectProbeInterval
+		if s.probeSeq == 0 {
+			s.probeSeq = d.nextProbeSeq()
 		}
-		d.question(m)
+		d.probe(m)
 	}
 	closed := m.downAt != 0 && !m.linked
 	if closed && s.closedAt == 0 {
 		s.closedAt = d.real
 	}
-	if d.decides(m) && !s.inquired && (closed || d.time-m.heard >= d.silentFor(d.limit()/2)) {
+	if d.decides(m) && !s.inquired && (closed || d.time-m.lastSeen >= d.scaleByHealth(d.deadTimeout()/2)) {
 		s.inquired = true
-		d.inquireOf(m)
+		d.sendInquiries(m)
 	}
 	if d.cfg.Role != wire.RolePilot && !s.announced && m.Role != wire.RoleLauncher &&
-		(closed || d.time-m.heard >= d.silentFor(d.limit()-time.Second)) {
+		(closed || d.time-m.lastSeen >= d.scaleByHealth(d.deadTimeout()-time.Second)) {
 		s.announced = true
-		d.batch.doubtful(m.ID, d.time)
+		d.batch.addUndecided(m.ID, d.time)
 		d.announce(func(n *wire.Notice) { n.Suspects = append(n.Suspects, wire.Subject{ID: m.ID, Incarnation: m.inc}) })
 	}
-	if s.ripe == 0 && d.time >= d.over(m) {
-		s.ripe = d.time
+	if s.timedOutAt == 0 && d.time >= d.suspicionDeadline(m) {
+		s.timedOutAt = d.time
 	}
 }
 
-// question probes a suspect, over its link or through other hubs.
-func (d *Detector) question(m *member) {
-	b := &wire.Beat{Incarnation: d.inc, Health: uint8(d.health), Ask: m.suspect.ask, Suspected: m.inc + 1}
+// probe probes a suspect, over its link or through other hubs.
+func (d *Detector) probe(m *member) {
+	b := &wire.Beat{Incarnation: d.inc, Health: uint8(d.health), Ask: m.suspect.probeSeq, Suspected: m.inc + 1}
 	if m.linked {
 		d.send(m.ID, b)
 		if m.Role == wire.RolePilot {
@@ -284,13 +284,13 @@ func (d *Detector) question(m *member) {
 			d.fx.Sends = append(d.fx.Sends, Send{To: m.ID, Relay: id, Msg: b})
 		}
 	}
-	if sent == 0 && !m.linked && !m.unheard {
+	if sent == 0 && !m.linked && !m.unreachable {
 		d.send(m.ID, b)
 	}
 }
 
-// beat handles a heartbeat.
-func (d *Detector) beat(from wire.NodeID, b *wire.Beat) {
+// handleBeat handles a heartbeat.
+func (d *Detector) handleBeat(from wire.NodeID, b *wire.Beat) {
 	m := d.member(from)
 	role := d.links.role(from) // 0 if the beat came through hubs
 	linked := role != 0
@@ -300,26 +300,26 @@ func (d *Detector) beat(from wire.NodeID, b *wire.Beat) {
 	if !linked && m != nil {
 		role = m.Role
 	}
-	above := role == wire.RoleHub || role == wire.RoleLauncher
-	if b.Dead && above && linked {
+	fromRelay := role == wire.RoleHub || role == wire.RoleLauncher
+	if b.Dead && fromRelay && linked {
 		d.fx.Condemned = true
 	}
-	if b.Suspected > d.inc && above {
+	if b.Suspected > d.inc && fromRelay {
 		// Limit the increase, so that a peer cannot exhaust the incarnation numbers by naming a huge one.
 		d.inc = min(b.Suspected, d.inc+1000)
-		d.worsen(1)
+		d.worsenHealth(1)
 	}
 	if b.Ask != 0 {
 		d.send(from, &wire.Beat{Incarnation: d.inc, Health: uint8(d.health), Answer: b.Ask})
 	}
 	if b.Answer != 0 {
-		d.checked(from, b)
+		d.handleCheckReply(from, b)
 	}
 	if linked {
 		d.vouch(from, b.Incarnation)
 	}
 	if m == nil {
-		if linked && d.gone.has(from) && b.Ask == 0 && b.Answer == 0 {
+		if linked && d.departed.has(from) && b.Ask == 0 && b.Answer == 0 {
 			d.send(from, &wire.Beat{Dead: true})
 		}
 		return
@@ -328,72 +328,72 @@ func (d *Detector) beat(from wire.NodeID, b *wire.Beat) {
 		m.inc = max(m.inc, b.Incarnation)
 		if d.cfg.Role == wire.RolePilot {
 			m.beatAt = min(m.beatAt, d.time+d.cfg.Period)
-			m.beatenAt = d.time
+			m.lastBeatReceived = d.time
 		}
-		d.hear(m)
+		d.markSeen(m)
 		return
 	}
 	// A relayed heartbeat proves that a suspect is alive only if it answers the probe that was sent to
 	// that suspect alone, or carries a higher incarnation.
 	switch s := m.suspect; {
-	case s != nil && (b.Answer == s.ask && b.Answer != 0 || b.Incarnation > m.inc):
-		d.vouched(m, b.Incarnation)
+	case s != nil && (b.Answer == s.probeSeq && b.Answer != 0 || b.Incarnation > m.inc):
+		d.markSeenIndirectly(m, b.Incarnation)
 	case s == nil && b.Answer != 0 && d.watches(m):
 		m.inc = max(m.inc, b.Incarnation)
-		m.heard = d.time
+		m.lastSeen = d.time
 	}
 }
 
-// judge declares dead or accuses the suspects that have timed out. It waits briefly for suspects that are
-// about to time out, so that nodes that died together are reported as one change.
-func (d *Detector) judge() {
-	var ripe []*member
+// decideTimedOut declares dead or accuses the suspects that have timed out. It waits briefly for suspects
+// that are about to time out, so that nodes that died together are reported as one change.
+func (d *Detector) decideTimedOut() {
+	var timedOut []*member
 	var oldest time.Duration
 	soon := false
 	for _, m := range d.watched {
 		s := m.suspect
 		switch {
 		case s == nil || m.Role == wire.RoleLauncher:
-		case s.ripe != 0 && !s.accused:
-			ripe = append(ripe, m)
-			if oldest == 0 || s.ripe < oldest {
-				oldest = s.ripe
+		case s.timedOutAt != 0 && !s.accused:
+			timedOut = append(timedOut, m)
+			if oldest == 0 || s.timedOutAt < oldest {
+				oldest = s.timedOutAt
 			}
-		case s.ripe == 0:
-			soon = soon || d.over(m) <= d.time+batchWait
+		case s.timedOutAt == 0:
+			soon = soon || d.suspicionDeadline(m) <= d.time+batchWait
 		}
 	}
-	if len(ripe) == 0 || soon && d.time < oldest+batchWait || d.cfg.Role == wire.RolePilot {
+	if len(timedOut) == 0 || soon && d.time < oldest+batchWait || d.cfg.Role == wire.RolePilot {
 		return
 	}
 	var dead, accused []wire.NodeID
 	var reason wire.Reason
-	for _, m := range ripe {
+	for _, m := range timedOut {
 		switch {
 		case d.decides(m):
 			dead = append(dead, m.ID)
 			if reason.IsZero() {
-				reason = d.why(m)
+				reason = d.deathReason(m)
 			}
 		case d.cfg.Role == wire.RoleHub:
 			m.suspect.accused = true
 			accused = append(accused, m.ID)
 		}
 	}
-	d.decide(dead, nil, reason)
+	d.declareDead(dead, nil, reason)
 	d.accuse(accused)
 }
 
-// why returns the reason why a member is considered dead.
-func (d *Detector) why(m *member) wire.Reason {
+// deathReason returns the reason why a member is considered dead.
+func (d *Detector) deathReason(m *member) wire.Reason {
 	if m.downAt != 0 && !m.linked {
 		return wire.Reason{Code: wire.ReasonDisconnected}
 	}
-	return wire.Reason{Code: wire.ReasonSilent, Time: (d.time - m.heard).Round(100 * time.Millisecond)}
+	return wire.Reason{Code: wire.ReasonSilent, Time: (d.time - m.lastSeen).Round(100 * time.Millisecond)}
 }
 
-// expire declares dead the orphaned pilots that no hub has adopted within their lease.
-func (d *Detector) expire() {
+// expireOrphans declares dead the orphaned pilots that no hub has adopted within their lease.
+func (d *Detector) expireOrphans() {
 	if d.orphanAt == 0 || d.time < d.orphanAt {
 		return
 	}
@@ -401,15 +401,15 @@ func (d *Detector) expire() {
 	var dead []wire.NodeID
 	for _, m := range d.members {
 		switch {
-		case m.orphan == 0:
-		case d.time >= m.orphan:
+		case m.orphanDeadline == 0:
+		case d.time >= m.orphanDeadline:
 			dead = append(dead, m.ID)
 		default:
-			d.orphaned(m, m.orphan)
+			d.setOrphanDeadline(m, m.orphanDeadline)
 		}
 	}
 	if len(dead) > 0 {
 		slices.SortFunc(dead, wire.NodeID.Compare)
-		d.bury(dead, wire.Reason{Code: wire.ReasonOrphaned})
+		d.recordDeaths(dead, wire.Reason{Code: wire.ReasonOrphaned})
 	}
 }

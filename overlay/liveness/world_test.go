@@ -21,7 +21,7 @@ type world struct {
 	byID    map[wire.NodeID]*node
 	hubs    []*node
 	loss    float64
-	apart   func(*node) bool // returns a node's side of the partition; nil if there is no partition
+	side    func(*node) bool // returns a node's side of the partition; nil if there is no partition
 	starve  bool             // all nodes but the launcher pause from time to time
 	sent    map[wire.Kind]int
 	bytes   int
@@ -55,11 +55,11 @@ func newWorld(t testing.TB, seed uint64) *world {
 	return &world{t: t, k: sim.New(seed), byID: make(map[wire.NodeID]*node), sent: make(map[wire.Kind]int)}
 }
 
-func (w *world) add(role wire.Role, site string, home wire.NodeID) *node {
+func (w *world) add(role wire.Role, site string, hubOf wire.NodeID) *node {
 	n := &node{w: w, n: len(w.nodes), links: make(map[wire.NodeID]bool), lanes: make(map[wire.NodeID]*sim.Lane)}
 	binary.BigEndian.PutUint64(n.member.ID[:], uint64(n.n+1)*0x9e3779b97f4a7c15)
 	n.member.ID[15] = 1
-	n.member.Role, n.member.Site, n.member.Home = role, site, home
+	n.member.Role, n.member.Site, n.member.Home = role, site, hubOf
 	n.d = liveness.New(liveness.Config{ID: n.member.ID, Role: role, Site: site, Seed: w.k.Rand().Uint64()}, w.k.Now())
 	w.nodes = append(w.nodes, n)
 	w.byID[n.member.ID] = n
@@ -198,7 +198,7 @@ func (w *world) kill(n *node, closed bool) {
 
 // route returns the nodes that a message crosses, ending with the receiver. It returns nil if there is no
 // route.
-func (w *world) way(from, to, relay *node) []*node {
+func (w *world) route(from, to, relay *node) []*node {
 	if from.links[to.member.ID] && relay == nil {
 		return []*node{to}
 	}
@@ -211,7 +211,7 @@ func (w *world) way(from, to, relay *node) []*node {
 		}
 		return n != nil && !n.dead
 	}
-	home := func(n *node) *node {
+	hubOf := func(n *node) *node {
 		if n.member.Role != wire.RolePilot {
 			return n
 		}
@@ -228,7 +228,7 @@ func (w *world) way(from, to, relay *node) []*node {
 	if relay != nil && (!from.links[relay.member.ID] || !step(relay)) {
 		return nil
 	}
-	if !step(home(from)) || !step(home(to)) {
+	if !step(hubOf(from)) || !step(hubOf(to)) {
 		return nil
 	}
 	step(to)
@@ -242,26 +242,26 @@ func (w *world) send(from *node, s liveness.Send) {
 	if w.encoded++; w.encoded%8 == 0 {
 		b := wire.Encode(m)
 		w.bytes += len(b)
-		again, err := wire.Decode(b)
+		decoded, err := wire.Decode(b)
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		m = again
+		m = decoded
 	}
 	if to == nil {
 		return
 	}
 	linked := from.links[s.To] && relay == nil
-	w.hop(from, from, w.way(from, to, relay), linked, m)
+	w.hop(from, from, w.route(from, to, relay), linked, m)
 }
 
 // hop delivers a message to the next node of its route. A paused node forwards the message after its
 // pause.
-func (w *world) hop(origin, from *node, way []*node, linked bool, m wire.Message) {
-	if len(way) == 0 || w.k.Chance(w.loss) || w.apart != nil && w.apart(from) != w.apart(way[0]) {
+func (w *world) hop(origin, from *node, hopsLeft []*node, linked bool, m wire.Message) {
+	if len(hopsLeft) == 0 || w.k.Chance(w.loss) || w.side != nil && w.side(from) != w.side(hopsLeft[0]) {
 		return
 	}
-	next := way[0]
+	next := hopsLeft[0]
 	w.k.Trace(uint64(from.n), uint64(next.n), uint64(m.Kind()))
 	l := from.lanes[next.member.ID]
 	if l == nil {
@@ -275,8 +275,8 @@ func (w *world) hop(origin, from *node, way []*node, linked bool, m wire.Message
 	w.k.At(l.Arrive(w.k, sim.Path{Delay: delay, Jitter: delay}), func() {
 		next.do(func() {
 			switch {
-			case len(way) > 1:
-				w.hop(origin, next, way[1:], false, m)
+			case len(hopsLeft) > 1:
+				w.hop(origin, next, hopsLeft[1:], false, m)
 			case linked && next.links[origin.member.ID]:
 				next.d.Heard(w.k.Now(), origin.member.ID)
 				next.d.Receive(w.k.Now(), origin.member.ID, m)
@@ -327,7 +327,7 @@ func (w *world) pause(n *node, run time.Duration) {
 }
 
 // falseDeaths describes each case in which a live node was declared dead.
-func (w *world) slandered() (list []string) {
+func (w *world) falseDeaths() (list []string) {
 	for _, n := range w.nodes {
 		for _, b := range n.batches {
 			for _, id := range b.nodes {
@@ -345,7 +345,7 @@ func (w *world) slandered() (list []string) {
 
 // deathReports returns when n first and last reported the death of any of the given nodes, in how many
 // batches, and how many of the deaths it has not reported.
-func (n *node) told(of []*node) (first, last time.Duration, batches, missing int) {
+func (n *node) deathReports(of []*node) (first, last time.Duration, batches, missing int) {
 	first = -1
 	for _, b := range n.batches {
 		hit := false

@@ -18,21 +18,21 @@ type coordinates struct {
 	routing *router
 	cards   *cards
 
-	own       *vivaldi.Node // nil until the first coordinate is set, and without gossip
-	rand      *rand.Rand
-	measureAt time.Duration
-	pending   []measurement // measurements started by this node's probes or replies
-	allowance Bucket
+	own        *vivaldi.Node // nil until the first coordinate is set, and without gossip
+	rand       *rand.Rand
+	measureAt  time.Duration
+	pending    []measurement // measurements started by this node's probes or replies
+	probeLimit Bucket
 
 	*explorer // nil except on hubs
 }
 
 // measurement is a probe that was not answered yet.
 type measurement struct {
-	to   wire.NodeID
-	seq  uint64
-	sent time.Duration
-	ours bool // started by this node's probe rather than by its reply
+	to        wire.NodeID
+	seq       uint64
+	sent      time.Duration
+	initiated bool // started by this node's probe rather than by its reply
 }
 
 // Limits of measurements.
@@ -41,7 +41,7 @@ const (
 	measurementTimeout = wire.MaxRTT * time.Millisecond
 	probeRate          = 32 // incoming probes answered per second
 	probeBurst         = 128
-	tells              = 2 // nodes notified of this node's new coordinate at each probe
+	updatesPerProbe    = 2 // nodes notified of this node's new coordinate at each probe
 )
 
 func (co *coordinates) init(now time.Duration) {
@@ -50,7 +50,7 @@ func (co *coordinates) init(now time.Duration) {
 	}
 	co.rand = rand.New(rand.NewPCG(co.Config.Seed, ^binary.BigEndian.Uint64(co.Config.ID[:])))
 	co.measureAt = now + vivaldi.Every + time.Duration(co.rand.Int64N(int64(vivaldi.Every)))
-	co.allowance = NewBucket(probeBurst, now)
+	co.probeLimit = NewBucket(probeBurst, now)
 	if co.Config.Role != wire.RolePilot {
 		co.start(now, nil) // pilots start from this node's coordinate
 	}
@@ -68,12 +68,12 @@ func (co *coordinates) start(_ time.Duration, from *wire.Coordinate) {
 	if from != nil {
 		o.Start = *from
 	}
-	here, err := vivaldi.New(o)
+	created, err := vivaldi.New(o)
 	if err != nil { // the starting coordinate is invalid
 		o.Start = wire.Coordinate{}
-		here, _ = vivaldi.New(o)
+		created, _ = vivaldi.New(o)
 	}
-	co.own = here
+	co.own = created
 }
 
 // current returns the node's coordinate, or nil.
@@ -93,8 +93,8 @@ func (co *coordinates) place() (wire.Coordinate, bool) {
 	return co.own.Coordinate(), true
 }
 
-// of returns the coordinate of a node, as far as it is known.
-func (co *coordinates) of(id wire.NodeID) (vivaldi.Peer, bool) {
+// lookup returns the coordinate of a node, as far as it is known.
+func (co *coordinates) lookup(id wire.NodeID) (vivaldi.Peer, bool) {
 	if co.own == nil {
 		return vivaldi.Peer{}, false
 	}
@@ -109,8 +109,8 @@ func (co *coordinates) of(id wire.NodeID) (vivaldi.Peer, bool) {
 	return co.own.Find(id)
 }
 
-// wall converts a time for package vivaldi.
-func wall(now time.Duration) time.Time { return time.Unix(0, 0).Add(now) }
+// wallTime converts a time for package vivaldi.
+func wallTime(now time.Duration) time.Time { return time.Unix(0, 0).Add(now) }
 
 func (co *coordinates) tick(now time.Duration) {
 	if co.rand == nil || now < co.measureAt {
@@ -122,7 +122,7 @@ func (co *coordinates) tick(now time.Duration) {
 		if now-p.sent < measurementTimeout {
 			return false
 		}
-		if p.ours {
+		if p.initiated {
 			co.own.Failed(p.to)
 		}
 		return true
@@ -133,10 +133,10 @@ func (co *coordinates) tick(now time.Duration) {
 			view = append(view, e.Card.ID)
 		}
 	}
-	if id, ok := co.own.Next(wall(now), view); ok {
+	if id, ok := co.own.Next(wallTime(now), view); ok {
 		co.measure(now, id)
 	}
-	for _, id := range co.own.Tell(tells) {
+	for _, id := range co.own.Tell(updatesPerProbe) {
 		if to, ok := co.address(id); ok {
 			co.routing.sendDatagram(to, &wire.Placed{At: co.routing.locality, Coordinate: co.own.Coordinate()})
 		}
@@ -168,17 +168,17 @@ func (co *coordinates) measure(now time.Duration, id wire.NodeID) {
 		co.own.Failed(id)
 		return
 	}
-	about, _ := co.of(id)
-	about.ID = id
-	co.routing.sendDatagram(to, &wire.Probe{Seq: co.expect(now, id, true), At: co.routing.locality, Coordinate: co.own.Coordinate(), Hints: co.hints(now, about)})
+	target, _ := co.lookup(id)
+	target.ID = id
+	co.routing.sendDatagram(to, &wire.Probe{Seq: co.expect(now, id, true), At: co.routing.locality, Coordinate: co.own.Coordinate(), Hints: co.hints(now, target)})
 }
 
 // expect starts a measurement, and returns the sequence number that the answer must carry.
-func (co *coordinates) expect(now time.Duration, id wire.NodeID, ours bool) uint64 {
+func (co *coordinates) expect(now time.Duration, id wire.NodeID, initiated bool) uint64 {
 	if len(co.pending) >= maxMeasurements {
 		co.pending = slices.Delete(co.pending, 0, 1)
 	}
-	p := measurement{to: id, seq: co.rand.Uint64() | 1, sent: now, ours: ours}
+	p := measurement{to: id, seq: co.rand.Uint64() | 1, sent: now, initiated: initiated}
 	co.pending = append(co.pending, p)
 	return p.seq
 }
@@ -196,7 +196,7 @@ func (co *coordinates) rtt(now time.Duration, from wire.NodeID, seq uint64) (rtt
 
 // hints returns the coordinates of other nodes that are useful to the recipient to.
 func (co *coordinates) hints(now time.Duration, to vivaldi.Peer) []wire.Hint {
-	list := co.own.Hints(wall(now), to)
+	list := co.own.Hints(wallTime(now), to)
 	hints := make([]wire.Hint, 0, len(list))
 	for _, h := range list {
 		hints = append(hints, wire.Hint{ID: h.Peer.ID, At: h.Peer.At, Coordinate: h.Peer.Coordinate,
@@ -212,7 +212,7 @@ func (co *coordinates) learn(now time.Duration, p vivaldi.Peer, hints []wire.Hin
 	for _, h := range hints[:min(len(hints), vivaldi.MaxHints-1)] {
 		list = append(list, vivaldi.Hint{Peer: vivaldi.Peer{ID: h.ID, Coordinate: h.Coordinate, At: h.At}, Age: h.Age, RTT: h.RTT})
 	}
-	co.own.Hear(wall(now), p.ID, list)
+	co.own.Hear(wallTime(now), p.ID, list)
 }
 
 // receiveProbe answers a probe.
@@ -220,7 +220,7 @@ func (co *coordinates) receiveProbe(now time.Duration, l *Link, from wire.Addres
 	if co.rand == nil {
 		return
 	}
-	if !co.allowance.Take(now, probeRate, probeBurst) {
+	if !co.probeLimit.Take(now, probeRate, probeBurst) {
 		co.Blame(l, reasonProbes, "the node sends or forwards too many probes")
 		return
 	}
@@ -238,7 +238,7 @@ func (co *coordinates) receiveReply(now time.Duration, from wire.Address, m *wir
 		return // unsolicited reply
 	}
 	p := vivaldi.Peer{ID: from.ID, Coordinate: m.Coordinate, At: m.At}
-	if co.isDirect(from.ID) && co.own.Observe(wall(now), p, rtt) != nil {
+	if co.isDirect(from.ID) && co.own.Observe(wallTime(now), p, rtt) != nil {
 		return // implausible measurement
 	}
 	co.learn(now, p, m.Hints)
@@ -256,7 +256,7 @@ func (co *coordinates) receivePlaced(now time.Duration, from wire.Address, m *wi
 	p := vivaldi.Peer{ID: from.ID, Coordinate: m.Coordinate, At: m.At}
 	if rtt, ok := co.rtt(now, from.ID, m.Seq); ok {
 		if co.isDirect(from.ID) {
-			_ = co.own.Observe(wall(now), p, rtt) // an implausible measurement is ignored
+			_ = co.own.Observe(wallTime(now), p, rtt) // an implausible measurement is ignored
 		}
 		return
 	}

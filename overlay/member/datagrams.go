@@ -24,14 +24,14 @@ func (r *router) updateHubs() {
 			hubs = append(hubs, l.Peer.ID)
 		}
 	}
-	var gate wire.NodeID
+	var gateway wire.NodeID
 	if len(hubs) > 0 {
-		gate = hubs[0]
+		gateway = hubs[0]
 	} else if i := slices.IndexFunc(r.list, func(l *Link) bool { return l.Peer.Role == wire.RoleLauncher }); i >= 0 && r.Config.Role == wire.RoleHub {
-		gate = r.list[i].Peer.ID // the launcher knows every node
+		gateway = r.list[i].Peer.ID // the launcher knows every node
 	}
-	if gate != r.defaultRoute {
-		r.defaultRoute, r.fx.DefaultRoute = gate, &gate
+	if gateway != r.defaultRoute {
+		r.defaultRoute, r.fx.DefaultRoute = gateway, &gateway
 	}
 	if r.locality == nil || !slices.Equal(hubs, r.locality.Hubs) {
 		r.locality = &wire.Locality{Site: r.Config.Site, Hubs: hubs}
@@ -113,13 +113,13 @@ func (r *router) hasRoute(to wire.Address) bool {
 func (r *router) forward(d *wire.Datagram, from wire.NodeID) {
 	next, route, ok := r.nextHop(d, from)
 	if !ok || d.Hops == 0 {
-		r.lost++
+		r.dropped++
 		return
 	}
-	on := *d
-	on.Hops--
-	on.Route = route
-	r.Send(next, &on)
+	forwarded := *d
+	forwarded.Hops--
+	forwarded.Route = route
+	r.Send(next, &forwarded)
 }
 
 // nextHop returns the neighbour that gets a datagram next, and the route from there. A
@@ -147,8 +147,8 @@ func (r *router) nextHop(d *wire.Datagram, from wire.NodeID) (next wire.NodeID, 
 		if usable(hub) {
 			return hub, nil, true
 		}
-		if way := r.routes[hub]; len(way) > 0 && usable(way[0]) {
-			return way[0], way[1:], true
+		if hops := r.routes[hub]; len(hops) > 0 && usable(hops[0]) {
+			return hops[0], hops[1:], true
 		}
 	}
 	return wire.NodeID{}, nil, false
@@ -163,7 +163,7 @@ func (n *Node) receiveDatagram(now time.Duration, l *Link, m wire.Message) bool 
 	}
 	pilot := !n.routing.isRelay(l)
 	switch {
-	case pilot && !l.allowance.Take(now, pilotRate, pilotBurst):
+	case pilot && !l.rateLimit.Take(now, pilotRate, pilotBurst):
 		n.Blame(l, reasonFlood, "the node sends too many unsolicited messages")
 	case !wrapped:
 		n.deliver(now, l, wire.Address{ID: l.Peer.ID}, m)
@@ -179,7 +179,7 @@ func (n *Node) receiveDatagram(now time.Duration, l *Link, m wire.Message) bool 
 	case n.routing.relaying():
 		n.routing.forward(d, l.Peer.ID)
 	default:
-		n.routing.lost++
+		n.routing.dropped++
 	}
 	return true
 }
@@ -207,8 +207,8 @@ func (r *router) hello() *wire.Hello {
 // NextHop returns the next neighbour on the route to a hub. If there is no route, it returns the hub
 // itself and false. The node must be a relay.
 func (n *Node) NextHop(hub wire.NodeID) (wire.NodeID, bool) {
-	if way := n.routing.routes[hub]; len(way) > 0 && n.Link(way[0]) != nil {
-		return way[0], true
+	if hops := n.routing.routes[hub]; len(hops) > 0 && n.Link(hops[0]) != nil {
+		return hops[0], true
 	}
 	if p := n.peers.known[hub]; p != nil && n.Link(p.via) != nil {
 		return p.via, true

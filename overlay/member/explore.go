@@ -12,12 +12,12 @@ import (
 
 // Interval and limits of the exploration by hubs.
 const (
-	exploreEvery  = 5 * time.Second
-	exploreLinks  = 12  // with this many direct links, a hub requests links only to nearer hubs
-	exploreMost   = 20  // with this many direct links, a hub requests no more
-	exploreNear   = 6   // a hub counts as nearer if it would be among this many nearest linked hubs
-	exploreEnough = 4   // with this many direct links, only measurements on them count
-	exploreHubs   = 128 // no exploring in larger sessions: the graph of hubs would have too many links
+	exploreInterval = 5 * time.Second
+	exploreLinks    = 12  // with this many direct links, a hub requests links only to nearer hubs
+	exploreMaxLinks = 20  // with this many direct links, a hub requests no more
+	exploreNear     = 6   // a hub counts as nearer if it would be among this many nearest linked hubs
+	minDirectLinks  = 4   // with this many direct links, only measurements on them count
+	exploreHubs     = 128 // no exploring in larger sessions: the graph of hubs would have too many links
 )
 
 // explorer is a hub's state for [coordinates.explore].
@@ -36,7 +36,7 @@ func (co *coordinates) explore(now time.Duration, known *flood.Tables) {
 	if t == nil || co.own == nil || now < t.exploreAt {
 		return
 	}
-	t.exploreAt = now + exploreEvery
+	t.exploreAt = now + exploreInterval
 	t.turn++
 	var direct []*Link
 	for _, l := range co.list {
@@ -47,16 +47,16 @@ func (co *coordinates) explore(now time.Duration, known *flood.Tables) {
 	t.directLinks = len(direct)
 	for i := range min(2, len(direct)) {
 		l := direct[(2*int(t.turn)+i)%len(direct)]
-		if r := known.Get(l.Peer.ID); r != nil && r.Coordinate != nil && l.micros > 0 && l.Peer.Site != co.Config.Site {
+		if r := known.Get(l.Peer.ID); r != nil && r.Coordinate != nil && l.rttMicros > 0 && l.Peer.Site != co.Config.Site {
 			// An implausible measurement is ignored.
-			_ = co.own.Observe(wall(now), vivaldi.Peer{ID: l.Peer.ID, Coordinate: *r.Coordinate, At: &wire.Locality{Site: l.Peer.Site}}, l.rtt())
+			_ = co.own.Observe(wallTime(now), vivaldi.Peer{ID: l.Peer.ID, Coordinate: *r.Coordinate, At: &wire.Locality{Site: l.Peer.Site}}, l.rtt())
 		}
 	}
 	switch {
 	case known.Len() > exploreHubs:
 	case len(direct) < exploreLinks:
 		co.exploreMore(now, known, t.turn%2 == 0, time.Hour)
-	case len(direct) < exploreMost && t.turn%2 == 0:
+	case len(direct) < exploreMaxLinks && t.turn%2 == 0:
 		var near []time.Duration
 		for _, l := range direct {
 			near = append(near, l.rtt())
@@ -67,11 +67,11 @@ func (co *coordinates) explore(now time.Duration, known *flood.Tables) {
 }
 
 // exploreMore requests another direct link to a hub whose estimated distance is below within. It picks a
-// random hub if anyone is set, and the nearest one otherwise.
-func (co *coordinates) exploreMore(now time.Duration, known *flood.Tables, anyone bool, within time.Duration) {
+// random hub if pickRandom is set, and the nearest one otherwise.
+func (co *coordinates) exploreMore(now time.Duration, known *flood.Tables, pickRandom bool, within time.Duration) {
 	self := flood.Place{Hub: co.Config.ID, Site: co.Config.Site, Coordinate: co.current()}
 	places := known.Places(now, &wire.Requirements{})
-	best, least := -1, uint64(0)
+	best, bestRank := -1, uint64(0)
 	for i := range places {
 		p := &places[i]
 		if l := co.Link(p.Hub); p.Hub == co.Config.ID || l != nil && !l.Routed {
@@ -80,16 +80,16 @@ func (co *coordinates) exploreMore(now time.Duration, known *flood.Tables, anyon
 		if co.routing.dialled.has(now, p.Hub) {
 			continue // dialled recently without success, so try other hubs
 		}
-		far := flood.Between(&self, p)
-		if far >= within {
+		distance := flood.Between(&self, p)
+		if distance >= within {
 			continue
 		}
-		rank := uint64(far)
-		if anyone { // a different hub each turn
+		rank := uint64(distance)
+		if pickRandom { // a different hub each turn
 			rank = mix(binary.BigEndian.Uint64(p.Hub[:]) ^ mix(co.Config.Seed+co.turn))
 		}
-		if best < 0 || rank < least {
-			best, least = i, rank
+		if best < 0 || rank < bestRank {
+			best, bestRank = i, rank
 		}
 	}
 	if best >= 0 {
@@ -107,7 +107,7 @@ func mix(x uint64) uint64 {
 // isDirect reports whether a measurement to a node counts. A hub with enough direct links to other hubs
 // counts only measurements on direct links, because a route over other hubs is a poor measure of distance.
 func (co *coordinates) isDirect(id wire.NodeID) bool {
-	if co.explorer == nil || co.directLinks < exploreEnough {
+	if co.explorer == nil || co.directLinks < minDirectLinks {
 		return true
 	}
 	l := co.Link(id)

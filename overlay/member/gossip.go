@@ -22,8 +22,8 @@ func (g *cards) init(now time.Duration) {
 	if g.Config.Sign == nil {
 		return
 	}
-	about := wire.Card{ID: g.Config.ID, Role: g.Config.Role, Site: g.Config.Site, Offer: g.Config.Offer, Proof: g.Config.Proof}
-	g.sampler = gossip.New(gossip.Config{Card: about, Sign: g.Config.Sign, Verify: g.Config.Verify, Reach: g.reach, Seed: g.Config.Seed}, now)
+	initial := wire.Card{ID: g.Config.ID, Role: g.Config.Role, Site: g.Config.Site, Offer: g.Config.Offer, Proof: g.Config.Proof}
+	g.sampler = gossip.New(gossip.Config{Card: initial, Sign: g.Config.Sign, Verify: g.Config.Verify, Reach: g.reach, Seed: g.Config.Seed}, now)
 }
 
 // card returns the card of a node; nil when there is none.
@@ -45,27 +45,27 @@ func (g *cards) reach(c *wire.Card) gossip.Path {
 	return gossip.Nowhere
 }
 
-// coordinateEvery is the minimum interval between cards that differ only in the coordinate. Coordinates
+// coordinateInterval is the minimum interval between cards that differ only in the coordinate. Coordinates
 // change constantly at first, and every recipient must verify each new card.
-const coordinateEvery = gossip.Resign / 2
+const coordinateInterval = gossip.SignInterval / 2
 
 // update refreshes this node's card if its content has changed.
-func (g *cards) update(now time.Duration, free int, here *vivaldi.Node) {
-	said := g.sampler.About()
-	c := *said
+func (g *cards) update(now time.Duration, free int, own *vivaldi.Node) {
+	published := g.sampler.About()
+	c := *published
 	c.Hubs, c.Proof, c.Free = g.routing.locality.Hubs, g.Config.Proof, uint32(free)
-	at := said.Coordinate
-	if here != nil {
-		c := here.Coordinate()
+	at := published.Coordinate
+	if own != nil {
+		c := own.Coordinate()
 		at = c.Bytes()
 	}
-	moved := !slices.Equal(at, said.Coordinate)
-	same := c.Free == said.Free && slices.Equal(c.Hubs, said.Hubs) && slices.Equal(c.Proof, said.Proof)
+	moved := !slices.Equal(at, published.Coordinate)
+	same := c.Free == published.Free && slices.Equal(c.Hubs, published.Hubs) && slices.Equal(c.Proof, published.Proof)
 	if same && (!moved || now < g.updateAt) {
 		return
 	}
 	if moved {
-		c.Coordinate, g.updateAt = at, now+coordinateEvery
+		c.Coordinate, g.updateAt = at, now+coordinateInterval
 	}
 	g.sampler.Describe(c)
 }
@@ -81,9 +81,9 @@ func (g *cards) receive(now time.Duration, l *Link, from wire.Address, m wire.Me
 	}
 }
 
-func (g *cards) tick(now time.Duration, free int, here *vivaldi.Node) {
+func (g *cards) tick(now time.Duration, free int, own *vivaldi.Node) {
 	if g.sampler != nil && now >= g.sampler.Next() {
-		g.update(now, free, here)
+		g.update(now, free, own)
 		g.send(wire.Address{}, g.sampler.Tick(now))
 	}
 }
@@ -95,12 +95,12 @@ func (g *cards) next(now time.Duration) time.Duration {
 	return g.sampler.Next()
 }
 
-// send sends the sampler's messages. A reply to asker returns along the route of the request.
-func (g *cards) send(asker wire.Address, list []gossip.Send) {
+// send sends the sampler's messages. A reply to requester returns along the route of the request.
+func (g *cards) send(requester wire.Address, list []gossip.Send) {
 	for _, s := range list {
 		to := wire.Address{ID: s.To, Hubs: s.Via}
-		if s.To == asker.ID {
-			to = asker
+		if s.To == requester.ID {
+			to = requester
 		}
 		g.routing.sendDatagram(to, s.Msg)
 	}

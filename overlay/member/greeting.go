@@ -7,15 +7,15 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-func (c *Config) pingEvery() time.Duration {
-	return min(max(c.Lease/6, 2*time.Second), pingEvery, c.Lease/3)
+func (c *Config) pingInterval() time.Duration {
+	return min(max(c.Lease/6, 2*time.Second), maxPingInterval, c.Lease/3)
 }
 
 // receiveGreeting handles the messages in which neighbours describe themselves and other nodes. It returns
 // false for all other messages.
 func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool {
 	id := l.Peer.ID
-	above := l.Peer.Role != wire.RolePilot
+	fromRelay := l.Peer.Role != wire.RolePilot
 	switch m := m.(type) {
 	case *wire.Hello:
 		if m.Version != wire.ProtocolVersion {
@@ -29,27 +29,27 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		if n.peers.refuse(l) {
 			return true
 		}
-		home := n.routing.serves(l)
+		wasServed := n.routing.serves(l)
 		if !slices.Equal(l.hubs, m.Hubs) {
 			l.hubs = m.Hubs
 			n.routing.addLocation(wire.Address{ID: id, Hubs: m.Hubs})
 		}
 		n.watch.pilot(now, l)
 		n.peers.linked(now, l)
-		if n.routing.serves(l) && !home {
-			n.peers.note(change{peer: *l.Peer, from: id})
+		if n.routing.serves(l) && !wasServed {
+			n.peers.queueChange(change{peer: *l.Peer, from: id})
 		}
 		n.welcome(now, l)
 	case *wire.Welcome:
 		l.Met = true
 		n.coordinates.start(now, m.Coordinate)
 		n.hubAlive(now, l, m.Quiet)
-		if above {
+		if fromRelay {
 			n.peers.receive(now, id, m.Peers, m.Down, nil)
 		}
 		return n.peers.wasRequeued(id) // a requeued pilot must not act on the adverts
 	case *wire.PeersChanged:
-		if above {
+		if fromRelay {
 			n.peers.receive(now, id, m.Up, m.Down, m.Why)
 		}
 	case *wire.Ping:
@@ -63,7 +63,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		n.watch.detector.Leave(now, id)
 		n.peers.down(now, []wire.NodeID{id}, id, m.Reason, true)
 	case *wire.Remains:
-		n.peers.remains(l, m)
+		n.peers.handleRemains(l, m)
 	case *wire.Tokens:
 		if l.Peer.Role == wire.RoleLauncher && n.Config.Role == wire.RoleHub {
 			n.fx.Tokens = append(n.fx.Tokens, m.Tokens)
@@ -77,14 +77,14 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 // hubAlive records when a neighbouring hub or launcher last heard from the nodes that this node works for.
 func (n *Node) hubAlive(now time.Duration, l *Link, quiet time.Duration) {
 	if l.Peer.Role != wire.RolePilot {
-		n.heardFrom = max(n.heardFrom, now-quiet)
+		n.lastContact = max(n.lastContact, now-quiet)
 	}
 }
 
 // welcome answers a Hello.
 func (n *Node) welcome(now time.Duration, l *Link) {
 	m := &wire.Welcome{Adverts: n.Board.Open(wire.MaxAdverts), Quiet: n.Quiet(now), Coordinate: n.coordinates.current()}
-	list := n.peers.reached(l)
+	list := n.peers.reachableFor(l)
 	if list != nil {
 		m.Down = n.peers.departed.latest(maxDown)
 	}
@@ -95,7 +95,7 @@ func (n *Node) welcome(now time.Duration, l *Link) {
 	if l.Peer.Role == wire.RoleHub {
 		n.sendTokens(l.Peer.ID, l.Peer.Site)
 	}
-	if n.toRetire(l.Peer.Site) {
+	if n.isRetired(l.Peer.Site) {
 		n.sendRetire(now)
 	}
 }
@@ -111,16 +111,16 @@ func (n *Node) tickGreetings(now time.Duration) {
 		for _, l := range n.list {
 			if !l.Met {
 				n.Send(l.Peer.ID, n.routing.hello())
-				n.helloAt = now + helloEvery
+				n.helloAt = now + helloInterval
 			}
 		}
 	}
 	if n.peers.known != nil && now >= n.pingAt {
-		n.pingAt = now + n.Config.pingEvery()
+		n.pingAt = now + n.Config.pingInterval()
 		n.ping(now)
 	}
 	if n.peers.lostAt != 0 && now >= n.peers.lostAt {
-		n.peers.giveUp(now)
+		n.peers.expireLost(now)
 	}
 	n.peers.tickRequeued(now)
 	if n.retireAt != 0 && now >= n.retireAt {
@@ -136,8 +136,8 @@ func (n *Node) ping(now time.Duration) {
 	n.routing.pingedAt = now
 	m := &wire.Ping{Seq: n.routing.pingSeq, Quiet: n.Quiet(now)}
 	for _, l := range n.list {
-		if n.routing.pingSeq%refreshEach == 0 {
-			n.peers.sendPeers(l, n.peers.reached(l))
+		if n.routing.pingSeq%pingsPerRefresh == 0 {
+			n.peers.sendPeers(l, n.peers.reachableFor(l))
 		}
 		if n.peers.hasOwnHub(l) {
 			continue
@@ -150,10 +150,10 @@ func (n *Node) ping(now time.Duration) {
 func (n *Node) pong(now time.Duration, l *Link) {
 	rtt := min(now-n.routing.pingedAt, wire.MaxRTT*time.Millisecond)
 	micros := max(1, uint32(rtt.Microseconds()))
-	if l.micros == 0 {
-		l.micros = micros
+	if l.rttMicros == 0 {
+		l.rttMicros = micros
 	}
-	l.micros = (7*l.micros + micros + 4) / 8
+	l.rttMicros = (7*l.rttMicros + micros + 4) / 8
 	if n.routing.graph != nil && !l.Routed && l.Peer.Role != wire.RolePilot {
 		n.routing.graph.Measured(now, l.Peer.ID, rtt)
 	}
@@ -162,7 +162,7 @@ func (n *Node) pong(now time.Duration, l *Link) {
 // nextGreeting returns when tickGreetings should be called.
 func (n *Node) nextGreeting(now time.Duration) time.Duration {
 	if len(n.peers.changes) > 0 && n.peers.changesAt == 0 {
-		n.peers.changesAt = now + changePause
+		n.peers.changesAt = now + changeDelay
 	}
 	next := now + time.Hour
 	for _, t := range []time.Duration{n.peers.changesAt, n.pingAt, n.helloAt, n.peers.lostAt, n.peers.leaveAt, n.retireAt} {

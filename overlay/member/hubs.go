@@ -11,10 +11,10 @@ import (
 
 // Intervals and limits for maintaining hubs and links.
 const (
-	adviceEvery = 10 * time.Second // minimum interval between Advice messages to one pilot
-	dialEvery   = 30 * time.Second // minimum interval between requests for a direct link to the same node
-	lookEvery   = 5 * time.Second  // interval between checks for missing links
-	hubLinks    = 4                // direct links to other hubs that a hub wants
+	adviceInterval    = 10 * time.Second // minimum interval between Advice messages to one pilot
+	dialInterval      = 30 * time.Second // minimum interval between requests for a direct link to the same node
+	linkCheckInterval = 5 * time.Second  // interval between checks for missing links
+	hubLinks          = 4                // direct links to other hubs that a hub wants
 )
 
 // A router tracks the hubs that relay to this node, and the routes over hubs. A hub or launcher has the
@@ -30,10 +30,10 @@ type router struct {
 	deputy       wire.NodeID    // the pilot that relays in place of the hub; zero if there is none
 	routes       map[wire.NodeID][]wire.NodeID
 	suspected    map[wire.NodeID]bool // hubs and launchers that are silent on their links
-	lost         uint64               // datagrams without a route
+	dropped      uint64               // datagrams without a route
 
 	otherHubs   []wire.HubHint // other hubs, from the Advice of this pilot's hub
-	lookAt      time.Duration
+	linkCheckAt time.Duration
 	dialled     dialled
 	*relayState // nil for a pilot that has never relayed
 }
@@ -47,11 +47,11 @@ type relayState struct {
 	pingSeq  uint64
 	pingedAt time.Duration                // when the latest pings were sent
 	paths    map[[2]wire.NodeID]wire.Path // on a launcher: the kind of each link between hubs, as its first hub reports
-	requeued recent                       // pilots that were replaced because their jobs were started again
+	requeued recentSet                    // pilots that were replaced because their jobs were started again
 }
 
 func (r *router) init(now time.Duration) {
-	r.lookAt = now + lookEvery + time.Duration(r.Config.Seed%uint64(lookEvery))
+	r.linkCheckAt = now + linkCheckInterval + time.Duration(r.Config.Seed%uint64(linkCheckInterval))
 	if r.Config.Role != wire.RolePilot {
 		r.relayFrom(now)
 		return
@@ -97,8 +97,8 @@ func (r *router) isRelay(l *Link) bool {
 	if r.graph == nil {
 		return false
 	}
-	_, said := r.graph.Links(l.Peer.ID)
-	return said
+	_, declared := r.graph.Links(l.Peer.ID)
+	return declared
 }
 
 // serves reports whether a link leads to a pilot that names this node as its first hub.
@@ -172,7 +172,7 @@ func (r *router) receive(now time.Duration, l *Link, m wire.Message) bool {
 	case *wire.Advice:
 		if r.sub != nil && len(r.locality.Hubs) > 0 && r.locality.Hubs[0] == l.Peer.ID {
 			r.sub.Advised(m.Deputies)
-			r.otherHubs, r.lookAt = m.Hubs, min(r.lookAt, now+time.Second)
+			r.otherHubs, r.linkCheckAt = m.Hubs, min(r.linkCheckAt, now+time.Second)
 		}
 	default:
 		return false
@@ -188,18 +188,18 @@ func (r *router) tick(now time.Duration, cards *gossip.Sampler) {
 	if r.sub != nil && now >= r.sub.Next() {
 		r.sub.Tick(now)
 	}
-	if now >= r.lookAt {
-		r.lookAt = now + lookEvery
-		r.lookForLinks(now, cards)
+	if now >= r.linkCheckAt {
+		r.linkCheckAt = now + linkCheckInterval
+		r.requestLinks(now, cards)
 	}
 	if r.graph != nil && now >= r.adviseAt {
-		r.adviseAt = now + adviceEvery
+		r.adviseAt = now + adviceInterval
 		r.advise()
 	}
 }
 
 func (r *router) next(now time.Duration) time.Duration {
-	next := r.lookAt
+	next := r.linkCheckAt
 	if r.graph != nil {
 		next = min(next, r.graph.Next(), r.adviseAt)
 	}
@@ -209,8 +209,8 @@ func (r *router) next(now time.Duration) time.Duration {
 	return next
 }
 
-// absorbHubs carries out the effects of the graph and the substitute.
-func (n *Node) absorbHubs(now time.Duration) {
+// applyRoutingEffects carries out the effects of the graph and the substitute.
+func (n *Node) applyRoutingEffects(now time.Duration) {
 	if n.routing.sub != nil {
 		fx := n.routing.sub.Ready()
 		for _, s := range fx.Sends {
@@ -284,19 +284,19 @@ type dial struct {
 
 // forget removes the nodes that may be dialled again.
 func (d *dialled) forget(now time.Duration) {
-	*d = slices.DeleteFunc(*d, func(x dial) bool { return now-x.at >= dialEvery })
+	*d = slices.DeleteFunc(*d, func(x dial) bool { return now-x.at >= dialInterval })
 	if len(*d) == 0 {
 		*d = nil
 	}
 }
 
-// has reports whether a node was dialled less than dialEvery ago.
+// has reports whether a node was dialled less than dialInterval ago.
 func (d *dialled) has(now time.Duration, id wire.NodeID) bool {
 	d.forget(now)
 	return slices.ContainsFunc(*d, func(x dial) bool { return x.id == id })
 }
 
-// dial requests a direct link to a node, unless one exists or was requested within dialEvery.
+// dial requests a direct link to a node, unless one exists or was requested within dialInterval.
 func (r *router) dial(now time.Duration, to wire.Address) {
 	l := r.Link(to.ID)
 	if to.ID == r.Config.ID || l != nil && !l.Routed {
@@ -309,10 +309,10 @@ func (r *router) dial(now time.Duration, to wire.Address) {
 	r.fx.Dials = append(r.fx.Dials, to)
 }
 
-// lookForLinks asks for direct links that make the overlay robust. A hub wants links to
+// requestLinks asks for direct links that make the overlay robust. A hub wants links to
 // some other hubs, so that no single node is needed. A pilot wants a second hub, and
 // links to the pilots that could replace its hub.
-func (r *router) lookForLinks(now time.Duration, cards *gossip.Sampler) {
+func (r *router) requestLinks(now time.Duration, cards *gossip.Sampler) {
 	r.dialled.forget(now)
 	switch r.Config.Role {
 	case wire.RoleHub:
@@ -366,14 +366,14 @@ func (r *router) advise() {
 		return
 	}
 	var pilots []wire.NodeID
-	out := make(map[wire.NodeID]bool)
+	hasUplink := make(map[wire.NodeID]bool)
 	for _, l := range r.list {
 		if r.serves(l) && l.Peer.Site == r.Config.Site {
 			pilots = append(pilots, l.Peer.ID)
-			out[l.Peer.ID] = len(l.hubs) > 1
+			hasUplink[l.Peer.ID] = len(l.hubs) > 1
 		}
 	}
-	deputies := routing.Deputies(r.Config.Site, r.Config.ID, pilots, func(id wire.NodeID) bool { return out[id] })
+	deputies := routing.Deputies(r.Config.Site, r.Config.ID, pilots, func(id wire.NodeID) bool { return hasUplink[id] })
 	deputies = deputies[:min(len(deputies), wire.MaxDeputies)]
 	if r.advice == nil || r.stale || !slices.Equal(deputies, r.advised) {
 		m := r.graph.Advice(deputies)

@@ -37,7 +37,7 @@ func clusters(t *testing.T, pilots int, parents map[string]string) *mesh {
 
 // A hub knows the pilots that it serves. A launcher knows all pilots, including those of a hub behind
 // another hub. Datagrams are routed over three hubs.
-func TestWhoKnowsWhom(t *testing.T) {
+func TestPeersKnownByRole(t *testing.T) {
 	t.Parallel()
 	w := clusters(t, 3, map[string]string{"a": "L", "b": "L", "c": "hub-b"})
 	w.run(time.Minute)
@@ -150,7 +150,7 @@ func TestSubstitute(t *testing.T) {
 		t.Error("no datagram of a pilot without a hub reached the other site")
 	}
 	for name := range w.peers {
-		if n := w.blamed(name); n != 0 {
+		if n := w.violations(name); n != 0 {
 			t.Errorf("%s reported %d protocol violations, want none", name, n)
 		}
 	}
@@ -167,7 +167,7 @@ func TestSubstitute(t *testing.T) {
 }
 
 // A hub that was cut off and declared dead is a member again when its old connections recover.
-func TestHubComesBack(t *testing.T) {
+func TestHubRejoinsAfterPartition(t *testing.T) {
 	t.Parallel()
 	w := clusters(t, 2, map[string]string{"a": "L", "b": "L", "c": "L", "d": "L"})
 	w.direct = func(a, b string) (time.Duration, bool) {
@@ -196,7 +196,7 @@ func TestHubComesBack(t *testing.T) {
 
 // A hub's report that a pilot has left is ignored if another hub serves the pilot, because the reporting
 // hub may have been cut off. The report of the serving hub is accepted.
-func TestRemembersTheLiving(t *testing.T) {
+func TestStaleDepartureIsIgnored(t *testing.T) {
 	t.Parallel()
 	w := clusters(t, 1, map[string]string{"a": "L", "b": "L"})
 	w.run(time.Minute)
@@ -217,7 +217,7 @@ func TestRemembersTheLiving(t *testing.T) {
 	}
 }
 
-func TestFarHubStaysSecond(t *testing.T) {
+func TestNearHubIsPreferred(t *testing.T) {
 	t.Parallel()
 	for near, far := range map[string]string{"hub-a": "hub-b", "hub-b": "hub-a"} {
 		w := clusters(t, 0, map[string]string{"a": "L", "b": "L"})

@@ -16,29 +16,29 @@ type linkTable struct {
 	list   []*Link               // sorted by identity
 	index  map[wire.NodeID]*Link // the links by ID; nil when there are few
 
-	heardFrom     time.Duration // time of the latest sign of life from the nodes that this node works for
-	heardLauncher time.Duration // time of the latest message from a launcher over a link
-	abroad        time.Duration // on a launcher: time of the latest message from another machine
+	lastContact         time.Duration // time of the latest sign of life from the nodes that this node works for
+	lastLauncherContact time.Duration // time of the latest message from a launcher over a link
+	lastRemoteContact   time.Duration // on a launcher: time of the latest message from another machine
 }
 
 // A Link is an open link to another node. Callers must not modify it.
 type Link struct {
-	Peer       *wire.Peer    // replaced, never modified
-	hubs       []wire.NodeID // hubs that relay to the peer, as the peer reports them
-	heard      time.Duration // when the latest message came, or the link was opened
-	testedAt   time.Duration // time of the latest probeRoutedLink
-	allowance  Bucket
-	micros     uint32 // smoothed round-trip time in microseconds; 0 if unknown
-	distrusted uint32 // second of the latest forgery, plus 1; see SignedBy
-	Met        bool   // the peer has answered our Hello
-	Routed     bool   // the link goes through hubs
-	advised    bool
-	dead       bool   // the peer is a hub that was declared dead
-	reported   uint16 // reasons for which the peer was blamed
+	Peer      *wire.Peer    // replaced, never modified
+	hubs      []wire.NodeID // hubs that relay to the peer, as the peer reports them
+	lastSeen  time.Duration // when the latest message came, or the link was opened
+	probedAt  time.Duration // time of the latest probeRoutedLink
+	rateLimit Bucket
+	rttMicros uint32 // smoothed round-trip time in microseconds; 0 if unknown
+	forgedAt  uint32 // second of the latest forgery, plus 1; see SignedBy
+	Met       bool   // the peer has answered our Hello
+	Routed    bool   // the link goes through hubs
+	advised   bool
+	dead      bool   // the peer is a hub that was declared dead
+	reported  uint16 // reasons for which the peer was blamed
 }
 
 // rtt returns the smoothed round-trip time of pings; 0 is unknown.
-func (l *Link) rtt() time.Duration { return time.Duration(l.micros) * time.Microsecond }
+func (l *Link) rtt() time.Duration { return time.Duration(l.rttMicros) * time.Microsecond }
 
 // Link returns the link to a node; nil when there is none.
 func (ls *linkTable) Link(id wire.NodeID) *Link {
@@ -92,7 +92,7 @@ func (ls *linkTable) Send(to wire.NodeID, m wire.Message) {
 // LinkUp adds a link to a peer, replacing any older link to it. Routed means that the link goes through
 // hubs. The peer's ID, Role and Site must be set and authenticated.
 func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
-	l := &Link{Peer: &p, heard: now, Routed: routed, allowance: NewBucket(pilotBurst, now)}
+	l := &Link{Peer: &p, lastSeen: now, Routed: routed, rateLimit: NewBucket(pilotBurst, now)}
 	if i, found := slices.BinarySearchFunc(n.list, p.ID, byID); !found {
 		n.list = slices.Insert(n.list, i, l)
 		n.indexLink(l)
@@ -110,10 +110,10 @@ func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
 	n.routing.linkUp(now, l)
 	n.cards.linkUp(now, p.ID)
 	if n.helloAt == 0 {
-		n.helloAt = now + helloEvery
+		n.helloAt = now + helloInterval
 	}
 	if p.Role == wire.RoleLauncher {
-		n.heardFrom, n.heardLauncher = now, now
+		n.lastContact, n.lastLauncherContact = now, now
 	}
 	n.Send(p.ID, n.routing.hello())
 }
@@ -128,7 +128,7 @@ func (n *Node) LinkDown(now time.Duration, id wire.NodeID) {
 	n.watch.linkDown(now, l)
 	n.routing.linkDown(now, l)
 	n.cards.linkDown(id)
-	n.peers.lost(now, l)
+	n.peers.markLost(now, l)
 }
 
 // A Bucket is a token bucket that limits the rate of an event.
@@ -178,9 +178,9 @@ const (
 )
 
 // Blame emits a [Misbehaved] event for the peer of l, at most once for each link and kind of violation.
-func (ls *linkTable) Blame(l *Link, what uint16, reason string) {
-	if l.reported&what == 0 {
-		l.reported |= what
+func (ls *linkTable) Blame(l *Link, violation uint16, reason string) {
+	if l.reported&violation == 0 {
+		l.reported |= violation
 		ls.events = append(ls.events, Misbehaved{*l.Peer, reason})
 	}
 }

@@ -16,15 +16,15 @@ import (
 )
 
 // A fakeSigner signs and verifies cards with an HMAC whose key is the subject's ID.
-type seal struct{}
+type fakeSigner struct{}
 
-func (seal) of(id wire.NodeID, signed []byte) []byte {
+func (fakeSigner) of(id wire.NodeID, signed []byte) []byte {
 	mac := hmac.New(sha256.New, id[:])
 	mac.Write(signed)
 	return append(mac.Sum(nil), make([]byte, wire.SignatureSize-sha256.Size)...)
 }
 
-func (s seal) Verify(c *wire.Card, signed []byte) bool {
+func (s fakeSigner) Verify(c *wire.Card, signed []byte) bool {
 	return hmac.Equal(c.Signature, s.of(c.ID, signed))
 }
 
@@ -54,19 +54,19 @@ func (n *node) receive(now time.Duration, from wire.NodeID, m wire.Message) {
 
 // A mesh is a simulated network with delays.
 type mesh struct {
-	t      *testing.T
-	now    time.Duration
-	nodes  map[wire.NodeID]*node
-	names  map[wire.NodeID]string
-	peers  map[string]wire.Peer
-	delays map[[2]string]time.Duration // one-way delay of each link
-	events map[string][]member.Event
-	counts map[wire.Kind]int
-	todo   agenda
-	lose   func(from, to string, m wire.Message) bool
-	silent func(from, to string)                   // called when a node reports a peer as unresponsive; may be nil
-	routed map[[2]string]bool                      // links through hubs
-	direct func(a, b string) (time.Duration, bool) // returns the delay of a requested direct link, and whether the link is possible
+	t              *testing.T
+	now            time.Duration
+	nodes          map[wire.NodeID]*node
+	names          map[wire.NodeID]string
+	peers          map[string]wire.Peer
+	delays         map[[2]string]time.Duration // one-way delay of each link
+	events         map[string][]member.Event
+	counts         map[wire.Kind]int
+	queue          eventHeap
+	lose           func(from, to string, m wire.Message) bool
+	onUnresponsive func(from, to string)                   // called when a node reports a peer as unresponsive; may be nil
+	routed         map[[2]string]bool                      // links through hubs
+	direct         func(a, b string) (time.Duration, bool) // returns the delay of a requested direct link, and whether the link is possible
 }
 
 type entry struct {
@@ -75,19 +75,19 @@ type entry struct {
 	do  func()
 }
 
-type agenda struct {
+type eventHeap struct {
 	list []entry
 	seq  int
 }
 
-func (a *agenda) Len() int { return len(a.list) }
-func (a *agenda) Less(i, j int) bool {
+func (a *eventHeap) Len() int { return len(a.list) }
+func (a *eventHeap) Less(i, j int) bool {
 	x, y := &a.list[i], &a.list[j]
 	return x.at < y.at || x.at == y.at && x.seq < y.seq
 }
-func (a *agenda) Swap(i, j int) { a.list[i], a.list[j] = a.list[j], a.list[i] }
-func (a *agenda) Push(x any)    { a.list = append(a.list, x.(entry)) }
-func (a *agenda) Pop() any {
+func (a *eventHeap) Swap(i, j int) { a.list[i], a.list[j] = a.list[j], a.list[i] }
+func (a *eventHeap) Push(x any)    { a.list = append(a.list, x.(entry)) }
+func (a *eventHeap) Pop() any {
 	x := a.list[len(a.list)-1]
 	a.list = a.list[:len(a.list)-1]
 	return x
@@ -99,14 +99,14 @@ func newMesh(t *testing.T) *mesh {
 }
 
 func (w *mesh) after(d time.Duration, do func()) {
-	w.todo.seq++
-	heap.Push(&w.todo, entry{w.now + d, w.todo.seq, do})
+	w.queue.seq++
+	heap.Push(&w.queue, entry{w.now + d, w.queue.seq, do})
 }
 
 func (w *mesh) add(name string, role wire.Role, site string, change func(*member.Config)) {
 	w.t.Helper()
 	p := wire.Peer{ID: nodeID(name), Role: role, Site: site}
-	cfg := member.Config{ID: p.ID, Role: role, Site: site, Name: name, Platform: "linux/amd64", Verify: seal{}, Seed: uint64(len(w.peers)) + 7, Sign: func(b []byte) []byte { return seal{}.of(p.ID, b) }}
+	cfg := member.Config{ID: p.ID, Role: role, Site: site, Name: name, Platform: "linux/amd64", Verify: fakeSigner{}, Seed: uint64(len(w.peers)) + 7, Sign: func(b []byte) []byte { return fakeSigner{}.of(p.ID, b) }}
 	if role == wire.RolePilot {
 		cfg.Offer = wire.Offer{Slots: 4, Cores: 4, Memory: 4 << 30}
 	}
@@ -130,8 +130,8 @@ func (w *mesh) do(name string, f func(*node)) {
 	fx := n.Ready()
 	w.events[name] = append(w.events[name], n.Events()...)
 	for _, id := range fx.Unresponsive {
-		if w.silent != nil {
-			w.silent(name, w.names[id])
+		if w.onUnresponsive != nil {
+			w.onUnresponsive(name, w.names[id])
 		}
 	}
 	for _, s := range fx.Sends {
@@ -141,7 +141,7 @@ func (w *mesh) do(name string, f func(*node)) {
 		if other := w.names[to.ID]; w.direct != nil && w.nodes[to.ID] != nil {
 			if d, ok := w.direct(name, other); ok {
 				w.after(3*d, func() {
-					if _, there := w.delays[pair(name, other)]; !there && w.node(name) != nil && w.node(other) != nil {
+					if _, exists := w.delays[pair(name, other)]; !exists && w.node(name) != nil && w.node(other) != nil {
 						w.link(name, other, d)
 					}
 				})
@@ -166,20 +166,20 @@ func (w *mesh) send(from, to string, m wire.Message) {
 		delay, ok = w.path(from, to)
 	}
 	if !ok {
-		w.linkOver(from, to)
+		w.linkThroughHubs(from, to)
 		return
 	}
 	if w.lose != nil && w.lose(from, to, m) {
 		return
 	}
 	w.counts[m.Kind()]++
-	back, err := wire.Decode(wire.Encode(m))
+	decoded, err := wire.Decode(wire.Encode(m))
 	if err != nil {
 		w.t.Fatalf("%s sends %T, which does not decode: %v", from, m, err)
 	}
 	w.after(delay, func() {
 		if _, ok := w.delays[pair(from, to)]; ok || w.routed[pair(from, to)] {
-			w.do(to, func(n *node) { n.receive(w.now, w.peers[from].ID, back) })
+			w.do(to, func(n *node) { n.receive(w.now, w.peers[from].ID, decoded) })
 		}
 	})
 }
@@ -238,8 +238,8 @@ func (w *mesh) path(from, to string) (time.Duration, bool) {
 	return d, ok && w.node(to) != nil
 }
 
-// linkOver opens a link through hubs, which takes one round trip.
-func (w *mesh) linkOver(a, b string) {
+// linkThroughHubs opens a link through hubs, which takes one round trip.
+func (w *mesh) linkThroughHubs(a, b string) {
 	d, ok := w.path(a, b)
 	if !ok {
 		return
@@ -258,8 +258,8 @@ func (w *mesh) linkOver(a, b string) {
 // run advances the simulation by d.
 func (w *mesh) run(d time.Duration) {
 	end := w.now + d
-	for w.todo.Len() > 0 && w.todo.list[0].at <= end {
-		e := heap.Pop(&w.todo).(entry)
+	for w.queue.Len() > 0 && w.queue.list[0].at <= end {
+		e := heap.Pop(&w.queue).(entry)
 		w.now = e.at
 		e.do()
 	}
@@ -268,8 +268,8 @@ func (w *mesh) run(d time.Duration) {
 
 func (w *mesh) node(name string) *node { return w.nodes[w.peers[name].ID] }
 
-// blamed returns the number of Misbehaved events of a node.
-func (w *mesh) blamed(name string) (n int) {
+// violations returns the number of Misbehaved events of a node.
+func (w *mesh) violations(name string) (n int) {
 	for _, e := range w.events[name] {
 		if _, ok := e.(member.Misbehaved); ok {
 			n++
@@ -364,7 +364,7 @@ func TestHostilePilot(t *testing.T) {
 		w.send("a0", "hub-a", forged)
 	}
 	w.run(time.Second / 4)
-	if n := w.blamed("hub-a"); n != 1 {
+	if n := w.violations("hub-a"); n != 1 {
 		t.Errorf("the hub reported %d violations, want 1", n)
 	}
 
@@ -384,7 +384,7 @@ func TestHostilePilot(t *testing.T) {
 	if got < 100 || got > 300 {
 		t.Errorf("the hub forwarded %d of a burst of 2000 datagrams, want 100 to 300", got)
 	}
-	if n := w.blamed("hub-a"); n != 2 {
+	if n := w.violations("hub-a"); n != 2 {
 		t.Errorf("the hub reported %d violations, want 2: forgery and flooding", n)
 	}
 }
@@ -399,7 +399,7 @@ func TestForgedCards(t *testing.T) {
 		w.send("a0", "hub-a", &wire.Exchange{Seq: uint64(i), Entries: []wire.Entry{{Card: c}}})
 		w.run(time.Second)
 	}
-	if n := w.blamed("hub-a"); n != 1 {
+	if n := w.violations("hub-a"); n != 1 {
 		t.Errorf("the hub reported %d violations, want 1", n)
 	}
 	if v := w.node("hub-a").Stats().View; v > len(w.nodes)-1 {
@@ -420,13 +420,13 @@ func TestProbesBounded(t *testing.T) {
 	if n := w.counts[wire.KindProbeReply] - before; n < 100 || n > 200 {
 		t.Errorf("the node answered %d of a burst of 1000 probes, want 100 to 200", n)
 	}
-	if n := w.blamed("a0"); n != 1 {
+	if n := w.violations("a0"); n != 1 {
 		t.Errorf("the node reported %d violations, want 1", n)
 	}
 }
 
 // A datagram is dropped if it has no hops left, no route, or a circular route.
-func TestDatagramsEnd(t *testing.T) {
+func TestUndeliverableDatagramsAreDropped(t *testing.T) {
 	t.Parallel()
 	w := twoSites(t, 1)
 	w.run(10 * time.Second)
@@ -460,7 +460,7 @@ func TestDatagramsEnd(t *testing.T) {
 
 // A pilot that reports a false coordinate has little effect on the coordinates of other nodes, and gossip
 // continues.
-func TestLyingPlaces(t *testing.T) {
+func TestFalseCoordinatesHaveLittleEffect(t *testing.T) {
 	t.Parallel()
 	for name, place := range map[string]wire.Coordinate{
 		"distant with minimal error": {Position: wire.Position{wire.MaxPosition, -wire.MaxPosition, wire.MaxPosition, 0}, Height: wire.MaxHeight, Error: wire.MinError},
@@ -469,9 +469,9 @@ func TestLyingPlaces(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := twoSites(t, 10)
-			told := 0
-			var lie func(m wire.Message) bool
-			lie = func(m wire.Message) bool {
+			falsified := 0
+			var falsify func(m wire.Message) bool
+			falsify = func(m wire.Message) bool {
 				switch m := m.(type) {
 				case *wire.Probe:
 					m.Coordinate = place
@@ -481,25 +481,25 @@ func TestLyingPlaces(t *testing.T) {
 					m.Coordinate = place
 				case *wire.Datagram:
 					in, err := m.Body.Message()
-					if err != nil || !lie(in) {
+					if err != nil || !falsify(in) {
 						return false
 					}
 					m.Body = wire.BodyOf(in)
 				default:
 					return false
 				}
-				told++
+				falsified++
 				return true
 			}
 			w.lose = func(from, _ string, m wire.Message) bool {
 				if from == "b0" {
-					lie(m)
+					falsify(m)
 				}
 				return false
 			}
 			w.run(5 * time.Minute)
-			if told < 20 {
-				t.Fatalf("only %d coordinates were falsified, want at least 20", told)
+			if falsified < 20 {
+				t.Fatalf("only %d coordinates were falsified, want at least 20", falsified)
 			}
 			for _, pair := range [][2]string{{"a0", "b1"}, {"a3", "b2"}, {"hub-a", "b3"}, {"hub-a", "hub-b"}} {
 				a, ok := w.node(pair[0]).Place()

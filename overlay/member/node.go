@@ -19,11 +19,11 @@ const (
 	maxChanges = 4 * wire.MaxPeers // changes sent at once
 	fewLinks   = 16                // with more links than this, a map indexes them
 
-	changePause = 50 * time.Millisecond // delay to combine changes into one message
-	retireEvery = 2 * time.Second
-	refreshEach = 15              // pings between repetitions of the list of peers
-	helloEvery  = 2 * time.Second // interval at which an unanswered Hello is repeated
-	pingEvery   = 3 * time.Second // maximum interval between pings; shorter for a short lease
+	changeDelay     = 50 * time.Millisecond // delay to combine changes into one message
+	retireInterval  = 2 * time.Second
+	pingsPerRefresh = 15              // pings between repetitions of the list of peers
+	helloInterval   = 2 * time.Second // interval at which an unanswered Hello is repeated
+	maxPingInterval = 3 * time.Second // maximum interval between pings; shorter for a short lease
 )
 
 // DefaultLease is the default of Config.Lease.
@@ -97,7 +97,7 @@ type Node struct {
 func New(cfg Config, now time.Duration) *Node {
 	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
 	cfg.Name = cfg.Name[:min(len(cfg.Name), wire.MaxName)]
-	n := &Node{linkTable: linkTable{Config: cfg, heardFrom: now, heardLauncher: now, abroad: now}}
+	n := &Node{linkTable: linkTable{Config: cfg, lastContact: now, lastLauncherContact: now, lastRemoteContact: now}}
 	links, routing := &n.linkTable, &n.routing
 	routing.linkTable = links
 	n.cards.linkTable, n.cards.routing = links, routing
@@ -106,7 +106,7 @@ func New(cfg Config, now time.Duration) *Node {
 	n.peers.linkTable, n.peers.routing, n.peers.cards, n.peers.coordinates, n.peers.watch = links, routing, &n.cards, &n.coordinates, &n.watch
 	if cfg.Role != wire.RolePilot {
 		n.peers.known = make(map[wire.NodeID]*peer)
-		n.pingAt = now + time.Duration(cfg.Seed%uint64(cfg.pingEvery()))
+		n.pingAt = now + time.Duration(cfg.Seed%uint64(cfg.pingInterval()))
 	}
 	n.watch.init(now)
 	n.routing.init(now)
@@ -119,20 +119,22 @@ func New(cfg Config, now time.Duration) *Node {
 // Quiet returns the time since the last sign of life from the nodes that this node works for.
 func (n *Node) Quiet(now time.Duration) time.Duration {
 	if n.Config.Role == wire.RoleLauncher {
-		n.heardFrom = now
+		n.lastContact = now
 	}
-	return min(now-n.heardFrom, wire.MaxTime)
+	return min(now-n.lastContact, wire.MaxTime)
 }
 
 // ExtendLease records a sign of life from a node that this node works for.
-func (n *Node) ExtendLease(now time.Duration) { n.heardFrom = now }
+func (n *Node) ExtendLease(now time.Duration) { n.lastContact = now }
 
 // LauncherQuiet returns the time since this node last heard directly from a launcher, or since it started.
-func (ls *linkTable) LauncherQuiet(now time.Duration) time.Duration { return now - ls.heardLauncher }
+func (ls *linkTable) LauncherQuiet(now time.Duration) time.Duration {
+	return now - ls.lastLauncherContact
+}
 
 // LeaseEnds returns when the lease expires if there is no further sign of life from the nodes that this
 // node works for.
-func (n *Node) LeaseEnds() time.Duration { return n.heardFrom + n.Config.Lease }
+func (n *Node) LeaseEnds() time.Duration { return n.lastContact + n.Config.Lease }
 
 // Hubs returns the hubs that relay to this node, the best one first.
 func (n *Node) Hubs() []wire.NodeID { return n.routing.locality.Hubs }
@@ -233,9 +235,9 @@ func (n *Node) Tick(now time.Duration, free int) {
 
 // Settle collects the effects of the node's parts. Call it after each input.
 func (n *Node) Settle(now time.Duration) {
-	n.absorbHubs(now)
-	n.absorbWatch(now)
-	n.absorbHubs(now) // absorbWatch may have changed the graph
+	n.applyRoutingEffects(now)
+	n.applyDetectorEffects(now)
+	n.applyRoutingEffects(now) // applyDetectorEffects may have changed the graph
 }
 
 // Next returns when Tick should be called.
@@ -246,9 +248,9 @@ func (n *Node) Next(now time.Duration) time.Duration {
 // Receive handles a message that arrived over a link. It returns false if the caller must process the
 // message further: for messages about jobs, and for a Welcome with its adverts.
 func (n *Node) Receive(now time.Duration, l *Link, m wire.Message) bool {
-	l.heard = now
+	l.lastSeen = now
 	if n.Config.Role == wire.RoleLauncher && !slices.Contains(n.Config.Near, l.Peer.Site) {
-		n.peers.back(now)
+		n.peers.recordRemoteContact(now)
 	}
 	if l.dead {
 		n.revive(now, l)
@@ -257,7 +259,7 @@ func (n *Node) Receive(now time.Duration, l *Link, m wire.Message) bool {
 		n.watch.detector.Heard(now, l.Peer.ID)
 	}
 	if l.Peer.Role == wire.RoleLauncher {
-		n.heardFrom, n.heardLauncher = now, now
+		n.lastContact, n.lastLauncherContact = now, now
 	}
 	return n.receiveGreeting(now, l, m) || n.routing.receive(now, l, m) || n.watch.receive(now, l, m) || n.receiveDatagram(now, l, m)
 }

@@ -48,7 +48,7 @@ func (ps *peers) addPath(from wire.NodeID, p wire.Peer) {
 // Overview returns this node's picture of the overlay, including the node itself. On a launcher it covers
 // the whole session, but shows only the links of pilots to their hubs.
 func (n *Node) Overview() Overview {
-	o := overviewer{n: n, seen: make(map[wire.NodeID]bool), at: make(map[[2]wire.NodeID]int)}
+	o := overviewBuilder{n: n, seen: make(map[wire.NodeID]bool), at: make(map[[2]wire.NodeID]int)}
 	o.node(wire.Peer{ID: n.Config.ID, Role: n.Config.Role, Site: n.Config.Site, Name: n.Config.Name, Offer: n.Config.Offer, Platform: n.Config.Platform, Job: n.Config.Job, Part: n.Config.Part, Start: n.Config.Start}, n.routing.locality.Hubs, false)
 	for _, l := range n.list {
 		path := l.Peer.Path
@@ -76,27 +76,27 @@ func (n *Node) Overview() Overview {
 }
 
 // An overviewBuilder builds an Overview from overlapping sources.
-type overviewer struct {
+type overviewBuilder struct {
 	Overview
 	n    *Node
 	seen map[wire.NodeID]bool
 	at   map[[2]wire.NodeID]int // index of each link in Links, by its ends
 }
 
-func (o *overviewer) node(p wire.Peer, hubs []wire.NodeID, lost bool) {
+func (o *overviewBuilder) node(p wire.Peer, hubs []wire.NodeID, lost bool) {
 	if o.seen[p.ID] {
 		return
 	}
 	o.seen[p.ID] = true
 	v := NodeView{Peer: p, Hubs: hubs, Lost: lost}
-	if at, ok := o.n.coordinates.of(p.ID); ok {
+	if at, ok := o.n.coordinates.lookup(p.ID); ok {
 		v.Place = &at.Coordinate
 	}
 	o.Nodes = append(o.Nodes, v)
 }
 
 // peer adds a known node, and its link to the hub that reported it.
-func (o *overviewer) peer(p wire.Peer) {
+func (o *overviewBuilder) peer(p wire.Peer) {
 	var hubs []wire.NodeID
 	x := o.n.peers.known[p.ID]
 	lost := x != nil && x.lostAt != 0
@@ -114,7 +114,7 @@ func (o *overviewer) peer(p wire.Peer) {
 	o.node(p, hubs, lost)
 }
 
-func (o *overviewer) link(a, b wire.NodeID, path wire.Path, rtt time.Duration) {
+func (o *overviewBuilder) link(a, b wire.NodeID, path wire.Path, rtt time.Duration) {
 	if a.Compare(b) > 0 {
 		a, b = b, a
 	}
@@ -148,7 +148,7 @@ type Stats struct {
 
 // Stats returns the current sizes of the node's overlay state.
 func (n *Node) Stats() Stats {
-	s := Stats{Links: len(n.list), Peers: len(n.peers.known), Lost: n.routing.lost, Relays: n.Relaying()}
+	s := Stats{Links: len(n.list), Peers: len(n.peers.known), Lost: n.routing.dropped, Relays: n.Relaying()}
 	if n.cards.sampler != nil {
 		s.View = n.cards.sampler.Len()
 	}

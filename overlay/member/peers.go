@@ -20,7 +20,7 @@ type peers struct {
 	watch       *watch
 
 	known     map[wire.NodeID]*peer // nil on pilots
-	departed  recent                // nodes that are gone
+	departed  recentSet             // nodes that are gone
 	changes   []change
 	changesAt time.Duration // when to send the changes; 0 if there are none
 	lostAt    time.Duration // at or before the earliest lostAt of a peer; 0 if there is none
@@ -28,16 +28,16 @@ type peers struct {
 }
 
 type peer struct {
-	*wire.Peer               // replaced, never modified
-	via        wire.NodeID   // the hub that reported the peer; zero if it is known by a link
-	lostAt     time.Duration // when the unreachable peer counts as gone; 0 if it is reachable
-	remains    bool          // the peer has reported the files that it leaves behind
-	leaveBy    time.Duration // deadline for a pilot whose job was requeued; 0 if it was not
+	*wire.Peer                    // replaced, never modified
+	via             wire.NodeID   // the hub that reported the peer; zero if it is known by a link
+	lostAt          time.Duration // when the unreachable peer counts as gone; 0 if it is reachable
+	reportedRemains bool          // the peer has reported the files that it leaves behind
+	leaveBy         time.Duration // deadline for a pilot whose job was requeued; 0 if it was not
 }
 
-// lost marks the nodes behind a link as unreachable. The failure detector decides when they are dead.
+// markLost marks the nodes behind a link as unreachable. The failure detector decides when they are dead.
 // Nodes that it does not watch are removed when their lease expires.
-func (ps *peers) lost(now time.Duration, l *Link) {
+func (ps *peers) markLost(now time.Duration, l *Link) {
 	for _, p := range ps.known {
 		wait := forever
 		switch {
@@ -50,7 +50,7 @@ func (ps *peers) lost(now time.Duration, l *Link) {
 		}
 		if p.lostAt == 0 {
 			p.lostAt = now + wait
-			ps.lostAt = sooner(ps.lostAt, p.lostAt)
+			ps.lostAt = earlier(ps.lostAt, p.lostAt)
 		}
 		if p.leaveBy != 0 {
 			p.leaveBy = max(now, 1)
@@ -97,7 +97,7 @@ func (n *Node) Expect(now time.Duration, site string, within time.Duration) {
 			continue
 		}
 		p.lostAt = min(p.lostAt, now+max(within, 1))
-		n.peers.lostAt = sooner(n.peers.lostAt, p.lostAt)
+		n.peers.lostAt = earlier(n.peers.lostAt, p.lostAt)
 	}
 }
 
@@ -141,18 +141,18 @@ func (ps *peers) up(now time.Duration, p *wire.Peer, via, from wire.NodeID) {
 		ps.replaceRequeued(now, p)
 		ps.known[p.ID] = &peer{Peer: p, via: via}
 		ps.departed.drop(p.ID)
-		ps.note(change{peer: *p, from: from})
+		ps.queueChange(change{peer: *p, from: from})
 		ps.events = append(ps.events, PeerUp{*p})
 		return
 	}
 	if via.IsZero() && !old.via.IsZero() && old.lostAt == 0 {
 		via = old.via // the link goes through the hub that serves the peer
 	}
-	again := old.lostAt != 0
+	wasLost := old.lostAt != 0
 	changed := *old.Peer != *p
 	*old = peer{Peer: p, via: via, leaveBy: old.leaveBy}
-	if changed || again {
-		ps.note(change{peer: *p, from: from})
+	if changed || wasLost {
+		ps.queueChange(change{peer: *p, from: from})
 	}
 }
 
@@ -176,7 +176,7 @@ func (ps *peers) down(now time.Duration, ids []wire.NodeID, from wire.NodeID, re
 			event.Peers = append(event.Peers, *known.Peer)
 		}
 		if fresh := ps.departed.add(id); known != nil || fresh {
-			ps.note(change{peer: wire.Peer{ID: id}, down: true, why: reason, from: from, spread: spread})
+			ps.queueChange(change{peer: wire.Peer{ID: id}, down: true, reason: reason, from: from, spread: spread})
 		}
 	}
 	if len(event.IDs) > 0 {
@@ -184,28 +184,28 @@ func (ps *peers) down(now time.Duration, ids []wire.NodeID, from wire.NodeID, re
 	}
 }
 
-// own reports whether a peer is reached over a link of this node, and no other hub
+// isOwn reports whether a peer is reached over a link of this node, and no other hub
 // serves it.
-func (ps *peers) own(id wire.NodeID) bool {
+func (ps *peers) isOwn(id wire.NodeID) bool {
 	p, l := ps.known[id], ps.Link(id)
 	return p != nil && p.via.IsZero() && p.lostAt == 0 && (l == nil || !l.Routed && (l.Peer.Role != wire.RolePilot || len(l.hubs) == 0 || ps.routing.serves(l)))
 }
 
-// awayMost is the longest total silence before a launcher assumes that it is itself cut off, for example
+// maxOfflineDelay is the longest total silence before a launcher assumes that it is itself cut off, for example
 // because the laptop's lid was closed or its network is down.
-const awayMost = 30 * time.Second
+const maxOfflineDelay = 30 * time.Second
 
-func (c *Config) awayAfter() time.Duration { return min(awayMost, c.Lease*2/3) }
+func (c *Config) offlineAfter() time.Duration { return min(maxOfflineDelay, c.Lease*2/3) }
 
 // Away reports whether this node is a launcher that is cut off. No peer is removed during that time.
 func (ls *linkTable) Away(now time.Duration) bool {
-	silence := now - ls.abroad
-	return ls.Config.Role == wire.RoleLauncher && ls.Config.Alone > ls.Config.Lease && silence >= ls.Config.awayAfter() && silence < ls.Config.Alone
+	silence := now - ls.lastRemoteContact
+	return ls.Config.Role == wire.RoleLauncher && ls.Config.Alone > ls.Config.Lease && silence >= ls.Config.offlineAfter() && silence < ls.Config.Alone
 }
 
-// back records that a launcher has heard from another machine. If it was cut off, each lost peer gets a
-// full lease to reconnect.
-func (ps *peers) back(now time.Duration) {
+// recordRemoteContact records that a launcher has heard from another machine. If it was cut off, each lost
+// peer gets a full lease to reconnect.
+func (ps *peers) recordRemoteContact(now time.Duration) {
 	if ps.Away(now) {
 		ps.watch.detector.Excuse(now)
 		for _, p := range ps.known {
@@ -214,26 +214,26 @@ func (ps *peers) back(now time.Duration) {
 			}
 		}
 	}
-	ps.abroad = now
+	ps.lastRemoteContact = now
 }
 
-// giveUp removes the peers that did not reconnect in time. A launcher declares them gone, and reports to
+// expireLost removes the peers that did not reconnect in time. A launcher declares them gone, and reports to
 // other nodes the pilots that only it knew. A hub only forgets them, because it may itself have been cut
 // off.
-func (ps *peers) giveUp(now time.Duration) {
+func (ps *peers) expireLost(now time.Duration) {
 	if ps.Away(now) {
-		ps.lostAt = now + ps.Config.awayAfter()
+		ps.lostAt = now + ps.Config.offlineAfter()
 		return
 	}
 	ps.lostAt = 0
-	var mine, others []wire.NodeID
+	var direct, others []wire.NodeID
 	for id, p := range ps.known {
 		switch {
 		case p.lostAt == 0:
 		case now < p.lostAt:
-			ps.lostAt = sooner(ps.lostAt, p.lostAt)
+			ps.lostAt = earlier(ps.lostAt, p.lostAt)
 		case p.Role == wire.RolePilot && p.via.IsZero() && ps.Config.Role == wire.RoleLauncher:
-			mine = append(mine, id)
+			direct = append(direct, id)
 		default:
 			others = append(others, id)
 		}
@@ -244,22 +244,22 @@ func (ps *peers) giveUp(now time.Duration) {
 		}
 		return
 	}
-	for _, list := range [][]wire.NodeID{mine, others} {
+	for _, list := range [][]wire.NodeID{direct, others} {
 		slices.SortFunc(list, wire.NodeID.Compare)
 		ps.watch.detector.Leave(now, list...)
 	}
-	ps.down(now, mine, ps.Config.ID, wire.Reason{Code: wire.ReasonUnreachable}, true)
+	ps.down(now, direct, ps.Config.ID, wire.Reason{Code: wire.ReasonUnreachable}, true)
 	ps.down(now, others, ps.Config.ID, wire.Reason{Code: wire.ReasonUnreachable}, false)
 }
 
-// remains handles a report of files that a node could not remove from its host. The report comes from the
+// handleRemains handles a report of files that a node could not remove from its host. The report comes from the
 // node itself, or from a hub that is responsible for it. Hubs forward it to launchers.
-func (ps *peers) remains(l *Link, m *wire.Remains) {
+func (ps *peers) handleRemains(l *Link, m *wire.Remains) {
 	p := ps.known[m.Node]
-	if p == nil || p.remains || m.Node != l.Peer.ID && (ps.Config.Role != wire.RoleLauncher || !ps.answersFor(l.Peer.ID, m.Node)) {
+	if p == nil || p.reportedRemains || m.Node != l.Peer.ID && (ps.Config.Role != wire.RoleLauncher || !ps.mayReportDeparture(l.Peer.ID, m.Node)) {
 		return
 	}
-	p.remains = true
+	p.reportedRemains = true
 	ps.events = append(ps.events, Remains{Peer: *p.Peer, Dir: m.Dir, What: m.Detail})
 	for _, to := range ps.list {
 		if ps.Config.Role == wire.RoleHub && to.Peer.Role == wire.RoleLauncher {

@@ -6,16 +6,16 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// recent is a set that holds the last maxRecent nodes added. It keeps messages about those nodes from
+// recentSet is a set that holds the last maxRecent nodes added. It keeps messages about those nodes from
 // circulating for ever.
-type recent struct {
+type recentSet struct {
 	set  map[wire.NodeID]uint64 // the members, each with the value of n when it was added
 	list []wire.NodeID          // ring buffer of added nodes, including some that were dropped
 	n    uint64                 // nodes ever added
 }
 
 // add inserts a node and reports whether it was new.
-func (r *recent) add(id wire.NodeID) bool {
+func (r *recentSet) add(id wire.NodeID) bool {
 	if _, ok := r.set[id]; ok {
 		return false
 	}
@@ -35,15 +35,15 @@ func (r *recent) add(id wire.NodeID) bool {
 	return true
 }
 
-func (r *recent) has(id wire.NodeID) bool {
+func (r *recentSet) has(id wire.NodeID) bool {
 	_, ok := r.set[id]
 	return ok
 }
 
-func (r *recent) drop(id wire.NodeID) { delete(r.set, id) }
+func (r *recentSet) drop(id wire.NodeID) { delete(r.set, id) }
 
 // latest returns up to k of the most recently added nodes, the newest last.
-func (r *recent) latest(k int) []wire.NodeID {
+func (r *recentSet) latest(k int) []wire.NodeID {
 	var ids []wire.NodeID
 	for i := r.n; i > 0 && len(ids) < k && r.n-i < uint64(len(r.list)); i-- {
 		id := r.list[(i-1)%maxRecent]

@@ -7,12 +7,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// saveTime is how long a requeued pilot has to deliver the files that its workers save.
-const saveTime = 30 * time.Second
+// saveTimeout is how long a requeued pilot has to deliver the files that its workers save.
+const saveTimeout = 30 * time.Second
 
 // replaceRequeued retires any older pilot of the same scheduler job as p. A scheduler that restarts a job
 // has released the job's previous host. The older pilot is removed at once if it is unreachable, and after
-// [saveTime] otherwise. Only a pilot of the same site can replace another, because job names are assigned
+// [saveTimeout] otherwise. Only a pilot of the same site can replace another, because job names are assigned
 // by the site's scheduler.
 func (ps *peers) replaceRequeued(now time.Duration, p *wire.Peer) {
 	if p.Job == "" || p.Role != wire.RolePilot {
@@ -22,9 +22,9 @@ func (ps *peers) replaceRequeued(now time.Duration, p *wire.Peer) {
 		if q.Job == p.Job && q.Part == p.Part && q.Site == p.Site && q.Role == p.Role && id != p.ID && q.leaveBy == 0 {
 			q.leaveBy = max(now, 1)
 			if q.lostAt == 0 {
-				q.leaveBy += saveTime
+				q.leaveBy += saveTimeout
 			}
-			ps.leaveAt = sooner(ps.leaveAt, q.leaveBy)
+			ps.leaveAt = earlier(ps.leaveAt, q.leaveBy)
 		}
 	}
 	ps.tickRequeued(now)
@@ -46,7 +46,7 @@ func (ps *peers) tickRequeued(now time.Duration) {
 		switch {
 		case q.leaveBy == 0:
 		case now < q.leaveBy:
-			ps.leaveAt = sooner(ps.leaveAt, q.leaveBy)
+			ps.leaveAt = earlier(ps.leaveAt, q.leaveBy)
 		default:
 			old = append(old, id)
 		}

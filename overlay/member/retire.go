@@ -15,8 +15,8 @@ type siteOrders struct {
 	reason   wire.Reason // why the nodes must leave
 }
 
-// order applies change to the instructions for a site.
-func (n *Node) order(site string, change func(*siteOrders)) {
+// updateOrders applies change to the instructions for a site.
+func (n *Node) updateOrders(site string, change func(*siteOrders)) {
 	if n.orders == nil {
 		n.orders = make(map[string]siteOrders)
 	}
@@ -27,7 +27,7 @@ func (n *Node) order(site string, change func(*siteOrders)) {
 
 // Admit sets the join tokens of a site, and sends them to its hubs.
 func (n *Node) Admit(site string, tokens []wire.Token) {
-	n.order(site, func(o *siteOrders) { o.tokens, o.admitted = slices.Clone(tokens), true })
+	n.updateOrders(site, func(o *siteOrders) { o.tokens, o.admitted = slices.Clone(tokens), true })
 	for _, l := range n.list {
 		if l.Peer.Role == wire.RoleHub && l.Peer.Site == site {
 			n.sendTokens(l.Peer.ID, site)
@@ -47,11 +47,11 @@ func (n *Node) Retire(now time.Duration, site string, reason wire.Reason) {
 	if n.Config.Role != wire.RoleLauncher {
 		return
 	}
-	n.order(site, func(o *siteOrders) { o.retired, o.reason = true, reason.Clip(wire.MaxReason) })
+	n.updateOrders(site, func(o *siteOrders) { o.retired, o.reason = true, reason.Clip(wire.MaxReason) })
 	n.sendRetire(now)
 }
 
-func (n *Node) toRetire(site string) bool {
+func (n *Node) isRetired(site string) bool {
 	return n.orders[site].retired || n.orders[""].retired
 }
 
@@ -60,7 +60,7 @@ func (n *Node) toRetire(site string) bool {
 func (n *Node) sendRetire(now time.Duration) {
 	n.retireAt = 0
 	for _, p := range n.peers.peers() {
-		if !n.toRetire(p.Site) || p.Role == wire.RoleLauncher || p.Role == wire.RolePilot && n.servedAtHome(p) {
+		if !n.isRetired(p.Site) || p.Role == wire.RoleLauncher || p.Role == wire.RolePilot && n.servedBySiteHub(p) {
 			continue
 		}
 		o := n.orders[p.Site]
@@ -68,30 +68,30 @@ func (n *Node) sendRetire(now time.Duration) {
 			o = n.orders[""]
 		}
 		if l := n.Link(p.ID); l != nil && l.Routed {
-			n.test(now, l)
+			n.probeRoutedLink(now, l)
 		}
 		n.Send(p.ID, &wire.Retire{Reason: o.reason})
-		n.retireAt = now + retireEvery
+		n.retireAt = now + retireInterval
 	}
 }
 
-// test checks that a link through hubs still works, because a hub on the route may fail long before the
-// transport notices. If the peer does not answer, the link is dropped, so that a new one uses the current
-// route.
-func (n *Node) test(now time.Duration, l *Link) {
+// probeRoutedLink checks that a link through hubs still works, because a hub on the route may fail long
+// before the transport notices. If the peer does not answer, the link is dropped, so that a new one uses
+// the current route.
+func (n *Node) probeRoutedLink(now time.Duration, l *Link) {
 	switch {
-	case now-l.testedAt < retireEvery:
+	case now-l.probedAt < retireInterval:
 		return
-	case l.testedAt == 0 || l.heard > l.testedAt:
+	case l.probedAt == 0 || l.lastSeen > l.probedAt:
 		n.Send(l.Peer.ID, n.routing.hello())
 	default:
 		n.fx.Unresponsive = append(n.fx.Unresponsive, l.Peer.ID)
 	}
-	l.testedAt = now
+	l.probedAt = now
 }
 
 // servedBySiteHub reports whether a pilot is served by a reachable hub of the pilot's own site.
-func (n *Node) servedAtHome(p wire.Peer) bool {
+func (n *Node) servedBySiteHub(p wire.Peer) bool {
 	x := n.peers.known[p.ID]
 	if x == nil || x.via.IsZero() {
 		return false

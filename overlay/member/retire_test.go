@@ -22,24 +22,24 @@ func TestRetireOverDeadLink(t *testing.T) {
 		if _, ok := w.delays[pair(pilot, "hub-b")]; !ok {
 			t.Fatalf("%s has no second hub", pilot)
 		}
-		w.linkOver("L", pilot)
+		w.linkThroughHubs("L", pilot)
 	}
 	w.run(time.Second)
 	w.kill("hub-a")
-	dead, gaveUp := true, []string{}
+	dead, closed := true, []string{}
 	w.lose = func(from, to string, _ wire.Message) bool { return dead && pair(from, to) == pair("L", "a0") }
-	w.silent = func(from, to string) {
+	w.onUnresponsive = func(from, to string) {
 		if from != "L" {
 			return
 		}
-		gaveUp = append(gaveUp, to)
+		closed = append(closed, to)
 		dead = dead && to != "a0"
 		delete(w.routed, pair(from, to))
 		w.after(1, func() { w.do(from, func(n *node) { n.LinkDown(w.now, w.peers[to].ID) }) })
 	}
 	w.run(20 * time.Second)
-	if len(gaveUp) > 0 {
-		t.Fatalf("the launcher closed its links to %v before it needed them", gaveUp)
+	if len(closed) > 0 {
+		t.Fatalf("the launcher closed its links to %v before it needed them", closed)
 	}
 	w.do("L", func(n *node) { n.Retire(w.now, "", wire.Reason{Code: wire.ReasonRunOver}) })
 	w.run(9 * time.Second)
@@ -48,7 +48,7 @@ func TestRetireOverDeadLink(t *testing.T) {
 			t.Errorf("%s did not exit", pilot)
 		}
 	}
-	if len(gaveUp) != 1 || gaveUp[0] != "a0" {
-		t.Errorf("the launcher closed its links to %v, want only a0", gaveUp)
+	if len(closed) != 1 || closed[0] != "a0" {
+		t.Errorf("the launcher closed its links to %v, want only a0", closed)
 	}
 }

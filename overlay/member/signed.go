@@ -30,13 +30,13 @@ func (ls *linkTable) SignedBy(now time.Duration, l *Link, id wire.NodeID, by *wi
 		return true
 	}
 	second := uint32(now/time.Second) + 1 // add 1, because 0 means no forgery
-	if l.distrusted == second {
+	if l.forgedAt == second {
 		return false
 	}
 	if by != nil && ls.Config.Verify.Verify(by.Card(id), w.AppendSigned(nil)) {
 		return true
 	}
-	l.distrusted = second
+	l.forgedAt = second
 	ls.Blame(l, ReasonForged, "the node forwarded a message with an invalid signature of "+id.Short())
 	return false
 }

@@ -33,7 +33,7 @@ func (x *notary) Sign(m *wire.Notice) { (*linkTable)(x).Sign(m, &m.Author) }
 // Verify implements [liveness.Notary].
 func (x *notary) Verify(from wire.NodeID, m *wire.Notice) bool {
 	l := (*linkTable)(x).Link(from)
-	return l != nil && (*linkTable)(x).SignedBy(l.heard, l, m.Origin, m.Author, m)
+	return l != nil && (*linkTable)(x).SignedBy(l.lastSeen, l, m.Origin, m.Author, m)
 }
 
 // watched reports whether this node watches the pilot at the other end of a link. A launcher watches only
@@ -107,19 +107,19 @@ func (w *watch) tick(now time.Duration) {
 		w.detector.Tick(now)
 	}
 	if w.Config.Role == wire.RolePilot && len(w.routing.locality.Hubs) > 0 && now >= w.redialAt {
-		if hub := w.routing.locality.Hubs[0]; now-w.Link(hub).heard >= hubSilence {
-			w.redialAt = now + hubSilence
+		if hub := w.routing.locality.Hubs[0]; now-w.Link(hub).lastSeen >= hubSilenceTimeout {
+			w.redialAt = now + hubSilenceTimeout
 			w.fx.Unresponsive = append(w.fx.Unresponsive, hub)
 		}
 	}
 }
 
-// hubSilence is how long a pilot's hub may be silent before the pilot asks the shell to reconnect. A hub
+// hubSilenceTimeout is how long a pilot's hub may be silent before the pilot asks the shell to reconnect. A hub
 // sends a message every two seconds.
-const hubSilence = 4 * time.Second
+const hubSilenceTimeout = 4 * time.Second
 
-// absorbWatch carries out the effects of the failure detector.
-func (n *Node) absorbWatch(now time.Duration) {
+// applyDetectorEffects carries out the effects of the failure detector.
+func (n *Node) applyDetectorEffects(now time.Duration) {
 	fx := n.watch.detector.Ready()
 	for _, s := range fx.Sends {
 		n.routing.sendDetector(s)
@@ -131,7 +131,7 @@ func (n *Node) absorbWatch(now time.Duration) {
 		n.routing.setSuspected(now, id, false)
 	}
 	for _, b := range fx.Deaths {
-		n.peers.died(now, b)
+		n.peers.handleDeaths(now, b)
 	}
 }
 
@@ -150,12 +150,12 @@ func (r *router) sendDetector(s liveness.Send) {
 
 // setSuspected notes whether a hub or launcher is silent on its link. Routes over a
 // suspected hub are not used.
-func (r *router) setSuspected(now time.Duration, id wire.NodeID, yes bool) {
+func (r *router) setSuspected(now time.Duration, id wire.NodeID, suspect bool) {
 	l := r.Link(id)
-	if l == nil || l.Routed || l.Peer.Role == wire.RolePilot || r.suspected[id] == yes {
+	if l == nil || l.Routed || l.Peer.Role == wire.RolePilot || r.suspected[id] == suspect {
 		return
 	}
-	if yes {
+	if suspect {
 		if r.suspected == nil {
 			r.suspected = make(map[wire.NodeID]bool)
 		}
@@ -164,7 +164,7 @@ func (r *router) setSuspected(now time.Duration, id wire.NodeID, yes bool) {
 		delete(r.suspected, id)
 	}
 	if r.graph != nil {
-		if yes {
+		if suspect {
 			r.graph.LinkDown(now, id)
 		} else {
 			r.graph.LinkUp(now, routing.Peer{ID: id, Role: l.Peer.Role, Site: l.Peer.Site})
@@ -173,9 +173,9 @@ func (r *router) setSuspected(now time.Duration, id wire.NodeID, yes bool) {
 	r.updateHubs()
 }
 
-// died handles a batch of deaths as one event. Every hub learns of them from its own failure detector, so
-// they need not be forwarded.
-func (ps *peers) died(now time.Duration, b liveness.Batch) {
+// handleDeaths handles a batch of deaths as one event. Every hub learns of them from its own failure
+// detector, so they need not be forwarded.
+func (ps *peers) handleDeaths(now time.Duration, b liveness.Batch) {
 	var pilots []wire.NodeID
 	for _, id := range b.Nodes {
 		p := ps.known[id]
@@ -187,7 +187,7 @@ func (ps *peers) died(now time.Duration, b liveness.Batch) {
 			pilots = append(pilots, id)
 		case p.lostAt == 0 || p.lostAt > now+ps.Config.Lease:
 			p.lostAt = now + ps.Config.Lease
-			ps.lostAt = sooner(ps.lostAt, p.lostAt)
+			ps.lostAt = earlier(ps.lostAt, p.lostAt)
 		}
 	}
 	ps.down(now, pilots, ps.Config.ID, b.Reason, false)
@@ -202,8 +202,8 @@ func (n *Node) revive(now time.Duration, l *Link) {
 	n.peers.linked(now, l)
 }
 
-// sooner returns the earlier of two times. A time of 0 means unset and is ignored.
-func sooner(a, b time.Duration) time.Duration {
+// earlier returns the earlier of two times. A time of 0 means unset and is ignored.
+func earlier(a, b time.Duration) time.Duration {
 	if a == 0 || b != 0 && b < a {
 		return b
 	}

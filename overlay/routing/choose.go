@@ -31,9 +31,9 @@ func Choose(site string, candidates []Candidate, n int) []wire.NodeID {
 			}
 			shared := 0
 			for _, o := range chosen {
-				shared += common(*c, o)
+				shared += sharedCuts(*c, o)
 			}
-			if best == nil || shared < fewest || shared == fewest && before(site, c, best) {
+			if best == nil || shared < fewest || shared == fewest && prefers(site, c, best) {
 				best, fewest = c, shared
 			}
 		}
@@ -46,8 +46,8 @@ func Choose(site string, candidates []Candidate, n int) []wire.NodeID {
 	return ids
 }
 
-// before reports whether a node of the given site prefers a to b.
-func before(site string, a, b *Candidate) bool {
+// prefers reports whether a node of the given site prefers a to b.
+func prefers(site string, a, b *Candidate) bool {
 	switch {
 	case (a.Site == site) != (b.Site == site):
 		return a.Site == site
@@ -57,8 +57,8 @@ func before(site string, a, b *Candidate) bool {
 	return b.RTT == 0 || a.RTT != 0 && a.RTT < b.RTT
 }
 
-// common counts the hubs whose failure would cut off both candidates.
-func common(a, b Candidate) int {
+// sharedCuts counts the hubs whose failure would cut off both candidates.
+func sharedCuts(a, b Candidate) int {
 	count := 0
 	for _, cut := range a.Cuts {
 		if cut == b.ID || slices.Contains(b.Cuts, cut) {
@@ -90,7 +90,7 @@ func (g *Graph) Advice(deputies []wire.NodeID) *wire.Advice {
 		best := 0
 		for i := range list {
 			a, b := &list[i], &list[best]
-			if depends(a) != depends(b) && depends(b) || depends(a) == depends(b) && before(g.cfg.Site, a, b) {
+			if depends(a) != depends(b) && depends(b) || depends(a) == depends(b) && prefers(g.cfg.Site, a, b) {
 				best = i
 			}
 		}

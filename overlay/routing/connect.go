@@ -74,7 +74,7 @@ const (
 // only through hubs.
 func Calls(asker, other End, sameSite bool) (asks, answers []Call) {
 	a, b := asker.view(), other.view()
-	near := sameSite || a.behindSame(b)
+	near := sameSite || a.behindSameNAT(b)
 	var after time.Duration
 	stage := func(lead time.Duration, calls ...Call) {
 		asks = append(asks, calls...)
@@ -90,8 +90,8 @@ func Calls(asker, other End, sameSite bool) (asks, answers []Call) {
 		answers = append(answers, back...)
 		after += reverseLead
 	}
-	if there, back, ok := punch(a, b); ok {
-		asks = append(asks, bound(there, after)...)
+	if toB, back, ok := punch(a, b); ok {
+		asks = append(asks, bound(toB, after)...)
 		answers = append(answers, bound(back, after)...)
 	}
 	return asks, answers
@@ -142,8 +142,8 @@ func isPublic(a netip.Addr) bool {
 // sharedSpace is the address range for customers behind a carrier-grade NAT (RFC 6598).
 var sharedSpace = netip.PrefixFrom(netip.AddrFrom4([4]byte{100, 64}), 10)
 
-// behindSame reports whether both ends are observed at the same NAT address.
-func (v view) behindSame(w view) bool {
+// behindSameNAT reports whether both ends are observed at the same NAT address.
+func (v view) behindSameNAT(w view) bool {
 	return slices.ContainsFunc(v.outer, func(o netip.AddrPort) bool {
 		return slices.ContainsFunc(w.outer, func(p netip.AddrPort) bool { return o.Addr() == p.Addr() })
 	})
@@ -158,7 +158,7 @@ func (v view) callable(from view, near bool) (within, outside []netip.AddrPort) 
 	for i, p := range v.Local {
 		end := netip.AddrPortFrom(p.Addr(), v.Port)
 		switch {
-		case from.in(v.Local[i]):
+		case from.sharesNetwork(v.Local[i]):
 			within = append(within, end)
 		case isPublic(p.Addr()):
 			outside = append(outside, end)
@@ -173,7 +173,7 @@ func (v view) callable(from view, near bool) (within, outside []netip.AddrPort) 
 }
 
 // sharesNetwork reports whether the end has an address in the network of p.
-func (v view) in(p netip.Prefix) bool {
+func (v view) sharesNetwork(p netip.Prefix) bool {
 	return slices.ContainsFunc(v.Local, func(own netip.Prefix) bool {
 		return own.Masked() == p.Masked() && own.Bits() < own.Addr().BitLen()
 	})
@@ -181,12 +181,12 @@ func (v view) in(p netip.Prefix) bool {
 
 // punch returns the addresses that the two ends dial simultaneously, and whether that can work. Each dials
 // the other's NAT, or its public address if it is only behind a firewall.
-func punch(a, b view) (there, back []netip.AddrPort, ok bool) {
+func punch(a, b view) (toB, back []netip.AddrPort, ok bool) {
 	if a.dependent && b.dependent {
 		return nil, nil, false
 	}
-	there, back = b.outside(), a.outside()
-	if len(there) == 0 || len(back) == 0 {
+	toB, back = b.outside(), a.outside()
+	if len(toB) == 0 || len(back) == 0 {
 		return nil, nil, false // one end has no address that is visible from outside
 	}
 	// If one NAT's port is unpredictable, the other end must accept the connection on a listening socket,
@@ -194,7 +194,7 @@ func punch(a, b view) (there, back []netip.AddrPort, ok bool) {
 	if a.dependent && !b.Listens || b.dependent && !a.Listens {
 		return nil, nil, false
 	}
-	return there, back, true
+	return toB, back, true
 }
 
 func (v view) outside() []netip.AddrPort { return slices.Concat(v.outer, v.public) }

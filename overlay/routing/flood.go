@@ -10,12 +10,12 @@ import (
 
 // Limits of the exchange with one neighbour.
 const (
-	meet      = time.Second            // wait for a new neighbour's list of statements before sending all
-	rest      = 100 * time.Millisecond // pause after a message, to batch the next one
-	window    = 4 * wire.MaxStates     // maximum number of unacknowledged statements
-	forgeries = 8                      // forgeries after which a neighbour is ignored
-	shun      = 30 * time.Second       // how long such a neighbour is ignored
-	maxSeq    = 1 << 61                // limit on accepted sequence numbers; the wire format allows higher ones
+	listTimeout  = time.Second            // wait for a new neighbour's list of statements before sending all
+	sendPause    = 100 * time.Millisecond // pause after a message, to batch the next one
+	window       = 4 * wire.MaxStates     // maximum number of unacknowledged statements
+	maxForgeries = 8                      // forgeries after which a neighbour is ignored
+	banTime      = 30 * time.Second       // how long such a neighbour is ignored
+	maxSeq       = 1 << 61                // limit on accepted sequence numbers; the wire format allows higher ones
 )
 
 // resendBackoff paces the retransmission of unacknowledged link states.
@@ -30,24 +30,24 @@ type neighbour struct {
 	samples  [4]uint32
 	declared uint32
 
-	*talk // nil for a pilot that has made no statement
+	*exchange // nil for a pilot that has made no statement
 }
 
-// talk is the state of the exchange of statements with a neighbour.
-type talk struct {
-	met     bool // the neighbour has listed its statements
-	metAt   time.Duration
-	has     map[wire.NodeID]uint64 // the neighbour's sequence numbers by origin; used until met is set
-	pending map[wire.NodeID]sent   // statements that the neighbour may lack
-	queue   []wire.NodeID          // keys of pending in order; may include removed keys
-	flying  int                    // number of pending statements that are sent but not acknowledged
-	acks    []wire.Held
-	ready   bool          // there may be something to send
-	wakeAt  time.Duration // when something is next due to be sent; 0 means never
-	stirred bool          // the neighbour is in Graph.stirred
-	restTo  time.Duration // earliest time for the next message
-	forged  int
-	shunned time.Duration
+// exchange is the state of the exchange of statements with a neighbour.
+type exchange struct {
+	listed       bool // the neighbour has listed its statements
+	listDeadline time.Duration
+	has          map[wire.NodeID]uint64 // the neighbour's sequence numbers by origin; used until met is set
+	pending      map[wire.NodeID]sent   // statements that the neighbour may lack
+	queue        []wire.NodeID          // keys of pending in order; may include removed keys
+	inFlight     int                    // number of pending statements that are sent but not acknowledged
+	acks         []wire.Held
+	ready        bool          // there may be something to send
+	wakeAt       time.Duration // when something is next due to be sent; 0 means never
+	scheduled    bool          // the neighbour is in Graph.scheduled
+	nextSendAt   time.Duration // earliest time for the next message
+	forged       int
+	bannedUntil  time.Duration
 }
 
 type sent struct {
@@ -87,21 +87,21 @@ func (g *Graph) Receive(now time.Duration, from wire.NodeID, m wire.Message) boo
 	n := g.neighbours[from]
 	switch m := m.(type) {
 	case *wire.LinkStates:
-		if n != nil && n.talk == nil {
-			n.talk = new(talk)
+		if n != nil && n.exchange == nil {
+			n.exchange = new(exchange)
 		}
-		if n != nil && now >= n.shunned {
-			waiting := n.relays && !n.met
+		if n != nil && now >= n.bannedUntil {
+			waiting := n.relays && !n.listed
 			for _, s := range m.States {
-				g.take(now, n, s)
+				g.handleStatement(now, n, s)
 			}
-			if waiting && !n.met {
-				g.know(n) // the neighbour's list of statements was sent earlier and got lost
+			if waiting && !n.listed {
+				g.finishListing(n) // the neighbour's list of statements was sent earlier and got lost
 			}
 		}
 	case *wire.LinksHeld:
 		if n != nil && n.relays {
-			g.held(n, m)
+			g.handleHeld(n, m)
 		}
 	default:
 		return false
@@ -112,10 +112,10 @@ func (g *Graph) Receive(now time.Duration, from wire.NodeID, m wire.Message) boo
 	return true
 }
 
-// take handles a statement that a neighbour has forwarded.
-func (g *Graph) take(now time.Duration, n *neighbour, s *wire.LinkState) {
+// handleStatement handles a statement that a neighbour has forwarded.
+func (g *Graph) handleStatement(now time.Duration, n *neighbour, s *wire.LinkState) {
 	if s.Origin == g.cfg.ID {
-		g.defend(now, n, s)
+		g.handleOwnStatement(now, n, s)
 		return
 	}
 	v := g.vertices[s.Origin]
@@ -126,34 +126,34 @@ func (g *Graph) take(now time.Duration, n *neighbour, s *wire.LinkState) {
 		} else if g.acknowledged(n, v, s.Seq) {
 			return // the two copies crossed, so no acknowledgement is needed
 		}
-		g.confirm(n, wire.Held{Origin: s.Origin, Seq: v.state.Seq})
+		g.queueAck(n, wire.Held{Origin: s.Origin, Seq: v.state.Seq})
 		return
 	}
 	known := g.neighbours[s.Origin]
 	if n.Role == wire.RolePilot && known != n || s.Seq >= maxSeq ||
 		known != nil && (s.Role != known.Role || s.Site != known.Site) ||
 		s.Role == wire.RolePilot && len(s.Links) > pilotLinks {
-		g.forgery(now, n)
+		g.recordForgery(now, n)
 		return
 	}
-	if !g.room(now, n, v, s) {
+	if !g.mayAccept(now, n, v, s) {
 		g.stats.Limited++ // not acknowledged, so the neighbour will resend it
 		return
 	}
 	if g.cfg.Verify != nil && !g.cfg.Verify(s) {
-		g.forgery(now, n)
+		g.recordForgery(now, n)
 		return
 	}
-	g.stats.Taken++
+	g.stats.Accepted++
 	v = g.vertex(Peer{s.Origin, s.Role, s.Site}, now)
 	v.Role, v.Site, v.state = s.Role, s.Site, s
 	g.acknowledged(n, v, s.Seq)
-	g.confirm(n, wire.Held{Origin: s.Origin, Seq: s.Seq})
+	g.queueAck(n, wire.Held{Origin: s.Origin, Seq: s.Seq})
 	g.dirty = true
 	if s.Origin == n.ID && n.Role == wire.RolePilot && n.relays != (len(s.Links) > 0) {
 		n.relays = !n.relays
 		if n.relays {
-			g.greet(now, n)
+			g.startExchange(now, n)
 		} else {
 			g.declare(now)
 		}
@@ -161,11 +161,11 @@ func (g *Graph) take(now time.Duration, n *neighbour, s *wire.LinkState) {
 	g.spread(v, n)
 }
 
-// room reports whether a statement may be accepted: its origin is within its rate limit, and the graph has
+// mayAccept reports whether a statement may be accepted: its origin is within its rate limit, and the graph has
 // room for it.
-func (g *Graph) room(now time.Duration, n *neighbour, v *vertex, s *wire.LinkState) bool {
+func (g *Graph) mayAccept(now time.Duration, n *neighbour, v *vertex, s *wire.LinkState) bool {
 	if v != nil {
-		ok, _ := v.hear.take(now, hearBurst, hearEvery)
+		ok, _ := v.acceptLimit.take(now, acceptBurst, acceptInterval)
 		if !ok {
 			return false
 		}
@@ -176,7 +176,7 @@ func (g *Graph) room(now time.Duration, n *neighbour, v *vertex, s *wire.LinkSta
 		return true
 	}
 	serving := 0
-	for _, o := range g.ring {
+	for _, o := range g.sortedNeighbours {
 		if o.relays && o.Role == wire.RolePilot {
 			serving++
 		}
@@ -184,27 +184,27 @@ func (g *Graph) room(now time.Duration, n *neighbour, v *vertex, s *wire.LinkSta
 	return serving < maxServing
 }
 
-func (g *Graph) forgery(now time.Duration, n *neighbour) {
+func (g *Graph) recordForgery(now time.Duration, n *neighbour) {
 	g.stats.Forged++
 	n.forged++
-	if n.forged%forgeries == 0 {
-		n.shunned = now + shun
+	if n.forged%maxForgeries == 0 {
+		n.bannedUntil = now + banTime
 	}
 }
 
-// defend handles a statement that names this node as its origin. If statements are unsigned, it overrides
-// a forged one by issuing a statement with a higher sequence number.
-func (g *Graph) defend(now time.Duration, n *neighbour, s *wire.LinkState) {
+// handleOwnStatement handles a statement that names this node as its origin. If statements are unsigned, it
+// overrides a forged one by issuing a statement with a higher sequence number.
+func (g *Graph) handleOwnStatement(now time.Duration, n *neighbour, s *wire.LinkState) {
 	own := g.self.state
 	switch {
 	case own != nil && s.Seq < own.Seq:
-		g.confirm(n, wire.Held{Origin: own.Origin, Seq: own.Seq})
+		g.queueAck(n, wire.Held{Origin: own.Origin, Seq: own.Seq})
 		g.offer(n, g.self)
 	case own != nil && s.Seq == own.Seq && slices.Equal(s.Links, own.Links):
 		g.acknowledged(n, g.self, s.Seq)
-		g.confirm(n, wire.Held{Origin: own.Origin, Seq: own.Seq})
+		g.queueAck(n, wire.Held{Origin: own.Origin, Seq: own.Seq})
 	case g.cfg.Verify != nil || s.Seq >= maxSeq:
-		g.forgery(now, n)
+		g.recordForgery(now, n)
 	default:
 		if own == nil {
 			own = &wire.LinkState{Origin: g.cfg.ID, Role: g.cfg.Role, Site: g.cfg.Site}
@@ -218,7 +218,7 @@ func (g *Graph) defend(now time.Duration, n *neighbour, s *wire.LinkState) {
 
 // spread offers a statement to all neighbours but the one it came from.
 func (g *Graph) spread(v *vertex, from *neighbour) {
-	for _, n := range g.ring {
+	for _, n := range g.sortedNeighbours {
 		if n != from && n.relays {
 			g.offer(n, v)
 		}
@@ -235,19 +235,19 @@ func (g *Graph) offer(n *neighbour, v *vertex) {
 	}
 	old, found := n.pending[v.ID]
 	if found && old.seq != 0 {
-		n.flying--
+		n.inFlight--
 	}
 	if !found {
 		n.queue = append(n.queue, v.ID)
 	}
 	n.pending[v.ID] = sent{}
-	g.stir(n)
+	g.markReady(n)
 }
 
 // acknowledged records that a neighbour has a statement, and reports whether this node had already sent
 // that statement to it.
 func (g *Graph) acknowledged(n *neighbour, v *vertex, seq uint64) bool {
-	if !n.met && n.has != nil {
+	if !n.listed && n.has != nil {
 		n.has[v.ID] = max(n.has[v.ID], seq)
 	}
 	p, found := n.pending[v.ID]
@@ -261,35 +261,35 @@ func (g *Graph) acknowledged(n *neighbour, v *vertex, seq uint64) bool {
 	if p.seq == 0 {
 		return false
 	}
-	if n.flying >= window {
-		g.stir(n)
+	if n.inFlight >= window {
+		g.markReady(n)
 	}
-	n.flying--
+	n.inFlight--
 	return true
 }
 
-// confirm queues an acknowledgement for a neighbour.
-func (g *Graph) confirm(n *neighbour, h wire.Held) {
+// queueAck queues an acknowledgement for a neighbour.
+func (g *Graph) queueAck(n *neighbour, h wire.Held) {
 	n.acks = append(n.acks, h)
-	g.rouse(n)
+	g.scheduleFlush(n)
 }
 
-// stir records that there may be something to send to a neighbour.
-func (g *Graph) stir(n *neighbour) {
+// markReady records that there may be something to send to a neighbour.
+func (g *Graph) markReady(n *neighbour) {
 	n.ready = true
-	g.rouse(n)
+	g.scheduleFlush(n)
 }
 
-// rouse schedules a neighbour to be flushed at the end of the current call.
-func (g *Graph) rouse(n *neighbour) {
-	if !n.stirred {
-		n.stirred = true
-		g.stirred = append(g.stirred, n)
+// scheduleFlush schedules a neighbour to be flushed at the end of the current call.
+func (g *Graph) scheduleFlush(n *neighbour) {
+	if !n.scheduled {
+		n.scheduled = true
+		g.scheduled = append(g.scheduled, n)
 	}
 }
 
-// tellHeld sends a new neighbour the list of statements that this node has.
-func (g *Graph) tellHeld(n *neighbour) {
+// sendHeld sends a new neighbour the list of statements that this node has.
+func (g *Graph) sendHeld(n *neighbour) {
 	m := new(wire.LinksHeld)
 	for _, v := range g.order {
 		if v.state == nil {
@@ -303,27 +303,27 @@ func (g *Graph) tellHeld(n *neighbour) {
 		m.Held = append(m.Held, wire.Held{Origin: v.ID, Seq: v.state.Seq})
 	}
 	g.send(n, m)
-	n.met = false
-	g.stir(n)
+	n.listed = false
+	g.markReady(n)
 	n.has = make(map[wire.NodeID]uint64)
 }
 
-// held handles a neighbour's list of the statements that it has.
-func (g *Graph) held(n *neighbour, m *wire.LinksHeld) {
+// handleHeld handles a neighbour's list of the statements that it has.
+func (g *Graph) handleHeld(n *neighbour, m *wire.LinksHeld) {
 	for _, h := range m.Held {
 		if v := g.vertices[h.Origin]; v != nil && v.state != nil {
 			g.acknowledged(n, v, h.Seq)
 		}
 	}
-	if !n.met && !m.More {
-		g.know(n)
+	if !n.listed && !m.More {
+		g.finishListing(n)
 	}
 }
 
-// know ends the initial exchange with a neighbour, and queues the statements that it has not listed.
-func (g *Graph) know(n *neighbour) {
-	n.met = true
-	g.stir(n)
+// finishListing ends the initial exchange with a neighbour, and queues the statements that it has not listed.
+func (g *Graph) finishListing(n *neighbour) {
+	n.listed = true
+	g.markReady(n)
 	for _, v := range g.order {
 		if v.state != nil && v.ID != n.ID && n.has[v.ID] < v.state.Seq {
 			g.offer(n, v)
@@ -338,14 +338,14 @@ func (g *Graph) flush(now time.Duration, n *neighbour) {
 	if due := n.ready || len(n.acks) > 0 || n.wakeAt != 0 && now >= n.wakeAt; !due {
 		return
 	}
-	if now < n.restTo {
-		n.wakeAt = n.restTo
+	if now < n.nextSendAt {
+		n.wakeAt = n.nextSendAt
 		return
 	}
 	before := len(g.fx.Sends)
 	g.sendDue(now, n)
 	if len(g.fx.Sends) > before {
-		n.restTo = now + rest
+		n.nextSendAt = now + sendPause
 	}
 }
 
@@ -355,12 +355,12 @@ func (g *Graph) sendDue(now time.Duration, n *neighbour) {
 	}
 	n.acks = nil
 	n.ready, n.wakeAt = false, 0
-	if n.relays && !n.met {
-		if now < n.metAt {
-			n.wakeAt = n.metAt
+	if n.relays && !n.listed {
+		if now < n.listDeadline {
+			n.wakeAt = n.listDeadline
 			return
 		}
-		g.know(n)
+		g.finishListing(n)
 	}
 	if len(n.pending) == 0 {
 		n.queue = nil
@@ -375,19 +375,19 @@ func (g *Graph) sendDue(now time.Duration, n *neighbour) {
 		v := g.vertices[id]
 		if v == nil || v.state == nil {
 			if p.seq != 0 {
-				n.flying--
+				n.inFlight--
 			}
 			delete(n.pending, id)
 			return true
 		}
 		switch {
-		case p.seq == 0 && n.flying >= window:
+		case p.seq == 0 && n.inFlight >= window:
 			return false // the window is full until an acknowledgement arrives
 		case p.seq != 0 && now < p.due():
 			n.wake(p.due())
 			return false
 		case p.seq == 0:
-			n.flying++
+			n.inFlight++
 		}
 		p = sent{v.state.Seq, now, p.tries + 1}
 		n.pending[id] = p

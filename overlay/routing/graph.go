@@ -18,15 +18,15 @@ const (
 
 // Delays and rate limits of a graph.
 const (
-	gather     = 200 * time.Millisecond // delay to declare several new links together
-	unhurried  = 5 * time.Second        // delay to declare a link to a node that is already reachable, so that its round-trip time is known by then
-	firstRTT   = 2 * time.Second        // delay to declare a link's first round-trip time
-	rttEvery   = 20 * time.Second       // delay for a statement that only updates a round-trip time
-	sayBurst   = 8                      // burst size for this node's statements
-	sayEvery   = 2 * time.Second        // time to regain one statement of sayBurst
-	hearBurst  = 2 * sayBurst           // burst size for accepting one origin's statements
-	hearEvery  = sayEvery / 2           // time to regain one statement of hearBurst
-	forgetEach = time.Minute
+	gatherDelay        = 200 * time.Millisecond // delay to declare several new links together
+	redundantLinkDelay = 5 * time.Second        // delay to declare a link to a node that is already reachable, so that its round-trip time is known by then
+	firstRTTDelay      = 2 * time.Second        // delay to declare a link's first round-trip time
+	rttUpdateDelay     = 20 * time.Second       // delay for a statement that only updates a round-trip time
+	issueBurst         = 8                      // burst size for this node's statements
+	issueInterval      = 2 * time.Second        // time to regain one statement of issueBurst
+	acceptBurst        = 2 * issueBurst         // burst size for accepting one origin's statements
+	acceptInterval     = issueInterval / 2      // time to regain one statement of acceptBurst
+	expiryInterval     = time.Minute
 )
 
 // routeBackoff paces the computation of routes while the graph keeps changing.
@@ -35,8 +35,8 @@ var routeBackoff = backoff.Policy{First: 50 * time.Millisecond, Max: time.Second
 // Costs of a route, in microseconds.
 const (
 	unknownRTT   = 50_000     // assumed for a link that has not been measured
-	crossing     = 250        // added to each link's round-trip time
-	lastResort   = 10_000_000 // added for crossing a launcher, which may be a laptop on a slow line
+	hopCost      = 250        // added to each link's round-trip time
+	launcherCost = 10_000_000 // added for crossing a launcher, which may be a laptop on a slow line
 	maxRTTChange = 4          // a round-trip time is declared again when it changes by 1/maxRTTChange
 )
 
@@ -77,8 +77,8 @@ type Effects struct {
 
 // Stats holds counters since the Graph was created.
 type Stats struct {
-	Said     uint64 // statements that this node issued
-	Taken    uint64 // received statements that were new
+	Issued   uint64 // statements that this node issued
+	Accepted uint64 // received statements that were new
 	Old      uint64 // received statements that were not new
 	Limited  uint64 // statements dropped by the rate limit or the limits on nodes
 	Forged   uint64 // statements that were forged, or that the neighbour may not forward
@@ -93,17 +93,17 @@ type Graph struct {
 	stats Stats
 	next  time.Duration
 
-	vertices map[wire.NodeID]*vertex
-	order    []*vertex // sorted by ID
-	self     *vertex
-	closed   bool
-	say      bucket
-	sayAt    time.Duration // when this node's next statement is due; 0 if none is
-	forgetAt time.Duration
+	vertices   map[wire.NodeID]*vertex
+	order      []*vertex // sorted by ID
+	self       *vertex
+	closed     bool
+	issueLimit bucket
+	issueAt    time.Duration // when this node's next statement is due; 0 if none is
+	expireAt   time.Duration
 
-	neighbours map[wire.NodeID]*neighbour
-	ring       []*neighbour // sorted by ID
-	stirred    []*neighbour // neighbours with messages to send, now or later
+	neighbours       map[wire.NodeID]*neighbour
+	sortedNeighbours []*neighbour // sorted by ID
+	scheduled        []*neighbour // neighbours with messages to send, now or later
 
 	dirty   bool // routes must be recomputed
 	pathAt  time.Duration
@@ -115,12 +115,12 @@ type Graph struct {
 // A vertex is the graph's state for one node.
 type vertex struct {
 	Peer
-	state   *wire.LinkState // the newest statement; nil for a neighbour that has issued none
-	hear    bucket
-	index   int // position in Graph.order
-	route   []wire.NodeID
-	rtt     time.Duration
-	reached time.Duration // when the node was last reachable, or first became known
+	state       *wire.LinkState // the newest statement; nil for a neighbour that has issued none
+	acceptLimit bucket
+	index       int // position in Graph.order
+	route       []wire.NodeID
+	rtt         time.Duration
+	reached     time.Duration // when the node was last reachable, or first became known
 }
 
 // New returns the graph of a node that knows no other.
@@ -130,8 +130,8 @@ func New(cfg Config, now time.Duration) *Graph {
 		vertices:   make(map[wire.NodeID]*vertex),
 		neighbours: make(map[wire.NodeID]*neighbour),
 		routes:     make(map[wire.NodeID][]wire.NodeID),
-		say:        newBucket(now, sayBurst),
-		forgetAt:   now + forgetEach,
+		issueLimit: newBucket(now, issueBurst),
+		expireAt:   now + expiryInterval,
 	}
 	g.self = g.vertex(cfg.Peer, now)
 	g.settle(now)
@@ -142,7 +142,7 @@ func New(cfg Config, now time.Duration) *Graph {
 func (g *Graph) vertex(p Peer, now time.Duration) *vertex {
 	v := g.vertices[p.ID]
 	if v == nil {
-		v = &vertex{Peer: p, hear: newBucket(now, hearBurst), reached: now}
+		v = &vertex{Peer: p, acceptLimit: newBucket(now, acceptBurst), reached: now}
 		g.vertices[p.ID] = v
 		i, _ := slices.BinarySearchFunc(g.order, p.ID, func(v *vertex, id wire.NodeID) int { return v.ID.Compare(id) })
 		g.order = slices.Insert(g.order, i, v)
@@ -153,8 +153,8 @@ func (g *Graph) vertex(p Peer, now time.Duration) *vertex {
 	return v
 }
 
-// forget removes the nodes that have been unreachable for [Forget].
-func (g *Graph) forget(now time.Duration) {
+// expire removes the nodes that have been unreachable for [Forget].
+func (g *Graph) expire(now time.Duration) {
 	g.order = slices.DeleteFunc(g.order, func(v *vertex) bool {
 		if v == g.self || v.route != nil || g.neighbours[v.ID] != nil || now-v.reached < Forget {
 			return false
@@ -178,35 +178,35 @@ func (g *Graph) LinkUp(now time.Duration, p Peer) {
 		n.rtt = old.rtt
 	}
 	g.neighbours[p.ID] = n
-	i, found := slices.BinarySearchFunc(g.ring, p.ID, func(n *neighbour, id wire.NodeID) int { return n.ID.Compare(id) })
+	i, found := slices.BinarySearchFunc(g.sortedNeighbours, p.ID, func(n *neighbour, id wire.NodeID) int { return n.ID.Compare(id) })
 	if found {
-		g.ring[i] = n
+		g.sortedNeighbours[i] = n
 	} else {
-		g.ring = slices.Insert(g.ring, i, n)
+		g.sortedNeighbours = slices.Insert(g.sortedNeighbours, i, n)
 	}
 	if v := g.vertices[p.ID]; v != nil && v.state != nil && len(v.state.Links) > 0 {
 		n.relays = true // a pilot that has declared links before
 	}
 	if n.relays {
-		n.talk = new(talk)
-		g.greet(now, n)
+		n.exchange = new(exchange)
+		g.startExchange(now, n)
 	}
 	g.settle(now)
 }
 
-// greet starts the exchange of statements with a neighbour that relays.
-func (g *Graph) greet(now time.Duration, n *neighbour) {
-	n.metAt = now + meet
+// startExchange starts the exchange of statements with a neighbour that relays.
+func (g *Graph) startExchange(now time.Duration, n *neighbour) {
+	n.listDeadline = now + listTimeout
 	if g.cfg.Role == wire.RolePilot {
-		n.metAt = now // neighbours treat a pilot as a relay only after its statement, so do not wait
+		n.listDeadline = now // neighbours treat a pilot as a relay only after its statement, so do not wait
 	}
 	if len(g.vertices) < MaxVertices || g.vertices[n.ID] != nil {
 		g.vertex(n.Peer, now)
 	}
-	g.tellHeld(n)
-	at := now + gather
+	g.sendHeld(n)
+	at := now + gatherDelay
 	if v := g.vertices[n.ID]; v != nil && v.route != nil {
-		at = now + unhurried
+		at = now + redundantLinkDelay
 	}
 	g.declare(at)
 	g.dirty = true
@@ -219,7 +219,7 @@ func (g *Graph) LinkDown(now time.Duration, id wire.NodeID) {
 		return
 	}
 	delete(g.neighbours, id)
-	g.ring = slices.DeleteFunc(g.ring, func(n *neighbour) bool { return n.ID == id })
+	g.sortedNeighbours = slices.DeleteFunc(g.sortedNeighbours, func(n *neighbour) bool { return n.ID == id })
 	if n.relays {
 		g.declare(now)
 		g.dirty, g.pathAt = true, now
@@ -232,7 +232,7 @@ func (g *Graph) LinkDown(now time.Duration, id wire.NodeID) {
 func (g *Graph) Close(now time.Duration) {
 	g.closed = true
 	g.declare(now)
-	g.say.tokens = max(g.say.tokens, 1)
+	g.issueLimit.tokens = max(g.issueLimit.tokens, 1)
 	g.settle(now)
 }
 
@@ -243,9 +243,9 @@ func (g *Graph) Measured(now time.Duration, id wire.NodeID, rtt time.Duration) {
 		return
 	}
 	if n.sample(uint32(min(max(rtt/time.Microsecond, 1), wire.MaxRTT*1000))) && n.relays {
-		at := now + rttEvery
+		at := now + rttUpdateDelay
 		if n.declared == 0 {
-			at = now + firstRTT
+			at = now + firstRTTDelay
 		}
 		g.declare(at)
 	}
@@ -254,8 +254,8 @@ func (g *Graph) Measured(now time.Duration, id wire.NodeID, rtt time.Duration) {
 
 // declare schedules this node's next statement for no later than at.
 func (g *Graph) declare(at time.Duration) {
-	if g.sayAt == 0 || at < g.sayAt {
-		g.sayAt = max(at, 1)
+	if g.issueAt == 0 || at < g.issueAt {
+		g.issueAt = max(at, 1)
 	}
 }
 
@@ -275,24 +275,24 @@ func (g *Graph) Ready() Effects {
 // settle runs after every input. It issues a statement if one is due, recomputes routes, sends messages,
 // and schedules the next Tick.
 func (g *Graph) settle(now time.Duration) {
-	if g.sayAt != 0 && now >= g.sayAt {
-		g.speak(now)
+	if g.issueAt != 0 && now >= g.issueAt {
+		g.issueStatement(now)
 	}
 	if g.dirty && now >= g.pathAt {
 		g.compute(now)
 	}
-	if now >= g.forgetAt {
-		g.forget(now)
-		g.forgetAt = now + forgetEach
+	if now >= g.expireAt {
+		g.expire(now)
+		g.expireAt = now + expiryInterval
 	}
-	g.next = g.forgetAt
-	if g.sayAt != 0 {
-		g.next = min(g.next, g.sayAt)
+	g.next = g.expireAt
+	if g.issueAt != 0 {
+		g.next = min(g.next, g.issueAt)
 	}
 	if g.dirty {
 		g.next = min(g.next, g.pathAt)
 	}
-	g.stirred = slices.DeleteFunc(g.stirred, func(n *neighbour) bool {
+	g.scheduled = slices.DeleteFunc(g.scheduled, func(n *neighbour) bool {
 		if g.neighbours[n.ID] != n {
 			return true // the neighbour's link has closed
 		}
@@ -300,19 +300,19 @@ func (g *Graph) settle(now time.Duration) {
 		if n.wakeAt != 0 {
 			g.next = min(g.next, n.wakeAt)
 		}
-		n.stirred = n.wakeAt != 0
-		return !n.stirred
+		n.scheduled = n.wakeAt != 0
+		return !n.scheduled
 	})
 	g.next = max(g.next, now+1)
 }
 
-// speak creates this node's statement and offers it to the neighbours.
-func (g *Graph) speak(now time.Duration) {
-	if ok, at := g.say.take(now, sayBurst, sayEvery); !ok {
-		g.sayAt = at
+// issueStatement creates this node's statement and offers it to the neighbours.
+func (g *Graph) issueStatement(now time.Duration) {
+	if ok, at := g.issueLimit.take(now, issueBurst, issueInterval); !ok {
+		g.issueAt = at
 		return
 	}
-	g.sayAt = 0
+	g.issueAt = 0
 	s := &wire.LinkState{Origin: g.cfg.ID, Role: g.cfg.Role, Site: g.cfg.Site, Seq: 1}
 	if g.self.state != nil {
 		s.Seq = g.self.state.Seq + 1
@@ -325,7 +325,7 @@ func (g *Graph) speak(now time.Duration) {
 		g.cfg.Sign(s)
 	}
 	g.self.state = s
-	g.stats.Said++
+	g.stats.Issued++
 	g.spread(g.self, nil)
 	g.dirty = true
 }
@@ -336,7 +336,7 @@ func (g *Graph) declarable() []*neighbour {
 	if g.closed {
 		return nil
 	}
-	list := slices.DeleteFunc(slices.Clone(g.ring), func(n *neighbour) bool { return !n.relays })
+	list := slices.DeleteFunc(slices.Clone(g.sortedNeighbours), func(n *neighbour) bool { return !n.relays })
 	for len(list) > wire.MaxLinks {
 		worst := 0
 		for i, n := range list {

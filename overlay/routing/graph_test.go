@@ -30,18 +30,18 @@ func state(n int, seq uint64, to ...int) *wire.LinkState {
 func line(n int) *routing.Graph {
 	g := routing.New(routing.Config{Peer: hubPeer(0)}, 0)
 	g.LinkUp(0, hubPeer(1))
-	tell(g, 0, state(1, 1, 0, 2))
+	deliver(g, 0, state(1, 1, 0, 2))
 	for i := 2; i < n; i++ {
-		tell(g, 0, state(i, 1, i-1, i+1))
+		deliver(g, 0, state(i, 1, i-1, i+1))
 	}
-	tell(g, 0, state(n, 1, n-1))
+	deliver(g, 0, state(n, 1, n-1))
 	g.Tick(time.Second)
 	g.Ready()
 	return g
 }
 
-// tell delivers a statement to g from neighbour 1.
-func tell(g *routing.Graph, now time.Duration, s *wire.LinkState) {
+// deliver delivers a statement to g from neighbour 1.
+func deliver(g *routing.Graph, now time.Duration, s *wire.LinkState) {
 	g.Receive(now, nodeID(1), &wire.LinkStates{States: []*wire.LinkState{s}})
 }
 
@@ -52,9 +52,9 @@ func ids(numbers ...int) (list []wire.NodeID) {
 	return list
 }
 
-// TestBothEnds checks that a link counts only if both ends declare it, with the greater of their
+// TestLinkNeedsBothEnds checks that a link counts only if both ends declare it, with the greater of their
 // round-trip times. It also checks the limit on the length of routes.
-func TestBothEnds(t *testing.T) {
+func TestLinkNeedsBothEnds(t *testing.T) {
 	t.Parallel()
 	g := line(10)
 	for n := 1; n <= 10; n++ {
@@ -67,10 +67,10 @@ func TestBothEnds(t *testing.T) {
 		}
 	}
 	now := 10 * time.Second
-	tell(g, now, state(5, 2, 4))        // 5 has withdrawn its link to 6, but 6 still declares it
-	tell(g, now, state(12, 1, 3))       // 12 declares a link to 3, but 3 declares none to 12
-	tell(g, now, state(13, 1, 12))      // 13 declares a link to 12, but none to 2
-	tell(g, now, state(2, 2, 1, 3, 13)) // 2 declares a link to 13
+	deliver(g, now, state(5, 2, 4))        // 5 has withdrawn its link to 6, but 6 still declares it
+	deliver(g, now, state(12, 1, 3))       // 12 declares a link to 3, but 3 declares none to 12
+	deliver(g, now, state(13, 1, 12))      // 13 declares a link to 12, but none to 2
+	deliver(g, now, state(2, 2, 1, 3, 13)) // 2 declares a link to 13
 	g.Tick(now + time.Second)
 	fx := g.Ready()
 	if fx.Routes == nil || fx.Routes[nodeID(6)] != nil || len(fx.Down) != 3 {
@@ -83,7 +83,7 @@ func TestBothEnds(t *testing.T) {
 	for i := range s.Links {
 		s.Links[i].RTT = 30_000
 	}
-	tell(g, now+time.Second, s)
+	deliver(g, now+time.Second, s)
 	g.Tick(now + 2*time.Second)
 	if g.Routes()[nodeID(12)] == nil {
 		t.Error("no route uses a link that both ends declare")
@@ -100,7 +100,7 @@ func TestFailover(t *testing.T) {
 	now := 5 * time.Second
 	g.LinkUp(now, hubPeer(20))
 	g.Receive(now, nodeID(20), &wire.LinkStates{States: []*wire.LinkState{state(20, 1, 0, 3)}})
-	tell(g, now, state(3, 2, 2, 4, 20))
+	deliver(g, now, state(3, 2, 2, 4, 20))
 	g.Tick(now + time.Second)
 	g.Measured(now+time.Second, nodeID(20), 100*time.Millisecond)
 	g.Measured(now+time.Second, nodeID(1), time.Millisecond)
@@ -115,8 +115,8 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// TestLauncherLast checks that a route crosses a launcher only if there is no other route.
-func TestLauncherLast(t *testing.T) {
+// TestLauncherIsLastResort checks that a route crosses a launcher only if there is no other route.
+func TestLauncherIsLastResort(t *testing.T) {
 	t.Parallel()
 	g := routing.New(routing.Config{Peer: hubPeer(0)}, 0)
 	launcher := routing.Peer{ID: nodeID(9), Role: wire.RoleLauncher}
@@ -125,10 +125,10 @@ func TestLauncherLast(t *testing.T) {
 	x := state(9, 1, 0, 4)
 	x.Role, x.Site = wire.RoleLauncher, ""
 	g.Receive(0, nodeID(9), &wire.LinkStates{States: []*wire.LinkState{x}})
-	tell(g, 0, state(1, 1, 0, 2))
-	tell(g, 0, state(2, 1, 1, 3))
-	tell(g, 0, state(3, 1, 2, 4))
-	tell(g, 0, state(4, 1, 3, 9))
+	deliver(g, 0, state(1, 1, 0, 2))
+	deliver(g, 0, state(2, 1, 1, 3))
+	deliver(g, 0, state(3, 1, 2, 4))
+	deliver(g, 0, state(4, 1, 3, 9))
 	g.Tick(time.Second)
 	if got := g.Routes()[nodeID(4)]; !slices.Equal(got, ids(1, 2, 3, 4)) {
 		t.Errorf("route to 4: %v", got)
@@ -142,28 +142,28 @@ func TestLauncherLast(t *testing.T) {
 	}
 }
 
-// TestLies checks the defences against a hostile neighbour.
-func TestLies(t *testing.T) {
+// TestHostileNeighbour checks the defences against a hostile neighbour.
+func TestHostileNeighbour(t *testing.T) {
 	t.Parallel()
 	t.Run("forged statement of the receiver", func(t *testing.T) {
 		t.Parallel()
 		g := line(3)
-		tell(g, 2*time.Second, state(0, 1000)) // the forged statement declares no links
+		deliver(g, 2*time.Second, state(0, 1000)) // the forged statement declares no links
 		g.Tick(10 * time.Second)
-		said := uint64(0)
+		ownSeq := uint64(0)
 		for _, s := range g.Ready().Sends {
 			if m, ok := s.Msg.(*wire.LinkStates); ok {
 				for _, x := range m.States {
 					if x.Origin == nodeID(0) && len(x.Links) == 1 {
-						said = x.Seq
+						ownSeq = x.Seq
 					}
 				}
 			}
 		}
-		if said <= 1000 {
-			t.Errorf("the correction has sequence number %d, want more than 1000", said)
+		if ownSeq <= 1000 {
+			t.Errorf("the correction has sequence number %d, want more than 1000", ownSeq)
 		}
-		tell(g, 20*time.Second, state(0, 1<<62))
+		deliver(g, 20*time.Second, state(0, 1<<62))
 		g.Tick(30 * time.Second) // must not overflow the sequence number
 		for _, s := range g.Ready().Sends {
 			wire.Encode(s.Msg)
@@ -175,7 +175,7 @@ func TestLies(t *testing.T) {
 		g.LinkUp(0, hubPeer(7))
 		x := state(7, 1, 0)
 		x.Role = wire.RoleLauncher // differs from the role in its certificate
-		tell(g, 2*time.Second, x)
+		deliver(g, 2*time.Second, x)
 		if links, _ := g.Links(nodeID(7)); links != nil || g.Stats().Forged != 1 {
 			t.Errorf("links %v, %d forged", links, g.Stats().Forged)
 		}
@@ -195,15 +195,15 @@ func TestLies(t *testing.T) {
 		t.Parallel()
 		g := line(3)
 		for i := range 1000 {
-			tell(g, 2*time.Second, state(2, uint64(2+i), 1, 3))
+			deliver(g, 2*time.Second, state(2, uint64(2+i), 1, 3))
 		}
-		if st := g.Stats(); st.Taken > 30 || st.Limited < 900 {
-			t.Errorf("%d of a burst of 1000 statements of one node were accepted, want at most 30", st.Taken)
+		if st := g.Stats(); st.Accepted > 30 || st.Limited < 900 {
+			t.Errorf("%d of a burst of 1000 statements of one node were accepted, want at most 30", st.Accepted)
 		}
 		for i := range 5000 {
-			tell(g, 2*time.Second, state(100+i, 1, 2))
+			deliver(g, 2*time.Second, state(100+i, 1, 2))
 		}
-		if n := g.Stats().Taken; n > routing.MaxVertices+30 {
+		if n := g.Stats().Accepted; n > routing.MaxVertices+30 {
 			t.Errorf("%d statements were accepted, want at most MaxVertices+30", n)
 		}
 	})
@@ -220,9 +220,9 @@ func TestLies(t *testing.T) {
 		g.LinkUp(0, hubPeer(1))
 		good := state(1, 1, 0)
 		good.Signature = make([]byte, wire.SignatureSize)
-		tell(g, 0, good)
+		deliver(g, 0, good)
 		for i := range 100 {
-			tell(g, 0, state(2+i, 1, 1))
+			deliver(g, 0, state(2+i, 1, 1))
 		}
 		if verified > 20 {
 			t.Errorf("%d of 100 forgeries from one neighbour were verified, want at most 20", verified)
@@ -243,9 +243,9 @@ func TestLies(t *testing.T) {
 	})
 }
 
-// TestServing checks that a pilot which substitutes for its hub is reachable until it closes its graph,
-// and that no route crosses it.
-func TestServing(t *testing.T) {
+// TestNoRouteCrossesPilot checks that a pilot which substitutes for its hub is reachable until it closes
+// its graph, and that no route crosses it.
+func TestNoRouteCrossesPilot(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
 	for range 3 {
@@ -276,9 +276,9 @@ func TestServing(t *testing.T) {
 	}
 }
 
-// TestMeet checks that two parts of a network learn each other's statements within a few round trips of
-// connecting, without redundant transfers.
-func TestMeet(t *testing.T) {
+// TestPartitionsMerge checks that two parts of a network learn each other's statements within a few round
+// trips of connecting, without redundant transfers.
+func TestPartitionsMerge(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(8) {
 		partsMeet(t, seed)
@@ -299,7 +299,7 @@ func partsMeet(t *testing.T, seed uint64) {
 	before := w.states
 	w.connect(w.nodes[0], w.nodes[20], 10*time.Millisecond)
 	w.k.Run(w.k.Now() + 500*time.Millisecond)
-	if wrong, pairs, _ := w.judge(); wrong > 0 {
+	if wrong, pairs, _ := w.compareRoutes(); wrong > 0 {
 		t.Errorf("%d of %d routes are wrong half a second after the two parts connected", wrong, pairs)
 	}
 	w.k.Run(w.k.Now() + 10*time.Second)
@@ -320,11 +320,11 @@ func partsMeet(t *testing.T, seed uint64) {
 	}
 }
 
-// TestForget checks that unreachable nodes are eventually removed.
-func TestForget(t *testing.T) {
+// TestUnreachableNodesExpire checks that unreachable nodes are eventually removed.
+func TestUnreachableNodesExpire(t *testing.T) {
 	t.Parallel()
 	g := line(6)
-	tell(g, 2*time.Second, state(3, 2, 2)) // 4, 5 and 6 are cut off
+	deliver(g, 2*time.Second, state(3, 2, 2)) // 4, 5 and 6 are cut off
 	g.Tick(3 * time.Second)
 	g.Tick(routing.Forget)
 	if _, known := g.Links(nodeID(5)); !known {
@@ -356,29 +356,29 @@ func TestDamping(t *testing.T) {
 	}
 	g.Measured(now, nodeID(1), 20*time.Millisecond)
 	run(15 * time.Second)
-	before := g.Stats().Said
+	before := g.Stats().Issued
 	for range 1000 {
 		g.Measured(now, nodeID(1), k.Between(19*time.Millisecond, 23*time.Millisecond))
 		run(now + 100*time.Millisecond)
 	}
-	if n := g.Stats().Said - before; n > 0 {
+	if n := g.Stats().Issued - before; n > 0 {
 		t.Errorf("jitter caused %d statements, want 0", n)
 	}
 	for range 5 {
 		g.Measured(now, nodeID(1), 80*time.Millisecond)
 	}
 	run(now + 25*time.Second)
-	if n := g.Stats().Said - before; n != 1 {
+	if n := g.Stats().Issued - before; n != 1 {
 		t.Errorf("an increased round-trip time caused %d statements, want 1", n)
 	}
-	before = g.Stats().Said
+	before = g.Stats().Issued
 	for range 600 {
 		g.LinkDown(now, nodeID(1))
 		run(now + 50*time.Millisecond)
 		g.LinkUp(now, hubPeer(1))
 		run(now + 50*time.Millisecond)
 	}
-	if n := g.Stats().Said - before; n > 45 {
+	if n := g.Stats().Issued - before; n > 45 {
 		t.Errorf("a flapping link caused %d statements in a minute, want at most 45", n)
 	}
 }
@@ -393,7 +393,7 @@ func TestRepeatable(t *testing.T) {
 		churn(w, 15*time.Second)
 		sum := uint64(0)
 		for _, n := range w.nodes {
-			sum = sum*31 + n.g.Stats().Taken
+			sum = sum*31 + n.g.Stats().Accepted
 		}
 		return [3]uint64{uint64(w.messages), w.k.Events(), sum}
 	}

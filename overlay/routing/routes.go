@@ -96,9 +96,9 @@ func (g *Graph) edges() {
 		p.first = append(p.first, int32(len(p.edges)))
 		switch {
 		case v == g.self:
-			for _, n := range g.ring {
+			for _, n := range g.sortedNeighbours {
 				if w := g.vertices[n.ID]; w != nil && n.relays {
-					p.edges = append(p.edges, edge{int32(w.index), max(n.cost(), w.word(g.self))})
+					p.edges = append(p.edges, edge{int32(w.index), max(n.cost(), w.declaredRTT(g.self))})
 				}
 			}
 		case v.state != nil && v.Role != wire.RolePilot: // no route crosses a pilot
@@ -108,7 +108,7 @@ func (g *Graph) edges() {
 				if w == nil || w == g.self {
 					continue
 				}
-				if back := w.word(v); back != 0 {
+				if back := w.declaredRTT(v); back != 0 {
 					p.edges = append(p.edges, edge{int32(w.index), max(l.RTT, back)})
 				}
 			}
@@ -117,9 +117,9 @@ func (g *Graph) edges() {
 	p.first = append(p.first, int32(len(p.edges)))
 }
 
-// word returns the round-trip time that v declares for its link to another node, in microseconds. It
+// declaredRTT returns the round-trip time that v declares for its link to another node, in microseconds. It
 // returns 0 if v declares no such link.
-func (v *vertex) word(to *vertex) uint32 {
+func (v *vertex) declaredRTT(to *vertex) uint32 {
 	if v.state == nil {
 		return 0
 	}
@@ -160,9 +160,9 @@ func (g *Graph) search() {
 		p.next = p.next[:0]
 		for _, u := range p.front {
 			v := g.order[u]
-			base := old[u] + crossing
+			base := old[u] + hopCost
 			if v.Role == wire.RoleLauncher && u != self {
-				base += lastResort
+				base += launcherCost
 			}
 			for _, e := range p.edges[p.first[u]:p.first[u+1]] {
 				c := base + e.rtt
@@ -192,9 +192,9 @@ func (p *paths) route(g *Graph, v *vertex) ([]wire.NodeID, time.Duration) {
 	for at := int32(v.index); h > 0; h-- {
 		route[h-1] = g.order[at].ID
 		at = p.prev[h][at]
-		cost -= crossing
+		cost -= hopCost
 		if g.order[at].Role == wire.RoleLauncher && at != int32(g.self.index) {
-			cost -= lastResort
+			cost -= launcherCost
 		}
 	}
 	return route, time.Duration(cost) * time.Microsecond

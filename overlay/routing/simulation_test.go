@@ -74,11 +74,11 @@ func settled(t *testing.T, w *world, limit time.Duration) time.Duration {
 	from := w.k.Now()
 	for w.k.Now() < from+limit {
 		w.k.Run(w.k.Now() + 250*time.Millisecond)
-		if wrong, _, _ := w.judge(); wrong == 0 {
+		if wrong, _, _ := w.compareRoutes(); wrong == 0 {
 			return w.k.Now() - from
 		}
 	}
-	wrong, pairs, _ := w.judge()
+	wrong, pairs, _ := w.compareRoutes()
 	t.Errorf("%d of %d routes are wrong %v after the last fault", wrong, pairs, limit)
 	return limit
 }
@@ -114,9 +114,9 @@ func TestChurn(t *testing.T) {
 		w.k.Run(w.k.Now() + 15*time.Second)
 		quiet := w.messages
 		w.k.Run(w.k.Now() + time.Minute)
-		said := uint64(0)
+		issued := uint64(0)
 		for _, n := range w.nodes {
-			said += n.g.Stats().Said
+			issued += n.g.Stats().Issued
 		}
 		edges := 0
 		for _, l := range w.links {
@@ -124,7 +124,7 @@ func TestChurn(t *testing.T) {
 				edges++
 			}
 		}
-		wrong, pairs, long := w.judge()
+		wrong, pairs, long := w.compareRoutes()
 		if wrong != 0 {
 			t.Errorf("%d routes became wrong without a fault", wrong)
 		}
@@ -133,10 +133,10 @@ func TestChurn(t *testing.T) {
 		}
 		// Each statement crosses each link about once, sometimes in both directions. Acknowledgements are
 		// batched.
-		if bound := 2 * int(said) * edges; during > bound {
-			t.Errorf("%d messages, want at most %d: %d statements over %d links", during, bound, said, edges)
+		if bound := 2 * int(issued) * edges; during > bound {
+			t.Errorf("%d messages, want at most %d: %d statements over %d links", during, bound, issued, edges)
 		}
 		t.Logf("seed %d: %d hubs, %d links, %v of faults: right %v after the last one; %d statements, %d messages (%.2f per statement and link); %d pairs, %d beyond %d links",
-			tt.seed, tt.hubs, edges, tt.time, took, said, during, float64(during)/float64(said)/float64(edges), pairs, long, wire.MaxHops)
+			tt.seed, tt.hubs, edges, tt.time, took, issued, during, float64(during)/float64(issued)/float64(edges), pairs, long, wire.MaxHops)
 	}
 }

@@ -11,25 +11,25 @@ import (
 
 // Timeouts of the agreement on a substitute.
 const (
-	Bereft = 2 * time.Second        // time without a hub before another pilot is asked to relay
-	ask    = 600 * time.Millisecond // interval of requests to the same deputy, including renewals
-	give   = 3 * time.Second        // timeout for a deputy to connect and answer, before the next is asked
-	round  = 5 * time.Second        // pause after all deputies have been asked, before starting again
-	idle   = 10 * time.Second       // time without a request after which a follower is dropped
+	SubstituteDelay = 2 * time.Second        // time without a hub before another pilot is asked to relay
+	requestInterval = 600 * time.Millisecond // interval of requests to the same deputy, including renewals
+	deputyTimeout   = 3 * time.Second        // timeout for a deputy to connect and answer, before the next is asked
+	roundPause      = 5 * time.Second        // pause after all deputies have been asked, before starting again
+	followerTimeout = 10 * time.Second       // time without a request after which a follower is dropped
 )
 
 // Limits of the agreement.
 const (
 	maxKnown     = 64  // pilots of the site that are remembered
 	maxFollowers = 256 // pilots that one pilot relays for
-	warm         = 2   // deputies that a pilot has links to while its hub works
+	standbyLinks = 2   // deputies that a pilot has links to while its hub works
 )
 
 // Deputies returns up to [wire.MaxDeputies] pilots of a site that can replace its hub, in the order in
 // which they are asked. Pilots with an uplink, that is, their own link to a hub or launcher, come first.
 // Otherwise the order follows a hash of the site, the hub and the pilot. All nodes that know the same
 // pilots get the same order.
-func Deputies(site string, hub wire.NodeID, pilots []wire.NodeID, wayOut func(wire.NodeID) bool) []wire.NodeID {
+func Deputies(site string, hub wire.NodeID, pilots []wire.NodeID, uplink func(wire.NodeID) bool) []wire.NodeID {
 	type ranked struct {
 		id   wire.NodeID
 		out  bool
@@ -39,7 +39,7 @@ func Deputies(site string, hub wire.NodeID, pilots []wire.NodeID, wayOut func(wi
 	for _, id := range pilots {
 		b := append([]byte("zorilla substitute 1\x00"), hub[:]...)
 		b = append(b, id[:]...)
-		r := ranked{id, wayOut != nil && wayOut(id), sha256.Sum256(append(b, site...))}
+		r := ranked{id, uplink != nil && uplink(id), sha256.Sum256(append(b, site...))}
 		i := len(list)
 		for i > 0 && (r.out && !list[i-1].out || r.out == list[i-1].out && bytes.Compare(r.rank[:], list[i-1].rank[:]) < 0) {
 			i--
@@ -85,14 +85,14 @@ type Substitute struct {
 	hub       wire.NodeID // the most recently lost hub
 	lostAt    time.Duration
 	lost      bool
-	out       bool
+	hasUplink bool
 	term      uint32
 	named     []wire.NodeID // deputies that the hub named
 	known     []wire.NodeID // pilots of the site that are known from other sources
 	deputies  []wire.NodeID // deputies in the order in which they are asked, excluding this pilot
 	links     []wire.NodeID // pilots with an open link
 	since     time.Duration // time of the term's start or of the last answer
-	askAt     time.Duration
+	requestAt time.Duration
 	chosen    wire.NodeID // the deputy that relays; zero until one has answered
 	followers map[wire.NodeID]time.Duration
 }
@@ -132,7 +132,7 @@ func (s *Substitute) Known(pilots ...wire.NodeID) {
 // introduce them.
 func (s *Substitute) Wants() []wire.NodeID {
 	list := slices.DeleteFunc(slices.Clone(s.named), func(id wire.NodeID) bool { return id == s.self })
-	return list[:min(len(list), warm)]
+	return list[:min(len(list), standbyLinks)]
 }
 
 // HubDown records that the pilot no longer has a working link to its hub.
@@ -153,7 +153,7 @@ func (s *Substitute) HubUp(now time.Duration) {
 
 // WayOut records whether the pilot has a link to any hub or launcher.
 func (s *Substitute) WayOut(now time.Duration, out bool) {
-	s.out = out
+	s.hasUplink = out
 	if out {
 		s.choose(wire.NodeID{})
 	} else {
@@ -167,8 +167,8 @@ func (s *Substitute) LinkUp(now time.Duration, id wire.NodeID) {
 	if !s.linked(id) {
 		s.links = append(s.links, id)
 	}
-	if s.asked() == id {
-		s.askAt = now
+	if s.currentDeputy() == id {
+		s.requestAt = now
 	}
 	s.settle(now)
 }
@@ -179,16 +179,16 @@ func (s *Substitute) LinkDown(now time.Duration, id wire.NodeID) {
 	if s.followers[id] != 0 {
 		s.unfollow(id)
 	}
-	if s.asked() == id && s.chosen == id {
-		s.after(now)
+	if s.currentDeputy() == id && s.chosen == id {
+		s.nextTerm(now)
 	}
 	s.settle(now)
 }
 
 func (s *Substitute) linked(id wire.NodeID) bool { return slices.Contains(s.links, id) }
 
-// asked returns the deputy of the present term; zero when none is asked.
-func (s *Substitute) asked() wire.NodeID {
+// currentDeputy returns the deputy of the present term; zero when none is asked.
+func (s *Substitute) currentDeputy() wire.NodeID {
 	if s.term == 0 || len(s.deputies) == 0 {
 		return wire.NodeID{}
 	}
@@ -205,12 +205,12 @@ func (s *Substitute) Receive(now time.Duration, from wire.NodeID, m wire.Message
 	switch {
 	case !x.Answer:
 		s.serve(now, from, x)
-	case from != s.asked() || x.Hub != s.hub:
+	case from != s.currentDeputy() || x.Hub != s.hub:
 	case x.Serves:
 		s.since = now
 		s.choose(from)
 	default:
-		s.after(now)
+		s.nextTerm(now)
 	}
 	s.settle(now)
 	return true
@@ -219,9 +219,9 @@ func (s *Substitute) Receive(now time.Duration, from wire.NodeID, m wire.Message
 // serve answers a request.
 func (s *Substitute) serve(now time.Duration, from wire.NodeID, x *wire.Serve) {
 	_, old := s.followers[from]
-	yes := s.out && (old || len(s.followers) < maxFollowers)
-	s.fx.Sends = append(s.fx.Sends, Send{from, &wire.Serve{Hub: x.Hub, Term: x.Term, Answer: true, Serves: yes}})
-	if !yes {
+	accept := s.hasUplink && (old || len(s.followers) < maxFollowers)
+	s.fx.Sends = append(s.fx.Sends, Send{from, &wire.Serve{Hub: x.Hub, Term: x.Term, Answer: true, Serves: accept}})
+	if !accept {
 		s.unfollow(from)
 		return
 	}
@@ -246,24 +246,24 @@ func (s *Substitute) choose(id wire.NodeID) {
 	}
 }
 
-// after begins the next term.
-func (s *Substitute) after(now time.Duration) {
+// nextTerm begins the next term.
+func (s *Substitute) nextTerm(now time.Duration) {
 	s.choose(wire.NodeID{})
-	s.begin(now, s.term+1)
+	s.beginTerm(now, s.term+1)
 	if int(s.term-1)%len(s.deputies) == 0 {
-		s.since, s.askAt = now+round, now+round
+		s.since, s.requestAt = now+roundPause, now+roundPause
 	}
 }
 
-func (s *Substitute) begin(now time.Duration, term uint32) {
+func (s *Substitute) beginTerm(now time.Duration, term uint32) {
 	if term == 1 {
 		s.deputies = slices.DeleteFunc(slices.Clone(s.named), func(id wire.NodeID) bool { return id == s.self })
 		if len(s.deputies) == 0 {
 			s.deputies = Deputies(s.site, s.hub, s.known, nil)
 		}
 	}
-	s.term, s.since, s.askAt = term, now, now
-	if id := s.asked(); !id.IsZero() && !s.linked(id) {
+	s.term, s.since, s.requestAt = term, now, now
+	if id := s.currentDeputy(); !id.IsZero() && !s.linked(id) {
 		s.fx.Dials = append(s.fx.Dials, id)
 	}
 }
@@ -286,45 +286,45 @@ func (s *Substitute) settle(now time.Duration) {
 	s.next = now + wire.MaxTime
 	if len(s.followers) > 0 {
 		var gone []wire.NodeID
-		for id, heard := range s.followers {
-			if now-heard >= idle {
+		for id, lastRequest := range s.followers {
+			if now-lastRequest >= followerTimeout {
 				gone = append(gone, id)
 			} else {
-				s.next = min(s.next, heard+idle)
+				s.next = min(s.next, lastRequest+followerTimeout)
 			}
 		}
 		for _, id := range gone {
 			s.unfollow(id)
 		}
 	}
-	if !s.lost || s.out {
+	if !s.lost || s.hasUplink {
 		s.term = 0
 		return
 	}
 	if s.term == 0 {
-		if now < s.lostAt+Bereft {
-			s.next = min(s.next, s.lostAt+Bereft)
+		if now < s.lostAt+SubstituteDelay {
+			s.next = min(s.next, s.lostAt+SubstituteDelay)
 			return
 		}
-		s.begin(now, 1)
+		s.beginTerm(now, 1)
 	}
 	if len(s.deputies) == 0 {
 		s.term = 0
 		s.lostAt = now // try again later, when some pilots may be known
-		s.next = min(s.next, now+Bereft)
+		s.next = min(s.next, now+SubstituteDelay)
 		return
 	}
-	if now-s.since >= give {
-		s.after(now)
+	if now-s.since >= deputyTimeout {
+		s.nextTerm(now)
 	}
-	id := s.asked()
-	if s.linked(id) && now >= s.askAt {
+	id := s.currentDeputy()
+	if s.linked(id) && now >= s.requestAt {
 		s.fx.Sends = append(s.fx.Sends, Send{id, &wire.Serve{Hub: s.hub, Term: s.term}})
-		s.askAt = now + ask
+		s.requestAt = now + requestInterval
 	}
-	s.next = min(s.next, s.since+give)
+	s.next = min(s.next, s.since+deputyTimeout)
 	if s.linked(id) {
-		s.next = min(s.next, s.askAt)
+		s.next = min(s.next, s.requestAt)
 	}
 	s.next = max(s.next, now+1)
 }

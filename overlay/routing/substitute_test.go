@@ -20,16 +20,16 @@ type site struct {
 }
 
 type pilot struct {
-	s     *site
-	id    wire.NodeID
-	m     *routing.Substitute
-	out   bool
-	dead  bool
-	mute  bool // other pilots cannot connect to this one
-	links map[wire.NodeID]bool
-	timer time.Duration
-	now   routing.SubstituteEffects // the latest effects
-	turns int                       // number of effects with Changed set
+	s           *site
+	id          wire.NodeID
+	m           *routing.Substitute
+	out         bool
+	dead        bool
+	unreachable bool // other pilots cannot connect to this one
+	links       map[wire.NodeID]bool
+	timer       time.Duration
+	effects     routing.SubstituteEffects // the latest effects
+	changes     int                       // number of effects with Changed set
 }
 
 func newSite(seed uint64, n int) *site {
@@ -57,9 +57,9 @@ func (p *pilot) do(f func(now time.Duration)) {
 	f(k.Now())
 	fx := p.m.Ready()
 	if fx.Changed {
-		p.turns++
+		p.changes++
 	}
-	p.now = fx
+	p.effects = fx
 	for _, x := range fx.Sends {
 		to := p.s.byID[x.To]
 		if !p.links[x.To] || k.Chance(p.s.loss) {
@@ -86,7 +86,7 @@ func (p *pilot) do(f func(now time.Duration)) {
 }
 
 func (s *site) connect(a, b *pilot) {
-	if a.dead || b.dead || b.mute || a.links[b.id] {
+	if a.dead || b.dead || b.unreachable || a.links[b.id] {
 		return
 	}
 	a.links[b.id], b.links[a.id] = true, true
@@ -112,8 +112,8 @@ func (s *site) setOut(p *pilot, out bool) {
 	p.do(func(now time.Duration) { p.m.WayOut(now, out) })
 }
 
-// lose reports the loss of the hub to all pilots.
-func (s *site) lose() {
+// loseHub reports the loss of the hub to all pilots.
+func (s *site) loseHub() {
 	for _, p := range s.pilots {
 		p.do(func(now time.Duration) { p.m.HubDown(now, s.hub) })
 	}
@@ -121,17 +121,17 @@ func (s *site) lose() {
 
 // served returns the substitutes of the pilots that have no uplink, and the number of those pilots without
 // a substitute.
-func (s *site) served() (whom []wire.NodeID, lost int) {
+func (s *site) served() (substitutes []wire.NodeID, lost int) {
 	for _, p := range s.pilots {
-		switch h := p.now.Hub; {
+		switch h := p.effects.Hub; {
 		case p.dead || p.out:
 		case h.IsZero():
 			lost++
-		case !slices.Contains(whom, h):
-			whom = append(whom, h)
+		case !slices.Contains(substitutes, h):
+			substitutes = append(substitutes, h)
 		}
 	}
-	return whom, lost
+	return substitutes, lost
 }
 
 // TestSubstitute checks that all pilots of a site without a hub choose the same substitute. They must move
@@ -154,39 +154,39 @@ func TestSubstitute(t *testing.T) {
 		if !out[deputies[0]] || len(deputies) != wire.MaxDeputies {
 			t.Fatalf("deputies: %v", deputies)
 		}
-		s.lose()
-		s.k.Run(s.k.Now() + routing.Bereft + 3*time.Second)
-		whom, lost := s.served()
-		if lost > 0 || len(whom) != 1 || whom[0] != deputies[0] {
-			t.Errorf("seed %d: %d pilots have no substitute, and the others use %v", seed, lost, whom)
+		s.loseHub()
+		s.k.Run(s.k.Now() + routing.SubstituteDelay + 3*time.Second)
+		substitutes, lost := s.served()
+		if lost > 0 || len(substitutes) != 1 || substitutes[0] != deputies[0] {
+			t.Errorf("seed %d: %d pilots have no substitute, and the others use %v", seed, lost, substitutes)
 			continue
 		}
-		if first := s.byID[whom[0]]; !first.now.Serves {
+		if first := s.byID[substitutes[0]]; !first.effects.Serves {
 			t.Errorf("seed %d: the substitute does not report that it relays", seed)
 		} else {
 			s.kill(first)
 		}
 		s.k.Run(s.k.Now() + 5*time.Second)
-		whom, lost = s.served()
-		if lost > 0 || len(whom) != 1 || whom[0] != deputies[1] {
-			t.Errorf("seed %d: after the first substitute died, %d pilots have none, and the others use %v", seed, lost, whom)
+		substitutes, lost = s.served()
+		if lost > 0 || len(substitutes) != 1 || substitutes[0] != deputies[1] {
+			t.Errorf("seed %d: after the first substitute died, %d pilots have none, and the others use %v", seed, lost, substitutes)
 			continue
 		}
 		// The second substitute loses its uplink.
-		second := s.byID[whom[0]]
+		second := s.byID[substitutes[0]]
 		s.setOut(second, false)
 		s.k.Run(s.k.Now() + 8*time.Second)
-		whom, lost = s.served()
-		if lost > 0 || len(whom) != 1 || !s.byID[whom[0]].out {
-			t.Errorf("seed %d: after the second substitute lost its uplink, %d pilots have none, and the others use %v", seed, lost, whom)
+		substitutes, lost = s.served()
+		if lost > 0 || len(substitutes) != 1 || !s.byID[substitutes[0]].out {
+			t.Errorf("seed %d: after the second substitute lost its uplink, %d pilots have none, and the others use %v", seed, lost, substitutes)
 		}
 		turns := 0
 		for _, p := range s.pilots {
-			turns += p.turns
+			turns += p.changes
 		}
 		s.k.Run(s.k.Now() + 5*time.Minute)
 		for _, p := range s.pilots {
-			turns -= p.turns
+			turns -= p.changes
 		}
 		if turns != 0 {
 			t.Errorf("seed %d: %d changes without a cause", seed, -turns)
@@ -196,7 +196,7 @@ func TestSubstitute(t *testing.T) {
 		}
 		s.k.Run(s.k.Now() + 20*time.Second)
 		for _, p := range s.pilots {
-			if !p.dead && (!p.now.Hub.IsZero() || p.now.Serves) {
+			if !p.dead && (!p.effects.Hub.IsZero() || p.effects.Serves) {
 				t.Errorf("seed %d: a pilot with a hub still uses a substitute or is one", seed)
 			}
 		}
@@ -220,37 +220,37 @@ func TestSubstituteUnreachable(t *testing.T) {
 				t.Errorf("Wants() = %v, want two other pilots", w)
 			}
 		}
-		s.byID[deputies[0]].mute = true // unreachable, although it has an uplink
+		s.byID[deputies[0]].unreachable = true // unreachable, although it has an uplink
 		s.setOut(s.byID[deputies[0]], true)
 		s.setOut(s.byID[deputies[2]], true)
-		s.lose()
+		s.loseHub()
 		s.k.Run(s.k.Now() + 20*time.Second)
-		if whom, lost := s.served(); lost > 0 || len(whom) != 1 || whom[0] != deputies[2] {
-			t.Errorf("named %t: %d pilots have no substitute, and the others use %v", named, lost, whom)
+		if substitutes, lost := s.served(); lost > 0 || len(substitutes) != 1 || substitutes[0] != deputies[2] {
+			t.Errorf("named %t: %d pilots have no substitute, and the others use %v", named, lost, substitutes)
 		}
 	}
 }
 
-// TestSubstituteNobody checks that pilots retry at a bounded rate while none has an uplink, and find a
+// TestSubstituteWithoutUplink checks that pilots retry at a bounded rate while none has an uplink, and find a
 // substitute once one has.
-func TestSubstituteNobody(t *testing.T) {
+func TestSubstituteWithoutUplink(t *testing.T) {
 	t.Parallel()
 	s := newSite(3, 8)
 	for _, p := range s.pilots {
 		p.m.Advised(s.ids())
 	}
-	s.lose()
+	s.loseHub()
 	s.k.Run(s.k.Now() + time.Minute)
-	if whom, lost := s.served(); lost != 8 {
-		t.Errorf("pilots use the substitutes %v, which have no uplink", whom)
+	if substitutes, lost := s.served(); lost != 8 {
+		t.Errorf("pilots use the substitutes %v, which have no uplink", substitutes)
 	}
 	if events := s.k.Events(); events > 60*8*60 {
 		t.Errorf("%d events in a minute", events)
 	}
 	s.setOut(s.pilots[5], true)
 	s.k.Run(s.k.Now() + 20*time.Second)
-	if whom, lost := s.served(); lost > 0 || len(whom) != 1 || whom[0] != s.pilots[5].id {
-		t.Errorf("%d pilots have no substitute, and the others use %v", lost, whom)
+	if substitutes, lost := s.served(); lost > 0 || len(substitutes) != 1 || substitutes[0] != s.pilots[5].id {
+		t.Errorf("%d pilots have no substitute, and the others use %v", lost, substitutes)
 	}
 }
 

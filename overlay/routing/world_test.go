@@ -27,8 +27,8 @@ type world struct {
 	loss     float64
 	nodes    []*node
 	byID     map[wire.NodeID]*node
-	links    map[[2]int]*truth // one entry for both directions
-	group    func(n int) int   // returns a node's side of the partition; nil if there is no partition
+	links    map[[2]int]*trueLink // one entry for both directions
+	group    func(n int) int      // returns a node's side of the partition; nil if there is no partition
 	messages int
 	states   int // number of statements in those messages
 	bytes    int
@@ -43,15 +43,15 @@ type node struct {
 	timer time.Duration
 }
 
-type truth struct {
-	rtt  time.Duration
-	up   bool
-	life int // incremented when the link reopens, so that messages sent earlier are lost
-	lane [2]sim.Lane
+type trueLink struct {
+	rtt        time.Duration
+	up         bool
+	generation int // incremented when the link reopens, so that messages sent earlier are lost
+	lane       [2]sim.Lane
 }
 
 func newWorld(t testing.TB, seed uint64) *world {
-	return &world{t: t, k: sim.New(seed), byID: make(map[wire.NodeID]*node), links: make(map[[2]int]*truth)}
+	return &world{t: t, k: sim.New(seed), byID: make(map[wire.NodeID]*node), links: make(map[[2]int]*trueLink)}
 }
 
 func (w *world) add(role wire.Role) *node {
@@ -71,7 +71,7 @@ func (n *node) act() {
 		n.w.send(n, n.w.byID[s.To], s.Msg)
 	}
 	if fx.Routes != nil {
-		n.w.sound(n, fx.Routes)
+		n.w.checkRoutes(n, fx.Routes)
 	}
 	if next := n.g.Next(); n.timer == 0 || next < n.timer {
 		n.timer = next
@@ -86,9 +86,9 @@ func (n *node) act() {
 	}
 }
 
-// sound checks the invariants of routes: each ends at its destination, respects the hop limit, and crosses
-// no node twice.
-func (w *world) sound(n *node, routes map[wire.NodeID][]wire.NodeID) {
+// checkRoutes checks the invariants of routes: each ends at its destination, respects the hop limit, and
+// crosses no node twice.
+func (w *world) checkRoutes(n *node, routes map[wire.NodeID][]wire.NodeID) {
 	for dst, route := range routes {
 		if len(route) == 0 || len(route) > wire.MaxHops || route[len(route)-1] != dst {
 			w.t.Fatalf("%v: route to %s: %v", w.k.Now(), dst.Short(), route)
@@ -101,7 +101,7 @@ func (w *world) sound(n *node, routes map[wire.NodeID][]wire.NodeID) {
 	}
 }
 
-func (w *world) link(a, b int) *truth {
+func (w *world) link(a, b int) *trueLink {
 	if a > b {
 		a, b = b, a
 	}
@@ -116,22 +116,22 @@ func (w *world) send(from, to *node, m wire.Message) {
 	if w.messages%16 == 0 {
 		b := wire.Encode(m)
 		w.bytes += len(b)
-		again, err := wire.Decode(b)
+		decoded, err := wire.Decode(b)
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		m = again
+		m = decoded
 	}
 	l := w.link(from.n, to.n)
 	if l == nil || !l.up || w.k.Chance(w.loss) {
 		return
 	}
-	life, dir := l.life, 0
+	life, dir := l.generation, 0
 	if from.n > to.n {
 		dir = 1
 	}
 	w.k.At(l.lane[dir].Arrive(w.k, sim.Path{Delay: l.rtt / 2, Jitter: l.rtt / 10}), func() {
-		if l.up && l.life == life && !to.dead {
+		if l.up && l.generation == life && !to.dead {
 			to.g.Receive(w.k.Now(), from.peer.ID, m)
 			to.act()
 		}
@@ -143,18 +143,18 @@ func (w *world) connect(a, b *node, rtt time.Duration) {
 	key := [2]int{min(a.n, b.n), max(a.n, b.n)}
 	l := w.links[key]
 	if l == nil {
-		l = &truth{rtt: rtt}
+		l = &trueLink{rtt: rtt}
 		w.links[key] = l
 	}
 	if l.up || a.dead || b.dead || w.group != nil && w.group(a.n) != w.group(b.n) {
 		return
 	}
 	l.up = true
-	l.life++
-	life := l.life
+	l.generation++
+	life := l.generation
 	for _, e := range [2][2]*node{{a, b}, {b, a}} {
 		w.k.After(w.k.Between(0, l.rtt), func() {
-			if l.up && l.life == life && !e[0].dead {
+			if l.up && l.generation == life && !e[0].dead {
 				e[0].g.LinkUp(w.k.Now(), e[1].peer)
 				e[0].g.Measured(w.k.Now(), e[1].peer.ID, l.rtt)
 				e[0].act()
@@ -170,10 +170,10 @@ func (w *world) cut(a, b *node) {
 		return
 	}
 	l.up = false
-	life := l.life
+	life := l.generation
 	for _, e := range [2][2]*node{{a, b}, {b, a}} {
 		w.k.After(w.k.Between(0, 2*l.rtt), func() {
-			if l.life == life && !e[0].dead {
+			if l.generation == life && !e[0].dead {
 				e[0].g.LinkDown(w.k.Now(), e[1].peer.ID)
 				e[0].act()
 			}
@@ -205,13 +205,13 @@ func (w *world) partition(group func(n int) int) {
 	}
 }
 
-const far = math.MaxInt64 / 4
+const infinity = math.MaxInt64 / 4
 
 // cost returns the routing cost of the link between i and j, or infinity if there is no open link.
 func (w *world) cost(i, j int) int64 {
 	l := w.link(i, j)
 	if l == nil || !l.up {
-		return far
+		return infinity
 	}
 	return int64(l.rtt/time.Microsecond) + 250
 }
@@ -228,16 +228,16 @@ func (w *world) floyd() (cost [][]int64, hops [][]int) {
 		}
 	}
 	for k := range n {
-		toll := int64(0)
+		launcherCost := int64(0)
 		if w.nodes[k].peer.Role == wire.RoleLauncher {
-			toll = 10_000_000
+			launcherCost = 10_000_000
 		}
 		for i := range n {
-			if i == k || cost[i][k] >= far {
+			if i == k || cost[i][k] >= infinity {
 				continue
 			}
 			for j := range n {
-				if c, h := cost[i][k]+toll+cost[k][j], hops[i][k]+hops[k][j]; j != i && j != k &&
+				if c, h := cost[i][k]+launcherCost+cost[k][j], hops[i][k]+hops[k][j]; j != i && j != k &&
 					(c < cost[i][j] || c == cost[i][j] && h < hops[i][j]) {
 					cost[i][j], hops[i][j] = c, h
 				}
@@ -247,9 +247,9 @@ func (w *world) floyd() (cost [][]int64, hops [][]int) {
 	return cost, hops
 }
 
-// judge compares all routes with the optimal ones. It returns the numbers of wrong routes, of pairs, and
-// of pairs whose optimal route exceeds the hop limit.
-func (w *world) judge() (wrong, pairs, long int) {
+// compareRoutes compares all routes with the optimal ones. It returns the numbers of wrong routes, of
+// pairs, and of pairs whose optimal route exceeds the hop limit.
+func (w *world) compareRoutes() (wrong, pairs, long int) {
 	cost, hops := w.floyd()
 	for _, a := range w.nodes {
 		if a.dead {
@@ -267,14 +267,14 @@ func (w *world) judge() (wrong, pairs, long int) {
 				reachable++
 			}
 			c := cost[a.n][b.n]
-			if c < far && hops[a.n][b.n] > wire.MaxHops {
+			if c < infinity && hops[a.n][b.n] > wire.MaxHops {
 				long++ // the optimal route has too many hops, so accept any valid one
-				if route != nil && w.along(a, route) < c {
+				if route != nil && w.routeCost(a, route) < c {
 					wrong++
 				}
 				continue
 			}
-			if (c < far) != (route != nil) || route != nil && w.along(a, route) != c {
+			if (c < infinity) != (route != nil) || route != nil && w.routeCost(a, route) != c {
 				wrong++
 			}
 		}
@@ -285,8 +285,8 @@ func (w *world) judge() (wrong, pairs, long int) {
 	return wrong, pairs, long
 }
 
-// along returns the true cost of a route.
-func (w *world) along(from *node, route []wire.NodeID) int64 {
+// routeCost returns the true cost of a route.
+func (w *world) routeCost(from *node, route []wire.NodeID) int64 {
 	sum := int64(0)
 	at := from
 	for _, id := range route {
@@ -297,5 +297,5 @@ func (w *world) along(from *node, route []wire.NodeID) int64 {
 		sum += w.cost(at.n, to.n)
 		at = to
 	}
-	return min(sum, far)
+	return min(sum, infinity)
 }

@@ -20,20 +20,20 @@ func (f call) Happen() { f() }
 // A Kernel is a virtual clock with a queue of scheduled events.
 type Kernel struct {
 	now    time.Duration
-	heap   []planned // a 4-ary heap, which is half as deep as a binary one
+	heap   []scheduledEvent // a 4-ary heap, which is half as deep as a binary one
 	seq    uint64
 	ran    uint64
 	rand   *rand.Rand
 	digest uint64
 }
 
-type planned struct {
+type scheduledEvent struct {
 	at    time.Duration
 	seq   uint64 // events with the same time run in the order in which they were scheduled
 	event Event
 }
 
-func (e *planned) before(o *planned) bool {
+func (e *scheduledEvent) before(o *scheduledEvent) bool {
 	return e.at < o.at || e.at == o.at && e.seq < o.seq
 }
 
@@ -68,7 +68,7 @@ func (k *Kernel) After(d time.Duration, do func()) { k.Plan(k.now+d, call(do)) }
 // Plan schedules an event for time t, or for now if t is in the past.
 func (k *Kernel) Plan(t time.Duration, e Event) {
 	k.seq++
-	k.push(planned{max(t, k.now), k.seq, e})
+	k.push(scheduledEvent{max(t, k.now), k.seq, e})
 }
 
 // Run runs all events up to the time until, including those that they schedule. It then advances the clock
@@ -95,9 +95,9 @@ const (
 )
 
 // Trace mixes the current time and the given values into the digest.
-func (k *Kernel) Trace(words ...uint64) {
+func (k *Kernel) Trace(values ...uint64) {
 	k.mix(uint64(k.now))
-	for _, w := range words {
+	for _, w := range values {
 		k.mix(w)
 	}
 }
@@ -124,7 +124,7 @@ func (k *Kernel) mix(w uint64) {
 // cryptographically secure.
 func (k *Kernel) Digest() uint64 { return k.digest }
 
-func (k *Kernel) push(e planned) {
+func (k *Kernel) push(e scheduledEvent) {
 	k.heap = append(k.heap, e)
 	h := k.heap
 	i := len(h) - 1
@@ -139,12 +139,12 @@ func (k *Kernel) push(e planned) {
 	h[i] = e
 }
 
-func (k *Kernel) pop() planned {
+func (k *Kernel) pop() scheduledEvent {
 	h := k.heap
 	first := h[0]
 	n := len(h) - 1
 	e := h[n]
-	h[n] = planned{}
+	h[n] = scheduledEvent{}
 	h = h[:n]
 	k.heap = h
 	if n == 0 {

@@ -11,15 +11,15 @@ import (
 // each remember a hundred peers. The rounding does not matter: a node publishes its position only to
 // within [settledLimit], and measurements of one path always vary.
 
-// spot is a compact coordinate. It stores the position in units of 1/16 ms, the height in units of 1/64
-// ms, and the error in units of 1/40000. Forwarding a spot and storing it again loses no further
+// packedCoordinate is a compact coordinate. It stores the position in units of 1/16 ms, the height in units
+// of 1/64 ms, and the error in units of 1/40000. Forwarding one and storing it again loses no further
 // precision.
-type spot struct {
+type packedCoordinate struct {
 	position      [wire.Dimensions]int16
 	height, error uint16
 }
 
-// Fixed-point scales of a spot: units per millisecond, and units per relative error of 1. All valid
+// Fixed-point scales of a packedCoordinate: units per millisecond, and units per relative error of 1. All valid
 // coordinates fit and remain valid after rounding.
 const (
 	positionParts = 16
@@ -27,7 +27,7 @@ const (
 	errorParts    = 40000
 )
 
-func spotOf(c *wire.Coordinate) (s spot) {
+func packCoordinate(c *wire.Coordinate) (s packedCoordinate) {
 	for k, x := range c.Position {
 		s.position[k] = int16(math.RoundToEven(float64(x) * positionParts))
 	}
@@ -37,7 +37,7 @@ func spotOf(c *wire.Coordinate) (s spot) {
 }
 
 // coordinate converts s to a coordinate, which is valid if the original was.
-func (s *spot) coordinate() (c wire.Coordinate) {
+func (s *packedCoordinate) coordinate() (c wire.Coordinate) {
 	for k, x := range s.position {
 		c.Position[k] = float32(x) / positionParts
 	}
@@ -46,28 +46,28 @@ func (s *spot) coordinate() (c wire.Coordinate) {
 	return c
 }
 
-// span is a round-trip time, stored as a floating-point number with 11 fraction bits. It is accurate to
-// 0.025 % from 15 nanoseconds to a minute. Zero means no measurement. Spans can be compared as integers.
-type span uint16
+// packedRTT is a round-trip time, stored as a floating-point number with 11 fraction bits. It is accurate to
+// 0.025 % from 15 nanoseconds to a minute. Zero means no measurement. Values can be compared as integers.
+type packedRTT uint16
 
 const (
-	spanShift = 23 - 11          // fraction bits of a float32 that a span drops
-	spanFirst = (127 - 16) << 11 // upper bits of the float32 that maps to span 0
-	never     = math.MaxUint16   // a span longer than any round trip
+	rttShift     = 23 - 11          // fraction bits of a float32 that a packedRTT drops
+	rttBase      = (127 - 16) << 11 // upper bits of the float32 that maps to the packedRTT 0
+	maxPackedRTT = math.MaxUint16   // longer than any round trip
 )
 
-// spanOf converts a non-negative number of milliseconds to the nearest span.
-func spanOf(ms float64) span {
-	const half = 1 << (spanShift - 1) // round instead of truncating
-	bits := int(math.Float32bits(float32(ms))+half) >> spanShift
-	return span(min(max(bits-spanFirst, 1), never))
+// packRTT converts a non-negative number of milliseconds to the nearest packedRTT.
+func packRTT(ms float64) packedRTT {
+	const half = 1 << (rttShift - 1) // round instead of truncating
+	bits := int(math.Float32bits(float32(ms))+half) >> rttShift
+	return packedRTT(min(max(bits-rttBase, 1), maxPackedRTT))
 }
 
-func (s span) milliseconds() float64 {
+func (s packedRTT) milliseconds() float64 {
 	if s == 0 {
 		return 0
 	}
-	return float64(math.Float32frombits((spanFirst + uint32(s)) << spanShift))
+	return float64(math.Float32frombits((rttBase + uint32(s)) << rttShift))
 }
 
 // localities stores each distinct locality once, because most peers of a site have the same hubs. A peer
@@ -81,9 +81,9 @@ func (l localities) get(number uint16) *wire.Locality {
 	return l[number-1]
 }
 
-// number returns the number of locality at, adding it if necessary. The caller must store the number in a
-// sample or candidate, or it may be reused for another locality.
-func (n *Node) number(at *wire.Locality) uint16 {
+// localityNumber returns the number of locality at, adding it if necessary. The caller must store the
+// number in a sample or candidate, or it may be reused for another locality.
+func (n *Node) localityNumber(at *wire.Locality) uint16 {
 	if at == nil {
 		return 0
 	}
@@ -102,7 +102,7 @@ func (n *Node) number(at *wire.Locality) uint16 {
 	}
 	if i < 0 {
 		i = len(l)
-		n.localities = append(room(l, math.MaxUint16), nil)
+		n.localities = append(growByOne(l, math.MaxUint16), nil)
 	}
 	n.localities[i] = at
 	return uint16(i + 1)
@@ -114,8 +114,8 @@ func (n *Node) prune() {
 	for i := range n.samples {
 		used[n.samples[i].at] = true
 	}
-	for i := range n.others {
-		used[n.others[i].at] = true
+	for i := range n.candidates {
+		used[n.candidates[i].at] = true
 	}
 	for i := range n.localities {
 		if !used[i+1] {
@@ -124,9 +124,9 @@ func (n *Node) prune() {
 	}
 }
 
-// room returns list with capacity for one more element. The capacity grows in small steps and never
+// growByOne returns list with capacity for one more element. The capacity grows in small steps and never
 // exceeds limit.
-func room[T any](list []T, limit int) []T {
+func growByOne[T any](list []T, limit int) []T {
 	if len(list) < cap(list) {
 		return list
 	}

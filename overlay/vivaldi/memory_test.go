@@ -11,9 +11,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// TestSpot checks that a stored coordinate remains valid and accurate, even at the limits. Storing it a
-// second time must lose no further precision.
-func TestSpot(t *testing.T) {
+// TestPackedCoordinate checks that a stored coordinate remains valid and accurate, even at the limits.
+// Storing it a second time must lose no further precision.
+func TestPackedCoordinate(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(1, 1))
 	list := []wire.Coordinate{
@@ -28,7 +28,7 @@ func TestSpot(t *testing.T) {
 		list = append(list, c)
 	}
 	for _, c := range list {
-		s := spotOf(&c)
+		s := packCoordinate(&c)
 		got := s.coordinate()
 		if err := got.Validate(); err != nil {
 			t.Fatalf("%+v is stored as %+v: %v", c, got, err)
@@ -40,32 +40,32 @@ func TestSpot(t *testing.T) {
 		if off > 1.0/32 || math.Abs(float64(got.Error-c.Error)) > 1.0/40000 {
 			t.Errorf("%+v is stored as %+v, which is too inaccurate", c, got)
 		}
-		if again := spotOf(&got); again != s {
+		if again := packCoordinate(&got); again != s {
 			t.Errorf("%+v is stored as %+v, but the second time as %+v", c, s, again)
 		}
 	}
 }
 
-// TestSpan checks the precision of a stored round-trip time, and that the encoding preserves order.
-func TestSpan(t *testing.T) {
+// TestPackedRTT checks the precision of a stored round-trip time, and that the encoding preserves order.
+func TestPackedRTT(t *testing.T) {
 	t.Parallel()
-	last := span(0)
+	last := packedRTT(0)
 	for ms := 2e-5; ms <= wire.MaxRTT; ms *= 1.0007 {
-		s := spanOf(ms)
+		s := packRTT(ms)
 		if got := s.milliseconds(); math.Abs(got-ms) > ms/4000 {
 			t.Errorf("%g ms is stored as %g ms", ms, got)
 		}
-		if s <= last || s >= never {
+		if s <= last || s >= maxPackedRTT {
 			t.Errorf("%g ms is encoded as %d, want more than the previous %d and less than the maximum", ms, s, last)
 		}
 		last = s
 	}
 	for _, ms := range []float64{0, 1e-30, 1e-6} { // tiny times must still count as measured
-		if s := spanOf(ms); s == 0 || s.milliseconds() > 1e-4 {
+		if s := packRTT(ms); s == 0 || s.milliseconds() > 1e-4 {
 			t.Errorf("%g ms is stored as %g ms", ms, s.milliseconds())
 		}
 	}
-	if s := span(0); s.milliseconds() != 0 {
+	if s := packedRTT(0); s.milliseconds() != 0 {
 		t.Errorf("the zero value is %g ms, want 0", s.milliseconds())
 	}
 }
@@ -84,12 +84,12 @@ func TestLocalities(t *testing.T) {
 		return id
 	}
 	now := time.Unix(1000, 0)
-	said := make(map[wire.NodeID]wire.Locality)
+	reported := make(map[wire.NodeID]wire.Locality)
 	for i := range 2000 {
 		now = now.Add(time.Second)
 		at := &wire.Locality{Site: fmt.Sprint("site", i/3), Hubs: []wire.NodeID{id(-1 - i/3)}}
 		p := Peer{ID: id(i), Coordinate: wire.Coordinate{Position: wire.Position{float32(i % 100)}, Height: 1, Error: 0.1}, At: at}
-		said[p.ID] = *at
+		reported[p.ID] = *at
 		if i%2 == 0 {
 			err = n.Observe(now, p, time.Duration(1+i%90)*time.Millisecond)
 		} else {
@@ -100,7 +100,7 @@ func TestLocalities(t *testing.T) {
 		}
 	}
 	found, shared := 0, make(map[*wire.Locality]string)
-	for id, want := range said {
+	for id, want := range reported {
 		p, ok := n.Find(id)
 		if !ok {
 			continue

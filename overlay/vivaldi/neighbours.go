@@ -26,11 +26,11 @@ type Hint struct {
 
 // candidate is a peer that is known from hints but has not been measured.
 type candidate struct {
-	id    wire.NodeID
-	spot  spot
-	bound span   // round-trip time via a peer that knows both nodes
-	at    uint16 // locality number
-	heard tick   // time at which spot was current
+	id      wire.NodeID
+	packed  packedCoordinate
+	bound   packedRTT // round-trip time via a peer that knows both nodes
+	at      uint16    // locality number
+	updated tick      // time at which packed was current
 }
 
 // Best returns up to limit of the nearest measured peers, nearest first. It omits the peers of the node's
@@ -51,16 +51,16 @@ func (n *Node) nearest() []int {
 	for i := range order {
 		order[i] = i
 	}
-	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(n.samples[a].span(), n.samples[b].span()) })
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(n.samples[a].median(), n.samples[b].median()) })
 	return order
 }
 
 // neighbourLimit returns the round-trip time of the farthest of the nearestCount nearest samples.
-func (n *Node) neighbourLimit() span {
-	var room [Remembered]span
-	all := room[:0]
+func (n *Node) neighbourLimit() packedRTT {
+	var buf [Remembered]packedRTT
+	all := buf[:0]
 	for i := range n.samples {
-		all = append(all, n.samples[i].span())
+		all = append(all, n.samples[i].median())
 	}
 	slices.Sort(all)
 	return all[min(nearestCount, len(all))-1]
@@ -90,7 +90,7 @@ func (n *Node) choose(now time.Time, view []wire.NodeID) (wire.NodeID, bool) {
 			return id, true
 		}
 	}
-	if len(n.samples) >= first && n.rand.IntN(exploreOf) >= explore {
+	if len(n.samples) >= minSamples && n.rand.IntN(randomProbesOutOf) >= randomProbes {
 		if id, ok := n.nearestCandidate(); ok {
 			return id, true
 		}
@@ -103,8 +103,8 @@ func (n *Node) choose(now time.Time, view []wire.NodeID) (wire.NodeID, bool) {
 			return id, true
 		}
 	}
-	if len(n.others) > 0 {
-		return n.others[n.rand.IntN(len(n.others))].id, true
+	if len(n.candidates) > 0 {
+		return n.candidates[n.rand.IntN(len(n.candidates))].id, true
 	}
 	if len(n.samples) > 0 {
 		return n.samples[n.rand.IntN(len(n.samples))].id, true
@@ -114,10 +114,10 @@ func (n *Node) choose(now time.Time, view []wire.NodeID) (wire.NodeID, bool) {
 
 // Parameters for choosing the peer to probe.
 const (
-	first     = 6 // samples needed before candidates are probed
-	explore   = 4 // probes to random peers, out of every exploreOf
-	exploreOf = 10
-	hope      = 1.5 // factor by which a candidate may be nearer than estimated
+	minSamples        = 6 // samples needed before candidates are probed
+	randomProbes      = 4 // probes to random peers, out of every randomProbesOutOf
+	randomProbesOutOf = 10
+	estimateMargin    = 1.5 // factor by which a candidate may be nearer than estimated
 )
 
 // oldNeighbour returns the neighbour with the oldest measurement, if that is older than 32 probe
@@ -139,12 +139,12 @@ func (n *Node) oldNeighbour(now time.Time) (id wire.NodeID, ok bool) {
 func (n *Node) nearestCandidate() (id wire.NodeID, ok bool) {
 	best := math.Inf(1)
 	if len(n.samples) >= nearestCount {
-		best = hope * n.neighbourLimit().milliseconds()
+		best = estimateMargin * n.neighbourLimit().milliseconds()
 	}
-	here := n.here()
-	for i := range n.others {
-		c := &n.others[i]
-		if d := c.distance(&here); d < best && !n.wasTried(c.id) {
+	own := n.current()
+	for i := range n.candidates {
+		c := &n.candidates[i]
+		if d := c.distance(&own); d < best && !n.wasTried(c.id) {
 			id, ok, best = c.id, true, d
 		}
 	}
@@ -154,9 +154,9 @@ func (n *Node) nearestCandidate() (id wire.NodeID, ok bool) {
 // distance returns an optimistic estimate of the distance to the candidate, in milliseconds. It ignores
 // heights, because the heights of two nodes at one position do not predict the path between them. An
 // estimate that is too low costs only one probe.
-func (c *candidate) distance(here *wire.Coordinate) float64 {
-	there := c.spot.coordinate()
-	flat := distance(here, &there) - float64(here.Height) - float64(there.Height)
+func (c *candidate) distance(own *wire.Coordinate) float64 {
+	theirs := c.packed.coordinate()
+	flat := distance(own, &theirs) - float64(own.Height) - float64(theirs.Height)
 	return math.Min(flat, c.bound.milliseconds())
 }
 
@@ -173,65 +173,65 @@ func (n *Node) Hear(now time.Time, from wire.NodeID, hints []Hint) {
 		if p.ID == n.id || h.Age < 0 || h.RTT < 0 || p.Coordinate.Validate() != nil || n.site != "" && n.site == p.site() {
 			continue
 		}
-		heard := n.tick(now.Add(-h.Age))
+		updatedAt := n.tick(now.Add(-h.Age))
 		if s := n.sample(p.ID); s != nil {
-			if heard > s.heard {
-				s.spot, s.heard, s.at = spotOf(&p.Coordinate), heard, cmp.Or(n.number(p.At), s.at)
+			if updatedAt > s.updated {
+				s.packed, s.updated, s.at = packCoordinate(&p.Coordinate), updatedAt, cmp.Or(n.localityNumber(p.At), s.at)
 			}
 			continue
 		}
-		bound := span(never)
+		bound := packedRTT(maxPackedRTT)
 		if via > 0 && h.RTT > 0 {
-			bound = spanOf(via + milliseconds(h.RTT))
+			bound = packRTT(via + milliseconds(h.RTT))
 		}
-		n.consider(candidate{id: p.ID, spot: spotOf(&p.Coordinate), bound: bound, heard: heard}, p.At)
+		n.consider(candidate{id: p.ID, packed: packCoordinate(&p.Coordinate), bound: bound, updated: updatedAt}, p.At)
 	}
 }
 
 // consider adds or updates a candidate. If the table is full, c replaces the farthest of three random
 // entries, so near candidates tend to remain.
 func (n *Node) consider(c candidate, at *wire.Locality) {
-	if i := slices.IndexFunc(n.others, func(o candidate) bool { return o.id == c.id }); i >= 0 {
-		o := &n.others[i]
-		if c.heard > o.heard {
-			o.spot, o.heard, o.at = c.spot, c.heard, cmp.Or(n.number(at), o.at)
+	if i := slices.IndexFunc(n.candidates, func(o candidate) bool { return o.id == c.id }); i >= 0 {
+		o := &n.candidates[i]
+		if c.updated > o.updated {
+			o.packed, o.updated, o.at = c.packed, c.updated, cmp.Or(n.localityNumber(at), o.at)
 		}
 		o.bound = min(o.bound, c.bound)
 		return
 	}
-	c.at = n.number(at)
-	if len(n.others) < maxCandidates {
-		n.others = append(room(n.others, maxCandidates), c)
+	c.at = n.localityNumber(at)
+	if len(n.candidates) < maxCandidates {
+		n.candidates = append(growByOne(n.candidates, maxCandidates), c)
 		return
 	}
-	here := n.here()
+	own := n.current()
 	victim, far := 0, -1.0
 	for range 3 {
-		i := n.rand.IntN(len(n.others))
-		d := n.others[i].distance(&here)
-		if n.wasTried(n.others[i].id) {
+		i := n.rand.IntN(len(n.candidates))
+		d := n.candidates[i].distance(&own)
+		if n.wasTried(n.candidates[i].id) {
 			d += wire.MaxRTT
 		}
 		if d > far {
 			victim, far = i, d
 		}
 	}
-	n.others[victim] = c
+	n.candidates[victim] = c
 }
 
 // Hints returns up to [MaxHints] hints for the peer to. A quarter are the peers nearest to its coordinate,
 // a quarter are this node's nearest neighbours, and the rest are random.
 func (n *Node) Hints(now time.Time, to Peer) []Hint {
-	all := make([]Hint, 0, len(n.samples)+len(n.others))
+	all := make([]Hint, 0, len(n.samples)+len(n.candidates))
 	for i := range n.samples {
 		s := &n.samples[i]
 		if s.id != to.ID {
-			all = append(all, Hint{peerAt(s.id, n.localities.get(s.at), s.spot.coordinate()), n.age(now, s.heard), time.Duration(s.rtt() * float64(time.Millisecond))})
+			all = append(all, Hint{peerAt(s.id, n.localities.get(s.at), s.packed.coordinate()), n.age(now, s.updated), time.Duration(s.rtt() * float64(time.Millisecond))})
 		}
 	}
-	for i := range n.others {
-		if c := &n.others[i]; c.id != to.ID {
-			all = append(all, Hint{peerAt(c.id, n.localities.get(c.at), c.spot.coordinate()), n.age(now, c.heard), 0})
+	for i := range n.candidates {
+		if c := &n.candidates[i]; c.id != to.ID {
+			all = append(all, Hint{peerAt(c.id, n.localities.get(c.at), c.packed.coordinate()), n.age(now, c.updated), 0})
 		}
 	}
 	n.rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
@@ -239,8 +239,8 @@ func (n *Node) Hints(now time.Time, to Peer) []Hint {
 		return all
 	}
 	// Move the hints to send to the front of the list.
-	front(all, MaxHints/4, func(h *Hint) float64 { return distance(&to.Coordinate, &h.Peer.Coordinate) })
-	front(all[MaxHints/4:], MaxHints/4, func(h *Hint) float64 {
+	moveToFront(all, MaxHints/4, func(h *Hint) float64 { return distance(&to.Coordinate, &h.Peer.Coordinate) })
+	moveToFront(all[MaxHints/4:], MaxHints/4, func(h *Hint) float64 {
 		if h.RTT == 0 {
 			return math.Inf(1)
 		}
@@ -249,8 +249,8 @@ func (n *Node) Hints(now time.Time, to Peer) []Hint {
 	return slices.Clip(all[:MaxHints])
 }
 
-// front moves the k hints with the smallest keys to the front.
-func front(all []Hint, k int, key func(*Hint) float64) {
+// moveToFront moves the k hints with the smallest keys to the front.
+func moveToFront(all []Hint, k int, key func(*Hint) float64) {
 	keys := make([]float64, len(all))
 	for i := range all {
 		keys[i] = key(&all[i])
@@ -275,10 +275,10 @@ func (n *Node) Failed(id wire.NodeID) {
 }
 
 func (n *Node) dropCandidate(id wire.NodeID) {
-	if i := slices.IndexFunc(n.others, func(c candidate) bool { return c.id == id }); i >= 0 {
-		last := len(n.others) - 1
-		n.others[i] = n.others[last]
-		n.others = n.others[:last]
+	if i := slices.IndexFunc(n.candidates, func(c candidate) bool { return c.id == id }); i >= 0 {
+		last := len(n.candidates) - 1
+		n.candidates[i] = n.candidates[last]
+		n.candidates = n.candidates[:last]
 	}
 }
 
@@ -296,10 +296,10 @@ func (n *Node) markTried(id wire.NodeID) {
 	if n.wasTried(id) {
 		return
 	}
-	if len(n.tried) < tried {
-		n.tried = append(room(n.tried, tried), n.mark(id))
+	if len(n.tried) < maxTried {
+		n.tried = append(growByOne(n.tried, maxTried), n.mark(id))
 		return
 	}
 	n.tried[n.turn] = n.mark(id)
-	n.turn = uint8((int(n.turn) + 1) % tried)
+	n.turn = uint8((int(n.turn) + 1) % maxTried)
 }

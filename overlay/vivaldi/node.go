@@ -18,7 +18,7 @@ const (
 	maxCandidates = 32  // peers known from hints but not measured
 	nearestCount  = 8   // nearest measured peers, which are not evicted
 	MaxHints      = 16  // hints in one message
-	tried         = 256 // recently probed peers, which are not proposed again as candidates
+	maxTried      = 256 // recently probed peers, which are not proposed again as candidates
 )
 
 // Every is the default of Options.Every.
@@ -48,16 +48,16 @@ type Node struct {
 	rand  *rand.Rand
 	began time.Time // time of tick 0
 
-	salt    uint64 // salt for mark
-	self    position
-	said    wire.Coordinate // published coordinate; updated when self has changed enough
-	samples []sample
-	others  []candidate
+	salt       uint64 // salt for mark
+	self       position
+	published  wire.Coordinate // published coordinate; updated when self has changed enough
+	samples    []sample
+	candidates []candidate
 	localities
 	tried   []uint16 // ring buffer of the marks of recently probed peers
 	turn    uint8    // next index to overwrite in tried
 	probes  uint8    // number of probes proposed, modulo 256
-	version uint16   // incremented when said changes
+	version uint16   // incremented when published changes
 	next    tick     // earliest time of the next probe
 }
 
@@ -69,13 +69,13 @@ type position struct {
 
 // sample is a peer that was measured.
 type sample struct {
-	id       wire.NodeID
-	spot     spot
-	window   [3]span // last measurements, newest first
-	told     uint16  // version of our coordinate last sent to the peer
-	at       uint16  // locality number
-	heard    tick    // time at which spot was current
-	measured tick    // when the node last measured the peer
+	id          wire.NodeID
+	packed      packedCoordinate
+	window      [3]packedRTT // last measurements, newest first
+	sentVersion uint16       // version of our coordinate last sent to the peer
+	at          uint16       // locality number
+	updated     tick         // time at which packed was current
+	measured    tick         // when the node last measured the peer
 }
 
 // tick is the time since the node's first observation, in hundredths of a second. It is half the size of a
@@ -116,34 +116,34 @@ func New(o Options) (*Node, error) {
 		}
 		n.self.height = float64(o.Start.Height)
 	}
-	n.said = n.here()
+	n.published = n.current()
 	return n, nil
 }
 
 // Coordinate returns the node's published coordinate, which is always valid. It changes only when the node
 // has moved by more than [settledLimit] or its error estimate has changed substantially.
-func (n *Node) Coordinate() wire.Coordinate { return n.said }
+func (n *Node) Coordinate() wire.Coordinate { return n.published }
 
 // settledLimit is how far a node may move without publishing a new coordinate, in milliseconds.
 const settledLimit = 2.0
 
-// say publishes the node's coordinate if the position or error has changed enough.
-func (n *Node) say() {
-	c := n.here()
+// publish publishes the node's coordinate if the position or error has changed enough.
+func (n *Node) publish() {
+	c := n.current()
 	sum := 0.0
 	for k := range c.Position {
-		d := float64(c.Position[k] - n.said.Position[k])
+		d := float64(c.Position[k] - n.published.Position[k])
 		sum += d * d
 	}
-	moved := math.Sqrt(sum) + math.Abs(float64(c.Height-n.said.Height))
-	if r := c.Error / n.said.Error; moved > settledLimit || r < 0.75 || r > 1.5 {
-		n.said = c
+	moved := math.Sqrt(sum) + math.Abs(float64(c.Height-n.published.Height))
+	if r := c.Error / n.published.Error; moved > settledLimit || r < 0.75 || r > 1.5 {
+		n.published = c
 		n.version++
 	}
 }
 
-// here returns the node's current position as a coordinate.
-func (n *Node) here() wire.Coordinate {
+// current returns the node's current position as a coordinate.
+func (n *Node) current() wire.Coordinate {
 	c := wire.Coordinate{Height: float32(n.self.height), Error: float32(n.self.error)}
 	for k, x := range n.self.x {
 		c.Position[k] = float32(x)
@@ -168,19 +168,19 @@ func (n *Node) Observe(now time.Time, p Peer, rtt time.Duration) error {
 		n.Failed(p.ID) // drop the candidate: a peer of this site needs no measurement
 		return nil
 	}
-	s := n.remember(p.ID)
-	s.spot, s.heard, s.measured = spotOf(&p.Coordinate), n.tick(now), n.tick(now)
-	s.at = cmp.Or(n.number(p.At), s.at)
-	s.told = n.version // the probe carried our coordinate
-	s.add(spanOf(milliseconds(rtt)))
-	n.settle(now)
-	n.say()
+	s := n.sampleFor(p.ID)
+	s.packed, s.updated, s.measured = packCoordinate(&p.Coordinate), n.tick(now), n.tick(now)
+	s.at = cmp.Or(n.localityNumber(p.At), s.at)
+	s.sentVersion = n.version // the probe carried our coordinate
+	s.add(packRTT(milliseconds(rtt)))
+	n.fit(now)
+	n.publish()
 	return nil
 }
 
-// remember returns the sample for id, creating it if necessary. If the table is full, the new sample
+// sampleFor returns the sample for id, creating it if necessary. If the table is full, the new sample
 // replaces an existing one.
-func (n *Node) remember(id wire.NodeID) *sample {
+func (n *Node) sampleFor(id wire.NodeID) *sample {
 	n.dropCandidate(id)
 	if s := n.sample(id); s != nil {
 		return s
@@ -188,7 +188,7 @@ func (n *Node) remember(id wire.NodeID) *sample {
 	n.markTried(id)
 	fresh := sample{id: id}
 	if len(n.samples) < Remembered {
-		n.samples = append(room(n.samples, Remembered), fresh)
+		n.samples = append(growByOne(n.samples, Remembered), fresh)
 		return &n.samples[len(n.samples)-1]
 	}
 	// Evict the older of two random samples, but not a nearest neighbour.
@@ -196,7 +196,7 @@ func (n *Node) remember(id wire.NodeID) *sample {
 	victim := -1
 	for range 16 {
 		i := n.rand.IntN(len(n.samples))
-		if n.samples[i].span() <= limit {
+		if n.samples[i].median() <= limit {
 			continue
 		}
 		if victim >= 0 {
@@ -224,11 +224,11 @@ func (n *Node) sample(id wire.NodeID) *sample {
 // Find returns the last known coordinate and locality of a measured peer or a candidate.
 func (n *Node) Find(id wire.NodeID) (Peer, bool) {
 	if s := n.sample(id); s != nil {
-		return peerAt(id, n.localities.get(s.at), s.spot.coordinate()), true
+		return peerAt(id, n.localities.get(s.at), s.packed.coordinate()), true
 	}
-	if i := slices.IndexFunc(n.others, func(c candidate) bool { return c.id == id }); i >= 0 {
-		c := &n.others[i]
-		return peerAt(id, n.localities.get(c.at), c.spot.coordinate()), true
+	if i := slices.IndexFunc(n.candidates, func(c candidate) bool { return c.id == id }); i >= 0 {
+		c := &n.candidates[i]
+		return peerAt(id, n.localities.get(c.at), c.packed.coordinate()), true
 	}
 	return Peer{}, false
 }
@@ -245,31 +245,31 @@ func (n *Node) Forget(id wire.NodeID) {
 func (n *Node) Tell(limit int) []wire.NodeID {
 	var behind []int
 	for i := range n.samples {
-		if n.samples[i].told != n.version {
+		if n.samples[i].sentVersion != n.version {
 			behind = append(behind, i)
 		}
 	}
 	slices.SortStableFunc(behind, func(a, b int) int {
-		return cmp.Compare(n.version-n.samples[b].told, n.version-n.samples[a].told)
+		return cmp.Compare(n.version-n.samples[b].sentVersion, n.version-n.samples[a].sentVersion)
 	})
 	behind = behind[:min(len(behind), max(limit, 0))]
 	ids := make([]wire.NodeID, len(behind))
 	for k, i := range behind {
-		n.samples[i].told = n.version
+		n.samples[i].sentVersion = n.version
 		ids[k] = n.samples[i].id
 	}
 	return ids
 }
 
 // add puts a measurement into the latency filter.
-func (s *sample) add(rtt span) {
+func (s *sample) add(rtt packedRTT) {
 	copy(s.window[1:], s.window[:2])
 	s.window[0] = rtt
 }
 
-// span returns the lower median of the last three measurements. One delayed answer has no effect, and a
+// median returns the lower median of the last three measurements. One delayed answer has no effect, and a
 // changed path takes effect at the second measurement.
-func (s *sample) span() span {
+func (s *sample) median() packedRTT {
 	a, b, c := s.window[0], s.window[1], s.window[2]
 	switch {
 	case b == 0:
@@ -280,7 +280,7 @@ func (s *sample) span() span {
 	return max(min(a, b), min(max(a, b), c))
 }
 
-// rtt is the span in milliseconds.
-func (s *sample) rtt() float64 { return s.span().milliseconds() }
+// rtt returns the median in milliseconds.
+func (s *sample) rtt() float64 { return s.median().milliseconds() }
 
 func clamp(x, low, high float64) float64 { return math.Max(low, math.Min(high, x)) }

@@ -80,7 +80,7 @@ func TestObserveRefuses(t *testing.T) {
 }
 
 // One false sample hardly moves a node whose position is stable.
-func TestPoison(t *testing.T) {
+func TestFalseSampleHasLittleEffect(t *testing.T) {
 	t.Parallel()
 	n := node(t, vivaldi.Options{})
 	for i := range 60 {
@@ -125,7 +125,7 @@ func TestStart(t *testing.T) {
 	}
 }
 
-func TestBudget(t *testing.T) {
+func TestProbeRateIsLimited(t *testing.T) {
 	t.Parallel()
 	n := node(t, vivaldi.Options{Every: time.Second})
 	view := []wire.NodeID{id(0), id(1), id(2)}
@@ -170,7 +170,7 @@ func TestNearCandidate(t *testing.T) {
 	}
 }
 
-func TestSiteMates(t *testing.T) {
+func TestPeersOfOwnSiteAreIgnored(t *testing.T) {
 	t.Parallel()
 	n := node(t, vivaldi.Options{Site: "das5"})
 	before := n.Coordinate()
@@ -217,18 +217,18 @@ func TestLocality(t *testing.T) {
 	}
 }
 
-func TestTell(t *testing.T) {
+func TestTakeOutdated(t *testing.T) {
 	t.Parallel()
 	n := node(t, vivaldi.Options{})
 	for i := 1; i <= 30; i++ {
 		observe(t, n, start, i, at(float32(i)), time.Duration(200+i)*time.Millisecond)
 	}
-	told := n.Tell(7)
-	if len(told) != 7 {
-		t.Fatalf("TakeOutdated(7) returned %d peers, want 7", len(told))
+	outdated := n.Tell(7)
+	if len(outdated) != 7 {
+		t.Fatalf("TakeOutdated(7) returned %d peers, want 7", len(outdated))
 	}
 	rest := n.Tell(100)
-	for _, p := range told {
+	for _, p := range outdated {
 		if slices.Contains(rest, p) {
 			t.Errorf("TakeOutdated returned %s twice", p)
 		}

@@ -200,8 +200,8 @@ func Reset(c net.Conn) {
 
 // Serve calls handle for each connection of l, until l is closed. At most limit handlers run concurrently;
 // further connections wait in the listener's queue. Serve does not wait for the handlers to return.
-func Serve(l net.Listener, most int, handle func(net.Conn)) {
-	semaphore := make(chan struct{}, most)
+func Serve(l net.Listener, limit int, handle func(net.Conn)) {
+	semaphore := make(chan struct{}, limit)
 	for {
 		c, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {

@@ -15,7 +15,7 @@ import (
 
 const (
 	maxPortConnections = 1024             // concurrent connections per address of a port; further ones wait
-	firstAnswer        = 10 * time.Second // how long a worker's start waits for the launcher
+	firstAnswerTimeout = 10 * time.Second // how long a worker's start waits for the launcher
 	retryPause         = time.Second
 )
 
@@ -28,26 +28,26 @@ const (
 // at an abstract socket that the owner holds, and one of them takes over when it is closed.
 type ReversePorts struct {
 	// Open opens a stream of [wire.StreamAccess].
-	Open func(ctx context.Context, home wire.NodeID) (net.Conn, error)
+	Open func(ctx context.Context, launcher wire.NodeID) (net.Conn, error)
 
 	mu    sync.Mutex
 	ports map[uint16]*port
 }
 
 type port struct {
-	ports  *ReversePorts
-	home   wire.NodeID
-	number uint16
-	jobs   []wire.JobID // jobs that share the port; guarded by ports.mu
-	close  context.CancelFunc
-	ready  chan struct{} // closed when workers may start, or err is set
-	err    error
-	closed chan struct{}
+	ports    *ReversePorts
+	launcher wire.NodeID
+	number   uint16
+	jobs     []wire.JobID // jobs that share the port; guarded by ports.mu
+	close    context.CancelFunc
+	ready    chan struct{} // closed when workers may start, or err is set
+	err      error
+	closed   chan struct{}
 }
 
 // Ask sends a request for a job's port to a launcher, and returns the connection.
-func (ps *ReversePorts) Ask(ctx context.Context, home wire.NodeID, op Op, job wire.JobID, port uint16) (net.Conn, error) {
-	c, err := ps.Open(ctx, home)
+func (ps *ReversePorts) Ask(ctx context.Context, launcher wire.NodeID, op Op, job wire.JobID, port uint16) (net.Conn, error) {
+	c, err := ps.Open(ctx, launcher)
 	if err == nil {
 		err = Ask(ctx, c, Request{Op: op, Worker: wire.Key{Job: job}, Port: port})
 	}
@@ -70,7 +70,7 @@ func (ps *ReversePorts) Add(ctx context.Context, job wire.JobID, s *wire.Reverse
 	return nil
 }
 
-func (ps *ReversePorts) port(ctx context.Context, job wire.JobID, home wire.NodeID, number uint16) *port {
+func (ps *ReversePorts) port(ctx context.Context, job wire.JobID, launcher wire.NodeID, number uint16) *port {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	old := ps.ports[number]
@@ -81,7 +81,7 @@ func (ps *ReversePorts) port(ctx context.Context, job wire.JobID, home wire.Node
 		return old
 	}
 	open, cancel := context.WithCancel(ctx)
-	p := &port{ports: ps, home: home, number: number, jobs: []wire.JobID{job}, close: cancel, ready: make(chan struct{}), closed: make(chan struct{})}
+	p := &port{ports: ps, launcher: launcher, number: number, jobs: []wire.JobID{job}, close: cancel, ready: make(chan struct{}), closed: make(chan struct{})}
 	if ps.ports == nil {
 		ps.ports = make(map[uint16]*port)
 	}
@@ -98,12 +98,12 @@ func (ps *ReversePorts) port(ctx context.Context, job wire.JobID, home wire.Node
 }
 
 // Move directs new connections on a job's ports to a launcher that has taken over the job.
-func (ps *ReversePorts) Move(job wire.JobID, home wire.NodeID) {
+func (ps *ReversePorts) Move(job wire.JobID, launcher wire.NodeID) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for _, p := range ps.ports {
 		if slices.Contains(p.jobs, job) {
-			p.home = home
+			p.launcher = launcher
 		}
 	}
 }
@@ -136,12 +136,12 @@ func (p *port) ask(ctx context.Context, op Op) (net.Conn, error) {
 	if n := len(p.jobs); n > 0 {
 		job = p.jobs[n-1]
 	}
-	home := p.home
+	launcher := p.launcher
 	p.ports.mu.Unlock()
-	return p.ports.Ask(ctx, home, op, job, p.number)
+	return p.ports.Ask(ctx, launcher, op, job, p.number)
 }
 
-func (p *port) listensAtHome(ctx context.Context, op Op) bool {
+func (p *port) launcherListens(ctx context.Context, op Op) bool {
 	c, err := p.ask(ctx, op)
 	if err == nil {
 		c.Close()
@@ -151,12 +151,12 @@ func (p *port) listensAtHome(ctx context.Context, op Op) bool {
 
 // run owns the port, or waits to take it over, until the context open ends. Connections last until life
 // ends.
-func (p *port) run(open, life context.Context) {
+func (p *port) run(open, connCtx context.Context) {
 	var once sync.Once
 	ready := func(err error) { once.Do(func() { p.err = err; close(p.ready) }) }
 	defer ready(context.Canceled)
 	for ; open.Err() == nil; backoff.Sleep(open, retryPause) {
-		held, err := hold(open, p.home, p.number, func() { ready(nil) })
+		held, err := hold(open, p.launcher, p.number, func() { ready(nil) })
 		if err != nil {
 			ready(err)
 			if p.err != nil {
@@ -164,15 +164,15 @@ func (p *port) run(open, life context.Context) {
 			}
 			continue
 		}
-		first, cancel := context.WithTimeout(open, firstAnswer)
-		listens := p.listensAtHome(first, Listens)
+		first, cancel := context.WithTimeout(open, firstAnswerTimeout)
+		listens := p.launcherListens(first, Listens)
 		cancel()
-		for tell := sync.OnceFunc(func() { ready(nil); held.announce() }); open.Err() == nil; {
+		for announce := sync.OnceFunc(func() { ready(nil); held.announce() }); open.Err() == nil; {
 			if listens {
-				p.serve(open, life, held, tell)
+				p.serve(open, connCtx, held, announce)
 			}
-			tell()
-			listens = p.listensAtHome(open, Await)
+			announce()
+			listens = p.launcherListens(open, Await)
 			if !listens {
 				backoff.Sleep(open, retryPause)
 			}
@@ -182,7 +182,7 @@ func (p *port) run(open, life context.Context) {
 }
 
 // serve forwards connections until the launcher refuses one or cannot be reached.
-func (p *port) serve(open, life context.Context, held *heldPort, listening func()) {
+func (p *port) serve(open, connCtx context.Context, held *heldPort, listening func()) {
 	open, stop := context.WithCancel(open)
 	defer stop()
 	listeners := held.listen(open)
@@ -198,9 +198,9 @@ func (p *port) serve(open, life context.Context, held *heldPort, listening func(
 				Reset(c)
 				return
 			}
-			home, err := p.ask(life, DialLauncher)
+			launcher, err := p.ask(connCtx, DialLauncher)
 			if err == nil {
-				Join(life, c, home)
+				Join(connCtx, c, launcher)
 				return
 			}
 			Reset(c)

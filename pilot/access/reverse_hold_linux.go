@@ -18,7 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-var errTaken = errors.New("the port is already in use on the worker's host")
+var errPortInUse = errors.New("the port is already in use on the worker's host")
 
 // A heldPort is a port of localhost that is reserved so that no other program can bind it.
 type heldPort struct {
@@ -29,14 +29,14 @@ type heldPort struct {
 }
 
 // hold reserves a port. While another pilot of the session owns the port, hold calls served and waits.
-func hold(ctx context.Context, home wire.NodeID, port uint16, served func()) (*heldPort, error) {
-	name := &net.UnixAddr{Net: "unix", Name: fmt.Sprintf("@zorilla-share-%s-%d", home, port)}
+func hold(ctx context.Context, launcher wire.NodeID, port uint16, served func()) (*heldPort, error) {
+	name := &net.UnixAddr{Net: "unix", Name: fmt.Sprintf("@zorilla-share-%s-%d", launcher, port)}
 	for missed := 0; ctx.Err() == nil; {
 		if lock, err := net.ListenUnix("unix", name); err == nil {
 			return bindPort(lock, int(port))
 		}
 		if c, err := net.DialUnix("unix", nil, name); err == nil {
-			if err := waitAt(ctx, c, served); err != nil {
+			if err := waitForOwner(ctx, c, served); err != nil {
 				return nil, err
 			}
 		} else {
@@ -50,13 +50,13 @@ func hold(ctx context.Context, home wire.NodeID, port uint16, served func()) (*h
 	return nil, ctx.Err()
 }
 
-// waitAt waits until the pilot at the other end of c releases the port. It calls served once that pilot
+// waitForOwner waits until the pilot at the other end of c releases the port. It calls served once that pilot
 // has announced the port.
-func waitAt(ctx context.Context, c *net.UnixConn, served func()) error {
+func waitForOwner(ctx context.Context, c *net.UnixConn, served func()) error {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 	if !ownPeer(c) {
-		return errTaken
+		return errPortInUse
 	}
 	if _, err := c.Read(make([]byte, 1)); err == nil {
 		served()
@@ -80,7 +80,7 @@ func bindPort(lock net.Listener, port int) (*heldPort, error) {
 	// Many hosts have no IPv6.
 	err6 := h.bind("[::1]:"+number, unix.AF_INET6, &unix.SockaddrInet6{Port: port, Addr: [16]byte{15: 1}})
 	if errors.Is(errors.Join(err, err6), unix.EADDRINUSE) {
-		err = errTaken
+		err = errPortInUse
 	} else if errors.Is(err, unix.EACCES) {
 		err = hint.Errorf(errors.New("only root may listen on this port on the worker's host"), "use --share with a port of 1024 or higher")
 	}

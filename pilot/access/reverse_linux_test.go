@@ -19,7 +19,7 @@ import (
 
 // A fakeLauncher writes the name of the forwarding pilot to each connection, and leaves the connection
 // open.
-type home struct {
+type launcher struct {
 	share   wire.ReversePorts
 	address string
 	listens atomic.Bool
@@ -27,18 +27,18 @@ type home struct {
 }
 
 // newFakeLauncher listens on a free port below the kernel's range of ephemeral ports.
-func newHome(t *testing.T) (*home, net.Listener) {
+func newFakeLauncher(t *testing.T) (*launcher, net.Listener) {
 	for port := 10000 + os.Getpid()%10000; ; port++ {
 		if l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port)); err == nil {
 			t.Cleanup(func() { l.Close() })
-			h := &home{share: wire.ReversePorts{Ports: []uint16{uint16(port)}}, address: l.Addr().String()}
+			h := &launcher{share: wire.ReversePorts{Ports: []uint16{uint16(port)}}, address: l.Addr().String()}
 			rand.Read(h.share.Launcher[:])
 			return h, l
 		}
 	}
 }
 
-func (h *home) pilot(name string) *ReversePorts {
+func (h *launcher) pilot(name string) *ReversePorts {
 	return &ReversePorts{Open: func(context.Context, wire.NodeID) (net.Conn, error) {
 		pilot, c := net.Pipe()
 		go func() {
@@ -55,7 +55,7 @@ func (h *home) pilot(name string) *ReversePorts {
 	}}
 }
 
-func (h *home) greeting() string {
+func (h *launcher) greeting() string {
 	c, err := net.Dial("tcp", h.address)
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return "refused"
@@ -76,10 +76,10 @@ func await(t *testing.T, ok func() bool) {
 	}
 }
 
-func TestPort(t *testing.T) {
-	h, other := newHome(t)
+func TestReversePortLifeCycle(t *testing.T) {
+	h, other := newFakeLauncher(t)
 	a, b, job, second := h.pilot("a"), h.pilot("b"), wire.JobID{1}, wire.JobID{2}
-	if err := a.Add(t.Context(), wire.JobID{9}, &h.share); !errors.Is(err, errTaken) {
+	if err := a.Add(t.Context(), wire.JobID{9}, &h.share); !errors.Is(err, errPortInUse) {
 		t.Fatalf("Add for a port in use returned %v, want errPortInUse", err)
 	}
 	if err := b.Add(t.Context(), job, &wire.ReversePorts{Ports: h.share.Ports, Localhost: Localhost()}); err != nil {
@@ -107,7 +107,7 @@ func TestPort(t *testing.T) {
 // The number of forwarded connections is limited. Further connections wait, and are served when others
 // close.
 func TestManyConnections(t *testing.T) {
-	h, l := newHome(t)
+	h, l := newFakeLauncher(t)
 	l.Close()
 	h.listens.Store(true)
 	if err := h.pilot("a").Add(t.Context(), wire.JobID{1}, &h.share); err != nil {
@@ -129,8 +129,8 @@ func TestManyConnections(t *testing.T) {
 	await(t, func() bool { return h.open.Load() == maxPortConnections+50 })
 }
 
-func TestWhoConnects(t *testing.T) {
-	h, l := newHome(t)
+func TestFromOwnUser(t *testing.T) {
+	h, l := newFakeLauncher(t)
 	if !SeenListening(h.share.Ports[0]) || SeenListening(1) {
 		t.Error("SeenListening must report the test's port and not port 1")
 	}
@@ -151,7 +151,7 @@ func TestWhoConnects(t *testing.T) {
 			t.Errorf("FromOwnUser returned the wrong result for user %d", uid)
 		}
 		await(t, func() bool { s, _ := findInTable(from, to); return s == socket{uid, true} }) // the table may skip a row while it changes
-		_, ok := askKernel(from, to)
+		_, ok := lookupSockDiag(from, to)
 		t.Log("sock_diag is available:", ok)
 		c.Close()
 		cmd.Wait()
@@ -159,16 +159,16 @@ func TestWhoConnects(t *testing.T) {
 }
 
 // After a take-over, connections go to the new launcher.
-func TestMove(t *testing.T) {
-	h, other := newHome(t)
+func TestMoveToNewLauncher(t *testing.T) {
+	h, other := newFakeLauncher(t)
 	other.Close()
 	h.listens.Store(true)
 	successor, job := wire.NodeID{7}, wire.JobID{1}
-	ports := &ReversePorts{Open: func(ctx context.Context, home wire.NodeID) (net.Conn, error) {
-		if home == successor {
-			return h.pilot("b").Open(ctx, home)
+	ports := &ReversePorts{Open: func(ctx context.Context, launcher wire.NodeID) (net.Conn, error) {
+		if launcher == successor {
+			return h.pilot("b").Open(ctx, launcher)
 		}
-		return h.pilot("a").Open(ctx, home)
+		return h.pilot("a").Open(ctx, launcher)
 	}}
 	if err := ports.Add(t.Context(), job, &h.share); err != nil {
 		t.Fatal(err)

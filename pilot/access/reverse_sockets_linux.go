@@ -30,7 +30,7 @@ func Localhost() string {
 // FromOwnUser reports whether the loopback TCP connection c was made by this user or by root.
 func FromOwnUser(c net.Conn) bool {
 	from, to := c.RemoteAddr().(*net.TCPAddr).AddrPort(), c.LocalAddr().(*net.TCPAddr).AddrPort()
-	s, ok := askKernel(from, to)
+	s, ok := lookupSockDiag(from, to)
 	if !ok {
 		s, ok = findInTable(from, to)
 	}
@@ -43,9 +43,9 @@ type socket struct {
 	open bool
 }
 
-// askKernel looks up one socket with sock_diag(7). That takes microseconds regardless of the number of
+// lookupSockDiag looks up one socket with sock_diag(7). That takes microseconds regardless of the number of
 // sockets.
-func askKernel(from, to netip.AddrPort) (s socket, ok bool) {
+func lookupSockDiag(from, to netip.AddrPort) (s socket, ok bool) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return s, false
@@ -88,9 +88,9 @@ const (
 	stateListen = "0A"
 )
 
-// findInTable is like askKernel but reads /proc/net, for kernels without the sock_diag module.
+// findInTable is like lookupSockDiag but reads /proc/net, for kernels without the sock_diag module.
 func findInTable(from, to netip.AddrPort) (s socket, ok bool) {
-	local, remote := spellings(from), spellings(to)
+	local, remote := procFormats(from), procFormats(to)
 	for row := range table("tcp", "tcp6") {
 		if slices.Contains(local, row[columnLocal]) && slices.Contains(remote, row[columnRemote]) {
 			uid, err := strconv.Atoi(row[columnUID])
@@ -105,7 +105,7 @@ func findInTable(from, to netip.AddrPort) (s socket, ok bool) {
 func SeenListening(port uint16) bool {
 	var addresses []string
 	for _, a := range []string{"127.0.0.1", "0.0.0.0", "::1", "::"} {
-		addresses = append(addresses, spellings(netip.AddrPortFrom(netip.MustParseAddr(a), port))...)
+		addresses = append(addresses, procFormats(netip.AddrPortFrom(netip.MustParseAddr(a), port))...)
 	}
 	for row := range table("tcp", "tcp6") {
 		if row[columnState] == stateListen && slices.Contains(addresses, row[columnLocal]) {
@@ -115,8 +115,8 @@ func SeenListening(port uint16) bool {
 	return false
 }
 
-// spellings returns an address in the formats of /proc/net/tcp and /proc/net/tcp6.
-func spellings(a netip.AddrPort) (list []string) {
+// procFormats returns an address in the formats of /proc/net/tcp and /proc/net/tcp6.
+func procFormats(a netip.AddrPort) (list []string) {
 	long := a.Addr().As16()
 	for _, ip := range [][]byte{a.Addr().AsSlice(), long[:]} {
 		var text []byte

@@ -77,8 +77,8 @@ type ShellClient struct{ link }
 // StartShell asks the server at the other end of conn to run c. The server kills the command when the
 // connection ends.
 func StartShell(conn net.Conn, c ShellCommand) (*ShellClient, error) {
-	words := wire.Arguments{Args: c.Argv, Env: c.Env}
-	return &ShellClient{link{conn: conn}}, wire.WriteValue(conn, &start{words.Encode(), []byte(c.Dir), c.Terminal})
+	arguments := wire.Arguments{Args: c.Argv, Env: c.Env}
+	return &ShellClient{link{conn: conn}}, wire.WriteValue(conn, &start{arguments.Encode(), []byte(c.Dir), c.Terminal})
 }
 
 // Signal sends a signal to the command.

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// mark encloses the name of a variable that the server expands. It is unambiguous because values cannot
-// contain NUL.
-const mark = "\x00"
+// variableDelimiter encloses the name of a variable that the server expands. It is unambiguous because
+// values cannot contain NUL.
+const variableDelimiter = "\x00"
 
 // EnvChanges returns the changes that a script has made to its environment, as a [ShellCommand.Env]
 // for a host with a different environment. An addition to a list such as PATH becomes an addition
@@ -23,7 +23,7 @@ func EnvChanges(before, now []string, dirs ...string) (changes []string) {
 	var pairs []string
 	for _, name := range dirs {
 		if strings.Count(old[name], "/") > 1 { // not /tmp itself
-			pairs = append(pairs, old[name], mark+name+mark)
+			pairs = append(pairs, old[name], variableDelimiter+name+variableDelimiter)
 		}
 	}
 	paths := strings.NewReplacer(pairs...)
@@ -35,7 +35,7 @@ func EnvChanges(before, now []string, dirs ...string) (changes []string) {
 			continue
 		}
 		if i := strings.Index(":"+value+":", ":"+was+":"); was != "" && i >= 0 {
-			value = value[:i] + mark + name + mark + value[i+len(was):]
+			value = value[:i] + variableDelimiter + name + variableDelimiter + value[i+len(was):]
 		}
 		changes = append(changes, name+"="+paths.Replace(value))
 	}
@@ -51,7 +51,7 @@ func applyEnvChanges(changes []string) []string {
 	for _, change := range changes {
 		name, value, set := strings.Cut(change, "=")
 		env = slices.DeleteFunc(env, func(kv string) bool { return strings.HasPrefix(kv, name+"=") })
-		parts := strings.Split(value, mark)
+		parts := strings.Split(value, variableDelimiter)
 		for i := 1; i < len(parts); i += 2 {
 			parts[i] = os.Getenv(parts[i])
 		}

@@ -24,7 +24,7 @@ func run(t *testing.T, argv ...string) *ShellClient {
 	return client
 }
 
-func TestBytes(t *testing.T) {
+func TestShellPreservesBytes(t *testing.T) {
 	input := make([]byte, 4*window*maxData)
 	rand.Read(input)
 	var stdout, stderr bytes.Buffer
@@ -65,7 +65,7 @@ func TestCommandThatDoesNotRead(t *testing.T) {
 	run(t, "sleep", "3600") // the server kills this command when the cleanup closes the connection
 }
 
-func TestChanges(t *testing.T) {
+func TestEnvChanges(t *testing.T) {
 	changes := EnvChanges(strings.Fields("Z_SAME=a Z_LIST=/a:/b Z_ONLY=/a Z_DIR=/tmp/a Z_GONE=a"),
 		strings.Fields("Z_SAME=a Z_LIST=/new:/a:/b Z_ONLY=/new:/a Z_DIR=/tmp/a Z_FILE=/tmp/a/f"), "Z_DIR")
 	for name, value := range map[string]string{"Z_SAME": "b", "Z_LIST": "/c", "Z_DIR": "/b", "Z_GONE": "b"} {

@@ -56,19 +56,19 @@ func (s *server) serve(conn net.Conn) {
 	}
 	s.running.RLock()
 	defer s.running.RUnlock()
-	l, gone := &link{conn: conn}, make(chan struct{})
+	l, disconnected := &link{conn: conn}, make(chan struct{})
 	status := uint8(127)
 	p, err := s.start(l, &first)
-	go func() { defer close(gone); follow(l, p) }()
+	go func() { defer close(disconnected); handleClientFrames(l, p) }()
 	if err != nil {
 		fmt.Fprintln(output{l, true}, err)
 	} else {
-		status = p.wait(s.stopping, gone)
+		status = p.wait(s.stopping, disconnected)
 	}
 	l.send(frame{Exit: &status}) //nolint:errcheck // fails only if the client has disconnected
 	// Closing with unread input would reset the connection, and could lose the last frames.
 	select {
-	case <-gone:
+	case <-disconnected:
 	case <-time.After(RequestTimeout):
 	}
 }
@@ -81,20 +81,20 @@ type child struct {
 }
 
 func (s *server) start(l *link, first *start) (*child, error) {
-	words, err := wire.DecodeArguments(first.Words)
+	arguments, err := wire.DecodeArguments(first.Words)
 	if err != nil {
 		return nil, err
 	}
-	if len(words.Args) == 0 {
-		words.Args = []string{cmp.Or(os.Getenv("SHELL"), "sh")}
+	if len(arguments.Args) == 0 {
+		arguments.Args = []string{cmp.Or(os.Getenv("SHELL"), "sh")}
 	}
-	if before, _, ok := strings.Cut(words.Args[0], "="); ok && strings.Contains(before, "/") { // env would mistake this path for a variable assignment
-		words.Args = append([]string{"/bin/sh", "-c", `exec "$0" "$@"`}, words.Args...)
+	if before, _, ok := strings.Cut(arguments.Args[0], "="); ok && strings.Contains(before, "/") { // env would mistake this path for a variable assignment
+		arguments.Args = append([]string{"/bin/sh", "-c", `exec "$0" "$@"`}, arguments.Args...)
 	}
 	// env looks for the program with the command's own PATH, directory and namespace.
-	cmd := exec.Command("/usr/bin/env", words.Args...)
+	cmd := exec.Command("/usr/bin/env", arguments.Args...)
 	cmd.Dir = s.directory(string(first.Dir))
-	cmd.Env = append(applyEnvChanges(words.Env), "PWD="+cmd.Dir)
+	cmd.Env = append(applyEnvChanges(arguments.Env), "PWD="+cmd.Dir)
 	p := &child{cmd: cmd}
 	ownGroup(cmd)
 	if first.Terminal == nil {
@@ -125,9 +125,9 @@ func (s *server) directory(wanted string) string {
 	return os.Getenv("PWD")
 }
 
-// follow applies the client's input, signals and resizes to p until the client disconnects. p is nil if
-// the command did not start.
-func follow(l *link, p *child) {
+// handleClientFrames applies the client's input, signals and resizes to p until the client disconnects. p
+// is nil if the command did not start.
+func handleClientFrames(l *link, p *child) {
 	input := make(chan frame, window)
 	defer close(input)
 	go func() {
@@ -161,7 +161,7 @@ func follow(l *link, p *child) {
 // daemons use it to stop their ranks.
 const killWait = 3 * time.Second
 
-func (p *child) wait(stopping, gone <-chan struct{}) uint8 {
+func (p *child) wait(stopping, disconnected <-chan struct{}) uint8 {
 	ended := make(chan error, 1)
 	go func() { ended <- p.cmd.Wait() }()
 	var kill <-chan time.Time
@@ -170,8 +170,8 @@ func (p *child) wait(stopping, gone <-chan struct{}) uint8 {
 		case <-stopping:
 			stopping = nil
 			signalGroup(p.cmd, syscall.SIGTERM)
-		case <-gone:
-			gone, kill = nil, time.After(killWait)
+		case <-disconnected:
+			disconnected, kill = nil, time.After(killWait)
 			signalGroup(p.cmd, syscall.SIGTERM)
 		case <-kill:
 			signalGroup(p.cmd, syscall.SIGKILL)

@@ -21,8 +21,8 @@ var original = []struct {
 	tests []string
 }{
 	// Flood scheduling.
-	{"a search never gets beyond the neighbours, however often it is repeated", []string{"overlay/flood TestRings", "overlay/flood TestBounded"}},
-	{"a search takes the nodes that answer first instead of the nearest ones", []string{"overlay/flood TestRings", "overlay/flood TestChoose", "pilot/sim TestGang"}},
+	{"a search never gets beyond the neighbours, however often it is repeated", []string{"overlay/flood TestSearchGrowsInRings", "overlay/flood TestSearchRoundsAreBounded"}},
+	{"a search takes the nodes that answer first instead of the nearest ones", []string{"overlay/flood TestSearchGrowsInRings", "overlay/flood TestChoose", "pilot/sim TestGang"}},
 	{"an advert lacks the job's requirements, so every node answers", []string{"overlay/flood TestFit", "pilot/core TestScenarios"}},
 	{"an advert is handled and forwarded again each time that it arrives", []string{"overlay/flood TestSeen", "pilot/core TestAdvertFlood"}},
 	{"the number of messages of a search grows exponentially with its radius", []string{"pilot/sim TestGang", "pilot/sim TestGangNumbers"}},
@@ -30,14 +30,14 @@ var original = []struct {
 	{"any number of nodes may register for a job", []string{"pilot/core/job TestSurplusClaimsAreRefused", "overlay/flood TestBoardBounds"}},
 	{"a node that has finished its workers ignores the job's later adverts", []string{"pilot/core TestConsecutiveJobsLeaveNoState"}},
 	{"a job that has ended is remembered for ever", []string{"pilot/core TestConsecutiveJobsLeaveNoState", "overlay/flood TestBoardBounds"}},
-	{"slots go to the first job that asks, regardless of other waiting jobs", []string{"overlay/flood TestWounded", "pilot/sim TestGangs"}},
+	{"slots go to the first job that asks, regardless of other waiting jobs", []string{"overlay/flood TestOlderJobWoundsYoungerClaims", "pilot/sim TestGangs"}},
 	{"the workers of a gang are chosen in hash order instead of by distance", []string{"pilot/core/job TestSurplusClaimsAreRefused", "overlay/flood TestChoose"}},
-	{"slot reservations never expire", []string{"overlay/flood TestClaim", "pilot/core/job TestGangWait"}},
+	{"slot reservations never expire", []string{"overlay/flood TestClaimLifeCycle", "pilot/core/job TestGangWait"}},
 	{"unused slot reservations are not released", []string{"overlay/flood TestSlotsAddUp", "pilot/core/job TestGangWait"}},
 	{"gangs that want the same slots block each other", []string{"pilot/sim TestGangs", "pilot/core/job TestOlderJobTakesHeldSlots"}},
-	{"any node can shut down the whole network", []string{"pilot/core TestPilotCannotEndSessionOrJob", "overlay/liveness TestForeignDeaths"}},
+	{"any node can shut down the whole network", []string{"pilot/core TestPilotCannotEndSessionOrJob", "overlay/liveness TestDeathNoticesNeedAuthority"}},
 	{"any node can cancel a job", []string{"pilot/core TestPilotCannotEndSessionOrJob"}},
-	{"a dead peer stops the gossip for half a minute", []string{"overlay/gossip TestFallback", "overlay/gossip TestHalfDies"}},
+	{"a dead peer stops the gossip for half a minute", []string{"overlay/gossip TestFallback", "overlay/gossip TestHalfOfNodesDie"}},
 
 	// Other defects.
 	{"peers are not authenticated", []string{"overlay/transport TestHostileConnections", "overlay/transport TestForgedCertificates", "overlay/ca TestJoinRefused", "launcher/e2e/hosts TestStrangers"}},
@@ -51,7 +51,7 @@ var original = []struct {
 	{"a node that was declared dead and returns breaks its own workers or the job", []string{"pilot/core/job TestPilotDeclaredDeadReturns", "pilot/core/job TestOldAttempt"}},
 	{"a killed worker counts as the program's failure, and ends the job", []string{"pilot/core/job TestExitStatus", "pilot/core/job TestRepeatedLossesEndJob", "launcher/e2e/faults TestWorkerKilled"}},
 	{"a machine runs only one worker, and resource use is not added up", []string{"overlay/flood TestPerWorker", "overlay/flood TestSlotsAddUp"}},
-	{"detecting a dead node takes minutes, and replacing it takes minutes more", []string{"overlay/liveness TestOneDies", "pilot/core/job TestManyDeaths", "launcher/e2e/faults TestPilotKilledSpareSlots"}},
+	{"detecting a dead node takes minutes, and replacing it takes minutes more", []string{"overlay/liveness TestPilotDeathIsDetected", "pilot/core/job TestManyDeaths", "launcher/e2e/faults TestPilotKilledSpareSlots"}},
 	{"all workers write to one file", []string{"launcher/record TestOut", "staging/spool TestOutput"}},
 	{"there is no standard input", []string{"pilot/process TestStdin"}},
 	{"the name of the network is not checked", []string{"overlay/transport TestHostileConnections"}},

@@ -21,18 +21,18 @@ import (
 )
 
 const (
-	troublePause = time.Minute // retry delay after a failed download
-	orderWait    = time.Minute // how long readiness waits for a grow order; some queues never send one
-	nearHolders  = 2           // number of pilots that are asked for files before the launcher
+	retryDelay  = time.Minute // retry delay after a failed download
+	orderWait   = time.Minute // how long readiness waits for a grow order; some queues never send one
+	nearHolders = 2           // number of pilots that are asked for files before the launcher
 )
 
 // A sweepCache caches the files of one sweep on a hub.
 type sweepCache struct {
 	hub         *caches
 	job         wire.JobID
-	end         context.CancelFunc
+	cancel      context.CancelFunc
 	appointment atomic.Pointer[wire.Appointment]
-	news        chan struct{} // signals a new appointment; capacity 1
+	wake        chan struct{} // signals a new appointment; capacity 1
 	complete    atomic.Bool   // the job's files and packages have been fetched
 
 	// These belong to the goroutine of run. dir is set before tasks has an entry.
@@ -56,28 +56,28 @@ func (s *sweepCache) run(ctx context.Context) {
 		launcher wire.NodeID
 		trouble  string
 	}
-	var told state
+	var reported state
 	began := time.Now()
-	for again := began; ; {
+	for retryAt := began; ; {
 		select {
-		case <-s.news:
+		case <-s.wake:
 		case <-ctx.Done():
 			return
 		}
-		if time.Now().Before(again) {
+		if time.Now().Before(retryAt) {
 			continue
 		}
 		now := state{launcher: s.launcher()}
 		if err := s.fill(ctx); err != nil {
 			s.hub.log.Info("cannot cache the sweep's files", "job", s.job.Short(), "error", err)
-			now.trouble, again = wire.Text(err.Error()), time.Now().Add(troublePause)
+			now.trouble, retryAt = wire.Text(err.Error()), time.Now().Add(retryDelay)
 		}
 		if s.appointment.Load().Mandate.Pilots > 0 && !s.hub.ordered.Load() && time.Since(began) < orderWait {
 			continue
 		}
-		if now != told {
+		if now != reported {
 			if _, err := s.ask(ctx, Query{Trouble: now.trouble}); err == nil {
-				told = now
+				reported = now
 			}
 		}
 	}
@@ -268,9 +268,9 @@ func (s *sweepCache) prepare(ctx context.Context, batch []wire.Range) (staging.N
 	for _, r := range batch {
 		for i := r.First; i < r.First+r.Count; i++ {
 			s.mu.Lock()
-			here := s.tasks[i]
+			cached := s.tasks[i]
 			s.mu.Unlock()
-			if !here {
+			if !cached {
 				return staging.Name{}, errMissing
 			}
 			dir := filepath.Join(s.dir, taskName(i))

@@ -84,20 +84,20 @@ func (m *caches) appoint(ctx context.Context, o core.Appointment) {
 	s := m.jobs[o.Job]
 	if o.Appointment == nil {
 		if s != nil {
-			s.end()
+			s.cancel()
 			delete(m.jobs, o.Job)
 		}
 		return
 	}
 	if s == nil {
-		s = &sweepCache{hub: m, job: o.Job, news: make(chan struct{}, 1), sets: make(map[staging.Name]bool), tasks: make(map[uint32]bool)}
-		ctx, s.end = context.WithCancel(ctx)
+		s = &sweepCache{hub: m, job: o.Job, wake: make(chan struct{}, 1), sets: make(map[staging.Name]bool), tasks: make(map[uint32]bool)}
+		ctx, s.cancel = context.WithCancel(ctx)
 		m.jobs[o.Job] = s
 		m.agent.Go(func() { s.run(ctx) })
 	}
 	s.appointment.Store(o.Appointment)
 	select {
-	case s.news <- struct{}{}:
+	case s.wake <- struct{}{}:
 	default:
 	}
 }

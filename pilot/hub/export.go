@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
-// answerWithin is how long a reply waits for the input's files to be read. The launcher then asks again.
-const answerWithin = 2 * time.Second
+// replyTimeout is how long a reply waits for the input's files to be read. The launcher then asks again.
+const replyTimeout = 2 * time.Second
 
 // exports makes a hub the origin of inputs that are stored on its host. It is safe for concurrent use.
 //
@@ -23,8 +23,8 @@ type exports struct {
 	node    *swarm.Node
 	site    string
 	sites   sync.Once // sets the session's sites, which never change
-	life    context.Context
-	end     context.CancelFunc
+	ctx     context.Context
+	cancel  context.CancelFunc
 	reading sync.WaitGroup
 
 	mu  sync.Mutex
@@ -41,21 +41,21 @@ type export struct {
 // newExports returns an empty set of exports, which node serves from site.
 func newExports(ctx context.Context, node *swarm.Node, site string) *exports {
 	x := &exports{node: node, site: site, all: make(map[wire.JobID]*export)}
-	x.life, x.end = context.WithCancel(ctx)
+	x.ctx, x.cancel = context.WithCancel(ctx)
 	return x
 }
 
 // close cancels the reading of files and waits for it. Later exports fail.
 func (x *exports) close() {
 	x.mu.Lock()
-	x.end()
+	x.cancel()
 	x.mu.Unlock()
 	x.reading.Wait()
 }
 
 // serveExport starts an export if it is new, and reports its progress.
 func (x *exports) serveExport(ctx context.Context, _ transport.Peer, m *wire.Export) *wire.Exported {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
 	if m.End {
 		x.forget(m.Key)
@@ -88,11 +88,11 @@ func (x *exports) begin(m *wire.Export) (*export, error) {
 	if e := x.all[m.Key]; e != nil {
 		return e, nil
 	}
-	if err := x.life.Err(); err != nil {
+	if err := x.ctx.Err(); err != nil {
 		return nil, err
 	}
-	x.sites.Do(func() { x.node.SetSites(x.life, m.Sites, m.Rate, x.site) })
-	ctx, stop := context.WithCancel(x.life)
+	x.sites.Do(func() { x.node.SetSites(x.ctx, m.Sites, m.Rate, x.site) })
+	ctx, stop := context.WithCancel(x.ctx)
 	e := &export{stop: stop, read: make(chan struct{})}
 	x.all[m.Key] = e
 	x.reading.Go(func() {

@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
-func TestEndsWithItsJob(t *testing.T) {
+func TestExportEndsWithJob(t *testing.T) {
 	node := swarm.New()
 	x := newExports(t.Context(), node, "das")
 	defer x.close()

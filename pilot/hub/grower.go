@@ -77,7 +77,7 @@ func (g *grower) serveOrder(ctx context.Context, _ transport.Peer, o *wire.GrowO
 		g.log.Info("received a grow order", "seq", o.Seq, "pilots", o.Pilots, "max_submits", o.MaxSubmits, "jobs", len(o.Jobs))
 	}
 	if v, err := g.view(ctx); err == nil && g.growth != nil {
-		g.growth.See(*v)
+		g.growth.Observe(*v)
 	}
 	return g.growth.Report()
 }
@@ -142,7 +142,7 @@ func (g *grower) step(ctx context.Context) time.Duration {
 	default:
 		return order.Interval
 	}
-	g.growth.Ran(step, out, err)
+	g.growth.Record(step, out, err)
 	g.save()
 	if step.Submit > 0 || len(step.Cancel) > 0 || err != nil {
 		g.log.Info("ran a scheduler command", "submit", step.Submit, "cancel", step.Cancel, "status", len(step.Status), "error", err)
@@ -159,7 +159,7 @@ func (g *grower) cancelAll() {
 	if g.growth == nil {
 		return
 	}
-	for jobs := range slices.Chunk(g.growth.Rest(), grow.MaxBatch) {
+	for jobs := range slices.Chunk(g.growth.ActiveJobs(), grow.MaxBatch) {
 		if _, err := runScript(context.Background(), g.growth.Order.Cancel, jobs); err != nil {
 			g.log.Warn("cannot cancel batch jobs", "jobs", jobs, "error", err)
 		}

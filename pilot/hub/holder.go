@@ -23,7 +23,7 @@ import (
 // Limits of the results that a hub holds.
 const (
 	maxHeldWorkers = 512 // each needs up to two open files
-	maxTaking      = 16  // result sets that may be arriving at a time
+	maxIncoming    = 16  // result sets that may be arriving at a time
 	holdFraction   = 2   // the arriving sets may use at most 1/holdFraction of the free space
 )
 
@@ -32,20 +32,20 @@ var errNoSpace = errors.New("not enough disk space on the hub's host")
 // A holder stores the results of pilots that must exit before the launcher has fetched them. The
 // results are in the hub's session directory, and so are removed when the hub exits.
 type holder struct {
-	agent  *agent.Agent
-	ctx    context.Context // ends when the hub closes
-	dir    string
-	link   func(wire.Key) string // see [sessiondir.Dir.Finished]
-	parked *sessiondir.Results
-	log    *slog.Logger
-	taking chan struct{} // a semaphore for arriving result sets
+	agent    *agent.Agent
+	ctx      context.Context // ends when the hub closes
+	dir      string
+	link     func(wire.Key) string // see [sessiondir.Dir.Finished]
+	parked   *sessiondir.Results
+	log      *slog.Logger
+	incoming chan struct{} // a semaphore for arriving result sets
 
-	mu      sync.Mutex
-	jobs    map[wire.JobID]*heldJob
-	workers int   // the number of held workers of all jobs
-	room    int64 // bytes reserved for the sets that are arriving
-	limit   int64 // bytes that a new store may use
-	busy    sync.WaitGroup
+	mu       sync.Mutex
+	jobs     map[wire.JobID]*heldJob
+	workers  int   // the number of held workers of all jobs
+	reserved int64 // bytes reserved for the sets that are arriving
+	limit    int64 // bytes that a new store may use
+	busy     sync.WaitGroup
 }
 
 // A heldJob has the result sets of one job, from all pilots that had to leave. Their files are
@@ -64,42 +64,43 @@ type heldJob struct {
 
 // A heldWorker has the part of a worker's stdout and stderr that the launcher has not acknowledged.
 type heldWorker struct {
-	pilot   wire.NodeID
-	printed []*spool.Spool
-	ctx     context.Context // context for sending the output
-	cancel  context.CancelFunc
-	sending sync.WaitGroup
-	here    bool // the handover is complete; guarded by holder.mu
+	pilot    wire.NodeID
+	output   []*spool.Spool
+	ctx      context.Context // context for sending the output
+	cancel   context.CancelFunc
+	sending  sync.WaitGroup
+	complete bool // the handover is complete; guarded by holder.mu
 }
 
 func newHolder(ctx context.Context, cfg Config) *holder {
 	return &holder{
-		agent:  cfg.Agent,
-		ctx:    ctx,
-		dir:    cfg.Dir.Own("kept"),
-		link:   cfg.Dir.Finished,
-		parked: sessiondir.NewResults(cfg.Dir, cfg.Program, cfg.Name),
-		log:    cfg.Log,
-		taking: make(chan struct{}, maxTaking),
-		jobs:   make(map[wire.JobID]*heldJob),
+		agent:    cfg.Agent,
+		ctx:      ctx,
+		dir:      cfg.Dir.Own("kept"),
+		link:     cfg.Dir.Finished,
+		parked:   sessiondir.NewResults(cfg.Dir, cfg.Program, cfg.Name),
+		log:      cfg.Log,
+		incoming: make(chan struct{}, maxIncoming),
+		jobs:     make(map[wire.JobID]*heldJob),
 	}
 }
 
-// serveHandover stores the results that a pilot hands over. The worker's output follows the request on the stream.
+// serveHandover stores the results that a pilot hands over. The worker's output follows the request on the
+// stream.
 func (k *holder) serveHandover(ctx context.Context, s *transport.Stream, h *wire.Handover) {
 	answer := new(wire.Accepted)
-	if err := k.take(ctx, s, h); err != nil {
+	if err := k.receive(ctx, s, h); err != nil {
 		k.log.Warn("cannot store a pilot's results", "job", h.Job.Short(), "rank", h.Worker.Rank, "error", err)
 		answer.Error = wire.Text(err.Error())
 	}
 	transport.Reply(s, answer)
 }
 
-func (k *holder) take(ctx context.Context, s *transport.Stream, h *wire.Handover) error {
+func (k *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Handover) error {
 	pilot := s.Peer().ID
-	may := errors.New("the hub is shutting down")
-	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { may = n.MayHold(pilot, h) }); err != nil || may != nil {
-		return errors.Join(err, may)
+	refusal := errors.New("the hub is shutting down")
+	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { refusal = n.MayHold(pilot, h) }); err != nil || refusal != nil {
+		return errors.Join(err, refusal)
 	}
 	ctx, done, err := k.admit(ctx)
 	if err != nil {
@@ -113,13 +114,13 @@ func (k *holder) take(ctx context.Context, s *transport.Stream, h *wire.Handover
 	}
 	defer release()
 	if h.Bundle != nil {
-		return k.takeBundle(ctx, j, pilot, h)
+		return k.receiveBundle(ctx, j, pilot, h)
 	}
-	w, again, err := k.addWorker(j, h.Worker, pilot)
-	if err != nil || again {
+	w, duplicate, err := k.addWorker(j, h.Worker, pilot)
+	if err != nil || duplicate {
 		return err
 	}
-	if err := k.takeWorker(ctx, j, w, s, h); err != nil {
+	if err := k.receiveWorker(ctx, j, w, s, h); err != nil {
 		k.removeWorker(j, h.Worker)
 		return err
 	}
@@ -129,8 +130,8 @@ func (k *holder) take(ctx context.Context, s *transport.Stream, h *wire.Handover
 	return nil
 }
 
-// takeBundle fetches the results of tasks, and passes them to the core.
-func (k *holder) takeBundle(ctx context.Context, j *heldJob, pilot wire.NodeID, h *wire.Handover) error {
+// receiveBundle fetches the results of tasks, and passes them to the core.
+func (k *holder) receiveBundle(ctx context.Context, j *heldJob, pilot wire.NodeID, h *wire.Handover) error {
 	if err := k.fetch(ctx, j, staging.Name{Root: h.Bundle.Root, Times: h.Bundle.Times}, pilot); err != nil {
 		return err
 	}
@@ -143,15 +144,15 @@ func (k *holder) takeBundle(ctx context.Context, j *heldJob, pilot wire.NodeID, 
 	})
 }
 
-// takeWorker reads a worker's output from the stream, fetches its files, and passes it to the core.
-func (k *holder) takeWorker(ctx context.Context, j *heldJob, w *heldWorker, s *transport.Stream, h *wire.Handover) error {
+// receiveWorker reads a worker's output from the stream, fetches its files, and passes it to the core.
+func (k *holder) receiveWorker(ctx context.Context, j *heldJob, w *heldWorker, s *transport.Stream, h *wire.Handover) error {
 	for i, size := range []int64{h.Result.Stdout, h.Result.Stderr} {
 		key := wire.Output{Job: h.Job, Rank: h.Worker.Rank, Attempt: h.Worker.Attempt, FD: uint8(i + 1)}
 		o, err := spool.TakeOver(s, key, size, j.dir, k.log)
 		if err != nil {
 			return err
 		}
-		w.printed = append(w.printed, o)
+		w.output = append(w.output, o)
 	}
 	if err := k.fetch(ctx, j, staging.Name{Root: h.Result.Root, Times: h.Result.Times}, w.pilot); err != nil {
 		return err
@@ -159,7 +160,7 @@ func (k *holder) takeWorker(ctx context.Context, j *heldJob, w *heldWorker, s *t
 	w.send(k, h.Primary) // the launcher accepts the output as soon as it knows of the handover
 	return k.announce(func(now time.Duration, n *core.Node) error {
 		err := n.Hold(now, w.pilot, h)
-		w.here = err == nil
+		w.complete = err == nil
 		return err
 	})
 }
@@ -226,14 +227,14 @@ func (k *holder) announce(f func(time.Duration, *core.Node) error) error {
 	return <-result
 }
 
-// admit waits until fewer than maxTaking result sets are arriving. The returned context also ends when the
+// admit waits until fewer than maxIncoming result sets are arriving. The returned context also ends when the
 // hub closes.
 func (k *holder) admit(ctx context.Context) (_ context.Context, done func(), err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(k.ctx, cancel)
 	select {
-	case k.taking <- struct{}{}:
-		return ctx, func() { stop(); cancel(); <-k.taking }, nil
+	case k.incoming <- struct{}{}:
+		return ctx, func() { stop(); cancel(); <-k.incoming }, nil
 	case <-ctx.Done():
 		stop()
 		return nil, nil, ctx.Err()
@@ -249,10 +250,10 @@ func (k *holder) request(job wire.JobID, set staging.Name, pilot wire.NodeID) st
 }
 
 // reserve reserves room for a result set of a job. The job's store exists until release is called.
-func (k *holder) reserve(id wire.JobID, room int64) (j *heldJob, release func(), err error) {
+func (k *holder) reserve(id wire.JobID, bytes int64) (j *heldJob, release func(), err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if err := k.fits(room); err != nil {
+	if err := k.checkSpace(bytes); err != nil {
 		return nil, nil, err
 	}
 	j = k.jobs[id]
@@ -270,23 +271,23 @@ func (k *holder) reserve(id wire.JobID, room int64) (j *heldJob, release func(),
 		k.jobs[id] = j
 	}
 	j.users++
-	k.room += room
+	k.reserved += bytes
 	return j, func() {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		j.users--
-		k.room -= room
+		k.reserved -= bytes
 		k.removeIfUnused(j)
 	}, nil
 }
 
 // addWorker registers a worker whose handover begins. again reports that the same pilot has already
 // completed this handover.
-func (k *holder) addWorker(j *heldJob, a wire.Attempt, pilot wire.NodeID) (w *heldWorker, again bool, err error) {
+func (k *holder) addWorker(j *heldJob, a wire.Attempt, pilot wire.NodeID) (w *heldWorker, duplicate bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if old := j.workers[a]; old != nil {
-		if old.here && old.pilot == pilot {
+		if old.complete && old.pilot == pilot {
 			return nil, true, nil
 		}
 		return nil, false, errors.New("another handover of the worker is in progress")
@@ -301,9 +302,9 @@ func (k *holder) addWorker(j *heldJob, a wire.Attempt, pilot wire.NodeID) (w *he
 	return w, false, nil
 }
 
-// fits creates the holder's directory, and returns an error if it has no space for room more bytes. The
+// checkSpace creates the holder's directory, and returns an error if it has no space for room more bytes. The
 // caller holds k.mu.
-func (k *holder) fits(room int64) error {
+func (k *holder) checkSpace(bytes int64) error {
 	if err := os.Mkdir(k.dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
@@ -312,18 +313,18 @@ func (k *holder) fits(room int64) error {
 		return err
 	}
 	k.limit = free / holdFraction
-	if room > k.limit-k.room {
-		return fmt.Errorf("%w: the results need %d MB, and the hub uses at most half of the %d MB that are free", errNoSpace, room/1e6+1, free/1e6)
+	if bytes > k.limit-k.reserved {
+		return fmt.Errorf("%w: the results need %d MB, and the hub uses at most half of the %d MB that are free", errNoSpace, bytes/1e6+1, free/1e6)
 	}
 	return nil
 }
 
 // send starts to send the worker's stdout and stderr to the launcher.
-func (w *heldWorker) send(k *holder, home wire.NodeID) {
-	for _, o := range w.printed {
+func (w *heldWorker) send(k *holder, launcher wire.NodeID) {
+	for _, o := range w.output {
 		w.sending.Go(func() {
 			err := o.Deliver(w.ctx, func(ctx context.Context) (staging.Stream, error) {
-				return k.agent.OpenStream(ctx, home, wire.StreamOutput)
+				return k.agent.OpenStream(ctx, launcher, wire.StreamOutput)
 			})
 			if err != nil && w.ctx.Err() == nil && !errors.Is(err, staging.ErrSuperseded) {
 				k.log.Warn("cannot deliver a worker's output to the launcher", "error", err)
@@ -365,7 +366,7 @@ func (k *holder) removeWorker(j *heldJob, a wire.Attempt) {
 	}
 	w.cancel()
 	w.sending.Wait()
-	for _, o := range w.printed {
+	for _, o := range w.output {
 		o.Drop()
 	}
 	k.mu.Lock()
@@ -398,8 +399,8 @@ func (k *holder) removeIfUnused(j *heldJob) {
 
 // close removes all results. The agent's loop has stopped, and k.ctx has ended.
 func (k *holder) close() {
-	for range maxTaking {
-		k.taking <- struct{}{} // waits for the arriving sets, and blocks new ones
+	for range maxIncoming {
+		k.incoming <- struct{}{} // waits for the arriving sets, and blocks new ones
 	}
 	k.busy.Wait()
 	var all core.Effects

@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// TestKeepsWithinRoom checks that all arriving results together use at most half of the hub's free space.
-func TestKeepsWithinRoom(t *testing.T) {
+// TestHolderLimitsDiskUse checks that all arriving results together use at most half of the hub's free space.
+func TestHolderLimitsDiskUse(t *testing.T) {
 	k := &holder{ctx: t.Context(), dir: t.TempDir(), agent: agent.New(nil, nil), jobs: make(map[wire.JobID]*heldJob)}
 	free, err := disk.Free(k.dir)
 	if err != nil {

@@ -21,25 +21,25 @@ const (
 )
 
 const (
-	raidEvery  = gossip.Period / 4
-	raidPushes = 10 // exchanges that an attacker starts in each burst
+	attackInterval    = gossip.Period / 4
+	exchangesPerBurst = 10 // exchanges that an attacker starts in each burst
 )
 
 // An attacker holds the state of one attacking node.
-type raider struct {
+type attacker struct {
 	node *node
 	kind Attack
 	seq  uint64
 	card *wire.Card
 }
 
-// enlist turns the configured fraction of nodes into attackers. It skips hubs.
-func (w *World) enlist() {
+// chooseAttackers turns the configured fraction of nodes into attackers. It skips hubs.
+func (w *World) chooseAttackers() {
 	want := int(w.cfg.Attackers * float64(len(w.nodes)))
-	for i := len(w.nodes) - 1; i >= 0 && len(w.bad) < want; i-- {
+	for i := len(w.nodes) - 1; i >= 0 && len(w.attackers) < want; i-- {
 		if n := w.nodes[i]; !n.hub {
-			n.raid = &raider{node: n, kind: w.cfg.Attack}
-			w.bad = append(w.bad, n)
+			n.attacker = &attacker{node: n, kind: w.cfg.Attack}
+			w.attackers = append(w.attackers, n)
 		}
 	}
 }
@@ -49,18 +49,18 @@ func (w *World) attack(n *node) {
 	if !n.alive {
 		return
 	}
-	n.raid.renew()
-	for range raidPushes {
-		if to := w.nodes[w.k.Rand().IntN(len(w.nodes))]; to.raid == nil && to.alive {
+	n.attacker.renew()
+	for range exchangesPerBurst {
+		if to := w.nodes[w.k.Rand().IntN(len(w.nodes))]; to.attacker == nil && to.alive {
 			w.send(n, []gossip.Send{{To: to.id, Msg: &wire.Exchange{Seq: w.k.Rand().Uint64(),
-				Entries: []wire.Entry{{Card: n.raid.card}}}}})
+				Entries: []wire.Entry{{Card: n.attacker.card}}}}})
 		}
 	}
-	w.k.After(raidEvery, func() { w.attack(n) })
+	w.k.After(attackInterval, func() { w.attack(n) })
 }
 
 // renew signs a new version of the attacker's card.
-func (r *raider) renew() {
+func (r *attacker) renew() {
 	c := r.node.card
 	r.seq++
 	c.Seq = uint64(time.Hour) + r.seq // higher than any number that the node's Sampler uses
@@ -68,8 +68,8 @@ func (r *raider) renew() {
 	r.card = &c
 }
 
-// taint replaces the entries of a message with the attackers' cards.
-func (r *raider) taint(w *World, m wire.Message) {
+// replaceEntries replaces the entries of a message with the attackers' cards.
+func (r *attacker) replaceEntries(w *World, m wire.Message) {
 	var entries *[]wire.Entry
 	switch m := m.(type) {
 	case *wire.Exchange:
@@ -82,9 +82,9 @@ func (r *raider) taint(w *World, m wire.Message) {
 	}
 	rand := w.k.Rand()
 	list := []wire.Entry{{Card: r.card}}
-	most := cmp.Or(w.cfg.Exchange, gossip.DefaultExchange)
-	for i, from := 0, rand.IntN(len(w.bad)); i < len(w.bad) && len(list) < most; i++ {
-		other := w.bad[(from+i)%len(w.bad)].raid
+	limit := cmp.Or(w.cfg.Exchange, gossip.DefaultExchange)
+	for i, from := 0, rand.IntN(len(w.attackers)); i < len(w.attackers) && len(list) < limit; i++ {
+		other := w.attackers[(from+i)%len(w.attackers)].attacker
 		switch {
 		case r.kind == Forge:
 			c := *r.card

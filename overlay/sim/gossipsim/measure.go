@@ -77,13 +77,13 @@ type Capture struct {
 func (w *World) Captured() (c Capture) {
 	var bad, all, steadyBad, steadyAll float64
 	for _, n := range w.nodes {
-		if !n.alive || n.raid != nil {
+		if !n.alive || n.attacker != nil {
 			continue
 		}
 		list := n.Peers(w.k.Now())
 		var mine, steady float64
 		for i, e := range list {
-			if w.byID[e.Card.ID].raid == nil {
+			if w.byID[e.Card.ID].attacker == nil {
 				continue
 			}
 			mine++
@@ -118,14 +118,14 @@ func (w *World) Components() (weak, strong int) {
 		return i
 	}
 	w.edges(func(from, to *node) {
-		if to.alive && from.raid == nil && to.raid == nil {
+		if to.alive && from.attacker == nil && to.attacker == nil {
 			out[from.index] = append(out[from.index], int32(to.index))
 			root[find(int32(from.index))] = find(int32(to.index))
 		}
 	})
 	var members []int32
 	for i, n := range w.nodes {
-		if n.alive && n.raid == nil {
+		if n.alive && n.attacker == nil {
 			members = append(members, int32(i))
 			if find(int32(i)) == int32(i) {
 				weak++
@@ -197,7 +197,7 @@ func (w *World) Messages() (count, bytes uint64) {
 // Stats returns the sums of all nodes' counts.
 func (w *World) Stats() (sum gossip.Stats) {
 	for _, n := range w.nodes {
-		if n.Sampler == nil || n.raid != nil {
+		if n.Sampler == nil || n.attacker != nil {
 			continue
 		}
 		s := n.Stats()

@@ -37,40 +37,40 @@ func (c Config) validate() error {
 
 // Parameters of the simulated world.
 const (
-	startup  = gossip.Period    // period within which the initial nodes start
-	rehome   = 10 * time.Second // time until a node whose hub has died has a link to another
-	perHub   = 50               // nodes per hub
-	wireEach = 64               // one in this many messages is encoded and decoded
+	startup        = gossip.Period    // period within which the initial nodes start
+	reconnectDelay = 10 * time.Second // time until a node whose hub has died has a link to another
+	perHub         = 50               // nodes per hub
+	encodeEvery    = 64               // one in this many messages is encoded and decoded
 )
 
 // World is a session of gossiping nodes.
 type World struct {
-	cfg      Config
-	k        *sim.Kernel
-	nodes    []*node
-	byID     map[wire.NodeID]*node
-	hubs     []*node
-	bad      []*node
-	messages uint64
-	sampled  uint64 // messages whose bytes were counted
-	bytes    uint64
-	// apart returns the side that a node is on while the session is partitioned. It is nil otherwise.
-	apart func(i int) bool
+	cfg       Config
+	k         *sim.Kernel
+	nodes     []*node
+	byID      map[wire.NodeID]*node
+	hubs      []*node
+	attackers []*node
+	messages  uint64
+	sampled   uint64 // messages whose bytes were counted
+	bytes     uint64
+	// side returns the side that a node is on while the session is partitioned. It is nil otherwise.
+	side func(i int) bool
 }
 
 // node is one process.
 type node struct {
 	*gossip.Sampler
-	index  int
-	id     wire.NodeID
-	key    uint64
-	card   wire.Card
-	hub    bool
-	hidden bool
-	alive  bool
-	homes  []*node // the node's hubs
-	tickAt time.Duration
-	raid   *raider // nil unless the node is an attacker
+	index    int
+	id       wire.NodeID
+	key      uint64
+	card     wire.Card
+	hub      bool
+	hidden   bool
+	alive    bool
+	ownHubs  []*node // the node's hubs
+	tickAt   time.Duration
+	attacker *attacker // nil unless the node is an attacker
 }
 
 // New returns a world whose nodes start within the first round.
@@ -83,7 +83,7 @@ func New(cfg Config) (*World, error) {
 	for i := range cfg.Nodes {
 		w.add(i < hubs)
 	}
-	w.enlist()
+	w.chooseAttackers()
 	for _, n := range w.nodes {
 		w.k.At(w.k.Between(0, startup), func() { w.start(n) })
 	}
@@ -113,7 +113,7 @@ func (w *World) add(hub bool) *node {
 func (w *World) start(n *node) {
 	n.alive = true
 	if !n.hub {
-		w.house(n)
+		w.assignHubs(n)
 	}
 	n.Sampler = gossip.New(gossip.Config{Card: n.card, Sign: n.sign, Verify: verifier{w}, View: w.cfg.View, Exchange: w.cfg.Exchange,
 		Reach: func(c *wire.Card) gossip.Path { return w.reach(n, c) }, Seed: w.k.Rand().Uint64()}, w.k.Now())
@@ -122,17 +122,17 @@ func (w *World) start(n *node) {
 			if h != n && h.alive {
 				n.LinkUp(w.k.Now(), h.id)
 				h.LinkUp(w.k.Now(), n.id)
-				w.plan(h)
+				w.scheduleTick(h)
 			}
 		}
 	}
-	for _, h := range n.homes {
+	for _, h := range n.ownHubs {
 		w.link(n, h)
 	}
-	if n.raid != nil {
-		w.k.After(raidEvery, func() { w.attack(n) })
+	if n.attacker != nil {
+		w.k.After(attackInterval, func() { w.attack(n) })
 	}
-	w.plan(n)
+	w.scheduleTick(n)
 }
 
 // link opens a link from n to hub h. If the hub has not started yet, link retries every second.
@@ -141,30 +141,30 @@ func (w *World) link(n, h *node) {
 		w.k.After(time.Second, func() { w.link(n, h) })
 		return
 	}
-	if !n.alive || !h.alive || !slices.Contains(n.homes, h) {
+	if !n.alive || !h.alive || !slices.Contains(n.ownHubs, h) {
 		return
 	}
 	n.LinkUp(w.k.Now(), h.id)
 	h.LinkUp(w.k.Now(), n.id)
-	w.plan(n)
-	w.plan(h)
+	w.scheduleTick(n)
+	w.scheduleTick(h)
 }
 
-// house assigns random hubs to a node until it has two, if there are that many.
-func (w *World) house(n *node) {
+// assignHubs assigns random hubs to a node until it has two, if there are that many.
+func (w *World) assignHubs(n *node) {
 	var live []*node
 	for _, h := range w.hubs {
-		if (h.alive || h.Sampler == nil) && !slices.Contains(n.homes, h) {
+		if (h.alive || h.Sampler == nil) && !slices.Contains(n.ownHubs, h) {
 			live = append(live, h)
 		}
 	}
-	for len(n.homes) < wire.MaxHubs && len(live) > 0 {
+	for len(n.ownHubs) < wire.MaxHubs && len(live) > 0 {
 		i := w.k.Rand().IntN(len(live))
-		n.homes = append(n.homes, live[i])
+		n.ownHubs = append(n.ownHubs, live[i])
 		live = slices.Delete(live, i, i+1)
 	}
 	n.card.Hubs = nil
-	for _, h := range n.homes {
+	for _, h := range n.ownHubs {
 		n.card.Hubs = append(n.card.Hubs, h.id)
 	}
 }
@@ -175,16 +175,16 @@ func (w *World) reach(n *node, c *wire.Card) gossip.Path {
 	switch {
 	case to == nil:
 		return gossip.Nowhere
-	case n.hub && to.hub || slices.Contains(n.homes, to) || slices.Contains(to.homes, n):
+	case n.hub && to.hub || slices.Contains(n.ownHubs, to) || slices.Contains(to.ownHubs, n):
 		return gossip.Linked
-	case n.hub || len(n.homes) > 0:
+	case n.hub || len(n.ownHubs) > 0:
 		return gossip.Routed
 	}
 	return gossip.Nowhere
 }
 
-// plan schedules the node's next Tick.
-func (w *World) plan(n *node) {
+// scheduleTick schedules the node's next Tick.
+func (w *World) scheduleTick(n *node) {
 	at := n.Next()
 	if !n.alive || n.tickAt > w.k.Now() && n.tickAt <= at {
 		return
@@ -196,15 +196,15 @@ func (w *World) plan(n *node) {
 		}
 		w.send(n, n.Tick(w.k.Now()))
 		n.tickAt = 0
-		w.plan(n)
+		w.scheduleTick(n)
 	})
 }
 
 // send simulates the delivery of messages, with loss and delay.
 func (w *World) send(from *node, sends []gossip.Send) {
 	for _, s := range sends {
-		if from.raid != nil {
-			from.raid.taint(w, s.Msg)
+		if from.attacker != nil {
+			from.attacker.replaceEntries(w, s.Msg)
 		}
 		msg := w.count(s.Msg)
 		to := w.byID[s.To]
@@ -219,7 +219,7 @@ func (w *World) send(from *node, sends []gossip.Send) {
 			if to.alive && w.passes(from, to, s.Via) {
 				w.k.Trace(uint64(from.index), uint64(to.index), uint64(msg.Kind()))
 				w.send(to, to.Receive(w.k.Now(), from.id, msg))
-				w.plan(to)
+				w.scheduleTick(to)
 			}
 		})
 	}
@@ -228,15 +228,15 @@ func (w *World) send(from *node, sends []gossip.Send) {
 // passes reports whether a message can reach a node. A message to a hidden node needs one of the hubs in
 // via, which come from the sender's copy of its card. A reply may use any hub of that node.
 func (w *World) passes(from, to *node, via []wire.NodeID) bool {
-	if !to.alive || w.apart != nil && w.apart(from.index) != w.apart(to.index) {
+	if !to.alive || w.side != nil && w.side(from.index) != w.side(to.index) {
 		return false
 	}
-	if !to.hidden || from.hub && slices.Contains(to.homes, from) {
+	if !to.hidden || from.hub && slices.Contains(to.ownHubs, from) {
 		return true
 	}
-	up := func(h *node) bool { return h.alive && slices.Contains(to.homes, h) }
+	up := func(h *node) bool { return h.alive && slices.Contains(to.ownHubs, h) }
 	if len(via) == 0 {
-		return slices.ContainsFunc(to.homes, up)
+		return slices.ContainsFunc(to.ownHubs, up)
 	}
 	return slices.ContainsFunc(via, func(id wire.NodeID) bool { h := w.byID[id]; return h != nil && up(h) })
 }
@@ -244,7 +244,7 @@ func (w *World) passes(from, to *node, via []wire.NodeID) bool {
 // count counts a message, and passes some through the wire's encoding.
 func (w *World) count(m wire.Message) wire.Message {
 	w.messages++
-	if w.messages%wireEach != 1 {
+	if w.messages%encodeEvery != 1 {
 		return m
 	}
 	b := wire.Encode(m)
@@ -274,12 +274,12 @@ func (w *World) Kill(share float64) {
 	for _, n := range dead {
 		n.alive = false
 	}
-	w.k.After(rehome, w.rehome)
+	w.k.After(reconnectDelay, w.replaceHubs)
 }
 
-// rehome assigns new hubs to the nodes that have lost one. If fewer than two hubs remain, some directly
+// replaceHubs assigns new hubs to the nodes that have lost one. If fewer than two hubs remain, some directly
 // reachable nodes become hubs.
-func (w *World) rehome() {
+func (w *World) replaceHubs() {
 	w.hubs = slices.DeleteFunc(w.hubs, func(h *node) bool { return !h.alive })
 	for _, n := range w.nodes {
 		if len(w.hubs) < 2 && n.alive && !n.hidden && !n.hub {
@@ -288,18 +288,18 @@ func (w *World) rehome() {
 		}
 	}
 	for _, n := range w.nodes {
-		if !n.alive || n.hub || !slices.ContainsFunc(n.homes, func(h *node) bool { return !h.alive }) {
+		if !n.alive || n.hub || !slices.ContainsFunc(n.ownHubs, func(h *node) bool { return !h.alive }) {
 			continue
 		}
-		for _, h := range n.homes {
+		for _, h := range n.ownHubs {
 			if !h.alive {
 				n.LinkDown(h.id)
 			}
 		}
-		n.homes = slices.DeleteFunc(n.homes, func(h *node) bool { return !h.alive })
-		w.house(n)
+		n.ownHubs = slices.DeleteFunc(n.ownHubs, func(h *node) bool { return !h.alive })
+		w.assignHubs(n)
 		n.Describe(n.card)
-		for _, h := range n.homes {
+		for _, h := range n.ownHubs {
 			w.link(n, h)
 		}
 	}
@@ -317,8 +317,8 @@ func (w *World) Join(count int) int {
 // Split partitions the session in two, according to the value of apart for each node number. A nil apart
 // ends the partition, and the hubs then reconnect.
 func (w *World) Split(apart func(i int) bool) {
-	was := w.apart
-	w.apart = apart
+	was := w.side
+	w.side = apart
 	for _, a := range w.hubs {
 		for _, b := range w.hubs {
 			if a == b {

@@ -18,8 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// maxTold limits the number of peers to which a node sends its new coordinate in a round.
-const maxTold = 16
+// maxUpdates limits the number of peers to which a node sends its new coordinate in a round.
+const maxUpdates = 16
 
 // Options configure a trial. With the zero value, all nodes of the matrix take part, are honest and have
 // no site.
@@ -49,17 +49,17 @@ type Score struct {
 
 // Trial is a set of nodes and the matrix they measure.
 type Trial struct {
-	opt    Options
-	matrix Matrix
-	rand   *rand.Rand
-	now    time.Time
-	nodes  []*vivaldi.Node // nil for an absent node
-	ids    []wire.NodeID
-	index  map[wire.NodeID]int
-	view   []wire.NodeID // IDs of all present nodes
-	round  int
-	probes int
-	told   int
+	opt     Options
+	matrix  Matrix
+	rand    *rand.Rand
+	now     time.Time
+	nodes   []*vivaldi.Node // nil for an absent node
+	ids     []wire.NodeID
+	index   map[wire.NodeID]int
+	view    []wire.NodeID // IDs of all present nodes
+	round   int
+	probes  int
+	updates int
 }
 
 // New starts a trial.
@@ -145,8 +145,8 @@ func (t *Trial) Round() {
 		if n == nil {
 			continue
 		}
-		for _, id := range n.Tell(maxTold) {
-			t.told++
+		for _, id := range n.Tell(maxUpdates) {
+			t.updates++
 			t.nodes[t.index[id]].Hear(t.now, t.ids[i], []vivaldi.Hint{{Peer: t.Peer(i)}})
 		}
 	}
@@ -177,13 +177,13 @@ func (t *Trial) Score() Score {
 	var errs []float64
 	near, judged := 0, 0
 	for i := range t.nodes {
-		if !t.judged(i) {
+		if !t.isScored(i) {
 			continue
 		}
 		me := t.nodes[i].Coordinate()
 		var nearest time.Duration
 		for j, rtt := range t.matrix[i] {
-			if rtt == 0 || !t.judged(j) {
+			if rtt == 0 || !t.isScored(j) {
 				continue
 			}
 			errs = append(errs, math.Abs(float64(vivaldi.Distance(me, t.nodes[j].Coordinate())-rtt))/float64(rtt))
@@ -197,7 +197,7 @@ func (t *Trial) Score() Score {
 		judged++
 		// The measured peers may include liars, which are excluded from the scores.
 		for _, b := range t.nodes[i].Best(vivaldi.Remembered) {
-			if j := t.index[b.ID]; t.judged(j) {
+			if j := t.index[b.ID]; t.isScored(j) {
 				if t.matrix[i][j] <= 2*nearest+time.Millisecond {
 					near++
 				}
@@ -214,12 +214,12 @@ func (t *Trial) Score() Score {
 	}
 	if t.round > 0 {
 		s.Probes = float64(t.probes) / float64(t.round*len(t.nodes))
-		s.Told = float64(t.told) / float64(t.round*len(t.nodes))
+		s.Told = float64(t.updates) / float64(t.round*len(t.nodes))
 	}
 	return s
 }
 
-func (t *Trial) judged(i int) bool {
+func (t *Trial) isScored(i int) bool {
 	if t.nodes[i] == nil {
 		return false
 	}

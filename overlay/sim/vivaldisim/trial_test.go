@@ -13,24 +13,24 @@ import (
 )
 
 // A target is the accuracy that a trial must reach by a round.
-type bar struct {
+type target struct {
 	round       int
 	error, near float64
 }
 
 // skipIfShort skips a long trial in short mode. Trials are slow under the race detector, and gain nothing
 // from it because they use one goroutine.
-func long(t *testing.T) {
+func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("simulates many rounds")
 	}
 }
 
-func run(t *testing.T, tr *vivaldisim.Trial, bars ...bar) {
+func run(t *testing.T, tr *vivaldisim.Trial, targets ...target) {
 	t.Helper()
 	round := tr.Score().Round
-	for _, b := range bars {
+	for _, b := range targets {
 		for ; round < b.round; round++ {
 			tr.Round()
 		}
@@ -47,28 +47,28 @@ func run(t *testing.T, tr *vivaldisim.Trial, bars ...bar) {
 
 // TestQuality checks the accuracy of coordinates on synthetic matrices.
 func TestQuality(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
 	for seed := range uint64(2) {
 		run(t, vivaldisim.New(vivaldisim.Synthetic(120, seed), vivaldisim.Options{Seed: seed}),
-			bar{30, 0.10, 0.80}, bar{60, 0.065, 0.97})
+			target{30, 0.10, 0.80}, target{60, 0.065, 0.97})
 	}
 }
 
-// TestMeasured is like TestQuality, but uses measured round-trip times. ZORILLA_RTT is the path of a
-// matrix in milliseconds. An optional second path, after a colon, is a later measurement of the same
-// nodes.
-func TestMeasured(t *testing.T) {
+// TestQualityOnMeasuredMatrix is like TestQuality, but uses measured round-trip times. ZORILLA_RTT is the
+// path of a matrix in milliseconds. An optional second path, after a colon, is a later measurement of the
+// same nodes.
+func TestQualityOnMeasuredMatrix(t *testing.T) {
 	t.Parallel()
 	if os.Getenv("ZORILLA_RTT") == "" {
 		t.Skip("set ZORILLA_RTT to the path of a matrix of measured round-trip times")
 	}
 	before, after, changes := strings.Cut(os.Getenv("ZORILLA_RTT"), ":")
 	tr := vivaldisim.New(read(t, before), vivaldisim.Options{Seed: 1})
-	run(t, tr, bar{30, 0.09, 0.60}, bar{100, 0.075, 0.95}, bar{300, 0.065, 0.99})
+	run(t, tr, target{30, 0.09, 0.60}, target{100, 0.075, 0.95}, target{300, 0.065, 0.99})
 	if changes {
 		tr.Change(read(t, after))
-		run(t, tr, bar{301, 0.09, 0.90}, bar{400, 0.075, 0.95}, bar{500, 0.065, 0.97})
+		run(t, tr, target{301, 0.09, 0.90}, target{400, 0.075, 0.95}, target{500, 0.065, 0.97})
 	}
 }
 
@@ -87,12 +87,12 @@ func read(t *testing.T, path string) vivaldisim.Matrix {
 }
 
 // Coordinates adapt when the paths among a third of the nodes become 50 % longer.
-func TestChange(t *testing.T) {
-	long(t)
+func TestAdaptsToChangedPaths(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	m := vivaldisim.Synthetic(80, 3)
 	tr := vivaldisim.New(m, vivaldisim.Options{Seed: 3})
-	run(t, tr, bar{60, 0.065, 0.95})
+	run(t, tr, target{60, 0.065, 0.95})
 	changed := vivaldisim.Synthetic(80, 3)
 	for i := range changed {
 		for j := range changed {
@@ -102,11 +102,11 @@ func TestChange(t *testing.T) {
 		}
 	}
 	tr.Change(changed)
-	run(t, tr, bar{180, 0.07, 0.95})
+	run(t, tr, target{180, 0.07, 0.95})
 }
 
 // Dishonest nodes reduce the accuracy only slightly.
-func TestLiars(t *testing.T) {
+func TestDishonestNodes(t *testing.T) {
 	t.Parallel()
 	nan := float32(math.NaN())
 	for name, lie := range map[string]wire.Coordinate{
@@ -119,7 +119,7 @@ func TestLiars(t *testing.T) {
 			t.Parallel()
 			run(t, vivaldisim.New(vivaldisim.Synthetic(100, 4), vivaldisim.Options{Seed: 4,
 				Lie: func(node int, _ vivaldi.Peer) (wire.Coordinate, bool) { return lie, node%20 == 7 }}),
-				bar{60, 0.075, 0.95})
+				target{60, 0.075, 0.95})
 		})
 	}
 }
@@ -130,7 +130,7 @@ func TestJoin(t *testing.T) {
 	m := vivaldisim.Synthetic(90, 5)
 	late := []int{3, 30, 45, 60, 75, 89}
 	tr := vivaldisim.New(m, vivaldisim.Options{Seed: 5, Absent: late})
-	run(t, tr, bar{60, 0.065, 0.95})
+	run(t, tr, target{60, 0.065, 0.95})
 	for _, i := range late {
 		hub := (i + 1) % 90
 		for j, rtt := range m[i] { // find the nearest present node
@@ -143,7 +143,7 @@ func TestJoin(t *testing.T) {
 			t.Errorf("node %d starts with error %g", i, e)
 		}
 	}
-	run(t, tr, bar{61, 0.07, 0.85}, bar{80, 0.065, 0.95})
+	run(t, tr, target{61, 0.07, 0.85}, target{80, 0.065, 0.95})
 	var off []float64
 	for _, i := range late {
 		for j, rtt := range m[i] {

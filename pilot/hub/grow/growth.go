@@ -10,9 +10,9 @@ import (
 
 // Limits that apply while a hub follows a grow order.
 const (
-	growTries  = 3  // consecutive failed submissions after which the hub stops submitting
-	growMisses = 2  // consecutive polls that omit a job before it counts as done
-	MaxBatch   = 64 // jobs per submit or cancel command
+	maxFailedSubmits = 3  // consecutive failed submissions after which the hub stops submitting
+	maxMisses        = 2  // consecutive polls that omit a job before it counts as done
+	MaxBatch         = 64 // jobs per submit or cancel command
 )
 
 // A Growth is the progress of a grow order. It is a pure state machine that takes the current state of the
@@ -21,21 +21,21 @@ const (
 // Missing information does not mean that a job has ended. A job that the scheduler briefly omits may still
 // be running. A connected pilot counts as present, regardless of the state reported for its job.
 type Growth struct {
-	Order    wire.GrowOrder
-	given    time.Duration // when the order was received
-	jobs     []growJob     // in order of submission
-	Done     wire.Grown
-	pollAt   time.Duration
-	submitAt time.Duration
-	cancelAt time.Duration
-	failed   int // number of consecutive failed submissions
+	Order      wire.GrowOrder
+	receivedAt time.Duration // when the order was received
+	jobs       []growJob     // in order of submission
+	Done       wire.Grown
+	pollAt     time.Duration
+	submitAt   time.Duration
+	cancelAt   time.Duration
+	failed     int // number of consecutive failed submissions
 }
 
 type growJob struct {
 	wire.GrowJob
-	joined bool // the job's pilot has connected at some time
-	here   bool // the job's pilot was connected in the last View
-	misses int
+	joined    bool // the job's pilot has connected at some time
+	connected bool // the job's pilot was connected in the last View
+	misses    int
 }
 
 // A View is a hub's current knowledge of its site's pilots.
@@ -59,7 +59,7 @@ type growStep struct {
 
 // New returns the Growth for an order received at now.
 func New(now time.Duration, o wire.GrowOrder) *Growth {
-	g := &Growth{Order: o, given: now, Done: wire.Grown{Seq: o.Seq}}
+	g := &Growth{Order: o, receivedAt: now, Done: wire.Grown{Seq: o.Seq}}
 	for _, id := range o.Jobs {
 		g.add(id, false)
 	}
@@ -73,21 +73,21 @@ func (g *Growth) add(id string, ours bool) {
 	}
 }
 
-// waits reports whether the job is believed to be active but its pilot has not connected yet.
-func (j *growJob) waits() bool { return !j.joined && !j.Cancelled && j.State != wire.GrowDone }
+// isPending reports whether the job is believed to be active but its pilot has not connected yet.
+func (j *growJob) isPending() bool { return !j.joined && !j.Cancelled && j.State != wire.GrowDone }
 
-// See records which pilots are connected.
-func (g *Growth) See(v View) {
+// Observe records which pilots are connected.
+func (g *Growth) Observe(v View) {
 	for i := range g.jobs {
 		j := &g.jobs[i]
-		j.here = v.Joined[j.ID]
-		j.joined = j.joined || j.here
+		j.connected = v.Joined[j.ID]
+		j.joined = j.joined || j.connected
 	}
 }
 
 // Next returns the command to run now. The step is empty if there is nothing to do.
 func (g *Growth) Next(v View) growStep {
-	g.See(v)
+	g.Observe(v)
 	if v.Quiet < g.Order.Away {
 		return growStep{}
 	}
@@ -97,13 +97,13 @@ func (g *Growth) Next(v View) growStep {
 		if j.State != wire.GrowDone && !j.Cancelled {
 			open = append(open, j.ID)
 		}
-		if j.waits() && j.State != wire.GrowRunning {
+		if j.isPending() && j.State != wire.GrowRunning {
 			queued = append(queued, j.ID)
 		}
 	}
 	waiting := 0
 	for i := range g.jobs {
-		if g.jobs[i].waits() {
+		if g.jobs[i].isPending() {
 			waiting++
 		}
 	}
@@ -121,12 +121,12 @@ func (g *Growth) Next(v View) growStep {
 	case len(open) > 0 && v.Now >= g.pollAt:
 		g.pollAt = v.Now + g.Order.Interval
 		return growStep{Status: open}
-	case have < wanted && v.Now >= g.submitAt && v.Now < g.given+g.Order.TTL && g.failed < growTries && g.polled():
-		most := int(g.Order.MaxSubmits)
+	case have < wanted && v.Now >= g.submitAt && v.Now < g.receivedAt+g.Order.TTL && g.failed < maxFailedSubmits && g.polled():
+		limit := int(g.Order.MaxSubmits)
 		if v.Manages {
-			most = v.Mandated
+			limit = v.Mandated
 		}
-		n := min(wanted-have, most-int(g.Done.Submitted), MaxBatch, wire.MaxGrowJobs-len(g.jobs))
+		n := min(wanted-have, limit-int(g.Done.Submitted), MaxBatch, wire.MaxGrowJobs-len(g.jobs))
 		if n > 0 {
 			g.submitAt = v.Now + g.Order.Interval
 			return growStep{Submit: n}
@@ -139,12 +139,12 @@ func (g *Growth) Next(v View) growStep {
 // connected. Until then the number of missing pilots is unknown.
 func (g *Growth) polled() bool {
 	return !slices.ContainsFunc(g.jobs, func(j growJob) bool {
-		return j.waits() && j.State == wire.GrowUnknown && j.misses == 0 && !j.Ours
+		return j.isPending() && j.State == wire.GrowUnknown && j.misses == 0 && !j.Ours
 	})
 }
 
-// Ran records the output or the error of a command that Next returned.
-func (g *Growth) Ran(s growStep, out string, err error) {
+// Record records the output or the error of a command that Next returned.
+func (g *Growth) Record(s growStep, out string, err error) {
 	g.Done.Commands++
 	if err != nil {
 		g.Done.Error = wire.Text(err.Error())
@@ -173,17 +173,17 @@ func (g *Growth) Ran(s growStep, out string, err error) {
 			}
 		}
 	case len(s.Status) > 0:
-		g.listed(s.Status, out)
+		g.applyStatus(s.Status, out)
 	}
 }
 
-// listed updates the jobs in asked from the output of the status command. A held job counts as queued,
+// applyStatus updates the jobs in asked from the output of the status command. A held job counts as queued,
 // because another job would be held too.
-func (g *Growth) listed(asked []string, out string) {
+func (g *Growth) applyStatus(asked []string, out string) {
 	states := make(map[string]wire.GrowState)
 	for line := range strings.Lines(out) {
-		id, word, ok := strings.Cut(strings.TrimSpace(line), " ")
-		if state, known := wire.ParseGrowState(strings.TrimSpace(word)); ok && known {
+		id, stateName, ok := strings.Cut(strings.TrimSpace(line), " ")
+		if state, known := wire.ParseGrowState(strings.TrimSpace(stateName)); ok && known {
 			states[id] = state
 		}
 	}
@@ -198,7 +198,7 @@ func (g *Growth) listed(asked []string, out string) {
 			continue
 		}
 		j.misses++
-		if j.misses >= growMisses {
+		if j.misses >= maxMisses {
 			j.State = wire.GrowDone
 		}
 	}
@@ -213,7 +213,7 @@ func (g *Growth) Report() *wire.Grown {
 	}
 	r := g.Done
 	for _, j := range g.jobs {
-		if j.joined && !j.here {
+		if j.joined && !j.connected {
 			j.State = wire.GrowDone
 		}
 		r.Jobs = append(r.Jobs, j.GrowJob)
@@ -221,8 +221,8 @@ func (g *Growth) Report() *wire.Grown {
 	return &r
 }
 
-// Rest returns the jobs to cancel when the session ends: all that are not known to be done or cancelled.
-func (g *Growth) Rest() []string {
+// ActiveJobs returns the jobs to cancel when the session ends: all that are not known to be done or cancelled.
+func (g *Growth) ActiveJobs() []string {
 	var list []string
 	for i := range g.jobs {
 		if j := &g.jobs[i]; j.State != wire.GrowDone && !j.Cancelled {

@@ -15,8 +15,8 @@ import (
 
 // order returns a grow order with a target number of pilots, a limit on submissions, and the existing
 // batch jobs.
-func order(pilots, most uint32, jobs ...string) wire.GrowOrder {
-	return wire.GrowOrder{Seq: 1, Submit: "s", Status: "q", Cancel: "c", Pilots: pilots, MaxSubmits: most,
+func order(pilots, maxSubmits uint32, jobs ...string) wire.GrowOrder {
+	return wire.GrowOrder{Seq: 1, Submit: "s", Status: "q", Cancel: "c", Pilots: pilots, MaxSubmits: maxSubmits,
 		Interval: time.Minute, Away: 30 * time.Second, TTL: time.Hour, Jobs: jobs}
 }
 
@@ -28,26 +28,26 @@ func view(minutes int, joined ...string) View {
 	return v
 }
 
-// TestKeptGrowth checks that a saved order is restored, even after a reboot, and that a truncated file is
+// TestSaveAndRestore checks that a saved order is restored, even after a reboot, and that a truncated file is
 // rejected.
-func TestKeptGrowth(t *testing.T) {
+func TestSaveAndRestore(t *testing.T) {
 	t.Parallel()
 	g := New(time.Minute, order(3, 9, "1", "2"))
-	g.Ran(growStep{Submit: 2}, "8\n9\n", nil)
-	g.Ran(growStep{Status: []string{"1", "2", "8", "9"}}, "1 running\n2 queued\n8 done\n9 queued\n", nil)
-	g.Ran(growStep{Cancel: []string{"9"}}, "", errors.New("not now"))
+	g.Record(growStep{Submit: 2}, "8\n9\n", nil)
+	g.Record(growStep{Status: []string{"1", "2", "8", "9"}}, "1 running\n2 queued\n8 done\n9 queued\n", nil)
+	g.Record(growStep{Cancel: []string{"9"}}, "", errors.New("not now"))
 	wall := time.Unix(1_700_000_000, 0)
-	var kept bytes.Buffer
-	if err := g.Write(&kept, 2*time.Minute, wall); err != nil {
+	var saved bytes.Buffer
+	if err := g.Write(&saved, 2*time.Minute, wall); err != nil {
 		t.Fatal(err)
 	}
-	text := kept.Bytes()
-	again, err := Read(bytes.NewReader(text), 10*time.Second, wall.Add(time.Hour))
+	text := saved.Bytes()
+	restored, err := Read(bytes.NewReader(text), 10*time.Second, wall.Add(time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := 10*time.Second - time.Hour - time.Minute; again.given != want {
-		t.Errorf("the restored order was received at %v, want %v", again.given, want)
+	if want := 10*time.Second - time.Hour - time.Minute; restored.receivedAt != want {
+		t.Errorf("the restored order was received at %v, want %v", restored.receivedAt, want)
 	}
 	want := g.Report()
 	for i := range want.Jobs {
@@ -55,14 +55,14 @@ func TestKeptGrowth(t *testing.T) {
 			want.Jobs[i].State = wire.GrowUnknown
 		}
 	}
-	if diff := cmp.Diff(want, again.Report()); diff != "" {
+	if diff := cmp.Diff(want, restored.Report()); diff != "" {
 		t.Error(diff)
 	}
-	if diff := cmp.Diff(g.Order, again.Order); diff != "" {
+	if diff := cmp.Diff(g.Order, restored.Order); diff != "" {
 		t.Error(diff)
 	}
 	// A restored Growth first polls the scheduler.
-	if step := again.Next(view(1)); len(step.Status) != 3 {
+	if step := restored.Next(view(1)); len(step.Status) != 3 {
 		t.Errorf("first step = %+v, want the status of 3 jobs", step)
 	}
 	for n := range len(text) {
@@ -120,16 +120,16 @@ func TestGrowth(t *testing.T) {
 					t.Fatalf("minute %d: command = %q, want %q", minute+1, got, turn.want)
 				}
 				if turn.out == "!" {
-					g.Ran(s, "", errors.New("exit status 1"))
+					g.Record(s, "", errors.New("exit status 1"))
 				} else {
-					g.Ran(s, turn.out, nil)
+					g.Record(s, turn.out, nil)
 				}
 				// Missing pilots are submitted in the same minute.
 				for more := g.Next(v); more.Submit > 0; more = g.Next(v) {
-					g.Ran(more, "9\n", nil)
+					g.Record(more, "9\n", nil)
 				}
 			}
-			if got := strings.Join(g.Rest(), " "); got != c.left {
+			if got := strings.Join(g.ActiveJobs(), " "); got != c.left {
 				t.Errorf("jobs to cancel at the end = %q, want %q", got, c.left)
 			}
 		})
@@ -150,7 +150,7 @@ func TestGrowthBounds(t *testing.T) {
 	if s.Submit != 4 {
 		t.Fatalf("step = %+v, want 4 submissions", s)
 	}
-	g.Ran(s, "1\n2\n-rf\n$(x)\n3 4\n3\n4\n5\n6\n", nil) // more IDs than requested, and invalid ones
+	g.Record(s, "1\n2\n-rf\n$(x)\n3 4\n3\n4\n5\n6\n", nil) // more IDs than requested, and invalid ones
 	want := &wire.Grown{Seq: 1, Submitted: 4, Commands: 1, Jobs: []wire.GrowJob{{ID: "1", Ours: true}, {ID: "2", Ours: true}, {ID: "3", Ours: true}, {ID: "4", Ours: true}}}
 	if d := cmp.Diff(want, g.Report()); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
@@ -164,14 +164,14 @@ func TestGrowthBounds(t *testing.T) {
 				for _, id := range s.Status {
 					out += id + " done\n"
 				}
-				g.Ran(s, out, nil)
+				g.Record(s, out, nil)
 			} else if s.Submit > 0 {
 				submits++
 				var out []string
 				for i := range s.Submit {
 					out = append(out, "9"+string(rune('a'+i))+string(rune('a'+minute%26)))
 				}
-				g.Ran(s, strings.Join(out, "\n"), nil)
+				g.Record(s, strings.Join(out, "\n"), nil)
 			}
 		}
 	}
@@ -185,10 +185,10 @@ func TestGrowthBounds(t *testing.T) {
 			if s.Status != nil || s.Cancel != nil {
 				t.Errorf("step = %+v, want only one command", s)
 			}
-			g.Ran(s, "sbatch: error: no such account\n", errors.New("exit status 1"))
+			g.Record(s, "sbatch: error: no such account\n", errors.New("exit status 1"))
 		}
 	}
-	if r := g.Report(); r.Commands != growTries || r.Error != "exit status 1" {
+	if r := g.Report(); r.Commands != maxFailedSubmits || r.Error != "exit status 1" {
 		t.Errorf("report after failed submissions = %+v, want growTries commands and the error", r)
 	}
 	g = New(0, order(4, 100))
@@ -212,18 +212,18 @@ func TestGrowthBounds(t *testing.T) {
 // TestMandatedPilots checks that a hub which manages a sweep submits exactly as many pilots as its mandate
 // allows.
 func TestMandatedPilots(t *testing.T) {
-	for _, most := range []uint32{0, 9} {
-		g, v := New(0, order(3, most)), view(1)
+	for _, maxSubmits := range []uint32{0, 9} {
+		g, v := New(0, order(3, maxSubmits)), view(1)
 		v.Manages, v.Mandated = true, 2
 		if step := g.Next(v); step.Submit != 2 {
-			t.Errorf("with MaxSubmits %d, step = %+v, want 2 submissions", most, step)
+			t.Errorf("with MaxSubmits %d, step = %+v, want 2 submissions", maxSubmits, step)
 		}
 	}
 }
 
-// TestPilotThatCameAndWent checks that the job of a pilot that has disconnected is reported as done, so
-// that the launcher does not wait for it.
-func TestPilotThatCameAndWent(t *testing.T) {
+// TestDisconnectedPilotIsReportedDone checks that the job of a pilot that has disconnected is reported as
+// done, so that the launcher does not wait for it.
+func TestDisconnectedPilotIsReportedDone(t *testing.T) {
 	t.Parallel()
 	g := New(0, order(3, 0, "exited", "running", "queued"))
 	g.Next(view(1, "exited", "running"))

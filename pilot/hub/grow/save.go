@@ -13,7 +13,7 @@ import (
 // Write saves the order and its progress to w. now and wall are the current time on the core's clock and
 // on the wall clock.
 func (g *Growth) Write(w io.Writer, now time.Duration, wall time.Time) error {
-	if err := binary.Write(w, binary.BigEndian, wall.Add(g.given-now).UnixNano()); err != nil {
+	if err := binary.Write(w, binary.BigEndian, wall.Add(g.receivedAt-now).UnixNano()); err != nil {
 		return err
 	}
 	if err := wire.WriteFrame(w, &g.Order); err != nil {
@@ -25,8 +25,8 @@ func (g *Growth) Write(w io.Writer, now time.Duration, wall time.Time) error {
 // Read restores a Growth that [Growth.Write] has saved, possibly before a reboot. The state of jobs that
 // are not done is reset to unknown.
 func Read(r io.Reader, now time.Duration, wall time.Time) (*Growth, error) {
-	var given int64
-	if err := binary.Read(r, binary.BigEndian, &given); err != nil {
+	var receivedNanos int64
+	if err := binary.Read(r, binary.BigEndian, &receivedNanos); err != nil {
 		return nil, fmt.Errorf("read the time of the grow order: %w", err)
 	}
 	order, err := wire.ReadAs[*wire.GrowOrder](r, 0)
@@ -40,7 +40,7 @@ func Read(r io.Reader, now time.Duration, wall time.Time) (*Growth, error) {
 	if order.Seq == 0 || order.Seq != done.Seq {
 		return nil, errors.New("the saved grow order does not match its progress record")
 	}
-	g := New(now-max(0, wall.Sub(time.Unix(0, given))), *order)
+	g := New(now-max(0, wall.Sub(time.Unix(0, receivedNanos))), *order)
 	g.jobs = nil
 	for _, j := range done.Jobs {
 		if j.State != wire.GrowDone {

@@ -10,63 +10,63 @@ import (
 
 // Parameters of the position solver.
 const (
-	steps     = 8                   // Gauss-Newton steps per observation
-	stride    = 0.5                 // fraction of each step that is applied, because peers move too
-	damping   = 1.0                 // weight of the current position, relative to the total sample weight
-	surest    = 0.05                // added to the claimed errors of peers
-	outlier   = 0.05                // minimum relative residual at which a sample is down-weighted
-	reach     = 250.0               // maximum move per observation at error 1, in milliseconds
-	halfLife  = 90 * Every          // half-life of a sample's weight
-	minHeight = 0.01                // milliseconds
-	minRTT    = 1.0                 // milliseconds added to round trips in weights, to damp noise from near peers
-	minError  = 0.02                // lower bound of the node's own error
-	unknowns  = wire.Dimensions + 1 // the position and the height
+	steps        = 8                   // Gauss-Newton steps per observation
+	stepFraction = 0.5                 // fraction of each step that is applied, because peers move too
+	damping      = 1.0                 // weight of the current position, relative to the total sample weight
+	errorFloor   = 0.05                // added to the claimed errors of peers
+	outlier      = 0.05                // minimum relative residual at which a sample is down-weighted
+	maxMove      = 250.0               // maximum move per observation at error 1, in milliseconds
+	halfLife     = 90 * Every          // half-life of a sample's weight
+	minHeight    = 0.01                // milliseconds
+	minRTT       = 1.0                 // milliseconds added to round trips in weights, to damp noise from near peers
+	minError     = 0.02                // lower bound of the node's own error
+	unknowns     = wire.Dimensions + 1 // the position and the height
 )
 
-// pull is a sample in the form that the solver uses.
-type pull struct {
+// constraint is a sample in the form that the solver uses.
+type constraint struct {
 	x           [wire.Dimensions]float64 // milliseconds
 	height, rtt float64                  // milliseconds
 	weight      float64                  // weight before outliers are down-weighted
 }
 
-// settle moves the node to the position that best fits its samples. It takes damped Gauss-Newton steps on
+// fit moves the node to the position that best fits its samples. It takes damped Gauss-Newton steps on
 // the relative residuals. Cauchy weights reduce the influence of dishonest peers and of paths that do not
 // fit the space.
-func (n *Node) settle(now time.Time) {
+func (n *Node) fit(now time.Time) {
 	before := n.self
-	var room [Remembered]pull
-	pulls := room[:len(n.samples)]
+	var buf [Remembered]constraint
+	constraints := buf[:len(n.samples)]
 	for i := range n.samples {
 		s := &n.samples[i]
-		c, rtt := s.spot.coordinate(), s.rtt()
-		p := &pulls[i]
+		c, rtt := s.packed.coordinate(), s.rtt()
+		p := &constraints[i]
 		for k, x := range c.Position {
 			p.x[k] = float64(x)
 		}
 		p.height, p.rtt = float64(c.Height), rtt
 		p.weight = math.Exp2(-float64(n.age(now, s.measured))/float64(halfLife)) /
-			((rtt + minRTT) * (rtt + minRTT) * (float64(c.Error) + surest))
+			((rtt + minRTT) * (rtt + minRTT) * (float64(c.Error) + errorFloor))
 	}
 	for range steps {
-		n.step(pulls, math.Max(outlier, 1.5*n.self.residual(pulls)))
+		n.step(constraints, math.Max(outlier, 1.5*n.self.residual(constraints)))
 	}
-	n.bound(&before)
-	e := n.self.residual(pulls)
+	n.limitMove(&before)
+	e := n.self.residual(constraints)
 	if few := wire.MaxError / float64(1+len(n.samples)); e < few && len(n.samples) < 2*wire.Dimensions {
 		e = few
 	}
 	n.self.error = clamp(e, minError, wire.MaxError)
 }
 
-// bound limits how far one observation moves the node, and keeps the position within the valid range.
-func (n *Node) bound(before *position) {
+// limitMove limits how far one observation moves the node, and keeps the position within the valid range.
+func (n *Node) limitMove(before *position) {
 	moved := 0.0
 	for k := range n.self.x {
 		moved += (n.self.x[k] - before.x[k]) * (n.self.x[k] - before.x[k])
 	}
 	moved = math.Sqrt(moved) + math.Abs(n.self.height-before.height)
-	if limit := reach * before.error; moved > limit {
+	if limit := maxMove * before.error; moved > limit {
 		f := limit / moved
 		for k := range n.self.x {
 			n.self.x[k] = before.x[k] + f*(n.self.x[k]-before.x[k])
@@ -85,16 +85,16 @@ func (n *Node) bound(before *position) {
 }
 
 // residual is the median of the samples' relative residuals.
-func (here *position) residual(pulls []pull) float64 {
-	var room [Remembered]float64
-	all := room[:len(pulls)]
-	for i := range pulls {
-		p := &pulls[i]
+func (pos *position) residual(constraints []constraint) float64 {
+	var buf [Remembered]float64
+	all := buf[:len(constraints)]
+	for i := range constraints {
+		p := &constraints[i]
 		sum := 0.0
 		for k := range p.x {
-			sum += (here.x[k] - p.x[k]) * (here.x[k] - p.x[k])
+			sum += (pos.x[k] - p.x[k]) * (pos.x[k] - p.x[k])
 		}
-		all[i] = math.Abs(math.Sqrt(sum)+here.height+p.height-p.rtt) / p.rtt
+		all[i] = math.Abs(math.Sqrt(sum)+pos.height+p.height-p.rtt) / p.rtt
 	}
 	if len(all) == 0 {
 		return wire.MaxError
@@ -104,12 +104,12 @@ func (here *position) residual(pulls []pull) float64 {
 }
 
 // step takes one Gauss-Newton step. sigma is the scale of the Cauchy weights.
-func (n *Node) step(pulls []pull, sigma float64) {
+func (n *Node) step(constraints []constraint, sigma float64) {
 	var a [unknowns][unknowns]float64
 	var b [unknowns]float64
 	total := 0.0
-	for i := range pulls {
-		p := &pulls[i]
+	for i := range constraints {
+		p := &constraints[i]
 		u, d := n.direction(p)
 		off := p.rtt - (d + n.self.height + p.height)
 		e := off / p.rtt / sigma
@@ -133,14 +133,14 @@ func (n *Node) step(pulls []pull, sigma float64) {
 	}
 	move := solve(&a, &b)
 	for k := range n.self.x {
-		n.self.x[k] += stride * move[k]
+		n.self.x[k] += stepFraction * move[k]
 	}
-	n.self.height = clamp(n.self.height+stride*move[wire.Dimensions], minHeight, wire.MaxHeight)
+	n.self.height = clamp(n.self.height+stepFraction*move[wire.Dimensions], minHeight, wire.MaxHeight)
 }
 
 // direction returns the gradient u of the distance to p with respect to the unknowns, and the distance d
 // without heights. If p is at the node's own position, the direction is random.
-func (n *Node) direction(p *pull) (u [unknowns]float64, d float64) {
+func (n *Node) direction(p *constraint) (u [unknowns]float64, d float64) {
 	u[wire.Dimensions] = 1
 	sum := 0.0
 	for k := range n.self.x {
@@ -148,17 +148,17 @@ func (n *Node) direction(p *pull) (u [unknowns]float64, d float64) {
 		sum += u[k] * u[k]
 	}
 	d = math.Sqrt(sum)
-	long := d
-	for long < 1e-6 {
+	length := d
+	for length < 1e-6 {
 		sum = 0
 		for k := range n.self.x {
 			u[k] = n.rand.NormFloat64()
 			sum += u[k] * u[k]
 		}
-		long = math.Sqrt(sum)
+		length = math.Sqrt(sum)
 	}
 	for k := range n.self.x {
-		u[k] /= long
+		u[k] /= length
 	}
 	return u, d
 }

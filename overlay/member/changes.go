@@ -12,13 +12,13 @@ import (
 type change struct {
 	peer   wire.Peer
 	down   bool
-	why    wire.Reason
+	reason wire.Reason
 	spread bool // report the departure to other hubs
 	from   wire.NodeID
 }
 
-// note queues a change for the next message. Pilots report no changes.
-func (ps *peers) note(x change) {
+// queueChange queues a change for the next message. Pilots report no changes.
+func (ps *peers) queueChange(x change) {
 	if ps.Config.Role == wire.RolePilot {
 		return
 	}
@@ -28,8 +28,8 @@ func (ps *peers) note(x change) {
 // sendChanges reports to launchers which peers joined and left. Other hubs, and pilots that manage a job,
 // receive only the departures.
 func (n *Node) sendChanges() {
-	news := n.peers.changes[:min(len(n.peers.changes), maxChanges)]
-	n.peers.changes, n.peers.changesAt = n.peers.changes[len(news):], 0
+	batch := n.peers.changes[:min(len(n.peers.changes), maxChanges)]
+	n.peers.changes, n.peers.changesAt = n.peers.changes[len(batch):], 0
 	if len(n.peers.changes) == 0 {
 		n.peers.changes = nil
 	}
@@ -40,12 +40,12 @@ func (n *Node) sendChanges() {
 			continue
 		}
 		m := new(wire.PeersChanged)
-		for _, x := range news {
+		for _, x := range batch {
 			switch {
 			case x.from == l.Peer.ID || x.peer.ID == l.Peer.ID:
 			case x.down && (x.spread || l.Peer.Role == wire.RolePilot):
-				m.Down, m.Why = append(m.Down, x.peer.ID), append(m.Why, x.why.Clip(wire.MaxListedReason))
-			case up && !x.down && n.peers.own(x.peer.ID):
+				m.Down, m.Why = append(m.Down, x.peer.ID), append(m.Why, x.reason.Clip(wire.MaxListedReason))
+			case up && !x.down && n.peers.isOwn(x.peer.ID):
 				m.Up = append(m.Up, n.peers.withRTT(x.peer))
 			}
 			if len(m.Up) == wire.MaxPeers || len(m.Down) == wire.MaxPeers {
@@ -101,10 +101,10 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 		if ps.known[id] == nil && ps.departed.has(id) {
 			continue // already reported by another node
 		}
-		if !ps.answersFor(from, id) {
+		if !ps.mayReportDeparture(from, id) {
 			continue
 		}
-		if i >= len(why) && ps.servedBeside(id, from) {
+		if i >= len(why) && ps.servedByOtherHub(id, from) {
 			continue
 		}
 		reason := wire.Reason{Code: wire.ReasonReportedGone}
@@ -122,27 +122,27 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 	}
 }
 
-// answersFor reports whether node by is trusted to report that node id has left. A launcher always is. A
-// hub is trusted for the nodes of its site and those that it serves. Deaths that other nodes detect arrive
-// as signed notices instead.
-func (ps *peers) answersFor(by, id wire.NodeID) bool {
-	teller := ps.Link(by)
+// mayReportDeparture reports whether node by is trusted to report that node id has left. A launcher always
+// is. A hub is trusted for the nodes of its site and those that it serves. Deaths that other nodes detect
+// arrive as signed notices instead.
+func (ps *peers) mayReportDeparture(by, id wire.NodeID) bool {
+	reporter := ps.Link(by)
 	switch {
-	case teller == nil || teller.Peer.Role == wire.RoleLauncher:
+	case reporter == nil || reporter.Peer.Role == wire.RoleLauncher:
 		return true
 	case ps.Config.Role == wire.RolePilot:
 		return slices.Contains(ps.routing.locality.Hubs, by)
 	}
 	if l := ps.Link(id); l != nil {
-		return l.Peer.Site == teller.Peer.Site || slices.Contains(l.hubs, by)
+		return l.Peer.Site == reporter.Peer.Site || slices.Contains(l.hubs, by)
 	}
 	p := ps.known[id]
-	return p == nil || p.Site == teller.Peer.Site || p.via == by
+	return p == nil || p.Site == reporter.Peer.Site || p.via == by
 }
 
-// servedBeside reports whether another hub than the given one serves a pilot. A hub that
+// servedByOtherHub reports whether another hub than the given one serves a pilot. A hub that
 // was cut off may remember pilots as gone which are alive behind another hub.
-func (ps *peers) servedBeside(id, hub wire.NodeID) bool {
+func (ps *peers) servedByOtherHub(id, hub wire.NodeID) bool {
 	p := ps.known[id]
 	if p == nil || p.lostAt != 0 || p.via.IsZero() || p.via == hub {
 		return false
@@ -151,13 +151,13 @@ func (ps *peers) servedBeside(id, hub wire.NodeID) bool {
 	return via != nil && via.lostAt == 0
 }
 
-// reached returns the peers that a launcher reaches through this hub.
-func (ps *peers) reached(l *Link) []wire.Peer {
+// reachableFor returns the peers that a launcher reaches through this hub.
+func (ps *peers) reachableFor(l *Link) []wire.Peer {
 	if l.Peer.Role != wire.RoleLauncher || ps.Config.Role != wire.RoleHub {
 		return nil
 	}
 	list := slices.DeleteFunc(ps.peers(), func(p wire.Peer) bool {
-		return p.ID == l.Peer.ID || p.Role == wire.RoleLauncher || !ps.own(p.ID)
+		return p.ID == l.Peer.ID || p.Role == wire.RoleLauncher || !ps.isOwn(p.ID)
 	})
 	for i := range list {
 		list[i] = ps.withRTT(list[i])
@@ -168,7 +168,7 @@ func (ps *peers) reached(l *Link) []wire.Peer {
 // withRTT sets the round-trip time of a peer that this node has a link to.
 func (ps *peers) withRTT(p wire.Peer) wire.Peer {
 	if l := ps.Link(p.ID); l != nil {
-		p.RTT = l.micros
+		p.RTT = l.rttMicros
 	}
 	return p
 }
