@@ -25,8 +25,9 @@ type TerminalSize struct{ Rows, Columns uint16 }
 // start is a client's first frame. Its fields are byte slices because arguments and paths need not be
 // UTF-8.
 type start struct {
-	Words, Dir []byte
-	Terminal   *TerminalSize
+	Arguments []byte `cbor:"Words"` // an encoded [wire.Arguments]
+	Dir       []byte
+	Terminal  *TerminalSize
 }
 
 // A frame is a message in either direction after the start frame.

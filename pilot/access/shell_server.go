@@ -81,7 +81,7 @@ type child struct {
 }
 
 func (s *server) start(l *link, first *start) (*child, error) {
-	arguments, err := wire.DecodeArguments(first.Words)
+	arguments, err := wire.DecodeArguments(first.Arguments)
 	if err != nil {
 		return nil, err
 	}
