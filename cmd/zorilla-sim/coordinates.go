@@ -55,7 +55,7 @@ func coordinates(c *cli.Context, stdout io.Writer) error {
 			err = json.NewEncoder(stdout).Encode(s)
 		} else {
 			_, err = fmt.Fprintf(stdout, "round %d: relative error %.3f (median), %.3f (90th percentile); %.1f %% of the nodes found a truly near neighbour; %.2f probes and %.2f coordinates sent per node and round\n",
-				s.Round, s.Median, s.P90, 100*s.Near, s.Probes, s.Told)
+				s.Round, s.Median, s.P90, 100*s.Near, s.Probes, s.Updates)
 		}
 		if err != nil {
 			return err

@@ -47,7 +47,7 @@ func (u *Supply) remember(p wire.Peer, rested bool) {
 	h := u.seen[p.Site]
 	p.Offer.Busy = 0
 	alike := func(o wire.Peer) bool {
-		return o.Platform == p.Platform && flood.Alike(o.Offer) == flood.Alike(p.Offer)
+		return o.Platform == p.Platform && flood.RoundOffer(o.Offer) == flood.RoundOffer(p.Offer)
 	}
 	if len(h.kinds) < maxKinds && !slices.ContainsFunc(h.kinds, alike) {
 		h.kinds = append(h.kinds, p)
@@ -171,4 +171,6 @@ func (d *Demand) mayFit(site string) bool {
 }
 
 // outlasts reports whether a worker needs more time than any pilot of a site has.
-func (d *Demand) outlasts(site string) bool { return !flood.Lasts(&d.needs, d.u.seen[site].longest) }
+func (d *Demand) outlasts(site string) bool {
+	return !flood.HasTimeFor(&d.needs, d.u.seen[site].longest)
+}

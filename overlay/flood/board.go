@@ -40,7 +40,7 @@ type tombstone struct {
 // renewed within its job's lease expires.
 func (b *Board) Post(now time.Duration, ad *wire.Advert) bool {
 	b.order = max(b.order, ad.Order)
-	if !b.News(ad) {
+	if !b.IsNew(ad) {
 		return false
 	}
 	p := boardEntry{ad, now + ad.Lease}
@@ -54,8 +54,8 @@ func (b *Board) Post(now time.Duration, ad *wire.Advert) bool {
 	return true
 }
 
-// News reports whether an advert is newer than the board's state of its job.
-func (b *Board) News(ad *wire.Advert) bool {
+// IsNew reports whether an advert is newer than the board's state of its job.
+func (b *Board) IsNew(ad *wire.Advert) bool {
 	if b.Closed(ad.Job, ad.Primary) {
 		return false
 	}

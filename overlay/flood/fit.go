@@ -44,15 +44,15 @@ func PerWorker(o *wire.Offer, needs *wire.Requirements) (int, bool) {
 // ceil returns need/(have/n) rounded up, without overflow: need <= have <= 2^50, n <= 2^12.
 func ceil(need, have, n int64) int64 { return (need*n + have - 1) / have }
 
-// Lasts reports whether slots with the given time left are available for the walltime that a worker needs.
+// HasTimeFor reports whether slots with the given time left are available for the walltime that a worker needs.
 // A time of 0 means unknown, and passes the check.
-func Lasts(needs *wire.Requirements, left time.Duration) bool {
+func HasTimeFor(needs *wire.Requirements, left time.Duration) bool {
 	return needs.Walltime == 0 || left == 0 || left >= needs.Walltime
 }
 
-// About rounds the remaining time of slots down for a table. It uses two steps for each doubling, so that
-// the table rarely changes.
-func About(left time.Duration) time.Duration {
+// RoundTimeLeft rounds the remaining time of slots down for a table. It uses two steps for each doubling,
+// so that the table rarely changes.
+func RoundTimeLeft(left time.Duration) time.Duration {
 	if left == 0 {
 		return 0
 	}
@@ -61,8 +61,8 @@ func About(left time.Duration) time.Duration {
 	return time.Duration(s>>shift<<shift) * time.Second
 }
 
-// Runs reports whether the requirements accept a platform.
-func Runs(needs *wire.Requirements, platform string) bool {
+// AcceptsPlatform reports whether the requirements accept a platform.
+func AcceptsPlatform(needs *wire.Requirements, platform string) bool {
 	return len(needs.Platforms) == 0 || slices.Contains(needs.Platforms, platform)
 }
 
@@ -73,7 +73,7 @@ func Fit(t *wire.Table, needs *wire.Requirements) int {
 	for i := range t.Classes {
 		c := &t.Classes[i]
 		per, ok := PerWorker(&c.Offer, needs)
-		if !ok || !Runs(needs, c.Platform) || !Lasts(needs, c.Left) {
+		if !ok || !AcceptsPlatform(needs, c.Platform) || !HasTimeFor(needs, c.Left) {
 			continue
 		}
 		if per == 1 {
@@ -85,9 +85,9 @@ func Fit(t *wire.Table, needs *wire.Requirements) int {
 	return min(total, wire.MaxRanks)
 }
 
-// Alike returns an offer as it is published in a table. Memory and disk are rounded down by at most an
+// RoundOffer returns an offer as it is published in a table. Memory and disk are rounded down by at most an
 // eighth, so that similar hosts fall into one class.
-func Alike(o wire.Offer) wire.Offer {
+func RoundOffer(o wire.Offer) wire.Offer {
 	o.Memory, o.Disk = round(o.Memory), round(o.Disk)
 	return o
 }

@@ -27,12 +27,12 @@ func TestFitRespectsTimeLeft(t *testing.T) {
 // TestRoundTimeLeft checks that the rounded time is never too high, is not much too low, and rarely changes.
 func TestRoundTimeLeft(t *testing.T) {
 	t.Parallel()
-	if got := flood.About(0); got != 0 {
+	if got := flood.RoundTimeLeft(0); got != 0 {
 		t.Errorf("RoundTimeLeft(0) = %v, want 0", got)
 	}
 	changes, last := 0, time.Duration(0)
 	for left := 24 * time.Hour; left > 0; left -= time.Second {
-		got := flood.About(left)
+		got := flood.RoundTimeLeft(left)
 		if got > left || 3*got < 2*left-3*time.Second {
 			t.Fatalf("RoundTimeLeft(%v) = %v, want between two thirds of the argument and the argument", left, got)
 		}
@@ -43,7 +43,7 @@ func TestRoundTimeLeft(t *testing.T) {
 	if changes > 40 {
 		t.Errorf("the rounded time changed %d times in a day, want at most 40", changes)
 	}
-	if got := flood.About(1); got != time.Second {
+	if got := flood.RoundTimeLeft(1); got != time.Second {
 		t.Errorf("RoundTimeLeft(1ns) = %v, want 1s, because 0 means no limit", got)
 	}
 }

@@ -157,11 +157,11 @@ func TestClaimLifeCycle(t *testing.T) {
 	s.Free(slots[0])
 	counts("after Free", 7, 0, 0, 0)
 	c = s.Offer(0, advert(1, 1), 1, 1)
-	if got := s.Expired(flood.OfferTime - 1); len(got) != 0 {
-		t.Error("the offer expired before OfferTime")
+	if got := s.Expired(flood.OfferTimeout - 1); len(got) != 0 {
+		t.Error("the offer expired before OfferTimeout")
 	}
-	if got := s.Expired(flood.OfferTime); len(got) != 1 || got[0] != c {
-		t.Error("the offer did not expire at OfferTime")
+	if got := s.Expired(flood.OfferTimeout); len(got) != 1 || got[0] != c {
+		t.Error("the offer did not expire at OfferTimeout")
 	}
 	s.Drop(c)
 	counts("dropped", 7, 0, 0, 0)

@@ -50,31 +50,31 @@ type hubRequest struct {
 
 // A View is the input of a search: the node's knowledge of the session and the job.
 type View struct {
-	Tables *Tables
-	Blind  bool // ignore the reported free slots, and search in rings
-	Stale  bool // other jobs take and free slots faster than the tables are updated
-	Needs  *wire.Requirements
-	There  []Place                              // where the job has workers or claims already
-	Links  func(hub wire.NodeID) []wire.HubLink // returns a hub's measured links, sorted by ID; nil if none are known
-	From   Place                                // location of the primary
-	Asks   bool                                 // the tables must be requested from the primary's hub; see Step.Find
+	Tables          *Tables
+	IgnoreFreeSlots bool // ignore the reported free slots, and search in rings
+	Stale           bool // other jobs take and free slots faster than the tables are updated
+	Needs           *wire.Requirements
+	Existing        []Place                              // where the job has workers or claims already
+	Links           func(hub wire.NodeID) []wire.HubLink // returns a hub's measured links, sorted by ID; nil if none are known
+	From            Place                                // location of the primary
+	NeedsTables     bool                                 // the tables must be requested from the primary's hub; see Step.Find
 }
 
 // shouldFlood reports whether the advert should go to all nodes at once. Asking where a stale table shows free
 // slots costs a whole round, and gains nothing when there are no places to choose among.
 func (v *View) shouldFlood(want int) bool {
-	choice := v.Tables.Len() > 1 && (want > 1 || len(v.There) > 0)
+	choice := v.Tables.Len() > 1 && (want > 1 || len(v.Existing) > 0)
 	return v.Stale && !choice && v.Tables.pilots() <= fewPilots
 }
 
 // A Step is the action that a search requests next.
 type Step struct {
-	To    []wire.Ask    // send the advert to these hubs
-	Flood bool          // send the advert to all nodes instead
-	Find  bool          // ask the node's hub for tables, and call Found
-	Spare int           // number of workers to accept claims for beyond those wanted
-	Until time.Duration // when to call Next again with a new advert; 0 means when the job changes
-	Liars []wire.NodeID // hubs that this step distrusted for the first time
+	To         []wire.Ask    // send the advert to these hubs
+	Flood      bool          // send the advert to all nodes instead
+	Find       bool          // ask the node's hub for tables, and call Found
+	Spare      int           // number of workers to accept claims for beyond those wanted
+	Until      time.Duration // when to call Next again with a new advert; 0 means when the job changes
+	Distrusted []wire.NodeID // hubs that this step distrusted for the first time
 }
 
 // Open reports whether the advert is open anywhere, in which case its recipients must be notified of
@@ -102,7 +102,7 @@ func (s *Search) Next(now time.Duration, want int, v View) Step {
 	if now < s.deadline {
 		return Step{Until: s.deadline}
 	}
-	if v.Asks && !s.found {
+	if v.NeedsTables && !s.found {
 		if !s.finding {
 			s.finding, s.deadline = true, now+findTimeout
 			return Step{Find: true, Until: s.deadline}
@@ -111,20 +111,20 @@ func (s *Search) Next(now time.Duration, want int, v View) Step {
 	if len(s.opened) > 0 {
 		return s.ring(now, want, v)
 	}
-	step.Liars = s.endRound(now, v)
-	if !v.Blind && !v.shouldFlood(want) && s.rounds < maxRounds {
+	step.Distrusted = s.endRound(now, v)
+	if !v.IgnoreFreeSlots && !v.shouldFlood(want) && s.rounds < maxRounds {
 		if s.ask(now, want, v, &step) {
 			return step
 		}
 	}
-	distrusted := step.Liars
-	if !v.Blind || v.Tables.Len() <= RingFirst {
+	distrusted := step.Distrusted
+	if !v.IgnoreFreeSlots || v.Tables.Len() <= RingFirst {
 		s.flooded = true
 		step = Step{Flood: true}
 	} else {
 		step = s.ring(now, want, v)
 	}
-	step.Liars = distrusted
+	step.Distrusted = distrusted
 	return step
 }
 
@@ -181,7 +181,7 @@ func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 	if want < workersPerSpare/2 {
 		spare = 0 // a missing claim costs only one more round, which no gang waits long for
 	}
-	counts := Choose(places, v.There, want+spare)
+	counts := Choose(places, v.Existing, want+spare)
 	if counts == nil {
 		return false
 	}

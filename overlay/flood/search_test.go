@@ -27,7 +27,7 @@ func table(i int, seq uint64, x float32, free int) *wire.Table {
 func line(free ...int) *flood.Tables {
 	t := new(flood.Tables)
 	for i, n := range free {
-		t.Hear(0, table(i, 1, float32(10*i), n), 0)
+		t.Update(0, table(i, 1, float32(10*i), n), 0)
 	}
 	return t
 }
@@ -91,8 +91,8 @@ func TestSearchDistrustsFalseTable(t *testing.T) {
 	if hubs, _ := asked(step.To); slices.Contains(hubs, 1) || len(hubs) < 4 {
 		t.Errorf("second round asked hubs %v, want at least 4 and not hub 1", hubs)
 	}
-	if !slices.Equal(step.Liars, []wire.NodeID{hubID(1)}) {
-		t.Errorf("distrusted hubs = %v, want hub 1", step.Liars)
+	if !slices.Equal(step.Distrusted, []wire.NodeID{hubID(1)}) {
+		t.Errorf("distrusted hubs = %v, want hub 1", step.Distrusted)
 	}
 	if p := tables.Places(step.Until, &wire.Requirements{}); p[1].Workers != 0 {
 		t.Errorf("the distrusted hub has room for %d workers, want 0", p[1].Workers)
@@ -114,10 +114,10 @@ func TestSearchTrustsUpdatedTable(t *testing.T) {
 	var s flood.Search
 	step := s.Next(0, 32, view(tables))
 	hubs, _ := asked(step.To)
-	tables.Hear(time.Second, table(hubs[0], 2, float32(10*hubs[0]), 0), 0)
+	tables.Update(time.Second, table(hubs[0], 2, float32(10*hubs[0]), 0), 0)
 	step = s.Next(step.Until, 32, view(tables))
-	if more, _ := asked(step.To); len(step.Liars) > 0 || slices.Equal(more, hubs) {
-		t.Errorf("distrusted %v, asked %v; want the other hub, and no distrust", step.Liars, more)
+	if more, _ := asked(step.To); len(step.Distrusted) > 0 || slices.Equal(more, hubs) {
+		t.Errorf("distrusted %v, asked %v; want the other hub, and no distrust", step.Distrusted, more)
 	}
 }
 
@@ -125,7 +125,7 @@ func TestSearchTrustsUpdatedTable(t *testing.T) {
 func TestSearchRoundsAreBounded(t *testing.T) {
 	tables := line()
 	for i := range 200 {
-		tables.Hear(0, table(i, 1, float32(i), 90), 0)
+		tables.Update(0, table(i, 1, float32(i), 90), 0)
 	}
 	var s flood.Search
 	now := time.Duration(0)
@@ -149,10 +149,10 @@ func TestSearchRoundsAreBounded(t *testing.T) {
 func TestSearchGrowsInRings(t *testing.T) {
 	tables := line()
 	for i := range 100 {
-		tables.Hear(0, table(i, 1, float32(10*i), 50), 0)
+		tables.Update(0, table(i, 1, float32(10*i), 50), 0)
 	}
 	v := view(tables)
-	v.Blind = true
+	v.IgnoreFreeSlots = true
 	var s flood.Search
 	seen := make(map[int]bool)
 	now, last := time.Duration(0), -1
@@ -198,10 +198,10 @@ func TestSearchGrowsInRings(t *testing.T) {
 // TestSearchFloodsSmallSession checks that a session with few sites is searched all at once.
 func TestSearchFloodsSmallSession(t *testing.T) {
 	v := view(line(0, 0, 0, 0, 0, 0, 0, 0))
-	for _, v.Blind = range []bool{false, true} {
+	for _, v.IgnoreFreeSlots = range []bool{false, true} {
 		var s flood.Search
 		if step := s.Next(0, 3, v); !step.Flood {
-			t.Errorf("blind %v: %+v, want a flood", v.Blind, step)
+			t.Errorf("blind %v: %+v, want a flood", v.IgnoreFreeSlots, step)
 		}
 	}
 }
@@ -210,7 +210,7 @@ func TestSearchFloodsSmallSession(t *testing.T) {
 // continues if the hub does not answer.
 func TestSearchRequestsTablesFromHub(t *testing.T) {
 	v := view(line())
-	v.Asks = true
+	v.NeedsTables = true
 	var s flood.Search
 	step := s.Next(0, 3, v)
 	if !step.Find || step.Until == 0 {
@@ -230,8 +230,8 @@ func TestSearchRequestsTablesFromHub(t *testing.T) {
 
 func TestTables(t *testing.T) {
 	tables := line(1, 2)
-	if tables.Hear(0, table(1, 1, 0, 9), 0) || !tables.Hear(0, table(1, 2, 0, 9), time.Second) || tables.Hear(0, table(5, 1, 0, 1), flood.TableLife) {
-		t.Error("Update must accept exactly the tables that are newer and younger than TableLife")
+	if tables.Update(0, table(1, 1, 0, 9), 0) || !tables.Update(0, table(1, 2, 0, 9), time.Second) || tables.Update(0, table(5, 1, 0, 1), flood.TableTTL) {
+		t.Error("Update must accept exactly the tables that are newer and younger than TableTTL")
 	}
 	if rows := tables.Rows(time.Second, []wire.NodeID{hubID(1)}); len(rows) != 1 || rows[0].Age != 2*time.Second {
 		t.Errorf("rows %+v, want one, 2 s old", rows)
@@ -239,12 +239,12 @@ func TestTables(t *testing.T) {
 	if rows := tables.Rows(0, []wire.NodeID{}); len(rows) != 0 {
 		t.Errorf("Rows for an empty list of hubs returned %d rows, want 0", len(rows))
 	}
-	tables.Expire(flood.TableLife - time.Second)
+	tables.Expire(flood.TableTTL - time.Second)
 	if tables.Len() != 1 || tables.Get(hubID(1)) != nil {
 		t.Error("Expire must remove exactly the tables that were not refreshed")
 	}
 	for i := range flood.MaxHubs + 1 {
-		tables.Hear(0, table(i, 9, 0, 1), 0)
+		tables.Update(0, table(i, 9, 0, 1), 0)
 	}
 	if tables.Len() != flood.MaxHubs {
 		t.Errorf("%d tables, want at most %d", tables.Len(), flood.MaxHubs)

@@ -8,8 +8,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// OfferTime is how long slots stay offered without an answer.
-const OfferTime = 5 * time.Second
+// OfferTimeout is how long slots stay offered without an answer.
+const OfferTimeout = 5 * time.Second
 
 // A State is the allocation state of a slot.
 type State uint8
@@ -83,7 +83,7 @@ func (s *Slots) Offer(now time.Duration, ad *wire.Advert, per, workers int) *Cla
 	}
 	s.last++
 	c := &Claim{Job: ad.Job, Epoch: ad.Epoch, Order: ad.Order, Primary: ad.Primary, Mandate: ad.Mandate,
-		Seq: s.last, State: Offered, Expires: now + OfferTime, per: per}
+		Seq: s.last, State: Offered, Expires: now + OfferTimeout, per: per}
 	for i, st := range s.states {
 		if st == Free && len(c.slots) < workers*per {
 			s.states[i] = Offered
@@ -124,10 +124,10 @@ func (s *Slots) Hold(now time.Duration, c *Claim, workers int, ttl time.Duration
 }
 
 // Wound records that the primary of a claim has been asked to release it. Without an answer, the claim
-// expires within [OfferTime].
+// expires within [OfferTimeout].
 func (s *Slots) Wound(now time.Duration, c *Claim) {
 	c.Wounded = true
-	c.Expires = min(c.Expires, now+OfferTime)
+	c.Expires = min(c.Expires, now+OfferTimeout)
 }
 
 // Renew extends the lease of the claims that are held for a primary's job, except wounded ones.

@@ -12,8 +12,8 @@ import (
 const (
 	MaxHubs = 4096 // maximum number of hubs with a table
 
-	TableEvery = 30 * time.Second           // interval at which an unchanged table is sent again
-	TableLife  = 3*TableEvery + time.Second // lifetime of a table that is not refreshed
+	TableInterval = 30 * time.Second              // interval at which an unchanged table is sent again
+	TableTTL      = 3*TableInterval + time.Second // lifetime of a table that is not refreshed
 )
 
 // distrustBackoff is how long a hub is not asked after its table proved wrong.
@@ -38,9 +38,9 @@ func (t *Tables) index(hub wire.NodeID) (int, bool) {
 	return slices.BinarySearchFunc(t.rows, hub, func(r *row, id wire.NodeID) int { return r.table.Hub.Compare(id) })
 }
 
-// Hear stores a table of the given age, and reports whether it is new and should be forwarded.
-func (t *Tables) Hear(now time.Duration, table *wire.Table, age time.Duration) bool {
-	if age >= TableLife {
+// Update stores a table of the given age, and reports whether it is new and should be forwarded.
+func (t *Tables) Update(now time.Duration, table *wire.Table, age time.Duration) bool {
+	if age >= TableTTL {
 		return false
 	}
 	i, found := t.index(table.Hub)
@@ -57,9 +57,9 @@ func (t *Tables) Hear(now time.Duration, table *wire.Table, age time.Duration) b
 	return true
 }
 
-// Expire removes the tables that were not refreshed within [TableLife].
+// Expire removes the tables that were not refreshed within [TableTTL].
 func (t *Tables) Expire(now time.Duration) {
-	t.rows = slices.DeleteFunc(t.rows, func(r *row) bool { return now-r.written >= TableLife })
+	t.rows = slices.DeleteFunc(t.rows, func(r *row) bool { return now-r.written >= TableTTL })
 }
 
 // Get returns a hub's table, or nil.

@@ -39,7 +39,7 @@ func (d *Detector) applyDeaths(n *wire.Notice) {
 		m := d.member(id)
 		switch {
 		case id == d.cfg.ID:
-			d.fx.Condemned = true
+			d.fx.DeclaredDead = true
 		case d.departed.has(id):
 		case m == nil:
 			dead = append(dead, id) // a pilot of another hub
@@ -48,7 +48,7 @@ func (d *Detector) applyDeaths(n *wire.Notice) {
 			if d.hubs.isCorroborated(id, n.By) {
 				dead = append(dead, id)
 			}
-		case m.Home == n.Origin || origin != nil && origin.Site == m.Site || m.orphanDeadline != 0:
+		case m.Hub == n.Origin || origin != nil && origin.Site == m.Site || m.orphanDeadline != 0:
 			dead = append(dead, id)
 		}
 	}

@@ -83,7 +83,7 @@ type Member struct {
 	Site string
 	// Hub is the hub or launcher that serves a pilot and decides whether it is dead. It is zero for other
 	// roles.
-	Home wire.NodeID
+	Hub wire.NodeID
 }
 
 // A Send is a message for the transport. It goes over the link to the node if there is one. Otherwise it
@@ -109,8 +109,8 @@ type Effects struct {
 	Refuted   []wire.NodeID
 	// Deaths are final. They are not reported on pilots, only on their hubs and on launchers.
 	Deaths []Batch
-	// Condemned reports that other nodes have declared this node dead.
-	Condemned bool
+	// DeclaredDead reports that other nodes have declared this node dead.
+	DeclaredDead bool
 }
 
 // Stats holds counters since the Detector was created.

@@ -22,7 +22,7 @@ func newHub(pilots int) *liveness.Detector {
 	d.Join(0, liveness.Member{ID: id(2), Role: wire.RoleHub, Site: "b"})
 	d.LinkUp(0, id(2), wire.RoleHub)
 	for i := range pilots {
-		d.Join(0, liveness.Member{ID: id(10 + i), Role: wire.RolePilot, Site: "a", Home: id(1)})
+		d.Join(0, liveness.Member{ID: id(10 + i), Role: wire.RolePilot, Site: "a", Hub: id(1)})
 		d.LinkUp(0, id(10+i), wire.RolePilot)
 	}
 	d.Ready()
@@ -48,7 +48,7 @@ func drive(d *liveness.Detector, now *time.Duration, until time.Duration, heard 
 		all.Suspected = append(all.Suspected, fx.Suspected...)
 		all.Refuted = append(all.Refuted, fx.Refuted...)
 		all.Deaths = append(all.Deaths, fx.Deaths...)
-		all.Condemned = all.Condemned || fx.Condemned
+		all.DeclaredDead = all.DeclaredDead || fx.DeclaredDead
 	}
 }
 
@@ -181,8 +181,8 @@ func TestDeathNoticesNeedAuthority(t *testing.T) {
 		d.Join(0, liveness.Member{ID: id(3), Role: wire.RoleHub, Site: "c"})
 		d.Join(0, liveness.Member{ID: id(4), Role: wire.RoleHub, Site: "d"})
 		d.Join(0, liveness.Member{ID: id(5), Role: wire.RoleLauncher})
-		d.Join(0, liveness.Member{ID: id(30), Role: wire.RolePilot, Site: "b", Home: id(2)})
-		d.Join(0, liveness.Member{ID: id(31), Role: wire.RolePilot, Site: "c", Home: id(3)})
+		d.Join(0, liveness.Member{ID: id(30), Role: wire.RolePilot, Site: "b", Hub: id(2)})
+		d.Join(0, liveness.Member{ID: id(31), Role: wire.RolePilot, Site: "c", Hub: id(3)})
 		for _, by := range []wire.NodeID{id(2), id(4)} {
 			d.Receive(5, id(2), &wire.Notices{List: []*wire.Notice{{Origin: by, Seq: 1, Accuses: []wire.NodeID{id(3)}}}})
 		}
@@ -225,16 +225,16 @@ func TestDeadNodeIsNotified(t *testing.T) {
 	p.LinkUp(0, id(11), wire.RolePilot)
 	p.Receive(0, id(11), &wire.Beat{Dead: true})
 	p.Receive(0, id(1), &wire.Beat{Dead: true}) // not over a link
-	if p.Ready().Condemned {
+	if p.Ready().DeclaredDead {
 		t.Error("a pilot accepted its death from another pilot or from a hub without a link")
 	}
 	p.LinkUp(0, id(1), wire.RoleHub)
 	p.Receive(0, id(1), &wire.Beat{Dead: true})
-	if !p.Ready().Condemned {
+	if !p.Ready().DeclaredDead {
 		t.Error("a pilot did not accept its death from its linked hub")
 	}
 
-	hub.Join(now, liveness.Member{ID: id(10), Role: wire.RolePilot, Site: "a", Home: id(1)})
+	hub.Join(now, liveness.Member{ID: id(10), Role: wire.RolePilot, Site: "a", Hub: id(1)})
 	hub.Ready()
 	hub.LinkUp(now, id(10), wire.RolePilot)
 	for _, s := range hub.Ready().Sends {

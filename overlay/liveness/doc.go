@@ -18,7 +18,7 @@
 // not matter. Any node that sees a majority of accusations announces the death to all. The majority
 // ensures that at most one side of a network partition declares the other side's hubs dead. With
 // two hubs neither has a majority, and [Config].Lease decides. A node that was declared dead by
-// mistake stays dead, and must join again with a new identity ([Effects].Condemned).
+// mistake stays dead, and must join again with a new identity ([Effects].DeclaredDead).
 //
 // The pilots of a dead hub are not dead. They look for another hub, and a hub that has a link to
 // such a pilot adopts it. Pilots that no hub has adopted within a lease are declared dead in one
@@ -47,7 +47,7 @@
 // 4.2), with watermarks in time and not in numbers of observers.
 //
 // A hostile pilot can keep a dead one alive for a minute by claiming to hear it. A hostile hub can
-// declare its own pilots dead. Unless notices are signed (see [Notary]), it can also forge the
+// declare its own pilots dead. Unless notices are signed (see [Signer]), it can also forge the
 // notices of other hubs.
 //
 // A Detector does not discover nodes; the caller adds them with [Detector.Join]. The package is

@@ -69,13 +69,13 @@ func (d *Detector) join(x Member) {
 	} else if m.Member == x && m.orphanDeadline == 0 {
 		return
 	}
-	if m.Home != x.Home {
+	if m.Hub != x.Hub {
 		m.lastSeen, m.lastSeenDirect, m.downAt = d.time, d.time, 0
 		d.clearSuspicion(m)
 	}
 	m.Member, m.orphanDeadline = x, 0
-	if x.Role == wire.RolePilot && x.Home != d.cfg.ID && !x.Home.IsZero() {
-		if servingHub := d.member(x.Home); servingHub == nil && d.departed.has(x.Home) || servingHub != nil && servingHub.unreachable {
+	if x.Role == wire.RolePilot && x.Hub != d.cfg.ID && !x.Hub.IsZero() {
+		if servingHub := d.member(x.Hub); servingHub == nil && d.departed.has(x.Hub) || servingHub != nil && servingHub.unreachable {
 			d.startLease(m)
 		}
 	}
@@ -130,7 +130,7 @@ func (d *Detector) Reachable(now time.Duration, hub wire.NodeID, reachable bool)
 func (d *Detector) setHubLost(hub wire.NodeID, lost bool) {
 	for _, m := range d.members {
 		switch {
-		case m.Home != hub || m.Role != wire.RolePilot:
+		case m.Hub != hub || m.Role != wire.RolePilot:
 		case !lost:
 			m.orphanDeadline = 0
 		case m.orphanDeadline == 0:
@@ -153,9 +153,9 @@ func (d *Detector) setOrphanDeadline(m *member, deadline time.Duration) {
 	}
 }
 
-// Excuse records that this node itself is cut off. It restarts the timeout of each pilot whose hub is
+// RestartLeases records that this node itself is cut off. It restarts the timeout of each pilot whose hub is
 // gone. That timeout is the lease, or the time given to [Detector.Expect].
-func (d *Detector) Excuse(now time.Duration) {
+func (d *Detector) RestartLeases(now time.Duration) {
 	d.advanceClock(now)
 	for _, m := range d.members {
 		if m.orphanDeadline != 0 {

@@ -20,25 +20,25 @@ const (
 	window        = 1024 // number of an origin's latest notices tracked for duplicate detection
 )
 
-// Notary signs the notices of a node and verifies those of others.
-type Notary interface {
+// Signer signs the notices of a node and verifies those of others.
+type Signer interface {
 	// Sign fills in the Author of a notice that this node originates.
 	Sign(*wire.Notice)
 	// Verify reports whether a notice that a neighbour has forwarded was signed by its origin.
 	Verify(from wire.NodeID, m *wire.Notice) bool
 }
 
-// Trust sets the Notary that signs and verifies notices from now on. Without one, all notices are
-// accepted. Trust does nothing on a pilot, which handles no notices.
-func (d *Detector) Trust(n Notary) {
+// SetSigner sets the Signer that signs and verifies notices from now on. Without one, all notices are
+// accepted. SetSigner does nothing on a pilot, which handles no notices.
+func (d *Detector) SetSigner(n Signer) {
 	if d.flood != nil {
-		d.flood.notary = n
+		d.flood.signer = n
 	}
 }
 
 // flood is the state for forwarding notices between hubs and launchers.
 type flood struct {
-	notary Notary // nil if notices are not signed
+	signer Signer // nil if notices are not signed
 	seq    uint64
 	draft  *wire.Notice  // unpublished notice of this call, or of suspicions waiting to be combined
 	since  time.Duration // when the draft was begun
@@ -126,8 +126,8 @@ func (d *Detector) publish() {
 	d.stats.Notices++
 	d.flood.seq++
 	n.Seq = d.flood.seq
-	if d.flood.notary != nil {
-		d.flood.notary.Sign(n)
+	if d.flood.signer != nil {
+		d.flood.signer.Sign(n)
 	}
 	d.forward(n, wire.NodeID{})
 }
@@ -266,7 +266,7 @@ func (d *Detector) handleNotices(from wire.NodeID, m *wire.Notices) {
 			continue
 		}
 		s := d.flood.seen[n.Origin]
-		if s.has(n.Seq) || d.flood.notary != nil && !d.flood.notary.Verify(from, n) {
+		if s.has(n.Seq) || d.flood.signer != nil && !d.flood.signer.Verify(from, n) {
 			continue // a forgery is not marked as seen, so the authentic notice can still arrive
 		}
 		if s == nil {

@@ -196,7 +196,7 @@ func TestRedial(t *testing.T) {
 	for seed := range uint64(5) {
 		w := build(t, seed, 3, 6)
 		p := w.pilots()[w.k.Rand().IntN(18)]
-		firstHub := w.byID[p.member.Home]
+		firstHub := w.byID[p.member.Hub]
 		w.disconnect(p, firstHub)
 		w.k.Run(w.k.Now() + 3*time.Second)
 		w.connect(p, firstHub)
@@ -266,7 +266,7 @@ func TestClusterDies(t *testing.T) {
 		h := w.hubs[2]
 		var lost []*node
 		for _, p := range w.pilots() {
-			if p.member.Home == h.member.ID {
+			if p.member.Hub == h.member.ID {
 				lost = append(lost, p)
 				w.kill(p, false)
 			}
@@ -303,7 +303,7 @@ func TestPilotsMoveToAnotherHub(t *testing.T) {
 	w.k.Run(w.k.Now() + 3*time.Second)
 	var moved []*node
 	for _, p := range w.pilots() {
-		if p.member.Home == h.member.ID {
+		if p.member.Hub == h.member.ID {
 			moved = append(moved, p)
 			w.attach(p, other)
 		}
@@ -327,7 +327,7 @@ func TestPartition(t *testing.T) {
 	launcher := w.nodes[0]
 	minority := w.hubs[:3]
 	inMinority := func(n *node) bool {
-		return n.n <= 3 && n.n > 0 || n.member.Role == wire.RolePilot && w.byID[n.member.Home].n <= 3
+		return n.n <= 3 && n.n > 0 || n.member.Role == wire.RolePilot && w.byID[n.member.Hub].n <= 3
 	}
 	var cut [][2]*node
 	for _, a := range w.nodes {

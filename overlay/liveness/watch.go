@@ -25,7 +25,7 @@ func (d *Detector) watches(m *member) bool {
 
 // decides reports whether this node alone decides that a member is dead.
 func (d *Detector) decides(m *member) bool {
-	return m.Role == wire.RolePilot && m.Home == d.cfg.ID
+	return m.Role == wire.RolePilot && m.Hub == d.cfg.ID
 }
 
 // rewatch adds a member to the watched list or removes it, according to [Detector.watches].
@@ -302,7 +302,7 @@ func (d *Detector) handleBeat(from wire.NodeID, b *wire.Beat) {
 	}
 	fromRelay := role == wire.RoleHub || role == wire.RoleLauncher
 	if b.Dead && fromRelay && linked {
-		d.fx.Condemned = true
+		d.fx.DeclaredDead = true
 	}
 	if b.Suspected > d.inc && fromRelay {
 		// Limit the increase, so that a peer cannot exhaust the incarnation numbers by naming a huge one.

@@ -59,7 +59,7 @@ func (w *world) add(role wire.Role, site string, hubOf wire.NodeID) *node {
 	n := &node{w: w, n: len(w.nodes), links: make(map[wire.NodeID]bool), lanes: make(map[wire.NodeID]*sim.Lane)}
 	binary.BigEndian.PutUint64(n.member.ID[:], uint64(n.n+1)*0x9e3779b97f4a7c15)
 	n.member.ID[15] = 1
-	n.member.Role, n.member.Site, n.member.Home = role, site, hubOf
+	n.member.Role, n.member.Site, n.member.Hub = role, site, hubOf
 	n.d = liveness.New(liveness.Config{ID: n.member.ID, Role: role, Site: site, Seed: w.k.Rand().Uint64()}, w.k.Now())
 	w.nodes = append(w.nodes, n)
 	w.byID[n.member.ID] = n
@@ -100,7 +100,7 @@ func build(t testing.TB, seed uint64, sites, pilots int) *world {
 
 // attach makes h the hub that serves pilot p.
 func (w *world) attach(p, h *node) {
-	p.member.Home = h.member.ID
+	p.member.Hub = h.member.ID
 	w.connect(p, h)
 	for _, n := range w.nodes {
 		if n.dead {
@@ -137,7 +137,7 @@ func (n *node) act() {
 		}
 		n.batches = append(n.batches, batch{now, b.Nodes})
 	}
-	n.condemned = n.condemned || fx.Condemned
+	n.condemned = n.condemned || fx.DeclaredDead
 	n.suspected += len(fx.Suspected)
 	n.arm()
 }
@@ -215,7 +215,7 @@ func (w *world) route(from, to, relay *node) []*node {
 		if n.member.Role != wire.RolePilot {
 			return n
 		}
-		if h := w.byID[n.member.Home]; h != nil && n.links[h.member.ID] {
+		if h := w.byID[n.member.Hub]; h != nil && n.links[h.member.ID] {
 			return h
 		}
 		for _, h := range w.hubs {

@@ -86,7 +86,7 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 		if ps.Config.Role == wire.RoleLauncher && (l == nil || l.Peer.Role == wire.RolePilot) {
 			ps.up(now, &p, from, from)
 			if p.Role == wire.RolePilot {
-				ps.watch.detector.Join(now, liveness.Member{ID: p.ID, Role: p.Role, Site: p.Site, Home: from})
+				ps.watch.detector.Join(now, liveness.Member{ID: p.ID, Role: p.Role, Site: p.Site, Hub: from})
 			}
 			ps.routing.addLocation(wire.Address{ID: p.ID, Hubs: []wire.NodeID{from}})
 		}

@@ -49,7 +49,7 @@ func (co *coordinates) init(now time.Duration) {
 		return
 	}
 	co.rand = rand.New(rand.NewPCG(co.Config.Seed, ^binary.BigEndian.Uint64(co.Config.ID[:])))
-	co.measureAt = now + vivaldi.Every + time.Duration(co.rand.Int64N(int64(vivaldi.Every)))
+	co.measureAt = now + vivaldi.DefaultInterval + time.Duration(co.rand.Int64N(int64(vivaldi.DefaultInterval)))
 	co.probeLimit = NewBucket(probeBurst, now)
 	if co.Config.Role != wire.RolePilot {
 		co.start(now, nil) // pilots start from this node's coordinate
@@ -117,7 +117,7 @@ func (co *coordinates) tick(now time.Duration) {
 		return
 	}
 	co.start(now, nil)
-	co.measureAt = now + vivaldi.Every
+	co.measureAt = now + vivaldi.DefaultInterval
 	co.pending = slices.DeleteFunc(co.pending, func(p measurement) bool {
 		if now-p.sent < measurementTimeout {
 			return false
@@ -136,7 +136,7 @@ func (co *coordinates) tick(now time.Duration) {
 	if id, ok := co.own.Next(wallTime(now), view); ok {
 		co.measure(now, id)
 	}
-	for _, id := range co.own.Tell(updatesPerProbe) {
+	for _, id := range co.own.TakeOutdated(updatesPerProbe) {
 		if to, ok := co.address(id); ok {
 			co.routing.sendDatagram(to, &wire.Placed{At: co.routing.locality, Coordinate: co.own.Coordinate()})
 		}
@@ -212,7 +212,7 @@ func (co *coordinates) learn(now time.Duration, p vivaldi.Peer, hints []wire.Hin
 	for _, h := range hints[:min(len(hints), vivaldi.MaxHints-1)] {
 		list = append(list, vivaldi.Hint{Peer: vivaldi.Peer{ID: h.ID, Coordinate: h.Coordinate, At: h.At}, Age: h.Age, RTT: h.RTT})
 	}
-	co.own.Hear(wallTime(now), p.ID, list)
+	co.own.ReceiveHints(wallTime(now), p.ID, list)
 }
 
 // receiveProbe answers a probe.
@@ -221,7 +221,7 @@ func (co *coordinates) receiveProbe(now time.Duration, l *Link, from wire.Addres
 		return
 	}
 	if !co.probeLimit.Take(now, probeRate, probeBurst) {
-		co.Blame(l, reasonProbes, "the node sends or forwards too many probes")
+		co.ReportViolation(l, reasonProbes, "the node sends or forwards too many probes")
 		return
 	}
 	co.start(now, nil)

@@ -164,15 +164,15 @@ func (n *Node) receiveDatagram(now time.Duration, l *Link, m wire.Message) bool 
 	pilot := !n.routing.isRelay(l)
 	switch {
 	case pilot && !l.rateLimit.Take(now, pilotRate, pilotBurst):
-		n.Blame(l, reasonFlood, "the node sends too many unsolicited messages")
+		n.ReportViolation(l, reasonFlood, "the node sends too many unsolicited messages")
 	case !wrapped:
 		n.deliver(now, l, wire.Address{ID: l.Peer.ID}, m)
 	case pilot && d.Src != l.Peer.ID:
-		n.Blame(l, ReasonForged, "the node sent a datagram with another node's source address")
+		n.ReportViolation(l, ReasonForged, "the node sent a datagram with another node's source address")
 	case d.Dst == n.Config.ID:
 		body, err := d.Body.Message()
 		if err != nil {
-			n.Blame(l, reasonBody, "the node forwarded a datagram with an invalid body: "+wire.Clip(err.Error(), wire.MaxReason))
+			n.ReportViolation(l, reasonBody, "the node forwarded a datagram with an invalid body: "+wire.Clip(err.Error(), wire.MaxReason))
 			break
 		}
 		n.deliver(now, l, wire.Address{ID: d.Src, Hubs: d.SrcHubs}, body)

@@ -77,7 +77,7 @@ func (g *cards) receive(now time.Duration, l *Link, from wire.Address, m wire.Me
 	forged := g.sampler.Stats().Forged
 	g.send(from, g.sampler.Receive(now, from.ID, m))
 	if g.sampler.Stats().Forged > forged {
-		g.Blame(l, reasonCards, "the node delivered gossip cards with invalid signatures, sent by "+from.ID.Short())
+		g.ReportViolation(l, reasonCards, "the node delivered gossip cards with invalid signatures, sent by "+from.ID.Short())
 	}
 }
 

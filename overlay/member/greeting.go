@@ -41,7 +41,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		}
 		n.welcome(now, l)
 	case *wire.Welcome:
-		l.Met = true
+		l.Welcomed = true
 		n.coordinates.start(now, m.Coordinate)
 		n.hubAlive(now, l, m.Quiet)
 		if fromRelay {
@@ -109,7 +109,7 @@ func (n *Node) tickGreetings(now time.Duration) {
 	if n.helloAt != 0 && now >= n.helloAt {
 		n.helloAt = 0
 		for _, l := range n.list {
-			if !l.Met {
+			if !l.Welcomed {
 				n.Send(l.Peer.ID, n.routing.hello())
 				n.helloAt = now + helloInterval
 			}

@@ -155,7 +155,7 @@ func (r *router) hubsChanged(now time.Duration) {
 	if r.hasHub() {
 		r.sub.HubUp(now)
 	}
-	r.sub.WayOut(now, slices.ContainsFunc(r.list, func(l *Link) bool { return !l.Routed && l.Peer.Role != wire.RolePilot }))
+	r.sub.SetUplink(now, slices.ContainsFunc(r.list, func(l *Link) bool { return !l.Routed && l.Peer.Role != wire.RolePilot }))
 }
 
 // receive handles the messages about hubs. It returns false for all others.

@@ -30,11 +30,11 @@ type Link struct {
 	rateLimit Bucket
 	rttMicros uint32 // smoothed round-trip time in microseconds; 0 if unknown
 	forgedAt  uint32 // second of the latest forgery, plus 1; see SignedBy
-	Met       bool   // the peer has answered our Hello
+	Welcomed  bool   // the peer has answered our Hello
 	Routed    bool   // the link goes through hubs
 	advised   bool
 	dead      bool   // the peer is a hub that was declared dead
-	reported  uint16 // reasons for which the peer was blamed
+	reported  uint16 // kinds of violation that were already reported
 }
 
 // rtt returns the smoothed round-trip time of pings; 0 is unknown.
@@ -140,15 +140,15 @@ type Bucket struct {
 // NewBucket returns a bucket with a number of tokens.
 func NewBucket(tokens float32, now time.Duration) Bucket { return Bucket{tokens, now} }
 
-// Full returns the number of tokens at time now. The bucket gains rate tokens per second and holds at most
+// Tokens returns the number of tokens at time now. The bucket gains rate tokens per second and holds at most
 // burst.
-func (b *Bucket) Full(now time.Duration, rate, burst float32) float32 {
+func (b *Bucket) Tokens(now time.Duration, rate, burst float32) float32 {
 	return min(burst, b.tokens+rate*float32((now-b.at).Seconds()))
 }
 
-// Take removes a token and reports whether there was one. For rate and burst, see [Bucket.Full].
+// Take removes a token and reports whether there was one. For rate and burst, see [Bucket.Tokens].
 func (b *Bucket) Take(now time.Duration, rate, burst float32) bool {
-	b.tokens = b.Full(now, rate, burst)
+	b.tokens = b.Tokens(now, rate, burst)
 	b.at = now
 	if b.tokens < 1 {
 		return false
@@ -164,7 +164,7 @@ const (
 	pilotBurst = 200
 )
 
-// The reasons for blaming a peer, see [Node.Blame].
+// The kinds of protocol violation; see [Node.ReportViolation].
 const (
 	reasonFlood  uint16 = 1 << iota
 	ReasonForged        // a message that only another node may send
@@ -177,8 +177,9 @@ const (
 	ReasonAdverts // too many adverts
 )
 
-// Blame emits a [Misbehaved] event for the peer of l, at most once for each link and kind of violation.
-func (ls *linkTable) Blame(l *Link, violation uint16, reason string) {
+// ReportViolation emits a [Misbehaved] event for the peer of l, at most once for each link and kind of
+// violation.
+func (ls *linkTable) ReportViolation(l *Link, violation uint16, reason string) {
 	if l.reported&violation == 0 {
 		l.reported |= violation
 		ls.events = append(ls.events, Misbehaved{*l.Peer, reason})

@@ -197,8 +197,8 @@ const maxOfflineDelay = 30 * time.Second
 
 func (c *Config) offlineAfter() time.Duration { return min(maxOfflineDelay, c.Lease*2/3) }
 
-// Away reports whether this node is a launcher that is cut off. No peer is removed during that time.
-func (ls *linkTable) Away(now time.Duration) bool {
+// IsCutOff reports whether this node is a launcher that is cut off. No peer is removed during that time.
+func (ls *linkTable) IsCutOff(now time.Duration) bool {
 	silence := now - ls.lastRemoteContact
 	return ls.Config.Role == wire.RoleLauncher && ls.Config.Alone > ls.Config.Lease && silence >= ls.Config.offlineAfter() && silence < ls.Config.Alone
 }
@@ -206,8 +206,8 @@ func (ls *linkTable) Away(now time.Duration) bool {
 // recordRemoteContact records that a launcher has heard from another machine. If it was cut off, each lost
 // peer gets a full lease to reconnect.
 func (ps *peers) recordRemoteContact(now time.Duration) {
-	if ps.Away(now) {
-		ps.watch.detector.Excuse(now)
+	if ps.IsCutOff(now) {
+		ps.watch.detector.RestartLeases(now)
 		for _, p := range ps.known {
 			if p.lostAt != 0 {
 				p.lostAt = max(p.lostAt, now+ps.Config.Lease)
@@ -221,7 +221,7 @@ func (ps *peers) recordRemoteContact(now time.Duration) {
 // other nodes the pilots that only it knew. A hub only forgets them, because it may itself have been cut
 // off.
 func (ps *peers) expireLost(now time.Duration) {
-	if ps.Away(now) {
+	if ps.IsCutOff(now) {
 		ps.lostAt = now + ps.Config.offlineAfter()
 		return
 	}

@@ -37,7 +37,7 @@ func (ls *linkTable) SignedBy(now time.Duration, l *Link, id wire.NodeID, by *wi
 		return true
 	}
 	l.forgedAt = second
-	ls.Blame(l, ReasonForged, "the node forwarded a message with an invalid signature of "+id.Short())
+	ls.ReportViolation(l, ReasonForged, "the node forwarded a message with an invalid signature of "+id.Short())
 	return false
 }
 

@@ -21,17 +21,17 @@ type watch struct {
 
 func (w *watch) init(now time.Duration) {
 	w.detector = liveness.New(liveness.Config{ID: w.Config.ID, Role: w.Config.Role, Site: w.Config.Site, Lease: w.Config.Lease, Seed: w.Config.Seed}, now)
-	w.detector.Trust((*notary)(w.linkTable))
+	w.detector.SetSigner((*noticeSigner)(w.linkTable))
 }
 
-// notary signs and verifies notices of deaths.
-type notary linkTable
+// noticeSigner signs and verifies notices of deaths.
+type noticeSigner linkTable
 
-// Sign implements [liveness.Notary].
-func (x *notary) Sign(m *wire.Notice) { (*linkTable)(x).Sign(m, &m.Author) }
+// Sign implements [liveness.Signer].
+func (x *noticeSigner) Sign(m *wire.Notice) { (*linkTable)(x).Sign(m, &m.Author) }
 
-// Verify implements [liveness.Notary].
-func (x *notary) Verify(from wire.NodeID, m *wire.Notice) bool {
+// Verify implements [liveness.Signer].
+func (x *noticeSigner) Verify(from wire.NodeID, m *wire.Notice) bool {
 	l := (*linkTable)(x).Link(from)
 	return l != nil && (*linkTable)(x).SignedBy(l.lastSeen, l, m.Origin, m.Author, m)
 }
@@ -70,9 +70,9 @@ func (w *watch) pilot(now time.Duration, l *Link) {
 	if w.Config.Role == wire.RolePilot || l.Peer.Role != wire.RolePilot || len(l.hubs) == 0 {
 		return
 	}
-	x := liveness.Member{ID: l.Peer.ID, Role: wire.RolePilot, Site: l.Peer.Site, Home: l.hubs[0]}
+	x := liveness.Member{ID: l.Peer.ID, Role: wire.RolePilot, Site: l.Peer.Site, Hub: l.hubs[0]}
 	if w.routing.serves(l) && !w.watched(l) {
-		x.Home = wire.NodeID{} // no node watches this pilot
+		x.Hub = wire.NodeID{} // no node watches this pilot
 	}
 	w.detector.Join(now, x)
 }
@@ -101,8 +101,8 @@ func (w *watch) receive(now time.Duration, l *Link, m wire.Message) bool {
 
 func (w *watch) tick(now time.Duration) {
 	if now >= w.detector.Next() {
-		if w.Away(now) {
-			w.detector.Excuse(now)
+		if w.IsCutOff(now) {
+			w.detector.RestartLeases(now)
 		}
 		w.detector.Tick(now)
 	}

@@ -28,7 +28,7 @@
 //
 // Statements are not refreshed. A statement is valid until its origin replaces it, and
 // acknowledgements ensure that the replacement arrives. The neighbours of a dead node withdraw
-// their links to it. A node that has been unreachable for [Forget] is removed. A restarted hub is a
+// their links to it. A node that has been unreachable for [UnreachableTTL] is removed. A restarted hub is a
 // new node.
 //
 // [Choose] picks the hubs to which a node should have links. With [Substitute], pilots agree on one

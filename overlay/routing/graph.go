@@ -10,10 +10,10 @@ import (
 
 // Limits of a graph.
 const (
-	MaxVertices = 1024             // nodes that relay, this one included
-	maxServing  = 16               // neighbours that are pilots and relay
-	pilotLinks  = 8                // links that such a pilot declares
-	Forget      = 10 * time.Minute // how long a node that cannot be reached is remembered
+	MaxVertices    = 1024             // nodes that relay, this one included
+	maxServing     = 16               // neighbours that are pilots and relay
+	pilotLinks     = 8                // links that such a pilot declares
+	UnreachableTTL = 10 * time.Minute // how long a node that cannot be reached is remembered
 )
 
 // Delays and rate limits of a graph.
@@ -153,10 +153,10 @@ func (g *Graph) vertex(p Peer, now time.Duration) *vertex {
 	return v
 }
 
-// expire removes the nodes that have been unreachable for [Forget].
+// expire removes the nodes that have been unreachable for [UnreachableTTL].
 func (g *Graph) expire(now time.Duration) {
 	g.order = slices.DeleteFunc(g.order, func(v *vertex) bool {
-		if v == g.self || v.route != nil || g.neighbours[v.ID] != nil || now-v.reached < Forget {
+		if v == g.self || v.route != nil || g.neighbours[v.ID] != nil || now-v.reached < UnreachableTTL {
 			return false
 		}
 		delete(g.vertices, v.ID)

@@ -326,11 +326,11 @@ func TestUnreachableNodesExpire(t *testing.T) {
 	g := line(6)
 	deliver(g, 2*time.Second, state(3, 2, 2)) // 4, 5 and 6 are cut off
 	g.Tick(3 * time.Second)
-	g.Tick(routing.Forget)
+	g.Tick(routing.UnreachableTTL)
 	if _, known := g.Links(nodeID(5)); !known {
 		t.Error("an unreachable node was removed too early")
 	}
-	g.Tick(routing.Forget + 2*time.Minute)
+	g.Tick(routing.UnreachableTTL + 2*time.Minute)
 	if _, known := g.Links(nodeID(5)); known {
 		t.Error("an unreachable node was not removed")
 	}

@@ -151,8 +151,8 @@ func (s *Substitute) HubUp(now time.Duration) {
 	s.settle(now)
 }
 
-// WayOut records whether the pilot has a link to any hub or launcher.
-func (s *Substitute) WayOut(now time.Duration, out bool) {
+// SetUplink records whether the pilot has a link to any hub or launcher.
+func (s *Substitute) SetUplink(now time.Duration, out bool) {
 	s.hasUplink = out
 	if out {
 		s.choose(wire.NodeID{})

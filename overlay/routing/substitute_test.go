@@ -109,7 +109,7 @@ func (s *site) kill(p *pilot) {
 
 func (s *site) setOut(p *pilot, out bool) {
 	p.out = out
-	p.do(func(now time.Duration) { p.m.WayOut(now, out) })
+	p.do(func(now time.Duration) { p.m.SetUplink(now, out) })
 }
 
 // loseHub reports the loss of the hub to all pilots.

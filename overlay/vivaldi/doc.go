@@ -6,15 +6,15 @@
 // Each measurement is one probe:
 //
 //	asker                             asked
-//	Next ── ping: coordinate, Hints ──>  Hear
+//	Next ── ping: coordinate, Hints ──>  ReceiveHints
 //	Observe <── pong: the same ────────
-//	Hear ─── ack ─────────────────────>  Observe: both ends have measured
+//	ReceiveHints ── ack ──────────────>  Observe: both ends have measured
 //
-// While a node's position changes, it also sends its coordinate (Tell) to the peers that remember
-// it (Hear).
+// While a node's position changes, it also sends its coordinate ([Node.TakeOutdated]) to the peers that
+// remember it ([Node.ReceiveHints]).
 //
 // Each measurement is used many times. A node remembers the round-trip time and the latest
-// coordinate of its last [Remembered] peers, and recomputes its position from all of them at each
+// coordinate of its last [MaxSamples] peers, and recomputes its position from all of them at each
 // observation. Stale coordinates therefore cause more error than a low number of measurements does.
 //
 // Peers are not trusted. Coordinates outside their limits are rejected, outliers get a low weight,

@@ -93,7 +93,7 @@ func TestLocalities(t *testing.T) {
 		if i%2 == 0 {
 			err = n.Observe(now, p, time.Duration(1+i%90)*time.Millisecond)
 		} else {
-			n.Hear(now, p.ID, []Hint{{Peer: p}})
+			n.ReceiveHints(now, p.ID, []Hint{{Peer: p}})
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -111,8 +111,8 @@ func TestLocalities(t *testing.T) {
 		}
 		shared[p.At] = want.Site
 	}
-	if found != Remembered+maxCandidates {
-		t.Errorf("%d peers are known, want %d", found, Remembered+maxCandidates)
+	if found != MaxSamples+maxCandidates {
+		t.Errorf("%d peers are known, want %d", found, MaxSamples+maxCandidates)
 	}
 	sites := make(map[string]bool)
 	for _, site := range shared {

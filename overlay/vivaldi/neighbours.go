@@ -57,7 +57,7 @@ func (n *Node) nearest() []int {
 
 // neighbourLimit returns the round-trip time of the farthest of the nearestCount nearest samples.
 func (n *Node) neighbourLimit() packedRTT {
-	var buf [Remembered]packedRTT
+	var buf [MaxSamples]packedRTT
 	all := buf[:0]
 	for i := range n.samples {
 		all = append(all, n.samples[i].median())
@@ -78,7 +78,7 @@ func (n *Node) Next(now time.Time, view []wire.NodeID) (wire.NodeID, bool) {
 	}
 	id, ok := n.choose(now, view)
 	if ok {
-		n.next = n.tick(now.Add(n.every))
+		n.next = n.tick(now.Add(n.interval))
 		n.probes++
 	}
 	return id, ok
@@ -123,7 +123,7 @@ const (
 // oldNeighbour returns the neighbour with the oldest measurement, if that is older than 32 probe
 // intervals.
 func (n *Node) oldNeighbour(now time.Time) (id wire.NodeID, ok bool) {
-	oldest := 32 * n.every
+	oldest := 32 * n.interval
 	order := n.nearest()
 	for _, i := range order[:min(nearestCount, len(order))] {
 		if age := n.age(now, n.samples[i].measured); age > oldest {
@@ -160,9 +160,9 @@ func (c *candidate) distance(own *wire.Coordinate) float64 {
 	return math.Min(flat, c.bound.milliseconds())
 }
 
-// Hear processes, in order, the hints that peer from sent about other nodes or itself. It ignores invalid
-// hints and all but the first [MaxHints].
-func (n *Node) Hear(now time.Time, from wire.NodeID, hints []Hint) {
+// ReceiveHints processes, in order, the hints that peer from sent about other nodes or itself. It ignores
+// invalid hints and all but the first [MaxHints].
+func (n *Node) ReceiveHints(now time.Time, from wire.NodeID, hints []Hint) {
 	n.tick(now)
 	via := 0.0 // round-trip time to the sender
 	if s := n.sample(from); s != nil {

@@ -14,15 +14,15 @@ import (
 
 // Limits on the state of a node, which takes about 6 KiB when all are reached.
 const (
-	Remembered    = 72  // peers with measurements
+	MaxSamples    = 72  // peers with measurements
 	maxCandidates = 32  // peers known from hints but not measured
 	nearestCount  = 8   // nearest measured peers, which are not evicted
 	MaxHints      = 16  // hints in one message
 	maxTried      = 256 // recently probed peers, which are not proposed again as candidates
 )
 
-// Every is the default of Options.Every.
-const Every = 5 * time.Second
+// DefaultInterval is the default of Options.Interval.
+const DefaultInterval = 5 * time.Second
 
 // ErrRefused matches the errors for invalid observations.
 var ErrRefused = errors.New("measurement rejected")
@@ -34,19 +34,19 @@ type Options struct {
 	// Start is the coordinate of a nearby node, such as the hub. The zero value means the origin. In both
 	// cases the node starts with the maximum error.
 	Start wire.Coordinate
-	// Every is the minimum interval between the probes that Next proposes. 0 means [Every].
-	Every time.Duration
+	// Interval is the minimum interval between the probes that Next proposes. 0 means [DefaultInterval].
+	Interval time.Duration
 	// Rand is the source of randomness. It is required.
 	Rand *rand.Rand
 }
 
 // Node maintains the coordinate of one node and its measurements of its neighbours.
 type Node struct {
-	id    wire.NodeID
-	site  string
-	every time.Duration
-	rand  *rand.Rand
-	began time.Time // time of tick 0
+	id       wire.NodeID
+	site     string
+	interval time.Duration
+	rand     *rand.Rand
+	began    time.Time // time of tick 0
 
 	salt       uint64 // salt for mark
 	self       position
@@ -102,9 +102,9 @@ func New(o Options) (*Node, error) {
 	if o.Rand == nil {
 		return nil, errors.New("vivaldi: Options.Rand is nil")
 	}
-	n := &Node{id: o.ID, site: o.Site, every: o.Every, rand: o.Rand, salt: o.Rand.Uint64()}
-	if n.every <= 0 {
-		n.every = Every
+	n := &Node{id: o.ID, site: o.Site, interval: o.Interval, rand: o.Rand, salt: o.Rand.Uint64()}
+	if n.interval <= 0 {
+		n.interval = DefaultInterval
 	}
 	n.self = position{height: 1, error: wire.MaxError}
 	if o.Start != (wire.Coordinate{}) {
@@ -187,8 +187,8 @@ func (n *Node) sampleFor(id wire.NodeID) *sample {
 	}
 	n.markTried(id)
 	fresh := sample{id: id}
-	if len(n.samples) < Remembered {
-		n.samples = append(growByOne(n.samples, Remembered), fresh)
+	if len(n.samples) < MaxSamples {
+		n.samples = append(growByOne(n.samples, MaxSamples), fresh)
 		return &n.samples[len(n.samples)-1]
 	}
 	// Evict the older of two random samples, but not a nearest neighbour.
@@ -239,10 +239,10 @@ func (n *Node) Forget(id wire.NodeID) {
 	n.dropCandidate(id)
 }
 
-// Tell returns up to limit peers that have an outdated coordinate of this node, most outdated first, and
-// marks them as up to date. The caller must send them the coordinate. Once the position is stable, Tell
-// returns few peers.
-func (n *Node) Tell(limit int) []wire.NodeID {
+// TakeOutdated returns up to limit peers that have an outdated coordinate of this node, most outdated
+// first, and marks them as up to date. The caller must send them the coordinate. Once the position is
+// stable, TakeOutdated returns few peers.
+func (n *Node) TakeOutdated(limit int) []wire.NodeID {
 	var behind []int
 	for i := range n.samples {
 		if n.samples[i].sentVersion != n.version {

@@ -127,7 +127,7 @@ func TestStart(t *testing.T) {
 
 func TestProbeRateIsLimited(t *testing.T) {
 	t.Parallel()
-	n := node(t, vivaldi.Options{Every: time.Second})
+	n := node(t, vivaldi.Options{Interval: time.Second})
 	view := []wire.NodeID{id(0), id(1), id(2)}
 	probes := 0
 	for i := range 1000 { // ten seconds
@@ -152,10 +152,10 @@ func TestNearCandidate(t *testing.T) {
 		view = append(view, id(i))
 	}
 	observe(t, n, start, 11, at(3), 3*time.Millisecond)
-	n.Hear(start, id(11), []vivaldi.Hint{{Peer: vivaldi.Peer{ID: id(50), Coordinate: at(900)}, RTT: time.Millisecond}})
+	n.ReceiveHints(start, id(11), []vivaldi.Hint{{Peer: vivaldi.Peer{ID: id(50), Coordinate: at(900)}, RTT: time.Millisecond}})
 	asked := 0
 	for i := range 40 {
-		now := start.Add(time.Duration(i+1) * vivaldi.Every)
+		now := start.Add(time.Duration(i+1) * vivaldi.DefaultInterval)
 		p, ok := n.Next(now, view)
 		if !ok {
 			t.Fatalf("probe %d: Next returned no peer", i)
@@ -178,7 +178,7 @@ func TestPeersOfOwnSiteAreIgnored(t *testing.T) {
 	if err := n.Observe(start, mate, time.Millisecond); err != nil {
 		t.Fatal(err)
 	}
-	n.Hear(start, id(2), []vivaldi.Hint{{Peer: mate}})
+	n.ReceiveHints(start, id(2), []vivaldi.Hint{{Peer: mate}})
 	if got := n.Coordinate(); got != before || len(n.Best(9)) != 0 {
 		t.Errorf("a peer of the same site moved the node to %v or is among the neighbours %v", got, n.Best(9))
 	}
@@ -196,7 +196,7 @@ func TestLocality(t *testing.T) {
 	if err := n.Observe(start, vivaldi.Peer{ID: id(1), Coordinate: at(10), At: there}, 10*time.Millisecond); err != nil {
 		t.Fatal(err)
 	}
-	n.Hear(start, id(1), []vivaldi.Hint{
+	n.ReceiveHints(start, id(1), []vivaldi.Hint{
 		{Peer: vivaldi.Peer{ID: id(2), Coordinate: at(20), At: there}},
 		{Peer: vivaldi.Peer{ID: id(3), Coordinate: at(0), At: here}},
 	})
@@ -211,7 +211,7 @@ func TestLocality(t *testing.T) {
 		t.Errorf("hints = %+v, want two, each with its locality", hints)
 	}
 	// A later hint without a locality does not erase the stored one.
-	n.Hear(start.Add(time.Second), id(1), []vivaldi.Hint{{Peer: vivaldi.Peer{ID: id(2), Coordinate: at(21)}}})
+	n.ReceiveHints(start.Add(time.Second), id(1), []vivaldi.Hint{{Peer: vivaldi.Peer{ID: id(2), Coordinate: at(21)}}})
 	if p, _ := n.Find(id(2)); p.At != there || p.Coordinate != at(21) {
 		t.Errorf("after the second hint the peer is %+v, want the new coordinate and the old locality", p)
 	}
@@ -223,17 +223,17 @@ func TestTakeOutdated(t *testing.T) {
 	for i := 1; i <= 30; i++ {
 		observe(t, n, start, i, at(float32(i)), time.Duration(200+i)*time.Millisecond)
 	}
-	outdated := n.Tell(7)
+	outdated := n.TakeOutdated(7)
 	if len(outdated) != 7 {
 		t.Fatalf("TakeOutdated(7) returned %d peers, want 7", len(outdated))
 	}
-	rest := n.Tell(100)
+	rest := n.TakeOutdated(100)
 	for _, p := range outdated {
 		if slices.Contains(rest, p) {
 			t.Errorf("TakeOutdated returned %s twice", p)
 		}
 	}
-	if again := n.Tell(100); len(again) != 0 {
+	if again := n.TakeOutdated(100); len(again) != 0 {
 		t.Errorf("TakeOutdated returned %d peers although the coordinate is unchanged", len(again))
 	}
 }
@@ -253,7 +253,7 @@ func FuzzHostile(f *testing.F) {
 			case 0:
 				_ = n.Observe(now, p, rtt) // invalid input may be rejected
 			case 1:
-				n.Hear(now, id(int(b[1])), []vivaldi.Hint{{Peer: p, Age: rtt, RTT: -rtt}, {Peer: p, RTT: rtt}})
+				n.ReceiveHints(now, id(int(b[1])), []vivaldi.Hint{{Peer: p, Age: rtt, RTT: -rtt}, {Peer: p, RTT: rtt}})
 			default:
 				n.Next(now, nil)
 				n.Hints(now, p)
@@ -265,7 +265,7 @@ func FuzzHostile(f *testing.F) {
 		if err := c.Validate(); err != nil {
 			t.Fatal(err)
 		}
-		if best := n.Best(1000); len(best) > vivaldi.Remembered {
+		if best := n.Best(1000); len(best) > vivaldi.MaxSamples {
 			t.Fatalf("%d neighbours", len(best))
 		}
 	})

@@ -10,17 +10,17 @@ import (
 
 // Parameters of the position solver.
 const (
-	steps        = 8                   // Gauss-Newton steps per observation
-	stepFraction = 0.5                 // fraction of each step that is applied, because peers move too
-	damping      = 1.0                 // weight of the current position, relative to the total sample weight
-	errorFloor   = 0.05                // added to the claimed errors of peers
-	outlier      = 0.05                // minimum relative residual at which a sample is down-weighted
-	maxMove      = 250.0               // maximum move per observation at error 1, in milliseconds
-	halfLife     = 90 * Every          // half-life of a sample's weight
-	minHeight    = 0.01                // milliseconds
-	minRTT       = 1.0                 // milliseconds added to round trips in weights, to damp noise from near peers
-	minError     = 0.02                // lower bound of the node's own error
-	unknowns     = wire.Dimensions + 1 // the position and the height
+	steps        = 8                    // Gauss-Newton steps per observation
+	stepFraction = 0.5                  // fraction of each step that is applied, because peers move too
+	damping      = 1.0                  // weight of the current position, relative to the total sample weight
+	errorFloor   = 0.05                 // added to the claimed errors of peers
+	outlier      = 0.05                 // minimum relative residual at which a sample is down-weighted
+	maxMove      = 250.0                // maximum move per observation at error 1, in milliseconds
+	halfLife     = 90 * DefaultInterval // half-life of a sample's weight
+	minHeight    = 0.01                 // milliseconds
+	minRTT       = 1.0                  // milliseconds added to round trips in weights, to damp noise from near peers
+	minError     = 0.02                 // lower bound of the node's own error
+	unknowns     = wire.Dimensions + 1  // the position and the height
 )
 
 // constraint is a sample in the form that the solver uses.
@@ -35,7 +35,7 @@ type constraint struct {
 // fit the space.
 func (n *Node) fit(now time.Time) {
 	before := n.self
-	var buf [Remembered]constraint
+	var buf [MaxSamples]constraint
 	constraints := buf[:len(n.samples)]
 	for i := range n.samples {
 		s := &n.samples[i]
@@ -86,7 +86,7 @@ func (n *Node) limitMove(before *position) {
 
 // residual is the median of the samples' relative residuals.
 func (pos *position) residual(constraints []constraint) float64 {
-	var buf [Remembered]float64
+	var buf [MaxSamples]float64
 	all := buf[:len(constraints)]
 	for i := range constraints {
 		p := &constraints[i]

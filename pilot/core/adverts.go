@@ -24,7 +24,7 @@ func (ss *slots) receiveAdvert(now time.Duration, from wire.NodeID, ad *wire.Adv
 	switch {
 	case l == nil:
 	case !ss.overlay.IsRelay(l) && ad.Primary != from:
-		ss.overlay.Blame(l, member.ReasonForged, "the peer sent an advert in another node's name")
+		ss.overlay.ReportViolation(l, member.ReasonForged, "the peer sent an advert in another node's name")
 	default:
 		ss.handleAdvert(now, l, ad)
 	}
@@ -37,9 +37,9 @@ func (ss *slots) handleAdvert(now time.Duration, l *member.Link, ad *wire.Advert
 	switch {
 	case ad.Mandate.ForSite():
 		ss.jobs.receiveManagerAdvert(now, l, ad)
-	case flooded && !ss.overlay.Board.News(ad):
+	case flooded && !ss.overlay.Board.IsNew(ad):
 	case !ss.underLimit(now, ad.Primary):
-		ss.overlay.Blame(l, member.ReasonAdverts, "the peer forwarded too many adverts of node "+ad.Primary.Short())
+		ss.overlay.ReportViolation(l, member.ReasonAdverts, "the peer forwarded too many adverts of node "+ad.Primary.Short())
 	case !ss.mayManage(now, l, ad.Primary, ad.Job, ad.Author, ad.Mandate, ad) || !ss.countAdvert(now, ad.Primary):
 	case flooded:
 		ss.jobs.applyAdvert(now, ad)
@@ -55,7 +55,7 @@ func (ss *slots) handleAdvert(now time.Duration, l *member.Link, ad *wire.Advert
 // underLimit reports whether another advert of a primary would be handled.
 func (ss *slots) underLimit(now time.Duration, id wire.NodeID) bool {
 	b := ss.tables.authors[id]
-	return b == nil || b.Full(now, advertRate, advertBurst) >= 1
+	return b == nil || b.Tokens(now, advertRate, advertBurst) >= 1
 }
 
 // countAdvert counts an advert against its primary's rate limit, and reports whether it may be handled.
@@ -68,7 +68,7 @@ func (ss *slots) countAdvert(now time.Duration, id wire.NodeID) bool {
 		}
 		if len(t.authors) >= maxAuthors {
 			for id, b := range t.authors {
-				if b.Full(now, advertRate, advertBurst) >= advertBurst {
+				if b.Tokens(now, advertRate, advertBurst) >= advertBurst {
 					delete(t.authors, id)
 				}
 			}
@@ -191,7 +191,7 @@ func (ss *slots) askPilots(now time.Duration, ad *wire.Advert, workers int) int 
 			c.asked = 0
 		}
 		c.asked += k * c.per
-		c.askedUntil = now + flood.OfferTime
+		c.askedUntil = now + flood.OfferTimeout
 		one := *ad
 		one.To, one.Hops = []wire.Ask{{Node: c.id, Workers: uint32(k)}}, 0
 		ss.overlay.Send(c.id, &one)
@@ -239,7 +239,7 @@ func (ss *slots) mayManage(now time.Duration, l *member.Link, primary wire.NodeI
 	case by.Role == wire.RoleLauncher || ss.hasMandate(now, primary, id, m):
 		return true
 	}
-	ss.overlay.Blame(l, member.ReasonMandate, "node "+primary.Short()+" manages a job without a launcher's mandate")
+	ss.overlay.ReportViolation(l, member.ReasonMandate, "node "+primary.Short()+" manages a job without a launcher's mandate")
 	return false
 }
 

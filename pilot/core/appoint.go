@@ -78,7 +78,7 @@ func (js *jobs) appoint(now time.Duration, p *primary) {
 	if a == nil || now < a.next && (now < a.last+a.sweep.Beat()/10 || !a.sweep.PartitionsStale()) {
 		return
 	}
-	if p.Ended() != nil || a.sweep.InRollCall() || js.overlay.Away(now) {
+	if p.Ended() != nil || a.sweep.InRollCall() || js.overlay.IsCutOff(now) {
 		a.postpone(now)
 		return
 	}

@@ -178,7 +178,7 @@ func (js *jobs) limitClaim(from wire.NodeID, site string, p *primary, m *wire.Cl
 		return m
 	}
 	if l := js.overlay.Link(from); l != nil && int(m.Workers) > all {
-		js.overlay.Blame(l, member.ReasonClaim, fmt.Sprintf("the pilot claimed slots for %d workers, but %s %d", m.Workers, why, all))
+		js.overlay.ReportViolation(l, member.ReasonClaim, fmt.Sprintf("the pilot claimed slots for %d workers, but %s %d", m.Workers, why, all))
 	}
 	less := *m
 	less.Workers = uint32(more)
@@ -245,10 +245,10 @@ func (js *jobs) mayClose(now time.Duration, l *member.Link, m *wire.Closed) bool
 	case m.Author == nil && l.Peer.ID == m.Primary:
 		return known == m.Primary || js.overlay.Config.Sign == nil
 	case !known.IsZero() && known != m.Primary:
-		js.overlay.Blame(l, member.ReasonForged, "the peer tried to end another node's job")
+		js.overlay.ReportViolation(l, member.ReasonForged, "the peer tried to end another node's job")
 		return false
 	case !js.slots.underLimit(now, m.Primary):
-		js.overlay.Blame(l, member.ReasonAdverts, "the peer forwarded too many messages that end jobs")
+		js.overlay.ReportViolation(l, member.ReasonAdverts, "the peer forwarded too many messages that end jobs")
 		return false
 	}
 	return js.slots.mayManage(now, l, m.Primary, m.Job, m.Author, m.Mandate, m) && js.slots.countAdvert(now, m.Primary)
@@ -435,7 +435,7 @@ func (js *jobs) tickJobs(now time.Duration) {
 			p.searchAt = 0
 			p.Advertise(now, js.jobEffects())
 		}
-		if js.overlay.Away(now) {
+		if js.overlay.IsCutOff(now) {
 			p.NoteCutOff(now)
 		}
 		p.Tick(now, js.jobEffects())

@@ -281,7 +281,7 @@ func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
 	if l == nil || n.exit.done {
 		return
 	}
-	away := n.overlay.Away(now) // the state before this message
+	away := n.overlay.IsCutOff(now) // the state before this message
 	for _, j := range n.jobs.primaries {
 		if away {
 			j.NoteCutOff(now)

@@ -26,9 +26,9 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 		js.postAtSite(now, js.overlay.Config.ID, ad)
 		return
 	}
-	step := p.search.Next(now, int(ad.Open), flood.View{Tables: &js.slots.tables.known, Blind: js.blind, Stale: js.takesTurns, Needs: &ad.Needs,
-		Links: js.overlay.HubLinks, There: p.Places(), From: js.slots.ownPlace(hub), Asks: !js.overlay.Relaying() && hub != nil})
-	for _, id := range step.Liars {
+	step := p.search.Next(now, int(ad.Open), flood.View{Tables: &js.slots.tables.known, IgnoreFreeSlots: js.blind, Stale: js.takesTurns, Needs: &ad.Needs,
+		Links: js.overlay.HubLinks, Existing: p.Places(), From: js.slots.ownPlace(hub), NeedsTables: !js.overlay.Relaying() && hub != nil})
+	for _, id := range step.Distrusted {
 		js.emit(Misbehaved{Peer: js.overlay.Describe(id), Reason: "the hub reported free slots that its pilots did not claim"})
 	}
 	p.searchAt = step.Until
@@ -77,7 +77,7 @@ func (js *jobs) receiveFound(now time.Duration, from wire.NodeID, m *wire.Found)
 		js.slots.tables.known.Expire(now)
 		for _, r := range m.Rows {
 			if js.slots.isNewTable(now, l, r.Table) {
-				js.slots.tables.known.Hear(now, r.Table, r.Age)
+				js.slots.tables.known.Update(now, r.Table, r.Age)
 			}
 		}
 		if !m.More {

@@ -81,7 +81,7 @@ func (ss *slots) claimForJobs(now time.Duration, ads []*wire.Advert) {
 }
 
 func (ss *slots) fits(now time.Duration, needs *wire.Requirements) (per int, ok bool) {
-	if !flood.Runs(needs, ss.overlay.Config.Platform) || !flood.Lasts(needs, ss.timeLeft(now, ss.until)) {
+	if !flood.AcceptsPlatform(needs, ss.overlay.Config.Platform) || !flood.HasTimeFor(needs, ss.timeLeft(now, ss.until)) {
 		return 0, false
 	}
 	if needs.Runtime != "" && ss.runtimes != nil && !slices.Contains(ss.runtimes, needs.Runtime) {

@@ -91,7 +91,7 @@ func (ss *slots) freeHub() *member.Link {
 	if len(ss.overlay.Hubs()) == 0 {
 		return nil
 	}
-	if l := ss.overlay.Link(ss.overlay.Hubs()[0]); l != nil && l.Met {
+	if l := ss.overlay.Link(ss.overlay.Hubs()[0]); l != nil && l.Welcomed {
 		return l
 	}
 	return nil
@@ -148,7 +148,7 @@ func (ss *slots) receiveFree(now time.Duration, from wire.NodeID, m *wire.Free) 
 // takes.
 func (ss *slots) fit(now time.Duration, s *pilotSlots, needs *wire.Requirements) (workers, per int) {
 	l := ss.overlay.Link(s.id)
-	if l == nil || !flood.Runs(needs, l.Peer.Platform) || !flood.Lasts(needs, ss.timeLeft(now, s.until)) {
+	if l == nil || !flood.AcceptsPlatform(needs, l.Peer.Platform) || !flood.HasTimeFor(needs, ss.timeLeft(now, s.until)) {
 		return 0, 1
 	}
 	per, ok := flood.PerWorker(&l.Peer.Offer, needs)
@@ -189,8 +189,8 @@ func (ss *slots) summarize(now time.Duration) *wire.Table {
 	t.pilots = slices.DeleteFunc(t.pilots, func(s *pilotSlots) bool { return ss.overlay.Link(s.id) == nil })
 	sum := &wire.Table{Hub: ss.overlay.Config.ID, Site: ss.overlay.Config.Site, Pilots: uint32(len(t.pilots))}
 	add := func(o wire.Offer, platform string, free int, until time.Duration) {
-		o = flood.Alike(o)
-		left := flood.About(ss.timeLeft(now, until))
+		o = flood.RoundOffer(o)
+		left := flood.RoundTimeLeft(ss.timeLeft(now, until))
 		i := slices.IndexFunc(sum.Classes, func(c wire.Class) bool { return c.Offer == o && c.Platform == platform && c.Left == left })
 		if i < 0 && len(sum.Classes) < maxKinds {
 			i = len(sum.Classes)
@@ -247,9 +247,9 @@ func (ss *slots) tickTables(now time.Duration) {
 	if ss.overlay.Config.Role == wire.RoleHub || len(t.pilots) > 0 || ss.own != nil || t.own != nil {
 		sum := ss.summarize(now)
 		moved := !sameCoordinate(t.own, sum) && now >= t.moveAt
-		if moved || !sameSlots(t.own, sum) || now >= t.sentAt+flood.TableEvery {
+		if moved || !sameSlots(t.own, sum) || now >= t.sentAt+flood.TableInterval {
 			if moved {
-				t.moved = backoff.Policy{First: tablePollInterval, Max: flood.TableEvery}.Next(t.moved)
+				t.moved = backoff.Policy{First: tablePollInterval, Max: flood.TableInterval}.Next(t.moved)
 				t.moveAt = now + t.moved
 			}
 			sum.Seq = 1
@@ -258,7 +258,7 @@ func (ss *slots) tickTables(now time.Duration) {
 			}
 			ss.overlay.Sign(sum, &sum.Author)
 			t.own, t.sentAt = sum, now
-			t.known.Hear(now, sum, 0)
+			t.known.Update(now, sum, 0)
 			t.updates = append(t.updates, update{hub: ss.overlay.Config.ID})
 		}
 	}
@@ -275,7 +275,7 @@ func (ss *slots) sendTables(now time.Duration) {
 		t.neighbours = make(map[wire.NodeID]*neighbour)
 	}
 	for _, l := range ss.overlay.Links() {
-		if !ss.overlay.IsRelay(l) || l.Routed || !l.Met {
+		if !ss.overlay.IsRelay(l) || l.Routed || !l.Welcomed {
 			continue
 		}
 		var hubs []wire.NodeID
@@ -333,18 +333,18 @@ func (ss *slots) receiveTables(now time.Duration, from wire.NodeID, m *wire.Tabl
 	s := t.neighbour(now, l)
 	for _, r := range m.Rows {
 		if !s.spent.Take(now, tableRate, tableBurst) {
-			ss.overlay.Blame(l, member.ReasonTables, "the peer sent too many tables of free slots")
+			ss.overlay.ReportViolation(l, member.ReasonTables, "the peer sent too many tables of free slots")
 			return
 		}
 		switch {
 		case !ss.isNewTable(now, l, r.Table):
 		case r.Table.Hub == ss.overlay.Config.ID:
 			if t.own == nil || r.Table.Seq > t.own.Seq { // the table dates from before a restart, or is forged
-				t.known.Hear(now, r.Table, r.Age)
+				t.known.Update(now, r.Table, r.Age)
 				t.own = nil
 				ss.checkSoon(now)
 			}
-		case t.known.Hear(now, r.Table, r.Age):
+		case t.known.Update(now, r.Table, r.Age):
 			t.updates = append(t.updates, update{r.Table.Hub, from})
 			ss.checkSoon(now)
 		}

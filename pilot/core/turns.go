@@ -88,7 +88,7 @@ func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
 	}
 	for _, c := range sweeps {
 		most, bounded := keep[c.id]
-		if !flood.Lasts(&ss.overlay.Board.Advert(c.id).Needs, ss.timeLeft(now, ss.until)) {
+		if !flood.HasTimeFor(&ss.overlay.Board.Advert(c.id).Needs, ss.timeLeft(now, ss.until)) {
 			most = 0 // another task could not finish in time
 		} else if !bounded {
 			most = -1

@@ -123,7 +123,7 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 	if c != nil {
 		if why := js.mayGrant(now, from, m, c.Mandate); why != "" {
 			if l := js.overlay.Link(from); l != nil {
-				js.overlay.Blame(l, member.ReasonMandate, why)
+				js.overlay.ReportViolation(l, member.ReasonMandate, why)
 			}
 			js.slots.release(c, wire.ErrorReason(why))
 			return

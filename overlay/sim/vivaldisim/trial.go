@@ -39,12 +39,12 @@ type Options struct {
 
 // A Score measures the accuracy of the coordinates after a round.
 type Score struct {
-	Round  int     `json:"round"`
-	Median float64 `json:"median_relative_error"` // relative error of the estimated distance, over all pairs
-	P90    float64 `json:"p90_relative_error"`
-	Near   float64 `json:"near_fraction"` // fraction of nodes whose best measured neighbour is within 2 x + 1 ms of the nearest
-	Probes float64 `json:"probes"`        // probes per node and round so far
-	Told   float64 `json:"told"`          // coordinates sent outside probes, per node and round so far
+	Round   int     `json:"round"`
+	Median  float64 `json:"median_relative_error"` // relative error of the estimated distance, over all pairs
+	P90     float64 `json:"p90_relative_error"`
+	Near    float64 `json:"near_fraction"` // fraction of nodes whose best measured neighbour is within 2 x + 1 ms of the nearest
+	Probes  float64 `json:"probes"`        // probes per node and round so far
+	Updates float64 `json:"told"`          // coordinates sent outside probes, per node and round so far
 }
 
 // Trial is a set of nodes and the matrix they measure.
@@ -131,7 +131,7 @@ func (t *Trial) hints(i int, to vivaldi.Peer) []vivaldi.Hint {
 // Round lets every node probe once.
 func (t *Trial) Round() {
 	t.round++
-	t.now = t.now.Add(vivaldi.Every)
+	t.now = t.now.Add(vivaldi.DefaultInterval)
 	for _, i := range t.rand.Perm(len(t.nodes)) {
 		if t.nodes[i] == nil {
 			continue
@@ -145,9 +145,9 @@ func (t *Trial) Round() {
 		if n == nil {
 			continue
 		}
-		for _, id := range n.Tell(maxUpdates) {
+		for _, id := range n.TakeOutdated(maxUpdates) {
 			t.updates++
-			t.nodes[t.index[id]].Hear(t.now, t.ids[i], []vivaldi.Hint{{Peer: t.Peer(i)}})
+			t.nodes[t.index[id]].ReceiveHints(t.now, t.ids[i], []vivaldi.Hint{{Peer: t.Peer(i)}})
 		}
 	}
 }
@@ -167,8 +167,8 @@ func (t *Trial) probe(i, j int) {
 	if !t.opt.AskerOnly {
 		_ = asked.Observe(t.now, a, rtt)
 	}
-	asked.Hear(t.now, a.ID, toAsked)
-	asker.Hear(t.now, b.ID, toAsker)
+	asked.ReceiveHints(t.now, a.ID, toAsked)
+	asker.ReceiveHints(t.now, b.ID, toAsker)
 }
 
 // Score measures the accuracy of the nodes that are present and honest.
@@ -196,7 +196,7 @@ func (t *Trial) Score() Score {
 		}
 		judged++
 		// The measured peers may include liars, which are excluded from the scores.
-		for _, b := range t.nodes[i].Best(vivaldi.Remembered) {
+		for _, b := range t.nodes[i].Best(vivaldi.MaxSamples) {
 			if j := t.index[b.ID]; t.isScored(j) {
 				if t.matrix[i][j] <= 2*nearest+time.Millisecond {
 					near++
@@ -214,7 +214,7 @@ func (t *Trial) Score() Score {
 	}
 	if t.round > 0 {
 		s.Probes = float64(t.probes) / float64(t.round*len(t.nodes))
-		s.Told = float64(t.updates) / float64(t.round*len(t.nodes))
+		s.Updates = float64(t.updates) / float64(t.round*len(t.nodes))
 	}
 	return s
 }
