@@ -42,6 +42,8 @@ type (
 	TasksEnded = record.TasksEnded
 	// OutputWritten carries a piece of the standard output or error of a worker or task.
 	OutputWritten = record.OutputWritten
+	// Progressed reports how far a slow step, such as an upload, has come.
+	Progressed = record.Progressed
 	// Noted is a remark for the user.
 	Noted = record.Noted
 	// Warned is a warning for the user.

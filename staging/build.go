@@ -61,6 +61,9 @@ type BuildOptions struct {
 	// files. A value can be used for only one build. Files that are copied to Snapshot are read in any
 	// case.
 	Digests *DigestCache
+	// Progress, if not nil, is called with the bytes just hashed, and with the bytes newly found to need
+	// hashing. It must be safe for concurrent use.
+	Progress func(done, total int64)
 }
 
 // Built is the result of [Build].
@@ -134,6 +137,9 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 	m.set.snapshot = o.Snapshot
 	m.onReadError, m.local, m.groups = b.handleReadError, b.local, o.Group
 	m.set.digests = o.Digests
+	if o.Progress != nil {
+		m.progress = o.Progress
+	}
 	if o.Digests != nil {
 		m.digestListOf = func(input uint32) *digestList { return o.Digests.listOf(b.inputs[input].src) }
 	}

@@ -40,6 +40,17 @@ type hashJob struct {
 	group []*entry
 }
 
+// size returns the number of bytes that the job reads.
+func (j hashJob) size() (n int64) {
+	if j.group == nil {
+		return min(hashBatch, j.entry.file.Size-j.first)
+	}
+	for _, e := range j.group {
+		n += e.file.Size
+	}
+	return n
+}
+
 // hashJobs returns the work needed to hash the batch's files.
 func (m *maker) hashJobs() (jobs []hashJob) {
 	var small grouper
@@ -73,6 +84,9 @@ func (m *maker) hashJobs() (jobs []hashJob) {
 // hash fills in the chunks of the batch's files.
 func (m *maker) hash() error {
 	jobs := m.hashJobs()
+	for _, job := range jobs {
+		m.progress(0, job.size())
+	}
 	var next atomic.Int64
 	var mu sync.Mutex // guards the entries' errors
 	g, ctx := errgroup.WithContext(m.ctx)
@@ -90,6 +104,7 @@ func (m *maker) hash() error {
 					job.entry.err = cmp.Or(job.entry.err, err)
 					mu.Unlock()
 				}
+				m.progress(jobs[n-1].size(), 0)
 			}
 			return context.Cause(ctx)
 		})

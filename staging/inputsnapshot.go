@@ -231,6 +231,11 @@ func (s *Set) awaitIdle(ctx context.Context) error {
 // has priority over copying. CompleteSnapshot does nothing for a set that was built without an
 // [InputSnapshot].
 func (s *Set) CompleteSnapshot(ctx context.Context) (InPlace, error) {
+	return s.CompleteSnapshotWith(ctx, func(int64, int64) {})
+}
+
+// CompleteSnapshotWith is like [Set.CompleteSnapshot], and calls progress as [BuildOptions] describes.
+func (s *Set) CompleteSnapshotWith(ctx context.Context, progress func(done, total int64)) (InPlace, error) {
 	var rest InPlace
 	if s.snapshot == nil || !slices.ContainsFunc(s.chunks, func(c chunkRef) bool { return c.snapshotOffset < 0 }) {
 		return rest, nil
@@ -245,6 +250,7 @@ func (s *Set) CompleteSnapshot(ctx context.Context) (InPlace, error) {
 		for i := range l.files {
 			if f := &l.files[i]; len(f.Chunks) > 0 && !s.inSnapshot(n, i, f) {
 				files = append(files, file{int64(n), int64(i), f.Size})
+				progress(0, f.Size)
 			}
 		}
 	}
@@ -269,6 +275,7 @@ func (s *Set) CompleteSnapshot(ctx context.Context) (InPlace, error) {
 			}
 			rest.Bytes += f.size
 		}
+		progress(f.size, 0)
 	}
 	return rest, nil
 }

@@ -54,11 +54,13 @@ type maker struct {
 	local        func(input uint32, path string) string // local path of a file; if nil, only the origin may open files
 	groups       bool                                   // small files may share chunks
 	hashed       bool                                   // the entries already have their chunks
+
+	progress func(done, total int64) // see [BuildOptions]
 }
 
 // newMaker returns a maker for the files of an origin. Long lists are written to dir, unless it is nil.
 func newMaker(ctx context.Context, from origin, dir *os.Root) *maker {
-	return &maker{ctx: ctx, set: &Set{from: from, lists: lists{dir: dir}}}
+	return &maker{ctx: ctx, set: &Set{from: from, lists: lists{dir: dir}}, progress: func(int64, int64) {}}
 }
 
 func (m *maker) add(e entry) error {

@@ -143,6 +143,9 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	screen.Close()
 	switch {
 	case end != nil:
+		if end.Error != "" {
+			printer.Failed(errors.New(end.Error))
+		}
 		return statusOf(end.Exit)
 	case interrupted:
 		screen.Printf("run %s goes on", info.Begun.Run)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -79,10 +80,13 @@ func tellEnded(stderr *os.File, info record.RunInfo, own bool) error {
 	status := record.ExitSites
 	switch {
 	case info.Ended:
-		fmt.Fprintf(stderr, "zorilla: run %s has ended: %s, exit %d\n", name, info.Status.Outcome, info.Status.Exit)
+		fmt.Fprintf(stderr, "zorilla: run %s has ended: %s, exit %d\n", name, stateOf(info), info.Status.Exit)
 		status = 0
 		if own {
 			status = info.Status.Exit
+			if info.Status.Error != "" {
+				fmt.Fprintf(stderr, "zorilla: %s\n", terminal.Plain(info.Status.Error))
+			}
 		}
 	case info.Running && info.Elsewhere():
 		fmt.Fprintf(stderr, "zorilla: run %s: %s\n", name, elsewhere(info))

@@ -245,7 +245,7 @@ func argumentsOf(c *cli.Command, number int) (found candidates) {
 	switch c.Name {
 	case "run", "plan":
 		found.files = true
-	case "ps", "logs", "rerun", "cancel", "attach", "forward", "shell", "gc", "receipt":
+	case "ps", "logs", "rerun", "cancel", "attach", "forward", "shell", "gc", "clean", "receipt":
 		if number > 0 && c.Name != "gc" {
 			return found
 		}

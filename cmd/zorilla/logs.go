@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -23,13 +24,15 @@ func logsCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "logs",
 		Usage:     "show what the workers or tasks of a run wrote so far",
-		UsageText: "[flags] [RUN [RANK | TASK]]",
+		UsageText: "[flags] [RUN] [RANK | TASK]",
 		Description: `Standard output goes to standard output and standard error to standard error, one
 worker or task after the other. It is read from the run's output directory. To see what
 workers write as they write it: zorilla attach RUN. Without RUN it is the newest.
+A number alone means that task or worker of the newest run.
 
 Examples:
    zorilla logs
+   zorilla logs 7
    zorilla logs ab12cd34 7 2>/dev/null
 
 Exit status: 0; 2 when there is no such run, or no such worker.`,
@@ -44,14 +47,14 @@ Exit status: 0; 2 when there is no such run, or no such worker.`,
 			if err != nil {
 				return err
 			}
-			info, err := chosenRun(c, state, anyRun)
+			info, number, err := logsTarget(c, state)
 			if err != nil {
 				return err
 			}
 			if isSweep(info) {
-				return taskLogs(c, info, terminal.NewScreen(stdout, stderr, false))
+				return taskLogs(c, info, number, terminal.NewScreen(stdout, stderr, false))
 			}
-			ranks, err := ranksOf(info, c.Args().Get(1))
+			ranks, err := ranksOf(info, number)
 			if err != nil {
 				return err
 			}
@@ -78,6 +81,27 @@ Exit status: 0; 2 when there is no such run, or no such worker.`,
 			return nil
 		},
 	}
+}
+
+// logsTarget returns the run that the arguments name, and the number of a task or worker, which may be
+// empty. A single argument that is a number names a run only if it is that run's full name.
+func logsTarget(c *cli.Context, state *record.State) (info record.RunInfo, number string, err error) {
+	name, number := c.Args().Get(0), c.Args().Get(1)
+	if c.NArg() == 1 && name != "" && strings.Trim(name, "0123456789") == "" {
+		_, err := state.RunPath(name)
+		if err != nil {
+			name, number = record.LastOut, name
+		}
+	}
+	if c.NArg() == 0 || filepath.Clean(name) == record.LastOut {
+		info, err = newestRun(state, func(r record.RunInfo) bool { return r.Name == "" && !r.Status.Discarded() })
+	} else {
+		info, err = findRun(c, state, name)
+	}
+	if err == nil && info.Status.Discarded() {
+		err = usage("", "%s", hint.Add("run "+info.Begun.Run+" never started, so it has no output", "see why with zorilla attach "+info.Begun.Run))
+	}
+	return info, number, err
 }
 
 // ranksOf returns the sorted ranks that have an output directory, or only the rank in arg if that is not
@@ -127,15 +151,15 @@ func show(path string, w io.Writer) error {
 	return nil
 }
 
-// taskLogs shows what the tasks of a sweep have printed.
-func taskLogs(c *cli.Context, info record.RunInfo, s *terminal.Screen) error {
+// taskLogs shows what the tasks of a sweep have printed, or only the task in arg if that is not empty.
+func taskLogs(c *cli.Context, info record.RunInfo, arg string, s *terminal.Screen) error {
 	r, err := results.Read(info.Begun.Out)
 	if err != nil {
 		return fmt.Errorf("the output of run %s is not there any more: %w", info.Begun.Run, err)
 	}
 	defer r.Close()
 	indices := make([]int, 0, len(r.Numbers))
-	if arg := c.Args().Get(1); arg != "" {
+	if arg != "" {
 		number, err := strconv.Atoi(arg)
 		index := slices.Index(r.Numbers, number)
 		if err != nil || index < 0 {

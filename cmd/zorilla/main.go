@@ -18,6 +18,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
@@ -44,26 +45,36 @@ func runMain(args []string, stdout, stderr *os.File) int {
 
 // tell prints an error for the user and returns the exit status.
 func tell(err error, stderr io.Writer) int {
+	message, status := explain(err)
+	if message != "" {
+		fmt.Fprintf(stderr, "zorilla: %s\n", terminal.Plain(message))
+	}
+	return status
+}
+
+// explain returns the message and the exit status for the error of a command. The message is empty if
+// there is nothing to print.
+func explain(err error) (message string, status int) {
 	if err == nil {
-		return 0
+		return "", 0
 	}
 	if s, ok := errors.AsType[exitStatus](err); ok {
-		return int(s)
+		return "", int(s)
 	}
-	fmt.Fprintf(stderr, "zorilla: %s\n", terminal.Plain(err.Error()))
+	message = err.Error()
 	if u, ok := errors.AsType[*usageError](err); ok {
-		if u.help != "" {
-			fmt.Fprintf(stderr, "Try: %s --help\n", u.help)
+		if _, hints := hint.Split(message); u.help != "" && len(hints) == 0 {
+			message = hint.Add(message, "see "+u.help+" --help")
 		}
-		return record.ExitUsage
+		return message, record.ExitUsage
 	}
 	if _, ok := errors.AsType[*launcher.UsageError](err); ok {
-		return record.ExitUsage
+		return message, record.ExitUsage
 	}
 	if f, ok := errors.AsType[*failure](err); ok {
-		return f.status
+		return message, f.status
 	}
-	return record.ExitSites
+	return message, record.ExitSites
 }
 
 // exitStatus is an error that has already been reported. The program only has to exit with this status.
@@ -124,6 +135,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 		attachCommand(stdout, stderr),
 		quits(forwardCommand(stdout, stderr)),
 		shellCommand(stdout, stderr),
+		quits(cleanCommand(stdout, stderr)),
 		gcCommand(stderr),
 		quits(receiptCommand(stdout)),
 		quits(helpCommand(stdout, stderr)),
@@ -159,7 +171,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 			case c.Bool("version"):
 				return printVersion(stdout)
 			case word != "":
-				return usage("zorilla", "unknown command %q%s", word, help.UnknownCommand(word, commands))
+				return usage("zorilla", "%s", hint.Add(fmt.Sprintf("unknown command %q", word), help.UnknownCommand(word, commands)))
 			}
 			_ = cli.ShowAppHelp(c)
 			return exitStatus(record.ExitUsage)

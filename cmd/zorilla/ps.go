@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -17,14 +18,20 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
+// psWidth is the width of the narrowest terminal on which ps shows all its columns.
+const psWidth = 110
+
 func psCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:  "ps",
 		Usage: "list runs: those that go on, those that ended, and those that left something behind",
-		Description: `A run is "running" while its launcher is, "dead" when its launcher ended without
-recording an end, and otherwise shown with its outcome. "on MACHINE" is a run that
-another machine with the same home directory has started, and that may go on. LEFT
-is the number of things that may still be at its sites; "zorilla gc" removes them.
+		Description: `STATE is "running", "done", "failed" (the program failed), "failed to start", "site
+failed" (a site was lost, or results are missing), "stopped at limit", "interrupted", or
+"dead" (the launcher was killed). DIRECTORY is the output directory, if it still exists.
+
+"on MACHINE" is a run that another machine with the same home directory has started,
+and that may go on. LEFT is the number of things that may still be at its sites;
+"zorilla gc" removes them.
 Runs that left nothing are forgotten after 30 days. Below the table are the sites
 that wait for you to attach, and those where pilots wait in a queue, with the
 scheduler's own reason; and of a run with --checkpoint which step is safe, and where.
@@ -61,8 +68,9 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 			if err != nil {
 				return err
 			}
-			t := terminal.NewTable(stdout, "RUN", "STATE", "AGE", "DONE", "RUNNING", "LEFT", "COMMAND")
+			t := terminal.NewTable(stdout, "RUN", "STATE", "AGE", "DONE", "RUNNING", "LEFT", "DIRECTORY", "COMMAND")
 			var notes []string
+			anyLeft := false
 			for _, r := range runs {
 				st := r.Status
 				left := len(r.Leftovers)
@@ -105,8 +113,15 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 					notes = append(notes, fmt.Sprintf("%s: session %s: %s%s", info.Run, info.Name, slotsText(info), costText(info.Run)))
 					notes = append(notes, jobLines(info)...)
 				}
+				anyLeft = anyLeft || left > 0
 				t.Row(r.Begun.Run, stateOf(r), terminal.Since(r.Begun.Time, time.Now()), done,
-					fmt.Sprint(runningOf(r, st)), fmt.Sprint(left), terminal.CutTo(shellquote.JoinReadable(r.Begun.Command), 60))
+					fmt.Sprint(runningOf(r, st)), fmt.Sprint(left), directoryOf(r), commandText(r.Begun.Command))
+			}
+			if width := terminal.WidthOf(stdout); width > 0 && width < psWidth {
+				t.Drop("RUNNING")
+				if !anyLeft {
+					t.Drop("LEFT")
+				}
 			}
 			if err := t.Flush(); err != nil {
 				return err
@@ -153,7 +168,7 @@ func stateOf(r record.RunInfo) string {
 	case r.Running:
 		return string(record.RunRunning)
 	case r.Ended:
-		return string(r.Status.Outcome)
+		return terminal.OutcomeText(r.Status.Outcome, r.Status.NotStarted)
 	}
 	return string(record.RunDead)
 }
@@ -164,4 +179,18 @@ func runningOf(r record.RunInfo, st record.Status) int {
 		return 0
 	}
 	return st.Running
+}
+
+// directoryOf returns the output directory of a run for a table, or "-" if it has none.
+func directoryOf(r record.RunInfo) string {
+	_, err := os.Stat(r.Begun.Out)
+	if err != nil || r.Status.Discarded() {
+		return "-"
+	}
+	return filepath.Clean(terminal.ShortPath(r.Begun.Out))
+}
+
+// commandText returns a command line for a table.
+func commandText(command []string) string {
+	return terminal.CutTo(shellquote.JoinReadable(command), 60)
 }

@@ -42,8 +42,10 @@ Examples:
 Exit status: as that of run; 2 when there is no such sweep, or nothing to do.`,
 		Flags: slices.Concat(
 			[]cli.Flag{&cli.BoolFlag{Name: "same", DisableDefaultText: true, Usage: "give the tasks the files that this run had"}},
-			rerunFlags(new(workload.Request)).definitions()),
-		Action: func(c *cli.Context) error { return rerun(c, stdout, stderr) },
+			rerunFlags(new(workload.Request)).definitions(detachFlag())),
+		Action: func(c *cli.Context) error {
+			return withDetach(c, stdout, stderr, func(run runFunc) error { return rerun(c, run, stdout, stderr) })
+		},
 	}
 }
 
@@ -52,7 +54,7 @@ func rerunFlags(r *workload.Request) boundFlags {
 	return slices.Concat(jobFlags(r).without("array", "each", "grid", "workers", "min", "out"), viewFlags(r))
 }
 
-func rerun(c *cli.Context, stdout, stderr *os.File) error {
+func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if c.NArg() > 1 {
 		return usage(c.Command.HelpName, "unexpected argument %q; the command is that of the sweep", c.Args().Get(1))
 	}
@@ -93,7 +95,7 @@ func rerun(c *cli.Context, stdout, stderr *os.File) error {
 	if r.Machines.New { // --new overrides a saved --in
 		r.Machines.Session = ""
 	}
-	return run(c, r, r.Spec.View, stdout, stderr)
+	return run(r)
 }
 
 // dropUnusedSettings removes, with a warning, the saved settings that apply to none of the sites of a rerun.

@@ -41,17 +41,21 @@ func runCommand(stdout, stderr *os.File) *cli.Command {
 		Usage:       "run a command on your machines and collect its results",
 		UsageText:   "[flags] COMMAND [ARG...]",
 		Description: runHelp,
-		Flags:       flags.definitions(&cli.BoolFlag{Name: "dry-run", Category: groupOther, DisableDefaultText: true, Usage: "show what would be done, like zorilla plan"}),
+		Flags:       flags.definitions(detachFlag(), &cli.BoolFlag{Name: "dry-run", Category: groupOther, DisableDefaultText: true, Usage: "show what would be done, like zorilla plan"}),
 		Action: func(c *cli.Context) error {
 			r.Spec.Command = c.Args().Slice()
-			err := flags.apply(c)
-			switch {
-			case c.Bool("dry-run") && err == nil:
+			if c.Bool("dry-run") {
+				if err := flags.apply(c); err != nil {
+					return err
+				}
 				return showPlan(c, r, stdout)
-			case err != nil:
-				return refuse(err, c.Bool("json") && !c.Bool("dry-run"), stdout)
 			}
-			return run(c, r, r.Spec.View, stdout, stderr)
+			return withDetach(c, stdout, stderr, func(run runFunc) error {
+				if err := flags.apply(c); err != nil {
+					return refuse(err, c.Bool("json"), stdout)
+				}
+				return run(r)
+			})
 		},
 	}
 }
@@ -97,7 +101,7 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 	warnOfPipe := func() {
 		if !warned && job.Stdin == "" && job.StdinFrom == nil && hasPipedInput() {
 			warned = true
-			screen.Printf("warning: what is piped into this command is not read; --stdin - gives it to the workers")
+			screen.Printf("warning: %s", unreadPipe)
 		}
 	}
 	hooks := launcher.Hooks{
@@ -137,7 +141,7 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 	warnOfPipe() // the pipe's writer may have been slow
 	unwritten := printer.Close()
 	screen.Close()
-	if result.Err != nil && (job.Sweep == nil || result.Outcome != record.OutcomeApp) { // each failed task was reported
+	if result.Err != nil {
 		printer.Failed(result.Err)
 	}
 	if result.Outcome == record.OutcomeApp {
@@ -224,6 +228,9 @@ func printEnd(stdout *os.File, result launcher.Result) {
 	}
 	_ = terminal.PrintEvent(stdout, record.Event{Time: time.Now(), Run: result.Run, Data: end})
 }
+
+// unreadPipe is the warning about piped input that no worker gets.
+const unreadPipe = "what is piped into this command is not read; --stdin - gives it to the workers"
 
 // hasPipedInput reports whether standard input is a pipe or a socket with unread data.
 func hasPipedInput() bool {

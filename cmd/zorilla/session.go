@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -31,27 +32,30 @@ func redial(session *launcher.Session, ask gat.Asker, say func(string, ...any)) 
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	wg.Go(func() {
-		info, err := session.Info(ctx)
-		isDetached := func(site record.SiteChanged) bool { return site.State == record.SiteDetached }
-		if err != nil || !slices.ContainsFunc(info.Sites, isDetached) {
-			return
-		}
-		state, err := openState()
-		if err != nil {
-			return
-		}
-		client, err := control.OpenRun(state, info.Run)
-		if err == nil {
-			err = client.Redial(ctx, ask)
-		}
-		if err != nil && ctx.Err() == nil {
-			say("%v; \"zorilla attach %s\" tries again", err, info.Run)
-		}
-	})
+	wg.Go(func() { redialDetachedSites(ctx, session, ask, say) })
 	return func() {
 		cancel()
 		wg.Wait()
+	}
+}
+
+// redialDetachedSites is like redial, but returns only when the logins have ended.
+func redialDetachedSites(ctx context.Context, session *launcher.Session, ask gat.Asker, say func(string, ...any)) {
+	info, err := session.Info(ctx)
+	isDetached := func(site record.SiteChanged) bool { return site.State == record.SiteDetached }
+	if err != nil || !slices.ContainsFunc(info.Sites, isDetached) {
+		return
+	}
+	state, err := openState()
+	if err != nil {
+		return
+	}
+	client, err := control.OpenRun(state, info.Run)
+	if err == nil {
+		err = client.Redial(ctx, ask)
+	}
+	if err != nil && ctx.Err() == nil {
+		say("%v", hint.Errorf(err, "try again with zorilla attach %s", info.Run))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -215,6 +216,9 @@ func (j *submittedJob) event(e record.Event) {
 }
 
 func (j *submittedJob) preparePackages(ctx context.Context, platform string, lacks []string) error {
+	ctx = progress.WithReporter(ctx, func(u progress.Update) {
+		j.event(record.Event{Time: time.Now(), Data: record.Progressed(u)})
+	})
 	_, err := j.packages.Prepare(ctx, platform, lacks, func(doing string) {
 		j.event(record.Event{Time: time.Now(), Data: record.PackagesFound{From: j.packages.From(), Doing: doing}})
 	})

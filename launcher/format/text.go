@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/xrash/smetrics"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // Plural returns word if n is 1, and otherwise word with an "s" appended.
@@ -20,7 +22,16 @@ func Plural(n int, word string) string {
 func Because(reason string) string { return optional(": ", reason) }
 
 // OneLine returns the message of err on a single line, with each run of white space replaced by one space.
-func OneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }
+// Each hint follows on a line of its own; see [hint.Split].
+func OneLine(err error) string {
+	flat := func(s string) string { return strings.Join(strings.Fields(s), " ") }
+	failure, hints := hint.Split(err.Error())
+	text := flat(failure)
+	for _, h := range hints {
+		text = hint.Add(text, flat(h))
+	}
+	return text
+}
 
 // Shortened truncates s to at most n bytes, where n is at least 3. A truncated result ends with "...".
 func Shortened(s string, n int) string {

@@ -3,6 +3,8 @@ package record
 import (
 	"sync"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/progress"
 )
 
 // An Emitter delivers a run's events to its journal and to the user, in order. It has its own
@@ -46,6 +48,9 @@ func (e *Emitter) Emit(d EventData) {
 		e.put(queuedEvent{event: Event{Time: now, Run: e.run, Data: d}})
 	}
 }
+
+// Progress queues the update of a slow step. It is a reporter for [progress.WithReporter].
+func (e *Emitter) Progress(u progress.Update) { e.Emit(Progressed(u)) }
 
 // Output queues a piece of output and waits until it is delivered.
 func (e *Emitter) Output(d OutputWritten) {

@@ -172,6 +172,26 @@ type Noted struct {
 // EventType implements [EventData].
 func (Noted) EventType() string { return "note" }
 
+// Progressed reports how far a slow step has come. It is not written to the events file.
+type Progressed struct {
+	Step     string `json:"step"`               // such as "reading inputs"; identifies the step
+	Done     int64  `json:"done"`               // bytes processed
+	Total    int64  `json:"total,omitempty"`    // bytes in all; 0 if unknown
+	Finished bool   `json:"finished,omitempty"` // the step has ended, with or without success
+}
+
+// EventType implements [EventData].
+func (Progressed) EventType() string { return "progress" }
+
+// JobSubmitted reports that the job's inputs have been read and its packages prepared. From then on it
+// only waits for slots.
+type JobSubmitted struct {
+	Standby []string `json:"standby,omitempty"` // sites that are contacted only when they are needed
+}
+
+// EventType implements [EventData].
+func (JobSubmitted) EventType() string { return "submitted" }
+
 // RunEnded is the last event of a run.
 type RunEnded struct {
 	Outcome Outcome `json:"outcome"`

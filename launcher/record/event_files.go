@@ -1,13 +1,5 @@
 package record
 
-import (
-	"fmt"
-	"time"
-
-	"github.com/zorilla-grid/zorilla/gat/bytesize"
-	"github.com/zorilla-grid/zorilla/launcher/format"
-)
-
 // FilesSent reports the progress of transferring a job's inputs and packages.
 type FilesSent struct {
 	Size  int64       `json:"size"` // size of one copy in bytes
@@ -21,15 +13,6 @@ type FilesSent struct {
 
 // EventType implements [EventData].
 func (FilesSent) EventType() string { return "files" }
-
-// String describes the progress of the transfer.
-func (f FilesSent) String() string {
-	text := fmt.Sprintf("files for %d %s: %s to go", f.Waiting, format.Plural(f.Waiting, "pilot"), bytesize.Format(f.Missing))
-	if f.Rate > 0 {
-		text += fmt.Sprintf(" at %s/s, %s left", bytesize.Format(f.Rate), format.FormatDuration(time.Duration(f.Missing/f.Rate+1)*time.Second))
-	}
-	return text
-}
 
 // LinkBytes counts the bytes of a job's files that a site has received from the launcher, from another
 // site, or from its own pilots.

@@ -134,6 +134,10 @@ func DecodeEvent(line []byte) (Event, error) {
 		e.Data, err = decodeAs[Noted](line)
 	case "packages":
 		e.Data, err = decodeAs[PackagesFound](line)
+	case "progress":
+		e.Data, err = decodeAs[Progressed](line)
+	case "submitted":
+		e.Data, err = decodeAs[JobSubmitted](line)
 	case "job":
 		e.Data, err = decodeAs[JobCounted](line)
 	case "end":

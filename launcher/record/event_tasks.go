@@ -31,6 +31,8 @@ type TaskEnded struct {
 	Seconds float64 `json:"seconds"`
 	Result  string  `json:"result,omitempty"` // the last line that it printed
 	Reason  string  `json:"reason,omitempty"` // why it failed: the last line of its stderr, or the cause of its termination
+
+	FromStderr bool `json:"from_stderr,omitempty"` // Reason is the last line of the task's standard error
 }
 
 // TasksAgain reports tasks that had ended and will run again, for example because they are retried or

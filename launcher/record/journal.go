@@ -15,9 +15,8 @@ const (
 	maxOptional = 256 << 20
 )
 
-// Journal records the events of a run. It writes all events except output to the run's events.jsonl. It
-// passes all events, including output, to followers, and never blocks on them. It is safe for concurrent
-// use.
+// Journal records the events of a run. It writes all events except output and progress to the run's
+// events.jsonl. It passes all events to followers, and never blocks on them. It is safe for concurrent use.
 type Journal struct {
 	mu        sync.Mutex
 	file      *lineFile
@@ -58,7 +57,7 @@ func (j *Journal) Write(e Event) error {
 	for f := range j.followers {
 		f.offer(line, output)
 	}
-	if output {
+	if _, transient := e.Data.(Progressed); output || transient {
 		return nil
 	}
 	j.tally.Add(e)

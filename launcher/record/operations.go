@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
@@ -157,7 +158,8 @@ func (c *OperationCount) add(op gat.Operation) {
 	c.Up, c.Down, c.Took = c.Up+op.Up, c.Down+op.Down, c.Took+op.Took.Seconds()
 	if op.Err != nil {
 		c.Failed++
-		c.Error = format.Shortened(format.OneLine(op.Err), operationError)
+		failure, _ := hint.Split(format.OneLine(op.Err))
+		c.Error = format.Shortened(failure, operationError)
 	}
 	for _, id := range op.Jobs {
 		if len(c.Jobs) < maxOperationJobs && !slices.Contains(c.Jobs, string(id)) {

@@ -27,7 +27,7 @@ const (
 )
 
 // ErrNotOutput is returned by [RemoveOutput] for a path that is not a default output directory.
-var ErrNotOutput = errors.New("it is not an output directory that zorilla created")
+var ErrNotOutput = errors.New("it was named with --out, is behind a symbolic link, or was not created by zorilla")
 
 // SplitOut splits the path of a default output directory into the directory in which the run was started
 // and the name of the run. For any other path it returns the parent directory and "".

@@ -86,6 +86,16 @@ func OpenState(dir string) (*State, error) {
 	return &State{dir: runs}, nil
 }
 
+// TempDir creates a private temporary directory on the file system of the runs' state directories. The
+// caller must remove it.
+func (s *State) TempDir() (string, error) {
+	dir, err := os.MkdirTemp(s.dir, ".temp-")
+	if err != nil {
+		return "", fmt.Errorf("state directory: %w", err)
+	}
+	return dir, nil
+}
+
 // Dir is the open, locked state directory of one run. It is held by the run's launcher, or by the process
 // that cleans up after the run.
 type Dir struct {

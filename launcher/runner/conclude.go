@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -20,6 +21,9 @@ type usageError struct{ err error }
 
 func (e *usageError) Error() string { return e.err.Error() }
 func (e *usageError) Unwrap() error { return e.err }
+
+// A countError only says how many workers or tasks failed.
+type countError struct{ error }
 
 // conclude emits the last event, writes the report and returns the result. The leftovers argument is nil
 // if the job's session continues.
@@ -48,6 +52,8 @@ func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Lefto
 	}
 	if err == nil {
 		last.Stopped = format.SweepStopped(end.Reason)
+		_, onlyCount := r.Err.(countError) //nolint:errorlint // a joined error has more to report
+		last.Reported = onlyCount && (r.Outcome == record.OutcomeApp || last.Stopped != "")
 	}
 	var away []record.Away
 	if j.sweep != nil {
@@ -92,6 +98,9 @@ func (j *jobRun) judge(end core.JobEnded, err error) Result {
 	}
 	if r.Err == nil && !end.Reason.IsZero() && r.Outcome != record.OutcomeOK {
 		r.Err = errors.New(format.Reason(end.Reason))
+		if end.Reason.Code == wire.ReasonWorkersFailed || end.Reason.Code == wire.ReasonTasksFailed {
+			r.Err = countError{r.Err}
+		}
 	}
 	if r.Outcome == record.OutcomeUsage && j.out.Unused() || j.neverStarted(r) && j.out.Disposable() {
 		r.Out = "" // so that the user has nothing to remove before the next try

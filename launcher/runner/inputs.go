@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -59,7 +60,9 @@ func (j *jobRun) copyInputs(ctx context.Context) (*staging.Built, error) {
 	if err != nil {
 		return nil, err
 	}
-	rest, err := set.CompleteSnapshot(ctx)
+	step := progress.Start(ctx, "copying inputs", 0)
+	rest, err := set.CompleteSnapshotWith(ctx, step.Add)
+	step.End()
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +101,17 @@ func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 	}
 	// A sweep reports which files have changed since its last run, so it needs a digest of each file and
 	// cannot group them.
-	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Snapshot: j.snapshot, Group: j.sweep == nil, HardLinks: true, Exclude: j.leaveOut(), Replacements: mended, Digests: j.digests()})
+	step := progress.Start(ctx, "reading inputs", 0)
+	set, err := staging.Build(ctx, inputs, staging.BuildOptions{
+		Snapshot:     j.snapshot,
+		Group:        j.sweep == nil,
+		HardLinks:    true,
+		Exclude:      j.leaveOut(),
+		Replacements: mended,
+		Digests:      j.digests(),
+		Progress:     step.Add,
+	})
+	step.End()
 	if err != nil {
 		return nil, &usageError{err}
 	}
@@ -237,8 +250,12 @@ func (j *jobRun) inputWarnings(set *staging.Built) (list []string) {
 
 // tellSent emits an event with the transfer progress of the job's inputs, if one is due.
 func (j *jobRun) tellSent(last bool) {
-	if e, due := j.sent.Look(time.Now(), j.exports.With(j.agent.Swarms().Progress(j.jobID)), last); due {
+	now, state := time.Now(), j.exports.With(j.agent.Swarms().Progress(j.jobID))
+	if e, due := j.sent.Look(now, state, last); due {
 		j.events.Emit(e)
+	}
+	if update, due := j.sending.Sample(now, state, last); due {
+		j.events.Progress(update)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
@@ -102,6 +103,7 @@ type jobInputs struct {
 	packed   packageSets
 	exports  session.Exports
 	sent     session.Watch
+	sending  session.Sending
 }
 
 // newJobRun returns a job that has not been checked yet. It shares the record of its session if
@@ -336,6 +338,8 @@ func (j *jobRun) submit(ctx context.Context) error {
 	}
 	j.countTasks()
 	j.demand.Open()
+	standby := sites.NamesOf(j.cfg.Sites, func(s *sites.Site) bool { return provision.TraitsOf(s).Deferred })
+	j.events.Emit(record.JobSubmitted{Standby: standby})
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -107,7 +108,9 @@ func (j *jobRun) packageSet(ctx context.Context, want *wire.PackagesWanted) (sta
 	for i, f := range made.Files {
 		inputs[i] = staging.Input{Src: f.Src, Dst: f.Dst}
 	}
-	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Digests: j.digests()})
+	step := progress.Start(ctx, "reading packages", 0)
+	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Digests: j.digests(), Progress: step.Add})
+	step.End()
 	if err != nil {
 		return staging.Name{}, err
 	}

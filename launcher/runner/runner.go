@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -77,7 +78,7 @@ func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sess
 		lastUse:       time.Now().Round(0),
 	}
 	pilots.Binary = binary.Options{Pilot: cfg.Pilot, Self: cfg.SelfPilot}
-	s, err := session.Open(ctx, session.Config{
+	s, err := session.Open(progress.WithReporter(ctx, rec.events.Progress), session.Config{
 		Access:      cfg.Access,
 		Record:      rec.dir,
 		Events:      rec.events,

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/session"
@@ -138,7 +139,7 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 		gateway:  newGateway(j.job.Workers, j.job.ReversePorts),
 		demand:   r.supply.Demand(j.jobID, j.job.Wanted(), j.needs()),
 	}
-	j.work, j.halt = context.WithCancel(ctx)
+	j.work, j.halt = context.WithCancel(progress.WithReporter(ctx, j.events.Progress))
 	j.sink = results.NewOutputs(results.Config{
 		Session: r.session.ID(),
 		Job:     j.jobID,
@@ -186,7 +187,7 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 		if err := r.startSites(); err != nil {
 			return err
 		}
-		return j.submit(ctx)
+		return j.submit(progress.WithReporter(ctx, j.events.Progress))
 	})
 	if errors.Is(err, errInterrupted) {
 		return interrupted, nil

@@ -323,12 +323,14 @@ func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks
 				text.complaint = cmp.Or(text.complaint, text.result)
 			}
 			one.Reason = format.Shortened(cmp.Or(format.Reason(t.Exit.Why), text.complaint), maxTold)
+			one.FromStderr = t.Exit.Why.IsZero() && text.complaint != "" && s.j.job.Script == nil
 			if one.Reason == "" && t.Exit.Signal != 0 {
 				one.Reason = "killed by " + signalName(int(t.Exit.Signal))
 			}
 		case t.Missing > 0:
 			row.State, row.Exit = tasks.Failed, record.ExitSites
 			one.Exit, one.Reason = record.ExitSites, results.NotSent(t.Missing).Error()
+			one.FromStderr = false
 		}
 		if t.Missing > 0 && b.incomplete != nil {
 			s.noteParked(e.Peer.Site, *b.incomplete, s.numbers(e.Bundle.Ended[i:i+1]))

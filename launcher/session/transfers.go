@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -89,4 +90,35 @@ func (w *Watch) Look(now time.Time, p swarm.Progress, last bool) (e record.Files
 	}
 	w.since, w.missing, w.links = now, p.Missing, e.Links
 	return e, true
+}
+
+// Sending turns the transfer of a job's files to its pilots into updates for a progress bar. The zero
+// value is ready to use, and is safe for concurrent use.
+type Sending struct {
+	mu       sync.Mutex
+	since    time.Time // first sample of the current transfer; zero if there is none
+	reported bool      // the current transfer has had an update
+}
+
+// Sample returns an update about the pilot that is furthest behind, if one is due. If last is true, the
+// transfer counts as finished.
+func (s *Sending) Sample(now time.Time, p swarm.Progress, last bool) (u progress.Update, due bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	u = progress.Update{
+		Step:     "sending files",
+		Done:     max(0, p.Size-p.Missing),
+		Total:    p.Size,
+		Finished: last || p.Waiting == 0 || p.Missing == 0,
+	}
+	if u.Finished {
+		due = s.reported
+		s.since, s.reported = time.Time{}, false
+		return u, due
+	}
+	if s.since.IsZero() {
+		s.since = now
+	}
+	s.reported = now.Sub(s.since) >= progress.Delay
+	return u, s.reported
 }

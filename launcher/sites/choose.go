@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // Choose returns the sites that the user has selected, for a command run in directory dir.
@@ -60,6 +62,12 @@ func resolve(rules Rules, path string, listed []*Site, words []string) ([]*Site,
 		isListed := slices.ContainsFunc(listed, func(s *Site) bool { return s.Name == word })
 		var site *Site
 		switch {
+		case !isListed && isSiteList(word):
+			return nil, hint.Errorf(fmt.Errorf("--site %s: the flag takes one site, not a list", word),
+				"repeat the flag: --site %s", strings.ReplaceAll(word, ",", " --site "))
+		case strings.HasPrefix(word, "docker://") && !rules.Serves("docker"):
+			return nil, hint.Errorf(fmt.Errorf("--site %s: a container image is not a site", word),
+				"where the sites have Apptainer, write zorilla run apptainer exec %s COMMAND", word)
 		case IsURL(word):
 			site, err = FromURL(word, rules)
 		case !isListed && (strings.ContainsAny(word, ".@:") || rules.IsHost(word)):
@@ -85,4 +93,10 @@ func resolve(rules Rules, path string, listed []*Site, words []string) ([]*Site,
 	}
 	NameTyped(typed, named)
 	return append(named, typed...), nil
+}
+
+// isSiteList reports whether the value of --site is several sites with commas between them. A comma in
+// the query of a URL or in a range of hosts does not count.
+func isSiteList(word string) bool {
+	return strings.Contains(word, ",") && !strings.ContainsAny(word, "?[") && !slices.Contains(strings.Split(word, ","), "")
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -30,12 +31,12 @@ func FlagMistake(c *cli.Context, err error) string {
 			known = append(known, f.Names()...)
 		}
 		if m := joined.FindStringSubmatch(name); m != nil && slices.Contains(known, m[1]) {
-			return fmt.Sprintf("unknown flag -%s; write -%s %s", name, m[1], m[2])
+			return hint.Add("unknown flag -"+name, fmt.Sprintf("write -%s %s", m[1], m[2]))
 		}
 		if instead := insteadOf(name); instead != "" && (c.Command.Name == "run" || c.Command.Name == "plan") {
-			text += "; " + instead
+			text = hint.Add(text, instead)
 		} else if n := format.Nearest(name, known); n != "" {
-			text += "; did you mean " + dashed(n) + "?"
+			text = hint.Add(text, "did you mean "+dashed(n)+"?")
 		}
 		return text
 	}
@@ -48,7 +49,7 @@ func FlagMistake(c *cli.Context, err error) string {
 	return text
 }
 
-// UnknownCommand returns a hint to append to the error for an unknown command, or "" if it has none.
+// UnknownCommand returns a hint for an unknown command, or "" if it has none.
 func UnknownCommand(word string, commands []*cli.Command) string {
 	var known []string
 	for _, c := range commands {
@@ -57,13 +58,13 @@ func UnknownCommand(word string, commands []*cli.Command) string {
 		}
 	}
 	if info, err := os.Stat(word); err == nil && info.Mode().IsRegular() {
-		return "; to run it write zorilla run " + shellquote.Readable(word)
+		return "run it with zorilla run " + shellquote.Readable(word)
 	}
 	if n := format.Nearest(word, known); n != "" {
-		return "; did you mean " + n + "?"
+		return "did you mean " + n + "?"
 	}
 	if _, err := exec.LookPath(word); err == nil {
-		return "; to run it write zorilla run " + shellquote.Readable(word)
+		return "run it with zorilla run " + shellquote.Readable(word)
 	}
 	return ""
 }

@@ -34,14 +34,15 @@ var otherTools = []struct{ names, instead string }{
 	{"pipe i interactive", "write --stdin - to feed it what is piped in"},
 
 	{"volume mount tf transferfile transfer basefile bf", "write --input FILE"},
+	{"image container container-image", "zorilla does not start containers; where the sites have Apptainer, write zorilla run apptainer exec docker://IMAGE COMMAND"},
 	{"return trc", "write --output GLOB"},
-	{"w workdir wd cwd chdir D d", "write --dir DIR for another directory than this one"},
+	{"w workdir wd cwd chdir D", "write --dir DIR for another directory than this one"},
 	{"wrap", "write the command behind the flags, as one word if it is for a shell: 'COMMAND | COMMAND'"},
 	{"test-only plan", "write --dry-run"},
 	{"dependency depend hold_jid", "put && between two runs: each ends when it is done"},
 	{"J job-name name", "leave it out: a run gets a name of its own, and --out DIR names its results"},
 	{"mail-type mail-user", "leave it out: the command ends with the run, so another may follow it"},
-	{"I k keep-order u ungroup eta bar progress wait sync parsable rm it detach restart cleanup pin oversubscribe map-by bind-to", "leave it out"},
+	{"I k keep-order u ungroup eta bar progress wait sync parsable rm it restart cleanup pin oversubscribe map-by bind-to", "leave it out"},
 }
 
 // insteadOf returns the hint for another tool's flag, or "" if name is not in otherTools.

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -38,29 +39,41 @@ type Printer struct {
 	tasks  *taskOutput
 	sweep  sweepPrinter
 
-	mu           sync.Mutex
-	tally        record.Tally
-	complaints   complaints
-	lastLine     map[string]string // the last line shown, by site
-	shownReasons []string          // recently shown reasons, to avoid repeating them
-	ended        bool              // the end of the run was shown
+	created time.Time
+
+	mu         sync.Mutex
+	tally      record.Tally
+	steps      steps
+	complaints complaints
+
+	lastLine   map[string]string // the last line shown, by site
+	lastReason map[string]string // the last failure shown, by site
+	repeats    repeats
+	running    map[int]bool     // ranks whose current attempt has started its program
+	end        *record.RunEnded // nil until the end of the run was shown
 
 	session   bool  // the events are those of a session, not of a job
 	unwritten error // first error from writing to standard output
-
-	filesMissing int64 // bytes remaining at the last transfer message
 }
 
 // NewPrinter returns a Printer that writes to s and draws its live view.
 func NewPrinter(s *Screen, o PrinterOptions) *Printer {
-	p := &Printer{screen: s, o: o, lastLine: make(map[string]string)}
+	p := &Printer{
+		screen:     s,
+		o:          o,
+		created:    time.Now(),
+		lastLine:   make(map[string]string),
+		lastReason: make(map[string]string),
+		running:    make(map[int]bool),
+	}
 	p.output = newOutput(s, o.Workers, o.Prefix, p.check)
 	p.tasks = &taskOutput{screen: s, prefix: o.Prefix, failed: p.check}
 	s.setView(func() []string {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		w, h := s.size()
-		return view(p.tally.Status(), time.Now(), w, h, s.colour)
+		bars := p.steps.lines(w, h/3)
+		return append(view(p.tally.Status(), time.Now(), w, h-len(bars), s.colour), bars...)
 	})
 	return p
 }
@@ -98,12 +111,15 @@ func (p *Printer) Event(e record.Event) {
 	p.tally.Add(e)
 	p.mu.Unlock()
 	p.screen.changed()
-	if _, ok := e.Data.(record.RunEnded); ok {
-		p.ended = true
+	if end, ok := e.Data.(record.RunEnded); ok {
+		p.end = &end
 	}
 	if w, ok := e.Data.(record.WorkerChanged); ok {
 		switch w.State {
+		case record.WorkerRunning:
+			p.running[w.Rank] = true
 		case record.WorkerGranted:
+			delete(p.running, w.Rank)
 			if w.Attempt > 1 && !w.GoesOn {
 				p.output.again(w.Rank, w.Attempt)
 			}
@@ -112,48 +128,24 @@ func (p *Printer) Event(e record.Event) {
 		}
 	}
 	if text := p.line(e); text != "" {
-		p.screen.Printf("%s", text)
+		p.screen.Printf("%s", p.repeats.newHints(text))
 	}
-	for _, text := range p.sweep.lines(e, p.o.Verbose) {
-		p.screen.Printf("%s", text)
+	// The output of tasks that ended before this Printer existed is not shown.
+	stderrShown := p.tasks.shows(record.Stderr) && !p.o.JSON && e.Time.After(p.created)
+	for _, text := range p.sweep.lines(e, p.o.Verbose, stderrShown) {
+		p.screen.Printf("%s", p.repeats.newHints(text))
 	}
 }
 
-// maxShownReasons limits the reasons that a Printer remembers.
-const maxShownReasons = 100
-
-// remember records that a reason is shown. It reports whether the previous reason was the same.
-func (p *Printer) remember(reason string) bool {
-	if n := len(p.shownReasons); reason == "" || n > 0 && p.shownReasons[n-1] == reason {
-		return reason != ""
-	}
-	p.shownReasons = append(p.shownReasons, reason)
-	if len(p.shownReasons) > maxShownReasons {
-		p.shownReasons = p.shownReasons[1:]
-	}
-	return false
-}
-
-// brief removes the reason from the end of a text if that reason was shown before.
-func (p *Printer) brief(text string) string {
-	for _, r := range p.shownReasons {
-		if short, ok := strings.CutSuffix(text, ": "+r); ok {
-			return short
-		}
-	}
-	return text
-}
-
-// Failed shows why the run failed. It omits the lines about sites whose errors were already shown.
+// Failed shows why the run failed. It omits what the run's events have already shown.
 func (p *Printer) Failed(err error) {
-	var lines []string
-	for line := range strings.Lines(err.Error()) {
-		line = strings.TrimSuffix(line, "\n")
-		if len(lines) == 0 || p.brief(line) == line {
-			lines = append(lines, line)
-		}
+	text := err.Error()
+	if p.end != nil && p.end.Reported {
+		text = strings.TrimSpace(strings.TrimPrefix(text, p.end.Error))
 	}
-	p.screen.Printf("%s", strings.Join(lines, "\n"))
+	if text != "" {
+		p.screen.Printf("%s", p.repeats.unseen(text))
+	}
 }
 
 // check handles the result of a write to standard output. It acts only on the first error.
@@ -225,10 +217,14 @@ func (p *Printer) line(e record.Event) string {
 	case record.Warned:
 		if d.Site != "" {
 			text := gat.TrimSite(d.Site, d.Text)
-			short := p.brief(text)
-			p.remember(text)
+			if p.lastReason[d.Site] == flatReason(text) {
+				return "" // the site has just failed with this error
+			}
+			short := p.repeats.brief(text)
+			p.repeats.remember(text)
 			return fmt.Sprintf("warning: site %s: %s", d.Site, short)
 		}
+		p.repeats.remember(d.Text)
 		return "warning: " + d.Text
 	case record.SiteChanged:
 		return p.siteLine(d, live)
@@ -238,13 +234,12 @@ func (p *Printer) line(e record.Event) string {
 		}
 	case record.WorkerChanged:
 		return p.workerLine(d)
-	case record.FilesSent:
-		// Report a long transfer each time that the remaining size has dropped by a quarter.
-		if d.Waiting == 0 {
-			p.filesMissing = 0
-		} else if !p.o.Quiet && (p.filesMissing == 0 || d.Missing < p.filesMissing/4*3) {
-			p.filesMissing = d.Missing
-			return d.String()
+	case record.Progressed:
+		p.mu.Lock()
+		text := p.steps.update(e.Time, progress.Update(d))
+		p.mu.Unlock()
+		if !live && !p.o.Quiet {
+			return text
 		}
 	case record.PackagesFound:
 		switch {
@@ -276,10 +271,15 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 	switch d.State {
 	case record.SiteFailed, record.SiteUnclean, record.SiteDetached:
 		reason := gat.TrimSite(d.Site, d.Error)
-		text = fmt.Sprintf("site %s: %s%s", d.Site, d.State, format.Because(reason))
-		if p.remember(reason) {
-			text = fmt.Sprintf("site %s: %s, for the same reason", d.Site, d.State)
+		key := string(d.State) + reason
+		if p.lastLine[d.Site] == key {
+			return ""
 		}
+		p.lastLine[d.Site], p.lastReason[d.Site] = key, flatReason(reason)
+		if p.repeats.remember(reason) {
+			return fmt.Sprintf("site %s: %s, for the same reason", d.Site, d.State)
+		}
+		return fmt.Sprintf("site %s: %s%s", d.Site, d.State, format.Because(reason))
 	case record.SiteUp:
 		text = fmt.Sprintf("site %s: %d of %d %s up, %d %s", d.Site, d.Up, max(d.Up, d.Wanted), format.Plural(max(d.Up, d.Wanted), "pilot"), d.Slots, format.Plural(d.Slots, "slot"))
 		if d.Queued > 0 && d.Held > 0 {
@@ -329,8 +329,14 @@ func (p *Printer) workerLine(d record.WorkerChanged) string {
 		return fmt.Sprintf("worker %d%s: killed by %s at start %d", d.Rank, where, d.Signal, d.Attempt)
 	case d.State == record.WorkerStopped && d.Reason == "" && d.Exit != nil && *d.Exit != 0:
 		return fmt.Sprintf("worker %d%s: exit status %d at start %d", d.Rank, where, *d.Exit, d.Attempt)
+	case d.State == record.WorkerLost && !p.running[d.Rank] && d.Reason != "":
+		if p.repeats.known(d.Reason) && !p.o.Verbose {
+			return "" // a start is tried several times, and fails in the same way for each worker
+		}
+		p.repeats.remember(d.Reason)
+		return fmt.Sprintf("worker %d%s: could not start: %s", d.Rank, where, d.Reason)
 	case d.State == record.WorkerLost:
-		if p.remember(d.Reason) {
+		if p.repeats.remember(d.Reason) {
 			return fmt.Sprintf("worker %d%s: lost, for the same reason", d.Rank, where)
 		}
 		return fmt.Sprintf("worker %d%s: lost%s", d.Rank, where, format.Because(d.Reason))
@@ -346,7 +352,7 @@ func (p *Printer) endLine(d record.RunEnded) string {
 	p.mu.Unlock()
 	text := fmt.Sprintf("%d of %d %s done in %s", st.Done, st.Workers, format.Plural(st.Workers, "worker"), Seconds(d.Wall))
 	if d.Outcome != record.OutcomeOK {
-		text += fmt.Sprintf(" (%s, exit %d)", d.Outcome, d.Exit)
+		text += fmt.Sprintf(" (%s, exit %d)", OutcomeText(d.Outcome, d.NotStarted), d.Exit)
 	}
 	hours := 0.0
 	for _, site := range st.Sites {
@@ -388,7 +394,7 @@ func (p *Printer) Complaints() []byte {
 }
 
 // Ended reports whether the end of the run was shown.
-func (p *Printer) Ended() bool { return p.ended }
+func (p *Printer) Ended() bool { return p.end != nil }
 
 // HidesTasks reports whether the output of a sweep's tasks is not shown.
 func (p *Printer) HidesTasks() bool { return p.tasks.unseen() && !p.o.JSON }

@@ -1,9 +1,14 @@
 package terminal
 
 import (
+	"errors"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -31,5 +36,50 @@ func TestPrinterUsesCodes(t *testing.T) {
 		if strings.Contains(out.String(), text) != tt.shown {
 			t.Errorf("%s: printed %q; want the reason shown: %v", tt.name, out.String(), tt.shown)
 		}
+	}
+}
+
+func TestEachFailureIsPrintedOnce(t *testing.T) {
+	reason := hint.Add("FAILURE; tried:\n  DETAIL", "ADVICE")
+	flattened := format.OneLine(errors.New(reason))
+	failed := record.SiteChanged{Site: "a", State: record.SiteFailed, Error: reason}
+	lost := record.WorkerChanged{State: record.WorkerLost, Reason: reason}
+	for name, events := range map[string][]record.EventData{
+		"site":             {failed, failed},
+		"site on one line": {record.SiteChanged{Site: "a", State: record.SiteFailed, Error: flattened}},
+		"two sites":        {failed, record.SiteChanged{Site: "b", State: record.SiteFailed, Error: reason}},
+		"site and warning": {failed, record.Warned{Site: "a", Text: flattened}},
+		"start of worker":  {lost, lost, lost, record.Warned{Site: "a", Text: "host x: " + reason}},
+		"only at the end":  nil,
+	} {
+		var out strings.Builder
+		p := NewPrinter(&Screen{stdout: &out, stderr: &out}, PrinterOptions{Workers: 1})
+		for _, e := range events {
+			p.Event(record.Event{Data: e})
+		}
+		p.Failed(errors.New("SUMMARY\nsite a: " + reason))
+		for _, part := range []string{"SUMMARY", "FAILURE", "DETAIL", "ADVICE"} {
+			if n := strings.Count(out.String(), part); n != 1 {
+				t.Errorf("%s: %s is printed %d times:\n%s", name, part, n, out.String())
+			}
+		}
+	}
+}
+
+func TestSteps(t *testing.T) {
+	var list steps
+	start := time.Unix(1000, 0)
+	update := func(after time.Duration, done int64) string {
+		return list.update(start.Add(after), progress.Update{Step: "a step", Done: done, Total: 100e6, Finished: done == 100e6})
+	}
+	if update(0, 0) == "" || update(time.Second, 10e6) != "" || update(plainEvery, 50e6) == "" {
+		t.Errorf("want a plain line at first, and then one every %v", plainEvery)
+	}
+	lines := list.lines(80, 5)
+	if len(lines) != 1 || strings.Count(lines[0], "=") != barWidth/2 || !strings.Contains(lines[0], "100 MB") {
+		t.Errorf("live view = %q, want a half-full bar and the size", lines)
+	}
+	if update(2*plainEvery, 100e6) != "" || len(list) != 0 {
+		t.Errorf("a finished step is still shown")
 	}
 }

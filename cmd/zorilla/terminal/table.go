@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/term"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // A Table writes rows in aligned columns. If the table is wider than the terminal, its last column is
@@ -47,12 +50,23 @@ func WidthOf(out io.Writer) int {
 	return width
 }
 
-// Row adds a row with one cell for each column. Each cell must be a single line.
+// Row adds a row with one cell for each column. A cell is shown on one line, without its hints.
 func (t *Table) Row(cells ...string) {
 	for i, c := range cells {
-		cells[i] = CutTo(c, 1<<16)
+		c, _ = hint.Split(c)
+		cells[i] = CutTo(strings.ReplaceAll(c, "\n", " "), 1<<16)
 	}
 	t.rows = append(t.rows, cells)
+}
+
+// Drop removes the column with the given heading. It must be called after the last Row and before the
+// first Flush.
+func (t *Table) Drop(head string) {
+	i := slices.Index(t.heads, head)
+	t.heads = slices.Delete(t.heads, i, i+1)
+	for n, row := range t.rows {
+		t.rows[n] = slices.Delete(row, i, i+1)
+	}
 }
 
 // Flush writes the buffered rows. The first call also writes the headings. Later calls use the same

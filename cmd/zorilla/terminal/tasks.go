@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -35,15 +36,23 @@ type taskStream struct {
 }
 
 // unseen reports whether the output of tasks is not shown at all.
-func (o *taskOutput) unseen() bool { return o.screen.OutTTY && o.screen.ErrTTY && !o.prefix }
+func (o *taskOutput) unseen() bool { return !o.shows(record.Stdout) && !o.shows(record.Stderr) }
+
+// shows reports whether one stream of the tasks is shown.
+func (o *taskOutput) shows(stream record.Stream) bool {
+	if stream == record.Stderr {
+		return o.prefix || !o.screen.ErrTTY
+	}
+	return o.prefix || !o.screen.OutTTY
+}
 
 func (o *taskOutput) Write(e record.OutputWritten) {
-	w, tty := o.screen.Stdout(), o.screen.OutTTY
-	if e.Stream == record.Stderr {
-		w, tty = o.screen.Stderr(), o.screen.ErrTTY
-	}
-	if tty && !o.prefix {
+	if !o.shows(e.Stream) {
 		return
+	}
+	w := o.screen.Stdout()
+	if e.Stream == record.Stderr {
+		w = o.screen.Stderr()
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -95,11 +104,12 @@ type sweepPrinter struct {
 	failures int                  // number of failed tasks so far
 }
 
-// lines returns the permanent lines for an event.
-func (s *sweepPrinter) lines(e record.Event, verbose bool) []string {
+// lines returns the permanent lines for an event. If stderrShown is set, they do not repeat the last line
+// of a failed task's standard error.
+func (s *sweepPrinter) lines(e record.Event, verbose, stderrShown bool) []string {
 	switch d := e.Data.(type) {
 	case record.TasksEnded:
-		return s.ended(d, verbose)
+		return s.ended(d, verbose, stderrShown)
 	case record.FilesChanged:
 		return []string{changed(d)}
 	case record.TasksAgain:
@@ -136,7 +146,7 @@ func (s *sweepPrinter) begin(d *record.SweepStarted) string {
 }
 
 // ended returns a line for each failed task. If verbose is set, it includes successful tasks.
-func (s *sweepPrinter) ended(d record.TasksEnded, verbose bool) (lines []string) {
+func (s *sweepPrinter) ended(d record.TasksEnded, verbose, stderrShown bool) (lines []string) {
 	for _, t := range d.Tasks {
 		if t.Exit == 0 {
 			if verbose {
@@ -145,6 +155,9 @@ func (s *sweepPrinter) ended(d record.TasksEnded, verbose bool) (lines []string)
 			continue
 		}
 		s.failures++
+		if t.FromStderr && stderrShown {
+			t.Reason = ""
+		}
 		if s.failures <= maxFailures || verbose {
 			lines = append(lines, fmt.Sprintf("task %d failed at %s, exit %d%s", t.Task, d.Site, t.Exit, format.Because(t.Reason)))
 		}
@@ -172,17 +185,17 @@ func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string
 		text += fmt.Sprintf(", %d not run", missing)
 	}
 	text += ", in " + Seconds(d.Wall)
-	if d.Out == "" {
-		return append(lines, text)
+	if d.Out != "" {
+		text += "; table in " + ShortPath(filepath.Join(d.Out, tasks.TableName))
 	}
-	lines = append(lines, text+"; table in "+ShortPath(filepath.Join(d.Out, tasks.TableName)))
 	switch {
+	case d.Outcome == record.OutcomeUsage && d.Out == "":
 	case st.Failed > 0:
-		lines = append(lines, "when it is mended: zorilla rerun "+run)
+		text = hint.Add(text, "run the failed tasks again with zorilla rerun "+run)
 	case missing > 0:
-		lines = append(lines, "for the rest: zorilla rerun "+run)
+		text = hint.Add(text, "run the remaining tasks with zorilla rerun "+run)
 	}
-	return lines
+	return append(lines, text)
 }
 
 // tasksLine returns the line of the live view that shows a sweep's progress.

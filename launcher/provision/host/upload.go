@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -38,7 +39,9 @@ func (h *Host) upload(ctx context.Context, session wire.SessionID, lease time.Du
 	}
 	ctx, cancel := context.WithTimeout(ctx, uploadTimeout)
 	defer cancel()
-	out, err := h.Script(ctx, UploadScript, &countingReader{bytes.NewReader(data), sent},
+	step := progress.Start(ctx, "uploading the pilot to "+h.Name, int64(len(data)))
+	defer step.End()
+	out, err := h.Script(ctx, UploadScript, &countingReader{io.TeeReader(bytes.NewReader(data), step), sent},
 		dir, name, mode, strconv.Itoa(len(b.Raw)), h.SessionDir(session), seconds(lease), h.Beside)
 	if err != nil {
 		return uploadError(h.Name, err)

@@ -11,6 +11,7 @@ import (
 
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -61,6 +62,12 @@ func Read(dir string, words []string) (*Command, error) {
 	info, err := os.Stat(c.path(c.App))
 	bare := !strings.ContainsAny(c.App, `/`+string(filepath.Separator))
 	switch {
+	case err != nil && len(strings.Fields(c.App)) == 1 && strings.HasPrefix(c.App, "docker://"):
+		return nil, hint.Errorf(fmt.Errorf("%s is a container image, and zorilla does not start containers", c.App),
+			"where the sites have Apptainer, write zorilla run apptainer exec %s COMMAND", shellquote.Readable(c.App))
+	case err == nil && info.Mode().IsRegular() && filepath.Ext(c.App) == ".ipynb":
+		return nil, hint.Errorf(fmt.Errorf("%s is a notebook, not a program", c.App),
+			"write zorilla run jupyter nbconvert --to notebook --execute %s", shellquote.Readable(c.App))
 	case err == nil && info.Mode().IsRegular() && isInterpreter(c.App) && !bare, err == nil && (isSystem(c.App) || isInstalled(c.path(c.App))):
 		c.atSites(filepath.Base(c.App))
 		c.Reads = c.Reads || isInstalled(c.path(words[0]))

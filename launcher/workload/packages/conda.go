@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
+	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
@@ -108,9 +109,12 @@ func (w *preparation) activateConda(tree string) {
 func (s *condaSource) pack(w *preparation) (string, error) {
 	w.tell("packs it with conda-pack")
 	out := filepath.Join(w.dir, "packed.tar.gz")
+	step := progress.Watch(w.ctx, "packing the conda environment", func() int64 { return sizeBelow(w.dir) })
+	defer step.End()
 	args := []string{"--quiet", "--prefix", s.prefix, "--output", out, "--ignore-missing-files", "--ignore-editable-packages", "--compress-level", "1"}
 	if own, err := exec.LookPath("conda-pack"); err == nil {
 		cmd := exec.CommandContext(w.ctx, own, args...)
+		cmd.Env = append(os.Environ(), "TMPDIR="+w.dir) // it writes the archive to a temporary file first
 		if text, err := cmd.CombinedOutput(); err != nil {
 			return "", fmt.Errorf("conda-pack: %s", complaint(string(text), err))
 		}
@@ -133,4 +137,16 @@ func (s *condaSource) pack(w *preparation) (string, error) {
 	}
 	kept := w.cache.at(filesName, hex.EncodeToString(h.Sum(nil)))
 	return kept, os.Rename(out, kept)
+}
+
+// sizeBelow returns the total size in bytes of the files directly below dir. It ignores errors.
+func sizeBelow(dir string) (size int64) {
+	entries, _ := os.ReadDir(dir)
+	for _, entry := range entries {
+		info, err := entry.Info()
+		if err == nil {
+			size += info.Size()
+		}
+	}
+	return size
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net"
 	"net/http"
+
+	"github.com/zorilla-grid/zorilla/launcher/progress"
 )
 
 // ErrUnreachable reports that a server could not be reached or denied access. The download may succeed
@@ -44,6 +46,8 @@ func Download(ctx context.Context, dir, url, sha256 string, dial Dial, begin fun
 	if t, ok := d.client.HTTPClient.Transport.(*http.Transport); ok && dial != nil {
 		t.DialContext, t.Proxy, d.relayed = dial, nil, true
 	}
+	d.step = progress.Start(ctx, "downloading "+a.fileName(), 0)
+	defer d.step.End()
 	err = c.fetchOne(ctx, d, a)
 	return path, errors.Join(err, c.prune(MaxCache))
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/go-retryablehttp"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -35,6 +36,13 @@ func (w *preparation) fetch(list []artefact) error {
 	g, ctx := errgroup.WithContext(w.ctx)
 	g.SetLimit(downloads)
 	d := newDownloader(&w.logins)
+	d.step = progress.Start(ctx, "downloading packages", 0)
+	defer d.step.End()
+	for _, a := range list {
+		if !isFile(w.cache.fileOf(a)) {
+			d.step.Add(0, a.Size)
+		}
+	}
 	for _, a := range list {
 		g.Go(func() error {
 			if err := w.cache.fetchOne(ctx, d, a); err != nil {
@@ -66,7 +74,7 @@ func (c *Cache) fetchOne(ctx context.Context, d *downloader, a artefact) error {
 		return err
 	}
 	defer os.Remove(f.Name()) // has no effect after the rename
-	n, err := io.Copy(io.MultiWriter(f, h), io.LimitReader(from, maxArtefact+1))
+	n, err := io.Copy(io.MultiWriter(f, h, d.step), io.LimitReader(from, maxArtefact+1))
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
@@ -103,7 +111,8 @@ func (c *Cache) fileOf(a artefact) string {
 type downloader struct {
 	client  *retryablehttp.Client
 	logins  *logins
-	relayed bool // connections go through another machine, which can read unencrypted data
+	step    *progress.Step // counts the downloaded bytes
+	relayed bool           // connections go through another machine, which can read unencrypted data
 }
 
 func newDownloader(l *logins) *downloader {
@@ -113,7 +122,7 @@ func newDownloader(l *logins) *downloader {
 	if t, ok := client.HTTPClient.Transport.(*http.Transport); ok {
 		t.ResponseHeaderTimeout = stall
 	}
-	return &downloader{client: client, logins: l}
+	return &downloader{client: client, logins: l, step: new(progress.Step)}
 }
 
 // open opens an artefact at the path or URL that the lock file gives.
@@ -127,6 +136,9 @@ func (d *downloader) open(ctx context.Context, a artefact) (io.ReadCloser, error
 	r := &resuming{get: func(from int64) (io.ReadCloser, error) { return d.get(ctx, a.URL, from) }}
 	var err error
 	r.ReadCloser, err = r.get(0)
+	if b, ok := r.ReadCloser.(*body); ok && a.Size == 0 { // the lock file has no size
+		d.step.Add(0, max(0, b.length))
+	}
 	return r, err
 }
 
@@ -194,7 +206,7 @@ func (d *downloader) get(ctx context.Context, url string, from int64) (io.ReadCl
 		}
 		return nil, err
 	}
-	b := &body{ReadCloser: res.Body, cancel: cancel}
+	b := &body{ReadCloser: res.Body, length: res.ContentLength, cancel: cancel}
 	b.timer = time.AfterFunc(stall, func() { cancel(fmt.Errorf("%s sends nothing any more", req.URL.Host)) })
 	if res.StatusCode == http.StatusOK { // the server sent the whole file: skip to the offset
 		if _, err := io.CopyN(io.Discard, b, from); err != nil {
@@ -214,6 +226,7 @@ func wantsLogin(res *http.Response) bool {
 // A body is an HTTP response body whose request is canceled if no data arrives for the duration stall.
 type body struct {
 	io.ReadCloser
+	length int64 // -1 if unknown
 	cancel context.CancelCauseFunc
 	timer  *time.Timer
 }

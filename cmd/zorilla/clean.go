@@ -1,0 +1,355 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+	"golang.org/x/term"
+
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+)
+
+const cleanHelp = `Lists the output directories below ./zorilla-runs with their size and age, asks for
+confirmation, and removes them with all results in them. With RUN arguments it removes
+only the directories of those runs. Without a terminal it removes nothing unless you
+add --yes.
+
+"zorilla clean" frees space in your project. "zorilla gc" is different: it removes what
+runs left at the sites, and never removes an output directory.
+
+It skips runs that are still running, and runs whose results are still at a site. It
+never removes a directory that you named with --out, and does not follow symbolic links
+or enter mounted file systems. It warns if a directory has checkpoints, or files that
+--out . replaced. "zorilla ps" and "zorilla receipt" still know a run afterwards, but
+"zorilla logs" and "zorilla rerun" need its directory.
+
+Examples:
+   zorilla clean
+   zorilla clean --older-than 7d --keep 3 --yes
+   zorilla clean ab12cd34
+
+Exit status: 0; 1 when a directory could not be removed, or a RUN was skipped; 2 when
+there is no such run.`
+
+func cleanCommand(stdout, stderr *os.File) *cli.Command {
+	return &cli.Command{
+		Name:        "clean",
+		Usage:       "remove the output directories of old runs",
+		UsageText:   "[flags] [RUN...]",
+		Description: cleanHelp,
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "older-than", Usage: "remove only directories older than `TIME`, such as 12h or 7d"},
+			&cli.IntFlag{Name: "keep", Usage: "keep the `N` newest directories", DefaultText: "none"},
+			&cli.BoolFlag{Name: "dry-run", Aliases: []string{"n"}, DisableDefaultText: true, Usage: "only list the directories"},
+			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, DisableDefaultText: true, Usage: "do not ask for confirmation"},
+		},
+		Action: func(c *cli.Context) error { return clean(c, stdout, stderr) },
+	}
+}
+
+// A retention says which output directories are too new to be removed.
+type retention struct {
+	keep      int // number of newest directories
+	olderThan time.Duration
+}
+
+func retentionOf(c *cli.Context) (retention, error) {
+	r := retention{keep: c.Int("keep")}
+	if r.keep < 0 {
+		return r, usage(c.Command.HelpName, "--keep %d: the number must be 0 or more", r.keep)
+	}
+	if !c.IsSet("older-than") {
+		return r, nil
+	}
+	var err error
+	r.olderThan, err = format.ParseDuration(c.String("older-than"))
+	if err != nil {
+		return r, usage(c.Command.HelpName, "--older-than: %w", err)
+	}
+	return r, nil
+}
+
+// expired returns the directories that may be removed. The list must be sorted oldest first.
+func (r retention) expired(list []record.Output, now time.Time) []record.Output {
+	list = slices.Clone(list[:max(0, len(list)-r.keep)])
+	return slices.DeleteFunc(list, func(o record.Output) bool {
+		return r.olderThan > 0 && now.Sub(o.Modified) < r.olderThan
+	})
+}
+
+func clean(c *cli.Context, stdout, stderr *os.File) error {
+	policy, err := retentionOf(c)
+	if err != nil {
+		return err
+	}
+	state, err := openState()
+	if err != nil {
+		return err
+	}
+	outputs, err := outputsToClean(c, state)
+	if err != nil {
+		return err
+	}
+	screen := terminal.NewScreen(stdout, stderr, false)
+	runs, err := state.Runs()
+	if err != nil {
+		return err
+	}
+	now, status := time.Now(), 0
+	outputs = slices.DeleteFunc(policy.expired(outputs, now), func(o record.Output) bool {
+		why := stillNeeded(o, runsIn(o, runs), now)
+		if why != "" {
+			screen.Printf("skipped %s: %s", terminal.ShortPath(o.Path), why)
+			if c.Args().Present() {
+				status = exitLeft
+			}
+		}
+		return why != ""
+	})
+	if len(outputs) == 0 {
+		screen.Printf("no output directories to remove")
+		return statusOf(status)
+	}
+	sizes, err := listOutputs(outputs, runs, screen, stdout)
+	if err != nil {
+		return err
+	}
+	if !confirmClean(c, screen, directoriesText(outputs, sizes)) {
+		return statusOf(status)
+	}
+
+	runs, err = state.Runs() // a rerun may have started while the user was reading
+	if err != nil {
+		return err
+	}
+	outputs = slices.DeleteFunc(outputs, func(o record.Output) bool {
+		err := removeUnlessNeeded(o, runs)
+		if err != nil {
+			screen.Printf("cannot remove %s: %v", terminal.ShortPath(o.Path), err)
+			status = exitLeft
+		}
+		return err != nil
+	})
+	screen.Printf("removed %s", directoriesText(outputs, sizes))
+	return statusOf(status)
+}
+
+func removeUnlessNeeded(o record.Output, runs []record.RunInfo) error {
+	why := stillNeeded(o, runsIn(o, runs), time.Now())
+	if why != "" {
+		return errors.New(why)
+	}
+	err := record.RemoveOutput(o.Path)
+	if errors.Is(err, record.ErrOutInUse) {
+		return errors.New("a run is writing to it")
+	}
+	return err
+}
+
+// outputsToClean returns the output directories that the arguments name, or else all of the current
+// directory. They are sorted oldest first.
+func outputsToClean(c *cli.Context, state *record.State) ([]record.Output, error) {
+	dir, err := os.Getwd()
+	if err != nil {
+		return nil, err
+	}
+	if filepath.Base(dir) == record.RunsDir {
+		dir = filepath.Dir(dir)
+	}
+	here := record.ListOutputs(dir)
+	if !c.Args().Present() {
+		target, err := os.Readlink(filepath.Join(dir, record.RunsDir))
+		if err == nil {
+			return nil, usage("", "%s is a symbolic link to %s, and clean does not follow links", record.RunsDir, target)
+		}
+		return here, nil
+	}
+	var list []record.Output
+	for _, arg := range c.Args().Slice() {
+		o, err := namedOutput(c, state, here, arg)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.ContainsFunc(list, func(other record.Output) bool { return sameDir(o.Path, other.Path) }) {
+			list = append(list, o)
+		}
+	}
+	slices.SortStableFunc(list, func(a, b record.Output) int { return a.Modified.Compare(b.Modified) })
+	return list, nil
+}
+
+// namedOutput returns the output directory that an argument names. That is a run, or the name or path of
+// one of the directories here, whose run may have been forgotten.
+func namedOutput(c *cli.Context, state *record.State, here []record.Output, arg string) (record.Output, error) {
+	if strings.HasPrefix(arg, "-") {
+		return record.Output{}, usage(c.Command.HelpName, "flag %s must come before the runs", arg)
+	}
+	i := slices.IndexFunc(here, func(o record.Output) bool { return o.Run == arg || sameDir(o.Path, arg) })
+	if i >= 0 {
+		return here[i], nil
+	}
+	info, err := findRun(c, state, arg)
+	if err != nil {
+		return record.Output{}, err
+	}
+	o, err := record.ReadOutput(info.Begun.Out)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return o, usage("", "run %s has no output directory", info.Begun.Run)
+	case err != nil:
+		return o, usage("", "cannot remove %s: %w", terminal.ShortPath(info.Begun.Out), err)
+	}
+	return o, nil
+}
+
+// sameDir reports whether two paths lead to the same existing directory.
+func sameDir(a, b string) bool {
+	x, err := os.Stat(a)
+	if err != nil {
+		return false
+	}
+	y, err := os.Stat(b)
+	return err == nil && os.SameFile(x, y)
+}
+
+// runsIn returns the runs that use an output directory: the one that created it, and its reruns.
+func runsIn(o record.Output, all []record.RunInfo) (runs []record.RunInfo) {
+	for _, r := range all {
+		if filepath.Base(r.Begun.Out) == filepath.Base(o.Path) {
+			runs = append(runs, r)
+		}
+	}
+	return runs
+}
+
+// stillNeeded returns why an output directory with the given runs must not be removed, or "" if it may be.
+func stillNeeded(o record.Output, runs []record.RunInfo, now time.Time) string {
+	for _, r := range runs {
+		name := r.Begun.Run
+		switch {
+		case r.Running:
+			return hint.Add("run "+name+" is still running", "stop it with zorilla cancel "+name)
+		case record.Resumable(r):
+			return hint.Add("run "+name+" continues at its sites",
+				fmt.Sprintf("collect its results with zorilla attach %s, or discard them with zorilla gc %s", name, r.Owner()))
+		case slices.ContainsFunc(r.Leftovers, func(m record.Made) bool { return m.Kind == record.KindResults }),
+			r.Session != "" && hasRetainedResults(o.Report, now):
+			return hint.Add("results of run "+name+" are still at a site", "download them with zorilla gc --fetch "+r.Owner())
+		}
+	}
+	return ""
+}
+
+// hasRetainedResults reports whether a report lists results that a site still stores. Report may be nil.
+func hasRetainedResults(report *record.Report, now time.Time) bool {
+	if report == nil {
+		return false
+	}
+	retained := func(a record.Away) bool { return a.Path != "" && now.Before(a.Until) }
+	return report.Sweep != nil && slices.ContainsFunc(report.Sweep.Away, retained) ||
+		slices.ContainsFunc(report.Workers, func(w record.WorkerReport) bool { return w.Away != nil && retained(*w.Away) })
+}
+
+// listOutputs prints a table of output directories, and warnings about their contents. It returns the
+// sizes in bytes by path.
+func listOutputs(outputs []record.Output, runs []record.RunInfo, screen *terminal.Screen, stdout *os.File) (map[string]int64, error) {
+	sizes := make(map[string]int64)
+	table := terminal.NewTable(stdout, "DIRECTORY", "SIZE", "AGE", "STATE", "COMMAND")
+	for _, o := range outputs {
+		sizes[o.Path] = treeSize(o.Path)
+		state, command := "unknown", "-"
+		if own := runsIn(o, runs); len(own) > 0 {
+			state, command = stateOf(own[len(own)-1]), commandText(own[0].Begun.Command)
+		} else if o.Report != nil {
+			state, command = terminal.OutcomeText(o.Report.Outcome, false), commandText(o.Report.Command)
+		}
+		table.Row(terminal.ShortPath(o.Path), bytesize.Format(sizes[o.Path]), terminal.Since(o.Modified, time.Now()), state, command)
+	}
+	err := table.Flush()
+	for _, o := range outputs {
+		for _, what := range onlyCopies(o, runsIn(o, runs)) {
+			screen.Printf("warning: %s may hold the only copy of %s", terminal.ShortPath(o.Path), what)
+		}
+	}
+	return sizes, err
+}
+
+// onlyCopies describes the contents of an output directory that the user may not expect to lose.
+func onlyCopies(o record.Output, runs []record.RunInfo) (list []string) {
+	hasFiles := func(name string) bool {
+		entries, _ := os.ReadDir(filepath.Join(o.Path, name)) // most directories do not exist
+		return len(entries) > 0
+	}
+	if hasFiles("replaced") {
+		list = append(list, "the files that the run replaced or removed, in replaced/")
+	}
+	if hasFiles("checkpoints") {
+		list = append(list, "the checkpoints of unfinished work, in checkpoints/")
+	}
+	if len(runs) > 0 {
+		_, err := inplace.Open(runs[len(runs)-1].Path)
+		if err == nil {
+			list = append(list, "results that --out . has not moved into your project yet")
+		}
+	}
+	return list
+}
+
+// treeSize returns the total size in bytes of the readable regular files below dir.
+func treeSize(dir string) (size int64) {
+	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error { // the function returns no error
+		if err == nil && d.Type().IsRegular() {
+			info, infoErr := d.Info()
+			if infoErr == nil {
+				size += info.Size()
+			}
+		}
+		return nil
+	})
+	return size
+}
+
+// directoriesText returns the number and total size of directories, such as "2 directories (5 MB)".
+func directoriesText(outputs []record.Output, sizes map[string]int64) string {
+	var total int64
+	for _, o := range outputs {
+		total += sizes[o.Path]
+	}
+	noun := "directories"
+	if len(outputs) == 1 {
+		noun = "directory"
+	}
+	return fmt.Sprintf("%d %s (%s)", len(outputs), noun, bytesize.Format(total))
+}
+
+// confirmClean reports whether the user wants the described directories removed.
+func confirmClean(c *cli.Context, screen *terminal.Screen, what string) bool {
+	switch {
+	case c.Bool("dry-run"):
+		screen.Printf("would remove %s", what)
+		return false
+	case c.Bool("yes"):
+		return true
+	case !term.IsTerminal(int(os.Stdin.Fd())):
+		screen.Printf("%s", hint.Add("nothing was removed, because there is no terminal to ask on", "add --yes to remove "+what))
+		return false
+	}
+	answer, err := terminal.NewAsker(screen).Ask(c.Context, "", "Remove "+what+"? [y/N]", false)
+	if err != nil || !slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer))) {
+		screen.Printf("nothing was removed")
+		return false
+	}
+	return true
+}
