@@ -67,7 +67,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 		return err
 	}
 	defer permit.release()
-	if err := process.RoomForProcesses(minThreads); err != nil {
+	if err := process.CheckProcessLimit(minThreads); err != nil {
 		return err
 	}
 	var env *executor.Environment

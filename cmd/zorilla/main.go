@@ -36,7 +36,7 @@ func runMain(args []string, stdout, stderr *os.File) int {
 	if status, ran := launcher.RunRole(args); ran {
 		return status
 	}
-	if err := process.RoomToBegin(); err != nil {
+	if err := process.CheckStartupLimit(); err != nil {
 		return tell(&usageError{err: err}, stderr)
 	}
 	slurm.LeavePath()

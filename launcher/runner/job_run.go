@@ -143,7 +143,7 @@ const leastThreads = 24
 // checkWithLimits is check for a job whose session has yet to start. It also checks that the limits
 // of this process leave room for a session.
 func (j *jobRun) checkWithLimits() error {
-	if err := errors.Join(process.RoomForProcesses(leastThreads), process.RoomForAddresses()); err != nil {
+	if err := errors.Join(process.CheckProcessLimit(leastThreads), process.CheckAddressSpace()); err != nil {
 		return err
 	}
 	return j.check()

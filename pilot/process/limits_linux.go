@@ -13,20 +13,20 @@ import (
 // highProcessLimit is a process limit so high that counting the user's processes is unnecessary.
 const highProcessLimit = 8192
 
-// RoomToBegin returns an error if the user has a low process limit and has nearly reached it. A program
+// CheckStartupLimit returns an error if the user has a low process limit and has nearly reached it. A program
 // should call it first, because the Go runtime crashes when it cannot create a thread.
-func RoomToBegin() error {
+func CheckStartupLimit() error {
 	const few, need = 64, 12
 	var l unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NPROC, &l) != nil || l.Cur >= few {
 		return nil
 	}
-	return RoomForProcesses(need)
+	return CheckProcessLimit(need)
 }
 
-// RoomForProcesses returns an error unless this user may start need more processes and threads. Without
+// CheckProcessLimit returns an error unless this user may start need more processes and threads. Without
 // them, a program would crash in the middle of its work with an obscure message. Root has no such limit.
-func RoomForProcesses(need int) error {
+func CheckProcessLimit(need int) error {
 	var l unix.Rlimit
 	if os.Geteuid() == 0 || unix.Getrlimit(unix.RLIMIT_NPROC, &l) != nil || l.Cur >= highProcessLimit {
 		return nil
@@ -41,8 +41,8 @@ func RoomForProcesses(need int) error {
 // threads. The Go runtime reserves much address space that it never uses.
 const minAddressSpace = 1900 << 20
 
-// RoomForAddresses returns an error if the limit on address space is too low for a Zorilla program.
-func RoomForAddresses() error {
+// CheckAddressSpace returns an error if the limit on address space is too low for a Zorilla program.
+func CheckAddressSpace() error {
 	var l unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_AS, &l) != nil || l.Cur >= minAddressSpace {
 		return nil

@@ -11,10 +11,10 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// RoomForProcesses names the limit when too few processes can be started.
-func TestRoomForProcesses(t *testing.T) {
-	if err := process.RoomForProcesses(1); err != nil {
-		t.Errorf("RoomForProcesses(1) = %v", err)
+// CheckProcessLimit names the limit when too few processes can be started.
+func TestCheckProcessLimit(t *testing.T) {
+	if err := process.CheckProcessLimit(1); err != nil {
+		t.Errorf("CheckProcessLimit(1) = %v", err)
 	}
 	bash, err := exec.LookPath("bash") // not every sh supports ulimit -u
 	if err != nil {

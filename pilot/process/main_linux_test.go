@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 		case "daemon":
 			syscall.Exit(daemonMain(os.Args[2:]))
 		case "room":
-			if err := process.RoomForProcesses(1000); err != nil {
+			if err := process.CheckProcessLimit(1000); err != nil {
 				fmt.Println(err)
 				syscall.Exit(7)
 			}

@@ -6,14 +6,14 @@ import "os"
 
 // This file has stubs for features that only Linux supports.
 
-// RoomToBegin always returns nil on this system.
-func RoomToBegin() error { return nil }
+// CheckStartupLimit always returns nil on this system.
+func CheckStartupLimit() error { return nil }
 
-// RoomForProcesses always returns nil on this system.
-func RoomForProcesses(int) error { return nil }
+// CheckProcessLimit always returns nil on this system.
+func CheckProcessLimit(int) error { return nil }
 
-// RoomForAddresses always returns nil on this system.
-func RoomForAddresses() error { return nil }
+// CheckAddressSpace always returns nil on this system.
+func CheckAddressSpace() error { return nil }
 
 // spare is a stub. On this system a used working directory is never reused.
 type spare struct{}
