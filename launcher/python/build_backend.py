@@ -9,7 +9,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 
 
 class UnsupportedOperation(Exception):
-    """Tells the installer that this backend does not build source distributions."""
+    """Reports to the installer that this backend does not build source distributions."""
 
 
 def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):

@@ -13,23 +13,23 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// maxWatched is how many files and directories a pool checks for changes before calls.
+// maxWatched is the maximum number of files and directories that a pool checks for changes before calls.
 const maxWatched = 50_000
 
-// ownDir is the directory in a worker's directory that holds the pool's Python modules.
-const ownDir = ".zorilla-pool"
+// modulesDir is the directory in a worker's directory that holds the pool's Python modules.
+const modulesDir = ".zorilla-pool"
 
-// tellFiles sends Python the list of the files that new workers would get now.
-func (p *Pool) tellFiles() {
+// sendFileList sends Python the list of the files that new workers would get now.
+func (p *Pool) sendFileList() {
 	submission, err := p.Session.Prepare(p.workerSpec(nil))
 	if err != nil {
-		p.tell("failure", err.Error())
+		p.notify("failure", err.Error())
 		return
 	}
 	job := submission.Resolved()
 	inputs := []staging.Input{{Src: ".", Dst: ".", Part: func(string) staging.Part { return staging.None }}}
 	if job.Project != nil {
-		job.Project.Scan() //nolint:errcheck // the next job reports it; the running workers can go on
+		job.Project.Scan() //nolint:errcheck // the next job reports it; the running workers can continue
 		inputs = job.Project.Inputs()
 		if line, likely := job.Project.Left(); likely {
 			p.Events(record.Event{Data: record.Warned{Text: line}})
@@ -37,9 +37,9 @@ func (p *Pool) tellFiles() {
 	}
 	list, complete := listFiles(inputs, job.Inputs)
 	if !complete {
-		p.Events(record.Event{Data: record.Warned{Text: fmt.Sprintf("the pool watches only %d of its files; calls do not see changes to the others", maxWatched)}})
+		p.Events(record.Event{Data: record.Warned{Text: fmt.Sprintf("the pool watches only the first %d project files, so calls do not see changes to the others", maxWatched)}})
 	}
-	p.tell("listed", list)
+	p.notify("listed", list)
 }
 
 // listFiles lists the entries of a worker's directory. Each has three fields that end with a NUL byte:
@@ -49,7 +49,7 @@ func (p *Pool) tellFiles() {
 //   - the absolute local path, which is empty for a directory that only holds other inputs
 //
 // Complete is false if the list was cut off at maxWatched entries.
-func listFiles(ofProject []staging.Input, given []workload.Input) (list []byte, complete bool) {
+func listFiles(projectInputs []staging.Input, given []workload.Input) (list []byte, complete bool) {
 	seen := make(map[string]bool)
 	add := func(kind, at, local string) {
 		if at == "." {
@@ -94,7 +94,7 @@ func listFiles(ofProject []staging.Input, given []workload.Input) (list []byte, 
 			return nil
 		})
 	}
-	for _, in := range ofProject {
+	for _, in := range projectInputs {
 		walk("w", in)
 	}
 	for _, in := range given {
@@ -102,7 +102,7 @@ func listFiles(ofProject []staging.Input, given []workload.Input) (list []byte, 
 		if in.ReadOnly {
 			kind = "r"
 		}
-		if !in.Away() && !strings.Contains(in.Dst, ownDir+"/") {
+		if !in.Away() && !strings.Contains(in.Dst, modulesDir+"/") {
 			walk(kind, staging.Input{Src: in.Src, Dst: filepath.ToSlash(in.Dst)})
 		}
 	}

@@ -23,11 +23,11 @@ import (
 )
 
 const (
-	// exitDisconnected is the status of a worker that has read the end of its channel.
+	// exitDisconnected is the exit status of a worker whose channel was closed.
 	exitDisconnected = 75
-	// endPatience is how long to wait for a worker's exit status after its channel has closed. After that
+	// exitTimeout is how long to wait for a worker's exit status after its channel has closed. After that
 	// the worker counts as lost, and its call runs again.
-	endPatience = 10 * time.Second
+	exitTimeout = 10 * time.Second
 )
 
 // A job is a group of workers that were requested together. Each starts as soon as it has a slot.
@@ -42,7 +42,7 @@ type job struct {
 type attempt struct {
 	connected bool
 	ended     chan struct{}
-	death     string // how its process ended, if it exited by itself; set before ended is closed
+	exitText  string // the exit status or signal, if the process exited by itself; set before ended is closed
 }
 
 // run runs the job and returns when its workers have ended. It stops them when ctx ends.
@@ -56,15 +56,15 @@ func (j *job) run(ctx context.Context, workers int, env []string) error {
 	spec.Pool.Channel = channel
 	submission, err := p.Session.Prepare(spec)
 	if err != nil {
-		p.tell("started", j.number, p.dir)
+		p.notify("started", j.number, p.dir)
 		return err
 	}
 	root := p.dir
 	if project := submission.Resolved().Project; project != nil {
 		root = project.Root
 	}
-	p.tell("started", j.number, root)
-	defer disk.Remove(out) //nolint:errcheck // it is among the temporary files
+	p.notify("started", j.number, root)
+	defer disk.Remove(out) //nolint:errcheck // the directory holds only temporary files
 	l, err := control.Listen(channel)
 	if err != nil {
 		return err
@@ -86,7 +86,7 @@ func (j *job) run(ctx context.Context, workers int, env []string) error {
 		}
 		return nil
 	case record.OutcomeInterrupted:
-		return errors.New("its session has gone down")
+		return errors.New("the pool's session was shut down")
 	}
 	return r.Err
 }
@@ -109,13 +109,13 @@ func (j *job) attempt(rank, number int) *attempt {
 func (j *job) event(e record.Event) {
 	switch d := e.Data.(type) {
 	case record.OutputWritten:
-		j.pool.tell("print", d.Stream, string(d.Data))
+		j.pool.notify("print", d.Stream, string(d.Data))
 	case record.WorkerChanged:
 		if d.State.Ended() && d.State != record.WorkerDone {
 			j.ended(d)
 		}
 		if d.State == record.WorkerDone { // the job replaces only workers that are lost
-			j.pool.tell("fewer", j.number)
+			j.pool.notify("fewer", j.number)
 		}
 	default:
 		j.pool.Events(e)
@@ -132,7 +132,7 @@ func (j *job) ended(w record.WorkerChanged) {
 	default:
 	}
 	if w.Exit != nil && *w.Exit != exitDisconnected {
-		a.death = strings.TrimSuffix(cmp.Or(w.Signal, fmt.Sprintf("exit status %d", *w.Exit))+": "+w.Reason, ": ")
+		a.exitText = strings.TrimSuffix(cmp.Or(w.Signal, fmt.Sprintf("exit status %d", *w.Exit))+": "+w.Reason, ": ")
 	}
 	close(a.ended)
 }
@@ -141,27 +141,27 @@ func (j *job) ended(w record.WorkerChanged) {
 func (j *job) serve(ctx context.Context, c net.Conn) {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
-	var who access.ChannelWorker
-	if wire.ReadValue(c, access.MaxChannelFrame, &who) != nil {
+	var identity access.ChannelWorker
+	if wire.ReadValue(c, access.MaxChannelFrame, &identity) != nil {
 		return
 	}
 	j.mu.Lock()
-	a := j.attempt(who.Rank, who.Attempt)
-	again := a.connected
+	a := j.attempt(identity.Rank, identity.Attempt)
+	duplicate := a.connected
 	a.connected = true
 	j.mu.Unlock()
-	if again {
+	if duplicate {
 		return
 	}
 	w := j.pool.add(c)
-	j.pool.tell("opened", w.number, j.number, who.Site, who.Host)
+	j.pool.notify("opened", w.number, j.number, identity.Site, identity.Host)
 	j.pool.relay(w, a.ended)
-	death := ""
+	exitText := ""
 	select {
 	case <-a.ended:
-		death = a.death
-	case <-time.After(endPatience):
+		exitText = a.exitText
+	case <-time.After(exitTimeout):
 	case <-ctx.Done():
 	}
-	j.pool.tell("closed", w.number, death)
+	j.pool.notify("closed", w.number, exitText)
 }

@@ -18,9 +18,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// mostYieldPause is the longest interval at which a pool releases workers for another job that is still
+// maxYieldInterval is the longest interval at which a pool releases workers for another job that is still
 // waiting.
-const mostYieldPause = time.Minute
+const maxYieldInterval = time.Minute
 
 // A Pool serves one Executor.
 type Pool struct {
@@ -37,10 +37,10 @@ type Pool struct {
 	writing sync.Mutex
 	out     *bufio.Writer
 
-	mu      sync.Mutex
-	stops   map[int]context.CancelFunc // cancel functions by job number
-	workers map[int]*worker
-	last    int // the most recently assigned worker number
+	mu         sync.Mutex
+	stops      map[int]context.CancelFunc // cancel functions by job number
+	workers    map[int]*worker
+	lastWorker int // the most recently assigned worker number
 }
 
 // Serve handles Python's requests until Python quits or ctx ends. It returns when all jobs have ended.
@@ -61,12 +61,12 @@ func (p *Pool) Serve(ctx context.Context, in io.Reader, out io.Writer) (err erro
 	var others yielder
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	for p.tellStatus(ctx, &others); ; {
+	for p.sendStatus(ctx, &others); ; {
 		select {
 		case q := <-requests:
-			p.do(ctx, q)
+			p.handle(ctx, q)
 		case <-tick.C:
-			p.tellStatus(ctx, &others)
+			p.sendStatus(ctx, &others)
 		case <-ctx.Done():
 			return nil
 		}
@@ -83,7 +83,7 @@ func (p *Pool) workerSpec(env []string) launcher.Spec {
 	spec.OnEnd = ""
 	// The files that calls write return over the channel. Without a pattern they would return again
 	// at the end, so the pattern matches only an empty file that each worker creates.
-	spec.Outputs = []string{ownDir + "/started"}
+	spec.Outputs = []string{modulesDir + "/started"}
 	return spec
 }
 
@@ -128,7 +128,7 @@ func (p *Pool) worker(number int) *worker {
 	return p.workers[number]
 }
 
-func (p *Pool) do(ctx context.Context, q request) {
+func (p *Pool) handle(ctx context.Context, q request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -140,11 +140,11 @@ func (p *Pool) do(ctx context.Context, q request) {
 			if err := (&job{pool: p, number: q.Number}).run(ctx, q.Workers, q.Env); err != nil && ctx.Err() == nil {
 				text = err.Error()
 			}
-			p.tell("ended", q.Number, text)
-			p.do(ctx, request{Do: "stop", Number: q.Number})
+			p.notify("ended", q.Number, text)
+			p.handle(ctx, request{Do: "stop", Number: q.Number})
 		})
 	case q.Do == "list":
-		p.wg.Go(p.tellFiles)
+		p.wg.Go(p.sendFileList)
 	case q.Do == "stop" && p.stops[q.Number] != nil:
 		p.stops[q.Number]()
 		delete(p.stops, q.Number)
@@ -164,7 +164,7 @@ func (p *Pool) write(worker int, data []byte, flush bool) {
 	}
 }
 
-func (p *Pool) tell(message ...any) {
+func (p *Pool) notify(message ...any) {
 	data, _ := json.Marshal(message) // numbers and strings always marshal
 	p.write(0, data, true)
 }
@@ -173,7 +173,7 @@ func (p *Pool) tell(message ...any) {
 // them from all other jobs.
 func command() []string { return []string{"python", "pool", strconv.Itoa(os.Getpid())} }
 
-func (p *Pool) tellStatus(ctx context.Context, others *yielder) {
+func (p *Pool) sendStatus(ctx context.Context, others *yielder) {
 	info, err := p.Session.Info(ctx)
 	if err != nil {
 		return // the jobs report the cause
@@ -185,7 +185,7 @@ func (p *Pool) tellStatus(ctx context.Context, others *yielder) {
 			sites = append(sites, site.Site)
 		}
 	}
-	p.tell("status", map[string]any{"slots": slots, "sites": sites, "local": !info.Remote, "yield": others.due(time.Now(), info.Jobs)})
+	p.notify("status", map[string]any{"slots": slots, "sites": sites, "local": !info.Remote, "yield": others.due(time.Now(), info.Jobs)})
 }
 
 // A yielder decides when a pool releases a worker for other jobs of its session. Without it, the pool's
@@ -220,7 +220,7 @@ func (y *yielder) due(now time.Time, jobs []launcher.JobInfo) bool {
 	if !wanted || now.Before(y.next) {
 		return false
 	}
-	y.pause = min(y.pause+time.Second, mostYieldPause)
+	y.pause = min(y.pause+time.Second, maxYieldInterval)
 	y.next = now.Add(y.pause)
 	return true
 }

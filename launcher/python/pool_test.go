@@ -12,11 +12,11 @@ func TestYielder(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		other runner.JobInfo
-		want  int // workers given up in a minute
+		want  int // number of workers released in one minute
 	}{
-		{"nobody else waits", runner.JobInfo{Workers: 1}, 0},
-		{"the other has its share", runner.JobInfo{Workers: 3, Waits: true}, 0},
-		{"the slots are of no use to the other", runner.JobInfo{Waits: true}, 11},
+		{"no other job waits", runner.JobInfo{Workers: 1}, 0},
+		{"the other job has its fair share", runner.JobInfo{Workers: 3, Waits: true}, 0},
+		{"the other job cannot use the slots", runner.JobInfo{Waits: true}, 11},
 	} {
 		var y yielder
 		got := 0
@@ -26,7 +26,7 @@ func TestYielder(t *testing.T) {
 			}
 		}
 		if got != c.want {
-			t.Errorf("%s: %d workers are given up, want %d", c.name, got, c.want)
+			t.Errorf("%s: %d workers were released, want %d", c.name, got, c.want)
 		}
 	}
 }

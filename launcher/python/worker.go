@@ -23,9 +23,9 @@ type worker struct {
 func (p *Pool) add(c net.Conn) *worker {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.last++
-	p.workers[p.last] = &worker{number: p.last, conn: c, wake: make(chan struct{}, 1)}
-	return p.workers[p.last]
+	p.lastWorker++
+	p.workers[p.lastWorker] = &worker{number: p.lastWorker, conn: c, wake: make(chan struct{}, 1)}
+	return p.workers[p.lastWorker]
 }
 
 // send queues a frame, which must include its length prefix.
@@ -39,31 +39,31 @@ func (w *worker) send(frame []byte) {
 	}
 }
 
-func (w *worker) write(over <-chan struct{}) {
+func (w *worker) write(done <-chan struct{}) {
 	for {
 		select {
 		case <-w.wake:
-		case <-over:
+		case <-done:
 			return
 		}
 		w.mu.Lock()
 		frames := w.frames
 		w.frames = nil
 		w.mu.Unlock()
-		frames.WriteTo(w.conn) //nolint:errcheck // the reader finds the end
+		frames.WriteTo(w.conn) //nolint:errcheck // relay detects the closed channel when it reads
 	}
 }
 
-// relay forwards frames in both directions until the channel closes. It also returns endPatience after the
-// worker has ended, because the channel of a dead host may never close.
+// relay forwards frames in both directions until the channel closes. It returns at the latest exitTimeout
+// after the worker has ended, because the channel of a dead host may never close.
 func (p *Pool) relay(w *worker, ended <-chan struct{}) {
-	over := make(chan struct{})
-	p.wg.Go(func() { w.write(over) })
+	done := make(chan struct{})
+	p.wg.Go(func() { w.write(done) })
 	p.wg.Go(func() {
 		select {
 		case <-ended:
-			w.conn.SetReadDeadline(time.Now().Add(endPatience))
-		case <-over:
+			w.conn.SetReadDeadline(time.Now().Add(exitTimeout))
+		case <-done:
 		}
 	})
 	for in := bufio.NewReaderSize(w.conn, 32<<10); ; {
@@ -79,7 +79,7 @@ func (p *Pool) relay(w *worker, ended <-chan struct{}) {
 		next, _ := in.Peek(in.Buffered())
 		p.write(w.number, data.Bytes(), len(next) < 8 || uint64(len(next)-8) < binary.LittleEndian.Uint64(next))
 	}
-	close(over)
+	close(done)
 	w.conn.Close()
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -14,8 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/access"
 )
 
-// Whatever lengths a pilot sends, Python gets whole frames under that worker's number only, and an
-// attempt has one channel.
+// A pilot that sends false frame lengths cannot forge frames: Python receives only complete frames, under
+// that worker's number. A second channel for the same attempt is refused.
 func TestHostileFrames(t *testing.T) {
 	frame := func(length uint64, data string) string {
 		return string(binary.LittleEndian.AppendUint64(nil, length)) + data

@@ -1,4 +1,4 @@
-"""Prints seconds for calls that do nothing, in the pool and in dask.distributed, with as many processes."""
+"""Prints the seconds that empty calls take in the pool and in dask.distributed, with the same number of processes."""
 
 import os
 import time
@@ -21,7 +21,7 @@ def measure(name, run, arguments):
 
 
 def main():
-    warnings.simplefilter("ignore")  # dask's, of large arguments
+    warnings.simplefilter("ignore")  # dask warns about large arguments
     large = [os.urandom(10**6) for _ in range(500)]
     with Executor(WORKERS, new=True, quiet=True) as pool:
         list(pool.map(time.sleep, [0.5] * WORKERS))
@@ -29,7 +29,7 @@ def main():
             measure(name, lambda a: list(pool.map(nothing, a)), arguments)
     with Client(n_workers=WORKERS, threads_per_worker=1, dashboard_address=None) as dask:
         dask.gather(dask.map(nothing, range(100)))
-        same = dask.scatter(large[:1], broadcast=True)  # as its manual advises
+        same = dask.scatter(large[:1], broadcast=True)  # as dask's manual advises
         for name, arguments in ("10000", range(10_000)), ("10000-same-1MB", same * 10_000), ("500-own-1MB", large):
             measure(name + "-dask", lambda a: dask.gather(dask.map(nothing, a, pure=False)), arguments)
 

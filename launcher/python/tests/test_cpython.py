@@ -1,13 +1,13 @@
-"""CPython's own tests for executors, as of 3.11 (Debian: libpython3.11-testsuite), on the pool.
+"""Runs CPython 3.11's own executor tests on the pool (Debian: libpython3.11-testsuite).
 
-All classes run that CPython runs for both of its pools. These differ or are left out:
+This file includes every test class that CPython runs for both of its executors, with these exceptions:
 
 - Three tests of ExecutorShutdownTest write a script that imports the executor from concurrent.futures.
   They run with that one line changed.
 - FailingInitializerMixin expects the initializer's exception in a log. Here it is the cause of BrokenPool,
-  so the test runs without its look at the log.
-- The classes for ThreadPoolExecutor or ProcessPoolExecutor alone read private attributes of these, and
-  ExecutorDeadlockTest also wants a crashed call to break the whole pool. Here it costs that call only:
+  so the test runs without checking the log.
+- The classes for ThreadPoolExecutor or ProcessPoolExecutor alone are omitted, because they read private
+  attributes. ExecutorDeadlockTest also expects a crash to break the whole pool. Here only that call fails:
   see test_pool.py.
 """
 
@@ -36,7 +36,7 @@ class Pool(cpython.ExecutorMixin):
 
 
 class StartedPool(Pool):
-    """For tests that count seconds, and expect processes to be there at once."""
+    """A pool whose workers have all started, for tests that measure time."""
 
     def setUp(self):
         super().setUp()
@@ -51,7 +51,7 @@ class Executor(Pool, cpython.ExecutorTest, cpython.BaseTestCase):
 
 class Shutdown(Pool, cpython.ExecutorShutdownTest, cpython.BaseTestCase):
     def test_cancel_futures(self):
-        self.executor.submit(int).result()  # it expects that one call has begun
+        self.executor.submit(int).result()  # the test expects that one call has started
         super().test_cancel_futures()
 
 

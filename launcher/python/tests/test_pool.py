@@ -1,4 +1,4 @@
-"""The pool on this machine. The Go tests of cmd/zorilla run this in an empty directory."""
+"""Tests the pool on this machine. The Go tests of cmd/zorilla run this file in an empty directory."""
 
 import contextlib
 import importlib
@@ -35,7 +35,7 @@ class Calls(unittest.TestCase):
     def call(self, fn, *args):
         return self.pool.submit(fn, *args).result()
 
-    def test_processes_stay_for_many_futures(self):
+    def test_processes_are_reused(self):
         futures = [self.pool.submit(os.getpid) for _ in range(100_000 if LONG else 2000)]
         self.assertLessEqual(len({f.result() for f in futures}), 2)
 
@@ -47,7 +47,7 @@ class Calls(unittest.TestCase):
         self.assertIsInstance(e, ZeroDivisionError)
         self.assertIn("in divide_there", "".join(traceback.format_exception(type(e), e, None)))
 
-    def test_what_cannot_be_pickled(self):
+    def test_unpicklable_values(self):
         lock = threading.Lock()
 
         def raises():
@@ -56,18 +56,18 @@ class Calls(unittest.TestCase):
         for fn in lambda: lock.locked(), threading.Lock, raises:
             self.assertRaisesRegex((TypeError, RuntimeError), "pickle", self.call, fn)
 
-    def test_exit_costs_its_own_call_only(self):
+    def test_exit_fails_only_its_own_call(self):
         futures = [self.pool.submit(lambda i: os._exit(0) if i == 150 else i, i) for i in range(200)]
         self.assertRaisesRegex(WorkerDied, "exit status 0", futures.pop(150).result)
         self.assertEqual([f.result() for f in futures], [i for i in range(200) if i != 150])
         self.assertRaisesRegex(WorkerDied, "SIGKILL", self.call, lambda: os.kill(os.getpid(), 9))
         self.assertRaises(SystemExit, self.call, sys.exit)
 
-    def test_nonsense_costs_its_own_call_only(self):
-        def spoil():
+    def test_invalid_message_fails_only_its_own_call(self):
+        def send_invalid_message():
             sys.stdout._channel._socket.sendall((4).to_bytes(8, "little") + b"\xff" * 4)
 
-        self.assertRaisesRegex(WorkerDied, "cannot be read", self.call, spoil)
+        self.assertRaisesRegex(WorkerDied, "invalid message", self.call, send_invalid_message)
         self.assertEqual(self.call(abs, -1), 1)
 
     def test_prints(self):
@@ -78,7 +78,7 @@ class Calls(unittest.TestCase):
         self.assertLess(len(out.getvalue()), 20e6)
         self.assertIn("983222784 more characters", errors.getvalue())
 
-    def test_large_arguments_travel_once(self):
+    def test_large_arguments_are_sent_once(self):
         send, sent = _program.Program.send, []
         with mock.patch.object(_program.Program, "send", lambda p, w, data: (sent.append(len(data)), send(p, w, data))):
             for large in os.urandom(10**6), [os.urandom(1000) for _ in range(1000)]:
@@ -113,11 +113,11 @@ class Calls(unittest.TestCase):
             path = pathlib.Path(f"data/{name}.txt")
             path.write_text(text) if text else path.unlink()
             self.assertEqual(list(self.pool.map(read, range(4))), [read(0)] * 4)
-        with mock.patch.object(_files, "MOST_SENT", 0):  # new workers bring it
+        with mock.patch.object(_files, "MAX_SENT", 0):  # forces new workers, which start with the current file
             path.write_text("5")
             self.assertEqual(self.call(read, 0), read(0))
 
-    def test_writes_are_here_with_the_result(self):
+    def test_writes_are_applied_before_the_result(self):
         def write(i):
             os.makedirs("out", exist_ok=True)
             pathlib.Path(f"out/{i}").write_text(str(i))
@@ -130,24 +130,24 @@ class Calls(unittest.TestCase):
         self.call(os.system, "mv out/1 moved; ln -s moved link; chmod 700 out/2")
         self.assertEqual((os.path.exists("out/1"), pathlib.Path("link").read_text(), os.stat("out/2").st_mode & 0o777), (False, "1", 0o700))
 
-    def test_writes_that_cannot_be_made_here(self):
+    def test_conflicting_writes(self):
         pathlib.Path(".gitignore").write_text("ignored\n")
         pathlib.Path("ignored").write_text("mine")
-        self.assertRaisesRegex(WriteError, "did not get", self.call, pathlib.Path("ignored").write_text, "theirs")
+        self.assertRaisesRegex(WriteError, "not sent to the worker", self.call, pathlib.Path("ignored").write_text, "theirs")
         self.assertEqual([pathlib.Path(name).read_text() for name in ("ignored", "ignored.zorilla-1")], ["mine", "theirs"])
 
         pathlib.Path("both").write_text("old")
         self.assertRaisesRegex(WriteError, "same time", self.call, os.system, f"echo theirs >>both; echo mine >>{os.path.abspath('both')}")
 
-        # A worker on this machine shares the file system. One elsewhere would report a file that is not here.
+        # A local worker shares the file system. The mock simulates a remote worker, whose file is missing here.
         self.call(pathlib.Path("absolute").absolute().touch)
         with mock.patch("zorilla_grid._scheduler.is_lost", lambda path, modified: _files.is_lost(path + "-there", modified)):
             self.assertRaisesRegex(WriteError, "relative path", self.call, pathlib.Path("absolute").absolute().write_text, "x")
         self.assertFalse(_files.is_lost("/only-at-the-site/file", 0))
 
 
-class Ends(unittest.TestCase):
-    def test_threads_and_files_that_calls_leave(self):
+class Lifecycle(unittest.TestCase):
+    def test_files_written_by_background_threads(self):
         with Executor(1, quiet=True) as pool:
             pool.submit(lambda: threading.Thread(target=threading.Event().wait).start()).result()
             gate, done = os.path.abspath("may-write"), os.path.abspath("has-written")
@@ -162,7 +162,7 @@ class Ends(unittest.TestCase):
             await_file(done)
         self.assertTrue(os.path.exists("late"))
 
-    def test_variables_that_the_program_has_set(self):
+    def test_environment_variables_are_sent(self):
         with mock.patch.dict(os.environ, STEPS="5"), Executor(1, quiet=True) as pool:
             self.assertEqual(pool.submit(lambda: os.environ["STEPS"]).result(), "5")
             os.environ["STEPS"] = "6"
@@ -177,19 +177,19 @@ class Ends(unittest.TestCase):
                 try:
                     list(pool.map(work, range(100)))
                 except KeyboardInterrupt:
-                    print(pool.submit(str, "goes on").result(), flush=True)
+                    print(pool.submit(str, "continued").result(), flush=True)
                 list(pool.map(work, range(100)))
         """
         pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
-        signal.signal(signal.SIGINT, signal.default_int_handler)  # a child would inherit that it is ignored
+        signal.signal(signal.SIGINT, signal.default_int_handler)  # otherwise the child could inherit an ignored SIGINT
         with subprocess.Popen([sys.executable, "-c", script], start_new_session=True, **pipes) as p:
-            for line in "runs\n", "goes on\n", "runs\n":
+            for line in "runs\n", "continued\n", "runs\n":
                 self.assertEqual(p.stdout.readline(), line)
                 if line == "runs\n":
                     os.killpg(p.pid, signal.SIGINT)  # as a terminal does
             self.assertIn("KeyboardInterrupt", p.communicate(timeout=100)[1])
 
-    def test_mistakes(self):
+    def test_invalid_options(self):
         self.assertRaises(TypeError, Executor, gpu=1)
         for options, text in ({"memory": "much"}, "--memory"), ({"gpus": 60}, "GPU"), ({"initializer": lambda: 1 / 0}, "initializer"):
             with self.subTest(options), self.assertRaisesRegex(BrokenPool, text), Executor(quiet=True, **options) as pool:

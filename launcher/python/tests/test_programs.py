@@ -1,4 +1,4 @@
-"""The pool with scikit-learn and in a notebook."""
+"""Tests the pool with scikit-learn and in a Jupyter notebook."""
 
 import os
 import pathlib

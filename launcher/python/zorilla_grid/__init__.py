@@ -7,8 +7,8 @@
 
 Importing this package also registers the backend "zorilla" with joblib, if that is installed.
 
-Results come back as pickles, and a pickle can run any code: who opens a pool trusts its sites
-with this machine.
+Workers return results as pickles, and a pickle can run arbitrary code. Use only sites that you
+trust with access to this machine.
 """
 
 import importlib.util

@@ -1,4 +1,4 @@
-"""Starts the program that was installed with this package."""
+"""Starts the zorilla program that was installed with this package."""
 
 import os
 import subprocess

@@ -4,29 +4,29 @@ import hashlib
 import pickle
 from concurrent.futures import BrokenExecutor, Future
 
-LARGE = 64 << 10  # bytes from which data is a blob: it has a name, and each host fetches it once
+LARGE = 64 << 10  # data of this many bytes or more is a blob, which each host downloads only once
 PLAIN = (int, float, bool, type(None))
 
 
 class BrokenPool(BrokenExecutor):
-    """The pool has no workers and will get none."""
+    """The pool has failed and cannot run any more calls."""
 
 
 class WorkerDied(RuntimeError):
-    """The process of a call ended during it. The pool goes on."""
+    """The worker process exited while it ran this call. The pool remains usable."""
 
 
 class WriteError(OSError):
-    """A call has changed a file, and the change cannot be made on this machine."""
+    """A call changed a file, but the change cannot be applied on this machine."""
 
 
 class RemoteTraceback(Exception):
-    """The cause of an exception from a worker: its traceback there."""
+    """The worker's traceback. It is the __cause__ of an exception that a call raised."""
 
 
 def _pack(value):
-    """Returns what a worker makes the value of, and the blobs that this names."""
-    import cloudpickle  # not at the top: the command line works without it
+    """Returns the serialized form of a value, and the blobs that it refers to, keyed by digest."""
+    import cloudpickle  # imported late, so that the command line works without cloudpickle
 
     blobs, buffers = {}, []
 
@@ -38,7 +38,7 @@ def _pack(value):
     def in_band(buffer):
         if buffer.raw().nbytes < LARGE:
             return True
-        buffers.append(blob(bytes(buffer.raw())))  # a copy: its owner may change the array
+        buffers.append(blob(bytes(buffer.raw())))  # copy, because the caller may change the array later
         return False
 
     if type(value) is bytes and len(value) >= LARGE:
@@ -53,16 +53,16 @@ class Call:
     __slots__ = ("future", "values", "keywords", "memo", "packed", "blobs", "losses", "version")
 
     def __init__(self, fn, args, kwargs, memo=None):
-        """The calls of one map share a memo, so that what they have in common is pickled once."""
+        """The calls of one map share a memo, so that common arguments are pickled only once."""
         self.future = Future()
         self.values, self.keywords = (fn, *args, *kwargs.values()), tuple(kwargs)
         self.memo = memo
         self.packed = self.blobs = None
         self.losses = 0
-        self.version = None  # of the files that it needs; None until they were checked
+        self.version = None  # version of the files that the call needs; None until the files are checked
 
     def start(self):
-        """Reports whether the call is to be sent."""
+        """Pickles the call if necessary. Returns False if it was cancelled or cannot be pickled."""
         if self.packed is not None:
             return True
         if not self.future.set_running_or_notify_cancel():
@@ -85,7 +85,7 @@ class Call:
         return True
 
     def finish(self, data, traceback, where):
-        """Takes the pickle of a result or, with a traceback, of an exception."""
+        """Completes the future. data is a pickled result, or a pickled exception if traceback is not None."""
         try:
             value = pickle.loads(data)
         except BaseException as e:
@@ -103,5 +103,5 @@ class Call:
             self.future.set_exception(error)
 
     def cancel(self):
-        """Cancels a call that waits and has never started, and reports whether it is one."""
+        """Cancels the call if it has never started. Returns whether it was cancelled."""
         return self.future.cancel() and not self.future.set_running_or_notify_cancel()

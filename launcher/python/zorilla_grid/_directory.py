@@ -1,4 +1,4 @@
-"""The worker's side of keeping its directory and the user's project the same. _files.py is the other side."""
+"""Synchronizes a worker's directory with the user's project. This is the worker's side; _files.py is the pool's."""
 
 import contextlib
 import importlib
@@ -13,7 +13,7 @@ from _stamps import Stamps, checksum  # a worker imports this module from the di
 
 CHUNK = 4 << 20  # bytes of a file in one message
 TAIL = 4096  # bytes at the end of a file that must be unchanged if it was only appended to
-SCAN_SHARE = 10  # between short calls, scans take at most one part in so many of the time
+SCAN_SHARE = 10  # between short calls, scans take at most 1/SCAN_SHARE of the time
 CHANGING_EVENTS = frozenset(
     "open os.rename os.remove os.rmdir os.mkdir os.link os.symlink os.chmod os.truncate "
     "os.system os.posix_spawn os.fork subprocess.Popen sqlite3.connect".split()
@@ -32,18 +32,18 @@ def _remove(path):
 
 
 class Directory:
-    """Sends the pool the changes that calls make to files, and applies those that the pool sends.
+    """Reports the file changes of calls to the pool, and applies the changes that the pool sends.
 
-    A scan of the directory finds the changes. An audit hook adds how Python opened each file, so that
-    the pool can merge the lines that several workers append, and notices writes outside the directory.
+    A scan of the directory finds the changes. An audit hook records how Python opened each file, so that
+    the pool can merge the lines that several workers append. The hook also detects writes outside the directory.
     """
 
     def __init__(self, root, send):
         self._root, self._send = os.path.realpath(root), send
         self._stamps = Stamps()
-        self._version = 0  # of the last update
-        self._appended = {}  # the checksum of the tail, by the path of a file that was opened for appending
-        self._replaced = set()  # files that were truncated or renamed to since the last scan
+        self._version = 0  # version of the last update from the pool
+        self._appended = {}  # maps each file that was opened for appending to the checksum of its tail
+        self._replaced = set()  # files that were truncated or replaced by a rename since the last scan
         self._elsewhere = set()  # files outside the directory that were written since the last scan
         self._dirty = False  # a call may have changed something
         self._updating = False
@@ -99,7 +99,7 @@ class Directory:
         return checksum(path, max(0, size - TAIL), min(size, TAIL)) if size else 0
 
     def report(self, force):
-        """Sends the changes since the last report. Unless forced, it may leave them to a later one."""
+        """Sends the changes since the last report. Without force, the scan may be postponed."""
         began = time.monotonic()
         if not force and not self._dirty and began < self._due:
             return
@@ -110,7 +110,7 @@ class Directory:
             if not os.path.lexists(path) and self._stamps.changed(path):
                 self._wrote(path, "removed")
         for path in found:
-            start = None  # of the appended part
+            start = None  # offset of the appended part
             if path in self._appended and path not in replaced and self._appended[path] == self._tail(path):
                 start = self._stamps.get(path)[1]
             if self._stamps.changed(path):
@@ -139,7 +139,7 @@ class Directory:
                         self._send("data", data)
                 how = "appended" if start is not None else "replaced" if replaced else "changed"
                 self._wrote(path, how, stat.S_IMODE(mode))
-        except FileNotFoundError:  # a thread of the call has removed it; the next scan finds that
+        except FileNotFoundError:  # a thread of the call removed the file; the next scan reports that
             pass
         except OSError as e:
             self._wrote(path, "unreadable", e.strerror)
@@ -168,7 +168,7 @@ class Directory:
         importlib.invalidate_caches()
 
     def _apply(self, path, mode, data):
-        if not mode and path in self._appended:  # a call may still have it open, as a log
+        if not mode and path in self._appended:  # a call may still have the file open as a log
             return
         if stat.S_IFMT(mode) != stat.S_IFMT(self._stamps.get(path)[0]) or not os.access(path, os.W_OK):
             below = [path, *self._walk(path)] if not os.path.islink(path) else [path]
@@ -178,7 +178,7 @@ class Directory:
         if mode:
             os.makedirs(path if stat.S_ISDIR(mode) else os.path.dirname(path), exist_ok=True)
         if stat.S_ISREG(mode):
-            with open(path, "wb") as f:  # in place, for a call may still have it open
+            with open(path, "wb") as f:  # write in place, because a call may still have the file open
                 f.write(data)
             os.chmod(path, stat.S_IMODE(mode))
         self._stamps.changed(path)

@@ -1,4 +1,4 @@
-"""The pool as programs see it."""
+"""Executor, the public interface of the pool."""
 
 import atexit
 import collections
@@ -15,7 +15,7 @@ import weakref
 from ._calls import BrokenPool, Call, WriteError
 from ._scheduler import FIRST_WORKERS, Scheduler
 
-# Flags of "zorilla run" and "zorilla up" that are keywords here.
+# Flags of "zorilla run" and "zorilla up" that Executor accepts as keyword arguments.
 OPTIONS = frozenset(
     "site sites set session new cores gpus memory disk walltime idle max_cost upload_limit lease pilot "
     "dir input env packages build quiet verbose".split()
@@ -58,8 +58,8 @@ def _setting(key, value):
     return f"{key}={value}"
 
 
-def _first_environment():
-    """Returns the variables that this process started with; without /proc, those that it has now."""
+def _initial_environment():
+    """Returns the variables that this process started with, or the current ones if /proc is missing."""
     try:
         with open("/proc/self/environ", "rb") as f:
             return {os.fsdecode(entry) for entry in f.read().split(b"\0")}
@@ -67,18 +67,21 @@ def _first_environment():
         return {f"{name}={value}" for name, value in os.environ.items()}
 
 
-_FIRST_ENVIRONMENT = _first_environment()
-_OF_NOTEBOOK = ("MPLBACKEND=module:", "JPY_", "PAGER=", "GIT_PAGER=", "CLICOLOR", "FORCE_COLOR=")  # set by its kernel
+_INITIAL_ENVIRONMENT = _initial_environment()
+_NOTEBOOK_VARIABLES = ("MPLBACKEND=module:", "JPY_", "PAGER=", "GIT_PAGER=", "CLICOLOR", "FORCE_COLOR=")  # set by a notebook's kernel
 
 
-def _set_variables():
+def _changed_variables():
     """Returns the variables, as K=V, that this program has set."""
-    entries = {f"{name}={value}" for name, value in list(os.environ.items())} - _FIRST_ENVIRONMENT
-    return sorted(entry for entry in entries if not entry.startswith(_OF_NOTEBOOK))
+    entries = {f"{name}={value}" for name, value in list(os.environ.items())} - _INITIAL_ENVIRONMENT
+    return sorted(entry for entry in entries if not entry.startswith(_NOTEBOOK_VARIABLES))
 
 
 def _await(future, deadline):
-    """Waits in steps. A wait does not see a Ctrl-C that came just before it, and on Windows sees none."""
+    """Waits for a future one second at a time.
+
+    A single long wait would miss a Ctrl-C that arrived just before it, and on Windows every Ctrl-C.
+    """
     while deadline - time.monotonic() > 1:
         with contextlib.suppress(concurrent.futures.TimeoutError):
             return future.exception(1)
@@ -88,39 +91,41 @@ def _await(future, deadline):
 class Executor(concurrent.futures.Executor):
     """Runs calls in one Python process for each slot of your machines.
 
-    Without site or sites it uses the session that is up (see "zorilla up"), else the sites file, else this
-    machine. Each process starts in its own copy of the project, with the packages of this environment.
+    Without site or sites, the pool uses the running session (see "zorilla up"), or else the sites file, or
+    else this machine. Each process starts in its own copy of the project, with the packages of this environment.
 
-    max_workers bounds the processes; by default there are as many as slots, and a queue is asked for 64
-    cores. initializer(*initargs) runs once in each. Other keywords are flags of "zorilla run", such as
-    site=["lab", "das"], gpus=1, memory="4GB", env=["TOKEN"] or max_cost=5; session="NAME" is --in.
+    max_workers limits the number of processes. By default there is one for each slot, and 64 cores are
+    requested from a scheduler. initializer(*initargs) runs once in each process.
+
+    Other keywords are flags of "zorilla run", such as site=["lab", "das"], gpus=1, memory="4GB",
+    env=["TOKEN"] or max_cost=5. session="NAME" stands for --in NAME.
     set={"queue": "long"} or set=["das.cores=16"] overrides keys of the sites file.
 
-    A call whose host dies runs again. One that ends its process raises WorkerDied. When a module of the
-    project was edited, the next call runs in new processes with the new files.
+    If a host dies, its calls run again. A call that exits its process raises WorkerDied. After a module of the
+    project is edited, the next call runs in new processes with the new files.
 
     A call sees the project's files as they were when it was submitted, or newer. Its changes to files are
-    made here before its result is returned. If that is impossible the call raises WriteError: the file
-    was changed meanwhile, or it was written by an absolute path on another machine.
+    applied on this machine before its result is returned. The call raises WriteError if that is impossible:
+    if the file was changed concurrently, or was written by an absolute path on another machine.
 
-    Workers get the variables that this program has set in os.environ before it opened the pool. Other
-    sites get secrets and absolute paths only if env names them.
+    Workers get the variables that this program has set in os.environ before it opened the pool. Variables
+    that contain secrets or absolute paths are sent to remote sites only if env lists them.
     """
 
     def __init__(self, max_workers=None, *, initializer=None, initargs=(), **options):
-        import cloudpickle  # not at the top: the command line works without it
+        import cloudpickle  # imported late, so that the command line works without cloudpickle
 
         if max_workers is not None and max_workers <= 0:
             raise ValueError("max_workers must be greater than 0")
         if initializer is not None and not callable(initializer):
             raise TypeError("initializer must be a callable")
         if "ZORILLA_CHANNEL_DIR" in os.environ:
-            raise RuntimeError('a worker cannot open a pool; does a module do so without if __name__ == "__main__"?')
+            raise RuntimeError('a worker cannot open a pool\nhint: create the Executor under if __name__ == "__main__":')
         flags = list(_flags(options)) + ([f"--workers={max_workers}"] if max_workers else [])
         self._max_workers = max_workers
         self._lock = threading.Lock()
         self._closed = False
-        self._scheduler = Scheduler(flags, max_workers, initializer and cloudpickle.dumps((initializer, initargs)), _set_variables())
+        self._scheduler = Scheduler(flags, max_workers, initializer and cloudpickle.dumps((initializer, initargs)), _changed_variables())
         _schedulers.add(self._scheduler)
         weakref.finalize(self, self._scheduler.post, "shutdown", False).atexit = False
 
@@ -128,7 +133,7 @@ class Executor(concurrent.futures.Executor):
         return self._submit([Call(fn, args, kwargs)])[0]
 
     def map(self, fn, *iterables, timeout=None, chunksize=1, buffersize=None):
-        """As that of any executor. Short calls need no chunksize. Ctrl-C also ends the calls that run."""
+        """Works like concurrent.futures.Executor.map. chunksize is ignored. Ctrl-C also stops the running calls."""
         if chunksize < 1 or buffersize is not None and buffersize < 1:
             raise ValueError("chunksize and buffersize must be >= 1")
         deadline = float("inf") if timeout is None else time.monotonic() + timeout
@@ -183,13 +188,13 @@ class Executor(concurrent.futures.Executor):
                 future.cancel()
 
     def _renew_environment(self):
-        self._scheduler.post("environment", _set_variables())
+        self._scheduler.post("environment", _changed_variables())
 
     def _abort(self, futures):
         self._scheduler.post("abort", futures)
 
     def _width(self):
-        """Returns how many calls may run at a time, now or when the queues have given their pilots."""
+        """Returns how many calls can run concurrently, counting the pilots that schedulers have yet to start."""
         self._scheduler.has_status.wait()
         status = self._scheduler.status or {"slots": 0, "local": True}
         return self._max_workers or max(status["slots"], (os.cpu_count() or 1) if status["local"] else FIRST_WORKERS)

@@ -1,4 +1,4 @@
-"""The pool's side of keeping the user's project and the workers' directories the same. _directory.py is the other side."""
+"""Synchronizes the user's project with the workers' directories. This is the pool's side; _directory.py is the worker's."""
 
 import base64
 import itertools
@@ -11,8 +11,8 @@ import time
 
 from ._stamps import COARSE_RESOLUTION, RESOLUTION, Stamps
 
-MOST_SENT = 64 << 20  # bytes of one update; for more, new workers are started, which share the transfer
-MOST_IN_MEMORY = 16 << 20  # bytes of a file that arrives from a worker
+MAX_SENT = 64 << 20  # bytes in one update; a larger change starts new workers, which share the transfer
+MAX_IN_MEMORY = 16 << 20  # bytes of a worker's file that are buffered in memory; a larger file is buffered on disk
 
 
 def _names(directory):
@@ -33,32 +33,32 @@ def _has_content(path, content):
 
 def new_content():
     """Returns a buffer for a file that arrives from a worker."""
-    return tempfile.SpooledTemporaryFile(MOST_IN_MEMORY)
+    return tempfile.SpooledTemporaryFile(MAX_IN_MEMORY)
 
 
 class Conflict(Exception):
-    """A worker's change cannot be made here. The message says why."""
+    """A worker's change cannot be applied on this machine. The message gives the reason."""
 
 
 class Files:
     """The files that workers have, and a log of their changes.
 
     A name is a path in a worker's directory. Each change has a version, which counts from 1. A worker
-    that has a version has all changes up to that one.
+    at version N has all changes up to and including N.
     """
 
     def __init__(self):
-        self.version = 0  # of the newest change
-        self.edited = 0  # the version of the newest change that no call has made
+        self.version = 0  # version of the newest change
+        self.edited = 0  # the version of the newest change that was not made by a call
         self.listed = False  # the zorilla process has listed the files at least once
-        self._paths = {}  # the local path of each name; None for a directory that has no place here
+        self._paths = {}  # the local path of each name; None for a directory that exists only at the workers
         self._sent = set()  # the names that new workers get; calls may have written others
-        self._read_only = set()  # the names of which the workers of a host share one copy
-        self._directories = {}  # the entries of each directory by its path; None if they are not certain
+        self._read_only = set()  # the names of read-only inputs, which the workers of a host share
+        self._directories = {}  # the entries of each directory by its path; None if the entries may be outdated
         self._stamps = Stamps()
         self._changes = {}  # the version of a name's last change and the worker that has it, oldest first
-        self._created = False  # calls have created files, of which it is not known yet if they are sent
-        self._asked = 0  # when the list was asked for
+        self._created = False  # calls have created files since the last listing
+        self._checked_at = 0  # time of the last check, in nanoseconds
 
     def _log(self, name, worker=None, by_call=False):
         self.version += 1
@@ -68,11 +68,11 @@ class Files:
             self.edited = self.version
 
     def check(self, with_created):
-        """Looks for changes, and reports whether the files have to be listed again.
+        """Records changed files, and returns whether the files must be listed again.
 
-        With with_created, files that calls have created count too.
+        If with_created is true, files that calls have created also require a new listing.
         """
-        self._asked = time.time_ns()
+        self._checked_at = time.time_ns()
         stale = not self.listed or with_created and self._created
         for name, path in self._paths.items():
             if path and self._stamps.changed(path):
@@ -85,7 +85,7 @@ class Files:
         return stale
 
     def set_list(self, encoded):
-        """Takes the list of the zorilla process. See the Go function listFiles for its format."""
+        """Stores the file list from the zorilla process. See the Go function listFiles for its format."""
         fields = [os.fsdecode(field) for field in base64.b64decode(encoded).split(b"\0")]
         before, self._sent = self._sent, set()
         for kind, name, path in zip(fields[0::3], fields[1::3], fields[2::3]):
@@ -110,14 +110,14 @@ class Files:
             try:
                 modified = os.stat(path).st_mtime_ns
             except OSError:
-                modified = self._asked
+                modified = self._checked_at
             resolution = RESOLUTION if modified % 1_000_000_000 else COARSE_RESOLUTION
-            self._directories[path] = names if modified < self._asked - resolution else None  # else the list may lack an entry
+            self._directories[path] = names if modified < self._checked_at - resolution else None  # else the list may lack an entry
 
     def update(self, worker, version):
-        """Returns the entries for Directory.update of a worker that has a version, or None if it has to be replaced."""
+        """Returns the changes since version for Directory.update, or None if the worker must be replaced."""
         newer = itertools.takewhile(lambda name: self._changes[name][0] > version, reversed(self._changes))
-        entries, room = [], MOST_SENT
+        entries, room = [], MAX_SENT
         for name in sorted(name for name in newer if self._changes[name][1] != worker):
             path = self._paths[name]
             mode, size = self._stamps.get(path) if path else (stat.S_IFDIR, 0)
@@ -143,11 +143,11 @@ class Files:
             directory = posixpath.dirname(directory)
         rest = name[len(directory) :].lstrip("/").split("/")
         if not self._paths.get(directory) or ".." in rest or name.startswith("/"):
-            raise Conflict("it is outside the project")
+            raise Conflict("the file is outside the project")
         return os.path.normpath(os.path.join(self._paths[directory], *rest))
 
     def write(self, worker, name, how, detail, version, content):
-        """Makes a change here that a worker has reported. Raises Conflict or OSError if that is impossible."""
+        """Applies a worker's change on this machine. Raises Conflict or OSError if that is impossible."""
         if how == "unreadable":
             raise Conflict(detail)
         path = self._path(name)
@@ -156,7 +156,7 @@ class Files:
             self._log(name)
         last, holder = self._changes.get(name, (0, None))
         exists = os.path.lexists(path)
-        # Had the worker the file as it is here when the call changed it?
+        # current is true if the call changed the newest version of the file.
         current = holder == worker or last <= version and (name in self._sent or not exists)
         if how == "directory":
             os.makedirs(path, exist_ok=True)
@@ -171,9 +171,9 @@ class Files:
         elif how in ("changed", "replaced") and os.path.isfile(path) and _has_content(path, content):
             os.chmod(path, detail)
         elif exists and not known:
-            self._refuse(content, path, how, "a file of that name is here, which the call did not get")
+            self._refuse(content, path, how, "a local file of that name exists, and it was not sent to the worker")
         elif exists and not current and how != "replaced":
-            self._refuse(content, path, how, "it was changed here or by another call at the same time")
+            self._refuse(content, path, how, "the file was changed at the same time, locally or by another call")
         else:
             if exists and (how in ("removed", "link") or os.path.islink(path) or not os.access(path, os.W_OK)):
                 os.remove(path)
@@ -198,18 +198,19 @@ class Files:
             shutil.copyfileobj(content, f)
 
     def _refuse(self, content, path, how, why):
-        """Saves the worker's version of a file next to the one here, and raises Conflict."""
+        """Saves the worker's version of a file next to the local one, and raises Conflict."""
         if how in ("changed", "replaced"):
             beside = next(p for n in itertools.count(1) if not os.path.lexists(p := f"{path}.zorilla-{n}"))
             self._copy(content, beside, "xb")
-            why += f"; the call's version is {beside}"
+            why += f"; the call's version was saved as {beside}"
         raise Conflict(why)
 
 
 def is_lost(path, modified):
-    """Reports whether a file that a call wrote by an absolute path was meant for this machine, but is not here.
+    """Returns whether a file that a call wrote by an absolute path was meant for this machine, but is missing.
 
-    It is here if the worker shares this file system. It was not meant for it if it could not have been written here.
+    The file is present if the worker shares this file system. A path that is not writable on this machine
+    was not meant for it.
     """
     directory = os.path.dirname(path)
     _names(directory)  # an NFS client then notices new files

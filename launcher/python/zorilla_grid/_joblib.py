@@ -1,4 +1,4 @@
-"""The backend "zorilla" of joblib, and so of scikit-learn."""
+"""The joblib backend "zorilla", which scikit-learn can use too."""
 
 import threading
 
@@ -8,7 +8,7 @@ from joblib.parallel import AutoBatchingMixin, ParallelBackendBase
 from ._calls import Call
 from ._executor import Executor
 
-_pools = {}  # by their options; they stay, so that the next search finds its machines
+_pools = {}  # open pools by their options; later Parallel blocks reuse them and their machines
 _lock = threading.Lock()
 
 
@@ -18,7 +18,7 @@ def register():
 
 
 class Backend(AutoBatchingMixin, ParallelBackendBase):
-    """Keywords of parallel_config go to Executor; executor=POOL names one that is open."""
+    """Passes the keywords of parallel_config to Executor. executor=POOL selects an existing pool."""
 
     supports_retrieve_callback = True
     default_n_jobs = -1
@@ -42,7 +42,7 @@ class Backend(AutoBatchingMixin, ParallelBackendBase):
         if n_jobs == 0:
             raise ValueError("n_jobs == 0 in Parallel has no meaning")
         if n_jobs is None or n_jobs < 0:
-            return max(2, self._pool()._width() + 1 + (n_jobs or -1))  # with 1 joblib would compute here
+            return max(2, self._pool()._width() + 1 + (n_jobs or -1))  # with 1, joblib would run the calls locally
         return n_jobs
 
     def start_call(self):
@@ -51,7 +51,7 @@ class Backend(AutoBatchingMixin, ParallelBackendBase):
     def submit(self, func, callback=None):
         pool, first, self._first = self._pool(), self._first, False
         if first:
-            pool._renew_environment()  # the pool may be that of an earlier block
+            pool._renew_environment()  # an earlier Parallel block may have opened the pool
         # The calls of one Parallel do not depend on each other, so their files need not go to the other workers yet.
         future = pool._submit([Call(func, (), {})], dependent=first)[0]
         self._futures.add(future)
@@ -60,7 +60,7 @@ class Backend(AutoBatchingMixin, ParallelBackendBase):
             future.add_done_callback(callback)
         return future
 
-    apply_async = submit  # its name before joblib 1.5
+    apply_async = submit  # the method's name before joblib 1.5
 
     def retrieve_result_callback(self, future):
         return future.result()

@@ -1,4 +1,4 @@
-"""The zorilla process behind a pool. The Go package launcher/python describes what the two say."""
+"""The zorilla process behind a pool. The Go package launcher/python describes the protocol."""
 
 import codecs
 import contextlib
@@ -13,24 +13,24 @@ import sys
 import sysconfig
 import threading
 
-HEADER = struct.Struct("<IQ")  # the worker, or 0 for the process itself; the length
+HEADER = struct.Struct("<IQ")  # the worker's number (0 for the zorilla process) and the length of the data
 HERE = os.path.dirname(os.path.abspath(__file__))
-SENT_TO = ".zorilla-pool"  # in a worker's directory
+MODULES_DIR = ".zorilla-pool"  # holds the pool's modules in a worker's directory
 
 
 def find_program():
     name = "zorilla.exe" if os.name == "nt" else "zorilla"
     user = sysconfig.get_preferred_scheme("user") if sys.version_info >= (3, 10) else os.name + "_user"
-    target = os.path.join(os.path.dirname(HERE), "bin")  # of pip install --target
+    target = os.path.join(os.path.dirname(HERE), "bin")  # used by pip install --target
     places = [sysconfig.get_path("scripts"), target, sysconfig.get_path("scripts", user)]
     found = shutil.which(name, path=os.pathsep.join(places + os.get_exec_path()))
     if not found:
-        raise FileNotFoundError(f"{name} is neither in {places[0]} nor on the PATH; install zorilla-grid again")
+        raise FileNotFoundError(f"{name} not found in {places[0]} or on the PATH\nhint: reinstall zorilla-grid")
     return found
 
 
 def show(stream, text):
-    with contextlib.suppress(OSError, ValueError, AttributeError):  # closed, or there is none
+    with contextlib.suppress(OSError, ValueError, AttributeError):  # the stream is closed or None
         to = getattr(sys, stream)
         to.write(text)
         to.flush()
@@ -40,41 +40,41 @@ def _command(flags):
     for package in HERE, os.path.dirname(importlib.util.find_spec("cloudpickle").origin):
         for name in sorted(os.listdir(package)):
             if name.endswith(".py"):
-                flags = flags + [f"--input={os.path.join(package, name)}:{SENT_TO}/{os.path.basename(package)}/{name}"]
-    # Its place tells the environment, its name the version.
+                flags = flags + [f"--input={os.path.join(package, name)}:{MODULES_DIR}/{os.path.basename(package)}/{name}"]
+    # The interpreter's directory identifies the environment, and its name gives the version.
     python = os.path.join(os.path.dirname(sys.executable), "python%d.%d" % sys.version_info[:2])
-    script = f"{SENT_TO}/zorilla_grid/_worker.py"
+    script = f"{MODULES_DIR}/zorilla_grid/_worker.py"
     return [find_program(), "__pool", "--python", sys.executable, *flags, "--", python, "-B", script, os.path.basename(python)]
 
 
 class Program:
-    """Shows what workers print, and calls deliver(name, *arguments) with everything else."""
+    """Runs the zorilla process. Prints the workers' output, and passes other messages to deliver(name, *arguments)."""
 
     def __init__(self, flags, deliver):
         pipe = subprocess.PIPE
         self._process = subprocess.Popen(_command(flags), stdin=pipe, stdout=pipe, stderr=pipe, bufsize=1 << 16)
         self._deliver = deliver
-        self._last_words = ""
+        self._stderr_tail = ""
         self._errors = threading.Thread(target=self._read_errors, name="zorilla-stderr", daemon=True)
         self._reader = threading.Thread(target=self._read, name="zorilla-reader", daemon=True)
         self._errors.start()
         self._reader.start()
 
     def send(self, worker, data):
-        with contextlib.suppress(OSError):  # the reader tells that the process has ended
+        with contextlib.suppress(OSError):  # the reader thread reports that the process has exited
             self._process.stdin.write(HEADER.pack(worker, len(data)))
             self._process.stdin.write(data)
 
-    def ask(self, do, **request):
-        self.send(0, json.dumps({"do": do, **request}).encode())
+    def request(self, do, **fields):
+        self.send(0, json.dumps({"do": do, **fields}).encode())
 
     def flush(self):
         with contextlib.suppress(OSError):
             self._process.stdin.flush()
 
     def close(self):
-        """Returns when the sites are clean."""
-        self.ask("quit")  # a forked child may hold the pipe open
+        """Stops the zorilla process, and waits until it has cleaned up the sites."""
+        self.request("quit")  # a forked child may hold the pipe open
         with contextlib.suppress(OSError):
             self._process.stdin.close()
         self._reader.join()
@@ -84,7 +84,7 @@ class Program:
         with self._process.stderr as errors:
             while data := errors.read1():
                 text = decoder.decode(data)
-                self._last_words = (self._last_words + text)[-1000:]
+                self._stderr_tail = (self._stderr_tail + text)[-1000:]
                 show("stderr", text)
 
     def _read(self):
@@ -92,20 +92,20 @@ class Program:
             with self._process.stdout as frames:
                 while len(header := frames.read(HEADER.size)) == HEADER.size:
                     worker, length = HEADER.unpack(header)
-                    self._take(worker, frames.read(length))
+                    self._dispatch(worker, frames.read(length))
         except Exception as e:
-            self._deliver("failure", f"what zorilla says cannot be read: {e!r}")
+            self._deliver("failure", f"invalid message from the zorilla process: {e!r}")
         status = self._process.wait()
         self._errors.join(5)
-        self._deliver("failure", f"zorilla has ended with status {status}: {self._last_words.strip()}")
+        self._deliver("failure", f"the zorilla process exited with status {status}: {self._stderr_tail.strip()}")
 
-    def _take(self, worker, data):
+    def _dispatch(self, worker, data):
         try:
             name, *arguments = pickle.loads(data) if worker else json.loads(data)
         except Exception:
             if not worker:
                 raise
-            name, arguments = "nonsense", []
+            name, arguments = "invalid", []
         if name == "print":
             show(*arguments)
         elif worker:

@@ -1,4 +1,4 @@
-"""Gives calls to workers, and asks for workers as the calls need them."""
+"""Assigns calls to workers, and requests more workers when calls are waiting."""
 
 import collections
 import itertools
@@ -15,44 +15,44 @@ from ._files import Conflict, Files, is_lost, new_content
 from ._program import Program, show
 from ._sources import Sources
 
-FIRST_WORKERS = 64  # asked for without max_workers; then twice as many as there are
-AHEAD = 0.3  # seconds of short calls that a worker has, so that it does not wait for the network
-MOST_AHEAD = 256  # calls of one worker
-MOST_AHEAD_LARGE = 4  # when they have blobs, which stay in memory here until the call has ended
-MOST_LOSSES = 5  # of one call's host, and of workers in a row that do not start
-IDLE = 600  # seconds without a call, after which the workers end
-MOST_LOST = 5  # failed writes of one call that are reported
-LAST_CALL = 60  # seconds that a worker may be silent while it returns its last files
+FIRST_WORKERS = 64  # initial limit without max_workers; it grows to twice the number of running workers
+AHEAD = 0.3  # seconds of work to queue at a worker, which hides the network latency
+MAX_AHEAD = 256  # limit on the calls queued at one worker
+MAX_AHEAD_LARGE = 4  # the same limit for calls with blobs, which are held in memory until the call ends
+MAX_LOSSES = 5  # limit on the lost hosts of one call, and on consecutive workers that fail to start
+IDLE_TIMEOUT = 600  # seconds without a call, after which the workers end
+MAX_WRITE_ERRORS = 5  # limit on the failed writes that are reported for one call
+FINAL_CALL_TIMEOUT = 60  # seconds that a worker may be silent while it returns its last files
 
 
 class Worker:
     def __init__(self, number, job, site, host):
         self.number, self.job, self.site, self.where = number, job, site, f"{host} (site {site})"
-        self.calls = {}  # by their numbers; the first one runs
-        self.room = 0  # for calls; 0 until it is ready
-        self.retired = False  # it is closed when its calls have ended
-        self.version = 0  # of its files
-        self.content = None  # of the file that it is sending
+        self.calls = {}  # assigned calls by number; the first one is running
+        self.capacity = 0  # how many calls the worker may hold; 0 until it is ready
+        self.retired = False  # the worker will be closed when its calls have ended
+        self.version = 0  # version of the worker's files
+        self.content = None  # buffer for the file that the worker is sending
         self.content_error = None
-        self.lost = []  # messages about the writes of its call that could not be made here
-        self.used = False  # it has run a call, which may have left a thread or process that writes
-        self.last_call = None  # the empty call that has it return such files before it is closed
-        self.heard = 0  # when it last sent a part of them
+        self.lost = []  # errors for the current call's writes that could not be applied
+        self.used = False  # the worker has run a call, which may have left a thread or process that writes
+        self.last_call = None  # an empty call that collects such late writes before the worker is closed
+        self.last_data_at = 0  # time at which the worker last sent file data
 
     def unfinished(self):
-        """Returns the user's calls that it has."""
+        """Returns the user's calls that are assigned to the worker."""
         return collections.deque(call for call in self.calls.values() if call is not self.last_call)
 
     def takes_calls(self):
-        return self.room > 0 and not self.retired
+        return self.capacity > 0 and not self.retired
 
 
 class Scheduler:
-    """One thread owns all state. post(NAME, ...) has it run the method on_NAME."""
+    """One thread owns all state. post(NAME, ...) makes that thread run the method on_NAME."""
 
     def __init__(self, flags, most, initializer, environment):
-        self.broken = None  # why
-        self.status = None  # of the session
+        self.broken = None  # the error message, once the pool has failed
+        self.status = None  # the latest status of the session
         self.lost = []  # messages about writes that failed after their calls had returned
         self.has_status = threading.Event()
         self._most, self._initializer = most, initializer
@@ -60,18 +60,18 @@ class Scheduler:
         self._numbers = itertools.count(1)
         self._waiting = collections.deque()
         self._workers = {}
-        self._jobs = {}  # how many workers each has or will have
-        self._old = set()  # jobs with files that were edited since
-        self._ask_at = 0  # no job is started before
+        self._jobs = {}  # maps each job to its number of workers, including those not started yet
+        self._outdated = set()  # jobs whose workers must be replaced
+        self._next_job_at = 0  # earliest time at which the next job may start
         self._failures = 0
-        self._unfit = {}  # why, by site
+        self._unusable = {}  # maps each unusable site to the reason
         self._sources = Sources()
         self._environment = environment
         self._files = Files()
         self._needed = 0  # the version of the files that the newest call needs
-        self._versions = {}  # of the files that each job started with
-        self._unchecked = []  # calls for which the files were not checked yet, each with its flag of on_calls
-        self._listing = None  # such calls that wait for the list of files; None if it was not asked for
+        self._versions = {}  # maps each job to the version of the files that it started with
+        self._unchecked = []  # calls for which the files were not checked yet, each with the dependent flag of on_calls
+        self._listing = None  # unchecked calls that wait for the file list; None if no list was requested
         self._check = self._closing = False
         self._used = time.monotonic()
         self._program = Program(flags, self.post)
@@ -89,14 +89,14 @@ class Scheduler:
                 if not self.broken:
                     self._check_files()
                     self._renew()
-                    self._give()
+                    self._assign()
                     self._grow()
-            except BaseException as e:  # of a future's callback, or our own: nobody may wait for ever
-                self.on_failure(f"its scheduler has failed: {e!r}", e)
+            except BaseException as e:  # from a future's callback or a bug; fail all futures so that no caller hangs
+                self.on_failure(f"the pool's scheduler thread failed: {e!r}", e)
             self._program.flush()
         self.has_status.set()
         self._program.close()
-        self._program = None  # it refers to this object
+        self._program = None  # break the reference cycle
 
     def _handle(self, name, arguments):
         getattr(self, "on_" + name)(*arguments)
@@ -113,7 +113,7 @@ class Scheduler:
             return
         self._listing, self._unchecked = self._unchecked, []
         if self._files.check(with_created=any(dependent for _, dependent in self._listing)):
-            self._program.ask("list")
+            self._program.request("list")
         else:
             self._release()
 
@@ -125,12 +125,12 @@ class Scheduler:
         self._listing = None
 
     def _update(self, w, version):
-        """Brings a worker's files up to a version, and reports whether that is possible."""
+        """Updates a worker's files to a version. Returns False if the worker must be replaced instead."""
         if w.version < version:
             entries = self._files.update(w.number, w.version)
             if entries is None:
                 w.retired = True
-                self._old.add(w.job)
+                self._outdated.add(w.job)
                 self.post("wake")
                 return False
             w.version = self._files.version
@@ -140,30 +140,30 @@ class Scheduler:
     def _renew(self):
         """Replaces workers whose files are out of date, each when its calls have ended."""
         if self._check and self._sources.edited():
-            self._old.update(self._jobs)
+            self._outdated.update(self._jobs)
         self._check = False
         ending = self._closing and not self._waiting and not any(w.unfinished() for w in self._workers.values())
         for w in list(self._workers.values()):
-            w.retired |= ending or w.job in self._old
+            w.retired |= ending or w.job in self._outdated
             if w.retired and not w.calls and w.used:
-                w.used, w.last_call, w.heard = False, Call(int, (), {}), time.monotonic()
+                w.used, w.last_call, w.last_data_at = False, Call(int, (), {}), time.monotonic()
                 self._start(w, w.last_call)
             elif w.retired and not w.calls:
                 self._close(w)
-        for job in self._old - {w.job for w in self._workers.values()}:
-            self._old.remove(job)
+        for job in self._outdated - {w.job for w in self._workers.values()}:
+            self._outdated.remove(job)
             self._jobs.pop(job, None)
-            self._program.ask("stop", number=job)
+            self._program.request("stop", number=job)
 
     def _close(self, worker):
-        self._program.ask("close", number=worker.number)
+        self._program.request("close", number=worker.number)
         del self._workers[worker.number]
         self._waiting.extendleft(reversed(worker.unfinished()))
 
-    def _give(self):
-        """Gives calls out in rounds, to the workers that have the fewest first."""
+    def _assign(self):
+        """Assigns waiting calls in rounds, starting with the workers that have the fewest."""
         free = [w for w in self._workers.values() if w.takes_calls()]
-        while self._is_due() and (free := [w for w in free if len(w.calls) < w.room and not w.retired]):
+        while self._is_due() and (free := [w for w in free if len(w.calls) < w.capacity and not w.retired]):
             fewest = min(len(w.calls) for w in free)
             for w in free:
                 if self._is_due() and len(w.calls) == fewest and self._update(w, self._waiting[0].version):
@@ -178,23 +178,23 @@ class Scheduler:
             number = next(self._numbers)
             w.calls[number] = call
             if call.blobs:
-                w.room = min(w.room, MOST_AHEAD_LARGE)
+                w.capacity = min(w.capacity, MAX_AHEAD_LARGE)
             self._send(w, "call", number, call.packed, call.keywords)
 
     def _grow(self):
         while self._waiting and self._waiting[0].future.cancelled():
             self._waiting.popleft().cancel()
-        if not self._is_due() or time.monotonic() < self._ask_at:
+        if not self._is_due() or time.monotonic() < self._next_job_at:
             return
         most = self._most or max(FIRST_WORKERS, 2 * len(self._workers))
         want = min(most, len(self._waiting) + self._running())
-        have = sum(n for job, n in self._jobs.items() if job not in self._old)
-        have += sum(w.job in self._old for w in self._workers.values())
+        have = sum(n for job, n in self._jobs.items() if job not in self._outdated)
+        have += sum(w.job in self._outdated for w in self._workers.values())
         if have < want and (self._most or have <= 1.5 * len(self._workers) or 2 * have <= want):
-            job, more = next(self._numbers), min(most - have, max(want - have, have // 2))  # few jobs, not many small ones
-            self._jobs[job], self._ask_at = more, float("inf")
+            job, more = next(self._numbers), min(most - have, max(want - have, have // 2))  # prefer a few large jobs
+            self._jobs[job], self._next_job_at = more, float("inf")
             self._versions[job] = self._files.version
-            self._program.ask("start", number=job, workers=more, env=self._environment)
+            self._program.request("start", number=job, workers=more, env=self._environment)
 
     # From the executor.
 
@@ -204,10 +204,10 @@ class Scheduler:
     def on_environment(self, environment):
         if environment != self._environment:
             self._environment = environment
-            self._old.update(self._jobs)
+            self._outdated.update(self._jobs)
 
     def on_calls(self, calls, dependent):
-        """Takes new calls. If they are dependent they must also see the files that earlier calls have written."""
+        """Queues new calls. Dependent calls must also see the files that earlier calls have written."""
         self._waiting.extend(calls)
         self._unchecked.append((calls, dependent))
         self._check, self._used = True, time.monotonic()
@@ -215,11 +215,11 @@ class Scheduler:
             self.on_failure(self.broken)
 
     def on_abort(self, futures):
-        """Ends calls, also those that run. None means all."""
+        """Cancels the calls of the given futures, even if they are running. None means all calls."""
         for w in list(self._workers.values()):
             if any(futures is None or c.future in futures for c in w.calls.values()):
                 self._close(w)
-                self._old.add(w.job)  # a call that holds the interpreter's lock ends with its job only
+                self._outdated.add(w.job)  # a call that holds the interpreter's lock can be stopped only with its job
         waiting, self._waiting = self._waiting, collections.deque()
         for call in waiting:
             if futures is not None and call.future not in futures:
@@ -239,7 +239,7 @@ class Scheduler:
         self.has_status.set()
         for w in list(self._workers.values()):
             self._close(w)
-        self._program.ask("quit")
+        self._program.request("quit")
         error = BrokenPool(self.broken)
         error.__cause__ = cause
         while self._waiting:
@@ -249,30 +249,30 @@ class Scheduler:
         self.status = status
         self.has_status.set()
         for w in list(self._workers.values()):
-            if w.last_call and time.monotonic() - w.heard > LAST_CALL:
-                show("stderr", f"zorilla: warning: {w.where} does not answer; files that it wrote after its last call may be missing\n")
+            if w.last_call and time.monotonic() - w.last_data_at > FINAL_CALL_TIMEOUT:
+                show("stderr", f"zorilla: warning: {w.where} is not responding, so files that it wrote after its last call may be missing\n")
                 self._close(w)
         ready = [w for w in self._workers.values() if w.takes_calls()]
         if self._waiting or self._running():
             self._used = time.monotonic()
             if status["yield"] and ready:
                 min(ready, key=lambda w: len(w.calls)).retired = True
-        elif status["yield"] or time.monotonic() - self._used > IDLE:
-            self._old.update(self._jobs)
-        if self._unfit and not ready and self._unfit.keys() >= set(status["sites"]):
-            self.on_failure("\n".join(self._unfit.values()))
+        elif status["yield"] or time.monotonic() - self._used > IDLE_TIMEOUT:
+            self._outdated.update(self._jobs)
+        if self._unusable and not ready and self._unusable.keys() >= set(status["sites"]):
+            self.on_failure("\n".join(self._unusable.values()))
 
     def on_listed(self, files):
         self._files.set_list(files)
         self._release()
 
     def on_started(self, job, root):
-        self._ask_at, self._sources.root = 0, root
+        self._next_job_at, self._sources.root = 0, root
 
     def on_ended(self, job, error):
         self._versions.pop(job, None)
         if self._jobs.pop(job, None) is not None and error:
-            self._ask_at = time.monotonic() + 10
+            self._next_job_at = time.monotonic() + 10
             if not self._workers:
                 self.on_failure(error)
 
@@ -285,45 +285,45 @@ class Scheduler:
         w.retired, w.version = job not in self._jobs, self._versions.get(job, 0)
 
     def on_closed(self, number, death):
-        """Takes the end of a worker: by itself if death says how, else with its host or connection."""
+        """Handles a closed worker. death is its exit status, or empty if its host or connection was lost."""
         w = self._workers.pop(number, None)
         if w is None:
             return
         calls = w.unfinished()
         if calls:
             calls[0].losses += 1
-            if death or calls[0].losses >= MOST_LOSSES:
-                how = f"ended with {death}" if death else f"was lost, as {MOST_LOSSES - 1} before it"
-                calls.popleft().fail(WorkerDied(f"the process of this call on {w.where} {how}"))
+            if death or calls[0].losses >= MAX_LOSSES:
+                how = f"ended with {death}" if death else f"was lost, like the {MAX_LOSSES - 1} previous ones"
+                calls.popleft().fail(WorkerDied(f"the worker process for this call on {w.where} {how}"))
         self._waiting.extendleft(reversed(calls))
-        if death and not w.room:
+        if death and not w.capacity:
             self._failures += 1
-            if self._failures >= MOST_LOSSES and any(other.room for other in self._workers.values()):
-                self._ask_at = time.monotonic() + 60
-            elif self._failures >= MOST_LOSSES:
-                self.on_failure(f"its workers do not start: the last one ended with {death} on {w.where}")
+            if self._failures >= MAX_LOSSES and any(other.capacity for other in self._workers.values()):
+                self._next_job_at = time.monotonic() + 60
+            elif self._failures >= MAX_LOSSES:
+                self.on_failure(f"the pool's workers fail to start: the last one ended with {death} on {w.where}")
 
     def on_message(self, number, name, arguments):
         if number in self._workers:
-            getattr(self, "said_" + name)(self._workers[number], *arguments)
+            getattr(self, "worker_" + name)(self._workers[number], *arguments)
 
     # From workers.
 
-    def said_nonsense(self, w):
-        self._program.ask("close", number=w.number)
-        self.on_closed(w.number, "a message that cannot be read")
+    def worker_invalid(self, w):
+        self._program.request("close", number=w.number)
+        self.on_closed(w.number, "an invalid message")
 
-    def said_hello(self, w, version, files):
+    def worker_hello(self, w, version, files):
         here = "%d.%d" % sys.version_info[:2]
         if version != here:
-            self.on_fewer(w.job)  # it keeps its slot, so that the next one starts elsewhere
-            if w.site not in self._unfit:
-                self._unfit[w.site] = (
-                    f"{w.where} has Python {version} and gets no calls, for functions of Python {here} do not run there; "
-                    f"start this program in a virtual environment, whose Python and packages then go along, "
-                    f"or put python{here} on the PATH with setup in the sites file"
+            self.on_fewer(w.job)  # the worker holds its slot, so that the next worker starts elsewhere
+            if w.site not in self._unusable:
+                self._unusable[w.site] = (
+                    f"{w.where} has Python {version} and gets no calls, because this program uses Python {here}\n"
+                    f"hint: run this program in a virtual environment, which is sent to the workers, "
+                    f"or put python{here} on the workers' PATH with Executor(set={{'setup': ['COMMAND']}})"
                 )
-                show("stderr", f"zorilla: warning: {self._unfit[w.site]}\n")
+                show("stderr", f"zorilla: warning: {self._unusable[w.site]}\n")
             return
         self._sources.add(files)
         self._check = True
@@ -335,30 +335,30 @@ class Scheduler:
                 path.append(os.path.abspath(entry))
         self._send(w, "setup", path, self._initializer)
 
-    def said_ready(self, w, traceback):
+    def worker_ready(self, w, traceback):
         if traceback:
-            self.on_failure(f"its initializer has failed on {w.where}", RemoteTraceback(traceback))
-        w.room, self._failures = 1, 0
+            self.on_failure(f"the pool's initializer failed on {w.where}", RemoteTraceback(traceback))
+        w.capacity, self._failures = 1, 0
 
-    def said_need(self, w, number, name):
+    def worker_need(self, w, number, name):
         self._send(w, "blob")
         self._program.send(w.number, w.calls[number].blobs[name])
 
-    def said_back(self, w, numbers):
-        w.room = 1
+    def worker_back(self, w, numbers):
+        w.capacity = 1
         self._waiting.extendleft(w.calls.pop(n) for n in reversed(numbers))
 
-    def said_data(self, w, data):
-        w.heard = time.monotonic()
+    def worker_data(self, w, data):
+        w.last_data_at = time.monotonic()
         try:
             w.content = w.content or new_content()
             w.content.write(data)
         except OSError as e:
             w.content_error = e
 
-    def said_wrote(self, w, name, how, detail, version):
+    def worker_wrote(self, w, name, how, detail, version):
         content, error = w.content or new_content(), w.content_error
-        w.content, w.content_error, w.heard = None, None, time.monotonic()
+        w.content, w.content_error, w.last_data_at = None, None, time.monotonic()
         try:
             with content:
                 if error:
@@ -366,21 +366,21 @@ class Scheduler:
                 # Before its first update a worker does not know the version that its job started with.
                 self._files.write(w.number, name, how, detail, max(version, self._versions.get(w.job, 0)), content)
         except (Conflict, OSError) as e:
-            w.lost.append(f"a call on {w.where} changed {name}, but that cannot be done on this machine: {e}")
+            w.lost.append(f"a call on {w.where} changed {name}, but the change cannot be applied on this machine: {e}")
 
-    def said_elsewhere(self, w, path, modified):
+    def worker_elsewhere(self, w, path, modified):
         if is_lost(path, modified):
-            w.lost.append(f"a call wrote {path} on {w.where}, which is not this machine's; use a relative path in the project")
+            w.lost.append(f"a call wrote {path} on {w.where}, and the file is not on this machine\nhint: use a relative path in the project")
 
-    def said_result(self, w, number, data, traceback, seconds):
+    def worker_result(self, w, number, data, traceback, seconds):
         call = w.calls.pop(number)
-        w.room = min(w.room + 1, 1 + int(AHEAD / max(seconds, 1e-6)), MOST_AHEAD_LARGE if call.blobs else MOST_AHEAD)
+        w.capacity = min(w.capacity + 1, 1 + int(AHEAD / max(seconds, 1e-6)), MAX_AHEAD_LARGE if call.blobs else MAX_AHEAD)
         lost, w.lost = w.lost, []
         if lost and call is not w.last_call and traceback is None:
-            call.fail(WriteError("\n".join(lost[:MOST_LOST])))
+            call.fail(WriteError("\n".join(lost[:MAX_WRITE_ERRORS])))
             return
-        for text in lost[:MOST_LOST]:
+        for text in lost[:MAX_WRITE_ERRORS]:
             show("stderr", f"zorilla: error: {text}\n")
         if call is w.last_call:
-            self.lost += lost[:MOST_LOST]
+            self.lost += lost[:MAX_WRITE_ERRORS]
         call.finish(data, traceback, w.where)

@@ -1,4 +1,4 @@
-"""Notices when a module of the project is edited."""
+"""Detects when a module of the project is edited."""
 
 import os
 import sys
@@ -14,10 +14,10 @@ def _stamp(path):
 
 
 class Sources:
-    """The Python files that workers have got, and those of the project that are imported here."""
+    """Tracks the Python files that were sent to workers, and the project's modules that this process has imported."""
 
     def __init__(self):
-        self.root = None  # of the project; known once a job has started
+        self.root = None  # the project's root directory; known once a job has started
         self.path = list(sys.path)
         self._since = time.time_ns()  # no worker has older files
         self._stamps = {}
@@ -25,7 +25,7 @@ class Sources:
         self._edited = False
 
     def below(self, path):
-        """Returns a path as seen from the root; None unless it is one of the project's own."""
+        """Returns path relative to the root, or None if it is outside the project or in site-packages."""
         path, root = os.path.join(os.path.realpath(path), ""), os.path.join(self.root, "")
         if path.startswith(root) and "site-packages" not in path:
             return path[len(root) : -1].replace(os.sep, "/")
@@ -39,10 +39,10 @@ class Sources:
                 self._edited |= stamp[0] > self._since
 
     def edited(self):
-        """Reports whether new workers would differ from those that were started since the last True."""
+        """Returns whether a source file or sys.path has changed since this method last returned True."""
         if self.root and self._modules != len(sys.modules):
             self._modules = len(sys.modules)
-            # Not getattr, which would load modules that are lazy.
+            # Avoid getattr, which would load lazy modules.
             modules = (object.__getattribute__(m, "__dict__") for m in list(sys.modules.values()) if issubclass(type(m), type(sys)))
             files = (m.get("__file__") for m in modules)
             self.add(filter(None, (self.below(f) for f in files if isinstance(f, str) and "site-packages" not in f)))

@@ -1,4 +1,4 @@
-"""Detects changed files. Both the pool and its workers use this module, so it imports no other of the package."""
+"""Detects changed files. Both the pool and its workers use this module, so it imports nothing from the package."""
 
 import os
 import stat
@@ -8,8 +8,8 @@ import zlib
 # A file's times have a limited resolution, so a second write just after the first may not change them.
 # The content of a small file is compared too, until its times are older than this.
 RESOLUTION = 50_000_000  # nanoseconds
-COARSE_RESOLUTION = 2_000_000_000  # of a file system that counts whole seconds
-MOST_COMPARED = 1 << 20  # bytes
+COARSE_RESOLUTION = 2_000_000_000  # nanoseconds, for a file system that stores whole seconds
+MAX_COMPARED = 1 << 20  # bytes
 
 
 def checksum(path, start, length):
@@ -23,13 +23,13 @@ def checksum(path, start, length):
 
 
 class Stamps:
-    """Remembers the state of paths. Of a directory it remembers only that it is one."""
+    """Remembers the state of paths. For a directory it records only the type."""
 
     def __init__(self):
         self._seen = {}  # (stamp, checksum or None), by path
 
     def changed(self, path):
-        """Reports whether a path has changed since the last call for it. At first it counts as missing."""
+        """Returns whether a path has changed since the last call for it. A new path counts as previously missing."""
         old, old_sum = self._seen.pop(path, (None, None))
         try:
             info = os.lstat(path)
@@ -40,7 +40,7 @@ class Stamps:
             return old != (stat.S_IFDIR, 0)
         stamp = info.st_mode, info.st_size, info.st_mtime_ns, info.st_ctime_ns
         resolution = RESOLUTION if info.st_ctime_ns % 1_000_000_000 else COARSE_RESOLUTION
-        recent = time.time_ns() - info.st_ctime_ns < resolution and stat.S_ISREG(info.st_mode) and info.st_size <= MOST_COMPARED
+        recent = time.time_ns() - info.st_ctime_ns < resolution and stat.S_ISREG(info.st_mode) and info.st_size <= MAX_COMPARED
         new_sum = checksum(path, 0, info.st_size) if recent or stamp == old and old_sum is not None else None
         self._seen[path] = stamp, new_sum if recent else None
         return stamp != old or old_sum is not None and new_sum != old_sum

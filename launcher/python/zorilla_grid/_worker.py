@@ -1,6 +1,7 @@
 """The process in one slot of a pool. Its standard input is a socket that leads to the pool.
 
-It runs as a script, and up to its first message in any Python 3, so that another version is told.
+This file runs as a script. Up to its first message it must work in any Python 3, so that it can report
+a version mismatch.
 
     worker                                     pool
     hello VERSION FILES                  -->
@@ -36,11 +37,11 @@ import time
 import traceback
 
 LENGTH = struct.Struct("<Q")
-DISCONNECTED = 75  # the exit status when the pool is gone: no call has caused it
-SLOW = 0.3  # seconds of a call, after which those behind it go back to the pool
-MOST_PRINTED = 16 << 20  # characters of one call
-MOST_CACHED = 256 << 20  # bytes of blobs that a worker keeps beside those of its last calls
-MOST_FILES = 5000  # of the project that the pool watches
+DISCONNECTED = 75  # exit status when the channel closes; the pool does not blame a call for it
+SLOW = 0.3  # seconds after which the calls queued behind a running call are returned to the pool
+MAX_PRINTED = 16 << 20  # limit on the characters that one call prints
+MAX_CACHED = 256 << 20  # bytes of blobs that a worker caches in addition to those of its latest calls
+MAX_FILES = 5000  # limit on the project's Python files that the pool watches
 
 
 class Channel:
@@ -66,11 +67,11 @@ class Channel:
             data = self._frames.read(length)
             if len(data) == length:
                 return data
-        os._exit(DISCONNECTED)  # whatever threads a call has left
+        os._exit(DISCONNECTED)  # exit even if a call has left threads running
 
 
 class Printer(io.TextIOBase):
-    """Sends what is printed in whole lines, ahead of its call's result."""
+    """Sends a call's output to the pool line by line, before the call's result."""
 
     encoding = "utf-8"
 
@@ -89,7 +90,7 @@ class Printer(io.TextIOBase):
     def write(self, text):
         if os.getpid() != self._pid:  # a forked child must not use the channel
             return self._real.write(text)
-        self._text += text[: max(0, MOST_PRINTED - self._count)]
+        self._text += text[: max(0, MAX_PRINTED - self._count)]
         self._count += len(text)
         if "\n" in text or "\r" in text or len(self._text) > 8192:
             self.flush()
@@ -103,21 +104,21 @@ class Printer(io.TextIOBase):
 
     def end_call(self):
         self.flush()
-        over, self._count = self._count - MOST_PRINTED, 0
+        over, self._count = self._count - MAX_PRINTED, 0
         if over > 0:
             self._channel.send("print", "stderr", "\nzorilla: a call printed %d more characters, which are not shown\n" % over)
 
 
 class Blobs:
-    """Large arguments, in a directory of the host. Whoever locks a missing one first fetches it."""
+    """A cache of large arguments that the workers of a host share. The first worker to lock a missing blob downloads it."""
 
     def __init__(self):
         self._dir = os.environ["ZORILLA_CHANNEL_DIR"]
-        self._own = collections.OrderedDict()  # sizes of those written here, the one used last at the end
+        self._own = collections.OrderedDict()  # sizes of the blobs that this worker wrote, least recently used first
         self._bytes = 0
 
     def get(self, name, size, fetch):
-        """Returns a blob. Changing it changes nobody else's."""
+        """Returns a private copy of a blob."""
         data = None
         if name in self._own:
             self._own.move_to_end(name)
@@ -126,22 +127,22 @@ class Blobs:
             with open(os.path.join(self._dir, name), "a+b") as f:
                 fcntl.flock(f, fcntl.LOCK_EX)
                 if os.fstat(f.fileno()).st_size == size:
-                    fcntl.flock(f, fcntl.LOCK_UN)  # a map holds the file open, and so its lock
+                    fcntl.flock(f, fcntl.LOCK_UN)  # a memory map would hold the file open, and with it the lock
                     if size > 16 << 20:
                         return mmap.mmap(f.fileno(), size, access=mmap.ACCESS_COPY)
                     f.seek(0)
                     return f.read(size)
                 data = fetch(name)
                 self._make_room(name, size)
-                if os.fstat(f.fileno()).st_size:  # its writer was killed
+                if os.fstat(f.fileno()).st_size:  # an earlier writer was killed
                     f.truncate(0)
                 f.write(data)
-        except OSError:  # a full disk costs the sharing only
+        except OSError:  # on a full disk, the blob is used without caching
             pass
         return data or fetch(name)
 
     def _make_room(self, name, size):
-        while self._bytes > MOST_CACHED and len(self._own) > 8:
+        while self._bytes > MAX_CACHED and len(self._own) > 8:
             old, freed = self._own.popitem(last=False)
             self._bytes -= freed
             with contextlib.suppress(OSError):
@@ -157,9 +158,9 @@ class Worker:
         self._calls, self._arrived = queue.SimpleQueue(), queue.SimpleQueue()
         self._blobs = Blobs()
         self._printers = sys.stdout, sys.stderr = Printer(channel, "stdout"), Printer(channel, "stderr")
-        self._began = None  # the call that runs
-        self._giving = threading.Lock()  # no call begins meanwhile: the pool blames a death on the first that it knows here
-        for target in self._read, self._give_back:
+        self._began = None  # start time of the running call, or None
+        self._returning = threading.Lock()  # no call may start while calls are returned: the pool blames a crash on the first call
+        for target in self._read, self._return_queued_calls:
             threading.Thread(target=target, daemon=True).start()
 
     def _read(self):
@@ -176,10 +177,10 @@ class Worker:
             traceback.print_exc()
             os._exit(1)
 
-    def _give_back(self):
+    def _return_queued_calls(self):
         while True:
             time.sleep(SLOW)
-            with self._giving:
+            with self._returning:
                 numbers = []
                 while self._began and time.monotonic() - self._began > SLOW and not self._calls.empty():
                     numbers.append(self._calls.get()[0])
@@ -216,7 +217,7 @@ class Worker:
                 data = cloudpickle.dumps(e)
                 pickle.loads(data)
             except BaseException:
-                data = pickle.dumps(RuntimeError("an exception that cannot be pickled: " + text.splitlines()[-1]))
+                data = pickle.dumps(RuntimeError("the call raised an exception that cannot be pickled: " + text.splitlines()[-1]))
             return data, text
 
     def serve(self, initializer):
@@ -236,7 +237,7 @@ class Worker:
             data, failure = self._call(*call)
             if os.getpid() != pid:  # the call has forked, and returned twice
                 os._exit(0)
-            with self._giving:
+            with self._returning:
                 self._began = None
             for printer in self._printers:
                 printer.end_call()
@@ -257,9 +258,9 @@ def main():
     root, channel = os.environ["ZORILLA_SCRATCH"], Channel()
     os.makedirs(os.path.join(root, ".zorilla-pool"), exist_ok=True)
     open(os.path.join(root, ".zorilla-pool", "started"), "w").close()  # the only output file of the job
-    channel.send("hello", version, list(itertools.islice(python_files(root), MOST_FILES)))
+    channel.send("hello", version, list(itertools.islice(python_files(root), MAX_FILES)))
     _, path, initializer = pickle.loads(channel.receive())
-    from _directory import Directory  # not at the top: it needs the pool's version of Python
+    from _directory import Directory  # imported late, because it needs the pool's version of Python
 
     own = os.path.dirname(os.path.realpath(__file__))
     sys.path[:] = [os.path.dirname(own)] + [os.path.join(root, p) for p in path] + [p for p in sys.path if p != own]
