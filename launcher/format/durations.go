@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // ParseDuration parses a duration that is not negative. It accepts two forms:
@@ -15,28 +17,28 @@ import (
 // It rejects "1:30", which sbatch reads as minutes and seconds, but people read as hours and minutes.
 func ParseDuration(s string) (time.Duration, error) {
 	t := strings.TrimSpace(s)
-	wrong := fmt.Errorf(`%q is not a time; write a number and a unit, such as "90m", "1h30m" or "2d"`, s)
+	errInvalid := hint.Errorf(fmt.Errorf("invalid duration %q", s), `write a number and a unit, such as "90m", "1h30m" or "2d"`)
 	if d, ok := parseHMS(t); ok {
 		return d, nil
 	}
 	if strings.Count(t, ":") == 1 && !strings.Contains(t, "-") {
 		h, m, _ := strings.Cut(t, ":")
 		if _, ok := parseHMS(t + ":00"); !ok {
-			return 0, wrong
+			return 0, errInvalid
 		}
-		return 0, fmt.Errorf(`%q can mean hours or minutes; write "%sh%sm" or "%sm%ss"`, s, h, m, h, m)
+		return 0, hint.Errorf(fmt.Errorf("duration %q can mean hours or minutes", s), `write "%sh%sm" or "%sm%ss"`, h, m, h, m)
 	}
 	if t == "" || strings.ContainsAny(t, "+-") {
-		return 0, wrong
+		return 0, errInvalid
 	}
 	if _, err := strconv.ParseFloat(t, 64); err == nil {
-		return 0, fmt.Errorf(`%q has no unit; write "%sm" for minutes, "%sh" for hours or "%sd" for days`, s, t, t, t)
+		return 0, hint.Errorf(fmt.Errorf("duration %q has no unit", s), `write "%sm" for minutes, "%sh" for hours or "%sd" for days`, t, t, t)
 	}
 	var days float64
 	if head, tail, ok := strings.Cut(t, "d"); ok {
 		var err error
-		if days, err = strconv.ParseFloat(head, 64); err != nil || !(days <= 36500) { // NaN too
-			return 0, wrong
+		if days, err = strconv.ParseFloat(head, 64); err != nil || !(days <= 36500) { // the negation also rejects NaN
+			return 0, errInvalid
 		}
 		t = tail
 	}
@@ -44,12 +46,12 @@ func ParseDuration(s string) (time.Duration, error) {
 	if t != "" {
 		var err error
 		if rest, err = time.ParseDuration(t); err != nil {
-			return 0, wrong
+			return 0, errInvalid
 		}
 	}
 	total := days*float64(24*time.Hour) + float64(rest)
 	if total > float64(36500*24*time.Hour) {
-		return 0, fmt.Errorf("%q is more than a hundred years", s)
+		return 0, fmt.Errorf("duration %q is longer than the maximum of 100 years", s)
 	}
 	return time.Duration(days*float64(24*time.Hour)) + rest, nil
 }

@@ -11,7 +11,7 @@ func TestParseDuration(t *testing.T) {
 	const day = 24 * time.Hour
 	for in, want := range map[string]time.Duration{
 		"90m": 90 * time.Minute, "1h30m": 90 * time.Minute, "2d": 2 * day, "2d12h": 60 * time.Hour, "0.5d": 12 * time.Hour, "45s": 45 * time.Second, "0s": 0,
-		// As sbatch takes them.
+		// The formats of sbatch.
 		"02:00:00": 2 * time.Hour, "1-12:00:00": 36 * time.Hour, "2-0": 2 * day, "1-6:30": 30*time.Hour + 30*time.Minute, "120:00:00": 5 * day,
 	} {
 		if got, err := format.ParseDuration(in); err != nil || got != want {

@@ -6,11 +6,13 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Reason returns the sentence for a reason, or "" for the zero Reason. The terminal, the events and
-// the report all get their text from here. The result may contain text from a remote machine.
+// Reason returns the message for a reason, or "" for the zero Reason. The terminal, the events and the
+// report all get their text from here. The result may contain text from a remote machine, and may end with
+// a hint (see package hint).
 func Reason(r wire.Reason) string {
 	cause := ""
 	if r.Cause != nil {
@@ -24,13 +26,13 @@ func Reason(r wire.Reason) string {
 
 	// Reasons why an agent cannot start on a host.
 	case wire.ReasonDenied:
-		return fmt.Sprintf("the administrator of %s denies: %s", r.Name, r.Detail)
+		return fmt.Sprintf("the administrator of %s denies access: %s", r.Name, r.Detail)
 	case wire.ReasonSetupFailed:
 		return "setup: " + r.Detail
 	case wire.ReasonMissingProgram:
-		return "missing program: " + r.Name + optional(", which is in the module ", r.Detail)
+		return "missing program: " + r.Name + optional(", which is provided by the module ", r.Detail)
 	case wire.ReasonMissingGPU:
-		return "there is no GPU named " + r.Name + optional(", only ", r.Detail)
+		return "the host has no GPU of model " + r.Name + optional(", only ", r.Detail)
 	case wire.ReasonNotAdmitted:
 		return r.Detail
 
@@ -40,25 +42,25 @@ func Reason(r wire.Reason) string {
 	case wire.ReasonLifetime:
 		return "policy"
 	case wire.ReasonSignal:
-		return "told to end by " + r.Name
+		return fmt.Sprintf("stopped by the signal %q", r.Name)
 	case wire.ReasonSecondSignal:
-		return "told to end by " + r.Name + " again"
+		return fmt.Sprintf("stopped by a second signal, %q", r.Name)
 	case wire.ReasonNoWork:
-		return "there is no work"
+		return "no work is left"
 	case wire.ReasonLeaseOver:
-		return "nothing was heard of the session for its lease"
+		return "the node was disconnected from the session until its lease expired"
 	case wire.ReasonRequeued:
-		return "its scheduler has started its job again"
+		return "the scheduler restarted the pilot's job"
 	case wire.ReasonRunOver:
-		return "the run is over"
+		return "the run has ended"
 	case wire.ReasonLauncherGone:
-		return "the launcher is gone"
+		return "the connection to the launcher was closed"
 	case wire.ReasonDrained:
 		return "drained"
 	case wire.ReasonRetired:
 		return "retired"
 	case wire.ReasonSpotReclaimed:
-		return "the provider takes the spot instance back"
+		return "the cloud provider is reclaiming the spot instance"
 	case wire.ReasonTrafficUsed:
 		return "the traffic quota is nearly used up"
 	case wire.ReasonNotNeeded:
@@ -66,41 +68,41 @@ func Reason(r wire.Reason) string {
 
 	// Reasons why a node is considered dead.
 	case wire.ReasonKilled:
-		return "it was killed"
+		return "the node's process was killed"
 	case wire.ReasonInstanceEnded:
-		return "its instance has ended"
+		return "the node's cloud instance was terminated"
 	case wire.ReasonDisconnected:
-		return "its connection has ended and it did not come back"
+		return "the node disconnected and did not reconnect"
 	case wire.ReasonSilent:
-		return fmt.Sprintf("it was silent for %v", r.Time)
+		return fmt.Sprintf("the node sent no heartbeat for %v", r.Time)
 	case wire.ReasonAccused:
-		return "most hubs have not heard it for long"
+		return "most hubs no longer receive the node's heartbeats"
 	case wire.ReasonOrphaned:
-		return "its hub is gone and it did not come back"
+		return "the node lost its hub and did not reconnect"
 	case wire.ReasonUnreachable:
-		return "it cannot be reached"
+		return "the node is unreachable"
 	case wire.ReasonReportedGone:
-		return "its hub says that it is gone"
+		return "the node's hub reported that the node is gone"
 
 	// Reasons why an attempt of a worker or a task ends, or a pilot gets no more of them.
 	case wire.ReasonPilotSilent:
-		return fmt.Sprintf("nothing heard of its node for %v", r.Time)
+		return fmt.Sprintf("the pilot did not respond for %v", r.Time)
 	case wire.ReasonGrantIgnored:
-		return "it does not answer its grants"
+		return "the pilot does not answer requests to start workers"
 	case wire.ReasonUnknownAttempt:
-		return "the pilot does not know it"
+		return "the pilot has no record of this attempt"
 	case wire.ReasonClaimForgotten:
-		return "its pilot has forgotten it"
+		return "the pilot no longer has the slot reservation of this attempt"
 	case wire.ReasonClaimReleased:
-		return "its claim was released"
+		return "the pilot released the slot reservation"
 	case wire.ReasonUnknownClaim:
-		return "there is no such claim"
+		return "the pilot has no such slot reservation"
 	case wire.ReasonUnknownJob:
-		return "nothing of the job is here"
+		return "the pilot has no record of this job"
 	case wire.ReasonClaimExpired:
-		return "nothing was heard of the claim"
+		return "the slot reservation expired"
 	case wire.ReasonOlderJob:
-		return "an older job wants its slots"
+		return "an older job needs the slots"
 	case wire.ReasonSuperseded:
 		return "superseded"
 	case wire.ReasonJobEnded:
@@ -110,42 +112,42 @@ func Reason(r wire.Reason) string {
 	case wire.ReasonCommandEnded:
 		return "the command has ended"
 	case wire.ReasonGangRestart:
-		return "all workers start again"
+		return "all workers are restarting"
 	case wire.ReasonRankChanged:
-		return "it has another rank now"
+		return "the worker was given another rank"
 	case wire.ReasonNoMoreTasks:
-		return "there are no more tasks for it"
+		return "no tasks are left for the worker"
 	case wire.ReasonOverTime:
-		return "its wall time is over"
+		return "the wall time limit was reached"
 	case wire.ReasonOverMemory:
 		limit := strings.ReplaceAll(bytesize.FormatPrecise(r.Total), " ", "")
 		return fmt.Sprintf("used %s of --memory %s", bytesize.FormatPrecise(r.Number), limit)
 	case wire.ReasonScriptRequeued:
-		return "the script has requeued itself"
+		return "the job script requeued itself"
 	case wire.ReasonKilledByOther:
-		return "something has killed it"
+		return "the process was killed from outside zorilla"
 	case wire.ReasonNoNetwork:
-		return "a job cannot have a network of its own there (" + r.Detail + "); if the workers do not talk to each other, give --network host"
+		return hint.Add("the host cannot create a private network for the job: "+r.Detail, "if the workers do not connect to each other, add --network host")
 	case wire.ReasonCollectFailed:
-		return "collect outputs: " + r.Detail
+		return "cannot collect the output files: " + r.Detail
 	case wire.ReasonSaveLost:
-		return cause + "; what it had changed could not be had: " + r.Detail
+		return cause + "; the files that the worker saved could not be downloaded: " + r.Detail
 	case wire.ReasonResultsNotStored:
-		return "its results could not be kept: " + r.Detail
+		return "the task's results could not be stored: " + r.Detail
 	case wire.ReasonResultsUnreadable:
-		return "its results could not be read: " + r.Detail
+		return "the task's results could not be read: " + r.Detail
 	case wire.ReasonResultsLost:
-		return "what it left could not be had: " + r.Detail
+		return "the task's results could not be downloaded: " + r.Detail
 	case wire.ReasonRetry:
-		return "it failed, and is tried again"
+		return "the task failed and will be retried"
 	case wire.ReasonHostBroken:
-		return "tasks fail on its host"
+		return "tasks keep failing on this host"
 	case wire.ReasonFirstTasksFailed:
-		return fmt.Sprintf("its first %d tasks have all failed, and elsewhere they do not", r.Number)
+		return fmt.Sprintf("the first %d tasks on this host all failed, while tasks succeed on other hosts", r.Number)
 
 	// Reasons why a sweep starts no more tasks.
 	case wire.ReasonAllHostsFailed:
-		return "the first tasks of every host have failed"
+		return "the first tasks failed on every host"
 	case wire.ReasonMaxFails:
 		return fmt.Sprintf("%d tasks have failed", r.Number)
 
@@ -153,35 +155,36 @@ func Reason(r wire.Reason) string {
 	case wire.ReasonAttemptLost:
 		return fmt.Sprintf("worker %d: %s", r.Number, cause)
 	case wire.ReasonWorkerLost:
-		return fmt.Sprintf("worker %d is lost: %s", r.Number, cause)
+		return fmt.Sprintf("worker %d was lost: %s", r.Number, cause)
 	case wire.ReasonOutputIncomplete:
-		return fmt.Sprintf("not all that worker %d left is here: %s", r.Number, cause)
+		return fmt.Sprintf("some output files of worker %d are missing: %s", r.Number, cause)
 	case wire.ReasonWorkersFailed:
 		return fmt.Sprintf("%d of %d %s failed", r.Number, r.Total, Plural(int(r.Total), "worker"))
 	case wire.ReasonWorkerOverTime:
-		return fmt.Sprintf("worker %d ran for %v, all that it may", r.Number, r.Time)
+		return fmt.Sprintf("worker %d reached the wall time limit of %v", r.Number, r.Time)
 	case wire.ReasonNoProgress:
-		return fmt.Sprintf("worker %d is not started again: %d times the wall time of its pilot ended it, "+
-			"the last time without a changed or new file that its next start could use; "+
-			"give its site a longer walltime, or have the program save its state when it gets SIGTERM", r.Number, r.Total)
+		text := fmt.Sprintf("worker %d will not be restarted: its pilot's wall time stopped it %d times, "+
+			"and the last attempt saved no file to resume from", r.Number, r.Total)
+		return hint.Add(text, "request longer pilots with --set walltime=DURATION, or make the program save its state on SIGTERM")
 	case wire.ReasonTooManyMoves:
-		return fmt.Sprintf("worker %d is not started again: it moved to another site %d times, and began anew each time; "+
-			"name its state files with --checkpoint, or run it at one site", r.Number, r.Total)
+		text := fmt.Sprintf("worker %d will not be restarted: it moved to another site %d times, and lost its progress each time", r.Number, r.Total)
+		return hint.Add(text, "name the program's state files with --checkpoint, or choose one site with --site")
 	case wire.ReasonPilotsExpired:
-		return "the wall time of its pilots has ended the job; give it more, or start it again with --retries and --checkpoint"
+		return hint.Add("the job was stopped because its pilots reached their wall time limit",
+			"request longer pilots with --set walltime=DURATION, or allow restarts with --retries and --checkpoint")
 	case wire.ReasonTasksFailed:
 		return fmt.Sprintf("%d of %d tasks failed", r.Number, r.Total) + cmp.Or(optional(", and ", SweepStopped(r)), taskOverTime(r))
 	}
 	return r.String()
 }
 
-// SweepStopped returns the part of a failed sweep's sentence that explains why no more tasks were
-// started. It returns "" for a sweep that started all its tasks, and for any other reason.
+// SweepStopped returns the part of a failed sweep's message that explains why no more tasks were started.
+// It returns "" for a sweep that started all its tasks, and for any other reason.
 func SweepStopped(r wire.Reason) string {
 	if r.Code != wire.ReasonTasksFailed || r.Cause == nil {
 		return ""
 	}
-	return "no more are started: " + Reason(*r.Cause) + taskOverTime(r)
+	return "no more tasks were started: " + Reason(*r.Cause) + taskOverTime(r)
 }
 
 // taskOverTime returns the clause about a task that reached its wall time, or "" if none did.
@@ -189,7 +192,7 @@ func taskOverTime(r wire.Reason) string {
 	if r.Time == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; a task ran for %v, all that it may", r.Time)
+	return fmt.Sprintf("; a task reached the wall time limit of %v", r.Time)
 }
 
 // optional returns text after its prefix, or "" if text is empty.

@@ -15,8 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// TestReasons checks that every code of package wire is valid and has a sentence. It compares
-// the sentences with a golden file.
+// TestReasons checks that every reason code of package wire is valid and has a message. It compares the
+// messages with a golden file.
 func TestReasons(t *testing.T) {
 	t.Parallel()
 	source, err := os.ReadFile("../../overlay/wire/reason.go")
@@ -38,7 +38,7 @@ func TestReasons(t *testing.T) {
 			t.Errorf("%s: %v", r.Code, err)
 		}
 		if format.Reason(r) == r.String() {
-			t.Errorf("%s has no sentence", r.Code)
+			t.Errorf("reason %s has no message", r.Code)
 		}
 		fmt.Fprintf(&got, "%-20s%s\n", r.Code, format.Reason(r))
 	}
@@ -53,9 +53,9 @@ func TestReasons(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(string(want), got.String()); diff != "" {
-		t.Errorf("the sentences differ from %s (-want +got); ZORILLA_REWRITE=1 updates it:\n%s", goldenFile, diff)
+		t.Errorf("the messages differ from %s (-want +got); ZORILLA_REWRITE=1 updates it:\n%s", goldenFile, diff)
 	}
 	if text := format.Reason(wire.Reason{}); text != "" {
-		t.Errorf("the zero Reason has the sentence %q", text)
+		t.Errorf("the zero Reason has the message %q, want none", text)
 	}
 }

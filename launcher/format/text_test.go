@@ -19,7 +19,7 @@ func TestNearest(t *testing.T) {
 		"":       "",
 	} {
 		if got := format.Nearest(typed, known); got != want {
-			t.Errorf("%q is taken for %q, want %q", typed, got, want)
+			t.Errorf("Nearest(%q) = %q, want %q", typed, got, want)
 		}
 	}
 }

@@ -21,12 +21,13 @@ type Config struct {
 
 	// Commands are the names under which this program acts as a command of Slurm.
 	Commands []string
-	// Tell shows a line to the user.
+	// Printf shows one line to the user. It is called concurrently.
 	Tell func(format string, args ...any)
 
 	// Spec has the settings that all jobs share, such as variables, ports and packages.
 	Spec launcher.Spec
-	// Root is the project of the jobs that start in it. Other jobs have the project of their directory.
+	// Root is the project directory of the jobs that are submitted below it. For other jobs, the project
+	// is derived from their working directory.
 	Root string
 	// Inputs are directories that jobs only read.
 	Inputs []string
@@ -38,7 +39,7 @@ type Config struct {
 // each variable a value, because jobs are submitted from other directories and environments. An empty
 // Root becomes the project of the current directory.
 func (cfg *Config) Complete() (err error) {
-	if strings.Contains(cfg.Spec.Packages, ".") { // a file
+	if strings.Contains(cfg.Spec.Packages, ".") { // the value names a file
 		if cfg.Spec.Packages, err = filepath.Abs(cfg.Spec.Packages); err != nil {
 			return err
 		}
@@ -58,7 +59,7 @@ func (cfg *Config) Complete() (err error) {
 			return fmt.Errorf("--input: %w", err)
 		}
 		if strings.HasPrefix(root+"/", strings.TrimSuffix(project.Real(dir), "/")+"/") {
-			return fmt.Errorf("--input: %s holds the project, in which jobs write", name)
+			return fmt.Errorf("--input: %s cannot be read-only, because it contains the project directory, in which jobs write", name)
 		}
 		cfg.Inputs[i] = dir
 	}
@@ -69,7 +70,7 @@ func (cfg *Config) Complete() (err error) {
 // absoluteDir returns the absolute path of an existing directory.
 func absoluteDir(name string) (string, error) {
 	if info, err := os.Stat(name); err != nil || !info.IsDir() {
-		return "", fmt.Errorf("%s is no directory", name)
+		return "", fmt.Errorf("%s is not a directory", name)
 	}
 	return filepath.Abs(name)
 }

@@ -7,9 +7,11 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
-// A verdict says whether a dependency is satisfied.
+// A verdict is the result of evaluating a dependency.
 type verdict int
 
 const (
@@ -18,19 +20,19 @@ const (
 	satisfied
 )
 
-// A tally counts jobs by their states.
-type tally struct{ pending, open, bad int }
+// stateCounts counts jobs by state. Pending jobs also count as unfinished. Cancelled jobs count as failed.
+type stateCounts struct{ pending, unfinished, failed int }
 
-func (t *tally) add(s State, n int) {
+func (t *stateCounts) add(s State, n int) {
 	switch s {
 	case "", Completed:
 	case Pending:
 		t.pending += n
-		t.open += n
+		t.unfinished += n
 	case Running:
-		t.open += n
+		t.unfinished += n
 	default:
-		t.bad += n
+		t.failed += n
 	}
 }
 
@@ -76,18 +78,18 @@ func (c condition) check(j *queuedJob, oldest bool) verdict {
 	}
 	count := c.batch.count
 	if c.job != nil {
-		count = tally{}
+		count = stateCounts{}
 		count.add(c.job.State, 1)
 	}
 	switch {
 	case c.kind == "after":
 		return when(count.pending == 0, notYet)
-	case count.open > 0:
+	case count.unfinished > 0:
 		return notYet
 	case c.kind == "afternotok":
-		return when(count.bad > 0, never)
+		return when(count.failed > 0, never)
 	}
-	return when(count.bad == 0 || c.kind == "afterany", never)
+	return when(count.failed == 0 || c.kind == "afterany", never)
 }
 
 // task returns the array task with the given index, or nil.
@@ -102,7 +104,7 @@ func (b *batch) task(index int) *queuedJob {
 func (q *Queue) readDependency(text string) (dependency, error) {
 	d := dependency{text: text, anyOf: strings.Contains(text, "?")}
 	if d.anyOf && strings.Contains(text, ",") {
-		return d, fmt.Errorf("--dependency=%s: write either , or ? between its parts", text)
+		return d, fmt.Errorf(`--dependency=%s: cannot mix the separators "," and "?"`, text)
 	}
 	for part := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || r == '?' }) {
 		kind, ids, _ := strings.Cut(part, ":")
@@ -148,7 +150,7 @@ func (q *Queue) conditionOn(id string) (c condition, err error) {
 	case err == nil && j.batch.task(index) != nil:
 		return condition{batch: j.batch, job: j.batch.task(index)}, nil
 	}
-	return c, fmt.Errorf("there is no job %q", id)
+	return c, fmt.Errorf("job %q not found", id)
 }
 
 // loadFromLogs adds an ended job or array of another queue to q.jobs, if the logs have it.
@@ -161,8 +163,9 @@ func (q *Queue) loadFromLogs(number int) error {
 			b.jobs = append(b.jobs, &queuedJob{LoggedJob: *old, batch: b})
 		}
 	}
-	if b.count.open > 0 {
-		return fmt.Errorf(`job %d belongs to another "zorilla slurm" and has not ended; submit both under one`, number)
+	if b.count.unfinished > 0 {
+		return hint.Errorf(fmt.Errorf(`job %d belongs to another "zorilla slurm" process and has not ended`, number),
+			"submit both jobs from the same zorilla slurm")
 	}
 	for _, j := range b.jobs {
 		q.jobs[j.Number] = j

@@ -25,7 +25,8 @@ func Records() (string, error) {
 	return filepath.Join(state, "slurm"), err
 }
 
-// LeavePath removes our commands from the PATH of this process, so that a site's scheduler is the real one.
+// LeavePath removes zorilla's Slurm commands from the PATH of this process, so that a site on this machine
+// uses the real scheduler.
 func LeavePath() {
 	if dir := os.Getenv(Variable); dir != "" {
 		ours := func(bin string) bool { return filepath.Dir(filepath.Dir(bin)) == filepath.Dir(dir) }

@@ -49,19 +49,19 @@ type Log struct {
 	unwritten  []byte
 }
 
-// CreateLog creates the log of a new queue below the directory all, and removes expired logs there.
-func CreateLog(all string) (_ *Log, err error) {
-	if err := os.MkdirAll(all, 0o700); err != nil {
+// CreateLog creates the log of a new queue below logsDir, and removes expired logs there.
+func CreateLog(logsDir string) (_ *Log, err error) {
+	if err := os.MkdirAll(logsDir, 0o700); err != nil {
 		return nil, err
 	}
-	old, _ := queueDirs(all) // ReadLogs reports the error
+	old, _ := queueDirs(logsDir) // ReadLogs reports the error
 	for _, q := range old {
 		if !q.alive && time.Since(q.changed) > logRetention {
 			_ = disk.Remove(q.dir) // the next queue tries again
 		}
 	}
 	l := new(Log)
-	if l.Dir, err = os.MkdirTemp(all, queuePrefix); err != nil {
+	if l.Dir, err = os.MkdirTemp(logsDir, queuePrefix); err != nil {
 		return nil, err
 	}
 	if l.lock, err = record.Lock(filepath.Join(l.Dir, lockName)); err == nil {
@@ -114,8 +114,8 @@ type queueDir struct {
 	changed time.Time
 }
 
-func queueDirs(all string) (list []queueDir, err error) {
-	entries, err := os.ReadDir(all)
+func queueDirs(logsDir string) (list []queueDir, err error) {
+	entries, err := os.ReadDir(logsDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -123,7 +123,7 @@ func queueDirs(all string) (list []queueDir, err error) {
 		if !strings.HasPrefix(e.Name(), queuePrefix) {
 			continue
 		}
-		q := queueDir{dir: filepath.Join(all, e.Name())}
+		q := queueDir{dir: filepath.Join(logsDir, e.Name())}
 		alive, lockErr := filelock.Held(filepath.Join(q.dir, lockName))
 		info, err := os.Stat(filepath.Join(q.dir, jobsName))
 		if err = cmp.Or(lockErr, err); errors.Is(err, fs.ErrNotExist) {
@@ -139,8 +139,8 @@ func queueDirs(all string) (list []queueDir, err error) {
 
 // ReadLogs returns the jobs of all queues that had not ended before since, sorted by number.
 // Unwritten maps the directory of a queue to the result of its [Client.Flush].
-func ReadLogs(all string, since time.Time, unwritten map[string]string) (jobs []*LoggedJob, err error) {
-	list, err := queueDirs(all)
+func ReadLogs(logsDir string, since time.Time, unwritten map[string]string) (jobs []*LoggedJob, err error) {
+	list, err := queueDirs(logsDir)
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,7 @@ import (
 // State is the state of a job. Only the Slurm states that all programs know are used.
 type State string
 
-// The states.
+// The states of a job, spelled as in Slurm.
 const (
 	Pending   State = "PENDING"
 	Running   State = "RUNNING" // lasts until the job's files are in place on this machine

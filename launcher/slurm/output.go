@@ -76,7 +76,7 @@ func newOutput(root, path string, umask disk.Umask) *output {
 	return o
 }
 
-// pattern returns atWorker escaped as a file name pattern for [wire.Script].
+// pattern returns runAtWorker escaped as a file name pattern for [wire.Script].
 func (o *output) pattern() string {
 	return strings.NewReplacer("%N", "%N", "%", "%%").Replace(o.atWorker)
 }
@@ -99,14 +99,14 @@ func (o *output) open(site string, truncate bool) (err error) {
 	return err
 }
 
-// arrivalsName is the directory in a project where the files of jobs are first received. Files that could
+// incomingName is the directory in a project where the files of jobs are first received. Files that could
 // not be moved into place remain there, as do the files that were replaced.
-const arrivalsName = ".zorilla-jobs"
+const incomingName = ".zorilla-jobs"
 
-// makeArrivals creates the project's arrivals directory if necessary, and returns an unused path in it for
+// makeIncomingDir creates the project's directory for incoming files if necessary, and returns an unused path in it for
 // the job's output directory.
-func makeArrivals(root string, j *LoggedJob) (string, error) {
-	dir := filepath.Join(root, arrivalsName)
+func makeIncomingDir(root string, j *LoggedJob) (string, error) {
+	dir := filepath.Join(root, incomingName)
 	if !exists(dir, ".gitignore") {
 		if err := errors.Join(os.MkdirAll(dir, 0o777), os.WriteFile(filepath.Join(dir, ".gitignore"), []byte("*\n"), 0o666)); err != nil {
 			return "", err
@@ -119,9 +119,9 @@ func makeArrivals(root string, j *LoggedJob) (string, error) {
 	return filepath.Join(dir, name), nil
 }
 
-// tidy removes the unneeded files from a job's output directory: the copies of stdout and stderr, Python's
+// cleanOutputDir removes the unneeded files from a job's output directory: the copies of stdout and stderr, Python's
 // caches, and the directories that are then empty.
-func tidy(out string, workers int) {
+func cleanOutputDir(out string, workers int) {
 	for rank := range workers {
 		dir := filepath.Join(out, record.WorkerName(rank))
 		list, _ := os.ReadDir(dir) // the worker may never have started
@@ -147,9 +147,9 @@ func removeEmpty(dir string) {
 	os.Remove(dir)
 }
 
-// removeArrivals removes the project's arrivals directory if no job has files there.
-func removeArrivals(root string) {
-	dir := filepath.Join(root, arrivalsName)
+// removeIncomingDir removes the project's directory for incoming files if no job has files there.
+func removeIncomingDir(root string) {
+	dir := filepath.Join(root, incomingName)
 	if list, _ := os.ReadDir(dir); len(list) == 1 {
 		os.Remove(filepath.Join(dir, ".gitignore"))
 		os.Remove(dir)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 )
@@ -21,7 +22,8 @@ func (q *Queue) environmentOf(script, path, root string) string {
 		return filepath.Clean(named[1])
 	}
 	if named != nil && named[2] == "python" && q.session.Remote && q.Spec.Packages != packages.None {
-		q.warn("", fmt.Sprintf("jobs name the Python of %s, which each host must have itself, with its packages; that of a virtual environment goes along", named[1]))
+		text := fmt.Sprintf("jobs use the Python in %s, so that Python and its packages must be installed on every host", named[1])
+		q.warn("", hint.Add(text, "use a virtual environment, which zorilla sends to the hosts: python3 -m venv .venv"))
 	}
 	for _, bin := range append(filepath.SplitList(path), filepath.Join(root, ".venv", "bin")) {
 		// Skip conda's base environment, which is on the PATH of every shell.

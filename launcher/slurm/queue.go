@@ -28,27 +28,27 @@ const (
 type Queue struct {
 	Config
 
-	session  launcher.Info // the session's state when the queue was opened
-	listener net.Listener
-	server   *control.Server
-	wake     chan struct{}
-	life     context.Context // when done, all jobs stop at once
-	halt     context.CancelFunc
-	closing  context.Context // done when the queue accepts no more jobs
-	refuse   context.CancelFunc
-	wg       sync.WaitGroup
+	session       launcher.Info // the session's state when the queue was opened
+	listener      net.Listener
+	server        *control.Server
+	wake          chan struct{}
+	ctx           context.Context // when done, all jobs stop at once
+	stopAll       context.CancelFunc
+	closing       context.Context // done when the queue accepts no more jobs
+	stopAccepting context.CancelFunc
+	wg            sync.WaitGroup
 
 	warnMu sync.Mutex
 	warned map[string]bool
 
-	mu       sync.Mutex
-	log      *Log
-	jobs     map[int]*queuedJob
-	pending  []*queuedJob        // oldest first; may include cancelled jobs
-	active   map[*queuedJob]bool // jobs that were submitted to the session
-	left     int                 // number of jobs that have not ended
-	roots    map[string]bool     // projects that have had jobs
-	draining chan struct{}       // closed when no job is left; nil until Drain
+	mu         sync.Mutex
+	log        *Log
+	jobs       map[int]*queuedJob
+	pending    []*queuedJob        // oldest first; may include cancelled jobs
+	active     map[*queuedJob]bool // jobs that were submitted to the session
+	unfinished int                 // number of jobs that have not ended
+	roots      map[string]bool     // projects that have had jobs
+	draining   chan struct{}       // closed when no job is left; nil until Drain
 }
 
 // A batch is the jobs of one submission. The queue's lock guards the last group of fields.
@@ -61,7 +61,7 @@ type batch struct {
 	done      chan struct{} // closed when all jobs have ended
 
 	active int
-	count  tally
+	count  stateCounts
 	exit   int // the highest exit status so far
 }
 
@@ -71,12 +71,12 @@ type queuedJob struct {
 	batch *batch
 	held  bool
 
-	run       string        // the job's name in the session
-	stop      chan struct{} // closed to stop the job; nil until it is submitted to the session
-	stoppedAs State         // the final state, once stop is closed
-	granted   bool          // the job has slots
-	exited    bool          // the script has ended, and its files are being copied here
-	unwanted  bool          // the job was cancelled after it exited, and must not start again
+	run                string        // the job's name in the session
+	stop               chan struct{} // closed to stop the job; nil until it is submitted to the session
+	stoppedAs          State         // the final state, once stop is closed
+	granted            bool          // the job has slots
+	exited             bool          // the script has ended, and its files are being copied here
+	cancelledAfterExit bool          // the job was cancelled after it exited, and must not start again
 }
 
 // SessionRun returns the name of the run of the session that the queue was opened in.
@@ -104,7 +104,7 @@ func open(ctx context.Context, cfg Config, listen func(path string) (net.Listene
 		q.log, err = CreateLog(all)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("record of jobs: %w", err)
+		return nil, fmt.Errorf("create the job log: %w", err)
 	}
 	if err = q.install(); err == nil {
 		q.listener, err = listen(filepath.Join(q.Dir(), socketName))
@@ -112,8 +112,8 @@ func open(ctx context.Context, cfg Config, listen func(path string) (net.Listene
 	if err != nil {
 		return nil, errors.Join(err, q.log.Close())
 	}
-	q.life, q.halt = context.WithCancel(ctx)
-	q.closing, q.refuse = context.WithCancel(q.life)
+	q.ctx, q.stopAll = context.WithCancel(ctx)
+	q.closing, q.stopAccepting = context.WithCancel(q.ctx)
 	q.wg.Go(q.runScheduler)
 	q.server = q.api().Serve(q.listener)
 	return q, nil
@@ -139,9 +139,9 @@ func (q *Queue) install() error {
 // Drain returns the number of jobs that have not ended, and a channel that is closed when all have.
 // From now on, held jobs are cancelled. Drain must be called at most once.
 func (q *Queue) Drain() (left int, done <-chan struct{}) {
-	q.change(func() {
+	q.update(func() {
 		q.draining = make(chan struct{})
-		left, done = q.left, q.draining
+		left, done = q.unfinished, q.draining
 	})
 	q.wakeScheduler()
 	return left, done
@@ -149,8 +149,8 @@ func (q *Queue) Drain() (left int, done <-chan struct{}) {
 
 // CancelAll cancels all jobs and refuses new ones. Running jobs still return their files.
 func (q *Queue) CancelAll() {
-	q.change(func() {
-		q.refuse()
+	q.update(func() {
+		q.stopAccepting()
 		for _, j := range q.jobs {
 			q.cancel(j)
 		}
@@ -160,25 +160,25 @@ func (q *Queue) CancelAll() {
 // Close stops the remaining jobs at once and ends the queue. Its log remains.
 func (q *Queue) Close() error {
 	q.CancelAll()
-	q.halt()
+	q.stopAll()
 	_ = q.listener.Close() // the server's Close returns the same error
 	q.wg.Wait()
 	err := q.server.Close()
 	for root := range q.roots {
-		removeArrivals(root)
+		removeIncomingDir(root)
 	}
 	return errors.Join(err, disk.Remove(filepath.Join(q.Dir(), scriptsName)), q.log.Close())
 }
 
-// change calls f with the lock held, and then flushes the log.
-func (q *Queue) change(f func()) {
+// update calls f with the lock held, and then flushes the log.
+func (q *Queue) update(f func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	f()
 	if err := q.log.Flush(); err != nil {
-		q.warn("", fmt.Sprintf("the record of jobs is kept in memory for now: %v", err))
+		q.warn("", fmt.Sprintf("cannot write the job log, so it is held in memory for now: %v", err))
 	}
-	if q.draining != nil && q.left == 0 {
+	if q.draining != nil && q.unfinished == 0 {
 		close(q.draining)
 		q.draining = nil
 	}
@@ -186,7 +186,7 @@ func (q *Queue) change(f func()) {
 
 // each calls f, with the lock held, for each existing job with one of the numbers.
 func (q *Queue) each(numbers []int, f func(*queuedJob)) {
-	q.change(func() {
+	q.update(func() {
 		for _, n := range numbers {
 			if j := q.jobs[n]; j != nil {
 				f(j)
@@ -225,7 +225,7 @@ func (q *Queue) cancel(j *queuedJob) {
 	switch {
 	case j.State.Final():
 	case j.exited:
-		j.unwanted = true
+		j.cancelledAfterExit = true
 	case j.stop == nil:
 		q.end(j, Cancelled, noReason, 0)
 	default:
@@ -255,12 +255,12 @@ func (q *Queue) setState(j *queuedJob, state State, reason string) {
 func (q *Queue) end(j *queuedJob, state State, reason string, exit int) {
 	j.End, j.Exit = int(time.Now().Unix()), exit
 	q.setState(j, state, reason)
-	q.left--
+	q.unfinished--
 	b := j.batch
 	if state != Completed {
 		b.exit = max(b.exit, exit, 1)
 	}
-	if b.count.open == 0 {
+	if b.count.unfinished == 0 {
 		os.Remove(b.file)
 		b.template = nil
 		close(b.done)

@@ -12,20 +12,20 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-func TestRoom(t *testing.T) {
+func TestCapacityAdmitsJobs(t *testing.T) {
 	pilot := []wire.Peer{{Offer: wire.Offer{Slots: 4, Cores: 4, GPUs: 1}}}
 	for _, c := range []struct {
 		name string
 		info launcher.Info
-		jobs [][2]int // cores and GPUs
+		jobs [][2]int // the cores and GPUs that each job requests
 		want string
 	}{
-		{"small jobs do not overtake", launcher.Info{Pilots: pilot}, [][2]int{{2}, {4}, {1}}, "[0]"},
-		{"but for those that wait for a GPU", launcher.Info{Pilots: pilot}, [][2]int{{1, 1}, {1, 1}, {3}, {1}}, "[0 2]"},
-		{"the session judges what is too large", launcher.Info{Pilots: pilot}, [][2]int{{8}, {8}, {4}}, "[0 2]"},
-		{"pilots are asked for", launcher.Info{Sites: []record.SiteChanged{{Wanted: 2}}}, [][2]int{{1}, {1}, {1}, {1}}, "[0 1 2]"},
+		{"small jobs do not overtake an older job", launcher.Info{Pilots: pilot}, [][2]int{{2}, {4}, {1}}, "[0]"},
+		{"jobs overtake one that waits for a GPU", launcher.Info{Pilots: pilot}, [][2]int{{1, 1}, {1, 1}, {3}, {1}}, "[0 2]"},
+		{"one oversized job is passed to the session", launcher.Info{Pilots: pilot}, [][2]int{{8}, {8}, {4}}, "[0 2]"},
+		{"extra jobs wait in the session to request pilots", launcher.Info{Sites: []record.SiteChanged{{Wanted: 2}}}, [][2]int{{1}, {1}, {1}, {1}}, "[0 1 2]"},
 	} {
-		r := roomOf(c.info)
+		r := capacityOf(c.info)
 		var got []int
 		for i, size := range c.jobs {
 			if r.admit(&jobscript.Script{Script: wire.Script{Cores: size[0]}, GPUs: size[1]}) {
@@ -33,7 +33,7 @@ func TestRoom(t *testing.T) {
 			}
 		}
 		if fmt.Sprint(got) != c.want {
-			t.Errorf("%s: of %v it admits %v, want %s", c.name, c.jobs, got, c.want)
+			t.Errorf("%s: of the jobs %v, admitted %v, want %s", c.name, c.jobs, got, c.want)
 		}
 	}
 }
@@ -52,7 +52,7 @@ func TestDependencies(t *testing.T) {
 	} {
 		d, err := q.readDependency(text)
 		if got := d.check(new(queuedJob), false); got != want || err != nil {
-			t.Errorf("%q: %d, %v; want %d", text, got, err, want)
+			t.Errorf("dependency %q: verdict %d, %v; want %d", text, got, err, want)
 		}
 	}
 }

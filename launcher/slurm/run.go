@@ -27,7 +27,7 @@ type run struct {
 
 	stdout, stderr *output
 	site           string // site where the job started; empty if it has not started
-	why            string // why the worker ended; empty if the script exited by itself
+	endReason      string // why the worker ended; empty if the script exited by itself
 	err            error  // error from writing the job's output on this machine
 }
 
@@ -40,7 +40,7 @@ func (q *Queue) start(j *queuedJob) {
 	q.wg.Go(func() {
 		r.stdout, r.stderr = newOutput(r.submitted.Root, j.Stdout, r.umask), newOutput(r.submitted.Root, j.Stderr, r.umask)
 		state, reason, exit := r.conclude(r.execute())
-		q.change(func() {
+		q.update(func() {
 			delete(q.active, j)
 			j.batch.active--
 			q.end(j, state, reason, exit)
@@ -51,13 +51,13 @@ func (q *Queue) start(j *queuedJob) {
 
 // execute runs the job, and returns when its files are in place on this machine.
 func (r *run) execute() launcher.Result {
-	out, err := makeArrivals(r.submitted.Root, &r.job.LoggedJob)
+	out, err := makeIncomingDir(r.submitted.Root, &r.job.LoggedJob)
 	if err != nil {
 		return launcher.Result{Outcome: record.OutcomeUsage, Err: err}
 	}
-	defer tidy(out, max(r.script.Hosts, 1))
+	defer cleanOutputDir(out, max(r.script.Hosts, 1))
 	hooks := launcher.Hooks{Events: r.event, Stop: launcher.Stopper{Graceful: r.job.stop}}
-	return r.q.Run(r.q.life, r.spec(out), hooks)
+	return r.q.Run(r.q.ctx, r.spec(out), hooks)
 }
 
 // spec describes the job to the session. Out is its output directory.
@@ -111,7 +111,7 @@ func (r *run) event(e record.Event) {
 	case record.Warned:
 		r.q.warn(r.job.ID(), warningText(d))
 	case record.PackagesFound:
-		r.q.warn("", fmt.Sprintf("packages of %s: %s", d.From, cmp.Or(d.Doing, "they go along")))
+		r.q.warn("", fmt.Sprintf("packages of %s: %s", d.From, cmp.Or(d.Doing, "sending them to the hosts")))
 	}
 }
 
@@ -133,9 +133,9 @@ func (r *run) workerChanged(name string, w record.WorkerChanged) {
 			}
 		}
 	}
-	r.why = w.Reason
+	r.endReason = w.Reason
 	q, j := r.q, r.job
-	q.change(func() {
+	q.update(func() {
 		switch w.State {
 		case record.WorkerGranted:
 			j.run, j.granted, j.exited = name, true, false
@@ -147,7 +147,7 @@ func (r *run) workerChanged(name string, w record.WorkerChanged) {
 			q.wakeScheduler()
 		case record.WorkerLost:
 			j.granted, j.exited = false, false
-			if j.unwanted {
+			if j.cancelledAfterExit {
 				j.stopAs(Cancelled)
 			} else if j.State == Running && r.script.NoRequeue {
 				j.stopAs(NodeFail)
@@ -178,19 +178,19 @@ func (r *run) write(piece record.OutputWritten) {
 // is also appended to the job's stderr file, where the submitting program looks for errors.
 func (r *run) conclude(result launcher.Result) (state State, reason string, exit int) {
 	var stoppedAs State
-	r.q.change(func() { stoppedAs = r.job.stoppedAs })
+	r.q.update(func() { stoppedAs = r.job.stoppedAs })
 	err := cmp.Or(result.Err, r.err)
 	state, reason, exit = Failed, badLaunch, 1
 	switch {
 	case result.Outcome == record.OutcomeOK && err == nil:
 		state, reason, exit = Completed, noReason, 0
 	case stoppedAs == NodeFail:
-		state, reason, err = stoppedAs, noReason, errors.New("its host was lost, and --no-requeue forbids another start")
+		state, reason, err = stoppedAs, noReason, errors.New("the job's host was lost, and --no-requeue prevents a restart")
 	case result.Outcome == record.OutcomeInterrupted || stoppedAs != "":
 		state, reason, exit, err = Cancelled, noReason, 0, nil
 	case result.Outcome == record.OutcomeApp:
 		reason, exit = badExit, result.Exit
-		if r.why == "" {
+		if r.endReason == "" {
 			err = r.err
 		}
 	case result.Outcome == record.OutcomeLimit && r.site != "":
@@ -225,19 +225,19 @@ func (q *Queue) signal(numbers []int, options []string) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(q.life, requestTimeout/2)
+	ctx, cancel := context.WithTimeout(q.ctx, requestTimeout/2)
 	defer cancel()
 	var errs []error
 	for number, name := range names {
 		argv := slices.Concat([]string{"sh", "-c", `exec "$ZORILLA_BATCH/bin/$0" "$@"`, "scancel"}, options, []string{strconv.Itoa(number)})
-		if err := atWorker(ctx, session.Inner(name), argv); err != nil {
-			errs = append(errs, fmt.Errorf("job %d did not get the signal: %w", number, err))
+		if err := runAtWorker(ctx, session.Inner(name), argv); err != nil {
+			errs = append(errs, fmt.Errorf("cannot send the signal to job %d: %w", number, err))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func atWorker(ctx context.Context, job *control.RunClient, argv []string) error {
+func runAtWorker(ctx context.Context, job *control.RunClient, argv []string) error {
 	conn, err := job.DialWorker(ctx, access.Shell, 0, 0)
 	if err != nil {
 		return err
@@ -250,7 +250,7 @@ func atWorker(ctx context.Context, job *control.RunClient, argv []string) error 
 	}
 	// Ignore a lost connection: the signal may end the job, which closes the connection.
 	if status, err := client.Wait(strings.NewReader(""), io.Discard, io.Discard); err == nil && status == 1 {
-		return errors.New("its worker knows no such signal, or its script has not begun")
+		return errors.New("the signal is unknown on the worker's host, or the job script has not started yet")
 	}
 	return ctx.Err()
 }

@@ -29,21 +29,21 @@ const pollInterval = 250 * time.Millisecond
 // runScheduler submits pending jobs to the session until the queue is closed.
 func (q *Queue) runScheduler() {
 	var info launcher.Info
-	var asked time.Time
+	var polledAt time.Time
 	var timer <-chan time.Time
 	for {
 		select {
 		case <-q.wake:
 		case <-timer:
-		case <-q.life.Done():
+		case <-q.ctx.Done():
 			return
 		}
-		if time.Since(asked) >= pollInterval {
-			info, _ = q.Info(q.life) // if the session is gone, each job fails with that error
-			asked = time.Now()
+		if time.Since(polledAt) >= pollInterval {
+			info, _ = q.Info(q.ctx) // if the session is gone, each job fails with that error
+			polledAt = time.Now()
 		}
-		q.change(func() {
-			q.schedule(time.Now(), roomOf(info))
+		q.update(func() {
+			q.schedule(time.Now(), capacityOf(info))
 			timer = nil
 			if len(q.pending) > 0 {
 				timer = time.After(pollInterval)
@@ -53,7 +53,7 @@ func (q *Queue) runScheduler() {
 }
 
 // schedule starts the pending jobs that are ready and fit, oldest first. The caller must hold q.mu.
-func (q *Queue) schedule(now time.Time, free room) {
+func (q *Queue) schedule(now time.Time, free capacity) {
 	oldest := make(map[string]int) // by job name: the number of the first batch that has not ended
 	note := func(j *queuedJob) {
 		if first, ok := oldest[j.Name]; !ok || j.Array < first {
@@ -79,12 +79,12 @@ func (q *Queue) schedule(now time.Time, free room) {
 		switch verdict := b.after.check(j, oldest[j.Name] == j.Array); {
 		case verdict == never:
 			q.end(j, Cancelled, neverSatisfied, 0)
-			if b.count.open == 0 {
-				q.Tell("job %d is cancelled: its dependency %s can never be satisfied", j.Array, b.after.text)
+			if b.count.unfinished == 0 {
+				q.Tell("job %d was cancelled: its dependency %s can never be satisfied", j.Array, b.after.text)
 			}
 			return true
 		case j.held && q.draining != nil:
-			q.warn(j.ID(), "it is cancelled, as are all jobs that are still held")
+			q.warn(j.ID(), "cancelled, because held jobs can no longer be released")
 			q.end(j, Cancelled, forUser, 0)
 			return true
 		case j.held:
@@ -106,23 +106,23 @@ func (q *Queue) schedule(now time.Time, free room) {
 	})
 }
 
-// An amount is a quantity of resources: the total of a session's pilots, or the needs of a job.
-type amount struct{ slots, gpus, memory int64 }
+// resources is an amount of slots, GPUs and memory: the total of a session's pilots, or the needs of a job.
+type resources struct{ slots, gpus, memory int64 }
 
-func (a amount) within(b amount) bool {
+func (a resources) within(b resources) bool {
 	return a.slots <= b.slots && a.gpus <= max(b.gpus, 0) && a.memory <= max(b.memory, 0)
 }
 
-// room estimates which jobs the session could start now. The session decides where they run.
-type room struct {
-	all, free amount
+// capacity estimates which jobs the session could start now. The session decides where they run.
+type capacity struct {
+	all, free resources
 	slotCores int64
 	requests  int  // extra jobs that may wait in the session, so that it requests more pilots
 	reserved  bool // the next slots are for an older job
 }
 
-func roomOf(info launcher.Info) room {
-	var r room
+func capacityOf(info launcher.Info) capacity {
+	var r capacity
 	for _, p := range info.Pilots {
 		r.all.slots += int64(p.Offer.Slots)
 		r.all.gpus += int64(p.Offer.GPUs)
@@ -139,9 +139,9 @@ func roomOf(info launcher.Info) room {
 	return r
 }
 
-func (r *room) need(s *jobscript.Script) amount {
+func (r *capacity) need(s *jobscript.Script) resources {
 	hosts := int64(max(s.Hosts, 1))
-	a := amount{slots: hosts * ((int64(s.Cores) + r.slotCores - 1) / r.slotCores), gpus: hosts * int64(s.GPUs)}
+	a := resources{slots: hosts * ((int64(s.Cores) + r.slotCores - 1) / r.slotCores), gpus: hosts * int64(s.GPUs)}
 	if r.all.memory > 0 { // otherwise the pilots' memory is unknown
 		a.memory = hosts * s.Memory
 	}
@@ -150,15 +150,15 @@ func (r *room) need(s *jobscript.Script) amount {
 
 // use subtracts the needs of a job in the session from the free resources. It ignores a job that is larger
 // than all pilots together, because that job takes nothing from others.
-func (r *room) use(s *jobscript.Script) {
+func (r *capacity) use(s *jobscript.Script) {
 	if a := r.need(s); a.within(r.all) {
-		r.free = amount{r.free.slots - a.slots, r.free.gpus - a.gpus, r.free.memory - a.memory}
+		r.free = resources{r.free.slots - a.slots, r.free.gpus - a.gpus, r.free.memory - a.memory}
 	}
 }
 
 // admit reports whether a job should be submitted to the session now. If so, it counts the job's resources
 // as used.
-func (r *room) admit(s *jobscript.Script) bool {
+func (r *capacity) admit(s *jobscript.Script) bool {
 	a := r.need(s)
 	switch fits := a.within(r.all); {
 	case a.within(r.free) && !r.reserved:

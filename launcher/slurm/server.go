@@ -45,7 +45,7 @@ func (q *Queue) handleWait(ctx context.Context, request accepted) (exited, error
 	j := q.jobs[request.Number]
 	q.mu.Unlock()
 	if j == nil {
-		return exited{}, fmt.Errorf("there is no job %d", request.Number)
+		return exited{}, fmt.Errorf("job %d not found", request.Number)
 	}
 	return j.batch.wait(ctx)
 }
@@ -96,12 +96,12 @@ func (q *Queue) handleHold(_ context.Context, request holdRequest) (control.None
 
 func (q *Queue) handleFlush(context.Context, control.None) (flushed, error) {
 	var reply flushed
-	q.change(func() { reply.Unwritten = q.log.unwrittenLines() })
+	q.update(func() { reply.Unwritten = q.log.unwrittenLines() })
 	return reply, nil
 }
 
 func (q *Queue) handleHosts(context.Context, control.None) ([]Host, error) {
-	info, err := q.Info(q.life)
+	info, err := q.Info(q.ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -73,7 +73,7 @@ func testSubmission(t *testing.T) Submission {
 
 // The session gets a job no sooner than settleTime after sbatch. The job is RUNNING while its files are
 // copied here, and scancel does not stop that. The timeout of requests does not apply to sbatch --wait.
-func TestLifeOfAJob(t *testing.T) {
+func TestJobLifecycle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		exited := make(chan launcher.Stopper)
 		q, client := openTestQueue(t, func(_ context.Context, _ launcher.Spec, hooks launcher.Hooks) launcher.Result {
@@ -94,13 +94,13 @@ func TestLifeOfAJob(t *testing.T) {
 			t.Helper()
 			q.each([]int{number}, func(j *queuedJob) {
 				if j.State != want {
-					t.Errorf("the job is %s, want %s", j.State, want)
+					t.Errorf("job state = %s, want %s", j.State, want)
 				}
 			})
 		}
 		stop := <-exited
 		if d := time.Since(start); d < settleTime {
-			t.Errorf("the files are copied %v after sbatch", d)
+			t.Errorf("the job's files were copied only %v after sbatch", d)
 		}
 		if err := client.Cancel(t.Context(), []int{number}); err != nil {
 			t.Error(err)
@@ -108,7 +108,7 @@ func TestLifeOfAJob(t *testing.T) {
 		wantState(Running)
 		select {
 		case <-stop.Graceful:
-			t.Error("scancel stops the copying of the files")
+			t.Error("scancel interrupted the download of the job's files")
 		default:
 		}
 		if exit, err := client.Wait(t.Context(), number); exit != 0 || err != nil {
@@ -130,21 +130,21 @@ func printUntilStopped(_ context.Context, _ launcher.Spec, hooks launcher.Hooks)
 	}
 }
 
-func TestJobOfSrunEndsWithIt(t *testing.T) {
+func TestSrunDisconnectCancelsJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q, client := openTestQueue(t, printUntilStopped)
 		defer closeQueue(t, q)
-		ctx, die := context.WithCancel(t.Context())
-		defer die()
+		ctx, disconnect := context.WithCancel(t.Context())
+		defer disconnect()
 		_, _ = client.Run(ctx, testSubmission(t), func(piece record.OutputWritten) {
 			if piece.Stream != record.Stderr || string(piece.Data) != controltest.Awkward {
 				t.Errorf("output = %+v", piece)
 			}
-			die()
+			disconnect()
 		})
 		synctest.Wait()
 		if left, _ := q.Drain(); left != 0 || ctx.Err() == nil {
-			t.Errorf("%d jobs are left; srun got output: %v", left, ctx.Err() != nil)
+			t.Errorf("%d jobs are left, want 0; srun received output: %v", left, ctx.Err() != nil)
 		}
 	})
 }

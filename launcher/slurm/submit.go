@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
@@ -67,7 +68,7 @@ func (q *Queue) submit(s *Submission, caller func(record.OutputWritten)) (*batch
 		t.script.Array = jobscript.ArrayOf(indexes)
 	}
 	if err = os.WriteFile(t.file, []byte(s.Text), 0o700); err == nil {
-		q.change(func() { err = q.add(b, s, indexes) })
+		q.update(func() { err = q.add(b, s, indexes) })
 	}
 	if err != nil {
 		os.Remove(t.file)
@@ -80,16 +81,16 @@ func (q *Queue) submit(s *Submission, caller func(record.OutputWritten)) (*batch
 func (q *Queue) add(b *batch, s *Submission, indexes []int) (err error) {
 	switch {
 	case q.closing.Err() != nil:
-		return ErrEnded
-	case q.left+len(indexes) > maxJobs:
-		return fmt.Errorf("the queue holds at most %d jobs; zorilla run --array takes more", maxJobs)
+		return hint.Errorf(ErrEnded, restartHint)
+	case q.unfinished+len(indexes) > maxJobs:
+		return hint.Errorf(fmt.Errorf("the queue holds at most %d jobs", maxJobs), "for a larger sweep, use zorilla run --array")
 	}
 	if b.after, err = q.readDependency(s.Dependency); err != nil {
 		return err
 	}
 	first, err := q.log.reserveNumbers(len(indexes))
 	if err != nil {
-		return fmt.Errorf("number of the job: %w", err)
+		return fmt.Errorf("assign a job number: %w", err)
 	}
 	hosts := max(b.script.Hosts, 1)
 	for i, index := range indexes {
@@ -105,7 +106,7 @@ func (q *Queue) add(b *batch, s *Submission, indexes []int) (err error) {
 	if len(q.pending) == 0 || b.caller != nil { // otherwise the scheduler polls soon anyway
 		q.wakeScheduler()
 	}
-	q.pending, q.left = append(q.pending, b.jobs...), q.left+len(b.jobs)
+	q.pending, q.unfinished = append(q.pending, b.jobs...), q.unfinished+len(b.jobs)
 	q.roots[b.submitted.Root] = true
 	return nil
 }
@@ -113,7 +114,7 @@ func (q *Queue) add(b *batch, s *Submission, indexes []int) (err error) {
 func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 	t = &template{script: s.Script, umask: s.Umask, dir: project.Real(absolute(s.Dir, s.Script.Dir)), file: filepath.Join(q.Dir(), scriptsName, rand.Text())}
 	if info, err := os.Stat(t.dir); err != nil || !info.IsDir() {
-		return nil, fmt.Errorf("--chdir %s: there is no such directory", t.dir)
+		return nil, fmt.Errorf("--chdir %s: no such directory", t.dir)
 	}
 	root := q.Root
 	if _, ok := below(root, t.dir); !ok {
@@ -129,7 +130,7 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 	t.submitted = wire.Submitted{Root: root, From: project.Real(s.Dir), Link: q.Link,
 		Environment: q.environmentOf(s.Text+" "+strings.Join(s.Args, " "), env["PATH"], root)}
 	if t.submitted.Environment == root && q.session.Remote {
-		return nil, errors.New("the project is itself a Python environment; make that in a directory of its own, such as .venv")
+		return nil, hint.Errorf(errors.New("the project directory is itself a Python environment"), "create the environment in a subdirectory: python3 -m venv .venv")
 	}
 	script := &t.script
 	script.Path, script.Dir = filepath.Join(root, scriptName), ""
@@ -159,14 +160,15 @@ func (q *Queue) chooseVariables(t *template, text string, env map[string]string)
 	v := t.script.Choose(names, func(name string) (string, bool) { value, ok := env[name]; return value, ok })
 	t.env, t.script.Defaults, t.script.Withheld = slices.Concat(q.Spec.Env, v.Set), v.Defaults, v.Withheld
 	for _, name := range v.NeedFlag {
-		q.warn("", fmt.Sprintf("jobs do not get %s, which may be secret or is too long; to send it write zorilla slurm --env %[1]s", name))
+		text := fmt.Sprintf("the variable %s is not sent to jobs, because it may be secret or is too long", name)
+		q.warn("", hint.Add(text, "to send it, run zorilla slurm --env "+name))
 	}
 }
 
 func (q *Queue) warnAboutOptions(s *jobscript.Script) {
 	for _, n := range s.Names {
 		if n.Kind == gat.OptionName {
-			q.warn("", fmt.Sprintf("the option %s is not known, and is left out", n.Value[:strings.IndexAny(n.Value+"=", "= ")]))
+			q.warn("", fmt.Sprintf("the unknown option %s is left out", n.Value[:strings.IndexAny(n.Value+"=", "= ")]))
 		}
 	}
 	for _, d := range s.Directives {
@@ -175,7 +177,7 @@ func (q *Queue) warnAboutOptions(s *jobscript.Script) {
 		}
 	}
 	if s.Mail {
-		q.warn("", "jobs ask for mail, which is not sent")
+		q.warn("", "jobs request email notifications, but zorilla sends no email")
 	}
 }
 

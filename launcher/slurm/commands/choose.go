@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
 )
@@ -18,10 +19,10 @@ import (
 // errNoJob uses Slurm's exact wording, because programs search for it.
 var errNoJob = errors.New("Invalid job id specified") //nolint:staticcheck // see above
 
-// choose returns the jobs with the given IDs. If ids is empty, it returns the jobs that had not ended
+// selectJobs returns the jobs with the given IDs. If ids is empty, it returns the jobs that had not ended
 // before since. The result is filtered by the options name, partition, nodelist and states. There is no
 // filter by user, because all jobs belong to the current user.
-func (c *invocation) choose(ids []string, since time.Time, o options) ([]*slurm.LoggedJob, error) {
+func (c *invocation) selectJobs(ids []string, since time.Time, o options) ([]*slurm.LoggedJob, error) {
 	wanted, err := parseIDs(strings.Join(ids, ","))
 	if err != nil {
 		return nil, err
@@ -73,7 +74,7 @@ func (c *invocation) read(since time.Time) ([]*slurm.LoggedJob, error) {
 // An idSet is a set of job IDs. It holds the numbers of jobs and whole arrays, and ranges of tasks keyed
 // by the number of their array.
 type idSet struct {
-	whole map[int]bool
+	jobs  map[int]bool
 	tasks map[int][][2]int
 }
 
@@ -89,7 +90,7 @@ func parseIDs(list string) (idSet, error) {
 		}
 		list = list[len(m[0]):]
 		if m[2]+m[3] == "" {
-			s.whole[number(m[1])] = true
+			s.jobs[number(m[1])] = true
 			continue
 		}
 		for one := range strings.SplitSeq(m[2]+m[3], ",") {
@@ -101,7 +102,7 @@ func parseIDs(list string) (idSet, error) {
 }
 
 func (s idSet) has(j *slurm.LoggedJob) bool {
-	return s.whole[j.Number] || s.whole[j.Array] || slices.ContainsFunc(s.tasks[j.Array], func(r [2]int) bool { return r[0] <= j.Task && j.Task <= r[1] })
+	return s.jobs[j.Number] || s.jobs[j.Array] || slices.ContainsFunc(s.tasks[j.Array], func(r [2]int) bool { return r[0] <= j.Task && j.Task <= r[1] })
 }
 
 // number parses a decimal integer. It returns 0 if text is not a number.
@@ -142,5 +143,5 @@ func parseTime(text string, now time.Time, future bool) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("%q is no time; write one such as 2027-01-31T18:00, 18:00 or now+2hours", text)
+	return time.Time{}, hint.Errorf(fmt.Errorf("invalid time %q", text), "write a time such as 2027-01-31T18:00, 18:00 or now+2hours")
 }

@@ -74,7 +74,7 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	case "--version", "-V":
 		fmt.Fprintln(c.stdout, batchjob.Version)
 	case "--help", "--usage":
-		fmt.Fprintf(c.stdout, "This %s is zorilla's, and takes the usual options of Slurm's. See: zorilla slurm --help\n", name)
+		fmt.Fprintf(c.stdout, "This is zorilla's %s. It accepts the common options of the Slurm command. See: zorilla slurm --help\n", name)
 	default:
 		err = commands[name](c, args[1:])
 	}
@@ -90,11 +90,11 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 type options map[string][]string
 
 // readOptions splits args into options and operands, which may appear in any order.
-func readOptions(table string, args []string) (o options, words []string, err error) {
+func readOptions(table string, args []string) (o options, positional []string, err error) {
 	t, o := getopt.New(table), make(options)
 	for len(args) > 0 && err == nil {
 		if !getopt.IsOption(args[0]) {
-			words, args = append(words, args[0]), args[1:]
+			positional, args = append(positional, args[0]), args[1:]
 			continue
 		}
 		var one getopt.Option
@@ -104,9 +104,9 @@ func readOptions(table string, args []string) (o options, words []string, err er
 		o[one.Name] = append(o[one.Name], one.Value)
 	}
 	if slices.Contains(o[""], "--json") || slices.Contains(o[""], "--yaml") {
-		err = errors.New("under zorilla there is no --json and no --yaml")
+		err = errors.New("zorilla does not support --json or --yaml")
 	}
-	return o, words, err
+	return o, positional, err
 }
 
 func (o options) has(name string) bool { return len(o[name]) > 0 }

@@ -5,11 +5,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
 )
 
-// Most lines are those that some program types.
-func TestAnswers(t *testing.T) {
+// Most of the command lines are taken from programs that submit jobs.
+func TestCommandOutput(t *testing.T) {
 	log, err := slurm.CreateLog(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -34,8 +35,8 @@ func TestAnswers(t *testing.T) {
 		"squeue -o [%.6i~%4j] --states=R,S,CG -r":                "[ JOBID NAME]\n[   2_1 long]\n",
 		"squeue -O JobArrayID,StateCompact:3,Reason: --me -tPD":  "JOBID               ST REASON\n4                   PD Resources\n",
 		"squeue -h -j 1": "",
-		"squeue -h -j 9": "error: Invalid job id",
-		"sacct -j 9":     "error: Invalid job id",
+		"squeue -h -j 9": "error: " + errNoJob.Error(),
+		"sacct -j 9":     "error: " + errNoJob.Error(),
 
 		"sacct -o JobID,State,NodeList --parsable2 -j 2_[1-5] -j 4":       "JobID|State|NodeList\n2_1|RUNNING|lab\n4|PENDING|None assigned\n",
 		"sacct -XnP --clusters all --format=JobIdRaw -S now-1hour -E now": "2_0\n2_1\n4\n",
@@ -43,18 +44,18 @@ func TestAnswers(t *testing.T) {
 		"sacct -np -o jobname,exitcode,elapsed,timelimit,maxrss -j 1":     "o?ld|3:0|00:01:02|1-01:00:00||\n",
 		"sacct -o jobname%7 -j 3":                                         "JobName \n------- \nlong-n+ \n",
 		"sacct -nu me -j 4 -o Account%2 | tail -1":                        "   \n",
-		"sacct -S someday": `error: "someday" is no time`,
+		"sacct -S someday": "error",
 
 		"scontrol -o show job 2_1": "JobId=3 ArrayJobId=2 ArrayTaskId=1 JobName=long-name UserId=me JobState=RUNNING Reason=None ExitCode=0:0 ...",
-		"scancel":                  "error: no job is named",
-		"scancel ,":                "error: Invalid job id",
-		"scancel --me --qos=low":   "error: under zorilla there is no --qos",
+		"scancel":                  "error",
+		"scancel ,":                "error: " + errNoJob.Error(),
+		"scancel --me --qos=low":   "error",
 		"scancel -Q 9":             "",
 		"scancel 1 --clusters=all": "",
 		"sacctmgr -n list user":    "",
-		"sbatch":                   "error: the script is empty",
-		"sbatch --wrap echo hello": "error: --wrap takes no script",
-		"sbatch --wrap true":       `error: the "zorilla slurm" that this command belongs to has ended`,
+		"sbatch":                   "error",
+		"sbatch --wrap echo hello": "error",
+		"sbatch --wrap true":       "error: " + slurm.ErrEnded.Error(),
 	} {
 		args := strings.Fields(line)
 		for i := range args {
@@ -67,8 +68,11 @@ func TestAnswers(t *testing.T) {
 		if strings.HasPrefix(want, "error") {
 			ok = status == 1 && stdout.Len() == 0 && strings.Contains(stderr.String(), want)
 		}
+		if want == "error" {
+			golden.Check(t, line, strings.TrimSpace(stderr.String()))
+		}
 		if !ok {
-			t.Errorf("%s: status %d, %q, %q; want %q", line, status, &stdout, &stderr, want)
+			t.Errorf("%s: status %d, stdout %q, stderr %q; want %q", line, status, &stdout, &stderr, want)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
@@ -48,7 +49,7 @@ func (c *invocation) sbatch(args []string) error {
 		return err
 	}
 	if queue.has("test-only") {
-		fmt.Fprintf(c.stderr, "sbatch: the job would ask for %v\n", &s.Script)
+		fmt.Fprintf(c.stderr, "sbatch: the job would request %v\n", &s.Script)
 		return nil
 	}
 	s.Args = args[min(1, len(args)):]
@@ -81,7 +82,7 @@ func operands(args []string) []string {
 func (c *invocation) script(list []getopt.Option, args []string) (name, text string, err error) {
 	for _, o := range slices.Backward(list) {
 		if o.Name == "wrap" && len(args) > 0 {
-			return "", "", fmt.Errorf("--wrap takes no script and no arguments, such as %q; put the whole command in quotes", args[0])
+			return "", "", hint.Errorf(fmt.Errorf("unexpected argument %q after --wrap", args[0]), `put the whole command in quotes: --wrap "COMMAND"`)
 		} else if o.Name == "wrap" {
 			return "wrap", "#!/bin/sh\n" + o.Value + "\n", nil
 		}
@@ -100,9 +101,9 @@ func (c *invocation) script(list []getopt.Option, args []string) (name, text str
 	switch {
 	case err != nil:
 	case len(data) > maxScript || strings.Contains(text, "\x00"):
-		err = errors.New("this is no script, or has more than 4 MiB; --wrap runs a program")
+		err = hint.Errorf(errors.New("the job script is a binary file or is larger than 4 MiB"), "to run a program, use sbatch --wrap PROGRAM")
 	case strings.TrimSpace(text) == "":
-		err = errors.New("the script is empty")
+		err = errors.New("the job script is empty")
 	}
 	return name, text, err
 }
@@ -122,8 +123,8 @@ func (c *invocation) submission(name, text string, list []getopt.Option) (*slurm
 	s.Begin, errs[1] = parseTime(values["begin"], c.now, true)
 	for _, d := range script.Directives {
 		if d.Effect == jobscript.Refused {
-			why := cmp.Or(d.Problem, d.Meaning) // omit hints about the flags of zorilla run, which sbatch lacks
-			errs = append(errs, fmt.Errorf("%s: %s", d.Text, why))
+			problem := cmp.Or(d.Problem, d.Meaning) // omit hints about the flags of zorilla run, which sbatch lacks
+			errs = append(errs, fmt.Errorf("%s: %s", d.Text, problem))
 		}
 	}
 	return s, queue, errors.Join(errs...)
@@ -135,27 +136,27 @@ const stepOptions = "label|l unbuffered|u mpi= cpu-bind|cpu_bind= kill-on-bad-ex
 
 // srun submits a job of one step, shows its output, and waits for its files.
 func (c *invocation) srun(args []string) error {
-	ofStep, ofJob := getopt.New(stepOptions), jobscript.SbatchOptions()
+	stepTable, jobTable := getopt.New(stepOptions), jobscript.SbatchOptions()
 	var list []getopt.Option
 	var step []string
 	for len(args) > 0 && getopt.IsOption(args[0]) {
-		o, rest, err := ofStep.Next(args)
+		o, rest, err := stepTable.Next(args)
 		if o.Name != "" {
 			step = append(step, "--"+o.Name+"="+o.Value)
 		} else {
-			o, rest, err = ofJob.Next(args)
+			o, rest, err = jobTable.Next(args)
 			list = append(list, o)
 		}
 		args = rest
 		if err != nil {
 			return err
 		} else if o.Name == "pty" || o.Name == "array" {
-			return fmt.Errorf("under zorilla srun has no --%s", o.Name)
+			return fmt.Errorf("zorilla does not support srun --%s", o.Name)
 		}
 	}
 	args = operands(args)
 	if len(args) == 0 {
-		return errors.New("no program is named")
+		return errors.New("missing the program to run")
 	}
 	s, _, err := c.submission(filepath.Base(args[0]), "#!/bin/sh\nexec srun \"$@\"\n", list)
 	if err != nil {

@@ -19,13 +19,13 @@ func (c *invocation) scancel(args []string) error {
 	case err != nil:
 		return err
 	case o.has(""): // an unknown option may be meant to exclude some jobs
-		return fmt.Errorf("under zorilla there is no %s", o.last(""))
+		return fmt.Errorf("zorilla does not support the option %s", o.last(""))
 	case len(ids) == 0 && !slices.ContainsFunc(strings.Fields("name states partition nodelist user me"), o.has):
-		return errors.New("no job is named")
+		return errors.New("missing a job ID or a filter such as --name")
 	case o.has("user") && o.last("user") != slurm.User():
-		return fmt.Errorf("all jobs here belong to %s", slurm.User())
+		return fmt.Errorf("cannot cancel the jobs of another user: all jobs belong to %s", slurm.User())
 	}
-	jobs, err := c.choose(ids, c.now, o)
+	jobs, err := c.selectJobs(ids, c.now, o)
 	if err != nil && (!o.has("quiet") || !errors.Is(err, errNoJob)) {
 		return err
 	}
@@ -62,29 +62,29 @@ func eachQueue(jobs []job, f func(queue *slurm.Client, numbers []int) error) err
 }
 
 func (c *invocation) scontrol(args []string) error {
-	o, words, err := readOptions("oneliner|o details|d all|a quiet|Q clusters|M=", args)
+	o, positional, err := readOptions("oneliner|o details|d all|a quiet|Q clusters|M=", args)
 	if err != nil {
 		return err
 	}
-	words = strings.Fields(strings.ToLower(strings.ReplaceAll(strings.Join(words, " "), "=", " "))) // accept "show jobid=17" too
+	positional = strings.Fields(strings.ToLower(strings.ReplaceAll(strings.Join(positional, " "), "=", " "))) // accept "show jobid=17" too
 	switch {
-	case len(words) < 2:
-	case words[0] == "show" && strings.HasPrefix(words[1], "conf"):
+	case len(positional) < 2:
+	case positional[0] == "show" && strings.HasPrefix(positional[1], "conf"):
 		fmt.Fprint(c.stdout, batchjob.Config)
 		return nil
-	case words[0] == "show" && strings.HasPrefix(words[1], "job"):
-		jobs, err := c.choose(words[2:], c.now.Add(-minJobAge), nil)
+	case positional[0] == "show" && strings.HasPrefix(positional[1], "job"):
+		jobs, err := c.selectJobs(positional[2:], c.now.Add(-minJobAge), nil)
 		if err == nil {
 			c.showJobs(jobs, o.has("oneliner"))
 		}
 		return err
-	case words[0] == "hold" || words[0] == "release":
-		jobs, err := c.choose(words[1:], c.now, nil)
+	case positional[0] == "hold" || positional[0] == "release":
+		jobs, err := c.selectJobs(positional[1:], c.now, nil)
 		return errors.Join(err, eachQueue(jobs, func(queue *slurm.Client, numbers []int) error {
-			return queue.Hold(context.Background(), numbers, words[0] == "hold")
+			return queue.Hold(context.Background(), numbers, positional[0] == "hold")
 		}))
 	}
-	return errors.New(`under zorilla it knows "show config", "show job", "hold" and "release"`)
+	return errors.New(`zorilla supports only "show config", "show job", "hold" and "release"`)
 }
 
 // shownLines are the fields that "show job" prints below its first line.
@@ -127,7 +127,7 @@ func (c *invocation) sinfo(args []string) error {
 		return err
 	}
 	type row = []slurm.Host
-	most := func(prefix string, size func(slurm.Host) int) func(row) string {
+	largest := func(prefix string, size func(slurm.Host) int) func(row) string {
 		return func(hosts row) string {
 			n := 0
 			for _, h := range hosts {
@@ -146,9 +146,9 @@ func (c *invocation) sinfo(args []string) error {
 		{"l", "Time", "TIMELIMIT", always[row]("infinite")},
 		{"p", "PriorityTier", "PRIO_TIER", always[row]("1")},
 		{"D", "Nodes", "NODES", func(hosts row) string { return strconv.Itoa(len(hosts)) }},
-		{"c", "CPUs", "CPUS", most("", func(h slurm.Host) int { return h.Cores })},
-		{"m", "Memory", "MEMORY", most("", func(h slurm.Host) int { return h.Megabytes })},
-		{"G", "Gres", "GRES", most("gpu:", func(h slurm.Host) int { return h.GPUs })},
+		{"c", "CPUs", "CPUS", largest("", func(h slurm.Host) int { return h.Cores })},
+		{"m", "Memory", "MEMORY", largest("", func(h slurm.Host) int { return h.Megabytes })},
+		{"G", "Gres", "GRES", largest("gpu:", func(h slurm.Host) int { return h.GPUs })},
 		{"Nn", "NodeList NodeHost", "NODELIST", func(hosts row) string {
 			var names []string
 			for _, h := range hosts {

@@ -100,15 +100,15 @@ func (c *invocation) squeue(args []string) error {
 	if !o.has("states") {
 		o["states"] = []string{"PD,R"}
 	}
-	jobs, err := c.choose(o["jobs"], c.now.Add(-minJobAge), o)
+	jobs, err := c.selectJobs(o["jobs"], c.now.Add(-minJobAge), o)
 	if err != nil {
 		return err
 	}
-	usual := "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R"
+	defaultFormat := "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R"
 	if o.has("long") {
-		usual = "%.18i %.9P %.8j %.8u %.9T %.10M %.10l %.6D %R"
+		defaultFormat = "%.18i %.9P %.8j %.8u %.9T %.10M %.10l %.6D %R"
 	}
-	columns := c.jobFields(false).columns(o, usual)
+	columns := c.jobFields(false).columns(o, defaultFormat)
 	if !o.has("noheader") {
 		printTitles(c.stdout, columns)
 	}
@@ -137,7 +137,7 @@ func (c *invocation) sacct(args []string) error {
 	}
 	since, err1 := parseTime(cmp.Or(o.last("starttime"), "today"), c.now, false)
 	until, err2 := parseTime(o.last("endtime"), c.now, false)
-	jobs, err := c.choose(o["jobs"], since, o)
+	jobs, err := c.selectJobs(o["jobs"], since, o)
 	if err = errors.Join(err1, err2, err); err != nil {
 		return err
 	}

@@ -57,8 +57,8 @@ func (c *column[Row]) readWidth(text string) string {
 }
 
 // columns returns the columns that the --Format option of squeue or sinfo selects. Without that option it
-// uses --format, or else the default format usual.
-func (fs fields[Row]) columns(o options, usual string) (list []column[Row]) {
+// uses --format, or else the given default format.
+func (fs fields[Row]) columns(o options, defaultFormat string) (list []column[Row]) {
 	for _, one := range o.list("Format") {
 		name, rest, sized := strings.Cut(one, ":")
 		c := column[Row]{}
@@ -72,7 +72,7 @@ func (fs fields[Row]) columns(o options, usual string) (list []column[Row]) {
 	if list != nil {
 		return list
 	}
-	for i, part := range strings.Split(cmp.Or(o.last("format"), usual), "%") {
+	for i, part := range strings.Split(cmp.Or(o.last("format"), defaultFormat), "%") {
 		c := column[Row]{field: field[Row]{value: always[Row]("")}, suffix: part}
 		if i > 0 && c.readWidth(part) != "" {
 			rest := c.readWidth(part)
@@ -119,11 +119,11 @@ func printable(text string) string {
 }
 
 func printTitles[Row any](w *bufio.Writer, columns []column[Row]) {
-	w.WriteString(line(columns, func(c *column[Row]) string { return c.title })) //nolint:errcheck // Flush tells
+	w.WriteString(line(columns, func(c *column[Row]) string { return c.title })) //nolint:errcheck // Flush returns the error
 }
 
 func printRows[Row any](w *bufio.Writer, columns []column[Row], rows []Row) {
 	for _, row := range rows {
-		w.WriteString(line(columns, func(c *column[Row]) string { return c.value(row) })) //nolint:errcheck // Flush tells
+		w.WriteString(line(columns, func(c *column[Row]) string { return c.value(row) })) //nolint:errcheck // Flush returns the error
 	}
 }
