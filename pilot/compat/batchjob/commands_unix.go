@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/pilot/compat/getopt"
 	"github.com/zorilla-grid/zorilla/pilot/compat/hostlist"
 )
@@ -33,41 +34,41 @@ var commands = map[string]command{
 }
 
 func refuseSubmit(j *Allocation, _ []string) (int, error) {
-	hint := "run the next script after this one: zorilla run --out . FIRST && zorilla run NEXT"
+	advice := "run the next script after this one: zorilla run --out . FIRST && zorilla run NEXT"
 	if j.Submitted != nil {
-		hint = "submit the next job from your machine, with sbatch --dependency=afterok:JOB"
+		advice = "submit the next job from your machine, with sbatch --dependency=afterok:JOB"
 	}
-	return 1, refusal{errors.New("a job script that zorilla runs cannot submit jobs; " + hint)}
+	return 1, refusal{hint.Errorf(errors.New("a job script that zorilla runs cannot submit jobs"), "%s", advice)}
 }
 
 func (j *Allocation) scontrol(args []string) (int, error) {
-	var words []string
+	var positional []string
 	for _, a := range args {
 		if a == "--version" || a == "-V" {
 			fmt.Println(Version)
 			return 0, nil
 		}
 		if !getopt.IsOption(a) {
-			words = append(words, strings.SplitN(a, "=", 2)...) // show jobid=17
+			positional = append(positional, strings.SplitN(a, "=", 2)...) // accept "show jobid=17" too
 		}
 	}
-	words = append(words, "", "", "")
-	switch verb, what := strings.ToLower(words[0]), strings.ToLower(words[1]); {
-	case verb == "show" && strings.HasPrefix(what, "hostn"):
-		hosts, err := hostlist.ExpandList(cmp.Or(words[2], os.Getenv("SLURM_JOB_NODELIST"), host()), maxHosts)
+	positional = append(positional, "", "", "")
+	switch verb, object := strings.ToLower(positional[0]), strings.ToLower(positional[1]); {
+	case verb == "show" && strings.HasPrefix(object, "hostn"):
+		hosts, err := hostlist.ExpandList(cmp.Or(positional[2], os.Getenv("SLURM_JOB_NODELIST"), host()), maxHosts)
 		for _, h := range hosts {
 			fmt.Println(h)
 		}
 		return 0, err
-	case verb == "show" && strings.HasPrefix(what, "job"):
-		return 0, j.showJob(cmp.Or(words[2], strconv.Itoa(j.number())))
-	case verb == "show" && strings.HasPrefix(what, "conf"):
+	case verb == "show" && strings.HasPrefix(object, "job"):
+		return 0, j.showJob(cmp.Or(positional[2], strconv.Itoa(j.number())))
+	case verb == "show" && strings.HasPrefix(object, "conf"):
 		_, err := fmt.Print(Config)
 		return 0, err
 	case verb == "requeue":
-		return 0, j.requeue(cmp.Or(words[2], words[1]))
+		return 0, j.requeue(cmp.Or(positional[2], positional[1]))
 	}
-	return 1, refusal{errors.New(`under zorilla it knows "show hostnames", "show job", "show config" and "requeue"`)}
+	return 1, refusal{errors.New(`zorilla supports only "show hostnames", "show job", "show config" and "requeue"`)}
 }
 
 func (j *Allocation) showJob(id string) error {
@@ -100,7 +101,7 @@ func (j *Allocation) requeue(id string) error {
 		return err
 	}
 	if restarts() >= maxRestarts {
-		return refusal{fmt.Errorf("the job was started again %d times, which is the limit", maxRestarts)}
+		return refusal{fmt.Errorf("the job has reached the limit of %d restarts", maxRestarts)}
 	}
 	if err := os.WriteFile(j.file(requeueName), nil, 0o600); err != nil {
 		return err
@@ -171,7 +172,7 @@ func (j *Allocation) checkOwn(ids ...string) error {
 			return nil
 		}
 	}
-	return refusal{fmt.Errorf("under zorilla a script can name only its own job, %s, not %q", own, strings.Join(ids, " "))}
+	return refusal{fmt.Errorf("a job script that zorilla runs can refer only to its own job, %s, not to %q", own, strings.Join(ids, " "))}
 }
 
 // end orders the job to terminate and waits to be killed, so that the script does not continue in the

@@ -23,21 +23,21 @@ type stepNode struct {
 	Devices   []string
 }
 
-// spread distributes the processes of a step over the job's nodes, in blocks. nodes, processes and perNode
+// distribute distributes the processes of a step over the job's nodes, in blocks. nodes, processes and perNode
 // are srun's options, or 0 if not given. It returns the largest number of processes on one node.
-func (j *Allocation) spread(s *step, options map[string]string, nodes, processes, perNode int) (most int, err error) {
+func (j *Allocation) distribute(s *step, options map[string]string, nodes, processes, perNode int) (maxPerNode int, err error) {
 	free, err := j.chooseNodes(options)
 	if err != nil {
 		return 0, err
 	}
 	if nodes > len(free) || len(free) == 0 {
-		return 0, fmt.Errorf("%d nodes are asked for, the step can have %d", max(nodes, 1), len(free))
+		return 0, fmt.Errorf("the step requests %d nodes, but only %d are available to it", max(nodes, 1), len(free))
 	}
 	if nodes == 0 && processes > 0 && perNode > 0 {
 		nodes = (processes + perNode - 1) / perNode
 	}
 	nodes = min(cmp.Or(nodes, len(free)), len(free))
-	s.Processes = cmp.Or(processes, perNode*nodes, min(max(0, numberIn("SLURM_NTASKS")), nodes*j.hostSlots()), nodes)
+	s.Processes = cmp.Or(processes, perNode*nodes, min(max(0, envInt("SLURM_NTASKS")), nodes*j.hostSlots()), nodes)
 	for i, n := range blocks(s.Processes, min(nodes, s.Processes)) {
 		w := j.plan.Workers[free[i]]
 		s.Nodes = append(s.Nodes, stepNode{free[i], w.Name, n, w.GPUs})

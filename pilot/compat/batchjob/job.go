@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
@@ -56,7 +57,7 @@ const (
 	gpusName    = "gpus"
 	controlName = "control"  // a named pipe
 	requeueName = "requeued" // exists if the script has requested a requeue
-	refusedName = "refused"  // one line for each refused command
+	refusedName = "refused"  // one quoted error message per line, for each refused command
 	profileName = "profile"  // non-empty while start.bash reads the user's profile
 	tasksName   = "tasks"    // directory with a locked file for each process of srun
 )
@@ -76,7 +77,7 @@ var startText string
 // the script's command as its arguments, and an environment variable (K=V) that this program needs.
 func (j *Allocation) Install(dir, program string) (starter, variable string, err error) {
 	if len(commands) == 0 {
-		return "", "", errors.New("job scripts do not run on this system; name a site with Linux: --site ssh://HOST")
+		return "", "", hint.Errorf(errors.New("job scripts are not supported on this operating system"), "run on a Linux host with --site ssh://HOST")
 	}
 	j.dir = dir
 	j.Temp = cmp.Or(j.Temp, j.file("tmp"))
@@ -94,7 +95,7 @@ func (j *Allocation) Install(dir, program string) (starter, variable string, err
 	}
 	for _, err := range errs {
 		if err != nil {
-			return "", "", fmt.Errorf("commands for the job script: %w", err)
+			return "", "", fmt.Errorf("install the scheduler commands for the job script: %w", err)
 		}
 	}
 	return j.command(jobCommand), dirVariable + "=" + dir, nil
@@ -114,15 +115,15 @@ const (
 // checks for it, and its output goes to a file, so the user gets a warning too: see [Allocation.Refusals].
 type refusal struct{ error }
 
-// noteRefusal appends a line to the list of refused commands, unless that is full.
-func (j *Allocation) noteRefusal(line string) {
+// recordRefusal appends a message to the list of refused commands, unless the list is full.
+func (j *Allocation) recordRefusal(message string) {
 	f, err := os.OpenFile(j.file(refusedName), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return
 	}
 	defer f.Close()
 	if info, err := f.Stat(); err == nil && info.Size() < maxRefusedSize {
-		fmt.Fprintln(f, line)
+		fmt.Fprintf(f, "%q\n", message) // a hint adds a line
 	}
 }
 
@@ -138,7 +139,11 @@ func (j *Allocation) Refusals() (warnings []string) {
 	}
 	os.Remove(j.file(refusedName))
 	for line := range strings.Lines(string(text)) {
-		line = wire.Text("refused: " + strings.TrimSpace(line))
+		message, err := strconv.Unquote(strings.TrimSpace(line))
+		if err != nil {
+			continue
+		}
+		line = wire.Text("refused: " + message)
 		if len(warnings) < maxRefusals && !slices.Contains(warnings, line) {
 			warnings = append(warnings, line)
 		}
@@ -165,7 +170,8 @@ MaxArraySize            = 100001
 MinJobAge               = 300 sec
 `
 
-// A command returns its exit status. If it also returns an error, the status is at least 1.
+// A command implements one scheduler command and returns its exit status. If it also returns an error, the
+// status is at least 1.
 type command func(j *Allocation, args []string) (int, error)
 
 // IsCommand reports whether argv0 names one of this package's commands.
@@ -183,7 +189,7 @@ func Main(args []string) int {
 		status, err = commands[name](j, args[1:])
 	}
 	if _, ok := errors.AsType[refusal](err); ok {
-		j.noteRefusal(name + ": " + err.Error())
+		j.recordRefusal(name + ": " + err.Error())
 	}
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", name, err)
@@ -196,13 +202,13 @@ func Main(args []string) int {
 func load() (*Allocation, error) {
 	j := &Allocation{dir: os.Getenv(dirVariable)}
 	if j.dir == "" {
-		return nil, errors.New("this command is zorilla's, and needs the variable " + dirVariable + " of its job script")
+		return nil, errors.New("zorilla's version of this command works only in a job script, and the variable " + dirVariable + " is not set")
 	}
 	text, err := os.ReadFile(j.file(jobName))
 	if err != nil {
 		return nil, err
 	}
-	if err = json.Unmarshal(text, j); err == nil && j.Hosts > 1 && numberIn("ZORILLA_RANK") == 0 {
+	if err = json.Unmarshal(text, j); err == nil && j.Hosts > 1 && envInt("ZORILLA_RANK") == 0 {
 		j.plan, err = mpi.Load()
 	}
 	return j, err
@@ -211,8 +217,8 @@ func load() (*Allocation, error) {
 // Job numbers are far above those of real schedulers: Slurm counts to 67,043,328, and the others by
 // default to 9,999,999. They fit in a signed 32-bit integer, because scripts use them as seeds.
 const (
-	leastNumber = 1_100_000_000
-	numbers     = 1_000_000_000
+	minJobNumber   = 1_100_000_000
+	jobNumberRange = 1_000_000_000
 )
 
 // arrayNumber is the job number that all tasks of an array share.
@@ -220,7 +226,7 @@ func (j *Allocation) arrayNumber() int {
 	if j.Submitted != nil {
 		return j.Submitted.ArrayNumber
 	}
-	return leastNumber + int(binary.BigEndian.Uint32(j.ID[:])%numbers)
+	return minJobNumber + int(binary.BigEndian.Uint32(j.ID[:])%jobNumberRange)
 }
 
 // number returns the job number of this worker or task. It is the same for every attempt.
@@ -231,13 +237,13 @@ func (j *Allocation) number() int {
 	if j.Hosts > 1 {
 		return j.arrayNumber()
 	}
-	return j.arrayNumber() + numberIn("ZORILLA_RANK")
+	return j.arrayNumber() + envInt("ZORILLA_RANK")
 }
 
 // restarts returns the number of starts before this one.
-func restarts() int { return max(0, numberIn("ZORILLA_ATTEMPT")-1) + numberIn(RestartsVariable) }
+func restarts() int { return max(0, envInt("ZORILLA_ATTEMPT")-1) + envInt(RestartsVariable) }
 
-func numberIn(variable string) int {
+func envInt(variable string) int {
 	n, _ := strconv.Atoi(os.Getenv(variable))
 	return n
 }

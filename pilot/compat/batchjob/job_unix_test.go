@@ -120,7 +120,7 @@ func (r *run) wantEnd(status int, lines ...string) {
 func (w *worker) wantFile(name, want string) {
 	w.t.Helper()
 	if got, err := os.ReadFile(filepath.Join(w.Root, name)); string(got) != want {
-		w.t.Errorf("%s has %q, %v; want %q", name, got, err, want)
+		w.t.Errorf("%s contains %q, %v; want %q", name, got, err, want)
 	}
 }
 
@@ -131,51 +131,51 @@ func TestVariables(t *testing.T) {
 	t.Parallel()
 	array := wire.Array{First: 1, Last: 9, Step: 2, Count: 5}
 	for name, test := range map[string]struct {
-		job   batchjob.Allocation
-		env   []string
-		words string
-		want  string
+		job      batchjob.Allocation
+		env      []string
+		echoArgs string
+		want     string
 	}{
 		"slurm": {
-			job:   batchjob.Allocation{Script: wire.Script{Cores: 4, Processes: 2, ProcessCores: 2}, Memory: 1 << 30, Queue: "short"},
-			words: "$SLURM_JOB_ID $SLURM_JOB_NAME $SLURM_JOB_PARTITION $SLURM_NTASKS $SLURM_CPUS_PER_TASK $SLURM_CPUS_ON_NODE $SLURM_MEM_PER_NODE",
-			want:  number + " test short 2 2 4 1024",
+			job:      batchjob.Allocation{Script: wire.Script{Cores: 4, Processes: 2, ProcessCores: 2}, Memory: 1 << 30, Queue: "short"},
+			echoArgs: "$SLURM_JOB_ID $SLURM_JOB_NAME $SLURM_JOB_PARTITION $SLURM_NTASKS $SLURM_CPUS_PER_TASK $SLURM_CPUS_ON_NODE $SLURM_MEM_PER_NODE",
+			want:     number + " test short 2 2 4 1024",
 		},
 		"slurm sets some only on request": {
-			words: "${SLURM_NTASKS-unset} ${SLURM_CPUS_PER_TASK-unset} ${SLURM_RESTART_COUNT-unset} ${SLURM_ARRAY_JOB_ID-unset}",
-			want:  "unset unset unset unset",
+			echoArgs: "${SLURM_NTASKS-unset} ${SLURM_CPUS_PER_TASK-unset} ${SLURM_RESTART_COUNT-unset} ${SLURM_ARRAY_JOB_ID-unset}",
+			want:     "unset unset unset unset",
 		},
 		"slurm array": {
-			job:   batchjob.Allocation{Script: wire.Script{Array: array}},
-			env:   []string{"ZORILLA_RANK=3", "ZORILLA_ATTEMPT=2", batchjob.RestartsVariable + "=1"},
-			words: "$SLURM_ARRAY_JOB_ID $SLURM_JOB_ID $SLURM_ARRAY_TASK_MAX $SLURM_ARRAY_TASK_COUNT $SLURM_RESTART_COUNT",
-			want:  number + " 1100000003 9 5 2",
+			job:      batchjob.Allocation{Script: wire.Script{Array: array}},
+			env:      []string{"ZORILLA_RANK=3", "ZORILLA_ATTEMPT=2", batchjob.RestartsVariable + "=1"},
+			echoArgs: "$SLURM_ARRAY_JOB_ID $SLURM_JOB_ID $SLURM_ARRAY_TASK_MAX $SLURM_ARRAY_TASK_COUNT $SLURM_RESTART_COUNT",
+			want:     number + " 1100000003 9 5 2",
 		},
 		"pbs": {
-			job:   batchjob.Allocation{Script: wire.Script{Scheduler: wire.PBS, Cores: 4, Processes: 2}},
-			words: "$PBS_JOBID $PBS_QUEUE $PBS_NP $NCPUS $(n=0; while read host; do n=$((n+1)); done <$PBS_NODEFILE; echo $n)",
-			want:  number + ".lab lab 4 2 2",
+			job:      batchjob.Allocation{Script: wire.Script{Scheduler: wire.PBS, Cores: 4, Processes: 2}},
+			echoArgs: "$PBS_JOBID $PBS_QUEUE $PBS_NP $NCPUS $(n=0; while read host; do n=$((n+1)); done <$PBS_NODEFILE; echo $n)",
+			want:     number + ".lab lab 4 2 2",
 		},
 		"grid engine": {
-			job:   batchjob.Allocation{Script: wire.Script{Scheduler: wire.GridEngine}},
-			words: "$JOB_ID $NSLOTS $SGE_TASK_ID $RESTARTED ${SLURM_JOB_ID-unset}",
-			want:  number + " 2 undefined 0 unset",
+			job:      batchjob.Allocation{Script: wire.Script{Scheduler: wire.GridEngine}},
+			echoArgs: "$JOB_ID $NSLOTS $SGE_TASK_ID $RESTARTED ${SLURM_JOB_ID-unset}",
+			want:     number + " 2 undefined 0 unset",
 		},
 		"lsf": {
-			job:   batchjob.Allocation{Script: wire.Script{Scheduler: wire.LSF, Array: array}},
-			env:   []string{"ZORILLA_TASK=7"},
-			words: "$LSB_JOBID $LSB_JOBINDEX $LSB_JOBINDEX_END $LSB_DJOB_NUMPROC",
-			want:  number + " 7 9 2",
+			job:      batchjob.Allocation{Script: wire.Script{Scheduler: wire.LSF, Array: array}},
+			env:      []string{"ZORILLA_TASK=7"},
+			echoArgs: "$LSB_JOBID $LSB_JOBINDEX $LSB_JOBINDEX_END $LSB_DJOB_NUMPROC",
+			want:     number + " 7 9 2",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			newWorker(t, test.job, test.env...).start("echo "+test.words).wantEnd(0, test.want)
+			newWorker(t, test.job, test.env...).start("echo "+test.echoArgs).wantEnd(0, test.want)
 		})
 	}
 }
 
 // A script must not see the variables of the batch job in which its pilot runs.
-func TestBase(t *testing.T) {
+func TestBaseRemovesEnclosingJobVariables(t *testing.T) {
 	script := &wire.Script{Defaults: []string{"A=default"}, Withheld: []string{"SECRET"}}
 	for fromTerminal, want := range map[bool]string{
 		false: "A=default A=host SLURM_CONF=/etc SECRET=s",
@@ -222,7 +222,8 @@ func TestScontrol(t *testing.T) {
 	`).wantEnd(0, "n08", "n09", "n10", "x", "own host", "JobId="+number, "TimeLimit=01:30:00", "NumCPUs=2")
 }
 
-// No command reaches another job, and the user learns of a refusal even if the script ignores it.
+// No command can affect another job. The user is warned of a refused command even if the script ignores
+// the error.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{"sbatch next.sh", "qsub next.sh", "scancel 17", "qdel 17", "scontrol requeue 17", "scontrol update job 1", "srun --multi-prog x"} {

@@ -63,8 +63,8 @@ func (j *Allocation) taskProcesses() (pids []int) {
 	return pids
 }
 
-// reserveEvery is the polling interval while waiting for free cores.
-const reserveEvery = 50 * time.Millisecond
+// reservePollInterval is the polling interval while waiting for free cores.
+const reservePollInterval = 50 * time.Millisecond
 
 // reserve waits until the given number of allowed nodes each have the given numbers of cores and GPUs
 // free. devices is the total number of GPUs per node. It holds the reservation until this process exits,
@@ -100,7 +100,7 @@ func (j *Allocation) reserve(allowed []int, nodes, cores, gpus, devices int, got
 	busy := func(node int) bool {
 		return len(free(start(node), j.Cores, cores)) < cores || len(free(start(node)+j.Cores, devices, gpus)) < gpus
 	}
-	for ; ; time.Sleep(reserveEvery) { //nolint:forbidigo // locks of other processes can only be polled
+	for ; ; time.Sleep(reservePollInterval) { //nolint:forbidigo // locks of other processes can only be polled
 		if found := slices.DeleteFunc(slices.Clone(allowed), busy); len(found) >= nodes {
 			for i, node := range found[:nodes] {
 				take(start(node), j.Cores, cores)

@@ -58,7 +58,7 @@ func (j *Allocation) newTee(name string, out *os.File) (*tee, error) {
 	}
 	defer root.Close()
 	flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
-	if !j.Append && !j.Resumed && numberIn(RestartsVariable) == 0 {
+	if !j.Append && !j.Resumed && envInt(RestartsVariable) == 0 {
 		flags |= os.O_TRUNC
 	}
 	t := &tee{out: out, stopped: make(chan struct{})}
@@ -66,14 +66,14 @@ func (j *Allocation) newTee(name string, out *os.File) (*tee, error) {
 		t.file, err = root.OpenFile(name, flags, 0o666)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("output file of the script: %w", err)
+		return nil, fmt.Errorf("create the job script's output file: %w", err)
 	}
 	if t.pipe, t.in, err = os.Pipe(); err != nil {
 		return nil, err
 	}
 	go func() {
 		defer close(t.stopped)
-		io.Copy(t, t.pipe) //nolint:errcheck // close ends it
+		io.Copy(t, t.pipe) //nolint:errcheck // the copy ends with the deadline that close sets
 	}()
 	return t, nil
 }
@@ -83,7 +83,7 @@ func (t *tee) Write(p []byte) (int, error) {
 	if t.err == nil {
 		_, t.err = t.file.Write(p)
 	}
-	t.out.Write(p) //nolint:errcheck // the file has it
+	t.out.Write(p) //nolint:errcheck // the file has a copy of the output
 	return len(p), nil
 }
 
@@ -104,7 +104,7 @@ func (t *tee) close() error {
 	err = raw.Control(func(fd uintptr) {
 		rest := make([]byte, maxPipe)
 		if n, _ := syscall.Read(int(fd), rest); n > 0 {
-			t.Write(rest[:n]) //nolint:errcheck // it never fails
+			t.Write(rest[:n]) //nolint:errcheck // Write never fails
 		}
 	})
 	return cmp.Or(t.err, t.file.Close(), err)

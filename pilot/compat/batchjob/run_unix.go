@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
@@ -30,7 +31,7 @@ const (
 )
 
 type order struct {
-	what   string
+	kind   string
 	signal syscall.Signal
 }
 
@@ -134,7 +135,7 @@ func (j *Allocation) forBash(argv []string) []string {
 func (j *Allocation) listen() (<-chan order, error) {
 	path := j.file(controlName)
 	if err := syscall.Mkfifo(path, 0o600); err != nil && !errors.Is(err, fs.ErrExist) {
-		return nil, fmt.Errorf("make %s: %w", path, err)
+		return nil, fmt.Errorf("create the control pipe %s: %w", path, err)
 	}
 	pipe, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -144,7 +145,7 @@ func (j *Allocation) listen() (<-chan order, error) {
 	go func() {
 		for {
 			var o order
-			if _, err := fmt.Fscanln(pipe, &o.what, &o.signal); err != nil {
+			if _, err := fmt.Fscanln(pipe, &o.kind, &o.signal); err != nil {
 				return
 			}
 			orders <- o
@@ -176,11 +177,11 @@ func (r *running) wait(stop <-chan os.Signal, orders <-chan order) (int, error) 
 	}
 	status, endedBy := 0, ""
 	slow := time.After(slowProfile)
-	for over := false; !over; {
+	for done := false; !done; {
 		select {
 		case <-slow:
 			if r.inProfile() {
-				fmt.Fprintf(os.Stderr, "%s: after %v bash -l still reads your profile on %s; without -l the script has the environment of your login too\n", jobCommand, slowProfile, host())
+				fmt.Fprintf(os.Stderr, "%s: after %v, bash -l is still reading your profile on %s\nhint: remove -l from the script's first line; the script gets your login environment without it\n", jobCommand, slowProfile, host())
 			}
 		case <-warn:
 			r.warn()
@@ -193,26 +194,27 @@ func (r *running) wait(stop <-chan os.Signal, orders <-chan order) (int, error) 
 		case <-terminate:
 			r.terminate()
 		case o := <-orders:
-			if o.what != orderCancel && o.what != orderRequeue {
+			if o.kind != orderCancel && o.kind != orderRequeue {
 				r.signal(o)
 			} else if endedBy == "" {
-				endedBy, kill = o.what, time.After(killWait)
+				endedBy, kill = o.kind, time.After(killWait)
 				r.terminateAll()
 			}
 		case status = <-ended:
 			// A shell exits immediately on SIGTERM, while its children may still be saving their state.
-			over, poll = !r.stopping || !ownGroup, time.Tick(20*time.Millisecond)
+			done, poll = !r.stopping || !ownGroup, time.Tick(20*time.Millisecond)
 		case <-poll:
-			over = r.groupExited()
+			done = r.groupExited()
 		case <-kill:
-			over = true // the guard kills the remaining processes
+			done = true // the guard kills the remaining processes
 		}
 	}
 	if endedBy == orderCancel {
-		return 128 + int(syscall.SIGTERM), errors.New("the script has cancelled its job")
+		return 128 + int(syscall.SIGTERM), errors.New("the job script cancelled its own job")
 	}
 	if r.inProfile() && !r.stopping {
-		return status, fmt.Errorf("the script has not run: your profile on %s ends bash, or starts another shell; remove -l from the script's first line", host())
+		return status, hint.Errorf(fmt.Errorf("the job script did not run: your profile on %s exits bash or starts another shell", host()),
+			"remove -l from the script's first line")
 	}
 	return status, nil
 }
@@ -270,7 +272,7 @@ func (r *running) groupExited() bool {
 
 // signal sends the order's signal, and reports whether any process received it.
 func (r *running) signal(o order) (sent bool) {
-	switch o.what {
+	switch o.kind {
 	case orderShell:
 		return r.cmd.Process.Signal(o.signal) == nil
 	case orderAll:

@@ -22,19 +22,19 @@ func (r *run) terminate() {
 func TestCancelItself(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{"scancel $SLURM_JOB_ID", "scancel --name test", "qdel $SLURM_JOB_ID.lab"} {
-		newWorker(t, batchjob.Allocation{}).start(command + "; echo goes on").wantEnd(143)
+		newWorker(t, batchjob.Allocation{}).start(command + "; echo continued").wantEnd(143)
 	}
 }
 
 func TestCancelOtherJobsByFilter(t *testing.T) {
 	t.Parallel()
-	newWorker(t, batchjob.Allocation{}).start("scancel --name other; scancel --me --state PENDING; echo goes on").wantEnd(0, "goes on")
+	newWorker(t, batchjob.Allocation{}).start("scancel --name other; scancel --me --state PENDING; echo continued").wantEnd(0, "continued")
 }
 
 func TestRequeue(t *testing.T) {
 	t.Parallel()
 	w := newWorker(t, batchjob.Allocation{})
-	w.start("scontrol requeue $SLURM_JOB_ID; echo goes on").wantEnd(143)
+	w.start("scontrol requeue $SLURM_JOB_ID; echo continued").wantEnd(143)
 	if !w.Requeued() || w.Requeued() {
 		t.Error("Requeued must report the request exactly once")
 	}
@@ -57,7 +57,7 @@ func TestScancelSignal(t *testing.T) {
 func TestTerminateReachesSteps(t *testing.T) {
 	t.Parallel()
 	w := newWorker(t, batchjob.Allocation{})
-	r := w.start(`srun -n 1 bash -c 'trap "sleep 0.1; echo >saved; exit" TERM; echo ready; exec >/dev/null; ` + idle + `'; echo goes on`)
+	r := w.start(`srun -n 1 bash -c 'trap "sleep 0.1; echo >saved; exit" TERM; echo ready; exec >/dev/null; ` + idle + `'; echo continued`)
 	r.wantLine("ready")
 	r.terminate()
 	r.wantEnd(143)
@@ -84,7 +84,7 @@ func TestWarningBeforeWalltime(t *testing.T) {
 }
 
 // A real scheduler's warnings to all processes must not end a script that does not expect them.
-func TestShielded(t *testing.T) {
+func TestShieldedScriptIgnoresUserSignals(t *testing.T) {
 	t.Parallel()
 	newWorker(t, batchjob.Allocation{Shielded: true}).start("kill -USR1 $$; kill -USR2 $$; echo alive").wantEnd(0, "alive")
 }

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/pilot/compat/getopt"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
 )
@@ -64,7 +65,7 @@ func (j *Allocation) srun(args []string) (int, error) {
 	}
 	for _, name := range []string{"multi-prog", "container", "container-image"} {
 		if options[name] != "" {
-			return 1, refusal{fmt.Errorf("under zorilla there is no --%s", name)}
+			return 1, refusal{fmt.Errorf("zorilla does not support --%s", name)}
 		}
 	}
 	switch {
@@ -72,7 +73,7 @@ func (j *Allocation) srun(args []string) (int, error) {
 		fmt.Println(Version)
 		return 0, nil
 	case len(args) == 0:
-		return 1, errors.New("no program is named")
+		return 1, errors.New("missing the program to run")
 	}
 	s, err := j.newStep(options)
 	if err == nil {
@@ -89,7 +90,7 @@ func (j *Allocation) srun(args []string) (int, error) {
 	mpirun, err := exec.LookPath("mpirun")
 	s.MPI = err == nil && s.Processes > 1 && options["mpi"] != "none" && os.Getenv(stepVariable) == ""
 	if s.MPI && s.Nodes != nil && !j.plan.SameMPI() {
-		fmt.Fprintln(os.Stderr, "srun: the nodes do not have the same MPI, so this step runs as with --mpi=none")
+		fmt.Fprintln(os.Stderr, "srun: the nodes have different MPI versions, so this step runs as with --mpi=none")
 		s.MPI = false
 	}
 	if s.Nodes != nil { // this process forwards signals to all nodes
@@ -104,9 +105,9 @@ func (j *Allocation) srun(args []string) (int, error) {
 	setenv(stepVariable, string(text))
 	switch {
 	case s.Processes == 1 && s.Nodes == nil:
-		return j.becomeTask(s, 0, args)
+		return j.execTask(s, 0, args)
 	case s.MPI:
-		return 1, j.becomeMPI(s, mpirun, args)
+		return 1, j.execMPI(s, mpirun, args)
 	}
 	return j.startTasks(s, args, options["kill-on-bad-exit"] != "" && options["kill-on-bad-exit"] != "0")
 }
@@ -121,28 +122,28 @@ func (j *Allocation) newStep(options map[string]string) (s *step, err error) {
 		text, _, _ := strings.Cut(options[name][strings.LastIndex(options[name], ":")+1:], "-")
 		n, bad := strconv.ParseUint(text, 10, 16)
 		if bad != nil {
-			err = fmt.Errorf("--%s %s: want a number", name, options[name])
+			err = fmt.Errorf("--%s %s: the value must be a number", name, options[name])
 		}
 		return int(n)
 	}
 	s = &step{ID: os.Getpid(), Label: options["label"] != "", Stdin: options["input"], Stdout: options["output"], Stderr: options["error"],
-		Processes: cmp.Or(number("ntasks"), number("ntasks-per-node"), max(0, numberIn("SLURM_NTASKS")), j.Processes, 1),
-		Cores:     cmp.Or(number("cpus-per-task"), max(0, numberIn("SRUN_CPUS_PER_TASK"))),
+		Processes: cmp.Or(number("ntasks"), number("ntasks-per-node"), max(0, envInt("SLURM_NTASKS")), j.Processes, 1),
+		Cores:     cmp.Or(number("cpus-per-task"), max(0, envInt("SRUN_CPUS_PER_TASK"))),
 		GPUs:      cmp.Or(number("gpus-per-task"), j.ProcessGPUs),
 		Devices:   j.devices(),
 	}
-	here, stepGPUs := s.Processes, number("gpus") // processes and GPUs on one node
+	nodeProcesses, stepGPUs := s.Processes, number("gpus") // processes and GPUs on one node
 	if j.plan != nil {
-		most, bad := j.spread(s, options, number("nodes"), number("ntasks"), number("ntasks-per-node"))
+		maxPerNode, bad := j.distribute(s, options, number("nodes"), number("ntasks"), number("ntasks-per-node"))
 		if bad != nil {
 			return nil, bad
 		}
-		here, stepGPUs, s.Devices = most, (stepGPUs+len(s.Nodes)-1)/len(s.Nodes), s.Nodes[0].Devices
+		nodeProcesses, stepGPUs, s.Devices = maxPerNode, (stepGPUs+len(s.Nodes)-1)/len(s.Nodes), s.Nodes[0].Devices
 	}
-	if s.Cores == 0 && here*j.ProcessCores <= j.Cores {
+	if s.Cores == 0 && nodeProcesses*j.ProcessCores <= j.Cores {
 		s.Cores = j.ProcessCores
 	}
-	cores, gpus := here*max(s.Cores, 1), max(here*s.GPUs, stepGPUs, number("gpus-per-node"))
+	cores, gpus := nodeProcesses*max(s.Cores, 1), max(nodeProcesses*s.GPUs, stepGPUs, number("gpus-per-node"))
 	if gres := options["gres"]; strings.HasPrefix(gres, "gpu:") && !strings.Contains(gres, ",") {
 		gpus = max(gpus, number("gres"))
 	}
@@ -150,11 +151,12 @@ func (j *Allocation) newStep(options map[string]string) (s *step, err error) {
 	case err != nil:
 		return nil, err
 	case hosts > 1 && j.plan == nil:
-		return nil, fmt.Errorf("%d nodes are asked for, the job has one", hosts)
+		return nil, fmt.Errorf("the step requests %d nodes, but the job has only one", hosts)
 	case cores > j.Cores && options["overcommit"] == "":
-		return nil, fmt.Errorf("%d cores are asked for, the job has %d; ask for more in the script's directives, or write --overcommit", cores, j.Cores)
+		return nil, hint.Errorf(fmt.Errorf("the step requests %d cores, but the job has only %d", cores, j.Cores),
+			"request more cores in the script's directives, or add --overcommit")
 	case gpus > len(s.Devices):
-		return nil, fmt.Errorf("%d GPUs are asked for, the job has %d", gpus, len(s.Devices))
+		return nil, fmt.Errorf("the step requests %d GPUs, but the job has only %d", gpus, len(s.Devices))
 	}
 	if options["exclusive"]+options["exact"] != "" && options["overlap"]+options["overcommit"]+os.Getenv(stepVariable) == "" {
 		err = j.reserveFor(s, cores, gpus)
@@ -192,8 +194,8 @@ func (j *Allocation) prepareStep(s *step, options map[string]string) error {
 	return nil
 }
 
-// becomeMPI replaces this process by mpirun.
-func (j *Allocation) becomeMPI(s *step, mpirun string, argv []string) error {
+// execMPI replaces this process by mpirun.
+func (j *Allocation) execMPI(s *step, mpirun string, argv []string) error {
 	// srun has already checked that the processes fit. Like srun, allow running as root.
 	setDefault("OMPI_MCA_rmaps_base_oversubscribe OMPI_ALLOW_RUN_AS_ROOT OMPI_ALLOW_RUN_AS_ROOT_CONFIRM", 1)
 	setDefault("PRTE_MCA_rmaps_default_mapping_policy", "slot:oversubscribe")
@@ -230,7 +232,7 @@ func supervise(cmds []*exec.Cmd, killOnFailure bool) (status int, err error) {
 	send := func(s os.Signal) {
 		for _, cmd := range cmds {
 			if cmd.Process != nil {
-				cmd.Process.Signal(s) //nolint:errcheck // it may have ended
+				cmd.Process.Signal(s) //nolint:errcheck // the process may have exited
 			}
 		}
 	}

@@ -1,5 +1,5 @@
-# Every bash of a job script reads this file first: it is BASH_ENV. It keeps our
-# commands, such as srun, first on PATH. The first line keeps "bash -x" and -u out of it.
+# Every bash of a job script reads this file first, through BASH_ENV. It keeps zorilla's
+# commands, such as srun, first on PATH. The options -e, -u and -x are off while it runs.
 { zorilla_options=${-//[^eux]/}; set +eux; } 2>/dev/null
 
 zorilla_first() {
@@ -15,7 +15,7 @@ zorilla_first() {
 zorilla_shell=$ZORILLA_SHELL
 unset ZORILLA_SHELL
 if [ "$zorilla_shell" = login ]; then
-	# It was started with --noprofile, because a profile may set another BASH_ENV.
+	# The shell was started with --noprofile, because a profile may set another BASH_ENV.
 	echo >|"$ZORILLA_BATCH/profile"
 	[ -r /etc/profile ] && . /etc/profile
 	for zorilla_file in ~/.bash_profile ~/.bash_login ~/.profile; do
@@ -32,7 +32,7 @@ if [ -n "$zorilla_shell" ]; then
 	@FUNCTIONS@
 fi
 
-# module changes PATH also in functions and in other scripts, where the trap below is not run.
+# Wrap module, which also changes PATH in functions and other scripts, where the trap below does not run.
 if declare -F module >/dev/null; then
 	zorilla_text=$(declare -f module)
 	if [[ $zorilla_text != *zorilla_first* ]]; then
@@ -47,7 +47,7 @@ fi
 
 zorilla_first
 if [ -n "$zorilla_shell" ]; then
-	# Before each command. The last argument keeps $_ as it was.
+	# Check PATH before each command. The last argument preserves $_.
 	trap '{ [[ ${PATH-} == "$ZORILLA_BATCH/bin":* ]] || zorilla_first 0 "$_"; } 2>/dev/null' DEBUG
 fi
 unset zorilla_shell zorilla_file zorilla_text gat_f

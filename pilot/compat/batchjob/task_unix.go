@@ -16,6 +16,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // argumentMark is prefixed to each argument of zorilla-task. Otherwise mpirun would interpret some
@@ -38,7 +40,7 @@ func (j *Allocation) taskArgs(argv []string) []string {
 func (j *Allocation) runTask(argv []string) (int, error) {
 	var s step
 	if err := json.Unmarshal([]byte(os.Getenv(stepVariable)), &s); err != nil || len(argv) == 0 {
-		return 1, errors.New("only srun starts this")
+		return 1, errors.New("this internal command can be started only by srun")
 	}
 	for i := range argv {
 		argv[i] = strings.TrimPrefix(argv[i], argumentMark)
@@ -49,13 +51,13 @@ func (j *Allocation) runTask(argv []string) (int, error) {
 	}
 	process, err := strconv.Atoi(rank)
 	if err != nil || process < 0 || process >= s.Processes {
-		return 1, errors.New("this host's mpirun does not tell a process its rank; write srun --mpi=none")
+		return 1, hint.Errorf(errors.New("the mpirun on this host does not pass a rank to its processes"), "use srun --mpi=none")
 	}
-	return j.becomeTask(&s, process, argv)
+	return j.execTask(&s, process, argv)
 }
 
-// becomeTask replaces this process by the program, with the variables and files of one process of a step.
-func (j *Allocation) becomeTask(s *step, process int, argv []string) (int, error) {
+// execTask replaces this process by the program, with the variables and files of one process of a step.
+func (j *Allocation) execTask(s *step, process int, argv []string) (int, error) {
 	// SLURM_STEP_ID is not set, because it would make MPI libraries contact Slurm's daemon.
 	setenv("SLURM_PROCID SLURM_LOCALID", process)
 	setenv("SLURM_NTASKS SLURM_NPROCS SLURM_STEP_NUM_TASKS SLURM_TASKS_PER_NODE SLURM_STEP_TASKS_PER_NODE", s.Processes)
@@ -69,8 +71,8 @@ func (j *Allocation) becomeTask(s *step, process int, argv []string) (int, error
 	} else if err := j.registerTask(); err != nil {
 		return 2, err
 	}
-	setAsked("SLURM_CPUS_PER_TASK", s.Cores)
-	setAsked("SLURM_STEP_GPUS", strings.Join(s.Devices, ","))
+	setNonZero("SLURM_CPUS_PER_TASK", s.Cores)
+	setNonZero("SLURM_STEP_GPUS", strings.Join(s.Devices, ","))
 	setenv("PATH", j.pathWithCommands())
 	devices := s.Devices
 	if s.GPUs > 0 {
@@ -78,7 +80,7 @@ func (j *Allocation) becomeTask(s *step, process int, argv []string) (int, error
 	}
 	for _, name := range gpuVariables {
 		if os.Getenv(name) != "" {
-			setAsked(name, strings.Join(devices, ","))
+			setNonZero(name, strings.Join(devices, ","))
 		}
 	}
 	program, err := findProgram(argv[0])
@@ -136,12 +138,12 @@ func (j *Allocation) openForTask(s *step, pattern string, process, flags int) (*
 		name = os.DevNull
 	}
 	if flags&os.O_CREATE != 0 {
-		os.MkdirAll(filepath.Dir(name), 0o777) //nolint:errcheck // opening tells
+		os.MkdirAll(filepath.Dir(name), 0o777) //nolint:errcheck // OpenFile reports the error
 	}
 	return os.OpenFile(name, flags, 0o666)
 }
 
-// labelled writes whole lines with a label before each.
+// A labelled is a writer that prefixes each line with a label.
 type labelled struct {
 	to    *os.File
 	label string

@@ -12,23 +12,24 @@ import (
 )
 
 // Base returns the initial environment of a job script, before the user's own variables are added. It
-// removes from env the variables of any enclosing batch job, and adds the script's defaults. If typed is
-// true, env comes from the user's terminal, and the variables in s.Withheld are removed too.
-func Base(env []string, s *wire.Script, typed bool) []string {
+// removes from env the variables of any enclosing batch job, and adds the script's defaults. If
+// fromTerminal is true, env comes from the user's terminal, and the variables in s.Withheld are removed
+// too.
+func Base(env []string, s *wire.Script, fromTerminal bool) []string {
 	env = slices.DeleteFunc(env, func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
-		return isJobVariable(name) || typed && slices.Contains(s.Withheld, name)
+		return isJobVariable(name) || fromTerminal && slices.Contains(s.Withheld, name)
 	})
 	return slices.Concat(s.Defaults, env) // for duplicate names the last value wins
 }
 
 // isJobVariable reports whether a variable is one that a scheduler sets for a job.
 func isJobVariable(name string) bool {
-	begins := func(list string) bool {
+	hasAnyPrefix := func(list string) bool {
 		return slices.ContainsFunc(strings.Fields(list), func(prefix string) bool { return strings.HasPrefix(name+"=", prefix) })
 	}
-	return begins(`SLURM_ SLURMD_ PBS_O_ PBS_JOB PBS_ARRAY PBS_NODE PBS_NUM_ PBS_NP= PBS_QUEUE= PBS_ENVIRONMENT= PBS_GPUFILE= NCPUS=
-		SGE_O_ SGE_TASK_ JOB_ID= JOB_NAME= NSLOTS= NHOSTS= PE_HOSTFILE= LSB_ LS_SUBCWD=`) && !begins("SLURM_CONF SLURM_DIR= SLURM_ROOT= SLURM_HOME=")
+	return hasAnyPrefix(`SLURM_ SLURMD_ PBS_O_ PBS_JOB PBS_ARRAY PBS_NODE PBS_NUM_ PBS_NP= PBS_QUEUE= PBS_ENVIRONMENT= PBS_GPUFILE= NCPUS=
+		SGE_O_ SGE_TASK_ JOB_ID= JOB_NAME= NSLOTS= NHOSTS= PE_HOSTFILE= LSB_ LS_SUBCWD=`) && !hasAnyPrefix("SLURM_CONF SLURM_DIR= SLURM_ROOT= SLURM_HOME=")
 }
 
 // setenv sets each environment variable in the space-separated list names to value.
@@ -38,8 +39,8 @@ func setenv(names string, value any) {
 	}
 }
 
-// setAsked is like setenv but does nothing for a zero value, which means not requested.
-func setAsked[T comparable](names string, value T) {
+// setNonZero is like setenv but does nothing for a zero value, which means not requested.
+func setNonZero[T comparable](names string, value T) {
 	var none T
 	if value != none {
 		setenv(names, value)
@@ -84,12 +85,12 @@ func (j *Allocation) setSlurm() {
 	setenv("SLURM_JOB_UID", os.Getuid())
 	setenv("SLURM_JOB_GID", os.Getgid())
 	setenv("SLURM_JOB_PARTITION", j.queue())
-	setAsked("SLURM_JOB_ACCOUNT", j.Account)
+	setNonZero("SLURM_JOB_ACCOUNT", j.Account)
 	setenv("SLURM_CLUSTER_NAME", j.Site)
 	setenv("SLURM_SUBMIT_DIR", j.SubmitDir)
 	setenv("SLURM_SUBMIT_HOST", j.SubmitHost)
 	setenv("SLURM_TMPDIR SLURM_JOBTMP", j.Temp)
-	setAsked("SLURM_RESTART_COUNT", restarts())
+	setNonZero("SLURM_RESTART_COUNT", restarts())
 
 	nodes := j.nodes()
 	setenv("SLURM_JOB_NODELIST SLURM_NODELIST", strings.Join(nodes, ","))
@@ -99,20 +100,20 @@ func (j *Allocation) setSlurm() {
 	setenv("SLURM_CPUS_ON_NODE", j.Cores)
 	setenv("SLURM_JOB_CPUS_PER_NODE", countsText(slices.Repeat([]int{j.Cores}, len(nodes))))
 	setenv("SLURM_TASKS_PER_NODE", countsText(blocks(cmp.Or(j.allProcesses(), len(nodes)*max(1, j.Cores/max(j.ProcessCores, 1))), len(nodes))))
-	setAsked("SLURM_NTASKS SLURM_NPROCS", j.allProcesses())
-	setAsked("SLURM_CPUS_PER_TASK", j.ProcessCores)
+	setNonZero("SLURM_NTASKS SLURM_NPROCS", j.allProcesses())
+	setNonZero("SLURM_CPUS_PER_TASK", j.ProcessCores)
 	if j.PerHost {
 		setenv("SLURM_NTASKS_PER_NODE", j.Processes)
 	}
 	if j.MemoryPerCore > 0 {
 		setenv("SLURM_MEM_PER_CPU", j.MemoryPerCore>>20)
 	} else {
-		setAsked("SLURM_MEM_PER_NODE", j.Memory>>20)
+		setNonZero("SLURM_MEM_PER_NODE", j.Memory>>20)
 	}
-	setAsked("SLURM_GPUS", j.GPUs*len(nodes))
-	setAsked("SLURM_GPUS_ON_NODE SLURM_GPUS_PER_NODE", j.GPUs)
-	setAsked("SLURM_GPUS_PER_TASK", j.ProcessGPUs)
-	setAsked("SLURM_JOB_GPUS", strings.Join(j.devices(), ","))
+	setNonZero("SLURM_GPUS", j.GPUs*len(nodes))
+	setNonZero("SLURM_GPUS_ON_NODE SLURM_GPUS_PER_NODE", j.GPUs)
+	setNonZero("SLURM_GPUS_PER_TASK", j.ProcessGPUs)
+	setNonZero("SLURM_JOB_GPUS", strings.Join(j.devices(), ","))
 
 	if a := j.Array; a.Count > 0 {
 		setenv("SLURM_ARRAY_JOB_ID", j.arrayNumber())
@@ -128,7 +129,7 @@ func (j *Allocation) setPBS() error {
 	setenv("PBS_JOBNAME", j.Name)
 	setenv("PBS_ENVIRONMENT", "PBS_BATCH")
 	setenv("PBS_QUEUE PBS_O_QUEUE", j.queue())
-	setAsked("PBS_ACCOUNT", j.Account)
+	setNonZero("PBS_ACCOUNT", j.Account)
 	setenv("PBS_JOBDIR", j.SubmitDir)
 	setenv("PBS_JOBFS", j.Temp)
 	j.setOrigin("PBS_O_")
@@ -184,8 +185,8 @@ func (j *Allocation) setLSF() {
 	setenv("LSB_JOBID", j.number())
 	setenv("LSB_JOBNAME", j.Name)
 	setenv("LSB_JOBINDEX", task())
-	setAsked("LSB_JOBINDEX_END", j.Array.Last)
-	setAsked("LSB_JOBINDEX_STEP", j.Array.Step)
+	setNonZero("LSB_JOBINDEX_END", j.Array.Last)
+	setNonZero("LSB_JOBINDEX_STEP", j.Array.Step)
 	setenv("LSB_QUEUE", j.queue())
 	setenv("LSB_SUB_HOST", j.SubmitHost)
 	setenv("LS_SUBCWD", j.SubmitDir)
@@ -204,7 +205,7 @@ func (j *Allocation) setOrigin(prefix string) {
 	setenv(prefix+"HOST", j.SubmitHost)
 	setenv(prefix+"LOGNAME", user())
 	for _, name := range []string{"HOME", "PATH", "SHELL"} {
-		setAsked(prefix+name, os.Getenv(name))
+		setNonZero(prefix+name, os.Getenv(name))
 	}
 }
 
@@ -238,7 +239,7 @@ func (j *Allocation) devices() []string {
 func (j *Allocation) queue() string { return cmp.Or(j.Queue, j.Site) }
 
 // task returns the number of this array task, or 0 if the job is not an array.
-func task() int { return numberIn("ZORILLA_TASK") }
+func task() int { return envInt("ZORILLA_TASK") }
 
 func user() string {
 	return cmp.Or(os.Getenv("USER"), os.Getenv("LOGNAME"), strconv.Itoa(os.Getuid()))

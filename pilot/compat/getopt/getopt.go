@@ -19,8 +19,8 @@ type Table struct {
 }
 
 type spec struct {
-	name  string
-	takes bool // the option requires a value
+	name       string
+	needsValue bool // the option requires a value
 }
 
 // New returns a table for a space-separated list of options. The names of one option are separated by |.
@@ -49,40 +49,40 @@ type Option struct {
 	Text  string // the original text, including the value
 }
 
-// IsOption reports whether a word is an option.
-func IsOption(word string) bool { return len(word) > 1 && word[0] == '-' && word != "--" }
+// IsOption reports whether an argument is an option.
+func IsOption(arg string) bool { return len(arg) > 1 && arg[0] == '-' && arg != "--" }
 
-// Next parses the first of words, which must be an option, and returns the remaining words. It returns an
+// Next parses the first of args, which must be an option, and returns the remaining arguments. It returns an
 // error if the option's value is missing.
-func (t *Table) Next(words []string) (o Option, rest []string, err error) {
-	word, rest := words[0], words[1:]
-	o.Text = word
-	s, whole := t.specs[word[1:]]
+func (t *Table) Next(args []string) (o Option, rest []string, err error) {
+	arg, rest := args[0], args[1:]
+	o.Text = arg
+	s, exact := t.specs[arg[1:]]
 	attached := false
 	switch {
-	case t.SingleDash && whole:
-	case word[1] == '-':
+	case t.SingleDash && exact:
+	case arg[1] == '-':
 		var name string
-		name, o.Value, attached = strings.Cut(word[2:], "=")
+		name, o.Value, attached = strings.Cut(arg[2:], "=")
 		s = t.long(name)
 	default:
-		s = t.specs[word[1:2]]
-		switch more := word[2:]; {
+		s = t.specs[arg[1:2]]
+		switch more := arg[2:]; {
 		case more == "" || s.name == "":
-		case s.takes:
+		case s.needsValue:
 			o.Value, attached = more, true
 		case t.SingleDash:
 			s = spec{}
 		default:
-			o.Text, rest = word[:2], append([]string{"-" + more}, rest...)
+			o.Text, rest = arg[:2], append([]string{"-" + more}, rest...)
 		}
 	}
 	o.Name = s.name
-	if s.takes && !attached {
+	if s.needsValue && !attached {
 		if len(rest) == 0 {
-			return o, nil, fmt.Errorf("%s needs a value", word)
+			return o, nil, fmt.Errorf("%s needs a value", arg)
 		}
-		o.Value, o.Text, rest = rest[0], word+" "+rest[0], rest[1:]
+		o.Value, o.Text, rest = rest[0], arg+" "+rest[0], rest[1:]
 	}
 	return o, rest, nil
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // ExpandList applies [Expand] to each pattern of a comma-separated list, such as "a,n[01-03,7]".
@@ -48,16 +50,16 @@ func Expand(pattern string, limit int) ([]string, error) {
 	case !opened || closed && strings.Contains(ranges, ":"):
 		return []string{pattern}, nil
 	case !closed:
-		return nil, fmt.Errorf(`%q has "[" without "]"; write for example "n[1-16]"`, pattern)
+		return nil, hint.Errorf(fmt.Errorf(`host pattern %q has "[" without "]"`, pattern), `write a range such as "n[1-16]"`)
 	case strings.Count(tail, "[") > 3:
-		return nil, fmt.Errorf("%q has more than four ranges", pattern)
+		return nil, fmt.Errorf("host pattern %q has more than four ranges", pattern)
 	}
-	tooMany := fmt.Errorf("%q stands for more than %d hosts", pattern, limit)
+	tooMany := fmt.Errorf("host pattern %q expands to more than %d hosts", pattern, limit)
 	var hosts []string
 	for item := range strings.SplitSeq(ranges, ",") {
 		first, last, width, err := parseRange(item)
 		if err != nil {
-			return nil, fmt.Errorf(`%q: %w; write for example "n[1-16]" or "n[01,03,07-12]"`, pattern, err)
+			return nil, hint.Errorf(fmt.Errorf("host pattern %q: %w", pattern, err), `write a range such as "n[1-16]" or "n[01,03,07-12]"`)
 		}
 		if last-first >= limit {
 			return nil, tooMany
@@ -88,7 +90,7 @@ func parseRange(s string) (first, last, width int, err error) {
 		return 0, 0, 0, err
 	}
 	if last < first {
-		return 0, 0, 0, fmt.Errorf("the range %q runs backwards", s)
+		return 0, 0, 0, fmt.Errorf("the range %q ends before it starts", s)
 	}
 	return first, last, len(a), nil
 }

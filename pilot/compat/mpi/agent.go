@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -31,9 +32,9 @@ func AgentMain(args []string) int {
 }
 
 func runAgent(args []string) (int, error) {
-	host, words, direct := readArguments(args)
-	if len(words) == 0 {
-		return 0, errors.New("want HOST COMMAND")
+	host, argv, direct := readArguments(args)
+	if len(argv) == 0 {
+		return 0, errors.New("missing arguments: want HOST COMMAND")
 	}
 	p, err := Load()
 	if err != nil {
@@ -41,23 +42,23 @@ func runAgent(args []string) (int, error) {
 	}
 	i := p.find(host)
 	if i < 0 {
-		return 0, fmt.Errorf("the job has no worker on %s; leave out the hosts that the command names", host)
+		return 0, hint.Errorf(fmt.Errorf("the job has no worker on %s", host), "remove the list of hosts from the command")
 	}
 	if !direct {
-		line := moved(strings.Join(words, " "), p.Workers[0].MPI.Prefix, p.Workers[i].MPI.Prefix)
-		words = []string{"/bin/sh", "-c", line}
+		line := replacePrefix(strings.Join(argv, " "), p.Workers[0].MPI.Prefix, p.Workers[i].MPI.Prefix)
+		argv = []string{"/bin/sh", "-c", line}
 		if strings.Contains(line, "set path = (") { // Open MPI generates csh syntax if that is the user's login shell
-			words = []string{"csh", "-f", "-c", line}
+			argv = []string{"csh", "-f", "-c", line}
 		}
 	}
 	if i == 0 {
-		path, err := exec.LookPath(words[0])
+		path, err := exec.LookPath(argv[0])
 		if err != nil {
 			return 0, err
 		}
-		return 0, syscall.Exec(path, words, os.Environ())
+		return 0, syscall.Exec(path, argv, os.Environ())
 	}
-	status, err := runIn(p.Workers[i].Rank, words)
+	status, err := runIn(p.Workers[i].Rank, argv)
 	if err != nil {
 		err = fmt.Errorf("worker %d on %s: %w", p.Workers[i].Rank, p.Workers[i].Host, err)
 	}
@@ -74,7 +75,7 @@ func (p *Plan) find(name string) int {
 }
 
 // readArguments skips the options of ssh and rsh, before the host and after it.
-func readArguments(args []string) (host string, words []string, direct bool) {
+func readArguments(args []string) (host string, argv []string, direct bool) {
 	for ; len(args) > 0; args = args[1:] {
 		switch a := args[0]; {
 		case a == "--exec":
@@ -99,7 +100,7 @@ func runIn(rank int, argv []string) (int, error) {
 		return 0, err
 	}
 	signals := make(chan os.Signal, 8)
-	signal.Notify(signals, passed...)
+	signal.Notify(signals, forwardedSignals...)
 	conn, err := agent.DialUnix(ctx, filepath.Join(dir, SocketName))
 	if err != nil {
 		return 0, err
@@ -122,5 +123,6 @@ func runIn(rank int, argv []string) (int, error) {
 	return client.Wait(os.Stdin, os.Stdout, os.Stderr)
 }
 
-// passed lists the signals that are forwarded to the command. 10 and 12 are SIGUSR1 and SIGUSR2 on Linux.
-var passed = []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.Signal(10), syscall.Signal(12)}
+// forwardedSignals lists the signals that are forwarded to the command. 10 and 12 are SIGUSR1 and SIGUSR2
+// on Linux.
+var forwardedSignals = []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.Signal(10), syscall.Signal(12)}

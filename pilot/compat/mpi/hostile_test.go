@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 )
 
-func TestHostileWorker(t *testing.T) {
+func TestInvalidWorkerMessagesAreRejected(t *testing.T) {
 	pilot := &roster.Pilot{Site: "a", Host: "1"}
 	table := &roster.Table{Network: wire.NetworkJob, Members: []roster.Member{{Pilot: pilot}, {Pilot: pilot}}}
 	hostile.Refuses(t, func(m wire.Message) error {

@@ -35,8 +35,8 @@ func Find(ctx context.Context, mpirun string, env []string) (none Installation) 
 	defer cancel()
 	cmd := exec.CommandContext(ctx, path, "--version")
 	cmd.Env, cmd.WaitDelay = env, time.Second
-	said, _ := cmd.Output()
-	return Installation{versionIn(string(said)), filepath.Dir(filepath.Dir(file))}
+	output, _ := cmd.Output()
+	return Installation{versionIn(string(output)), filepath.Dir(filepath.Dir(file))}
 }
 
 // Options returns the options to insert before the arguments of the program at path. Only Intel's mpirun
@@ -51,20 +51,20 @@ func Options(path string) []string {
 }
 
 // versionIn extracts the implementation and version from the output of mpirun --version.
-func versionIn(said string) string {
+func versionIn(output string) string {
 	for _, kind := range [][2]string{{"(Open MPI)", "Open MPI"}, {"(OpenRTE)", "Open MPI"}, {"Intel(R) MPI", "Intel MPI"}, {"HYDRA", "MPICH"}} {
-		_, rest, _ := strings.Cut(said, kind[0])
+		_, rest, _ := strings.Cut(output, kind[0])
 		for word := range strings.FieldsSeq(rest) {
 			if word[0] >= '0' && word[0] <= '9' {
 				return wire.Clip(kind[1]+" "+word, wire.MaxName)
 			}
 		}
 	}
-	return "an MPI of unknown kind"
+	return "an unknown MPI implementation"
 }
 
-// moved replaces the installation prefix from by to in the paths of a shell command line.
-func moved(line, from, to string) string {
+// replacePrefix replaces the installation prefix from by to in the paths of a shell command line.
+func replacePrefix(line, from, to string) string {
 	if from == to || len(from) < 2 || to == "" {
 		return line
 	}

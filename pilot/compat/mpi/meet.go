@@ -25,7 +25,7 @@ type Offer struct {
 	MPI  Installation // set only by the leader of a host
 }
 
-// A Place is worker 0's answer to an [Offer].
+// A Place is worker 0's answer to an [Offer]. It describes the worker's role on its host.
 type Place struct {
 	Path string // path of worker 0's directory
 	Dir  string // directory of the host's leader, which must appear at Path
@@ -53,8 +53,8 @@ func Hosts(t *roster.Table) (hosts [][]int) {
 }
 
 const (
-	hostsAtOnce = 16
-	maxMessage  = 64 << 10
+	maxConcurrentHosts = 16
+	maxMessage         = 64 << 10
 )
 
 // ErrOther matches the errors of [Meet] and [Attend] that were caused by another worker.
@@ -67,7 +67,7 @@ func Meet(ctx context.Context, t *roster.Table, own Offer, open func(context.Con
 	m.offers[0] = own
 	hosts := Hosts(t)
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(hostsAtOnce)
+	group.SetLimit(maxConcurrentHosts)
 	for _, ranks := range hosts {
 		group.Go(func() error { return m.host(ctx, ranks) })
 	}
@@ -143,17 +143,17 @@ func (m meeting) place(host []int, rank int) Place {
 	return p
 }
 
-// Attend is the other end of [Meet]. It sends own, and calls take to prepare the worker for the place that
+// Attend is the other end of [Meet]. It sends own, and calls prepare to set up the worker for the place that
 // it receives.
-func Attend(c net.Conn, own Offer, take func(Place) error) error {
+func Attend(c net.Conn, own Offer, prepare func(Place) error) error {
 	var p Place
 	if err := cmp.Or(wire.WriteValue(c, &own), wire.ReadValue(c, maxMessage, &p)); err != nil {
 		return fmt.Errorf("%w: worker 0: %w", ErrOther, err)
 	}
 	if !filepath.IsAbs(p.Path) || !filepath.IsAbs(p.Dir) || p.Workers < 1 || p.Workers > wire.MaxCores || strings.Contains(p.Path, "/../") {
-		return errors.New("worker 0 has sent an invalid place")
+		return errors.New("worker 0 sent an invalid directory or worker count")
 	}
-	if err := take(p); err != nil {
+	if err := prepare(p); err != nil {
 		return err
 	}
 	return wire.WriteValue(c, new(true))

@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 )
 
-// Two sites have a host of the same name, and the ranks of one host do not follow each other.
+// Two sites have hosts with the same name, and the ranks on one host are not consecutive.
 func TestMeet(t *testing.T) {
 	table := &roster.Table{Network: wire.NetworkJob}
 	for _, at := range []string{"a1", "a2", "a1", "b1"} {
@@ -37,22 +37,22 @@ func TestMeet(t *testing.T) {
 	path := filepath.Join(root, "hosts")
 	plan.WriteHosts(path, []int{1, 1, 0, 1})
 	if got, err := os.ReadFile(path + ".hydra"); string(got) != "worker-0:2\nworker-3:1\n" {
-		t.Errorf("hosts: %q, %v", got, err)
+		t.Errorf("host file = %q, %v", got, err)
 	}
 }
 
 func TestInstallation(t *testing.T) {
-	for said, want := range map[string]string{
+	for output, want := range map[string]string{
 		"mpiexec (OpenRTE) 4.1.4\n":                                     "Open MPI 4.1.4",
 		"HYDRA build details:\n    Version:    4.0.2\n":                 "MPICH 4.0.2",
 		"Intel(R) MPI Library for Linux* OS, Version 2021.9 Build 2023": "Intel MPI 2021.9",
 	} {
-		if got := versionIn(said); got != want {
-			t.Errorf("%q is %s", said, got)
+		if got := versionIn(output); got != want {
+			t.Errorf("versionIn(%q) = %q", output, got)
 		}
 	}
 	const line = `PREFIX=%[1]s ; PATH=%[1]s/bin:$PATH; "%[1]s/bin/orted" /usr/local/bin /x/usr/bin`
-	if got := moved(fmt.Sprintf(line, "/usr"), "/usr", "/opt"); got != fmt.Sprintf(line, "/opt") {
+	if got := replacePrefix(fmt.Sprintf(line, "/usr"), "/usr", "/opt"); got != fmt.Sprintf(line, "/opt") {
 		t.Error(got)
 	}
 }
@@ -61,7 +61,7 @@ func TestFind(t *testing.T) {
 	p := Plan{Workers: []Worker{{Rank: 0, Name: "10.0.0.1", Host: "worker-1"}, {Rank: 1, Name: "10.0.0.2", Host: "node7.lab"}}}
 	for name, want := range map[string]int{"worker-0": 0, "worker-1": 1, "10.0.0.2": 1, "node7": 1, "node": -1} {
 		if got := p.find(name); got != want {
-			t.Errorf("%s means worker %d, want %d", name, got, want)
+			t.Errorf("find(%q) = %d, want %d", name, got, want)
 		}
 	}
 }

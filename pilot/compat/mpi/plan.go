@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 )
 
@@ -120,7 +121,8 @@ func (p *Plan) WriteHosts(path string, ranks []int) ([]string, error) {
 func (p *Plan) Warnings() []string {
 	for i, w := range p.Workers {
 		if i > 0 && w.Daemon == w.Rank && w.Name == p.Workers[i-1].Name && strings.HasPrefix(w.MPI.Version, "Open MPI 5") {
-			return []string{w.Host + " has several pilots, and Open MPI 5 uses the cores and GPUs of only one; raise the site's cores and gpus to those of a node, or give --network job"}
+			text := w.Host + " has several pilots, but Open MPI 5 uses the cores and GPUs of only one"
+			return []string{hint.Add(text, "request whole nodes with --set cores=N and --set gpus=N, or add --network job")}
 		}
 	}
 	return nil

@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/procstat"
 )
 
-// Now returns the time for the core. It reads CLOCK_BOOTTIME, which includes the time during which the
-// machine was suspended.
+// Now returns the time since an arbitrary origin. It reads CLOCK_BOOTTIME, which includes the time during
+// which the machine was suspended.
 func Now() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {

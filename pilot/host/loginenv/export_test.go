@@ -1,7 +1,16 @@
 package loginenv
 
-// Ask starts a shell once, whatever the user's own is.
-var Ask = (*Shells).ask
+// Query starts the given shell once and returns its environment.
+var Query = (*Shells).query
 
-// Bash returns Shells for a user whose login shell is bash, whichever shell this user has.
+// Bash returns Shells that use bash in place of the current user's login shell.
 func Bash() *Shells { return &Shells{shell: "/bin/bash"} }
+
+// SetupError is the error of a setup line that has failed.
+type SetupError = setupError
+
+// Errors of Environment.
+var (
+	ErrNotInteractive = errNotInteractive
+	ErrNoEnvironment  = errNoEnvironment
+)

@@ -4,12 +4,12 @@ package loginenv
 
 import "os/exec"
 
-func alone(*exec.Cmd) {}
+func setNewSession(*exec.Cmd) {}
 
-func watch(*exec.Cmd) (unwatch func()) { return func() {} }
+func startWatchdog(*exec.Cmd) (unwatch func()) { return func() {} }
 
-var endings = []func(*exec.Cmd){
-	func(cmd *exec.Cmd) { cmd.Process.Kill() }, //nolint:errcheck // gone is as good
+var terminationSteps = []func(*exec.Cmd){
+	func(cmd *exec.Cmd) { cmd.Process.Kill() }, //nolint:errcheck // the process may have exited
 }
 
-func gone(*exec.Cmd) bool { return true }
+func groupExited(*exec.Cmd) bool { return true }

@@ -30,13 +30,19 @@ import (
 // Variable is the environment variable that is set to 1 while this package runs the startup files.
 const Variable = "ZORILLA_PROBE"
 
+// Errors of [Shells.Environment]. The environment that is returned with them is incomplete.
+var (
+	errNotInteractive = errors.New("cannot read the settings for interactive use from the login shell")
+	errNoEnvironment  = errors.New("cannot read the environment of the login shell")
+)
+
 // Limits on the shells.
 const (
-	patience  = 5 * time.Second        // timeout for one start of the login shell
-	endTime   = 3 * time.Second        // wait after each signal that should end a shell
-	overEvery = 10 * time.Millisecond  // interval for polling whether the shell has ended
-	drainTime = 100 * time.Millisecond // wait for the pipe of an exited shell, which a child may hold open
-	maxAnswer = 8 << 20                // bytes of output, including text that startup files print first
+	shellTimeout     = 5 * time.Second        // timeout for one start of the login shell
+	signalTimeout    = 3 * time.Second        // wait after each signal that should end a shell
+	exitPollInterval = 10 * time.Millisecond  // interval for polling whether the shell has ended
+	drainTimeout     = 100 * time.Millisecond // wait for the pipe of an exited shell, which a child may hold open
+	maxOutput        = 8 << 20                // bytes of output, including text that startup files print first
 )
 
 // Shells runs shells and tracks them until they have exited. The zero value is ready to use.
@@ -71,40 +77,40 @@ func (s *Shells) Environment(ctx context.Context, base []string) ([]string, erro
 	start = append(start, "TMUX=none", "STY=none")
 	var errs []error
 	for _, interactive := range []bool{true, false} {
-		env, err := s.ask(ctx, shell, interactive, start)
+		env, err := s.query(ctx, shell, interactive, start)
 		if err == nil && interactive {
-			return settle(env, base), nil
+			return withoutTransient(env, base), nil
 		}
 		if err == nil {
-			return settle(env, base), fmt.Errorf("the login shell %s answers only when it is not interactive: %w", shell, errors.Join(errs...))
+			return withoutTransient(env, base), fmt.Errorf("%w %s: %w", errNotInteractive, shell, errors.Join(errs...))
 		}
 		errs = append(errs, err)
 		if ctx.Err() != nil {
 			break
 		}
 	}
-	return settle(base, base), fmt.Errorf("the login shell %s does not tell its environment: %w", shell, errors.Join(errs...))
+	return withoutTransient(base, base), fmt.Errorf("%w %s: %w", errNoEnvironment, shell, errors.Join(errs...))
 }
 
-// ask starts the shell once and returns the environment that it prints.
-func (s *Shells) ask(ctx context.Context, shell string, interactive bool, env []string) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// query starts the shell once and returns the environment that it prints.
+func (s *Shells) query(ctx context.Context, shell string, interactive bool, env []string) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, shellTimeout)
 	defer cancel()
 	mark := rand.Text()
 	// This command means the same in sh, csh, fish and nushell, and no alias replaces it.
-	words := "echo " + mark + "; " + printer() + "; echo " + mark
+	command := "echo " + mark + "; " + printEnvCommand() + "; echo " + mark
 	cmd := exec.Command(shell)
 	csh := strings.HasSuffix(shell, "csh")
 	switch {
 	case csh && interactive: // with -c, csh has no prompt, which startup files use to detect an interactive shell
 		cmd.Args = []string{"-" + filepath.Base(shell), "-i"}
-		cmd.Stdin = strings.NewReader(words + "\n")
+		cmd.Stdin = strings.NewReader(command + "\n")
 	case csh: // csh does not accept -l with -c
-		cmd.Args = []string{"-" + filepath.Base(shell), "-c", words}
+		cmd.Args = []string{"-" + filepath.Base(shell), "-c", command}
 	case interactive:
-		cmd.Args = []string{shell, "-l", "-i", "-c", words}
+		cmd.Args = []string{shell, "-l", "-i", "-c", command}
 	default:
-		cmd.Args = []string{shell, "-l", "-c", words}
+		cmd.Args = []string{shell, "-l", "-c", command}
 	}
 	cmd.Env = env
 	if home := lookup(env, "HOME"); home != "" {
@@ -112,7 +118,7 @@ func (s *Shells) ask(ctx context.Context, shell string, interactive bool, env []
 			cmd.Dir = home
 		}
 	}
-	a := newAnswer(mark)
+	a := newCapture(mark)
 	cmd.Stdout = a
 	err := s.run(ctx, cmd, a)
 	if list := a.environment(); list != nil {
@@ -120,39 +126,39 @@ func (s *Shells) ask(ctx context.Context, shell string, interactive bool, env []
 	}
 	switch {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		err = fmt.Errorf("no answer within %v", patience)
+		err = fmt.Errorf("the shell did not start within %v", shellTimeout)
 	case err == nil:
-		err = errors.New("it ended without an answer")
+		err = errors.New("the shell exited without printing its environment")
 	}
 	return nil, err
 }
 
-// printer returns a command that prints the environment with a NUL byte after each variable. Newlines
+// printEnvCommand returns a command that prints the environment with a NUL byte after each variable. Newlines
 // would not do, because functions exported by bash have several lines.
-func printer() string {
+func printEnvCommand() string {
 	if runtime.GOOS == "linux" {
 		return "/usr/bin/env cat /proc/self/environ"
 	}
 	return "/usr/bin/env -0"
 }
 
-// run runs a shell in its own session. It returns when the shell exits, when its answer is complete, or
+// run runs a shell in its own session. It returns when the shell exits, when its output is complete, or
 // when ctx ends. A shell that is still running then is ended in the background.
 //
 // A signal could interrupt a critical step. For example, pyenv then leaves a lock behind that blocks every
 // later login. A shell that has not answered therefore gets no signal in its first seconds, even if ctx
 // has ended. After that it gets SIGHUP first, as if its terminal had closed.
-func (s *Shells) run(ctx context.Context, cmd *exec.Cmd, a *answer) error {
-	alone(cmd)
-	cmd.WaitDelay = drainTime
+func (s *Shells) run(ctx context.Context, cmd *exec.Cmd, a *capture) error {
+	setNewSession(cmd)
+	cmd.WaitDelay = drainTimeout
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	began, unwatch := time.Now(), watch(cmd)
+	began, unwatch := time.Now(), startWatchdog(cmd)
 	ended := make(chan struct{})
 	var err error // valid once ended is closed
 	s.running.Go(func() { err = cmd.Wait(); close(ended) })
-	over := func() bool {
+	exited := func() bool {
 		select {
 		case <-ended:
 			return true
@@ -162,78 +168,79 @@ func (s *Shells) run(ctx context.Context, cmd *exec.Cmd, a *answer) error {
 	}
 	select {
 	case <-ended:
-		s.running.Go(func() { end(cmd, gone); unwatch() })
+		s.running.Go(func() { terminate(cmd, groupExited); unwatch() })
 		if errors.Is(err, exec.ErrWaitDelay) {
 			return nil
 		}
 		return err
-	case <-a.whole:
+	case <-a.complete:
 	case <-ctx.Done():
 	}
 	s.running.Go(func() {
 		select {
 		case <-ended:
-		case <-a.whole:
-		case <-time.After(patience - time.Since(began)):
+		case <-a.complete:
+		case <-time.After(shellTimeout - time.Since(began)):
 		}
 		select {
 		case <-ended: // the shell exited without a signal
-		case <-time.After(drainTime):
-			end(cmd, func(*exec.Cmd) bool { return over() })
+		case <-time.After(drainTimeout):
+			terminate(cmd, func(*exec.Cmd) bool { return exited() })
 			<-ended
 		}
-		end(cmd, gone)
+		terminate(cmd, groupExited)
 		unwatch()
 	})
 	return ctx.Err()
 }
 
-// end sends increasingly strong signals to a shell's process group until over reports true. It waits up to
-// endTime after each signal, because cleanup code that runs on SIGHUP may start other programs.
-func end(cmd *exec.Cmd, over func(*exec.Cmd) bool) {
-	for _, signal := range endings {
-		for late := time.Now().Add(endTime); !over(cmd); time.Sleep(overEvery) { //nolint:forbidigo // a process group can only be polled; endTime bounds it
+// terminate sends increasingly strong signals to a shell's process group until exited reports true. It
+// waits up to signalTimeout after each signal, because cleanup code that runs on SIGHUP may start other
+// programs.
+func terminate(cmd *exec.Cmd, exited func(*exec.Cmd) bool) {
+	for _, signal := range terminationSteps {
+		for deadline := time.Now().Add(signalTimeout); !exited(cmd); time.Sleep(exitPollInterval) { //nolint:forbidigo // a process group can only be polled; signalTimeout bounds it
 			if signal != nil {
 				signal(cmd)
 				signal = nil
 			}
-			if time.Now().After(late) {
+			if time.Now().After(deadline) {
 				break
 			}
 		}
 	}
 }
 
-// An answer is a writer that captures the text that a shell prints between two markers.
-type answer struct {
-	mark  []byte
-	whole chan struct{} // closed when both markers have arrived; later output is ignored
+// A capture is a writer that records the text that a shell prints between two markers.
+type capture struct {
+	mark     []byte
+	complete chan struct{} // closed when both markers have arrived; later output is ignored
 
-	mu   sync.Mutex
-	text []byte
-	over bool
+	mu         sync.Mutex
+	text       []byte
+	isComplete bool
 }
 
-func newAnswer(mark string) *answer {
-	return &answer{mark: []byte(mark), whole: make(chan struct{})}
+func newCapture(mark string) *capture {
+	return &capture{mark: []byte(mark), complete: make(chan struct{})}
 }
 
-func (a *answer) Write(p []byte) (int, error) {
+func (a *capture) Write(p []byte) (int, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if room := maxAnswer - len(a.text); room > 0 {
+	if room := maxOutput - len(a.text); room > 0 {
 		seen := max(0, len(a.text)-len(a.mark))
 		a.text = append(a.text, p[:min(len(p), room)]...)
-		if !a.over && bytes.Contains(a.text[seen:], a.mark) && bytes.Count(a.text, a.mark) >= 2 {
-			a.over = true
-			close(a.whole)
+		if !a.isComplete && bytes.Contains(a.text[seen:], a.mark) && bytes.Count(a.text, a.mark) >= 2 {
+			a.isComplete = true
+			close(a.complete)
 		}
 	}
 	return len(p), nil
 }
 
-// environment returns the variables in the answer, or nil if the answer is incomplete.
-func (a *answer) environment() []string {
+// environment returns the captured variables, or nil if the output is incomplete.
+func (a *capture) environment() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	parts := bytes.SplitN(a.text, a.mark, 3)
@@ -249,15 +256,15 @@ func (a *answer) environment() []string {
 	return env
 }
 
-// passing lists the prefixes of variables that belong to one connection, terminal or shell.
-var passing = []string{"SSH_", "DISPLAY=", "WAYLAND_DISPLAY=", "XAUTHORITY=", "XDG_SESSION_", "XDG_SEAT", "XDG_VTNR=", "DBUS_", "TMUX", "STY=", "WINDOWID=", "GPG_TTY=",
+// transientPrefixes lists the prefixes of variables that belong to one connection, terminal or shell.
+var transientPrefixes = []string{"SSH_", "DISPLAY=", "WAYLAND_DISPLAY=", "XAUTHORITY=", "XDG_SESSION_", "XDG_SEAT", "XDG_VTNR=", "DBUS_", "TMUX", "STY=", "WINDOWID=", "GPG_TTY=",
 	"COLUMNS=", "LINES=", "SHLVL=", "PWD=", "OLDPWD=", "_=", "TERM=", "GAT_", Variable + "="}
 
-// settle returns env without the variables in passing, which would mislead a worker. TERM gets its value
-// from base.
-func settle(env, base []string) []string {
+// withoutTransient returns env without the variables in transientPrefixes, which would mislead a worker.
+// TERM gets its value from base.
+func withoutTransient(env, base []string) []string {
 	env = slices.DeleteFunc(slices.Clone(env), func(kv string) bool {
-		return slices.ContainsFunc(passing, func(own string) bool { return strings.HasPrefix(kv, own) })
+		return slices.ContainsFunc(transientPrefixes, func(own string) bool { return strings.HasPrefix(kv, own) })
 	})
 	if term := lookup(base, "TERM"); term != "" {
 		env = append(env, "TERM="+term)
@@ -289,10 +296,10 @@ func userShell(ctx context.Context) string {
 	users, _ := os.ReadFile("/etc/passwd") // getent finds users who are not in this file
 	shell := entry(string(users))
 	if shell == "" && runtime.GOOS == "linux" {
-		ctx, cancel := context.WithTimeout(ctx, patience)
+		ctx, cancel := context.WithTimeout(ctx, shellTimeout)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, "getent", "passwd", id)
-		cmd.WaitDelay = drainTime
+		cmd.WaitDelay = drainTimeout
 		out, _ := cmd.Output()
 		shell = entry(string(out))
 	}

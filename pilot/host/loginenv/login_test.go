@@ -14,13 +14,14 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/gattest"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 
-func home(t *testing.T, files map[string]string) (dir string, env []string) {
+func makeHome(t *testing.T, files map[string]string) (dir string, env []string) {
 	t.Helper()
 	if runtime.GOOS != "linux" {
-		t.Skip("the start files are those of bash on Linux")
+		t.Skip("the test uses the startup files of bash on Linux")
 	}
 	dir = t.TempDir()
 	for name, text := range files {
@@ -33,10 +34,10 @@ func home(t *testing.T, files map[string]string) (dir string, env []string) {
 
 func has(env []string, kv string) bool { return slices.Contains(env, kv) }
 
-// Start files talk, and what they give only to people is there all the same.
+// The output of startup files is ignored, and their settings for interactive shells are included.
 func TestEnvironment(t *testing.T) {
 	t.Parallel()
-	dir, base := home(t, map[string]string{
+	dir, base := makeHome(t, map[string]string{
 		".profile": ". ~/.bashrc\n",
 		".bashrc": `case $- in *i*) ;; *) return ;; esac
 printf 'Welcome!'; echo oops >&2; alias cat='echo no' env='echo no'
@@ -67,45 +68,45 @@ trap 'echo bye; sleep 1000' EXIT
 	}
 }
 
-// shells are those of a test, which ends when they have.
+// shells returns Shells for one test. The test's cleanup waits until they have exited.
 func shells(t *testing.T) *loginenv.Shells {
 	s := loginenv.Bash()
 	t.Cleanup(s.Wait)
 	return s
 }
 
-// An interactive shell that never answers is asked once more, without being told to be one. What
-// it adds for people is missing then, which is told.
-func TestStartFilesThatHang(t *testing.T) {
+// If the interactive shell hangs, a non-interactive one is tried. The interactive settings are then
+// missing, and the error reports that.
+func TestHangingStartupFileFallsBackToNonInteractive(t *testing.T) {
 	t.Parallel()
-	_, base := home(t, map[string]string{".bash_profile": "export MINE=yes\ncase $- in *i*) trap '' TERM; while :; do sleep 1000; done ;; esac\n"})
+	_, base := makeHome(t, map[string]string{".bash_profile": "export MINE=yes\ncase $- in *i*) trap '' TERM; while :; do sleep 1000; done ;; esac\n"})
 	env, err := shells(t).Environment(t.Context(), base)
-	if err == nil || !strings.Contains(err.Error(), "not interactive") || !has(env, "MINE=yes") {
-		t.Errorf("%q, %v; want MINE=yes, and a doubt", env, err)
+	if !errors.Is(err, loginenv.ErrNotInteractive) || !has(env, "MINE=yes") {
+		t.Errorf("Environment = %q, %v; want MINE=yes and ErrNotInteractive", env, err)
 	}
 }
 
-// Start files that go on in tmux or screen find themselves there.
-func TestStartFilesOfTmux(t *testing.T) {
+// Startup files that would start tmux or screen see variables that make them skip that step.
+func TestStartupFilesDoNotStartTmux(t *testing.T) {
 	t.Parallel()
-	_, base := home(t, map[string]string{".bash_profile": "export MINE=yes\n[ -n \"$TMUX\" ] || exec tmux\n[ -n \"$STY\" ] || exec screen\n"})
+	_, base := makeHome(t, map[string]string{".bash_profile": "export MINE=yes\n[ -n \"$TMUX\" ] || exec tmux\n[ -n \"$STY\" ] || exec screen\n"})
 	env, err := shells(t).Environment(t.Context(), base)
 	if err != nil || !has(env, "MINE=yes") || has(env, "TMUX=none") || has(env, "STY=none") {
-		t.Errorf("%q, %v; want MINE=yes alone", env, err)
+		t.Errorf("Environment = %q, %v; want MINE=yes, without TMUX and STY", env, err)
 	}
 }
 
-// Start files of csh know by the prompt that people type.
-func TestPromptOfCsh(t *testing.T) {
+// Startup files of csh use the prompt to detect an interactive shell.
+func TestCshIsInteractive(t *testing.T) {
 	t.Parallel()
 	for _, shell := range []string{"/bin/tcsh", "/bin/bsd-csh"} {
 		if _, err := os.Stat(shell); err != nil {
 			t.Logf("%s is not installed", shell)
 			continue
 		}
-		_, base := home(t, map[string]string{".cshrc": "setenv ALWAYS yes\nif (! $?prompt) exit\nsetenv TYPED yes\n"})
+		_, base := makeHome(t, map[string]string{".cshrc": "setenv ALWAYS yes\nif (! $?prompt) exit\nsetenv TYPED yes\n"})
 		for _, interactive := range []bool{true, false} {
-			env, err := loginenv.Ask(shells(t), t.Context(), shell, interactive, base)
+			env, err := loginenv.Query(shells(t), t.Context(), shell, interactive, base)
 			if err != nil || !has(env, "ALWAYS=yes") || has(env, "TYPED=yes") != interactive {
 				t.Errorf("%s, interactive %v: %q, %v", shell, interactive, env, err)
 			}
@@ -113,30 +114,30 @@ func TestPromptOfCsh(t *testing.T) {
 	}
 }
 
-// Where there is no answer the environment is what it was.
-func TestNoAnswer(t *testing.T) {
+// If the shell prints no environment, the base environment is returned.
+func TestFailingShellReturnsBaseEnvironment(t *testing.T) {
 	t.Parallel()
-	_, base := home(t, map[string]string{".bash_profile": "exit 3\n"})
+	_, base := makeHome(t, map[string]string{".bash_profile": "exit 3\n"})
 	env, err := shells(t).Environment(t.Context(), append(base, "SSH_CLIENT=x"))
-	if err == nil || !strings.Contains(err.Error(), "login shell") {
-		t.Errorf("the error is %v", err)
+	if !errors.Is(err, loginenv.ErrNoEnvironment) {
+		t.Errorf("got error %v, want ErrNoEnvironment", err)
 	}
 	slices.Sort(env)
 	slices.Sort(base)
 	if !slices.Equal(env, base) {
-		t.Errorf("%q, want %q", env, base)
+		t.Errorf("Environment = %q, want %q", env, base)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := shells(t).Environment(ctx, base); !errors.Is(err, context.Canceled) && err == nil {
-		t.Errorf("without time: %v", err)
+		t.Errorf("with a cancelled context: got %v, want an error", err)
 	}
 }
 
 func TestSetup(t *testing.T) {
 	t.Parallel()
-	dir, base := home(t, map[string]string{
-		"activate": "false\nVIRTUAL_ENV=here; export VIRTUAL_ENV\n", // what fails within it is its own business
+	dir, base := makeHome(t, map[string]string{
+		"activate": "false\nVIRTUAL_ENV=here; export VIRTUAL_ENV\n", // a failing command inside a sourced file is ignored
 	})
 	conda := filepath.Join(dir, "miniconda3", "etc", "profile.d")
 	if err := os.MkdirAll(conda, 0o700); err != nil {
@@ -157,68 +158,73 @@ func TestSetup(t *testing.T) {
 	}
 	for _, c := range []struct {
 		lines []string
-		want  string
+		want  loginenv.SetupError
 	}{
-		{[]string{"true", "no-such-tool load java", "true"}, "line 2 of setup (no-such-tool load java) failed with status 127: no-such-tool: command not found"},
-		{[]string{"echo no licence today >&2; exit 7"}, "line 1 of setup (echo no licence today >&2; exit 7) failed with status 7: no licence today"},
-		{[]string{"true", "source ~/nowhere"}, "line 2 of setup (source ~/nowhere) failed with status 1: " + dir + "/nowhere: No such file or directory"},
+		{[]string{"true", "no-such-tool load java", "true"}, loginenv.SetupError{Number: 2, Line: "no-such-tool load java", Status: 127, Stderr: "no-such-tool: command not found"}},
+		{[]string{"echo no licence today >&2; exit 7"}, loginenv.SetupError{Number: 1, Line: "echo no licence today >&2; exit 7", Status: 7, Stderr: "no licence today"}},
+		{[]string{"true", "source ~/nowhere"}, loginenv.SetupError{Number: 2, Line: "source ~/nowhere", Status: 1, Stderr: dir + "/nowhere: No such file or directory"}},
 	} {
-		if _, err := shells(t).Setup(t.Context(), base, c.lines); err == nil || err.Error() != c.want {
-			t.Errorf("%q: %v\nwant %s", c.lines, err, c.want)
+		_, err := shells(t).Setup(t.Context(), base, c.lines)
+		golden.Check(t, c.want.Line, err, dir, "$HOME")
+		if got, ok := errors.AsType[*loginenv.SetupError](err); !ok || *got != c.want {
+			t.Errorf("Setup(%q) = %v, want %+v", c.lines, err, c.want)
 		}
 	}
-	if _, err := shells(t).Setup(t.Context(), base, []string{"true", "if then"}); err == nil || !strings.Contains(err.Error(), "line 2 of setup (if then)") || !strings.Contains(err.Error(), "syntax error") {
-		t.Errorf("what is not sh: %v", err)
+	_, err = shells(t).Setup(t.Context(), base, []string{"true", "if then"})
+	if got, ok := errors.AsType[*loginenv.SetupError](err); !ok || got.Number != 2 || got.Line != "if then" || !strings.Contains(got.Stderr, "syntax error") {
+		t.Errorf("got %v, want the shell's syntax error in line 2", err)
 	}
 }
 
-// A start file that is in the middle of something when its time is over can still put it in
-// order: a lock that stays would hold up the user's next login.
-func TestStartFilesEndInOrder(t *testing.T) {
+// A startup file that times out can still run its cleanup code. A leftover lock would block the user's
+// next login.
+func TestTimedOutStartupFileCanCleanUp(t *testing.T) {
 	t.Parallel()
-	dir, base := home(t, map[string]string{
+	dir, base := makeHome(t, map[string]string{
 		"rehash":        "#!/bin/bash\ntrap 'rm ~/lock' EXIT\n: >~/lock\n: >~/begun\nsleep 1000\n",
 		".bash_profile": "~/rehash\n",
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	asked := loginenv.Bash()
-	var asking sync.WaitGroup
-	asking.Go(func() {
-		if _, err := asked.Environment(ctx, base); err == nil {
-			t.Error("there is an answer")
+	sh := loginenv.Bash()
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		if _, err := sh.Environment(ctx, base); err == nil {
+			t.Error("Environment succeeded, want an error")
 		}
 	})
-	until(t, "the start file has begun", func() bool { return exists(dir, "begun") })
+	waitFor(t, "the startup file to begin", func() bool { return exists(dir, "begun") })
 	cancel()
-	asking.Wait()
-	asked.Wait()
+	wg.Wait()
+	sh.Wait()
 	if _, err := os.Stat(filepath.Join(dir, "lock")); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the lock is left: %v", err)
+		t.Errorf("the lock file was not removed: %v", err)
 	}
 }
 
-// delicate are start files that leave a lock if any signal comes while they wait for the file go.
-var delicate = map[string]string{".bash_profile": ": >~/lock; : >~/asked; until [ -e ~/go ]; do sleep 0.05; done; sleep 0.5; rm ~/lock\n"}
+// interruptible is a startup file that waits for the file ~/go. It leaves a lock file behind if it
+// receives any signal.
+var interruptible = map[string]string{".bash_profile": ": >~/lock; : >~/asked; until [ -e ~/go ]; do sleep 0.05; done; sleep 0.5; rm ~/lock\n"}
 
-// Start files run to their end, also when nobody wants the answer any more.
-func TestStartFilesAreNotInterrupted(t *testing.T) {
+// Startup files run to completion, even after the caller has cancelled its context.
+func TestCancelDoesNotInterruptStartupFiles(t *testing.T) {
 	t.Parallel()
-	dir, base := home(t, delicate)
+	dir, base := makeHome(t, interruptible)
 	ctx, cancel := context.WithCancel(t.Context())
-	asked, given := loginenv.Bash(), make(chan struct{})
-	go func() { asked.Environment(ctx, base); close(given) }()
-	until(t, "the shell reads its start file", func() bool { return exists(dir, "asked") })
+	sh, returned := loginenv.Bash(), make(chan struct{})
+	go func() { sh.Environment(ctx, base); close(returned) }()
+	waitFor(t, "the shell to read its startup file", func() bool { return exists(dir, "asked") })
 	cancel()
-	<-given
-	goOn(t, dir)
-	if asked.Wait(); exists(dir, "lock") {
-		t.Error("the lock is left")
+	<-returned
+	unblock(t, dir)
+	if sh.Wait(); exists(dir, "lock") {
+		t.Error("the lock file was not removed")
 	}
 }
 
-// No shell outlives a program that is killed while it asks, and only one that hangs gets a signal.
-func TestKilledWhileAsking(t *testing.T) {
+// No shell outlives a process that is killed during Environment. Only a shell that hangs receives a
+// signal.
+func TestNoShellOutlivesKilledCaller(t *testing.T) {
 	const variable = "ZORILLA_TEST_HOME"
 	if dir := os.Getenv(variable); dir != "" {
 		loginenv.Bash().Environment(t.Context(), []string{"HOME=" + dir, "PATH=/usr/bin:/bin"})
@@ -226,22 +232,22 @@ func TestKilledWhileAsking(t *testing.T) {
 	}
 	t.Parallel()
 	for name, files := range map[string]map[string]string{
-		"hangs":    {".bash_profile": "touch ~/asked; trap '' TERM HUP; while :; do sleep 1000; done\n"},
-		"delicate": delicate,
+		"hangs":         {".bash_profile": "touch ~/asked; trap '' TERM HUP; while :; do sleep 1000; done\n"},
+		"interruptible": interruptible,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			dir, _ := home(t, files)
-			cmd := exec.Command(os.Args[0], "-test.run=^TestKilledWhileAsking$")
+			dir, _ := makeHome(t, files)
+			cmd := exec.Command(os.Args[0], "-test.run=^TestNoShellOutlivesKilledCaller$")
 			cmd.Env = append(os.Environ(), variable+"="+dir)
 			if err := cmd.Start(); err != nil {
 				t.Fatal(err)
 			}
-			until(t, "the shell reads its start file", func() bool { return exists(dir, "asked") })
+			waitFor(t, "the shell to read its startup file", func() bool { return exists(dir, "asked") })
 			cmd.Process.Kill()
 			cmd.Wait()
-			goOn(t, dir)
-			until(t, "no process is left", func() bool {
+			unblock(t, dir)
+			waitFor(t, "all processes to exit", func() bool {
 				all, _ := filepath.Glob("/proc/[0-9]*/environ")
 				return !slices.ContainsFunc(all, func(path string) bool {
 					env, _ := os.ReadFile(path)
@@ -249,7 +255,7 @@ func TestKilledWhileAsking(t *testing.T) {
 				})
 			})
 			if exists(dir, "lock") {
-				t.Error("the lock is left")
+				t.Error("the lock file was not removed")
 			}
 		})
 	}
@@ -260,20 +266,20 @@ func exists(dir, name string) bool {
 	return err == nil
 }
 
-func goOn(t *testing.T, dir string) {
+func unblock(t *testing.T, dir string) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(dir, "go"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func until(t *testing.T, what string, holds func() bool) {
+func waitFor(t *testing.T, what string, condition func() bool) {
 	t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(time.Minute); !holds(); <-tick.C {
+	for deadline := time.Now().Add(time.Minute); !condition(); <-tick.C {
 		if time.Now().After(deadline) {
-			t.Fatalf("%s: not so after a minute", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }

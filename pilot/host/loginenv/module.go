@@ -25,12 +25,12 @@ done`
 // ModuleWith returns the module of Lmod or Environment Modules that adds program to the PATH of env. It
 // returns "" if it finds none within 10 seconds.
 func (s *Shells) ModuleWith(ctx context.Context, env []string, program string) string {
-	ctx, cancel := context.WithTimeout(ctx, 2*patience)
+	ctx, cancel := context.WithTimeout(ctx, 2*shellTimeout)
 	defer cancel()
 	mark := rand.Text()
-	a := newAnswer(mark)
+	a := newCapture(mark)
 	cmd := exec.Command("bash", "-c", moduleScript, "bash", program, mark)
 	cmd.Env, cmd.Stdout = env, a
-	s.run(ctx, cmd, a) //nolint:errcheck // then there is no answer
+	s.run(ctx, cmd, a) //nolint:errcheck // on failure the captured output is empty
 	return strings.TrimSpace(lookup(a.environment(), "MODULE"))
 }

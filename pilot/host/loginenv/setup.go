@@ -39,17 +39,17 @@ type setupError struct {
 	Number int    // line number, from 1; 0 means unknown
 	Line   string // text of the line
 	Status int    // exit status
-	Said   string // last lines of the error output
+	Stderr string // last lines of the error output
 }
 
 func (e *setupError) Error() string {
-	what := "a line of setup"
+	subject := "a setup line"
 	if e.Number > 0 {
-		what = fmt.Sprintf("line %d of setup (%s)", e.Number, e.Line)
+		subject = fmt.Sprintf("setup line %d (%s)", e.Number, e.Line)
 	}
-	text := fmt.Sprintf("%s failed with status %d", what, e.Status)
-	if e.Said != "" {
-		text += ": " + e.Said
+	text := fmt.Sprintf("%s failed with status %d", subject, e.Status)
+	if e.Stderr != "" {
+		text += ": " + e.Stderr
 	}
 	return text
 }
@@ -63,10 +63,10 @@ func (e *setupError) Error() string {
 func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, SetupPatience)
 	defer cancel()
-	shell, how := "/bin/sh", "set -e"
+	shell, onError := "/bin/sh", "set -e"
 	for _, dir := range append(strings.Split(lookup(env, "PATH"), ":"), "/bin", "/usr/bin", "/usr/local/bin") {
 		if bash, err := exec.LookPath(strings.TrimSuffix(dir, "/") + "/bash"); err == nil && strings.HasPrefix(dir, "/") {
-			shell, how = bash, `trap 'gat_s=$?; [ -n "${BASH_SOURCE-}" ] || { echo "$gat_mark-$LINENO" >&9; exit "$gat_s"; }' ERR`
+			shell, onError = bash, `trap 'gat_s=$?; [ -n "${BASH_SOURCE-}" ] || { echo "$gat_mark-$LINENO" >&9; exit "$gat_s"; }' ERR`
 			break
 		}
 	}
@@ -80,30 +80,30 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, erro
 	if strings.Contains(all, "conda") {
 		text += conda
 	}
-	text += how + "\n" + all + "\n" +
-		"set +e; trap - 0; echo " + mark + " >&9; " + printer() + " >&9; echo " + mark + " >&9\n"
+	text += onError + "\n" + all + "\n" +
+		"set +e; trap - 0; echo " + mark + " >&9; " + printEnvCommand() + " >&9; echo " + mark + " >&9\n"
 	cmd := exec.Command(shell, "-c", text)
 	cmd.Env = env
-	a, said := newAnswer(mark), &tail{}
-	cmd.Stdout, cmd.Stderr = a, said
+	a, stderr := newCapture(mark), &tail{}
+	cmd.Stdout, cmd.Stderr = a, stderr
 	err := s.run(ctx, cmd, a)
 	if list := a.environment(); list != nil {
-		return settle(list, env), nil
+		return withoutTransient(list, env), nil
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return nil, fmt.Errorf("the lines of setup did not end within %v", SetupPatience)
+		return nil, fmt.Errorf("the setup lines did not finish within %v", SetupPatience)
 	}
 	failed := &setupError{}
 	if e, ok := errors.AsType[*exec.ExitError](err); ok {
 		failed.Status = e.ExitCode()
 	} else if err != nil {
-		return nil, fmt.Errorf("run the lines of setup: %w", err)
+		return nil, fmt.Errorf("run the setup lines: %w", err)
 	}
-	number, words := said.last()
+	number, message := stderr.last()
 	if _, line, ok := bytes.Cut(a.text, []byte(mark+"-")); ok {
 		number, _ = strconv.Atoi(strings.TrimSpace(string(line)))
 	}
-	failed.Said = words
+	failed.Stderr = message
 	number -= before
 	if len(lines) == 1 {
 		number = 1
@@ -130,9 +130,9 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// complaint splits a shell's own error message, such as "bash: line 3: x: command not found", into the
+// parseShellError splits a shell's own error message, such as "bash: line 3: x: command not found", into the
 // line number and the rest. It avoids package regexp, which would add 250 KiB to the pilot.
-func complaint(text string) (number int, rest string) {
+func parseShellError(text string) (number int, rest string) {
 	before, rest, ok := strings.Cut(text, "sh: ")
 	if !ok || strings.Contains(before, " ") {
 		return 0, text
@@ -146,12 +146,12 @@ func complaint(text string) (number int, rest string) {
 }
 
 // last returns the last two lines of output, and the script's line number if the shell reported one.
-func (t *tail) last() (number int, words string) {
+func (t *tail) last() (number int, message string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var list []string
 	for line := range strings.Lines(string(t.text)) {
-		n, line := complaint(strings.TrimSpace(line))
+		n, line := parseShellError(strings.TrimSpace(line))
 		if n > 0 {
 			number = n
 		}

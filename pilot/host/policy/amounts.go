@@ -23,22 +23,19 @@ const (
 func ParseCPU(s string) (int, error) {
 	number, ok := strings.CutSuffix(strings.TrimSpace(s), "%")
 	if !ok {
-		return 0, fmt.Errorf(`%q has no %%; write a part of one core, such as "10%%", or "200%%" for two`, shorten(s))
+		return 0, fmt.Errorf(`CPU limit %q must be a percentage of one core, such as "10%%" or "200%%"`, shorten(s))
 	}
 	n, err := parseNumber(number)
 	switch {
 	case err != nil:
-		return 0, fmt.Errorf(`%q is not a part of a core; write for example "10%%"`, shorten(s))
+		return 0, fmt.Errorf(`CPU limit %q must be a number followed by %%, such as "10%%"`, shorten(s))
 	case n*10 < MinCPU:
-		return 0, fmt.Errorf(`%q is less than the 1%% of a core that a hub takes for itself; %s`, shorten(s), insteadOfNothing)
+		return 0, fmt.Errorf("CPU limit %q is less than the minimum of 1%%, which a hub needs for itself", shorten(s))
 	case n*10 > MaxCPU:
-		return 0, fmt.Errorf(`%q is more than %d cores`, shorten(s), MaxCPU/1000)
+		return 0, fmt.Errorf("CPU limit %q is more than the maximum of %d cores", shorten(s), MaxCPU/1000)
 	}
 	return int(n*10 + 0.5), nil
 }
-
-// insteadOfNothing is the hint for users who try to set a limit near zero.
-const insteadOfNothing = `to have none at all write hub = "none" in a sites file, deny = true in a policy`
 
 // FormatCPU formats thousandths of a core in the syntax of [ParseCPU].
 func FormatCPU(n int) string { return strconv.FormatFloat(float64(n)/10, 'f', -1, 64) + "%" }
@@ -59,24 +56,24 @@ func ParseRate(s string) (int64, error) {
 	n, err := parseNumber(t[:cut])
 	unit := strings.TrimSpace(t[cut:])
 	if err != nil {
-		return 0, fmt.Errorf(`%q is not a bandwidth; write for example "10MB/s"`, shorten(s))
+		return 0, fmt.Errorf(`bandwidth %q must be a number and a unit, such as "10MB/s"`, shorten(s))
 	}
 	for _, u := range rates {
 		switch v := n * u.bytes; {
 		case u.name != unit:
 			continue
 		case v < MinRate:
-			return 0, fmt.Errorf(`%q is less than 64 KiB/s, which nodes need to talk to each other; %s`, shorten(s), insteadOfNothing)
+			return 0, fmt.Errorf("bandwidth %q is less than the minimum of 64 KiB/s, which control messages need", shorten(s))
 		case v > MaxRate:
-			return 0, fmt.Errorf("%q is more than 1000 GB/s", shorten(s))
+			return 0, fmt.Errorf("bandwidth %q is more than the maximum of 1000 GB/s", shorten(s))
 		default:
 			return int64(v + 0.5), nil
 		}
 	}
 	if !strings.HasSuffix(unit, "/s") {
-		return 0, fmt.Errorf(`%q has no /s; write bytes per second, such as "10MB/s"`, shorten(s))
+		return 0, fmt.Errorf(`bandwidth %q must be in bytes per second, such as "10MB/s"`, shorten(s))
 	}
-	return 0, fmt.Errorf(`%q has the unknown unit %q; known are kB/s, MB/s, GB/s, KiB/s, MiB/s, GiB/s`, shorten(s), shorten(unit))
+	return 0, fmt.Errorf("bandwidth %q has the unknown unit %q (valid units: kB/s, MB/s, GB/s, KiB/s, MiB/s, GiB/s)", shorten(s), shorten(unit))
 }
 
 // FormatRate formats n bytes per second for display.
@@ -93,27 +90,27 @@ func FormatRate(n int64) string {
 // parseTime parses a duration such as "90m", "12h" or "7d".
 func parseTime(s string) (time.Duration, error) {
 	t := strings.TrimSpace(s)
-	wrong := fmt.Errorf(`%q is not a time; write a number and a unit, such as "90m", "12h" or "7d"`, shorten(s))
+	errInvalid := fmt.Errorf(`duration %q must be a number and a unit, such as "90m", "12h" or "7d"`, shorten(s))
 	var d time.Duration
 	if head, tail, ok := strings.Cut(t, "d"); ok {
 		n, err := parseNumber(head)
 		if err != nil || n > 1e5 {
-			return 0, wrong
+			return 0, errInvalid
 		}
 		d, t = time.Duration(n*24*float64(time.Hour)), tail
 	}
 	if t != "" || d == 0 {
 		rest, err := time.ParseDuration(t)
 		if err != nil || strings.ContainsAny(t, "+-") {
-			return 0, wrong
+			return 0, errInvalid
 		}
 		d += min(rest, 2*maxTime)
 	}
 	switch {
 	case d < minTime:
-		return 0, fmt.Errorf("%q is less than a minute; to allow nothing write deny = true", shorten(s))
+		return 0, fmt.Errorf("duration %q is less than the minimum of one minute", shorten(s))
 	case d > maxTime:
-		return 0, fmt.Errorf("%q is more than ten years", shorten(s))
+		return 0, fmt.Errorf("duration %q is more than the maximum of ten years", shorten(s))
 	}
 	return d, nil
 }

@@ -14,7 +14,7 @@ type Denial struct {
 }
 
 func (d *Denial) Error() string {
-	return "the administrator of " + d.Host + " denies: " + d.Message
+	return "the administrator of " + d.Host + " denies access: " + d.Message
 }
 
 // Reason implements [wire.ReasonedError].
@@ -22,12 +22,12 @@ func (d *Denial) Reason() wire.Reason {
 	return wire.Reason{Code: wire.ReasonDenied, Name: d.Host, Detail: d.Message}
 }
 
-// DenialOf returns the Denial of a host that allows no agent at all, and otherwise nil.
-// P and err are the results of [Read].
+// DenialOf returns the Denial of a host that allows no agent at all, and otherwise nil. The arguments p
+// and err are the results of [Read].
 func DenialOf(host string, p Policy, err error) *Denial {
 	switch {
 	case err != nil:
-		return &Denial{host, err.Error() + "; nothing runs there until that is mended"}
+		return &Denial{host, "the host's policy file is invalid or unreadable: " + err.Error()}
 	case p.Deny && p.Message != "":
 		return &Denial{host, p.Message}
 	case p.Deny:
@@ -38,15 +38,15 @@ func DenialOf(host string, p Policy, err error) *Denial {
 
 // NoPilots returns the Denial of a host that allows hubs but no pilots, and otherwise nil.
 func NoPilots(host string, p Policy) *Denial {
-	said := ""
+	suffix := ""
 	if p.Message != "" {
-		said = "; " + p.Message
+		suffix = "; " + p.Message
 	}
 	switch {
 	case p.NoPilots:
-		return &Denial{host, "no pilot may run there (max_pilots = 0)" + said}
+		return &Denial{host, "no pilot may run on this host (max_pilots = 0)" + suffix}
 	case p.CPU > 0 && p.CPU < 1000:
-		return &Denial{host, "no pilot may run there (max_cpu is less than a core)" + said}
+		return &Denial{host, "no pilot may run on this host (max_cpu is less than one core)" + suffix}
 	}
 	return nil
 }

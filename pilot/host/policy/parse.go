@@ -10,15 +10,15 @@ import (
 // keys lists the valid keys, for error messages.
 const keys = "deny, message, max_cpu, max_bandwidth, max_pilots, max_lifetime"
 
-// Parse parses a policy, which consists of KEY = VALUE lines and comments. An error gives the line number,
-// the problem and a hint.
+// Parse parses a policy, which consists of KEY = VALUE lines and comments. An error is a single line with
+// the line number and the problem.
 func Parse(data []byte) (Policy, error) {
 	var p Policy
 	switch {
 	case len(data) > maxSize:
-		return p, fmt.Errorf("more than %d KiB", maxSize>>10)
+		return p, fmt.Errorf("the file is larger than %d KiB", maxSize>>10)
 	case !utf8.Valid(data):
-		return p, fmt.Errorf("not UTF-8 text")
+		return p, fmt.Errorf("the file is not UTF-8 text")
 	}
 	seen := make(map[string]bool)
 	number := 0
@@ -31,7 +31,7 @@ func Parse(data []byte) (Policy, error) {
 		case !ok:
 			continue
 		case seen[key]:
-			err = fmt.Errorf("%s comes twice", key)
+			err = fmt.Errorf("duplicate key %s", key)
 		default:
 			seen[key] = true
 			err = p.set(key, value)
@@ -48,20 +48,20 @@ func (p *Policy) set(key, value string) (err error) {
 	switch key {
 	case "deny":
 		if value != "true" && value != "false" {
-			return fmt.Errorf("deny is %s; write deny = true or deny = false", shorten(value))
+			return fmt.Errorf("deny must be true or false, not %s", shorten(value))
 		}
 		p.Deny = value == "true"
 		return nil
 	case "max_pilots":
 		n, err := strconv.ParseUint(value, 10, 32)
 		if err != nil || n > maxPilots || len(value) > 1 && value[0] == '0' {
-			return fmt.Errorf("max_pilots is %s; write a whole number from 0 to %d, such as max_pilots = 2", shorten(value), maxPilots)
+			return fmt.Errorf("max_pilots must be an integer from 0 to %[2]d, not %[1]s", shorten(value), maxPilots)
 		}
 		p.Pilots, p.NoPilots = int(n), n == 0
 		return nil
 	case "message", "max_cpu", "max_bandwidth", "max_lifetime":
 	default:
-		return fmt.Errorf("unknown key %q; known are %s", shorten(key), keys)
+		return fmt.Errorf("unknown key %q (valid keys: %s)", shorten(key), keys)
 	}
 	text, err := unquote(value)
 	if err != nil {
@@ -86,32 +86,32 @@ func (p *Policy) set(key, value string) (err error) {
 // split splits a line into its key and its still quoted value. ok is false for a blank line or a comment.
 func split(line string) (key, value string, ok bool, err error) {
 	if strings.ContainsFunc(line, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {
-		return "", "", false, fmt.Errorf("it holds control characters")
+		return "", "", false, fmt.Errorf("the line contains control characters")
 	}
 	line = strings.Trim(line, " \t")
 	if line == "" || line[0] == '#' {
 		return "", "", false, nil
 	}
 	if line[0] == '[' {
-		return "", "", false, fmt.Errorf("a policy has no tables; known keys are %s", keys)
+		return "", "", false, fmt.Errorf("a policy file cannot contain tables (valid keys: %s)", keys)
 	}
 	key, value, found := strings.Cut(line, "=")
 	key, value = strings.TrimRight(key, " \t"), strings.TrimLeft(value, " \t")
 	if !found || key == "" || strings.Trim(key, "abcdefghijklmnopqrstuvwxyz_") != "" {
-		return "", "", false, fmt.Errorf("%q is not KEY = VALUE; known keys are %s", shorten(line), keys)
+		return "", "", false, fmt.Errorf("%q does not have the form KEY = VALUE (valid keys: %s)", shorten(line), keys)
 	}
 	end := len(value)
 	if value != "" && (value[0] == '"' || value[0] == '\'') {
-		end = closing(value)
+		end = stringEnd(value)
 		if end == 0 {
-			return "", "", false, fmt.Errorf("%s: the text has no end; write it in quotes, on one line", key)
+			return "", "", false, fmt.Errorf("%s: the string has no closing quote on the same line", key)
 		}
 	} else if i := strings.IndexByte(value, '#'); i >= 0 {
 		end = i
 	}
 	rest := strings.TrimLeft(value[end:], " \t")
 	if rest != "" && rest[0] != '#' {
-		return "", "", false, fmt.Errorf("%s: %q follows the value", key, shorten(rest))
+		return "", "", false, fmt.Errorf("%s: unexpected %q after the value", key, shorten(rest))
 	}
 	value = strings.TrimRight(value[:end], " \t")
 	if value == "" {
@@ -120,9 +120,9 @@ func split(line string) (key, value string, ok bool, err error) {
 	return key, value, true, nil
 }
 
-// closing returns the index after the closing quote of the string at the start of s, or 0 if the string is
+// stringEnd returns the index after the closing quote of the string at the start of s, or 0 if the string is
 // unterminated.
-func closing(s string) int {
+func stringEnd(s string) int {
 	for i := 1; i < len(s); i++ {
 		switch {
 		case s[i] == s[0]:
@@ -141,7 +141,7 @@ func unquote(s string) (string, error) {
 		return s[1 : len(s)-1], nil
 	}
 	if s[0] != '"' {
-		return "", fmt.Errorf("%s is no text; write it in quotes", shorten(s))
+		return "", fmt.Errorf("the value %s must be in quotes", shorten(s))
 	}
 	var b strings.Builder
 	s = s[1 : len(s)-1]
@@ -154,7 +154,7 @@ func unquote(s string) (string, error) {
 		b.WriteString(s[:i])
 		s = s[i+1:] // never empty, because closing skips escaped characters
 		if s[0] != '"' && s[0] != '\\' {
-			return "", fmt.Errorf(`it holds an escape other than \" and \\; write a backslash as \\`)
+			return "", fmt.Errorf(`invalid escape sequence: only \" and \\ are supported`)
 		}
 		b.WriteByte(s[0])
 		s = s[1:]
@@ -183,9 +183,9 @@ func oneLine(s string) string {
 
 // shorten truncates user input for an error message.
 func shorten(s string) string {
-	const most = 40
-	if len(s) <= most {
+	const maxLength = 40
+	if len(s) <= maxLength {
 		return s
 	}
-	return strings.ToValidUTF8(s[:most], "") + "..."
+	return strings.ToValidUTF8(s[:maxLength], "") + "..."
 }

@@ -46,7 +46,7 @@ func Read(path string) (Policy, error) {
 	}
 	defer f.Close()
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
-		return Policy{}, fmt.Errorf("%s: not a file", path)
+		return Policy{}, fmt.Errorf("%s: not a regular file", path)
 	}
 	data, err := io.ReadAll(io.LimitReader(f, maxSize+1))
 	if err != nil {
@@ -77,9 +77,9 @@ func (p Policy) Bounds() string {
 	case p.NoPilots:
 		add("no pilot")
 	case p.Pilots == 1:
-		add("1 pilot of a user")
+		add("1 pilot per user")
 	case p.Pilots > 1:
-		add(fmt.Sprintf("%d pilots of a user", p.Pilots))
+		add(fmt.Sprintf("%d pilots per user", p.Pilots))
 	}
 	if p.Lifetime > 0 {
 		add("each for " + formatTime(p.Lifetime))

@@ -1,6 +1,7 @@
 package policy_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	toml "github.com/pelletier/go-toml/v2"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
@@ -25,7 +27,7 @@ func TestParse(t *testing.T) {
 		"deny = true\r\nmessage = \"ask # root\" # why\r\n": {Deny: true, Message: "ask # root"},
 		`message = 'C:\no "escapes"'`:                       {Message: `C:\no "escapes"`},
 		`message = "say \"hi\"\\ rémy"`:                     {Message: `say "hi"\ rémy`},
-		"message = \"\x1b\"":                                {Deny: false, Message: "-"}, // wrong, see below
+		"message = \"\x1b\"":                                {Deny: false, Message: "-"}, // "-" means that an error is expected
 		`message = ""`:                                      {},
 		`message = "` + strings.Repeat("é", 300) + `"`:      {Message: strings.Repeat("é", 200)},
 		`max_cpu = "10%"`:                                   {CPU: 100},
@@ -44,7 +46,7 @@ func TestParse(t *testing.T) {
 		got, err := policy.Parse([]byte(text))
 		if want.Message == "-" {
 			if err == nil {
-				t.Errorf("%q is taken for %+v", text, got)
+				t.Errorf("Parse(%q) = %+v, want an error", text, got)
 			}
 			continue
 		}
@@ -56,72 +58,74 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// TestWrong has policies with all kinds of mistakes explained.
-func TestWrong(t *testing.T) {
+// TestParseErrors checks the message for each kind of mistake. Every message must be one short line.
+func TestParseErrors(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]string{
-		"deny":                            `line 1: "deny" is not KEY = VALUE`,
-		"# fine\n\ndeny = yes":            "line 3: deny is yes; write deny = true",
-		`deny = "true"`:                   `write deny = true`,
-		"deny = 1":                        "write deny = true",
-		"deny =":                          "deny has no value",
-		"deny = # true":                   "deny has no value",
-		"= true":                          "is not KEY = VALUE",
-		"Deny = true":                     "is not KEY = VALUE; known keys are deny, message,",
-		"denny = true":                    `unknown key "denny"; known are deny, message, max_cpu`,
-		"deny = true\ndeny = false":       "line 2: deny comes twice",
-		"[policy]\ndeny = true":           "line 1: a policy has no tables",
-		"deny = true max_pilots = 1":      "deny is true max_pilots = 1; write deny = true",
-		"max_cpu = 10":                    "max_cpu: 10 is no text; write it in quotes",
-		`max_cpu = "10"`:                  `"10" has no %; write a part of one core, such as "10%"`,
-		`max_cpu = "%"`:                   "is not a part of a core",
-		`max_cpu = "ten%"`:                "is not a part of a core",
-		`max_cpu = "0%"`:                  "less than the 1% of a core that a hub takes for itself; to have none at all write",
-		`max_cpu = "0.5%"`:                "less than the 1%",
-		`max_cpu = "-10%"`:                "is not a part of a core",
-		`max_cpu = "NaN%"`:                "is not a part of a core",
-		`max_cpu = "1e9%"`:                "is not a part of a core",
-		`max_cpu = "99999999%"`:           "more than 1024 cores",
-		`max_bandwidth = "10MB"`:          `"10MB" has no /s; write bytes per second, such as "10MB/s"`,
-		`max_bandwidth = "10"`:            "has no /s",
-		`max_bandwidth = "10Mbit/s"`:      `unknown unit "Mbit/s"`,
-		`max_bandwidth = "MB/s"`:          "is not a bandwidth",
-		`max_bandwidth = "0MB/s"`:         "less than 64 KiB/s",
-		`max_bandwidth = "1B/s"`:          "less than 64 KiB/s",
-		`max_bandwidth = "99999999GB/s"`:  "more than 1000 GB/s",
-		"max_bandwidth = 10000000":        "is no text",
-		"max_pilots = -1":                 "write a whole number from 0 to 65536",
-		"max_pilots = 1.5":                "write a whole number",
-		"max_pilots = 010":                "write a whole number",
-		`max_pilots = "2"`:                "write a whole number",
-		"max_pilots = 1000000":            "write a whole number",
-		`max_lifetime = "0s"`:             "less than a minute; to allow nothing write deny = true",
-		`max_lifetime = "-1h"`:            "is not a time",
-		`max_lifetime = "soon"`:           "is not a time",
-		`max_lifetime = "3600"`:           "is not a time",
-		`max_lifetime = "5000d"`:          "more than ten years",
-		`max_lifetime = "999999999999h"`:  "is not a time",
-		`message = "no end`:               "message: the text has no end",
-		`message = 'no end`:               "message: the text has no end",
-		`message = "no end\"`:             "message: the text has no end",
-		`message = """three"""`:           `follows the value`,
-		`message = "a" "b"`:               `"\"b\"" follows the value`,
-		`message = "\x"`:                  "it holds an escape other than",
-		`message = "\u0041"`:              "it holds an escape other than",
-		`message = "\n"`:                  "write a backslash as",
-		"message = nothing":               "nothing is no text; write it in quotes",
-		"message = \"a\x00b\"":            "control characters",
-		"message = \"a\rb\"":              "control characters",
-		"\xff":                            "not UTF-8",
-		strings.Repeat("#\n", 10_000):     "more than 16 KiB",
-		"deny = true\n" + "\x01":          "line 2: it holds control characters",
-		"deny.all = true":                 "is not KEY = VALUE",
-		strings.Repeat("x", 100) + " = 1": "unknown key",
+	for _, text := range []string{
+		"deny",
+		"# fine\n\ndeny = yes",
+		`deny = "true"`,
+		"deny = 1",
+		"deny =",
+		"deny = # true",
+		"= true",
+		"Deny = true",
+		"denny = true",
+		"deny = true\ndeny = false",
+		"[policy]\ndeny = true",
+		"deny = true max_pilots = 1",
+		"max_cpu = 10",
+		`max_cpu = "10"`,
+		`max_cpu = "%"`,
+		`max_cpu = "ten%"`,
+		`max_cpu = "0%"`,
+		`max_cpu = "0.5%"`,
+		`max_cpu = "-10%"`,
+		`max_cpu = "NaN%"`,
+		`max_cpu = "1e9%"`,
+		`max_cpu = "99999999%"`,
+		`max_bandwidth = "10MB"`,
+		`max_bandwidth = "10"`,
+		`max_bandwidth = "10Mbit/s"`,
+		`max_bandwidth = "MB/s"`,
+		`max_bandwidth = "0MB/s"`,
+		`max_bandwidth = "1B/s"`,
+		`max_bandwidth = "99999999GB/s"`,
+		"max_bandwidth = 10000000",
+		"max_pilots = -1",
+		"max_pilots = 1.5",
+		"max_pilots = 010",
+		`max_pilots = "2"`,
+		"max_pilots = 1000000",
+		`max_lifetime = "0s"`,
+		`max_lifetime = "-1h"`,
+		`max_lifetime = "soon"`,
+		`max_lifetime = "3600"`,
+		`max_lifetime = "5000d"`,
+		`max_lifetime = "999999999999h"`,
+		`message = "no end`,
+		`message = 'no end`,
+		`message = "no end\"`,
+		`message = """three"""`,
+		`message = "a" "b"`,
+		`message = "\x"`,
+		`message = "\u0041"`,
+		`message = "\n"`,
+		"message = nothing",
+		"message = \"a\x00b\"",
+		"message = \"a\rb\"",
+		"\xff",
+		strings.Repeat("#\n", 10_000),
+		"deny = true\n" + "\x01",
+		"deny.all = true",
+		strings.Repeat("x", 100) + " = 1",
 	} {
 		if p, err := policy.Parse([]byte(text)); err == nil {
-			t.Errorf("%q is taken for %+v", text, p)
-		} else if !strings.Contains(err.Error(), want) || strings.ContainsAny(err.Error(), "\n\r") || len(err.Error()) > 300 {
-			t.Errorf("%q: the error is %q, want one line with %q", text, err, want)
+			t.Errorf("Parse(%q) = %+v, want an error", text, p)
+		} else if strings.ContainsAny(err.Error(), "\n\r") || len(err.Error()) > 300 {
+			t.Errorf("Parse(%q): got error %q, want one short line", text, err)
+		} else {
+			golden.Check(t, fmt.Sprintf("%.40q", text), err)
 		}
 	}
 }
@@ -131,10 +135,10 @@ func TestRead(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "policy.toml")
 	if p, err := policy.Read(path); err != nil || p != (policy.Policy{}) {
-		t.Errorf("without a file: %+v, %v", p, err)
+		t.Errorf("Read of a missing file = %+v, %v; want the zero Policy", p, err)
 	}
 	if p, err := policy.Read(dir); err == nil {
-		t.Errorf("a directory is taken for %+v", p)
+		t.Errorf("Read of a directory = %+v, want an error", p)
 	}
 	if err := os.WriteFile(path, []byte("deny = true\n"), 0o644); err != nil {
 		t.Fatal(err)
@@ -143,37 +147,34 @@ func TestRead(t *testing.T) {
 		t.Errorf("%+v, %v", p, err)
 	}
 	if p, err := policy.Read(filepath.Join(path, "policy.toml")); err != nil || p != (policy.Policy{}) {
-		t.Errorf("below a file: %+v, %v", p, err)
+		t.Errorf("Read of a path below a file = %+v, %v; want the zero Policy", p, err)
 	}
 	if err := os.WriteFile(path, []byte("deny = true\nmax_cpu = 5\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := policy.Read(path); err == nil || !strings.HasPrefix(err.Error(), path+": line 2: max_cpu: ") {
-		t.Errorf("the error is %v", err)
-	}
+	_, err := policy.Read(path)
+	golden.Check(t, "invalid file", err)
 	if _, err := policy.Read("/dev/zero"); err == nil {
-		t.Error("a device is read")
+		t.Error("Read of a device succeeded, want an error")
 	}
 }
 
 func TestBounds(t *testing.T) {
 	t.Parallel()
-	for want, p := range map[string]policy.Policy{
-		"":                        {Message: "hello"},
-		"nothing":                 {Deny: true, CPU: 100},
-		"at most 12.5% of a core": {CPU: 125},
-		"at most 200% of a core, 10 MB/s, 2 pilots of a user, each for 1d12h": {CPU: 2000, Bandwidth: 10e6, Pilots: 2, Lifetime: 36 * time.Hour},
-		"at most 65.5 kB/s, no pilot":                                         {Bandwidth: policy.MinRate, NoPilots: true},
-		"at most 1000 GB/s, 1 pilot of a user":                                {Bandwidth: policy.MaxRate, Pilots: 1},
+	for name, p := range map[string]policy.Policy{
+		"only a message": {Message: "hello"},
+		"deny":           {Deny: true, CPU: 100},
+		"cpu":            {CPU: 125},
+		"all limits":     {CPU: 2000, Bandwidth: 10e6, Pilots: 2, Lifetime: 36 * time.Hour},
+		"hubs only":      {Bandwidth: policy.MinRate, NoPilots: true},
+		"one pilot":      {Bandwidth: policy.MaxRate, Pilots: 1},
 	} {
-		if got := p.Bounds(); got != want {
-			t.Errorf("%+v is %q, want %q", p, got, want)
-		}
+		golden.Check(t, name, p.Bounds())
 	}
 }
 
-// FuzzParse looks that no file does harm, that a policy which is taken can be
-// shown, and that a TOML library, where it takes the file too, finds the same in it.
+// FuzzParse checks that no input causes a panic, that errors and accepted policies are safe to print, and
+// that a TOML library reads the same values from an accepted file.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte("deny = true\nmessage = \"ask root\"\n"))
 	f.Add([]byte("max_cpu = \"10%\" # of one\nmax_bandwidth = '10MB/s'\nmax_pilots = 2\nmax_lifetime = \"1d\"\n"))
@@ -199,11 +200,11 @@ func FuzzParse(f *testing.F) {
 			Lifetime  string `toml:"max_lifetime"`
 		}
 		if err := toml.Unmarshal([]byte(strings.TrimPrefix(string(data), "\ufeff")), &same); err != nil {
-			t.Fatalf("%q: taken for %+v, but a library says: %v", data, p, err)
+			t.Fatalf("Parse(%q) = %+v, but the TOML library fails: %v", data, p, err)
 		}
 		if same.Deny != p.Deny || (same.CPU != "") != (p.CPU > 0) || (same.Bandwidth != "") != (p.Bandwidth > 0) || (same.Lifetime != "") != (p.Lifetime > 0) ||
 			(same.Pilots != nil) != (p.Pilots > 0 || p.NoPilots) || same.Pilots != nil && *same.Pilots != p.Pilots {
-			t.Errorf("%q: taken for %+v, a library finds %+v", data, p, same)
+			t.Errorf("Parse(%q) = %+v, but the TOML library reads %+v", data, p, same)
 		}
 	})
 }

@@ -33,8 +33,8 @@ const staleAfter = 10 * time.Minute
 
 // Timeout and retry interval for an agent that starts while the directory is being removed.
 const (
-	enterPatience = 10 * time.Second
-	enterPause    = 5 * time.Millisecond
+	enterTimeout       = 10 * time.Second
+	enterRetryInterval = 5 * time.Millisecond
 )
 
 // Name returns the name of a session's directory in a base directory.
@@ -43,38 +43,38 @@ func Name(s wire.SessionID) string { return sessionPrefix + string(s) }
 // A Dir is a session's directory. It is shared by the session's agents on one host, or on several hosts if
 // they share the scratch directory.
 type Dir struct {
-	base string
-	Path string
-	me   string // suffix for the names of this process's files; unique across hosts
-	lock *os.File
-	held io.Closer // protects the base directory from the host's cleanup of old files; nil if that is not possible
+	base   string
+	Path   string
+	suffix string // suffix for the names of this process's files; unique across hosts
+	lock   *os.File
+	shield io.Closer // protects the base directory from the host's cleanup of old files; nil if that is not possible
 }
 
 // Enter creates the session's directory if necessary, and holds a shared lock on it until [Dir.Leave].
 func Enter(base string, session wire.SessionID) (*Dir, error) {
 	d := &Dir{
-		base: base,
-		Path: filepath.Join(base, Name(session)),
-		me:   fmt.Sprintf("%s-%d", strings.ToLower(rand.Text()[:8]), os.Getpid()),
+		base:   base,
+		Path:   filepath.Join(base, Name(session)),
+		suffix: fmt.Sprintf("%s-%d", strings.ToLower(rand.Text()[:8]), os.Getpid()),
 	}
 	if _, err := os.Stat(filepath.Dir(base)); err != nil {
-		return nil, fmt.Errorf("session directory: %w", err)
+		return nil, fmt.Errorf("create the session directory: %w", err)
 	}
-	for deadline := time.Now().Add(enterPatience); ; {
+	for deadline := time.Now().Add(enterTimeout); ; {
 		lock, err := d.tryLock()
 		switch {
 		case err == nil:
 			d.lock = lock
 			if held, err := disk.Shield(d.base); err == nil {
-				d.held = held
+				d.shield = held
 			}
 			return d, nil
 		case !errors.Is(err, filelock.ErrLocked) && !errors.Is(err, fs.ErrNotExist):
-			return nil, fmt.Errorf("session directory: %w", err)
+			return nil, fmt.Errorf("create the session directory: %w", err)
 		case time.Now().After(deadline):
-			return nil, fmt.Errorf("session directory is being removed again and again: %w", err)
+			return nil, fmt.Errorf("create the session directory: another process keeps removing it: %w", err)
 		}
-		time.Sleep(enterPause) //nolint:forbidigo // it polls another process until the deadline
+		time.Sleep(enterRetryInterval) //nolint:forbidigo // this loop polls another process until the deadline
 	}
 }
 
@@ -90,14 +90,14 @@ func (d *Dir) tryLock() (*os.File, error) {
 	return filelock.TryPath(filepath.Join(d.Path, LockName), filelock.Shared)
 }
 
-// Own returns a path in the directory that starts with the name what and is unique to this process.
-func (d *Dir) Own(what string) string { return filepath.Join(d.Path, what+"-"+d.me) }
+// Own returns a path in the directory that starts with prefix and is unique to this process.
+func (d *Dir) Own(prefix string) string { return filepath.Join(d.Path, prefix+"-"+d.suffix) }
 
 // Temporary returns the directory for temporary files of this process's workers. Its name is short.
-func (d *Dir) Temporary() string { return filepath.Join(d.Path, temporaryName(d.me)) }
+func (d *Dir) Temporary() string { return filepath.Join(d.Path, temporaryName(d.suffix)) }
 
 // temporaryName returns the base name of [Dir.Temporary].
-func temporaryName(me string) string { return "t" + me[:min(len(me), 4)] }
+func temporaryName(suffix string) string { return "t" + suffix[:min(len(suffix), 4)] }
 
 // Sign writes a file by which cleanup scripts find the agents of a session. The file's name ends with the
 // process ID. It contains the start time of the process (see [clock.StartTime]) and the host name.
@@ -111,21 +111,21 @@ func (d *Dir) Sign() (path string, err error) {
 // the base directory too if that is then empty.
 func (d *Dir) Leave() error {
 	defer d.lock.Close()
-	if d.held != nil {
-		defer d.held.Close()
+	if d.shield != nil {
+		defer d.shield.Close()
 	}
 	if err := filelock.Try(d.lock, filelock.Exclusive); err != nil {
 		return nil // other agents still use the directory
 	}
-	err := removeHeld(d.Path)
+	err := removeLocked(d.Path)
 	os.Remove(d.base) // succeeds only if the directory is empty
 	return err
 }
 
-// removeHeld removes a session directory whose lock this process holds. An agent that starts
-// meanwhile finds the directory locked, or makes a new one. If something cannot be removed the
-// directory keeps its name, so that later sweeps find it.
-func removeHeld(path string) error {
+// removeLocked removes a session directory whose lock this process holds. An agent that starts meanwhile
+// finds the directory locked, or creates a new one. If a file cannot be removed, the directory is not
+// renamed, so that [RemoveStale] finds it later.
+func removeLocked(path string) error {
 	entries, err := os.ReadDir(path)
 	if err != nil {
 		return err
@@ -158,7 +158,7 @@ func RemoveStale(ctx context.Context, base string) (removed []string, err error)
 	}
 	entries, err := os.ReadDir(base)
 	if err != nil {
-		return nil, fmt.Errorf("sweep %s: %w", base, err)
+		return nil, fmt.Errorf("remove stale files in %s: %w", base, err)
 	}
 	removed, err = prunePilots(base, entries), Files(base, math.MaxInt64).Prune()
 	for _, e := range entries {
@@ -183,25 +183,25 @@ func RemoveStale(ctx context.Context, base string) (removed []string, err error)
 	return removed, err
 }
 
-// A cached pilot program is removed when it has been unused for keepPilots, or when there are maxPilots
+// A cached pilot program is removed when it has been unused for pilotRetention, or when there are maxPilots
 // newer ones. Each use updates the program's modification time.
 const (
-	keepPilots = 30 * 24 * time.Hour
-	maxPilots  = 4
-	keptPrefix = "pilot-"
+	pilotRetention    = 30 * 24 * time.Hour
+	maxPilots         = 4
+	cachedPilotPrefix = "pilot-"
 )
 
 func prunePilots(base string, entries []fs.DirEntry) (removed []string) {
-	var kept []fs.FileInfo
+	var cached []fs.FileInfo
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && strings.HasPrefix(e.Name(), keptPrefix) && info.Mode().IsRegular() {
-			kept = append(kept, info)
+		if info, err := e.Info(); err == nil && strings.HasPrefix(e.Name(), cachedPilotPrefix) && info.Mode().IsRegular() {
+			cached = append(cached, info)
 		}
 	}
-	slices.SortFunc(kept, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
-	for i, info := range kept {
+	slices.SortFunc(cached, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
+	for i, info := range cached {
 		path := filepath.Join(base, info.Name())
-		if (i >= maxPilots || time.Since(info.ModTime()) > keepPilots) && os.Remove(path) == nil {
+		if (i >= maxPilots || time.Since(info.ModTime()) > pilotRetention) && os.Remove(path) == nil {
 			removed = append(removed, path)
 		}
 	}
@@ -221,8 +221,8 @@ func removeAbandoned(path string) (bool, error) {
 	}
 	defer f.Close() // unlock after the removal, so that a starting agent waits
 	_, err = process.RemoveStale(filepath.Join(path, LockName))
-	if err := errors.Join(err, removeHeld(path)); err != nil {
-		return false, fmt.Errorf("sweep: %w", err)
+	if err := errors.Join(err, removeLocked(path)); err != nil {
+		return false, fmt.Errorf("remove a stale session directory: %w", err)
 	}
 	return true, nil
 }

@@ -3,6 +3,7 @@
 package sessiondir
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -34,7 +35,7 @@ func leave(t *testing.T, d *Dir) {
 	}
 }
 
-// namesIn lists what is in a directory; nil when it is not there.
+// namesIn returns the names in a directory, or nil if the directory does not exist.
 func namesIn(t *testing.T, dir string) []string {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
@@ -55,12 +56,12 @@ func makeFile(t *testing.T, path string) {
 	}
 }
 
-func TestLastOneOutRemovesAll(t *testing.T) {
+func TestLastAgentRemovesDirectory(t *testing.T) {
 	t.Parallel()
 	base := filepath.Join(t.TempDir(), "base")
 	first, second := enter(t, base), enter(t, base)
 	if first.Path != second.Path {
-		t.Fatalf("two agents of a session are in %s and %s", first.Path, second.Path)
+		t.Fatalf("two agents of one session use different directories: %s and %s", first.Path, second.Path)
 	}
 	for _, dir := range []string{base, first.Path} {
 		if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o700 {
@@ -73,46 +74,46 @@ func TestLastOneOutRemovesAll(t *testing.T) {
 	}
 	host, _ := os.Hostname()
 	if text, err := os.ReadFile(mark); err != nil || string(text) != clock.StartTime()+"\n"+host+"\n" {
-		t.Errorf("the mark says %q, %v; want %q and %q", text, err, clock.StartTime(), host)
+		t.Errorf("the agent's marker file contains %q, %v; want %q and %q", text, err, clock.StartTime(), host)
 	}
-	if other, err := second.Sign(); err != nil || other == mark { // as if on another host with the same process ids
-		t.Errorf("two agents sign with %q and %q, %v", mark, other, err)
+	if other, err := second.Sign(); err != nil || other == mark { // the second agent has the same process ID, as it could on another host
+		t.Errorf("Sign returned %q and %q, %v; want different paths", mark, other, err)
 	} else if err := os.Remove(other); err != nil {
 		t.Error(err)
 	}
-	makeFile(t, filepath.Join(first.Path, "what others left"))
+	makeFile(t, filepath.Join(first.Path, "file of another agent"))
 	leave(t, first)
 	if len(namesIn(t, second.Path)) != 3 {
-		t.Errorf("after the first left there are %q", namesIn(t, second.Path))
+		t.Errorf("after the first agent left, the directory contains %q; want 3 entries", namesIn(t, second.Path))
 	}
 	third := enter(t, base)
 	leave(t, second)
 	leave(t, third)
 	if _, err := os.Stat(base); !os.IsNotExist(err) {
-		t.Errorf("the last one left %q, %v", namesIn(t, base), err)
+		t.Errorf("after the last agent left, the base directory contains %q, %v; want it removed", namesIn(t, base), err)
 	}
 }
 
-func TestLeaveKeepsWhatIsNotTheSessions(t *testing.T) {
+func TestLeavePreservesOtherFiles(t *testing.T) {
 	t.Parallel()
 	base := filepath.Join(t.TempDir(), "base")
 	d := enter(t, base)
 	makeFile(t, filepath.Join(base, "pilot-0123"))
 	leave(t, d)
 	if d := cmp.Diff([]string{"pilot-0123"}, namesIn(t, base)); d != "" {
-		t.Errorf("what stays (-want +got):\n%s", d)
+		t.Errorf("remaining files (-want +got):\n%s", d)
 	}
 }
 
-// TestComeAndGo has agents enter and leave at the same time: each finds a
-// directory that stays until it leaves, and nothing stays in the end.
-func TestComeAndGo(t *testing.T) {
+// While agents enter and leave concurrently, each one's directory exists until it leaves. No session
+// directory remains at the end.
+func TestConcurrentEnterAndLeave(t *testing.T) {
 	t.Parallel()
 	base := filepath.Join(t.TempDir(), "base")
 	if err := disk.SafeDir(base); err != nil {
 		t.Fatal(err)
 	}
-	keep := filepath.Join(base, "keep") // the base itself is not at stake here
+	keep := filepath.Join(base, "keep") // this file prevents the removal of the base directory
 	makeFile(t, keep)
 	var wg sync.WaitGroup
 	for range 8 {
@@ -124,7 +125,7 @@ func TestComeAndGo(t *testing.T) {
 					return
 				}
 				if !filelock.IsAt(d.lock, filepath.Join(d.Path, LockName)) {
-					t.Error("the directory went while it was held")
+					t.Error("the directory was removed while an agent held its lock")
 				}
 				if err := d.Leave(); err != nil {
 					t.Error(err)
@@ -134,11 +135,11 @@ func TestComeAndGo(t *testing.T) {
 	}
 	wg.Wait()
 	if d := cmp.Diff([]string{"keep"}, namesIn(t, base)); d != "" {
-		t.Errorf("what stays (-want +got):\n%s", d)
+		t.Errorf("remaining files (-want +got):\n%s", d)
 	}
 }
 
-func TestSweep(t *testing.T) {
+func TestRemoveStale(t *testing.T) {
 	t.Parallel()
 	base := filepath.Join(t.TempDir(), "base")
 	held := enter(t, base)
@@ -182,19 +183,19 @@ func TestSweep(t *testing.T) {
 	}
 	want := []string{"other", "pilot-kept", "s-a-file", "s-abcdefgh", "s-freshone", "s-linklink", "s-openopen"}
 	if d := cmp.Diff(want, namesIn(t, base)); d != "" {
-		t.Errorf("what stays (-want +got):\n%s", d)
+		t.Errorf("remaining files (-want +got):\n%s", d)
 	}
 	if len(namesIn(t, elsewhere)) != 1 {
-		t.Error("a sweep followed a link out of the base")
+		t.Error("RemoveStale followed a symbolic link out of the base directory")
 	}
 	leave(t, held)
 	if removed, err := RemoveStale(t.Context(), filepath.Join(base, "absent")); err != nil || removed != nil {
-		t.Errorf("sweeping nothing: %q, %v", removed, err)
+		t.Errorf("RemoveStale of a missing directory = %q, %v; want nil, nil", removed, err)
 	}
 }
 
-// TestSweepHolds has an agent come while its directory, an old one, is swept.
-func TestSweepHolds(t *testing.T) {
+// An agent can enter an old session directory while RemoveStale is removing it.
+func TestEnterDuringRemoveStale(t *testing.T) {
 	t.Parallel()
 	base := filepath.Join(t.TempDir(), "base")
 	if err := disk.SafeDir(base); err != nil {
@@ -222,13 +223,13 @@ func TestSweepHolds(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !filelock.IsAt(d.lock, filepath.Join(d.Path, LockName)) {
-			t.Fatal("a sweep took the directory of an agent")
+			t.Fatal("RemoveStale removed the directory of a running agent")
 		}
 		leave(t, d)
 	}
 }
 
-func TestHostileBase(t *testing.T) {
+func TestUnsafeBaseIsRejected(t *testing.T) {
 	t.Parallel()
 	real := t.TempDir()
 	if err := os.Chmod(real, 0o700); err != nil {
@@ -236,21 +237,21 @@ func TestHostileBase(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		make func(base string) error
-		text string
+		text string // data that the error must contain
 	}{
-		"symlink":      {func(base string) error { return os.Symlink(real, base) }, "not a directory"},
-		"file":         {func(base string) error { return os.WriteFile(base, nil, 0o600) }, "not a directory"},
-		"group writes": {func(base string) error { os.Mkdir(base, 0o700); return os.Chmod(base, 0o770) }, "0770"},
-		"others look":  {func(base string) error { os.Mkdir(base, 0o700); return os.Chmod(base, 0o701) }, "0701"},
+		"symlink":              {func(base string) error { return os.Symlink(real, base) }, ""},
+		"file":                 {func(base string) error { return os.WriteFile(base, nil, 0o600) }, ""},
+		"group writable":       {func(base string) error { os.Mkdir(base, 0o700); return os.Chmod(base, 0o770) }, "0770"},
+		"accessible to others": {func(base string) error { os.Mkdir(base, 0o700); return os.Chmod(base, 0o701) }, "0701"},
 		"other user": {func(base string) error {
 			os.Mkdir(base, 0o700)
 			return os.Chown(base, 12345, -1)
-		}, "another user"},
-		"no parent": {func(base string) error { return os.Remove(filepath.Dir(base)) }, "no such file"},
+		}, "12345"},
+		"no parent": {func(base string) error { return os.Remove(filepath.Dir(base)) }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if name == "other user" && os.Getuid() != 0 {
-				t.Skip("only root can give a directory away")
+				t.Skip("only root can change the owner of a directory")
 			}
 			base := filepath.Join(t.TempDir(), "parent", "base")
 			if err := os.Mkdir(filepath.Dir(base), 0o700); err != nil {
@@ -259,16 +260,21 @@ func TestHostileBase(t *testing.T) {
 			if err := c.make(base); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := Enter(base, "abcdefgh"); err == nil || !strings.Contains(err.Error(), c.text) {
-				t.Errorf("got error %v, want one that says %q", err, c.text)
+			_, err := Enter(base, "abcdefgh")
+			_, expected := errors.AsType[*disk.TakenError](err)
+			if name == "no parent" {
+				expected = errors.Is(err, os.ErrNotExist)
+			}
+			if !expected || !strings.Contains(err.Error(), c.text) {
+				t.Errorf("Enter: unexpected result %v; the error must contain %q", err, c.text)
 			}
 			if name != "no parent" {
 				if removed, err := RemoveStale(t.Context(), base); err == nil || removed != nil {
-					t.Errorf("swept %q, %v", removed, err)
+					t.Errorf("RemoveStale = %q, %v; want an error", removed, err)
 				}
 			}
 			if len(namesIn(t, real)) != 0 {
-				t.Errorf("somebody else's directory has %q", namesIn(t, real))
+				t.Errorf("the link's target contains %q, want nothing", namesIn(t, real))
 			}
 		})
 	}
@@ -281,7 +287,7 @@ func TestHostileBase(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := Enter(base, "abcdefgh"); err == nil {
-			t.Error("entered a directory behind a link")
+			t.Error("Enter followed a symbolic link to a directory")
 		}
 	})
 	t.Run("lock", func(t *testing.T) {
@@ -297,7 +303,7 @@ func TestHostileBase(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := Enter(base, "abcdefgh"); err == nil || len(namesIn(t, real)) != 0 {
-			t.Errorf("a lock behind a link was taken: %v", err)
+			t.Errorf("Enter followed a symbolic link to a lock file: %v", err)
 		}
 	})
 }

@@ -5,7 +5,7 @@
 // last agent to leave removes it. If an agent is killed, its files are removed by its reaper, a process
 // that outlives it, or by the next agent that starts on the host ([RemoveStale]).
 //
-// Results that could not be delivered to the launcher stay beside the session's directory until their
+// Results that could not be delivered to the launcher remain beside the session's directory until their
 // lease ends ([Results]). The file cache, in which a site stores the files of jobs for later runs, is also
 // there ([Files]).
 package sessiondir

@@ -19,11 +19,11 @@ const (
 	MaxFiles   = 10e9               // default size limit in bytes; a site can override it
 )
 
-// Files returns the file cache in a base directory. Its size is limited to most bytes, and to half of the
+// Files returns the file cache in a base directory. Its size is limited to maxBytes, and to half of the
 // free disk space.
-func Files(base string, most int64) *store.Cache {
+func Files(base string, maxBytes int64) *store.Cache {
 	if free, err := disk.Free(base); err == nil {
-		most = min(most, free/2)
+		maxBytes = min(maxBytes, free/2)
 	}
-	return &store.Cache{Dir: filepath.Join(base, FilesName), MaxBytes: most, Lease: filesLease}
+	return &store.Cache{Dir: filepath.Join(base, FilesName), MaxBytes: maxBytes, Lease: filesLease}
 }

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -38,7 +39,7 @@ func ScratchPlaces(getenv func(string) string) []string {
 	return list
 }
 
-// isHome reports whether a directory is the home directory or lies in it.
+// isHome reports whether dir is the home directory or is inside it.
 func isHome(dir, home string) bool {
 	home = filepath.Clean(home)
 	if !filepath.IsAbs(home) || home == "/" {
@@ -50,7 +51,7 @@ func isHome(dir, home string) bool {
 // FindBase creates the user's base directory in the first suitable place. If there is none, the error
 // gives the reason for each place.
 func FindBase(ctx context.Context, places []string) (base string, err error) {
-	var why []error
+	var errs []error
 	for i, dir := range places {
 		if contains(places[:i], dir) {
 			continue
@@ -59,10 +60,10 @@ func FindBase(ctx context.Context, places []string) (base string, err error) {
 		if err == nil {
 			return base, nil
 		}
-		why = append(why, err)
+		errs = append(errs, err)
 	}
 	host, _ := os.Hostname()
-	return "", fmt.Errorf("no directory on %s can be scratch; the site's key scratch names another one: %w", host, errors.Join(why...))
+	return "", hint.Errorf(fmt.Errorf("no usable scratch directory on %s: %w", host, errors.Join(errs...)), "choose a directory with --set scratch=DIR")
 }
 
 func contains(list []string, s string) bool {
@@ -90,19 +91,19 @@ func TryScratch(ctx context.Context, dir string) (base string, err error) {
 	if err != nil {
 		return "", err
 	}
-	if err := fits(ctx, made); err != nil {
+	if err := checkScratch(ctx, made); err != nil {
 		os.Remove(made) // succeeds only if the directory is empty
 		return "", err
 	}
 	return made, nil
 }
 
-// fits checks that a directory has room and that programs can run there.
-func fits(ctx context.Context, base string) error {
+// checkScratch checks that a directory has enough free space and that programs can run there.
+func checkScratch(ctx context.Context, base string) error {
 	free, err := disk.Free(base)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%s: free space not known: %w", base, err)
+		return fmt.Errorf("%s: cannot determine the free space: %w", base, err)
 	case free < minScratch:
 		return fmt.Errorf("%s: only %d KiB free", base, free>>10)
 	}
@@ -135,7 +136,7 @@ func tryProgram(ctx context.Context, base string) error {
 	if errors.As(err, &exit) && exit.ExitCode() == 7 {
 		return nil
 	}
-	return fmt.Errorf("%s: programs cannot run there (noexec)", base)
+	return fmt.Errorf("%s: the file system does not allow programs to run (noexec)", base)
 }
 
 // reasonOf returns an error without its operation and path.

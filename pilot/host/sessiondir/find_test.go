@@ -21,16 +21,16 @@ func TestScratchPlaces(t *testing.T) {
 		env  []string
 		want []string
 	}{
-		"nothing set":        {nil, usual},
-		"all set":            {[]string{"TMPDIR", "/job/1/", "USER", "ann", "HOME", "/home/ann"}, []string{"/job/1", "/local", "/scratch/ann", "/var/tmp", "/tmp", "/dev/shm"}},
-		"in the home":        {[]string{"TMPDIR", "/home/ann/tmp", "HOME", "/home/ann/"}, usual},
-		"the home":           {[]string{"TMPDIR", "/home/ann", "HOME", "/home/ann"}, usual},
-		"beside the home":    {[]string{"TMPDIR", "/home/anna", "HOME", "/home/ann"}, append([]string{"/home/anna"}, usual...)},
-		"home is the root":   {[]string{"HOME", "/"}, usual},
-		"home of a daemon":   {[]string{"HOME", "/tmp"}, []string{"/local", "/var/tmp", "/dev/shm"}},
-		"relative":           {[]string{"TMPDIR", "tmp", "HOME", "x"}, usual},
-		"user that climbs":   {[]string{"USER", "../etc"}, usual},
-		"user that is a dir": {[]string{"USER", ".."}, usual},
+		"nothing set":             {nil, usual},
+		"all set":                 {[]string{"TMPDIR", "/job/1/", "USER", "ann", "HOME", "/home/ann"}, []string{"/job/1", "/local", "/scratch/ann", "/var/tmp", "/tmp", "/dev/shm"}},
+		"TMPDIR inside HOME":      {[]string{"TMPDIR", "/home/ann/tmp", "HOME", "/home/ann/"}, usual},
+		"TMPDIR is HOME":          {[]string{"TMPDIR", "/home/ann", "HOME", "/home/ann"}, usual},
+		"TMPDIR starts like HOME": {[]string{"TMPDIR", "/home/anna", "HOME", "/home/ann"}, append([]string{"/home/anna"}, usual...)},
+		"HOME is /":               {[]string{"HOME", "/"}, usual},
+		"HOME is /tmp":            {[]string{"HOME", "/tmp"}, []string{"/local", "/var/tmp", "/dev/shm"}},
+		"relative":                {[]string{"TMPDIR", "tmp", "HOME", "x"}, usual},
+		"USER contains a slash":   {[]string{"USER", "../etc"}, usual},
+		"USER is ..":              {[]string{"USER", ".."}, usual},
 	} {
 		if d := cmp.Diff(c.want, ScratchPlaces(environOf(c.env...))); d != "" {
 			t.Errorf("%s (-want +got):\n%s", name, d)
@@ -38,7 +38,8 @@ func TestScratchPlaces(t *testing.T) {
 	}
 }
 
-// TestFindBase tries directories that cannot be scratch before one that can.
+// FindBase skips unsuitable directories, reports each of them once, and removes the directories that it
+// created in them.
 func TestFindBase(t *testing.T) {
 	t.Parallel()
 	own := disk.BaseName(os.Getuid())
@@ -50,8 +51,8 @@ func TestFindBase(t *testing.T) {
 		t.Fatal(err)
 	}
 	bad := []struct{ dir, why string }{
-		{"/no/such/dir", "/no/such/dir: no such file or directory"},
-		{file, file + ": not a directory"},
+		{"/no/such/dir", "/no/such/dir: " + unix.ENOENT.Error()},
+		{file, file + ": "},
 		{open, disk.CheckParent(open).Error()},
 	}
 	if os.Getuid() != 0 {
@@ -59,23 +60,25 @@ func TestFindBase(t *testing.T) {
 		if err := os.Chmod(closed, 0o500); err != nil {
 			t.Fatal(err)
 		}
-		bad = append(bad, struct{ dir, why string }{closed, closed + ": not writable"})
+		bad = append(bad, struct{ dir, why string }{closed, closed + ": "})
 	}
+	var mounted []string
 	for name, flags := range map[string]struct {
 		flags   uintptr
 		options string
 		why     string
 	}{
-		"noexec": {unix.MS_NOEXEC, "size=64m", "programs cannot run there (noexec)"},
-		"full":   {0, "size=1m", "only 1"},
+		"noexec": {unix.MS_NOEXEC, "size=64m", "noexec"},
+		"full":   {0, "size=1m", "1024 KiB"},
 	} {
 		at := dir()
 		if err := unix.Mount("tmpfs", at, "tmpfs", flags.flags, flags.options); err != nil {
-			t.Logf("%s: not tried, this user cannot mount: %v", name, err)
+			t.Logf("skipping the case %s: this user cannot mount: %v", name, err)
 			continue
 		}
 		t.Cleanup(func() { unix.Unmount(at, unix.MNT_DETACH) })
-		bad = append(bad, struct{ dir, why string }{at, filepath.Join(at, own) + ": " + flags.why})
+		mounted = append(mounted, at)
+		bad = append(bad, struct{ dir, why string }{at, filepath.Join(at, own) + ": "}, struct{ dir, why string }{at, flags.why})
 	}
 	var places []string
 	for _, b := range bad {
@@ -83,27 +86,28 @@ func TestFindBase(t *testing.T) {
 	}
 	_, err := FindBase(t.Context(), places)
 	if err == nil {
-		t.Fatal("a place was found where none is")
+		t.Fatal("FindBase succeeded, want an error")
 	}
 	host, _ := os.Hostname()
-	for _, b := range append(bad, struct{ dir, why string }{"", "no directory on " + host + " can be scratch"}) {
+	if !strings.Contains(err.Error(), host) {
+		t.Errorf("the error does not name the host %s: %v", host, err)
+	}
+	for _, b := range bad {
 		if n := strings.Count(err.Error(), b.why); n != 1 {
-			t.Errorf("the error says %d times %q: %v", n, b.why, err)
+			t.Errorf("the error has %d occurrences of %q, want 1: %v", n, b.why, err)
 		}
 	}
 	good := dir()
 	base, err := FindBase(t.Context(), append(places, good, dir()))
 	if err != nil || base != filepath.Join(good, own) {
-		t.Errorf("found %q, %v; want one in %s", base, err, good)
+		t.Errorf("FindBase = %q, %v; want a directory in %s", base, err, good)
 	}
 	if left := namesIn(t, base); len(left) > 0 {
-		t.Errorf("the search has left %q", left)
+		t.Errorf("FindBase left the files %q", left)
 	}
-	for _, b := range bad { // what was made in vain is gone
-		if b.why != "" && strings.Contains(b.why, "noexec") || strings.Contains(b.why, "only") {
-			if left := namesIn(t, b.dir); len(left) > 0 {
-				t.Errorf("the search has left %q in %s", left, b.dir)
-			}
+	for _, at := range mounted {
+		if left := namesIn(t, at); len(left) > 0 {
+			t.Errorf("FindBase left the files %q in %s", left, at)
 		}
 	}
 }

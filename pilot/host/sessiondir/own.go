@@ -15,7 +15,7 @@ func OpenOwn(path string, forbidden fs.FileMode) (*os.File, error) {
 	}
 	info, err := f.Stat()
 	if err == nil && !(info.Mode().IsRegular() && isOwn(info, forbidden)) {
-		err = fmt.Errorf("%s is not a file of ours alone (mode %04o)", path, info.Mode().Perm())
+		err = fmt.Errorf("%s is not a private regular file of the current user (mode %04o)", path, info.Mode().Perm())
 	}
 	if err != nil {
 		f.Close()

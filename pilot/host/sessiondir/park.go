@@ -69,7 +69,7 @@ func (s *Results) place(m *wire.Retain) (string, error) {
 	if err := os.MkdirAll(filepath.Join(outer, inner), 0o700); err != nil {
 		return "", err
 	}
-	outer, err := s.take(Folder(outer), filepath.Base(outer), m.Lease)
+	outer, err := s.store(Folder(outer), filepath.Base(outer), m.Lease)
 	if err != nil {
 		return "", err
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
-// TestPark: workers and tasks of a job get one place, with their packed outputs, and no
-// later agent removes it before the lease is over.
+// The workers and tasks of a job are parked in one directory, with their outputs unpacked. A later agent
+// does not remove that directory before the lease ends.
 func TestPark(t *testing.T) {
 	const session = "abcd2345"
 	base := filepath.Join(t.TempDir(), "base")
@@ -28,7 +28,7 @@ func TestPark(t *testing.T) {
 	for index := range uint32(2) {
 		bundle := t.TempDir()
 		packed := (&sweep.Output{Index: index, Attempt: 1, Stdout: []byte("said")}).Append(nil)
-		packed = (&sweep.Output{Index: 9, Attempt: 1, Stdout: []byte("does not count")}).Append(packed)
+		packed = (&sweep.Output{Index: 9, Attempt: 1, Stdout: []byte("output of another task")}).Append(packed)
 		if err := os.WriteFile(filepath.Join(bundle, sweep.PackName), packed, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -51,7 +51,7 @@ func TestPark(t *testing.T) {
 	}
 	got, _ := fs.Glob(os.DirFS(place), "*/*")
 	if want := []string{"task-10/stdout", "task-11/stdout", "worker-3-1/result"}; !slices.Equal(got, want) {
-		t.Errorf("%s has %q, want %q", place, got, want)
+		t.Errorf("%s contains %q, want %q", place, got, want)
 	}
 	for path, want := range map[string]bool{place: true, "/home/me/x": false, "/results-abcd2345/../parked-abcd2345": false} {
 		if got := sessiondir.IsPlace(path, session); got != want {

@@ -10,7 +10,7 @@ import (
 // OpenNoFollow is the open flag that refuses symbolic links. This system has none.
 const OpenNoFollow = 0
 
-func apart(*exec.Cmd) {}
+func setNewProcessGroup(*exec.Cmd) {}
 
 const openNonBlock = 0
 

@@ -12,8 +12,8 @@ import (
 // OpenNoFollow is the open flag that refuses symbolic links.
 const OpenNoFollow = syscall.O_NOFOLLOW
 
-// apart gives a command its own process group, so that it is not killed with the caller's group.
-func apart(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }
+// setNewProcessGroup gives a command its own process group, so that it is not killed with the caller's group.
+func setNewProcessGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }
 
 const openNonBlock = syscall.O_NONBLOCK
 

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// Of the pilot binaries that a site keeps the newest stay, and none for ever.
+// Only the newest cached pilot programs are retained, and old ones expire.
 func TestPrunePilots(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

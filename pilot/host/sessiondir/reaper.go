@@ -15,8 +15,8 @@ import (
 
 // Timing of a reaper whose agent was killed.
 const (
-	reaperTime  = 30 * time.Second      // timeout for the agent's guards to exit and the directory's lock to become free
-	reaperPause = 20 * time.Millisecond // polling interval
+	reaperTimeout      = 30 * time.Second      // timeout for the agent's guards to exit and the directory's lock to become free
+	reaperPollInterval = 20 * time.Millisecond // polling interval
 )
 
 // reaperDone is the byte that an agent writes to its reaper on a clean exit.
@@ -26,23 +26,23 @@ const reaperDone = 'd'
 // exited. If the agent was killed, the reaper removes the files that the agent and its guards could not.
 // This matters on hosts that nobody can log in to, where no other agent may ever start.
 //
-// dir is the session's directory. me is the suffix of the names of the agent's files in it.
-func ReaperMain(pipe io.Reader, dir, me string) error {
-	var said [1]byte
-	if n, _ := io.ReadFull(pipe, said[:]); n == 1 && said[0] == reaperDone {
+// dir is the session's directory. suffix ends the names of the agent's files in it.
+func ReaperMain(pipe io.Reader, dir, suffix string) error {
+	var message [1]byte
+	if n, _ := io.ReadFull(pipe, message[:]); n == 1 && message[0] == reaperDone {
 		return nil
 	}
-	if me == "" || !filepath.IsAbs(dir) || !strings.HasPrefix(filepath.Base(dir), sessionPrefix) || disk.CheckDir(dir) != nil {
-		return errors.New("this command is run by agents, not by hand")
+	if suffix == "" || !filepath.IsAbs(dir) || !strings.HasPrefix(filepath.Base(dir), sessionPrefix) || disk.CheckDir(dir) != nil {
+		return errors.New("this internal command can be started only by a pilot or a hub")
 	}
 	var err error
-	for deadline := time.Now().Add(reaperTime); time.Now().Before(deadline); time.Sleep(reaperPause) { //nolint:forbidigo // it polls other processes until the deadline
-		if _, err = os.Lstat(filepath.Join(dir, "workers-"+me)); err == nil {
-			process.RemoveStale(filepath.Join(dir, LockName)) //nolint:errcheck // it is looked at again
-			err = errors.New("processes of its workers are still there")
+	for deadline := time.Now().Add(reaperTimeout); time.Now().Before(deadline); time.Sleep(reaperPollInterval) { //nolint:forbidigo // this loop polls other processes until the deadline
+		if _, err = os.Lstat(filepath.Join(dir, "workers-"+suffix)); err == nil {
+			process.RemoveStale(filepath.Join(dir, LockName)) //nolint:errcheck // the next iteration checks again
+			err = errors.New("some worker processes of the killed agent are still running")
 			continue
 		}
-		if err = removeDead(dir, me); !errors.Is(err, filelock.ErrLocked) {
+		if err = removeDead(dir, suffix); !errors.Is(err, filelock.ErrLocked) {
 			return err
 		}
 	}
@@ -52,7 +52,7 @@ func ReaperMain(pipe io.Reader, dir, me string) error {
 // removeDead removes the files of a dead agent from a session directory, and the directory too if
 // no other agent uses it. If one does, the error matches [filelock.ErrLocked]. That agent may be the
 // dead one, whose files the kernel has not closed yet.
-func removeDead(dir, me string) error {
+func removeDead(dir, suffix string) error {
 	f, err := os.OpenFile(filepath.Join(dir, LockName), os.O_RDWR|OpenNoFollow, 0o600)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil // the directory has already been removed
@@ -62,14 +62,14 @@ func removeDead(dir, me string) error {
 	}
 	defer f.Close()
 	if err := filelock.Try(f, filelock.Exclusive); err != nil {
-		own, _ := filepath.Glob(filepath.Join(dir, "*-"+me))
-		own = append(own, filepath.Join(dir, temporaryName(me)))
+		own, _ := filepath.Glob(filepath.Join(dir, "*-"+suffix))
+		own = append(own, filepath.Join(dir, temporaryName(suffix)))
 		for _, path := range own {
-			disk.Remove(path) //nolint:errcheck // whoever is there removes the rest
+			disk.Remove(path) //nolint:errcheck // the last agent to leave removes the rest
 		}
 		return err
 	}
-	err = removeHeld(dir)
+	err = removeLocked(dir)
 	os.Remove(filepath.Dir(dir)) // succeeds only if the directory is empty
 	return err
 }

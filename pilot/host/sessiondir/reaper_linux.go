@@ -26,7 +26,7 @@ func StartReaper(program, name string, d *Dir) (dismiss func(), err error) {
 	defer r.Close()
 	cmd := &exec.Cmd{
 		Path:        program,
-		Args:        []string{name, "reaper", d.Path, d.me},
+		Args:        []string{name, "reaper", d.Path, d.suffix},
 		Dir:         "/",
 		Env:         []string{"GOMAXPROCS=1"},
 		Stdin:       r,
@@ -37,10 +37,10 @@ func StartReaper(program, name string, d *Dir) (dismiss func(), err error) {
 		return nil, err
 	}
 	return func() {
-		w.Write([]byte{reaperDone}) //nolint:errcheck // one that was killed needs no word
+		w.Write([]byte{reaperDone}) //nolint:errcheck // the reaper may have been killed
 		w.Close()
-		late := time.AfterFunc(time.Second, func() { cmd.Process.Kill() }) //nolint:errcheck // gone is as good
-		cmd.Wait()                                                         //nolint:errcheck // it is gone: that was the aim
+		late := time.AfterFunc(time.Second, func() { cmd.Process.Kill() }) //nolint:errcheck // the reaper may have exited
+		cmd.Wait()                                                         //nolint:errcheck // the exit status does not matter
 		late.Stop()
 	}, nil
 }

@@ -30,8 +30,8 @@ func (d *Dir) Finished(key wire.Key) string {
 	return d.Own(FinishedPrefix + WorkerName(wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}) + "-" + key.Job.Short())
 }
 
-// maxStay is the longest time for which parked results are stored.
-const maxStay = 30 * 24 * time.Hour
+// maxRetention is the longest time for which parked results are stored.
+const maxRetention = 30 * 24 * time.Hour
 
 // reserveLease is how long the results directory remains if its agent dies before moving results into it.
 const reserveLease = time.Minute
@@ -47,7 +47,7 @@ type Results struct {
 	program string // a path by which this process can execute its own binary
 	name    string // argv[0] for the process that removes results
 	session string
-	own     func(what string) string // see [Dir.Own]
+	own     func(prefix string) string // see [Dir.Own]
 
 	mu     sync.Mutex
 	places map[wire.JobID]string // see [Results.Park]
@@ -76,9 +76,9 @@ func (f Folder) Path() string { return string(f) }
 // MoveTo renames the directory to path.
 func (f Folder) MoveTo(path string) error { return os.Rename(string(f), path) }
 
-// take moves box into the results directory under the given name, and schedules its removal for the end of
-// the lease.
-func (s *Results) take(box Movable, name string, lease time.Duration) (string, error) {
+// store moves the directory from into the results directory under the given name, and schedules its
+// removal for the end of the lease.
+func (s *Results) store(from Movable, name string, lease time.Duration) (string, error) {
 	path := filepath.Join(s.dir, name)
 	release, err := s.reserve(name)
 	if err != nil {
@@ -86,24 +86,24 @@ func (s *Results) take(box Movable, name string, lease time.Duration) (string, e
 	}
 	defer release()
 	// Start the process that removes the results before moving them into place.
-	cmd := exec.Command(s.program, "results", path, min(lease, maxStay).String())
+	cmd := exec.Command(s.program, "results", path, min(lease, maxRetention).String())
 	cmd.Args[0], cmd.Dir, cmd.Env = s.name, "/", []string{"GOMAXPROCS=1"}
-	apart(cmd)
+	setNewProcessGroup(cmd)
 	if err := cmd.Start(); err != nil {
 		return "", err
 	}
 	// That process may be killed, so the directory's modification time also records the end of the lease.
-	end := time.Now().Add(min(lease, maxStay))
-	err = os.Chtimes(box.Path(), end, end)
+	end := time.Now().Add(min(lease, maxRetention))
+	err = os.Chtimes(from.Path(), end, end)
 	if err == nil {
-		err = box.MoveTo(path)
+		err = from.MoveTo(path)
 	}
 	if err != nil {
-		cmd.Process.Kill() //nolint:errcheck // there is nothing for it to remove
+		cmd.Process.Kill() //nolint:errcheck // the process has nothing to remove
 		cmd.Wait()         //nolint:errcheck // as above
 		return "", err
 	}
-	go cmd.Wait() //nolint:errcheck // it outlives us, as a rule
+	go cmd.Wait() //nolint:errcheck // the process usually outlives this one
 	return path, nil
 }
 
@@ -120,7 +120,7 @@ func (s *Results) reserve(name string) (release func(), err error) {
 		os.Remove(mark)
 		os.Remove(s.dir) // succeeds only if the directory is empty
 	}
-	for deadline := time.Now().Add(enterPatience); ; {
+	for deadline := time.Now().Add(enterTimeout); ; {
 		if err = disk.SafeDir(s.dir); err == nil {
 			err = os.Rename(own, mark)
 		}
@@ -131,7 +131,7 @@ func (s *Results) reserve(name string) (release func(), err error) {
 			release()
 			return nil, err
 		}
-		time.Sleep(enterPause) //nolint:forbidigo // it polls another process until the deadline
+		time.Sleep(enterRetryInterval) //nolint:forbidigo // this loop polls another process until the deadline
 	}
 }
 
@@ -162,8 +162,8 @@ func removeExpiredResults(dir string) (removed []string, err error) {
 func ResultsMain(path, lease string) error {
 	d, err := time.ParseDuration(lease)
 	dir := filepath.Dir(path)
-	if err != nil || d < 0 || d > maxStay || !filepath.IsAbs(path) || !strings.HasPrefix(filepath.Base(dir), resultsPrefix) || disk.CheckDir(dir) != nil {
-		return errors.New("this command is run by agents, not by hand")
+	if err != nil || d < 0 || d > maxRetention || !filepath.IsAbs(path) || !strings.HasPrefix(filepath.Base(dir), resultsPrefix) || disk.CheckDir(dir) != nil {
+		return errors.New("this internal command can be started only by a pilot or a hub")
 	}
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM) // they are meant for the agent that started this process
 	// Use the clock that keeps running while the machine is suspended.

@@ -10,9 +10,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestSweepStays: results whose lease is over go with the next sweep, though whoever was to
-// remove them was killed; others stay.
-func TestSweepStays(t *testing.T) {
+// RemoveStale removes results whose lease has ended, in case the process that should remove them was
+// killed. It does not remove other results.
+func TestRemoveStaleRemovesOnlyExpiredResults(t *testing.T) {
 	t.Parallel()
 	base := filepath.Join(t.TempDir(), "base")
 	dir := filepath.Join(base, resultsPrefix+"abcdefgh")
@@ -38,17 +38,17 @@ func TestSweepStays(t *testing.T) {
 	}
 }
 
-// swept is a directory of results beside which another session sweeps at the worst moment.
-type swept struct{ Folder }
+// A racingFolder simulates another session that removes expired results just before the move.
+type racingFolder struct{ Folder }
 
-func (s swept) MoveTo(path string) error {
+func (s racingFolder) MoveTo(path string) error {
 	if _, err := removeExpiredResults(filepath.Dir(path)); err != nil {
 		return err
 	}
 	return s.Folder.MoveTo(path)
 }
 
-func TestTakeBesideASweep(t *testing.T) {
+func TestStoreDuringRemovalOfExpiredResults(t *testing.T) {
 	t.Parallel()
 	program, err := exec.LookPath("true")
 	if err != nil {
@@ -59,11 +59,11 @@ func TestTakeBesideASweep(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer dir.Leave()
-	place, err := NewResults(dir, program, "true").take(swept{Folder(t.TempDir())}, "worker-0-1", time.Hour)
+	place, err := NewResults(dir, program, "true").store(racingFolder{Folder(t.TempDir())}, "worker-0-1", time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if list, err := os.ReadDir(filepath.Dir(place)); len(list) != 1 || list[0].Name() != "worker-0-1" {
-		t.Errorf("there is %v, error %v; want the results alone", list, err)
+		t.Errorf("the results directory contains %v, error %v; want only the results", list, err)
 	}
 }
