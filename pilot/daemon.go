@@ -128,7 +128,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 		}
 		defer os.Chdir("/") //nolint:errcheck // the root directory always exists
 	}
-	mark, err := dir.Sign()
+	mark, err := dir.WritePIDFile()
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ func main() { os.Exit(runMain(os.Args, os.Stdout, os.Stderr)) }
 
 // runMain runs the program and returns its exit status.
 func runMain(args []string, stdout, stderr *os.File) int {
-	if commands.Answers(args[0]) {
+	if commands.IsCommand(args[0]) {
 		return commands.Main(args, os.Stdin, stdout, stderr)
 	}
 	if status, ran := launcher.RunRole(args); ran {
@@ -39,7 +39,7 @@ func runMain(args []string, stdout, stderr *os.File) int {
 	if err := process.CheckStartupLimit(); err != nil {
 		return tell(&usageError{err: err}, stderr)
 	}
-	slurm.LeavePath()
+	slurm.RemoveFromPath()
 	return tell(newApp(stdout, stderr).Run(args), stderr)
 }
 

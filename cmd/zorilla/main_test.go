@@ -35,7 +35,7 @@ import (
 // TestMain lets the test binary play the program: as zorilla in the scripts,
 // as zorilla-pilot on the machines of their sites.
 func TestMain(m *testing.M) {
-	if strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe") == "zorilla" || pilot.Answers(os.Args[0]) || commands.Answers(os.Args[0]) {
+	if strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe") == "zorilla" || pilot.Answers(os.Args[0]) || commands.IsCommand(os.Args[0]) {
 		os.Exit(runMain(os.Args, os.Stdout, os.Stderr))
 	}
 	load.Oversubscribe()

@@ -96,7 +96,7 @@ func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stde
 	if err := cfg.Complete(); err != nil {
 		return &usageError{err, ""}
 	}
-	cfg.Tell = terminal.NewScreen(stderr, stderr, false).Printf
+	cfg.Printf = terminal.NewScreen(stderr, stderr, false).Printf
 	if !c.Args().Present() {
 		return queueForShell(c, r, cfg, stdout, stderr)
 	}
@@ -161,7 +161,7 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 	if cancelled {
 		q.CancelAll()
 	} else if left > 0 && !quiet {
-		q.Tell("waits for %d %s; Ctrl-C cancels", left, format.Plural(left, "job"))
+		q.Printf("waits for %d %s; Ctrl-C cancels", left, format.Plural(left, "job"))
 	}
 	for waiting := true; waiting; {
 		select {

@@ -26,7 +26,7 @@ func setupTimeout(site *sites.Site) time.Duration {
 	if len(site.Setup) == 0 {
 		return 0
 	}
-	return loginenv.SetupPatience
+	return loginenv.SetupTimeout
 }
 
 // slowSetupNote returns a function that explains, once, why the site's pilots have not joined yet.

@@ -289,11 +289,11 @@ func TestSetupExtendsTheJoinTimeout(t *testing.T) {
 		site, _ := w.hostSite("lab")
 		site.Setup = []string{"module load slow"}
 		w.startPilot = func(ctx context.Context, _ *agent, _ io.Writer) bool {
-			<-time.After(loginenv.SetupPatience)
+			<-time.After(loginenv.SetupTimeout)
 			return ctx.Err() == nil
 		}
 		w.start(site)
-		pass(loginenv.SetupPatience + time.Second)
+		pass(loginenv.SetupTimeout + time.Second)
 		w.want("lab", record.SiteUp, 1)
 		if pilots, notes := len(w.started(wire.RolePilot)), len(eventsOf[record.Noted](w)); pilots != 1 || notes != 1 {
 			t.Errorf("%d pilots and %d notes, want one of each", pilots, notes)

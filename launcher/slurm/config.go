@@ -22,7 +22,7 @@ type Config struct {
 	// Commands are the names under which this program acts as a command of Slurm.
 	Commands []string
 	// Printf shows one line to the user. It is called concurrently.
-	Tell func(format string, args ...any)
+	Printf func(format string, args ...any)
 
 	// Spec has the settings that all jobs share, such as variables, ports and packages.
 	Spec launcher.Spec

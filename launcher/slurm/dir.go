@@ -19,15 +19,15 @@ const (
 	scriptsName = "scripts"
 )
 
-// Records returns the directory that contains the directories of all queues.
-func Records() (string, error) {
+// LogsDir returns the directory that contains the directories of all queues.
+func LogsDir() (string, error) {
 	state, err := record.StateDir()
 	return filepath.Join(state, "slurm"), err
 }
 
-// LeavePath removes zorilla's Slurm commands from the PATH of this process, so that a site on this machine
+// RemoveFromPath removes zorilla's Slurm commands from the PATH of this process, so that a site on this machine
 // uses the real scheduler.
-func LeavePath() {
+func RemoveFromPath() {
 	if dir := os.Getenv(Variable); dir != "" {
 		ours := func(bin string) bool { return filepath.Dir(filepath.Dir(bin)) == filepath.Dir(dir) }
 		_ = os.Setenv("PATH", strings.Join(slices.DeleteFunc(filepath.SplitList(os.Getenv("PATH")), ours), string(os.PathListSeparator)))

@@ -99,7 +99,7 @@ func open(ctx context.Context, cfg Config, listen func(path string) (net.Listene
 		active:  make(map[*queuedJob]bool),
 		roots:   make(map[string]bool),
 	}
-	all, err := Records()
+	all, err := LogsDir()
 	if err == nil {
 		q.log, err = CreateLog(all)
 	}
@@ -217,7 +217,7 @@ func (q *Queue) warn(id, text string) {
 	if id != "" {
 		text = "job " + id + ": " + text
 	}
-	q.Tell("%s", format.Shortened(text, 4000))
+	q.Printf("%s", format.Shortened(text, 4000))
 }
 
 // cancel ends a job. A job whose script has exited keeps its result and still returns its files.

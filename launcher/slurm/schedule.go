@@ -80,7 +80,7 @@ func (q *Queue) schedule(now time.Time, free capacity) {
 		case verdict == never:
 			q.end(j, Cancelled, neverSatisfied, 0)
 			if b.count.unfinished == 0 {
-				q.Tell("job %d was cancelled: its dependency %s can never be satisfied", j.Array, b.after.text)
+				q.Printf("job %d was cancelled: its dependency %s can never be satisfied", j.Array, b.after.text)
 			}
 			return true
 		case j.held && q.draining != nil:

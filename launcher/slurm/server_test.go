@@ -48,9 +48,9 @@ func openTestQueue(t *testing.T, run runFunc) (*Queue, *Client) {
 	t.Setenv("XDG_STATE_HOME", t.TempDir())
 	l := controltest.NewListener()
 	cfg := Config{
-		Tell: t.Errorf,
-		Info: func(context.Context) (launcher.Info, error) { return launcher.Info{}, nil },
-		Run:  run,
+		Printf: t.Errorf,
+		Info:   func(context.Context) (launcher.Info, error) { return launcher.Info{}, nil },
+		Run:    run,
 	}
 	q, err := open(t.Context(), cfg, func(string) (net.Listener, error) { return l, nil })
 	if err != nil {

@@ -58,7 +58,7 @@ func (c *invocation) selectJobs(ids []string, since time.Time, o options) ([]*sl
 
 func (c *invocation) read(since time.Time) ([]*slurm.LoggedJob, error) {
 	if c.queue == "" {
-		all, err := slurm.Records()
+		all, err := slurm.LogsDir()
 		if err != nil {
 			return nil, err
 		}

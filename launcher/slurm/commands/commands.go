@@ -53,9 +53,9 @@ func noAccounts(*invocation, []string) error { return nil }
 // Names lists the commands.
 func Names() []string { return slices.Sorted(maps.Keys(commands)) }
 
-// Answers reports whether a binary that was started under the name argv0 should call [Main]. Inside a job
+// IsCommand reports whether a binary that was started under the name argv0 should call [Main]. Inside a job
 // script, package batchjob implements the commands instead.
-func Answers(argv0 string) bool {
+func IsCommand(argv0 string) bool {
 	return commands[filepath.Base(argv0)] != nil && (os.Getenv(slurm.Variable) != "" && !batchjob.Inside() || !batchjob.IsCommand(argv0))
 }
 

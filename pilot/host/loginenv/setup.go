@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// SetupPatience is the timeout for all setup lines of a site together. A pilot joins the session only
+// SetupTimeout is the timeout for all setup lines of a site together. A pilot joins the session only
 // after they have run.
-const SetupPatience = 10 * time.Minute
+const SetupTimeout = 10 * time.Minute
 
 // SetupRuns is a sh command that succeeds while setup lines are running on the host. It needs /proc.
 const SetupRuns = `grep -qs 'gat_mar[k]=' /proc/[0-9]*/cmdline`
@@ -61,7 +61,7 @@ func (e *setupError) Error() string {
 // Setup stops at the first line that fails. The lines get no input, and their output is used only to
 // explain a failure.
 func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, SetupPatience)
+	ctx, cancel := context.WithTimeout(ctx, SetupTimeout)
 	defer cancel()
 	shell, onError := "/bin/sh", "set -e"
 	for _, dir := range append(strings.Split(lookup(env, "PATH"), ":"), "/bin", "/usr/bin", "/usr/local/bin") {
@@ -91,7 +91,7 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, erro
 		return withoutTransient(list, env), nil
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return nil, fmt.Errorf("the setup lines did not finish within %v", SetupPatience)
+		return nil, fmt.Errorf("the setup lines did not finish within %v", SetupTimeout)
 	}
 	failed := &setupError{}
 	if e, ok := errors.AsType[*exec.ExitError](err); ok {

@@ -99,9 +99,9 @@ func (d *Dir) Temporary() string { return filepath.Join(d.Path, temporaryName(d.
 // temporaryName returns the base name of [Dir.Temporary].
 func temporaryName(suffix string) string { return "t" + suffix[:min(len(suffix), 4)] }
 
-// Sign writes a file by which cleanup scripts find the agents of a session. The file's name ends with the
+// WritePIDFile writes a file by which cleanup scripts find the agents of a session. The file's name ends with the
 // process ID. It contains the start time of the process (see [clock.StartTime]) and the host name.
-func (d *Dir) Sign() (path string, err error) {
+func (d *Dir) WritePIDFile() (path string, err error) {
 	path = d.Own("agent")
 	host, _ := os.Hostname()
 	return path, os.WriteFile(path, []byte(clock.StartTime()+"\n"+host+"\n"), 0o600)

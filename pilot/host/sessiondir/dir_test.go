@@ -68,7 +68,7 @@ func TestLastAgentRemovesDirectory(t *testing.T) {
 			t.Errorf("%s has mode %v, %v; want 0700", dir, info.Mode(), err)
 		}
 	}
-	mark, err := first.Sign()
+	mark, err := first.WritePIDFile()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,8 +76,8 @@ func TestLastAgentRemovesDirectory(t *testing.T) {
 	if text, err := os.ReadFile(mark); err != nil || string(text) != clock.StartTime()+"\n"+host+"\n" {
 		t.Errorf("the agent's marker file contains %q, %v; want %q and %q", text, err, clock.StartTime(), host)
 	}
-	if other, err := second.Sign(); err != nil || other == mark { // the second agent has the same process ID, as it could on another host
-		t.Errorf("Sign returned %q and %q, %v; want different paths", mark, other, err)
+	if other, err := second.WritePIDFile(); err != nil || other == mark { // the second agent has the same process ID, as it could on another host
+		t.Errorf("WritePIDFile returned %q and %q, %v; want different paths", mark, other, err)
 	} else if err := os.Remove(other); err != nil {
 		t.Error(err)
 	}
