@@ -1,9 +1,12 @@
 package gat
 
 import (
+	"cmp"
 	"context"
 	"io/fs"
+	"math"
 	"net/url"
+	"slices"
 	"time"
 )
 
@@ -121,6 +124,32 @@ type QueueState struct {
 	State       string        // state as the scheduler reports it
 	Usable      bool          // the queue appears to accept and start this user's jobs
 	Why         string        // the reason if Usable is false
+
+	NodeMemory int64 // bytes of memory of its largest node
+	NodeGPUs   int   // the most GPUs that one of its nodes has
+
+	// General means that the queue is known to take ordinary jobs on the same terms as the default queue:
+	// it has no access list, minimum size, preemption or price of its own.
+	General bool
+}
+
+// Fitting returns the usable queues whose known limits allow a job, the queue with the shortest time limit
+// first.
+func (info *QueueInfo) Fitting(r Resources) []QueueState {
+	var list []QueueState
+	for _, q := range info.Queues {
+		exceeds := q.MaxWalltime > 0 && r.Walltime > q.MaxWalltime ||
+			q.Nodes > 0 && r.Nodes > q.Nodes ||
+			q.NodeCores > 0 && r.Cores > q.NodeCores ||
+			q.NodeMemory > 0 && r.Memory > q.NodeMemory ||
+			q.NodeGPUs > 0 && r.GPUs > q.NodeGPUs
+		if q.Usable && !exceeds {
+			list = append(list, q)
+		}
+	}
+	limit := func(q QueueState) time.Duration { return cmp.Or(q.MaxWalltime, math.MaxInt64) }
+	slices.SortStableFunc(list, func(a, b QueueState) int { return cmp.Compare(limit(a), limit(b)) })
+	return list
 }
 
 // Insider is the ability to run a command inside a running job.

@@ -15,12 +15,17 @@ import (
 var ErrNoSession = errors.New("no session in the background is selected")
 
 // Connect returns the background session that cfg.Session names, or else the one that is running. It
-// returns [ErrNoSession] if cfg.Session is empty and either no session is running or cfg requests sites or
-// new machines.
+// returns [ErrNoSession] if cfg.Session is empty and either no session is running or cfg requests new
+// machines.
+//
+// With cfg.Sites, Connect looks for a session that has all of these sites, and jobs run only there. If a
+// session has some of them but cannot be used, the error is a [*SessionSkippedError].
 func Connect(ctx context.Context, cfg Config) (*Session, error) {
 	named := cfg.Session != ""
 	switch {
-	case !named && (cfg.New || cfg.SitesFile != "" || len(cfg.Sites) > 0):
+	case !named && !cfg.New && len(cfg.Sites) > 0:
+		return connectBySites(ctx, cfg)
+	case !named && (cfg.New || cfg.SitesFile != ""):
 		return nil, ErrNoSession
 	case cfg.New:
 		return nil, &UsageError{errors.New("--in and --new exclude each other")}
@@ -43,7 +48,19 @@ func Connect(ctx context.Context, cfg Config) (*Session, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w; --new takes other machines", err)
 	}
-	return &Session{cfg: cfg, client: client, first: info, running: make(map[*Job]bool)}, nil
+	names, missing := matchSites(cfg.typedSites(), info)
+	if problem := sitesProblem(names, missing, info); problem != "" {
+		return nil, &UsageError{hint.Errorf(fmt.Errorf("session %s %s", client.Name, problem), "replace --in with --new to start new machines")}
+	}
+	return backgroundSession(cfg, client, info, names), nil
+}
+
+// backgroundSession returns a session whose jobs run at the named sites, or at all if there are no names.
+func backgroundSession(cfg Config, client *daemon.Client, info Info, names []string) *Session {
+	if len(names) == len(info.Addresses) {
+		names = nil
+	}
+	return &Session{cfg: cfg, client: client, sites: names, first: onlySites(info, names), running: make(map[*Job]bool)}
 }
 
 // sessionSetting returns the flag of the first setting in m that a running session cannot change.
@@ -51,8 +68,8 @@ func sessionSetting(m *Machines) string {
 	switch {
 	case m.SitesFile != "":
 		return "--sites"
-	case len(m.Sites) > 0:
-		return "--site"
+	case len(m.Set) > 0:
+		return "--set"
 	case m.MaxCost != 0:
 		return "--max-cost"
 	case m.UploadLimit != 0:

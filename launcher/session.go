@@ -30,6 +30,7 @@ type Session struct {
 	client *daemon.Client // the session is in the background
 
 	backends []gat.Backend // the backends that runner was opened with
+	sites    []string      // the sites of a background session that jobs are restricted to; empty means all
 	first    Info          // the state when Open or Connect returned
 	packages workload.PackageCache
 
@@ -56,10 +57,12 @@ func Open(ctx context.Context, cfg Config) (*Session, error) {
 // Name returns the name of the session.
 func (s *Session) Name() string { return s.first.Name }
 
-// Info returns the current state of the session.
+// Info returns the current state of the session. If [Connect] has selected some of its sites, Info omits
+// the other sites and their pilots.
 func (s *Session) Info(ctx context.Context) (Info, error) {
 	if s.client != nil {
-		return s.client.Info(ctx)
+		info, err := s.client.Info(ctx)
+		return onlySites(info, s.sites), err
 	}
 	return s.runner.Info(), nil
 }
@@ -124,6 +127,7 @@ func (s *Session) target() workload.Target {
 	} else {
 		t = s.cfg.target(nil)
 		t.Session = s.first.Name
+		t.Sites = s.sites
 		t.Remote = s.first.Remote
 		t.Schedulers = func() []string { // a background session does not report schedulers, so use the sites file
 			list, _ := sites.Choose(provision.RulesOf(s.cfg.newCatalog()), s.cfg.Dir, "", nil)

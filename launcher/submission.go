@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
@@ -113,12 +114,27 @@ func Plan(ctx context.Context, cfg Config, spec Spec) (*provision.Plan, error) {
 			s.Name(), slots, format.Plural(slots, "slot")))
 	case !errors.Is(err, ErrNoSession):
 		return nil, err
+	default:
+		job.Remarks = append(job.Remarks, skippedRemarks(err)...)
 	}
 	plan, err := runner.PlanRun(ctx, job.session, *job.Job, runner.Options{})
 	if err != nil {
 		return nil, &UsageError{err}
 	}
 	return plan, nil
+}
+
+// NoteSkippedSession makes the job report at its start why it does not run in a background session. Err is
+// the error of [Connect]. It does nothing unless that is a [*SessionSkippedError].
+func (s *Submission) NoteSkippedSession(err error) {
+	s.job.Remarks = append(s.job.Remarks, skippedRemarks(err)...)
+}
+
+func skippedRemarks(err error) []string {
+	if skipped, ok := errors.AsType[*SessionSkippedError](err); ok {
+		return []string{skipped.Error()}
+	}
+	return nil
 }
 
 // A soleJob is a job with the configuration of its own session.
@@ -164,6 +180,9 @@ func resolveTakeOver(cfg Config, spec Spec) (job soleJob, err error) {
 	target.GPUs = job.session.Size.GPUs
 	job.saved = runner.ReadSavedJob(run)
 	if job.saved == nil {
+		if run.Session != "" && len(cfg.Sites) > 0 {
+			target.Sites, _ = matchSites(cfg.typedSites(), Info{Addresses: sites.Addresses(job.session.Sites)})
+		}
 		job.Job, err = workload.Resolve(spec, target)
 		return job, err
 	}

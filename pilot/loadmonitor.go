@@ -14,7 +14,8 @@ import (
 )
 
 // A loadMonitor tracks the load of other users on a shared host, so that the pilot uses only idle
-// resources. When the load rises, running workers continue and new ones wait.
+// resources. When the load rises, running workers continue and new ones wait. A job that cannot start at all
+// runs at the lowest priority; see [core.Config.Borrow].
 type loadMonitor struct {
 	first load.Sample
 	meter load.Meter

@@ -84,6 +84,7 @@ func (n *node) startPilot(ctx context.Context, cfg *core.Config) {
 		cfg.Until = clock.Now() + limit - time.Since(n.started)
 	}
 	if c := n.loadMonitor; c != nil {
+		cfg.Borrow = true
 		cfg.Offer.Busy = c.busyAtStart(ctx)
 		cfg.GPUsInUse = w.executor.SetBusyGPUs(load.GPUs(ctx, w.gpus))
 		n.background.Go(func() { c.follow(ctx, n.agent, w) })

@@ -176,8 +176,12 @@ func prepare(ctx context.Context, r workload.Request, ask gat.Asker) (*launcher.
 	}
 	session, err := launcher.Connect(ctx, cfg)
 	if errors.Is(err, launcher.ErrNoSession) {
-		submission, err := launcher.Prepare(cfg, spec)
-		return submission, nil, err
+		submission, prepareErr := launcher.Prepare(cfg, spec)
+		if prepareErr != nil {
+			return nil, nil, prepareErr
+		}
+		submission.NoteSkippedSession(err)
+		return submission, nil, nil
 	}
 	if err != nil {
 		return nil, nil, err

@@ -75,6 +75,9 @@ func openSession(ctx context.Context, r workload.Request, stderr *os.File) (sess
 	if !errors.Is(err, launcher.ErrNoSession) {
 		return nil, nil, err
 	}
+	if skipped, ok := errors.AsType[*launcher.SessionSkippedError](err); ok && !view.Quiet {
+		screen.Printf("%v", skipped)
+	}
 	cfg.Ask = asker.Ask
 	cfg.Events = terminal.NewPrinter(screen, terminal.PrinterOptions{Quiet: view.Quiet, Verbose: view.Verbose}).Event
 	session, err = launcher.Open(context.WithoutCancel(ctx), cfg)

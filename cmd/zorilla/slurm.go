@@ -182,6 +182,9 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 // ends. It prints the export line that the background process returns.
 func queueForShell(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stderr *os.File) error {
 	session, err := launcher.Connect(c.Context, configOf(r))
+	if skipped, ok := errors.AsType[*launcher.SessionSkippedError](err); ok {
+		return usage(c.Command.HelpName, "without COMMAND, the sites must be in a running session, but session %s %s", skipped.Session, skipped.Reason)
+	}
 	if errors.Is(err, launcher.ErrNoSession) {
 		return usage(c.Command.HelpName, `without COMMAND it needs a session that is up, and no sites of its own: type "zorilla up" first`)
 	}

@@ -26,6 +26,7 @@ type Process struct {
 	CPU      time.Duration // user and system time
 	ChildCPU time.Duration // user and system time of the children that it has waited for
 	Nice     int
+	Policy   int // scheduling policy, such as SCHED_IDLE; 0 is the default policy
 	Threads  int
 	Start    uint64 // in ticks since boot; PID and Start together identify a process
 }
@@ -86,7 +87,7 @@ func parse(line []byte) (Process, error) {
 		return Process{}, errSyntax
 	}
 	// The indexes of fields are the numbers in the manual page.
-	fields := [23][]byte{1: pid, 2: rest[:end]}
+	fields := [42][]byte{1: pid, 2: rest[:end]}
 	next := 3
 	for field := range bytes.FieldsSeq(rest[end+1:]) {
 		if next == len(fields) {
@@ -115,6 +116,9 @@ func parse(line []byte) (Process, error) {
 		Nice:     int(number(19)),
 		Threads:  int(number(20)),
 		Start:    uint64(number(22)),
+	}
+	if fields[41] != nil { // emulations of /proc may omit it
+		p.Policy = int(number(41))
 	}
 	return p, failure
 }

@@ -19,7 +19,8 @@ if [ -r /proc/net/route ]; then
 	fi
 fi
 # How much of the processors is in use, in thousandths of a core, and GPUs on which somebody computes.
-used() { awk '/^cpu / {print $2 + $3 + $4 + $7 + $8}' /proc/stat 2>/dev/null; }
+# Processes with a positive nice value do not count.
+used() { awk '/^cpu / {print $2 + $4 + $7 + $8}' /proc/stat 2>/dev/null; }
 began=$(used) && [ -n "$began" ] && sleep 1 && echo "busy $((($(used) - began) * 10))"
 if command -v nvidia-smi >/dev/null; then
 	apps=$(nvidia-smi --query-compute-apps=gpu_uuid --format=csv,noheader 2>/dev/null | sort -u)

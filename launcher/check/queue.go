@@ -66,6 +66,10 @@ func (c *SiteCheck) choice(site *sites.Site, info gat.QueueInfo) {
 		return
 	}
 	q, ok := chosenQueue(site, info)
+	if longer, moves := provision.AutomaticQueue(info, provision.SampleJob(site).Resources); moves {
+		c.note("runs use the queue %s, because the default queue %s allows only %s", longer.Name, q.Name, format.FormatDuration(q.MaxWalltime))
+		q = longer
+	}
 	switch {
 	case !ok && site.Queue == "" && !slices.ContainsFunc(info.Queues, func(q gat.QueueState) bool { return q.Usable }):
 		c.wrong("none of the queues takes jobs of yours")

@@ -113,6 +113,9 @@ type Workload struct {
 
 	// SoftWalltime allows pilots to ask for less than Walltime if the queue's limit is lower.
 	SoftWalltime bool
+	// Required is the longest wall time that the user has asked for. With SoftWalltime, only this time is a
+	// reason to leave the default queue.
+	Required time.Duration
 }
 
 // An Observer is notified of changes in the supply of pilots. No site's lock is held during a call.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -76,9 +77,13 @@ type queueDriver struct {
 	shared    *host.Host // the directory that nodes share with the head node, or nil
 	addresses []string   // where the hub listens for pilots, as HOST:PORT
 
-	resources   gat.Resources // the request for each pilot
-	gpusChosen  bool          // the scheduler grants GPUs of the requested model, so pilots need not check
-	maxWalltime time.Duration // the queue's limit; 0 means none or unknown
+	resources   gat.Resources    // the request for each pilot
+	gpusChosen  bool             // the scheduler grants GPUs of the requested model, so pilots need not check
+	maxWalltime time.Duration    // the queue's limit; 0 means none or unknown
+	info        gat.QueueInfo    // the scheduler's description of its queues
+	longer      []gat.QueueState // see [longerQueues]
+
+	notedQueues sync.Map // the names that noteQueue has reported
 
 	// These are for callers that must not wait for the loop.
 	growing   atomic.Bool  // more pilots may still join
@@ -125,6 +130,8 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 	}
 	d.maxWalltime = d.chosenQueue(info()).MaxWalltime
 	d.fitNodes(info())
+	d.info = info()
+	d.longer = longerQueues(d.info, pilotJob(d.cfg.Session, d.resources, d.request.Count()).Resources)
 	d.UpdateLimit()
 	if d.earlier != nil && !d.adoptJobs(ctx) {
 		return ctx.Err()

@@ -211,8 +211,8 @@ func (l *queueLoop) pilotUp(p wire.Peer) {
 	if l.queue.Up(time.Now(), gat.JobID(p.Job), p.ID, int(p.Offer.Cores)) {
 		d.log.Info("the scheduler runs a job again", "job", p.Job, "node", p.Name)
 	}
-	longest := cmp.Or(d.config.Walltime, d.maxWalltime)
-	d.deps.Observer.Lasts(time.Now(), p, cmp.Or(time.Duration(d.asked.Load()), longest), longest)
+	walltime := cmp.Or(time.Duration(d.asked.Load()), d.config.Walltime, d.maxWalltime)
+	d.deps.Observer.Lasts(time.Now(), p, walltime, cmp.Or(d.config.Walltime, d.longestWalltime()))
 	counts := l.queue.Counts()
 	d.status.change(func(c *record.SiteChanged) {
 		countUp(c, p)

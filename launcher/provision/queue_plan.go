@@ -85,6 +85,9 @@ func describeSubmission(p *sitePlanner) error {
 	}
 	p.Queue = q
 	p.step("submit %s, and cancel those that still wait when the job has what it wants", submissionText(spec, p.traits.Shell))
+	if r := spec.Resources; r.Walltime > 0 && r.Queue == "" && p.traits.Scheduler != wire.GridEngine {
+		p.step("if the default queue does not allow %s, use a queue that does, or name the queues that fit", format.FormatDuration(r.Walltime))
+	}
 	p.step("a pilot finds scratch on its own node: %s", cmp.Or(site.Scratch, "$TMPDIR, /local, /scratch/$USER, /var/tmp, /tmp or /dev/shm"))
 	if p.traits.Shell {
 		p.step("ask the queue at most once in 60 s, for all runs of yours together")

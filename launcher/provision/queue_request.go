@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -52,10 +53,17 @@ func (d *queueDriver) chosenQueue(info gat.QueueInfo) gat.QueueState {
 func (d *queueDriver) job(n int) gat.JobSpec {
 	spec := pilotJob(d.cfg.Session, d.resources, n)
 	load := d.deps.Demand.Workload()
-	wanted := load.Walltime
-	if load.SoftWalltime && d.maxWalltime > 0 {
-		wanted = min(wanted, d.maxWalltime) // a refusal would make the site fail for all jobs
+	wanted, limit := load.Walltime, d.maxWalltime
+	required := wanted
+	if load.SoftWalltime {
+		required = min(wanted, load.Required, cmp.Or(d.longestWalltime(), wanted))
 	}
-	spec.Resources.Walltime = pilotWalltime(&d.request, wanted, d.maxWalltime, d.runsTasks())
+	if q, ok := queueFor(d.longer, limit, cmp.Or(d.config.Walltime, required)); ok {
+		spec.Resources.Queue, limit = q.Name, q.MaxWalltime
+	}
+	if load.SoftWalltime && limit > 0 {
+		wanted = min(wanted, limit) // a refusal would make the site fail for all jobs
+	}
+	spec.Resources.Walltime = pilotWalltime(&d.request, wanted, limit, d.runsTasks())
 	return spec
 }

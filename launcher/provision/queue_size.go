@@ -21,6 +21,9 @@ const (
 	minPilotMemory    = 256 << 20 // bytes; the pilot itself needs some
 )
 
+// wholeMemoryFlag asks Slurm for all memory of a node.
+const wholeMemoryFlag = "--mem=0"
+
 func (queueKind) size(r *sites.PilotRequest, job sizing) {
 	r.Scheduled = true
 	if job.Script != nil {
@@ -28,12 +31,32 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 	}
 	if r.Pilots == 0 && !r.Exclusive {
 		choosePilots(r, job.Needs)
+	} else {
+		limitToRemaining(r, job.Needs)
 	}
 	if r.Site.File == "" && job.Script == nil && !r.Exclusive { // without a file, the job supplies the defaults
 		workers := max(1, max(r.Cores, r.Slots)/max(1, job.Cores)) // per pilot
 		r.GPUs = cmp.Or(r.GPUs, job.GPUs)
 		r.Memory = cmp.Or(r.Memory, job.Memory*int64(workers))
 	}
+}
+
+// limitToRemaining reduces the number of pilots to what the remaining tasks of a sweep can use.
+func limitToRemaining(r *sites.PilotRequest, n sites.Needs) {
+	if n.Remaining == 0 || r.Pilots == 0 {
+		return
+	}
+	if r.Site.Shape == gat.Multi && n.Remaining < n.Workers {
+		return // a take-over adopts jobs with the original number of nodes
+	}
+	perPilot := 1 // how many workers fit is unknown if they need more than cores
+	if n.GPUs == 0 && n.Memory == 0 && (n.Script == nil || !n.Script.Exclusive) {
+		perPilot = max(1, cmp.Or(r.Cores, r.Slots)/max(1, n.Cores))
+		if r.Slots > 0 {
+			perPilot = min(perPilot, r.Slots)
+		}
+	}
+	r.Pilots = min(r.Pilots, (n.Remaining+perPilot-1)/perPilot)
 }
 
 // choosePilots divides the cores that a job needs among pilots.
@@ -62,6 +85,7 @@ func choosePilots(r *sites.PilotRequest, n sites.Needs) {
 		each = min(each, (workers+r.Pilots-1)/r.Pilots*worker)
 		r.Cores = each
 	}
+	limitToRemaining(r, n)
 	if r.Pilots == 1 && !r.AutoSized {
 		return
 	}
@@ -95,7 +119,7 @@ func sizeForScript(r *sites.PilotRequest, n sites.Needs) {
 		return
 	}
 	if r.Memory == 0 && scheduler == wire.Slurm { // Slurm grants a whole node without all of its memory
-		r.Native = slices.Concat([]string{"--mem=0"}, site.Native)
+		r.Native = slices.Concat([]string{wholeMemoryFlag}, site.Native)
 	}
 	// Grid Engine grants whole hosts only if its administrator has set that up. Like PBS, it
 	// reports no more slots than were requested.

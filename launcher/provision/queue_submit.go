@@ -47,9 +47,10 @@ func (d *queueDriver) submit(ctx context.Context, n int, unsure doubt) {
 			unsure = doubt{time.Now(), each}
 		}
 	}
+	err = d.explainRefusal(err, n)
 	d.call(func(l *queueLoop) {
 		l.submitting, l.doubt = false, unsure
-		l.submitted(ids, each, d.request.Located(err))
+		l.submitted(ids, each, err)
 	})
 }
 
@@ -75,6 +76,7 @@ func (l *queueLoop) submitted(ids []gat.JobID, each int, err error) {
 // the number of pilots in each.
 func (d *queueDriver) trySubmit(ctx, sctx context.Context, n int, t wire.Token) (ids []gat.JobID, each int, err error) {
 	spec := d.job(n)
+	d.noteQueue(spec.Resources)
 	each = n / spec.Count
 	d.asked.Store(int64(spec.Resources.Walltime))
 	if err := d.equip(ctx, &spec, t); err != nil {

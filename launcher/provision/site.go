@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -133,7 +134,7 @@ func (s *Site) PilotUp(p wire.Peer) {
 	if p.Offer.Slots == 0 {
 		return // it has joined only to report why it cannot work
 	}
-	s.status.note(freeText(p.Offer, s.deps.Demand.Workload().Cores, s.runsTasks()))
+	s.status.note(freeText(s.Name(), p.Offer, s.deps.Demand.Workload().Cores, s.runsTasks()))
 	s.driver.pilotUp(p)
 }
 
@@ -314,7 +315,7 @@ func shortText(err error) string { return format.Shortened(format.OneLine(err), 
 
 // freeText describes the free part of a host that other users also use, for workers with the
 // given number of cores. It returns "" if the whole host is free.
-func freeText(o wire.Offer, cores int, tasks bool) string {
+func freeText(site string, o wire.Offer, cores int, tasks bool) string {
 	free, all, what := o.Slots-o.Busy, o.Slots, "slots"
 	if o.Slots == o.Cores {
 		what = "cores"
@@ -327,11 +328,17 @@ func freeText(o wire.Offer, cores int, tasks bool) string {
 	case o.Busy == 0:
 		return ""
 	case free < each:
-		return fmt.Sprintf(`%d of %d %s are free, others use the rest: it waits until there are more; use = "all" in a sites file takes them`, free, all, what)
+		text := fmt.Sprintf("%d of %d %s are free: without --set use=all, one worker runs at the lowest priority", free, all, what)
+		return hint.Add(text, UseAllHint(site))
 	}
 	one := "worker"
 	if tasks {
 		one = "task"
 	}
 	return fmt.Sprintf("%d of %d %s are free: %d %s at a time", free, all, what, free/each, format.Plural(int(free/each), one))
+}
+
+// UseAllHint returns the hint for a site whose hosts are busy with other users' programs.
+func UseAllHint(site string) string {
+	return fmt.Sprintf("add --set %s.use=all to use all cores of this site at normal priority", site)
 }

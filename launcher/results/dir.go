@@ -42,18 +42,12 @@ type Dir struct {
 
 // Open opens the results directory of a sweep. It loads the results of any earlier run of the sweep.
 func Open(path string, s *tasks.Sweep, umask disk.Umask) (*Dir, error) {
-	d := &Dir{path: path, sweep: s, umask: umask, table: tasks.NewTable(s)}
-	for _, name := range []string{tasks.TableName, logName} {
-		data, err := os.ReadFile(filepath.Join(path, name))
-		if err == nil {
-			err = d.table.Read(data)
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("results in %s: %w", path, err)
-		}
-		d.unsaved = d.unsaved || name == logName && len(data) > 0
+	table, unsaved, err := readTable(path, s)
+	if err != nil {
+		return nil, err
 	}
-	err := d.recover()
+	d := &Dir{path: path, sweep: s, umask: umask, table: table, unsaved: unsaved}
+	err = d.recover()
 	if err == nil {
 		err = os.MkdirAll(filepath.Join(path, partName), 0o700)
 	}
@@ -68,6 +62,31 @@ func Open(path string, s *tasks.Sweep, umask disk.Umask) (*Dir, error) {
 		return nil, fmt.Errorf("results in %s: %w", path, err)
 	}
 	return d, nil
+}
+
+// Remaining returns how many tasks of a sweep are not done in its results directory. It changes nothing.
+func Remaining(path string, s *tasks.Sweep) (int, error) {
+	table, _, err := readTable(path, s)
+	if err != nil {
+		return 0, err
+	}
+	return s.Count() - table.Count(tasks.Done), nil
+}
+
+// readTable reads the task table and its log. It reports whether the log has any rows.
+func readTable(path string, s *tasks.Sweep) (table *tasks.Table, unsaved bool, err error) {
+	table = tasks.NewTable(s)
+	for _, name := range []string{tasks.TableName, logName} {
+		data, err := os.ReadFile(filepath.Join(path, name))
+		if err == nil {
+			err = table.Read(data)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, false, fmt.Errorf("results in %s: %w", path, err)
+		}
+		unsaved = unsaved || name == logName && len(data) > 0
+	}
+	return table, unsaved, nil
 }
 
 // recover repairs the directory after a killed run.

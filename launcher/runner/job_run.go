@@ -14,6 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
@@ -90,6 +91,8 @@ type attachment struct {
 	sink    *results.Outputs
 	saves   *results.Saves
 	gateway *gateway
+
+	lowPriority format.Once // the sites that reportLowPriority has reported
 
 	work context.Context // bounds the job's background work
 	halt context.CancelFunc

@@ -42,7 +42,9 @@ func (t *jobTable) add(j *jobRun, list []*sites.Site) {
 	defer t.mu.Unlock()
 	t.jobs[j.jobID] = e
 	for _, state := range t.statesOf(list) {
-		j.events.Emit(state)
+		if j.job.AllowsSite(state.Site) {
+			j.events.Emit(state)
+		}
 	}
 }
 
@@ -117,17 +119,26 @@ func (t *jobTable) forward(e record.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	data := e.Data
+	var site string
 	switch d := data.(type) {
 	case record.SiteChanged:
+		site = d.Site
 		d.CoreHours = 0 // core hours are accounted to the session, not to a job
 		t.siteStates[d.Site] = d
 		data = d
-	case record.PilotChanged, record.Warned, record.Noted:
+	case record.PilotChanged:
+		site = d.Site
+	case record.Warned:
+		site = d.Site
+	case record.Noted:
+		site = d.Site
 	default:
 		return
 	}
 	for _, entry := range t.jobs {
-		entry.job.events.Emit(data)
+		if site == "" || entry.job.job.AllowsSite(site) {
+			entry.job.events.Emit(data)
+		}
 	}
 }
 
@@ -155,6 +166,10 @@ func (t *jobTable) Event(e core.Event) {
 	case core.PilotShunned:
 		if j := t.get(e.Job); j != nil {
 			j.shunned(e)
+		}
+	case core.SlotsBorrowed:
+		if j := t.get(e.Job); j != nil {
+			j.reportLowPriority(e.Peer)
 		}
 	case core.GangDispersed:
 		if j := t.get(e.Job); j != nil {

@@ -94,6 +94,9 @@ func (j *jobRun) pilotsOfItsOwn() session.Pilots {
 		JobNetwork: mayHaveNetwork(&j.job, len(j.cfg.Sites)),
 		Cloud:      j.account(),
 	}
+	if j.sweep != nil {
+		pilots.Needs.Remaining = j.sweep.remaining
+	}
 	if j.job.Packages != nil {
 		pilots.PackageDir = j.job.Packages.Installed()
 	}

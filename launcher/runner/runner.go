@@ -222,9 +222,10 @@ type Info struct {
 	Cores, GPUs int  // per worker, from the session's size
 	Remote      bool // some site is another machine
 	Sites       []record.SiteChanged
-	Pilots      []wire.Peer // the pilots that are up
-	Jobs        []JobInfo   // the jobs that have not ended, oldest first
-	Ended       int         // the number of jobs that have ended
+	Addresses   map[string]string // the [sites.Site.Address] of each site, by name
+	Pilots      []wire.Peer       // the pilots that are up
+	Jobs        []JobInfo         // the jobs that have not ended, oldest first
+	Ended       int               // the number of jobs that have ended
 }
 
 // Slots returns the number of slots of all pilots that are up.
@@ -256,6 +257,7 @@ func (r *Runner) Info() Info {
 		Remote: hasRemoteSite(list),
 		Pilots: r.supply.Pilots(),
 	}
+	info.Addresses = sites.Addresses(list)
 	var jobs []*jobRun
 	jobs, info.Ended, info.Sites = r.jobs.state(list)
 	for _, j := range jobs {

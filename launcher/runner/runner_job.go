@@ -23,7 +23,7 @@ import (
 // machine.
 func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, stop Stopper) Result {
 	cfg := r.cfg
-	cfg.Sites = r.Sites()
+	cfg.Sites = slices.DeleteFunc(r.Sites(), func(s *sites.Site) bool { return !job.AllowsSite(s.Name) })
 	j := newJobRun(&cfg, r.dir.Name, string(session.NewID()), job, opts)
 	if !r.beginCall() {
 		return j.refuse(record.OutcomeSites, record.ExitSites, fmt.Errorf("session %s goes down and takes no more jobs", r.name()))
@@ -36,7 +36,8 @@ func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, sto
 	if err := j.check(); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
-	if err := sites.CapacityOf(j.job.Wanted(), r.session.Requests()).Err(); err != nil {
+	requests := slices.DeleteFunc(slices.Clone(r.session.Requests()), func(r sites.PilotRequest) bool { return !job.AllowsSite(r.Site.Name) })
+	if err := sites.CapacityOf(j.job.Wanted(), requests).Err(); err != nil {
 		return j.refuse(record.OutcomeSites, record.ExitSites, r.addHint(err))
 	}
 	if err := j.open(func() error { return r.createJobRecord(j) }); err != nil {

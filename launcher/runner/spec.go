@@ -161,7 +161,13 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 }
 
 func (j *jobRun) needs() wire.Requirements {
+	var gang uint32
+	if j.job.Min > 1 {
+		gang = uint32(j.job.Min)
+	}
 	return wire.Requirements{
+		Sites:     j.job.Sites,
+		Gang:      gang,
 		Cores:     uint32(j.job.Cores),
 		Memory:    j.job.Memory,
 		Disk:      j.job.Disk,

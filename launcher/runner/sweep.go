@@ -27,12 +27,13 @@ import (
 // A sweepRun is the sweep-specific state of a job. It sends the tasks' arguments to the pilots and
 // receives the tasks' results.
 type sweepRun struct {
-	j       *jobRun
-	tasks   *tasks.Sweep
-	command *tasks.Command
-	dir     *results.Dir
-	run     []wire.Range // the tasks to run, by index
-	before  int          // number of tasks that an earlier run completed
+	j         *jobRun
+	tasks     *tasks.Sweep
+	command   *tasks.Command
+	dir       *results.Dir
+	run       []wire.Range // the tasks to run, by index
+	remaining int          // number of tasks that an earlier run left unfinished, at least 1; 0 in a first run
+	before    int          // number of tasks that an earlier run completed
 
 	files  map[string]ownFile // by --each value, for the values that name a file
 	shared map[string]string  // command argument by --each value, for the files that every task gets
@@ -73,6 +74,16 @@ func (j *jobRun) checkSweep() (err error) {
 		want.Workers = min(s.tasks.Count(), maxSweepWorkers)
 		if s.tasks.Most > 0 {
 			want.Workers = min(want.Workers, s.tasks.Most)
+		}
+	}
+	if want.Again != "" {
+		remaining, err := results.Remaining(want.Out, s.tasks)
+		if err != nil {
+			return err
+		}
+		s.remaining = max(1, remaining)
+		if !want.Resume { // in a take-over, running workers may have any of the original ranks
+			want.Workers = min(want.Workers, s.remaining)
 		}
 	}
 	want.Min = 1

@@ -91,6 +91,7 @@ func pilotsForAnyJob(cfg *Config) session.Pilots {
 		JobNetwork: true,
 		Cloud:      &cloud.Account{Cap: cfg.MaxCost, Job: cloud.Workload{Wanted: cfg.Size.Wanted()}},
 	}
+	pilots.RequiredWalltime = cfg.Size.Walltime
 	if cache, err := packages.OpenCache(""); err == nil { // the first job with packages reports the error
 		pilots.PackageDir = cache.Installed()
 	}

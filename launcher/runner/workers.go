@@ -6,10 +6,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -199,4 +202,23 @@ func (j *jobRun) again(e core.WorkerChanged) {
 // keepsData reports whether the files of a site's workers must not go to other sites.
 func (j *jobRun) keepsData(name string) bool {
 	return slices.ContainsFunc(j.session.Sites(), func(s *sites.Site) bool { return s.Name == name && s.DataStaysAtSite })
+}
+
+// reportLowPriority emits a note, once for each site, when a busy host runs workers at the lowest priority.
+func (j *jobRun) reportLowPriority(pilot wire.Peer) {
+	needs := j.needs()
+	per, _ := flood.PerWorker(&pilot.Offer, &needs)
+	busyAtStart := int(pilot.Offer.Slots-pilot.Offer.Busy) < per
+	if busyAtStart && needs.Gang == 0 && j.sharesRecord() {
+		return // the site reported it when the pilot joined
+	}
+	if !j.lowPriority.First(pilot.Site) {
+		return
+	}
+	who := "one worker runs"
+	if needs.Gang > 0 {
+		who = fmt.Sprintf("the job needs %d workers at once, so its workers run", needs.Gang)
+	}
+	text := fmt.Sprintf("too few cores are free on %s: %s there at the lowest priority", pilot.Name, who)
+	j.events.Emit(record.Noted{Site: pilot.Site, Text: hint.Add(text, provision.UseAllHint(pilot.Site))})
 }

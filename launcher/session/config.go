@@ -54,6 +54,8 @@ type Pilots struct {
 	// Walltime is the minimum wall time to request from queues. Zero means exactly the time that the
 	// current jobs need.
 	Walltime time.Duration
+	// RequiredWalltime equals Walltime if the user has chosen that time. Otherwise it is zero.
+	RequiredWalltime time.Duration
 
 	Programs   []string // a pilot exits unless all of these are on its PATH
 	Paths      []string // a host gets no pilots if it lacks one of these and another host has it

@@ -149,6 +149,9 @@ func (d *Demand) room() (n int) {
 
 // fit returns the number of workers that fit on a pilot when all its slots are free.
 func (d *Demand) fit(p wire.Peer) int {
+	if !d.needs.AllowsSite(p.Site) {
+		return 0
+	}
 	if len(d.needs.Platforms) > 0 && !slices.Contains(d.needs.Platforms, p.Platform) || d.outlasts(p.Site) {
 		return 0
 	}
@@ -178,7 +181,7 @@ func (d *Demand) explain(room, need int) error {
 		}
 	}
 	for _, r := range d.u.sites {
-		if err := r.Failure(); err != nil {
+		if err := r.Failure(); err != nil && d.needs.AllowsSite(r.Name()) {
 			errs = append(errs, err)
 		}
 	}
@@ -194,7 +197,7 @@ const maxLacks = 10
 // lacks returns the reason why no worker fits on a pilot even when all its slots are free. It returns ""
 // if a worker fits.
 func (d *Demand) lacks(p wire.Peer) string {
-	if d.fit(p) > 0 {
+	if d.fit(p) > 0 || !d.needs.AllowsSite(p.Site) {
 		return ""
 	}
 	has, needs := p.Offer, d.needs

@@ -19,6 +19,7 @@ import (
 type Supply struct {
 	idle     time.Duration // see [Pilots]
 	walltime time.Duration // see [Pilots]
+	required time.Duration // see [Pilots.RequiredWalltime]
 	giveUp   func(wire.JobID)
 	over     atomic.Bool
 
@@ -51,6 +52,7 @@ func newSupply(pilots Pilots, giveUp func(wire.JobID)) *Supply {
 	return &Supply{
 		idle:     pilots.Idle,
 		walltime: pilots.Walltime,
+		required: pilots.RequiredWalltime,
 		giveUp:   giveUp,
 		peers:    make(map[wire.NodeID]wire.Peer),
 		changed:  make(chan struct{}),
@@ -109,7 +111,19 @@ func (u *Supply) SiteAdded(site *provision.Site) { u.add(site) }
 func (u *Supply) Workload() provision.Workload {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return provision.Workload{Jobs: len(u.demands), Cores: u.leastCores(), Walltime: u.longestWalltime(), SoftWalltime: u.walltime > 0}
+	required := u.required
+	for _, d := range u.demands {
+		if !d.over {
+			required = max(required, d.job.Walltime)
+		}
+	}
+	return provision.Workload{
+		Jobs:         len(u.demands),
+		Cores:        u.leastCores(),
+		Walltime:     u.longestWalltime(),
+		SoftWalltime: u.walltime > 0,
+		Required:     required,
+	}
 }
 
 // every returns the sites.

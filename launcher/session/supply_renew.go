@@ -166,6 +166,9 @@ func (d *Demand) fitsAt(site string) (now, later bool) {
 
 // mayFit reports whether the next pilots of a site may have room for a worker.
 func (d *Demand) mayFit(site string) bool {
+	if !d.needs.AllowsSite(site) {
+		return false
+	}
 	h := d.u.seen[site]
 	return !d.outlasts(site) && (!h.rested || slices.ContainsFunc(h.kinds, func(p wire.Peer) bool { return d.fit(p) > 0 }))
 }

@@ -14,7 +14,7 @@ import (
 // offline. It returns the zero value if the site cannot do that.
 func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 	site := s.Site(name)
-	if site == nil || !site.Traits().Managed {
+	if site == nil || !site.Traits().Managed || !sweep.needs.AllowsSite(name) {
 		return job.Terms{}
 	}
 	request, hub := site.Request(), site.Traits().Hub

@@ -22,6 +22,10 @@ type Needs struct {
 	GPUs    int   // GPUs per worker
 	Memory  int64 // bytes per worker
 
+	// Remaining is the number of unfinished tasks of a sweep that is run again or taken over, or 0. Queues
+	// get no more pilots than these tasks can use, even if the site sets a larger number.
+	Remaining int
+
 	Script *jobscript.Script // the job script that the workers run, or nil
 }
 

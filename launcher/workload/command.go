@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
@@ -117,6 +118,44 @@ func (r *resolver) checkProgram() error {
 	}
 	if _, err := exec.LookPath(program); err != nil {
 		return fmt.Errorf("%s: no such file here, and no program of that name on the PATH", j.App)
+	}
+	return nil
+}
+
+// adoptRanks gives "mpirun -np N" N workers, unless the user has set their number. It warns if the number of
+// processes and the number of workers differ. A job script gets only what its directives ask for.
+func (r *resolver) adoptRanks() error {
+	j, c, spec := r.job, r.command, &r.spec
+	launch := c.MPILaunch()
+	if launch.Ranks < 2 || r.script != nil || spec.Pool != nil {
+		return nil
+	}
+	starts := fmt.Sprintf("%s starts %d processes", launch.Starter, launch.Ranks)
+	warn := func(text, advice string) {
+		c.Notes = append(c.Notes, hint.Add(starts+text, fmt.Sprintf(advice, launch.Ranks)))
+	}
+	switch {
+	case j.Sweep != nil:
+		if spec.Cores == 0 && r.target.Cores == 0 {
+			warn(", but each task has only one slot", "add --cores %d to reserve a core for each process")
+		}
+	case spec.Workers != 0:
+		if spec.Workers > 1 && spec.Workers != launch.Ranks {
+			warn(fmt.Sprintf(", but -n asks for %d workers", spec.Workers), "use -n %d to get one worker for each process")
+		}
+	case launch.Hosts:
+		warn(" on the hosts that its options name, so the job has only one worker", "remove the host options to get %d workers")
+	case !c.IsMPIRun() && !spec.Once:
+		if spec.Cores < launch.Ranks {
+			warn(", but the job has only one worker", "add -n %d --once to get one worker for each process")
+		}
+	default:
+		j.Workers = launch.Ranks
+		remark := fmt.Sprintf("%s, so the job has %d workers", starts, j.Workers)
+		if spec.Cores > 1 {
+			remark = hint.Add(fmt.Sprintf("%s with %d cores each", remark, spec.Cores), "add -n 1 to run all processes in one worker")
+		}
+		j.Remarks = append(j.Remarks, remark)
 	}
 	return nil
 }

@@ -57,6 +57,9 @@ type Job struct {
 	GPUs    int   // per worker
 	Disk    int64 // bytes of scratch space per worker
 
+	// Sites restricts the job to these sites of its session. Empty means all sites.
+	Sites []string
+
 	// GangWait is how long pilots are held for a job that has fewer than Min slots.
 	// Zero means [job.defaultGangWait].
 	GangWait  time.Duration
@@ -137,6 +140,11 @@ func (j *Job) Needs() sites.Needs {
 		Memory:  j.Memory,
 		Script:  j.Script,
 	}
+}
+
+// AllowsSite reports whether the job may run at the named site of its session.
+func (j *Job) AllowsSite(name string) bool {
+	return len(j.Sites) == 0 || slices.Contains(j.Sites, name)
 }
 
 // TypedCommand returns the command as the user wrote it.

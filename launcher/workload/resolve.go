@@ -8,7 +8,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -29,6 +31,8 @@ type Target struct {
 
 	// Session is the name of the session in the background, if the job runs in one.
 	Session string
+	// Sites restricts the job to these sites of that session. Empty means all sites.
+	Sites []string
 	// Cores and GPUs are those of the session. They are the defaults of the job.
 	Cores, GPUs int
 
@@ -60,6 +64,7 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 		r.readSweep,
 		r.readCommand,
 		r.placeValues,
+		r.adoptRanks,
 		r.checkNumbers,
 		r.decideOnce,
 		r.checkInputs,
@@ -121,6 +126,7 @@ func (r *resolver) begin() error {
 		Umask:         spec.Umask,
 		Out:           spec.Out,
 		Unlisted:      spec.Unlisted,
+		Sites:         r.target.Sites,
 	}
 	if spec.Dir != "" {
 		dir, err := filepath.Abs(spec.Dir)
@@ -233,6 +239,9 @@ func (r *resolver) findPackages() (err error) {
 func (r *resolver) adoptSessionSize() {
 	j, target := r.job, &r.target
 	remark := "in session " + target.Session
+	if n := len(target.Sites); n > 0 {
+		remark += fmt.Sprintf(", only at %s %s", format.Plural(n, "site"), strings.Join(target.Sites, ", "))
+	}
 	if j.Script == nil && r.spec.Cores == 0 && target.Cores > 0 {
 		j.Cores = target.Cores
 		remark += fmt.Sprintf(", with its --cores %d", j.Cores)

@@ -95,6 +95,9 @@ func (s *Search) Next(now time.Duration, want int, v View) Step {
 		*s = Search{}
 		return step
 	}
+	if v.Needs != nil && len(v.Needs.Sites) > 0 {
+		s.flooded = true // the tables do not show the site of each pilot
+	}
 	if s.flooded {
 		step.Flood = true
 		return step

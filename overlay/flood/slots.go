@@ -30,17 +30,18 @@ func (s State) String() string {
 
 // Claim is a set of slots on offer to, or held for, a job.
 type Claim struct {
-	Job     wire.JobID
-	Epoch   uint32
-	Order   uint64 // the job's age
-	Primary wire.NodeID
-	Mandate *wire.Mandate // set if the primary is not a launcher
-	Seq     uint64
-	State   State // Offered or Held
-	Expires time.Duration
-	Wounded bool // the primary has been asked to release the claim for an older job
-	slots   []int
-	per     int
+	Job      wire.JobID
+	Epoch    uint32
+	Order    uint64 // the job's age
+	Primary  wire.NodeID
+	Mandate  *wire.Mandate // set if the primary is not a launcher
+	Seq      uint64
+	State    State // Offered or Held
+	Expires  time.Duration
+	Wounded  bool // the primary has been asked to release the claim for an older job
+	Borrowed bool // the claim includes slots that the machine's owner uses; see [Slots.Borrow]
+	slots    []int
+	per      int
 }
 
 // Workers returns how many workers the claim's slots hold.
@@ -93,6 +94,42 @@ func (s *Slots) Offer(now time.Duration, ad *wire.Advert, per, workers int) *Cla
 	s.claims = append(s.claims, c)
 	return c
 }
+
+// Borrowable returns how many workers of the advert's job, with per slots for each, [Slots.Borrow] would
+// make room for. Borrowing only lets a job start: it never raises the number of slots that jobs use above
+// what the job's smallest gang needs.
+func (s *Slots) Borrowable(ad *wire.Advert, per int) int {
+	free := s.Count(Free)
+	available := free + s.Count(Withheld)
+	allowed := max(1, int(ad.Needs.Gang))*per - (len(s.states) - available)
+	workers := min(int(ad.Open), min(allowed, available)/per)
+	if workers <= free/per {
+		return 0
+	}
+	return workers
+}
+
+// Borrow is like [Slots.Offer], but also reserves withheld slots. They are withheld again when they are
+// released. It returns nil if [Slots.Borrowable] returns 0.
+func (s *Slots) Borrow(now time.Duration, ad *wire.Advert, per int) *Claim {
+	workers := s.Borrowable(ad, per)
+	if workers == 0 {
+		return nil
+	}
+	missing := workers*per - s.Count(Free)
+	for i, st := range s.states {
+		if st == Withheld && missing > 0 {
+			s.states[i] = Free
+			missing--
+		}
+	}
+	c := s.Offer(now, ad, per, workers)
+	c.Borrowed = true
+	return c
+}
+
+// Contended reports whether jobs have slots that the machine's owner wants.
+func (s *Slots) Contended() bool { return s.Count(Withheld) < s.withhold }
 
 // Find returns a claim, or nil.
 func (s *Slots) Find(job wire.JobID, seq uint64) *Claim {

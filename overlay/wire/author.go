@@ -96,10 +96,20 @@ func (m *Advert) AppendSigned(b []byte) []byte {
 	for _, p := range m.Needs.Platforms {
 		s = s.text(p)
 	}
+	const exclusive, hasPlacement = 1, 2
+	var flags byte
 	if m.Needs.Exclusive {
-		s = append(s, 1)
-	} else {
-		s = append(s, 0)
+		flags |= exclusive
+	}
+	if m.Needs.Gang > 0 || len(m.Needs.Sites) > 0 {
+		flags |= hasPlacement
+	}
+	s = append(s, flags)
+	if flags&hasPlacement != 0 {
+		s = s.number(uint64(m.Needs.Gang), uint64(len(m.Needs.Sites)))
+		for _, site := range m.Needs.Sites {
+			s = s.text(site)
+		}
 	}
 	return s.text(m.Needs.Runtime).nodes(m.Hubs).author(m.Author)
 }

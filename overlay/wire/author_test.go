@@ -23,6 +23,8 @@ var (
 // TestSigned changes each field of each signed message, including nested fields. Every change must alter
 // the signed bytes, except in the fields listed as unsigned.
 func TestSigned(t *testing.T) {
+	advert := advert
+	advert.Needs.Sites = []string{"a", "b"}
 	for name, tt := range map[string]struct {
 		message interface{ AppendSigned([]byte) []byte }
 		free    string // fields that a relay may change

@@ -48,6 +48,18 @@ type Requirements struct {
 	Walltime time.Duration `cbor:"7,keyasint,omitempty"`
 	// Exclusive makes a worker take all slots of its pilot.
 	Exclusive bool `cbor:"8,keyasint,omitempty"`
+	// Sites restricts the workers to the pilots of these sites. Empty means any site.
+	Sites []string `cbor:"9,keyasint,omitempty"`
+	// Gang is the number of workers that must have slots before any of them starts. 0 means 1.
+	Gang uint32 `cbor:"10,keyasint,omitempty"`
+}
+
+// MaxJobSites is the maximum length of [Requirements.Sites].
+const MaxJobSites = 16
+
+// AllowsSite reports whether workers may run at the named site.
+func (r *Requirements) AllowsSite(name string) bool {
+	return len(r.Sites) == 0 || slices.Contains(r.Sites, name)
 }
 
 // Validate reports the first field that is out of its limits.
@@ -55,8 +67,12 @@ func (r *Requirements) Validate() error {
 	if r.Cores > MaxCores || r.GPUs > MaxCores || r.Memory < 0 || r.Memory > MaxBytes || r.Disk < 0 || r.Disk > MaxBytes {
 		return invalidf("requirements are out of range: %d cores, %d GPUs, %d bytes of memory, %d bytes of disk", r.Cores, r.GPUs, r.Memory, r.Disk)
 	}
+	if r.Gang > MaxRanks {
+		return invalidf("gang of %d workers", r.Gang)
+	}
 	return firstError(
 		checkList("platforms", r.Platforms, MaxPlatform, MaxName),
+		checkList("sites", r.Sites, MaxJobSites, MaxName),
 		checkText("runtime", r.Runtime, 64),
 		checkTime("wall time", r.Walltime))
 }
@@ -127,6 +143,9 @@ type Claim struct {
 	// NoNetwork is the reason why the pilot's host cannot give a job a private network. It is empty if the
 	// host can.
 	NoNetwork string `cbor:"20,keyasint,omitempty"`
+	// LowPriority means that other users occupy the offered slots, so the workers would run at the lowest
+	// CPU priority.
+	LowPriority bool `cbor:"21,keyasint,omitempty"`
 }
 
 // Kind implements [Message].

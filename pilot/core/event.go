@@ -9,8 +9,8 @@ import (
 )
 
 // An Event is a notification for the user of a node. It is one of [PeerUp], [PeersDown], [Remains],
-// [Misbehaved], [WorkerChanged], [PilotShunned], [GangDispersed], [TasksDone], [TasksAgain] and
-// [JobEnded].
+// [Misbehaved], [WorkerChanged], [PilotShunned], [GangDispersed], [SlotsBorrowed], [TasksDone],
+// [TasksAgain] and [JobEnded].
 type Event any
 
 // A node's view of the overlay, and the overlay's events.
@@ -78,4 +78,11 @@ type JobEnded struct {
 	// Idle is the core time for which slots were held for the job while it
 	// waited for others.
 	Idle time.Duration
+}
+
+// SlotsBorrowed reports that a pilot on a busy host is going to run workers of a job at the lowest
+// priority. See [Config.Borrow].
+type SlotsBorrowed struct {
+	Job  wire.JobID
+	Peer wire.Peer
 }

@@ -11,19 +11,23 @@ import (
 // jobs continue.
 type Hosts struct {
 	n     *Node
+	site  string
 	peers []wire.Peer
 }
 
 // HostsOf returns the hosts of a site as they are now.
 func HostsOf(n *Node, site string) Hosts {
-	return Hosts{n, slices.DeleteFunc(n.Peers(), func(p wire.Peer) bool { return p.Site != site })}
+	return Hosts{n, site, slices.DeleteFunc(n.Peers(), func(p wire.Peer) bool { return p.Site != site })}
 }
 
-// Load returns the number of workers for which the jobs still have work, over all sites. The map reports,
-// by name, which hosts have workers or undelivered results.
+// Load returns the number of workers for which the jobs still have work, over all sites. It omits jobs
+// that may not run at this site. The map reports, by name, which hosts have workers or undelivered results.
 func (h Hosts) Load() (workers int, busy map[string]bool) {
 	busy = make(map[string]bool)
 	for _, p := range h.n.jobs.primaries {
+		if !p.AllowsSite(h.site) {
+			continue
+		}
 		workers += p.Remaining()
 		for _, peer := range h.peers {
 			busy[peer.Name] = busy[peer.Name] || p.Uses(peer.ID)

@@ -147,8 +147,12 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 }
 
 func (js *jobs) takeClaim(now time.Duration, from wire.NodeID, site string, p *primary, m *wire.Claim) {
+	wanted := p.Wanted(now) > 0
 	if k := p.Claim(now, from, site, m, js.jobEffects()); k > 0 {
 		p.search.Claimed(hubOf(m, js.overlay.Config.ID), k)
+		if m.LowPriority && wanted {
+			js.emit(SlotsBorrowed{Job: p.id, Peer: js.overlay.Describe(from)})
+		}
 	}
 }
 
@@ -173,6 +177,9 @@ func (js *jobs) limitClaim(from wire.NodeID, site string, p *primary, m *wire.Cl
 			all, why = most, "its site is limited to"
 		}
 		more = min(more, max(0, most-p.WorkersAt(site)))
+	}
+	if !p.AllowsSite(site) {
+		more = 0
 	}
 	if int(m.Workers) <= more {
 		return m
@@ -337,7 +344,10 @@ func (js *jobs) absorb(now time.Duration) {
 	fx := js.effects()
 	fx.RosterWatches = append(fx.RosterWatches, jx.RosterWatches...)
 	fx.Fetches = append(fx.Fetches, jx.Fetches...)
-	fx.Starts = append(fx.Starts, jx.Starts...)
+	for _, start := range jx.Starts {
+		start.LowPriority = js.slots.borrows && js.slots.own.Contended()
+		fx.Starts = append(fx.Starts, start)
+	}
 	fx.Kills = append(fx.Kills, jx.Kills...)
 	fx.Collects = append(fx.Collects, jx.Collects...)
 	fx.Discards = append(fx.Discards, jx.Discards...)

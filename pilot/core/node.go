@@ -44,6 +44,9 @@ type Config struct {
 	NoNetwork string
 	// GPUsInUse is how many of the offered GPUs other users occupy at the start. See [Node.Occupy].
 	GPUsInUse int
+	// Borrow lets a job that cannot start in free slots run at the lowest priority in slots that other
+	// users occupy.
+	Borrow bool
 	// Blind makes this node search for slots in rings and ignore the tables of free slots.
 	// It exists to compare the two methods.
 	Blind bool
@@ -188,6 +191,7 @@ func New(cfg Config, now time.Duration) *Node {
 	n.exit.overlay, n.exit.jobs = n.overlay, &n.jobs
 	n.slots.jobs = &n.jobs
 	n.slots.until, n.slots.runtimes, n.jobs.blind, n.exit.idle = cfg.Until, cfg.Runtimes, cfg.Blind, cfg.Idle
+	n.slots.borrows = cfg.Borrow
 	n.slots.noNetwork = clip(cfg.NoNetwork)
 	n.jobs.next, n.jobs.takesTurns = now+time.Hour, cfg.TakeTurns
 	if cfg.Offer.Slots > 0 {

@@ -16,6 +16,7 @@ type slots struct {
 	jobs    *jobs
 
 	own       *flood.Slots  // nil if the node offers no slots
+	borrows   bool          // see Config.Borrow
 	leaving   bool          // the node is leaving and offers no slots
 	until     time.Duration // see Config.Until
 	runtimes  []string      // see Config.Runtimes
@@ -32,7 +33,8 @@ type interest struct {
 	retryAt      time.Duration // when to claim again for the same advert; 0 means never
 	refusedUntil time.Duration
 	backoff      time.Duration
-	claim        uint64 // Seq of the unanswered claim; 0 if there is none
+	borrowAt     time.Duration // when the job may borrow withheld slots; 0 unless it waits for them
+	claim        uint64        // Seq of the unanswered claim; 0 if there is none
 	workers      uint32
 	sendAt       time.Duration // when to repeat the claim
 	linked       bool          // a link existed when the claim was sent; otherwise it is queued for the link
@@ -54,6 +56,7 @@ func (ss *slots) claimForJobs(now time.Duration, ads []*wire.Advert) {
 	defer ss.noteFree(now)
 	for _, ad := range ads {
 		if ad.Open == 0 {
+			ss.stopWaiting(ad.Job)
 			continue
 		}
 		s := ss.interest(ad.Job)
@@ -72,6 +75,9 @@ func (ss *slots) claimForJobs(now time.Duration, ads []*wire.Advert) {
 		}
 		c := ss.own.Offer(now, ad, per, int(ad.Open))
 		if c == nil {
+			c = ss.borrow(now, ad, per, s)
+		}
+		if c == nil {
 			continue
 		}
 		s.tried, s.retryAt = ad.Seq, 0
@@ -80,8 +86,46 @@ func (ss *slots) claimForJobs(now time.Duration, ads []*wire.Advert) {
 	}
 }
 
+// How long a job waits before it borrows slots on a busy host, so that hosts with free cores claim it
+// first. A gang waits longer, because one slow worker delays all others.
+const (
+	borrowDelay     = 2 * time.Second
+	gangBorrowDelay = 10 * time.Second
+)
+
+// borrow claims slots that other users occupy, for a job that has waited in vain for free ones. It returns
+// nil if the job must wait longer or may not borrow.
+func (ss *slots) borrow(now time.Duration, ad *wire.Advert, per int, s *interest) *flood.Claim {
+	if !ss.borrows || ss.own.Borrowable(ad, per) == 0 {
+		s.borrowAt = 0
+		return nil
+	}
+	if s.borrowAt == 0 {
+		s.borrowAt = now + borrowDelay
+		if ad.Needs.Gang > 1 {
+			s.borrowAt = now + gangBorrowDelay
+		}
+	}
+	if now < s.borrowAt {
+		return nil
+	}
+	return ss.own.Borrow(now, ad, per)
+}
+
+// stopWaiting restarts a job's delay before it may borrow slots.
+func (ss *slots) stopWaiting(id wire.JobID) {
+	for _, s := range ss.interests {
+		if s.job == id {
+			s.borrowAt = 0
+		}
+	}
+}
+
 func (ss *slots) fits(now time.Duration, needs *wire.Requirements) (per int, ok bool) {
 	if !flood.AcceptsPlatform(needs, ss.overlay.Config.Platform) || !flood.HasTimeFor(needs, ss.timeLeft(now, ss.until)) {
+		return 0, false
+	}
+	if !needs.AllowsSite(ss.overlay.Config.Site) {
 		return 0, false
 	}
 	if needs.Runtime != "" && ss.runtimes != nil && !slices.Contains(ss.runtimes, needs.Runtime) {
@@ -92,7 +136,7 @@ func (ss *slots) fits(now time.Duration, needs *wire.Requirements) (per int, ok 
 
 func (ss *slots) sendClaim(now time.Duration, c *flood.Claim, s *interest) {
 	s.sendAt, s.linked = now+claimEvery, ss.overlay.Link(c.Primary) != nil
-	ss.overlay.Send(c.Primary, &wire.Claim{Job: c.Job, Epoch: c.Epoch, Seq: c.Seq, Workers: s.workers, TTL: max(0, c.Expires-now), Hubs: ss.overlay.Hubs(), NoNetwork: ss.noNetwork})
+	ss.overlay.Send(c.Primary, &wire.Claim{Job: c.Job, Epoch: c.Epoch, Seq: c.Seq, Workers: s.workers, TTL: max(0, c.Expires-now), Hubs: ss.overlay.Hubs(), NoNetwork: ss.noNetwork, LowPriority: c.Borrowed})
 }
 
 // claimAgain repeats the unanswered claims to a node that is reachable again.

@@ -325,6 +325,9 @@ func (js *jobs) nextHosted(now time.Duration) time.Duration {
 		case s.retryAt > now:
 			next = min(next, s.retryAt)
 		}
+		if s.borrowAt > now {
+			next = min(next, s.borrowAt)
+		}
 	}
 	for _, c := range js.hosted {
 		if t, ok := c.Next(); ok {

@@ -7,7 +7,7 @@
 //  2. Create a user and a mount namespace.
 //  3. Make the bind mounts, and drop the capability that they needed.
 //  4. Install the seccomp filter of the job's network.
-//  5. Execute the program.
+//  5. Lower the CPU priority if requested, and execute the program.
 //
 // Namespaces come first because mounts need their capabilities. Filters come last because they
 // cannot be removed and would also apply to the helper's own work. A step that the Spec does not
@@ -49,6 +49,8 @@ type Spec struct {
 	// Shielded must be set if the helper starts with SIGUSR1 and SIGUSR2 ignored. The Go runtime
 	// replaces that setting, so the helper has to restore it for the program.
 	Shielded bool
+	// LowPriority gives the program the highest nice value.
+	LowPriority bool
 }
 
 // Namespaces names the user, network and UTS namespaces of a running process.
@@ -62,10 +64,11 @@ const Subcommand = "enter"
 
 // The helper's options.
 const (
-	optionBind     = "--bind"
-	optionFilter   = "--network-filter"
-	optionShielded = "--shielded"
-	optionCloned   = "--cloned" // the helper is the child that step 2 has created
+	optionBind        = "--bind"
+	optionFilter      = "--network-filter"
+	optionShielded    = "--shielded"
+	optionLowPriority = "--low-priority"
+	optionCloned      = "--cloned" // the helper is the child that step 2 has created
 )
 
 // Empty reports whether there is nothing to enter.
@@ -79,6 +82,9 @@ func (s Spec) options() []string {
 	}
 	if s.NetworkFilter != "" {
 		options = append(options, optionFilter, s.NetworkFilter)
+	}
+	if s.LowPriority {
+		options = append(options, optionLowPriority)
 	}
 	if s.Shielded && len(options) > 0 {
 		options = append(options, optionShielded)
@@ -176,6 +182,9 @@ func parse(args []string) (request, error) {
 			args = args[2:]
 		case option == optionShielded:
 			r.spec.Shielded = true
+			args = args[1:]
+		case option == optionLowPriority:
+			r.spec.LowPriority = true
 			args = args[1:]
 		case option == optionCloned:
 			r.cloned = true

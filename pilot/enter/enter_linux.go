@@ -20,6 +20,9 @@ import (
 
 const supported = true
 
+// lowestPriority is the highest nice value.
+const lowestPriority = 19
+
 // run performs steps 2 to 5 of the package comment.
 func run(args []string) (status int, err error) {
 	r, err := parse(args)
@@ -45,6 +48,11 @@ func run(args []string) (status int, err error) {
 	}
 	if r.spec.Shielded {
 		signal.Ignore(unix.SIGUSR1, unix.SIGUSR2)
+	}
+	if r.spec.LowPriority { // the nice value belongs to this thread, which executes the program
+		if err := unix.Setpriority(unix.PRIO_PROCESS, 0, lowestPriority); err != nil {
+			return 0, fmt.Errorf("lower the CPU priority: %w", err)
+		}
 	}
 	return 0, execute(r.argv)
 }

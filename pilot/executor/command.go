@@ -89,6 +89,8 @@ func buildCommand(ctx context.Context, l *launch) (func(), error) {
 	l.spec.Umask = disk.Umask(p.Umask)
 	l.spec.KillGrace = p.KillGrace
 	l.spec.Memory = p.Memory
+	l.spec.LowPriority = l.attempt.start.LowPriority
+	l.entry.LowPriority = l.attempt.start.LowPriority
 	return nil, nil
 }
 

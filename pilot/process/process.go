@@ -112,6 +112,9 @@ type Spec struct {
 	// that exceeds the limit is killed; see Exit.OverMemory. If the pilot may create control groups, the
 	// kernel enforces the limit, and the worker's files on tmpfs count too.
 	Memory int64
+	// LowPriority lowers the priority of the worker's autogroup (see sched(7)). Where Linux uses autogroups,
+	// a nice value alone has no effect on the processes of other logins. The caller sets the nice value.
+	LowPriority bool
 	// KillGrace is how long the worker has between SIGTERM and SIGKILL when
 	// the supervisor is closed, and for Kill with a negative grace.
 	KillGrace time.Duration

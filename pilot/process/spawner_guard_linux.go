@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -15,6 +16,8 @@ import (
 // guard is the pilot's connection to a guard process. Orders and replies use separate channels, because a
 // socket that is polled for replies would also wake the pilot each time the guard reads an order.
 type guard struct {
+	lowPriority atomic.Bool // the guard's autogroup has a low priority
+
 	cmd  *exec.Cmd
 	life *os.File      // reaches EOF when the guard has exited; never has data
 	gone chan struct{} // closed when the guard and all its descendants are gone

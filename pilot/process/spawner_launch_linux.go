@@ -158,6 +158,7 @@ func (k *spawner) order(ctx context.Context, p *Process, l launch, rights []byte
 		if err != nil {
 			return nil, err
 		}
+		g.setLowPriority(ctx, p.spec.LowPriority)
 		if err = g.launch(p, l, rights); err == nil {
 			return g, nil
 		}

@@ -55,6 +55,7 @@ func facts(out string) (*batch.Facts, error) {
 		}
 		enabled, started := a["enabled"] == "True", a["started"] == "True"
 		q.Usable = enabled && started
+		q.General = isGeneral(a)
 		switch {
 		case !enabled:
 			q.State, q.Why = "disabled", "does not accept jobs"
@@ -69,6 +70,19 @@ func facts(out string) (*batch.Facts, error) {
 		f.Info.Queues = append(f.Info.Queues, q)
 	}
 	return f, nil
+}
+
+// isGeneral reports whether a queue's attributes show that it takes ordinary jobs from any user.
+func isGeneral(attributes map[string]string) bool {
+	for name, value := range attributes {
+		restricted := value == "True" && (strings.HasPrefix(name, "acl_") || name == "from_route_only")
+		special := strings.HasPrefix(name, "default_chunk.") ||
+			strings.HasPrefix(name, "resources_min.") && name != "resources_min.walltime"
+		if restricted || special {
+			return false
+		}
+	}
+	return strings.EqualFold(attributes["queue_type"], "Execution")
 }
 
 // parseObjects parses the output of qstat -Q -f or qstat -B -f into one map of attributes for each heading. It

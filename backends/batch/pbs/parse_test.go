@@ -219,7 +219,7 @@ func TestFacts(t *testing.T) {
 	defer l.Close()
 	got, err := l.(gat.Describer).Describe(t.Context())
 	want := gat.QueueInfo{Scheduler: "PBS", Version: "23.06.06", Nodes: []string{"p1", "p2"}, Queues: []gat.QueueState{
-		{Name: "workq", Default: true, MaxWalltime: 24 * time.Hour, Nodes: 2, FreeSlots: 1, Slots: 4, NodeCores: 2, State: "started", Usable: true},
+		{Name: "workq", Default: true, MaxWalltime: 24 * time.Hour, Nodes: 2, FreeSlots: 1, Slots: 4, NodeCores: 2, State: "started", Usable: true, General: true},
 		{Name: "closed", Nodes: 2, FreeSlots: 1, Slots: 4, NodeCores: 2, State: "disabled"},
 	}}
 	if len(got.Queues) == 2 {

@@ -65,6 +65,11 @@ func facts(out string) (*batch.Facts, error) {
 	for _, line := range s["sizes"] {
 		size(f, strings.Split(line, "|"))
 	}
+	for i := range f.Info.Queues {
+		q := &f.Info.Queues[i]
+		q.NodeMemory, q.NodeGPUs = f.Largest[q.Name].Memory, f.Largest[q.Name].GPUs
+	}
+	markGeneral(f.Info.Queues, s["limits"])
 	markForbidden(f, s["limits"], strings.Fields(strings.Join(s["groups"], " ")))
 	if enforce := config["AccountingStorageEnforce"]; strings.Contains(enforce, "associations") && len(f.Info.Accounts) == 0 {
 		f.Info.Notes = append(f.Info.Notes, "Slurm's accounting has no account for this user.")
@@ -132,13 +137,44 @@ func size(f *batch.Facts, p []string) {
 	f.Largest[name] = batch.Node{GPUs: max(n.GPUs, gpus), Cores: max(n.Cores, cores), Memory: max(n.Memory, int64(mib)<<20)}
 }
 
+// partitionSettings parses a line of "scontrol -o show partition".
+func partitionSettings(line string) map[string]string {
+	settings := make(map[string]string)
+	for _, m := range assignment.FindAllStringSubmatch(line, -1) {
+		settings[m[1]] = m[2]
+	}
+	return settings
+}
+
+// partitionTerms are the settings that decide who may use a partition, and at what price or risk.
+var partitionTerms = []string{
+	"AllowGroups", "AllowAccounts", "DenyAccounts", "AllowQos", "DenyQos", "AllocNodes", "RootOnly", "ReqResv",
+	"Hidden", "MinNodes", "PreemptMode", "OverSubscribe", "ExclusiveUser", "TRESBillingWeights",
+}
+
+// markGeneral marks the partitions that have the same terms as the default partition.
+func markGeneral(queues []gat.QueueState, limits []string) {
+	byName := make(map[string]map[string]string)
+	for _, line := range limits {
+		settings := partitionSettings(line)
+		byName[settings["PartitionName"]] = settings
+	}
+	i := slices.IndexFunc(queues, func(q gat.QueueState) bool { return q.Default })
+	if i < 0 || byName[queues[i].Name] == nil {
+		return
+	}
+	usual := byName[queues[i].Name]
+	for i := range queues {
+		settings := byName[queues[i].Name]
+		differs := func(term string) bool { return settings[term] != usual[term] }
+		queues[i].General = settings != nil && !slices.ContainsFunc(partitionTerms, differs)
+	}
+}
+
 // markForbidden marks the partitions that do not accept this user's jobs as unusable.
 func markForbidden(f *batch.Facts, limits []string, groups []string) {
 	for _, line := range limits {
-		p := make(map[string]string)
-		for _, m := range assignment.FindAllStringSubmatch(line, -1) {
-			p[m[1]] = m[2]
-		}
+		p := partitionSettings(line)
 		i := slices.IndexFunc(f.Info.Queues, func(q gat.QueueState) bool { return q.Name == p["PartitionName"] })
 		if i < 0 || !f.Info.Queues[i].Usable {
 			continue

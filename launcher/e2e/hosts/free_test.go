@@ -33,28 +33,23 @@ mount --bind /run/stat /proc/stat
 echo $! >/run/writer
 `
 
-// TestOccupiedHost starts nothing on a host that its owner uses, and says so; when the owner has
-// gone the worker runs.
+// TestOccupiedHost checks that a host without a free core runs a worker at the lowest priority.
 func TestOccupiedHost(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
 	e2e.OnHost(t, farm.Plain, occupied)
-	x := b.Start(workload.Job{App: b.Script("echo hello\n"), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\nuse = \"free\"\n", b.URL(farm.Plain)), nil)
+	x := b.Start(workload.Job{App: b.Script("nice\n"), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\nuse = \"free\"\n", b.URL(farm.Plain)), nil)
 	x.Await("the run says that the host is in use", time.Minute, func(e record.Event) bool {
 		n, ok := e.Data.(record.Noted)
-		return ok && n.Site == "plain" && strings.HasPrefix(n.Text, "0 of ") && strings.Contains(n.Text, "it waits until there are more")
+		return ok && n.Site == "plain" && strings.Contains(n.Text, "plain.use=all")
 	})
-	x.Site("plain", record.SiteUp, 20*time.Second)
-	e2e.OnHost(t, farm.Plain, "rm /run/occupied")
-	free := time.Now()
 	r := x.End(2 * time.Minute)
 	e2e.WantOK(t, r)
-	t.Logf("the worker ran %v after the host was free", time.Since(free))
-	if got := b.Stdout(r, 0); got != "hello\n" {
-		t.Errorf("the worker printed %q", got)
+	if got := b.Stdout(r, 0); got != "19\n" {
+		t.Errorf("the worker's nice value is %q, want 19", got)
 	}
-	e2e.OnHost(t, farm.Plain, "umount /proc/stat /proc/loadavg; kill $(cat /run/writer); rm /run/stat /run/load /run/writer")
+	e2e.OnHost(t, farm.Plain, "umount /proc/stat /proc/loadavg; kill $(cat /run/writer); rm /run/occupied /run/stat /run/load /run/writer")
 	farm.NoLeftovers(t)
 }

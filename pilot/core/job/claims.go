@@ -101,6 +101,9 @@ func (p *Primary) Fits(pilot wire.NodeID, o *wire.Offer) (all, more int) {
 	return all, max(0, min(all, left))
 }
 
+// AllowsSite reports whether the job's workers may run at the named site.
+func (p *Primary) AllowsSite(name string) bool { return p.spec.Needs.AllowsSite(name) }
+
 // WorkersAt returns the number of the job's workers for which the pilots of a site reserve slots.
 func (p *Primary) WorkersAt(site string) int {
 	n := 0

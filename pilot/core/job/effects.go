@@ -33,6 +33,8 @@ type Start struct {
 	Size    int           // total number of workers that the job needs
 	Program *wire.Program // must not be modified
 	From    wire.From     // files changed by an earlier attempt, which overwrite the program's files
+
+	LowPriority bool // other users occupy the cores, so the worker must run at the lowest CPU priority
 }
 
 // Kill asks the shell to stop a worker's process. Its exit is reported like any other. A second Kill for

@@ -2,12 +2,15 @@ package load
 
 import (
 	"bytes"
+	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/gat/procstat"
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
@@ -35,26 +38,70 @@ func look(proc string, uid int) (s Sample, ok bool) {
 	for _, i := range []int{1, 2, 3, 6, 7} { // user, nice, system, irq and softirq; not idle or iowait
 		s.All += ticks(f[i])
 	}
-	for _, p := range ours(proc, uid) {
-		s.Ours += p.used
+	s.Niced = ticks(f[2])
+	groups := newAutogroups(proc)
+	for _, p := range processes(proc, uid) {
+		used := p.CPU + p.ChildCPU
+		switch {
+		case p.ours:
+			s.Ours += used
+		// SCHED_BATCH is not a low priority: it gets a full share of the CPU, and sweeps run with it.
+		case p.Nice > 0, p.Policy == unix.SCHED_IDLE, used > 0 && groups.isNiced(p.Process):
+			s.Low += used
+		}
 	}
 	return s, true
 }
 
+// autogroups caches by process session whether its autogroup has a positive nice value; see sched(7).
+type autogroups struct {
+	proc  string
+	niced map[int]bool // nil if the kernel does not use autogroups
+}
+
+func newAutogroups(proc string) autogroups {
+	enabled, err := os.ReadFile(filepath.Join(proc, "sys/kernel/sched_autogroup_enabled"))
+	if err != nil || !bytes.HasPrefix(enabled, []byte("1")) {
+		return autogroups{}
+	}
+	return autogroups{proc: proc, niced: make(map[int]bool)}
+}
+
+func (a autogroups) isNiced(p procstat.Process) bool {
+	niced, known := a.niced[p.Session]
+	if known || a.niced == nil {
+		return niced
+	}
+	line, err := os.ReadFile(filepath.Join(a.proc, strconv.Itoa(p.PID), "autogroup"))
+	if err != nil {
+		return false
+	}
+	_, value, _ := strings.Cut(string(line), " nice ") // such as "/autogroup-42 nice 10"
+	nice, err := strconv.Atoi(strings.TrimSpace(value))
+	a.niced[p.Session] = err == nil && nice > 0
+	return a.niced[p.Session]
+}
+
 // A procEntry describes one process in /proc.
 type procEntry struct {
-	parent int
-	used   time.Duration // CPU time of the process and of its exited children
-	ours   bool
-	known  bool // the field ours has been determined
+	procstat.Process
+	ours  bool
+	known bool // the field ours has been determined
 }
 
 // ours returns the pilots of user uid and their descendants, by process ID.
 func ours(proc string, uid int) map[int]*procEntry {
+	all := processes(proc, uid)
+	maps.DeleteFunc(all, func(_ int, p *procEntry) bool { return !p.ours })
+	return all
+}
+
+// processes returns all visible processes by ID, and marks the pilots of user uid and their descendants.
+func processes(proc string, uid int) map[int]*procEntry {
 	all := make(map[int]*procEntry)
 	list, _ := procstat.List(proc) // without /proc no process counts as ours
 	for _, stat := range list {
-		p := &procEntry{parent: stat.Parent, used: stat.CPU + stat.ChildCPU}
+		p := &procEntry{Process: stat}
 		all[stat.PID] = p
 		name := strconv.Itoa(stat.PID)
 		if info, err := os.Stat(filepath.Join(proc, name)); err == nil {
@@ -64,9 +111,7 @@ func ours(proc string, uid int) map[int]*procEntry {
 		}
 	}
 	for pid := range all {
-		if !decide(all, pid, 0) {
-			delete(all, pid)
-		}
+		decide(all, pid, 0)
 	}
 	return all
 }
@@ -78,7 +123,7 @@ func decide(all map[int]*procEntry, pid, depth int) bool {
 		return false
 	}
 	if !p.known {
-		p.known, p.ours = true, decide(all, p.parent, depth+1)
+		p.known, p.ours = true, decide(all, p.Parent, depth+1)
 	}
 	return p.ours
 }

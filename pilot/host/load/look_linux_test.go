@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/gattest"
@@ -45,6 +46,33 @@ func TestLook(t *testing.T) {
 	}
 	if s, ok := Look(); !ok || s.All <= 0 || s.Ours > s.All {
 		t.Errorf("here: %+v, %v", s, ok)
+	}
+}
+
+func TestLookLowPriority(t *testing.T) {
+	t.Parallel()
+	const stat = "%d (x) R 1 1 %[1]d 0 -1 0 0 0 0 0 %d 0 0 0 20 %d 1 0 100 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 %d"
+	file := func(format string, args ...any) *fstest.MapFile {
+		return &fstest.MapFile{Data: fmt.Appendf(nil, format, args...)}
+	}
+	proc := t.TempDir()
+	err := os.CopyFS(proc, fstest.MapFS{
+		"stat":                               file("cpu  1000 200 300 0 0 0 0 0 0 0\n"),
+		"sys/kernel/sched_autogroup_enabled": file("1\n"),
+		"10/stat":                            file(stat, 10, 1, 19, 0), // niced
+		"11/stat":                            file(stat, 11, 2, 0, 5),  // SCHED_IDLE
+		"12/stat":                            file(stat, 12, 4, 0, 0),
+		"12/autogroup":                       file("/autogroup-7 nice 10\n"),
+		"13/stat":                            file(stat, 13, 8, 0, 3), // SCHED_BATCH
+		"14/stat":                            file(stat, 14, 16, 0, 0),
+		"14/autogroup":                       file("/autogroup-8 nice 0\n"),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, _ := look(proc, os.Getuid())
+	if got.Low != 70*time.Millisecond || got.Niced != 2*time.Second {
+		t.Errorf("Low is %v and Niced is %v, want 70ms and 2s", got.Low, got.Niced)
 	}
 }
 

@@ -18,6 +18,10 @@ type Sample struct {
 	At   time.Duration // time of the sample, from a clock that runs during suspend
 	All  time.Duration // CPU time of all processes
 	Ours time.Duration // the part of All used by the user's pilots and their descendants
+
+	// Two measures of the part of All that was used at a low priority. Each misses some of that time.
+	Low   time.Duration // by the visible processes, except those in Ours
+	Niced time.Duration // in user mode with a positive nice value, including hidden processes and ours
 }
 
 // A Meter estimates how many cores other programs use.
@@ -48,10 +52,11 @@ func (m *Meter) Add(s Sample) int {
 	return m.cores
 }
 
-// used returns how many cores other programs used between two samples.
+// used returns how many cores other programs used at normal priority between two samples.
 func used(a, b Sample) float64 {
 	if b.At <= a.At {
 		return 0
 	}
-	return max(0, float64((b.All-a.All)-(b.Ours-a.Ours))/float64(b.At-a.At))
+	ignored := max((b.Ours-a.Ours)+(b.Low-a.Low), b.Niced-a.Niced)
+	return max(0, float64(b.All-a.All-ignored)/float64(b.At-a.At))
 }

@@ -41,3 +41,23 @@ func TestMeter(t *testing.T) {
 		}
 	}
 }
+
+func TestLowPriorityLoad(t *testing.T) {
+	t.Parallel()
+	const s = time.Second
+	tests := map[string]struct {
+		sample load.Sample
+		want   int
+	}{
+		"visible processes":    {load.Sample{All: 8 * s, Ours: 2 * s, Low: 5 * s}, 1},
+		"hidden processes":     {load.Sample{All: 8 * s, Niced: 5 * s}, 3},
+		"in both measures":     {load.Sample{All: 8 * s, Low: 5 * s, Niced: 5 * s}, 3},
+		"our own niced worker": {load.Sample{All: 8 * s, Ours: s, Niced: s}, 7},
+	}
+	for name, tt := range tests {
+		tt.sample.At = s
+		if got := new(load.Meter).Start(load.Sample{}, tt.sample, 100); got != tt.want {
+			t.Errorf("%s: others use %d cores, want %d", name, got, tt.want)
+		}
+	}
+}

@@ -1,0 +1,71 @@
+package provision
+
+import (
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+func TestQueueChoice(t *testing.T) {
+	t.Parallel()
+	const h = time.Hour
+	info := gat.QueueInfo{Queues: []gat.QueueState{
+		{Name: "debug", Default: true, MaxWalltime: h, Usable: true, General: true},
+		{Name: "week", MaxWalltime: 168 * h, Usable: true, General: true},
+		{Name: "down", MaxWalltime: 4 * h, General: true},
+		{Name: "gpu", MaxWalltime: 4 * h, NodeGPUs: 2, Usable: true, General: true},
+		{Name: "x;reboot", MaxWalltime: 4 * h, Usable: true, General: true},
+		{Name: "day", MaxWalltime: 24 * h, NodeCores: 8, NodeMemory: 1 << 30, Usable: true, General: true},
+		{Name: "preempt", Usable: true},
+	}}
+	tests := []struct {
+		name string
+		job  gat.Resources
+		want string
+	}{
+		{"default fits", gat.Resources{Walltime: h}, ""},
+		{"shortest that fits", gat.Resources{Walltime: 2 * h}, "day"},
+		{"longer", gat.Resources{Walltime: 71 * h}, "week"},
+		{"many cores", gat.Resources{Walltime: 2 * h, Cores: 16}, "week"},
+		{"much memory", gat.Resources{Walltime: 2 * h, Memory: 2 << 30}, "week"},
+		{"GPU", gat.Resources{Walltime: 2 * h, GPUs: 1}, "gpu"},
+		{"only a special queue fits", gat.Resources{Walltime: 200 * h}, ""},
+		{"chosen by the user", gat.Resources{Walltime: 2 * h, Queue: "debug"}, ""},
+		{"native options", gat.Resources{Walltime: 2 * h, Native: []string{"--qos=high"}}, ""},
+	}
+	for _, tt := range tests {
+		got, ok := AutomaticQueue(info, tt.job)
+		if got.Name != tt.want || ok != (tt.want != "") {
+			t.Errorf("%s: got queue %q, %v, want %q", tt.name, got.Name, ok, tt.want)
+		}
+	}
+	golden.Check(t, "hint", queueHint("das", info, gat.Resources{Walltime: 5 * h, Queue: "debug"}))
+}
+
+func TestPilotsForRemainingTasks(t *testing.T) {
+	t.Parallel()
+	tests := []struct {
+		name  string
+		site  sites.Site
+		needs sites.Needs
+		want  int
+	}{
+		{"first run", sites.Site{Pilots: 10, Cores: 4}, sites.Needs{Workers: 1}, 10},
+		{"rerun", sites.Site{Pilots: 10, Cores: 4}, sites.Needs{Workers: 5, Remaining: 5}, 2},
+		{"large tasks", sites.Site{Pilots: 10, Cores: 4}, sites.Needs{Workers: 5, Remaining: 5, Cores: 3}, 5},
+		{"GPU tasks", sites.Site{Pilots: 10, Cores: 4}, sites.Needs{Workers: 5, Remaining: 5, GPUs: 1}, 5},
+		{"many tasks", sites.Site{Pilots: 10, Cores: 4}, sites.Needs{Workers: 99, Remaining: 99}, 10},
+		{"take-over", sites.Site{}, sites.Needs{Workers: 40, Remaining: 1}, 1},
+	}
+	for _, tt := range tests {
+		r := tt.site.Request()
+		tt.needs.Elastic = true
+		queueKind{}.size(&r, sizing{Needs: tt.needs})
+		if r.Pilots != tt.want {
+			t.Errorf("%s: got %d pilots, want %d", tt.name, r.Pilots, tt.want)
+		}
+	}
+}

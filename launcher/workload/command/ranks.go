@@ -1,0 +1,100 @@
+package command
+
+import (
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// An MPILaunch is what a call of mpirun or mpiexec asks for.
+type MPILaunch struct {
+	Starter string // the name of the program, such as "mpiexec"
+	Ranks   int    // the total number of processes; 0 if the call does not state it
+	Hosts   bool   // the call names its own hosts
+}
+
+// MPILaunch returns the call of mpirun with the most processes in the command, its shell command line or
+// its shell script. It returns the zero value if no call states a number of processes.
+func (c *Command) MPILaunch() MPILaunch {
+	var largest MPILaunch
+	for _, call := range c.Calls() {
+		for _, program := range programsIn(call) {
+			if !slices.Contains(mpiStarters, filepath.Base(program)) {
+				continue
+			}
+			launch := ParseMPILaunch(call[slices.Index(call, program):])
+			if launch.Ranks > largest.Ranks {
+				largest = launch
+			}
+			break
+		}
+	}
+	return largest
+}
+
+// Options of the launchers of Open MPI, MPICH and Intel MPI, without their leading dashes.
+var (
+	mpiCountOptions = strings.Fields("np n c")
+	mpiHostOptions  = strings.Fields("H host hosts hostlist hostfile default-hostfile machinefile machine f rankfile rf")
+
+	// These take one value. An option that is not listed is assumed to take none.
+	mpiValueOptions = strings.Fields(`x N npernode npersocket ppn perhost grr map-by rank-by bind-to binding membind
+		cpu-set cpu-list cpus-per-proc cpus-per-rank slot-list ppr wd wdir gwdir path gpath prefix tmpdir umask gumask
+		output output-filename outfile errfile outfile-pattern errfile-pattern prepend-pattern xml-file xterm
+		stdin s timeout am tune report-pid report-uri ompi-server max-restarts preload-files launch-agent
+		display runtime-options personality with-ft stream-buffering forward-signals
+		envlist genvlist envexcl genvexcl launcher launcher-exec bootstrap bootstrap-exec bootstrap-exec-args
+		rmk iface localhost demux topolib nameserver usize arch soft file gtool gpus-per-proc`)
+	// These take a name and a value.
+	mpiPairOptions = strings.Fields("mca gmca pmixmca gpmixmca prtemca omca gomca env genv")
+)
+
+// ParseMPILaunch interprets a command line that starts with mpirun or mpiexec. Only options before the
+// program count. If colons separate several programs, their processes are added up.
+func ParseMPILaunch(call []string) MPILaunch {
+	launch := MPILaunch{Starter: filepath.Base(call[0])}
+	total := 0
+	for args := call[1:]; len(args) > 0; {
+		end := slices.Index(args, ":")
+		if end < 0 {
+			end = len(args)
+		}
+		ranks, hosts := parseMPIOptions(args[:end])
+		launch.Hosts = launch.Hosts || hosts
+		if ranks == 0 {
+			return launch
+		}
+		total += ranks
+		args = args[min(end+1, len(args)):]
+	}
+	launch.Ranks = total
+	return launch
+}
+
+// parseMPIOptions returns the number of processes for one program of mpirun, or 0, and reports whether its
+// options name hosts.
+func parseMPIOptions(args []string) (ranks int, hosts bool) {
+	for len(args) > 0 && strings.HasPrefix(args[0], "-") && args[0] != "--" {
+		name, value, hasValue := strings.Cut(strings.TrimLeft(args[0], "-"), "=")
+		args = args[1:]
+		isCount, isHost := slices.Contains(mpiCountOptions, name), slices.Contains(mpiHostOptions, name)
+		isPair := slices.Contains(mpiPairOptions, name)
+		takesValue := isCount || isHost || isPair || slices.Contains(mpiValueOptions, name)
+		if takesValue && !hasValue && len(args) > 0 {
+			value, args = args[0], args[1:]
+		}
+		if isPair && !strings.Contains(value, "=") && len(args) > 0 { // MPICH also accepts -env NAME=VALUE
+			args = args[1:]
+		}
+		hosts = hosts || isHost
+		if isCount {
+			n, err := strconv.ParseUint(value, 10, 24)
+			if err != nil {
+				return 0, hosts // mpirun reports the mistake
+			}
+			ranks = int(n)
+		}
+	}
+	return ranks, hosts
+}
