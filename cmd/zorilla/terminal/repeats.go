@@ -74,7 +74,10 @@ func (r *repeats) newHints(message string) string {
 // first line, followed by the errors of sites or workers with their hints.
 func (r *repeats) unseen(message string) string {
 	lines := strings.Split(strings.TrimRight(message, "\n"), "\n")
-	kept := []string{r.brief(lines[0])}
+	kept := []string{lines[0]}
+	if short := r.brief(lines[0]); short != lines[0] {
+		kept[0] = short + ": see the error above"
+	}
 	for _, line := range lines[1:] {
 		_, hints := hint.Split("\n" + line)
 		if len(hints) > 0 && slices.Contains(r.hints, hints[0]) || r.covers(line) {
