@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/docs"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -46,22 +47,23 @@ var ignoredFile = class{"ignored file", "left out:", func(difference) bool { ret
 
 var permitted = []class{
 	ignoredFile,
-	{"file that the program did not see", "stays as it is", func(d difference) bool {
+	{"file that the program did not see", inplace.ReasonNotReplaced, func(d difference) bool {
 		return same(d.got, d.before) && sameContent(d.want, d.beside)
 	}},
-	{"directory in place of such a file", "a file here has the name of this directory", difference.withheld},
-	{"removed directory that is not empty", "the directory has files that stay", difference.withheld},
-	{"code from another machine", "must be named with --output", difference.withheld},
-	{"settings removed on another machine", "only if --output names them", difference.withheld},
-	{"files that other programs obey", "commands from there", difference.withheld},
+	{"directory in place of such a file", inplace.ReasonFileInTheWay, difference.withheld},
+	{"removed directory that is not empty", inplace.ReasonNotEmpty, difference.withheld},
+	{"code from another machine", inplace.ReasonRemoteCode, difference.withheld},
+	{"settings removed on another machine", inplace.ReasonRemovesSettings, difference.withheld},
+	{"files that other programs obey", inplace.ReasonVersionControl, difference.withheld},
+	{"files that other programs obey", inplace.ReasonSettings, difference.withheld},
 	{"link out of the project, pipe, socket or device", "is left out of the results", func(d difference) bool {
 		if d.want == nil || d.got != nil && !same(d.got, d.before) {
 			return false
 		}
 		return d.want.mode.Type() == fs.ModeNamedPipe || d.want.mode.Type() == fs.ModeSymlink && mayLeadOutside(d.name, d.want.text)
 	}},
-	{"same text appended by several tasks", "appended the same text", difference.withheld},
-	{"permissions", "fewer permissions", func(d difference) bool {
+	{"same text appended by several tasks", inplace.ReasonAppended, difference.withheld},
+	{"permissions", inplace.ReasonPermissions, func(d difference) bool {
 		if d.got == nil || !sameContent(d.want, d.got) {
 			return false
 		}
@@ -93,6 +95,7 @@ func TestDifferencesAreDocumented(t *testing.T) {
 	for _, c := range permitted {
 		want = append(want, c.name)
 	}
+	want = slices.Compact(want)
 	if !slices.Equal(got, want) {
 		t.Errorf("the guide lists:\n%s\n\nthe test permits:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}

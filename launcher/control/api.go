@@ -36,7 +36,7 @@ type API struct {
 func NewAPI(limits Limits) *API {
 	a := &API{limits: limits, mux: http.NewServeMux()}
 	a.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		text := fmt.Sprintf("it does not know %s %s; another version of zorilla has started it", r.Method, r.URL.Path)
+		text := fmt.Sprintf("the process does not support %s %s, because another version of zorilla started it", r.Method, r.URL.Path)
 		a.replyError(w, &Error{Code: CodeUnknownRoute, Message: text})
 	})
 	return a
@@ -99,7 +99,7 @@ func (route StreamRoute[Request, Result]) Handle(a *API, f func(context.Context,
 		s := newStream(flushingWriter{w, rc}, rc.SetWriteDeadline)
 		var receiving sync.WaitGroup
 		receiving.Go(func() {
-			// A client that has nothing more to send may end the body and go on reading.
+			// A client that has nothing more to send may end the request body and continue to read.
 			if err := s.receive(body, a.limits.MaxRequest); !errors.Is(err, io.EOF) {
 				cancel()
 			}
@@ -125,7 +125,7 @@ func readRequest[Request any](r *http.Request, body *bufio.Reader, limit int) (R
 		request, err = format.UnmarshalJSON[Request](line, true)
 	}
 	if err != nil {
-		text := fmt.Sprintf("it cannot read the request (%v); another version of zorilla may have started it", err)
+		text := fmt.Sprintf("the process cannot decode the request, probably because another version of zorilla started it: %v", err)
 		return request, &Error{Code: CodeBadRequest, Message: text}
 	}
 	return request, nil
@@ -133,7 +133,7 @@ func readRequest[Request any](r *http.Request, body *bufio.Reader, limit int) (R
 
 func (a *API) replyError(w http.ResponseWriter, err error) {
 	e := asError(err)
-	data, _ := format.MarshalJSON(e) // two strings always have a JSON form
+	data, _ := format.MarshalJSON(e) // encoding two strings cannot fail
 	a.reply(w, e.Code.httpStatus(), data)
 }
 

@@ -108,7 +108,7 @@ func TestBadRequests(t *testing.T) {
 	})
 }
 
-// The server hangs up on a client that sends nonsense or stalls, and goes on serving.
+// The server disconnects a client that sends invalid data or stalls, and continues to serve other clients.
 func TestHostileClients(t *testing.T) {
 	for name, request := range map[string]string{
 		"silence":         "",
@@ -131,7 +131,7 @@ func TestHostileClients(t *testing.T) {
 				_, _ = io.Copy(io.Discard, conn)
 				written()
 				if d := time.Since(start); d > testLimits.Timeout+time.Second {
-					t.Errorf("the server hung up after %v", d)
+					t.Errorf("the server closed the connection after %v", d)
 				}
 				if _, err := echoRoute.Call(t.Context(), client, text{}); err != nil {
 					t.Errorf("the next request: %v", err)

@@ -57,11 +57,11 @@ func (route StreamRoute[Request, Result]) Follow(ctx context.Context, c *Client,
 	return result, err
 }
 
-// roundTrip sends a request on a new connection and calls read with the body of a successful reply.
-// If rest is not nil, it continues the request body.
+// roundTrip sends a request on a new connection and calls read with the body of a successful reply. If
+// rest is not nil, it continues the request body.
 //
-// It does not use [http.Transport], which discards an unread reply when a write fails. A stop or an
-// answer that crosses the server's last line would lose the result.
+// It does not use [http.Transport], which discards an unread reply when a write fails. The result would
+// then be lost if the client sent a stop or an answer just as the server sent its last line.
 func roundTrip[Request any](ctx context.Context, c *Client, route string, request Request, rest *io.PipeReader, read func(*bufio.Reader) error) error {
 	req, err := newRequest(route, request, rest)
 	if err != nil {
@@ -82,7 +82,7 @@ func roundTrip[Request any](ctx context.Context, c *Client, route string, reques
 	defer hangUp()
 	defer context.AfterFunc(ctx, hangUp)()
 	writing.Go(func() {
-		_ = req.Write(conn) // a failure shows when the reply is read
+		_ = req.Write(conn) // a write error also makes reading the reply fail
 		if rest != nil {
 			_ = rest.Close()
 		}

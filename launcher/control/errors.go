@@ -8,7 +8,7 @@ import (
 // Code classifies an [Error].
 type Code string
 
-// The codes.
+// The error codes.
 const (
 	CodeFailed       Code = "failed"        // the operation itself failed
 	CodeBadRequest   Code = "bad_request"   // the request is malformed or has an unknown field
@@ -65,14 +65,14 @@ func (e *DialError) Error() string { return e.Err.Error() }
 func (e *DialError) Unwrap() error { return e.Err }
 
 var (
-	// ErrNoReply is returned if the server closes the connection without sending anything.
-	// It has just ended, or it is of a version that does not have this API.
-	ErrNoReply = errors.New("it hung up without a reply")
+	// ErrNoReply is returned if the server closes the connection without sending anything. The server has
+	// either just exited, or is of a version that does not have this API.
+	ErrNoReply = errors.New("the process closed the connection without a reply")
 	// ErrHungUp is returned if the server closes the connection in the middle of its reply.
-	ErrHungUp = errors.New("it hung up")
+	ErrHungUp = errors.New("the process closed the connection")
 	// ErrProtocol is returned if the reply is not a reply of this API.
-	ErrProtocol = errors.New("it speaks another protocol; another version of zorilla has started it")
+	ErrProtocol = errors.New("the process uses a different protocol, because another version of zorilla started it")
 
 	// ErrClientGone is returned for a question that the client can no longer answer.
-	ErrClientGone = errors.New("the command that could answer has ended")
+	ErrClientGone = errors.New("cannot ask the user: the zorilla command has exited")
 )

@@ -107,7 +107,7 @@ func (c *conversation) answer(ctx context.Context, question message) {
 		p := question.Packages
 		err = c.PreparePackages(ctx, p.Platform, p.Lacks)
 	default:
-		err = errors.New("nobody can be asked")
+		err = errors.New("this command cannot prompt the user")
 	}
 	if err != nil {
 		reply.Error = asError(err)
@@ -135,7 +135,7 @@ func (c *conversation) forwardStop(ctx context.Context) {
 
 // send writes a message to the server. It ignores errors, because receive detects a closed connection.
 func (c *conversation) send(m message) {
-	line, _ := format.MarshalJSON(m) // a message of a client always has a JSON form
+	line, _ := format.MarshalJSON(m) // encoding a client's message cannot fail
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	_, _ = c.toServer.Write(line)

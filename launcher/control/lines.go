@@ -6,7 +6,7 @@ import (
 	"io"
 )
 
-var errLongLine = errors.New("the line is too long")
+var errLongLine = errors.New("a line of the control protocol is too long")
 
 // readLine returns the next line of at most limit bytes. The last line needs no newline.
 // The line overwrites buf, which may be nil.

@@ -2,7 +2,7 @@ package control
 
 import "encoding/json"
 
-// A message is a line of a stream that is not an event. Its type says which fields are set.
+// A message is a line of a stream that is not an event. Its type determines which fields are set.
 type message struct {
 	Type messageType `json:"type"`
 

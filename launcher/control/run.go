@@ -31,14 +31,15 @@ const RunTimeout = 5 * time.Second
 
 const (
 	maxRunRequest = 64 << 10
-	maxRunConns   = record.MaxFollowers + 64 // followers cannot lock other requests out
+	maxRunConns   = record.MaxFollowers + 64 // leaves connections for other requests when all followers are connected
 
 	redialTimeout = 30 * time.Minute // for a whole redial; each question has its own timeout too
-	maxQuestions  = 256              // in one redial
+	maxQuestions  = 256              // questions in one redial
 	maxRefusal    = 200              // characters quoted from a client's reason for not answering
 )
 
-// RunActions are the operations of a run that its record cannot answer. They may be called concurrently.
+// RunActions are the operations of a run that need the launcher itself, and not only the run's record.
+// They may be called concurrently.
 type RunActions struct {
 	// Cancel ends the run gracefully, or at once if now is set. It does not wait.
 	Cancel func(now bool)
@@ -110,11 +111,11 @@ func (h *runHandlers) redial(ctx context.Context, _ None, s *Stream) (None, erro
 	var asked atomic.Int32
 	ask := func(ctx context.Context, site, question string, secret bool) (string, error) {
 		if asked.Add(1) > maxQuestions {
-			return "", errors.New("too many questions")
+			return "", errors.New("the login asked too many questions")
 		}
 		answer, err := s.Ask(ctx, site, question, secret)
 		if refusal, ok := errors.AsType[*Error](err); ok {
-			return "", fmt.Errorf("nobody answered: %.*q", maxRefusal, refusal.Message)
+			return "", fmt.Errorf("the login prompt was not answered: %.*q", maxRefusal, refusal.Message)
 		}
 		return answer, err
 	}

@@ -53,7 +53,7 @@ func (c *RunClient) Forward(ctx context.Context, rank uint32, port uint16, opene
 		defer l.Close()
 		go access.Serve(l, maxForwarded, handle)
 	}
-	watch.Read(make([]byte, 1)) //nolint:errcheck // it waits for either end
+	watch.Read(make([]byte, 1)) //nolint:errcheck // blocks until either side closes the connection
 	return nil
 }
 
@@ -70,10 +70,10 @@ func listenFrom(ctx context.Context, first int) ([]net.Listener, error) {
 			return listeners, nil
 		}
 	}
-	return nil, fmt.Errorf("no port from %d on is free here", first)
+	return nil, fmt.Errorf("no local port from %d upwards is free", first)
 }
 
-// listenAt listens at a port on all the hosts, or on none.
+// listenAt listens at a port on all of the given addresses. If one fails, it closes the others.
 func listenAt(ctx context.Context, hosts []string, port int) ([]net.Listener, error) {
 	var listeners []net.Listener
 	for _, host := range hosts {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A forwarded port is ours on both loopback addresses, for as long as it is forwarded.
+// A forwarded port is bound on both loopback addresses, so that no other user can bind one of them.
 func TestListenFromHoldsBothAddresses(t *testing.T) {
 	neighbour, err := net.Listen("tcp", "[::1]:0")
 	if err != nil {
@@ -22,12 +22,12 @@ func TestListenFromHoldsBothAddresses(t *testing.T) {
 	}
 	port := listeners[0].Addr().(*net.TCPAddr).Port
 	if port == taken {
-		t.Errorf("got port %d, which a neighbour has on ::1", port)
+		t.Errorf("got port %d, which another listener has bound on ::1", port)
 	}
 	for _, ip := range []string{"127.0.0.1", "::1"} {
 		if l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.ParseIP(ip), Port: port}); err == nil {
 			l.Close()
-			t.Errorf("a neighbour can listen at port %d of %s", port, ip)
+			t.Errorf("another listener can bind port %d of %s", port, ip)
 		}
 	}
 }

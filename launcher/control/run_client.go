@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// A RunClient talks to the launcher of a run. If the launcher is not there, its methods return an error
-// that matches [record.ErrNotRunning].
+// A RunClient sends requests to the launcher of a run. If the launcher is not running, its methods return
+// an error that matches [record.ErrNotRunning].
 type RunClient struct {
 	name   string
 	dir    string // the run's state directory
@@ -83,7 +83,7 @@ func (c *RunClient) Events(ctx context.Context, f func(record.Event), skipped fu
 		return nil
 	}
 	if err == nil {
-		return fmt.Errorf("run %s: %w: it went away before the end", c.name, record.ErrNotRunning)
+		return fmt.Errorf("run %s: %w: its launcher exited before the run ended", c.name, record.ErrNotRunning)
 	}
 	return c.explain(ctx, err)
 }

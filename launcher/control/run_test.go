@@ -164,7 +164,7 @@ func TestEventsWithoutEnd(t *testing.T) {
 	})
 }
 
-// A slow follower does not delay the run, and learns how much output it has missed.
+// A slow follower does not delay the run, and receives the number of output events that it missed.
 func TestSlowFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := serveTestRun(t, RunActions{})
@@ -226,7 +226,7 @@ func TestFollowersAreBounded(t *testing.T) {
 			t.Errorf("one follower too many: %v", err)
 		}
 		if _, err := r.client.Status(t.Context()); err != nil {
-			t.Errorf("Status beside the followers: %v", err)
+			t.Errorf("Status while all followers are connected: %v", err)
 		}
 
 		leave()

@@ -104,7 +104,7 @@ func (s *Stream) Finish(result any, err error) {
 	if err != nil {
 		last = message{Type: typeError, Error: asError(err)}
 	}
-	line, _ := format.MarshalJSON(last) // the result has been checked
+	line, _ := format.MarshalJSON(last) // the result was encoded successfully above
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	_ = s.writeLocked(line) // fails only if the client is gone

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -27,12 +28,12 @@ const DefaultName = "default"
 
 // Errors of [Find].
 var (
-	ErrNone = errors.New("no session is up")
+	ErrNone = errors.New("no session is running")
 	ErrDead = errors.New("its process was killed")
 )
 
 // errOldVersion is returned for a session of a version that does not have the control API.
-var errOldVersion = errors.New("an older version of zorilla has started it")
+var errOldVersion = errors.New("an older version of zorilla started this session")
 
 // A Client talks to a background session. It is safe for concurrent use.
 type Client struct {
@@ -56,7 +57,7 @@ func Find(stateDir, name string) (*Client, error) {
 	switch {
 	case name != "":
 	case len(up) > 1 && !slices.Contains(up, DefaultName):
-		return nil, fmt.Errorf("several sessions are up: %s", strings.Join(up, ", "))
+		return nil, fmt.Errorf("several sessions are running: %s", strings.Join(up, ", "))
 	case len(up) > 1:
 		name = DefaultName
 	case len(all) == 0:
@@ -65,7 +66,7 @@ func Find(stateDir, name string) (*Client, error) {
 		name = all[0]
 	}
 	if !slices.Contains(all, name) {
-		return nil, fmt.Errorf("%w with the name %q; zorilla ps lists them", ErrNone, name)
+		return nil, hint.Errorf(fmt.Errorf("%w with the name %q", ErrNone, name), "run zorilla ps to list the sessions")
 	}
 	dir, err := state.SessionPath(name)
 	if err != nil {
@@ -78,7 +79,7 @@ func Find(stateDir, name string) (*Client, error) {
 		control: &control.Client{Dial: control.Socket(filepath.Join(dir, record.ControlSocket))},
 	}
 	if slices.Contains(dead, name) {
-		return c, fmt.Errorf("session %s: %w; \"zorilla down %[1]s\" forgets it", name, ErrDead)
+		return c, hint.Errorf(fmt.Errorf("session %s: %w", name, ErrDead), "run zorilla down %s to remove the session", name)
 	}
 	return c, nil
 }
@@ -100,7 +101,7 @@ func (c *Client) Info(ctx context.Context) (runner.Info, error) {
 	return info, c.explain(ctx, err)
 }
 
-// Down ends the session and waits for its cleanup. If ctx ends, Down returns and the cleanup goes on.
+// Down ends the session and waits for its cleanup. If ctx ends, Down returns and the cleanup continues.
 func (c *Client) Down(ctx context.Context, now bool) (runner.Result, error) {
 	end, err := downRoute.Call(ctx, c.control, control.StopRequest{Now: now})
 	return end.decode(), c.explain(ctx, err)
@@ -166,18 +167,20 @@ func (c *Client) explain(ctx context.Context, err error) error {
 	case err == nil:
 		return nil
 	case unreachable:
-		return fmt.Errorf("session %s does not answer; was it started on another machine? %w", c.Name, err)
+		err = fmt.Errorf("cannot connect to session %s: %w", c.Name, err)
+		return hint.Errorf(err, "if the session was started on another machine, run this command there")
 	case ctx.Err() != nil:
 		return fmt.Errorf("session %s does not answer: %w", c.Name, ctx.Err())
 	case refused, errors.Is(err, control.ErrProtocol):
 		return fmt.Errorf("session %s: %w", c.Name, err)
 	case errors.Is(err, control.ErrNoReply):
-		// An older session hangs up on a request that it cannot decode, and goes on running.
+		// A session of an older version closes the connection if it cannot decode a request, and continues
+		// to run.
 		if pid, ok := c.process(); ok {
-			return fmt.Errorf("session %s: %w; end it with \"zorilla down\" of that version, or with: kill %d", c.Name, errOldVersion, pid)
+			return hint.Errorf(fmt.Errorf("session %s: %w", c.Name, errOldVersion), "end it with zorilla down of that version, or with kill %d", pid)
 		}
 	}
-	return fmt.Errorf("session %s has gone away (%w); zorilla ps tells what is left", c.Name, err)
+	return hint.Errorf(fmt.Errorf("lost the connection to session %s: %w", c.Name, err), "run zorilla ps to see what is still running")
 }
 
 // process returns the ID of the session's process, if the session is up.
@@ -204,7 +207,7 @@ type submittedJob struct {
 	run string     // the run name from the first event
 }
 
-// event passes on an event of the session or of preparePackages.
+// event forwards an event of the session or of preparePackages to the command.
 func (j *submittedJob) event(e record.Event) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -28,7 +28,7 @@ func openState(t *testing.T) (dir string, state *record.State) {
 	return dir, state
 }
 
-// takeName makes a session look as if it were up.
+// takeName locks a session name and opens its socket, so that the session appears to be running.
 func takeName(t *testing.T, state *record.State, name string) {
 	t.Helper()
 	l, err := listen(state, name)
@@ -54,7 +54,7 @@ func TestFind(t *testing.T) {
 	}
 	want("", "", ErrNone)
 
-	// A process that is killed leaves its socket, but not its lock.
+	// A killed process leaves its socket behind, but releases its lock.
 	killed, _ := state.SessionPath("killed")
 	if err := errors.Join(os.MkdirAll(killed, 0o700), os.WriteFile(filepath.Join(killed, record.ControlSocket), nil, 0o600)); err != nil {
 		t.Fatal(err)
@@ -69,14 +69,14 @@ func TestFind(t *testing.T) {
 
 	takeName(t, state, "second")
 	if c, err := Find(dir, ""); err == nil {
-		t.Errorf("of two sessions, Find chose %s", c.Name)
+		t.Errorf("Find chose %s although two sessions are running", c.Name)
 	}
 	want("second", "second", nil)
 	takeName(t, state, DefaultName)
 	want("", DefaultName, nil)
 }
 
-// Sessions of earlier versions read a gob message, and hang up if they cannot decode it.
+// Sessions of earlier versions read a gob message, and close the connection if they cannot decode it.
 func TestSessionWithOldProtocol(t *testing.T) {
 	dir, state := openState(t)
 	run, err := state.Create(record.Begun{Run: "abcdefgh", Name: "old"})
@@ -118,7 +118,7 @@ func TestSuspendedSession(t *testing.T) {
 		go func() { _, _ = l.Accept() }()
 		c := &Client{Name: "test", control: &control.Client{Dial: l.Dial}}
 		start := time.Now()
-		// The queue of "zorilla slurm" tells this error from the end of the session.
+		// The queue of "zorilla slurm" distinguishes this error from the end of the session.
 		if _, err := c.Info(t.Context()); !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != timeout {
 			t.Errorf("Info = %v after %v; want DeadlineExceeded after %v", err, time.Since(start), timeout)
 		}

@@ -13,6 +13,6 @@
 // The background process has the directory and the environment of "zorilla up". Everything that a job
 // needs from its own command must therefore be in the [workload.Job].
 //
-// A job goes on if its command dies, unless it is unlisted. A command that stops reading holds back the
-// output of its own job. It delays the end of the session only by a few seconds.
+// A job continues if its command dies, unless the job is unlisted. A command that stops reading blocks the
+// output of its own job. Such a command delays the end of the session only by a few seconds.
 package daemon

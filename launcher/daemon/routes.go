@@ -26,7 +26,7 @@ const timeout = 10 * time.Second
 
 // A submission is the request to run a job.
 type submission struct {
-	Version string `json:"version"` // of the command; empty means that any session may run the job
+	Version string `json:"version"` // version of the command; empty means that any session may run the job
 	// Job is a [workload.Job] in the encoding of package gob. The command has resolved it from a
 	// [workload.Spec], because that needs the command's own environment. The job's project and packages
 	// have private state, which they pass on only through GobEncode.
@@ -44,7 +44,7 @@ func encodeJob(job workload.Job) ([]byte, error) {
 func decodeJob(data []byte) (workload.Job, error) {
 	var job workload.Job
 	if err := gob.NewDecoder(bytes.NewReader(data)).Decode(&job); err != nil {
-		text := fmt.Sprintf("it cannot read the job (%v); another version of zorilla may have started it", err)
+		text := fmt.Sprintf("the session cannot decode the job, probably because another version of zorilla started the session: %v", err)
 		return job, &control.Error{Code: control.CodeBadRequest, Message: text}
 	}
 	return job, nil
@@ -83,5 +83,5 @@ func sitesResult(err error) runner.Result {
 // startResult is the last line that [Serve] sends to [Start].
 type startResult struct {
 	Info *runner.Info `json:"info,omitempty"` // set if the session is up
-	End  result       `json:"end"`            // otherwise, how it has ended
+	End  result       `json:"end"`            // the session's result, if Info is nil
 }

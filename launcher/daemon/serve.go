@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -30,7 +31,7 @@ func Serve(ctx context.Context, cfg runner.Config, in io.Reader, out io.Writer) 
 		return
 	}
 	changed := make(chan struct{}, 1)
-	var hadSlot atomic.Bool // the first pilot may leave again while another login takes long
+	var hadSlot atomic.Bool // remembered, because the first pilot may exit while another login is in progress
 	cfg.Ask = starter.Ask
 	cfg.Events = func(e record.Event) {
 		if c, ok := e.Data.(record.SiteChanged); ok && c.Slots > 0 {
@@ -75,7 +76,7 @@ func claim(stateDir, name string) (net.Listener, error) {
 	}
 	l, err := listen(state, name)
 	if errors.Is(err, record.ErrRunning) {
-		err = fmt.Errorf("session %s is up already; \"zorilla down %[1]s\" ends it, --name starts another beside it", name)
+		err = hint.Errorf(fmt.Errorf("session %s is already running", name), "run zorilla down %s to end it, or add --name NAME to start a second session", name)
 	}
 	return l, err
 }
@@ -104,8 +105,8 @@ type lockedListener struct {
 
 func (l *lockedListener) Close() error { return errors.Join(l.Listener.Close(), l.unlock()) }
 
-// awaitSlot waits until the session can take jobs. It returns [context.Canceled] if the user interrupts
-// it or ctx ends, and the sites' errors if no slot can come.
+// awaitSlot waits until the session can accept jobs. It returns [context.Canceled] if the user interrupts
+// it or ctx ends, and the sites' errors if no site can provide a slot.
 func awaitSlot(ctx context.Context, s *runner.Runner, starter *control.Stream, changed <-chan struct{}, hadSlot func() bool) error {
 	for {
 		supplied, err := s.Exhausted()

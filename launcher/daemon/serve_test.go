@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// A session that cannot start reports why to "zorilla up", and frees its name.
+// A session that cannot start reports the reason to "zorilla up", and frees its name.
 func TestServeFails(t *testing.T) {
 	dir, state := openState(t)
 	fromStarter, toServer := io.Pipe()
@@ -38,10 +38,10 @@ func TestReady(t *testing.T) {
 	}{
 		{"no slot yet", states{record.SiteQueued}, false, false},
 		{"a slot", states{record.SiteUp, record.SiteQueued}, true, true},
-		{"a login may still ask", states{record.SiteUp, record.SiteConnecting}, true, false},
+		{"a login may still prompt", states{record.SiteUp, record.SiteConnecting}, true, false},
 		{"a login has not begun", states{record.SiteUp, ""}, true, false},
 		{"only a cloud is left", states{record.SiteFailed, record.SiteStandby}, false, true},
-		{"a queue beside a cloud", states{record.SiteQueued, record.SiteStandby}, false, false},
+		{"a queue and a cloud", states{record.SiteQueued, record.SiteStandby}, false, false},
 		{"all have failed", states{record.SiteFailed}, false, false},
 	} {
 		var list []*sites.Site

@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -48,10 +49,11 @@ func startServer(s session, version string, l net.Listener) *server {
 // wait returns the session's result when the session has ended and all replies are sent.
 func (srv *server) wait() runner.Result {
 	end := srv.session.Wait()
-	// The listener frees the name. That comes first, so that "zorilla down && zorilla up" works.
+	// Closing the listener frees the session's name. It must happen before the reply to down, so that
+	// "zorilla down && zorilla up" works.
 	_ = srv.listener.Close() // a socket that remains is reported as a dead session
 	close(srv.ended)
-	_ = srv.control.Close() // it only repeats the listener's error
+	_ = srv.control.Close() // this can only repeat the listener's error
 	return end
 }
 
@@ -68,7 +70,8 @@ func (srv *server) down(_ context.Context, request control.StopRequest) (result,
 func (srv *server) submit(ctx context.Context, request submission, stream *control.Stream) (result, error) {
 	if request.Version != "" && request.Version != srv.version {
 		name := srv.session.Info().Name
-		err := fmt.Errorf("session %s is of zorilla %s, and this is %s; end it with \"zorilla down %[1]s\", or write --new", name, srv.version, request.Version)
+		err := fmt.Errorf("session %s runs zorilla %s, but this command is zorilla %s", name, srv.version, request.Version)
+		err = hint.Errorf(err, "run zorilla down %s to end the session, or add --new to run outside it", name)
 		return encodeResult(usageResult(err)), nil
 	}
 	job, err := decodeJob(request.Job)

@@ -102,7 +102,8 @@ func (s *testServer) submit(ctx context.Context, opts runner.Options, stop runne
 	return done
 }
 
-// submitRaw sends a job without the client's handling of ctx. The end of ctx is the death of the command.
+// submitRaw sends a job without the client's handling of ctx. Cancelling ctx simulates that the command is
+// killed.
 func (s *testServer) submitRaw(ctx context.Context, job workload.Job, f control.Follower) (runner.Result, error) {
 	encoded, err := encodeJob(job)
 	if err != nil {
@@ -212,7 +213,7 @@ func TestStop(t *testing.T) {
 }
 
 func TestCommandDies(t *testing.T) {
-	for name, unlisted := range map[string]bool{"a listed job goes on": false, "an unlisted job ends": true} {
+	for name, unlisted := range map[string]bool{"a listed job continues": false, "an unlisted job ends": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cancelled := make(chan bool, 1)
@@ -246,7 +247,7 @@ func printPieces(n int, printed chan<- struct{}) runFunc {
 	}
 }
 
-// A command that is suspended holds back its own job for as long as it likes, and loses no output.
+// A suspended command blocks its own job for any length of time, and loses no output.
 func TestBackPressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const pieces = 20
@@ -313,7 +314,7 @@ func TestDownWithJobs(t *testing.T) {
 			jobs = append(jobs, s.submit(t.Context(), runner.Options{Events: func(e record.Event) { events <- e }}, runner.Stopper{}))
 		}
 
-		// Ctrl-C ends only the waiting of the first "zorilla down".
+		// Ctrl-C only stops the first "zorilla down" from waiting. The cleanup continues.
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err := s.client.Down(ctx, true)
@@ -339,7 +340,7 @@ func TestDownWithJobs(t *testing.T) {
 	})
 }
 
-// The session downloads nothing itself. It asks the command, and passes on the command's error.
+// The session downloads no packages itself. It asks the command, and returns the command's error.
 func TestPackagesComeFromTheCommand(t *testing.T) {
 	t.Setenv("PATH", "") // Find would run the Python of this machine
 	dir := t.TempDir()
@@ -372,7 +373,7 @@ func TestPackagesComeFromTheCommand(t *testing.T) {
 func TestRefusedJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startTestServer(t, func(context.Context, workload.Job, runner.Options, runner.Stopper) runner.Result {
-			t.Error("the job has run")
+			t.Error("a refused job was run")
 			return succeeded
 		})
 		got := s.client.Run(t.Context(), workload.Job{}, runner.Options{Version: "v2"}, runner.Stopper{})

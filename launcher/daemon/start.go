@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
@@ -50,7 +51,8 @@ func Start(cmd *exec.Cmd, cfg runner.Config, stop runner.Stopper) (info *runner.
 	out.Close()
 	exit := cmd.Wait()
 	if err != nil {
-		return nil, end, fmt.Errorf("the process of session %s has ended (%w); see %s", cfg.Name, cmp.Or(exit, err), log.Name())
+		err = fmt.Errorf("the process of session %s exited during startup: %w", cfg.Name, cmp.Or(exit, err))
+		return nil, end, hint.Errorf(err, "read its log in %s", log.Name())
 	}
 	return nil, started.End.decode(), nil
 }

@@ -54,7 +54,8 @@ func (l *Listener) Close() error {
 // Addr implements [net.Listener].
 func (l *Listener) Addr() net.Addr { return &net.UnixAddr{Net: "unix", Name: "memory"} }
 
-// Awkward is a string that encoding/json alone would change.
+// Awkward is a string with invalid UTF-8 and other bytes that do not survive a round trip through
+// encoding/json.
 const Awkward = "caf\xe9 \uFFFDe9 \xef\xbf \x00\n\"<&>\\ufffd é"
 
 // Filled returns a value in which every exported field is set, at any depth, except for interfaces. Every

@@ -75,7 +75,7 @@ type Site struct {
 	// without a batch scheduler.
 	CoreHours float64 `json:"core_hours,omitempty"`
 
-	Operations []record.OperationCount `json:"operations,omitempty"` // in order
+	Operations []record.OperationCount `json:"operations,omitempty"` // in the order in which they first ran
 	Things     []Thing                 `json:"things,omitempty"`     // resources created at the site, in order
 
 	Check   Verdict   `json:"check"`
@@ -213,7 +213,7 @@ func (r *Receipt) sites(made []record.Made, st record.Status, done []record.Oper
 		}
 	}
 	if unknown > 0 {
-		r.Unread = append(r.Unread, fmt.Sprintf("what %d lost %s of the ledger told: what was made may be left", unknown, format.Plural(unknown, "line")))
+		r.Unread = append(r.Unread, fmt.Sprintf("%d %s of the ledger, so unlisted resources may remain", unknown, format.Plural(unknown, "lost line")))
 	}
 	for _, op := range done {
 		s := at(op.Site)
@@ -298,11 +298,11 @@ func unchecked(things []Thing) []string {
 		return nil
 	}
 	list := []string{
-		"files and processes on its nodes, for the site has no login; each pilot removes its own and reports what it cannot",
-		"what the site's middleware keeps for itself, such as logs and directories in the account's home",
+		"files and processes on the site's nodes, because the site has no login (each pilot removes its own, and reports any failure)",
+		"files of the site's middleware, such as logs and directories in the account's home directory",
 	}
 	if slices.ContainsFunc(things, func(t Thing) bool { return !t.Sure }) {
-		list = append(list, "jobs without a known identifier, unless the site lists jobs by name; such a pilot cannot join, and ends")
+		list = append(list, "jobs whose ID is unknown, unless the site can list jobs by name (such a pilot cannot connect, and exits)")
 	}
 	return list
 }

@@ -12,12 +12,13 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// bookkeeping writes the state of a run as its launcher would.
+// bookkeeping opens a state directory, in which a test writes a run's record as a launcher would.
 func bookkeeping(t *testing.T, dir string) *record.State {
 	t.Helper()
 	state, err := record.OpenState(dir)
@@ -29,7 +30,7 @@ func bookkeeping(t *testing.T, dir string) *record.State {
 
 var receiptStart = time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC)
 
-// A run over two sites: one worker was lost with its pilot and started again.
+// The run uses two sites. One worker is lost with its pilot, and restarts.
 func TestReceiptCountsCores(t *testing.T) {
 	t.Parallel()
 	state := bookkeeping(t, filepath.Join(t.TempDir(), "state"))
@@ -95,18 +96,18 @@ func TestReceiptCountsCores(t *testing.T) {
 		t.Errorf("receipt: %+v", r)
 	}
 	if das, lisa := r.Sites[0], r.Sites[1]; das.Check != receipt.Clean || das.Checked.IsZero() || lisa.Check != receipt.NothingMade {
-		t.Errorf("left: das %q, lisa %q", das.Check, lisa.Check)
+		t.Errorf("verdicts: das %q, lisa %q", das.Check, lisa.Check)
 	}
 	text := r.Text()
-	for _, want := range []string{"Who        alice, from the machine laptop\n", "  - the directory /tmp/zorilla-1/s-abcdefgh, from ", "(1m10s)"} {
+	for _, want := range []string{"alice", "laptop", "/tmp/zorilla-1/s-abcdefgh", "1m10s"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in:\n%s", want, text)
 		}
 	}
 }
 
-// Whatever names and texts the state holds, the document's lines fit and hold
-// nothing that a terminal obeys.
+// Whatever names and texts the record has, the lines of the receipt fit 80 columns and contain no control
+// characters.
 func TestReceiptTextIsPlain(t *testing.T) {
 	t.Parallel()
 	evil := "a\x1b[2J\r\nb\u0085" + strings.Repeat(" word", 60)
@@ -129,8 +130,8 @@ func TestReceiptTextIsPlain(t *testing.T) {
 	}
 }
 
-// A directory that somebody else may write, and files that are not there or too odd,
-// are told rather than trusted.
+// A receipt lists missing and damaged files of the record. A run directory that other users may write is
+// refused.
 func TestReceiptOfDamage(t *testing.T) {
 	t.Parallel()
 	state := bookkeeping(t, filepath.Join(t.TempDir(), "state"))
@@ -151,7 +152,7 @@ func TestReceiptOfDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	lines := strings.SplitAfter(string(data), "\n")
-	lines[2] = "\x00\xff\n" // the second thing
+	lines[2] = "\x00\xff\n" // the entry of the second resource
 	lines = append(lines, `{"v":1,"op":"made","seq":999999999,"what":{}}`+"\n", `{"v":1,"op":"removed","seq":-1}`+"\n", strings.Repeat("x", 3<<20)+"\n", `{"v":1,"op":"ma`)
 	writeText(t, ledger, strings.Join(lines, ""), 0o600)
 	writeText(t, filepath.Join(run.Path, "events.jsonl"), "[]\n{\"v\":1,\"type\":\"later\"}\n{\"v\":1,\"type\":\"pilot\",\"slots\":\"many\"}\n", 0o600)
@@ -164,26 +165,21 @@ func TestReceiptOfDamage(t *testing.T) {
 	if r.State != record.RunDead || len(r.Sites) != 1 || len(r.Sites[0].Things) != 2 || r.Sites[0].Check != receipt.Left {
 		t.Errorf("receipt: %+v", r)
 	}
-	told := strings.Join(r.Unread, "\n")
-	for _, want := range []string{"2 damaged lines of ledger.jsonl", "2 damaged lines of events.jsonl", "operations.jsonl", "what 1 lost line of the ledger told"} {
-		if !strings.Contains(told, want) {
-			t.Errorf("%q is not told:\n%s", want, told)
-		}
-	}
+	golden.Check(t, "unread", strings.Join(r.Unread, "\n"))
 	if _, err := receipt.Read(state, "../../etc"); err == nil {
-		t.Error("a path is taken for a run")
+		t.Error("Read accepted a path as a run ID")
 	}
 	if os.Getuid() >= 0 { // not on Windows
 		if err := os.Chmod(run.Path, 0o777); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := receipt.Read(state, "abcdefgh"); err == nil || !strings.Contains(err.Error(), "open to others") {
-			t.Errorf("a directory that all may write: %v", err)
+		if _, err := receipt.Read(state, "abcdefgh"); err == nil || !strings.Contains(err.Error(), run.Path) {
+			t.Errorf("Read of a world-writable directory: %v; want an error that names it", err)
 		}
 	}
 }
 
-// Whatever is in the files of a run, its receipt is a document.
+// Any content of a run's files gives a valid, printable receipt.
 func FuzzReceipt(f *testing.F) {
 	f.Add([]byte(`{"v":1,"op":"begun","begun":{"run":"abcdefgh"}}`+"\n"), []byte(`{"v":1,"type":"pilot","site":"das","node":"n","role":"pilot","state":"up","slots":0,"cores":-4}`+"\n"),
 		[]byte(`{"v":1,"n":1,"site":"das","op":"log in","count":-1,"failed":7,"took_s":-1e300}`+"\n"))
@@ -208,8 +204,8 @@ func FuzzReceipt(f *testing.F) {
 			t.Fatal(err)
 		}
 		text := r.Text()
-		if !strings.HasPrefix(text, "Receipt of the run abcdefgh\n") || !utf8.ValidString(text) {
-			t.Errorf("no document:\n%q", text)
+		if !strings.Contains(text, "abcdefgh\n") || !utf8.ValidString(text) {
+			t.Errorf("the text is invalid or does not name the run:\n%q", text)
 		}
 		if strings.ContainsFunc(text, func(c rune) bool { return c < ' ' && c != '\n' || c >= 0x7f && c < 0xa0 }) {
 			t.Errorf("control characters:\n%q", text)

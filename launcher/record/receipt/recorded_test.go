@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 )
 
-// The state of a run whose launcher an earlier version wrote, and which was killed while
-// it wrote, is read and gone on with.
+// The fixture is the record of a run of an earlier version, whose launcher was killed in the middle of a
+// write. The record can be read and extended.
 func TestRecordedState(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -34,30 +34,30 @@ func TestRecordedState(t *testing.T) {
 		t.Helper()
 		info, err := state.Run("abcdefgh")
 		if err != nil || info.Err != nil || info.Running || info.Ended || info.User != "alice" || len(info.Leftovers) != left || info.Status.Workers != 2 {
-			t.Errorf("%s: the run is %+v, %v; want one that was killed, with %d things left", when, info, err, left)
+			t.Errorf("%s: the run is %+v, %v; want a killed run with %d remaining resources", when, info, err, left)
 		}
 		r, err := receipt.Read(state, "abcdefgh")
 		if err != nil || len(r.Unread) > 0 || r.State != record.RunDead || len(r.Sites) != 1 || len(r.Sites[0].Things) != 2 || len(r.Sites[0].Operations) != 2 || r.Sites[0].Operations[1].Count != 8 {
 			t.Errorf("%s: the receipt is %+v, %v", when, r, err)
 		}
 	}
-	check("as it was left", 2)
+	check("before the cleanup", 2)
 	run, err := state.Adopt("abcdefgh")
 	if err != nil {
 		t.Fatal(err)
 	}
 	left := run.Ledger.Open()
 	if n := len(left); n != 3 || left[2].Kind != record.KindPilot || left[2].What.Job == "" {
-		t.Errorf("still open is %+v; want the login, a directory and a pilot", left)
+		t.Errorf("open resources are %+v; want the login, a directory and a pilot", left)
 	}
-	if err := run.Ledger.Remove(3, "it had ended"); err != nil {
+	if err := run.Ledger.Remove(3, "test removal"); err != nil {
 		t.Error(err)
 	}
-	if err := run.Journal.Write(record.Event{Run: "abcdefgh", Data: record.Warned{Site: "here", Text: "one is left"}}); err != nil {
+	if err := run.Journal.Write(record.Event{Run: "abcdefgh", Data: record.Warned{Site: "here", Text: "test warning"}}); err != nil {
 		t.Error(err)
 	}
 	if err := run.Close(); err != nil {
 		t.Error(err)
 	}
-	check("after a clean-up", 1)
+	check("after a cleanup", 1)
 }

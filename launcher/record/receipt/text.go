@@ -74,7 +74,7 @@ func (w *receiptWriter) wrap(first, rest, text string) {
 func (w *receiptWriter) line(text string) { w.b.WriteString(text + "\n") }
 
 func (w *receiptWriter) head(r Receipt) {
-	title := "Receipt of the run " + r.Run
+	title := "Receipt for run " + r.Run
 	w.line(title)
 	w.line(strings.Repeat("=", len(title)))
 	w.line("")
@@ -86,10 +86,10 @@ func (w *receiptWriter) head(r Receipt) {
 		if r.Tasks > 0 {
 			n, what = r.Tasks, "task"
 		}
-		w.row(0, "", "the application %s, %d %s", printed(path.Base(strings.ReplaceAll(r.App, `\`, "/"))), n, format.Plural(n, what))
+		w.row(0, "", "application %s, %d %s", printed(path.Base(strings.ReplaceAll(r.App, `\`, "/"))), n, format.Plural(n, what))
 	}
 	if r.User != "" || r.Machine != "" {
-		w.row(0, "Who", "%s, from the machine %s%s", cmp.Or(printed(r.User), "somebody"), cmp.Or(printed(r.Machine), "not known"), dirText(r.Dir))
+		w.row(0, "Who", "%s on the machine %s%s", cmp.Or(printed(r.User), "an unknown user"), cmp.Or(printed(r.Machine), "(unknown)"), dirText(r.Dir))
 	}
 	w.row(0, "When", "%s", w.period(r))
 	w.row(0, "Outcome", "%s", outcomeText(r))
@@ -115,7 +115,7 @@ func versionText(v string) string {
 
 func (w *receiptWriter) moment(t time.Time) string {
 	if t.IsZero() {
-		return "at a time that is not known"
+		return "at an unknown time"
 	}
 	return t.In(w.zone).Format("2006-01-02 15:04:05 MST")
 }
@@ -126,9 +126,9 @@ func (w *receiptWriter) clock(t time.Time) string { return t.In(w.zone).Format("
 func (w *receiptWriter) period(r Receipt) string {
 	switch {
 	case r.State == record.RunRunning:
-		return fmt.Sprintf("since %s (%s); it goes on", w.moment(r.Started), tookText(r.Written.Sub(r.Started)))
+		return fmt.Sprintf("since %s (%s), still running", w.moment(r.Started), tookText(r.Written.Sub(r.Started)))
 	case r.Ended.IsZero():
-		return fmt.Sprintf("from %s; its end was not recorded", w.moment(r.Started))
+		return fmt.Sprintf("from %s; the end was not recorded", w.moment(r.Started))
 	}
 	return fmt.Sprintf("from %s to %s (%s)", w.moment(r.Started), w.moment(r.Ended), tookText(r.Ended.Sub(r.Started)))
 }
@@ -136,11 +136,11 @@ func (w *receiptWriter) period(r Receipt) string {
 func outcomeText(r Receipt) string {
 	switch r.State {
 	case record.RunRunning:
-		return "none yet: what follows is as of now"
+		return "still running; the figures below are provisional"
 	case record.RunDead:
-		return "its launcher was killed before it could clean up"
+		return "the launcher was killed before it could clean up"
 	case record.RunState(record.OutcomeOK):
-		return "all went well"
+		return "succeeded"
 	}
 	text := fmt.Sprintf("%s, exit status %d", r.State, r.Exit)
 	if r.Error != "" {
@@ -168,7 +168,7 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 	}
 	for _, t := range s.Things {
 		if t.Kept {
-			w.item(labelWidth, "kept on purpose, for the next run (keep = true): %s", thingText(t))
+			w.item(labelWidth, "retained for the next run, as requested (keep = true): %s", thingText(t))
 		}
 	}
 	for i, text := range s.Unchecked {
@@ -178,14 +178,14 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 		w.row(0, "Cores", "%s", coresText(s.Usage))
 	}
 	if s.CoreHours > 0 {
-		w.row(0, "", "%.3g core hours by the queueing system's jobs", s.CoreHours)
+		w.row(0, "", "%.3g core hours, according to the scheduler's jobs", s.CoreHours)
 	}
 	if s.Cost > 0 {
-		w.row(0, "Cost", "at most %v before tax, at the prices on demand", money(s.Cost))
+		w.row(0, "Cost", "at most %v before tax, at on-demand prices", money(s.Cost))
 	}
-	w.row(0, "Bytes", "%s sent there, %s received", bytesize.Format(s.Up), bytesize.Format(s.Down))
+	w.row(0, "Bytes", "%s sent to the site, %s received", bytesize.Format(s.Up), bytesize.Format(s.Down))
 	w.list("Rented", w.things(s, record.KindRented))
-	w.list("Queue jobs", w.things(s, record.KindJob))
+	w.list("Batch jobs", w.things(s, record.KindJob))
 	w.list("Processes", w.things(s, record.KindHub, record.KindPilot))
 	w.list("Files", append(w.things(s, record.KindDir, record.KindFile, record.KindBinary, record.KindSocket, record.KindResults, record.KindLocalDir, record.KindFiles, record.KindPackages), w.operations(s, gat.OpPut, gat.OpGet, gat.OpRemove)...))
 	w.list("Ports", w.ports(s))
@@ -196,7 +196,7 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 func money(dollars float64) iaas.Money { return iaas.Money(dollars * float64(iaas.Dollar)) }
 
 func coresText(u Usage) string {
-	return fmt.Sprintf("%s core-seconds used by workers, %s held idle, %s taken in all", amount(u.Used), amount(u.Idle), amount(u.Taken))
+	return fmt.Sprintf("%s core-seconds used by workers, %s idle, %s allocated in total", amount(u.Used), amount(u.Idle), amount(u.Taken))
 }
 
 // amount formats a number with one decimal below 100, and with none above.
@@ -246,14 +246,14 @@ func (w *receiptWriter) logins(s Site) (texts []string) {
 		}
 		text := fmt.Sprintf("%d to %s", good, printed(op.URL))
 		if op.Detail != "" {
-			text += ", by " + printed(op.Detail)
+			text += ", using " + printed(op.Detail)
 		}
 		texts = append(texts, text+", "+w.when(op))
 	}
 	if behind > 0 {
-		text := fmt.Sprintf("%d to hosts behind it", behind)
+		text := fmt.Sprintf("%d to hosts behind the login host", behind)
 		if by != "" {
-			text += ", by " + printed(by)
+			text += ", using " + printed(by)
 		}
 		texts = append(texts, text)
 	}
@@ -276,7 +276,7 @@ func onHost(host string) string {
 func (w *receiptWriter) when(op record.OperationCount) string {
 	switch {
 	case op.First.IsZero():
-		return "at a time that is not known"
+		return "at an unknown time"
 	case op.Count == 1 || op.Last.Sub(op.First) < time.Second:
 		return "at " + w.clock(op.First)
 	}
@@ -285,36 +285,36 @@ func (w *receiptWriter) when(op record.OperationCount) string {
 
 // checkText describes what remains at a site, and how that was checked.
 func (w *receiptWriter) checkText(r Receipt, s Site) string {
-	who, how := "the final clean-up", "looked for the run's directory and processes"
+	who, how := "the final cleanup", "searched for the run's directory and processes"
 	for _, t := range s.Things {
 		if t.How == record.RemovedByGC {
 			who = "zorilla gc"
 		}
 		if t.Kind == record.KindJob {
-			how = "asked the queue for the run's jobs and looked for its directory and processes"
+			how = "queried the scheduler for the run's jobs, and searched for the run's directory and processes"
 		}
 	}
 	if len(s.Unchecked) > 0 {
-		how = "asked the queue for the run's jobs; it could not look at any host there"
+		how = "queried the scheduler for the run's jobs, but could not inspect any host of the site"
 	}
 	if slices.ContainsFunc(s.Things, func(t Thing) bool { return t.Kind == record.KindOrder }) {
-		how = "asked the provider for everything with the run's tag"
+		how = "queried the cloud provider for all resources with the run's tag"
 	}
 	switch s.Check {
 	case Running:
-		return "the run goes on and uses what is listed below"
+		return "the run is still active and uses the resources listed below"
 	case NothingMade:
-		return "nothing: nothing was made there"
+		return "nothing; the run created nothing at this site"
 	case Clean:
 		return fmt.Sprintf("nothing. Checked at %s by %s, which %s", w.clock(s.Checked), who, how)
 	case Unknown:
-		return "not known: part of the ledger cannot be read"
+		return "unknown, because part of the ledger cannot be read"
 	}
-	text := "the following may be left"
+	text := "the following resources may remain"
 	if s.Error != "" {
 		text += " (" + printed(s.Error) + ")"
 	}
-	return text + "; what lives ends with its lease; \"zorilla gc " + r.Run + "\" removes it"
+	return text + ". Processes exit when their lease expires. \"zorilla gc " + r.Run + "\" removes everything"
 }
 
 // things describes the site's resources of the given kinds.
@@ -325,12 +325,12 @@ func (w *receiptWriter) things(s Site, kinds ...record.Kind) (texts []string) {
 		}
 		text := thingText(t) + ", from " + w.clock(t.Made)
 		if !t.Sure {
-			text += ", if it was made at all"
+			text += " (creation not confirmed)"
 		}
 		if !t.Gone.IsZero() {
-			text += ", gone at " + w.clock(t.Gone)
+			text += ", removed at " + w.clock(t.Gone)
 		} else if t.How != "" {
-			text += ", gone"
+			text += ", removed"
 		}
 		texts = append(texts, text)
 	}
@@ -348,22 +348,22 @@ func thingText(t Thing) string {
 	var text string
 	switch t.Kind {
 	case record.KindJob:
-		text = cmp.Or(ids, "no identifier known") + ", named " + t.Name
+		text = cmp.Or(ids, "ID unknown") + ", named " + t.Name
 	case record.KindOrder:
-		text = "the order " + t.Name
+		text = "the cloud request " + t.Name
 	case record.KindRented:
 		text = t.Name + " " + ids
 		if t.Cost > 0 {
 			text += fmt.Sprintf(" (%s, at most %v)", t.Type, money(t.Cost))
 		}
 	case record.KindHub:
-		text = "a hub, at the lowest priority (" + cmp.Or(ids, "no identifier known") + ")"
+		text = "a hub, at the lowest priority (" + cmp.Or(ids, "ID unknown") + ")"
 	case record.KindPilot:
-		text = "a pilot (" + cmp.Or(ids, "no identifier known") + ")"
+		text = "a pilot (" + cmp.Or(ids, "ID unknown") + ")"
 	case record.KindDir:
-		text = "the directory " + cmp.Or(t.Path, "of the run in scratch")
+		text = "the directory " + cmp.Or(t.Path, "of the run, in the scratch directory")
 	case record.KindBinary:
-		text = "the pilot " + t.Path
+		text = "the pilot executable " + t.Path
 	default:
 		text = string(t.Kind) + " " + t.Path
 	}
@@ -403,16 +403,16 @@ func (w *receiptWriter) operations(s Site, ops ...gat.Op) (texts []string) {
 		}
 		fmt.Fprintf(&b, "%s, %s", onHost(op.Host), w.when(op))
 		if op.Up > 0 || op.Down > 0 {
-			fmt.Fprintf(&b, ", %s up, %s down", bytesize.Format(op.Up), bytesize.Format(op.Down))
+			fmt.Fprintf(&b, ", %s sent, %s received", bytesize.Format(op.Up), bytesize.Format(op.Down))
 		}
 		switch {
 		case op.Failed > 0 && op.Failed == op.Count:
 			fmt.Fprintf(&b, ", failed: %s", printed(op.Error))
 		case op.Failed > 0:
-			fmt.Fprintf(&b, ", %d failed, the last with: %s", op.Failed, printed(op.Error))
+			fmt.Fprintf(&b, ", %d failed, last error: %s", op.Failed, printed(op.Error))
 		}
 		if op.Open > 0 {
-			b.WriteString(", not ended when this was written down")
+			b.WriteString(", still in progress when the record was written")
 		}
 		texts = append(texts, b.String())
 	}
@@ -421,9 +421,9 @@ func (w *receiptWriter) operations(s Site, ops ...gat.Op) (texts []string) {
 
 // inputs writes the amount of input data that crossed each link.
 func (w *receiptWriter) inputs(f *record.FilesSent) {
-	w.row(0, "Inputs", "%s of files and packages went", bytesize.Format(f.Size))
+	w.row(0, "Inputs", "%s of files and packages sent", bytesize.Format(f.Size))
 	for _, l := range f.Links {
-		way := fmt.Sprintf("from %s to %s", cmp.Or(l.From, "home"), l.To)
+		way := fmt.Sprintf("from %s to %s", cmp.Or(l.From, "the launcher"), l.To)
 		if l.From == l.To {
 			way = "within " + l.To
 		}
@@ -434,18 +434,18 @@ func (w *receiptWriter) inputs(f *record.FilesSent) {
 func (w *receiptWriter) total(r Receipt) {
 	t := r.Total
 	w.line("")
-	w.line("In all")
-	w.line("------")
+	w.line("Total")
+	w.line("-----")
 	w.row(0, "Sites", "%d", len(r.Sites))
-	w.row(0, "Logins", "%d made, %d refused or failed", t.Logins, t.Refused)
-	w.row(0, "Commands", "%d, and %d %s in queues", t.Commands, t.Jobs, format.Plural(t.Jobs, "job"))
+	w.row(0, "Logins", "%d succeeded, %d refused or failed", t.Logins, t.Refused)
+	w.row(0, "Commands", "%d, and %d batch %s", t.Commands, t.Jobs, format.Plural(t.Jobs, "job"))
 	w.row(0, "Bytes", "%s sent, %s received", bytesize.Format(t.Up), bytesize.Format(t.Down))
 	if r.Files != nil {
 		w.inputs(r.Files)
 	}
 	w.row(0, "Cores", "%s", coresText(t))
 	if r.HeldIdle >= 0.05 {
-		w.row(0, "", "of the idle ones %s were held for workers that waited for others", amount(r.HeldIdle))
+		w.row(0, "", "%s of the idle core-seconds were reserved for workers that waited for other workers", amount(r.HeldIdle))
 	}
 	left := 0
 	for _, s := range r.Sites {
@@ -457,13 +457,13 @@ func (w *receiptWriter) total(r Receipt) {
 	}
 	switch {
 	case r.State == record.RunRunning:
-		w.row(0, "Left", "the run goes on")
+		w.row(0, "Left", "the run is still active")
 	case left > 0:
-		w.row(0, "Left", "%d %s that may be left", left, format.Plural(left, "thing"))
+		w.row(0, "Left", "%d %s may remain", left, format.Plural(left, "resource"))
 	case len(r.Unread) > 0:
-		w.row(0, "Left", "nothing that is known of; see what is missing above")
+		w.row(0, "Left", "nothing known, but see \"Missing\" above")
 	case slices.ContainsFunc(r.Sites, func(s Site) bool { return len(s.Unchecked) > 0 }):
-		w.row(0, "Left", "nothing that is known of; see what is unchecked above")
+		w.row(0, "Left", "nothing known, but see \"Unchecked\" above")
 	default:
 		w.row(0, "Left", "nothing")
 	}

@@ -11,15 +11,16 @@ import (
 )
 
 const (
-	// maxAhead is how many of its oldest steps, and of its newest, a rank keeps for slower ranks.
+	// maxAhead limits the checkpoints that are retained for a rank that is ahead of others: its maxAhead
+	// oldest and its maxAhead newest.
 	maxAhead = 4
-	// firstSave is how long a step is kept for ranks that have never saved.
+	// firstSave is how long a step is retained while some ranks have not saved any checkpoint.
 	firstSave = time.Minute
 	// maxTries is how often a copy may fail before the other ranks move on to a later step.
 	maxTries = 3
 )
 
-// A place is a location where a copy of a checkpoint is stored: the launcher (home) or a peer.
+// A place is a location where a copy of a checkpoint is stored: the launcher or a peer.
 type place int
 
 const (
@@ -28,7 +29,7 @@ const (
 	places
 )
 
-// A point is one checkpoint.
+// A point is one checkpoint of one rank or task.
 type point struct {
 	name      wire.FileVersion
 	encrypted wire.FileVersion // name of the peer's encrypted copy
@@ -45,7 +46,7 @@ type point struct {
 	// volatile is set while the launcher's copy is only in the store of this process. The copy is not yet
 	// in the output directory and would not survive a crash.
 	volatile  bool
-	unwritten bool // writing it to the output directory has failed
+	unwritten bool // writing the checkpoint to the output directory has failed
 }
 
 func (p *point) at(where place) bool { return !p.copies[where].ID.IsZero() }
@@ -58,7 +59,7 @@ func (p *point) exists() bool        { return p.safe() || !p.origin.ID.IsZero() 
 type unit struct {
 	points []*point // oldest first
 	order  uint64   // order of the newest point that the unit ever had
-	inGang bool     // the unit is a rank that reports steps and has not ended
+	inGang bool     // the unit is an active rank that reports steps; such ranks (the gang) resume from the same step
 
 	// When a rank restarts, the other ranks are bound to its step, boundStep, until they have saved twice
 	// more, which shows that they survived the restart. bound counts the remaining saves.
@@ -82,7 +83,7 @@ type start struct {
 type book struct {
 	ranks   int // number of ranks of the program; 0 for a sweep
 	units   map[uint32]*unit
-	targets [places]int64 // the steps that are being copied for all ranks
+	targets [places]int64 // for each place, the step that is being copied for all ranks
 	done    int           // number of finished ranks
 	dropped func(*point)
 	added   int // number of points ever added
@@ -194,8 +195,8 @@ func (b *book) decide(u *unit) *point {
 	return p
 }
 
-// next returns a function that picks a unit's next point to copy to a place, or nil. The function can
-// reports whether such a place exists for a point.
+// next returns a function that picks a unit's next point to copy to a place, or nil. The argument can
+// reports whether a point has any destination at that place.
 func (b *book) next(to place, can func(*point) bool) func(*unit) *point {
 	lacks := func(p *point) bool { return p != nil && !p.at(to) && can(p) }
 	target := func(u *unit) *point {

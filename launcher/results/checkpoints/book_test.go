@@ -31,7 +31,7 @@ func TestRanksStartFromOneStep(t *testing.T) {
 	for name, c := range map[string]struct {
 		ranks int
 		saved [2][]int64
-		want  [2]int64 // 0: anew
+		want  [2]int64 // 0 means that the rank starts from the beginning
 	}{
 		"one is ahead":      {2, [2][]int64{{1, 2, 3, 4}, {1, 2}}, [2]int64{2, 2}},
 		"one is behind":     {2, [2][]int64{{1, 2}, {1, 2, 3}}, [2]int64{2, 2}},
@@ -45,17 +45,17 @@ func TestRanksStartFromOneStep(t *testing.T) {
 		b.save(1, true, c.saved[1]...)
 		var got [2]int64
 		got[0] = stepOf(b.decide(b.unit(0)))
-		b.save(0, true, 3) // it goes on before the other one has a slot
+		b.save(0, true, 3) // rank 0 continues before rank 1 has a slot
 		if got[1] = stepOf(b.decide(b.unit(1))); got != c.want {
 			t.Errorf("%s: steps %v, want %v", name, got, c.want)
 		}
 	}
 }
 
-// Links of different speeds leave out different steps. A recent one is safe for all ranks
-// nevertheless, and few are kept.
+// Links of different speeds skip different steps. Even so, a recent step is safe for all ranks, and only a
+// few steps are retained.
 func TestSlowLinksAgreeOnSteps(t *testing.T) {
-	takes := []int64{3, 7, 11} // steps, for one copy
+	takes := []int64{3, 7, 11} // duration of one copy, in steps
 	b := newBook(len(takes))
 	copying, done := make([]*point, len(takes)), make([]int64, len(takes))
 	for step := int64(1); step < 300; step++ {
@@ -70,7 +70,7 @@ func TestSlowLinksAgreeOnSteps(t *testing.T) {
 				copying[rank], done[rank], p.copying[home] = p, step+takes[rank], func() {}
 			}
 			if safe := b.common((*point).safe); safe < step-44 || len(u.points) > 5 {
-				t.Fatalf("at step %d, %d is safe, and rank %d keeps %d", step, safe, rank, len(u.points))
+				t.Fatalf("at step %d, the newest safe step is %d, and rank %d retains %d checkpoints", step, safe, rank, len(u.points))
 			}
 		}
 	}

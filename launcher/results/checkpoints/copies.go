@@ -198,7 +198,7 @@ func (k *Tracker) copied(rank uint32, u *unit, p *point, to place, name wire.Fil
 		s.notBefore = time.Now().Add(copyBackoff.Delay(s.failures))
 		s.failures++
 		if s.failures == maxTries {
-			k.Warn(rank, fmt.Sprintf("checkpoints cannot be copied to %s: %s", cmp.Or(s.node.Site, "this machine"), format.OneLine(err)))
+			k.Warn(rank, fmt.Sprintf("cannot copy checkpoints to %s: %s", cmp.Or(s.node.Site, "this machine"), format.OneLine(err)))
 		}
 	default:
 		p.copies[to], s.failures = s.node, 0
@@ -207,7 +207,7 @@ func (k *Tracker) copied(rank uint32, u *unit, p *point, to place, name wire.Fil
 		} else {
 			p.volatile = true
 		}
-		if to == home && p.at(peer) && u.order > p.order { // the link cannot keep up with all checkpoints, so leave it mostly free
+		if to == home && p.at(peer) && u.order > p.order { // the link is too slow for all checkpoints, so leave most of its time to other transfers
 			s.notBefore = time.Now().Add(3 * took)
 		}
 	}
@@ -289,7 +289,7 @@ func (k *Tracker) Release(ctx context.Context) {
 	k.sendDrops(ctx)
 	for hub := range k.depots {
 		k.running.Go(func() {
-			k.order(ctx, hub, &wire.Replicate{Depot: &wire.DepotOrder{Ticket: k.depotTicket}}, listTimeout) //nolint:errcheck // it has a lease
+			k.order(ctx, hub, &wire.Replicate{Depot: &wire.DepotOrder{Ticket: k.depotTicket}}, listTimeout) //nolint:errcheck // the depot expires with its lease anyway
 		})
 	}
 }

@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	farDepots     = 2 // depots of other sites per pilot, since a pilot may not reach all
+	farDepots     = 2 // depots at other sites for each pilot; more than one, because a pilot may not reach all
 	listEvery     = 10 * time.Second
 	listTimeout   = 5 * time.Second
-	depotPatience = 20 * time.Second // how long a start waits for an unresponsive hub
+	depotPatience = 20 * time.Second // how long a starting worker waits for an unresponsive hub
 )
 
 // A depot is a hub that accepts checkpoints while the launcher is disconnected.
@@ -26,7 +26,7 @@ type depot struct {
 	wake    chan struct{} // has a buffer of one
 	after   uint64        // sequence number of the last deposit added to the book
 	known   time.Time     // all deposits before this time are in the book
-	awaited time.Time     // when starts began to wait for its answer; zero if none waits
+	awaited time.Time     // when starting workers began to wait for the hub's answer; zero if none is waiting
 }
 
 // A runner is the node that is known to have run the newest attempt of a unit.

@@ -11,7 +11,8 @@ type Layout struct {
 }
 
 // LayoutChanged is the warning for a rank for which [Layout.Granted] reports a change.
-const LayoutChanged = "it shares its host with other workers than before, so its rank does not find what it had saved; let rank 0 write the checkpoint, or give all sites the same cores"
+const LayoutChanged = "the workers are distributed over hosts differently than before, so this rank cannot find its checkpoint" +
+	"\nhint: let only rank 0 write the checkpoint, or give all sites the same number of cores"
 
 // Granted records the host of a rank, and must be called in rank order for each start. It reports whether
 // the lowest rank on that host differs from the last start that ran. The name is empty if a pilot's claim

@@ -10,7 +10,7 @@ func TestLayout(t *testing.T) {
 	for _, start := range [][2]string{{"aabb", "...."}, {"ccaa", "...."}, {"aaab", "..!!"}, {"a ab", "...."}, {"aaab", "...."}, {"abbb", ".!!!"}} {
 		for rank, host := range start[0] {
 			if changed := l.Granted(uint32(rank), "site", strings.TrimSpace(string(host))); changed != (start[1][rank] == '!') {
-				t.Errorf("on %s rank %d has changed: %v", start[0], rank, changed)
+				t.Errorf("hosts %q, rank %d: changed = %v", start[0], rank, changed)
 			}
 		}
 		l.Runs()

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -53,7 +54,7 @@ func (k *Tracker) writePart(ctx context.Context, v *snapshot.Version, site strin
 		skipped, err = snapshot.WriteFiles(ctx, v, v.Files, root, k.Umask)
 	}
 	if len(skipped) > 0 {
-		k.Warn(rank, fmt.Sprintf("links that lead out of its directory are not kept in %s, so a rerun will not find them: %s", DirName, format.Shortened(strconv.Quote(skipped[0]), 200)))
+		k.Warn(rank, fmt.Sprintf("symbolic links that point outside the working directory are not stored in %s, so a rerun will not find them: %s", DirName, format.Shortened(strconv.Quote(skipped[0]), 200)))
 	}
 	root.Close()
 	if err != nil {
@@ -91,7 +92,7 @@ func (k *Tracker) install(ranks []uint32) (err error) {
 		if err == nil {
 			k.remove(k.dirOf(rank) + oldSuffix) //nolint:errcheck // the next checkpoint tries again
 		} else {
-			k.remove(k.dirOf(rank) + partSuffix) //nolint:errcheck // the first error tells more
+			k.remove(k.dirOf(rank) + partSuffix) //nolint:errcheck // the first error is more useful
 		}
 	}
 	return err
@@ -162,7 +163,7 @@ func (k *Tracker) exportAll(ctx context.Context, running bool) {
 			case running:
 				p.unwritten = true
 			default:
-				k.Warn(rank, fmt.Sprintf("%s cannot be written to %s: %v", describe(p), k.dirOf(rank), err))
+				k.Warn(rank, fmt.Sprintf("cannot write %s to %s: %v", describe(p), k.dirOf(rank), err))
 			}
 		}
 	}
@@ -249,7 +250,7 @@ func (k *Tracker) findEarlier() {
 			k.runners[rank] = runner{attempt: math.MaxUint32}
 			continue
 		}
-		k.Out.Rename(dir+oldSuffix, dir) //nolint:errcheck // it succeeds only if the next one had not taken its place yet
+		k.Out.Rename(dir+oldSuffix, dir) //nolint:errcheck // succeeds only if the newer checkpoint was not installed
 		if info, err := k.Out.Lstat(dir); err == nil && info.IsDir() {
 			k.earlier[rank] = new(earlier)
 		}
@@ -282,13 +283,13 @@ func (k *Tracker) readEarlier(ctx context.Context) {
 			defer k.change()()
 			e.read, k.reading = true, k.reading-1
 			if err != nil {
-				e.err = fmt.Errorf("%w; remove %s to begin anew", err, dir)
+				e.err = hint.Errorf(err, "remove %s to start the task from the beginning", dir)
 			} else if v != nil {
 				p := &point{name: k.Node.Hold(v), order: orderOf(0, 1), step: snapshot.StepOf(ctx, v), site: string(site), heard: time.Now()}
 				p.copies[home], k.tickets[p.name.Ticket], k.exported[rank] = k.self(), p, p
 				k.add(rank, p)
 			} else {
-				k.Warn(rank, "it begins anew, for no file of its earlier checkpoint matches --checkpoint")
+				k.Warn(rank, "starting from the beginning, because no file of the earlier checkpoint matches --checkpoint")
 			}
 		})
 	}

@@ -15,7 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A launcher was killed while task 1 was done, task 2 had a checkpoint, and that of task 3 was being replaced.
+// When the launcher was killed, task 1 was done, task 2 had a checkpoint, and the checkpoint of task 3 was
+// being replaced.
 func TestCheckpointsOfKilledLauncher(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"task-1", "task-1.part", "task-2", "task-3.old", "task-3.part"} {
@@ -51,7 +52,7 @@ func TestCheckpointsOfKilledLauncher(t *testing.T) {
 
 func noPeers(context.Context) []wire.Peer { return nil }
 
-// An older checkpoint at a peer stays until the newer one is on the disk here.
+// An older checkpoint at a peer is retained until the newer one is on the launcher's disk.
 func TestOlderCheckpointStaysUntilDurable(t *testing.T) {
 	b := newBook(0)
 	older := &point{order: 1, step: wire.NoStep}

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -207,7 +208,7 @@ func (k *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *s
 // Wanted answers a pilot's request for the checkpoint that an attempt starts from.
 func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.CheckpointWanted) (reply wire.VersionReply, err error) {
 	if v := k.Node.Held(m.Failed); v != nil && v.Intact(ctx, snapshot.Filter{}) {
-		return reply, errors.New("it is whole at home, and cannot be fetched from there")
+		return reply, errors.New("the checkpoint is intact on the launcher, but the pilot cannot download it")
 	}
 	if m.Of.Attempt > 1 || k.takenOver() {
 		k.awaitDepots(ctx)
@@ -221,7 +222,7 @@ func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoint
 	}
 	if u == nil {
 		if k.Ranks > 0 && len(k.depots) > 0 {
-			k.Warn(rank, fmt.Sprintf("start %d: it has no checkpoint", m.Of.Attempt))
+			k.Warn(rank, fmt.Sprintf("start %d: starting from the beginning, because there is no checkpoint", m.Of.Attempt))
 		}
 		return reply, nil
 	}
@@ -229,7 +230,7 @@ func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoint
 		u.start = start{attempt: m.Of.Attempt, asked: time.Now()}
 	}
 	if p := u.start.point; p != nil && p.name.Ticket == m.Failed {
-		k.Warn(rank, describe(p)+" is damaged or gone: the one before counts")
+		k.Warn(rank, describe(p)+" is damaged or lost, so the previous checkpoint is used")
 		k.drop(u, func(q *point) bool { return q == p })
 		u.start.decided = false
 	}
@@ -249,7 +250,8 @@ func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoint
 	return reply, nil
 }
 
-// newerComes reports whether a start is to wait for a checkpoint that is not safe yet.
+// newerComes reports whether a starting unit should wait for a newer checkpoint that has not been copied
+// yet.
 func (k *Tracker) newerComes(u *unit) bool {
 	waited := time.Since(u.start.asked)
 	if u.bound > 0 || waited > copyPatience {
@@ -265,24 +267,24 @@ func (k *Tracker) newerComes(u *unit) bool {
 
 // choose picks the checkpoint that a unit starts from at a site, and reports the choice to the user.
 func (k *Tracker) choose(rank uint32, u *unit, site string) error {
-	why := "none of its checkpoints is safe"
+	why := "no checkpoint was copied from the previous host in time"
 	if u.inGang {
-		why = "no step is safe for all ranks that save"
+		why = "no step has a usable checkpoint for all ranks"
 	}
 	if p := u.newest(func(p *point) bool { return p.site != site && k.keepsData(p.site) }); p != nil {
-		why = fmt.Sprintf(`its checkpoint must not go from site %s to %s (keep_data = "here")`, p.site, site)
+		why = fmt.Sprintf(`the checkpoint may not be copied from site %s to site %s (keep_data = "here")`, p.site, site)
 		for _, other := range k.units {
 			if u.inGang && other.inGang && other != u { // the other rank would resume from its own checkpoint
-				return fmt.Errorf("%s: run the job with --site %s alone", why, p.site)
+				return hint.Errorf(errors.New(why), "run the job with --site %s and no other site", p.site)
 			}
 		}
 		k.drop(u, func(*point) bool { return true })
 	}
-	text := "it begins anew, for " + why
+	text := "starting from the beginning, because " + why
 	if p := k.decide(u); p != nil {
 		text = "it goes on from " + describe(p)
 		if p.order < orderOf(1, 0) && !k.takenOver() {
-			text += " of an earlier run; to begin anew, remove " + filepath.Join(k.Out.Name(), DirName) + " first"
+			text = hint.Add(text+" of an earlier run", "to start from the beginning, first remove "+filepath.Join(k.Out.Name(), DirName))
 		}
 	}
 	k.Warn(rank, fmt.Sprintf("start %d: %s", u.start.attempt, text))
@@ -375,10 +377,10 @@ func (k *Tracker) Close(ctx context.Context) {
 		k.drop(u, func(*point) bool { return true })
 	}
 	if k.added == 0 && !k.takenOver() {
-		k.Emit(record.Noted{Text: "--checkpoint: none was taken; no file that matches was complete while its program went on"})
+		k.Emit(record.Noted{Text: "--checkpoint: no checkpoint was taken, because no matching file was complete while the program was running"})
 	}
 	if written {
-		k.Emit(record.Noted{Text: "the last checkpoints of what is not done are in " + filepath.Join(k.Out.Name(), DirName)})
+		k.Emit(record.Noted{Text: "the last checkpoints of unfinished workers and tasks are in " + filepath.Join(k.Out.Name(), DirName)})
 	}
 }
 

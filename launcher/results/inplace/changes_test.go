@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 )
 
-// removed returns a list of changes for names that are separated by spaces.
+// removed returns a list of changes that removes the given names, which are separated by spaces.
 func removed(names string) (list string) {
 	for name := range strings.FieldsSeq(names) {
 		list += "removed " + strconv.Quote(name) + "\n"
@@ -31,26 +31,24 @@ const (
 func TestPutChanges(t *testing.T) {
 	for _, tt := range []struct {
 		name          string
-		run           inplace.Run // the zero value has run on another machine
+		run           inplace.Run // the zero value is a run on another machine
 		here, results files
-		edits         files // since the start
+		edits         files // local edits made after the start
 		want          files
 		replaced      files
-		says          []string
-		fails         bool
+
+		fails bool
 	}{{
 		name:     "each task removes its own input",
 		here:     files{"in/1": "1", "in/2": "2", "in/3": "3", ".lock": "7", "d/e/f": "f", "old.sh": "s"},
 		results:  files{changes1: removed("in/1 .lock d d/e d/e/f old.sh"), changes2: removed("in/2 .lock")},
 		want:     files{"in/3": "3"},
 		replaced: files{"in/1": "1", "in/2": "2", ".lock": "7", "d/e/f": "f", "old.sh": "s"},
-		says:     []string{"7 paths that the program removed moved to"},
 	}, {
 		name:    "one task removes what another writes",
 		here:    files{"x": "old", "d/a": "a"},
 		results: files{changes1: removed("x d d/a"), "task-2/x": "new", "task-2/d/b": "b"},
 		want:    files{"x": "old", "d/a": "a"},
-		says:    []string{"not removed, as one task removed what another wrote; the conflicting files are in " + outName + "/task-N: d, x\n"},
 	}, {
 		name: "types change",
 		here: files{"file": "f", "dir/in": "i", "link": "-> sub", "sub/x": "x", "tolink/x": "t"},
@@ -67,16 +65,11 @@ func TestPutChanges(t *testing.T) {
 		edits:    files{"edited": "own"},
 		want:     files{"edited": "own", "ignored": "i", "d/ignored": "i", ".git/config": "c", "e/ignored": "i", "e." + outName: "file", ".gitignore": "g", "GNUmakefile": "m", "m.so": "", "m.py": ""},
 		replaced: files{"d/a": "a"},
-		says: []string{
-			"changed here since the start: edited\n", "did not get it as an input: ignored\n", "has files that stay: d\n",
-			"version control takes commands from there: .git/config\n", "e is a directory here", "--output names them: .gitignore, GNUmakefile, m.so\n",
-		},
 	}, {
 		name:    "a list that leads outside",
 		here:    files{"../secret": "s"},
 		results: files{changes1: removed("../secret"), changes2: "-> ../../../secret"},
 		want:    files{},
-		says:    []string{"not a valid list of changes"},
 	}, {
 		name:     "--output limits removals",
 		run:      inplace.Run{Outputs: []string{"*.db", "gone"}},
@@ -84,25 +77,22 @@ func TestPutChanges(t *testing.T) {
 		results:  files{changes1: removed("a.db-wal gone data"), "task-1/a.db": database + "new"},
 		want:     files{"a.db": database + "new", "data": "d"},
 		replaced: files{"a.db": database, "a.db-wal": "log", "gone": "g"},
-		says:     []string{"--output does not name it: data\n"},
 	}, {
-		name:    "a journal that stays keeps its database",
+		name:    "a database is not replaced if its old journal remains",
 		here:    files{"a.db": database, "a.db-wal": "log"},
 		results: files{"task-1/a.db": database + "new"},
 		want:    files{"a.db": database, "a.db-wal": "log"},
 		fails:   true,
 	}, {
-		name:    "a database that stays keeps its journal",
+		name:    "a database that is not replaced retains its journal",
 		here:    files{"a.db": database, "a.db-wal": "log"},
 		results: files{"task-1/a.db": database + "1", "task-2/a.db": database + "2", changes1: removed("a.db-wal"), changes2: removed("a.db-wal")},
 		want:    files{"a.db": database, "a.db-wal": "log"},
-		says:    []string{"its database is not replaced: a.db-wal\n"},
 	}, {
-		name:    "a database that stays gets no new journal",
+		name:    "a database that is not replaced gets no new journal",
 		here:    files{"ignored.db": database},
 		results: files{"task-1/ignored.db": database + "1", "task-1/ignored.db-wal": "log"},
 		want:    files{"ignored.db": database, "ignored.db." + outName: database + "1"},
-		says:    []string{"its database is not replaced: " + outName + "/task-1/ignored.db-wal\n"},
 	}, {
 		name:    "files that were not sent",
 		here:    files{"ignored.csv": "first", "ignored/v0/model": "first", "ignored.log": "line"},
@@ -111,19 +101,16 @@ func TestPutChanges(t *testing.T) {
 			"ignored.csv": "first", "ignored.csv." + outName: "second", "ignored.log": "line",
 			"ignored/v0/model": "first", "ignored/v0/model." + outName: "second",
 		},
-		says: []string{"add --input ignored.csv\n", "send them with --input: ignored.log\n"},
 	}, {
 		name:    "tasks write the same line",
 		here:    files{"log": "old\n"},
 		results: files{"task-1/log": "old\nx\n", "task-2/log": "old\nx\n", "task-1/new": "x\n", "task-2/new": "x\n"},
 		want:    files{"log": "old\n", "new": "x\n"},
-		says:    []string{"several tasks appended the same text", "lines are missing: new\n"},
 	}, {
 		name:    "code of this machine, and code that --output names",
 		run:     inplace.Run{Local: map[string]bool{"task-1": true}, Outputs: []string{"gen/*.py"}},
 		results: files{"task-1/a.py": "a", "task-2/gen/b.py": "b", "task-2/c.py": "c"},
 		want:    files{"a.py": "a", "gen/b.py": "b"},
-		says:    []string{"changes scripts, programs or settings here: a.py, gen/b.py\n"},
 	}, {
 		name:    "jobs of zorilla slurm return code",
 		run:     inplace.Run{Watched: true},
@@ -138,15 +125,15 @@ func TestPutChanges(t *testing.T) {
 			if tt.replaced == nil {
 				tt.replaced = files{}
 			}
-			// The second call stands for "zorilla rerun", which must not apply anything again.
+			// The second call simulates "zorilla rerun", which must not apply anything again.
 			for _, failed := range []map[string]bool{{"task-9": true}, nil} {
 				if err := r.Put(failed, r.tell); (err != nil) != tt.fails {
 					t.Errorf("Put: %v; want an error: %t", err, tt.fails)
 				}
 				holds(t, r.root, tt.want)
 				holds(t, filepath.Join(r.Out, "replaced"), tt.replaced)
-				r.says(t, tt.says...)
 			}
+			r.checkMessages(t)
 		})
 	}
 }
@@ -174,7 +161,7 @@ func TestCodeOfAnotherMachineStays(t *testing.T) {
 	must(t, r.Put(nil, r.tell))
 	maps.Copy(here, data)
 	holds(t, r.root, here)
-	must(t, os.Remove(filepath.Join(r.Out, changes1))) // it stays with the file
+	must(t, os.Remove(filepath.Join(r.Out, changes1))) // the list remains because its change was withheld
 	holds(t, task, code)
 	hasMode(t, filepath.Join(r.root, "listed"), 0o644)
 	for name := range code {
@@ -197,12 +184,12 @@ func TestModes(t *testing.T) {
 		"task-1/narrow": "n", "task-1/wide": "w", "task-1/kept": "changed",
 	})
 	must(t, os.Mkdir(filepath.Join(r.Out, "task-1/new"), 0o700))
-	must(t, os.Chmod(filepath.Join(r.Out, "task-1/kept"), 0o600)) // as after a umask
+	must(t, os.Chmod(filepath.Join(r.Out, "task-1/kept"), 0o600)) // simulates a umask at the site
 	must(t, r.Put(nil, r.tell))
 	for name, want := range map[string]fs.FileMode{"narrow": 0o600, "wide": 0o644, "kept": 0o644, "d": 0o700, "new": 0o500} {
 		hasMode(t, filepath.Join(r.root, name), want)
 	}
-	r.says(t, "open files to other users: wide\n")
+	r.checkMessages(t)
 }
 
 func TestHardLinks(t *testing.T) {
@@ -215,7 +202,7 @@ func TestHardLinks(t *testing.T) {
 		a, errA := os.Stat(filepath.Join(r.root, pair[0]))
 		b, errB := os.Stat(filepath.Join(r.root, pair[1]))
 		if errA != nil || errB != nil || !os.SameFile(a, b) {
-			t.Errorf("%s and %s are not one file: %v, %v", pair[0], pair[1], errA, errB)
+			t.Errorf("%s and %s are not hard links to one file: %v, %v", pair[0], pair[1], errA, errB)
 		}
 	}
 }

@@ -23,8 +23,8 @@ var (
 		.c .h .cc .hh .cpp .cxx .hpp .hxx .cu .cuh .s .asm .f .for .f77 .f90 .f95 .f03 .f08
 		.go .rs .java .scala .kt .hs .ml .clj .scm .lisp .ex .exs .erl .swift .cs .zig
 		.jar .class .o .a .so .dylib .dll .exe .whl .egg .egg-link .wasm .node .sif`)
-	// settingEndings and settingNames match the files that build tools, test runners and package
-	// managers read without being told to.
+	// settingEndings and settingNames match the files that build tools, test runners and package managers
+	// read automatically.
 	settingEndings = strings.Fields(`.mk .mak .make .d .dep .deps .inc .am .ac .m4 .cmake .ninja .gradle .bazel .bzl .nix .tf .dockerfile
 		.ini .cfg .conf .toml .rproj .code-workspace`)
 	settingNames = lazyregexp.New(`^((gnu|bsd)?makefile(\..*)?|makevars.*|(snake|just|rake|gem|pip|docker|container|vagrant|jenkins|proc)file(\..*)?|` +
@@ -61,14 +61,14 @@ func isCodeName(name string) bool {
 	})
 }
 
-// isCodePath reports whether a path names code, or lies in a directory for code.
+// isCodePath reports whether a path has the name of a code file, or is in a directory for code.
 func isCodePath(file, root string) bool {
 	dirs := strings.Split(filepath.ToSlash(strings.TrimPrefix(filepath.Dir(file), root)), "/")
 	return isCodeName(filepath.Base(file)) || slices.ContainsFunc(dirs, func(dir string) bool { return codeDirs.MatchString(plainName(dir)) })
 }
 
-// isHidden reports whether a path is a hidden file or lies in a hidden directory. Editors and
-// other tools take commands from these.
+// isHidden reports whether a path is a hidden file or is in a hidden directory. Editors and other tools
+// read commands from such files.
 func isHidden(file, root string) bool {
 	return strings.Contains(records.Replace(filepath.ToSlash(strings.TrimPrefix(file, root))), "/.") &&
 		!slices.Contains(markerEndings, filepath.Ext(file))
@@ -107,7 +107,7 @@ func (r *Run) isCode(f *result) bool {
 	}
 	if target, err := os.Readlink(from); err == nil {
 		if slices.ContainsFunc(r.Loaded.Targets, func(loaded string) bool { return within(f.path, loaded) }) {
-			return true // it takes the place of a directory on the way to code
+			return true // the link replaces a parent directory of a code file
 		}
 		// A link gives code another name. Through a link to code, the next program that writes data would change code.
 		target = project.Real(filepath.Join(filepath.Dir(f.path), target))
@@ -156,7 +156,7 @@ var variable = lazyregexp.New(`\$(\{[^}]*\}|\(\w*\)|\w+)`)
 // maxScript is the size in bytes of the largest script that is searched for includes.
 const maxScript = 256 << 10
 
-// note adds what one input loads. Kind has the type bits of its mode.
+// note records the files that one input loads. The argument kind has the type bits of the input's mode.
 func (l *Loaded) note(file string, kind fs.FileMode, root string) {
 	name := strings.ToLower(filepath.Base(file))
 	if kind == fs.ModeSymlink && (isCodePath(file, root) || isHidden(file, root)) {
@@ -170,7 +170,7 @@ func (l *Loaded) note(file string, kind fs.FileMode, root string) {
 	if err != nil || info.Size() > maxScript {
 		return
 	}
-	text, _ := os.ReadFile(file) // it was read a moment ago
+	text, _ := os.ReadFile(file) // the file was read successfully a moment ago
 	for _, match := range includeLine.FindAllStringSubmatch(string(text), -1) {
 		for word := range strings.FieldsSeq(variable.ReplaceAllString(match[1], "*")) {
 			pattern := path.Base(strings.Trim(word, `"'()`))
@@ -181,7 +181,7 @@ func (l *Loaded) note(file string, kind fs.FileMode, root string) {
 	}
 }
 
-// linkTarget returns the path that a symbolic link names, also if nothing is there.
+// linkTarget returns the target of a symbolic link, even if the target does not exist.
 func linkTarget(link string) string {
 	target, _ := os.Readlink(link)
 	if filepath.IsAbs(target) {

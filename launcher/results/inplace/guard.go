@@ -12,14 +12,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
-// Reasons why a result is not put in place.
-const (
-	whyHistory  = "version control takes commands from there"
-	whySettings = "other programs take settings or commands from there"
-	whyOurs     = "runs keep their own files there"
-	whyOutside  = "a link leads out of the project"
-)
-
 // These patterns match names as [plainName] returns them. Names with ~ are Windows short names.
 var (
 	historyName  = lazyregexp.New(`^(\.(git|hg|svn|jj|bzr)|(git|hg|svn|jj|bzr)~\d+)$`)
@@ -41,17 +33,17 @@ type guard struct {
 
 func newGuard(r *Run) *guard {
 	g := &guard{known: make(map[string]string), closed: map[string][]string{
-		whyOurs:     {r.Out, filepath.Dir(r.state)},
-		whySettings: append(filepath.SplitList(os.Getenv("PATH")), "/etc", "/usr", "/var/spool"),
+		ReasonReserved: {r.Out, filepath.Dir(r.state)},
+		ReasonSettings: append(filepath.SplitList(os.Getenv("PATH")), "/etc", "/usr", "/var/spool"),
 	}}
 	g.home, _ = os.UserHomeDir()
 	for _, find := range []func() (string, error){os.UserConfigDir, os.UserCacheDir} {
 		if dir, err := find(); err == nil {
-			g.closed[whySettings] = append(g.closed[whySettings], dir)
+			g.closed[ReasonSettings] = append(g.closed[ReasonSettings], dir)
 		}
 	}
 	// Allow the directory in which the user ran the command, since the results belong there.
-	g.closed[whySettings] = slices.DeleteFunc(g.closed[whySettings], func(dir string) bool {
+	g.closed[ReasonSettings] = slices.DeleteFunc(g.closed[ReasonSettings], func(dir string) bool {
 		return !filepath.IsAbs(dir) || within(project.Real(dir), project.Real(r.startDir()))
 	})
 	return g
@@ -64,18 +56,18 @@ func (g *guard) refuses(f *result, named, from string) string {
 		return why
 	}
 	if plainName(filepath.Base(named)) == "head" && (isLink(f.info) || gitHead.Match(head(from))) {
-		return whyHistory
+		return ReasonVersionControl
 	}
 	if isLink(f.info) {
 		target, err := os.Readlink(from)
 		// A ".." after a name can lead anywhere, because the name may be a link.
 		if err != nil || filepath.IsAbs(target) || climbsLate(target) {
-			return whyOutside
+			return ReasonOutside
 		}
 		return g.path(f.base, project.Real(filepath.Join(filepath.Dir(f.path), target)))
 	}
 	if !f.info.IsDir() && !f.info.Mode().IsRegular() {
-		return "it is no file"
+		return "it is not a regular file, directory or link"
 	}
 	return ""
 }
@@ -90,7 +82,7 @@ func climbsLate(path string) bool {
 // path returns the reason why a path or a directory between base and it is forbidden, or "".
 func (g *guard) path(base, path string) string {
 	if !within(base, path) {
-		return whyOutside
+		return ReasonOutside
 	}
 	for elem := range strings.SplitSeq(base, string(filepath.Separator)) {
 		if why := forbiddenName(elem); why != "" {
@@ -118,7 +110,7 @@ func (g *guard) entry(path string) string {
 		return why
 	}
 	if homeName.MatchString(plainName(name)) && sameFile(filepath.Dir(path), g.home) {
-		return whySettings
+		return ReasonSettings
 	}
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return ""
@@ -126,11 +118,11 @@ func (g *guard) entry(path string) string {
 	has := func(name string) bool { return exists(filepath.Join(path, name)) }
 	switch {
 	case gitHead.Match(head(filepath.Join(path, "HEAD"))):
-		return whyHistory
+		return ReasonVersionControl
 	case has("pyvenv.cfg"), has("conda-meta"):
-		return whySettings
+		return ReasonSettings
 	case project.IsResults(path):
-		return whyOurs
+		return ReasonReserved
 	}
 	for why, dirs := range g.closed {
 		if slices.ContainsFunc(dirs, func(dir string) bool { return sameFile(dir, path) }) {
@@ -146,11 +138,11 @@ func forbiddenName(name string) string {
 		part = plainName(part)
 		switch {
 		case historyName.MatchString(part):
-			return whyHistory
+			return ReasonVersionControl
 		case settingsName.MatchString(part):
-			return whySettings
+			return ReasonSettings
 		case ourName.MatchString(part):
-			return whyOurs
+			return ReasonReserved
 		}
 	}
 	return ""

@@ -10,9 +10,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
-// NoteInputs records the files and directories that all workers get, by their paths on this
-// machine. Only these, and the files in [Run.Each], can be replaced or removed. Calls add up.
-// It does nothing if r is nil.
+// NoteInputs records the files and directories that are sent to all workers, by their paths on this
+// machine. Only these, and the files in [Run.Each], can be replaced or removed. Each call adds to the
+// paths of earlier calls. It does nothing if r is nil.
 func (r *Run) NoteInputs(paths iter.Seq2[string, fs.FileMode]) error {
 	if r == nil {
 		return nil
@@ -57,8 +57,8 @@ func (r *Run) had(dir, path string) bool {
 	return err == nil && isLink(info) && sent(project.Real(path)) // the target was sent under the link's name
 }
 
-// mayReplace reports whether all tasks that wrote a file had seen the file that is there now, or
-// an earlier run of the sweep has put it there.
+// mayReplace reports whether a result may replace the existing file. That is so if every task that wrote
+// the result received the existing file as an input, or if an earlier run of the sweep created the file.
 func (r *Run) mayReplace(f *result) bool {
 	if _, ok := r.Placed[f.path]; ok {
 		return true

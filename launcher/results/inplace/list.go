@@ -32,10 +32,10 @@ type result struct {
 	equal     bool        // old has the same content
 	edited    bool        // old was changed since the start, and must not be replaced
 	unseen    bool        // old was not sent to the worker, and must not be replaced
-	mode      fs.FileMode // the permissions that it gets
-	code      bool        // applying it changes code on this machine
-	isJournal bool        // it is a database's journal, which is removed before the database is replaced
-	stays     bool        // it is not applied, and the summary has the reason
+	mode      fs.FileMode // the permissions to apply
+	code      bool        // applying the result changes code on this machine
+	isJournal bool        // the path is a database's journal, which is removed before the database is replaced
+	stays     bool        // the result is not applied; the summary has the reason
 }
 
 // A source is one task's copy of a result.
@@ -160,7 +160,7 @@ func (p *putter) walk(dir string) error {
 		f := p.locate(dir, staging.OriginalName(name))
 		if f == nil {
 			if !d.IsDir() {
-				p.told.refuse(file, "the command names no place for it")
+				p.told.refuse(file, "the command names no destination for them")
 			}
 			return nil
 		}
@@ -207,7 +207,7 @@ func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
 			return nil, err
 		}
 		if err != nil {
-			p.told.refuse(file, "it is not a valid list of changes")
+			p.told.refuse(file, "the list of changed files is invalid")
 			return removed, nil
 		}
 		f := p.locate(dir, c.Path)
@@ -230,13 +230,14 @@ func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
 			}
 		case removed[f.path] || !exists(f.path):
 		case f.path != f.named && p.isBelowFile(dir, c.Path):
-			// A link has replaced its directory already, and leads to another file of this name.
+			// A link has already replaced the file's directory, and points to another file of the same
+			// name.
 		case !p.had(dir, f.path):
-			p.told.keep(f.path, "the worker did not get it as an input")
+			p.told.keep(f.path, "the worker did not receive them as inputs")
 		case why != "":
 			p.told.keep(f.path, why)
 		case !p.isWanted(f):
-			p.told.keep(f.path, "--output does not name it")
+			p.told.keep(f.path, "--output does not match them")
 		default:
 			removed[f.path] = true
 			f = p.add(f)
@@ -281,7 +282,7 @@ func (p *putter) compare(f *result) bool {
 		f.edited = p.edited(f.path, f.old) && (was == nil || !unchanged(f.path, was))
 	}
 	done := p.Placed[f.path].Done
-	isOthers := done != "" && !slices.Contains(f.dirs(), done) // an earlier run has put it there for a task that is done
+	isOthers := done != "" && !slices.Contains(f.dirs(), done) // an earlier run created the file for a task that is done
 	switch {
 	case f.removes() && f.edited:
 		p.told.keep(f.path, "it was changed here since the start")
@@ -309,7 +310,7 @@ func (p *putter) compare(f *result) bool {
 		p.told.differ(f)
 		return false
 	case len(f.copies) > 1 && !f.conflicts() && extends(f.copies[0].path, f.path):
-		p.told.refuse(f.copies[0].path, "several "+kindOf(f)+"s appended the same text, which one copy has only once")
+		p.told.refuse(f.copies[0].path, "several "+kindOf(f)+"s "+ReasonAppended)
 		return false
 	}
 	p.chooseMode(f)
@@ -365,7 +366,7 @@ func (p *putter) isTrusted(f *result) bool {
 	return p.AllLocal || slices.ContainsFunc(f.dirs(), func(dir string) bool { return p.Local[dir] })
 }
 
-// checkCode finds the results that change code, and holds back those from other machines.
+// checkCode finds the results that change code, and withholds those from other machines.
 func (p *putter) checkCode(list []*result) {
 	linked := make(map[disk.FileID]bool) // files of which one name is code
 	for _, f := range list {
@@ -423,7 +424,7 @@ func (p *putter) checkDatabases(list []*result) {
 			info, err := os.Lstat(journal)
 			if err == nil && info.Size() > 0 && isDatabase(db.copies[0].path) {
 				db.stays = true
-				p.told.fail(db.path, errors.New("its old journal "+p.told.name(journal)+" would damage it"))
+				p.told.fail(db.path, errors.New("the old journal "+p.told.name(journal)+" would corrupt the new database"))
 				break
 			}
 		}
@@ -445,9 +446,9 @@ func (p *putter) checkDatabases(list []*result) {
 			j.stays = p.edited(path, info) || !p.had(j.dirs()[0], path)
 		}
 		if j.stays && j.isFile() {
-			p.told.refuse(j.copies[0].path, "its database is not replaced")
+			p.told.refuse(j.copies[0].path, "their database is not replaced")
 		} else if j.stays {
-			p.told.keep(j.path, "its database is not replaced")
+			p.told.keep(j.path, "their database is not replaced")
 		}
 	}
 }

@@ -169,7 +169,7 @@ func (v *Preview) Close() error {
 		os.Remove(dir) // succeeds only if the directory is empty
 	}
 	v.shown = nil
-	v.written.file.Close() // nil is fine
+	v.written.file.Close() // closing a nil file is harmless
 	os.Remove(filepath.Join(v.run.state, previewLogName))
 	return v.run.save()
 }

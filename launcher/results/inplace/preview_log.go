@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// previewLogName is the file in a run's state directory that lists what its [Preview] has put into
-// the project. If the launcher is killed, the next one takes these files back. Otherwise it would
-// mistake them for the user's edits, and put the results beside them.
+// previewLogName is the file in a run's state directory that lists the files that its [Preview] has
+// created in the project. If the launcher is killed, the next launcher removes these files. Otherwise it
+// would mistake them for the user's edits, and store the results next to them.
 const previewLogName = "preview.gob"
 
 // A previewRecord is the state of one shown file. Later records of a path replace earlier ones.
@@ -40,7 +40,7 @@ func (v *Preview) log(path string) {
 	if err != nil {
 		return
 	}
-	l.file.Close() // nil is fine
+	l.file.Close() // closing a nil file is harmless
 	*l = previewLog{file: f, encoder: gob.NewEncoder(f)}
 	for path, s := range v.shown {
 		l.add(path, s)
@@ -57,8 +57,8 @@ func (l *previewLog) add(path string, s *shown) {
 	l.encoder.Encode(r) //nolint:errcheck // see previewLog
 }
 
-// takeBackPreview removes the files that the preview of a killed launcher has left in the project,
-// unless they were edited, and puts back those that they had replaced. State is that launcher's
+// takeBackPreview removes the files that the preview of a killed launcher has left in the project, unless
+// they were edited, and restores the files that they had replaced. The argument state is that launcher's
 // state directory.
 func (r *Run) takeBackPreview(state string) {
 	name := filepath.Join(state, previewLogName)
@@ -69,7 +69,7 @@ func (r *Run) takeBackPreview(state string) {
 	last := make(map[string]previewRecord)
 	for d := gob.NewDecoder(f); ; {
 		var record previewRecord
-		if d.Decode(&record) != nil { // the last one may be cut off
+		if d.Decode(&record) != nil { // the last record may be truncated
 			break
 		}
 		last[record.Path] = record

@@ -34,7 +34,7 @@ func TestPreview(t *testing.T) {
 	holds(t, filepath.Join(r.Out, "replaced"), files{"old": "old"})
 }
 
-// A launcher is killed while it shows files. The results take their places all the same.
+// A launcher is killed during a preview. Put still applies the results.
 func TestPreviewOfKilledLauncher(t *testing.T) {
 	r := begin(t, files{"old": "old"}, files{"task-1/log": "1", "task-1/old": "new", "task-1/edited": "new"})
 	r.Preview().Show("task-1", strings.Fields("log old edited"))

@@ -44,7 +44,7 @@ type putter struct {
 	applied  []*result              // applied results, whose copies are no longer needed
 }
 
-// Put applies the results, and reports its changes to the user through tell. The map failed holds the
+// Put applies the results, and calls report with each message for the user. The map failed holds the
 // directories of the tasks that may run again. When Put returns, its changes are on disk. After an error,
 // the files that are not in place remain in the tasks' directories, and Put can be called again.
 func (r *Run) Put(failed map[string]bool, tell func(Line)) error {
@@ -64,7 +64,7 @@ func (r *Run) Put(failed map[string]bool, tell func(Line)) error {
 	}
 	list, err := p.prepare(failed)
 	if err != nil {
-		return fmt.Errorf("the results are not put in place: %w", err)
+		return fmt.Errorf("cannot put the results in place: %w", err)
 	}
 	p.putAll(list)
 	if err := p.cleanUp(); err != nil {
@@ -127,7 +127,7 @@ func (p *putter) makeRoom(list []*result) bool {
 		}
 	}
 	for _, f := range slices.Backward(inTheWay) {
-		p.remove(f) //nolint:errcheck // the next listing finds what is left
+		p.remove(f) //nolint:errcheck // the next listing finds the paths that remain
 	}
 	return len(inTheWay) > 0
 }
@@ -179,8 +179,8 @@ func (p *putter) linkAnchors(list []*result) {
 	}
 }
 
-// shareModes gives results that are hard links to each other one mode: the permissions that all of
-// their names may have. A name that loses a permission by this is reported, see [putter.applyMode].
+// shareModes gives one mode to results that are hard links to each other: the permissions that all of
+// their names may have. [putter.applyMode] reports a name that loses a permission in this way.
 func shareModes(list []*result) {
 	names := make(map[disk.FileID][]*result)
 	for _, f := range list {
@@ -230,7 +230,7 @@ func (p *putter) putAll(list []*result) {
 			files = append(files, f)
 		}
 	}
-	p.told.warnAll("the run changes scripts, programs or settings here", code)
+	p.told.warnAll("the run changes scripts, programs or settings on this machine", code, "")
 	files = append(files, links...)
 	if p.Watched {
 		slices.SortStableFunc(files, asWritten)
@@ -315,8 +315,8 @@ func (p *putter) cleanUp() error {
 	return nil
 }
 
-// trimChangeLists leaves in the tasks' lists only the changes that were held back, so that the
-// next run of a sweep finds the same conflicts.
+// trimChangeLists removes the applied changes from the tasks' lists. The withheld changes remain, so that
+// the next run of a sweep finds the same conflicts.
 func (p *putter) trimChangeLists() error {
 	for file, changes := range p.changeLists {
 		var text []byte
@@ -350,9 +350,9 @@ func asWritten(a, b *result) int {
 }
 
 var (
-	errEdited   = errors.New("it was edited here") // an edit made after the results were listed
+	errEdited   = errors.New("the file was edited on this machine") // an edit made after the results were listed
 	errNotEmpty = errors.New("the directory is not empty")
-	errRelinked = errors.New("its directory has become a link")
+	errRelinked = errors.New("a parent directory was replaced by a symbolic link")
 )
 
 // isRelinked reports whether a directory above a path has become a link since it was listed. On a
@@ -469,7 +469,7 @@ func (p *putter) touch(f *result) {
 	if f.edited || isLink(f.info) {
 		return
 	}
-	os.Chtimes(f.path, time.Time{}, f.info.ModTime()) //nolint:errcheck // for make and its like; the content is right
+	os.Chtimes(f.path, time.Time{}, f.info.ModTime()) //nolint:errcheck // the time matters only to tools such as make
 	if !f.unseen && f.mode != f.old.Mode().Perm() {
 		os.Chmod(f.path, f.mode) //nolint:errcheck // some file systems have no modes
 	}

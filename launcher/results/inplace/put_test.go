@@ -15,11 +15,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
-// files are contents by path. "-> x" is a link.
+// files maps paths to contents. The content "-> x" stands for a symbolic link to x.
 type files map[string]string
 
 func must(t *testing.T, err error) {
@@ -44,7 +45,7 @@ func (f files) write(t *testing.T, dir string) {
 
 const outName = "zorilla-abcd2345"
 
-// holds checks all that is below a directory, but for an output directory in it.
+// holds checks all files below a directory, except those in the output directory.
 func holds(t *testing.T, dir string, want files) {
 	t.Helper()
 	if diff := cmp.Diff(want, read(t, dir)); diff != "" {
@@ -77,12 +78,13 @@ type run struct {
 	told        string
 }
 
-// begin starts a run on this machine in a project with some files, and has its tasks leave others.
+// begin starts a run on this machine. The project has the files here, and the output directory has the
+// files results.
 func begin(t *testing.T, here, results files) *run {
 	return beginAs(t, inplace.Run{AllLocal: true}, here, results)
 }
 
-// beginAs is begin for any run. Files whose names contain "ignored" are not sent.
+// beginAs is like begin for the given run. Files whose names contain "ignored" are not sent.
 func beginAs(t *testing.T, as inplace.Run, here, results files) *run {
 	r := &run{root: filepath.Join(project.Real(t.TempDir()), "project"), state: filepath.Join(t.TempDir(), "run")}
 	out := filepath.Join(r.root, outName)
@@ -101,7 +103,7 @@ func beginAs(t *testing.T, as inplace.Run, here, results files) *run {
 		return err
 	}))
 	must(t, r.NoteInputs(maps.All(sent)))
-	for { // the clock of a file system moves in steps
+	for { // wait for the next tick of the file system's clock
 		files{"clock": "x"}.write(t, r.state)
 		info, err := os.Stat(filepath.Join(r.state, "clock"))
 		must(t, err)
@@ -115,11 +117,18 @@ func beginAs(t *testing.T, as inplace.Run, here, results files) *run {
 
 func (r *run) tell(l inplace.Line) { r.told += l.Text + "\n" }
 
+// checkMessages compares all messages of the run with the golden file.
+func (r *run) checkMessages(t *testing.T) {
+	t.Helper()
+	golden.Check(t, "", strings.TrimSpace(r.told))
+}
+
+// says checks that the messages of the run contain each of the texts.
 func (r *run) says(t *testing.T, texts ...string) {
 	t.Helper()
 	for _, text := range texts {
 		if !strings.Contains(r.told, text) {
-			t.Errorf("%q was not told in:\n%s", text, r.told)
+			t.Errorf("the messages do not mention %q:\n%s", text, r.told)
 		}
 	}
 }
@@ -133,9 +142,9 @@ func TestEqualFilesAreOneAndOthersStay(t *testing.T) {
 	must(t, r.Put(nil, r.tell))
 	holds(t, r.root, files{"r/1": "1", "r/2": "2", "same": "s", "old": "new", "stdout": "f", "last": "-> r/2", "via": "-> sub", "sub/x": "x", "sub/y": "y"})
 	holds(t, r.Out, files{"task-1/log": "a", "task-2/log": "b", "task-1/both": "file", "task-2/both/in": "dir", "task-1/stdout": "o", "replaced/old": "old"})
-	r.says(t, "what differs between tasks stays in "+outName+"/task-N: both, log\n", "7 files put in place")
+	r.checkMessages(t)
 	if info, err := os.Stat(filepath.Join(r.root, "r/1")); err != nil || info.Mode()&0o022 != 0 {
-		t.Errorf("a site lets others write here: %v, %v", info, err)
+		t.Errorf("a result is writable by other users: %v, %v", info, err)
 	}
 }
 
@@ -145,7 +154,7 @@ func TestEditsStay(t *testing.T) {
 	files{"edited": "own", "backdated": "own", "new": "own"}.write(t, r.root)
 	must(t, os.Chtimes(filepath.Join(r.root, "backdated"), time.Time{}, time.Unix(1, 1)))
 	must(t, r.Put(nil, func(l inplace.Line) {
-		if r.told == "" { // of a.sh: all was looked at, and nothing is written yet
+		if r.told == "" { // the warning about a.sh comes after the listing and before the first write
 			files{"late": "own", "latenew": "own"}.write(t, r.root)
 		}
 		r.tell(l)
@@ -153,8 +162,8 @@ func TestEditsStay(t *testing.T) {
 	want := files{"a.sh": "run"}
 	for _, name := range []string{"edited", "backdated", "new", "late", "latenew"} {
 		want[name], want[name+"."+outName] = "own", "run"
-		r.says(t, name+" was changed here since the start")
 	}
+	r.checkMessages(t)
 	holds(t, r.root, want)
 }
 
@@ -178,10 +187,11 @@ func TestHostileResults(t *testing.T) {
 	must(t, r.Put(nil, r.tell))
 	holds(t, filepath.Dir(r.root), before)
 	holds(t, r.Out, left)
-	r.says(t, "version control", "a link leads out", "take settings or commands", "runs keep")
+	r.says(t, inplace.ReasonVersionControl, inplace.ReasonOutside, inplace.ReasonSettings, inplace.ReasonReserved)
 }
 
-// A path that the command names opens no more than itself and files that are named after it.
+// A path outside the project that the command names allows only writes to that path, and to files whose
+// names are derived from it.
 func TestNamedPaths(t *testing.T) {
 	r := begin(t, files{"../.ssh/config": "c", "../data/x.bam": "x"}, files{"task-1/outside/config": "evil", "task-1/outside/x.bai": "i", "task-1/outside/y": "evil"})
 	top := filepath.Dir(r.root)
@@ -214,7 +224,7 @@ func TestEachScriptIsNamed(t *testing.T) {
 	}
 	for _, name := range []string{"data.csv", "same.py", "\x1b"} {
 		if strings.Contains(r.told, name) {
-			t.Errorf("%q is in:\n%s", name, r.told)
+			t.Errorf("the warnings mention %q:\n%s", name, r.told)
 		}
 	}
 }
@@ -237,9 +247,9 @@ func TestKilledInTheMiddle(t *testing.T) {
 		must(t, err)
 		must(t, r.Put(nil, func(l inplace.Line) {
 			switch {
-			case strings.HasPrefix(l.Text, "100 was"):
+			case strings.Contains(l.Text, "100."+outName):
 				fmt.Println("kill me")
-			case strings.HasPrefix(l.Text, "250 was"): // here at the latest
+			case strings.Contains(l.Text, "250."+outName): // wait here to be killed
 				os.Stdin.Read(make([]byte, 1))
 			}
 		}))
@@ -279,11 +289,11 @@ func TestKilledInTheMiddle(t *testing.T) {
 	holds(t, filepath.Join(r.Out, "replaced"), here)
 }
 
-// Nextflow takes .exitcode for the end of a task, and then looks for its outputs.
+// Nextflow treats .exitcode as the end of a task, and then reads the task's outputs.
 func TestWatchedFilesComeAsWritten(t *testing.T) {
 	r := begin(t, nil, files{"worker-0/result": "12", "worker-0/link": "-> result"})
 	files{"worker-0/.exitcode": "0"}.write(t, r.Out)
 	r.Watched = true
 	must(t, r.Put(nil, r.tell))
-	r.says(t, "put in place: link, result, .exitcode")
+	r.says(t, "link, result, .exitcode")
 }

@@ -84,7 +84,7 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 	}
 	r.Out, r.mu = project.Real(r.Out), new(sync.Mutex)
 	r.state, r.Since, r.SinceHere = state, changeTime(info), time.Now()
-	if own, err := os.Stat(filepath.Join(r.Out, ".gitignore")); err == nil { // every output directory has it
+	if own, err := os.Stat(filepath.Join(r.Out, ".gitignore")); err == nil { // every output directory has this file
 		r.NoModes = own.Mode()&0o100 != 0
 	}
 	if earlier != "" {
@@ -150,7 +150,8 @@ func Open(state string) (*Run, error) {
 	return r, nil
 }
 
-// save writes the record durably. A job of "zorilla slurm" has none, because nothing continues it.
+// save writes the record durably. A job of "zorilla slurm" has no record, because no later run continues
+// it.
 func (r *Run) save() error {
 	if r.Watched {
 		return nil

@@ -9,11 +9,28 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
-// A Line is a message for the user about the results.
+// Reasons why a result is not applied as the program wrote it. Each is a part of the [Line] that names the path.
+const (
+	ReasonVersionControl  = "version control reads commands from that location"
+	ReasonSettings        = "other programs read settings or commands from that location"
+	ReasonReserved        = "zorilla stores its own files in that location"
+	ReasonOutside         = "a symbolic link points outside the project"
+	ReasonEdited          = "they were edited on this machine after the run started"
+	ReasonNotReplaced     = "is not replaced"
+	ReasonFileInTheWay    = "a local file has the name of the directory"
+	ReasonNotEmpty        = "the directory still contains other files"
+	ReasonRemoteCode      = "they are scripts, programs or settings from another machine"
+	ReasonRemovesSettings = "a program on another machine may remove settings only if --output matches them"
+	ReasonAppended        = "appended the same text, and each copy has that text only once"
+	ReasonPermissions     = "have fewer permissions than the program gave them"
+)
+
+// A Line is a message for the user about the results. Its text may end with a hint.
 type Line struct {
 	Text    string
 	Warning bool
@@ -51,8 +68,8 @@ type summary struct {
 	removed  names
 	replaced int
 
-	besides     int   // files that were put beside another
-	moreBesides names // those of them that got no line of their own
+	besides     int   // results that were stored next to the user's file
+	moreBesides names // those results that did not get a message of their own
 	limited     names // files that got fewer permissions than the program gave them
 	unlinked    names // replaced files whose other hard links were not replaced
 	revived     names // files that were removed locally since the start and written again
@@ -76,19 +93,23 @@ func (s *summary) warn(format string, args ...any) {
 }
 
 // warnOf reports a list of paths in one line, unless it is empty.
-func (s *summary) warnOf(text string, list names) {
+func (s *summary) warnOf(text string, list names) { s.warnWithHint(text, list, "") }
+
+// warnWithHint is like warnOf, and adds advice unless it is empty.
+func (s *summary) warnWithHint(text string, list names, advice string) {
 	if list.count > 0 {
-		s.warn("%s: %s", text, s.names(list, namesInWarning))
+		s.warn("%s", hint.Add(text+": "+s.names(list, namesInWarning), advice))
 	}
 }
 
-// warnAll is warnOf in several lines, so that one path cannot easily hide behind others.
-func (s *summary) warnAll(text string, list names) {
+// warnAll is like warnOf, but lists up to maxNames paths on several lines. A site therefore cannot easily
+// hide one path behind many others.
+func (s *summary) warnAll(text string, list names, advice string) {
 	for len(list.first) > namesInWarning {
 		s.warnOf(text, names{list.first[:namesInWarning], namesInWarning})
 		list = names{list.first[namesInWarning:], list.count - namesInWarning}
 	}
-	s.warnOf(text, list)
+	s.warnWithHint(text, list, advice)
 }
 
 func (s *summary) beside(f *result, path string) {
@@ -98,11 +119,12 @@ func (s *summary) beside(f *result, path string) {
 	case s.besides > namesInWarning:
 		s.moreBesides.add(f.path)
 	case f.unseen:
-		s.warn("%s was not sent along and stays as it is; the run's is %s; to let the program see and replace it, add --input %[1]s", name, s.name(path))
+		text := fmt.Sprintf("%s %s, because it was not sent to the worker; the run's version is %s", name, ReasonNotReplaced, s.name(path))
+		s.warn("%s", hint.Add(text, "add --input "+name+" to let the program read and replace the file"))
 	case f.old != nil && f.old.IsDir():
-		s.warn("%s is a directory here and stays as it is; the run's is %s", name, s.name(path))
+		s.warn("%s %s, because it is a directory on this machine; the run's version is %s", name, ReasonNotReplaced, s.name(path))
 	default:
-		s.warn("%s was changed here since the start and stays as it is; the run's is %s", name, s.name(path))
+		s.warn("%s %s, because it was edited on this machine after the run started; the run's version is %s", name, ReasonNotReplaced, s.name(path))
 	}
 }
 
@@ -145,7 +167,7 @@ func (s *summary) keep(path, why string) { addByReason(&s.kept, why, path) }
 
 func (s *summary) fail(path string, err error) {
 	if errno, ok := errors.AsType[syscall.Errno](err); ok {
-		err = errno // without the names of temporary files
+		err = errno // omit the names of temporary files
 	}
 	s.failed.add(path)
 	if s.err == nil {
@@ -157,33 +179,35 @@ func (s *summary) fail(path string, err error) {
 func (s *summary) end() error {
 	sources := s.name(filepath.Join(s.out, s.kind+"-N"))
 	replaced := s.name(filepath.Join(s.out, replacedName))
-	s.warnOf("each of these stays as it is too, as it was changed here or not sent along (see --input); the run's is NAME."+labelOf(s.out), s.moreBesides)
-	s.warnAll("not put in place, as scripts, programs and settings from another machine must be named with --output", s.withheld)
+	s.warnWithHint("each of these files "+ReasonNotReplaced+" either, because it was edited on this machine or not sent to the worker; the run's version is NAME."+labelOf(s.out),
+		s.moreBesides, "add --input FILE to send a file to the worker")
+	s.warnAll("not put in place, because "+ReasonRemoteCode, s.withheld, "add --output PATTERN to accept such files from a run")
 	for _, why := range slices.Sorted(maps.Keys(s.refused)) {
-		s.warnOf("not put in place, as "+why, *s.refused[why])
+		s.warnOf("not put in place, because "+why, *s.refused[why])
 	}
 	for _, why := range slices.Sorted(maps.Keys(s.kept)) {
-		s.warnOf("not removed, as "+why, *s.kept[why])
+		s.warnOf("not removed, because "+why, *s.kept[why])
 	}
-	s.warnOf(fmt.Sprintf("not removed, as one %s removed what another wrote; the conflicting files are in %s", s.kind, sources), s.disputed)
-	s.warnOf(fmt.Sprintf("what differs between %ss stays in %s", s.kind, sources), s.different)
-	s.warnOf(fmt.Sprintf("several %ss wrote the same content, which is here once; if they append to these files, lines are missing", s.kind), s.repeated)
-	s.warnOf("the run wrote the content that these files had already; if the program reads them or appends to them, send them with --input", s.unseenEqual)
-	s.warnOf("these were removed here since the start, and the run has written them again", s.revived)
-	s.warnOf("these were replaced, and their other hard links here keep the old content", s.unlinked)
-	s.warnOf("these have fewer permissions than the program gave them, as results obey the umask, get no special bits and cannot open files to other users", s.limited)
+	s.warnOf(fmt.Sprintf("not removed, because one %s removed a path that another wrote (the conflicting files are in %s)", s.kind, sources), s.disputed)
+	s.warnOf(fmt.Sprintf("not put in place, because the %ss wrote different content (their versions are in %s)", s.kind, sources), s.different)
+	s.warnOf(fmt.Sprintf("several %ss wrote the same content to these files, and it is stored once, so lines are missing if they were appending", s.kind), s.repeated)
+	s.warnWithHint("these files were not sent to the worker, and the run wrote the content that they already had",
+		s.unseenEqual, "add --input FILE if the program reads a file or appends to it")
+	s.warnOf("the run wrote these files again, which were removed on this machine after it started", s.revived)
+	s.warnOf("these files were replaced, but their other hard links on this machine still have the old content", s.unlinked)
+	s.warnOf("these files "+ReasonPermissions+", because results obey the umask, get no special mode bits and cannot give other users more access", s.limited)
 	if n := s.placed.count; n > 0 {
 		text := fmt.Sprintf("%d %s put in place: %s", n, format.Plural(n, "file"), s.names(s.placed, namesInNote))
 		if s.replaced > 0 {
-			text += fmt.Sprintf("; %d older %s moved to %s", s.replaced, format.Plural(s.replaced, "one"), replaced)
+			text += fmt.Sprintf("; %d replaced %s moved to %s", s.replaced, format.Plural(s.replaced, "file"), replaced)
 		}
 		s.tell(Line{Text: text})
 	}
 	if n := s.removed.count; n > 0 {
-		s.tell(Line{Text: fmt.Sprintf("%d %s that the program removed moved to %s: %s", n, format.Plural(n, "path"), replaced, s.names(s.removed, namesInNote))})
+		s.tell(Line{Text: fmt.Sprintf("moved %d %s that the program removed to %s: %s", n, format.Plural(n, "path"), replaced, s.names(s.removed, namesInNote))})
 	}
 	if s.err != nil {
-		return fmt.Errorf("%s cannot be put in place: %w; what is missing is in %s", s.names(s.failed, namesInNote), s.err, s.name(s.out))
+		return fmt.Errorf("cannot put %s in place (the remaining results are in %s): %w", s.names(s.failed, namesInNote), s.name(s.out), s.err)
 	}
 	return nil
 }
