@@ -10,13 +10,13 @@ import (
 
 // Checkpoint reports the checkpoint that a worker or task would resume from, and where it is stored.
 type Checkpoint struct {
-	Of   string    `json:"of"`             // such as "worker-0" or "task-17"
-	Step *int64    `json:"step,omitempty"` // step number that the program reported
-	Time time.Time `json:"saved,omitzero"` // when it was saved; zero if no checkpoint is safely stored
-	Home bool      `json:"home"`           // this machine has a copy
-	Site string    `json:"site,omitempty"` // another site that has a copy
-	Path string    `json:"path,omitempty"` // path in the output directory, if the run ended without a result
-	Done bool      `json:"done,omitempty"` // there is a result, so the checkpoint was dropped
+	Of   string    `json:"of"`             // the worker or task, such as "worker-0" or "task-17"
+	Step *int64    `json:"step,omitempty"` // step number that the program reported, if any
+	Time time.Time `json:"saved,omitzero"` // when the checkpoint was saved; omitted if no checkpoint is safely stored
+	Home bool      `json:"home"`           // true if this machine has a copy on disk
+	Site string    `json:"site,omitempty"` // another site that has a copy, if any
+	Path string    `json:"path,omitempty"` // path of the checkpoint in the output directory, if the run ended without a result
+	Done bool      `json:"done,omitempty"` // true if the worker or task has a result, so that its checkpoint was deleted
 }
 
 // EventType implements [EventData].
@@ -26,19 +26,19 @@ func (Checkpoint) EventType() string { return "checkpoint" }
 func (c Checkpoint) String() string {
 	var places []string
 	if c.Home {
-		places = append(places, "here")
+		places = append(places, "on this machine")
 	}
 	if c.Site != "" {
 		places = append(places, "at "+c.Site)
 	}
 	if places == nil {
-		return c.Of + ": no checkpoint is safe"
+		return c.Of + ": no checkpoint is stored yet"
 	}
 	what := "the checkpoint"
 	if c.Step != nil {
 		what = fmt.Sprintf("step %d", *c.Step)
 	}
-	return fmt.Sprintf("%s: %s of %s is safe %s", c.Of, what, c.Time.Local().Format(time.TimeOnly), strings.Join(places, " and "))
+	return fmt.Sprintf("%s: %s, saved at %s, is stored %s", c.Of, what, c.Time.Local().Format(time.TimeOnly), strings.Join(places, " and "))
 }
 
 // maxInStatus is how many checkpoints a [Status] lists.

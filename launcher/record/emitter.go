@@ -38,7 +38,8 @@ func NewEmitter(run string, journal *Journal, user func(Event)) *Emitter {
 	return e
 }
 
-// Emit queues an event. It drops warnings, notes and changes of a site that has caused too many.
+// Emit queues an event and returns at once. If a site has exceeded its quota of warnings, notes or state
+// changes, Emit drops the event.
 func (e *Emitter) Emit(d EventData) {
 	now := time.Now()
 	e.mu.Lock()

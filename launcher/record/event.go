@@ -11,7 +11,7 @@ import (
 // is part of the command line's contract.
 type Event struct {
 	Time time.Time
-	Run  string // the session's name
+	Run  string // the run's name
 	Data EventData
 }
 
@@ -21,41 +21,44 @@ type EventData interface {
 	EventType() string
 }
 
-// RunStarted is the first event of a run.
+// RunStarted reports that a run has started, and is its first event. It is repeated when another launcher
+// takes the run over.
 type RunStarted struct {
-	App     string   `json:"app"`
-	Workers int      `json:"workers"`
-	Min     int      `json:"min"`
-	Cores   int      `json:"cores,omitempty"` // cores of each worker; 0 means one slot's
-	Out     string   `json:"out"`
-	Sites   []string `json:"sites"`
-	Takes   string   `json:"takes,omitempty"` // short description of the files that are sent
+	App     string   `json:"app"`             // name of the job or its program; "session NAME" for a session
+	Workers int      `json:"workers"`         // number of workers requested
+	Min     int      `json:"min"`             // smallest number of workers with which the job can start
+	Cores   int      `json:"cores,omitempty"` // cores of each worker; omitted if each worker gets one slot
+	Out     string   `json:"out"`             // path of the output directory
+	Sites   []string `json:"sites"`           // names of the sites that the run may use
+	Takes   string   `json:"takes,omitempty"` // short description of the files that are sent to the workers
 
-	Sweep *SweepStarted `json:"sweep,omitempty"` // nil unless the job is a sweep
+	Sweep *SweepStarted `json:"sweep,omitempty"` // set only if the job is a sweep
 }
 
 // EventType implements [EventData].
 func (RunStarted) EventType() string { return "run" }
 
-// SiteChanged reports the state of a site.
+// SiteChanged reports the state of a site and of its pilots.
 type SiteChanged struct {
-	Site      string    `json:"site"`
-	State     SiteState `json:"state"`
-	Wanted    int       `json:"wanted"`             // pilots wanted
-	Submitted int       `json:"submitted"`          // pilots submitted
-	Up        int       `json:"up"`                 // pilots up
-	Slots     int       `json:"slots"`              // slots of the pilots that are up
-	Error     string    `json:"error,omitempty"`    // why it failed
-	Platform  string    `json:"platform,omitempty"` // such as "linux/amd64"
-	Leftovers int       `json:"leftovers,omitempty"`
+	Site      string    `json:"site"`                // name of the site
+	State     SiteState `json:"state"`               // current state of the site
+	Wanted    int       `json:"wanted"`              // number of pilots needed
+	Submitted int       `json:"submitted"`           // number of pilots submitted
+	Up        int       `json:"up"`                  // number of pilots that are running and connected
+	Slots     int       `json:"slots"`               // total slots of the connected pilots
+	Error     string    `json:"error,omitempty"`     // why the site failed, as a message for people
+	Platform  string    `json:"platform,omitempty"`  // operating system and architecture, such as "linux/amd64"
+	Leftovers int       `json:"leftovers,omitempty"` // number of resources that the cleanup could not remove
 
 	// The following fields are set for sites with a batch scheduler.
-	Files     string    `json:"files,omitempty"`         // where nodes get the pilot from: a directory, "fetched from the hub" or "handed over by the scheduler"
-	Queued    int       `json:"queued,omitempty"`        // pilots that wait in the queue
-	Held      int       `json:"held,omitempty"`          // those of Queued that will not start without intervention
-	Reason    string    `json:"reason,omitempty"`        // the scheduler's reason for one waiting job
-	Since     time.Time `json:"since,omitzero"`          // start of the longest wait in the queue
-	Start     time.Time `json:"expected_start,omitzero"` // earliest start that the scheduler expects
+	// Files is the source of the pilot executable for compute nodes: a directory, "fetched from the hub"
+	// or "handed over by the scheduler"
+	Files     string    `json:"files,omitempty"`
+	Queued    int       `json:"queued,omitempty"`        // number of pilots that are waiting in the scheduler's queue
+	Held      int       `json:"held,omitempty"`          // number of queued pilots that will not start without intervention
+	Reason    string    `json:"reason,omitempty"`        // the scheduler's reason why one of the queued pilots is waiting
+	Since     time.Time `json:"since,omitzero"`          // when the pilot that has waited longest entered the queue
+	Start     time.Time `json:"expected_start,omitzero"` // earliest start of a queued pilot, as estimated by the scheduler
 	CoreHours float64   `json:"core_hours,omitempty"`    // core hours that the pilots have used so far
 }
 
@@ -64,16 +67,18 @@ func (SiteChanged) EventType() string { return "site" }
 
 // PilotChanged reports that a pilot or a hub has joined or left.
 type PilotChanged struct {
-	Site  string     `json:"site"`
-	Node  string     `json:"node"` // node ID
-	Name  string     `json:"name"` // host name
-	Role  wire.Role  `json:"role"`
-	State PilotState `json:"state"`
-	Slots int        `json:"slots,omitempty"`
-	Cores int        `json:"cores,omitempty"` // cores of all slots together
+	Site  string     `json:"site"`            // name of the site
+	Node  string     `json:"node"`            // unique ID of the pilot or hub
+	Name  string     `json:"name"`            // name of its host
+	Role  wire.Role  `json:"role"`            // "pilot", which runs workers, or "hub", which relays traffic
+	State PilotState `json:"state"`           // whether the node has joined or left
+	Slots int        `json:"slots,omitempty"` // number of slots that the pilot offers
+	Cores int        `json:"cores,omitempty"` // total cores of all its slots
 
-	Reason string          `json:"reason,omitempty"` // why it is gone, as a sentence
-	Code   wire.ReasonCode `json:"code,omitempty"`   // identifies the Reason for programs
+	Reason string `json:"reason,omitempty"` // why the node is gone, as a message for people
+	// Code is the reason for scripts, such as "walltime", "no-work", "run-over", "signal", "killed",
+	// "silent" or "spot-reclaimed"
+	Code wire.ReasonCode `json:"code,omitempty"`
 }
 
 // EventType implements [EventData].
@@ -81,27 +86,29 @@ func (PilotChanged) EventType() string { return "pilot" }
 
 // WorkerChanged reports the state of one attempt of a worker.
 type WorkerChanged struct {
-	Rank    int         `json:"rank"`
-	Attempt int         `json:"attempt"`
-	Site    string      `json:"site,omitempty"`
-	Node    string      `json:"node,omitempty"`
-	Host    string      `json:"host,omitempty"`
-	State   WorkerState `json:"state"`
-	Exit    *int        `json:"exit,omitempty"`   // exit status, once it is known
-	Signal  string      `json:"signal,omitempty"` // the signal that ended it, such as "SIGKILL"
-	Reason  string      `json:"reason,omitempty"`
-	GoesOn  bool        `json:"goes_on,omitempty"` // with WorkerGranted: it resumes from the files that the previous attempt saved
-	Away    *Away       `json:"away,omitempty"`    // set if some of its output files were not delivered
-	Memory  int64       `json:"memory,omitempty"`  // peak use of all its processes in bytes; measured only with --memory
+	Rank    int         `json:"rank"`              // number of the worker, from 0
+	Attempt int         `json:"attempt"`           // number of the attempt, from 1; it increases each time the worker restarts
+	Site    string      `json:"site,omitempty"`    // name of the site
+	Node    string      `json:"node,omitempty"`    // ID of the pilot that runs the attempt
+	Host    string      `json:"host,omitempty"`    // name of the pilot's host
+	State   WorkerState `json:"state"`             // current state of the attempt
+	Exit    *int        `json:"exit,omitempty"`    // exit status of the program, once it is known
+	Signal  string      `json:"signal,omitempty"`  // the signal that ended the program, such as "SIGKILL"
+	Reason  string      `json:"reason,omitempty"`  // why the attempt ended, as a message for people
+	GoesOn  bool        `json:"goes_on,omitempty"` // true in the state "granted" if the attempt resumes from the files that the previous attempt saved
+	Away    *Away       `json:"away,omitempty"`    // set if some of the worker's output files were not delivered to this machine
+	Memory  int64       `json:"memory,omitempty"`  // peak memory use of all the worker's processes in bytes; measured only with --memory
 
-	Code wire.ReasonCode `json:"code,omitempty"` // identifies the Reason for programs
+	// Code is the reason for scripts, such as "over-time", "over-memory", "walltime", "pilot-silent",
+	// "gang-restart" or "job-ended"
+	Code wire.ReasonCode `json:"code,omitempty"`
 }
 
 // EventType implements [EventData].
 func (WorkerChanged) EventType() string { return "worker" }
 
-// OutputWritten is a piece of a worker's output, emitted as it arrives. Data is valid only during the call
-// that delivers the event.
+// OutputWritten reports a piece of the output of a worker or task, as it arrives. Data is valid only
+// during the call that delivers the event.
 type OutputWritten struct {
 	Rank    int
 	Attempt int // output of a lost attempt may arrive after the next one was granted
@@ -113,31 +120,30 @@ type OutputWritten struct {
 // EventType implements [EventData].
 func (OutputWritten) EventType() string { return "output" }
 
-// Transferred counts bytes moved to or from a site since the run began.
+// Transferred reports the bytes that were sent to and received from a site since the run started.
 type Transferred struct {
-	Site string `json:"site"`
+	Site string `json:"site"` // name of the site
 	Up   int64  `json:"up"`   // bytes sent to the site
-	Down int64  `json:"down"` // bytes received from it
+	Down int64  `json:"down"` // bytes received from the site
 }
 
 // EventType implements [EventData].
 func (Transferred) EventType() string { return "transfer" }
 
-// Warned is a warning for the user.
+// Warned reports a warning for the user.
 type Warned struct {
-	Site string      `json:"site,omitempty"`
-	Text string      `json:"text"`
-	Code WarningCode `json:"code,omitempty"` // empty for most warnings
+	Site string      `json:"site,omitempty"` // the site that the warning is about, if any
+	Text string      `json:"text"`           // the message for people; lines that start with "hint: " may follow
+	Code WarningCode `json:"code,omitempty"` // identifies a few kinds of warning for scripts; omitted for all others
 
-	// Worker and Detail are set for a warning about one worker: its rank, and Text without the rank.
-	Worker *int   `json:"worker,omitempty"`
-	Detail string `json:"detail,omitempty"`
+	Worker *int   `json:"worker,omitempty"` // rank of the worker, if the warning is about one worker
+	Detail string `json:"detail,omitempty"` // Text without the worker's rank, if Worker is set
 }
 
 // A WarningCode identifies a warning that programs treat specially.
 type WarningCode string
 
-// WarnPilotShunned is the code of the warning that a job gives a pilot no more workers.
+// WarnPilotShunned is the code of the warning that a job assigns no more workers to a pilot.
 const WarnPilotShunned WarningCode = "pilot-shunned"
 
 // WorkerWarning returns a warning about one worker.
@@ -155,61 +161,63 @@ func (Warned) EventType() string { return "warning" }
 
 // PackagesFound reports the packages that are sent with a job.
 type PackagesFound struct {
-	From  string `json:"from"`            // the source that lists them, such as "uv.lock"
-	Doing string `json:"doing,omitempty"` // the slow step in progress, if any
-	Bytes int64  `json:"bytes,omitempty"` // size for one host, once they are on this machine
+	From  string `json:"from"`            // the source that lists the packages, such as "uv.lock"
+	Doing string `json:"doing,omitempty"` // description of the slow step in progress, if any
+	Bytes int64  `json:"bytes,omitempty"` // size of the packages for one host in bytes, once they are on this machine
 }
 
 // EventType implements [EventData].
 func (PackagesFound) EventType() string { return "packages" }
 
-// Noted is an informational message, such as a choice that was made for the user and how to override it.
+// Noted reports information for the user, such as a choice that was made automatically and how to override
+// it.
 type Noted struct {
-	Site string `json:"site,omitempty"`
-	Text string `json:"text"`
+	Site string `json:"site,omitempty"` // the site that the note is about, if any
+	Text string `json:"text"`           // the message for people; lines that start with "hint: " may follow
 }
 
 // EventType implements [EventData].
 func (Noted) EventType() string { return "note" }
 
-// Progressed reports how far a slow step has come. It is not written to the events file.
+// Progressed reports the progress of a slow step, such as reading or uploading the inputs.
+// It is not written to the events file.
 type Progressed struct {
-	Step     string `json:"step"`               // such as "reading inputs"; identifies the step
-	Done     int64  `json:"done"`               // bytes processed
-	Total    int64  `json:"total,omitempty"`    // bytes in all; 0 if unknown
-	Finished bool   `json:"finished,omitempty"` // the step has ended, with or without success
+	Step     string `json:"step"`               // name of the step, such as "reading inputs"
+	Done     int64  `json:"done"`               // bytes processed so far
+	Total    int64  `json:"total,omitempty"`    // total bytes to process; omitted if unknown
+	Finished bool   `json:"finished,omitempty"` // true if the step has ended, with or without success
 }
 
 // EventType implements [EventData].
 func (Progressed) EventType() string { return "progress" }
 
-// JobSubmitted reports that the job's inputs have been read and its packages prepared. From then on it
-// only waits for slots.
+// JobSubmitted reports that the job's inputs have been read and its packages prepared. From then on the
+// job only waits for slots.
 type JobSubmitted struct {
-	Standby []string `json:"standby,omitempty"` // sites that are contacted only when they are needed
+	Standby []string `json:"standby,omitempty"` // names of the sites that are contacted only when they are needed
 }
 
 // EventType implements [EventData].
 func (JobSubmitted) EventType() string { return "submitted" }
 
-// RunEnded is the last event of a run.
+// RunEnded reports how a run ended, and is its last event.
 type RunEnded struct {
+	// Outcome is "ok", "app" (the program failed), "usage" (invalid input), "sites" (no resources, or they
+	// failed), "limit" (a limit that the user set was reached) or "interrupted"
 	Outcome Outcome `json:"outcome"`
-	Exit    int     `json:"exit"`
-	Error   string  `json:"error,omitempty"`
-	Out     string  `json:"out,omitempty"`
-	Wall    float64 `json:"wall_s"`
-	Idle    float64 `json:"held_idle_core_s,omitempty"` // see [Report]
+	Exit    int     `json:"exit"`                       // exit status of the zorilla command
+	Error   string  `json:"error,omitempty"`            // why the run failed, as a message for people
+	Out     string  `json:"out,omitempty"`              // path of the output directory
+	Wall    float64 `json:"wall_s"`                     // duration of the run in seconds
+	Idle    float64 `json:"held_idle_core_s,omitempty"` // core-seconds for which slots were reserved for workers that waited for other workers
 
-	// NotStarted reports that the run failed before its program started anywhere. Out is then empty,
-	// unless the output directory is one that the user chose or that has earlier results.
+	// NotStarted is true if the run failed before its program started anywhere; Out is then omitted,
+	// unless the user chose the directory or it has earlier results
 	NotStarted bool `json:"not_started,omitempty"`
 
-	// Reported is set if Error only counts the workers or tasks whose failures earlier events reported.
-	Reported bool `json:"reported,omitempty"`
+	Reported bool `json:"reported,omitempty"` // true if Error only counts the workers or tasks whose failures earlier events reported
 
-	// Stopped explains why a sweep did not start all its tasks. Error contains it too.
-	Stopped string `json:"stopped,omitempty"`
+	Stopped string `json:"stopped,omitempty"` // why a sweep did not start all its tasks; Error contains this text too
 }
 
 // EventType implements [EventData].

@@ -26,12 +26,12 @@ type eventHead struct {
 
 // outputJSON is the JSON form of [OutputWritten].
 type outputJSON struct {
-	Rank    *int    `json:"rank,omitempty"`
-	Task    *int    `json:"task,omitempty"`
-	Stream  Stream  `json:"stream"`
-	Data    *string `json:"data,omitempty"`   // set if the output is valid UTF-8
-	Base64  []byte  `json:"base64,omitempty"` // set otherwise
-	Attempt int     `json:"attempt,omitempty"`
+	Rank    *int    `json:"rank,omitempty"`    // number of the worker; omitted for a task
+	Task    *int    `json:"task,omitempty"`    // number of the task; omitted for a worker
+	Stream  Stream  `json:"stream"`            // the stream to which the program wrote
+	Data    *string `json:"data,omitempty"`    // the output, if it is valid UTF-8
+	Base64  []byte  `json:"base64,omitempty"`  // the output in base64, if it is not valid UTF-8
+	Attempt int     `json:"attempt,omitempty"` // the worker's attempt; output of a lost attempt may arrive after the next one has started
 }
 
 // EncodeEvent returns the JSON form of an event as one line, including the newline. The fields {"v":1,
@@ -103,7 +103,7 @@ func DecodeEvent(line []byte) (Event, error) {
 		return Event{}, fmt.Errorf("decode event: %w", err)
 	}
 	if h.V != 1 {
-		return Event{}, fmt.Errorf("decode event: version %d is not known to this program", h.V)
+		return Event{}, fmt.Errorf("decode event: unsupported format version %d", h.V)
 	}
 	e := Event{Time: h.Time, Run: h.Run}
 	var err error

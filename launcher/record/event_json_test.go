@@ -59,7 +59,7 @@ func TestEventJSON(t *testing.T) {
 		}
 		e.Time = e.Time.UTC()
 		if d := cmp.Diff(e, got); d != "" {
-			t.Errorf("there and back (-want +got):\n%s", d)
+			t.Errorf("round trip (-want +got):\n%s", d)
 		}
 	}
 	for _, bad := range []string{"", "x", "{}", `{"v":2,"type":"run"}`, `{"v":1,"type":"unheard"}`, `{"v":1,"type":"end","exit":"x"}`} {
@@ -82,7 +82,7 @@ func FuzzDecodeEvent(f *testing.F) {
 	})
 }
 
-// Output is not kept in the journal, and bytes moved only now and then.
+// The journal's file has no output events, and has transfer events only at intervals.
 func TestJournalFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.jsonl")
 	j, err := record.OpenJournal(path)
@@ -101,7 +101,7 @@ func TestJournalFile(t *testing.T) {
 		}
 	}
 	if got := j.Status().Sites[0].Sent; got != 99 {
-		t.Errorf("bytes sent %d, want 99: every event counts", got)
+		t.Errorf("bytes sent = %d, want 99, because the status includes every event", got)
 	}
 	j.Close()
 	data, err := os.ReadFile(path)
@@ -112,6 +112,6 @@ func TestJournalFile(t *testing.T) {
 		t.Errorf("%d transfer events in 100 s, want 10, and no output:\n%s", n, data)
 	}
 	if err := j.Write(record.Event{Time: at, Data: record.Warned{}}); err == nil {
-		t.Error("a closed journal was written to")
+		t.Error("Write succeeded on a closed journal")
 	}
 }

@@ -25,8 +25,8 @@ type PilotState string
 
 // The states of a pilot or a hub.
 const (
-	PilotUp   PilotState = "up"   // it has joined the session
-	PilotGone PilotState = "gone" // it has left the session, or is considered dead
+	PilotUp   PilotState = "up"   // the node has joined the session
+	PilotGone PilotState = "gone" // the node has left the session, or is considered dead
 )
 
 // WorkerState is the state of one attempt of a worker. Its values appear in events and in

@@ -2,23 +2,23 @@ package record
 
 import "time"
 
-// SweepStarted is the part of [RunStarted] about a sweep.
+// SweepStarted is the part of [RunStarted] that describes a sweep.
 type SweepStarted struct {
 	Tasks int    `json:"tasks"`           // number of tasks in the whole sweep
 	First string `json:"first"`           // command of the first task that runs, for display
-	Done  int    `json:"done,omitempty"`  // tasks completed by the earlier run that this one continues
-	Again string `json:"again,omitempty"` // name of that earlier run
+	Done  int    `json:"done,omitempty"`  // number of tasks completed by the earlier run that this run continues
+	Again string `json:"again,omitempty"` // name of the earlier run that this run continues, if any
 
-	Resumed bool `json:"resumed,omitempty"` // the same run continues under a new launcher
+	Resumed bool `json:"resumed,omitempty"` // true if the same run continues under a new launcher
 }
 
 // TasksEnded reports tasks of a sweep whose results have been delivered to the launcher. It covers the
 // tasks that arrived together from one host.
 type TasksEnded struct {
-	Site  string      `json:"site"`
-	Host  string      `json:"host"`
-	Tasks []TaskEnded `json:"tasks"`
-	Away  int         `json:"away,omitempty"` // number of further tasks whose results remain on a host
+	Site  string      `json:"site"`           // the site at which the tasks ran
+	Host  string      `json:"host"`           // the host on which the tasks ran
+	Tasks []TaskEnded `json:"tasks"`          // one entry for each task
+	Away  int         `json:"away,omitempty"` // number of further tasks whose results were not delivered and remain on a host
 }
 
 // EventType implements [EventData].
@@ -26,24 +26,24 @@ func (TasksEnded) EventType() string { return "tasks" }
 
 // TaskEnded describes how one task ended.
 type TaskEnded struct {
-	Task    int     `json:"task"` // its number
-	Exit    int     `json:"exit"`
-	Seconds float64 `json:"seconds"`
-	Result  string  `json:"result,omitempty"` // the last line that it printed
-	Reason  string  `json:"reason,omitempty"` // why it failed: the last line of its stderr, or the cause of its termination
+	Task    int     `json:"task"`             // number of the task
+	Exit    int     `json:"exit"`             // exit status; 0 means success
+	Seconds float64 `json:"seconds"`          // running time in seconds
+	Result  string  `json:"result,omitempty"` // the last line that the task printed
+	Reason  string  `json:"reason,omitempty"` // why the task failed: the last line of its stderr, or the cause of its termination
 
-	FromStderr bool `json:"from_stderr,omitempty"` // Reason is the last line of the task's standard error
+	FromStderr bool `json:"from_stderr,omitempty"` // true if Reason is the last line of the task's stderr
 }
 
 // TasksAgain reports tasks that had ended and will run again, for example because they are retried or
 // because all tasks fail on their host.
 type TasksAgain struct {
-	Site   string `json:"site,omitempty"`
-	Host   string `json:"host,omitempty"`
-	Tasks  int    `json:"tasks"`            // number of tasks
-	Done   int    `json:"done,omitempty"`   // how many of them [TasksEnded] had reported as done
-	Failed int    `json:"failed,omitempty"` // how many of them it had reported as failed
-	Reason string `json:"reason"`
+	Site   string `json:"site,omitempty"`   // the site at which the tasks had run
+	Host   string `json:"host,omitempty"`   // the host on which the tasks had run
+	Tasks  int    `json:"tasks"`            // number of tasks that will run again
+	Done   int    `json:"done,omitempty"`   // how many of them a "tasks" event had reported as successful
+	Failed int    `json:"failed,omitempty"` // how many of them a "tasks" event had reported as failed
+	Reason string `json:"reason"`           // why the tasks run again, as a message for people
 }
 
 // EventType implements [EventData].
@@ -54,7 +54,7 @@ func (TasksAgain) EventType() string { return "tasks_again" }
 type FilesChanged struct {
 	Since string   `json:"since"` // name of the earlier run
 	Count int      `json:"count"` // number of added, changed or removed files
-	Files []string `json:"files"` // the first few of those files
+	Files []string `json:"files"` // paths of the first few of those files
 }
 
 // EventType implements [EventData].

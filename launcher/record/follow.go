@@ -12,12 +12,12 @@ import (
 // MaxFollowers is the number of calls of [Dir.Follow] that a run serves at a time.
 const MaxFollowers = 64
 
-// followQueue is how many bytes of events a follower may be behind before output is dropped for it.
-// A follower that is twice as far behind is ended.
+// followQueue is how many bytes of events a follower may be behind before output is dropped for it. A
+// follower that is twice as far behind is disconnected.
 const followQueue = 4 << 20
 
 // ErrTooManyFollowers is returned by [Dir.Follow] if the run has [MaxFollowers] already.
-var ErrTooManyFollowers = errors.New("too many commands follow this run")
+var ErrTooManyFollowers = errors.New("too many commands are attached to this run")
 
 // Follow calls write with the run's events as JSON lines: first the events file, then each new event
 // including output. One call need not end at the end of a line.

@@ -18,8 +18,8 @@ type History struct {
 	Unread     []string // the parts that could not be read
 }
 
-// History reads the record of a run and passes its events to take. The error matches
-// [ErrNoRun] when there is no such run.
+// History reads the record of a run and calls take with each of its events. The error matches [ErrNoRun]
+// if there is no such run.
 func (s *State) History(name string, take func(Event)) (History, error) {
 	path, err := s.RunPath(name)
 	if err != nil {

@@ -44,7 +44,7 @@ func (j *Journal) Write(e Event) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.closed {
-		return errors.New("write events: closed")
+		return errors.New("write events: the journal is closed")
 	}
 	_, output := e.Data.(OutputWritten)
 	if output && len(j.followers) == 0 {

@@ -24,7 +24,7 @@ const (
 	KindBinary   Kind = "binary"   // a pilot binary (Path, Digest); retained if Keep is set
 	KindHub      Kind = "hub"      // a hub's process (PID, Start, Path of its socket)
 	KindPilot    Kind = "pilot"    // a pilot's process (PID, Start, Path of its directory)
-	KindJob      Kind = "job"      // jobs of the site's queueing system (Name, and Jobs once they are known)
+	KindJob      Kind = "job"      // jobs of the site's scheduler (Name, and Jobs once they are known)
 	KindSocket   Kind = "socket"   // a unix socket (Path)
 	KindResults  Kind = "results"  // a directory of undelivered results (Path), removed when its lease expires
 	KindLocalDir Kind = "localdir" // a directory on this machine (Path)
@@ -198,7 +198,7 @@ func (l *Ledger) take(line []byte) error {
 	var e entry
 	err := json.Unmarshal(line, &e)
 	if err == nil && e.V != 1 {
-		err = fmt.Errorf("version %d is not known to this program", e.V)
+		err = fmt.Errorf("unsupported format version %d", e.V)
 	}
 	if err != nil {
 		l.unread++
@@ -248,7 +248,7 @@ func (l *Ledger) append(e entry, sync bool) error {
 		return fmt.Errorf("write ledger: %w", err)
 	}
 	if len(line) > maxLedgerEntry {
-		return fmt.Errorf("write ledger: entry of %d bytes", len(line))
+		return fmt.Errorf("write ledger: an entry of %d bytes is too large", len(line))
 	}
 	if err := l.file.write(append(line, '\n'), sync); err != nil {
 		return fmt.Errorf("write ledger: %w", err)
@@ -352,7 +352,7 @@ func (m Made) Name() string {
 	var s string
 	switch {
 	case m.Kind == KindOrder:
-		s = "order " + m.What.Name
+		s = "cloud request " + m.What.Name
 	case m.Kind == KindRented:
 		s = m.What.Name + " " + m.What.ID
 	case m.What.PID != 0:

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -42,7 +43,7 @@ func TestLedger(t *testing.T) {
 			t.Fatalf("Make(%+v) = %d, %v; want %d", m, seq, err, i+1)
 		}
 	}
-	// Before it is made it is written.
+	// The entries are in the file before the resources are created.
 	if before, err := record.ReadLedger(path); err != nil || len(before.Open()) != len(things) {
 		t.Fatalf("read back: %v, %v", before, err)
 	}
@@ -53,13 +54,13 @@ func TestLedger(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := l.Remove(2, "again"); err != nil {
-		t.Errorf("removed twice: %v", err)
+		t.Errorf("second Remove: %v", err)
 	}
 	if err := l.Remove(6, ""); err == nil {
-		t.Error("an entry that does not exist was removed")
+		t.Error("Remove succeeded for an entry that does not exist")
 	}
 	if err := l.Confirm(0, nil); err == nil {
-		t.Error("an entry that does not exist was confirmed")
+		t.Error("Confirm succeeded for an entry that does not exist")
 	}
 
 	read, err := record.ReadLedger(path)
@@ -67,10 +68,10 @@ func TestLedger(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d := cmp.Diff(l.All(), read.All(), cmpopts.EquateApproxTime(0)); d != "" {
-		t.Errorf("as written and as read (-written +read):\n%s", d)
+		t.Errorf("entries differ (-written +read):\n%s", d)
 	}
 	if b := read.Begun(); b.Run != "abcdefgh" || b.PID != 7 {
-		t.Errorf("head: %+v", b)
+		t.Errorf("header: %+v", b)
 	}
 	var names []string
 	for _, m := range read.Open() {
@@ -78,20 +79,16 @@ func TestLedger(t *testing.T) {
 			names = append(names, m.Name())
 		}
 	}
-	want := []string{"pilot process 42 on n1", "localdir /tmp/y"}
-	if d := cmp.Diff(want, names); d != "" {
-		t.Errorf("leftovers (-want +got):\n%s", d)
-	}
+	golden.Check(t, "leftovers", strings.Join(names, "\n"))
 	if _, err := read.Make(record.Made{}); err == nil {
-		t.Error("a ledger opened for reading was written to")
+		t.Error("Make succeeded on a read-only ledger")
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, %v; want 0600", info.Mode(), err)
 	}
 }
 
-// A launcher that dies in the middle of a write leaves a ledger that can be
-// read, and written to again.
+// If a launcher dies in the middle of a write, its ledger can still be read and extended.
 func TestLedgerTorn(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ledger.jsonl")
 	l := openLedger(t, path)
@@ -122,7 +119,7 @@ func TestLedgerTorn(t *testing.T) {
 		l.Close()
 		got, err = record.ReadLedger(path)
 		if err != nil || len(got.All()) != 2 || got.All()[1].What.Path != "/c" {
-			t.Fatalf("cut at %d, then written to: %+v, %v", cut, got.All(), err)
+			t.Fatalf("cut at %d, then extended: %+v, %v", cut, got.All(), err)
 		}
 	}
 }
@@ -132,12 +129,11 @@ func TestLedgerOfLaterVersion(t *testing.T) {
 	if err := os.WriteFile(path, []byte(`{"v":2,"op":"made"}`+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := record.ReadLedger(path); err == nil || !strings.Contains(err.Error(), "line 1: version 2 is not known") {
-		t.Errorf("got %v", err)
-	}
+	_, err := record.ReadLedger(path)
+	golden.Check(t, "", err, path, "$LEDGER")
 }
 
-// Nothing may be made when it cannot be written down.
+// Make fails if it cannot record the resource, so that the caller does not create it.
 func TestLedgerClosed(t *testing.T) {
 	l := openLedger(t, filepath.Join(t.TempDir(), "ledger.jsonl"))
 	l.Close()

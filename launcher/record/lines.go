@@ -20,8 +20,8 @@ type lineFile struct {
 }
 
 var (
-	errReadOnly = errors.New("it was opened for reading")
-	errClosed   = errors.New("it is closed")
+	errReadOnly = errors.New("the file is open only for reading")
+	errClosed   = errors.New("the file is closed")
 )
 
 // reading summarizes the result of reading a file's lines.

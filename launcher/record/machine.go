@@ -2,11 +2,11 @@ package record
 
 import "os"
 
-// A MachineID identifies a machine between two boots.
+// A MachineID identifies one boot of one machine.
 //
-// The login nodes of a cluster share a home directory, but not always its locks. A process ID, a
-// free lock or a directory in /tmp is meaningful on one machine only, and only until it reboots.
-// Host names are not enough to tell machines apart: many containers are called localhost.
+// The login nodes of a cluster share a home directory, but not always its locks. A process ID, a free lock
+// or a directory in /tmp is meaningful on one machine only, and only until it reboots. Host names are not
+// enough to distinguish machines: many containers are called localhost.
 type MachineID struct {
 	Name string `json:"name"`           // the host name
 	Key  string `json:"key,omitempty"`  // the system's machine ID; clones of a system may share it

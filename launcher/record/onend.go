@@ -14,9 +14,9 @@ import (
 
 // Names of the file with the command of --on-end, before and after the command has been started.
 //
-// The command may hold a token. It is therefore stored only in this file of the run's state directory,
-// with mode 0600, and the shell reads it from there. The process that renames the file runs it, so it
-// runs once.
+// The command may contain a token. It is therefore stored only in this file of the run's state directory,
+// with mode 0600, and the shell reads it from there. Only the process that renames the file runs the
+// command, so the command runs once.
 const (
 	onEndDue   = "on-end" + scriptExtension
 	onEndTaken = "on-end-taken" + scriptExtension
@@ -25,7 +25,7 @@ const (
 // Limits of the command.
 const (
 	onEndTimeout   = 10 * time.Minute
-	maxOnEndOutput = 64 << 10 // bytes that are returned
+	maxOnEndOutput = 64 << 10 // bytes of its output that are returned
 )
 
 // SaveOnEnd writes the command of --on-end into the state directory of a run.
@@ -50,7 +50,7 @@ func InheritOnEnd(dir, earlier string) error {
 func RunOnEnd(ctx context.Context, run RunInfo) (output []byte, err error) {
 	output, err = runOnEnd(ctx, run)
 	if err != nil {
-		err = fmt.Errorf("the command of --on-end of run %s failed: %w", run.Begun.Run, err)
+		err = fmt.Errorf("the --on-end command of run %s failed: %w", run.Begun.Run, err)
 	}
 	return output, err
 }
@@ -67,7 +67,7 @@ func runOnEnd(ctx context.Context, run RunInfo) ([]byte, error) {
 	if sweep := run.Status.Sweep; sweep == nil || sweep.Done == sweep.Tasks {
 		defer os.Remove(file)
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, onEndTimeout, fmt.Errorf("it took over %.0f minutes", onEndTimeout.Minutes()))
+	ctx, cancel := context.WithTimeoutCause(ctx, onEndTimeout, fmt.Errorf("timed out after %.0f minutes", onEndTimeout.Minutes()))
 	defer cancel()
 	cmd := scriptCommand(ctx, file)
 	if _, err := os.Stat(run.Dir); err == nil {
@@ -76,12 +76,12 @@ func runOnEnd(ctx context.Context, run RunInfo) ([]byte, error) {
 	var output cappedOutput
 	cmd.Env = append(cmd.Environ(), onEndVariables(run)...)
 	cmd.Stdout, cmd.Stderr = &output, &output
-	cmd.WaitDelay = time.Second // its background processes may keep the pipe open
+	cmd.WaitDelay = time.Second // background processes of the command may keep the pipe open
 	switch err := cmd.Run(); {
 	case err == nil, errors.Is(err, exec.ErrWaitDelay):
 		return output, nil
 	case ctx.Err() != nil:
-		return output, fmt.Errorf("it was stopped: %w", context.Cause(ctx))
+		return output, fmt.Errorf("the command was killed: %w", context.Cause(ctx))
 	default:
 		return output, err
 	}

@@ -98,7 +98,7 @@ func (o *operations) Observe(op gat.Operation) {
 	}
 	site, host, _ := strings.Cut(op.Site, "/")
 	if strings.Contains(op.URL, "+") && host == "head" {
-		host = "" // the same host, without its queueing system
+		host = "" // the login host itself, accessed without the scheduler
 	}
 	o.take(operationKey{site, host, op.URL, op.Op, op.Detail}, op)
 }
@@ -179,11 +179,11 @@ type operationLine struct {
 func (o *operations) write() {
 	o.written = time.Now()
 	if o.file.size-o.compact > 2*operationsSlack {
-		o.file.replace(operationLines(o.list)) //nolint:errcheck // kept by the file
+		o.file.replace(operationLines(o.list)) //nolint:errcheck // close returns the error
 		o.compact = o.file.size
 	} else {
 		changed := slices.SortedFunc(maps.Keys(o.stale), func(a, b *OperationCount) int { return a.Number - b.Number })
-		o.file.write(operationLines(changed), false) //nolint:errcheck // kept by the file
+		o.file.write(operationLines(changed), false) //nolint:errcheck // close returns the error
 	}
 	clear(o.stale)
 }
@@ -246,7 +246,7 @@ func (r operationsRead) take(line []byte) error {
 		return err
 	}
 	if entry.V != 1 || c.Number < 1 || c.Number > 2*maxOperations+sites.MaxSites {
-		return fmt.Errorf("no operation of this version: version %d, number %d", entry.V, c.Number)
+		return fmt.Errorf("invalid operation entry: format version %d, number %d", entry.V, c.Number)
 	}
 	r[c.Number] = c
 	return nil

@@ -51,9 +51,9 @@ func TestOperationsAreCounted(t *testing.T) {
 	}
 	listened := cmpopts.IgnoreFields(OperationCount{}, "First", "Last")
 	if diff := cmp.Diff(want, book.all(), listened); diff != "" {
-		t.Errorf("the book (-want +got):\n%s", diff)
+		t.Errorf("operations (-want +got):\n%s", diff)
 	}
-	// Each kind is in the file at once, as it would have to be if we died now.
+	// The first occurrence of each operation is written at once, so that it survives a crash.
 	got, damaged, err := readOperations(filepath.Join(dir, operationsName))
 	if err != nil || damaged.damaged != 0 || len(got) != len(want) {
 		t.Errorf("%d entries in the file, %d damaged, %v; want %d", len(got), damaged.damaged, err, len(want))
@@ -65,15 +65,15 @@ func TestOperationsAreCounted(t *testing.T) {
 	}
 	got, _, err = readOperations(filepath.Join(dir, operationsName))
 	if diff := cmp.Diff(want, got, listened); err != nil || diff != "" {
-		t.Errorf("the file in the end: %v (-want +got):\n%s", err, diff)
+		t.Errorf("the file after close: %v (-want +got):\n%s", err, diff)
 	}
 	if info, err := os.Stat(filepath.Join(dir, operationsName)); err != nil || runtime.GOOS != "windows" && info.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v; want mode 0600", info.Mode(), err)
 	}
 }
 
-// Who cleans up after a run writes into the same book, whatever its launcher's death
-// left of the last line.
+// The process that cleans up after a run appends to the same log, even if the killed launcher left a
+// truncated last line.
 func TestOperationsGoOn(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -111,7 +111,7 @@ not JSON
 	}
 }
 
-// However much is done, the book stays small in memory and on disk.
+// The log's size is bounded in memory and on disk, for any number of operations.
 func TestOperationsAreBounded(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -134,7 +134,7 @@ func TestOperationsAreBounded(t *testing.T) {
 	if sum != n {
 		t.Errorf("%d operations are counted, want %d", sum, n)
 	}
-	for range 1000 { // many of one kind, each written down
+	for range 1000 { // repeat one operation, and force a write each time
 		book.written = time.Time{}
 		book.Observe(gat.Operation{Site: "das", Op: gat.OpRun, Detail: strings.Repeat("y", gat.MaxDetail), At: time.Now()})
 	}
@@ -155,7 +155,7 @@ func TestOperationsAreBounded(t *testing.T) {
 	}
 }
 
-// However long a line is, it takes no more memory than the longest that may be.
+// readLines skips a line that exceeds the limit, and counts it as damaged.
 func TestLinesAreBounded(t *testing.T) {
 	t.Parallel()
 	text := "first\n" + strings.Repeat("x", 1<<20) + "\n\nlast\ncut"
@@ -164,7 +164,7 @@ func TestLinesAreBounded(t *testing.T) {
 	if want := []string{"first", "last"}; err != nil || !slices.Equal(lines, want) {
 		t.Errorf("read %q, %v; want %q", lines, err, want)
 	}
-	if got.damaged != 1 || !strings.HasPrefix(fmt.Sprint(got.first), "line 2: ") || got.whole != int64(len(text)-len("cut")) {
-		t.Errorf("%d damaged lines, the first: %v, %d bytes of whole lines; want line 2 and all but the last line", got.damaged, got.first, got.whole)
+	if got.damaged != 1 || !errors.Is(got.first, errLongLine) || !strings.Contains(got.first.Error(), "2") || got.whole != int64(len(text)-len("cut")) {
+		t.Errorf("%d damaged lines, the first: %v, %d bytes of complete lines; want line 2, and all bytes except the last line", got.damaged, got.first, got.whole)
 	}
 }

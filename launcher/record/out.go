@@ -56,15 +56,15 @@ func CreateOut(dir, path, run string, umask disk.Umask) (*Out, error) {
 			err = makeDefaultOut(path, umask)
 		}
 		if err != nil {
-			return nil, hint.Errorf(fmt.Errorf("output directory: %w", err), "choose another with --out DIR")
+			return nil, hint.Errorf(fmt.Errorf("output directory: %w", err), "choose another directory with --out DIR")
 		}
 		o.made = true
 	case err != nil:
 		return nil, fmt.Errorf("output directory: %w", err)
 	case !info.IsDir():
-		return nil, fmt.Errorf("output directory %s: is not a directory", path)
+		return nil, fmt.Errorf("output directory %s: not a directory", path)
 	}
-	// Another run may have begun at the same moment, with the same directory.
+	// Another run may have started at the same moment with the same directory.
 	if o.held, err = holdDir(path); err != nil {
 		return nil, fmt.Errorf("output directory %s: %w", path, err)
 	}
@@ -88,7 +88,7 @@ func CreateOut(dir, path, run string, umask disk.Umask) (*Out, error) {
 // OpenOut opens the existing output directory of a sweep, for a run that executes the remaining tasks.
 func OpenOut(path string, umask disk.Umask) (*Out, error) {
 	if _, err := os.Stat(filepath.Join(path, tasks.TableName)); err != nil {
-		return nil, fmt.Errorf("the results of the sweep are not there any more: %w", err)
+		return nil, fmt.Errorf("the results of the sweep no longer exist: %w", err)
 	}
 	_, run := SplitOut(path)
 	o := &Out{Path: path, Umask: umask, named: run == ""}
@@ -164,11 +164,11 @@ func checkEmpty(path string) error {
 	}
 	report, err := ReadReport(filepath.Join(path, reports[0]))
 	if err != nil || report.Run == "" { // the file may belong to another program
-		return errors.New("is not empty; give another --out")
+		return hint.Errorf(errors.New("the directory is not empty"), "choose another directory with --out DIR")
 	}
 	if slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(reports, n) }) ||
 		slices.ContainsFunc(report.Workers, func(w WorkerReport) bool { return !w.Started.IsZero() }) {
-		return errors.New("holds the results of an earlier run; remove it or give another --out")
+		return hint.Errorf(errors.New("the directory contains the results of an earlier run"), "remove it, or choose another directory with --out DIR")
 	}
 	removeIgnore(path)
 	for _, n := range names {
@@ -269,7 +269,7 @@ func (o *Out) Discard() {
 
 // Close unlocks and closes the directory.
 func (o *Out) Close() error {
-	o.held.Close() // nil is fine
+	o.held.Close() // closing a nil file is harmless
 	return o.Root.Close()
 }
 

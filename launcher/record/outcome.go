@@ -5,7 +5,7 @@ import "github.com/zorilla-grid/zorilla/pilot/core/job"
 // Outcome describes how a run ended. It is the outcome of the run's job.
 type Outcome = job.Outcome
 
-// The outcomes and the exit statuses that go with them are those of package job.
+// The outcomes and their exit statuses are defined by package job.
 const (
 	OutcomeOK          = job.OK
 	OutcomeApp         = job.App

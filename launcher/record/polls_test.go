@@ -13,7 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Runs of one user share the answers of a scheduler: of many that ask at once, one does.
+// The runs of one user share the answers of a scheduler. If many poll at the same time, only one queries
+// the scheduler.
 func TestPollsShared(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "state")
@@ -45,17 +46,17 @@ func TestPollsShared(t *testing.T) {
 	}
 	wg.Wait()
 	if n := asked.Load(); n != 1 {
-		t.Errorf("asked %d times, want once", n)
+		t.Errorf("%d queries, want 1", n)
 	}
 	poll(stores[0], "other@head", time.Hour)
 	_, at := poll(stores[1], "me@head", 0)
 	if n := asked.Load(); n != 3 {
-		t.Errorf("asked %d times for two keys and an answer that was too old, want 3", n)
+		t.Errorf("%d queries for two keys and one expired answer, want 3", n)
 	}
-	// What a run has changed must show, to it.
+	// After Refresh, a store does not use older answers.
 	stores[2].Refresh()
 	if _, again := poll(stores[2], "me@head", time.Hour); !again.After(at) || asked.Load() != 4 {
-		t.Error("an answer from before the change was good enough")
+		t.Error("Poll returned an answer from before Refresh")
 	}
 	files, err := os.ReadDir(filepath.Join(dir, pollsName))
 	if err != nil || len(files) != 2 {
@@ -81,8 +82,8 @@ func openPolls(t *testing.T, dir string) *PollStore {
 	return s
 }
 
-// A scheduler that fails is not asked more often for it; what is in a file that is no
-// answer is none.
+// Errors are cached too, so a failing scheduler is not queried more often. An invalid cache file is
+// ignored.
 func TestPollsFail(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "state")
@@ -95,7 +96,7 @@ func TestPollsFail(t *testing.T) {
 	for range 3 {
 		_, _, err := openPolls(t, dir).Poll(t.Context(), "k", time.Hour, fail)
 		if err == nil || gat.ClassOf(err) != gat.Transient || asked != 1 {
-			t.Errorf("error %v (%v) after %d questions", err, gat.ClassOf(err), asked)
+			t.Errorf("error %v (%v) after %d queries", err, gat.ClassOf(err), asked)
 		}
 	}
 	files, err := filepath.Glob(filepath.Join(dir, pollsName, "*"))
@@ -111,10 +112,10 @@ func TestPollsFail(t *testing.T) {
 			t.Errorf("file %q: answer %q, error %v", text, got, err)
 		}
 	}
-	// Who has no time to wait for an answer does not spoil it for others.
+	// A cancelled query is not cached, so it does not affect other runs.
 	ctx, cancel := context.WithCancel(t.Context())
 	if _, _, err := s.Poll(ctx, "later", time.Hour, func(context.Context) ([]byte, error) { cancel(); return nil, ctx.Err() }); err == nil {
-		t.Error("no error")
+		t.Error("a cancelled Poll returned no error")
 	}
 	if got, _, err := s.Poll(t.Context(), "later", time.Hour, func(context.Context) ([]byte, error) { return []byte("x"), nil }); err != nil || string(got) != "x" {
 		t.Errorf("answer %q, error %v", got, err)

@@ -26,7 +26,7 @@ type siteQuota struct {
 
 // A bucket is a token bucket. The zero value is full.
 type bucket struct {
-	full time.Time // when it is full again
+	full time.Time // when the bucket is full again
 }
 
 func (b *bucket) take(now time.Time, burst int, every time.Duration) bool {
@@ -86,5 +86,5 @@ func (s *siteQuota) message(now time.Time, site string, d EventData) EventData {
 		return nil
 	}
 	s.warned = true
-	return Warned{Site: site, Text: "it causes too many warnings; from now on at most one a minute is shown"}
+	return Warned{Site: site, Text: "the site causes too many warnings, so at most one per minute is shown from now on"}
 }

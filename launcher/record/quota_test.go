@@ -8,11 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// A site that floods the launcher with events fills neither the terminal nor the state, and
-// silences nobody else.
+// A site that floods the launcher with events fills neither the terminal nor the state directory, and does
+// not suppress the events of other sites.
 func TestEventsOfASiteAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		journal, err := record.OpenJournal(filepath.Join(t.TempDir(), "events"))
@@ -41,9 +42,10 @@ func TestEventsOfASiteAreBounded(t *testing.T) {
 		e.Close()
 
 		bad := warnings["bad"]
-		if len(bad) != 502 || len(bad[0]) > 8<<10 || !strings.Contains(bad[500], "too many warnings") || bad[501] != "later" {
-			t.Errorf("got %d warnings of the site, want 500 short ones, a notice and the later one", len(bad))
+		if len(bad) != 502 || len(bad[0]) > 8<<10 || bad[501] != "later" {
+			t.Fatalf("got %d warnings of the site, want 500 short ones, a notice and the later one", len(bad))
 		}
+		golden.Check(t, "notice", bad[500])
 		if pilots != 50_000 || len(warnings["good"]) != 1 || len(warnings[""]) != 1 {
 			t.Errorf("got %d changes of pilots, want 50000; other warnings: %q, %q", pilots, warnings["good"], warnings[""])
 		}

@@ -21,8 +21,8 @@ type Report struct {
 	Error   string  `json:"error,omitempty"`
 	Wall    float64 `json:"wall_s"` // seconds from the start of the run to its end
 
-	// Efficiency is the part of the workers' time, from 0 to 1, that was spent
-	// running the attempts that counted; see [Tally.Report].
+	// Efficiency is the fraction of the workers' time, from 0 to 1, that was spent running the final
+	// attempts; see [Tally.Report].
 	Efficiency float64 `json:"efficiency"`
 
 	// Idle is the number of core-seconds for which slots were held for workers that had to wait for other
@@ -154,18 +154,18 @@ func ReadReport(path string) (Report, error) {
 // Away describes the output files of a worker, or of some tasks, that were not all delivered to this
 // machine.
 type Away struct {
-	Tasks string    `json:"tasks,omitempty"` // task numbers, in the syntax of --array
-	Why   string    `json:"why"`
-	Host  string    `json:"host,omitempty"`
-	Path  string    `json:"path,omitempty"`  // directory on the host with all the files; empty if they are lost
-	Fetch string    `json:"fetch,omitempty"` // command that fetches the files
-	Until time.Time `json:"until,omitzero"`  // when the host removes the files
+	Tasks string    `json:"tasks,omitempty"` // in a sweep, the numbers of the affected tasks, in the syntax of --array
+	Why   string    `json:"why"`             // why the files were not delivered, as a message for people
+	Host  string    `json:"host,omitempty"`  // the host that has the files
+	Path  string    `json:"path,omitempty"`  // directory on that host with all the files; omitted if the files are lost
+	Fetch string    `json:"fetch,omitempty"` // shell command that copies the files to this machine
+	Until time.Time `json:"until,omitzero"`  // when the host deletes the files
 }
 
 // String describes in one line why the files were not delivered and where they are.
 func (a *Away) String() string {
 	if a.Path == "" {
-		return a.Why + "; the rest is lost"
+		return a.Why + "; the remaining files are lost"
 	}
-	return fmt.Sprintf("%s; it stays on %s until %s; to fetch it: %s", a.Why, a.Host, a.Until.Local().Format("Jan 2 15:04"), a.Fetch)
+	return fmt.Sprintf("%s; the files remain on %s until %s; to fetch them, run: %s", a.Why, a.Host, a.Until.Local().Format("Jan 2 15:04"), a.Fetch)
 }

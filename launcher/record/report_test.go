@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -36,19 +37,19 @@ func TestTally(t *testing.T) {
 	after(2, worker(1, 1, "a", record.WorkerRunning, -1))
 	after(2, worker(2, 1, "b", record.WorkerRunning, -1))
 	if st := tally.Status(); st.Running != 3 || st.Sites[1].Running != 2 || st.Sites[0].Site != "b" {
-		t.Errorf("three run: %+v", st)
+		t.Errorf("with three running workers: %+v", st)
 	}
 	after(3, worker(2, 1, "b", record.WorkerLost, -1))
 	if st := tally.Status(); st.Lost != 1 || st.Running != 2 {
-		t.Errorf("one lost: %+v", st)
+		t.Errorf("with one lost worker: %+v", st)
 	}
 	after(4, worker(2, 2, "a", record.WorkerRunning, -1))
-	after(5, worker(2, 1, "b", record.WorkerRunning, -1)) // an old attempt that comes late
+	after(5, worker(2, 1, "b", record.WorkerRunning, -1)) // a late event of an old attempt
 	after(12, worker(0, 1, "", record.WorkerExited, 0))
 	after(12, worker(0, 1, "", record.WorkerDone, 0))
 	after(12, worker(1, 1, "a", record.WorkerDone, 3))
 	if st := tally.Status(); st.Done != 1 || st.Failed != 1 || st.Running != 1 || st.Lost != 0 {
-		t.Errorf("one goes on: %+v", st)
+		t.Errorf("with one worker still running: %+v", st)
 	}
 	after(12, worker(2, 2, "a", record.WorkerDone, 0))
 	after(13, record.RunEnded{Outcome: record.OutcomeApp, Exit: 3, Wall: 13})
@@ -100,7 +101,7 @@ func TestOut(t *testing.T) {
 	}
 }
 
-// A submission that is tried again leaves the same thing, if any.
+// Repeated attempts of one submission are listed as one leftover.
 func TestLeftoversOf(t *testing.T) {
 	job := record.Made{Site: "q", Kind: record.KindJob, What: record.What{Name: "zorilla-x"}}
 	other := job
@@ -109,8 +110,8 @@ func TestLeftoversOf(t *testing.T) {
 	gone.What.Job, gone.Removed = "18", true
 	got := record.LeftoversOf([]record.Made{job, job, other, gone, job}, func(record.Made) string { return "no answer" })
 	want := []record.Leftover{
-		{Site: "q", Kind: record.KindJob, Name: "jobs named zorilla-x", Reason: "no answer"},
-		{Site: "q", Kind: record.KindJob, Name: "job 17", Reason: "no answer"},
+		{Site: "q", Kind: record.KindJob, Name: job.Name(), Reason: "no answer"},
+		{Site: "q", Kind: record.KindJob, Name: other.Name(), Reason: "no answer"},
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
@@ -127,19 +128,13 @@ func TestCreateOut(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for path, want := range map[string]string{
-		"full":  "is not empty; give another --out",
-		"other": "is not empty; give another --out",
-		"old":   "holds the results of an earlier run; remove it or give another --out",
-		"file":  "is not a directory",
-	} {
-		if _, err := record.CreateOut("", path, "abcdefgh", 0); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("CreateOut(%q) = %v, want %q", path, err, want)
-		}
+	for _, path := range []string{"full", "other", "old", "file"} {
+		_, err := record.CreateOut("", path, "abcdefgh", 0)
+		golden.Check(t, path, err, filepath.Join(dir, path), "$OUT")
 	}
 	again, err := record.CreateOut("", "again", "abcdefgh", 0)
 	if err != nil {
-		t.Fatalf("after a run in which nothing ran: %v", err)
+		t.Fatalf("CreateOut after a run in which no worker ran: %v", err)
 	}
 	again.Close()
 	if err := os.Mkdir("empty", 0o755); err != nil {
@@ -149,13 +144,13 @@ func TestCreateOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := record.CreateOut("", "empty", "hgfedcba", 0); runtime.GOOS != "windows" && (err == nil || !strings.Contains(err.Error(), "another run brings its results there")) {
-		t.Errorf("two runs have one directory: %v", err)
+	if _, err := record.CreateOut("", "empty", "hgfedcba", 0); runtime.GOOS != "windows" && !errors.Is(err, record.ErrOutInUse) {
+		t.Errorf("CreateOut of a directory in use = %v, want ErrOutInUse", err)
 	}
 	o.Discard()
 	o.Close()
 	if _, err := os.Stat("empty"); err != nil {
-		t.Errorf("a directory of the user's was removed: %v", err)
+		t.Errorf("Discard removed a directory that the user had created: %v", err)
 	}
 	o, err = record.CreateOut("", "", "abcdefgh", 0)
 	if err != nil {
@@ -167,11 +162,11 @@ func TestCreateOut(t *testing.T) {
 	o.Discard()
 	o.Close()
 	if _, err := os.Stat(o.Path); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("our own empty directory stayed: %v", err)
+		t.Errorf("Discard did not remove the empty default directory: %v", err)
 	}
 }
 
-// A sweep is counted in tasks, those of the run before included.
+// The status of a sweep counts tasks, including those that the earlier run completed.
 func TestTallyOfSweep(t *testing.T) {
 	var tally record.Tally
 	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -21,7 +21,7 @@ import (
 // fileName is the name of the keys file. It starts with SavedPrefix, so that package cleanup removes it.
 const fileName = SavedPrefix + "keys"
 
-// maxTokens is how many of a site's newest tokens are kept, for each role.
+// maxTokens is how many of a site's newest tokens are stored for each role.
 const maxTokens = 64
 
 // Keys let a launcher take over the sweep of a launcher that was killed.
@@ -56,7 +56,7 @@ type SavedSweep struct {
 	Env      []string
 	Stdin    string // path of the file for stdin
 	Packages wire.Digest
-	Command  []byte      // the job as the first launcher understood it, in that launcher's encoding
+	Command  []byte      // the resolved job, in the encoding of the first launcher
 	Secret   wire.Secret // key that encrypts its checkpoints at other sites
 }
 
@@ -88,10 +88,12 @@ func (k *Keys) Forget(run string) error {
 	return k.write()
 }
 
-// Resumable reports whether a run has no launcher, and its sites may still work or hold results.
+// Resumable reports whether a run has no launcher, although its sites may still be running tasks or
+// holding results.
 func Resumable(run RunInfo) bool { return len(WaitingSites(run)) > 0 }
 
-// WaitingSites returns the sweeps that wait for a launcher: the run itself, or those of a session.
+// WaitingSites returns the names of the sweeps that are waiting for a launcher: the run itself, or the
+// sweeps of a session.
 func WaitingSites(run RunInfo) []string {
 	if run.Running {
 		return nil
@@ -112,7 +114,7 @@ func ReadKeys(dir string) (*Keys, error) {
 		err = json.Unmarshal(data, k)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("keys of the run: %w", err)
+		return nil, fmt.Errorf("read the keys of the run: %w", err)
 	}
 	k.Epoch++
 	return k, nil
@@ -133,7 +135,7 @@ func (k *Keys) write() error {
 		err = disk.WriteFile(k.path, data, 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("keys of the run: %w", err)
+		return fmt.Errorf("write the keys of the run: %w", err)
 	}
 	return nil
 }
@@ -166,7 +168,7 @@ func (k *Keys) AddSite(site *sites.Site) error {
 	}
 	var b bytes.Buffer
 	if err := gob.NewEncoder(&b).Encode(site); err != nil { // JSON would drop the user name of a URL
-		return fmt.Errorf("keys of the run: %w", err)
+		return fmt.Errorf("write the keys of the run: %w", err)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -182,7 +184,7 @@ func (k *Keys) AddedSites() ([]*sites.Site, error) {
 	for _, data := range k.Added {
 		site := new(sites.Site)
 		if err := gob.NewDecoder(bytes.NewReader(data)).Decode(site); err != nil {
-			return nil, fmt.Errorf("keys of the run: %w", err)
+			return nil, fmt.Errorf("read the keys of the run: %w", err)
 		}
 		list = append(list, site)
 	}

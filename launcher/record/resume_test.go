@@ -10,7 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// TestSweepsOfASession: the keys are on the disk only while there is a sweep, with the tokens from before it.
+// The keys are on disk only while the session has a sweep. They include the tokens that were issued before
+// the sweep.
 func TestSweepsOfASession(t *testing.T) {
 	must := func(err error) {
 		t.Helper()
@@ -32,13 +33,13 @@ func TestSweepsOfASession(t *testing.T) {
 		t.Helper()
 		info, err := state.Run(run)
 		if got := record.WaitingSites(info); err != nil || !slices.Equal(got, want) {
-			t.Errorf("of run %s wait %q, want %q: %v", run, got, want, err)
+			t.Errorf("waiting sweeps of run %s = %q, want %q: %v", run, got, want, err)
 		}
 	}
 	noKeys := func() {
 		t.Helper()
 		if _, err := os.Stat(filepath.Join(dir.Path, record.SavedPrefix+"keys")); err == nil {
-			t.Error("keys without a sweep")
+			t.Error("the keys are on disk although there is no sweep")
 		}
 	}
 

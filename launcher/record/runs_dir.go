@@ -27,7 +27,7 @@ const (
 )
 
 // ErrNotOutput is returned by [RemoveOutput] for a path that is not a default output directory.
-var ErrNotOutput = errors.New("it was named with --out, is behind a symbolic link, or was not created by zorilla")
+var ErrNotOutput = errors.New("the directory was named with --out, is behind a symbolic link, or was not created by zorilla")
 
 // SplitOut splits the path of a default output directory into the directory in which the run was started
 // and the name of the run. For any other path it returns the parent directory and "".
@@ -191,7 +191,7 @@ func RemoveOutput(path string) error {
 	if err != nil {
 		return err
 	}
-	defer lock.Close() // nil is fine
+	defer lock.Close() // closing a nil file is harmless
 	err = disk.RemoveExceptMounts(path)
 	if err != nil {
 		// Mark the remainder as ours again, so that a later call can remove it.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/filelock"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // A long-lived session, which runs many jobs, has a name. The directory sessions/NAME next to the runs
@@ -19,7 +20,7 @@ const maxSessionName = 40
 // SessionPath returns the directory of a session's name, which need not exist.
 func (s *State) SessionPath(name string) (string, error) {
 	if name == "" || len(name) > maxSessionName || name[0] == '-' || strings.Trim(strings.ToLower(name), "abcdefghijklmnopqrstuvwxyz0123456789-_") != "" {
-		return "", fmt.Errorf("%q is no name for a session: use up to %d letters, digits, - and _", name, maxSessionName)
+		return "", hint.Errorf(fmt.Errorf("invalid session name %q", name), "use up to %d letters, digits, - and _", maxSessionName)
 	}
 	return filepath.Join(s.sessions(), name), nil
 }
@@ -60,10 +61,10 @@ func (s *State) LockSession(name string) (io.Closer, error) {
 	return lock, nil
 }
 
-// JobCounted is the event of a session for a job that has ended.
+// JobCounted reports that a job of a session has ended, and how much core time it used.
 type JobCounted struct {
-	Job  string             `json:"job"`
-	Used map[string]float64 `json:"used_core_s,omitempty"` // by site
+	Job  string             `json:"job"`                   // name of the job's run
+	Used map[string]float64 `json:"used_core_s,omitempty"` // core-seconds that the job's workers used, by site name
 }
 
 // EventType implements [EventData].

@@ -11,17 +11,18 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/filelock"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 var (
 	// ErrRunning indicates that a run's launcher is alive.
-	ErrRunning = errors.New("its launcher is running")
+	ErrRunning = errors.New("the launcher is running")
 	// ErrNotRunning indicates that a run no longer has a launcher.
-	ErrNotRunning = errors.New("its launcher is not running")
+	ErrNotRunning = errors.New("the launcher is not running")
 	// ErrOutInUse indicates that another launcher has locked an output directory.
-	ErrOutInUse = errors.New("another run brings its results there; give another --out")
+	ErrOutInUse = hint.Errorf(errors.New("another run is writing its results to this directory"), "choose another directory with --out DIR")
 	// ErrNoRun indicates that a run does not exist.
 	ErrNoRun = errors.New("no such run")
 )
@@ -55,7 +56,7 @@ func StateDir() (string, error) {
 	}
 	home, err := os.UserHomeDir()
 	if err != nil {
-		return "", fmt.Errorf("no state directory: %w; set XDG_STATE_HOME", err)
+		return "", hint.Errorf(fmt.Errorf("cannot find the state directory: %w", err), "set XDG_STATE_HOME to a directory of your own")
 	}
 	return filepath.Join(home, ".local", "state", "zorilla"), nil
 }
@@ -130,7 +131,7 @@ func (r *Dir) live() {
 			if _, err := lock.WriteAt([]byte("alive\n"), 0); err == nil {
 				_ = lock.Sync() // the next heartbeat tries again
 			}
-			disk.Sync(filepath.Join(r.Path, operationsName)) //nolint:errcheck // attach finds the addresses of hubs in it, and can do without
+			disk.Sync(filepath.Join(r.Path, operationsName)) //nolint:errcheck // attach reads the hubs' addresses from this file, but works without them
 		}
 	}()
 	r.beat = func() { close(stop); <-over }
@@ -288,7 +289,7 @@ func (r RunInfo) Elsewhere() bool { return !r.Until.IsZero() }
 type elsewhereError struct{ run RunInfo }
 
 func (e *elsewhereError) Error() string {
-	return fmt.Sprintf("it was started on %s, and may go on there; if not, all that it made elsewhere has ended by itself at %s",
+	return fmt.Sprintf("the run was started on %s and may still be active there; if it is not, its remote resources expire by %s",
 		e.run.Begun.Machine, e.run.Until.Local().Format("15:04"))
 }
 
@@ -404,7 +405,7 @@ func (s *State) Forget(name string) error {
 	}
 	defer r.Close()
 	if err := disk.Remove(r.Path); err != nil {
-		return fmt.Errorf("forget run %s: %w", name, err)
+		return fmt.Errorf("remove the state of run %s: %w", name, err)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -47,10 +48,10 @@ func TestStateOfARun(t *testing.T) {
 	s := openState(t)
 	r := createRun(t, s, record.Begun{Run: "abcdefgh", Command: []string{"zorilla", "run", "x"}, Out: "/out"})
 	if _, err := s.Create(record.Begun{Run: "abcdefgh"}); err == nil {
-		t.Error("a second run of the same name was made")
+		t.Error("Create accepted the name of an existing run")
 	}
 	if _, err := s.Create(record.Begun{Run: "../../etc"}); err == nil {
-		t.Error("a run got a name that leads elsewhere")
+		t.Error("Create accepted a path as the name of a run")
 	}
 	seq, err := r.Ledger.Make(record.Made{Site: "a", Kind: record.KindDir, What: record.What{Path: "/x"}})
 	if err != nil {
@@ -66,7 +67,7 @@ func TestStateOfARun(t *testing.T) {
 		t.Errorf("Adopt of a running run: %v, want ErrRunning", err)
 	}
 
-	// Its launcher dies: the lock goes, the rest stays.
+	// Simulate the death of the launcher: the lock is released, and the files remain.
 	r.Close()
 	info, err = s.Run("abcdefgh")
 	if err != nil || info.Running || info.Ended || len(info.Leftovers) != 1 {
@@ -119,7 +120,7 @@ func TestRunsAndPrune(t *testing.T) {
 		r.Close()
 		ages[r.Path] = age
 	}
-	for path, age := range ages { // now that none is made any more
+	for path, age := range ages { // only now, because Create prunes old runs
 		touch(t, path, now.Add(-age))
 	}
 	names := func() (names []string) {
@@ -142,7 +143,7 @@ func TestRunsAndPrune(t *testing.T) {
 		t.Errorf("runs after pruning (-want +got):\n%s", d)
 	}
 
-	// A new run prunes by itself.
+	// Creating a run prunes old runs.
 	all, err := s.Runs()
 	if err != nil {
 		t.Fatal(err)
@@ -175,22 +176,17 @@ func TestOpenStateRefuses(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for path, want := range map[string]string{
-		open: "open to others (mode 0755); chmod 700 it",
-		link: "not a directory",
-		file: "not a directory",
-	} {
-		if _, err := record.OpenState(path); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("OpenState(%s) = %v, want %q", path, err, want)
-		}
+	for _, path := range []string{open, link, file} {
+		_, err := record.OpenState(path)
+		golden.Check(t, filepath.Base(path), err, dir, "$DIR")
 	}
 	if os.Getuid() == 0 {
 		other := filepath.Join(dir, "other")
 		if err := errors.Join(os.Mkdir(other, 0o700), os.Chown(other, 12345, 12345)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := record.OpenState(other); err == nil || !strings.Contains(err.Error(), "belongs to user 12345") {
-			t.Errorf("somebody else's directory: %v", err)
+		if _, err := record.OpenState(other); err == nil || !strings.Contains(err.Error(), " 12345") {
+			t.Errorf("OpenState of another user's directory = %v, want an error with the owner's ID", err)
 		}
 	}
 }
@@ -203,13 +199,15 @@ func TestStateDir(t *testing.T) {
 	t.Setenv("XDG_STATE_HOME", "relative")
 	t.Setenv("HOME", "/home/me")
 	if got, err := record.StateDir(); err != nil || runtime.GOOS == "linux" && got != "/home/me/.local/state/zorilla" {
-		t.Errorf("StateDir = %q, %v; a relative XDG_STATE_HOME does not count", got, err)
+		t.Errorf("StateDir = %q, %v; want a relative XDG_STATE_HOME to be ignored", got, err)
 	}
 }
 
-// TestRunOfAnotherMachine has machines share a home directory, and not its locks: a free one proves
-// no death. The run is left alone until nothing was heard of it for as long as its lease. It does not
-// run beside others, whose new processes hold open files, and so locks, for a moment.
+// Machines may share a home directory but not its locks, so a free lock does not prove that a launcher is
+// dead. The run counts as active until its last heartbeat is older than its lease.
+//
+// The test is not parallel. Child processes of other tests briefly inherit open files, and with them the
+// locks.
 func TestRunOfAnotherMachine(t *testing.T) {
 	here := record.OnThisMachine()
 	for name, on := range map[string]record.MachineID{
@@ -228,24 +226,24 @@ func TestRunOfAnotherMachine(t *testing.T) {
 			r.Close() // now the lock is free
 			info, err := s.Run(run)
 			if err != nil || !info.Running || !info.Elsewhere() || time.Until(info.Until) < 10*time.Minute {
-				t.Errorf("running %v, elsewhere %v until %v, error %v; want a run that may go on for its lease", info.Running, info.Elsewhere(), info.Until, err)
+				t.Errorf("running %v, elsewhere %v until %v, error %v; want a run that may be active for its lease", info.Running, info.Elsewhere(), info.Until, err)
 			}
 			if _, err := s.Adopt(run); !errors.Is(err, record.ErrRunning) || !strings.Contains(err.Error(), on.Name) {
-				t.Errorf("adopted with %v, want an error that names the machine", err)
+				t.Errorf("Adopt = %v, want an error that names the machine", err)
 			}
 			report, err := cleanup.Run(t.Context(), cleanup.Options{State: filepath.Dir(filepath.Dir(path))})
 			if err != nil || len(report.Runs) != 0 || len(report.Elsewhere) != 1 {
-				t.Errorf("gc: %+v, %v; want the run passed over and told of", report, err)
+				t.Errorf("gc: %+v, %v; want the run skipped and reported", report, err)
 			}
 			if n, err := s.Prune(0); n != 0 || err != nil {
-				t.Errorf("%d runs were forgotten, error %v", n, err)
+				t.Errorf("Prune removed %d runs, error %v", n, err)
 			}
 			old := time.Now().Add(-20 * time.Minute)
 			if err := os.Chtimes(filepath.Join(path, "lock"), old, old); err != nil {
 				t.Fatal(err)
 			}
 			if info, err := s.Run(run); err != nil || info.Running {
-				t.Errorf("running %v, error %v; want a run that is over by its lease", info.Running, err)
+				t.Errorf("running %v, error %v; want a run whose lease has expired", info.Running, err)
 			}
 			again, err := s.Adopt(run)
 			if err != nil {

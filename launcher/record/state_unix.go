@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"syscall"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // checkPrivate returns an error unless dir is a directory that belongs to the user and that other users
@@ -20,9 +22,11 @@ func checkPrivate(dir string) error {
 	case !info.IsDir():
 		return fmt.Errorf("%s: not a directory", dir)
 	case ok && int(st.Uid) != os.Getuid():
-		return fmt.Errorf("%s: belongs to user %d, not to us (%d); set XDG_STATE_HOME to a directory of your own", dir, st.Uid, os.Getuid())
+		err := fmt.Errorf("%s belongs to user %d, but you are user %d", dir, st.Uid, os.Getuid())
+		return hint.Errorf(err, "set XDG_STATE_HOME to a directory of your own")
 	case info.Mode().Perm()&0o077 != 0:
-		return fmt.Errorf("%s: open to others (mode %04o); chmod 700 it", dir, info.Mode().Perm())
+		err := fmt.Errorf("%s is accessible to other users (mode %04o)", dir, info.Mode().Perm())
+		return hint.Errorf(err, "run chmod 700 %s", dir)
 	}
 	return nil
 }

@@ -223,7 +223,7 @@ func (t *Tally) Status() Status {
 
 // Report returns the parts of the run's report that can be derived from events.
 //
-// Its efficiency is the fraction of the workers' time that was spent running the attempts that counted.
+// Its efficiency is the fraction of the workers' time that was spent running the attempts that finished.
 // That is their running time, divided by the product of the number of wanted workers and the time from the
 // first start of a worker to the last end. For a sweep, it is the fraction of the workers' time in which
 // they ran tasks.

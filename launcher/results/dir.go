@@ -21,7 +21,7 @@ import (
 
 const (
 	outputsName = sweep.PackName
-	logName     = ".tasks.log" // rows that are newer than the table's file
+	logName     = ".tasks.log" // rows that are not yet in tasks.csv
 	partName    = ".part"      // holds incoming results, and results that are being replaced
 	oldPrefix   = "old-"
 )
@@ -58,7 +58,7 @@ func Open(path string, s *tasks.Sweep, umask disk.Umask) (*Dir, error) {
 		err = d.save()
 	}
 	if err != nil {
-		d.log.Close() // nil is fine
+		d.log.Close() // closing a nil file is harmless
 		return nil, fmt.Errorf("results in %s: %w", path, err)
 	}
 	return d, nil
@@ -202,7 +202,7 @@ func (d *Dir) Set(rows map[int]tasks.Row) error {
 	}
 	d.unsaved = true
 	if d.table.Count(tasks.Waiting) == 0 {
-		return d.save() // these are the last rows, so the caller can still wait for room for the table
+		return d.save() // write the table now, while the caller can still wait for free disk space
 	}
 	end, err := d.log.Seek(0, io.SeekEnd)
 	if err != nil {
@@ -261,7 +261,7 @@ func (d *Dir) Row(index int) tasks.Row {
 	return d.table.Row(index)
 }
 
-// Count returns how many tasks have a state.
+// Count returns the number of tasks in the given state.
 func (d *Dir) Count(s tasks.State) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// write makes a task's directory that is on its way.
+// write creates a temporary directory of incoming results whose stdout has the given text.
 func write(t *testing.T, d *results.Dir, text string) string {
 	t.Helper()
 	part, err := d.Part()
@@ -59,7 +59,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// Whoever is killed leaves what was whole, and the next run goes on from there.
+// After a launcher is killed, the complete results remain, and the next run continues from them.
 func TestKilled(t *testing.T) {
 	path, s := t.TempDir(), sweepOf(t, "5-8")
 	d, err := results.Open(path, s, 0)
@@ -68,7 +68,7 @@ func TestKilled(t *testing.T) {
 	must(t, d.Set(map[int]tasks.Row{1: {State: tasks.Done, Result: "six"}}))
 	must(t, d.Place(2, write(t, d, "seven\n")))
 	must(t, d.Set(map[int]tasks.Row{2: {State: tasks.Failed, Exit: 1}}))
-	write(t, d, "half") // it is not closed: the program is killed here
+	write(t, d, "half") // the Dir is not closed, which simulates that the launcher is killed here
 	must(t, os.Rename(filepath.Join(path, "task-7"), filepath.Join(path, ".part", "old-task-7")))
 	log, err := os.OpenFile(filepath.Join(path, ".tasks.log"), os.O_APPEND|os.O_WRONLY, 0)
 	must(t, err)
@@ -81,7 +81,7 @@ func TestKilled(t *testing.T) {
 		t.Errorf("not done: %s", diff)
 	}
 	if got := printed(t, path, 2); got != "seven\n|" {
-		t.Errorf("task 7 has %q, want what it had before it was replaced", got)
+		t.Errorf("task 7 has %q, want its result from before the interrupted replacement", got)
 	}
 	must(t, d.Place(2, write(t, d, "new\n")))
 	must(t, d.Set(map[int]tasks.Row{2: {State: tasks.Done, Result: "new"}}))
@@ -98,11 +98,11 @@ func TestKilled(t *testing.T) {
 	list, err := os.ReadDir(path)
 	must(t, err)
 	if len(list) != 3 { // task-6 task-7 tasks.csv
-		t.Errorf("left: %v", list)
+		t.Errorf("the directory has %v", list)
 	}
 }
 
-// Short outputs of many tasks are in one file, in which the later one counts.
+// The short outputs of many tasks share one file. A later record of a task replaces an earlier one.
 func TestPacked(t *testing.T) {
 	path, s := t.TempDir(), sweepOf(t, "1-3")
 	d, err := results.Open(path, s, 0)

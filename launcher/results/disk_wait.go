@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -28,7 +29,7 @@ type diskWaiter struct {
 
 	mu      sync.Mutex
 	warned  bool
-	waiting int           // calls of wait
+	waiting int           // number of calls of wait in progress
 	leave   chan struct{} // closed by StayNow
 }
 
@@ -68,8 +69,8 @@ func (h *diskWaiter) wait(ctx context.Context, err error, need int64, pause time
 	h.waiting++
 	if !h.warned {
 		h.warned = true
-		h.events.Emit(record.Warned{Text: fmt.Sprintf("results cannot be written to %s: %s; they wait where they are, the program is not run again; "+
-			"make room, or interrupt the run to leave them there", h.dir, DiskReason(err))})
+		text := fmt.Sprintf("cannot write results to %s: %s; the results wait at their sites, and the program is not run again", h.dir, DiskReason(err))
+		h.events.Emit(record.Warned{Text: hint.Add(text, "make room on the disk, or press Ctrl-C to leave the results at the sites")})
 	}
 	h.mu.Unlock()
 	defer func() {

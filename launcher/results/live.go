@@ -178,8 +178,8 @@ func (h *Mirrors) Clear(rank uint32) error {
 }
 
 // MoveAside moves the files in the directory of a rank to a new directory in the output. It creates that
-// directory only if there are files to move. It skips the entries for which stays returns true. It must
-// not be called on a nil Mirrors.
+// directory only if there are files to move. It skips the entries for which skip returns true. It must not
+// be called on a nil Mirrors.
 func (h *Mirrors) MoveAside(rank uint32, to string, stays func(name string) bool) (moved bool, err error) {
 	c := h.takeOver(rank, func() {})
 	defer c.Unlock()
@@ -231,7 +231,7 @@ func (h *Mirrors) Placed(rank uint32) {
 	defer c.Unlock()
 	h.Changed(c.dir, c.cleared)
 	if h.Tasks {
-		disk.Remove(filepath.Join(h.Out.Name(), c.dir+earlierSuffix)) //nolint:errcheck // its name says what it is
+		disk.Remove(filepath.Join(h.Out.Name(), c.dir+earlierSuffix)) //nolint:errcheck // a leftover is harmless, and its name shows that it is old
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -257,7 +257,7 @@ func (m *mirror) clear() error {
 		}
 	}
 	for top := range m.tops {
-		m.out.Rename(top, top+"~live") //nolint:errcheck // most are gone; else the result gets another name
+		m.out.Rename(top, top+"~live") //nolint:errcheck // usually it no longer exists; after any other error the result gets another name
 	}
 	clear(m.tops)
 	return nil

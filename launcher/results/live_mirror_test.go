@@ -37,7 +37,8 @@ func newBench(t *testing.T) *bench {
 	return &bench{T: t, mirror: newMirror(out, 0, "w"), store: store.OpenLazy(filepath.Join(t.TempDir(), "chunks"), disk.Free)}
 }
 
-// send sends files in chunks of four bytes: those that the mirror lacks.
+// send updates the mirror to the given files, which it splits into chunks of four bytes. It sends only the
+// chunks that the mirror lacks, and returns their total size.
 func (b *bench) send(all files) (sent int, err error) {
 	v, here := snapshot.New(b.store), b.index()
 	defer v.Release()
@@ -93,7 +94,7 @@ func TestMirror(t *testing.T) {
 		}
 		b.holds(step.files)
 		if after, _ := b.out.Stat("w/log"); after != nil && !after.IsDir() && os.SameFile(before, after) != (step.what == "grown") {
-			t.Errorf("%s: a file stays the same one when it grows, and only then", step.what)
+			t.Errorf("%s: the inode must be unchanged if and only if the file has grown", step.what)
 		}
 	}
 }
@@ -106,13 +107,13 @@ func TestMirrorIsCareful(t *testing.T) {
 	}
 	b.out.Symlink("..", "w/up")
 	if _, err := b.send(files{"d/log": "abcde", "stdout": "file", "mine": "site", "up/report.json": "site"}); !IsMirrorFault(err) {
-		t.Errorf("a file behind a link: %v", err)
+		t.Errorf("a path through a symbolic link: %v, want a mirror fault", err)
 	}
 	want := files{"d/log": "abcde", "d/synced": "user", "mine": "user", "stdout.file": "file"}
 	b.holds(want)
 	b.room = 100
 	if _, err := b.send(files{"d/log": strings.Repeat("bomb", 100)}); !errors.Is(err, staging.ErrFull) {
-		t.Errorf("more than there is room for: %v", err)
+		t.Errorf("a version larger than the free space: %v, want ErrFull", err)
 	}
 	b.holds(want)
 	b.clear()

@@ -134,7 +134,7 @@ func NewOutputs(cfg Config) *Outputs {
 			defer o.mu.Unlock()
 			if why := DiskReason(err); !o.told[why] {
 				o.told[why] = true
-				cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("the %s of worker %d cannot be written: %s; it waits where it is, as that of others will", streamName(fd), rank, why)})
+				cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("cannot write the %s of worker %d: %s; the output of the workers waits at their sites", streamName(fd), rank, why)})
 			}
 		},
 		Umask: cfg.Out.Umask,
@@ -163,7 +163,7 @@ func (o *Outputs) Grant(key wire.Key, pilot wire.Peer) {
 	o.granted[key.Rank] = grantee{key.Attempt, pilot.ID, pilot.Site}
 	o.mu.Unlock()
 	if err := o.sink.Advance(key.Rank, key.Attempt); err != nil {
-		o.cfg.Log.Warn("output of an older attempt", "rank", key.Rank, "error", err)
+		o.cfg.Log.Warn("cannot discard the output of an older attempt", "rank", key.Rank, "error", err)
 	}
 }
 
@@ -209,7 +209,7 @@ func (o *Outputs) Serve(ctx context.Context, st *transport.Stream, out wire.Outp
 		o.mu.Unlock()
 	}()
 	if !ok || g.attempt < out.Attempt || g.attempt == out.Attempt && g.node != st.Peer().ID {
-		o.cfg.Log.Warn("output refused", "rank", out.Rank, "attempt", out.Attempt, "peer", st.Peer().ID.Short())
+		o.cfg.Log.Warn("refused output from a node that does not run the attempt", "rank", out.Rank, "attempt", out.Attempt, "peer", st.Peer().ID.Short())
 		st.Reset()
 		return
 	}
@@ -238,7 +238,7 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 		away = parked.Away
 	} else if err != nil {
 		if ctx.Err() == nil && !errors.Is(err, ErrNodeGone) && !errors.Is(err, staging.ErrSuperseded) {
-			o.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("output files of worker %d: %v", c.Key.Rank, err)})
+			o.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("cannot fetch the output files of worker %d: %v", c.Key.Rank, err)})
 		}
 		return err
 	} else if err := o.Sync(record.WorkerName(int(c.Key.Rank))); err != nil {
@@ -316,7 +316,7 @@ func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) st
 		}
 		what := s.Reason.String()
 		if s.Reason == wire.AbsentLink {
-			what += ", to " + format.Shown(format.Shortened(s.Detail, 200))
+			what += ", with the target " + format.Shown(format.Shortened(s.Detail, 200))
 		}
 		switch n := o.skipped.Add(1); {
 		case n <= maxSkippedWarnings:
@@ -335,7 +335,7 @@ func (o *Outputs) warnLimited(name string, mode fs.FileMode) {
 	}
 	o.limitedOnce.Do(func() {
 		umask := o.cfg.Out.Umask
-		o.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("the umask %v limits the permissions of results: %q has %v here, and had %v at its worker",
+		o.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("the umask %v limits the permissions of results: %q has mode %v on this machine, and had %v at its worker",
 			umask, path.Base(name), umask.Limit(mode), mode)})
 	})
 }
@@ -361,8 +361,8 @@ func (o *Outputs) Moved(node wire.NodeID) {
 	}
 }
 
-// Lost stops receiving the results of workers from a node. Bundles are not given up: their tasks
-// count if the node comes back before the fetch times out.
+// Lost stops receiving the results of workers from a node. Bundles are still received, because their tasks
+// count if the node reconnects before the fetch times out.
 func (o *Outputs) Lost(node wire.NodeID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -377,7 +377,7 @@ func (o *Outputs) Lost(node wire.NodeID) {
 func (o *Outputs) Close() {
 	o.sink.Close()
 	if err := o.sets.Close(); err != nil {
-		o.cfg.Log.Warn("half a result is left", "error", err)
+		o.cfg.Log.Warn("cannot remove a partly received result", "error", err)
 	}
 }
 

@@ -33,8 +33,7 @@ var (
 	errConnection = errors.New("connection lost")
 )
 
-// A world is the outputs of one job, with holders in memory. It runs in a synctest bubble, and
-// implements [Holders].
+// A fixture has the Outputs of one job, and implements [Holders] in memory. It runs in a synctest bubble.
 type world struct {
 	t       *testing.T
 	outputs *Outputs
@@ -151,7 +150,8 @@ func (w *world) RequestRetention(_ context.Context, node wire.NodeID, _ *wire.Re
 	return wire.Retained{Dir: w.place, Host: "node1"}, nil
 }
 
-// finish grants an attempt of a rank to a pilot, where it leaves a file "result" with some text.
+// finish grants an attempt of a rank to a pilot. The attempt's only output file is "result", with the
+// given text.
 func (w *world) finish(pilot wire.Peer, rank, attempt uint32, text string) core.Collect {
 	w.t.Helper()
 	file := filepath.Join(w.t.TempDir(), "result")
@@ -172,7 +172,7 @@ func (w *world) stall(node wire.Peer) (resume func()) {
 	return func() { close(c) }
 }
 
-// start runs f until it blocks. Wait returns its error.
+// start runs f in a goroutine until it blocks. The returned function waits for its error.
 func start(f func() error) (wait func() error) {
 	done := make(chan error, 1)
 	go func() { done <- f() }()
@@ -355,8 +355,8 @@ func TestStayParksTransfers(t *testing.T) {
 
 func TestParkingFails(t *testing.T) {
 	for name, change := range map[string]func(*world){
-		"the holder is gone":        func(w *world) { w.gone[pilotA.ID] = true },
-		"it names a home directory": func(w *world) { w.place = "/home/user/thesis" },
+		"the holder is gone":                func(w *world) { w.gone[pilotA.ID] = true },
+		"the holder names a home directory": func(w *world) { w.place = "/home/user/thesis" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {

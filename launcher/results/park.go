@@ -39,8 +39,8 @@ func (e *ParkedError) Error() string { return e.Away.String() }
 // Parking reports whether a result set was parked since the last call.
 func (o *Outputs) Parking() bool { return o.parking.moved.Swap(false) }
 
-// Park asks the holder of a set to keep it on a host for a lease, and records the place in the
-// ledger. It returns where the set is. The path is empty if the set could not be parked.
+// Park asks the holder of a set to retain it on a host for a lease, and records the location in the
+// ledger. It returns that location. The path is empty if the set could not be parked.
 func (o *Outputs) Park(ctx context.Context, set *ResultSet, why error) record.Away {
 	for {
 		holder := o.holder(set)
@@ -50,8 +50,8 @@ func (o *Outputs) Park(ctx context.Context, set *ResultSet, why error) record.Aw
 			o.parking.moved.Store(true)
 			return away
 		}
-		if holder == o.holder(set) { // else its pilot has just handed it over to a hub
-			return record.Away{Why: format.OneLine(fmt.Errorf("%w, and it could not be kept at its host: %w", why, err))}
+		if holder == o.holder(set) { // otherwise the pilot has just handed the set over to a hub
+			return record.Away{Why: format.OneLine(fmt.Errorf("%w, and the results could not be retained on their host: %w", why, err))}
 		}
 	}
 }
@@ -65,7 +65,7 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 		return none, err
 	}
 	if set.Incomplete && where.Role == wire.RoleHub {
-		return none, errors.New("its pilot has ended")
+		return none, errors.New("the pilot has exited")
 	}
 	m := &wire.Retain{
 		Job:     cfg.Job,
@@ -90,8 +90,8 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	if err != nil {
 		return none, err
 	}
-	if !sessiondir.IsPlace(answer.Dir, cfg.Session) { // gc would remove it
-		return none, errors.New("its node names a directory that is not for results")
+	if !sessiondir.IsPlace(answer.Dir, cfg.Session) { // never record another directory, because gc would remove it
+		return none, errors.New("the node returned a directory that is not a results directory")
 	}
 	if answer.AtHub {
 		where.Behind = ""
@@ -110,7 +110,7 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	}
 	if seq := p.asked[holder]; seq != 0 {
 		p.asked[holder] = 0
-		o.logLedger(cfg.Ledger.Remove(seq, "its place is known"))
+		o.logLedger(cfg.Ledger.Remove(seq, "replaced by an entry with the path"))
 	}
 	away := record.Away{Host: at.host, Path: at.path, Until: p.places[at]}
 	if set.Worker != nil {
@@ -129,7 +129,7 @@ func (l Location) entry(what record.What) record.Made {
 // because parked results expire with their lease even without an entry.
 func (o *Outputs) logLedger(err error) {
 	if err != nil {
-		o.cfg.Log.Warn("ledger", "error", err)
+		o.cfg.Log.Warn("cannot record retained results in the ledger", "error", err)
 	}
 }
 

@@ -45,7 +45,7 @@ func Read(path string) (*Reader, error) {
 		if n, err := strconv.Atoi(fields[0]); err == nil {
 			r.Numbers = append(r.Numbers, n)
 		} else if len(r.Numbers) > 0 {
-			return nil, fmt.Errorf("%s: there is no task %q", f.Name(), fields[0])
+			return nil, fmt.Errorf("%s: invalid task number %q", f.Name(), fields[0])
 		}
 	}
 	r.outputs, err = os.Open(filepath.Join(path, outputsName))

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -20,8 +21,8 @@ type ResultSet struct {
 	Files  staging.Name // zero if there are no files
 
 	Worker *wire.Attempt     // nil for a bundle
-	Bundle uint64            // its number at the holder
-	Tasks  []wire.TaskNumber // the tasks of the bundle that count
+	Bundle uint64            // the bundle's number at the holder
+	Tasks  []wire.TaskNumber // the tasks of the bundle whose results are needed
 
 	// Incomplete means that the pilot has files of the set that it cannot send.
 	Incomplete bool
@@ -29,14 +30,14 @@ type ResultSet struct {
 
 // Reasons to stop receiving a result set.
 var (
-	ErrNodeGone = errors.New("its node is gone")
-	ErrOver     = errors.New("the run was ended before all had come")
+	ErrNodeGone = errors.New("the node that has the results is gone")
+	ErrOver     = errors.New("the run ended before all results had arrived")
 )
 
-// Receive brings a result set to this machine. It calls store with a request for the set's files,
-// to which store adds Wanted and Place. While store fails because this machine cannot write,
-// Receive waits and calls it again. If the run ends first, the set is parked, and the error is a
-// [*ParkedError]. It is safe for concurrent use.
+// Receive downloads a result set to this machine. It calls store with a request for the set's files, to
+// which store adds Wanted and Place. While store fails because this machine cannot write, Receive waits
+// and calls it again. If the run ends first, the set is parked, and the error is a [*ParkedError]. It is
+// safe for concurrent use.
 func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(context.Context, staging.ResultRequest) error) error {
 	receiving, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -79,7 +80,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 			request.Room = o.Room()
 			holder := o.holder(set)
 			err := store(receiving, request)
-			if err == nil || holder == o.holder(set) { // else a hub has taken over from the pilot
+			if err == nil || holder == o.holder(set) { // otherwise a hub has taken the set over from the pilot
 				return missing, err
 			}
 		}
@@ -102,11 +103,11 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 
 // NotWritten returns the reason to park results after an error of this machine's disk.
 func NotWritten(err error) error {
-	return fmt.Errorf("it could not be written here: %s", DiskReason(err))
+	return fmt.Errorf("cannot write the results on this machine: %s", DiskReason(err))
 }
 
 // NotSent returns the reason to park results of which the pilot cannot send some files.
-func NotSent(files uint32) error { return fmt.Errorf("%d of its files cannot be sent", files) }
+func NotSent(files uint32) error { return fmt.Errorf("%d of the output files cannot be sent", files) }
 
 // holder returns the node that has a set now.
 func (o *Outputs) holder(set *ResultSet) wire.NodeID {
@@ -125,7 +126,8 @@ func (o *Outputs) announce(size int64) {
 	before := o.bytes
 	o.bytes += size
 	if before <= muchOutput && o.bytes > muchOutput {
-		o.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("%s of files come home now; --output GLOB brings fewer", bytesize.Format(o.bytes))})
+		text := fmt.Sprintf("downloading %s of output files", bytesize.Format(o.bytes))
+		o.cfg.Events.Emit(record.Warned{Text: hint.Add(text, "add --output GLOB to download only the matching files")})
 	}
 }
 
@@ -139,8 +141,8 @@ func (o *Outputs) Stay() {
 	}
 }
 
-// Sync writes files and directory trees in the output directory to the disk. It must return before
-// a holder is told to drop its copy. Calls that are made while the disk is busy share one sync.
+// Sync writes files and directory trees in the output directory to the disk. It must return before a
+// holder is asked to drop its copy. Calls that are made while the disk is busy share one sync.
 func (o *Outputs) Sync(names ...string) error {
 	s := &o.syncer
 	s.mu.Lock()

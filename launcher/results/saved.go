@@ -88,7 +88,7 @@ func (v *Saves) Site(rank uint32) string {
 	return ""
 }
 
-// Attempt returns the attempt of a rank that has saved last; 0 if none has.
+// Attempt returns the last attempt of a rank that saved files, or 0 if there is none.
 func (v *Saves) Attempt(rank uint32) uint32 {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -145,7 +145,7 @@ func (v *Saves) request(ctx context.Context, saved savedSet) staging.Request {
 		Log:     v.cfg.Log,
 		Open: func(context.Context, wire.NodeID) (staging.Stream, error) {
 			here, there := newPipe()
-			go staging.Serve(ctx, there, func(wire.JobID) (staging.Source, error) { return saved.store, nil }) //nolint:errcheck // the other end knows
+			go staging.Serve(ctx, there, func(wire.JobID) (staging.Source, error) { return saved.store, nil }) //nolint:errcheck // the reader gets the error
 			return here, nil
 		},
 	}
@@ -195,10 +195,10 @@ func (v *Saves) Close() {
 		switch {
 		case errors.Is(err, staging.ErrSuperseded): // a later attempt's results are already there
 		case err != nil:
-			v.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("what worker %d had saved when it was told to stop is lost: %v", rank, err)})
+			v.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("the files that worker %d saved when it was stopped are lost: %v", rank, err)})
 		default:
-			v.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("worker %d is not done; what it had saved when it was told to stop is in %s", rank, filepath.Join(v.cfg.Out.Path, record.WorkerName(int(rank))))})
-			v.cfg.Out.Root.Remove(filepath.Join(record.WorkerName(int(rank)), snapshot.MarkerName)) // most have none
+			v.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("worker %d did not finish; the files that it saved when it was stopped are in %s", rank, filepath.Join(v.cfg.Out.Path, record.WorkerName(int(rank))))})
+			v.cfg.Out.Root.Remove(filepath.Join(record.WorkerName(int(rank)), snapshot.MarkerName)) // most results have no marker
 		}
 		for _, set := range sets {
 			set.store.Close()

@@ -285,7 +285,7 @@ func (p *putter) compare(f *result) bool {
 	isOthers := done != "" && !slices.Contains(f.dirs(), done) // an earlier run created the file for a task that is done
 	switch {
 	case f.removes() && f.edited:
-		p.told.keep(f.path, "it was changed here since the start")
+		p.told.keep(f.path, ReasonEdited)
 		return false
 	case f.removes() && isOthers:
 		p.told.disagree(f)
@@ -304,7 +304,7 @@ func (p *putter) compare(f *result) bool {
 	switch {
 	case f.equal || f.old == nil:
 	case f.info.IsDir():
-		p.told.refuse(f.copies[0].path, "a file here has the name of this directory")
+		p.told.refuse(f.copies[0].path, ReasonFileInTheWay)
 		return false
 	case isOthers:
 		p.told.differ(f)
@@ -395,7 +395,7 @@ func (p *putter) checkCode(list []*result) {
 		if f.isFile() {
 			p.told.withheld.add(f.copies[0].path)
 		} else {
-			p.told.keep(f.path, "another machine may remove settings only if --output names them")
+			p.told.keep(f.path, ReasonRemovesSettings)
 		}
 	}
 }

@@ -252,9 +252,9 @@ func (p *putter) putAll(list []*result) {
 	for _, f := range slices.Backward(removals) {
 		switch err := p.remove(f); {
 		case errors.Is(err, errEdited):
-			p.told.keep(f.path, "it was changed here since the start")
+			p.told.keep(f.path, ReasonEdited)
 		case errors.Is(err, errNotEmpty):
-			p.told.keep(f.path, "the directory has files that stay")
+			p.told.keep(f.path, ReasonNotEmpty)
 		case err != nil:
 			p.told.fail(f.path, err)
 		}
