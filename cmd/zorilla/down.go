@@ -122,7 +122,7 @@ func costText(run string) string {
 	if err != nil {
 		return ""
 	}
-	text := fmt.Sprintf(", %s taken, %s used", coreTime(r.Total.Taken), coreTime(r.Total.Used))
+	text := fmt.Sprintf(", %s taken, %s used", coreTime(r.Total.Allocated), coreTime(r.Total.Used))
 	if r.Total.Cost > 0 {
 		text += fmt.Sprintf(", at most $%.2f", r.Total.Cost)
 	}

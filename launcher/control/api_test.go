@@ -171,7 +171,7 @@ func TestServersOfOtherKinds(t *testing.T) {
 		"older run":     {`{"v":1,"type":"done","error":"invalid character"}` + "\n", ErrProtocol},
 		"older session": {"", ErrNoReply},
 		"other server":  {"HTTP/1.1 404 Not Found\r\nContent-Length: 3\r\n\r\nno\n", ErrProtocol},
-		"dying server":  {header + `{"Text":`, ErrHungUp},
+		"dying server":  {header + `{"Text":`, ErrDisconnected},
 	} {
 		t.Run(name, func(t *testing.T) {
 			conn, server := net.Pipe()
@@ -215,9 +215,9 @@ func TestClientTimeout(t *testing.T) {
 // askTwice withdraws its first question, and returns the answer to the second.
 func askTwice(ctx context.Context, in text, s *Stream) (text, error) {
 	s.Event(record.Event{Data: record.Noted{}})
-	impatient, cancel := context.WithTimeout(ctx, time.Second)
+	shortCtx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	if _, err := s.Ask(impatient, "das", "first", false); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := s.Ask(shortCtx, "das", "first", false); !errors.Is(err, context.DeadlineExceeded) {
 		return text{}, errors.Join(errors.New("the first question was not withdrawn"), err)
 	}
 	<-s.Stop()

@@ -22,7 +22,7 @@ const maxReply = 256 << 20
 
 // A Client sends requests to one server. It is safe for concurrent use.
 //
-// A request that fails returns an [*Error] from the server, a [*DialError], [ErrNoReply], [ErrHungUp],
+// A request that fails returns an [*Error] from the server, a [*DialError], [ErrNoReply], [ErrDisconnected],
 // [ErrProtocol], the error of its context, or an I/O error.
 type Client struct {
 	Dial Dialer
@@ -71,7 +71,7 @@ func roundTrip[Request any](ctx context.Context, c *Client, route string, reques
 	if err != nil {
 		return &DialError{err}
 	}
-	hangUp := func() {
+	disconnect := func() {
 		conn.Close()
 		if rest != nil {
 			_ = rest.Close() // never fails
@@ -79,8 +79,8 @@ func roundTrip[Request any](ctx context.Context, c *Client, route string, reques
 	}
 	var writing sync.WaitGroup
 	defer writing.Wait()
-	defer hangUp()
-	defer context.AfterFunc(ctx, hangUp)()
+	defer disconnect()
+	defer context.AfterFunc(ctx, disconnect)()
 	writing.Go(func() {
 		_ = req.Write(conn) // a write error also makes reading the reply fail
 		if rest != nil {
@@ -95,7 +95,7 @@ func roundTrip[Request any](ctx context.Context, c *Client, route string, reques
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case disconnected(err):
-		return ErrHungUp
+		return ErrDisconnected
 	}
 	return err
 }

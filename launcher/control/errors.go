@@ -68,8 +68,8 @@ var (
 	// ErrNoReply is returned if the server closes the connection without sending anything. The server has
 	// either just exited, or is of a version that does not have this API.
 	ErrNoReply = errors.New("the process closed the connection without a reply")
-	// ErrHungUp is returned if the server closes the connection in the middle of its reply.
-	ErrHungUp = errors.New("the process closed the connection")
+	// ErrDisconnected is returned if the server closes the connection in the middle of its reply.
+	ErrDisconnected = errors.New("the process closed the connection")
 	// ErrProtocol is returned if the reply is not a reply of this API.
 	ErrProtocol = errors.New("the process uses a different protocol, because another version of zorilla started it")
 

@@ -97,8 +97,8 @@ func (c *RunClient) explain(ctx context.Context, err error) error {
 		return ctx.Err()
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED), HasCode(err, CodeEnded):
 		err = record.ErrNotRunning
-	case errors.Is(err, ErrNoReply), errors.Is(err, ErrHungUp):
-		err = fmt.Errorf("%w: %w", record.ErrNotRunning, ErrHungUp)
+	case errors.Is(err, ErrNoReply), errors.Is(err, ErrDisconnected):
+		err = fmt.Errorf("%w: %w", record.ErrNotRunning, ErrDisconnected)
 	}
 	return fmt.Errorf("run %s: %w", c.name, err)
 }

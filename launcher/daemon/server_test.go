@@ -290,7 +290,7 @@ func TestDownWithSuspendedCommand(t *testing.T) {
 					t.Errorf("the session ended after %v", d)
 				}
 				close(resume)
-				if got := <-done; got.Exit != record.ExitSites || !errors.Is(got.Err, control.ErrHungUp) {
+				if got := <-done; got.Exit != record.ExitSites || !errors.Is(got.Err, control.ErrDisconnected) {
 					t.Errorf("the suspended command got %+v, want ErrHungUp", got)
 				}
 			})

@@ -14,17 +14,17 @@ type Emitter struct {
 	journal *Journal
 	user    func(Event)
 
-	mu     sync.Mutex
-	queue  []queuedEvent
-	quotas quotas
-	wake   chan struct{} // has a buffer of one
-	over   chan struct{} // closed by Close
-	done   chan struct{} // closed when all events are delivered
+	mu      sync.Mutex
+	queue   []queuedEvent
+	quotas  quotas
+	wake    chan struct{} // has a buffer of one
+	closing chan struct{} // closed by Close
+	done    chan struct{} // closed when all events are delivered
 }
 
 type queuedEvent struct {
-	event Event
-	heard chan struct{} // closed once the event is delivered; may be nil
+	event     Event
+	delivered chan struct{} // closed once the event is delivered; may be nil
 }
 
 // NewEmitter returns an Emitter that calls user for each event. User may be nil.
@@ -33,7 +33,7 @@ func NewEmitter(run string, journal *Journal, user func(Event)) *Emitter {
 		user = func(Event) {}
 	}
 	e := &Emitter{run: run, journal: journal, user: user, quotas: make(quotas),
-		wake: make(chan struct{}, 1), over: make(chan struct{}), done: make(chan struct{})}
+		wake: make(chan struct{}, 1), closing: make(chan struct{}), done: make(chan struct{})}
 	go e.deliver()
 	return e
 }
@@ -55,10 +55,10 @@ func (e *Emitter) Progress(u progress.Update) { e.Emit(Progressed(u)) }
 
 // Output queues a piece of output and waits until it is delivered.
 func (e *Emitter) Output(d OutputWritten) {
-	heard := make(chan struct{})
-	e.put(queuedEvent{event: Event{Time: time.Now(), Run: e.run, Data: d}, heard: heard})
+	delivered := make(chan struct{})
+	e.put(queuedEvent{event: Event{Time: time.Now(), Run: e.run, Data: d}, delivered: delivered})
 	select {
-	case <-heard:
+	case <-delivered:
 	case <-e.done:
 	}
 }
@@ -79,7 +79,7 @@ func (e *Emitter) deliver() {
 		over := false
 		select {
 		case <-e.wake:
-		case <-e.over:
+		case <-e.closing:
 			over = true
 		}
 		e.mu.Lock()
@@ -89,8 +89,8 @@ func (e *Emitter) deliver() {
 		for _, t := range list {
 			_ = e.journal.Write(t.event) // the first error was already reported
 			e.user(t.event)
-			if t.heard != nil {
-				close(t.heard)
+			if t.delivered != nil {
+				close(t.delivered)
 			}
 		}
 		if over {
@@ -101,6 +101,6 @@ func (e *Emitter) deliver() {
 
 // Close delivers the queued events and stops the goroutine.
 func (e *Emitter) Close() {
-	close(e.over)
+	close(e.closing)
 	<-e.done
 }

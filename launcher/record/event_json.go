@@ -190,7 +190,7 @@ func decodeAs[T EventData](line []byte) (EventData, error) {
 
 // readEvents calls take for each event of a file, in order. It skips unknown event types, which a later
 // version may add. A missing file has no events.
-func readEvents(path string, take func(Event)) (reading, error) {
+func readEvents(path string, take func(Event)) (readStats, error) {
 	got, err := readFile(path, maxEvent, takeEvent(take))
 	if errors.Is(err, fs.ErrNotExist) {
 		return got, nil

@@ -15,7 +15,7 @@ import (
 
 // The JSON form of events is part of the contract with scripts.
 func TestEventJSON(t *testing.T) {
-	three, nought := 3, 0
+	three, zero := 3, 0
 	at := time.Date(2026, 1, 2, 3, 4, 5, 600, time.FixedZone("CET", 3600))
 	const head = `{"v":1,"time":"2026-01-02T02:04:05.0000006Z","run":"abcdefgh","type":`
 	for _, tt := range []struct {
@@ -28,7 +28,7 @@ func TestEventJSON(t *testing.T) {
 			`"site","site":"x","state":"up","wanted":2,"submitted":2,"up":1,"slots":4}`},
 		{record.PilotChanged{Site: "x", Node: "n", Name: "h", Role: wire.RoleHub, State: record.PilotUp},
 			`"pilot","site":"x","node":"n","name":"h","role":"hub","state":"up"}`},
-		{record.WorkerChanged{Rank: 0, Attempt: 1, Site: "x", Node: "n", State: record.WorkerDone, Exit: &nought},
+		{record.WorkerChanged{Rank: 0, Attempt: 1, Site: "x", Node: "n", State: record.WorkerDone, Exit: &zero},
 			`"worker","rank":0,"attempt":1,"site":"x","node":"n","state":"done","exit":0}`},
 		{record.WorkerChanged{Rank: 7, Attempt: 2, State: record.WorkerDone, Exit: &three, Signal: "SIGKILL"},
 			`"worker","rank":7,"attempt":2,"state":"done","exit":3,"signal":"SIGKILL"}`},

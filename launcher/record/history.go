@@ -42,7 +42,7 @@ func (d *Dir) History(take func(Event)) History { return readHistory(d.Name, d.P
 
 func readHistory(name, dir string, running bool, take func(Event)) History {
 	h := History{Run: name, Running: running}
-	unread := func(what string, got reading, err error) {
+	unread := func(what string, got readStats, err error) {
 		if got.damaged > 0 {
 			h.Unread = append(h.Unread, fmt.Sprintf("%d damaged %s of %s", got.damaged, format.Plural(got.damaged, "line"), what))
 		}

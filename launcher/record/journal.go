@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// transferEvery is the minimum interval between a site's [Transferred] events in the file.
-	transferEvery = 10 * time.Second
+	// transferInterval is the minimum interval between a site's [Transferred] events in the file.
+	transferInterval = 10 * time.Second
 	// maxOptional limits the bytes in the file for events that sites can repeat indefinitely. The run's
 	// start, its end and the results of tasks are always written.
 	maxOptional = 256 << 20
@@ -62,7 +62,7 @@ func (j *Journal) Write(e Event) error {
 	}
 	j.tally.Add(e)
 	if t, ok := e.Data.(Transferred); ok {
-		if last, ok := j.transfers[t.Site]; ok && e.Time.Sub(last) < transferEvery {
+		if last, ok := j.transfers[t.Site]; ok && e.Time.Sub(last) < transferInterval {
 			return nil
 		}
 		j.transfers[t.Site] = e.Time

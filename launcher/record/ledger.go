@@ -184,7 +184,7 @@ func ReadLedger(path string) (*Ledger, error) {
 
 // salvageLedger reads the undamaged lines of a ledger into a read-only Ledger. A resource whose line is
 // unreadable appears as an entry without a [Kind].
-func salvageLedger(path string) (*Ledger, reading, error) {
+func salvageLedger(path string) (*Ledger, readStats, error) {
 	l := &Ledger{file: &lineFile{err: errReadOnly}}
 	got, err := readFile(path, maxLedgerEntry, l.take)
 	if err != nil {

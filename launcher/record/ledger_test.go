@@ -30,21 +30,21 @@ func TestLedger(t *testing.T) {
 	if err := l.Begin(record.Begun{Run: "abcdefgh", PID: 7}); err != nil {
 		t.Fatal(err)
 	}
-	things := []record.Made{
+	resources := []record.Made{
 		{Site: "das", Kind: record.KindLogin, What: record.What{URLs: []string{"ssh://me@fs0"}, Hosts: []string{"n1"}}},
 		{Site: "das", Kind: record.KindDir, What: record.What{Path: "/tmp/z"}},
 		{Site: "das", Kind: record.KindBinary, What: record.What{Path: "/tmp/z/pilot", Keep: true}},
 		{Site: "das", Host: "n1", Kind: record.KindPilot, What: record.What{Path: "/tmp/z/1"}},
 		{Site: "here", Kind: record.KindLocalDir, Local: true, What: record.What{Path: "/tmp/y"}},
 	}
-	for i, m := range things {
+	for i, m := range resources {
 		seq, err := l.Make(m)
 		if err != nil || seq != i+1 {
 			t.Fatalf("Make(%+v) = %d, %v; want %d", m, seq, err, i+1)
 		}
 	}
 	// The entries are in the file before the resources are created.
-	if before, err := record.ReadLedger(path); err != nil || len(before.Open()) != len(things) {
+	if before, err := record.ReadLedger(path); err != nil || len(before.Open()) != len(resources) {
 		t.Fatalf("read back: %v, %v", before, err)
 	}
 	if err := l.Confirm(4, func(w *record.What) { w.PID, w.Start = 42, "t1" }); err != nil {
@@ -98,13 +98,13 @@ func TestLedgerTorn(t *testing.T) {
 		}
 	}
 	l.Close()
-	whole, err := os.ReadFile(path)
+	full, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	first := strings.IndexByte(string(whole), '\n') + 1
-	for cut := first; cut < len(whole); cut++ {
-		if err := os.WriteFile(path, whole[:cut], 0o600); err != nil {
+	first := strings.IndexByte(string(full), '\n') + 1
+	for cut := first; cut < len(full); cut++ {
+		if err := os.WriteFile(path, full[:cut], 0o600); err != nil {
 			t.Fatal(err)
 		}
 		got, err := record.ReadLedger(path)

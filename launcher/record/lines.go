@@ -24,29 +24,29 @@ var (
 	errClosed   = errors.New("the file is closed")
 )
 
-// reading summarizes the result of reading a file's lines.
-type reading struct {
-	whole   int64 // total bytes of complete lines
-	damaged int   // number of skipped lines
-	first   error // the error of the first skipped line
+// readStats summarizes the result of reading a file's lines.
+type readStats struct {
+	completeBytes int64 // total bytes of complete lines
+	damaged       int   // number of skipped lines
+	first         error // the error of the first skipped line
 }
 
 // openLines opens a file for appending and passes its existing lines to take; see [readLines]. It creates
 // the file with mode 0600 if it does not exist.
-func openLines(path string, longest int, take func(line []byte) error) (*lineFile, reading, error) {
+func openLines(path string, maxLine int, take func(line []byte) error) (*lineFile, readStats, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_APPEND|os.O_CREATE, 0o600)
 	if err != nil {
-		return nil, reading{}, err
+		return nil, readStats{}, err
 	}
-	r, err := readLines(f, longest, take)
+	r, err := readLines(f, maxLine, take)
 	if err == nil {
-		err = f.Truncate(r.whole) // an incomplete last line is from a write that never returned
+		err = f.Truncate(r.completeBytes) // an incomplete last line is from a write that never returned
 	}
 	if err != nil {
 		f.Close()
 		return nil, r, err
 	}
-	return &lineFile{path: path, file: f, size: r.whole}, r, nil
+	return &lineFile{path: path, file: f, size: r.completeBytes}, r, nil
 }
 
 // write appends whole lines. If sync is set, they are on disk when it returns.
@@ -91,25 +91,25 @@ func (f *lineFile) close() error {
 }
 
 // readFile passes the lines of a file to take; see [readLines].
-func readFile(path string, longest int, take func(line []byte) error) (reading, error) {
+func readFile(path string, maxLine int, take func(line []byte) error) (readStats, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return reading{}, err
+		return readStats{}, err
 	}
 	defer f.Close()
-	return readLines(f, longest, take)
+	return readLines(f, maxLine, take)
 }
 
 // readLines passes each complete line to take, without its newline. It counts lines that are too long, or
 // that take rejects, as damaged. It ignores a last line without a newline, whose writer is still writing
 // or has died.
-func readLines(r io.Reader, longest int, take func(line []byte) error) (reading, error) {
-	var got reading
+func readLines(r io.Reader, maxLine int, take func(line []byte) error) (readStats, error) {
+	var got readStats
 	br := bufio.NewReaderSize(r, 64<<10)
 	for n := 1; ; n++ {
-		line, err := readLine(br, longest)
+		line, err := readLine(br, maxLine)
 		size := int64(len(line))
-		wrong := err
+		lineErr := err
 		if errors.Is(err, errLongLine) {
 			// Skip the rest of the line.
 			err = nil
@@ -124,30 +124,30 @@ func readLines(r io.Reader, longest int, take func(line []byte) error) (reading,
 		if err != nil {
 			return got, err
 		}
-		if text := bytes.TrimSpace(line); wrong == nil && len(text) > 0 {
-			wrong = take(text)
+		if text := bytes.TrimSpace(line); lineErr == nil && len(text) > 0 {
+			lineErr = take(text)
 		}
-		if wrong != nil {
+		if lineErr != nil {
 			got.damaged++
 			if got.first == nil {
-				got.first = fmt.Errorf("line %d: %w", n, wrong)
+				got.first = fmt.Errorf("line %d: %w", n, lineErr)
 			}
 		}
-		got.whole += size
+		got.completeBytes += size
 	}
 }
 
 var errLongLine = errors.New("the line is too long")
 
-// readLine returns the next complete line, including its newline. If the line is longer than longest, it
+// readLine returns the next complete line, including its newline. If the line is longer than maxLine, it
 // returns the part that it has read and errLongLine.
-func readLine(br *bufio.Reader, longest int) ([]byte, error) {
+func readLine(br *bufio.Reader, maxLine int) ([]byte, error) {
 	var line []byte
 	for {
 		part, err := br.ReadSlice('\n')
 		line = append(line, part...)
 		switch {
-		case len(line) > longest+1:
+		case len(line) > maxLine+1:
 			return line, errLongLine
 		case errors.Is(err, bufio.ErrBufferFull):
 		case err != nil:

@@ -18,9 +18,9 @@ func Lock(path string) (*os.File, error) {
 	return filelock.WaitPath(ctx, path, filelock.Exclusive)
 }
 
-// holdDir locks an output directory against other runs on this machine until the returned file is
+// lockDir locks an output directory against other runs on this machine until the returned file is
 // closed. It returns nil if the file system cannot lock directories.
-func holdDir(path string) (*os.File, error) {
+func lockDir(path string) (*os.File, error) {
 	d, err := os.Open(path)
 	if err != nil {
 		return nil, err

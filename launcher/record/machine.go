@@ -16,7 +16,7 @@ type MachineID struct {
 // OnThisMachine returns the machine that this program runs on.
 func OnThisMachine() MachineID {
 	name, _ := os.Hostname()
-	return MachineID{Name: name, Key: key(), Boot: boot()}
+	return MachineID{Name: name, Key: systemID(), Boot: bootID()}
 }
 
 // MayBe reports whether m and o may be the same machine, which may have rebooted.

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func key() string {
+func systemID() string {
 	for _, name := range []string{"/etc/machine-id", "/var/lib/dbus/machine-id"} {
 		if text, err := os.ReadFile(name); err == nil {
 			return strings.TrimSpace(string(text))
@@ -16,13 +16,13 @@ func key() string {
 	return ""
 }
 
-func boot() string {
+func bootID() string {
 	text, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	return strings.TrimSpace(string(text))
 }
 
-// networked reports whether a directory is probably shared with other machines.
-func networked(dir string) bool {
+// isSharedFileSystem reports whether a directory is probably shared with other machines.
+func isSharedFileSystem(dir string) bool {
 	var st unix.Statfs_t
 	if unix.Statfs(dir, &st) != nil {
 		return true

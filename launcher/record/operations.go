@@ -19,14 +19,14 @@ import (
 
 // Limits and names of the operations log.
 const (
-	maxOperations    = 8192            // distinct operations; further ones are recorded without detail
-	maxOperationJobs = 64              // job IDs recorded for one operation
-	operationsEvery  = 5 * time.Second // minimum interval between writes for repeated operations
-	maxOperationLine = 64 << 10        // bytes
-	operationsSlack  = 1 << 20         // the file is compacted when it has grown by twice this many bytes
-	operationError   = 300             // bytes of an error message that are recorded
-	anyDetail        = "(many others)" // detail of operations beyond maxOperations
-	operationsName   = "operations.jsonl"
+	maxOperations      = 8192            // distinct operations; further ones are recorded without detail
+	maxOperationJobs   = 64              // job IDs recorded for one operation
+	operationsInterval = 5 * time.Second // minimum interval between writes for repeated operations
+	maxOperationLine   = 64 << 10        // bytes
+	operationsSlack    = 1 << 20         // the file is compacted when it has grown by twice this many bytes
+	operationError     = 300             // bytes of an error message that are recorded
+	anyDetail          = "(many others)" // detail of operations beyond maxOperations
+	operationsName     = "operations.jsonl"
 )
 
 // OpListen is the operation of a hub that opens a port.
@@ -137,7 +137,7 @@ func (o *operations) take(key operationKey, op gat.Operation) {
 	}
 	c.add(op)
 	o.stale[c] = true
-	if isNew || time.Since(o.written) > operationsEvery {
+	if isNew || time.Since(o.written) > operationsInterval {
 		o.write()
 	}
 }
@@ -261,7 +261,7 @@ func (r operationsRead) list() []OperationCount {
 }
 
 // readOperations reads a run's operations log, which another process may be writing.
-func readOperations(path string) ([]OperationCount, reading, error) {
+func readOperations(path string) ([]OperationCount, readStats, error) {
 	found := make(operationsRead)
 	got, err := readFile(path, maxOperationLine, found.take)
 	if err != nil {

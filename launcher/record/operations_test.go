@@ -20,26 +20,26 @@ import (
 func TestOperationsAreCounted(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	book, err := openOperations(dir)
+	opLog, err := openOperations(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	url, inner := "slurm+ssh://me@das", "ssh://node1"
 	bridge := gat.Operation{Site: "das/head", URL: url, Op: gat.OpRun, Detail: "zorilla-pilot attach", At: at, InProgress: true}
-	book.Observe(bridge)
-	book.Observe(gat.Operation{Site: "das", URL: url, Op: gat.OpSubmit, Detail: "pilot", Jobs: []gat.JobID{"7", "8"}, At: at, Took: time.Second, Up: 100})
+	opLog.Observe(bridge)
+	opLog.Observe(gat.Operation{Site: "das", URL: url, Op: gat.OpSubmit, Detail: "pilot", Jobs: []gat.JobID{"7", "8"}, At: at, Took: time.Second, Up: 100})
 	for i := range 3 {
 		op := gat.Operation{Site: "das", URL: url, Op: gat.OpStatus, At: at.Add(time.Duration(i) * time.Minute), Took: time.Second}
 		if i == 1 {
 			op.Err = errors.New("squeue:\n  cannot connect")
 		}
-		book.Observe(op)
+		opLog.Observe(op)
 	}
-	book.Listen("das", "", "10.0.0.1:4000")
+	opLog.Listen("das", "", "10.0.0.1:4000")
 	bridge.InProgress, bridge.StartReported, bridge.Up, bridge.Down, bridge.Took = false, true, 10, 20, time.Minute
-	book.Observe(gat.Operation{Site: "das/node1", URL: inner, Op: gat.OpLogIn, Detail: "key id_ed25519", At: at})
-	book.Observe(gat.Operation{Site: "das/node1", URL: inner, Op: gat.OpRun, Detail: "ls", At: at, InProgress: true})
+	opLog.Observe(gat.Operation{Site: "das/node1", URL: inner, Op: gat.OpLogIn, Detail: "key id_ed25519", At: at})
+	opLog.Observe(gat.Operation{Site: "das/node1", URL: inner, Op: gat.OpRun, Detail: "ls", At: at, InProgress: true})
 
 	want := []OperationCount{
 		{Number: 1, Site: "das", URL: url, Op: gat.OpRun, Detail: "zorilla-pilot attach", Count: 1, Open: 1, First: at, Last: at},
@@ -50,7 +50,7 @@ func TestOperationsAreCounted(t *testing.T) {
 		{Number: 6, Site: "das", Host: "node1", URL: inner, Op: gat.OpRun, Detail: "ls", Count: 1, Open: 1, First: at, Last: at},
 	}
 	listened := cmpopts.IgnoreFields(OperationCount{}, "First", "Last")
-	if diff := cmp.Diff(want, book.all(), listened); diff != "" {
+	if diff := cmp.Diff(want, opLog.all(), listened); diff != "" {
 		t.Errorf("operations (-want +got):\n%s", diff)
 	}
 	// The first occurrence of each operation is written at once, so that it survives a crash.
@@ -58,9 +58,9 @@ func TestOperationsAreCounted(t *testing.T) {
 	if err != nil || damaged.damaged != 0 || len(got) != len(want) {
 		t.Errorf("%d entries in the file, %d damaged, %v; want %d", len(got), damaged.damaged, err, len(want))
 	}
-	book.Observe(bridge)
+	opLog.Observe(bridge)
 	want[0].Open, want[0].Up, want[0].Down, want[0].Took = 0, 10, 20, 60
-	if err := book.close(); err != nil {
+	if err := opLog.close(); err != nil {
 		t.Fatal(err)
 	}
 	got, _, err = readOperations(filepath.Join(dir, operationsName))
@@ -74,7 +74,7 @@ func TestOperationsAreCounted(t *testing.T) {
 
 // The process that cleans up after a run appends to the same log, even if the killed launcher left a
 // truncated last line.
-func TestOperationsGoOn(t *testing.T) {
+func TestOperationsAppendToDamagedLog(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, operationsName)
@@ -88,13 +88,13 @@ not JSON
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	book, err := openOperations(dir)
+	opLog, err := openOperations(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	book.Observe(gat.Operation{Site: "das", Op: gat.OpLogIn, At: time.Now(), Took: time.Second})
-	book.Observe(gat.Operation{Site: "das", Op: gat.OpRun, Detail: "rm", At: time.Now()})
-	if err := book.close(); err != nil {
+	opLog.Observe(gat.Operation{Site: "das", Op: gat.OpLogIn, At: time.Now(), Took: time.Second})
+	opLog.Observe(gat.Operation{Site: "das", Op: gat.OpRun, Detail: "rm", At: time.Now()})
+	if err := opLog.close(); err != nil {
 		t.Fatal(err)
 	}
 	got, damaged, err := readOperations(path)
@@ -115,15 +115,15 @@ not JSON
 func TestOperationsAreBounded(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	book, err := openOperations(dir)
+	opLog, err := openOperations(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	const n = 4 * maxOperations
 	for i := range n {
-		book.Observe(gat.Operation{Site: "das", Op: gat.OpRun, Detail: fmt.Sprintf("command %d %s", i, strings.Repeat("x", 100)), At: time.Now()})
+		opLog.Observe(gat.Operation{Site: "das", Op: gat.OpRun, Detail: fmt.Sprintf("command %d %s", i, strings.Repeat("x", 100)), At: time.Now()})
 	}
-	all := book.all()
+	all := opLog.all()
 	if len(all) > maxOperations+10 {
 		t.Errorf("%d entries of %d operations", len(all), n)
 	}
@@ -135,21 +135,21 @@ func TestOperationsAreBounded(t *testing.T) {
 		t.Errorf("%d operations are counted, want %d", sum, n)
 	}
 	for range 1000 { // repeat one operation, and force a write each time
-		book.written = time.Time{}
-		book.Observe(gat.Operation{Site: "das", Op: gat.OpRun, Detail: strings.Repeat("y", gat.MaxDetail), At: time.Now()})
+		opLog.written = time.Time{}
+		opLog.Observe(gat.Operation{Site: "das", Op: gat.OpRun, Detail: strings.Repeat("y", gat.MaxDetail), At: time.Now()})
 	}
 	for i := range 5000 {
-		book.written = time.Time{}
-		book.Observe(gat.Operation{Site: "das", Op: gat.OpRun, Detail: fmt.Sprintf("command %d %s", i%7, strings.Repeat("x", 100)), At: time.Now()})
+		opLog.written = time.Time{}
+		opLog.Observe(gat.Operation{Site: "das", Op: gat.OpRun, Detail: fmt.Sprintf("command %d %s", i%7, strings.Repeat("x", 100)), At: time.Now()})
 	}
-	if err := book.close(); err != nil {
+	if err := opLog.close(); err != nil {
 		t.Fatal(err)
 	}
-	info, err := os.Stat(book.file.path)
+	info, err := os.Stat(opLog.file.path)
 	if err != nil || info.Size() > 8<<20 {
 		t.Errorf("the file has %d bytes, %v", info.Size(), err)
 	}
-	got, damaged, err := readOperations(book.file.path)
+	got, damaged, err := readOperations(opLog.file.path)
 	if err != nil || damaged.damaged != 0 || len(got) != len(all) {
 		t.Errorf("%d entries are read back, %d damaged, %v; want %d", len(got), damaged.damaged, err, len(all))
 	}
@@ -164,7 +164,7 @@ func TestLinesAreBounded(t *testing.T) {
 	if want := []string{"first", "last"}; err != nil || !slices.Equal(lines, want) {
 		t.Errorf("read %q, %v; want %q", lines, err, want)
 	}
-	if got.damaged != 1 || !errors.Is(got.first, errLongLine) || !strings.Contains(got.first.Error(), "2") || got.whole != int64(len(text)-len("cut")) {
-		t.Errorf("%d damaged lines, the first: %v, %d bytes of complete lines; want line 2, and all bytes except the last line", got.damaged, got.first, got.whole)
+	if got.damaged != 1 || !errors.Is(got.first, errLongLine) || !strings.Contains(got.first.Error(), "2") || got.completeBytes != int64(len(text)-len("cut")) {
+		t.Errorf("%d damaged lines, the first: %v, %d bytes of complete lines; want line 2, and all bytes except the last line", got.damaged, got.first, got.completeBytes)
 	}
 }

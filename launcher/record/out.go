@@ -29,7 +29,7 @@ type Out struct {
 	Root   *os.Root
 	Umask  disk.Umask // umask of the command that requested the results; applies to all files here
 	made   bool       // CreateOut created the directory
-	held   *os.File   // lock that excludes other runs; may be nil
+	lock   *os.File   // lock that excludes other runs; may be nil
 	named  bool       // the user chose the path
 	before string     // previous target of the LastOut link; empty if none
 }
@@ -65,15 +65,15 @@ func CreateOut(dir, path, run string, umask disk.Umask) (*Out, error) {
 		return nil, fmt.Errorf("output directory %s: not a directory", path)
 	}
 	// Another run may have started at the same moment with the same directory.
-	if o.held, err = holdDir(path); err != nil {
+	if o.lock, err = lockDir(path); err != nil {
 		return nil, fmt.Errorf("output directory %s: %w", path, err)
 	}
 	if err := checkEmpty(path); err != nil {
-		o.held.Close()
+		o.lock.Close()
 		return nil, fmt.Errorf("output directory %s: %w", path, err)
 	}
 	if o.Root, err = os.OpenRoot(path); err != nil {
-		o.held.Close()
+		o.lock.Close()
 		return nil, fmt.Errorf("output directory: %w", err)
 	}
 	if err := umask.WriteFile(o.Root, ignoreName, []byte(ignoreAll)); err != nil {
@@ -93,11 +93,11 @@ func OpenOut(path string, umask disk.Umask) (*Out, error) {
 	_, run := SplitOut(path)
 	o := &Out{Path: path, Umask: umask, named: run == ""}
 	var err error
-	if o.held, err = holdDir(path); err != nil {
+	if o.lock, err = lockDir(path); err != nil {
 		return nil, fmt.Errorf("output directory %s: %w", path, err)
 	}
 	if o.Root, err = os.OpenRoot(path); err != nil {
-		o.held.Close()
+		o.lock.Close()
 		return nil, fmt.Errorf("output directory: %w", err)
 	}
 	o.becomeLast()
@@ -269,7 +269,7 @@ func (o *Out) Discard() {
 
 // Close unlocks and closes the directory.
 func (o *Out) Close() error {
-	o.held.Close() // closing a nil file is harmless
+	o.lock.Close() // closing a nil file is harmless
 	return o.Root.Close()
 }
 

@@ -23,9 +23,9 @@ const pollsName = "polls"
 
 // Limits of the cached answers.
 const (
-	maxPoll   = 16 << 20       // maximum size of one answer in bytes
-	keepPoll  = 24 * time.Hour // age at which an unused answer is deleted
-	freshPoll = time.Second    // maximum age of an answer once Refresh has been called
+	maxPoll       = 16 << 20       // maximum size of one answer in bytes
+	pollRetention = 24 * time.Hour // age at which an unused answer is deleted
+	freshPoll     = time.Second    // maximum age of an answer once Refresh has been called
 )
 
 // A PollStore caches the answers of batch schedulers for all runs of the user on this machine. Together
@@ -34,9 +34,9 @@ const (
 type PollStore struct {
 	dir string
 
-	mu    sync.Mutex
-	since time.Time       // answers older than this are not used
-	kept  map[string]poll // in-memory fallback if the file cannot be written
+	mu       sync.Mutex
+	since    time.Time       // answers older than this are not used
+	fallback map[string]poll // in-memory fallback if the file cannot be written
 }
 
 // poll is the header of a cached answer. In the file, the answer's bytes follow it.
@@ -61,11 +61,11 @@ func (s *State) Polls() (*PollStore, error) {
 	}
 	list, _ := os.ReadDir(dir)
 	for _, e := range list {
-		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > keepPoll {
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > pollRetention {
 			os.Remove(filepath.Join(dir, e.Name()))
 		}
 	}
-	return &PollStore{dir: dir, kept: make(map[string]poll)}, nil
+	return &PollStore{dir: dir, fallback: make(map[string]poll)}, nil
 }
 
 // Refresh invalidates all earlier answers. Call it after a change that the next answer must reflect.
@@ -88,7 +88,7 @@ func (s *PollStore) Poll(ctx context.Context, key string, every time.Duration, a
 	} else {
 		defer f.Close()
 	}
-	p := s.recall(f, key)
+	p := s.load(f, key)
 	if s.fresh(p, every) {
 		return p.result()
 	}
@@ -101,7 +101,7 @@ func (s *PollStore) Poll(ctx context.Context, key string, every time.Duration, a
 	if err != nil {
 		p.Size, p.answer, p.Error, p.Class = 0, nil, err.Error(), gat.ClassOf(err)
 	}
-	s.remember(f, key, p)
+	s.store(f, key, p)
 	return p.answer, p.Asked, err
 }
 
@@ -128,12 +128,12 @@ func (s *PollStore) fresh(p poll, every time.Duration) bool {
 	return p.V == 1 && age >= 0 && age < every
 }
 
-// recall reads a cached answer. It returns the zero value if the file is invalid.
-func (s *PollStore) recall(f *os.File, key string) (p poll) {
+// load reads a cached answer. It returns the zero value if the file is invalid.
+func (s *PollStore) load(f *os.File, key string) (p poll) {
 	if f == nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return s.kept[key]
+		return s.fallback[key]
 	}
 	r := bufio.NewReader(io.LimitReader(f, maxPoll+4096))
 	line, err := r.ReadBytes('\n')
@@ -147,8 +147,8 @@ func (s *PollStore) recall(f *os.File, key string) (p poll) {
 	return p
 }
 
-// remember caches an answer in f, or in memory if that fails. A partly written file is ignored by recall.
-func (s *PollStore) remember(f *os.File, key string, p poll) {
+// store caches an answer in f, or in memory if that fails. A partly written file is ignored by load.
+func (s *PollStore) store(f *os.File, key string, p poll) {
 	if f != nil && p.Size <= maxPoll {
 		head, err := json.Marshal(p)
 		if err == nil {
@@ -164,7 +164,7 @@ func (s *PollStore) remember(f *os.File, key string, p poll) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.kept[key] = p
+	s.fallback[key] = p
 }
 
 var _ gat.Polls = (*PollStore)(nil)

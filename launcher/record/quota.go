@@ -9,12 +9,12 @@ import (
 // Limits of the events that one site can cause. They protect the terminal, the events file and
 // the emitter's queue. Each site has its own quota, so it cannot silence another.
 const (
-	messageBurst = 500         // burst of warnings and notes
-	messageEvery = time.Minute // interval between messages after the burst
-	maxMessage   = 8 << 10     // maximum size of a message in bytes
+	messageBurst    = 500         // burst of warnings and notes
+	messageInterval = time.Minute // interval between messages after the burst
+	maxMessage      = 8 << 10     // maximum size of a message in bytes
 
-	changeBurst = 50_000 // burst of changes to pilots and to the site's counts
-	changeEvery = time.Second
+	changeBurst    = 50_000 // burst of changes to pilots and to the site's counts
+	changeInterval = time.Second
 )
 
 // A siteQuota holds the remaining quota of one site.
@@ -65,12 +65,12 @@ func (q quotas) admit(now time.Time, d EventData) EventData {
 			return q.of(d.Site).message(now, d.Site, d)
 		}
 	case PilotChanged:
-		if !q.of(d.Site).changes.take(now, changeBurst, changeEvery) {
+		if !q.of(d.Site).changes.take(now, changeBurst, changeInterval) {
 			return nil
 		}
 	case SiteChanged:
 		s := q.of(d.Site)
-		if !s.changes.take(now, changeBurst, changeEvery) && d.State == s.state {
+		if !s.changes.take(now, changeBurst, changeInterval) && d.State == s.state {
 			return nil
 		}
 		s.state = d.State
@@ -80,7 +80,7 @@ func (q quotas) admit(now time.Time, d EventData) EventData {
 
 func (s *siteQuota) message(now time.Time, site string, d EventData) EventData {
 	switch {
-	case s.messages.take(now, messageBurst, messageEvery):
+	case s.messages.take(now, messageBurst, messageInterval):
 		return d
 	case s.warned:
 		return nil

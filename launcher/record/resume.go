@@ -18,8 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// fileName is the name of the keys file. It starts with SavedPrefix, so that package cleanup removes it.
-const fileName = SavedPrefix + "keys"
+// keysName is the name of the keys file. It starts with SavedPrefix, so that package cleanup removes it.
+const keysName = SavedPrefix + "keys"
 
 // maxTokens is how many of a site's newest tokens are stored for each role.
 const maxTokens = 64
@@ -109,7 +109,7 @@ func WaitingSites(run RunInfo) []string {
 // ReadKeys returns the keys in a session's state directory, for its next launcher.
 func ReadKeys(dir string) (*Keys, error) {
 	k := new(Keys)
-	data, err := os.ReadFile(filepath.Join(dir, fileName))
+	data, err := os.ReadFile(filepath.Join(dir, keysName))
 	if err == nil {
 		err = json.Unmarshal(data, k)
 	}
@@ -122,7 +122,7 @@ func ReadKeys(dir string) (*Keys, error) {
 
 // Save writes the keys to a session's state directory. Later changes are written there too.
 func (k *Keys) Save(dir string) error {
-	k.path = filepath.Join(dir, fileName)
+	k.path = filepath.Join(dir, keysName)
 	return k.write()
 }
 

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	returnTime = 15 * time.Second // time for pilots to find a new hub and report their state
-	lookEvery  = 100 * time.Millisecond
+	reconnectTime = 15 * time.Second // time for pilots to find a new hub and report their state
+	pollInterval  = 100 * time.Millisecond
 )
 
 // A SavedSite describes the resources that earlier launchers created at a site.
@@ -24,12 +24,12 @@ type SavedSite struct {
 	name  string
 	job   wire.JobID
 	agent *agent.Agent
-	over  func() bool
+	ended func() bool
 }
 
 // Earlier returns the sites at which earlier launchers created resources that may still exist. The
-// parameter sweep names the run that is taken over, and over reports whether that run has ended.
-func (k *Keys) Earlier(run *Dir, sweep string, a *agent.Agent, over func() bool) map[string]*SavedSite {
+// parameter sweep names the run that is taken over, and ended reports whether that run has ended.
+func (k *Keys) Earlier(run *Dir, sweep string, a *agent.Agent, ended func() bool) map[string]*SavedSite {
 	sites := make(map[string]*SavedSite)
 	for _, m := range run.Ledger.Open() {
 		if !m.Leftover() {
@@ -37,7 +37,7 @@ func (k *Keys) Earlier(run *Dir, sweep string, a *agent.Agent, over func() bool)
 		}
 		s := sites[m.Site]
 		if s == nil {
-			s = &SavedSite{name: m.Site, job: k.Sweeps[sweep].Job, agent: a, over: over, Pilots: make(map[string]int), Addresses: run.Operations.listening(m.Site),
+			s = &SavedSite{name: m.Site, job: k.Sweeps[sweep].Job, agent: a, ended: ended, Pilots: make(map[string]int), Addresses: run.Operations.listening(m.Site),
 				HubTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RoleHub)]), PilotTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RolePilot)])}
 			sites[m.Site] = s
 		}
@@ -51,9 +51,9 @@ func (k *Keys) Earlier(run *Dir, sweep string, a *agent.Agent, over func() bool)
 // Wanted waits until the site's pilots have had time to reconnect and there are tasks left to run. It
 // returns false if the job or ctx ends first, so that the caller starts no unnecessary pilot.
 func (s *SavedSite) Wanted(ctx context.Context) bool {
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	for next := time.Now().Add(returnTime); !s.over(); {
+	for next := time.Now().Add(reconnectTime); !s.ended(); {
 		select {
 		case now := <-tick.C:
 			if now.Before(next) {

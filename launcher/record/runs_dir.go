@@ -187,7 +187,7 @@ func RemoveOutput(path string) error {
 	if err != nil {
 		return err
 	}
-	lock, err := holdDir(path)
+	lock, err := lockDir(path)
 	if err != nil {
 		return err
 	}

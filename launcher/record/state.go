@@ -105,22 +105,22 @@ type Dir struct {
 	Ledger  *Ledger
 	Journal *Journal
 
-	Operations *operations // log of the operations at the sites
-	lock       *os.File
-	beat       func() // stops the heartbeat; nil if there is none
+	Operations    *operations // log of the operations at the sites
+	lock          *os.File
+	stopHeartbeat func() // stops the heartbeat; nil if there is none
 }
 
-// beatEvery is the interval of the launcher's heartbeat, which other machines can see in the lock file.
-const beatEvery = 15 * time.Second
+// heartbeatInterval is the interval of the launcher's heartbeat, which other machines can see in the lock file.
+const heartbeatInterval = 15 * time.Second
 
-// live starts a heartbeat that lasts until r is closed. The heartbeat writes to the lock file, because the
+// startHeartbeat starts a heartbeat that lasts until r is closed. The heartbeat writes to the lock file, because the
 // lock itself may be visible only on this machine.
-func (r *Dir) live() {
+func (r *Dir) startHeartbeat() {
 	stop, over := make(chan struct{}), make(chan struct{})
 	lock := r.lock
 	go func() {
 		defer close(over)
-		tick := time.NewTicker(beatEvery)
+		tick := time.NewTicker(heartbeatInterval)
 		defer tick.Stop()
 		for {
 			select {
@@ -134,7 +134,7 @@ func (r *Dir) live() {
 			disk.Sync(filepath.Join(r.Path, operationsName)) //nolint:errcheck // attach reads the hubs' addresses from this file, but works without them
 		}
 	}()
-	r.beat = func() { close(stop); <-over }
+	r.stopHeartbeat = func() { close(stop); <-over }
 }
 
 // Create creates the state directory of a new run, locks it, and writes the header of its ledger. It also
@@ -171,7 +171,7 @@ func (s *State) Create(b Begun) (*Dir, error) {
 	}
 	r.Path, r.Ledger.newDirs = path, []string{path, s.dir}
 	r.Operations.file.path = filepath.Join(path, operationsName)
-	r.live()
+	r.startHeartbeat()
 	return r, nil
 }
 
@@ -216,7 +216,7 @@ func (s *State) Adopt(name string) (*Dir, error) {
 func (s *State) TakeOver(name string) (*Dir, error) {
 	r, err := s.Adopt(name)
 	if err == nil {
-		r.live()
+		r.startHeartbeat()
 	}
 	return r, err
 }
@@ -233,9 +233,9 @@ func (r RunInfo) lastAlive() time.Time {
 // Close closes the run's files and releases its lock.
 func (r *Dir) Close() error {
 	var errs []error
-	if r.beat != nil {
-		r.beat()
-		r.beat = nil
+	if r.stopHeartbeat != nil {
+		r.stopHeartbeat()
+		r.stopHeartbeat = nil
 	}
 	if r.Journal != nil {
 		errs = append(errs, r.Journal.Close())
@@ -295,22 +295,22 @@ func (e *elsewhereError) Error() string {
 
 func (e *elsewhereError) Is(target error) bool { return target == ErrRunning }
 
-// beatSlack is the time allowed for a heartbeat to become visible on other machines.
-const beatSlack = beatEvery + time.Minute
+// heartbeatSlack is the time allowed for a heartbeat to become visible on other machines.
+const heartbeatSlack = heartbeatInterval + time.Minute
 
-// mayLive returns the time until which a launcher is presumed alive although its lock is free. It returns
+// presumedAliveUntil returns the time until which a launcher is presumed alive although its lock is free. It returns
 // zero if the free lock proves that the launcher is dead. The modification time of the lock file is the
 // last heartbeat.
-func mayLive(b Begun, path string) time.Time {
+func presumedAliveUntil(b Begun, path string) time.Time {
 	here := OnThisMachine()
-	if b.On == nil || *b.On == here || b.On.MayBe(here) && !networked(path) {
+	if b.On == nil || *b.On == here || b.On.MayBe(here) && !isSharedFileSystem(path) {
 		return time.Time{}
 	}
 	info, err := os.Stat(filepath.Join(path, lockName))
 	if err != nil {
 		return time.Time{}
 	}
-	return info.ModTime().Add(time.Duration(b.Lease*float64(time.Second)) + beatSlack)
+	return info.ModTime().Add(time.Duration(b.Lease*float64(time.Second)) + heartbeatSlack)
 }
 
 // Run returns information about one run. The error matches [ErrNoRun] if there is no such run.
@@ -361,7 +361,7 @@ func readRun(name, path string) RunInfo {
 	info.Status = t.Status()
 	info.Ended = info.Status.Outcome != ""
 	info.Begun.Run = name
-	if until := mayLive(info.Begun, path); !held && !info.Ended && time.Now().Before(until) {
+	if until := presumedAliveUntil(info.Begun, path); !held && !info.Ended && time.Now().Before(until) {
 		info.Running, info.Until = true, until
 	}
 	info.Err = errors.Join(lockErr, ledgerErr, eventsErr)

@@ -64,17 +64,17 @@ func (s Status) Detached() []string {
 // Tally computes the current status of a run from its events. The zero value is ready to use. It is not
 // safe for concurrent use.
 type Tally struct {
-	run     RunStarted
-	name    string
-	started time.Time
-	ended   time.Time
-	end     *RunEnded
-	files   *FilesSent
-	order   []string // site names in order of appearance
-	sites   map[string]*SiteStatus
-	workers map[int]*WorkerReport // by rank
-	tasks   *tasksTally           // nil unless the run is a sweep
-	safe    checkpoints
+	run         RunStarted
+	name        string
+	started     time.Time
+	ended       time.Time
+	end         *RunEnded
+	files       *FilesSent
+	order       []string // site names in order of appearance
+	sites       map[string]*SiteStatus
+	workers     map[int]*WorkerReport // by rank
+	tasks       *tasksTally           // nil unless the run is a sweep
+	checkpoints checkpoints
 }
 
 // Add updates the tally with the next event.
@@ -82,7 +82,7 @@ func (t *Tally) Add(e Event) {
 	if t.sites == nil {
 		t.sites = make(map[string]*SiteStatus)
 		t.workers = make(map[int]*WorkerReport)
-		t.safe = make(checkpoints)
+		t.checkpoints = make(checkpoints)
 	}
 	if t.name == "" {
 		t.name = e.Run
@@ -120,7 +120,7 @@ func (t *Tally) Add(e Event) {
 			t.tasks.again(d)
 		}
 	case Checkpoint:
-		t.safe[d.Of] = d
+		t.checkpoints[d.Of] = d
 	case RunEnded:
 		t.end, t.ended = &d, e.Time
 	}
@@ -184,7 +184,7 @@ func (t *Tally) Status() Status {
 	if t.tasks != nil {
 		s.Sweep = t.tasks.status()
 	}
-	s.Checkpoints = t.safe.list(false)
+	s.Checkpoints = t.checkpoints.list(false)
 	if len(s.Checkpoints) > maxInStatus {
 		s.Checkpoints, s.MoreCheckpoints = s.Checkpoints[:maxInStatus], len(s.Checkpoints)-maxInStatus
 	}
@@ -237,7 +237,7 @@ func (t *Tally) Report() Report {
 	if s.Sweep != nil {
 		r.Sweep = &SweepReport{Tasks: s.Sweep.Tasks, Done: s.Sweep.Done, Failed: s.Sweep.Failed, Busy: t.tasks.busy, Again: t.tasks.Again}
 	}
-	r.Checkpoints = t.safe.list(true)
+	r.Checkpoints = t.checkpoints.list(true)
 	var first, last time.Time
 	var busy time.Duration
 	for _, rank := range slices.Sorted(maps.Keys(t.workers)) {

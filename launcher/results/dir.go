@@ -114,11 +114,11 @@ func (d *Dir) recover() error {
 	if err := disk.Remove(part); err != nil {
 		return err
 	}
-	return mendOutputs(filepath.Join(d.path, outputsName))
+	return repairOutputs(filepath.Join(d.path, outputsName))
 }
 
-// mendOutputs truncates an incomplete record at the end of the packed outputs.
-func mendOutputs(path string) error {
+// repairOutputs truncates an incomplete record at the end of the packed outputs.
+func repairOutputs(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -127,12 +127,12 @@ func mendOutputs(path string) error {
 		return err
 	}
 	defer f.Close()
-	whole := int64(0)
+	complete := int64(0)
 	for o, err := range sweep.Outputs(f) {
 		if err != nil {
-			return errors.Join(f.Truncate(whole), f.Close())
+			return errors.Join(f.Truncate(complete), f.Close())
 		}
-		whole += o.Size()
+		complete += o.Size()
 	}
 	return nil
 }

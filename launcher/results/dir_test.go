@@ -60,7 +60,7 @@ func must(t *testing.T, err error) {
 }
 
 // After a launcher is killed, the complete results remain, and the next run continues from them.
-func TestKilled(t *testing.T) {
+func TestOpenRecoversAfterKill(t *testing.T) {
 	path, s := t.TempDir(), sweepOf(t, "5-8")
 	d, err := results.Open(path, s, 0)
 	must(t, err)

@@ -30,7 +30,7 @@ type diskWaiter struct {
 	mu      sync.Mutex
 	warned  bool
 	waiting int           // number of calls of wait in progress
-	leave   chan struct{} // closed by StayNow
+	abort   chan struct{} // closed by StayNow
 }
 
 // DiskReason returns the system's message of an error from writing a file, without the path.
@@ -51,7 +51,7 @@ func (h *diskWaiter) Retry(ctx context.Context, write func() (need int64, err er
 	for pause := writeBackoff.First; ; pause = writeBackoff.Next(pause) {
 		need, err := write()
 		if err == nil {
-			h.over()
+			h.reportRecovery()
 		}
 		if !errors.Is(err, staging.ErrDestination) || ctx.Err() != nil || !h.wait(ctx, err, need, pause) {
 			return err
@@ -88,7 +88,7 @@ func (h *diskWaiter) wait(ctx context.Context, err error, need int64, pause time
 				return true
 			}
 			timer.Reset(writeBackoff.First)
-		case <-h.leave:
+		case <-h.abort:
 			return false
 		case <-ctx.Done():
 			return false
@@ -96,8 +96,8 @@ func (h *diskWaiter) wait(ctx context.Context, err error, need int64, pause time
 	}
 }
 
-// over reports that results can be written again, once no call is waiting.
-func (h *diskWaiter) over() {
+// reportRecovery reports that results can be written again, once no call is waiting.
+func (h *diskWaiter) reportRecovery() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.warned && h.waiting == 0 {
@@ -111,8 +111,8 @@ func (h *diskWaiter) StayNow() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	select {
-	case <-h.leave:
+	case <-h.abort:
 	default:
-		close(h.leave)
+		close(h.abort)
 	}
 }

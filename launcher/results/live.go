@@ -180,14 +180,14 @@ func (h *Mirrors) Clear(rank uint32) error {
 // MoveAside moves the files in the directory of a rank to a new directory in the output. It creates that
 // directory only if there are files to move. It skips the entries for which skip returns true. It must not
 // be called on a nil Mirrors.
-func (h *Mirrors) MoveAside(rank uint32, to string, stays func(name string) bool) (moved bool, err error) {
+func (h *Mirrors) MoveAside(rank uint32, to string, skip func(name string) bool) (moved bool, err error) {
 	c := h.takeOver(rank, func() {})
 	defer c.Unlock()
 	entries, err := fs.ReadDir(h.Out.FS(), c.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return stays(e.Name()) })
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return skip(e.Name()) })
 	if err != nil || len(entries) == 0 {
 		return false, err
 	}

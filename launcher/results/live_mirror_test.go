@@ -21,25 +21,25 @@ import (
 
 type files map[string]string
 
-type bench struct {
+type mirrorTest struct {
 	*testing.T
 	mirror
 	store *store.Store
 	room  int64
 }
 
-func newBench(t *testing.T) *bench {
+func newMirrorTest(t *testing.T) *mirrorTest {
 	out, err := os.OpenRoot(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { out.Close() })
-	return &bench{T: t, mirror: newMirror(out, 0, "w"), store: store.OpenLazy(filepath.Join(t.TempDir(), "chunks"), disk.Free)}
+	return &mirrorTest{T: t, mirror: newMirror(out, 0, "w"), store: store.OpenLazy(filepath.Join(t.TempDir(), "chunks"), disk.Free)}
 }
 
 // send updates the mirror to the given files, which it splits into chunks of four bytes. It sends only the
 // chunks that the mirror lacks, and returns their total size.
-func (b *bench) send(all files) (sent int, err error) {
+func (b *mirrorTest) send(all files) (sent int, err error) {
 	v, here := snapshot.New(b.store), b.index()
 	defer v.Release()
 	for name, text := range all {
@@ -59,7 +59,7 @@ func (b *bench) send(all files) (sent int, err error) {
 	return sent, err
 }
 
-func (b *bench) holds(want files) {
+func (b *mirrorTest) wantFiles(want files) {
 	b.Helper()
 	got := files{}
 	fs.WalkDir(b.out.FS(), ".", func(name string, _ fs.DirEntry, _ error) error {
@@ -74,7 +74,7 @@ func (b *bench) holds(want files) {
 }
 
 func TestMirror(t *testing.T) {
-	b := newBench(t)
+	b := newMirrorTest(t)
 	for _, step := range []struct {
 		what  string
 		files files
@@ -92,15 +92,15 @@ func TestMirror(t *testing.T) {
 		if sent, err := b.send(step.files); err != nil || sent != step.sent {
 			t.Errorf("%s: %d bytes sent, want %d: %v", step.what, sent, step.sent, err)
 		}
-		b.holds(step.files)
+		b.wantFiles(step.files)
 		if after, _ := b.out.Stat("w/log"); after != nil && !after.IsDir() && os.SameFile(before, after) != (step.what == "grown") {
 			t.Errorf("%s: the inode must be unchanged if and only if the file has grown", step.what)
 		}
 	}
 }
 
-func TestMirrorIsCareful(t *testing.T) {
-	b := newBench(t)
+func TestMirrorPreservesUserFiles(t *testing.T) {
+	b := newMirrorTest(t)
 	b.send(files{"d/log": "abcd", "stdout": "file"})
 	for _, name := range []string{"w/d/log", "w/d/synced", "w/mine"} {
 		b.out.WriteFile(name, []byte("user"), 0o644)
@@ -110,12 +110,12 @@ func TestMirrorIsCareful(t *testing.T) {
 		t.Errorf("a path through a symbolic link: %v, want a mirror fault", err)
 	}
 	want := files{"d/log": "abcde", "d/synced": "user", "mine": "user", "stdout.file": "file"}
-	b.holds(want)
+	b.wantFiles(want)
 	b.room = 100
 	if _, err := b.send(files{"d/log": strings.Repeat("bomb", 100)}); !errors.Is(err, staging.ErrFull) {
 		t.Errorf("a version larger than the free space: %v, want ErrFull", err)
 	}
-	b.holds(want)
+	b.wantFiles(want)
 	b.clear()
-	b.holds(files{"d~live/synced": "user", "mine": "user"})
+	b.wantFiles(files{"d~live/synced": "user", "mine": "user"})
 }

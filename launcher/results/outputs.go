@@ -90,15 +90,15 @@ type Outputs struct {
 	syncer  syncer
 	parking parking
 
-	mu        sync.Mutex
-	granted   map[uint32]grantee // by rank
-	receiving map[*ResultSet]context.CancelCauseFunc
-	stopped   bool                           // see [Outputs.Stay]
-	streams   map[*transport.Stream]struct{} // incoming stdout and stderr streams
-	bytes     int64                          // total size of the files received or being received
-	arrived   map[uint32]*staging.Arrived    // report on the files of each rank's newest attempt
-	told      map[string]bool                // write errors that were already reported
-	away      map[wire.Key]*record.Away      // workers whose results were not all delivered
+	mu             sync.Mutex
+	granted        map[uint32]grantee // by rank
+	receiving      map[*ResultSet]context.CancelCauseFunc
+	stopped        bool                           // see [Outputs.Stay]
+	streams        map[*transport.Stream]struct{} // incoming stdout and stderr streams
+	bytes          int64                          // total size of the files received or being received
+	arrived        map[uint32]*staging.Arrived    // report on the files of each rank's newest attempt
+	reportedErrors map[string]bool                // write errors that were already reported
+	undelivered    map[wire.Key]*record.Away      // workers whose results were not all delivered
 }
 
 type grantee struct {
@@ -110,16 +110,16 @@ type grantee struct {
 // NewOutputs returns the receiver for a job's outputs. The caller must close it.
 func NewOutputs(cfg Config) *Outputs {
 	o := &Outputs{
-		cfg:       cfg,
-		parking:   parking{asked: make(map[wire.NodeID]int), places: make(map[place]time.Time)},
-		granted:   make(map[uint32]grantee),
-		receiving: make(map[*ResultSet]context.CancelCauseFunc),
-		streams:   make(map[*transport.Stream]struct{}),
-		arrived:   make(map[uint32]*staging.Arrived),
-		told:      make(map[string]bool),
-		away:      make(map[wire.Key]*record.Away),
+		cfg:            cfg,
+		parking:        parking{asked: make(map[wire.NodeID]int), places: make(map[place]time.Time)},
+		granted:        make(map[uint32]grantee),
+		receiving:      make(map[*ResultSet]context.CancelCauseFunc),
+		streams:        make(map[*transport.Stream]struct{}),
+		arrived:        make(map[uint32]*staging.Arrived),
+		reportedErrors: make(map[string]bool),
+		undelivered:    make(map[wire.Key]*record.Away),
 	}
-	o.diskWaiter = &diskWaiter{events: cfg.Events, dir: cfg.Out.Path, gone: cfg.Out.Removed, leave: make(chan struct{})}
+	o.diskWaiter = &diskWaiter{events: cfg.Events, dir: cfg.Out.Path, gone: cfg.Out.Removed, abort: make(chan struct{})}
 	o.Saves = &Saves{cfg: &o.cfg, outputs: o, sets: make(map[uint32][]savedSet)}
 	o.sets = staging.NewResults(cfg.Out.Root)
 	o.sink = spool.NewSink(cfg.Job, cfg.Out.Root, spool.SinkOptions{
@@ -132,8 +132,8 @@ func NewOutputs(cfg Config) *Outputs {
 			}
 			o.mu.Lock()
 			defer o.mu.Unlock()
-			if why := DiskReason(err); !o.told[why] {
-				o.told[why] = true
+			if why := DiskReason(err); !o.reportedErrors[why] {
+				o.reportedErrors[why] = true
 				cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("cannot write the %s of worker %d: %s; the output of the workers waits at their sites", streamName(fd), rank, why)})
 			}
 		},
@@ -228,10 +228,10 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 		Worker: &wire.Attempt{Rank: c.Key.Rank, Attempt: c.Key.Attempt},
 	}
 	err := o.Receive(ctx, set, func(ctx context.Context, request staging.ResultRequest) error {
-		if err := o.printed(ctx, c); err != nil {
+		if err := o.awaitStreams(ctx, c); err != nil {
 			return err
 		}
-		return o.files(ctx, c, request)
+		return o.fetchFiles(ctx, c, request)
 	})
 	var away record.Away
 	if parked, ok := errors.AsType[*ParkedError](err); ok {
@@ -251,7 +251,7 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.away[c.Key] = &away
+	o.undelivered[c.Key] = &away
 	return &agent.RetainError{Reason: away.Why}
 }
 
@@ -259,11 +259,11 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 func (o *Outputs) Away(key wire.Key) *record.Away {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.away[key]
+	return o.undelivered[key]
 }
 
-// printed waits until a worker's stdout and stderr are in their files.
-func (o *Outputs) printed(ctx context.Context, c core.Collect) error {
+// awaitStreams waits until a worker's stdout and stderr are in their files.
+func (o *Outputs) awaitStreams(ctx context.Context, c core.Collect) error {
 	for i, size := range []int64{c.Result.Stdout, c.Result.Stderr} {
 		key := wire.Output{Job: c.Key.Job, Rank: c.Key.Rank, Attempt: c.Key.Attempt, FD: uint8(i + 1)}
 		if err := o.sink.Wait(ctx, key, size); err != nil {
@@ -276,8 +276,8 @@ func (o *Outputs) printed(ctx context.Context, c core.Collect) error {
 // maxFetching is how many workers of a site have their files fetched at once.
 const maxFetching = 64
 
-// files fetches a worker's output files.
-func (o *Outputs) files(ctx context.Context, c core.Collect, request staging.ResultRequest) error {
+// fetchFiles fetches a worker's output files.
+func (o *Outputs) fetchFiles(ctx context.Context, c core.Collect, request staging.ResultRequest) error {
 	site, _ := o.fetching.LoadOrStore(o.siteOf(c.Key.Rank), semaphore.NewWeighted(maxFetching))
 	if err := site.(*semaphore.Weighted).Acquire(ctx, 1); err != nil {
 		return err

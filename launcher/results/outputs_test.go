@@ -34,7 +34,7 @@ var (
 )
 
 // A fixture has the Outputs of one job, and implements [Holders] in memory. It runs in a synctest bubble.
-type world struct {
+type fixture struct {
 	t       *testing.T
 	outputs *Outputs
 	out     *record.Out
@@ -50,10 +50,10 @@ type world struct {
 	warnings int
 }
 
-func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
+func withFixture(t *testing.T, test func(t *testing.T, w *fixture)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{
+		w := &fixture{
 			t:       t,
 			sets:    make(map[wire.NodeID]*staging.Set),
 			stalled: make(map[wire.NodeID]chan struct{}),
@@ -92,20 +92,20 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	})
 }
 
-func (w *world) must(err error) {
+func (w *fixture) must(err error) {
 	w.t.Helper()
 	if err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *world) locked(f func()) {
+func (w *fixture) locked(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f()
 }
 
-func (w *world) OpenFetch(ctx context.Context, node wire.NodeID) (staging.Stream, error) {
+func (w *fixture) OpenFetch(ctx context.Context, node wire.NodeID) (staging.Stream, error) {
 	var stalled chan struct{}
 	w.locked(func() { stalled = w.stalled[node] })
 	if stalled != nil {
@@ -127,7 +127,7 @@ func (w *world) OpenFetch(ctx context.Context, node wire.NodeID) (staging.Stream
 	return here, nil
 }
 
-func (w *world) Locate(_ context.Context, node wire.NodeID) (Location, error) {
+func (w *fixture) Locate(_ context.Context, node wire.NodeID) (Location, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.gone[node] {
@@ -140,7 +140,7 @@ func (w *world) Locate(_ context.Context, node wire.NodeID) (Location, error) {
 	return Location{Role: wire.RolePilot, Site: site, Behind: "node1", Lease: time.Hour}, nil
 }
 
-func (w *world) RequestRetention(_ context.Context, node wire.NodeID, _ *wire.Retain) (wire.Retained, error) {
+func (w *fixture) RequestRetention(_ context.Context, node wire.NodeID, _ *wire.Retain) (wire.Retained, error) {
 	if len(w.ledger.Open()) == 0 {
 		w.t.Error("a node was asked to park results before the ledger had an entry")
 	}
@@ -152,7 +152,7 @@ func (w *world) RequestRetention(_ context.Context, node wire.NodeID, _ *wire.Re
 
 // finish grants an attempt of a rank to a pilot. The attempt's only output file is "result", with the
 // given text.
-func (w *world) finish(pilot wire.Peer, rank, attempt uint32, text string) core.Collect {
+func (w *fixture) finish(pilot wire.Peer, rank, attempt uint32, text string) core.Collect {
 	w.t.Helper()
 	file := filepath.Join(w.t.TempDir(), "result")
 	w.must(os.WriteFile(file, []byte(text), 0o600))
@@ -166,7 +166,7 @@ func (w *world) finish(pilot wire.Peer, rank, attempt uint32, text string) core.
 }
 
 // stall makes a node answer no fetch until resume is called.
-func (w *world) stall(node wire.Peer) (resume func()) {
+func (w *fixture) stall(node wire.Peer) (resume func()) {
 	c := make(chan struct{})
 	w.locked(func() { w.stalled[node.ID] = c })
 	return func() { close(c) }
@@ -180,12 +180,12 @@ func start(f func() error) (wait func() error) {
 	return func() error { return <-done }
 }
 
-func (w *world) collect(c core.Collect) (wait func() error) {
+func (w *fixture) collect(c core.Collect) (wait func() error) {
 	return start(func() error { return w.outputs.Collect(w.t.Context(), c) })
 }
 
 // wantResult checks the file of a rank. An empty text means that there must be none.
-func (w *world) wantResult(rank int, want string) {
+func (w *fixture) wantResult(rank int, want string) {
 	w.t.Helper()
 	got, err := os.ReadFile(filepath.Join(w.out.Path, record.WorkerName(rank), "result"))
 	if string(got) != want {
@@ -193,7 +193,7 @@ func (w *world) wantResult(rank int, want string) {
 	}
 }
 
-func (w *world) wantWarnings(want int) {
+func (w *fixture) wantWarnings(want int) {
 	w.t.Helper()
 	synctest.Wait()
 	w.locked(func() {
@@ -220,13 +220,13 @@ func (d *fullDisk) store(context.Context, staging.ResultRequest) error {
 	return staging.DestinationError(syscall.ENOSPC)
 }
 
-func (w *world) receive(holder wire.Peer, rank uint32, d *fullDisk) (wait func() error) {
+func (w *fixture) receive(holder wire.Peer, rank uint32, d *fullDisk) (wait func() error) {
 	set := &ResultSet{Holder: holder.ID, Worker: &wire.Attempt{Rank: rank, Attempt: 1}}
 	return start(func() error { return w.outputs.Receive(w.t.Context(), set, d.store) })
 }
 
 func TestResultArrivesTwice(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		c := w.finish(pilotA, 0, 1, "once")
 		resume := w.stall(pilotA)
 		first, second := w.collect(c), w.collect(c)
@@ -248,7 +248,7 @@ func TestResultArrivesTwice(t *testing.T) {
 }
 
 func TestOlderAttemptArrivesLast(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		older := w.finish(pilotA, 0, 1, "older")
 		w.must(w.collect(w.finish(pilotB, 0, 2, "newer"))())
 		if err := w.collect(older)(); !errors.Is(err, staging.ErrSuperseded) {
@@ -260,7 +260,7 @@ func TestOlderAttemptArrivesLast(t *testing.T) {
 }
 
 func TestHolderDies(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		w.stall(pilotA)
 		resume := w.stall(pilotB)
 		lost := w.collect(w.finish(pilotA, 0, 1, "lost"))
@@ -278,7 +278,7 @@ func TestHolderDies(t *testing.T) {
 }
 
 func TestHubTakesOverFromADyingPilot(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		resume := w.stall(pilotA)
 		c := w.finish(pilotA, 0, 1, "handed over")
 		wait := w.collect(c)
@@ -297,7 +297,7 @@ func TestHubTakesOverFromADyingPilot(t *testing.T) {
 // Results wait for as long as the disk is full. The user gets one warning at the start and one at
 // the end, however many results wait.
 func TestFullDiskIsFreed(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		var d fullDisk
 		first, second := w.receive(pilotA, 0, &d), w.receive(pilotB, 1, &d)
 		<-time.After(time.Hour + time.Second/2)
@@ -316,7 +316,7 @@ func TestFullDiskIsFreed(t *testing.T) {
 
 // An interrupt parks the results that wait for the disk. Sets in one place share one ledger entry.
 func TestFullDiskAtTheEnd(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		var d fullDisk
 		waits := []func() error{w.receive(pilotA, 0, &d), w.receive(pilotA, 1, &d)}
 		w.outputs.StayNow()
@@ -334,8 +334,8 @@ func TestFullDiskAtTheEnd(t *testing.T) {
 	})
 }
 
-func TestStayParksTransfers(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+func TestStopReceivingParksTransfers(t *testing.T) {
+	withFixture(t, func(t *testing.T, w *fixture) {
 		w.stall(pilotA)
 		running := w.finish(pilotA, 0, 1, "slow")
 		wait := w.collect(running)
@@ -354,12 +354,12 @@ func TestStayParksTransfers(t *testing.T) {
 }
 
 func TestParkingFails(t *testing.T) {
-	for name, change := range map[string]func(*world){
-		"the holder is gone":                func(w *world) { w.gone[pilotA.ID] = true },
-		"the holder names a home directory": func(w *world) { w.place = "/home/user/thesis" },
+	for name, change := range map[string]func(*fixture){
+		"the holder is gone":                func(w *fixture) { w.gone[pilotA.ID] = true },
+		"the holder names a home directory": func(w *fixture) { w.place = "/home/user/thesis" },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(t *testing.T, w *world) {
+			withFixture(t, func(t *testing.T, w *fixture) {
 				change(w)
 				away := w.outputs.Park(t.Context(), &ResultSet{Holder: pilotA.ID}, ErrOver)
 				if away.Path != "" || away.Why == "" {

@@ -144,20 +144,20 @@ func fetchCommand(where Location, from, to string) string {
 	if name := u.User.Username(); name != "" {
 		login = name + "@" + login
 	}
-	words := []string{"scp", "-rp"}
+	args := []string{"scp", "-rp"}
 	if behind != "" {
 		if u.Port() != "" {
 			login += ":" + u.Port()
 		}
 		if login != "" {
-			words = append(words, "-J", shellquote.Readable(login))
+			args = append(args, "-J", shellquote.Readable(login))
 		}
 		login = behind
 		if name := u.User.Username(); name != "" && !strings.Contains(behind, "@") {
 			login = name + "@" + login
 		}
 	} else if u.Port() != "" {
-		words = append(words, "-P", u.Port())
+		args = append(args, "-P", u.Port())
 	}
-	return strings.Join(append(words, shellquote.Readable(login+":"+from), shellquote.Readable(to)), " ")
+	return strings.Join(append(args, shellquote.Readable(login+":"+from), shellquote.Readable(to)), " ")
 }

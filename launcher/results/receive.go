@@ -63,7 +63,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 		},
 		Progress: func(done, total int64) {
 			if missing < 0 {
-				o.announce(total)
+				o.countBytes(total)
 			}
 			missing = total - done
 		},
@@ -116,16 +116,16 @@ func (o *Outputs) holder(set *ResultSet) wire.NodeID {
 	return set.Holder
 }
 
-// muchOutput is how many bytes of files arrive before the user is warned.
-const muchOutput = 10e9
+// largeOutput is how many bytes of files arrive before the user is warned.
+const largeOutput = 10e9
 
-// announce counts the size of a set, and warns once when the total becomes large.
-func (o *Outputs) announce(size int64) {
+// countBytes counts the size of a set, and warns once when the total becomes large.
+func (o *Outputs) countBytes(size int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	before := o.bytes
 	o.bytes += size
-	if before <= muchOutput && o.bytes > muchOutput {
+	if before <= largeOutput && o.bytes > largeOutput {
 		text := fmt.Sprintf("downloading %s of output files", bytesize.Format(o.bytes))
 		o.cfg.Events.Emit(record.Warned{Text: hint.Add(text, "add --output GLOB to download only the matching files")})
 	}

@@ -90,7 +90,7 @@ func (c *cores) seconds(now time.Time) map[string]Usage {
 	used := make(map[string]Usage)
 	add := func(site string, taken, busy float64) {
 		u := used[site]
-		u.Taken, u.Used = u.Taken+max(0, taken), u.Used+max(0, busy)
+		u.Allocated, u.Used = u.Allocated+max(0, taken), u.Used+max(0, busy)
 		used[site] = u
 	}
 	for _, p := range c.pilots {
@@ -108,8 +108,8 @@ func (c *cores) seconds(now time.Time) map[string]Usage {
 	}
 	for _, site := range slices.Collect(maps.Keys(used)) {
 		u := used[site]
-		u.Taken = max(u.Taken, u.Used) // a worker's end may be reported just after its pilot's
-		u.Idle = u.Taken - u.Used
+		u.Allocated = max(u.Allocated, u.Used) // a worker's end may be reported just after its pilot's
+		u.Idle = u.Allocated - u.Used
 		used[site] = u
 	}
 	return used

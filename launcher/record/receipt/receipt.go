@@ -54,11 +54,11 @@ type Usage struct {
 	Up       int64 `json:"up"`       // payload bytes sent to the sites
 	Down     int64 `json:"down"`     // payload bytes received from the sites
 
-	// Taken is the core-seconds that pilots held, Used is the part in which workers ran, and Idle is the
+	// Allocated is the core-seconds that pilots held, Used is the part in which workers ran, and Idle is the
 	// rest. Hubs have no cores of their own and do not count.
-	Taken float64 `json:"taken_core_s"`
-	Used  float64 `json:"used_core_s"`
-	Idle  float64 `json:"idle_core_s"`
+	Allocated float64 `json:"taken_core_s"`
+	Used      float64 `json:"used_core_s"`
+	Idle      float64 `json:"idle_core_s"`
 
 	Cost float64 `json:"usd,omitempty"` // maximum cost at clouds, in US dollars
 }
@@ -76,12 +76,12 @@ type Site struct {
 	CoreHours float64 `json:"core_hours,omitempty"`
 
 	Operations []record.OperationCount `json:"operations,omitempty"` // in the order in which they first ran
-	Things     []Thing                 `json:"things,omitempty"`     // resources created at the site, in order
+	Resources  []Resource              `json:"things,omitempty"`     // resources created at the site, in order
 
 	Check   Verdict   `json:"check"`
 	Checked time.Time `json:"checked,omitzero"` // when the last resource was confirmed to be gone
 
-	// Unchecked lists the things that Check cannot cover at a site without a login.
+	// Unchecked lists the resources that Check cannot cover at a site without a login.
 	Unchecked []string `json:"unchecked,omitempty"`
 }
 
@@ -90,29 +90,29 @@ type Verdict string
 
 // The verdicts.
 const (
-	Running     Verdict = "running"      // the run has not ended
-	NothingMade Verdict = "nothing made" // the run created nothing at the site
-	Clean       Verdict = "clean"        // everything was removed
-	Left        Verdict = "left"         // something may remain
-	Unknown     Verdict = "unknown"      // part of the ledger is unreadable
+	Running        Verdict = "running"      // the run has not ended
+	NothingCreated Verdict = "nothing made" // the run created nothing at the site
+	Clean          Verdict = "clean"        // everything was removed
+	Left           Verdict = "left"         // something may remain
+	Unknown        Verdict = "unknown"      // part of the ledger is unreadable
 )
 
-// Thing is a resource that a run created.
-type Thing struct {
-	Host  string      `json:"host,omitempty"` // host behind the login host, if any
-	Kind  record.Kind `json:"kind"`
-	Path  string      `json:"path,omitempty"`
-	IDs   []string    `json:"ids,omitempty"`  // IDs of jobs, processes or cloud resources
-	Name  string      `json:"name,omitempty"` // name of the jobs, or of the cloud resource
-	Made  time.Time   `json:"made,omitzero"`
-	Sure  bool        `json:"sure"` // its creation was confirmed; otherwise it may not have existed
-	Gone  time.Time   `json:"gone,omitzero"`
-	How   string      `json:"how,omitempty"`  // how its removal was established
-	Kept  bool        `json:"kept,omitempty"` // retained on purpose
-	Left  bool        `json:"left,omitempty"` // should have been removed and may still exist
-	Local bool        `json:"local,omitempty"`
-	Type  string      `json:"type,omitempty"` // instance type
-	Cost  float64     `json:"usd,omitempty"`  // maximum cost in US dollars; an order's cost includes its instances
+// Resource describes something that a run created at a site, such as a directory, a process or a job.
+type Resource struct {
+	Host      string      `json:"host,omitempty"` // host behind the login host, if any
+	Kind      record.Kind `json:"kind"`
+	Path      string      `json:"path,omitempty"`
+	IDs       []string    `json:"ids,omitempty"`  // IDs of jobs, processes or cloud resources
+	Name      string      `json:"name,omitempty"` // name of the jobs, or of the cloud resource
+	Created   time.Time   `json:"made,omitzero"`
+	Confirmed bool        `json:"sure"` // its creation was confirmed; otherwise it may not have existed
+	Removed   time.Time   `json:"gone,omitzero"`
+	How       string      `json:"how,omitempty"`  // how its removal was established
+	Kept      bool        `json:"kept,omitempty"` // retained on purpose
+	Left      bool        `json:"left,omitempty"` // should have been removed and may still exist
+	Local     bool        `json:"local,omitempty"`
+	Type      string      `json:"type,omitempty"` // instance type
+	Cost      float64     `json:"usd,omitempty"`  // maximum cost in US dollars; an order's cost includes its instances
 }
 
 // Read returns the current receipt of a run, which may be active, ended or killed. The error matches
@@ -203,7 +203,7 @@ func (r *Receipt) sites(made []record.Made, st record.Status, done []record.Oper
 			at(m.Site).URLs = m.What.URLs
 		default:
 			s := at(m.Site)
-			s.Things = append(s.Things, thingOf(m))
+			s.Resources = append(s.Resources, resourceOf(m))
 			if m.Kind == record.KindOrder {
 				s.Cost += m.What.Cost
 			}
@@ -223,14 +223,14 @@ func (r *Receipt) sites(made []record.Made, st record.Status, done []record.Oper
 	for _, name := range order {
 		s := byName[name]
 		u := used[name]
-		s.Taken, s.Used, s.Idle = u.Taken, u.Used, u.Idle
-		s.judge(r.State == record.RunRunning, unknown > 0)
+		s.Allocated, s.Used, s.Idle = u.Allocated, u.Used, u.Idle
+		s.setVerdict(r.State == record.RunRunning, unknown > 0)
 		r.Sites = append(r.Sites, *s)
 	}
 }
 
-func thingOf(m record.Made) Thing {
-	t := Thing{Host: m.Host, Kind: m.Kind, Path: m.What.Path, Name: m.What.Name, Made: m.Time.UTC(), Sure: m.Confirmed, Gone: m.RemovedAt, How: m.How,
+func resourceOf(m record.Made) Resource {
+	t := Resource{Host: m.Host, Kind: m.Kind, Path: m.What.Path, Name: m.What.Name, Created: m.Time.UTC(), Confirmed: m.Confirmed, Removed: m.RemovedAt, How: m.How,
 		Kept: m.What.Keep && !m.Removed, Left: m.Leftover(), Local: m.Local, IDs: m.What.Jobs, Type: m.What.Type, Cost: m.What.Cost}
 	if m.What.ID != "" {
 		t.IDs = []string{m.What.ID}
@@ -264,19 +264,19 @@ func (u *Usage) count(op record.OperationCount) {
 func (u *Usage) add(v Usage) {
 	u.Logins, u.Refused, u.Commands, u.Jobs = u.Logins+v.Logins, u.Refused+v.Refused, u.Commands+v.Commands, u.Jobs+v.Jobs
 	u.Up, u.Down, u.Cost = u.Up+v.Up, u.Down+v.Down, u.Cost+v.Cost
-	u.Taken, u.Used, u.Idle = u.Taken+v.Taken, u.Used+v.Used, u.Idle+v.Idle
+	u.Allocated, u.Used, u.Idle = u.Allocated+v.Allocated, u.Used+v.Used, u.Idle+v.Idle
 }
 
-// judge sets the site's verdict on whether anything was left behind.
-func (s *Site) judge(running, unknown bool) {
+// setVerdict sets the site's verdict on whether anything was left behind.
+func (s *Site) setVerdict(running, unknown bool) {
 	left := 0
-	for _, t := range s.Things {
+	for _, t := range s.Resources {
 		if t.Left {
 			left++
 		}
-		s.Checked = later(s.Checked, t.Gone)
+		s.Checked = later(s.Checked, t.Removed)
 	}
-	s.Unchecked = unchecked(s.Things)
+	s.Unchecked = unchecked(s.Resources)
 	switch {
 	case running:
 		s.Check = Running
@@ -284,24 +284,24 @@ func (s *Site) judge(running, unknown bool) {
 		s.Check = Left
 	case unknown:
 		s.Check = Unknown
-	case len(s.Things) == 0:
-		s.Check = NothingMade
+	case len(s.Resources) == 0:
+		s.Check = NothingCreated
 	default:
 		s.Check = Clean
 	}
 }
 
-// unchecked lists the things that cannot be checked at a site without a login. Such a site is recognized
+// unchecked lists the resources that cannot be checked at a site without a login. Such a site is recognized
 // by having only jobs, because with a login a run creates a directory first.
-func unchecked(things []Thing) []string {
-	if len(things) == 0 || slices.ContainsFunc(things, func(t Thing) bool { return t.Kind != record.KindJob && t.Host == "" }) {
+func unchecked(resources []Resource) []string {
+	if len(resources) == 0 || slices.ContainsFunc(resources, func(t Resource) bool { return t.Kind != record.KindJob && t.Host == "" }) {
 		return nil
 	}
 	list := []string{
 		"files and processes on the site's nodes, because the site has no login (each pilot removes its own, and reports any failure)",
 		"files of the site's middleware, such as logs and directories in the account's home directory",
 	}
-	if slices.ContainsFunc(things, func(t Thing) bool { return !t.Sure }) {
+	if slices.ContainsFunc(resources, func(t Resource) bool { return !t.Confirmed }) {
 		list = append(list, "jobs whose ID is unknown, unless the site can list jobs by name (such a pilot cannot connect, and exits)")
 	}
 	return list

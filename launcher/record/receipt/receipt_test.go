@@ -18,8 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// bookkeeping opens a state directory, in which a test writes a run's record as a launcher would.
-func bookkeeping(t *testing.T, dir string) *record.State {
+// openState opens a state directory, in which a test writes a run's record as a launcher would.
+func openState(t *testing.T, dir string) *record.State {
 	t.Helper()
 	state, err := record.OpenState(dir)
 	if err != nil {
@@ -33,25 +33,25 @@ var receiptStart = time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC)
 // The run uses two sites. One worker is lost with its pilot, and restarts.
 func TestReceiptCountsCores(t *testing.T) {
 	t.Parallel()
-	state := bookkeeping(t, filepath.Join(t.TempDir(), "state"))
+	state := openState(t, filepath.Join(t.TempDir(), "state"))
 	run, err := state.Create(record.Begun{Run: "abcdefgh", Time: receiptStart, User: "alice", Machine: "laptop", Command: []string{"zorilla", "run", "app"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	tell := func(second int, d record.EventData) {
+	emit := func(second int, d record.EventData) {
 		t.Helper()
 		if err := run.Journal.Write(record.Event{Time: receiptStart.Add(time.Duration(second) * time.Second), Run: "abcdefgh", Data: d}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	pilot := func(second int, site, node string, state record.PilotState) {
-		tell(second, record.PilotChanged{Site: site, Node: node, Role: wire.RolePilot, State: state, Slots: 2, Cores: 8})
+		emit(second, record.PilotChanged{Site: site, Node: node, Role: wire.RolePilot, State: state, Slots: 2, Cores: 8})
 	}
 	worker := func(second, rank, attempt int, site, node string, state record.WorkerState) {
-		tell(second, record.WorkerChanged{Rank: rank, Attempt: attempt, Site: site, Node: node, State: state})
+		emit(second, record.WorkerChanged{Rank: rank, Attempt: attempt, Site: site, Node: node, State: state})
 	}
-	tell(0, record.RunStarted{App: "/home/alice/app", Workers: 2, Sites: []string{"das", "lisa"}})
-	tell(1, record.PilotChanged{Site: "das", Node: "hub1", Role: wire.RoleHub, State: record.PilotUp})
+	emit(0, record.RunStarted{App: "/home/alice/app", Workers: 2, Sites: []string{"das", "lisa"}})
+	emit(1, record.PilotChanged{Site: "das", Node: "hub1", Role: wire.RoleHub, State: record.PilotUp})
 	pilot(10, "das", "n1", record.PilotUp)
 	pilot(10, "lisa", "n2", record.PilotUp)
 	worker(20, 0, 1, "das", "n1", record.WorkerRunning)
@@ -62,8 +62,8 @@ func TestReceiptCountsCores(t *testing.T) {
 	worker(60, 0, 1, "das", "n1", record.WorkerExited)
 	worker(61, 0, 1, "das", "n1", record.WorkerDone)
 	worker(60, 1, 2, "das", "n1", record.WorkerExited)
-	tell(62, record.SiteChanged{Site: "das", State: record.SiteClean})
-	tell(70, record.RunEnded{Outcome: record.OutcomeOK, Wall: 70, Idle: 3})
+	emit(62, record.SiteChanged{Site: "das", State: record.SiteClean})
+	emit(70, record.RunEnded{Outcome: record.OutcomeOK, Wall: 70, Idle: 3})
 	seq, err := run.Ledger.Make(record.Made{Site: "das", Kind: record.KindDir, What: record.What{Path: "/tmp/zorilla-1/s-abcdefgh"}})
 	if err != nil {
 		t.Fatal(err)
@@ -81,9 +81,9 @@ func TestReceiptCountsCores(t *testing.T) {
 	type cores struct{ Taken, Used, Idle float64 }
 	got := make(map[string]cores)
 	for _, s := range r.Sites {
-		got[s.Site] = cores{s.Taken, s.Used, s.Idle}
+		got[s.Site] = cores{s.Allocated, s.Used, s.Idle}
 	}
-	got["all"] = cores{r.Total.Taken, r.Total.Used, r.Total.Idle}
+	got["all"] = cores{r.Total.Allocated, r.Total.Used, r.Total.Idle}
 	want := map[string]cores{
 		"das":  {52 * 8, 40*4 + 20*4, 52*8 - 60*4},
 		"lisa": {20 * 8, 10 * 4, 20*8 - 10*4},
@@ -95,7 +95,7 @@ func TestReceiptCountsCores(t *testing.T) {
 	if r.State != "ok" || r.User != "alice" || r.HeldIdle != 3 || len(r.Unread) > 0 {
 		t.Errorf("receipt: %+v", r)
 	}
-	if das, lisa := r.Sites[0], r.Sites[1]; das.Check != receipt.Clean || das.Checked.IsZero() || lisa.Check != receipt.NothingMade {
+	if das, lisa := r.Sites[0], r.Sites[1]; das.Check != receipt.Clean || das.Checked.IsZero() || lisa.Check != receipt.NothingCreated {
 		t.Errorf("verdicts: das %q, lisa %q", das.Check, lisa.Check)
 	}
 	text := r.Text()
@@ -117,7 +117,7 @@ func TestReceiptTextIsPlain(t *testing.T) {
 				{Op: gat.OpLogIn, URL: evil, Detail: evil, Count: 2, Failed: 1, Error: evil},
 				{Op: gat.OpRun, Host: evil, Detail: evil, Count: 3, Failed: 2, Error: evil, Open: 1, Jobs: []string{evil}},
 				{Op: record.OpListen, Detail: evil, Count: 1}},
-			Things: []receipt.Thing{{Kind: record.KindDir, Path: evil, Left: true}, {Kind: record.KindJob, Name: evil, IDs: []string{evil}}},
+			Resources: []receipt.Resource{{Kind: record.KindDir, Path: evil, Left: true}, {Kind: record.KindJob, Name: evil, IDs: []string{evil}}},
 		}}}
 	for line := range strings.Lines(r.Text()) {
 		line = strings.TrimSuffix(line, "\n")
@@ -132,9 +132,9 @@ func TestReceiptTextIsPlain(t *testing.T) {
 
 // A receipt lists missing and damaged files of the record. A run directory that other users may write is
 // refused.
-func TestReceiptOfDamage(t *testing.T) {
+func TestReceiptOfDamagedRecord(t *testing.T) {
 	t.Parallel()
-	state := bookkeeping(t, filepath.Join(t.TempDir(), "state"))
+	state := openState(t, filepath.Join(t.TempDir(), "state"))
 	run, err := state.Create(record.Begun{Run: "abcdefgh", Time: receiptStart})
 	if err != nil {
 		t.Fatal(err)
@@ -162,7 +162,7 @@ func TestReceiptOfDamage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.State != record.RunDead || len(r.Sites) != 1 || len(r.Sites[0].Things) != 2 || r.Sites[0].Check != receipt.Left {
+	if r.State != record.RunDead || len(r.Sites) != 1 || len(r.Sites[0].Resources) != 2 || r.Sites[0].Check != receipt.Left {
 		t.Errorf("receipt: %+v", r)
 	}
 	golden.Check(t, "unread", strings.Join(r.Unread, "\n"))
@@ -211,7 +211,7 @@ func FuzzReceipt(f *testing.F) {
 			t.Errorf("control characters:\n%q", text)
 		}
 		for _, s := range r.Sites {
-			if s.Idle < 0 || s.Used < 0 || s.Taken < s.Used {
+			if s.Idle < 0 || s.Used < 0 || s.Allocated < s.Used {
 				t.Errorf("site %q: %+v", s.Site, s.Usage)
 			}
 		}

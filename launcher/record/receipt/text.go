@@ -79,23 +79,23 @@ func (w *receiptWriter) head(r Receipt) {
 	w.line(strings.Repeat("=", len(title)))
 	w.line("")
 	if len(r.Command) > 0 {
-		w.row(0, "What", "%s", printed(strings.Join(r.Command, " ")))
+		w.row(0, "What", "%s", printable(strings.Join(r.Command, " ")))
 	}
 	if r.App != "" && r.Workers > 0 { // a long-lived session has no application
 		n, what := r.Workers, "worker"
 		if r.Tasks > 0 {
 			n, what = r.Tasks, "task"
 		}
-		w.row(0, "", "application %s, %d %s", printed(path.Base(strings.ReplaceAll(r.App, `\`, "/"))), n, format.Plural(n, what))
+		w.row(0, "", "application %s, %d %s", printable(path.Base(strings.ReplaceAll(r.App, `\`, "/"))), n, format.Plural(n, what))
 	}
 	if r.User != "" || r.Machine != "" {
-		w.row(0, "Who", "%s on the machine %s%s", cmp.Or(printed(r.User), "an unknown user"), cmp.Or(printed(r.Machine), "(unknown)"), dirText(r.Dir))
+		w.row(0, "Who", "%s on the machine %s%s", cmp.Or(printable(r.User), "an unknown user"), cmp.Or(printable(r.Machine), "(unknown)"), dirText(r.Dir))
 	}
 	w.row(0, "When", "%s", w.period(r))
 	w.row(0, "Outcome", "%s", outcomeText(r))
 	w.row(0, "Written", "%s, by zorilla%s", w.moment(r.Written), versionText(r.Version))
 	for _, text := range r.Unread {
-		w.row(0, "Missing", "%s", printed(text))
+		w.row(0, "Missing", "%s", printable(text))
 	}
 }
 
@@ -103,7 +103,7 @@ func dirText(dir string) string {
 	if dir == "" {
 		return ""
 	}
-	return ", in " + printed(dir)
+	return ", in " + printable(dir)
 }
 
 func versionText(v string) string {
@@ -126,11 +126,11 @@ func (w *receiptWriter) clock(t time.Time) string { return t.In(w.zone).Format("
 func (w *receiptWriter) period(r Receipt) string {
 	switch {
 	case r.State == record.RunRunning:
-		return fmt.Sprintf("since %s (%s), still running", w.moment(r.Started), tookText(r.Written.Sub(r.Started)))
+		return fmt.Sprintf("since %s (%s), still running", w.moment(r.Started), durationText(r.Written.Sub(r.Started)))
 	case r.Ended.IsZero():
 		return fmt.Sprintf("from %s; the end was not recorded", w.moment(r.Started))
 	}
-	return fmt.Sprintf("from %s to %s (%s)", w.moment(r.Started), w.moment(r.Ended), tookText(r.Ended.Sub(r.Started)))
+	return fmt.Sprintf("from %s to %s (%s)", w.moment(r.Started), w.moment(r.Ended), durationText(r.Ended.Sub(r.Started)))
 }
 
 func outcomeText(r Receipt) string {
@@ -144,37 +144,37 @@ func outcomeText(r Receipt) string {
 	}
 	text := fmt.Sprintf("%s, exit status %d", r.State, r.Exit)
 	if r.Error != "" {
-		text += ": " + printed(r.Error)
+		text += ": " + printable(r.Error)
 	}
 	return text
 }
 
 func (w *receiptWriter) site(r Receipt, s Site) {
 	w.line("")
-	title := "Site " + printed(s.Site)
+	title := "Site " + printable(s.Site)
 	w.line(title)
 	w.line(strings.Repeat("-", len(title)))
 	for i, u := range s.URLs {
-		w.row(0, label(i, "Reached by"), "%s", printed(u))
+		w.row(0, label(i, "Reached by"), "%s", printable(u))
 	}
 	for i, text := range w.logins(s) {
 		w.row(0, label(i, "Logins"), "%s", text)
 	}
 	w.row(0, "Left", "%s", w.checkText(r, s))
-	for _, t := range s.Things {
+	for _, t := range s.Resources {
 		if t.Left && s.Check != Running {
-			w.item(labelWidth, "%s", thingText(t))
+			w.item(labelWidth, "%s", resourceText(t))
 		}
 	}
-	for _, t := range s.Things {
+	for _, t := range s.Resources {
 		if t.Kept {
-			w.item(labelWidth, "retained for the next run, as requested (keep = true): %s", thingText(t))
+			w.item(labelWidth, "retained for the next run, as requested (keep = true): %s", resourceText(t))
 		}
 	}
 	for i, text := range s.Unchecked {
 		w.row(0, label(i, "Unchecked"), "%s", text)
 	}
-	if s.Taken > 0 {
+	if s.Allocated > 0 {
 		w.row(0, "Cores", "%s", coresText(s.Usage))
 	}
 	if s.CoreHours > 0 {
@@ -184,10 +184,10 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 		w.row(0, "Cost", "at most %v before tax, at on-demand prices", money(s.Cost))
 	}
 	w.row(0, "Bytes", "%s sent to the site, %s received", bytesize.Format(s.Up), bytesize.Format(s.Down))
-	w.list("Rented", w.things(s, record.KindRented))
-	w.list("Batch jobs", w.things(s, record.KindJob))
-	w.list("Processes", w.things(s, record.KindHub, record.KindPilot))
-	w.list("Files", append(w.things(s, record.KindDir, record.KindFile, record.KindBinary, record.KindSocket, record.KindResults, record.KindLocalDir, record.KindFiles, record.KindPackages), w.operations(s, gat.OpPut, gat.OpGet, gat.OpRemove)...))
+	w.list("Rented", w.resources(s, record.KindRented))
+	w.list("Batch jobs", w.resources(s, record.KindJob))
+	w.list("Processes", w.resources(s, record.KindHub, record.KindPilot))
+	w.list("Files", append(w.resources(s, record.KindDir, record.KindFile, record.KindBinary, record.KindSocket, record.KindResults, record.KindLocalDir, record.KindFiles, record.KindPackages), w.operations(s, gat.OpPut, gat.OpGet, gat.OpRemove)...))
 	w.list("Ports", w.ports(s))
 	w.list("Commands", w.operations(s, gat.OpRun, gat.OpRunInside, gat.OpCommand))
 	w.list("Requests", w.operations(s, gat.OpSubmit, gat.OpStatus, gat.OpCancel, gat.OpFindJobs, gat.OpDescribe, gat.OpRender, gat.OpForward))
@@ -196,7 +196,7 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 func money(dollars float64) iaas.Money { return iaas.Money(dollars * float64(iaas.Dollar)) }
 
 func coresText(u Usage) string {
-	return fmt.Sprintf("%s core-seconds used by workers, %s idle, %s allocated in total", amount(u.Used), amount(u.Idle), amount(u.Taken))
+	return fmt.Sprintf("%s core-seconds used by workers, %s idle, %s allocated in total", amount(u.Used), amount(u.Idle), amount(u.Allocated))
 }
 
 // amount formats a number with one decimal below 100, and with none above.
@@ -207,8 +207,8 @@ func amount(x float64) string {
 	return fmt.Sprintf("%.0f", x)
 }
 
-// tookText formats a duration.
-func tookText(d time.Duration) string {
+// durationText formats a duration.
+func durationText(d time.Duration) string {
 	if d < 10*time.Second {
 		return fmt.Sprintf("%.1f s", d.Seconds())
 	}
@@ -244,22 +244,22 @@ func (w *receiptWriter) logins(s Site) (texts []string) {
 			behind, by = behind+good, op.Detail
 			continue
 		}
-		text := fmt.Sprintf("%d to %s", good, printed(op.URL))
+		text := fmt.Sprintf("%d to %s", good, printable(op.URL))
 		if op.Detail != "" {
-			text += ", using " + printed(op.Detail)
+			text += ", using " + printable(op.Detail)
 		}
 		texts = append(texts, text+", "+w.when(op))
 	}
 	if behind > 0 {
 		text := fmt.Sprintf("%d to hosts behind the login host", behind)
 		if by != "" {
-			text += ", using " + printed(by)
+			text += ", using " + printable(by)
 		}
 		texts = append(texts, text)
 	}
 	for _, op := range s.Operations {
 		if op.Op == gat.OpLogIn && op.Failed > 0 {
-			texts = append(texts, fmt.Sprintf("%d refused or failed%s: %s", op.Failed, onHost(op.Host), printed(op.Error)))
+			texts = append(texts, fmt.Sprintf("%d refused or failed%s: %s", op.Failed, onHost(op.Host), printable(op.Error)))
 		}
 	}
 	return texts
@@ -269,7 +269,7 @@ func onHost(host string) string {
 	if host == "" {
 		return ""
 	}
-	return " on " + printed(host)
+	return " on " + printable(host)
 }
 
 // when describes when an operation took place.
@@ -286,7 +286,7 @@ func (w *receiptWriter) when(op record.OperationCount) string {
 // checkText describes what remains at a site, and how that was checked.
 func (w *receiptWriter) checkText(r Receipt, s Site) string {
 	who, how := "the final cleanup", "searched for the run's directory and processes"
-	for _, t := range s.Things {
+	for _, t := range s.Resources {
 		if t.How == record.RemovedByGC {
 			who = "zorilla gc"
 		}
@@ -297,13 +297,13 @@ func (w *receiptWriter) checkText(r Receipt, s Site) string {
 	if len(s.Unchecked) > 0 {
 		how = "queried the scheduler for the run's jobs, but could not inspect any host of the site"
 	}
-	if slices.ContainsFunc(s.Things, func(t Thing) bool { return t.Kind == record.KindOrder }) {
+	if slices.ContainsFunc(s.Resources, func(t Resource) bool { return t.Kind == record.KindOrder }) {
 		how = "queried the cloud provider for all resources with the run's tag"
 	}
 	switch s.Check {
 	case Running:
 		return "the run is still active and uses the resources listed below"
-	case NothingMade:
+	case NothingCreated:
 		return "nothing; the run created nothing at this site"
 	case Clean:
 		return fmt.Sprintf("nothing. Checked at %s by %s, which %s", w.clock(s.Checked), who, how)
@@ -312,23 +312,23 @@ func (w *receiptWriter) checkText(r Receipt, s Site) string {
 	}
 	text := "the following resources may remain"
 	if s.Error != "" {
-		text += " (" + printed(s.Error) + ")"
+		text += " (" + printable(s.Error) + ")"
 	}
 	return text + ". Processes exit when their lease expires. \"zorilla gc " + r.Run + "\" removes everything"
 }
 
-// things describes the site's resources of the given kinds.
-func (w *receiptWriter) things(s Site, kinds ...record.Kind) (texts []string) {
-	for _, t := range s.Things {
+// resources describes the site's resources of the given kinds.
+func (w *receiptWriter) resources(s Site, kinds ...record.Kind) (texts []string) {
+	for _, t := range s.Resources {
 		if !slices.Contains(kinds, t.Kind) {
 			continue
 		}
-		text := thingText(t) + ", from " + w.clock(t.Made)
-		if !t.Sure {
+		text := resourceText(t) + ", from " + w.clock(t.Created)
+		if !t.Confirmed {
 			text += " (creation not confirmed)"
 		}
-		if !t.Gone.IsZero() {
-			text += ", removed at " + w.clock(t.Gone)
+		if !t.Removed.IsZero() {
+			text += ", removed at " + w.clock(t.Removed)
 		} else if t.How != "" {
 			text += ", removed"
 		}
@@ -340,7 +340,7 @@ func (w *receiptWriter) things(s Site, kinds ...record.Kind) (texts []string) {
 // maxIDs is the maximum number of job IDs listed in one item.
 const maxIDs = 200
 
-func thingText(t Thing) string {
+func resourceText(t Resource) string {
 	ids := strings.Join(t.IDs[:min(len(t.IDs), maxIDs)], ", ")
 	if n := len(t.IDs) - maxIDs; n > 0 {
 		ids += fmt.Sprintf(" and %d more", n)
@@ -367,14 +367,14 @@ func thingText(t Thing) string {
 	default:
 		text = string(t.Kind) + " " + t.Path
 	}
-	return printed(text) + onHost(t.Host)
+	return printable(text) + onHost(t.Host)
 }
 
 // ports describes the ports that hubs opened.
 func (w *receiptWriter) ports(s Site) (texts []string) {
 	for _, op := range s.Operations {
 		if op.Op == record.OpListen {
-			texts = append(texts, fmt.Sprintf("%s of the hub%s, from %s until the hub ended", printed(op.Detail), onHost(op.Host), w.clock(op.First)))
+			texts = append(texts, fmt.Sprintf("%s of the hub%s, from %s until the hub ended", printable(op.Detail), onHost(op.Host), w.clock(op.First)))
 		}
 	}
 	return texts
@@ -397,9 +397,9 @@ func (w *receiptWriter) operations(s Site, ops ...gat.Op) (texts []string) {
 		default:
 			b.WriteString(string(op.Op) + " ")
 		}
-		b.WriteString(cmp.Or(printed(op.Detail), "of jobs"))
+		b.WriteString(cmp.Or(printable(op.Detail), "of jobs"))
 		if len(op.Jobs) > 0 && op.Op != gat.OpRunInside {
-			fmt.Fprintf(&b, " (%s)", printed(strings.Join(op.Jobs, ", ")))
+			fmt.Fprintf(&b, " (%s)", printable(strings.Join(op.Jobs, ", ")))
 		}
 		fmt.Fprintf(&b, "%s, %s", onHost(op.Host), w.when(op))
 		if op.Up > 0 || op.Down > 0 {
@@ -407,9 +407,9 @@ func (w *receiptWriter) operations(s Site, ops ...gat.Op) (texts []string) {
 		}
 		switch {
 		case op.Failed > 0 && op.Failed == op.Count:
-			fmt.Fprintf(&b, ", failed: %s", printed(op.Error))
+			fmt.Fprintf(&b, ", failed: %s", printable(op.Error))
 		case op.Failed > 0:
-			fmt.Fprintf(&b, ", %d failed, last error: %s", op.Failed, printed(op.Error))
+			fmt.Fprintf(&b, ", %d failed, last error: %s", op.Failed, printable(op.Error))
 		}
 		if op.Open > 0 {
 			b.WriteString(", still in progress when the record was written")
@@ -449,8 +449,8 @@ func (w *receiptWriter) total(r Receipt) {
 	}
 	left := 0
 	for _, s := range r.Sites {
-		for _, thing := range s.Things {
-			if thing.Left {
+		for _, resource := range s.Resources {
+			if resource.Left {
 				left++
 			}
 		}
@@ -469,8 +469,8 @@ func (w *receiptWriter) total(r Receipt) {
 	}
 }
 
-// printed replaces control characters and invalid UTF-8, so that s is safe to print on a terminal.
-func printed(s string) string {
+// printable replaces control characters and invalid UTF-8, so that s is safe to print on a terminal.
+func printable(s string) string {
 	return strings.Map(func(c rune) rune {
 		if c < ' ' || c >= 0x7f && c < 0xa0 {
 			return ' '

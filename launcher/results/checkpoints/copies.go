@@ -21,13 +21,13 @@ import (
 var copyBackoff = backoff.Policy{First: time.Second, Max: 64 * time.Second}
 
 const (
-	lookEvery   = time.Second // interval for polling the peers and reporting the status
-	roundPause  = 10 * time.Millisecond
-	dropTimeout = 30 * time.Second
-	maxDropping = 16   // concurrent drop requests, one per node
-	maxUnwanted = 8192 // queued drops per node; further copies remain until the node leaves
-	maxToHome   = 16   // concurrent copies to the launcher
-	maxToPeers  = 128
+	pollInterval  = time.Second // interval for polling the peers and reporting the status
+	roundPause    = 10 * time.Millisecond
+	dropTimeout   = 30 * time.Second
+	maxDropping   = 16   // concurrent drop requests, one per node
+	maxUnwanted   = 8192 // queued drops per node; further copies remain until the node leaves
+	maxToLauncher = 16   // concurrent copies to the launcher
+	maxToPeers    = 128
 )
 
 // A slot serializes the copies of one unit to one place.
@@ -46,9 +46,9 @@ func (p *point) cancel() {
 	}
 }
 
-// run copies and drops checkpoints as the book decides, until ctx ends.
+// run copies and drops checkpoints as the catalog decides, until ctx ends.
 func (k *Tracker) run(ctx context.Context) {
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -59,7 +59,7 @@ func (k *Tracker) run(ctx context.Context) {
 			k.peers = slices.DeleteFunc(peers, func(p wire.Peer) bool { return p.Role == wire.RoleLauncher || k.isLocal(p.Site) })
 			slices.SortFunc(k.peers, func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
 			k.findDepots()
-			k.tell()
+			k.emitChanges()
 			k.sendDrops(ctx)
 			k.mu.Unlock()
 		case <-ctx.Done():
@@ -69,7 +69,7 @@ func (k *Tracker) run(ctx context.Context) {
 		began := time.Now()
 		k.openDepots(ctx)
 		k.readEarlier(ctx)
-		k.startCopies(ctx, home, maxToHome)
+		k.startCopies(ctx, launcher, maxToLauncher)
 		k.startCopies(ctx, peer, maxToPeers)
 		k.prune(began)
 		k.mu.Unlock()
@@ -82,7 +82,7 @@ func (k *Tracker) run(ctx context.Context) {
 func (k *Tracker) hosts(site string) (list [3][]wire.Peer) {
 	for _, p := range k.peers {
 		switch {
-		case p.Site == site || k.keepsData(site):
+		case p.Site == site || k.forbidsCopies(site):
 		case p.Role == wire.RoleHub:
 			list[2] = append(list[2], p)
 		case p.Job != "":
@@ -108,7 +108,7 @@ func (s *slot) pick(rank uint32, hosts [3][]wire.Peer) wire.Peer {
 	return all[int(rank)%best]
 }
 
-func (k *Tracker) startCopies(ctx context.Context, to place, most int) {
+func (k *Tracker) startCopies(ctx context.Context, to place, limit int) {
 	hosts := make(map[string][3][]wire.Peer)
 	next := k.next(to, func(p *point) bool {
 		list, ok := hosts[p.site]
@@ -116,14 +116,14 @@ func (k *Tracker) startCopies(ctx context.Context, to place, most int) {
 			list = k.hosts(p.site)
 			hosts[p.site] = list
 		}
-		return to == home || len(list[0])+len(list[1])+len(list[2]) > 0
+		return to == launcher || len(list[0])+len(list[1])+len(list[2]) > 0
 	})
 	for rank, u := range k.units {
 		s, p := &u.slots[to], next(u)
-		if p == nil || s.busy || time.Now().Before(s.notBefore) || k.copying[to] == most {
+		if p == nil || s.busy || time.Now().Before(s.notBefore) || k.copying[to] == limit {
 			continue
 		}
-		node, transfer := k.self(), k.copyHome
+		node, transfer := k.self(), k.copyToLauncher
 		if to == peer {
 			node, transfer = s.pick(rank, hosts[p.site]), k.copyToPeer
 		}
@@ -141,8 +141,8 @@ func (k *Tracker) startCopies(ctx context.Context, to place, most int) {
 	}
 }
 
-// copyHome fetches a point from its origin, or else from its peer.
-func (k *Tracker) copyHome(ctx context.Context, p *point, _ wire.NodeID) (wire.FileVersion, error) {
+// copyToLauncher fetches a point from its origin, or else from its peer.
+func (k *Tracker) copyToLauncher(ctx context.Context, p *point, _ wire.NodeID) (wire.FileVersion, error) {
 	filter := snapshot.Filter{Allows: snapshot.InCheckpoint(k.Globs)}
 	v, err := k.Node.Fetch(ctx, p.name, k.addresses(p.origin), filter)
 	if err != nil && p.at(peer) && !errors.Is(err, snapshot.ErrStore) {
@@ -158,7 +158,7 @@ func (k *Tracker) copyHome(ctx context.Context, p *point, _ wire.NodeID) (wire.F
 // destination node to fetch the encrypted copy.
 func (k *Tracker) copyToPeer(ctx context.Context, p *point, to wire.NodeID) (name wire.FileVersion, err error) {
 	from := p.origin
-	if from.ID.IsZero() || p.atHome() && p.failures[peer] > 0 {
+	if from.ID.IsZero() || p.atLauncher() && p.failures[peer] > 0 {
 		from = k.self()
 	}
 	rand.Read(name.Ticket[:])
@@ -167,10 +167,10 @@ func (k *Tracker) copyToPeer(ctx context.Context, p *point, to wire.NodeID) (nam
 		defer k.mu.Unlock()
 		k.dropAt(from.ID, name.Ticket)
 	}()
-	reply, err := k.order(ctx, from.ID, &wire.Replicate{Version: p.name, EncryptAs: name.Ticket, Key: k.key}, replica.TransferTimeout)
+	reply, err := k.request(ctx, from.ID, &wire.Replicate{Version: p.name, EncryptAs: name.Ticket, Key: k.key}, replica.TransferTimeout)
 	if err == nil {
 		name.Root, name.Times = reply.Version.Root, reply.Version.Times
-		_, err = k.order(ctx, to, &wire.Replicate{Version: name, From: k.addresses(from)}, replica.TransferTimeout)
+		_, err = k.request(ctx, to, &wire.Replicate{Version: name, From: k.addresses(from)}, replica.TransferTimeout)
 	}
 	return name, err
 }
@@ -207,18 +207,18 @@ func (k *Tracker) copied(rank uint32, u *unit, p *point, to place, name wire.Fil
 		} else {
 			p.volatile = true
 		}
-		if to == home && p.at(peer) && u.order > p.order { // the link is too slow for all checkpoints, so leave most of its time to other transfers
+		if to == launcher && p.at(peer) && u.order > p.order { // the link is too slow for all checkpoints, so leave most of its time to other transfers
 			s.notBefore = time.Now().Add(3 * took)
 		}
 	}
 }
 
-func (k *Tracker) order(ctx context.Context, node wire.NodeID, m *wire.Replicate, within time.Duration) (*wire.VersionReply, error) {
+func (k *Tracker) request(ctx context.Context, node wire.NodeID, m *wire.Replicate, timeout time.Duration) (*wire.VersionReply, error) {
 	if node == k.self().ID {
 		reply, err := k.Node.Execute(ctx, m)
 		return &reply, err
 	}
-	return k.Node.Request(ctx, node, m, within)
+	return k.Node.Request(ctx, node, m, timeout)
 }
 
 // addresses returns the addresses at which other nodes reach the holders. It skips zero holders.
@@ -258,7 +258,7 @@ func (k *Tracker) sendDrops(ctx context.Context) {
 		k.dropping[node] = true
 		m := &wire.Replicate{Drop: slices.Clone(tickets[:min(len(tickets), wire.MaxDropped)])}
 		k.running.Go(func() {
-			_, err := k.order(ctx, node, m, dropTimeout)
+			_, err := k.request(ctx, node, m, dropTimeout)
 			k.mu.Lock()
 			defer k.mu.Unlock()
 			delete(k.dropping, node)
@@ -289,18 +289,18 @@ func (k *Tracker) Release(ctx context.Context) {
 	k.sendDrops(ctx)
 	for hub := range k.depots {
 		k.running.Go(func() {
-			k.order(ctx, hub, &wire.Replicate{Depot: &wire.DepotOrder{Ticket: k.depotTicket}}, listTimeout) //nolint:errcheck // the depot expires with its lease anyway
+			k.request(ctx, hub, &wire.Replicate{Depot: &wire.DepotOrder{Ticket: k.depotTicket}}, listTimeout) //nolint:errcheck // the depot expires with its lease anyway
 		})
 	}
 }
 
-// tell emits an event for each unit whose best durable checkpoint has changed. A durable checkpoint would
+// emitChanges emits an event for each unit whose best durable checkpoint has changed. A durable checkpoint would
 // survive a crash of this machine.
-func (k *Tracker) tell() {
+func (k *Tracker) emitChanges() {
 	best := k.best((*point).durable)
 	for rank, u := range k.units {
-		if now := k.status(rank, best(u)); !now.Time.Equal(u.told.Time) || now.Home != u.told.Home || now.Site != u.told.Site {
-			u.told = now
+		if now := k.status(rank, best(u)); !now.Time.Equal(u.reported.Time) || now.Home != u.reported.Home || now.Site != u.reported.Site {
+			u.reported = now
 			k.Emit(now)
 		}
 	}
@@ -309,7 +309,7 @@ func (k *Tracker) tell() {
 func (k *Tracker) status(rank uint32, p *point) record.Checkpoint {
 	c := record.Checkpoint{Of: k.Name(rank)}
 	if p != nil {
-		c.Time, c.Home, c.Site = p.heard, p.atHome() && !p.volatile, p.copies[peer].Site
+		c.Time, c.Home, c.Site = p.announced, p.atLauncher() && !p.volatile, p.copies[peer].Site
 		if p.step != wire.NoStep {
 			c.Step = new(p.step)
 		}

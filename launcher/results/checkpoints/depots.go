@@ -14,18 +14,18 @@ import (
 )
 
 const (
-	farDepots     = 2 // depots at other sites for each pilot; more than one, because a pilot may not reach all
-	listEvery     = 10 * time.Second
-	listTimeout   = 5 * time.Second
-	depotPatience = 20 * time.Second // how long a starting worker waits for an unresponsive hub
+	maxRemoteDepots = 2 // depots at other sites for each pilot; more than one, because a pilot may not reach all
+	listInterval    = 10 * time.Second
+	listTimeout     = 5 * time.Second
+	depotTimeout    = 20 * time.Second // how long a starting worker waits for an unresponsive hub
 )
 
 // A depot is a hub that accepts checkpoints while the launcher is disconnected.
 type depot struct {
 	hub     wire.Peer
 	wake    chan struct{} // has a buffer of one
-	after   uint64        // sequence number of the last deposit added to the book
-	known   time.Time     // all deposits before this time are in the book
+	after   uint64        // sequence number of the last deposit added to the catalog
+	known   time.Time     // all deposits before this time are in the catalog
 	awaited time.Time     // when starting workers began to wait for the hub's answer; zero if none is waiting
 }
 
@@ -79,14 +79,14 @@ func (k *Tracker) Depots(from wire.Peer, of wire.Attempt) *wire.Depots {
 		return nil
 	}
 	defer k.change()()
-	k.runs(from, of)
+	k.recordRunner(from, of)
 	var far, own []wire.Peer
 	for _, p := range k.peers {
 		switch {
 		case p.Role != wire.RoleHub || k.Lease(p.Site) == 0:
 		case p.Site == from.Site:
 			own = []wire.Peer{p}
-		case len(far) < farDepots && !k.keepsData(from.Site):
+		case len(far) < maxRemoteDepots && !k.forbidsCopies(from.Site):
 			far = append(far, p)
 		}
 	}
@@ -99,7 +99,7 @@ func (k *Tracker) Depots(from wire.Peer, of wire.Attempt) *wire.Depots {
 	return &wire.Depots{Ticket: k.depotTicket, Key: k.key, NoteKey: k.noteKey(from.ID, from.Site), Hubs: k.addresses(hubs...), Own: k.Node.Endpoint.HubsOf(from.ID)}
 }
 
-func (k *Tracker) runs(pilot wire.Peer, of wire.Attempt) {
+func (k *Tracker) recordRunner(pilot wire.Peer, of wire.Attempt) {
 	if of.Attempt > k.runners[of.Rank].attempt {
 		k.runners[of.Rank] = runner{of.Attempt, pilot.ID}
 	}
@@ -115,18 +115,18 @@ func (k *Tracker) openDepots(ctx context.Context) {
 	}
 }
 
-// watchDepot periodically renews a depot's lease and adds its deposits to the book.
+// watchDepot periodically renews a depot's lease and adds its deposits to the catalog.
 func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
 	for backoff.Sleep(ctx, roundPause) {
 		asked := wallTime()
 		order := &wire.DepotOrder{Ticket: k.depotTicket, Lease: k.Lease(d.hub.Site), After: d.after}
-		reply, err := k.order(ctx, d.hub.ID, &wire.Replicate{Depot: order}, listTimeout)
+		reply, err := k.request(ctx, d.hub.ID, &wire.Replicate{Depot: order}, listTimeout)
 		more := err == nil && len(reply.Deposits) == wire.MaxDeposited
 		done := k.change()
 		if err == nil {
 			for _, x := range reply.Deposits {
 				d.after = x.Seq
-				if !k.takeDeposit(d.hub, x) {
+				if !k.acceptDeposit(d.hub, x) {
 					k.dropAt(d.hub.ID, x.Ticket)
 				}
 			}
@@ -135,21 +135,21 @@ func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
 			}
 		}
 		done()
-		if more || err != nil && !backoff.Sleep(ctx, lookEvery) {
+		if more || err != nil && !backoff.Sleep(ctx, pollInterval) {
 			continue
 		}
 		select {
 		case <-d.wake:
-		case <-time.After(listEvery):
+		case <-time.After(listInterval):
 		case <-ctx.Done():
 		}
 	}
 }
 
-// takeDeposit adds a deposit to the book and reports whether it is useful. Tasks can start while the
+// acceptDeposit adds a deposit to the catalog and reports whether it is useful. Tasks can start while the
 // launcher is disconnected, so a deposit for a task is accepted from any pilot of the job, unless it
 // conflicts with a known attempt.
-func (k *Tracker) takeDeposit(hub wire.Peer, x wire.Deposited) bool {
+func (k *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
 	note, site, ok := k.openNote(x)
 	m := &note.Checkpoint
 	last := k.runners[m.Of.Rank]
@@ -164,7 +164,7 @@ func (k *Tracker) takeDeposit(hub wire.Peer, x wire.Deposited) bool {
 	case u.start.decided && u.start.attempt > m.Of.Attempt, p == nil && len(u.points) >= maxPoints:
 		return false
 	case p == nil:
-		p = &point{name: m.Version, order: orderOf(m.Of.Attempt, m.Checkpoint), step: m.Step, site: site, heard: time.Now()}
+		p = &point{name: m.Version, order: orderOf(m.Of.Attempt, m.Checkpoint), step: m.Step, site: site, announced: time.Now()}
 		k.tickets[p.name.Ticket] = p
 		k.add(m.Of.Rank, p)
 	case p.at(peer) && p.copies[peer].Role == wire.RoleHub && hub.Site == p.site:
@@ -178,10 +178,10 @@ func (k *Tracker) takeDeposit(hub wire.Peer, x wire.Deposited) bool {
 	return true
 }
 
-// awaitDepots waits, for at most depotPatience, until the book has all deposits that were made up to a
+// awaitDepots waits, for at most depotTimeout, until the catalog has all deposits that were made up to a
 // second before the call.
 func (k *Tracker) awaitDepots(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, depotPatience)
+	ctx, cancel := context.WithTimeout(ctx, depotTimeout)
 	defer cancel()
 	since := wallTime().Add(-time.Second)
 	for waits := true; waits; waits = waits && backoff.Sleep(ctx, 5*roundPause) {
@@ -192,7 +192,7 @@ func (k *Tracker) awaitDepots(ctx context.Context) {
 				continue
 			}
 			d.awaited = cmp.Or(d.awaited, time.Now())
-			if time.Since(d.awaited) < depotPatience {
+			if time.Since(d.awaited) < depotTimeout {
 				waits = true
 				select {
 				case d.wake <- struct{}{}:

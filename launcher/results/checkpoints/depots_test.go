@@ -9,7 +9,7 @@ import (
 )
 
 // In each case, pilot a is known to run attempt 2 of rank 0.
-func TestWhoseDepositsCount(t *testing.T) {
+func TestAcceptsOnlyAuthorizedDeposits(t *testing.T) {
 	a, b := wire.NodeID{1}, wire.NodeID{2}
 	for name, c := range map[string]struct {
 		tasks         int
@@ -26,9 +26,9 @@ func TestWhoseDepositsCount(t *testing.T) {
 		"a task of another pilot":           {5, b, b, 0, 2, false},
 		"no such task":                      {5, b, b, 5, 1, false},
 	} {
-		k := &Tracker{Config: Config{Tasks: c.tasks, Remote: func(*sites.Site) bool { return true }, Sites: func() []*sites.Site { return []*sites.Site{{Name: "lab"}, {Name: "das"}} }}, book: *newBook(0), tickets: make(map[wire.Ticket]*point), runners: map[uint32]runner{0: {2, a}}}
+		k := &Tracker{Config: Config{Tasks: c.tasks, Remote: func(*sites.Site) bool { return true }, Sites: func() []*sites.Site { return []*sites.Site{{Name: "lab"}, {Name: "das"}} }}, catalog: *newCatalog(0), tickets: make(map[wire.Ticket]*point), runners: map[uint32]runner{0: {2, a}}}
 		note := replica.Note{Checkpoint: wire.NewVersion{Of: wire.Attempt{Rank: c.rank, Attempt: c.attempt}, Checkpoint: 1, Step: 7}}
-		taken := k.takeDeposit(somewhere, wire.Deposited{From: c.from, Note: note.Seal(k.noteKey(c.author, "das"))})
+		taken := k.acceptDeposit(somewhere, wire.Deposited{From: c.from, Note: note.Seal(k.noteKey(c.author, "das"))})
 		if taken && k.unit(c.rank).points[0].site != "das" {
 			t.Errorf("%s: the checkpoint is attributed to site %q", name, k.unit(c.rank).points[0].site)
 		}

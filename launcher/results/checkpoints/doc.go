@@ -16,7 +16,7 @@
 // finds it even if this process is killed.
 //
 // The files of the package:
-//   - book.go makes the decisions, without I/O.
+//   - catalog.go makes the decisions, without I/O.
 //   - tracker.go answers pilots.
 //   - copies.go copies and drops checkpoints.
 //   - depots.go queries hubs.

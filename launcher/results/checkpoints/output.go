@@ -111,7 +111,7 @@ func (k *Tracker) retire(dir string) error {
 // exportLoop periodically writes the launcher's checkpoints to the output directory, so that they outlive
 // this process. It is busy for at most a tenth of the time, unless a pilot is waiting.
 func (k *Tracker) exportLoop(ctx context.Context) {
-	for pause := lookEvery; ; {
+	for pause := pollInterval; ; {
 		select {
 		case <-time.After(pause):
 		case <-k.urgent:
@@ -120,7 +120,7 @@ func (k *Tracker) exportLoop(ctx context.Context) {
 		}
 		began := time.Now()
 		k.exportAll(ctx, true)
-		pause = max(lookEvery, 9*time.Since(began))
+		pause = max(pollInterval, 9*time.Since(began))
 	}
 }
 
@@ -137,7 +137,7 @@ func (k *Tracker) exportAll(ctx context.Context, running bool) {
 	}
 	changes := make(map[uint32]change)
 	k.mu.Lock()
-	best := k.best((*point).atHome)
+	best := k.best((*point).atLauncher)
 	for rank, u := range k.units {
 		if p := best(u); p != nil && p != k.exported[rank] {
 			changes[rank] = change{p, k.Node.Held(p.name.Ticket).Clone()}
@@ -225,8 +225,8 @@ func numberOf(name string) int {
 	return number
 }
 
-// An earlier is a checkpoint that an earlier launcher has left in the output directory.
-type earlier struct {
+// An earlierCheckpoint is a checkpoint that an earlier launcher has left in the output directory.
+type earlierCheckpoint struct {
 	wanted, begun, read bool
 	err                 error
 }
@@ -252,7 +252,7 @@ func (k *Tracker) findEarlier() {
 		}
 		k.Out.Rename(dir+oldSuffix, dir) //nolint:errcheck // succeeds only if the newer checkpoint was not installed
 		if info, err := k.Out.Lstat(dir); err == nil && info.IsDir() {
-			k.earlier[rank] = new(earlier)
+			k.earlier[rank] = new(earlierCheckpoint)
 		}
 	}
 }
@@ -268,10 +268,10 @@ func (k *Tracker) wantEarlier(rank uint32) (wait bool, err error) {
 	return !e.read, e.err
 }
 
-// readEarlier starts to read the requested checkpoints of earlier runs, and adds them to the book.
+// readEarlier starts to read the requested checkpoints of earlier runs, and adds them to the catalog.
 func (k *Tracker) readEarlier(ctx context.Context) {
 	for rank, e := range k.earlier {
-		if !e.wanted || e.begun || k.reading == maxToHome {
+		if !e.wanted || e.begun || k.reading == maxToLauncher {
 			continue
 		}
 		e.begun = true
@@ -285,8 +285,8 @@ func (k *Tracker) readEarlier(ctx context.Context) {
 			if err != nil {
 				e.err = hint.Errorf(err, "remove %s to start the task from the beginning", dir)
 			} else if v != nil {
-				p := &point{name: k.Node.Hold(v), order: orderOf(0, 1), step: snapshot.StepOf(ctx, v), site: string(site), heard: time.Now()}
-				p.copies[home], k.tickets[p.name.Ticket], k.exported[rank] = k.self(), p, p
+				p := &point{name: k.Node.Hold(v), order: orderOf(0, 1), step: snapshot.StepOf(ctx, v), site: string(site), announced: time.Now()}
+				p.copies[launcher], k.tickets[p.name.Ticket], k.exported[rank] = k.self(), p, p
 				k.add(rank, p)
 			} else {
 				k.Warn(rank, "starting from the beginning, because no file of the earlier checkpoint matches --checkpoint")

@@ -53,12 +53,12 @@ func TestCheckpointsOfKilledLauncher(t *testing.T) {
 func noPeers(context.Context) []wire.Peer { return nil }
 
 // An older checkpoint at a peer is retained until the newer one is on the launcher's disk.
-func TestOlderCheckpointStaysUntilDurable(t *testing.T) {
-	b := newBook(0)
+func TestOlderCheckpointIsRetainedUntilDurable(t *testing.T) {
+	b := newCatalog(0)
 	older := &point{order: 1, step: wire.NoStep}
 	older.copies[peer] = somewhere
 	newer := &point{order: 2, step: wire.NoStep, volatile: true}
-	newer.copies[home] = somewhere
+	newer.copies[launcher] = somewhere
 	b.add(0, older)
 	b.add(0, newer)
 	for _, want := range []int{2, 1} {

@@ -24,13 +24,13 @@ import (
 )
 
 const (
-	// Timeouts of a start that waits for a newer checkpoint: savePatience for one that other ranks may be
-	// saving, and copyPatience for one that is being copied.
-	savePatience = 15 * time.Second
-	copyPatience = 10 * time.Minute
-	// homePatience is how long a pilot waits for its program's last checkpoint to reach the launcher, if a
+	// Timeouts of a start that waits for a newer checkpoint: saveTimeout for one that other ranks may be
+	// saving, and copyTimeout for one that is being copied.
+	saveTimeout = 15 * time.Second
+	copyTimeout = 10 * time.Minute
+	// lastCopyTimeout is how long a pilot waits for its program's last checkpoint to reach the launcher, if a
 	// peer already has a copy.
-	homePatience = 5 * time.Second
+	lastCopyTimeout = 5 * time.Second
 	// maxPoints bounds the checkpoints of one unit, however fast its pilot announces them.
 	maxPoints = 32
 )
@@ -78,7 +78,7 @@ type Tracker struct {
 	depotTicket wire.Ticket
 
 	mu sync.Mutex
-	book
+	catalog
 	tickets  map[wire.Ticket]*point
 	saving   int // stopped workers whose directories are being fetched
 	peers    []wire.Peer
@@ -87,7 +87,7 @@ type Tracker struct {
 	dropping map[wire.NodeID]bool
 	depots   map[wire.NodeID]*depot
 	runners  map[uint32]runner
-	earlier  map[uint32]*earlier
+	earlier  map[uint32]*earlierCheckpoint
 	reading  int               // earlier checkpoints being read
 	exported map[uint32]*point // checkpoints in the output directory; nil for an unread one of an earlier run
 }
@@ -96,11 +96,11 @@ type Tracker struct {
 func New(ctx context.Context, cfg Config) *Tracker {
 	k := &Tracker{Config: cfg, wake: make(chan struct{}, 1), urgent: make(chan struct{}, 1), tickets: make(map[wire.Ticket]*point),
 		unwanted: make(map[wire.NodeID][]wire.Ticket), dropping: make(map[wire.NodeID]bool), depots: make(map[wire.NodeID]*depot),
-		runners: make(map[uint32]runner), earlier: make(map[uint32]*earlier), exported: make(map[uint32]*point)}
+		runners: make(map[uint32]runner), earlier: make(map[uint32]*earlierCheckpoint), exported: make(map[uint32]*point)}
 	k.key, k.notesKey = derive(cfg.Secret, "copies"), derive(cfg.Secret, "notes")
 	ticket := derive(cfg.Secret, "depots")
 	copy(k.depotTicket[:], ticket[:])
-	k.book = book{ranks: cfg.Ranks, units: make(map[uint32]*unit), dropped: k.forget}
+	k.catalog = catalog{ranks: cfg.Ranks, units: make(map[uint32]*unit), dropped: k.forget}
 	k.findEarlier()
 	ctx, k.stop = context.WithCancel(ctx)
 	k.running.Go(func() { k.run(ctx) })
@@ -132,7 +132,7 @@ func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 	defer k.change()()
 	u, order := k.unit(m.Of.Rank), orderOf(m.Of.Attempt, m.Checkpoint)
 	p := k.tickets[m.Version.Ticket]
-	k.runs(from, m.Of)
+	k.recordRunner(from, m.Of)
 	switch {
 	case p != nil:
 		if p.origin.ID.IsZero() && p.order == order { // a depot reported it first
@@ -144,18 +144,18 @@ func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 	case len(u.points) >= maxPoints:
 		return true
 	default:
-		p = &point{name: m.Version, order: order, step: m.Step, site: from.Site, origin: from, heard: time.Now()}
+		p = &point{name: m.Version, order: order, step: m.Step, site: from.Site, origin: from, announced: time.Now()}
 		k.tickets[p.name.Ticket] = p
 		k.add(m.Of.Rank, p)
 	}
-	if m.Last && p.atHome() && !p.durable() && !p.unwritten && !u.inGang { // for a gang, only a common step is written
+	if m.Last && p.atLauncher() && !p.durable() && !p.unwritten && !u.inGang { // for a gang, only a common step is written
 		select {
 		case k.urgent <- struct{}{}:
 		default:
 		}
 		return true
 	}
-	return m.Last && !p.atHome() && p.failures[home] < maxTries && (!p.safe() || time.Since(p.heard) < homePatience)
+	return m.Last && !p.atLauncher() && p.failures[launcher] < maxTries && (!p.safe() || time.Since(p.announced) < lastCopyTimeout)
 }
 
 // Saving records that the directory of a stopped worker is being fetched. The caller must call done when
@@ -195,10 +195,10 @@ func (k *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *s
 			return staging.DestinationError(err)
 		}
 	}
-	p := &point{order: orderOf(key.Attempt, math.MaxUint32), step: snapshot.StepOf(ctx, v), site: site, heard: time.Now(), atStop: true, volatile: true}
+	p := &point{order: orderOf(key.Attempt, math.MaxUint32), step: snapshot.StepOf(ctx, v), site: site, announced: time.Now(), atStop: true, volatile: true}
 	defer k.change()()
 	if u := k.unit(key.Rank); p.order > u.order && u.start.attempt <= key.Attempt {
-		p.name, p.copies[home] = k.Node.Hold(v.Clone()), k.self()
+		p.name, p.copies[launcher] = k.Node.Hold(v.Clone()), k.self()
 		k.tickets[p.name.Ticket] = p
 		k.add(key.Rank, p)
 	}
@@ -235,7 +235,7 @@ func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoint
 		u.start.decided = false
 	}
 	if !u.start.decided {
-		reply.Wait = k.newerComes(u)
+		reply.Wait = k.shouldAwaitNewer(u)
 		if reply.Wait {
 			return reply, nil
 		}
@@ -244,25 +244,25 @@ func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoint
 		}
 	}
 	if p := u.start.point; p != nil {
-		reply.Version, reply.From, reply.Copy = p.name, k.addresses(p.copies[home]), k.encryptedCopy(p)
+		reply.Version, reply.From, reply.Copy = p.name, k.addresses(p.copies[launcher]), k.encryptedCopy(p)
 		reply.SameSite = p.site == from.Site
 	}
 	return reply, nil
 }
 
-// newerComes reports whether a starting unit should wait for a newer checkpoint that has not been copied
+// shouldAwaitNewer reports whether a starting unit should wait for a newer checkpoint that has not been copied
 // yet.
-func (k *Tracker) newerComes(u *unit) bool {
+func (k *Tracker) shouldAwaitNewer(u *unit) bool {
 	waited := time.Since(u.start.asked)
-	if u.bound > 0 || waited > copyPatience {
+	if u.bound > 0 || waited > copyTimeout {
 		return false
 	}
-	coming := func(p *point) bool { return p.safe() || p.exists() && p.failures[home] == 0 }
+	coming := func(p *point) bool { return p.safe() || p.exists() && p.failures[launcher] == 0 }
 	best, own := k.best((*point).safe)(u), u.newest((*point).exists)
-	if best != k.best(coming)(u) && (waited < savePatience || k.copying[home]+k.copying[peer] > 0) {
+	if best != k.best(coming)(u) && (waited < saveTimeout || k.copying[launcher]+k.copying[peer] > 0) {
 		return true
 	}
-	return u.inGang && own != nil && own != best && (k.saving > 0 || own.atStop && time.Since(own.heard) < savePatience)
+	return u.inGang && own != nil && own != best && (k.saving > 0 || own.atStop && time.Since(own.announced) < saveTimeout)
 }
 
 // choose picks the checkpoint that a unit starts from at a site, and reports the choice to the user.
@@ -271,7 +271,7 @@ func (k *Tracker) choose(rank uint32, u *unit, site string) error {
 	if u.inGang {
 		why = "no step has a usable checkpoint for all ranks"
 	}
-	if p := u.newest(func(p *point) bool { return p.site != site && k.keepsData(p.site) }); p != nil {
+	if p := u.newest(func(p *point) bool { return p.site != site && k.forbidsCopies(p.site) }); p != nil {
 		why = fmt.Sprintf(`the checkpoint may not be copied from site %s to site %s (keep_data = "here")`, p.site, site)
 		for _, other := range k.units {
 			if u.inGang && other.inGang && other != u { // the other rank would resume from its own checkpoint
@@ -337,7 +337,7 @@ func (k *Tracker) Down(peers []wire.Peer) {
 		gone[p.ID] = true
 		delete(k.unwanted, p.ID)
 		if d := k.depots[p.ID]; d != nil {
-			d.awaited = time.Now().Add(-depotPatience)
+			d.awaited = time.Now().Add(-depotTimeout)
 		}
 	}
 	k.peers = slices.DeleteFunc(k.peers, func(p wire.Peer) bool { return gone[p.ID] })
@@ -389,7 +389,7 @@ func (k *Tracker) isLocal(name string) bool {
 	return slices.ContainsFunc(k.Sites(), func(s *sites.Site) bool { return s.Name == name && !k.Remote(s) })
 }
 
-// keepsData reports whether the checkpoints of a site must not go to other sites.
-func (k *Tracker) keepsData(name string) bool {
+// forbidsCopies reports whether the checkpoints of a site must not go to other sites.
+func (k *Tracker) forbidsCopies(name string) bool {
 	return slices.ContainsFunc(k.Sites(), func(s *sites.Site) bool { return s.Name == name && s.DataStaysAtSite })
 }

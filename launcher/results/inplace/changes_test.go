@@ -127,18 +127,18 @@ func TestPutChanges(t *testing.T) {
 			}
 			// The second call simulates "zorilla rerun", which must not apply anything again.
 			for _, failed := range []map[string]bool{{"task-9": true}, nil} {
-				if err := r.Put(failed, r.tell); (err != nil) != tt.fails {
+				if err := r.Put(failed, r.report); (err != nil) != tt.fails {
 					t.Errorf("Put: %v; want an error: %t", err, tt.fails)
 				}
-				holds(t, r.root, tt.want)
-				holds(t, filepath.Join(r.Out, "replaced"), tt.replaced)
+				wantFiles(t, r.root, tt.want)
+				wantFiles(t, filepath.Join(r.Out, "replaced"), tt.replaced)
 			}
 			r.checkMessages(t)
 		})
 	}
 }
 
-func TestCodeOfAnotherMachineStays(t *testing.T) {
+func TestRemoteCodeIsWithheld(t *testing.T) {
 	here := files{
 		"was": "#!/bin/sh", "lib/__init__.py": "", "config.py": "-> data/config.txt", "plain": "p", "listed": "l", "via.py": "-> way/model",
 		"Makefile": "-include $(wildcard deps/*.rules) $(MORE)\n", "run.sh": "cd /; . ./params.txt\n",
@@ -158,14 +158,14 @@ func TestCodeOfAnotherMachineStays(t *testing.T) {
 	must(t, os.Chmod(filepath.Join(task, "plain"), 0o755))
 	must(t, os.Link(filepath.Join(task, "linked.py"), filepath.Join(task, "linked.csv")))
 	code["linked.csv"] = "x"
-	must(t, r.Put(nil, r.tell))
+	must(t, r.Put(nil, r.report))
 	maps.Copy(here, data)
-	holds(t, r.root, here)
+	wantFiles(t, r.root, here)
 	must(t, os.Remove(filepath.Join(r.Out, changes1))) // the list remains because its change was withheld
-	holds(t, task, code)
+	wantFiles(t, task, code)
 	hasMode(t, filepath.Join(r.root, "listed"), 0o644)
 	for name := range code {
-		r.says(t, "task-1/"+name)
+		r.mentions(t, "task-1/"+name)
 	}
 }
 
@@ -185,7 +185,7 @@ func TestModes(t *testing.T) {
 	})
 	must(t, os.Mkdir(filepath.Join(r.Out, "task-1/new"), 0o700))
 	must(t, os.Chmod(filepath.Join(r.Out, "task-1/kept"), 0o600)) // simulates a umask at the site
-	must(t, r.Put(nil, r.tell))
+	must(t, r.Put(nil, r.report))
 	for name, want := range map[string]fs.FileMode{"narrow": 0o600, "wide": 0o644, "kept": 0o644, "d": 0o700, "new": 0o500} {
 		hasMode(t, filepath.Join(r.root, name), want)
 	}
@@ -197,7 +197,7 @@ func TestHardLinks(t *testing.T) {
 	for _, pair := range [][2]string{{"input", "another"}, {"input", "same"}, {"new", "new2"}} {
 		must(t, os.Link(filepath.Join(r.Out, "task-1", pair[0]), filepath.Join(r.Out, "task-1", pair[1])))
 	}
-	must(t, r.Put(nil, r.tell))
+	must(t, r.Put(nil, r.report))
 	for _, pair := range [][2]string{{"input", "another"}, {"input", "same"}, {"new", "new2"}} {
 		a, errA := os.Stat(filepath.Join(r.root, pair[0]))
 		b, errB := os.Stat(filepath.Join(r.root, pair[1]))

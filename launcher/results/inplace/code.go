@@ -15,17 +15,17 @@ import (
 
 // These lists recognize code. Names are in lower case. No such list is complete; see the package comment.
 var (
-	// programEndings are the extensions of scripts, programs and their sources.
-	programEndings = strings.Fields(`.sh .bash .zsh .csh .tcsh .ksh .fish .ps1 .psm1 .bat .cmd .vbs .command .desktop .lnk .url .scpt .msi .scr .reg .service
+	// programExtensions are the extensions of scripts, programs and their sources.
+	programExtensions = strings.Fields(`.sh .bash .zsh .csh .tcsh .ksh .fish .ps1 .psm1 .bat .cmd .vbs .command .desktop .lnk .url .scpt .msi .scr .reg .service
 		.slurm .sbatch .pbs .sge .qsub .lsf .job .py .pyc .pyo .pyw .pyx .pxd .pyd .pyz .ipy .ipynb .r .rmd .rnw .qmd .jl
 		.m .mlx .mex .mexa64 .oct .do .ado .sas .sage .gp .gnuplot .js .mjs .cjs .jsx .ts .mts .cts .tsx
 		.pl .pm .rb .rake .gemspec .lua .php .tcl .awk .el .vim .nf .smk .wdl .cwl .groovy .sbt .kts
 		.c .h .cc .hh .cpp .cxx .hpp .hxx .cu .cuh .s .asm .f .for .f77 .f90 .f95 .f03 .f08
 		.go .rs .java .scala .kt .hs .ml .clj .scm .lisp .ex .exs .erl .swift .cs .zig
 		.jar .class .o .a .so .dylib .dll .exe .whl .egg .egg-link .wasm .node .sif`)
-	// settingEndings and settingNames match the files that build tools, test runners and package managers
+	// settingExtensions and settingNames match the files that build tools, test runners and package managers
 	// read automatically.
-	settingEndings = strings.Fields(`.mk .mak .make .d .dep .deps .inc .am .ac .m4 .cmake .ninja .gradle .bazel .bzl .nix .tf .dockerfile
+	settingExtensions = strings.Fields(`.mk .mak .make .d .dep .deps .inc .am .ac .m4 .cmake .ninja .gradle .bazel .bzl .nix .tf .dockerfile
 		.ini .cfg .conf .toml .rproj .code-workspace`)
 	settingNames = lazyregexp.New(`^((gnu|bsd)?makefile(\..*)?|makevars.*|(snake|just|rake|gem|pip|docker|container|vagrant|jenkins|proc)file(\..*)?|` +
 		`cmake(lists|cache)\.txt|cmake(user)?presets\.json|configure|meson\.build|scon(struct|script)|(build|pom)\.xml|go\.(mod|sum|work)|` +
@@ -34,9 +34,9 @@ var (
 		`(environment|(docker-)?compose(\.override)?|dvc|mkdocs|taskfile|_quarto|pnpm-(lock|workspace)|conda-lock)\.ya?ml)$`)
 	// codeDirs match directories from which tools load files of any name.
 	codeDirs   = lazyregexp.New(`^(node_modules|(site|dist)-packages|__pypackages__|.*\.(dist|egg)-info|cmakefiles)$`)
-	codeStarts = []string{"#!", "\x7fELF", "\xcf\xfa\xed\xfe", "\xca\xfe\xba\xbe", "MZ\x90\x00", "!<arch>\n"}
-	// markerEndings are the extensions of hidden files that do not hold settings.
-	markerEndings = strings.Fields(`.lock .pid .done .log`)
+	codeMagics = []string{"#!", "\x7fELF", "\xcf\xfa\xed\xfe", "\xca\xfe\xba\xbe", "MZ\x90\x00", "!<arch>\n"}
+	// markerExtensions are the extensions of hidden files that do not hold settings.
+	markerExtensions = strings.Fields(`.lock .pid .done .log`)
 )
 
 // records removes from a path the hidden names under which workflow tools store the logs and records of
@@ -51,13 +51,13 @@ func spellings(name string) []string {
 
 func isSettingName(name string) bool {
 	return slices.ContainsFunc(spellings(name), func(s string) bool {
-		return settingNames.MatchString(s) || slices.Contains(settingEndings, filepath.Ext(s))
+		return settingNames.MatchString(s) || slices.Contains(settingExtensions, filepath.Ext(s))
 	})
 }
 
 func isCodeName(name string) bool {
 	return isSettingName(name) || slices.ContainsFunc(spellings(name), func(s string) bool {
-		return slices.Contains(programEndings, filepath.Ext(s)) || codeDirs.MatchString(s)
+		return slices.Contains(programExtensions, filepath.Ext(s)) || codeDirs.MatchString(s)
 	})
 }
 
@@ -71,7 +71,7 @@ func isCodePath(file, root string) bool {
 // read commands from such files.
 func isHidden(file, root string) bool {
 	return strings.Contains(records.Replace(filepath.ToSlash(strings.TrimPrefix(file, root))), "/.") &&
-		!slices.Contains(markerEndings, filepath.Ext(file))
+		!slices.Contains(markerExtensions, filepath.Ext(file))
 }
 
 // hasCode reports whether a path leads to a regular file that is executable or begins like a program.
@@ -84,7 +84,7 @@ func (r *Run) hasCode(file string) bool {
 	// Python runs the lines of a text file *.pth. PyTorch gives that extension to zip files and pickles.
 	isPathFile := filepath.Ext(file) == ".pth" && !bytes.HasPrefix(start, []byte("PK\x03\x04")) && !bytes.HasPrefix(start, []byte{0x80})
 	return r.isExecutable(info.Mode()) || isPathFile ||
-		slices.ContainsFunc(codeStarts, func(s string) bool { return bytes.HasPrefix(start, []byte(s)) })
+		slices.ContainsFunc(codeMagics, func(s string) bool { return bytes.HasPrefix(start, []byte(s)) })
 }
 
 func (r *Run) isExecutable(mode fs.FileMode) bool { return mode&0o111 != 0 && !r.NoModes }
@@ -120,10 +120,10 @@ func (r *Run) isCode(f *result) bool {
 	return r.hasCode(from) || r.hasCode(f.path)
 }
 
-// steersTools reports whether removing a file changes what other files do. That is so for
+// affectsTools reports whether removing a file changes what other files do. That is so for
 // settings, and for code that takes precedence over other code: x.so over x.py, and
 // x/__init__.py over x.py.
-func (r *Run) steersTools(file string) bool {
+func (r *Run) affectsTools(file string) bool {
 	name := filepath.Base(file)
 	isDotfile := strings.HasPrefix(name, ".") && slices.ContainsFunc([]string{"rc", "ignore", "config", "profile", "attributes"},
 		func(ending string) bool { return strings.HasSuffix(plainName(name), ending) })

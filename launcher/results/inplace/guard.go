@@ -14,10 +14,10 @@ import (
 
 // These patterns match names as [plainName] returns them. Names with ~ are Windows short names.
 var (
-	historyName  = lazyregexp.New(`^(\.(git|hg|svn|jj|bzr)|(git|hg|svn|jj|bzr)~\d+)$`)
-	settingsName = lazyregexp.New(`^(\.ssh|ssh~\d+|[._]netrc|\.env|\.envrc|\.direnv|\.venv|pyvenv\.cfg|sites\.toml|sites~\d+\.tom|\.zorillaignore)$`)
-	homeName     = lazyregexp.New(`^(\..*|bin|library|appdata)$`)
-	ourName      = lazyregexp.New(`^(\.zorilla-.*|zorilla-last|zorilla-runs)$`)
+	versionControlName = lazyregexp.New(`^(\.(git|hg|svn|jj|bzr)|(git|hg|svn|jj|bzr)~\d+)$`)
+	settingsName       = lazyregexp.New(`^(\.ssh|ssh~\d+|[._]netrc|\.env|\.envrc|\.direnv|\.venv|pyvenv\.cfg|sites\.toml|sites~\d+\.tom|\.zorillaignore)$`)
+	homeName           = lazyregexp.New(`^(\..*|bin|library|appdata)$`)
+	reservedName       = lazyregexp.New(`^(\.zorilla-.*|zorilla-last|zorilla-runs)$`)
 )
 
 // gitHead matches the content of a HEAD file that makes git treat any directory as a repository and obey
@@ -26,24 +26,24 @@ var gitHead = lazyregexp.New(`^(ref:|[0-9a-fA-F]{40})`)
 
 // A guard decides which paths must not receive files from a site.
 type guard struct {
-	home   string
-	closed map[string][]string // forbidden directories, by reason
-	known  map[string]string   // cached results of entry
+	home      string
+	forbidden map[string][]string // forbidden directories, by reason
+	known     map[string]string   // cached results of entry
 }
 
 func newGuard(r *Run) *guard {
-	g := &guard{known: make(map[string]string), closed: map[string][]string{
+	g := &guard{known: make(map[string]string), forbidden: map[string][]string{
 		ReasonReserved: {r.Out, filepath.Dir(r.state)},
 		ReasonSettings: append(filepath.SplitList(os.Getenv("PATH")), "/etc", "/usr", "/var/spool"),
 	}}
 	g.home, _ = os.UserHomeDir()
 	for _, find := range []func() (string, error){os.UserConfigDir, os.UserCacheDir} {
 		if dir, err := find(); err == nil {
-			g.closed[ReasonSettings] = append(g.closed[ReasonSettings], dir)
+			g.forbidden[ReasonSettings] = append(g.forbidden[ReasonSettings], dir)
 		}
 	}
 	// Allow the directory in which the user ran the command, since the results belong there.
-	g.closed[ReasonSettings] = slices.DeleteFunc(g.closed[ReasonSettings], func(dir string) bool {
+	g.forbidden[ReasonSettings] = slices.DeleteFunc(g.forbidden[ReasonSettings], func(dir string) bool {
 		return !filepath.IsAbs(dir) || within(project.Real(dir), project.Real(r.startDir()))
 	})
 	return g
@@ -61,7 +61,7 @@ func (g *guard) refuses(f *result, named, from string) string {
 	if isLink(f.info) {
 		target, err := os.Readlink(from)
 		// A ".." after a name can lead anywhere, because the name may be a link.
-		if err != nil || filepath.IsAbs(target) || climbsLate(target) {
+		if err != nil || filepath.IsAbs(target) || hasDotDotAfterName(target) {
 			return ReasonOutside
 		}
 		return g.path(f.base, project.Real(filepath.Join(filepath.Dir(f.path), target)))
@@ -72,8 +72,8 @@ func (g *guard) refuses(f *result, named, from string) string {
 	return ""
 }
 
-// climbsLate reports whether a path has ".." after a name.
-func climbsLate(path string) bool {
+// hasDotDotAfterName reports whether a path has ".." after a name.
+func hasDotDotAfterName(path string) bool {
 	elems := strings.Split(filepath.ToSlash(path), "/")
 	first := slices.IndexFunc(elems, func(e string) bool { return e != ".." && e != "." })
 	return first >= 0 && slices.Contains(elems[first:], "..")
@@ -124,7 +124,7 @@ func (g *guard) entry(path string) string {
 	case project.IsResults(path):
 		return ReasonReserved
 	}
-	for why, dirs := range g.closed {
+	for why, dirs := range g.forbidden {
 		if slices.ContainsFunc(dirs, func(dir string) bool { return sameFile(dir, path) }) {
 			return why
 		}
@@ -137,11 +137,11 @@ func forbiddenName(name string) string {
 	for part := range strings.SplitSeq(name, `\`) {
 		part = plainName(part)
 		switch {
-		case historyName.MatchString(part):
+		case versionControlName.MatchString(part):
 			return ReasonVersionControl
 		case settingsName.MatchString(part):
 			return ReasonSettings
-		case ourName.MatchString(part):
+		case reservedName.MatchString(part):
 			return ReasonReserved
 		}
 	}

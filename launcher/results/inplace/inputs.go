@@ -44,8 +44,8 @@ func (r *Run) wasSent(path string) bool {
 	return found
 }
 
-// had reports whether the task with the given directory got a path as an input.
-func (r *Run) had(dir, path string) bool {
+// received reports whether the task with the given directory got a path as an input.
+func (r *Run) received(dir, path string) bool {
 	sent := func(path string) bool {
 		own := r.Each[dir]
 		return r.wasSent(path) || own != "" && (within(own, path) || within(path, own))
@@ -63,5 +63,5 @@ func (r *Run) mayReplace(f *result) bool {
 	if _, ok := r.Placed[f.path]; ok {
 		return true
 	}
-	return !slices.ContainsFunc(f.copies, func(c source) bool { return !r.had(c.dir, f.path) })
+	return !slices.ContainsFunc(f.copies, func(c source) bool { return !r.received(c.dir, f.path) })
 }

@@ -31,11 +31,11 @@ type result struct {
 	old       fs.FileInfo // the existing file at path; nil if there is none
 	equal     bool        // old has the same content
 	edited    bool        // old was changed since the start, and must not be replaced
-	unseen    bool        // old was not sent to the worker, and must not be replaced
+	unsent    bool        // old was not sent to the worker, and must not be replaced
 	mode      fs.FileMode // the permissions to apply
 	code      bool        // applying the result changes code on this machine
 	isJournal bool        // the path is a database's journal, which is removed before the database is replaced
-	stays     bool        // the result is not applied; the summary has the reason
+	skipped   bool        // the result is not applied; the summary has the reason
 }
 
 // A source is one task's copy of a result.
@@ -59,7 +59,7 @@ func (f *result) removes() bool {
 func (f *result) isFile() bool { return f.info != nil && !f.info.IsDir() }
 
 // conflicts reports whether the result must not replace the existing file.
-func (f *result) conflicts() bool { return !f.equal && (f.edited || f.unseen) }
+func (f *result) conflicts() bool { return !f.equal && (f.edited || f.unsent) }
 
 // dirs returns the directories of the tasks that wrote or removed the path.
 func (f *result) dirs() []string {
@@ -98,20 +98,20 @@ func (p *putter) list() ([]*result, error) {
 	var list []*result
 	for _, path := range slices.Sorted(maps.Keys(p.found)) {
 		f := p.found[path]
-		f.stays = !p.compare(f)
+		f.skipped = !p.compare(f)
 		list = append(list, f)
 	}
 	p.checkCode(list)
 	p.checkDatabases(list)
 	for _, f := range list {
-		f.stays = f.stays || p.parentStays(f)
+		f.skipped = f.skipped || p.parentSkipped(f)
 	}
-	return slices.DeleteFunc(list, func(f *result) bool { return f.stays }), nil
+	return slices.DeleteFunc(list, func(f *result) bool { return f.skipped }), nil
 }
 
-func (p *putter) parentStays(f *result) bool {
+func (p *putter) parentSkipped(f *result) bool {
 	parent := p.found[filepath.Dir(f.path)]
-	return parent != nil && parent.stays
+	return parent != nil && parent.skipped
 }
 
 // locate returns an empty result for a name in a task's directory, or nil if the name has no destination
@@ -160,7 +160,7 @@ func (p *putter) walk(dir string) error {
 		f := p.locate(dir, staging.OriginalName(name))
 		if f == nil {
 			if !d.IsDir() {
-				p.told.refuse(file, "the command names no destination for them")
+				p.summary.refuse(file, "the command names no destination for them")
 			}
 			return nil
 		}
@@ -171,7 +171,7 @@ func (p *putter) walk(dir string) error {
 			return err
 		}
 		if why := p.guard.refuses(f, f.named, file); why != "" {
-			p.told.refuse(file, why)
+			p.summary.refuse(file, why)
 			return skip
 		}
 		info := f.info
@@ -207,7 +207,7 @@ func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
 			return nil, err
 		}
 		if err != nil {
-			p.told.refuse(file, "the list of changed files is invalid")
+			p.summary.refuse(file, "the list of changed files is invalid")
 			return removed, nil
 		}
 		f := p.locate(dir, c.Path)
@@ -221,7 +221,7 @@ func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
 		why := p.guard.path(f.base, f.path)
 		switch {
 		case !c.Removed:
-			isInput := isDir(f.path) && p.had(dir, f.path) && p.isWanted(f)
+			isInput := isDir(f.path) && p.received(dir, f.path) && p.isWanted(f)
 			if why == "" && !hasMode[f.path] && (isResult || isInput) {
 				hasMode[f.path] = true
 				f = p.add(f)
@@ -232,12 +232,12 @@ func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
 		case f.path != f.named && p.isBelowFile(dir, c.Path):
 			// A link has already replaced the file's directory, and points to another file of the same
 			// name.
-		case !p.had(dir, f.path):
-			p.told.keep(f.path, "the worker did not receive them as inputs")
+		case !p.received(dir, f.path):
+			p.summary.notRemoved(f.path, "the worker did not receive them as inputs")
 		case why != "":
-			p.told.keep(f.path, why)
+			p.summary.notRemoved(f.path, why)
 		case !p.isWanted(f):
-			p.told.keep(f.path, "--output does not match them")
+			p.summary.notRemoved(f.path, "--output does not match them")
 		default:
 			removed[f.path] = true
 			f = p.add(f)
@@ -262,7 +262,7 @@ func (p *putter) isBelowFile(dir, name string) bool {
 // isWanted reports whether --output is absent or covers a result. It covers the journal of a
 // database together with the database.
 func (p *putter) isWanted(f *result) bool {
-	return len(p.outputs) == 0 || p.outputs.Match(f.name) || slices.ContainsFunc(journalEndings, func(ending string) bool {
+	return len(p.outputs) == 0 || p.outputs.Match(f.name) || slices.ContainsFunc(journalSuffixes, func(ending string) bool {
 		return p.outputs.Match(strings.TrimSuffix(f.name, ending))
 	})
 }
@@ -270,7 +270,7 @@ func (p *putter) isWanted(f *result) bool {
 // compare compares the tasks' versions of a path with each other and with the existing file, and reports
 // whether the result may be applied.
 func (p *putter) compare(f *result) bool {
-	if p.parentStays(f) {
+	if p.parentSkipped(f) {
 		return false
 	}
 	if !p.agree(f) {
@@ -282,13 +282,13 @@ func (p *putter) compare(f *result) bool {
 		f.edited = p.edited(f.path, f.old) && (was == nil || !unchanged(f.path, was))
 	}
 	done := p.Placed[f.path].Done
-	isOthers := done != "" && !slices.Contains(f.dirs(), done) // an earlier run created the file for a task that is done
+	ownedByOtherTask := done != "" && !slices.Contains(f.dirs(), done) // an earlier run created the file for a task that is done
 	switch {
 	case f.removes() && f.edited:
-		p.told.keep(f.path, ReasonEdited)
+		p.summary.notRemoved(f.path, ReasonEdited)
 		return false
-	case f.removes() && isOthers:
-		p.told.disagree(f)
+	case f.removes() && ownedByOtherTask:
+		p.summary.disagree(f)
 		return false
 	case f.removes():
 		return true
@@ -299,18 +299,18 @@ func (p *putter) compare(f *result) bool {
 	if f.old != nil {
 		f.equal = equal(f.copies[0].path, f.path)
 		f.edited = f.edited || f.old.IsDir()
-		f.unseen = !f.edited && !p.mayReplace(f)
+		f.unsent = !f.edited && !p.mayReplace(f)
 	}
 	switch {
 	case f.equal || f.old == nil:
 	case f.info.IsDir():
-		p.told.refuse(f.copies[0].path, ReasonFileInTheWay)
+		p.summary.refuse(f.copies[0].path, ReasonFileInTheWay)
 		return false
-	case isOthers:
-		p.told.differ(f)
+	case ownedByOtherTask:
+		p.summary.differ(f)
 		return false
 	case len(f.copies) > 1 && !f.conflicts() && extends(f.copies[0].path, f.path):
-		p.told.refuse(f.copies[0].path, "several "+kindOf(f)+"s "+ReasonAppended)
+		p.summary.refuse(f.copies[0].path, "several "+kindOf(f)+"s "+ReasonAppended)
 		return false
 	}
 	p.chooseMode(f)
@@ -325,13 +325,13 @@ func (p *putter) agree(f *result) bool {
 			removers[dir] = true
 		}
 		if slices.ContainsFunc(f.copies, func(c source) bool { return !removers[c.dir] }) {
-			p.told.disagree(f)
+			p.summary.disagree(f)
 			return false
 		}
 	}
 	differs := len(f.copies) > 1 && slices.ContainsFunc(f.copies[1:], func(c source) bool { return !equal(f.copies[0].path, c.path) })
 	if differs || slices.ContainsFunc(f.modes, func(mode fs.FileMode) bool { return mode != f.modes[0] }) {
-		p.told.differ(f)
+		p.summary.differ(f)
 		return false
 	}
 	return true
@@ -370,7 +370,7 @@ func (p *putter) isTrusted(f *result) bool {
 func (p *putter) checkCode(list []*result) {
 	linked := make(map[disk.FileID]bool) // files of which one name is code
 	for _, f := range list {
-		if f.isFile() && !f.stays {
+		if f.isFile() && !f.skipped {
 			f.code = p.isCode(f)
 			if id, names := disk.HardLinks(f.info); f.code && names > 1 {
 				linked[id] = true
@@ -379,29 +379,29 @@ func (p *putter) checkCode(list []*result) {
 	}
 	for _, f := range list {
 		switch {
-		case f.stays:
+		case f.skipped:
 			continue
 		case f.isFile():
 			id, _ := disk.HardLinks(f.info)
 			unchanged := f.equal && (isLink(f.info) || f.mode&^f.old.Mode()&0o111 == 0)
 			f.code = (f.code || linked[id]) && !unchanged
 		case f.removes() && !f.old.IsDir():
-			f.code = p.steersTools(f.path)
+			f.code = p.affectsTools(f.path)
 		}
 		if !f.code || p.Watched || p.isTrusted(f) || p.outputs.Match(f.name) {
 			continue
 		}
-		f.stays = true
+		f.skipped = true
 		if f.isFile() {
-			p.told.withheld.add(f.copies[0].path)
+			p.summary.withheld.add(f.copies[0].path)
 		} else {
-			p.told.keep(f.path, ReasonRemovesSettings)
+			p.summary.notRemoved(f.path, ReasonRemovesSettings)
 		}
 	}
 }
 
-// journalEndings are added to the name of an SQLite or DuckDB database for its journal.
-var journalEndings = []string{"-wal", "-shm", "-journal", ".wal"}
+// journalSuffixes are added to the name of an SQLite or DuckDB database for its journal.
+var journalSuffixes = []string{"-wal", "-shm", "-journal", ".wal"}
 
 func isDatabase(file string) bool {
 	start := string(head(file))
@@ -412,43 +412,43 @@ func isDatabase(file string) bool {
 // journal that is replayed over another version of its database undoes changes, or damages it.
 func (p *putter) checkDatabases(list []*result) {
 	for _, db := range list {
-		if !db.isFile() || db.equal || db.stays || db.conflicts() {
+		if !db.isFile() || db.equal || db.skipped || db.conflicts() {
 			continue
 		}
-		for _, ending := range journalEndings {
+		for _, ending := range journalSuffixes {
 			journal := db.path + ending
 			j := p.found[journal]
-			if ending == "-shm" || j != nil && !j.stays && !j.conflicts() {
+			if ending == "-shm" || j != nil && !j.skipped && !j.conflicts() {
 				continue
 			}
 			info, err := os.Lstat(journal)
 			if err == nil && info.Size() > 0 && isDatabase(db.copies[0].path) {
-				db.stays = true
-				p.told.fail(db.path, errors.New("the old journal "+p.told.name(journal)+" would corrupt the new database"))
+				db.skipped = true
+				p.summary.fail(db.path, errors.New("the old journal "+p.summary.name(journal)+" would corrupt the new database"))
 				break
 			}
 		}
 	}
 	for _, j := range list {
-		i := slices.IndexFunc(journalEndings, func(ending string) bool { return strings.HasSuffix(j.path, ending) })
-		if i < 0 || j.stays || !j.isFile() && !j.removes() {
+		i := slices.IndexFunc(journalSuffixes, func(ending string) bool { return strings.HasSuffix(j.path, ending) })
+		if i < 0 || j.skipped || !j.isFile() && !j.removes() {
 			continue
 		}
-		path := strings.TrimSuffix(j.path, journalEndings[i])
+		path := strings.TrimSuffix(j.path, journalSuffixes[i])
 		info, err := os.Lstat(path)
 		if err != nil || !isDatabase(path) {
 			continue
 		}
 		j.isJournal = true
 		if db := p.found[path]; db != nil {
-			j.stays = db.stays || db.conflicts()
+			j.skipped = db.skipped || db.conflicts()
 		} else {
-			j.stays = p.edited(path, info) || !p.had(j.dirs()[0], path)
+			j.skipped = p.edited(path, info) || !p.received(j.dirs()[0], path)
 		}
-		if j.stays && j.isFile() {
-			p.told.refuse(j.copies[0].path, "their database is not replaced")
-		} else if j.stays {
-			p.told.keep(j.path, "their database is not replaced")
+		if j.skipped && j.isFile() {
+			p.summary.refuse(j.copies[0].path, "their database is not replaced")
+		} else if j.skipped {
+			p.summary.notRemoved(j.path, "their database is not replaced")
 		}
 	}
 }

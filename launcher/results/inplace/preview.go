@@ -97,8 +97,8 @@ func (v *Preview) show(p *putter, f *result, s *shown, name string) error {
 	case s.info != nil || s.replaced != "" || !f.old.Mode().IsRegular() || p.edited(f.path, f.old) || !p.mayReplace(f):
 		return errEdited
 	default:
-		to, there := nameFor(f.path, filepath.Join(p.Out, replacedName, name))
-		if !there {
+		to, present := nameFor(f.path, filepath.Join(p.Out, replacedName, name))
+		if !present {
 			if err := cmp.Or(os.MkdirAll(filepath.Dir(to), 0o700), duplicate(f.path, to)); err != nil {
 				return err
 			}

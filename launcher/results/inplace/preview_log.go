@@ -57,10 +57,10 @@ func (l *previewLog) add(path string, s *shown) {
 	l.encoder.Encode(r) //nolint:errcheck // see previewLog
 }
 
-// takeBackPreview removes the files that the preview of a killed launcher has left in the project, unless
+// undoPreview removes the files that the preview of a killed launcher has left in the project, unless
 // they were edited, and restores the files that they had replaced. The argument state is that launcher's
 // state directory.
-func (r *Run) takeBackPreview(state string) {
+func (r *Run) undoPreview(state string) {
 	name := filepath.Join(state, previewLogName)
 	f, err := os.Open(name)
 	if err != nil {

@@ -17,7 +17,7 @@ func TestPreview(t *testing.T) {
 	files{"edited": "mine"}.write(t, r.root)
 	v := r.Preview()
 	v.Show("task-1", strings.Fields("d/log old edited later both run.sh .git/config lost"))
-	holds(t, r.root, files{"d/log": "1", "old": "new", "edited": "mine", "later": "new", "both": "1", "lost": "x"})
+	wantFiles(t, r.root, files{"d/log": "1", "old": "new", "edited": "mine", "later": "new", "both": "1", "lost": "x"})
 
 	files{"later": "my own"}.write(t, r.root)
 	for _, name := range []string{"lost", "later", "old"} {
@@ -26,12 +26,12 @@ func TestPreview(t *testing.T) {
 	files{"task-1/later": "newer", "task-1/old": "newer"}.write(t, r.Out)
 	v.Show("task-1", []string{"lost", "later", "old"})
 	v.Show("task-2", []string{"both"})
-	holds(t, r.root, files{"d/log": "1", "old": "newer", "edited": "mine", "later": "my own", "both": "old"})
+	wantFiles(t, r.root, files{"d/log": "1", "old": "newer", "edited": "mine", "later": "my own", "both": "old"})
 
 	must(t, v.Close())
-	holds(t, r.root, files{"old": "old", "edited": "mine", "later": "my own", "both": "old"})
-	must(t, r.Put(nil, r.tell))
-	holds(t, filepath.Join(r.Out, "replaced"), files{"old": "old"})
+	wantFiles(t, r.root, files{"old": "old", "edited": "mine", "later": "my own", "both": "old"})
+	must(t, r.Put(nil, r.report))
+	wantFiles(t, filepath.Join(r.Out, "replaced"), files{"old": "old"})
 }
 
 // A launcher is killed during a preview. Put still applies the results.
@@ -43,7 +43,7 @@ func TestPreviewOfKilledLauncher(t *testing.T) {
 	}
 	files{"edited": "my own"}.write(t, r.root)
 	files{"task-1/log": "1 2", "task-1/old": "newer"}.write(t, r.Out)
-	must(t, r.Put(nil, r.tell))
-	holds(t, r.root, files{"log": "1 2", "old": "newer", "edited": "my own"})
-	holds(t, filepath.Join(r.Out, "replaced"), files{"old": "old"})
+	must(t, r.Put(nil, r.report))
+	wantFiles(t, r.root, files{"log": "1 2", "old": "newer", "edited": "my own"})
+	wantFiles(t, filepath.Join(r.Out, "replaced"), files{"old": "old"})
 }

@@ -26,7 +26,7 @@ const replacedName = "replaced"
 type putter struct {
 	*Run
 	guard   *guard
-	told    *summary
+	summary *summary
 	mask    fs.FileMode // the permissions that the user's umask allows
 	outputs glob.List
 
@@ -47,20 +47,20 @@ type putter struct {
 // Put applies the results, and calls report with each message for the user. The map failed holds the
 // directories of the tasks that may run again. When Put returns, its changes are on disk. After an error,
 // the files that are not in place remain in the tasks' directories, and Put can be called again.
-func (r *Run) Put(failed map[string]bool, tell func(Line)) error {
-	r.takeBackPreview(r.state)
+func (r *Run) Put(failed map[string]bool, report func(Line)) error {
+	r.undoPreview(r.state)
 	out, err := os.Stat(r.Out)
 	if err != nil {
 		return err
 	}
 	p := &putter{
-		Run:   r,
-		guard: newGuard(r),
-		told:  &summary{out: r.Out, from: r.startDir(), tell: tell},
-		mask:  out.Mode().Perm(),
+		Run:     r,
+		guard:   newGuard(r),
+		summary: &summary{out: r.Out, from: r.startDir(), report: report},
+		mask:    out.Mode().Perm(),
 	}
 	if r.Watched {
-		p.told.from = r.Layout.Root
+		p.summary.from = r.Layout.Root
 	}
 	list, err := p.prepare(failed)
 	if err != nil {
@@ -68,9 +68,9 @@ func (r *Run) Put(failed map[string]bool, tell func(Line)) error {
 	}
 	p.putAll(list)
 	if err := p.cleanUp(); err != nil {
-		p.told.fail(r.Out, err)
+		p.summary.fail(r.Out, err)
 	}
-	if err := p.told.end(); err != nil || len(failed) > 0 || r.Watched {
+	if err := p.summary.end(); err != nil || len(failed) > 0 || r.Watched {
 		return err
 	}
 	return os.Remove(filepath.Join(r.state, recordName))
@@ -86,7 +86,7 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 		return nil, err
 	}
 	if p.makeRoom(list) {
-		p.told.problems = problems{} // the second listing finds them again
+		p.summary.problems = problems{} // the second listing finds them again
 		if list, err = p.list(); err != nil {
 			return nil, err
 		}
@@ -104,7 +104,7 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 	p.linkAnchors(list)
 	shareModes(list)
 	if len(failed) > 0 {
-		if err := p.remember(list, failed); err != nil {
+		if err := p.recordPlaced(list, failed); err != nil {
 			return nil, err
 		}
 	}
@@ -152,7 +152,7 @@ func (p *putter) linkAnchors(list []*result) {
 		}
 		oldID, oldNames := disk.HardLinks(f.old)
 		changedNames[oldID]++
-		if !f.equal || f.edited || f.unseen {
+		if !f.equal || f.edited || f.unsent {
 			continue
 		}
 		id, names := disk.HardLinks(f.info)
@@ -174,7 +174,7 @@ func (p *putter) linkAnchors(list []*result) {
 			continue
 		}
 		if id, names := disk.HardLinks(f.old); names > changedNames[id] {
-			p.told.unlinked.add(f.path)
+			p.summary.unlinked.add(f.path)
 		}
 	}
 }
@@ -230,10 +230,10 @@ func (p *putter) putAll(list []*result) {
 			files = append(files, f)
 		}
 	}
-	p.told.warnAll("the run changes scripts, programs or settings on this machine", code, "")
+	p.summary.warnAll("the run changes scripts, programs or settings on this machine", code, "")
 	files = append(files, links...)
 	if p.Watched {
-		slices.SortStableFunc(files, asWritten)
+		slices.SortStableFunc(files, compareWriteOrder)
 	}
 	for _, f := range files {
 		err := p.put(f)
@@ -241,7 +241,7 @@ func (p *putter) putAll(list []*result) {
 			p.applied = append(p.applied, f)
 			continue
 		}
-		p.told.fail(f.path, err)
+		p.summary.fail(f.path, err)
 		if p.Watched {
 			return // the last file would wrongly signal that all files have arrived
 		}
@@ -252,11 +252,11 @@ func (p *putter) putAll(list []*result) {
 	for _, f := range slices.Backward(removals) {
 		switch err := p.remove(f); {
 		case errors.Is(err, errEdited):
-			p.told.keep(f.path, ReasonEdited)
+			p.summary.notRemoved(f.path, ReasonEdited)
 		case errors.Is(err, errNotEmpty):
-			p.told.keep(f.path, ReasonNotEmpty)
+			p.summary.notRemoved(f.path, ReasonNotEmpty)
 		case err != nil:
-			p.told.fail(f.path, err)
+			p.summary.fail(f.path, err)
 		}
 	}
 	for _, f := range slices.Backward(list) {
@@ -266,7 +266,7 @@ func (p *putter) putAll(list []*result) {
 
 // applyMode gives a directory the mode that a task has set, and reports any mode that was limited.
 func (p *putter) applyMode(f *result) {
-	if f.removes() || f.isFile() && (f.edited || f.unseen) {
+	if f.removes() || f.isFile() && (f.edited || f.unsent) {
 		return
 	}
 	if len(f.modes) == 0 {
@@ -279,7 +279,7 @@ func (p *putter) applyMode(f *result) {
 		os.Chmod(f.path, mode) //nolint:errcheck // some file systems have no modes
 	}
 	if f.modes[0]&^mode != 0 {
-		p.told.limited.add(f.path)
+		p.summary.limited.add(f.path)
 	}
 }
 
@@ -291,7 +291,7 @@ func (p *putter) cleanUp() error {
 			return err
 		}
 	}
-	if p.told.err != nil {
+	if p.summary.err != nil {
 		return nil // the next Put starts from the same results
 	}
 	// Trim the lists of changes first. Without its results, a list would make the next Put remove a file
@@ -321,7 +321,7 @@ func (p *putter) trimChangeLists() error {
 	for file, changes := range p.changeLists {
 		var text []byte
 		for _, c := range changes {
-			if c.result.stays {
+			if c.result.skipped {
 				text = fmt.Appendln(text, c.Change)
 			}
 		}
@@ -339,10 +339,10 @@ func (p *putter) trimChangeLists() error {
 	return disk.SyncTrees(slices.Collect(maps.Keys(p.changeLists))...)
 }
 
-// asWritten orders results as they were written: directories, then links, whose times are unknown, then
+// compareWriteOrder orders results as they were written: directories, then links, whose times are unknown, then
 // files by modification time. Among files with the same time the smallest comes last, because it is likely
 // to be a marker file.
-func asWritten(a, b *result) int {
+func compareWriteOrder(a, b *result) int {
 	if !a.info.Mode().IsRegular() || !b.info.Mode().IsRegular() {
 		return cmp.Compare(b.info.Mode().Type(), a.info.Mode().Type())
 	}
@@ -373,14 +373,14 @@ func (p *putter) remove(f *result) error {
 	case f.old.IsDir():
 		err = p.removeDir(f)
 	case unchanged(f.path, f.old):
-		err = p.keep(f, f.path)
+		err = p.backUp(f, f.path)
 	case exists(f.path):
 		err = errEdited
 	default:
 		return nil // another job has removed it
 	}
 	if err == nil {
-		p.told.removed.add(f.path)
+		p.summary.removed.add(f.path)
 		p.dirty = append(p.dirty, f.path)
 	}
 	return err
@@ -414,7 +414,7 @@ func (p *putter) put(f *result) error {
 		from := f.copies[0].path
 		isCopy := !f.equal && (equal(from, part) || extends(from, part))
 		if !isCopy {
-			if err := p.keep(f, part); err != nil {
+			if err := p.backUp(f, part); err != nil {
 				return err
 			}
 		}
@@ -459,8 +459,8 @@ func (p *putter) write(f *result, part string) (err error) {
 		p.anchors[id] = f.path
 	}
 	p.dirty = append(p.dirty, f.path)
-	p.told.placed.add(f.path)
-	p.noteDoubts(f)
+	p.summary.placed.add(f.path)
+	p.noteAmbiguities(f)
 	return nil
 }
 
@@ -470,36 +470,36 @@ func (p *putter) touch(f *result) {
 		return
 	}
 	os.Chtimes(f.path, time.Time{}, f.info.ModTime()) //nolint:errcheck // the time matters only to tools such as make
-	if !f.unseen && f.mode != f.old.Mode().Perm() {
+	if !f.unsent && f.mode != f.old.Mode().Perm() {
 		os.Chmod(f.path, f.mode) //nolint:errcheck // some file systems have no modes
 	}
 }
 
-// noteDoubts records a warning for a file that is in place but might have had different content after a
+// noteAmbiguities records a warning for a file that is in place but might have had different content after a
 // local run.
-func (p *putter) noteDoubts(f *result) {
+func (p *putter) noteAmbiguities(f *result) {
 	hasContent := f.info.Mode().IsRegular() && f.info.Size() > 0
 	switch {
 	case f.old == nil && !p.cleared[f.path] && p.wasSent(f.path):
-		p.told.revived.add(f.path)
-	case hasContent && f.unseen:
-		p.told.unseenEqual.add(f.path)
+		p.summary.recreated.add(f.path)
+	case hasContent && f.unsent:
+		p.summary.unsentEqual.add(f.path)
 	case hasContent && len(f.copies) > 1 && !f.equal:
-		p.told.repeated.add(f.path)
-		p.told.kind = kindOf(f)
+		p.summary.repeated.add(f.path)
+		p.summary.kind = kindOf(f)
 	}
 }
 
 func (p *putter) writeBeside(f *result, part string) error {
 	from := f.copies[0].path
-	beside, there := nameFor(from, f.path+"."+labelOf(p.Out))
-	if !there {
+	beside, present := nameFor(from, f.path+"."+labelOf(p.Out))
+	if !present {
 		if err := create(from, beside, part); err != nil {
 			return err
 		}
 	}
 	p.dirty = append(p.dirty, beside)
-	p.told.beside(f, beside)
+	p.summary.beside(f, beside)
 	return nil
 }
 
@@ -517,10 +517,10 @@ func (p *putter) replace(f *result, from, part string) error {
 	}
 	err := errEdited
 	if unchanged(part, f.old) {
-		err = p.keep(f, part)
+		err = p.backUp(f, part)
 	}
 	if err == nil {
-		p.told.replaced++
+		p.summary.replaced++
 		return nil
 	}
 	if back := exchange(part, f.path); back != nil {
@@ -529,14 +529,14 @@ func (p *putter) replace(f *result, from, part string) error {
 	return errors.Join(err, os.Remove(part))
 }
 
-// keep moves the old version of a result to replaced/. The file has a name at every moment.
-func (p *putter) keep(f *result, old string) error {
+// backUp moves the old version of a result to replaced/. The file has a name at every moment.
+func (p *putter) backUp(f *result, old string) error {
 	dir, err := p.replacedDir(filepath.Dir(filepath.FromSlash(f.name)))
 	if err != nil {
 		return err
 	}
-	to, there := nameFor(old, filepath.Join(dir, filepath.Base(filepath.FromSlash(f.name))))
-	if there {
+	to, present := nameFor(old, filepath.Join(dir, filepath.Base(filepath.FromSlash(f.name))))
+	if present {
 		return os.Remove(old)
 	}
 	return move(old, to)
@@ -558,7 +558,7 @@ func (p *putter) replacedDir(name string) (string, error) {
 
 // nameFor returns a name for file: path, or path with a numeric suffix if a different file has that name.
 // It also reports whether an equal file already exists under the returned name.
-func nameFor(file, path string) (name string, there bool) {
+func nameFor(file, path string) (name string, present bool) {
 	name = path
 	for n := 2; exists(name); n++ {
 		if equal(file, name) {

@@ -45,8 +45,8 @@ func (f files) write(t *testing.T, dir string) {
 
 const outName = "zorilla-abcd2345"
 
-// holds checks all files below a directory, except those in the output directory.
-func holds(t *testing.T, dir string, want files) {
+// wantFiles checks all files below a directory, except those in the output directory.
+func wantFiles(t *testing.T, dir string, want files) {
 	t.Helper()
 	if diff := cmp.Diff(want, read(t, dir)); diff != "" {
 		t.Errorf("%s (-want +got):\n%s", dir, diff)
@@ -75,7 +75,7 @@ func read(t *testing.T, dir string) files {
 type run struct {
 	*inplace.Run
 	root, state string
-	told        string
+	messages    string
 }
 
 // begin starts a run on this machine. The project has the files here, and the output directory has the
@@ -115,56 +115,56 @@ func beginAs(t *testing.T, as inplace.Run, here, results files) *run {
 	return r
 }
 
-func (r *run) tell(l inplace.Line) { r.told += l.Text + "\n" }
+func (r *run) report(l inplace.Line) { r.messages += l.Text + "\n" }
 
 // checkMessages compares all messages of the run with the golden file.
 func (r *run) checkMessages(t *testing.T) {
 	t.Helper()
-	golden.Check(t, "", strings.TrimSpace(r.told))
+	golden.Check(t, "", strings.TrimSpace(r.messages))
 }
 
-// says checks that the messages of the run contain each of the texts.
-func (r *run) says(t *testing.T, texts ...string) {
+// mentions checks that the messages of the run contain each of the texts.
+func (r *run) mentions(t *testing.T, texts ...string) {
 	t.Helper()
 	for _, text := range texts {
-		if !strings.Contains(r.told, text) {
-			t.Errorf("the messages do not mention %q:\n%s", text, r.told)
+		if !strings.Contains(r.messages, text) {
+			t.Errorf("the messages do not mention %q:\n%s", text, r.messages)
 		}
 	}
 }
 
-func TestEqualFilesAreOneAndOthersStay(t *testing.T) {
+func TestEqualResultsMergeAndConflictsAreSkipped(t *testing.T) {
 	r := begin(t, files{"old": "old", "via": "-> sub", "sub/x": "x"}, files{
 		"task-1/r/1": "1", "task-1/same": "s", "task-1/log": "a", "task-1/both": "file", "task-1/stdout": "o", "task-1/old": "new", "task-1/via/y": "y",
 		"task-2/r/2": "2", "task-2/same": "s", "task-2/log": "b", "task-2/both/in": "dir", "task-2/stdout.file": "f", "task-2/last": "-> r/2",
 	})
 	must(t, os.Chmod(filepath.Join(r.Out, "task-1/r/1"), 0o666))
-	must(t, r.Put(nil, r.tell))
-	holds(t, r.root, files{"r/1": "1", "r/2": "2", "same": "s", "old": "new", "stdout": "f", "last": "-> r/2", "via": "-> sub", "sub/x": "x", "sub/y": "y"})
-	holds(t, r.Out, files{"task-1/log": "a", "task-2/log": "b", "task-1/both": "file", "task-2/both/in": "dir", "task-1/stdout": "o", "replaced/old": "old"})
+	must(t, r.Put(nil, r.report))
+	wantFiles(t, r.root, files{"r/1": "1", "r/2": "2", "same": "s", "old": "new", "stdout": "f", "last": "-> r/2", "via": "-> sub", "sub/x": "x", "sub/y": "y"})
+	wantFiles(t, r.Out, files{"task-1/log": "a", "task-2/log": "b", "task-1/both": "file", "task-2/both/in": "dir", "task-1/stdout": "o", "replaced/old": "old"})
 	r.checkMessages(t)
 	if info, err := os.Stat(filepath.Join(r.root, "r/1")); err != nil || info.Mode()&0o022 != 0 {
 		t.Errorf("a result is writable by other users: %v, %v", info, err)
 	}
 }
 
-func TestEditsStay(t *testing.T) {
+func TestLocalEditsArePreserved(t *testing.T) {
 	r := begin(t, files{"edited": "old", "backdated": "old", "late": "old"}, files{
 		"task-1/edited": "run", "task-1/backdated": "run", "task-1/new": "run", "task-1/late": "run", "task-1/latenew": "run", "task-1/a.sh": "run"})
 	files{"edited": "own", "backdated": "own", "new": "own"}.write(t, r.root)
 	must(t, os.Chtimes(filepath.Join(r.root, "backdated"), time.Time{}, time.Unix(1, 1)))
 	must(t, r.Put(nil, func(l inplace.Line) {
-		if r.told == "" { // the warning about a.sh comes after the listing and before the first write
+		if r.messages == "" { // the warning about a.sh comes after the listing and before the first write
 			files{"late": "own", "latenew": "own"}.write(t, r.root)
 		}
-		r.tell(l)
+		r.report(l)
 	}))
 	want := files{"a.sh": "run"}
 	for _, name := range []string{"edited", "backdated", "new", "late", "latenew"} {
 		want[name], want[name+"."+outName] = "own", "run"
 	}
 	r.checkMessages(t)
-	holds(t, r.root, want)
+	wantFiles(t, r.root, want)
 }
 
 func TestHostileResults(t *testing.T) {
@@ -184,10 +184,10 @@ func TestHostileResults(t *testing.T) {
 	t.Setenv("HOME", r.root)
 	t.Setenv("PATH", filepath.Join(r.root, "tools"))
 	before, left := read(t, filepath.Dir(r.root)), read(t, r.Out)
-	must(t, r.Put(nil, r.tell))
-	holds(t, filepath.Dir(r.root), before)
-	holds(t, r.Out, left)
-	r.says(t, inplace.ReasonVersionControl, inplace.ReasonOutside, inplace.ReasonSettings, inplace.ReasonReserved)
+	must(t, r.Put(nil, r.report))
+	wantFiles(t, filepath.Dir(r.root), before)
+	wantFiles(t, r.Out, left)
+	r.mentions(t, inplace.ReasonVersionControl, inplace.ReasonOutside, inplace.ReasonSettings, inplace.ReasonReserved)
 }
 
 // A path outside the project that the command names allows only writes to that path, and to files whose
@@ -196,14 +196,14 @@ func TestNamedPaths(t *testing.T) {
 	r := begin(t, files{"../.ssh/config": "c", "../data/x.bam": "x"}, files{"task-1/outside/config": "evil", "task-1/outside/x.bai": "i", "task-1/outside/y": "evil"})
 	top := filepath.Dir(r.root)
 	r.Layout.Outside, r.Layout.Places = "outside", map[string]string{"outside/config": top + "/.ssh/config", "outside/x.bam": top + "/data/x.bam"}
-	must(t, r.Put(nil, r.tell))
-	holds(t, top, files{".ssh/config": "c", "data/x.bam": "x", "data/x.bai": "i"})
+	must(t, r.Put(nil, r.report))
+	wantFiles(t, top, files{".ssh/config": "c", "data/x.bam": "x", "data/x.bai": "i"})
 }
 
 func TestNothingIsWrittenThroughALink(t *testing.T) {
 	r := begin(t, files{"x": "-> .git/config", ".git/config": "c"}, files{"task-1/x": "new"})
-	must(t, r.Put(nil, r.tell))
-	holds(t, r.root, files{"x": "new", ".git/config": "c"})
+	must(t, r.Put(nil, r.report))
+	wantFiles(t, r.root, files{"x": "new", ".git/config": "c"})
 }
 
 func TestEachScriptIsNamed(t *testing.T) {
@@ -216,29 +216,29 @@ func TestEachScriptIsNamed(t *testing.T) {
 	must(t, os.Chmod(filepath.Join(r.Out, "task-1/mode"), 0o755))
 	must(t, r.Put(nil, func(l inplace.Line) {
 		if l.Warning {
-			r.tell(l)
+			r.report(l)
 		}
 	}))
 	for name := range code {
-		r.says(t, " "+name)
+		r.mentions(t, " "+name)
 	}
 	for _, name := range []string{"data.csv", "same.py", "\x1b"} {
-		if strings.Contains(r.told, name) {
-			t.Errorf("the warnings mention %q:\n%s", name, r.told)
+		if strings.Contains(r.messages, name) {
+			t.Errorf("the warnings mention %q:\n%s", name, r.messages)
 		}
 	}
 }
 
-func TestRerunReplacesOnlyWhatFailedTasksMade(t *testing.T) {
+func TestRerunReplacesOnlyFilesOfFailedTasks(t *testing.T) {
 	r := begin(t, nil, files{"task-1/best": "1", "task-2/log": "failed", "task-2/notes": "failed"})
-	must(t, r.Put(map[string]bool{"task-2": true}, r.tell))
+	must(t, r.Put(map[string]bool{"task-2": true}, r.report))
 	files{"notes": "own"}.write(t, r.root)
 	again, err := inplace.Begin(inplace.Run{Out: r.Out, Layout: r.Layout, AllLocal: true}, r.state, r.state)
 	must(t, err)
 	files{"task-2/best": "2", "task-2/log": "done", "task-2/notes": "done"}.write(t, r.Out)
-	must(t, again.Put(nil, r.tell))
-	holds(t, r.root, files{"best": "1", "log": "done", "notes": "own", "notes." + outName: "done"})
-	holds(t, r.Out, files{"task-2/best": "2", "replaced/log": "failed"})
+	must(t, again.Put(nil, r.report))
+	wantFiles(t, r.root, files{"best": "1", "log": "done", "notes": "own", "notes." + outName: "done"})
+	wantFiles(t, r.Out, files{"task-2/best": "2", "replaced/log": "failed"})
 }
 
 func TestKilledInTheMiddle(t *testing.T) {
@@ -269,10 +269,10 @@ func TestKilledInTheMiddle(t *testing.T) {
 	cmd.Env = append(os.Environ(), "INPLACE_STATE="+r.state)
 	_, err := cmd.StdinPipe()
 	must(t, err)
-	said, err := cmd.StdoutPipe()
+	stdout, err := cmd.StdoutPipe()
 	must(t, err)
 	must(t, cmd.Start())
-	said.Read(make([]byte, 1))
+	stdout.Read(make([]byte, 1))
 	must(t, cmd.Process.Kill())
 	cmd.Wait()
 	got := read(t, r.root)
@@ -281,19 +281,19 @@ func TestKilledInTheMiddle(t *testing.T) {
 			t.Fatalf("after the kill %s is %q, the first file %q, the last %q", name, got[name], got["000"], got["299"])
 		}
 	}
-	must(t, r.Put(nil, r.tell))
-	holds(t, r.root, want)
-	holds(t, filepath.Join(r.Out, "task-2"), files{})
+	must(t, r.Put(nil, r.report))
+	wantFiles(t, r.root, want)
+	wantFiles(t, filepath.Join(r.Out, "task-2"), files{})
 	delete(here, "100")
 	delete(here, "250")
-	holds(t, filepath.Join(r.Out, "replaced"), here)
+	wantFiles(t, filepath.Join(r.Out, "replaced"), here)
 }
 
 // Nextflow treats .exitcode as the end of a task, and then reads the task's outputs.
-func TestWatchedFilesComeAsWritten(t *testing.T) {
+func TestWatchedFilesAppearInWriteOrder(t *testing.T) {
 	r := begin(t, nil, files{"worker-0/result": "12", "worker-0/link": "-> result"})
 	files{"worker-0/.exitcode": "0"}.write(t, r.Out)
 	r.Watched = true
-	must(t, r.Put(nil, r.tell))
-	r.says(t, "link, result, .exitcode")
+	must(t, r.Put(nil, r.report))
+	r.mentions(t, "link, result, .exitcode")
 }

@@ -93,7 +93,7 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 			r.Since, r.SinceHere, r.Placed = old.Since, old.SinceHere, old.Placed
 			r.Sent, r.Loaded, r.AllLocal = old.Sent, old.Loaded, r.AllLocal && old.AllLocal
 			r.Each, r.Own = merged(old.Each, r.Each), merged(old.Own, r.Own)
-			r.takeBackPreview(earlier)
+			r.undoPreview(earlier)
 		case !errors.Is(err, fs.ErrNotExist):
 			return nil, err
 		}
@@ -107,7 +107,7 @@ func Resume(state string) (*Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.takeBackPreview(state)
+	r.undoPreview(state)
 	return r, r.save()
 }
 
@@ -163,14 +163,14 @@ func (r *Run) save() error {
 	return disk.WriteFile(filepath.Join(r.state, recordName), b.Bytes(), 0o600)
 }
 
-// remember records the files that are about to be put in place, for the later run that repeats the failed
+// recordPlaced records the files that are about to be put in place, for the later run that repeats the failed
 // tasks.
-func (r *Run) remember(list []*result, failed map[string]bool) error {
+func (r *Run) recordPlaced(list []*result, failed map[string]bool) error {
 	if r.Placed == nil {
 		r.Placed = make(map[string]Placed)
 	}
 	for _, f := range list {
-		if !f.isFile() || f.edited || f.unseen {
+		if !f.isFile() || f.edited || f.unsent {
 			continue
 		}
 		p := Placed{Done: r.Placed[f.path].Done, Size: f.info.Size(), Modified: f.info.ModTime()}

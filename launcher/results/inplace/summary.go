@@ -58,10 +58,10 @@ func (n *names) add(path string) {
 
 // A summary collects the outcome for each result path and reports it to the user.
 type summary struct {
-	out  string
-	from string // directory in which the run was started
-	tell func(Line)
-	kind string // "task" or "worker"
+	out    string
+	from   string // directory in which the run was started
+	report func(Line)
+	kind   string // "task" or "worker"
 	problems
 
 	placed   names
@@ -72,8 +72,8 @@ type summary struct {
 	moreBesides names // those results that did not get a message of their own
 	limited     names // files that got fewer permissions than the program gave them
 	unlinked    names // replaced files whose other hard links were not replaced
-	revived     names // files that were removed locally since the start and written again
-	unseenEqual names // files that were not sent and already have the result's content
+	recreated   names // files that were removed locally since the start and written again
+	unsentEqual names // files that were not sent and already have the result's content
 	repeated    names // files that several tasks wrote with the same content
 }
 
@@ -83,13 +83,13 @@ type problems struct {
 	disputed  names             // removed by one task and written by another
 	withheld  names             // code from another machine
 	refused   map[string]*names // not put in place, by the reason
-	kept      map[string]*names // not removed, by the reason
+	unremoved map[string]*names // not removed, by the reason
 	failed    names
 	err       error // error of the first path in failed
 }
 
 func (s *summary) warn(format string, args ...any) {
-	s.tell(Line{Text: fmt.Sprintf(format, args...), Warning: true})
+	s.report(Line{Text: fmt.Sprintf(format, args...), Warning: true})
 }
 
 // warnOf reports a list of paths in one line, unless it is empty.
@@ -118,7 +118,7 @@ func (s *summary) beside(f *result, path string) {
 	switch {
 	case s.besides > namesInWarning:
 		s.moreBesides.add(f.path)
-	case f.unseen:
+	case f.unsent:
 		text := fmt.Sprintf("%s %s, because it was not sent to the worker; the run's version is %s", name, ReasonNotReplaced, s.name(path))
 		s.warn("%s", hint.Add(text, "add --input "+name+" to let the program read and replace the file"))
 	case f.old != nil && f.old.IsDir():
@@ -162,8 +162,8 @@ func addByReason(lists *map[string]*names, why, path string) {
 // refuse records a result that is not put in place.
 func (s *summary) refuse(path, why string) { addByReason(&s.refused, why, path) }
 
-// keep records a path that a program removed but that is not removed locally.
-func (s *summary) keep(path, why string) { addByReason(&s.kept, why, path) }
+// notRemoved records a path that a program removed but that is not removed locally.
+func (s *summary) notRemoved(path, why string) { addByReason(&s.unremoved, why, path) }
 
 func (s *summary) fail(path string, err error) {
 	if errno, ok := errors.AsType[syscall.Errno](err); ok {
@@ -185,15 +185,15 @@ func (s *summary) end() error {
 	for _, why := range slices.Sorted(maps.Keys(s.refused)) {
 		s.warnOf("not put in place, because "+why, *s.refused[why])
 	}
-	for _, why := range slices.Sorted(maps.Keys(s.kept)) {
-		s.warnOf("not removed, because "+why, *s.kept[why])
+	for _, why := range slices.Sorted(maps.Keys(s.unremoved)) {
+		s.warnOf("not removed, because "+why, *s.unremoved[why])
 	}
 	s.warnOf(fmt.Sprintf("not removed, because one %s removed a path that another wrote (the conflicting files are in %s)", s.kind, sources), s.disputed)
 	s.warnOf(fmt.Sprintf("not put in place, because the %ss wrote different content (their versions are in %s)", s.kind, sources), s.different)
 	s.warnOf(fmt.Sprintf("several %ss wrote the same content to these files, and it is stored once, so lines are missing if they were appending", s.kind), s.repeated)
 	s.warnWithHint("these files were not sent to the worker, and the run wrote the content that they already had",
-		s.unseenEqual, "add --input FILE if the program reads a file or appends to it")
-	s.warnOf("the run wrote these files again, which were removed on this machine after it started", s.revived)
+		s.unsentEqual, "add --input FILE if the program reads a file or appends to it")
+	s.warnOf("the run wrote these files again, which were removed on this machine after it started", s.recreated)
 	s.warnOf("these files were replaced, but their other hard links on this machine still have the old content", s.unlinked)
 	s.warnOf("these files "+ReasonPermissions+", because results obey the umask, get no special mode bits and cannot give other users more access", s.limited)
 	if n := s.placed.count; n > 0 {
@@ -201,10 +201,10 @@ func (s *summary) end() error {
 		if s.replaced > 0 {
 			text += fmt.Sprintf("; %d replaced %s moved to %s", s.replaced, format.Plural(s.replaced, "file"), replaced)
 		}
-		s.tell(Line{Text: text})
+		s.report(Line{Text: text})
 	}
 	if n := s.removed.count; n > 0 {
-		s.tell(Line{Text: fmt.Sprintf("moved %d %s that the program removed to %s: %s", n, format.Plural(n, "path"), replaced, s.names(s.removed, namesInNote))})
+		s.report(Line{Text: fmt.Sprintf("moved %d %s that the program removed to %s: %s", n, format.Plural(n, "path"), replaced, s.names(s.removed, namesInNote))})
 	}
 	if s.err != nil {
 		return fmt.Errorf("cannot put %s in place (the remaining results are in %s): %w", s.names(s.failed, namesInNote), s.name(s.out), s.err)
@@ -215,9 +215,9 @@ func (s *summary) end() error {
 // name formats a path relative to the directory in which the run was started.
 func (s *summary) name(path string) string { return project.Shown(s.from, path) }
 
-func (s *summary) names(list names, most int) string {
+func (s *summary) names(list names, limit int) string {
 	var shown []string
-	for _, path := range list.first[:min(most, len(list.first))] {
+	for _, path := range list.first[:min(limit, len(list.first))] {
 		shown = append(shown, s.name(path))
 	}
 	if n := list.count - len(shown); n > 0 {

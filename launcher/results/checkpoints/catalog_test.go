@@ -10,15 +10,15 @@ import (
 
 var somewhere = wire.Peer{ID: wire.NodeID{1}}
 
-func newBook(ranks int) *book {
-	return &book{ranks: ranks, units: make(map[uint32]*unit), dropped: func(*point) {}}
+func newCatalog(ranks int) *catalog {
+	return &catalog{ranks: ranks, units: make(map[uint32]*unit), dropped: func(*point) {}}
 }
 
-func (b *book) save(rank uint32, safe bool, steps ...int64) {
+func (b *catalog) save(rank uint32, safe bool, steps ...int64) {
 	for _, step := range steps {
 		p := &point{order: uint64(b.added), step: step, origin: somewhere}
 		if safe {
-			p.copies[home] = somewhere
+			p.copies[launcher] = somewhere
 		}
 		b.add(rank, p)
 		b.prune(time.Time{})
@@ -40,7 +40,7 @@ func TestRanksStartFromOneStep(t *testing.T) {
 		"nothing in common": {2, [2][]int64{{2}, {3}}, [2]int64{0, 0}},
 		"tasks":             {0, [2][]int64{{1, 2, 3}, {1}}, [2]int64{3, 1}},
 	} {
-		b := newBook(c.ranks)
+		b := newCatalog(c.ranks)
 		b.save(0, true, c.saved[0]...)
 		b.save(1, true, c.saved[1]...)
 		var got [2]int64
@@ -56,18 +56,18 @@ func TestRanksStartFromOneStep(t *testing.T) {
 // few steps are retained.
 func TestSlowLinksAgreeOnSteps(t *testing.T) {
 	takes := []int64{3, 7, 11} // duration of one copy, in steps
-	b := newBook(len(takes))
+	b := newCatalog(len(takes))
 	copying, done := make([]*point, len(takes)), make([]int64, len(takes))
 	for step := int64(1); step < 300; step++ {
 		for rank, p := range copying {
 			if b.save(uint32(rank), false, step); p != nil && done[rank] == step {
-				p.copies[home], p.copying[home], copying[rank] = somewhere, nil, nil
+				p.copies[launcher], p.copying[launcher], copying[rank] = somewhere, nil, nil
 			}
 		}
-		next := b.next(home, func(*point) bool { return true })
+		next := b.next(launcher, func(*point) bool { return true })
 		for rank, u := range b.units {
 			if p := next(u); p != nil && copying[rank] == nil {
-				copying[rank], done[rank], p.copying[home] = p, step+takes[rank], func() {}
+				copying[rank], done[rank], p.copying[launcher] = p, step+takes[rank], func() {}
 			}
 			if safe := b.common((*point).safe); safe < step-44 || len(u.points) > 5 {
 				t.Fatalf("at step %d, the newest safe step is %d, and rank %d retains %d checkpoints", step, safe, rank, len(u.points))

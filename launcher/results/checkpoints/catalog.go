@@ -14,8 +14,8 @@ const (
 	// maxAhead limits the checkpoints that are retained for a rank that is ahead of others: its maxAhead
 	// oldest and its maxAhead newest.
 	maxAhead = 4
-	// firstSave is how long a step is retained while some ranks have not saved any checkpoint.
-	firstSave = time.Minute
+	// firstSaveTimeout is how long a step is retained while some ranks have not saved any checkpoint.
+	firstSaveTimeout = time.Minute
 	// maxTries is how often a copy may fail before the other ranks move on to a later step.
 	maxTries = 3
 )
@@ -24,8 +24,8 @@ const (
 type place int
 
 const (
-	home place = iota
-	peer       // a node of another site, or a depot
+	launcher place = iota
+	peer           // a node of another site, or a depot
 	places
 )
 
@@ -36,7 +36,7 @@ type point struct {
 	order     uint64           // sort key: attempt, then checkpoint number
 	step      int64
 	site      string // site where it was written
-	heard     time.Time
+	announced time.Time
 	atStop    bool              // the program saved it when it was asked to stop
 	origin    wire.Peer         // pilot that wrote it; zero if that pilot is gone
 	copies    [places]wire.Peer // holder at each place; zero if there is no copy
@@ -50,9 +50,9 @@ type point struct {
 }
 
 func (p *point) at(where place) bool { return !p.copies[where].ID.IsZero() }
-func (p *point) atHome() bool        { return p.at(home) }
-func (p *point) safe() bool          { return p.at(home) || p.at(peer) }
-func (p *point) durable() bool       { return p.at(peer) || p.at(home) && !p.volatile }
+func (p *point) atLauncher() bool    { return p.at(launcher) }
+func (p *point) safe() bool          { return p.at(launcher) || p.at(peer) }
+func (p *point) durable() bool       { return p.at(peer) || p.at(launcher) && !p.volatile }
 func (p *point) exists() bool        { return p.safe() || !p.origin.ID.IsZero() }
 
 // A unit is a rank or a task.
@@ -66,9 +66,9 @@ type unit struct {
 	bound     int
 	boundStep int64
 
-	start start
-	slots [places]slot
-	told  record.Checkpoint
+	start    start
+	slots    [places]slot
+	reported record.Checkpoint
 }
 
 // start records the checkpoint that was chosen for the newest attempt of a unit.
@@ -79,8 +79,8 @@ type start struct {
 	point   *point // nil means start from the beginning
 }
 
-// A book tracks the checkpoints of a job and decides which to copy, use and drop.
-type book struct {
+// A catalog tracks the checkpoints of a job and decides which to copy, use and drop.
+type catalog struct {
 	ranks   int // number of ranks of the program; 0 for a sweep
 	units   map[uint32]*unit
 	targets [places]int64 // for each place, the step that is being copied for all ranks
@@ -89,14 +89,14 @@ type book struct {
 	added   int // number of points ever added
 }
 
-func (b *book) unit(rank uint32) *unit {
+func (b *catalog) unit(rank uint32) *unit {
 	if b.units[rank] == nil {
 		b.units[rank] = new(unit)
 	}
 	return b.units[rank]
 }
 
-func (b *book) add(rank uint32, p *point) {
+func (b *catalog) add(rank uint32, p *point) {
 	u := b.unit(rank)
 	u.points, u.order = append(u.points, p), max(u.order, p.order)
 	slices.SortStableFunc(u.points, func(a, b *point) int { return cmp.Compare(a.order, b.order) }) // deposits may be reported late
@@ -107,7 +107,7 @@ func (b *book) add(rank uint32, p *point) {
 	}
 }
 
-func (b *book) drop(u *unit, unwanted func(*point) bool) {
+func (b *catalog) drop(u *unit, unwanted func(*point) bool) {
 	u.points = slices.DeleteFunc(u.points, func(p *point) bool {
 		if !unwanted(p) {
 			return false
@@ -131,7 +131,7 @@ func (u *unit) ofStep(step int64, ok func(*point) bool) *point {
 }
 
 // common returns the newest step for which every rank of the gang has a point that satisfies ok.
-func (b *book) common(ok func(*point) bool) int64 {
+func (b *catalog) common(ok func(*point) bool) int64 {
 	gang, have := 0, make(map[int64]int)
 	for _, u := range b.units {
 		if !u.inGang {
@@ -155,7 +155,7 @@ func (b *book) common(ok func(*point) bool) int64 {
 
 // best returns a function that picks the point that a unit would start from, among those that satisfy ok.
 // That function returns nil if there is none.
-func (b *book) best(ok func(*point) bool) func(*unit) *point {
+func (b *catalog) best(ok func(*point) bool) func(*unit) *point {
 	step := b.common(ok)
 	return func(u *unit) *point {
 		if u.inGang {
@@ -167,7 +167,7 @@ func (b *book) best(ok func(*point) bool) func(*unit) *point {
 
 // decide chooses the point that a unit starts from. It drops the unit's later points, because the new
 // attempt will write them again.
-func (b *book) decide(u *unit) *point {
+func (b *catalog) decide(u *unit) *point {
 	var p *point
 	if u.bound > 0 {
 		p = u.ofStep(u.boundStep, (*point).safe)
@@ -197,7 +197,7 @@ func (b *book) decide(u *unit) *point {
 
 // next returns a function that picks a unit's next point to copy to a place, or nil. The argument can
 // reports whether a point has any destination at that place.
-func (b *book) next(to place, can func(*point) bool) func(*unit) *point {
+func (b *catalog) next(to place, can func(*point) bool) func(*unit) *point {
 	lacks := func(p *point) bool { return p != nil && !p.at(to) && can(p) }
 	target := func(u *unit) *point {
 		if p := u.ofStep(b.targets[to], (*point).exists); u.inGang && lacks(p) && p.failures[to] < maxTries {
@@ -221,7 +221,7 @@ func (b *book) next(to place, can func(*point) bool) func(*unit) *point {
 }
 
 // prune drops the points that no attempt will start from.
-func (b *book) prune(now time.Time) {
+func (b *catalog) prune(now time.Time) {
 	gang, slowest := 0, int64(math.MaxInt64)
 	for _, u := range b.units {
 		b.drop(u, func(p *point) bool { return !p.exists() })
@@ -230,23 +230,23 @@ func (b *book) prune(now time.Time) {
 			slowest = min(slowest, cmp.Or(u.newest((*point).exists), &point{step: wire.NoStep}).step)
 		}
 	}
-	known, safe, atHome := b.best((*point).exists), b.best((*point).safe), b.best((*point).atHome)
+	known, safe, atLauncher := b.best((*point).exists), b.best((*point).safe), b.best((*point).atLauncher)
 	durable := b.best((*point).durable)
 	for _, u := range b.units {
-		keep := []*point{known(u), safe(u), atHome(u), durable(u), u.newest((*point).exists)}
+		keep := []*point{known(u), safe(u), atLauncher(u), durable(u), u.newest((*point).exists)}
 		if u.inGang {
 			ahead := slices.DeleteFunc(slices.Clone(u.points), func(p *point) bool {
-				return p.step <= slowest && (gang+b.done >= b.ranks || now.Sub(p.heard) > firstSave)
+				return p.step <= slowest && (gang+b.done >= b.ranks || now.Sub(p.announced) > firstSaveTimeout)
 			})
 			n := min(len(ahead), maxAhead)
 			keep = slices.Concat(keep, ahead[:n], ahead[len(ahead)-n:])
-			keep = append(keep, u.ofStep(b.targets[home], (*point).exists), u.ofStep(b.targets[peer], (*point).exists))
+			keep = append(keep, u.ofStep(b.targets[launcher], (*point).exists), u.ofStep(b.targets[peer], (*point).exists))
 		}
 		if u.bound > 0 {
 			keep = append(keep, u.ofStep(u.boundStep, (*point).safe))
 		}
 		b.drop(u, func(p *point) bool {
-			return p.copying[home] == nil && p.copying[peer] == nil && !slices.Contains(keep, p)
+			return p.copying[launcher] == nil && p.copying[peer] == nil && !slices.Contains(keep, p)
 		})
 	}
 }
