@@ -16,6 +16,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal/terminaltest"
+	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 )
@@ -148,7 +150,7 @@ func TestSessionOnAHost(t *testing.T) {
 	u.does("kill -KILL "+sessionPID, "")
 	u.awaitPs("dead")
 	u.does("zorilla run hostname; test $? = 2", "its process was killed")
-	u.does("zorilla down; test $? = 1 && zorilla down", "(?s)zorilla gc.*no session is up")
+	u.does("zorilla down; test $? = 1 && zorilla down", "(?s)zorilla gc.*"+daemon.ErrNone.Error())
 }
 
 func TestSessionWhoseSitesHaveGone(t *testing.T) {
@@ -207,7 +209,7 @@ func TestSessionSleepsInAQueue(t *testing.T) {
 			u.Exec(das.Head, "sh", "-c", "while pgrep -f '[a]gent [a-z0-9]* -$'; do sleep 0.5; done")
 			u.does("kill -CONT "+sessionPID+"; zorilla run hostname", "(?ms)with its --cores 2.*^das1$")
 
-			u.does("zorilla run --out out --array 1-15 sleep 1 & until grep -qs ,done, out/tasks.csv; do sleep 0.2; done; kill -KILL "+sessionPID+"; wait", "has gone away")
+			u.does("zorilla run --out out --array 1-15 sleep 1 & until grep -qs ,done, out/tasks.csv; do sleep 0.2; done; kill -KILL "+sessionPID+"; wait", control.ErrDisconnected.Error())
 			u.Exec(das.Head, "scancel", "--user", das.Head.User)
 			u.does("zorilla down; test $? = 1", "it had a sweep.*zorilla attach")
 			u.does("zorilla attach", "15 of 15 tasks done")

@@ -134,7 +134,7 @@ func NewOutputs(cfg Config) *Outputs {
 			defer o.mu.Unlock()
 			if why := DiskReason(err); !o.reportedErrors[why] {
 				o.reportedErrors[why] = true
-				cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("cannot write the %s of worker %d: %s; the output of the workers waits at their sites", streamName(fd), rank, why)})
+				cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("cannot write the %s of worker %d: %s; the output waits at the site, and so will that of other workers", streamName(fd), rank, why)})
 			}
 		},
 		Umask: cfg.Out.Umask,

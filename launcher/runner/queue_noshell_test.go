@@ -59,7 +59,7 @@ func TestQueueNoShellCancelled(t *testing.T) {
 	q.await("the job is cancelled and replaced", func() bool { return q.in(gat.Cancelled) == 1 && q.in(gat.Queued) == 1 })
 	close(x.Now)
 	r := x.End(time.Minute)
-	if text, err := os.ReadFile(filepath.Join(r.Out, "receipt.txt")); !strings.Contains(strings.Join(strings.Fields(string(text)), " "), "could not look at any host") {
+	if text, err := os.ReadFile(filepath.Join(r.Out, "receipt.txt")); !strings.Contains(strings.Join(strings.Fields(string(text)), " "), "could not inspect any host") {
 		t.Errorf("the receipt claims more than was checked (%v):\n%s", err, text)
 	}
 	if len(r.Report.Leftovers) > 0 {

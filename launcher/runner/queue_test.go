@@ -236,7 +236,7 @@ func refused(b *e2e.Bench, q *fakeQueue) (x *e2e.Live, dir string, mend func()) 
 		b.T.Fatal(err)
 	}
 	open()
-	awaitWarning(x, "results cannot be written to")
+	awaitWarning(x, "cannot write results to")
 	return x, dir, func() {
 		b.T.Helper()
 		if err := errors.Join(e2e.Exchange(dir, aside), os.Remove(aside)); err != nil {

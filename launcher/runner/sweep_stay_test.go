@@ -40,7 +40,7 @@ func refusedTasks(b *e2e.Bench, q *fakeQueue, site *sites.Site) (x *e2e.Live, me
 		b.T.Fatal(err)
 	}
 	open()
-	awaitWarning(x, "results cannot be written to")
+	awaitWarning(x, "cannot write results to")
 	e2e.Eventually(b.T, "the last task runs", time.Minute, func() bool { _, err := os.Stat(last); return err == nil })
 	return x, func() {
 		b.T.Helper()

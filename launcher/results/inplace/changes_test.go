@@ -127,8 +127,12 @@ func TestPutChanges(t *testing.T) {
 			}
 			// The second call simulates "zorilla rerun", which must not apply anything again.
 			for _, failed := range []map[string]bool{{"task-9": true}, nil} {
-				if err := r.Put(failed, r.report); (err != nil) != tt.fails {
+				err := r.Put(failed, r.report)
+				if (err != nil) != tt.fails {
 					t.Errorf("Put: %v; want an error: %t", err, tt.fails)
+				}
+				if err != nil {
+					r.report(inplace.Line{Text: err.Error()})
 				}
 				wantFiles(t, r.root, tt.want)
 				wantFiles(t, filepath.Join(r.Out, "replaced"), tt.replaced)
