@@ -80,7 +80,7 @@ func parseSetting(text string) (*setting, error) {
 // and brackets are accepted but not required.
 func (t Type) parse(text string) (value any, ok bool) {
 	var doc map[string]any
-	if toml.Unmarshal([]byte("v = "+text), &doc) == nil && len(doc) == 1 && !strings.Contains(text, " #") {
+	if toml.Unmarshal([]byte("v = "+text), &doc) == nil && len(doc) == 1 {
 		value = doc["v"]
 	}
 	if unquoted, ok := value.(string); ok {

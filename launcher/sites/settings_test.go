@@ -104,6 +104,7 @@ func TestSettingValues(t *testing.T) {
 		"patience=1h":                  "1h",
 		"hosts=n[1,3], me@x:22":        []any{"n[1,3]", "me@x:22"},
 		"hosts=[::1],[::2]":            []any{"[::1]", "[::2]"},
+		`setup=["a # b"]`:              []any{"a # b"},
 		"type=[a,b]":                   []any{"a", "b"},
 		`setup=["a, b", "c"]`:          []any{"a, b", "c"},
 		"setup=[ -f a,b ]":             []any{"[ -f a,b ]"},
