@@ -127,7 +127,7 @@ func (a allocation) gpus(ctx context.Context, b *boot.Record) ([]process.GPU, er
 	if b.GPUModel == "" {
 		return all, nil
 	}
-	found, rest := load.Named(ctx, all, b.GPUModel)
+	found, rest := load.GPUsOfModel(ctx, all, b.GPUModel)
 	if len(found) == 0 {
 		return nil, boot.MissingGPU(b.GPUModel, rest)
 	}

@@ -30,7 +30,7 @@ func startLoadMonitor(boot *boot.Record, alloc allocation) *loadMonitor {
 	if boot.Role != wire.RolePilot || !boot.Free || alloc.inJob() {
 		return nil
 	}
-	if s, ok := load.Look(); ok {
+	if s, ok := load.ReadSample(); ok {
 		return &loadMonitor{first: s}
 	}
 	return nil
@@ -44,11 +44,11 @@ func (c *loadMonitor) busyAtStart(ctx context.Context) uint32 {
 	if wait := c.first.At + minFirstSample - clock.Now(); wait > 0 {
 		backoff.Sleep(ctx, wait)
 	}
-	sample, ok := load.Look()
+	sample, ok := load.ReadSample()
 	if !ok {
 		return 0
 	}
-	return c.busySlots(c.meter.Start(c.first, sample, load.Load()))
+	return c.busySlots(c.meter.Start(c.first, sample, load.Average()))
 }
 
 // busySlots returns how many of the pilot's slots are unusable while other users occupy the given number
@@ -61,8 +61,8 @@ func (c *loadMonitor) busySlots(cores int) uint32 {
 // follow measures the cores and GPUs that other users occupy, and reports them to the node's state machine
 // (package core) until ctx ends.
 func (c *loadMonitor) follow(ctx context.Context, a *agent.Agent, w *workers) {
-	for backoff.Sleep(ctx, load.Every) {
-		sample, ok := load.Look()
+	for backoff.Sleep(ctx, load.SampleInterval) {
+		sample, ok := load.ReadSample()
 		if !ok {
 			continue
 		}

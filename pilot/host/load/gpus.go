@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	gpuPatience = 5 * time.Second // timeout for nvidia-smi and rocm-smi
-	idleGPU     = 10              // highest utilisation of an idle GPU, in percent
+	gpuToolTimeout = 5 * time.Second // timeout for nvidia-smi and rocm-smi
+	idleGPU        = 10              // highest utilisation of an idle GPU, in percent
 )
 
 // GPUs reports which of the devices other programs use, according to nvidia-smi or rocm-smi. Without these
@@ -34,7 +34,7 @@ func GPUs(ctx context.Context, all []process.GPU) []bool {
 
 // nvidiaInUse returns the set of devices on which other programs run, keyed by both index and UUID.
 func nvidiaInUse(ctx context.Context) map[string]bool {
-	programs := lines(ctx, "nvidia-smi", "--query-compute-apps=gpu_uuid,pid", "--format=csv,noheader")
+	programs := toolOutput(ctx, "nvidia-smi", "--query-compute-apps=gpu_uuid,pid", "--format=csv,noheader")
 	if len(programs) == 0 {
 		return nil
 	}
@@ -47,7 +47,7 @@ func nvidiaInUse(ctx context.Context) map[string]bool {
 			used[strings.TrimSpace(name)] = true
 		}
 	}
-	for _, line := range lines(ctx, "nvidia-smi", "--query-gpu=index,uuid", "--format=csv,noheader") {
+	for _, line := range toolOutput(ctx, "nvidia-smi", "--query-gpu=index,uuid", "--format=csv,noheader") {
 		if index, name, ok := strings.Cut(line, ","); ok && used[strings.TrimSpace(name)] {
 			used[strings.TrimSpace(index)] = true
 		}
@@ -58,7 +58,7 @@ func nvidiaInUse(ctx context.Context) map[string]bool {
 // amdInUse returns the set of busy devices, keyed by index.
 func amdInUse(ctx context.Context) map[string]bool {
 	var cards map[string]map[string]string
-	if json.Unmarshal([]byte(strings.Join(lines(ctx, "rocm-smi", "--showuse", "--json"), "\n")), &cards) != nil {
+	if json.Unmarshal([]byte(strings.Join(toolOutput(ctx, "rocm-smi", "--showuse", "--json"), "\n")), &cards) != nil {
 		return nil
 	}
 	used := make(map[string]bool)
@@ -71,13 +71,13 @@ func amdInUse(ctx context.Context) map[string]bool {
 	return used
 }
 
-// lines runs a tool and returns the lines of its output, or nil if the tool is missing or fails.
-func lines(ctx context.Context, name string, args ...string) []string {
+// toolOutput runs a tool and returns the lines of its output, or nil if the tool is missing or fails.
+func toolOutput(ctx context.Context, name string, args ...string) []string {
 	path, err := exec.LookPath(name)
 	if err != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, gpuPatience)
+	ctx, cancel := context.WithTimeout(ctx, gpuToolTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.WaitDelay = time.Second

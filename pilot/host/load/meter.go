@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// Every is the interval between samples.
-const Every = 5 * time.Second
+// SampleInterval is the interval between samples.
+const SampleInterval = 5 * time.Second
 
 const (
-	remembered = 5   // number of samples of which the median is taken
-	slack      = 0.7 // cores by which the load must differ from the reported value to change it
+	medianWindow = 5   // number of samples of which the median is taken
+	hysteresis   = 0.7 // cores by which the load must differ from the reported value to change it
 )
 
 // A Sample is the cumulative CPU time used on a host at one moment.
@@ -43,10 +43,10 @@ func (m *Meter) Start(first, second Sample, load float64) int {
 // Add records the next sample and returns how many cores other programs use now.
 func (m *Meter) Add(s Sample) int {
 	m.loads = append(m.loads, used(m.last, s))
-	m.loads = m.loads[max(0, len(m.loads)-remembered):]
+	m.loads = m.loads[max(0, len(m.loads)-medianWindow):]
 	m.last = s
 	load := slices.Sorted(slices.Values(m.loads))[len(m.loads)/2]
-	if load > float64(m.cores)+slack || load < float64(m.cores)-slack {
+	if load > float64(m.cores)+hysteresis || load < float64(m.cores)-hysteresis {
 		m.cores = int(load + 0.5)
 	}
 	return m.cores

@@ -7,7 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/load"
 )
 
-// TestMeter lets others come and go on a host of 16 cores on which our workers use 8.
+// TestMeter varies the load of other programs on a 16-core host on which our workers use 8 cores.
 func TestMeter(t *testing.T) {
 	t.Parallel()
 	var m load.Meter
@@ -20,24 +20,24 @@ func TestMeter(t *testing.T) {
 	}
 	first := now
 	if got := m.Start(first, pass(time.Second/4, 4.2), 11.9); got != 4 {
-		t.Errorf("at first others use %d cores, want 4: the load counts ours too", got)
+		t.Errorf("Start = %d, want 4: the load average includes our own workers", got)
 	}
 	m = load.Meter{}
 	if got := m.Start(first, now, 0.3); got != 0 {
-		t.Errorf("a moment's noise counts for %d cores", got)
+		t.Errorf("Start = %d after a short burst, want 0", got)
 	}
 	for i, step := range []struct {
 		cores float64
 		want  int
 	}{
 		{0, 0}, {0.4, 0}, {0, 0},
-		{6, 0}, {6, 0}, {0, 0}, {0, 0}, {0, 0}, {6, 0}, {0, 0}, {0, 0}, {0, 0}, {0, 0}, // noise
-		{12, 0}, {12, 0}, {12, 12}, {12, 12}, {12, 12}, // the owner is back
-		{0, 12}, {12.6, 12}, {0, 12}, {11.5, 12}, // and pauses
-		{0, 0}, {0, 0}, // and goes
+		{6, 0}, {6, 0}, {0, 0}, {0, 0}, {0, 0}, {6, 0}, {0, 0}, {0, 0}, {0, 0}, {0, 0}, // short bursts are ignored
+		{12, 0}, {12, 0}, {12, 12}, {12, 12}, {12, 12}, // a sustained load counts
+		{0, 12}, {12.6, 12}, {0, 12}, {11.5, 12}, // short pauses are ignored
+		{0, 0}, {0, 0}, // the load ends
 	} {
-		if got := m.Add(pass(load.Every, step.cores)); got != step.want {
-			t.Errorf("step %d, with %v cores used: %d, want %d", i, step.cores, got, step.want)
+		if got := m.Add(pass(load.SampleInterval, step.cores)); got != step.want {
+			t.Errorf("step %d, with %v cores used: Add = %d, want %d", i, step.cores, got, step.want)
 		}
 	}
 }

@@ -10,17 +10,17 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// Named returns the devices of a model such as "a100", and the names of the other devices. The names come
+// GPUsOfModel returns the devices of a model such as "a100", and the names of the other devices. The names come
 // from nvidia-smi or rocm-smi. Without these tools no device has a name.
-func Named(ctx context.Context, all []process.GPU, model string) (found []process.GPU, others []string) {
+func GPUsOfModel(ctx context.Context, all []process.GPU, model string) (found []process.GPU, others []string) {
 	nvidia := make(map[string]string) // device names by index and by UUID
-	for _, line := range lines(ctx, "nvidia-smi", "--query-gpu=index,uuid,name", "--format=csv,noheader") {
+	for _, line := range toolOutput(ctx, "nvidia-smi", "--query-gpu=index,uuid,name", "--format=csv,noheader") {
 		if f := strings.SplitN(line, ", ", 3); len(f) == 3 {
 			nvidia[f[0]], nvidia[f[1]] = f[2], f[2]
 		}
 	}
 	var amd map[string]map[string]string
-	json.Unmarshal([]byte(strings.Join(lines(ctx, "rocm-smi", "--showproductname", "--json"), "\n")), &amd) //nolint:errcheck // then there are none
+	json.Unmarshal([]byte(strings.Join(toolOutput(ctx, "rocm-smi", "--showproductname", "--json"), "\n")), &amd) //nolint:errcheck // invalid output means no AMD devices
 	for _, g := range all {
 		name := nvidia[g.CUDA]
 		for key, value := range amd["card"+g.ROCR] {

@@ -16,18 +16,18 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 )
 
-// Look samples the CPU time of this host. It reports false if the system does not provide it.
-func Look() (Sample, bool) { return look("/proc", os.Getuid()) }
+// ReadSample samples the CPU time of this host. It reports false if the system does not provide it.
+func ReadSample() (Sample, bool) { return readSample("/proc", os.Getuid()) }
 
-// Load returns the one-minute load average.
-func Load() float64 {
+// Average returns the one-minute load average.
+func Average() float64 {
 	b, _ := os.ReadFile("/proc/loadavg")
 	first, _, _ := strings.Cut(string(b), " ")
 	load, _ := strconv.ParseFloat(first, 64)
 	return load
 }
 
-func look(proc string, uid int) (s Sample, ok bool) {
+func readSample(proc string, uid int) (s Sample, ok bool) {
 	b, err := os.ReadFile(filepath.Join(proc, "stat"))
 	line, _, _ := bytes.Cut(b, []byte("\n"))
 	f := strings.Fields(string(line))
@@ -111,19 +111,19 @@ func processes(proc string, uid int) map[int]*procEntry {
 		}
 	}
 	for pid := range all {
-		decide(all, pid, 0)
+		descendsFromPilot(all, pid, 0)
 	}
 	return all
 }
 
-// decide reports whether a process is a pilot or descends from one, and caches the answer in all.
-func decide(all map[int]*procEntry, pid, depth int) bool {
+// descendsFromPilot reports whether a process is a pilot or descends from one, and caches the answer in all.
+func descendsFromPilot(all map[int]*procEntry, pid, depth int) bool {
 	p := all[pid]
 	if p == nil || depth > 1000 {
 		return false
 	}
 	if !p.known {
-		p.known, p.ours = true, decide(all, p.Parent, depth+1)
+		p.known, p.ours = true, descendsFromPilot(all, p.Parent, depth+1)
 	}
 	return p.ours
 }

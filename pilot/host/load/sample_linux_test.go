@@ -14,8 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// TestLook reads a host on which a pilot of ours and somebody else work.
-func TestLook(t *testing.T) {
+// TestReadSample reads a fake /proc in which a pilot of this user and another program use CPU time.
+func TestReadSample(t *testing.T) {
 	t.Parallel()
 	proc := t.TempDir()
 	write := func(name, text string) {
@@ -37,19 +37,19 @@ func TestLook(t *testing.T) {
 	run(11, 10, 200, "sh) (odd", "sh\x00-c\x00x\x00")
 	run(12, 11, 300, "python3", "python3\x00")
 	run(20, 1, 400, "python3", "python3\x00agent\x00")
-	got, ok := look(proc, os.Getuid())
+	got, ok := readSample(proc, os.Getuid())
 	if want := (100 + 200 + 300 + 3*6) * 10 * time.Millisecond; !ok || got.Ours != want || got.All != 1530*10*time.Millisecond {
-		t.Errorf("ours %v of %v, %v, want %v of 15.3s", got.Ours, got.All, ok, want)
+		t.Errorf("Ours = %v, All = %v, ok = %v; want %v and 15.3s", got.Ours, got.All, ok, want)
 	}
-	if got, _ := look(proc, os.Getuid()+1); got.Ours != 0 {
-		t.Errorf("the pilot of another user is ours, with %v", got.Ours)
+	if got, _ := readSample(proc, os.Getuid()+1); got.Ours != 0 {
+		t.Errorf("Ours = %v for a different user, want 0", got.Ours)
 	}
-	if s, ok := Look(); !ok || s.All <= 0 || s.Ours > s.All {
-		t.Errorf("here: %+v, %v", s, ok)
+	if s, ok := ReadSample(); !ok || s.All <= 0 || s.Ours > s.All {
+		t.Errorf("ReadSample of this host = %+v, %v; want a valid sample", s, ok)
 	}
 }
 
-func TestLookLowPriority(t *testing.T) {
+func TestReadSampleLowPriority(t *testing.T) {
 	t.Parallel()
 	const stat = "%d (x) R 1 1 %[1]d 0 -1 0 0 0 0 0 %d 0 0 0 20 %d 1 0 100 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 %d"
 	file := func(format string, args ...any) *fstest.MapFile {
@@ -70,13 +70,13 @@ func TestLookLowPriority(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, _ := look(proc, os.Getuid())
+	got, _ := readSample(proc, os.Getuid())
 	if got.Low != 70*time.Millisecond || got.Niced != 2*time.Second {
 		t.Errorf("Low is %v and Niced is %v, want 70ms and 2s", got.Low, got.Niced)
 	}
 }
 
-// TestGPUs asks tools that stand in for those of the makers.
+// TestGPUs uses fake nvidia-smi and rocm-smi programs.
 func TestGPUs(t *testing.T) {
 	dir := t.TempDir()
 	tool := func(name, text string) {
@@ -87,7 +87,7 @@ func TestGPUs(t *testing.T) {
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	all := []process.GPU{{CUDA: "0"}, {CUDA: "1"}, {CUDA: "GPU-c"}, {ROCR: "0"}, {ROCR: "1"}}
 	if got := GPUs(context.Background(), all); slices.Contains(got, true) {
-		t.Errorf("without tools %v are in use", got)
+		t.Errorf("GPUs without the tools = %v, want none in use", got)
 	}
 	tool("nvidia-smi", `case $1 in
 *compute-apps*) echo "GPU-b, 1"; echo "GPU-c, 1";;
@@ -96,11 +96,11 @@ esac
 `)
 	tool("rocm-smi", `echo '{"card0": {"GPU use (%)": "97"}, "card1": {"GPU use (%)": "0"}, "system": {}}'`)
 	if got, want := GPUs(context.Background(), all), []bool{false, true, true, true, false}; !slices.Equal(got, want) {
-		t.Errorf("in use are %v, want %v", got, want)
+		t.Errorf("GPUs = %v, want %v", got, want)
 	}
 	tool("nvidia-smi", "echo No devices were found; exit 6\n")
 	tool("rocm-smi", "echo nonsense\n")
 	if got := GPUs(context.Background(), all); slices.Contains(got, true) {
-		t.Errorf("with tools that fail %v are in use", got)
+		t.Errorf("GPUs with failing tools = %v, want none in use", got)
 	}
 }

@@ -1,0 +1,11 @@
+//go:build !linux
+
+package load
+
+// ReadSample samples the CPU time of this host. On this system it always reports false.
+func ReadSample() (Sample, bool) { return Sample{}, false }
+
+// Average returns the one-minute load average. On this system it always returns 0.
+func Average() float64 { return 0 }
+
+func ours(string, int) map[int]*struct{} { return nil }
